@@ -128,7 +128,8 @@ TEST_F(InspectTest, AJournalOfTheRealWriterIsRead) {
   EXPECT_THAT(ByPath(report)[PathOf(closed_, ".log")].recovery,
               testing::HasSubstr("from the journal"));
   std::promise<absl::Status> closed;
-  (*journal)->Close([&](absl::Status s) { closed.set_value(std::move(s)); });
+  (*journal)->Close([](Journal::Done settled) { settled(absl::OkStatus()); },
+                    [&](absl::Status s) { closed.set_value(std::move(s)); });
   EXPECT_TRUE(closed.get_future().get().ok());
 }
 
