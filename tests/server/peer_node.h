@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <shared_mutex>
 #include <string>
 #include <utility>
 #include <vector>
@@ -39,24 +40,16 @@ class RecordingListener final : public raft::TransportListener {
 
   void OnPacket(NodeId from, raft::Lane lane, SharedBytes bytes) override {
     Call({from, lane}, [&](Seen& seen) { seen.packets.push_back(std::move(bytes)); });
-    std::function<void()> block;
-    {
-      std::lock_guard lock(mutex_);
-      block = on_packet_;
-    }
-    if (block) block();
+    std::shared_lock lock(hooks_mutex_);
+    if (on_packet_) on_packet_();
   }
   void OnReady(NodeId to, raft::Lane lane) override {
     Call({to, lane}, [](Seen& seen) {
       ++seen.ready;
       seen.order.push_back('R');
     });
-    std::function<void(Key)> then;
-    {
-      std::lock_guard lock(mutex_);
-      then = on_ready_;
-    }
-    if (then) then({to, lane});
+    std::shared_lock lock(hooks_mutex_);
+    if (on_ready_) on_ready_({to, lane});
   }
   void OnDown(NodeId to, raft::Lane lane, bool refused) override {
     Call({to, lane}, [refused](Seen& seen) {
@@ -75,12 +68,13 @@ class RecordingListener final : public raft::TransportListener {
     std::lock_guard lock(mutex_);
     return seen_[key];
   }
+  // Both return when the hook before runs no more: what it refers to may go then.
   void OnEachPacket(std::function<void()> block) {
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(hooks_mutex_);
     on_packet_ = std::move(block);
   }
   void OnEachReady(std::function<void(Key)> then) {
-    std::lock_guard lock(mutex_);
+    std::lock_guard lock(hooks_mutex_);
     on_ready_ = std::move(then);
   }
   [[nodiscard]] int overlaps() {
@@ -108,6 +102,7 @@ class RecordingListener final : public raft::TransportListener {
   std::map<Key, Seen> seen_;
   std::map<Key, int> running_;
   int overlaps_ = 0;
+  std::shared_mutex hooks_mutex_;
   std::function<void()> on_packet_;
   std::function<void(Key)> on_ready_;
 };
