@@ -39,6 +39,8 @@ inline constexpr uint32_t kMaxPartitionsPerBroker = 100'000;
 inline constexpr uint32_t kMaxTopics = 100'000;
 // Items of one request: batches of a Produce, partitions of a Fetch.
 inline constexpr uint32_t kMaxRequestItems = 10'000;
+// Offsets of one commit with their metadata: they are one batch in the coordinator's log.
+inline constexpr size_t kMaxOffsetCommitBytes = 2 * kMiB;
 
 // Journal: one commit, unless a single frame is larger.
 inline constexpr size_t kMaxCommitBytes = 1 * kMiB;

@@ -2,20 +2,45 @@
 
 #include <algorithm>
 #include <iterator>
+#include <memory>
+
+#include "common/limits.h"
 
 namespace varve::client {
+namespace {
+
+// More than a broker counts for it, and so much that a request has few enough of them.
+size_t CommitBytesOf(const PartitionOffset& offset) {
+  constexpr size_t kLeast = 256;
+  static_assert(limits::kMaxOffsetCommitBytes / kLeast <= limits::kMaxRequestItems);
+  return kLeast + offset.partition.topic.size() + offset.metadata.size();
+}
+
+}  // namespace
 
 void CommitQueue::Add(std::vector<PartitionOffset> offsets, Done done,
                       std::optional<OffsetTransaction> transaction) {
-  Commit commit{std::move(offsets), std::move(done), std::move(transaction)};
+  const auto status = std::make_shared<Status>();
+  Commit commit{{}, nullptr, transaction, status};
+  for (PartitionOffset& offset : offsets) {
+    const size_t bytes = CommitBytesOf(offset);
+    if (commit.bytes > 0 && commit.bytes + bytes > limits::kMaxOffsetCommitBytes)
+      waiting_.push_back(std::exchange(commit, {{}, nullptr, transaction, status}));
+    commit.bytes += bytes;
+    commit.offsets.push_back(std::move(offset));
+  }
+  commit.done = std::move(done);
   if (commit.offsets.empty()) return Finish(commit, Status());
   waiting_.push_back(std::move(commit));
 }
 
 std::optional<CommitQueue::Request> CommitQueue::Next() {
   if (!sent_.empty() || waiting_.empty()) return std::nullopt;
-  const auto other = std::find_if(waiting_.begin(), waiting_.end(), [this](const Commit& commit) {
-    return commit.transaction != waiting_.front().transaction;
+  size_t bytes = waiting_.front().bytes;
+  const auto other = std::find_if(waiting_.begin() + 1, waiting_.end(), [&](const Commit& commit) {
+    bytes += commit.bytes;
+    return commit.transaction != waiting_.front().transaction ||
+           bytes > limits::kMaxOffsetCommitBytes;
   });
   sent_.assign(std::move_iterator(waiting_.begin()), std::move_iterator(other));
   waiting_.erase(waiting_.begin(), other);
@@ -57,8 +82,9 @@ void CommitQueue::FailAll(const Status& why) {
 }
 
 void CommitQueue::Finish(Commit& commit, const Status& status) {
+  if (commit.status->ok()) *commit.status = status;
   if (!commit.done) return;
-  done_.emplace_back([done = std::move(commit.done), status] { done(status); });
+  done_.emplace_back([done = std::move(commit.done), all = *commit.status] { done(all); });
 }
 
 bool CommitQueue::Names(const std::vector<Commit>& commits, const TopicPartition& partition) {

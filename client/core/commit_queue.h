@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -24,7 +25,7 @@ struct OffsetTransaction {
 
 // Pure. With one request under way, repeated until it is answered, no commit overtakes another.
 // Those that come meanwhile travel together, the last one of each partition; but not with those of
-// another transaction.
+// another transaction. One that is too large for a request goes in parts.
 class CommitQueue {
  public:
   using Done = std::function<void(const Status&)>;
@@ -36,7 +37,7 @@ class CommitQueue {
 
   void Add(std::vector<PartitionOffset> offsets, Done done,
            std::optional<OffsetTransaction> transaction = {});
-  // All that waits. None while one is under way.
+  // What waits, as far as it fits. None while one is under way.
   std::optional<Request> Next();
   // One status for each offset of the request; what was committed, and does not depend on a
   // transaction. Ignored unless this request is under way.
@@ -54,6 +55,8 @@ class CommitQueue {
     std::vector<PartitionOffset> offsets;
     Done done;
     std::optional<OffsetTransaction> transaction;
+    std::shared_ptr<Status> status;  // the first failure among its parts; the last one has `done`
+    size_t bytes = 0;
   };
   [[nodiscard]] static bool Names(const std::vector<Commit>& commits,
                                   const TopicPartition& partition);

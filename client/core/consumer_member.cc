@@ -148,8 +148,8 @@ size_t ConsumerMember::Rewind() {
   for (auto& [partition, at] : partitions_) {
     const int64_t to = std::exchange(at.rewind_to, -1);
     const int64_t known = IsReached(at, at.asked) ? std::max(at.known, at.asked) : at.known;
-    if (to < 0 || to >= at.position || !Seek(partition, StartPosition::Offset(to, at.leader_epoch)))
-      continue;
+    if (to < 0 || to >= at.position || at.stage != Stage::kOwned) continue;
+    Seek(partition, StartPosition::Offset(to, at.leader_epoch));
     at.known = known;
     ++count;
   }
@@ -196,7 +196,16 @@ ConsumerMember::Partition* ConsumerMember::FindOwned(const TopicPartition& parti
 
 bool ConsumerMember::Seek(const TopicPartition& partition, StartPosition to) {
   Partition* at = FindOwned(partition);
-  if (at == nullptr) return false;
+  if (at == nullptr) {
+    if (!MayCommit(partition) || to.kind != StartPosition::Kind::kOffset) return false;
+    // It is being taken, which the application cannot foresee: the next member begins there.
+    Partition& taken = partitions_.at(partition);
+    taken.stay = next_stay_++;
+    taken.position = taken.processed = to.value;
+    taken.leader_epoch = to.leader_epoch;
+    taken.known = -1;
+    return true;
+  }
   if (to.kind != StartPosition::Kind::kOffset) {
     Look(partition, at, to);
     return true;
@@ -281,7 +290,8 @@ void ConsumerMember::CommitProcessed() {
 std::vector<PartitionOffset> ConsumerMember::DeliveredOffsets() const {
   std::vector<PartitionOffset> offsets;
   for (const auto& [partition, at] : partitions_)
-    if (MayCommit(partition) && at.position >= 0 && at.position != at.committed)
+    if (MayCommit(partition) && at.position >= 0 &&
+        (at.position != at.committed || at.position != at.asked))
       offsets.push_back(Mark(partition, at, at.position));
   return offsets;
 }
@@ -293,7 +303,8 @@ void ConsumerMember::Commit(std::vector<PartitionOffset> offsets, CommitQueue::D
     offset.offset = std::max(offset.offset, at->second.known);
     const PartitionOffset known = Mark(offset.partition, at->second, offset.offset);
     offset.leader_epoch = std::max(offset.leader_epoch, known.leader_epoch);
-    at->second.asked = offset.offset;
+    // Or the next automatic commit would take it back.
+    at->second.asked = at->second.processed = offset.offset;
   }
   commits_.Add(std::move(offsets), std::move(done));
 }

@@ -6,6 +6,7 @@
 #include "client/core/status_mapping.h"
 #include "client_wire/group.pb.h"
 #include "client_wire/log.pb.h"
+#include "common/limits.h"
 
 namespace varve::client {
 namespace {
@@ -15,6 +16,13 @@ constexpr Nanos kPatience = 3 * kSecond;
 }  // namespace
 
 void ConsumerCore::FindCommitted(const std::vector<Search>& searches) {
+  // Each answer may have 4 KiB of metadata.
+  constexpr size_t kMostAtOnce = 2'000;
+  static_assert(kMostAtOnce <= limits::kMaxRequestItems);
+  if (searches.size() > kMostAtOnce) {
+    FindCommitted({searches.begin(), searches.begin() + kMostAtOnce});
+    return FindCommitted({searches.begin() + kMostAtOnce, searches.end()});
+  }
   std::vector<Search> asked;
   auto request = std::make_shared<wire::FetchOffsetsRequest>();
   request->set_group(options_.group);

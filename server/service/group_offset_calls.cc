@@ -8,7 +8,6 @@
 namespace varve::server {
 namespace {
 
-constexpr size_t kMaxCommitBytes = 2 * limits::kMiB;
 // Who asks for offsets waits so long for the transactions that have a say in them.
 constexpr Nanos kLongestWaitForTransactions = 2 * kSecond;
 
@@ -78,9 +77,9 @@ void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsReque
       Admit(context, Rpc::kCommitOffsets, bytes, request.required_features, std::move(reply));
   if (!pending) return;
   absl::Status refused = CheckItemCount(request.offsets.size());
-  if (refused.ok() && bytes > kMaxCommitBytes)
+  if (refused.ok() && bytes > limits::kMaxOffsetCommitBytes)
     refused = MakeError(Reason::REQUEST_TOO_LARGE, "the commit would take ", bytes,
-                        " bytes, more than ", kMaxCommitBytes);
+                        " bytes, more than ", limits::kMaxOffsetCommitBytes);
   if (!refused.ok()) return Refuse(std::move(pending), std::move(refused));
   std::string group = request.group;
   const std::optional<OffsetTransaction> transaction = request.transaction;

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "client/core/redelivery_draw.h"
+#include "common/limits.h"
 
 namespace varve::client {
 namespace {
@@ -336,6 +337,53 @@ TEST_F(ConsumerMemberTest, RecordsWhosePartitionWentAwayAreRemembered) {
   EXPECT_TRUE(member_.HasLostRecords());
   member_.OnTransactionEnd(false);
   EXPECT_FALSE(member_.HasLostRecords());
+}
+
+TEST_F(ConsumerMemberTest, ASeekBackCountsThoughThePartitionIsBeingTaken) {
+  Own({kFirst}, 0);
+  member_.Delivered(kFirst, 10);
+  Answer(2, {});
+  EXPECT_TRUE(member_.Seek(kFirst, StartPosition::Offset(5)));
+  member_.Processed();
+  member_.CommitProcessed();
+  EXPECT_EQ(member_.commits().Next().value().offsets.at(0).offset, 5);
+}
+
+TEST_F(ConsumerMemberTest, WhatTheApplicationCommittedIsNotUndone) {
+  Own({kFirst}, 0);
+  member_.Delivered(kFirst, 10);
+  member_.Commit(member_.DeliveredOffsets(), nullptr);
+  AnswerCommit();
+  member_.CommitProcessed();
+  EXPECT_TRUE(member_.commits().empty());
+}
+
+TEST_F(ConsumerMemberTest, ASeekBackIsCommittedBehindWhatIsUnderWay) {
+  Own({kFirst}, 0);
+  member_.Delivered(kFirst, 10);
+  member_.Commit(member_.DeliveredOffsets(), nullptr);
+  member_.Seek(kFirst, StartPosition::Offset(0));
+  EXPECT_EQ(member_.DeliveredOffsets().size(), 1u);
+}
+
+TEST(CommitQueueTest, WhatNoRequestHoldsGoesInSeveralAndIsAnsweredOnce) {
+  std::vector<PartitionOffset> offsets;
+  for (uint32_t i = 0; i < 25'000; ++i) offsets.push_back({{"t", i}, 1, {}});
+  CommitQueue queue;
+  std::vector<std::string> told;
+  queue.Add(offsets, [&](const Status& status) { told.emplace_back(status.reason()); });
+  size_t sent = 0;
+  while (const auto request = queue.Next()) {
+    EXPECT_LE(request->offsets.size(), limits::kMaxRequestItems);
+    EXPECT_TRUE(told.empty());
+    std::vector<Status> results(request->offsets.size());
+    if (sent == 0) results[0] = Status({.reason = "PARTITION_NOT_HELD", .message = "no"});
+    sent += results.size();
+    queue.OnAnswer(request->number, results);
+    for (const auto& done : queue.TakeDone()) done();
+  }
+  EXPECT_EQ(sent, offsets.size());
+  EXPECT_EQ(told, std::vector<std::string>{"PARTITION_NOT_HELD"});
 }
 
 }  // namespace

@@ -135,7 +135,8 @@ class VARVE_API Consumer {
   void CommitAsync(std::vector<PartitionOffset> offsets, std::function<void(const Status&)> done);
 
   // For partitions of this member; INVALID_REQUEST for others. Nothing from before a seek is
-  // returned after it, and the group's offset follows.
+  // returned after it, and the group's offset follows. Of a partition that is being revoked, an
+  // offset says where the next member begins.
   Status Seek(const TopicPartition& partition, StartPosition to);
   Status Pause(const std::vector<TopicPartition>& partitions);
   Status Resume(const std::vector<TopicPartition>& partitions);
