@@ -152,6 +152,7 @@ Nanos GroupCoordinator::LongestWait(const std::string& group, const std::string&
 void GroupCoordinator::Wait(MemberHeartbeat beat, Nanos max_wait, uint64_t call,
                             MemberAnswer nothing_new, Answer<MemberAnswer> answer) {
   max_wait = std::min(max_wait, LongestWait(beat.group, beat.member));
+  beat.subscription.reset();  // it is heard once more with the news, perhaps behind a later one
   MemberName name{beat.group, beat.member};
   if (auto former = waiting_.extract(name); !former.empty())
     former.mapped().answer(std::move(former.mapped().nothing_new));

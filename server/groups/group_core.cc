@@ -243,7 +243,8 @@ void GroupCore::SetTopics(MonoTime now, std::shared_ptr<const TopicTable> topics
   for (auto& [name, group] : groups_) {
     if (!CheckTopics(group).ok()) continue;
     for (auto& [member, known] : group.members) Resolve(&known);
-    if (SubscribedTopics(group) == group.topics) continue;
+    // A coordinator that has just begun does not know by which topics the targets were made.
+    if (!group.topics.empty() && SubscribedTopics(group) == group.topics) continue;
     Retarget(&group);
     Settle(now, &group);
   }

@@ -188,6 +188,16 @@ TEST_F(GroupCoreTest, NewPartitionsAreAssignedAndThoseOfADeletedTopicTaken) {
   EXPECT_TRUE(a.assigned.empty());
 }
 
+TEST_F(GroupCoreTest, ATopicThatWentWhileNobodyCoordinatedIsTaken) {
+  GroupClient a(host, "a");
+  ASSERT_EQ(a.BeatReason(), Reason::OK);
+  auto none = std::make_shared<TopicTable>();
+  none->revision = host.table->revision + 1;
+  ASSERT_TRUE(host.Failover(none).ok());
+  ASSERT_EQ(a.BeatReason(), Reason::OK);
+  EXPECT_TRUE(a.assigned.empty());
+}
+
 // A coordinator that knows less of the topics than the former one takes nothing away for that.
 TEST_F(GroupCoreTest, ACoordinatorWaitsForTheTopicsThatTheGroupWasAssignedBy) {
   const auto old = host.table;

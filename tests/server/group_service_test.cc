@@ -90,6 +90,22 @@ TEST_F(GroupServiceTest, AHeartbeatWaitsUntilThereIsNews) {
   EXPECT_EQ((*news)->assignment->at(0).partitions.size(), 2u);
 }
 
+TEST_F(GroupServiceTest, AHeartbeatThatWaitedBringsNoFormerSubscriptionBack) {
+  ServiceMember a("a", 1, {"orders"});
+  ASSERT_TRUE(Beat(a).ok());
+  HeartbeatRequest waiting = a.request;
+  waiting.subscription = a.wants;
+  waiting.max_wait = 3 * kSecond;
+  broker.broker().groups().Heartbeat(broker.Context(), waiting, [](const auto&) {});
+  broker.scheduler.RunFor(100 * kMillisecond);
+  a.request.subscription = a.wants;
+  a.request.subscription->topics = {"none"};
+  ASSERT_TRUE(Beat(a).ok());
+  broker.scheduler.RunFor(100 * kMillisecond);
+  ASSERT_TRUE(Beat(a).ok());
+  EXPECT_TRUE(a.assigned.empty());
+}
+
 // Its session timeout is 10 s.
 TEST_F(GroupServiceTest, NobodyWaitsForLongerThanTheSessionAllows) {
   ServiceMember a("a", 1, {"orders"});
