@@ -98,6 +98,7 @@ void ConsumerCore::SendBeat() {
   request->set_epoch(beat.epoch);
   if (beat.epoch == 0) {
     AddSubscription(options_, request.get());
+    request->set_rejoin(beat.membership > 1);
     joining_ = true;
   } else {
     request->set_max_wait_ms(static_cast<uint32_t>(beat_interval_ / kMillisecond));

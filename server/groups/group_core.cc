@@ -62,9 +62,10 @@ absl::Status Fenced(const std::string& group, const std::string& member) {
 }
 
 // A join that was sent long ago does not bring its session back, however many came after it.
-bool IsFormer(const GroupMember& member, uint64_t session) {
+bool IsFormer(const GroupMember& member, const MemberHeartbeat& join) {
+  if (join.rejoin) return join.session != member.session;
   const std::vector<uint64_t>& former = member.former_sessions;
-  return std::find(former.begin(), former.end(), session) != former.end();
+  return std::find(former.begin(), former.end(), join.session) != former.end();
 }
 
 // Whether the coordinator has waited long enough for the member.
@@ -116,7 +117,7 @@ absl::StatusOr<MemberAnswer> GroupCore::Join(const GroupTimes& times, const Memb
     VARVE_RETURN_IF_ERROR(CheckType(beat.group, *group));
     VARVE_RETURN_IF_ERROR(CheckTopics(*group));
     const auto at = group->members.find(beat.member);
-    if (at != group->members.end() && IsFormer(at->second, beat.session))
+    if (at != group->members.end() && IsFormer(at->second, beat))
       return Fenced(beat.group, beat.member);
     if (at == group->members.end() && group->members.size() >= kMaxGroupMembers)
       return MakeError(Reason::OVERLOADED, "group \"", beat.group, "\" has ", kMaxGroupMembers,

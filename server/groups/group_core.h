@@ -43,6 +43,7 @@ struct MemberHeartbeat {
   std::optional<std::set<TopicPartition>> held;  // absent: all that it was assigned
   uint64_t progress = 0;
   std::string client_id;
+  bool rejoin = false;  // of a join: its session was the member before
 };
 struct MemberAnswer {
   GroupEpoch epoch;

@@ -146,6 +146,7 @@ absl::StatusOr<HeartbeatRequest> FromProto(const v1::HeartbeatRequest& in) {
     VARVE_ASSIGN_OR_RETURN(out.held, ReadTopics(in.held().topics()));
   }
   out.progress = in.progress();
+  out.rejoin = in.rejoin();
   out.max_wait = in.max_wait_ms() * kMillisecond;
   out.required_features = FeaturesOf(in.required_features());
   return out;

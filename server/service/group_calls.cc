@@ -59,6 +59,7 @@ void LocalGroupService::Heartbeat(RequestContext context, HeartbeatRequest reque
   beat.subscription = std::move(request.subscription);
   if (request.held) beat.held = HeldOf(parts_.catalogue, *request.held);
   beat.progress = request.progress;
+  beat.rejoin = request.rejoin;
   beat.client_id = std::move(context.client_id);
   const uint64_t call = calls_.fetch_add(1) + 1;
   const bool connected =

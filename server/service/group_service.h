@@ -30,6 +30,7 @@ struct HeartbeatRequest {
   std::optional<std::vector<TopicPartitions>> held;
   uint64_t progress = 0;
   Nanos max_wait = 0;
+  bool rejoin = false;
   std::vector<std::string> required_features;
 };
 struct HeartbeatReply {
