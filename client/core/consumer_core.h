@@ -108,6 +108,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void OnFound(const Search& search, const StartPosition& offset, bool committed);
   // Records below the log start are gone: the partition goes on with the oldest that is left.
   void FindLogStart(const TopicPartition& partition);
+  void NoteLastCommit(const Status& status);
   void Leave();
   void End();
 
@@ -139,6 +140,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   bool beat_wanted_ = false;
   bool closing_ = false;
   bool ended_ = false;
+  Status last_commit_;
   bool late_ = false;  // some commits were not through at the end
 
   // Executor only.

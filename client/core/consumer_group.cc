@@ -142,7 +142,9 @@ void ConsumerCore::OnBeat(uint64_t number, const ConsumerMember::Beat& beat, con
 void ConsumerCore::OnRefused(uint64_t membership, const Status& status) {
   std::lock_guard lock(mutex_);
   const bool over = status.reason() != "UNKNOWN_MEMBER";
+  const bool commits = !member_.commits().empty();
   if (member_.OnLost(membership, status)) {
+    if (commits) NoteLastCommit(status);
     // Partitions of an application that stands still would stand still, too.
     may_join_ = polling_ || has_callback_;
     beat_wanted_ = !over && may_join_;
@@ -227,11 +229,17 @@ void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& req
   }
   std::lock_guard lock(mutex_);
   ++stats_.commits;
+  for (const Status& result : results) NoteLastCommit(result);
   member_.OnCommitted(request.number, results);
   Changed();
 }
 
 // --- The end
+
+// Under the lock. Nobody but Close could tell of an automatic commit that will not be made again.
+void ConsumerCore::NoteLastCommit(const Status& status) {
+  if (closing_ && options_.auto_commit && last_commit_.ok()) last_commit_ = status;
+}
 
 Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
   const auto deadline = std::chrono::steady_clock::now() + timeout;
@@ -253,10 +261,11 @@ Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
   // The executor is late only while a callback blocks it.
   const auto patience = deadline + std::chrono::milliseconds(200);
   const bool in_time = changed_.wait_until(lock, patience, [this] { return ended_; });
-  const bool all_committed = !late_;
+  const bool all_answered = !late_;
+  Status last_commit = last_commit_;
   lock.unlock();
   reader_->Close();
-  if (in_time && all_committed) return {};
+  if (in_time && all_answered) return last_commit;
   return Error(Reason::DEADLINE_EXCEEDED, "not everything was committed within ", timeout.count(),
                " ms");
 }

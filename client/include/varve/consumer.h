@@ -148,7 +148,8 @@ class VARVE_API Consumer {
   [[nodiscard]] ConsumerStats stats() const;
 
   // The records that were returned count as processed; commits, leaves the group, and ends. For at
-  // most `timeout`. The listener is not called. Poll returns SHUTTING_DOWN afterwards.
+  // most `timeout`. The listener is not called. Poll returns SHUTTING_DOWN afterwards. An error
+  // says that the commit was refused or is not through: its records may be delivered again.
   Status Close(std::chrono::milliseconds timeout);
 
  private:
