@@ -143,7 +143,8 @@ class Printer {
 
 // Whether this member is where its partitions ended when they were first asked about. While it does
 // not know yet where some of them begin, it is not.
-bool AtEnds(Admin& admin, const Consumer& consumer, std::map<TopicPartition, int64_t>* ends) {
+bool AtEnds(Admin& admin, const Consumer& consumer, ReadIsolation isolation,
+            std::map<TopicPartition, int64_t>* ends) {
   if (!consumer.settled()) return false;
   const std::vector<PartitionOffset> positions = consumer.assignment();
   std::vector<OffsetQuery> unknown;
@@ -151,7 +152,7 @@ bool AtEnds(Admin& admin, const Consumer& consumer, std::map<TopicPartition, int
     if (!ends->contains(position.partition))
       unknown.push_back({position.partition, StartPosition::End()});
   if (!unknown.empty()) {
-    const Result<std::vector<OffsetAnswer>> answers = admin.ListOffsets(unknown);
+    const Result<std::vector<OffsetAnswer>> answers = admin.ListOffsets(unknown, isolation);
     for (size_t i = 0; answers.ok() && i < answers->size(); ++i)
       if ((*answers)[i].status.ok()) (*ends)[(*answers)[i].partition] = (*answers)[i].offset;
   }
@@ -193,10 +194,14 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
       from.position.kind == StartPosition::Kind::kOffset)
     return UsageError("a group begins at the start, the end or a time, and goes on where it was",
                       "To move it: varve group reset");
+  Admin admin(client);
+  // A member waits for its topic to be made, but not for the end of one that is not there.
+  if (options.exit_at_end) {
+    if (const auto topic = admin.GetTopic(options.topic); !topic.ok()) return topic.status();
+  }
   Result<Consumer> consumer = Consumer::Create(client, MemberOptions(options, from.position));
   if (!consumer.ok()) return consumer.status();
   CatchInterrupts();
-  Admin admin(client);
   std::map<TopicPartition, int64_t> ends;
   std::map<TopicPartition, int64_t> printed;
   const auto commit = [&] {
@@ -211,7 +216,7 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
                          commit();
                          return consumer->Poll(kPollTime);
                        },
-                   .at_stop = [&] { return AtEnds(admin, *consumer, &ends); },
+                   .at_stop = [&] { return AtEnds(admin, *consumer, options.isolation, &ends); },
                    .partitions = [&] { return consumer->assignment().size(); },
                    .printed =
                        [&](const ReadRecord& record) {

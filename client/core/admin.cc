@@ -253,9 +253,9 @@ void Admin::ConfirmClockAsync(Callback<std::string> done) {
 }
 
 void Admin::ListOffsetsAsync(const std::vector<OffsetQuery>& queries,
-                             Callback<std::vector<OffsetAnswer>> done) {
-  client::LookUpOffsets(*core_, queries, ReadIsolation::kCommitted,
-                        core_->options().request_timeout, std::move(done));
+                             Callback<std::vector<OffsetAnswer>> done, ReadIsolation isolation) {
+  client::LookUpOffsets(*core_, queries, isolation, core_->options().request_timeout,
+                        std::move(done));
 }
 
 void Admin::DescribeProducerAsync(const TopicPartition& partition, int64_t producer_id,
@@ -348,8 +348,9 @@ Result<int64_t> Admin::DeleteRecords(const TopicPartition& partition, int64_t be
 Result<std::string> Admin::ConfirmClock() {
   return Await(*core_, *this, &Admin::ConfirmClockAsync);
 }
-Result<std::vector<OffsetAnswer>> Admin::ListOffsets(const std::vector<OffsetQuery>& queries) {
-  return Await(*core_, *this, &Admin::ListOffsetsAsync, queries);
+Result<std::vector<OffsetAnswer>> Admin::ListOffsets(const std::vector<OffsetQuery>& queries,
+                                                     ReadIsolation isolation) {
+  return client::LookUpOffsets(core_, queries, isolation, core_->options().request_timeout);
 }
 Result<ProducerDescription> Admin::DescribeProducer(const TopicPartition& partition,
                                                     int64_t producer_id) {

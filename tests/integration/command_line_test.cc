@@ -137,6 +137,8 @@ TEST_F(Cli, AGroupGoesOnWhereItWasAndWhereItIsReset) {
   };
   EXPECT_EQ(count(), 200);
   EXPECT_EQ(count(), 0);
+  EXPECT_EQ(Varve({"consume", "misspelt", "-g", "readers", "-e"}).exit_code,
+            Varve({"consume", "misspelt", "-e"}).exit_code);
   EXPECT_EQ(Varve({"produce", "shared", "--partition", "1"}, "more\n").exit_code, 0);
   const json lag =
       json::parse(Varve({"group", "lag", "readers", "-o", "json"}).out, nullptr, false);

@@ -156,8 +156,9 @@ class VARVE_API Admin {
   // Why deletion by age was paused by the answering broker, which now trusts its clock; empty when
   // it was not.
   Result<std::string> ConfirmClock();
-  // One answer for each query, in order.
-  Result<std::vector<OffsetAnswer>> ListOffsets(const std::vector<OffsetQuery>& queries);
+  // One answer for each query, in order. The end is that for readers of this isolation.
+  Result<std::vector<OffsetAnswer>> ListOffsets(
+      const std::vector<OffsetQuery>& queries, ReadIsolation isolation = ReadIsolation::kCommitted);
   // Resolves an unknown outcome: the status of a failed delivery names producer_id, first_sequence
   // and last_sequence (Status::Detail). A batch that is not there may still arrive.
   Result<ProducerDescription> DescribeProducer(const TopicPartition& partition,
@@ -224,7 +225,8 @@ class VARVE_API Admin {
   void DeleteRecordsAsync(const TopicPartition& partition, int64_t before, Callback<int64_t> done);
   void ConfirmClockAsync(Callback<std::string> done);
   void ListOffsetsAsync(const std::vector<OffsetQuery>& queries,
-                        Callback<std::vector<OffsetAnswer>> done);
+                        Callback<std::vector<OffsetAnswer>> done,
+                        ReadIsolation isolation = ReadIsolation::kCommitted);
   void DescribeProducerAsync(const TopicPartition& partition, int64_t producer_id,
                              Callback<ProducerDescription> done);
   void GetFeaturesAsync(Callback<Features> done);
