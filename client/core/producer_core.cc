@@ -92,15 +92,14 @@ Status ProducerCore::Send(const ProducerRecord& record, DeliveryCallback callbac
   ++outstanding_;  // before the sender may report it
   ProducerTopic::Added added =
       topic->Add(record, now, now + delivery_timeout_, bytes, callback, options_.batch_bytes);
+  if (added.resolve) Post([topic](ProducerCore& self) { self.ResolveTopic(*topic, 0); });
   if (!added.status.ok()) {
     budget_.Release(bytes);
     Finished(1, 0, false);
     return added.status;
   }
   ++accepted_;
-  if (added.resolve) {
-    Post([topic](ProducerCore& self) { self.ResolveTopic(*topic, 0); });
-  } else if (added.wake != nullptr) {
+  if (added.wake != nullptr) {
     Post([partition = added.wake](ProducerCore& self) { self.Dispatch(*partition); });
   }
   return {};

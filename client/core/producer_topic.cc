@@ -25,6 +25,7 @@ WaitingRecord WaitingRecord::Copy(const ProducerRecord& record) {
 ProducerPartition* ProducerTopic::Choose(std::optional<uint32_t> partition,
                                          const std::optional<std::string_view>& key,
                                          Status* status) {
+  std::shared_lock lock(partitions_mutex_);
   const auto count = static_cast<uint32_t>(partitions_.size());
   if (partition) {
     if (*partition < count) return partitions_[*partition].get();
@@ -59,10 +60,14 @@ ProducerTopic::Added ProducerTopic::Add(const ProducerRecord& record, MonoTime n
   }
   Added added;
   ProducerPartition* partition = Choose(record.partition, record.key, &added.status);
+  // Who names a partition that is not known here may know better.
+  const Nanos interval = partition == nullptr ? 100 * kMillisecond : kResolveInterval;
+  added.resolve = now - resolved_at_.load() >= interval;
+  if (added.resolve) resolved_at_ = now;
   if (partition == nullptr) return added;
   auto [status, wake] = partition->queue.Append(record, now, charged, callback);
   if (status.ok() && !record.partition && !record.key) CountSticky(charged, batch_bytes);
-  return {std::move(status), wake ? partition : nullptr, false};
+  return {std::move(status), wake ? partition : nullptr, added.resolve};
 }
 
 const std::vector<std::unique_ptr<ProducerPartition>>& ProducerTopic::partitions() const {
@@ -76,8 +81,10 @@ std::vector<ProducerPartition*> ProducerTopic::Resolve(uint32_t partitions,
                                                        std::vector<Refused>* refused) {
   std::lock_guard lock(mutex_);
   std::vector<ProducerPartition*> wake;
-  if (resolved_ || closed_) return wake;
-  for (uint32_t i = 0; i < partitions; ++i) {
+  if (closed_) return wake;
+  resolved_at_ = now;
+  for (auto i = static_cast<uint32_t>(partitions_.size()); i < partitions; ++i) {
+    std::lock_guard growing(partitions_mutex_);
     partitions_.push_back(std::make_unique<ProducerPartition>(*this, i, limits, window_));
   }
   for (WaitingRecord& waiting : waiting_) {

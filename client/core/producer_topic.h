@@ -8,6 +8,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <shared_mutex>
 #include <string>
 #include <vector>
 
@@ -63,8 +64,11 @@ class ProducerTopic {
   struct Added {
     Status status;
     ProducerPartition* wake = nullptr;  // the sender must look at it
-    bool resolve = false;               // the sender must resolve this topic
+    bool resolve = false;               // the sender must resolve this topic, perhaps again
   };
+
+  // While records come, the number of partitions is asked for so often.
+  static constexpr Nanos kResolveInterval = 10 * kSecond;
 
   ProducerTopic(std::string name, uint32_t first_sticky, const PartitionWindow::Options& window)
       : name_(std::move(name)), window_(window), sticky_(first_sticky) {}
@@ -72,7 +76,7 @@ class ProducerTopic {
   [[nodiscard]] const std::string& name() const { return name_; }
   Added Add(const ProducerRecord& record, MonoTime now, MonoTime deadline, size_t charged,
             DeliveryCallback& callback, size_t batch_bytes);
-  // The partitions, once known; they never change afterwards.
+  // Executor: the partitions, once known. Resolve may add some; none goes or moves.
   [[nodiscard]] const std::vector<std::unique_ptr<ProducerPartition>>& partitions() const;
 
   // Executor: the number of partitions is known. Moves the waiting records into their queues and
@@ -104,7 +108,10 @@ class ProducerTopic {
   const std::string name_;
   const PartitionWindow::Options window_;
   std::atomic<bool> resolved_{false};
-  std::vector<std::unique_ptr<ProducerPartition>> partitions_;  // constant once resolved_
+  std::atomic<MonoTime> resolved_at_;  // or asked to be
+  std::shared_mutex
+      partitions_mutex_;  // behind mutex_; the executor, who alone writes, reads without
+  std::vector<std::unique_ptr<ProducerPartition>> partitions_;
   std::atomic<uint32_t> sticky_;
   std::atomic<size_t> sticky_bytes_{0};
   std::mutex mutex_;  // the rest, and becoming resolved

@@ -101,6 +101,10 @@ void LocalProduceSession::Append(uint64_t request_id, uint32_t handle, Partition
   const auto at = topics_.find(handle);
   if (at == topics_.end())
     return Refuse(slot, MakeError(Reason::INVALID_REQUEST, "handle ", handle, " was not opened"));
+  // It may have more partitions by now, or other settings. Another topic of its name is not meant.
+  if (TopicRef now = parts_.catalogue.Find(at->second.topic->name);
+      now && now->id == at->second.topic->id)
+    at->second.topic = std::move(now);
   const TopicEntry& topic = *at->second.topic;
   if (absl::Status unknown = CheckPartition(topic, partition); !unknown.ok())
     return Refuse(slot, std::move(unknown));

@@ -87,5 +87,20 @@ TEST_F(ProducerTopicTest, WaitingRecordsExpire) {
   EXPECT_TRUE(Add({.topic = "t", .value = "c"}).resolve) << "asks again";
 }
 
+TEST_F(ProducerTopicTest, ATopicInUseIsResolvedAgainAndOnlyGrows) {
+  Resolve(2);
+  EXPECT_FALSE(Add({.topic = "t", .partition = 1}).resolve);
+  const MonoTime later = MonoTime{1} + ProducerTopic::kResolveInterval;
+  DeliveryCallback none;
+  for (const bool first : {true, false})
+    EXPECT_EQ(
+        topic_.Add({.topic = "t", .partition = 1}, later, later, 10, none, kBatchBytes).resolve,
+        first);
+  Resolve(4);
+  Resolve(2);  // says a broker that is behind
+  EXPECT_EQ(topic_.partitions().size(), 4u);
+  EXPECT_EQ(RecordsIn(1), 3u);
+}
+
 }  // namespace
 }  // namespace varve::client

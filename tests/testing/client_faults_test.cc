@@ -173,5 +173,69 @@ TEST(ClientFaults, AListenerThatHangsLosesItsPartitions) {
   ExpectItsPartitionGoesOnWithoutIt(/*hangs_in_listener=*/true);
 }
 
+TEST(ClientFaults, CloseSaysThatTheLastCommitWasRefused) {
+  TestCluster cluster = Started();
+  const Client client = ClientOf(cluster);
+  CreateTopic(client, "t", 1);
+  ExpectOk(Producer::Create(client)->SendSync({.topic = "t", .value = "a"}).status());
+  for (const char* reason : {"UNKNOWN_MEMBER", "REQUEST_TOO_LARGE"}) {
+    Consumer consumer = *Consumer::Create(client, {.group = reason, .topics = {"t"}});
+    ASSERT_TRUE(PollUntil(consumer, [](const auto& got) { return got.ok() && !got->empty(); }));
+    ExpectOk(cluster.FailAnswers("CommitOffsets", 1, reason));
+    EXPECT_EQ(consumer.Close(kPatience).reason(), reason);
+  }
+}
+
+TEST(ClientFaults, AStaticMemberThatWakesUpLeavesItsSuccessorAlone) {
+  const TestCluster cluster = Started();
+  const Client client = ClientOf(cluster);
+  CreateTopic(client, "t", 1);
+  const ConsumerOptions options{.group = "g", .topics = {"t"}, .member = "m"};
+  ConsumerOptions hasty = options;
+  hasty.session_timeout = hasty.progress_timeout = milliseconds(1'000);
+  Consumer former = *Consumer::Create(client, hasty);
+  ASSERT_TRUE(PollUntil(former, [&](const auto&) { return !former.assignment().empty(); }));
+  ASSERT_TRUE(WaitUntil([&] { return former.assignment().empty(); }, kPatience));
+  Consumer next = *Consumer::Create(client, options);
+  ASSERT_TRUE(PollUntil(next, [&](const auto&) { return !next.assignment().empty(); }));
+  EXPECT_TRUE(
+      PollUntil(former, [](const auto& got) { return got.status().reason() == "MEMBER_FENCED"; }));
+  EXPECT_EQ(next.assignment().size(), 1u);
+}
+
+// Two topics of one partition: by ranges the first member gets both.
+TEST(ClientFaults, MembersChooseTheAssignor) {
+  const TestCluster cluster = Started();
+  const Client client = ClientOf(cluster);
+  CreateTopic(client, "t", 1);
+  CreateTopic(client, "u", 1);
+  for (const bool range : {true, false}) {
+    ConsumerOptions options{
+        .group = range ? "range" : "uniform", .topics = {"t", "u"}, .member = "b"};
+    options.assignor = range ? GroupAssignor::kRange : GroupAssignor::kUniform;
+    Consumer last = *Consumer::Create(client, options);
+    ASSERT_TRUE(PollUntil(last, [&](const auto&) { return last.assignment().size() == 2; }));
+    options.member = "a";
+    Consumer first = *Consumer::Create(client, options);
+    EXPECT_TRUE(PollUntil(first, [&](const auto&) {
+      return last.Poll(milliseconds(0)).ok() && first.assignment().size() == (range ? 2 : 1) &&
+             last.assignment().size() == (range ? 0 : 1);
+    })) << options.group;
+  }
+}
+
+TEST(ClientFaults, AProducerAtWorkGetsToNewPartitions) {
+  const TestCluster cluster = Started();
+  const Client client = ClientOf(cluster);
+  CreateTopic(client, "t", 1);
+  Producer producer = *Producer::Create(client);
+  ExpectOk(producer.SendSync({.topic = "t", .value = "a"}).status());
+  ExpectOk(Admin(client).AddPartitions("t", 2).status());
+  EXPECT_TRUE(WaitUntil(
+      [&] { return producer.SendSync({.topic = "t", .partition = 1, .value = "b"}).ok(); },
+      kPatience));
+  EXPECT_EQ(ValuesOf(client, "t"), (std::vector<std::string>{"a", "b"}));
+}
+
 }  // namespace
 }  // namespace varve::testing
