@@ -97,8 +97,10 @@ void Partition::ReviewCompaction() {
       !state.current())
     return ArmCompaction();
   options.transactions = VerdictsIn(state.items());
-  options.now = log_->ends().front().append_time;
-  options.newest = options.now - policy_.min_compaction_lag_ms;
+  const WallTime newest = log_->ends().front().append_time;
+  options.now = std::min(newest, clock_.Wall());  // docs/design/ages.md
+  options.newest =
+      policy_.min_compaction_lag_ms == 0 ? newest : options.now - policy_.min_compaction_lag_ms;
   options.delete_retention_ms = policy_.delete_retention_ms;
   // Where retention trims, too, segments begin at the same entries on all replicas.
   options.segment_bytes = policy_.retains_all ? policy_.segment_bytes : 0;

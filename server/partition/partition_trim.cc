@@ -88,11 +88,11 @@ void Partition::SetPolicy(const LogPolicy& policy) {
   ReviewRetention();
 }
 
-// Age counts from the append time that the decision's own entry will get.
+// The end of the log is no clock: docs/design/ages.md.
 void Partition::ReviewRetention() {
   if (!serving()) return;
   ages_count_ = clock_watch_.Check().empty();
-  const WallTime now = std::max(log_->end().append_time, clock_watch_.stamp_clock().Wall());
+  const WallTime now = clock_watch_.stamp_clock().Wall();
   const bool rolls = appender_.segment_under_way();
   if (!rolls && RollIsDue(now)) return appender_.WantSegment();  // reviewed again when it begins
   if (!retention_trim_ && !rolls) {

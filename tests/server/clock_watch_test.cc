@@ -173,7 +173,9 @@ class ClockClusterTest : public ::testing::Test {
   int64_t NewestAhead() {
     WallTime newest;
     for (size_t i = 0; i < 3; ++i)
-      newest = std::max(newest, cluster.node(i).broker().directory().newest_append_time());
+      cluster.OnReplica(
+          i, *cluster.node(i).broker().catalogue().FindGroup("t", {}),
+          [&](Partition* replica) { newest = std::max(newest, replica->log().end().append_time); });
     return newest - cluster.scheduler.clock().Wall();
   }
 
@@ -256,6 +258,20 @@ TEST_F(ClockClusterTest, WhenAllClocksAgreeTheRetentionRuns) {
     EXPECT_GE(partition->bounds().log_start, Offset{24});
     EXPECT_LE(partition->bounds().log_start, Offset{30});
   });
+}
+
+// Two brokers have no median: the wrong time gets into the log, and stays its newest.
+TEST_F(ClockClusterTest, ARecordFromTheFutureMakesNoOtherOneOld) {
+  SimNode& away = cluster.node((leader + 1) % 3);
+  away.Crash();
+  cluster.scheduler.RunFor(5 * kSecond);
+  cluster.node(leader).StepWall(30 * kDayMs);
+  ASSERT_TRUE(ProduceAt(leader).ok());
+  away.Start();
+  ASSERT_TRUE(cluster.AwaitReady());
+  cluster.scheduler.RunFor(20 * kSecond);
+  EXPECT_GT(NewestAhead(), 29 * kDayMs);
+  ExpectEverythingIsThere(31);
 }
 
 }  // namespace
