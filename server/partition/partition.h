@@ -286,7 +286,7 @@ class Partition final : private raft::GroupListener {
   void NoteClosedSegments();
   void ArmCompaction();
   void ReviewCompaction();
-  void FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report);
+  void FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report, bool rewrote);
   // partition_trim.cc
   raft::ProposalId ProposeTrim(Offset log_start);
   void ApplyTrims(Index committed);

@@ -107,12 +107,15 @@ void Partition::ReviewCompaction() {
   options.bytes_per_second = kBytesPerSecond;
   if (metrics_ != nullptr) options.bytes_read = metrics_->compaction_bytes_read;
   compacting_ = true;
-  log_->Compact(options, [self = self_](absl::StatusOr<storage::CompactionReport> report) {
-    if (*self != nullptr) (*self)->FinishCompaction(report);
+  log_->Compact(options, [self = self_, through = options.through,
+                          before = log_->Edition(options.through)](const auto& report) {
+    if (*self != nullptr)
+      (*self)->FinishCompaction(report, (*self)->log_->Edition(through) != before);
   });
 }
 
-void Partition::FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report) {
+void Partition::FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report,
+                                 bool rewrote) {
   compacting_ = false;
   if (stopped_) return;
   if (metrics_ != nullptr) {
@@ -121,7 +124,8 @@ void Partition::FinishCompaction(const absl::StatusOr<storage::CompactionReport>
   }
   // What was offered to followers may not be there any more as it was: it is offered anew.
   for (const auto& [follower, progress] : raft_->core().followers())
-    if (progress.state == raft::ProgressState::kInstall) raft_->Give(raft::InstallFailed{follower});
+    if (rewrote && progress.state == raft::ProgressState::kInstall)
+      raft_->Give(raft::InstallFailed{follower});
   if (report.ok() && report->more) compaction_wait_ = 0;
   if (!report.ok() || report->through < closed_told_) ArmCompaction();
 }

@@ -17,15 +17,17 @@ constexpr char kTopic[] = "t";
 
 class CompactedTopicTest : public ::testing::Test {
  protected:
-  void Start(size_t brokers) {
-    cluster.emplace(7, brokers);
+  void Start(size_t brokers, const SimNodeOptions& options = {}, const char* lag_ms = "0") {
+    cluster.emplace(7, brokers, options);
     ASSERT_TRUE(cluster->AwaitReady());
     CreateTopicRequest request;
     request.name = kTopic;
     request.partitions = 1;
     request.replication_factor = static_cast<uint32_t>(brokers);
-    request.settings = {
-        {"cleanup.policy", "compact"}, {"segment.bytes", "65536"}, {"delete.retention.ms", "1000"}};
+    request.settings = {{"cleanup.policy", "compact"},
+                        {"segment.bytes", "65536"},
+                        {"delete.retention.ms", "1000"},
+                        {"min.compaction.lag.ms", lag_ms}};
     const auto created =
         cluster->Ask(*cluster->Controller(), &BrokerService::CreateTopic, std::move(request));
     ASSERT_TRUE(created.ok()) << created.status();
@@ -241,6 +243,27 @@ TEST(CleanupPolicy, IsGivenInWords) {
   const absl::Status unknown = SetTopicSetting("cleanup.policy", "keep", &config);
   EXPECT_EQ(ReasonOf(unknown), Reason::INVALID_CONFIG);
   EXPECT_NE(MessageOf(unknown).find("\"compact\""), std::string::npos) << unknown;
+}
+
+// Each segment that is closed brings a pass, which finds all of them too young.
+TEST_F(CompactedTopicTest, PassesThatChangeNothingLetAnInstallGoOn) {
+  ASSERT_NO_FATAL_FAILURE(Start(3, {.recovery_rate = 256 << 10}, "86400000"));
+  ASSERT_NO_FATAL_FAILURE(PutMany(200));
+  cluster->scheduler.RunFor(10 * kSecond);
+  const size_t wiped = (*cluster->LeaderOf(kTopic, 0) + 1) % 3;
+  cluster->node(wiped).Crash();
+  cluster->node(wiped).Wipe();
+  cluster->node(wiped).Start();
+  ASSERT_TRUE(cluster->AwaitReady());
+  bool installed = false;
+  for (int i = 0; i < 25 && !installed; ++i) {
+    ASSERT_NO_FATAL_FAILURE(PutMany(4));
+    cluster->scheduler.RunFor(2 * kSecond);
+    cluster->OnReplica(wiped, group, [&](Partition* replica) {
+      installed = replica != nullptr && replica->log().end().next_offset > Offset{800};
+    });
+  }
+  EXPECT_TRUE(installed);
 }
 
 }  // namespace
