@@ -95,8 +95,7 @@ void Partition::Stop() {
     shard_.Post([done = std::move(read.done), stopping]() mutable { done(stopping); });
   for (auto& [id, done] : std::exchange(lookups_, {}))
     shard_.Post([done = std::move(done), stopping]() mutable { done(stopping); });
-  for (auto& [id, doubt] : std::exchange(doubts_, {}))
-    shard_.Post([done = std::move(doubt.done), stopping]() mutable { done(stopping); });
+  for (auto& [id, done] : std::exchange(barriers_, {})) TellConfirmed(std::move(done), stopping);
   WakeAllReaders();
   WakeLeaderWaiters();
 }

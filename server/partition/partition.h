@@ -99,6 +99,7 @@ class Partition final : private raft::GroupListener {
   using TimeDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<storage::TimeLookup>>)>;
   using BoundsDone = absl::AnyInvocable<void(absl::StatusOr<LogBounds>)>;
   using TrimDone = absl::AnyInvocable<void(absl::StatusOr<Offset>)>;
+  using ConfirmDone = absl::AnyInvocable<void(absl::Status)>;
   using WaiterId = uint64_t;
 
   Partition(PartitionOptions options, std::unique_ptr<storage::PartitionLog> log, Executor& shard,
@@ -161,6 +162,9 @@ class Partition final : private raft::GroupListener {
   // LOG_DIVERGED where the log has not what was read before `from`; "divergent_offset" of its
   // details, if that is known, is the first record that is another one.
   void Read(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done);
+  // Asks a majority whether this replica still leads. With OK it exists, and its bounds cover all
+  // that was acknowledged before the call; else WhyNotServing.
+  void ConfirmLeading(ConfirmDone done);
   // The bounds as readers may rely on them: with kReadCommitted once all that is committed is known
   // of transactions. WhyNotServing when this replica does not lead, or no longer.
   void FindBounds(Isolation isolation, BoundsDone done);
@@ -309,7 +313,9 @@ class Partition final : private raft::GroupListener {
   void WakeAllReaders();
   absl::Status CheckReadable(const ReadPoint& point) const;
   absl::Status CheckHistory(const ReadPoint& point) const;
-  void AskWhetherLeading(const ReadPoint& point, ReadDone done);
+  [[nodiscard]] bool IsBehind(const ReadPoint& point) const;
+  void ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done);
+  void TellConfirmed(ConfirmDone done, absl::Status status);
   absl::Status CheckServing() const;
 
   const PartitionOptions options_;
@@ -363,12 +369,7 @@ class Partition final : private raft::GroupListener {
     ReadDone done;
   };
   std::map<uint64_t, PendingRead> reads_;
-  // Readers who come from a later leader.
-  struct Doubt {
-    ReadPoint point;
-    ReadDone done;
-  };
-  std::map<raft::ReadId, Doubt> doubts_;
+  std::map<raft::ReadId, ConfirmDone> barriers_;
   std::vector<Task> state_readers_;  // ask again when more of the derived state is known
   std::map<uint64_t, TimeDone> lookups_;
   uint64_t last_read_ = 0;

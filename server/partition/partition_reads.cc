@@ -52,26 +52,44 @@ absl::Status Partition::CheckHistory(const ReadPoint& point) const {
   return why;
 }
 
-// A reader comes from a later leader. Either this replica leads no more, and has not heard of it
-// yet; or no majority knows of that leader.
-void Partition::AskWhetherLeading(const ReadPoint& point, ReadDone done) {
+void Partition::ConfirmLeading(ConfirmDone done) {
+  if (!serving()) return TellConfirmed(std::move(done), CheckServing());
   const raft::ReadId barrier{++last_read_};
-  doubts_.emplace(barrier, Doubt{point, std::move(done)});
+  barriers_.emplace(barrier, std::move(done));
   raft_->Give(raft::ReadBarrier{barrier});
 }
 
 void Partition::OnRead(const raft::ReadResult& read) {
-  auto node = doubts_.extract(read.id);
+  auto node = barriers_.extract(read.id);
   if (node.empty()) return;
-  const ReadPoint& point = node.mapped().point;
-  absl::Status why = read.index
-                         ? MakeError(Reason::LOG_DIVERGED, "records up to offset ", point.offset,
-                                     " were read under leader epoch ", point.leader_epoch,
-                                     ", and this log has not got beyond ", leader_epoch(),
-                                     ": the cluster was set back, or the topic was created anew")
-                         : WhyNotServing();
-  shard_.Post(
-      [done = std::move(node.mapped().done), why = std::move(why)]() mutable { done(why); });
+  TellConfirmed(std::move(node.mapped()), read.index ? absl::OkStatus() : WhyNotServing());
+}
+
+void Partition::TellConfirmed(ConfirmDone done, absl::Status status) {
+  shard_.Post([self = self_, done = std::move(done), status = std::move(status)]() mutable {
+    done(*self == nullptr ? MakeError(Reason::SHUTTING_DOWN, "the broker is stopping") : status);
+  });
+}
+
+bool Partition::IsBehind(const ReadPoint& point) const {
+  return serving() &&
+         (point.leader_epoch > leader_epoch() || point.offset > bounds().high_watermark);
+}
+
+// A reader knows more than this leader. Either it leads no more, and has not heard of it yet; or
+// the reader is wrong.
+void Partition::ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation isolation,
+                              ReadDone done) {
+  ConfirmLeading([this, from, max_bytes, isolation,
+                  done = std::move(done)](const absl::Status& leads) mutable {
+    if (!leads.ok()) return done(leads);
+    if (!IsBehind(from)) return Read(from, max_bytes, isolation, std::move(done));
+    if (from.leader_epoch <= leader_epoch()) return done(CheckReadable(from));
+    done(MakeError(Reason::LOG_DIVERGED, "records up to offset ", from.offset,
+                   " were read under leader epoch ", from.leader_epoch,
+                   ", and this log has not got beyond ", leader_epoch(),
+                   ": the cluster was set back, or the topic was created anew"));
+  });
 }
 
 // A suspect replica that is alone shows what it knows to be committed.
@@ -96,8 +114,7 @@ absl::StatusOr<bool> Partition::KnowsEnough(Isolation isolation) {
 
 void Partition::Read(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done) {
   VARVE_CHECK(stopped_ || shard_.InExecutor());
-  if (!stopped_ && serving() && from.leader_epoch > leader_epoch())
-    return AskWhetherLeading(from, std::move(done));
+  if (IsBehind(from)) return ReadIfLeading(from, max_bytes, isolation, std::move(done));
   const absl::Status readable = CheckReadable(from);
   const absl::StatusOr<bool> known = readable.ok() ? KnowsEnough(isolation) : readable;
   if (!known.ok())

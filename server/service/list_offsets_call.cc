@@ -46,16 +46,16 @@ void ListOne(Partition& partition, const Position& position, Isolation isolation
              absl::AnyInvocable<void(ListOffsetsResult)> done) {
   ListOffsetsResult result;
   result.leader_epoch = partition.leader_epoch();
-  ResolvePosition(partition, position, isolation,
-                  [result = std::move(result),
-                   done = std::move(done)](absl::StatusOr<ResolvedOffset> found) mutable {
-                    result.status = found.status();
-                    if (found.ok()) {
-                      result.offset = found->offset;
-                      result.append_time = found->append_time;
-                    }
-                    done(std::move(result));
-                  });
+  ResolveCurrentPosition(partition, position, isolation,
+                         [result = std::move(result),
+                          done = std::move(done)](absl::StatusOr<ResolvedOffset> found) mutable {
+                           result.status = found.status();
+                           if (found.ok()) {
+                             result.offset = found->offset;
+                             result.append_time = found->append_time;
+                           }
+                           done(std::move(result));
+                         });
 }
 
 }  // namespace
@@ -77,6 +77,19 @@ void ResolvePosition(Partition& partition, const Position& position, Isolation i
       end ? isolation : Isolation::kReadUncommitted,
       [position, isolation, done = std::move(done)](absl::StatusOr<LogBounds> bounds) mutable {
         done(bounds.ok() ? Locate(position, isolation, *bounds) : bounds.status());
+      });
+}
+
+void ResolveCurrentPosition(Partition& partition, const Position& position, Isolation isolation,
+                            absl::AnyInvocable<void(absl::StatusOr<ResolvedOffset>)> done) {
+  // What is committed is so under every leader.
+  const auto* offset = std::get_if<Offset>(&position);
+  if (offset != nullptr && *offset <= partition.bounds().high_watermark)
+    return ResolvePosition(partition, position, isolation, std::move(done));
+  partition.ConfirmLeading(
+      [&partition, position, isolation, done = std::move(done)](const absl::Status& leads) mutable {
+        if (!leads.ok()) return done(leads);
+        ResolvePosition(partition, position, isolation, std::move(done));
       });
 }
 

@@ -138,6 +138,9 @@ struct ResolvedOffset {
 };
 void ResolvePosition(Partition& partition, const Position& position, Isolation isolation,
                      absl::AnyInvocable<void(absl::StatusOr<ResolvedOffset>)> done);
+// The same for who relies on it: never the answer of a leader that others have replaced.
+void ResolveCurrentPosition(Partition& partition, const Position& position, Isolation isolation,
+                            absl::AnyInvocable<void(absl::StatusOr<ResolvedOffset>)> done);
 
 }  // namespace varve::server
 

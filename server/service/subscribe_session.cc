@@ -210,7 +210,7 @@ void LocalSubscribeSession::Shared::Resolve(Ticket ticket, GroupId group, Positi
     };
     const auto* offset = std::get_if<Offset>(&position);
     if (offset == nullptr || leader_epoch == Term{})
-      return ResolvePosition(*partition, position, self->isolation_, open);
+      return ResolveCurrentPosition(*partition, position, self->isolation_, open);
     // Reads nothing, but sees whether reading may go on from there.
     partition->Read({*offset, leader_epoch}, 0, Isolation::kReadUncommitted,
                     [open](absl::StatusOr<ReadOutcome> at) {

@@ -133,5 +133,25 @@ TEST_F(LogDivergenceTest, ALaterLeaderIsBelievedUntilAMajorityKnowsOfNone) {
   EXPECT_TRUE(InfoOf(ReasonOf(alone)).retryable) << alone;
 }
 
+TEST_F(LogDivergenceTest, AFormerLeaderThatThawsDoesNotSayWhereTheLogEnds) {
+  for (const bool by_fetch : {false, true}) {
+    const size_t former = *cluster.LeaderOf("t", 0);
+    cluster.node(former).Freeze();
+    cluster.Isolate(former);
+    cluster.scheduler.RunFor(4 * kSecond);
+    const auto appended = cluster.Append("t", 0, "unknown to it");
+    ASSERT_TRUE(appended.ok()) << appended.status();
+    cluster.node(former).Thaw();
+    ListOffsetsRequest end;
+    end.items.push_back({"t", PartitionId(0), EndPosition{}});
+    const absl::Status said =
+        by_fetch ? ReadFrom({appended->base_offset + 1, {}}, former).status
+                 : cluster.Ask(former, &BrokerService::ListOffsets, end)->results.at(0).status;
+    EXPECT_TRUE(!said.ok() && InfoOf(ReasonOf(said)).retryable) << said;
+    cluster.network.Heal();
+    cluster.scheduler.RunFor(5 * kSecond);
+  }
+}
+
 }  // namespace
 }  // namespace varve::server

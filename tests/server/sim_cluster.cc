@@ -379,7 +379,7 @@ void SimCluster::OnReplica(size_t i, GroupId group, std::function<void(Partition
 
 std::optional<size_t> SimCluster::LeaderOf(const std::string& topic, uint32_t partition) {
   for (size_t i = 0; i < nodes_.size(); ++i) {
-    if (!nodes_[i]->ready()) continue;
+    if (!nodes_[i]->ready() || nodes_[i]->frozen()) continue;
     const auto group = nodes_[i]->broker().catalogue().FindGroup(topic, PartitionId(partition));
     if (!group.ok()) continue;
     std::optional<bool> serving;
