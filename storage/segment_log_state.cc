@@ -4,6 +4,8 @@
 
 #include "common/check.h"
 #include "common/error.h"
+#include "common/limits.h"
+#include "storage/format/file_header.h"
 #include "storage/segment_log.h"
 #include "storage/segment_names.h"
 #include "storage/state_files.h"
@@ -32,6 +34,12 @@ absl::Status SaveBlocking(const SegmentContext& context, SegmentWriter& writer,
   for (const SavedState& old : surplus)
     (void)context.files.RemoveFile(JoinPath(replica.directory, StateFileName(old)));
   return absl::OkStatus();
+}
+
+// Trims wait for the state of a segment start, and a full disk waits for trims.
+bool DrawForState(SpaceReserve& reserve, const DirtyBudget& budget, size_t state_bytes) {
+  const uint64_t bytes = kFileHeaderBytes + state_bytes + 2 * limits::kBlockBytes;  // and its name
+  return reserve.Admit(SpaceClass::kSystem, budget.used() + bytes).ok() && reserve.Draw(bytes).ok();
 }
 
 // On the reader's executor: the newest one that verifies.
@@ -77,10 +85,13 @@ void SegmentLog::SaveState(const StatePosition& at, std::string state, Done done
     why = MakeError(Reason::INTERNAL, "group ", files_->group, ": the log holds no entry ",
                     at.index, " of term ", at.term, " whose state could be saved");
   if (!why.ok()) return Refuse(std::move(done), std::move(why));
-  parts_.writer->RunOnSyncer([context = parts_.context, writer = parts_.writer, files = files_,
+  parts_.writer->RunOnSyncer([context = parts_.context, writer = parts_.writer,
+                              reserve = parts_.reserve, budget = parts_.budget, files = files_,
                               &shard = shard_, self = self_, name = SavedState{at.index, at.term},
                               state = std::move(state), done = std::move(done)]() mutable {
     absl::Status status = SaveBlocking(context, *writer, *files, name, state);
+    while (ReasonOf(status) == Reason::NO_SPACE && DrawForState(*reserve, *budget, state.size()))
+      status = SaveBlocking(context, *writer, *files, name, state);
     shard.Post([self, done = std::move(done), status = std::move(status)]() mutable {
       if (*self != nullptr) done(std::move(status));
     });

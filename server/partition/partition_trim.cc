@@ -49,8 +49,10 @@ void Partition::ReplyTrim(TrimDone done, absl::StatusOr<Offset> outcome) {
 }
 
 void Partition::FinishTrim(TrimDone done, const raft::ProposalResult& result) {
-  if (std::holds_alternative<raft::ProposalCommitted>(result.result))
+  if (std::holds_alternative<raft::ProposalCommitted>(result.result)) {
+    ReviewRetention();
     return ReplyTrim(std::move(done), log_->start().offset);
+  }
   if (const auto* refused = std::get_if<raft::ProposalRefused>(&result.result))
     return ReplyTrim(std::move(done),
                      MakeError(refused->reason, "partition group ", options_.group,
@@ -107,7 +109,8 @@ bool Partition::RollIsDue(WallTime now) const {
   const std::vector<storage::SegmentSpan> segments = log_->Segments();
   if (segments.empty()) return false;
   const storage::SegmentSpan& active = segments.back();
-  if (log_->end().next_offset <= std::max(active.base_offset, log_->start().offset)) return false;
+  if (log_->end().next_offset <= active.base_offset) return false;
+  if (log_->end().next_offset <= log_->start().offset) return true;  // so that its file can go
   if (policy_.segment_ms != kUnbounded && now - active.begin_time >= policy_.segment_ms)
     return true;
   return ages_count_ && policy_.retention_ms != kUnbounded &&

@@ -94,7 +94,9 @@ void StateKeeper::OnLoaded(absl::StatusOr<std::optional<storage::LoadedState>> l
   reading_ = false;
   began_at_ = save.name.index;
   unsaved_bytes_ = 0;
+  RaiseFloor(began_at_);
   Pump();
+  if (current()) changed_();  // also when nothing lay behind it
 }
 
 // Compacted entries do not say any more who produced them. A segment is compacted when the state of
@@ -239,9 +241,9 @@ void StateKeeper::NoteSegmentStart(Index index) {
   RaiseFloor(index);
 }
 
-void StateKeeper::RaiseFloor(Index segment_start) {
-  if (segment_start <= floor_) return;
-  floor_ = segment_start;
+void StateKeeper::RaiseFloor(Index saved) {
+  if (saved <= floor_) return;
+  floor_ = saved;
   log_.SetTrimFloor(floor_);
 }
 

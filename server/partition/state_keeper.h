@@ -75,7 +75,7 @@ class StateKeeper {
   bool Fold(const std::vector<Entry>& entries);
   absl::Status Compare(const Entry& segment_start);
   void NoteSegmentStart(Index index);
-  void RaiseFloor(Index segment_start);
+  void RaiseFloor(Index saved);
   void QueueSave(bool segment_start);
 
   const GroupId group_;
@@ -92,7 +92,7 @@ class StateKeeper {
   Index differed_at_;  // segment start that made it begin again
   // Up to here the log is folded without what came before its start: segment starts state more.
   std::optional<Index> unstated_until_;
-  Index floor_;  // newest segment start whose state is durable
+  Index floor_;  // newest segment start whose state is durable, or the save that was loaded
   uint64_t unsaved_bytes_ = 0;
   std::vector<Save> saves_;  // that wait; at most one of each kind
   bool saving_ = false;

@@ -43,7 +43,8 @@ varve_test(one_broker_test
 varve_test(cluster_test
   SOURCES broker_addresses_test.cc clock_watch_test.cc cluster_disks_test.cc cluster_test.cc compacted_topic_test.cc
     conditions_test.cc damaged_directory_test.cc full_disks_test.cc idempotence_test.cc
-    log_divergence_test.cc majority_lost_test.cc metadata_compaction_test.cc recovery_pace_test.cc replica_move_test.cc
+    log_divergence_test.cc log_upkeep_test.cc majority_lost_test.cc metadata_compaction_test.cc
+    recovery_pace_test.cc replica_move_test.cc
   DEPS varve_server_test_support)
 varve_test(group_cluster_test
   SOURCES coordinator_failure_test.cc group_cluster_test.cc group_storm_test.cc
