@@ -214,7 +214,9 @@ absl::Status ReplicaRecovery::LoadSegment(const SegmentRef& ref) {
     default:
       break;
   }
-  VARVE_RETURN_IF_ERROR(segment->SaveIndex(segment->TakeUnsavedRows(end)));
+  // A hint, which a full disk need not take.
+  absl::Status saved = segment->SaveIndex(segment->TakeUnsavedRows(end));
+  if (!saved.ok() && ReasonOf(saved) != Reason::NO_SPACE) return saved;
   files_->segments.push_back({segment, end, end, WallTime{}, absl::OkStatus()});
   return absl::OkStatus();
 }

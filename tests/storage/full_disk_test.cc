@@ -213,5 +213,23 @@ TEST_F(FullDiskTest, ARemovalOvertakesWritesThatWaitForRoom) {
   script->Check();
 }
 
+TEST_F(FullDiskTest, AStartDoesWithoutIndexesThatHaveNoRoom) {
+  Begin(6);
+  std::string index;
+  host->disk.SetObserver([&](const SimFileOp& op) {
+    if (op.path.ends_with(".idx")) index = op.path;
+  });
+  for (int i = 0; i < 40; ++i) script->Append(1, 9000);
+  ASSERT_NO_FATAL_FAILURE(Settle());
+  ASSERT_TRUE(host->Close().ok());
+  host->disk.SetObserver(nullptr);
+  ASSERT_TRUE(host->disk.RemoveFile(index).ok());
+  ASSERT_TRUE(host->disk.TruncateDurable(JoinPath(host->options.path, "reserve"), 0).ok());
+  FillNow();
+  const absl::Status opened = host->Open();
+  ASSERT_TRUE(opened.ok()) << opened;
+  script->Check();
+}
+
 }  // namespace
 }  // namespace varve::storage
