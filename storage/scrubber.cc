@@ -145,28 +145,56 @@ uint64_t Scrubber::JudgedEnd(const ReplicaFiles& replica, const PlacedSegment& p
   return std::min(replica.synced.position, placed.written_end);
 }
 
+Scrubber::Place Scrubber::StartOf(const std::shared_ptr<ReplicaFiles>& replica,
+                                  const PlacedSegment& placed) {
+  return {replica,
+          placed.segment,
+          JudgedEnd(*replica, placed),
+          {kFileHeaderBytes, placed.segment->first_index()},
+          &placed == &replica->segments.back(),
+          replica->synced.index,
+          replica->truncations};
+}
+
+void Scrubber::Examine(const std::shared_ptr<ReplicaFiles>& replica, FileNumber file) {
+  Place place;
+  {
+    std::lock_guard lock(replica->mutex);
+    for (const PlacedSegment& placed : replica->segments)
+      if (placed.segment->file() == file) place = StartOf(replica, placed);
+  }
+  if (place.end <= kFileHeaderBytes || named_.contains(file) || !examined_.insert(file).second)
+    return;
+  ExamineOn(std::move(place));
+}
+
+void Scrubber::ExamineOn(Place place) {
+  std::lock_guard lock(mutex_);
+  if (detached_) return;
+  executor_.Post([weak = weak_from_this(), place = std::move(place)]() mutable {
+    const auto self = weak.lock();
+    if (self == nullptr) return;
+    const FileNumber file = place.segment->file();
+    self->VerifyPiece(place);
+    if (place.segment != nullptr) return self->ExamineOn(std::move(place));
+    self->examined_.erase(file);
+  });
+}
+
 bool Scrubber::FindNext() {
   for (const auto& replica : TakeReplicas()) {
     if (replica->group < group_) continue;
     std::lock_guard lock(replica->mutex);
     for (const PlacedSegment& placed : replica->segments) {
       if (!IsBehind(replica->group, *placed.segment)) continue;
-      const uint64_t end = JudgedEnd(*replica, placed);
-      if (end <= kFileHeaderBytes) continue;
+      if (JudgedEnd(*replica, placed) <= kFileHeaderBytes) continue;
       if (group_ != replica->group) {
         for (const SavedState& state : UsableStates(*replica))
           states_.push_back({replica, placed.segment->context(), state});
       }
       group_ = replica->group;
       index_ = placed.segment->first_index();
-      const bool active = &placed == &replica->segments.back();
-      place_ = {replica,
-                placed.segment,
-                end,
-                {kFileHeaderBytes, index_},
-                active,
-                replica->synced.index,
-                replica->truncations};
+      place_ = StartOf(replica, placed);
       return true;
     }
   }
@@ -177,7 +205,7 @@ void Scrubber::Step() {
   if (place_.segment == nullptr && !states_.empty()) {
     VerifyState();
   } else if (place_.segment != nullptr || FindNext()) {
-    VerifyPiece();
+    VerifyPiece(place_);
   } else {
     return EndPass();
   }
@@ -199,20 +227,20 @@ void Scrubber::EndPass() {
   Arm(std::max(left, kShortestWait));
 }
 
-void Scrubber::VerifyPiece() {
-  const uint64_t from = place_.next.position;
-  const absl::Status status = place_.segment->Walk(
-      place_.next, place_.end, true, [&](const EntryHeader& header, uint64_t position) {
-        place_.next = {position + header.frame_bytes(), header.last_index + 1};
-        return place_.next.position - from < kPieceBytes;
+void Scrubber::VerifyPiece(Place& place) {
+  const uint64_t from = place.next.position;
+  const absl::Status status = place.segment->Walk(
+      place.next, place.end, true, [&](const EntryHeader& header, uint64_t position) {
+        place.next = {position + header.frame_bytes(), header.last_index + 1};
+        return place.next.position - from < kPieceBytes;
       });
   {
     std::lock_guard lock(mutex_);
-    stats_.bytes += place_.next.position - from;
+    stats_.bytes += place.next.position - from;
   }
-  if (status.ok() && place_.next.position < place_.end) return;
-  if (!status.ok()) Report(status);
-  place_ = {};
+  if (status.ok() && place.next.position < place.end) return;
+  if (!status.ok()) Report(place, status);
+  place = {};
 }
 
 // One that nobody needs any more may go meanwhile.
@@ -246,34 +274,38 @@ void Scrubber::VerifyState() {
 
 // The file may have left the log while it was read, or what was read may have been cut off and
 // written anew: then it is nobody's damage, or the next pass's.
-void Scrubber::Report(const absl::Status& why) {
+void Scrubber::Report(const Place& place, const absl::Status& why) {
   if (absl::IsNotFound(why)) return;  // trimmed or compacted; a missing file is recovery's find
   if (ReasonOf(why) != Reason::DATA_LOSS) {
     std::lock_guard lock(mutex_);
     ++stats_.errors;
     return;
   }
-  const FileNumber file = place_.segment->file();
-  ScrubFinding finding{place_.replica->group,
-                       place_.segment->path(),
-                       {place_.next.first_index, place_.last, std::string(MessageOf(why))}};
+  const FileNumber file = place.segment->file();
+  ScrubFinding finding{place.replica->group,
+                       place.segment->path(),
+                       {place.next.first_index, place.last, std::string(MessageOf(why))}};
   bool counted = false;
   {
-    std::lock_guard lock(place_.replica->mutex);
-    auto& segments = place_.replica->segments;
+    std::lock_guard lock(place.replica->mutex);
+    auto& segments = place.replica->segments;
     const auto at = std::find_if(segments.begin(), segments.end(), [&](const PlacedSegment& p) {
-      return p.segment == place_.segment;
+      return p.segment == place.segment;
     });
-    if (place_.replica->removed || at == segments.end() ||
-        place_.replica->truncations != place_.truncations ||
-        place_.active != (std::next(at) == segments.end()))
+    if (place.replica->removed || at == segments.end() || !at->damage.ok() ||
+        place.replica->truncations != place.truncations ||
+        place.active != (std::next(at) == segments.end()))
       return;
-    if (place_.active) {
+    if (place.active) {
       if (!named_.insert(file).second) return;
+      NoteDamage({finding.range.first, finding.range.first, finding.range.why},
+                 place.replica.get());
     } else {
       finding.range.last = std::next(at)->segment->first_index() - 1;
       counted = named_.erase(file) > 0;
-      Refuse(finding.range, &*at, why);
+      at->damage = why;
+      at->end = at->written_end = place.next.position;
+      NoteDamage(finding.range, place.replica.get());
     }
   }
   if (!counted) {
@@ -283,10 +315,9 @@ void Scrubber::Report(const absl::Status& why) {
   for (Listener& listener : listeners_) listener(finding);
 }
 
-void Scrubber::Refuse(const DamagedRange& range, PlacedSegment* placed, const absl::Status& why) {
-  placed->damage = why;
-  placed->end = placed->written_end = place_.next.position;
-  auto& damaged = place_.replica->damaged;
+void Scrubber::NoteDamage(const DamagedRange& range, ReplicaFiles* replica) {
+  auto& damaged = replica->damaged;
+  std::erase_if(damaged, [&](const DamagedRange& known) { return known.first == range.first; });
   damaged.insert(
       std::upper_bound(damaged.begin(), damaged.end(), range.first,
                        [](Index index, const DamagedRange& other) { return index < other.first; }),

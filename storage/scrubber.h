@@ -64,6 +64,8 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   // Nothing is posted any more, and `replicas` is not called.
   void Detach();
   void AddListener(Listener listener);
+  // On the executor: a read of this segment failed. It is verified now, also without a period.
+  void Examine(const std::shared_ptr<ReplicaFiles>& replica, FileNumber file);
   [[nodiscard]] ScrubStats stats() const;
 
  private:
@@ -95,11 +97,15 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   void ResumePass();
   void SavePlace();
   void EndPass();
-  void VerifyPiece();
+  // The replica's mutex is held.
+  static Place StartOf(const std::shared_ptr<ReplicaFiles>& replica, const PlacedSegment& placed);
+  void ExamineOn(Place place);
+  // Moves the place on; empties it when the segment is done.
+  void VerifyPiece(Place& place);
   void VerifyState();
-  void Report(const absl::Status& why);
-  // Of a closed segment; the replica's mutex is held.
-  void Refuse(const DamagedRange& range, PlacedSegment* placed, const absl::Status& why);
+  void Report(const Place& place, const absl::Status& why);
+  // The replica's mutex is held.
+  static void NoteDamage(const DamagedRange& range, ReplicaFiles* replica);
 
   Executor& executor_;
   const Clock& clock_;
@@ -115,7 +121,8 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   Place place_;
   std::deque<StatePlace> states_;  // of the replica under way, still to be verified
   MonoTime begun_;
-  std::set<FileNumber> named_;  // damaged segments that are active, or were when they were named
+  std::set<FileNumber> examined_;  // at present, out of turn
+  std::set<FileNumber> named_;     // damaged segments that are active, or were when they were named
 
   mutable std::mutex mutex_;  // guards what follows
   bool detached_ = false;

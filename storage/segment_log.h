@@ -10,6 +10,7 @@
 #include "storage/dirty_budget.h"
 #include "storage/entry_cache.h"
 #include "storage/partition_log.h"
+#include "storage/scrubber.h"
 #include "storage/segment_writer.h"
 #include "storage/staged_log.h"
 
@@ -26,6 +27,7 @@ struct LogParts {
   const Clock& clock;
   std::shared_ptr<CompactionTurns> compactions;
   SegmentContext context;
+  std::shared_ptr<Scrubber> scrubber;  // runs on `reader`
 };
 
 // Shard-confined like every PartitionLog; the files behind it (ReplicaFiles) outlive it until what

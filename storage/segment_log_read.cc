@@ -74,9 +74,11 @@ absl::Status CheckTerms(const ReplicaFiles& files, const FilePlace& place,
 
 // One read: memory, then file after file until something is found. On the reader's executor. A
 // truncation or trim under way may change what is being read: then it begins again.
-absl::StatusOr<ReadResult> ReadBlocking(ReplicaFiles& files, Index from,
+absl::StatusOr<ReadResult> ReadBlocking(const std::shared_ptr<ReplicaFiles>& replica,
+                                        Scrubber& scrubber, Index from,
                                         std::optional<Offset> offset, Index through,
                                         size_t max_bytes) {
+  ReplicaFiles& files = *replica;
   std::optional<Offset> sought = offset;  // until the first file was searched
   bool begun = false;                     // the first file was searched
   for (;;) {
@@ -99,6 +101,8 @@ absl::StatusOr<ReadResult> ReadBlocking(ReplicaFiles& files, Index from,
     }
     auto entries = place.segment->Read(place.start, place.end, from,
                                        std::min(through, place.last_in_file), offset, max_bytes);
+    if (ReasonOf(entries.status()) == Reason::DATA_LOSS)
+      scrubber.Examine(replica, place.segment->file());
     std::lock_guard lock(files.mutex);
     if (files.truncations != truncations || files.trims != trims) continue;
     if (!entries.ok()) return entries.status();
@@ -191,9 +195,9 @@ void SegmentLog::Read(Index from, Index through, size_t max_bytes, ReadDone done
     if (!files_->cache.empty() && from >= files_->cache.front().header.first_index)
       return answer(ReadResult{TakeCached(files_->cache, from, through, std::nullopt, max_bytes)});
   }
-  parts_.reader.Post([files = files_, &shard = shard_, self = self_, from, through, max_bytes,
-                      done = std::move(done)]() mutable {
-    auto result = ReadBlocking(*files, from, std::nullopt, through, max_bytes);
+  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, &shard = shard_, self = self_,
+                      from, through, max_bytes, done = std::move(done)]() mutable {
+    auto result = ReadBlocking(files, *scrubber, from, std::nullopt, through, max_bytes);
     shard.Post([self, done = std::move(done), result = std::move(result)]() mutable {
       if (*self != nullptr) done(std::move(result));
     });
@@ -220,9 +224,10 @@ void SegmentLog::ReadOffset(Offset offset, Index through, size_t max_bytes, Read
       return answer(ReadResult{TakeCached(files_->cache, from, through, offset, max_bytes)});
     }
   }
-  parts_.reader.Post([files = files_, &shard = shard_, self = self_, offset, through, max_bytes,
-                      start = files_->scalars.start.index, done = std::move(done)]() mutable {
-    auto result = ReadBlocking(*files, start, offset, through, max_bytes);
+  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, &shard = shard_, self = self_,
+                      offset, through, max_bytes, start = files_->scalars.start.index,
+                      done = std::move(done)]() mutable {
+    auto result = ReadBlocking(files, *scrubber, start, offset, through, max_bytes);
     shard.Post([self, done = std::move(done), result = std::move(result)]() mutable {
       if (*self != nullptr) done(std::move(result));
     });

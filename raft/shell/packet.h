@@ -64,7 +64,8 @@ struct NodeHeartbeat {
 };
 
 // Asks for entries [from, through] of a committed part of a log, for an install or a repair: as
-// many as fit `max_bytes`, at least one.
+// many as fit `max_bytes`, at least one. With 0 bytes it asks a leader to close the segment that
+// holds `from`, and gets no answer.
 struct PieceRequest {
   GroupId group;
   ReplicaId from_replica;

@@ -120,7 +120,7 @@ class Partition final : private raft::GroupListener {
   void HandOver();
   // The directory lost what it had acknowledged: no vote, no acknowledgement from here on.
   void MakeSuspect();
-  // Damage was found: closed segments that hold it are fetched from another replica.
+  // Damage was found: segments that hold it are closed, and fetched from another replica.
   void RepairDamage();
   void Stop();
 
@@ -267,6 +267,8 @@ class Partition final : private raft::GroupListener {
   void ServeState(const raft::StateRequest& request);
   void FinishRepair(absl::StatusOr<std::unique_ptr<storage::StagedLog>> staged);
   void ArmRepair();
+  void CloseSegmentOf(Index index);
+  absl::Status WhyUnreadable(absl::Status why);
   [[nodiscard]] ReplicaId RepairSource();
   [[nodiscard]] bool leader_is_known() const;
   void WakeLeaderWaiters();
@@ -340,7 +342,9 @@ class Partition final : private raft::GroupListener {
   std::optional<LogPuller> puller_;  // with peers
   TimerId repair_timer_;
   uint64_t repair_attempts_ = 0;
-  bool repairs_whole_ = false;  // others have compacted this log
+  bool repairs_whole_ = false;                // others have compacted this log
+  bool gave_way_ = false;                     // handed its leadership over for the present damage
+  std::optional<MonoTime> unreadable_since_;  // when a reader first met that
   uint32_t pieces_being_read_ = 0;
   uint64_t refused_messages_ = 0;
   bool stopped_ = false;

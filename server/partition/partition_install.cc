@@ -4,12 +4,15 @@
 
 #include "common/error.h"
 #include "common/limits.h"
+#include "raft/core/quorum.h"
 #include "server/partition/partition.h"
 
 namespace varve::server {
 namespace {
 
 constexpr Nanos kRepairRetry = 2 * kSecond;
+// So long readers are put off: time to ask each other replica more than once.
+constexpr Nanos kRepairPatience = 20 * kSecond;
 
 }  // namespace
 
@@ -78,6 +81,7 @@ void Partition::OnPrepareInstall(const raft::PrepareInstall& prepare) {
 // asks for more is not answered.
 void Partition::ServePiece(const raft::PieceRequest& request) {
   if (request.to_replica != options_.self || pieces_being_read_ >= limits::kMaxReplicas) return;
+  if (request.max_bytes == 0) return CloseSegmentOf(request.from);
   const Index through = std::min(request.through, commit_index());
   const uint64_t edition = log_->Edition(through);
   auto answer = [this, request, edition](std::vector<Entry> entries) {
@@ -166,11 +170,15 @@ void Partition::RepairDamage() {
   const std::vector<storage::DamagedRange> damaged = log_->damaged_ranges();
   if (damaged.empty()) {
     damaged_since_.reset();
+    unreadable_since_.reset();
+    gave_way_ = false;
   } else if (!damaged_since_) {
     damaged_since_ = clock_.Now();
   }
   if (stopped_ || !puller_ || damaged.empty()) return;
   const ReplicaId source = RepairSource();
+  // Once: the next leader may be damaged as well.
+  if (serving() && HasReadySuccessor() && !std::exchange(gave_way_, true)) HandOver();
   if (source.empty() || puller_->pulling()) return ArmRepair();
   const std::vector<storage::SegmentSpan> segments = log_->Segments();
   const Index broken = damaged.front().first;
@@ -185,7 +193,31 @@ void Partition::RepairDamage() {
     return puller_->Pull(source, first, last, /*with_state=*/false, log_->Stage(),
                          [this](auto staged) { FinishRepair(std::move(staged)); });
   }
-  ArmRepair();  // the active segment: when it is closed
+  // The active segment has to be closed first, which is the leader's to do.
+  const ReplicaId leader = raft_->core().leader();
+  if (leader == options_.self) {
+    CloseSegmentOf(broken);
+  } else if (!leader.empty()) {
+    peers_->SendPiece(
+        raft::PieceRequest{options_.group, options_.self, leader, 0, broken, broken, 0});
+  }
+  ArmRepair();
+}
+
+void Partition::CloseSegmentOf(Index index) {
+  const bool active = index >= log_->active_first_index() && index <= commit_index();
+  if (serving() && active && !appender_.segment_under_way()) appender_.WantSegment();
+}
+
+// Records are not lost while another replica may have them.
+absl::Status Partition::WhyUnreadable(absl::Status why) {
+  if (ReasonOf(why) != Reason::DATA_LOSS ||
+      raft::IsSoleVoter(raft_->core().log().configuration(), options_.self))
+    return why;
+  if (!unreadable_since_) unreadable_since_ = clock_.Now();
+  if (clock_.Now() - *unreadable_since_ >= kRepairPatience) return why;
+  return MakeError(Reason::OFFSET_NOT_AVAILABLE,
+                   "being repaired from another replica: ", MessageOf(why));
 }
 
 void Partition::FinishRepair(absl::StatusOr<std::unique_ptr<storage::StagedLog>> staged) {

@@ -145,7 +145,7 @@ void Partition::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResult> re
   auto node = reads_.extract(read);
   if (node.empty()) return;
   PendingRead& pending = node.mapped();
-  if (!result.ok()) return pending.done(result.status());
+  if (!result.ok()) return pending.done(WhyUnreadable(result.status()));
   // The log may have been replaced meanwhile, and what was known of its transactions with it.
   const bool committed = pending.isolation == Isolation::kReadCommitted;
   if (committed && log_->suspicion().ok() && !appender_.state().current() &&

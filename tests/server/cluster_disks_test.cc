@@ -279,6 +279,43 @@ TEST(ClusterTest, ABitThatFlippedIsFoundByScrubbingAndRepaired) {
   EXPECT_EQ(all->size(), 40u);
 }
 
+// Nobody writes any more, so that no segment is closed for another reason.
+TEST(ClusterTest, DamageInTheActiveSegmentIsRepaired) {
+  for (const size_t behind_leader : {0, 1}) {
+    SimCluster cluster(8, 3, {.scrub_period = 5 * kSecond});
+    ASSERT_TRUE(cluster.AwaitReady());
+    cluster.MakeSegments("t", 4);
+    const GroupId group = *cluster.node(0).broker().catalogue().FindGroup("t", PartitionId(0));
+    SimNode& broken = cluster.node((*cluster.LeaderOf("t", 0) + behind_leader) % 3);
+    const std::string path = SegmentsOn(broken, group).back();
+    ASSERT_TRUE(broken.disk().Corrupt(path, 20'000, "?").ok());
+    cluster.scheduler.RunFor(30 * kSecond);
+    EXPECT_FALSE(broken.disk().Stat(path).ok()) << behind_leader;
+    EXPECT_EQ(cluster.ReadAll("t", 0).value().size(), 4u);
+  }
+}
+
+TEST(ClusterTest, AReaderThatMeetsDamageWaitsForItsRepairUnlessAllCopiesAreBad) {
+  for (const size_t bad_copies : {1, 3}) {
+    SimNodeOptions options;
+    options.directory.cache_bytes = 32 << 10;
+    SimCluster cluster(8, 3, options);
+    ASSERT_TRUE(cluster.AwaitReady());
+    cluster.MakeSegments("t", 20);
+    const GroupId group = *cluster.node(0).broker().catalogue().FindGroup("t", PartitionId(0));
+    for (size_t i = 0; i < bad_copies; ++i) {
+      SimNode& broken = cluster.node((*cluster.LeaderOf("t", 0) + i) % 3);
+      ASSERT_TRUE(broken.disk().Corrupt(SegmentsOn(broken, group)[1], 20'000, "?").ok());
+    }
+    absl::Status read = cluster.ReadAll("t", 0).status();
+    for (int i = 0; i < 60 && !read.ok() && ReasonOf(read) != Reason::DATA_LOSS; ++i) {
+      cluster.scheduler.RunFor(kSecond);
+      read = cluster.ReadAll("t", 0).status();
+    }
+    EXPECT_EQ(ReasonOf(read), bad_copies == 1 ? Reason::OK : Reason::DATA_LOSS) << read;
+  }
+}
+
 // Its followers commit without it, so that nobody else has a reason to replace it. The write that
 // stalls lets the others run on: they are looked at meanwhile, and again when the disk answers.
 TEST(ClusterTest, ADiskThatStallsLosesItsLeadershipsUntilItAnswers) {
