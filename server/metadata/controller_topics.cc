@@ -89,20 +89,22 @@ absl::Status Controller::CheckCreate(CreateTopicRequest* request) const {
   return CheckTopicConfig(request->config);
 }
 
-// One broker further for each partition: the leaders of a topic are spread evenly.
 void Controller::AddNewPartitions(size_t count, WallTime now, TopicEntry* topic,
                                   std::vector<EntityChange>* changes) {
-  const std::vector<NodeId> brokers = BrokersForReplicas(topic->replication_factor);
+  std::vector<NodeId> brokers = BrokersForReplicas(topic->replication_factor);
   const size_t old = topic->partitions.size();
-  const uint64_t turn = next_group_.value();
+  // Each topic begins at another broker.
+  const uint64_t turn = (old == 0 ? next_group_ : topic->partitions.front().group).value();
+  std::rotate(brokers.begin(), brokers.begin() + static_cast<ptrdiff_t>(turn % brokers.size()),
+              brokers.end());
+  TopicSpread spread(std::move(brokers), topic->partitions);
   const InternalTopic* internal =
       IsInternalTopic(topic->name) ? &InternalTopicNamed(topic->name) : nullptr;
   for (size_t i = old; i < count; ++i) {
     PartitionPlacement placement;
     placement.group = internal != nullptr ? internal->first + i : next_group_;
     if (internal == nullptr) ++next_group_;
-    for (size_t r = 0; r < topic->replication_factor; ++r) {
-      const NodeId node = brokers[(turn + i - old + r) % brokers.size()];
+    for (const NodeId node : spread.Next(topic->replication_factor)) {
       placement.replicas.push_back({{node, EpochOf(node)}, EpochOf(node)});
       placement.last_epoch = std::max(placement.last_epoch, EpochOf(node));
     }

@@ -72,6 +72,28 @@ std::optional<NodeId> Brokers::LeastLoaded(const std::vector<NodeId>& without) c
   return best;
 }
 
+TopicSpread::TopicSpread(std::vector<NodeId> brokers,
+                         const std::vector<PartitionPlacement>& present)
+    : brokers_(std::move(brokers)) {
+  for (const PartitionPlacement& placement : present) {
+    for (const PlacedReplica& placed : placement.replicas) ++replicas_[placed.replica.node];
+    if (!placement.replicas.empty()) ++leaders_[placement.replicas.front().replica.node];
+  }
+}
+
+std::vector<NodeId> TopicSpread::Next(size_t replicas) {
+  std::vector<NodeId> nodes = brokers_;
+  std::stable_sort(nodes.begin(), nodes.end(),
+                   [&](NodeId a, NodeId b) { return replicas_[a] < replicas_[b]; });
+  nodes.resize(std::min(replicas, nodes.size()));
+  const auto leader = std::min_element(
+      nodes.begin(), nodes.end(), [&](NodeId a, NodeId b) { return leaders_[a] < leaders_[b]; });
+  std::rotate(nodes.begin(), leader, nodes.end());
+  ++leaders_[nodes.front()];
+  for (const NodeId node : nodes) ++replicas_[node];
+  return nodes;
+}
+
 PartitionPlacement WithReplicasOn(PartitionPlacement now, const std::vector<NodeId>& nodes,
                                   const Brokers& brokers) {
   std::vector<PlacedReplica> goal;

@@ -28,6 +28,21 @@ struct Brokers {
   [[nodiscard]] std::optional<NodeId> LeastLoaded(const std::vector<NodeId>& without) const;
 };
 
+// Chooses brokers for one new partition of a topic after another. A topic that was placed by it
+// alone has at most one replica, and one first leader, more on one of them than on another.
+class TopicSpread {
+ public:
+  // Of equal `brokers`, earlier ones are taken.
+  TopicSpread(std::vector<NodeId> brokers, const std::vector<PartitionPlacement>& present);
+  // The first one is to lead. `replicas`: from 1 to the number of brokers.
+  std::vector<NodeId> Next(size_t replicas);
+
+ private:
+  const std::vector<NodeId> brokers_;
+  std::map<NodeId, size_t> replicas_;
+  std::map<NodeId, size_t> leaders_;
+};
+
 // The partition with its replicas on `nodes`, in that order: who is there stays as it is, who comes
 // back before it was gone comes back as it was, others get an epoch that was never given before,
 // and who is not named leaves. The nodes are known and differ.

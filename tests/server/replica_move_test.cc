@@ -299,5 +299,28 @@ TEST_F(ReplicaMoveTest, AnOperatorChoosesTheLeader) {
       Reason::UNKNOWN_BROKER);
 }
 
+TEST(PlacementTest, BrokersAreAtMostOneReplicaAndOneLeaderApartInEachTopic) {
+  for (const uint32_t brokers : {4, 5}) {
+    SimCluster cluster(3, brokers);
+    ASSERT_TRUE(cluster.AwaitReady());
+    cluster.scheduler.RunFor(3 * kSecond);
+    for (uint32_t copies = 1; copies <= brokers; ++copies) {
+      const std::string name = StrCat("t", copies);
+      ASSERT_TRUE(cluster.CreateTopic(name, 11, copies).ok());
+      const TopicRef topic = cluster.node(*cluster.Controller()).broker().catalogue().Find(name);
+      std::vector<int> replicas(brokers), leaders(brokers);
+      // A topic with fewer partitions has the first ones of these.
+      for (const PartitionPlacement& placement : topic->partitions) {
+        ++leaders[placement.goal().front().node.value() - 1];
+        for (const ReplicaId& replica : placement.goal()) ++replicas[replica.node.value() - 1];
+        for (const std::vector<int>& counts : {replicas, leaders}) {
+          const auto [least, most] = std::minmax_element(counts.begin(), counts.end());
+          ASSERT_LE(*most - *least, 1) << copies << " of " << brokers;
+        }
+      }
+    }
+  }
+}
+
 }  // namespace
 }  // namespace varve::server
