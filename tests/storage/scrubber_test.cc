@@ -84,7 +84,7 @@ TEST_F(ScrubberTest, DamageBelowTheSyncPointOfTheActiveSegmentIsNamedOnce) {
   EXPECT_EQ(range.last, range.first);
   EXPECT_EQ(stats().damaged, 1u);
   EXPECT_GE(stats().passes, 2u);
-  EXPECT_TRUE(log().damaged_ranges().empty());
+  EXPECT_EQ(log().damaged_ranges().size(), 1u);
   script.Append(3, 900);
   Settle();
   host.scheduler.RunFor(10 * kSecond);
