@@ -89,14 +89,20 @@ std::string JournalFiles::PathOf(FileNumber file) const {
 absl::Status JournalFiles::Inherit(const std::vector<JournalFileRef>& listed) {
   const auto list = files_.List(directory_);
   if (!list.ok()) return Failed(list.status());
+  const auto is_listed = [&](const DirectoryEntry& entry) {
+    return std::any_of(listed.begin(), listed.end(), [&](const JournalFileRef& ref) {
+      return JournalName(ref.file) == entry.name;
+    });
+  };
+  uint64_t whole_bytes = file_bytes_;  // the setting may have been raised
+  for (const DirectoryEntry& entry : *list)
+    if (is_listed(entry)) whole_bytes = std::min(whole_bytes, entry.size);
   for (const DirectoryEntry& entry : *list) {
     const auto number = JournalNumberOf(entry.name);
     if (!number) continue;
-    inherited_.push_back(*number);
-    const bool unlisted =
-        std::none_of(listed.begin(), listed.end(),
-                     [&](const JournalFileRef& ref) { return ref.file == *number; });
-    if (unlisted) unlisted_.push_back(*number);
+    const bool whole = entry.size >= whole_bytes;
+    (whole ? inherited_ : unfinished_).push_back(*number);
+    if (whole && !is_listed(entry)) unlisted_.push_back(*number);
     next_file_->store(std::max(next_file_->load(), number->value() + 1));
   }
   return OpenMark();
@@ -290,6 +296,8 @@ void JournalFiles::Activate(LiveFile target) {
   for (auto at = older_.begin(); at != needed; ++at) AddSpare(at->ref.file, /*filled=*/true);
   older_.erase(older_.begin(), needed);
   for (const FileNumber file : inherited_) AddSpare(file, /*filled=*/true);
+  for (const FileNumber file : std::exchange(unfinished_, {}))
+    files_.RemoveFile(PathOf(file)).IgnoreError();
   inherited_.clear();
   unlisted_.clear();
 }

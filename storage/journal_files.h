@@ -126,7 +126,9 @@ class JournalFiles {
   std::vector<LiveFile> older_;        // oldest first; all that the durable checkpoint lists
   std::vector<Spare> spare_;           // on disk, listed by no checkpoint that counts
   std::vector<FileNumber> inherited_;  // of a former process; spare once the first Roll is durable
-  std::vector<FileNumber> unlisted_;   // of those: not in the checkpoint that recovery read
+  // Spares that a former process was still filling: on a full disk no Roll would get past them.
+  std::vector<FileNumber> unfinished_;
+  std::vector<FileNumber> unlisted_;  // of those: not in the checkpoint that recovery read
   uint64_t recycled_ = 0;
   uint64_t bytes_written_ = 0;
 };
