@@ -169,6 +169,8 @@ void Formation::Judge() {
         silent += StrCat(silent.empty() ? "" : ", ", seed.address, " (its directory is not empty)");
       continue;
     }
+    // Before the join, which would take the place of that cluster's node of this number.
+    if (RefuseIfForeign(known.cluster)) return;
     std::string address = seed.address;
     for (const BrokerInfo& broker : known.brokers)
       if (broker.node == known.controller) address = broker.peer_address;
@@ -178,6 +180,14 @@ void Formation::Judge() {
   if (first && silent.empty()) return std::exchange(done_, nullptr)(Formed{.founds = true});
   if (!silent.empty()) return Again(StrCat("no answer yet from ", silent));
   Again(StrCat("node ", options_.seeds.front().node, " has not founded the cluster yet"));
+}
+
+bool Formation::RefuseIfForeign(const ClusterId& cluster) {
+  if (options_.cluster.empty() || cluster == options_.cluster) return false;
+  std::exchange(done_, nullptr)(
+      MakeError(Reason::FOREIGN_DIRECTORY, "the brokers of bootstrap.nodes are cluster ",
+                cluster.ToString(), ", and this one belongs to ", options_.cluster.ToString()));
+  return true;
 }
 
 void Formation::JoinThrough(std::string address, int redirects) {
@@ -202,10 +212,7 @@ void Formation::OnJoined(absl::StatusOr<JoinReply> reply, int redirects) {
       return JoinThrough(elsewhere, redirects + 1);
     return Again(StrCat("joining failed: ", MessageOf(reply.status())));
   }
-  if (!options_.cluster.empty() && reply->cluster != options_.cluster)
-    return std::exchange(done_, nullptr)(MakeError(
-        Reason::FOREIGN_DIRECTORY, "the brokers of bootstrap.nodes are cluster ",
-        reply->cluster.ToString(), ", and this one belongs to ", options_.cluster.ToString()));
+  if (RefuseIfForeign(reply->cluster)) return;
   // The seeds too: by the time that this broker is heard, others may lead than were in the cluster.
   Formed formed{false, reply->cluster, reply->metadata_epoch,
                 MergedBrokers(BrokersOf(options_.seeds), reply->brokers), reply->recovery_number};

@@ -98,6 +98,7 @@ class Formation final : public PeerService {
   void Ask();
   void OnAnswer(uint64_t round, NodeId node, absl::StatusOr<HelloReply> answer);
   void Judge();
+  bool RefuseIfForeign(const ClusterId& cluster);
   void JoinThrough(std::string address, int redirects);
   void OnJoined(absl::StatusOr<JoinReply> reply, int redirects);
   void Again(std::string waiting_for);

@@ -199,8 +199,9 @@ TEST_F(FormationTest, HintsToTheControllerAreFollowed) {
 
 TEST_F(FormationTest, AnotherClusterThanTheOneWantedIsRefused) {
   answers.hellos = {{"host1:1", InCluster(1, 1)}};
-  answers.joins.emplace("host1:1", Joined(8));
-  Begin(2, SomeCluster(7));
+  answers.joins.emplace("host1:1", Joined(7));
+  Begin(2, SomeCluster(8));
+  EXPECT_TRUE(answers.joined.empty()) << "the other cluster would take it for its own node 2";
   ASSERT_TRUE(result.has_value());
   EXPECT_EQ(ReasonOf(result->status()), Reason::FOREIGN_DIRECTORY);
 }
