@@ -118,8 +118,10 @@ absl::StatusOr<ReadResult> ReadBlocking(const std::shared_ptr<ReplicaFiles>& rep
   }
 }
 
-absl::StatusOr<std::optional<TimeLookup>> FindTimeBlocking(ReplicaFiles& files, WallTime time,
-                                                           Index through) {
+absl::StatusOr<std::optional<TimeLookup>> FindTimeBlocking(
+    const std::shared_ptr<ReplicaFiles>& replica, Scrubber& scrubber, WallTime time,
+    Index through) {
+  ReplicaFiles& files = *replica;
   std::optional<TimeLookup> found;
   Offset log_start;
   const auto visit = [&](const EntryHeader& header) {
@@ -153,6 +155,7 @@ absl::StatusOr<std::optional<TimeLookup>> FindTimeBlocking(ReplicaFiles& files, 
       status.Update(
           placed.segment->Walk(placed.segment->BeforeTime(time), placed.written_end, false,
                                [&](const EntryHeader& header, uint64_t) { return visit(header); }));
+      if (ReasonOf(status) == Reason::DATA_LOSS) scrubber.Examine(replica, placed.segment->file());
       if (!found) status.Update(placed.damage);
       if (found || !status.ok()) break;
     }
@@ -235,9 +238,9 @@ void SegmentLog::ReadOffset(Offset offset, Index through, size_t max_bytes, Read
 }
 
 void SegmentLog::FindAppendTime(WallTime time, Index through, TimeDone done) {
-  parts_.reader.Post([files = files_, &shard = shard_, self = self_, time, through,
-                      done = std::move(done)]() mutable {
-    auto result = FindTimeBlocking(*files, time, through);
+  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, &shard = shard_, self = self_,
+                      time, through, done = std::move(done)]() mutable {
+    auto result = FindTimeBlocking(files, *scrubber, time, through);
     shard.Post([self, done = std::move(done), result = std::move(result)]() mutable {
       if (*self != nullptr) done(std::move(result));
     });

@@ -207,7 +207,9 @@ void Partition::FindAppendTime(WallTime time, TimeDone done) {
 void Partition::FinishLookup(uint64_t lookup,
                              absl::StatusOr<std::optional<storage::TimeLookup>> result) {
   auto node = lookups_.extract(lookup);
-  if (!node.empty()) node.mapped()(std::move(result));
+  if (node.empty()) return;
+  if (!result.ok()) return node.mapped()(WhyUnreadable(result.status()));
+  node.mapped()(std::move(result));
 }
 
 void Partition::ReadCommitted(Index from, size_t max_bytes, storage::PartitionLog::ReadDone done) {
@@ -224,7 +226,7 @@ Offset Partition::EndFor(Isolation isolation) const {
 
 Partition::WaiterId Partition::AwaitAbove(Offset offset, Isolation isolation, Task wake) {
   const WaiterId id = next_waiter_++;
-  if (stopped_ || (serving() && EndFor(isolation) > offset)) {
+  if (!serving() || EndFor(isolation) > offset) {
     shard_.Post(std::move(wake));
     return id;
   }

@@ -80,13 +80,17 @@ void ResolvePosition(Partition& partition, const Position& position, Isolation i
       });
 }
 
-void ResolveCurrentPosition(Partition& partition, const Position& position, Isolation isolation,
-                            absl::AnyInvocable<void(absl::StatusOr<ResolvedOffset>)> done) {
-  // What is committed is so under every leader.
+void ConfirmFor(const Position& position, Partition& partition, Partition::ConfirmDone done) {
   const auto* offset = std::get_if<Offset>(&position);
   if (offset != nullptr && *offset <= partition.bounds().high_watermark)
-    return ResolvePosition(partition, position, isolation, std::move(done));
-  partition.ConfirmLeading(
+    return done(absl::OkStatus());
+  partition.ConfirmLeading(std::move(done));
+}
+
+void ResolveCurrentPosition(Partition& partition, const Position& position, Isolation isolation,
+                            absl::AnyInvocable<void(absl::StatusOr<ResolvedOffset>)> done) {
+  ConfirmFor(
+      position, partition,
       [&partition, position, isolation, done = std::move(done)](const absl::Status& leads) mutable {
         if (!leads.ok()) return done(leads);
         ResolvePosition(partition, position, isolation, std::move(done));

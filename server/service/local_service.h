@@ -138,7 +138,10 @@ struct ResolvedOffset {
 };
 void ResolvePosition(Partition& partition, const Position& position, Isolation isolation,
                      absl::AnyInvocable<void(absl::StatusOr<ResolvedOffset>)> done);
-// The same for who relies on it: never the answer of a leader that others have replaced.
+// Partition::ConfirmLeading, unless every leader would say the same of the position: then OK,
+// within the call.
+void ConfirmFor(const Position& position, Partition& partition, Partition::ConfirmDone done);
+// Both, for who relies on it: never the answer of a leader that others have replaced.
 void ResolveCurrentPosition(Partition& partition, const Position& position, Isolation isolation,
                             absl::AnyInvocable<void(absl::StatusOr<ResolvedOffset>)> done);
 

@@ -119,8 +119,11 @@ void LookUpHere(PartitionHost& host, LookUpRequest request, Reply<LookUpReply> r
     host.With(group, [gathering, i, group, &host,
                       position = request.items[i].position](Partition* partition) {
       if (partition == nullptr) return gathering->Set(i, {.status = host.WhyMissing(group)});
-      LookUpOne(*partition, position,
-                [gathering, i](LookUpResult result) { gathering->Set(i, std::move(result)); });
+      ConfirmFor(position, *partition, [gathering, i, partition, position](absl::Status leads) {
+        if (!leads.ok()) return gathering->Set(i, {.status = std::move(leads)});
+        LookUpOne(*partition, position,
+                  [gathering, i](LookUpResult result) { gathering->Set(i, std::move(result)); });
+      });
     });
   }
 }

@@ -153,5 +153,29 @@ TEST_F(LogDivergenceTest, AFormerLeaderThatThawsDoesNotSayWhereTheLogEnds) {
   }
 }
 
+// It led when the reader found nothing, a moment ago.
+TEST_F(LogDivergenceTest, NobodyWaitsForRecordsAtAFollower) {
+  bool woken = false;
+  cluster.OnReplica(
+      (*cluster.LeaderOf("t", 0) + 1) % 3, *cluster.node(0).broker().catalogue().FindGroup("t", {}),
+      [&](Partition* replica) {
+        replica->AwaitAbove(Offset{1}, Isolation::kReadCommitted, [&] { woken = true; });
+      });
+  EXPECT_TRUE(cluster.scheduler.RunUntil([&] { return woken; }, kSecond));
+}
+
+TEST_F(LogDivergenceTest, NoGroupIsResetToTheEndOfALeaderThatIsCutOff) {
+  const size_t leader = *cluster.LeaderOf("t", 0);
+  Broker& broker = cluster.node(leader).broker();
+  const GroupId group = *broker.catalogue().FindGroup("t", {});
+  cluster.Isolate(leader);
+  std::vector<LookUpResult> results;
+  broker.peers()->LookUp(
+      {{{group, EndPosition{}}, {group, Offset{5}}}},
+      [&](absl::StatusOr<LookUpReply> reply) { results = reply.value().results; });
+  ASSERT_TRUE(cluster.scheduler.RunUntil([&] { return !results.empty(); }, 10 * kSecond));
+  for (const LookUpResult& result : results) EXPECT_FALSE(result.status.ok());
+}
+
 }  // namespace
 }  // namespace varve::server
