@@ -76,7 +76,8 @@ NextStay ReaderInbox::BeginNextStay(Lock& lock, ReadEpoch old_epoch) {
   Drop(lock, old_epoch);
   auto moved = places_.extract(old_epoch);
   moved.key() = next_epoch_++;
-  const Place& place = moved.mapped();
+  Place& place = moved.mapped();
+  place.failed = false;
   NextStay stay{old_epoch, moved.key(), std::nullopt, place.paused};
   if (place.next_offset >= 0)
     stay.from = StartPosition::Offset(place.next_offset, place.leader_epoch);
@@ -131,7 +132,7 @@ bool ReaderInbox::Push(InboxItem item) {
   const bool news_only = item.batches == nullptr && item.error.ok();
   const auto at = places_.find(item.epoch);
   const bool paused = at != places_.end() && at->second.paused;
-  if (at == places_.end() || (paused && !news_only)) {
+  if (at == places_.end() || at->second.failed || (paused && !news_only)) {
     if (item.batches) {
       return_credit_(item.address, static_cast<int64_t>(item.batches->size()), item.records);
     }
@@ -226,6 +227,7 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
     return {};
   }
   if (out->size() > before) again->second.next_offset = (*out)[out->size() - 1].offset + 1;
+  again->second.failed = true;
   Drop(lock, item.epoch);
   return WithPartition(status, *partition);
 }

@@ -94,6 +94,7 @@ class ReaderInbox {
     int64_t high_watermark = -1;
     int64_t log_start = -1;
     bool paused = false;
+    bool failed = false;  // at a batch that does not decode: nothing behind it counts in this stay
     // An offset that is asked for is the position, whether its broker has answered or not.
     void MoveTo(const StartPosition& from) {
       const bool known = from.kind == StartPosition::Kind::kOffset;

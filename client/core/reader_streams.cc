@@ -65,7 +65,10 @@ void ReaderCore::Attach(Subscription& subscription) {
   }
   const std::string& address = info->leaders[number];
   Route& route = routes_[address];
-  if (route.link != nullptr) return route.link->Add(subscription);
+  if (route.link != nullptr) {
+    route.link->Add(subscription);
+    return ArmWatch();
+  }
   if (const Nanos wait = route.not_before - core_->Now(); wait > 0) {
     subscription.waiting = true;
     return AfterFor(wait, subscription.epoch, [](ReaderCore& self, Subscription& again) {

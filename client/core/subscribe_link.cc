@@ -193,7 +193,9 @@ void SubscribeLink::OnEnd(const wire::SubscribeReply& reply) {
   if (subscription == nullptr) return;
   subscriptions_.erase(end.handle());
   subscription->link = nullptr;
-  owner_->OnEnded(*subscription, FromWire(end.error()));
+  // An error from before a seek says nothing of the new position, which is asked for anew.
+  const bool current = end.generation() == subscription->generation;
+  owner_->OnEnded(*subscription, current ? FromWire(end.error()) : Status());
 }
 
 void SubscribeLink::OnClosed(const Status& status) {

@@ -116,6 +116,10 @@ TEST_F(ReaderInboxTest, ADamagedBatchIsReportedAfterTheRecordsBeforeIt) {
   EXPECT_EQ(bad_, epoch_);
   EXPECT_EQ(inbox_.positions()[0].next_offset, 10);
   EXPECT_TRUE(Poll().ok()) << "reported once";
+  Push(Batch(20, 10), 30);  // was on its way
+  Opened(30);
+  EXPECT_TRUE(Poll()->empty());
+  EXPECT_EQ(inbox_.positions()[0].next_offset, 10);
 }
 
 TEST_F(ReaderInboxTest, NothingAtOrBehindTheStopIsReturned) {
