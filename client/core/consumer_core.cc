@@ -280,8 +280,18 @@ void ConsumerCore::Deliver() {
 
 // --- What the application asks for
 
-void ConsumerCore::Commit(std::vector<PartitionOffset> offsets, CommitQueue::Done done) {
+Status ConsumerCore::NotHeld(const TopicPartition& partition) {
+  return WithDetails(
+      Error(Reason::PARTITION_NOT_HELD, "partition ", partition.partition, " of topic \"",
+            std::string_view(partition.topic), "\" is not this member's"),
+      {{"topic", partition.topic}, {"partition", std::to_string(partition.partition)}});
+}
+
+void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
+                          CommitQueue::Done done) {
   std::lock_guard lock(mutex_);
+  const bool all = !named;
+  std::vector<PartitionOffset> offsets = all ? member_.DeliveredOffsets() : *std::move(named);
   const auto foreign = std::find_if(
       offsets.begin(), offsets.end(),
       [this](const PartitionOffset& offset) { return !member_.MayCommit(offset.partition); });
@@ -289,11 +299,9 @@ void ConsumerCore::Commit(std::vector<PartitionOffset> offsets, CommitQueue::Don
   if (closing_) {
     refused = Error(Reason::SHUTTING_DOWN, "the consumer is closed");
   } else if (foreign != offsets.end()) {
-    const TopicPartition& partition = foreign->partition;
-    refused = WithDetails(
-        Error(Reason::PARTITION_NOT_HELD, "partition ", partition.partition, " of topic \"",
-              std::string_view(partition.topic), "\" is not this member's"),
-        {{"topic", partition.topic}, {"partition", std::to_string(partition.partition)}});
+    refused = NotHeld(foreign->partition);
+  } else if (all && member_.lost_uncommitted()) {
+    refused = NotHeld(*member_.lost_uncommitted());
   }
   if (refused.ok()) {
     member_.Commit(std::move(offsets), std::move(done));
@@ -307,12 +315,8 @@ Status ConsumerCore::CommitAndWait(std::optional<std::vector<PartitionOffset>> o
                                    std::chrono::milliseconds timeout) {
   if (core_->executor().InExecutor())
     return Error(Reason::INVALID_REQUEST, "Commit waits; use CommitAsync in a callback");
-  if (!offsets) {
-    std::lock_guard lock(mutex_);
-    offsets = member_.DeliveredOffsets();
-  }
   auto answer = std::make_shared<Answer<Status>>();
-  Commit(*std::move(offsets), [answer](const Status& status) { answer->Set(status); });
+  Commit(std::move(offsets), [answer](const Status& status) { answer->Set(status); });
   return AwaitCommit(*answer, timeout);
 }
 

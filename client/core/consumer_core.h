@@ -44,7 +44,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   // Thread-safe.
   Result<Records> Poll(std::chrono::milliseconds timeout);
   void SetCallback(Callback callback);
-  void Commit(std::vector<PartitionOffset> offsets, CommitQueue::Done done);
+  // Without offsets: all that was delivered.
+  void Commit(std::optional<std::vector<PartitionOffset>> named, CommitQueue::Done done);
   // Of all that was delivered, without `offsets`.
   Status CommitAndWait(std::optional<std::vector<PartitionOffset>> offsets,
                        std::chrono::milliseconds timeout);
@@ -108,6 +109,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void OnFound(const Search& search, const StartPosition& offset, bool committed);
   // Records below the log start are gone: the partition goes on with the oldest that is left.
   void FindLogStart(const TopicPartition& partition);
+  static Status NotHeld(const TopicPartition& partition);
   void NoteLastCommit(const Status& status);
   void Leave();
   void End();

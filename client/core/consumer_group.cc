@@ -247,15 +247,12 @@ Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
   Lock lock(mutex_);
   if (!std::exchange(closing_, true)) {
     if (processed) member_.Processed();
+    if (const auto& lost = member_.lost_uncommitted()) NoteLastCommit(NotHeld(*lost));
     if (options_.auto_commit) member_.CommitProcessed();
     Changed();
     // Whoever waits here owns this object; behind a callback's back it owns itself.
-    core_->executor().Post([weak = weak_from_this(), in_executor, timeout] {
-      const std::shared_ptr<ConsumerCore> self = weak.lock();
-      if (self == nullptr) return;
-      if (in_executor) self->keep_ = self;
-      self->After(timeout.count() * kMillisecond, [](ConsumerCore& late) { late.End(); });
-    });
+    if (in_executor) keep_ = shared_from_this();
+    After(timeout.count() * kMillisecond, [](ConsumerCore& late) { late.End(); });
   }
   if (in_executor) return {};
   // The executor is late only while a callback blocks it.

@@ -69,6 +69,7 @@ bool ConsumerMember::OnLost(uint64_t membership, const Status& why) {
   valid_until_ = {};
   for (const auto& [partition, at] : partitions_) {
     if (IsKnown(at.stage)) lost_.push_back(partition);
+    if (MayCommit(partition) && at.position != at.committed) lost_uncommitted_ = partition;
     Leave(at);
   }
   partitions_.clear();
@@ -81,6 +82,7 @@ bool ConsumerMember::OnLost(uint64_t membership, const Status& why) {
 
 ConsumerMember::News ConsumerMember::TakeNews() {
   News news;
+  lost_uncommitted_.reset();
   news.lost = std::exchange(lost_, {});
   for (auto& [partition, at] : partitions_) {
     if (at.stage == Stage::kTaken) {

@@ -113,6 +113,10 @@ class ConsumerMember {
   void CommitProcessed();
   // Of what was delivered.
   [[nodiscard]] std::vector<PartitionOffset> DeliveredOffsets() const;
+  // One that is missing among those, since the membership ended; until the application is told.
+  [[nodiscard]] const std::optional<TopicPartition>& lost_uncommitted() const {
+    return lost_uncommitted_;
+  }
   void Commit(std::vector<PartitionOffset> offsets, CommitQueue::Done done);
   // The same of what was delivered, if the transaction commits.
   void CommitWithin(OffsetTransaction transaction, CommitQueue::Done done);
@@ -164,6 +168,7 @@ class ConsumerMember {
   std::map<TopicPartition, Partition> partitions_;
   Partitions delivered_;  // since Processed
   Partitions lost_;       // not told yet
+  std::optional<TopicPartition> lost_uncommitted_;
   CommitQueue commits_;
   std::vector<PartitionOffset> in_transaction_;
   bool lost_records_ = false;  // since the last transaction

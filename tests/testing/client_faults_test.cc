@@ -7,6 +7,7 @@
 #include <atomic>
 #include <chrono>
 #include <future>
+#include <optional>
 #include <string>
 #include <thread>
 #include <vector>
@@ -235,6 +236,52 @@ TEST(ClientFaults, AProducerAtWorkGetsToNewPartitions) {
       [&] { return producer.SendSync({.topic = "t", .partition = 1, .value = "b"}).ok(); },
       kPatience));
   EXPECT_EQ(ValuesOf(client, "t"), (std::vector<std::string>{"a", "b"}));
+}
+
+TEST(ClientFaults, WhatWasReturnedBeforeTheMembershipEndedIsNotSaidToBeCommitted) {
+  TestCluster cluster = Started();
+  const Client client = ClientOf(cluster);
+  CreateTopic(client, "t", 1);
+  ExpectOk(Producer::Create(client)->SendSync({.topic = "t", .value = "a"}).status());
+  Consumer consumer = *Consumer::Create(client, {.group = "g",
+                                                 .topics = {"t"},
+                                                 .session_timeout = milliseconds(1'000),
+                                                 .progress_timeout = milliseconds(1'000)});
+  ASSERT_TRUE(PollUntil(consumer, [](const auto& got) { return got.ok() && !got->empty(); }));
+  ASSERT_TRUE(WaitUntil([&] { return consumer.assignment().empty(); }, kPatience));
+  EXPECT_EQ(consumer.Commit(kPatience).reason(), "PARTITION_NOT_HELD");
+  EXPECT_EQ(consumer.Close(kPatience).reason(), "PARTITION_NOT_HELD");
+}
+
+TEST(ClientFaults, AConsumerThatIsDestroyedInACallbackStillCommits) {
+  const TestCluster cluster = Started();
+  const Client client = ClientOf(cluster);
+  CreateTopic(client, "t", 1);
+  std::optional<Consumer> consumer = *Consumer::Create(client, {.group = "g", .topics = {"t"}});
+  ASSERT_TRUE(PollUntil(*consumer, [&](const auto&) { return !consumer->assignment().empty(); }));
+  std::atomic<bool> committed = false;
+  Admin(client).GetFeaturesAsync([&](const auto&) {
+    consumer->CommitAsync({{{"t", 0}, 0, "last"}},
+                          [&](const Status& status) { committed = status.ok(); });
+    consumer.reset();
+  });
+  EXPECT_TRUE(WaitUntil([&] { return committed.load(); }, kPatience));
+}
+
+TEST(ClientFaults, TheErrorOfAPositionDoesNotEndTheNextOne) {
+  const TestCluster cluster = Started();
+  const Client client = ClientOf(cluster);
+  CreateTopic(client, "t", 1);
+  ExpectOk(Producer::Create(client)->SendSync({.topic = "t", .value = "a"}).status());
+  Reader reader = *Reader::Create(client);
+  ExpectOk(reader.Assign({{{"t", 0}, StartPosition::Start()}}));
+  for (int i = 0; i < 300; ++i) {
+    const Result<Records> records = reader.Poll(kPatience);
+    ASSERT_TRUE(records.ok() && !records->empty()) << i << ": " << records.status().ToString();
+    ExpectOk(reader.Seek({"t", 0}, StartPosition::Offset(7)));
+    for (int k = 0; k < i; ++k) std::this_thread::yield();  // the error gets further each time
+    ExpectOk(reader.Seek({"t", 0}, StartPosition::Offset(0)));
+  }
 }
 
 }  // namespace
