@@ -100,9 +100,14 @@ absl::Status JournalFiles::Inherit(const std::vector<JournalFileRef>& listed) {
   for (const DirectoryEntry& entry : *list) {
     const auto number = JournalNumberOf(entry.name);
     if (!number) continue;
-    const bool whole = entry.size >= whole_bytes;
-    (whole ? inherited_ : unfinished_).push_back(*number);
-    if (whole && !is_listed(entry)) unlisted_.push_back(*number);
+    if (entry.size < whole_bytes) {
+      unfinished_.push_back(*number);
+    } else if (is_listed(entry)) {
+      inherited_.push_back(*number);
+    } else {
+      // Also for the first Roll: a new file would have to be filled before the start goes on.
+      AddSpare(*number, /*filled=*/true);
+    }
     next_file_->store(std::max(next_file_->load(), number->value() + 1));
   }
   return OpenMark();
@@ -167,22 +172,6 @@ absl::Status JournalFiles::SyncNames() {
 }
 
 absl::Status JournalFiles::Roll(Checkpoint* checkpoint, uint64_t room_bytes) {
-  absl::Status status = RollInto(checkpoint, room_bytes);
-  if (ReasonOf(status) != Reason::NO_SPACE || unlisted_.empty()) return status;
-  TakeUnlisted();
-  return RollInto(checkpoint, room_bytes);
-}
-
-// On a full disk the first Roll takes a file that the checkpoint which recovery read, and made
-// durable, does not list.
-void JournalFiles::TakeUnlisted() {
-  for (const FileNumber number : std::exchange(unlisted_, {})) {
-    std::erase(inherited_, number);
-    AddSpare(number, /*filled=*/true);
-  }
-}
-
-absl::Status JournalFiles::RollInto(Checkpoint* checkpoint, uint64_t room_bytes) {
   LiveFile next;
   bool created = false;
   VARVE_RETURN_IF_ERROR(OpenTarget(&next, &created));
@@ -299,7 +288,6 @@ void JournalFiles::Activate(LiveFile target) {
   for (const FileNumber file : std::exchange(unfinished_, {}))
     files_.RemoveFile(PathOf(file)).IgnoreError();
   inherited_.clear();
-  unlisted_.clear();
 }
 
 void JournalFiles::AddSpare(FileNumber file, bool filled) {

@@ -36,9 +36,9 @@ class JournalFiles {
   JournalFiles(FileSystem& files, std::string directory, DirectoryIdentity identity,
                uint64_t file_bytes, std::atomic<uint64_t>* next_file);
 
-  // Takes stock of what a former process left, to be used again or removed after the first Roll.
-  // Raises the next file number above all names. Makes the mark, if there is none. `listed`: the
-  // files of the checkpoint that recovery read, which SyncJournal made durable. NO_SPACE,
+  // Takes stock of what a former process left: spare files, and those that are so after the first
+  // Roll. Raises the next file number above all names. Makes the mark, if there is none. `listed`:
+  // the files of the checkpoint that recovery read, which SyncJournal made durable. NO_SPACE,
   // DISK_FAILED.
   absl::Status Inherit(const std::vector<JournalFileRef>& listed);
   // After the first Roll: makes the reserve, if no spare file is there. NO_SPACE, DISK_FAILED.
@@ -101,10 +101,8 @@ class JournalFiles {
     bool filled = false;
   };
 
-  absl::Status RollInto(Checkpoint* checkpoint, uint64_t room_bytes);
   absl::Status OpenTarget(LiveFile* target, bool* created);
   absl::Status PrepareTarget(LiveFile* target, bool created, uint64_t size, uint64_t least);
-  void TakeUnlisted();
   absl::Status SyncNames();
   absl::Status OpenMark();
   absl::Status WriteMark(const LiveFile& target);
@@ -128,7 +126,6 @@ class JournalFiles {
   std::vector<FileNumber> inherited_;  // of a former process; spare once the first Roll is durable
   // Spares that a former process was still filling: on a full disk no Roll would get past them.
   std::vector<FileNumber> unfinished_;
-  std::vector<FileNumber> unlisted_;  // of those: not in the checkpoint that recovery read
   uint64_t recycled_ = 0;
   uint64_t bytes_written_ = 0;
 };
