@@ -20,6 +20,7 @@ namespace {
 constexpr std::string_view kModule = "varved";
 // How often a running process looks at its disk's health.
 constexpr std::chrono::seconds kHealthInterval{1};
+constexpr std::chrono::milliseconds kRedirectTime{200};
 
 // The thread's name has at most 15 bytes.
 std::string ShardName(size_t i) { return StrCat("shard-", i); }
@@ -329,6 +330,8 @@ void BrokerProcess::HandOver() {
   });
   std::unique_lock lock(mutex_);
   changed_.wait(lock, [&] { return handed_over; });
+  // Clients at work are told who leads now; at a closed door they would have to ask around.
+  if (peer_door_ != nullptr) changed_.wait_for(lock, kRedirectTime, [] { return false; });
 }
 
 }  // namespace varve::server
