@@ -183,7 +183,9 @@ class GrpcStream : public RpcStream, public grpc::ClientBidiReactor<ByteBuffer, 
     writing_ = true;
     outgoing_ = ToBuffer(std::move(queue_.front()));
     queue_.pop_front();
-    StartWrite(&outgoing_);
+    grpc::WriteOptions options;
+    if (!queue_.empty()) options.set_buffer_hint();  // one system call with those behind it
+    StartWrite(&outgoing_, options);
   }
 
   CountedContext context_;
@@ -231,6 +233,7 @@ class Connector : public RpcConnector {
                       static_cast<int>(first_backoff / kMillisecond));
     arguments_.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS,
                       static_cast<int>(most_backoff / kMillisecond));
+    arguments_.SetInt(GRPC_ARG_ENABLE_CHANNELZ, 0);
     // Retries are this library's own: a blind one could append a batch twice.
     arguments_.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);
     // Two clients of one process must not share a connection and its fate.

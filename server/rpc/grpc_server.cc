@@ -247,6 +247,7 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   builder.AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE,
                              static_cast<int>(limits::kMaxMetadataBytes));
   builder.AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, 1000);
+  builder.AddChannelArgument(GRPC_ARG_ENABLE_CHANNELZ, 0);  // nobody reads its counts
   // Two brokers must never share a port, and clients may ping (the library's default punishes
   // that).
   builder.AddChannelArgument(GRPC_ARG_ALLOW_REUSEPORT, 0);

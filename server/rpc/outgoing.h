@@ -107,7 +107,9 @@ class Outgoing {
     if (finished_ || writing_) return;
     if (!queue_.empty()) {
       writing_ = true;
-      reactor_.StartWrite(&queue_.front().message);
+      grpc::WriteOptions options;
+      if (queue_.size() > 1) options.set_buffer_hint();  // one system call with those behind it
+      reactor_.StartWrite(&queue_.front().message, options);
     } else if (end_) {
       finished_ = true;
       reactor_.Finish(*end_);

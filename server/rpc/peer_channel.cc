@@ -10,6 +10,7 @@ std::shared_ptr<grpc::Channel> OpenPeerChannel(const std::string& address,
   grpc::ChannelArguments arguments;
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
   arguments.SetString("varve.purpose", purpose);
+  arguments.SetInt(GRPC_ARG_ENABLE_CHANNELZ, 0);
   // Brokers reach each other directly, whatever the environment says of proxies.
   arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
   arguments.SetInt(GRPC_ARG_SERVICE_CONFIG_DISABLE_RESOLUTION, 1);

@@ -120,7 +120,13 @@ void ProduceStream::OnAck(uint64_t request_id, const ProduceResult& result) {
   Release();
 }
 
+// A message costs as much as a small batch. What is held back is 1/32 of a stream's credit at most.
 void ProduceStream::OnCredit(SessionCredit more) {
+  constexpr SessionCredit kWorthTelling{256 << 10, 128};
+  untold_.bytes += more.bytes;
+  untold_.records += more.records;
+  if (untold_.bytes < kWorthTelling.bytes && untold_.records < kWorthTelling.records) return;
+  more = std::exchange(untold_, {});
   varve::v1::ProduceStreamReply reply;
   reply.mutable_credit()->set_bytes(more.bytes);
   reply.mutable_credit()->set_records(more.records);

@@ -49,6 +49,7 @@ class ProduceStream final : public grpc::ServerBidiReactor<varve::v1::ProduceStr
   Outgoing<ProduceStream, varve::v1::ProduceStreamReply> outgoing_;
   std::atomic<uint64_t> under_way_{1};
   std::atomic<bool> opened_{false};
+  SessionCredit untold_;                  // events of a session come one at a time
   std::shared_ptr<ProduceStream*> self_;  // for the watch
 };
 
