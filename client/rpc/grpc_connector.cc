@@ -26,6 +26,7 @@ using grpc::ByteBuffer;
 // The broker must answer a keepalive ping within the timeout, or the connection counts as broken.
 constexpr int kKeepaliveMs = 20'000;
 constexpr int kKeepaliveTimeoutMs = 10'000;
+constexpr int kConnectTimeoutMs = 2'000;
 constexpr std::chrono::seconds kCloseTimeout{5};
 
 RpcStatus FromGrpc(const grpc::Status& status) {
@@ -229,8 +230,8 @@ class Connector : public RpcConnector {
     arguments_.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
     arguments_.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS,
                       static_cast<int>(first_backoff / kMillisecond));
-    arguments_.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS,
-                      static_cast<int>(first_backoff / kMillisecond));
+    // Its name notwithstanding, this is how long an attempt to connect may take.
+    arguments_.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kConnectTimeoutMs);
     arguments_.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS,
                       static_cast<int>(most_backoff / kMillisecond));
     arguments_.SetInt(GRPC_ARG_ENABLE_CHANNELZ, 0);

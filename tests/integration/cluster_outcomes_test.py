@@ -45,11 +45,11 @@ def frozen_leader(cluster):
     stale = [subprocess.Popen([VARVE, "consume", "frozen", "-e", "-q", "--server",
                                cluster.clients[leader]], stdout=subprocess.PIPE, text=True)
              for _ in range(3)]
-    time.sleep(0.3)  # their questions are with the frozen process
+    time.sleep(0.7)  # they wait for the frozen process, as for one that is far away
     broker.thaw()
     for reader in stale:
         read = reader.communicate(timeout=30)[0].split()
-        assert reader.returncode != 0 or "after" in read, read
+        assert reader.returncode == 0 and "after" in read, read
     acknowledged = early.wait(timeout=30) == 0
     read = cluster.read("frozen")
     assert read[0] == "before" and "after" in read, read
