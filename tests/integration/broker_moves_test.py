@@ -67,9 +67,10 @@ def leave_under_load(cluster, draw, begin_leaving, nodes):
     begin = time.monotonic()
     leaving = subprocess.Popen([VARVE, "broker", *begin_leaving, "--wait", "--server", cluster.servers],
                                stderr=subprocess.PIPE, text=True)
-    for _ in range(KILLS):
+    for kill in range(KILLS):
         time.sleep(draw.uniform(0.2, 0.8))  # a moment that nothing else decides
         victim = cluster.brokers[draw.choice([node for node in cluster.leaders("t") if node])]
+        assert kill > 0 or leaving.poll() is None, "the replicas had moved before anybody was killed"
         victim.kill()
         time.sleep(draw.uniform(0.2, 0.8))
         victim.start()
@@ -96,11 +97,14 @@ def refuse_who_left(cluster, node, nodes):
 def main():
     print("VARVE_SEED", SEED)
     draw = random.Random(SEED)
+    os.environ["VARVE_RECOVERY_RATE"] = "2MiB"
     cluster = LocalCluster(VARVED, VARVE, DIRECTORY, most=5)
     load = None
     try:
         grow_from_one(cluster)
         cluster.varve("topic", "create", "t", "--partitions", str(PARTITIONS), "--replication", "3")
+        # Takes four seconds to move.
+        cluster.varve("produce", "old", "-q", stdin=("x" * 8191 + "\n") * 1024)
         load = RecordedLoad(RECORDER, cluster.servers, os.path.join(DIRECTORY, "history.jsonl"),
                             partitions=PARTITIONS, options=["--seed", str(SEED), "--rate", "1000"])
         load.await_progress()

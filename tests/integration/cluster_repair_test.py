@@ -286,8 +286,6 @@ class RepairTest:
         if REPLACED in outcomes and before["t"] == 1:
             self.expect_refused()
         self.start()
-        if REPAIRED in outcomes:
-            self.produce("t", 130)  # two segments: what was active is closed
         if SUSPECT in outcomes:
             assert "may have lost" in self.broker.log(), self.broker.log()[-2000:]
         for topic in anew:
