@@ -252,6 +252,7 @@ def take_over_from_killed():
                                     stdout=nowhere, stderr=nowhere) for _ in range(2)]
     try:
         await_members("h", 2, 20)
+        time.sleep(2)  # until the rebalance is over, and a heartbeat waits: the end of that is what tells
         members[0].kill()
         members[0].wait()
         killed = time.monotonic()
