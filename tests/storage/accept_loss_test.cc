@@ -318,7 +318,7 @@ TEST_F(AcceptLossTest, TheLookAgreesWithTheStart) {
     paths.push_back(JoinPath("data/journal", entry.name));
   const auto random = SeededRandom(5);
   uint64_t refused = 0, suspect = 0, sound = 0;
-  for (int i = 0; i < 300; ++i) {
+  for (int i = 0; i < 300 || (refused <= 5 && i < 3000); ++i) {
     DirectoryHost damaged(static_cast<uint64_t>(i), host.options);
     for (const auto& [path, bytes] : Snapshot(host.disk, "data")) {
       ASSERT_TRUE(damaged.disk.CreateDirectory("data").ok());

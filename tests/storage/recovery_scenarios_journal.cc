@@ -159,6 +159,7 @@ void CheckpointsLost(Stage& s) {
     const std::string path = JoinPath("data/journal", entry.name);
     if (path != newest) s.Remove(path);
   }
+  ASSERT_TRUE(s.host.disk.TruncateDurable(newest, 3 * kBlock).ok());  // commits of its former life
   s.Write(newest, kBlock + 40, "damage");
 }
 void MarkedFileLost(Stage& s) {
