@@ -54,5 +54,15 @@ TEST(BrokerChoiceTest, RemembersEverybodyWhoIsSilent) {
   EXPECT_EQ(brokers.first(), 2u) << "it is the only one that has answered";
 }
 
+// Who was silent once is not asked again, so it counts as silent long after it has come back.
+TEST(BrokerChoiceTest, ASilenceOfLongAgoCountsLessThanTheLatest) {
+  BrokerChoice brokers(3);
+  brokers.OnSilence(2);
+  brokers.OnAnswer(0);
+  brokers.OnSilence(1);
+  brokers.TurnToNext();
+  EXPECT_EQ(brokers.first(), 2u);
+}
+
 }  // namespace
 }  // namespace varve::client
