@@ -22,11 +22,13 @@ def stop_cleanly(cluster, seconds=60):
 
 
 def replicas_of(cluster, node):
-    """The journal's record of each replica, by group. The directory has to be clean."""
+    """The journal's record of each replica, by group, with its fold if it has one. The directory has to be clean."""
     done = subprocess.run([cluster.varved, "inspect", "--json", cluster.brokers[node].data],
                           capture_output=True, text=True, check=False)
     assert done.returncode == 0, (node, done.returncode, done.stdout[-2000:], done.stderr)
-    return {group["group"]: group["replica"] for group in json.loads(done.stdout)["groups"]}
+    report = json.loads(done.stdout)
+    folds = {fold["group"]: fold for fold in report["fold"]["groups"]}
+    return {group["group"]: dict(group["replica"], fold=folds.get(group["group"])) for group in report["groups"]}
 
 
 def logs_of(cluster, node):
@@ -39,23 +41,36 @@ def logs_of(cluster, node):
     assert inspect.wait() == 0
 
 
+def outline(entries):
+    """What compaction keeps whatever it removes: the index and offset at which each term ends."""
+    assert all(one[1] + 1 == other[0] for one, other in itertools.pairwise(entries)), "a gap between indices"
+    return {entry[2]: (entry[1], entry[5]) for entry in entries}
+
+
 def compare_group(group, records, logs):
     """One group: `records` and `logs` by node. The number of entries that are equal."""
     nodes = sorted(records)
     start = max(record["log_start_index"] for record in records.values())
     end = min(record["last_index"] for record in records.values())
-    common, tails = {}, {}
+    # Each replica compacts by itself, and stamps tombstones with the time of its own pass (docs/compaction.md).
+    compacted = max(record["consistent_from"] for record in records.values())
+    outlines, common, tails = {}, {}, {}
     for node in nodes:
         kept = [entry for entry in logs[node]
                 if entry[1] >= start and entry[1] <= records[node]["last_index"]]
         assert kept and kept[0][0] <= start and kept[-1][1] == records[node]["last_index"], (
             "inspect does not show the whole log", group, node, kept[:1], kept[-1:], records[node])
-        common[node] = [entry for entry in kept if entry[1] <= end]
+        outlines[node] = outline([entry for entry in kept if entry[1] <= compacted])
+        common[node] = [entry for entry in kept if compacted < entry[1] <= end]
         tails[node] = [entry for entry in kept if entry[1] > end]
     first = common[nodes[0]]
     for node in nodes[1:]:
+        assert outlines[node] == outlines[nodes[0]], ("compacted parts differ", group, outlines)
         for one, other in itertools.zip_longest(first, common[node]):
             assert one == other, ("replicas differ", group, nodes[0], one, node, other)
+    folds = [record["fold"] for record in records.values() if record.get("fold")]
+    for one, other in itertools.combinations(folds, 2):
+        assert one["applied"] != other["applied"] or one["hash"] == other["hash"], ("folds differ", one, other)
     # Elections of the stop itself may have reached some replicas only, records none of them.
     for node, tail in tails.items():
         records_behind = [entry for entry in tail if entry[3] == "data"]
@@ -67,7 +82,8 @@ def compare_group(group, records, logs):
 def compare_replicas(cluster, nodes=SEEDS):
     """Stops the cluster, of which each partition is on all these nodes. Above all log starts and up to
     the end of the shortest replica, each group's entries must be equal in index, term, kind, offsets and
-    payload CRC; no record lies beyond. So nobody may write any more when this is called."""
+    payload CRC, or in their outline as far as one of them has compacted; folds that have got equally far must be
+    equal. No record lies beyond, so nobody may write any more when this is called."""
     stop_cleanly(cluster)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         records = dict(zip(nodes, pool.map(lambda node: replicas_of(cluster, node), nodes)))
