@@ -214,6 +214,7 @@ absl::Status JournalWriter::WriteCommit(const std::vector<GroupFrame>& groups, F
   if (!groups.empty() && groups.back().group != kNoGroup)
     durable_frames_.store(header.sequence.value());
   preceding_ = groups;
+  commit_bytes_->store(header.bytes);
   const std::lock_guard lock(mutex_);
   ++(frames->empty() ? stats_.seals : stats_.commits);
   stats_.frames += frames->size();

@@ -135,6 +135,9 @@ class JournalWriter : public std::enable_shared_from_this<JournalWriter> {
   bool asked_when_short_ = false;  // since the last roll
   bool asked_when_blocked_ = false;
   bool making_spare_ = false;
+  // Of the latest commit; read by whoever fills a spare.
+  const std::shared_ptr<std::atomic<uint64_t>> commit_bytes_ =
+      std::make_shared<std::atomic<uint64_t>>(0);
   bool spare_refused_ = false;  // since the last roll
   bool ask_pending_ = false;    // asked while there was no callback
   Journal::NeedSegmentSync need_sync_;

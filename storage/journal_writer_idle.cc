@@ -92,7 +92,7 @@ void JournalWriter::MakeSpareAhead() {
     if (const auto alive = self.lock()) alive->PostSpare(work, std::move(status));
   };
   JournalSpare::Make(file_system_, files_.directory(), JournalName(work->file), work->exists,
-                     work->bytes, *spare_executor_, weak_from_this(), done);
+                     work->bytes, *spare_executor_, commit_bytes_, done);
 }
 
 // On the spare's executor. The lock keeps the journal's own executor alive: it outlives Abandon.

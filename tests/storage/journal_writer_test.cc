@@ -1,5 +1,6 @@
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <atomic>
 #include <thread>
 
@@ -110,6 +111,31 @@ TEST(JournalWriter, ASpareFileIsMadeBeforeItIsNeeded) {
   EXPECT_EQ(host.journal->stats().checkpoints, 2u);
   EXPECT_EQ(filled, 0u);
   EXPECT_EQ(host.journal->stats().recycled, 1u);
+}
+
+// The largest write of zeros to the spare while half a file is committed in such pieces.
+uint64_t SliceBesideCommitsOf(size_t bytes) {
+  JournalHost host(32, {.file_bytes = 4 << 20});
+  host.spares_ahead = true;
+  EXPECT_TRUE(host.Start().ok());
+  GroupScript a(GroupId{65536}, FileNumber{100});
+  host.Submit(a.Create());
+  uint64_t largest = 0;
+  host.disk.SetObserver([&](const SimFileOp& op) {
+    if (op.name == "write" && op.path.ends_with(JournalName(FileNumber{2})))
+      largest = std::max<uint64_t>(largest, op.length);
+  });
+  for (size_t written = 0; written < (2u << 20); written += bytes) {
+    host.Submit(a.Append(1, bytes));
+    EXPECT_TRUE(host.scheduler.RunUntilIdle());
+  }
+  host.disk.SetObserver(nullptr);
+  return largest;
+}
+
+TEST(JournalWriter, ASpareIsFilledInSlicesThatFollowTheCommits) {
+  EXPECT_EQ(SliceBesideCommitsOf(16 << 10), 128u << 10);
+  EXPECT_EQ(SliceBesideCommitsOf(512 << 10), 1u << 20);
 }
 
 TEST(JournalWriter, ThreeFilesServeWhereSegmentsFollow) {
