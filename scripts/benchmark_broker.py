@@ -203,6 +203,12 @@ class Bench:
             raise BenchmarkError(f"{report['command']}: {report['failed']} failed")
         return report
 
+    @staticmethod
+    def rest():
+        """Until blocks and memory of what was deleted are given back, which stalls the disk of a virtual machine."""
+        os.sync()
+        time.sleep(10)
+
     def bare_loop(self):
         """MB/s of the bare loop: append 128 KiB to one growing file, fdatasync, again."""
         report = self.perf(None, "fsync", "--loop", "--dir", str(self.directory), "--duration", "4s")

@@ -50,8 +50,10 @@ def saturation(bench):
 
 
 def latency(bench):
-    """At half of what 8 partitions take, at 15 MB/s, at 100 records/s, and spread over 1,000 partitions."""
+    """At 100 records/s, at 15 MB/s, at half of what 8 partitions take, and spread over 1,000 partitions. Light loads
+    come first: the gigabytes of a heavy one keep a machine busy long after it."""
     figures = {}
+    bench.rest()
     bare = bench.bare_sync("--rate", "100")["latency_us"]
 
     def measure(name, cluster, *arguments, seconds=10):
@@ -62,10 +64,12 @@ def latency(bench):
 
     with bench.cluster() as cluster:
         cluster.varve("topic", "create", "eight", "-p", "8")
+        measure("100/s", cluster, "--topic", "eight", "--rate", "100", "--linger", "0s", seconds=20)
+        measure("15 MB/s", cluster, "--topic", "eight", "--rate", str(15_000_000 // RECORD_BYTES))
         most = produce(bench, cluster, "--topic", "eight", seconds=5)["records_per_second"]
         measure("half load", cluster, "--topic", "eight", "--rate", str(int(most / 2)))
-        measure("15 MB/s", cluster, "--topic", "eight", "--rate", str(15_000_000 // RECORD_BYTES))
-        measure("100/s", cluster, "--topic", "eight", "--rate", "100", "--linger", "0s", seconds=20)
+    bench.rest()
+    with bench.cluster() as cluster:
         cluster.varve("topic", "create", "spread", "-p", "1000", "--timeout", "60s")
         measure("1,000 partitions", cluster, "--topic", "spread", "--rate", "2000", "--linger", "0s")
     figures["bare fdatasync p50 ms"] = bare["p50"] / 1e3
