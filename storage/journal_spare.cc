@@ -39,10 +39,11 @@ void JournalSpare::PostSlice() {
 }
 
 void JournalSpare::Slice() {
-  const auto commit_bytes = owner_.lock();
+  auto commit_bytes = owner_.lock();
   if (commit_bytes == nullptr) return;
   const uint64_t bytes =
       std::clamp(kCommitsPerSlice * commit_bytes->load(), kLeastSliceBytes, kZeroSliceBytes);
+  commit_bytes.reset();  // or Finish would not see an owner that went during the write
   if (const absl::Status status = FillSlice(bytes); !status.ok()) return Finish(status);
   if (filled_ < bytes_) return PostSlice();
   file_.reset();

@@ -18,6 +18,7 @@ varve_test(journal_test
     journal_recovery_test.cc
     journal_script.cc
     journal_space_test.cc
+    journal_spare_test.cc
     journal_writer_test.cc
     peer_marks_test.cc
     recovery_table_test.cc

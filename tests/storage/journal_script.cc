@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "common/error.h"
+#include "storage/journal_files.h"
 
 namespace varve::storage {
 
@@ -169,6 +170,15 @@ absl::Status JournalHost::Close() {
 void JournalHost::Kill() {
   journal.reset();
   executor.reset();
+}
+
+size_t JournalFilesOf(JournalHost& host) {
+  const auto list = host.disk.List("journal");
+  if (!list.ok()) return 0;
+  size_t files = 0;
+  for (const DirectoryEntry& entry : *list)
+    if (JournalNumberOf(entry.name)) ++files;
+  return files;
 }
 
 ReplicaTable TableOf(const std::vector<JournalFrame>& frames) {

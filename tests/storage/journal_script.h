@@ -80,6 +80,8 @@ class JournalHost {
   uint64_t starts = 0;
 };
 
+// How many journal files there are, spare ones included.
+size_t JournalFilesOf(JournalHost& host);
 // The table that these frames lead to.
 ReplicaTable TableOf(const std::vector<JournalFrame>& frames);
 // Equal but for sync points, which move without frames.

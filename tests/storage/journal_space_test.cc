@@ -11,15 +11,6 @@ namespace {
 constexpr JournalOptions kSmall = {.file_bytes = 160 << 10, .max_live_files = 4};
 constexpr GroupId kGroup{65536};
 
-size_t JournalFilesOf(JournalHost& host) {
-  const auto list = host.disk.List("journal");
-  if (!list.ok()) return 0;
-  size_t files = 0;
-  for (const DirectoryEntry& entry : *list)
-    if (JournalNumberOf(entry.name)) ++files;
-  return files;
-}
-
 // Commits as many votes as fill several files, on a disk that gives no byte more.
 void CommitManyVotes(JournalHost& host, GroupScript& group) {
   const uint64_t rolls = host.journal->stats().checkpoints;
