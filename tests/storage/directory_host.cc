@@ -183,6 +183,10 @@ void DirectoryHost::Crash(bool power) {
   Kill();
 }
 
+bool DirectoryHost::AwaitSegmentWrites() {
+  return scheduler.RunUntil([this] { return directory->dirty_bytes() == 0; }, kSecond);
+}
+
 absl::Status DirectoryHost::Close() {
   logs.clear();
   std::optional<absl::Status> closed;

@@ -52,6 +52,8 @@ class DirectoryHost {
   absl::Status Open();
   // The process ends without a word; `power` takes unsynced bytes with it.
   void Crash(bool power);
+  // Until what the journal has acknowledged is written to the segments, too; not synced.
+  bool AwaitSegmentWrites();
   absl::Status Close();
   // Everything but the disk goes, in the order of a process that ends.
   void Kill();

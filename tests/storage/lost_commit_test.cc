@@ -174,6 +174,7 @@ TEST_F(LostCommitTest, AtTheJournalsEndConcernsEveryReplica) {
   SettleOther();
   const Index before = stage.script.image().end().last_index;
   stage.Append(1, 300);
+  ASSERT_TRUE(stage.host.AwaitSegmentWrites());  // the segment is what tells of the loss
   stage.Crash();
   const uint64_t at = stage.CommitsWithFrames().back();
   stage.Zero(stage.Newest(), at, stage.EndOfCommits() - at);

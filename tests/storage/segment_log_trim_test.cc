@@ -187,6 +187,7 @@ TEST_F(TrimTest, FilesThatACrashLeftGoAtTheNextStart) {
   script.Trim(starts[3]);
   script.Commit(script.image().end().last_index);
   Settle();
+  ASSERT_TRUE(host.AwaitSegmentWrites());
   EXPECT_EQ(SegmentFiles(), 4u);  // the pass that removes them is not due yet
   host.Crash(false);
   ASSERT_NO_FATAL_FAILURE(Reopen());
