@@ -52,7 +52,7 @@ std::optional<NodeId> ClusterView::LeavingFor(NodeId node) const {
 void ClusterView::NoteLeader(GroupId group, NodeId node, Term term) {
   std::lock_guard lock(mutex_);
   const auto [at, fresh] = leaders_.try_emplace(group, Leader{node, term});
-  if (term >= at->second.term) doubts_.erase(group);
+  if (term >= at->second.term) changes_ += doubts_.erase(group);
   if (fresh || (term > at->second.term && node != at->second.node)) ++changes_;
   if (!fresh && term > at->second.term) at->second = {node, term};
 }
@@ -72,7 +72,7 @@ void ClusterView::DoubtLeader(GroupId group, NodeId node, bool doubted) {
   if (doubted) {
     doubts_.insert(group);
   } else {
-    doubts_.erase(group);
+    changes_ += doubts_.erase(group);
   }
 }
 

@@ -50,7 +50,8 @@ class ClusterView {
   [[nodiscard]] bool IsLive(NodeId node) const;
   // When it ceased to live, as far as that was seen here.
   [[nodiscard]] std::optional<MonoTime> LostSince(NodeId node) const;
-  // Grows whenever a group gets another leader or a node begins or ceases to live.
+  // Grows whenever a group gets another leader, a doubt of one ends, or a node begins or ceases to
+  // live.
   [[nodiscard]] uint64_t changes() const;
 
   // Why a replica here cannot do what its leader could: NOT_LEADER with leader_node and

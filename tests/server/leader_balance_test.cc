@@ -84,6 +84,15 @@ TEST_F(LeaderBalancerTest, LooksAgainWhenReplicasHaveMoved) {
   EXPECT_EQ(MovesWithin(10 * kSecond), 1u);
 }
 
+// The controller's own replica missed a leader for a while, which went on leading.
+TEST_F(LeaderBalancerTest, LooksAgainWhenALeaderIsNoLongerInDoubt) {
+  PutTopic(false, Index{5});
+  view.DoubtLeader(kTwo, kOld, true);
+  EXPECT_EQ(MovesWithin(10 * kSecond), 0u);
+  view.NoteLeader(kTwo, kOld, Term{1});
+  EXPECT_EQ(MovesWithin(10 * kSecond), 1u);
+}
+
 // Broker 1 may relieve itself with either of its partitions; with the first one, broker 2 would
 // have to hand over through broker 3.
 TEST(BalanceTopicTest, MovesNoLeaderInVain) {
