@@ -157,8 +157,7 @@ void Partition::OnStateChanged() {
   ReadAgain();
   WakeReaders();
   const bool failed = !state.failure().ok();
-  if (std::exchange(state_failed_, failed) == failed) return;
-  TellWhetherToLead();
+  if (std::exchange(state_failed_, failed) != failed) TellWhetherToLead();
   if (failed && log_->damaged_ranges().empty()) TellSuspect();
 }
 

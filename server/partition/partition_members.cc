@@ -111,9 +111,10 @@ absl::Status Partition::WouldLead() const {
                      draining_    ? "drains"
                      : disk_slow_ ? "has a disk that stalls"
                                   : "is stopping");
-  if (!fold_failure_.ok())
+  const absl::Status& unfolded = fold_failure_.ok() ? state().failure() : fold_failure_;
+  if (!unfolded.ok())
     return MakeError(Reason::OVERLOADED, "the log of group ", options_.group,
-                     " cannot be folded here: ", MessageOf(fold_failure_));
+                     " cannot be folded here: ", MessageOf(unfolded));
   VARVE_RETURN_IF_ERROR(clock_watch_.AdmitData());
   return directory_.Admit(storage::SpaceClass::kData);
 }

@@ -28,7 +28,7 @@ void StateKeeper::Restart(Index committed) {
   committed_ = committed;
   reading_ = saving_ = false;
   saves_.clear();
-  failure_ = absl::OkStatus();
+  const bool had_failed = !std::exchange(failure_, absl::OkStatus()).ok();
   differed_at_ = Index{};
   unstated_until_.reset();
   asleep_ = true;
@@ -39,6 +39,7 @@ void StateKeeper::Restart(Index committed) {
   const Offset trimmed = log_.start().offset;
   // What was trimmed and not removed goes when the state is known.
   if (segments.size() > 1 && trimmed > Offset{} && segments[1].base_offset <= trimmed) Wake();
+  if (had_failed) Wake();
 }
 
 void StateKeeper::Advance(Index committed) {

@@ -33,7 +33,8 @@ class StateKeeper {
   void Advance(Index committed);
   // More of the log is durable here: what waits for that is saved.
   void SaveWhatIsDurable();
-  // Another log stands in the place of the former one, or what was unreadable is repaired.
+  // Another log stands in the place of the former one, or what was unreadable is repaired. After a
+  // failure it does not sleep: `changed` tells whether the state can be had now.
   void Restart(Index committed);
   void Wake();
   // There is no better copy of the log: the state is what the log still tells, from its start on,

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "common/error.h"
+#include "storage/segment_names.h"
 #include "tests/server/sim_broker.h"
 #include "tests/server/sim_cluster.h"
 
@@ -248,6 +249,43 @@ TEST_F(ClusterIdempotenceTest, AnInstalledReplicaKnowsProducersWhoseRecordsAreGo
   cluster.scheduler.RunFor(kSecond);
   EXPECT_EQ(DigestOn(away), DigestOn(leader));
   EXPECT_EQ(DigestOn(away).items, 2u);
+}
+
+// The oldest segment, and all that was saved of the producers.
+void LoseSegmentAndSaves(SimFileSystem& disk, GroupId group) {
+  const std::string directory = JoinPath("data/groups", storage::GroupDirectoryName(group));
+  const auto files = disk.List(directory);
+  ASSERT_TRUE(files.ok()) << files.status();
+  bool oldest = true;
+  for (const DirectoryEntry& file : *files) {
+    const bool lost = file.name.ends_with(".log")
+                          ? std::exchange(oldest, false)
+                          : storage::ParseStateFileName(file.name).has_value();
+    if (!lost) continue;
+    ASSERT_TRUE(disk.RemoveFile(JoinPath(directory, file.name)).ok());
+  }
+}
+
+// The damage explains the missing state only until it is repaired.
+TEST_F(ClusterIdempotenceTest, AReplicaWhoseRepairDoesNotBringItsProducersBackBeginsAnew) {
+  for (int32_t i = 0; i < 400; ++i) ASSERT_TRUE(Produce(8, i, 1, 10'000).status.ok());
+  const size_t leader = *cluster.LeaderOf("t", 0);
+  const size_t hurt = (leader + 1) % 3;
+  const GroupId group = *cluster.node(0).broker().catalogue().FindGroup("t", PartitionId(0));
+  DeleteRecordsRequest trim;
+  trim.items.push_back({"t", PartitionId(0), Offset{20}});
+  ASSERT_TRUE(cluster.Ask(leader, &BrokerService::DeleteRecords, std::move(trim)).ok());
+  cluster.scheduler.RunFor(30 * kSecond);
+  cluster.node(hurt).Stop();
+  ASSERT_NO_FATAL_FAILURE(LoseSegmentAndSaves(cluster.node(hurt).disk(), group));
+  ASSERT_TRUE(Produce(8, 400, 1).status.ok());
+  cluster.node(hurt).Start();
+  ASSERT_TRUE(cluster.AwaitReady());
+  ASSERT_EQ(cluster.node(hurt).broker().directory().recovery().damaged, 1u);
+  cluster.scheduler.RunFor(60 * kSecond);
+  ASSERT_TRUE(Produce(8, 401, 1).status.ok());
+  cluster.scheduler.RunFor(60 * kSecond);
+  EXPECT_EQ(DigestOn(hurt), DigestOn(leader));
 }
 
 // --- On a stream

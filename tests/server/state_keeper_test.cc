@@ -163,7 +163,6 @@ TEST_F(StateKeeperTest, BeginsAtTheNewestSaveAfterARestart) {
 // A log whose first entries are gone cannot say who produced them.
 TEST_F(StateKeeperTest, NothingIsTrimmedBeforeItsStateIsSaved) {
   Produce(1);
-  host.OnShard([&] { EXPECT_TRUE(keeper->current() || true); });
   Settle();
   const Index first = host.log(kGroup).start().index;
   Roll(keeper->items().digest());
@@ -240,6 +239,19 @@ TEST_F(StateKeeperTest, AStateThatTheLeaderContradictsIsReadAnewThenGivenUp) {
   Settle();
   EXPECT_TRUE(keeper->current()) << keeper->failure();
   EXPECT_TRUE(Knows(1));
+}
+
+// Until its owner hears of it the replica does not lead, and an idle log would never wake it.
+TEST_F(StateKeeperTest, AStateThatHadFailedIsTriedAgainWithoutBeingAskedFor) {
+  Produce(1);
+  Roll(EmptyStateDigest());
+  Settle();
+  ASSERT_FALSE(keeper->failure().ok());
+  changes = 0;
+  host.OnShard([&] { keeper->Restart(end.last_index - 1); });
+  Settle();
+  EXPECT_TRUE(keeper->current()) << keeper->failure();
+  EXPECT_GT(changes, 0);
 }
 
 // What lay before the log start is gone; the rest of the log still says what was aborted.

@@ -77,6 +77,11 @@ TEST(ClusterSim, SeedsThatFoundDefects) {
   }
 }
 
+TEST(ClusterSim, AnIdleReplicaLeadsAgainAfterItsRepair) {
+  const RunResult result = RunCluster(DamageOptions(1379361872073206));
+  EXPECT_TRUE(result.violations.empty()) << Told(result);
+}
+
 // Which faults a seed draws is chance: more seeds run until enough files were damaged.
 TEST(ClusterSim, DamageOfOneBrokerLosesNothing) {
   const uint64_t wanted = Slow() ? 1000 : 15;
