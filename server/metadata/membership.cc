@@ -101,6 +101,29 @@ std::optional<Configuration> Demote(Configuration next, ReplicaId voter,
   return next;
 }
 
+// A voter whose node is to have another replica; rather one that is of no use any more.
+std::optional<ReplicaId> FormerVoter(const Replicas& voters, const Replicas& goal,
+                                     const std::set<ReplicaId>& ready) {
+  std::optional<ReplicaId> former;
+  for (const ReplicaId& voter : voters) {
+    if (Has(goal, voter) || !HasNode(goal, voter.node)) continue;
+    if (!ready.contains(voter)) return voter;
+    if (!former) former = voter;
+  }
+  return former;
+}
+
+std::optional<Configuration> PromoteOne(const Configuration& now,
+                                        const std::set<ReplicaId>& ready) {
+  for (const ReplicaId& learner : now.learners) {
+    if (!ready.contains(learner)) continue;
+    Replicas voters = now.voters;
+    voters.push_back(learner);
+    return WithVoters(now, std::move(voters));
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 std::optional<Configuration> NextMetadataMembers(const Configuration& now,
@@ -137,11 +160,12 @@ std::optional<Configuration> NextReplicas(const Configuration& now,
                                           const std::set<ReplicaId>& ready) {
   if (!now.outgoing.empty() || now.voters.empty() || goal.empty()) return std::nullopt;
   Configuration next = Begin(now);
-  for (const ReplicaId& voter : now.voters)
-    if (!Has(goal, voter) && HasNode(goal, voter.node))
-      return WithoutVoter(std::move(next), voter, ready);
+  const std::optional<ReplicaId> former = FormerVoter(now.voters, goal, ready);
+  if (former && (!ready.contains(*former) || now.voters.size() >= goal.size()))
+    return WithoutVoter(std::move(next), *former, ready);
   SetLearners(goal, &next);
   if (next.learners != now.learners) return next;
+  if (former) return PromoteOne(next, ready);
   for (const ReplicaId& replica : goal)
     if (!Has(next.voters, replica) && !ready.contains(replica)) return std::nullopt;
   if (!MajorityLives(goal, ready)) return std::nullopt;

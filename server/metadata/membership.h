@@ -31,7 +31,8 @@ std::optional<Configuration> NextMetadataMembers(const Configuration& now,
 
 // Towards: the voters are exactly `goal`. New ones learn until all of them have caught up, then
 // they take over in one joint step, or in a single one. A former replica of a node that is to have
-// a new one goes first: they cannot be members side by side. `ready` as above.
+// a new one goes first: they cannot be members side by side. One that still keeps up goes only
+// while no voter is missing, so such replicas are replaced one after the other. `ready` as above.
 std::optional<Configuration> NextReplicas(const Configuration& now,
                                           const std::vector<ReplicaId>& goal,
                                           const std::set<ReplicaId>& ready);

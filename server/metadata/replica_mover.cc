@@ -57,8 +57,9 @@ Brokers ReplicaMover::LookAtBrokers() const {
   return out;
 }
 
-// Only where the group works without it: a leader elsewhere has a majority that it does not belong
-// to. A sole voter's data is the only copy, whatever is wrong with it.
+// Only where a leader elsewhere can fill the next one. A sole voter's data is the only copy,
+// whatever is wrong with it. When the group can do without the replica is for that leader to say
+// (PartitionHost::Place).
 bool ReplicaMover::CanLose(GroupId group, ReplicaId replica) const {
   const auto leader = view_.LeaderOf(group);
   return leader && leader->node != replica.node && view_.IsLive(leader->node);

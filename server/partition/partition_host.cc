@@ -1,5 +1,6 @@
 #include "server/partition/partition_host.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/check.h"
@@ -95,33 +96,38 @@ void PartitionHost::PlaceOnShard(Shard& shard, Placement placement,
   const GroupId group = placement.options.group;
   const ReplicaEpoch epoch = placement.options.self.epoch;
   if (stopping_.load()) return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-  if (Partition* open = Find(group); open != nullptr && open->self().epoch >= epoch) {
+  shard.successors.erase(group);
+  if (Partition* open = Find(group)) {
     open->SetPolicy(placement.options.policy);
-    open->SetGoal(std::move(placement.options.goal));
-    return done(absl::OkStatus());
-  }
-  const bool was_open = ClosePartition(shard, group);
-  auto log = directory_.OpenLog(group, *shard.executor);
-  // A suspect replica whose creation was lost may have voted under this very epoch. It takes it,
-  // and gives way to the next one.
-  const bool unknown = log.ok() && (*log)->replica_epoch() == ReplicaEpoch{} && !was_open &&
-                       !(*log)->suspicion().ok();
-  if (log.ok() && (unknown || (*log)->replica_epoch() >= epoch)) {
+    open->SetGoal(placement.options.goal);
+  } else if (auto log = directory_.OpenLog(group, *shard.executor); log.ok()) {
     Adopt(shard, placement.options, std::move(*log));
-    return done(absl::OkStatus());
+  } else {
+    if (!absl::IsNotFound(log.status())) return done(log.status());
+    if (!placement.create) return done(absl::OkStatus());
+    shard.changing.insert(group);
+    return Create(shard, std::move(placement), std::move(done));
   }
-  const bool former = log.ok();
-  if (!former && !absl::IsNotFound(log.status())) return done(log.status());
-  if (!placement.create) return done(absl::OkStatus());
+  if (placement.create && Find(group)->self().epoch < epoch)
+    shard.successors.emplace(group, std::move(placement));
+  done(absl::OkStatus());
+}
+
+// The leader repeats what is not answered, so what fails here is tried again.
+void PartitionHost::BeginSuccessorIfCalled(Shard& shard, GroupId group,
+                                           const std::vector<raft::Message>& messages) {
+  const auto at = shard.successors.find(group);
+  if (at == shard.successors.end() || shard.changing.contains(group) || stopping_.load()) return;
+  const auto calls = [&](const raft::Message& m) { return m.to == at->second.options.self; };
+  if (std::none_of(messages.begin(), messages.end(), calls)) return;
+  ClosePartition(shard, group);
   shard.changing.insert(group);
-  if (!former) return Create(shard, std::move(placement), std::move(done));
-  log->reset();
-  RemoveData(shard, group,
-             [this, &shard, placement = std::move(placement),
-              done = std::move(done)](absl::Status status) mutable {
-               if (status.ok()) return Create(shard, std::move(placement), std::move(done));
-               OnCreated(shard, placement.options, std::move(status), std::move(done));
-             });
+  RemoveData(shard, group, [this, &shard, group](const absl::Status& removed) {
+    if (!removed.ok()) return EndChange(shard, group);
+    Create(shard, shard.successors.at(group), [&shard, group](const absl::Status& created) {
+      if (created.ok()) shard.successors.erase(group);
+    });
+  });
 }
 
 void PartitionHost::Create(Shard& shard, Placement placement,
@@ -152,6 +158,8 @@ void PartitionHost::Adopt(Shard& shard, const PartitionOptions& options,
   PartitionOptions seeded = options;
   seeded.seed = seed_ ^ (options.group.value() * 0x9E3779B97F4A7C15);
   // Whatever the metadata says: the replica is the one that the directory holds, if that knows.
+  // A suspect replica whose creation was lost may have voted under the placement's very epoch. It
+  // takes that, and gives way to the next one.
   if (log->replica_epoch() != ReplicaEpoch{}) seeded.self.epoch = log->replica_epoch();
   auto partition = std::make_unique<Partition>(
       seeded, std::move(log), *shard.executor,
@@ -180,6 +188,9 @@ void PartitionHost::Remove(GroupId group, ReplicaEpoch through,
 void PartitionHost::RemoveOnShard(Shard& shard, GroupId group, ReplicaEpoch through,
                                   absl::AnyInvocable<void(absl::Status)> done) {
   if (stopping_.load()) return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  if (const auto at = shard.successors.find(group);
+      at != shard.successors.end() && at->second.options.self.epoch <= through)
+    shard.successors.erase(at);
   if (const Partition* open = Find(group);
       open != nullptr && open->self().epoch > through && !Planted(Defect::kRemovalUnchecked))
     return done(absl::OkStatus());
@@ -285,12 +296,14 @@ void PartitionHost::Deliver(std::vector<raft::Message> messages) {
   }
   for (size_t i = 0; i < shards_.size(); ++i) {
     if (by_shard[i].empty()) continue;
-    shards_[i]->executor->Post([&shard = *shards_[i], groups = std::move(by_shard[i])]() mutable {
-      for (auto& [group, mine] : groups) {
-        const auto at = shard.partitions.find(group);
-        if (at != shard.partitions.end()) at->second->Receive(std::move(mine));
-      }
-    });
+    shards_[i]->executor->Post(
+        [this, &shard = *shards_[i], groups = std::move(by_shard[i])]() mutable {
+          for (auto& [group, mine] : groups) {
+            BeginSuccessorIfCalled(shard, group, mine);
+            const auto at = shard.partitions.find(group);
+            if (at != shard.partitions.end()) at->second->Receive(std::move(mine));
+          }
+        });
   }
 }
 

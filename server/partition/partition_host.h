@@ -63,10 +63,11 @@ class PartitionHost final : public raft::GroupRouter {
   [[nodiscard]] Coordinator* FindCoordinator(GroupId group) const;
 
   // Opens the group's log, or creates it, and starts the partition. Placing what is already here
-  // gives it policy and goal. A replica of a lower epoch than the placement's is removed and begins
-  // anew: the metadata gives a higher one only where the former is lost or suspect, and the others
-  // go on without it. One whose epoch was lost is suspect, and is told as of the placement's.
-  // `done` gets the error of storage, if any.
+  // gives it policy and goal. A replica of a lower epoch than the placement's stays, and takes part
+  // as far as it can, until a message of the group comes for its successor: that becomes a member
+  // only when the removal of the former is committed. Then its data goes and the successor begins.
+  // One whose epoch was lost is suspect, and is told as of the placement's. `done` gets the error
+  // of storage, if any, and does not wait for a successor.
   void Place(Placement placement, absl::AnyInvocable<void(absl::Status)> done);
   // Stops the replica and removes its data for good, if its epoch is at most `through`; `done` when
   // that is durable. OK when no such replica is here.
@@ -107,12 +108,15 @@ class PartitionHost final : public raft::GroupRouter {
     PartitionMetrics metrics;
     std::map<GroupId, std::unique_ptr<Partition>> partitions;
     std::map<GroupId, std::unique_ptr<Coordinator>> coordinators;  // go first
+    std::map<GroupId, Placement> successors;  // that wait for a message (see Place)
     // Groups that are being created or removed, and what waits until that is done.
     std::set<GroupId> changing;
     std::map<GroupId, std::vector<Task>> waiting;
   };
   [[nodiscard]] Shard& ShardFor(GroupId group) const;
   void PlaceOnShard(Shard& shard, Placement placement, absl::AnyInvocable<void(absl::Status)> done);
+  void BeginSuccessorIfCalled(Shard& shard, GroupId group,
+                              const std::vector<raft::Message>& messages);
   void Create(Shard& shard, Placement placement, absl::AnyInvocable<void(absl::Status)> done);
   void RemoveOnShard(Shard& shard, GroupId group, ReplicaEpoch through,
                      absl::AnyInvocable<void(absl::Status)> done);

@@ -190,6 +190,7 @@ class ClusterIdempotenceTest : public testing::Test {
           {PartitionId(0),
            FrameBuffer::Copy(BatchOf(producer, first, records, std::string(bytes, 'v')))});
       const auto leader = cluster.LeaderOf("t", 0);
+      if (!leader && attempt > 100) return {.status = absl::UnavailableError("no leader")};
       if (leader) {
         const auto reply = cluster.Ask(*leader, &BrokerService::Produce, std::move(request));
         const absl::Status status = reply.ok() ? reply->results[0].status : reply.status();
@@ -251,41 +252,93 @@ TEST_F(ClusterIdempotenceTest, AnInstalledReplicaKnowsProducersWhoseRecordsAreGo
   EXPECT_EQ(DigestOn(away).items, 2u);
 }
 
-// The oldest segment, and all that was saved of the producers.
-void LoseSegmentAndSaves(SimFileSystem& disk, GroupId group) {
-  const std::string directory = JoinPath("data/groups", storage::GroupDirectoryName(group));
-  const auto files = disk.List(directory);
-  ASSERT_TRUE(files.ok()) << files.status();
-  bool oldest = true;
-  for (const DirectoryEntry& file : *files) {
-    const bool lost = file.name.ends_with(".log")
-                          ? std::exchange(oldest, false)
-                          : storage::ParseStateFileName(file.name).has_value();
-    if (!lost) continue;
-    ASSERT_TRUE(disk.RemoveFile(JoinPath(directory, file.name)).ok());
+// The log alone does not tell of its producer any more: a replica needs what it has saved.
+class LostProducersTest : public ClusterIdempotenceTest {
+ protected:
+  void SetUp() override {
+    ClusterIdempotenceTest::SetUp();
+    while (sequence < 400) ASSERT_TRUE(Produce(8, sequence++, 1, 10'000).status.ok());
+    leader = *cluster.LeaderOf("t", 0);
+    group = *cluster.node(0).broker().catalogue().FindGroup("t", PartitionId(0));
+    DeleteRecordsRequest trim;
+    trim.items.push_back({"t", PartitionId(0), Offset{20}});
+    ASSERT_TRUE(cluster.Ask(leader, &BrokerService::DeleteRecords, std::move(trim)).ok());
+    cluster.scheduler.RunFor(30 * kSecond);
   }
-}
+  SimNode& Follower(size_t n) { return cluster.node((leader + n) % 3); }
+  void StopAndLoseSaves(SimNode& node, bool oldest_segment_too = false) const {
+    node.Stop();
+    const std::string directory = JoinPath("data/groups", storage::GroupDirectoryName(group));
+    const auto files = node.disk().List(directory);
+    ASSERT_TRUE(files.ok()) << files.status();
+    for (const DirectoryEntry& file : *files) {
+      const bool lost = file.name.ends_with(".log")
+                            ? std::exchange(oldest_segment_too, false)
+                            : storage::ParseStateFileName(file.name).has_value();
+      if (!lost) continue;
+      ASSERT_TRUE(node.disk().RemoveFile(JoinPath(directory, file.name)).ok());
+    }
+  }
+  void Start(SimNode& node) {
+    node.Start();
+    ASSERT_TRUE(cluster.AwaitReady());
+    cluster.scheduler.RunFor(3 * kSecond);
+  }
+  // A replica misses its saves when the log goes on.
+  void ProduceAndWait() {
+    const absl::Status status = Produce(8, sequence++, 1).status;
+    ASSERT_TRUE(status.ok()) << status;
+    cluster.scheduler.RunFor(30 * kSecond);
+  }
+  void ExpectAllToRecover() {
+    for (int i = 0; i < 2; ++i) ASSERT_NO_FATAL_FAILURE(ProduceAndWait());
+    for (size_t node = 0; node < 3; ++node) EXPECT_EQ(DigestOn(node), DigestOn(leader)) << node;
+  }
+
+  int32_t sequence = 0;
+  size_t leader = 0;
+  GroupId group;
+};
 
 // The damage explains the missing state only until it is repaired.
-TEST_F(ClusterIdempotenceTest, AReplicaWhoseRepairDoesNotBringItsProducersBackBeginsAnew) {
-  for (int32_t i = 0; i < 400; ++i) ASSERT_TRUE(Produce(8, i, 1, 10'000).status.ok());
-  const size_t leader = *cluster.LeaderOf("t", 0);
-  const size_t hurt = (leader + 1) % 3;
-  const GroupId group = *cluster.node(0).broker().catalogue().FindGroup("t", PartitionId(0));
-  DeleteRecordsRequest trim;
-  trim.items.push_back({"t", PartitionId(0), Offset{20}});
-  ASSERT_TRUE(cluster.Ask(leader, &BrokerService::DeleteRecords, std::move(trim)).ok());
-  cluster.scheduler.RunFor(30 * kSecond);
-  cluster.node(hurt).Stop();
-  ASSERT_NO_FATAL_FAILURE(LoseSegmentAndSaves(cluster.node(hurt).disk(), group));
-  ASSERT_TRUE(Produce(8, 400, 1).status.ok());
-  cluster.node(hurt).Start();
-  ASSERT_TRUE(cluster.AwaitReady());
-  ASSERT_EQ(cluster.node(hurt).broker().directory().recovery().damaged, 1u);
-  cluster.scheduler.RunFor(60 * kSecond);
-  ASSERT_TRUE(Produce(8, 401, 1).status.ok());
-  cluster.scheduler.RunFor(60 * kSecond);
-  EXPECT_EQ(DigestOn(hurt), DigestOn(leader));
+TEST_F(LostProducersTest, AReplicaWhoseRepairDoesNotBringThemBackBeginsAnew) {
+  StopAndLoseSaves(Follower(1), /*oldest_segment_too=*/true);
+  ProduceAndWait();
+  Start(Follower(1));
+  ASSERT_EQ(Follower(1).broker().directory().recovery().damaged, 1u);
+  ExpectAllToRecover();
+}
+
+TEST_F(LostProducersTest, AReplicaStaysWhileTheMajorityNeedsIt) {
+  StopAndLoseSaves(Follower(1));
+  Start(Follower(1));
+  Follower(2).Crash();
+  for (int i = 0; i < 2; ++i) ASSERT_NO_FATAL_FAILURE(ProduceAndWait());
+  // Also when it starts with its successor in the metadata.
+  Follower(1).Crash();
+  Follower(1).Start();
+  ASSERT_NO_FATAL_FAILURE(ProduceAndWait());
+  Start(Follower(2));
+  ExpectAllToRecover();
+}
+
+TEST_F(LostProducersTest, TwoReplicasBeginAnewOneAfterTheOther) {
+  for (const size_t n : {1, 2}) {
+    StopAndLoseSaves(Follower(n));
+    Start(Follower(n));
+  }
+  ASSERT_TRUE(Produce(8, sequence++, 1).status.ok());
+  for (int look = 0; look < 5'000; ++look) {
+    cluster.scheduler.RunFor(kMillisecond);
+    int copies = 0;
+    for (size_t node = 0; node < 3; ++node) {
+      cluster.OnReplica(node, group, [&](Partition* partition) {
+        if (partition != nullptr && partition->log().end().next_offset >= Offset{400}) ++copies;
+      });
+    }
+    ASSERT_GE(copies, 2) << look;
+  }
+  ExpectAllToRecover();
 }
 
 // --- On a stream

@@ -77,9 +77,12 @@ TEST(ClusterSim, SeedsThatFoundDefects) {
   }
 }
 
-TEST(ClusterSim, AnIdleReplicaLeadsAgainAfterItsRepair) {
-  const RunResult result = RunCluster(DamageOptions(1379361872073206));
-  EXPECT_TRUE(result.violations.empty()) << Told(result);
+// An idle replica did not lead again after its repair; two of three were emptied at once.
+TEST(ClusterSim, SeedsWithDamageThatFoundDefects) {
+  for (const uint64_t seed : {uint64_t{1379361872073206}, uint64_t{31001003}}) {
+    const RunResult result = RunCluster(DamageOptions(seed));
+    EXPECT_TRUE(result.violations.empty()) << "seed " << seed << Told(result);
+  }
 }
 
 // Which faults a seed draws is chance: more seeds run until enough files were damaged.
