@@ -83,6 +83,10 @@ TEST(ClusterSim, SeedsWithDamageThatFoundDefects) {
     const RunResult result = RunCluster(DamageOptions(seed));
     EXPECT_TRUE(result.violations.empty()) << "seed " << seed << Told(result);
   }
+  // A group that was 130,000 records behind passed for stuck. The run takes half a minute.
+  if (!Slow()) return;
+  const RunResult behind = RunCluster(DamageOptions(4195767470264650));
+  EXPECT_TRUE(behind.violations.empty()) << Told(behind);
 }
 
 // Which faults a seed draws is chance: more seeds run until enough files were damaged.

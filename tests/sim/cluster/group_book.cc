@@ -38,13 +38,20 @@ void GroupBook::Commit(const Place& place, Offset offset) {
 
 void GroupBook::ReachEnd(const Place& place, Offset end) { partitions_[place].end = end; }
 
-bool GroupBook::IsThrough(const std::vector<Place>& places) const {
-  return std::all_of(places.begin(), places.end(), [this](const Place& place) {
+std::string GroupBook::Outstanding(const std::vector<Place>& places) const {
+  for (const Place& place : places) {
     const auto at = partitions_.find(place);
-    return at != partitions_.end() && at->second.committed == at->second.end &&
-           at->second.first_missing == at->second.delivered.size() &&
-           at->second.end >= oracle_.KnownEnd(place);
-  });
+    if (at == partitions_.end())
+      return StrCat("the group has not begun with ", place.topic, "/", place.partition);
+    const Partition& partition = at->second;
+    if (partition.committed != partition.end ||
+        partition.first_missing != partition.delivered.size() ||
+        partition.end < oracle_.KnownEnd(place))
+      return StrCat("the group was given ", place.topic, "/", place.partition, " up to offset ",
+                    partition.first_missing, " of ", oracle_.KnownEnd(place), ", has committed ",
+                    partition.committed, " and saw the end at ", partition.end);
+  }
+  return "";
 }
 
 }  // namespace varve::clustersim

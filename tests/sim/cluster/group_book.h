@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <string>
 #include <vector>
 
 #include "tests/sim/cluster/oracle.h"
@@ -26,11 +27,16 @@ class GroupBook {
   // A member has everything up to the high watermark, and has committed that.
   void ReachEnd(const Place& place, Offset end);
   // Whether everything that was delivered is committed, and nothing more is there.
-  [[nodiscard]] bool IsThrough(const std::vector<Place>& places) const;
+  [[nodiscard]] bool IsThrough(const std::vector<Place>& places) const {
+    return Outstanding(places).empty();
+  }
+  // Where it is not so, in words; empty when the group is through.
+  [[nodiscard]] std::string Outstanding(const std::vector<Place>& places) const;
 
   [[nodiscard]] uint64_t delivered() const { return delivered_; }
   // Of those the ones that came again.
   [[nodiscard]] uint64_t again() const { return again_; }
+  [[nodiscard]] uint64_t distinct() const { return delivered_ - again_; }
 
  private:
   struct Partition {

@@ -1,6 +1,6 @@
 #include "tests/sim/cluster/idempotent_writer.h"
 
-#include <algorithm>
+#include <utility>
 
 #include "common/producer_state.h"
 #include "common/record_batch_builder.h"
@@ -9,9 +9,12 @@ namespace varve::clustersim {
 
 using server::BrokerService;
 
-bool IdempotentWriter::done() const {
-  return std::all_of(streams_.begin(), streams_.end(),
-                     [](const auto& stream) { return stream.second.batches.empty(); });
+std::string IdempotentWriter::Outstanding() const {
+  for (const auto& [place, stream] : streams_)
+    if (!stream.batches.empty())
+      return StrCat("batch ", stream.batches.front()->number, " of ", World::RouteOf(place),
+                    " is not acknowledged: ", MessageOf(stream.batches.front()->told));
+  return "";
 }
 
 void IdempotentWriter::AskForId() {
@@ -84,6 +87,7 @@ void IdempotentWriter::OnAnswer(const Place& place, size_t node,
   batch->under_way = false;
   const absl::Status status = reply.ok() ? reply->results.at(0).status : reply.status();
   const Reason reason = ReasonOf(status);
+  batch->told = status;
   world_.Note("sent", batch->number * 64 + static_cast<uint64_t>(reason));
   world_.Learn(World::RouteOf(place), node, status);
   const auto at = streams_.find(place);

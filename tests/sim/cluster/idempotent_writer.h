@@ -25,7 +25,8 @@ class IdempotentWriter {
   void Write();
   // Sends what has to be sent again.
   void Repeat();
-  [[nodiscard]] bool done() const;
+  // A batch that is not acknowledged, and what it was told last; empty when there is none.
+  [[nodiscard]] std::string Outstanding() const;
   [[nodiscard]] uint64_t repeated() const { return repeated_; }
 
  private:
@@ -36,6 +37,7 @@ class IdempotentWriter {
     bool under_way = false;
     std::optional<Offset> base;  // acknowledged
     bool sent = false;
+    absl::Status told;  // last
   };
   struct Stream {
     int32_t next_sequence = 0;

@@ -102,9 +102,7 @@ std::string Judge::Unbalanced() {
 
 std::string Judge::Unsettled() {
   if (world_.under_way() > 0) return StrCat(world_.under_way(), " requests are under way");
-  if (!world_.all_delivered())
-    return "a batch of an idempotent producer is not acknowledged, a transaction has not ended, or "
-           "the group is behind";
+  if (std::string outstanding = world_.Outstanding(); !outstanding.empty()) return outstanding;
   for (size_t i = 0; i < world_.cluster.size(); ++i)
     if (!world_.Serves(i))
       return StrCat("broker ", i + 1,
@@ -157,10 +155,13 @@ std::string Judge::Conditions() {
 }
 
 bool Judge::AwaitSettled(Nanos limit) {
-  const MonoTime end = world_.Now() + limit;
+  constexpr Nanos kBehindLastRecord = 10 * kSecond;
+  MonoTime end = world_.Now() + limit;
   std::string why = "nobody looked";
   while (world_.Now() < end && !world_.oracle.broken()) {
+    const uint64_t given = world_.group.distinct();
     world_.cluster.scheduler.RunFor(100 * kMillisecond);
+    if (world_.group.distinct() > given) end = std::max(end, world_.Now() + kBehindLastRecord);
     storm_.Revive();
     why = Unsettled();
     if (why.empty()) return true;

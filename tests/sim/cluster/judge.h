@@ -18,7 +18,8 @@ class Judge {
   Judge(World& world, Storm& storm, Checker& checker)
       : world_(world), storm_(storm), checker_(checker) {}
   // Everybody serves, every replica has everything, everybody knows who leads; false, and a
-  // violation, when that takes more than `limit` of simulated time.
+  // violation, when that takes more than `limit` of simulated time. A group that lags is not stuck:
+  // the time goes on for as long as it is given records that it never had.
   bool AwaitSettled(Nanos limit);
   // While nothing happens nobody is elected, groups say hardly anything, and counters return to
   // zero.

@@ -113,12 +113,12 @@ void World::Work() {
   if (options.compacts) Arm(true, [this] { CompactOwnLogs(); });
 }
 
-bool World::all_delivered() const {
-  return std::all_of(idempotent_writers_.begin(), idempotent_writers_.end(),
-                     [](const auto& writer) { return writer->done(); }) &&
-         std::all_of(transactional_writers_.begin(), transactional_writers_.end(),
-                     [](const auto& writer) { return writer->done(); }) &&
-         (group_members_.empty() || group.IsThrough(Places()));
+std::string World::Outstanding() const {
+  for (const auto& writer : idempotent_writers_)
+    if (std::string batch = writer->Outstanding(); !batch.empty()) return batch;
+  for (const auto& writer : transactional_writers_)
+    if (!writer->done()) return "a transaction has not ended";
+  return group_members_.empty() ? "" : group.Outstanding(Places());
 }
 
 uint64_t World::repeated() const {

@@ -101,9 +101,9 @@ class World {
         });
   }
   [[nodiscard]] size_t under_way() const { return requests_.size(); }
-  // Whether every batch of the idempotent writers has been acknowledged, every transaction has
-  // ended, and the group is through everything.
-  [[nodiscard]] bool all_delivered() const;
+  // What some client still waits for. Empty when every batch of the idempotent writers has been
+  // acknowledged, every transaction has ended, and the group is through everything.
+  [[nodiscard]] std::string Outstanding() const;
   // Batches that they sent again.
   [[nodiscard]] uint64_t repeated() const;
   // Requests about transactions that arrived once more.
