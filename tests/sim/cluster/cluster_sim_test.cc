@@ -62,8 +62,10 @@ TEST(ClusterSim, ManySeeds) {
   EXPECT_GT(sum.found, wanted * 50);
   EXPECT_GT(sum.compared, wanted * 50);
   EXPECT_GT(sum.raft_steps, wanted * 1000);
-  for (const FaultKind kind : {FaultKind::kRing, FaultKind::kDiskError})
-    EXPECT_GT(sum.faults[static_cast<size_t>(kind)], 0u) << kFaultNames[static_cast<size_t>(kind)];
+  // A disk is wiped in one run of ten, which 40 may miss.
+  const FaultKind end = Slow() ? FaultKind::kDamage : FaultKind::kWipe;
+  for (size_t kind = 0; kind < static_cast<size_t>(end); ++kind)
+    EXPECT_GT(sum.faults[kind], 0u) << kFaultNames[kind];
 }
 
 // Half of the brokers had clocks that were ahead, and producers were forgotten; the next process on

@@ -176,15 +176,6 @@ bool Storm::IsWhole(size_t i) {
   return !*damaged;
 }
 
-// A flipped bit in the segment that is being written stays until that is closed (docs/recovery.md).
-static bool IsLastSegment(const std::vector<std::string>& files, const std::string& file) {
-  const std::string directory = file.substr(0, file.rfind('/') + 1);
-  return file.ends_with(".log") &&
-         std::none_of(files.begin(), files.end(), [&](const std::string& other) {
-           return other > file && other.starts_with(directory) && other.ends_with(".log");
-         });
-}
-
 void Storm::Damage(SimFileSystem& disk) {
   std::vector<std::string> directories = {"data"}, files;
   while (!directories.empty()) {
@@ -199,7 +190,7 @@ void Storm::Damage(SimFileSystem& disk) {
   const std::string& file = files[random_->Below(files.size())];
   const auto found = disk.Stat(file);
   const uint64_t bytes = found.ok() ? found->size : 0;
-  const uint64_t way = random_->Below(IsLastSegment(files, file) ? 2 : 3);
+  const uint64_t way = random_->Below(3);
   world_.Note("damage", way);
   if (bytes == 0 || way == 0) {
     (void)disk.RemoveFile(file);
