@@ -18,7 +18,7 @@ if(VARVE_PLANTED_DEFECTS)
 endif()
 varve_test(transaction_core_test SOURCES transaction_core_test.cc DEPS varve_transactions)
 varve_test(transaction_cluster_test
-  SOURCES committed_end_test.cc transaction_cluster_test.cc transaction_failures_test.cc
+  SOURCES committed_end_test.cc producer_expiry_test.cc transaction_cluster_test.cc transaction_failures_test.cc
   DEPS varve_server_test_support)
 if(VARVE_GRPC)
   varve_script_test(prometheus_files_test LABELS unit COMMAND sh

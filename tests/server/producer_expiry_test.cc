@@ -97,6 +97,8 @@ TEST_F(ProducerExpiryTest, TheOldestMakeRoomButNobodyWhoIsAtWork) {
   EXPECT_TRUE(Produce(kAll - 1, 1).ok()) << "it is no newcomer";
 
   broker.scheduler.StepWall(16 * kMinuteMs);
+  ASSERT_EQ(ReasonOf(Produce(kAll, 0)), Reason::OVERLOADED) << "by a clock that nobody trusts";
+  ASSERT_TRUE(broker.broker().partitions().clock_watch().Confirm());
   ProduceByAll(0, kRecent, 1);
   const absl::Status newcomer = Produce(kAll, 0);
   EXPECT_TRUE(newcomer.ok()) << newcomer;
