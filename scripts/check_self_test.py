@@ -34,6 +34,7 @@ CLEAN = {
     "tests/storage/log_test.cc": '#include <thread>\n\n#include "storage/log.h"\n',
     "docs/a.md": "[b](b.md), see the last stable offset\n",
     "docs/b.md": "the log end offset\n",
+    "tests/CMakeLists.txt": "varve_test(log_test)\nvarve_test(raft_test SOURCES raft/core_test.cc)\n",
     "tests/raft/core_test.cc": "TEST(CoreTest, Holds) {}\n",
     "tests/raft/scenarios/story.raft": "nodes 1\n",
     "raft/core/defect.h": GUARDED.format("#include <cstdint>\nenum class Defect : uint8_t {\n  kNone,\n"
@@ -81,6 +82,7 @@ PLANTED = [
     ("vocabulary", "storage/log.cc", "// TODO: later\n"),
     ("vocabulary", "storage/log_utils.cc", "int a;\n"),
     ("links", "docs/a.md", "[gone](gone.md)\n"),
+    ("tests", "tests/raft/forgotten_test.py", "assert False\n"),
     ("traps", "docs/raft_traps.md", "| 51 | x | | open |\n", "second row"),
     ("traps", "docs/raft_traps.md", "| 52 | x | | `CoreTest.Gone` |\n", "CoreTest.Gone"),
     ("traps", "docs/raft_traps.md", "| 52 | x | | `scenario gone` |\n", "scenario gone"),
@@ -138,7 +140,7 @@ def _all_problems(root, rule, work):
     tree = Tree(root)
     problems = check_layers.check_includes(tree) + check_layers.check_seams(tree)
     problems += check_text.check_vocabulary(tree) + check_text.check_links(tree)
-    problems += check_traps.check_traps(tree)
+    problems += check_text.check_tests_are_named(tree) + check_traps.check_traps(tree)
     problems += check_sizes.check_sizes(tree)[0]
     if rule in ("format", None):
         problems += check_compiled.check_format(tree)

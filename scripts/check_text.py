@@ -1,6 +1,7 @@
 """Words of scripts/vocabulary.txt, and links between documents that lead nowhere."""
 
 import re
+from pathlib import PurePosixPath
 
 from check_base import Problem, allowed, strip_comments_and_strings
 
@@ -73,4 +74,18 @@ def check_links(tree):
                     continue
                 if not ((tree.root / path).parent / target).exists():
                     problems.append(Problem(path, number, "links", f"{target} does not exist"))
+    return problems
+
+
+def check_tests_are_named(tree):
+    """A file of tests is named, with or without its ending, by the CMakeLists.txt that is nearest above it."""
+    problems = []
+    for path in tree.files:
+        test = re.fullmatch(r"tests/(?:.*/)?(\w+_test)\.(?:cc|py|sh)", path)
+        if not test:
+            continue
+        above = (str(folder / "CMakeLists.txt") for folder in PurePosixPath(path).parents)
+        lists = next((name for name in above if name in tree.files), None)
+        if lists is None or not re.search(rf"\b{test.group(1)}\b", tree.text(lists)):
+            problems.append(Problem(path, 1, "tests", f"nothing runs it; name it in {lists or 'a CMakeLists.txt'}"))
     return problems
