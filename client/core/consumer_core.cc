@@ -292,21 +292,22 @@ void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
   std::lock_guard lock(mutex_);
   const bool all = !named;
   std::vector<PartitionOffset> offsets = all ? member_.DeliveredOffsets() : *std::move(named);
-  const auto foreign = std::find_if(
-      offsets.begin(), offsets.end(),
-      [this](const PartitionOffset& offset) { return !member_.MayCommit(offset.partition); });
-  Status refused;
-  if (closing_) {
-    refused = Error(Reason::SHUTTING_DOWN, "the consumer is closed");
-  } else if (foreign != offsets.end()) {
-    refused = NotHeld(foreign->partition);
-  } else if (all && member_.lost_uncommitted()) {
-    refused = NotHeld(*member_.lost_uncommitted());
-  }
-  if (refused.ok()) {
+  std::optional<TopicPartition> foreign = all ? member_.lost_uncommitted() : std::nullopt;
+  std::erase_if(offsets, [&](const PartitionOffset& offset) {
+    if (member_.MayCommit(offset.partition)) return false;
+    if (!foreign) foreign = offset.partition;
+    return true;
+  });
+  if (foreign && done && !closing_)
+    done = [done = std::move(done), refused = NotHeld(*foreign)](const Status& rest) {
+      done(rest.ok() ? refused : rest);
+    };
+  if (!closing_) {
     member_.Commit(std::move(offsets), std::move(done));
   } else if (done) {
-    Post([done = std::move(done), refused](ConsumerCore&) { done(refused); });
+    Post([done = std::move(done)](ConsumerCore&) {
+      done(Error(Reason::SHUTTING_DOWN, "the consumer is closed"));
+    });
   }
   Changed();
 }

@@ -68,6 +68,15 @@ class ConsumerTest : public ::testing::Test {
         kPatience, milliseconds(0));
     ASSERT_TRUE(all) << seen_.size() << " of " << produced_ * kPartitions;
   }
+  // As the coordinator has it; -1: nothing.
+  int64_t Committed(uint32_t partition) const {
+    const Result<GroupDescription> group = Admin(Connect()).DescribeGroup("g");
+    EXPECT_TRUE(group.ok()) << group.status().ToString();
+    if (!group.ok()) return -1;
+    for (const GroupPartition& at : group->partitions)
+      if (at.partition.partition == partition) return at.committed;
+    return -1;
+  }
   void ExpectNothingTwice() const {
     for (const auto& [record, times] : seen_)
       ASSERT_EQ(times, 1) << "partition " << record.first << " offset " << record.second;
@@ -188,6 +197,27 @@ TEST_F(ConsumerTest, CommitsByHandAreKeptWithWhatWasSaidToThem) {
   EXPECT_EQ(seen_.size(), 6u + 3 * 10u) << "partition 0 from 4, the others from the start";
   EXPECT_TRUE(consumer.Commit(kPatience).ok()) << "everything";
   EXPECT_TRUE(consumer.Commit(kPatience).ok()) << "nothing";
+}
+
+TEST_F(ConsumerTest, APartitionThatIsNotHeldKeepsNoOtherFromBeingCommitted) {
+  Produce(10);
+  Consumer consumer = Join({.auto_commit = false});
+  ReadAll(consumer);
+  const Status status = consumer.Commit({{{"t", 9}, 4}, {{"t", 1}, 7}}, kPatience);
+  EXPECT_EQ(status.reason(), "PARTITION_NOT_HELD");
+  EXPECT_EQ(status.Detail("partition"), "9");
+  EXPECT_EQ(Committed(1), 7);
+}
+
+TEST_F(ConsumerTest, AMemberThatGoesBackTakesTheGroupsOffsetAlong) {
+  Produce(10);
+  Consumer consumer = Join({.auto_commit = false});
+  ReadAll(consumer);
+  ASSERT_TRUE(consumer.Commit(kPatience).ok());
+  EXPECT_EQ(Committed(1), 10);
+  ASSERT_TRUE(consumer.Seek({"t", 1}, StartPosition::Offset(3)).ok());
+  ASSERT_TRUE(consumer.Commit(kPatience).ok());
+  EXPECT_EQ(Committed(1), 3);
 }
 
 // --- Consumers whose offsets are a part of a transaction
