@@ -28,6 +28,9 @@ def main():
         return channel.unary_unary(f"/varve.v1.{method}", type(request).SerializeToString,
                                    reply.FromString)(request, timeout=30)
 
+    def checked(result):  # of one partition
+        return sys.exit(result.error.message) if result.HasField("error") else result
+
     me = dict(group=group, member=f"python-{random.getrandbits(64):x}", session=random.getrandbits(63) + 1)
     beat = groups.HeartbeatRequest(**me, subscription=groups.Subscription(topics=[topic]), max_wait_ms=5000)
     while not (joined := call("GroupService/Heartbeat", beat, groups.HeartbeatReply)).assignment.topics:
@@ -36,25 +39,22 @@ def main():
     committed = call("GroupService/FetchOffsets", groups.FetchOffsetsRequest(
         group=group, topics=joined.assignment.topics), groups.FetchOffsetsReply)
     commits = 0
-    for start in committed.offsets:
-        at = dict(topic=topic, partition=start.partition, offset=max(start.offset, 0),
-                  leader_epoch=start.leader_epoch)  # so a loss of what was read is noticed
+    for start in map(checked, committed.offsets):
+        at = dict(topic=topic, partition=start.partition)
+        begin = start if start.offset >= 0 else checked(call("LogService/ListOffsets", log.ListOffsetsRequest(
+            items=[dict(at, position=dict(start=True))]), log.ListOffsetsReply).results[0])
+        at.update(offset=begin.offset, leader_epoch=start.leader_epoch)  # so a loss of what was read is noticed
         end = None
         while at["offset"] != end:  # records that no reader gets make empty replies on the way
-            fetched = call("LogService/Fetch", log.FetchRequest(
-                partitions=[log.FetchPartition(**at)], plain_records=True), log.FetchReply).results[0]
-            if fetched.HasField("error"):
-                sys.exit(f"not read: {fetched.error.message}")
+            fetched = checked(call("LogService/Fetch", log.FetchRequest(
+                partitions=[at], plain_records=True), log.FetchReply).results[0])
             for record in fetched.records:
                 print(f"{start.partition}/{record.offset} {record.value.decode()}")
             at.update(offset=fetched.next_offset, leader_epoch=fetched.leader_epoch)
-            end, commits, done = fetched.last_stable_offset, commits + 1, groups.OffsetToCommit(**at)
-            result = call("GroupService/CommitOffsets", groups.CommitOffsetsRequest(
-                **me, epoch=joined.epoch, number=commits, offsets=[done]), groups.CommitOffsetsReply)
-            if result.results[0].HasField("error"):
-                sys.exit(f"not committed: {result.results[0].error.message}")
+            end, commits = fetched.last_stable_offset, commits + 1
+            checked(call("GroupService/CommitOffsets", groups.CommitOffsetsRequest(
+                **me, epoch=joined.epoch, number=commits, offsets=[at]), groups.CommitOffsetsReply).results[0])
     call("GroupService/LeaveGroup", groups.LeaveGroupRequest(**me), groups.LeaveGroupReply)
 
 
-if __name__ == "__main__":
-    main()
+main()

@@ -140,6 +140,22 @@ void FillShared(const Client& client) {
       kPatience));
 }
 
+TEST(Examples, ANewGroupInPythonBeginsAtTheLogStart) {
+  TestBroker broker;
+  ASSERT_TRUE(broker.Start());
+  const RunResult written =
+      RunProgram({"/usr/bin/python3", VARVE_EXAMPLE_PYTHON, broker.address(), "trimmed"},
+                 {.timeout = seconds(60)});
+  ASSERT_EQ(written.exit_code, 0) << written;
+  Admin admin(*Client::Create({.bootstrap = {broker.address()}}));
+  ASSERT_TRUE(admin.DeleteRecords({"trimmed", 0}, 2).ok());
+  const RunResult read = RunProgram(
+      {"/usr/bin/python3", VARVE_EXAMPLE_PYTHON_GROUP, broker.address(), "trimmed", "python"},
+      {.timeout = seconds(60)});
+  EXPECT_EQ(read.exit_code, 0) << read;
+  EXPECT_EQ(read.out, "0/2 value 2\n");
+}
+
 // Another member holds all partitions until both have joined, so that neither gets any at first.
 TEST(Examples, MembersInPythonShareATopic) {
   TestBroker broker;
