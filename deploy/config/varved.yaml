@@ -27,7 +27,7 @@ peer:
 bootstrap:
   # The brokers that a cluster begins with, the same on each, as node@host:port of peer.address:
   # 1@10.0.0.1:9641, 2@10.0.0.2:9641, 3@10.0.0.3:9641. Empty: a new directory founds a cluster by itself.
-  # (three hosts) That line, with your addresses; only the first start looks at it.
+  # (three hosts) That line, with your addresses; only the first start waits for them.
   nodes: ""
 # Address that clients are told; empty: the one they dialled.
 advertise: ""

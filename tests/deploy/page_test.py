@@ -7,6 +7,8 @@ Each namespace is a host with its own /etc, /usr/local, /var/lib and /tmp. Block
 Usage: page_test.py BUILD_DIR SOURCE_DIR DIRECTORY
 """
 import os
+import pathlib
+import re
 import select
 import shutil
 import subprocess
@@ -70,6 +72,17 @@ def read_page():
     marked = [block for block in blocks if block.hosts or block.is_output]
     assert {host for block in marked for host in block.hosts} == {"builder", *HOSTS}, "a host has nothing to do"
     return marked
+
+
+def check_build_command():
+    """The test installs from a tree that is built in full, and would not miss a target that the page leaves out."""
+    with open(PAGE) as page:
+        built = set(re.search(r"ninja -C build/release (.*)", page.read()).group(1).split())
+    installed = set()
+    for module in ("client", "server"):
+        for lists in pathlib.Path(SOURCE, module).rglob("CMakeLists.txt"):
+            installed.update(re.findall(r"install\(TARGETS (\w+)", lists.read_text()))
+    assert built == installed, "the page builds %s and installs %s" % (sorted(built), sorted(installed))
 
 
 class Shell:
@@ -243,6 +256,7 @@ def check_hosts():
 
 def main():
     blocks = read_page()
+    check_build_command()
     reason = why_not()
     if reason:
         print("SKIP: deploy_page: %s; only the marks of the page were read (%d blocks)" % (reason, len(blocks)))
