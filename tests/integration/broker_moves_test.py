@@ -34,6 +34,17 @@ def await_replicas(cluster, topic, nodes, seconds=60):
         time.sleep(0.1)
 
 
+def await_metadata_voters(cluster, nodes, seconds=60):
+    """Until these vote on the metadata, and nobody else has a replica of it."""
+    deadline = time.monotonic() + seconds
+    while True:
+        replicas = json.loads(cluster.varve("cluster", "describe", "-o", "json"))["metadata"]["replicas"]
+        if sorted((r["node"], r["membership"]) for r in replicas) == [(node, "voter") for node in nodes]:
+            return
+        assert time.monotonic() < deadline, replicas
+        time.sleep(0.1)
+
+
 def grow_from_one(cluster):
     """The directory of a broker that knew no others becomes that of one of three. The first version of varve wrote
     it, and was killed: 2,000 records in two partitions, and a topic that was deleted."""
@@ -53,6 +64,7 @@ def grow_from_one(cluster):
         cluster.brokers[node].await_ready()
     cluster.varve("topic", "alter", "old", "--replication", "3")
     await_replicas(cluster, "old", [1, 2, 3])
+    await_metadata_voters(cluster, [1, 2, 3])
     cluster.await_healthy()
     print("one broker became three in %.1f s" % (time.monotonic() - begin))
     first.kill()
@@ -83,6 +95,7 @@ def leave_under_load(cluster, draw, begin_leaving, nodes):
           % (" ".join(begin_leaving), time.monotonic() - begin, KILLS))
     for topic in ("t", "old"):
         await_replicas(cluster, topic, nodes)
+    await_metadata_voters(cluster, nodes)
     assert cluster.nodes() == nodes, cluster.nodes()
 
 

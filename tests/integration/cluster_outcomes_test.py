@@ -36,6 +36,9 @@ def frozen_leader(cluster):
     early = subprocess.Popen([VARVE, "produce", "frozen", "-q", "--delivery-timeout", "10s",
                               "--linger", "200ms", "--server", cluster.clients[leader]],
                              stdin=subprocess.PIPE, text=True)
+    early.stdin.write("connected\n")
+    early.stdin.flush()
+    await_true("a producer with a stream to the leader", lambda: "connected" in cluster.read("frozen"))
     broker.freeze()
     early.stdin.write("early\n")
     early.stdin.close()
@@ -53,7 +56,7 @@ def frozen_leader(cluster):
     acknowledged = early.wait(timeout=30) == 0
     read = cluster.read("frozen")
     assert read[0] == "before" and "after" in read, read
-    assert not acknowledged or "early" in read, read
+    assert read.count("early") in ((1,) if acknowledged else (0, 1)), read
     for servers in cluster.clients.values():
         assert cluster.read("frozen", servers=servers) == read
     print("next acknowledgement after %.2f s; the early one %s" % (

@@ -8,6 +8,7 @@ import sys
 import time
 
 from outcome_cluster import Cluster, await_true, group_files
+from replica_sequences import compare_replicas
 
 VARVED, VARVE, DIRECTORY = sys.argv[1:4]
 BLOCK = 4096
@@ -162,6 +163,7 @@ ROUNDS = [
             ("lock", LOCK, delete, REBUILT)]),
     (STOP, [("fold, current", CURRENT, delete, REBUILT),
             ("saved state", saved_state, delete, REBUILT)]),
+    (STOP, [("segment of the metadata: tail", metadata_segment, flip, REPAIRED)]),
     (STOP, [("active segment: tail", last_entry("cut"), cut, SUSPECT, "cut"),
             ("active segment: head", first_segment("headless"), flip, SUSPECT, "headless"),
             ("active segment", first_segment("deleted"), delete, SUSPECT, "deleted")]),
@@ -218,6 +220,11 @@ class RepairTest:
             for topic in topics:
                 read = self.cluster.read(topic, servers=servers)
                 assert read == self.written[topic], (topic, servers, len(read))
+
+    def compare(self):
+        """Leaders served the reads; this broker's copies have to equal theirs. Stops the cluster."""
+        self.cluster.await_healthy()
+        compare_replicas(self.cluster)
 
     def damaged_groups(self):
         return {group["group"] for group in self.broker.inspect()["groups"]
@@ -282,8 +289,12 @@ class RepairTest:
         topics = [row[4] for row in damaged if len(row) > 4]
         anew = ["t"] if REPLACED in outcomes else topics
         before = {topic: self.epoch(topic) for topic in anew}
+        first_replaced = REPLACED in outcomes and before["t"] == 1
+        if first_replaced:  # the last look at what was repaired
+            self.compare()
+            self.cluster.start()
         self.damage(end, damaged, topics)
-        if REPLACED in outcomes and before["t"] == 1:
+        if first_replaced:
             self.expect_refused()
         self.start()
         if SUSPECT in outcomes:
@@ -305,8 +316,7 @@ class RepairTest:
             self.run_round(end, damaged)
             print("  %.1f s" % (time.monotonic() - begin), flush=True)
         self.check_reads(self.topics)
-        self.broker.stop()
-        assert self.broker.inspect()["damaged_files"] == 0
+        self.compare()
 
 
 def main():

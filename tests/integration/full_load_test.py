@@ -21,18 +21,16 @@ CALM = 8.0      # without elections before the load begins: leaders are spread b
 # Three replicas of 8 partitions fit on any disk with it, however long the run.
 SETTINGS = ("--partitions", "8", "--replication", "3", "--set", "segment.bytes=32MiB", "--set", "retention.bytes=64MiB")
 ELECTIONS = re.compile(r"^varve_raft_elections_total (\S+)$", re.MULTILINE)
-HAND_OVERS = re.compile(r'^varve_raft_step_downs_total\{cause="transfer"\} (\S+)$', re.MULTILINE)
 STALL = re.compile(r"(\S+) \w+ \w+ (.*) stalled_ms=(\d+)")
 
 
 class ElectionWatch:
-    """What the brokers counted since it was made, each as (not before, not after, node)."""
+    """The elections that brokers began since it was made, hand-overs among them, each as (not before, not after, node)."""
 
     def __init__(self, addresses):
         self.addresses = addresses
         self.elections = []
-        self.hand_overs = []
-        self.before = {}  # by node: when it was asked last, and the counts
+        self.before = {}  # by node: when it was asked last, and the count
         self.look()
 
     def look(self):
@@ -40,20 +38,10 @@ class ElectionWatch:
             asked = time.time()
             with urllib.request.urlopen("http://%s/metrics" % address, timeout=60) as answer:
                 page = answer.read().decode()
-            counts = [int(float(name.search(page).group(1))) for name in (ELECTIONS, HAND_OVERS)]
-            since, former = self.before.get(node, (asked, counts))
-            for events, count, known in zip((self.elections, self.hand_overs), counts, former):
-                events.extend([(since, time.time(), node)] * (count - known))
-            self.before[node] = (asked, counts)
-
-    def unasked(self):
-        """Elections but for those by which a leader handed over, as when leaders are spread again."""
-        rest = list(self.elections)
-        for begin, end, _ in self.hand_overs:
-            asked_for = next((at for at in rest if at[0] <= end + PATIENCE and begin <= at[1] + PATIENCE), None)
-            if asked_for:
-                rest.remove(asked_for)
-        return rest
+            count = int(float(ELECTIONS.search(page).group(1)))
+            since, known = self.before.get(node, (asked, count))
+            self.elections.extend([(since, time.time(), node)] * (count - known))
+            self.before[node] = (asked, count)
 
 
 def await_calm(addresses):
@@ -113,7 +101,7 @@ def run(cluster):
         finally:
             load.kill()
     stalls = [stall for stall in logged_stalls(cluster) if stall[1] >= begun - PATIENCE]
-    unexplained = judge(begun, watch.unasked(), stalls)
+    unexplained = judge(begun, watch.elections, stalls)
     assert load.returncode == 0, "the load ended with %d" % load.returncode
     report = json.loads(printed)
     print("%d records in %.0f s, %.1f MB/s" % (report["records"], report["seconds"], report["bytes_per_second"] / 1e6))

@@ -97,7 +97,7 @@ class Broker:
     def thaw(self):
         self.process.send_signal(signal.SIGCONT)
 
-    def runs(self):
+    def running(self):
         return self.process is not None and self.process.poll() is None
 
     def page(self, path):
@@ -158,7 +158,7 @@ class Cluster:
 
     def kill_all(self):
         for broker in self.brokers.values():
-            if broker.runs():
+            if broker.running():
                 broker.kill()
 
     def start(self):

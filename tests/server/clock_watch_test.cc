@@ -185,6 +185,7 @@ class ClockClusterTest : public ::testing::Test {
 
 TEST_F(ClockClusterTest, AStepOfThirtyDaysDeletesNothingAndLeadsNothing) {
   cluster.node(leader).StepWall(30 * kDayMs);
+  cluster.node(leader).broker().partitions().ReviewRetention();  // its timer is a week away
   EXPECT_EQ(ReasonOf(ProduceAt(leader)), Reason::CLOCK_OFF);
   cluster.scheduler.RunFor(5 * kSecond);
   EXPECT_EQ(ReasonOf(ProduceAt(leader)), Reason::NOT_LEADER);

@@ -145,6 +145,31 @@ TEST_F(IdempotenceTest, AnUnknownOutcomeCanBeResolved) {
   EXPECT_EQ(known->state->batches.at(0).base_offset, Offset{0});
 }
 
+TEST_F(IdempotenceTest, WhoAsksWhileABatchIsUnderWayIsToldItsFate) {
+  const int64_t producer = NewProducer();
+  ASSERT_TRUE(Produce(producer, 0, 3).status.ok());
+  broker.scheduler.RunFor(kSecond);
+  broker.disk().AddFault({.kind = SimFault::Kind::kStall,
+                          .path_prefix = "data/journal",
+                          .count = 1,
+                          .stall = 200 * kMillisecond});
+  ProduceRequest request;
+  request.topic = "t";
+  request.items.push_back({PartitionId(0), FrameBuffer::Copy(BatchOf(producer, 3, 2))});
+  broker.service().Produce(broker.Context(), std::move(request),
+                           [](const absl::StatusOr<ProduceReply>& /*lost*/) {});
+  std::optional<absl::StatusOr<DescribeProducerReply>> known;
+  const auto asker = broker.scheduler.NewExecutor("asker");
+  asker->RunAt(broker.scheduler.Now() + 100 * kMillisecond, [&] {
+    broker.service().DescribeProducer(
+        broker.Context(), {"t", PartitionId(0), producer, {}},
+        [&](absl::StatusOr<DescribeProducerReply> reply) { known = std::move(reply); });
+  });
+  ASSERT_TRUE(broker.scheduler.RunUntil([&] { return known.has_value(); }, 10 * kSecond));
+  ASSERT_TRUE(known->ok()) << known->status();
+  EXPECT_EQ((*known)->state->batches.back().last_sequence, 4);
+}
+
 TEST_F(IdempotenceTest, ProducersAreRememberedWhenTheirRecordsAreGone) {
   AlterTopicRequest alter;
   alter.name = "t";

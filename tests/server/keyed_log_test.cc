@@ -215,6 +215,21 @@ TEST_F(KeyedLogTest, AFoldThatCannotReadSaysSoAndTriesAgain) {
   EXPECT_EQ(values.Values().size(), 1u);
 }
 
+TEST_F(KeyedLogTest, WhatWasDecidedInAnotherTermIsNotAppended) {
+  Lead();
+  Fold();
+  host.scheduler.RunFor(100 * kMillisecond);
+  const Index end = partition->log().end().last_index;
+  absl::Status answer;
+  host.OnShard([&] {
+    keyed->Propose({{"decided", "before"}}, Term{keyed->deciding_in().value() - 1},
+                   [&](const absl::Status& status) { answer = status; });
+  });
+  host.scheduler.RunFor(100 * kMillisecond);
+  EXPECT_FALSE(answer.ok());
+  EXPECT_EQ(partition->log().end().last_index, end);
+}
+
 // Whoever waits for it is told that it may stand, and it does.
 TEST_F(KeyedLogTest, ADecisionThatCannotBeFoldedIsAnswered) {
   Lead();

@@ -70,6 +70,12 @@ TEST(ClientFaults, AnAnswerThatComesTooLateLeavesTheOutcomeUnknown) {
   const Status late = producer.SendSync({.topic = "t", .value = "b"}).status();
   EXPECT_EQ(late.reason(), "OUTCOME_UNKNOWN") << late.ToString();
   EXPECT_EQ(ValuesOf(client, "t"), (std::vector<std::string>{"a", "b"}));
+  // The status says what to ask for, and the partition knows.
+  const auto detail = [&](const char* name) { return std::stoll(std::string(late.Detail(name))); };
+  const auto known = Admin(client).DescribeProducer({"t", 0}, detail("producer_id"));
+  ASSERT_TRUE(known.ok() && !known->batches.empty()) << known.status().ToString();
+  EXPECT_EQ(known->batches.back().first_sequence, detail("first_sequence"));
+  EXPECT_EQ(known->batches.back().base_offset, 1);
   ExpectOk(cluster.StopBroker(1));  // does not wait for it either
 }
 

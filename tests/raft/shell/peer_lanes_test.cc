@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "common/clock.h"
+#include "common/record_batch_builder.h"
 
 namespace varve::raft {
 namespace {
@@ -58,6 +59,32 @@ TEST_F(PeerLanesTest, WhatGathersWhileAPacketIsUnderWayGoesTogether) {
   lanes.OnReady(kThere, kControl);
   EXPECT_EQ(transport.packets.size(), 2u);  // nothing waits
   EXPECT_EQ(lanes.stats().messages_out, 5u);
+}
+
+Message AppendOf(uint64_t group, size_t bytes) {
+  RecordBatchBuilder builder;
+  EXPECT_TRUE(builder.Add(WallTime{5}, {}, std::string(bytes, 'v')).ok());
+  EntryHeader header;
+  header.group = GroupId{group};
+  header.first_index = header.last_index = Index{1};
+  header.term = Term{1};
+  AppendRequest append;
+  append.entries.push_back(FrameBuffer::Copy(*builder.Build()).Seal(header));
+  Message out = Probe(group, 1);
+  out.body = std::move(append);
+  return out;
+}
+
+TEST_F(PeerLanesTest, APacketHoldsAtMost256KiBOrOneMessage) {
+  constexpr size_t kKiB = limits::kKiB;
+  lanes.OnReady(kThere, Lane::kBulk);
+  uint64_t group = 0;
+  for (const size_t bytes : {kKiB, 100 * kKiB, 100 * kKiB, 100 * kKiB, 300 * kKiB, kKiB})
+    lanes.Send({AppendOf(++group, bytes)});
+  for (int i = 0; i < 6; ++i) lanes.OnReady(kThere, Lane::kBulk);
+  std::vector<size_t> packed;
+  for (const auto& [lane, packet] : transport.packets) packed.push_back(packet.messages.size());
+  EXPECT_EQ(packed, (std::vector<size_t>{1, 2, 1, 1, 1}));
 }
 
 TEST_F(PeerLanesTest, ALaneThatIsDownTakesNothing) {

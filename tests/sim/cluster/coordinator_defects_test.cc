@@ -148,7 +148,8 @@ TEST_F(CoordinatorDefects, ADeletionIsNotMissedByWhoWasAway) { DeleteWhileOneIsA
 
 TEST_F(CoordinatorDefects, AFoldThatMissesADeletionIsNoticed) {
   planted_defect = Defect::kFoldKeptBehind;
-  EXPECT_DEATH(DeleteWhileOneIsAway(), "invariant broken");
+  // The fold itself sees that the compacted entry does not follow what it has applied.
+  EXPECT_DEATH(DeleteWhileOneIsAway(), "entry [0-9]+ after applied [0-9]+");
 }
 
 // The fold of a replica stands still while a group is deleted and the log goes on: whether the
@@ -177,7 +178,7 @@ TEST_F(CoordinatorDefects, ADeletionWaitsForEveryFold) { DeleteWhileAFoldStandsS
 
 TEST_F(CoordinatorDefects, ADeletionThatDoesNotWaitIsNoticed) {
   planted_defect = Defect::kCompactedAboveFold;
-  EXPECT_DEATH(DeleteWhileAFoldStandsStill(), "invariant broken");
+  EXPECT_DEATH(DeleteWhileAFoldStandsStill(), "the folds differ");
 }
 
 // A replica loses its log and comes back as another one, with the fold of the former. Whether it
