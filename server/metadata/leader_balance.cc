@@ -10,8 +10,11 @@ namespace {
 // How long leaders and brokers have to stay as they are, and between two rounds.
 constexpr Nanos kSettle = 3 * kSecond;
 constexpr Nanos kBetweenRounds = 2 * kSecond;
-// Each is a short gap for writers: a few at a time.
-constexpr size_t kMovesPerRound = 16;
+constexpr size_t kMovesPerRound = 32;
+// Each is a short gap for writers, and those that happen together lengthen each other's.
+constexpr size_t kMovesAtOnce = 2;
+// Between two reviews. After a longer time another broker may have been the controller.
+constexpr Nanos kLongestBreak = kSecond;
 constexpr size_t kPage = 1000;
 
 // The leaders of one topic, on trial: a flow of least cost. A hand-over costs 1 when it takes the
@@ -171,10 +174,16 @@ void LeaderBalancer::Review() {
     looked_at_ = revision;
     balanced_ = false;
   }
-  if (balanced_ || now < settled_) return;
-  const std::vector<LeaderMove> moves = FindMoves();
-  balanced_ = moves.empty();
-  settled_ = now + kBetweenRounds;
+  if (now - std::exchange(reviewed_, now) > kLongestBreak) round_.clear();
+  if (round_.empty()) {
+    if (balanced_ || now < settled_) return;
+    round_ = FindMoves();
+    balanced_ = round_.empty();
+  }
+  settled_ = std::max(settled_, now + kBetweenRounds);
+  const auto later = round_.begin() + static_cast<ptrdiff_t>(std::min(kMovesAtOnce, round_.size()));
+  const std::vector<LeaderMove> moves(round_.begin(), later);
+  round_.erase(round_.begin(), later);
   for (const LeaderMove& move : moves) transfer_(move.group, move.to);
 }
 

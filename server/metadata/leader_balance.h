@@ -42,7 +42,8 @@ class LeaderBalancer {
   LeaderBalancer(const Catalogue& catalogue, const ClusterView& view, const Clock& clock,
                  Transfer transfer)
       : catalogue_(catalogue), view_(view), clock_(clock), transfer_(std::move(transfer)) {}
-  // Called now and then while this broker is the controller.
+  // Called several times a second while this broker is the controller; asks for two hand-overs at
+  // most.
   void Review();
 
  private:
@@ -56,6 +57,8 @@ class LeaderBalancer {
   Index looked_at_;    // revision of the catalogue
   bool balanced_ = false;
   MonoTime settled_;
+  MonoTime reviewed_;
+  std::vector<LeaderMove> round_;  // not asked for yet
 };
 
 }  // namespace varve::server

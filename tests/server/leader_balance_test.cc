@@ -50,6 +50,21 @@ class LeaderBalancerTest : public testing::Test {
     catalogue.Put(topic);
     catalogue.EndChange(revision);
   }
+  // The old broker leads all of them.
+  void PutLargeTopic(uint64_t partitions) {
+    auto topic = std::make_shared<TopicEntry>();
+    topic->name = "large";
+    for (uint64_t i = 0; i < partitions; ++i) {
+      PartitionPlacement& placement = topic->partitions.emplace_back();
+      placement.group = GroupId{100 + i};
+      for (const NodeId node : {kOld, kNew})
+        placement.replicas.push_back({{node, ReplicaEpoch{1}}, ReplicaEpoch{1}});
+      view.NoteLeader(placement.group, kOld, Term{1});
+    }
+    catalogue.BeginChange();
+    catalogue.Put(topic);
+    catalogue.EndChange(Index{5});
+  }
   size_t MovesWithin(Nanos time) {
     moves.clear();
     for (const MonoTime end = scheduler.Now() + time; scheduler.Now() < end;) {
@@ -73,6 +88,27 @@ TEST_F(LeaderBalancerTest, HandsOverWhenLeadersHaveStayedForAWhile) {
   PutTopic(false, Index{5});
   EXPECT_EQ(MovesWithin(2 * kSecond), 0u);
   EXPECT_EQ(MovesWithin(10 * kSecond), 1u);
+  EXPECT_EQ(MovesWithin(10 * kSecond), 0u);
+}
+
+TEST_F(LeaderBalancerTest, HandsOverTwoAtATime) {
+  PutLargeTopic(100);
+  size_t all = 0;
+  for (int review = 0; review < 200; ++review) {
+    const size_t now = MovesWithin(100 * kMillisecond);
+    EXPECT_LE(now, 2u);
+    all += now;
+  }
+  EXPECT_EQ(all, 50u);
+}
+
+// Another controller has spread the leaders meanwhile, in a way of its own.
+TEST_F(LeaderBalancerTest, ARoundDoesNotGoOnAfterABreak) {
+  PutLargeTopic(20);
+  while (MovesWithin(100 * kMillisecond) == 0) ASSERT_LT(scheduler.Now(), MonoTime{10 * kSecond});
+  for (uint64_t i = 0; i < 20; ++i)
+    view.NoteLeader(GroupId{100 + i}, i % 2 == 0 ? kOld : kNew, Term{3});
+  scheduler.RunFor(5 * kSecond);
   EXPECT_EQ(MovesWithin(10 * kSecond), 0u);
 }
 
