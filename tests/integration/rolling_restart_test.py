@@ -2,10 +2,12 @@
 sees an error, and the gap of each partition's writes is measured."""
 import bisect
 import os
+import re
 import signal
 import socket
 import sys
 import time
+import urllib.request
 
 from local_cluster import SEEDS, LocalCluster
 from recorded_load import RecordedLoad, acknowledged_writes, judge, percentile
@@ -19,6 +21,7 @@ MOST_GAP = 1.0       # at p99, and so many times what writes wait anyway: other 
 MOST_TIMES_CALM = 5
 CALM = 3             # seconds before the first restart
 MOST_HAND_OVER = 5   # seconds until a broker that drains leads nothing
+LED = re.compile(r'^varve_raft_groups\{role="leader"\} (\S+)$', re.MULTILINE)
 
 
 class IdleClient:
@@ -44,6 +47,19 @@ def await_leaders(cluster, what, fits, seconds):
         time.sleep(0.1)
 
 
+def await_led(cluster, node, fits, seconds):
+    """Until the broker itself counts so many leaders. Starting `varve` again and again for that would take a tenth of
+    a small machine just while leaders move, and lengthen the waits that are measured."""
+    deadline = time.monotonic() + seconds
+    while True:
+        with urllib.request.urlopen("http://%s/metrics" % cluster.http[node], timeout=seconds) as answer:
+            led = float(LED.search(answer.read().decode()).group(1))
+        time.sleep(0.1)  # the next look, or the next step, comes when clients have followed
+        if fits(led):
+            return
+        assert time.monotonic() < deadline, "broker %d leads %d" % (node, led)
+
+
 def await_balance(cluster):
     """The next restart then has leaders to move."""
     await_leaders(cluster, "a third for each", lambda led: led == [PARTITIONS / len(SEEDS)] * 3, 30)
@@ -53,6 +69,7 @@ def restart(cluster, node):
     broker = cluster.brokers[node]
     idle = IdleClient(cluster.clients[node])
     broker.process.send_signal(signal.SIGTERM)
+    await_led(cluster, node, lambda led: led == 0, MOST_HAND_OVER)
     await_leaders(cluster, "leaders move before the door is closed",
                   lambda led: led[node - 1] == 0 and sum(led) == PARTITIONS, MOST_HAND_OVER)
     assert broker.running(), "the idle client did not keep it"
@@ -60,6 +77,7 @@ def restart(cluster, node):
     assert broker.process.wait(timeout=60) == 0
     broker.start()
     broker.await_ready()
+    await_led(cluster, node, lambda led: led >= PARTITIONS / len(SEEDS), 30)
     await_balance(cluster)
 
 
