@@ -187,6 +187,16 @@ absl::StatusOr<EntryHeader> DecodeEntryHeader(std::string_view bytes) {
   return header;
 }
 
+size_t EntryPrefixBytes(const EntryHeader& header) {
+  return header.kind == EntryKind::kData ? kEntryHeaderBytes + kBatchHeaderBytes
+                                         : header.frame_bytes();
+}
+
+bool HeaderVerifies(const EntryHeader& header, std::string_view prefix) {
+  VARVE_CHECK(prefix.size() == EntryPrefixBytes(header));
+  return FrameCrc(header.kind, prefix) == LoadLittle<uint32_t>(prefix.data() + kCrcAt);
+}
+
 absl::StatusOr<EntryHeader> VerifyEntryFrame(std::string_view bytes) {
   VARVE_ASSIGN_OR_RETURN(const EntryHeader header, DecodeEntryHeader(bytes));
   if (bytes.size() != header.frame_bytes()) {

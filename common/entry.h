@@ -95,6 +95,13 @@ class FrameBuffer {
 // The checksum is not looked at.
 absl::StatusOr<EntryHeader> DecodeEntryHeader(std::string_view bytes);
 
+// The first bytes of a frame that HeaderVerifies needs: of kData through the batch's header, else
+// all.
+size_t EntryPrefixBytes(const EntryHeader& header);
+// Whether the frame checksum vouches for `header`, which was decoded from `prefix`. Records are not
+// looked at.
+bool HeaderVerifies(const EntryHeader& header, std::string_view prefix);
+
 // Verifies the whole frame `bytes` (exactly frame_bytes() long): header, frame checksum and, for
 // kData, the batch's length and CRC, so that every byte is covered. DATA_LOSS otherwise.
 absl::StatusOr<EntryHeader> VerifyEntryFrame(std::string_view bytes);

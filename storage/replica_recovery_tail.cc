@@ -8,6 +8,32 @@
 #include "storage/replica_recovery.h"
 
 namespace varve::storage {
+namespace {
+
+EpochStart EpochBegunBy(const EntryHeader& header) {
+  return {header.term, header.first_index, header.base_offset};
+}
+
+// Where the first term beyond `known` begins. Damage within a term hides nothing, for terms only
+// grow; DATA_LOSS when a header before the first sound one of a later term is damaged.
+absl::StatusOr<std::optional<EpochStart>> NextEpoch(const PlacedSegment& placed, Term known,
+                                                    Segment::TermsRead* read) {
+  Segment& segment = *placed.segment;
+  std::optional<EpochStart> found;
+  Index behind_known;
+  VARVE_RETURN_IF_ERROR(segment.WalkHeaders(segment.BeforeTermBeyond(known, placed.end, read),
+                                            placed.end, [&](const EntryHeader& header, uint64_t) {
+                                              if (header.term > known) found = EpochBegunBy(header);
+                                              if (!found) behind_known = header.last_index + 1;
+                                              return !found;
+                                            }));
+  if (!found || found->index == behind_known) return found;
+  return MakeError(Reason::DATA_LOSS, "segment \"", segment.path(), "\": the header of entry ",
+                   found->index - 1, " is damaged, and nothing else says where term ", known,
+                   " ends");
+}
+
+}  // namespace
 
 // What the last entries say is needed to go on writing. Reading them once more may find damage that
 // the load did not.
@@ -23,10 +49,24 @@ absl::Status ReplicaRecovery::LoadTail() {
     const RecoveryRowInfo& row =
         Decide(SegmentObservation{SegmentSeen::kMismatch, SegmentPlace::kTail}, trace_);
     VARVE_CHECK(row.verdict == RecoveryVerdict::kSuspect);
-    Suspect(MessageOf(RefusalOf(row, MessageOf(status))));
+    status = RefusalOf(row, MessageOf(status));
+    Suspect(MessageOf(status));
   }
+  if (!status.ok()) VARVE_RETURN_IF_ERROR(EndActiveAtDamage(status));
   if (!files_->suspicion.ok()) StandInForEnds();
   return absl::OkStatus();
+}
+
+// As if its load had found it: who accepts the loss then goes on from what verifies.
+absl::Status ReplicaRecovery::EndActiveAtDamage(const absl::Status& why) {
+  if (files_->segments.empty() || !files_->segments.back().damage.ok()) return absl::OkStatus();
+  const PlacedSegment& active = files_->segments.back();
+  absl::Status verified =
+      active.segment->Walk({kFileHeaderBytes, active.segment->first_index()}, active.end, true,
+                           [](const EntryHeader&, uint64_t) { return true; });
+  if (ReasonOf(verified) != Reason::DATA_LOSS) return verified;
+  files_->segments.pop_back();
+  return AddDamaged(record_.segments.back(), why);
 }
 
 // A suspect replica truncates nothing, but whoever opens its log wants the ends of the committed
@@ -88,21 +128,13 @@ absl::StatusOr<std::vector<EpochStart>> ReplicaRecovery::EpochsIn(PlacedSegment*
   VARVE_ASSIGN_OR_RETURN(const MetaBody body, DecodeMeta(start[0].payload()));
   std::vector<EpochStart> epochs = std::get<SegmentStart>(body).epochs;
   placed->begin_time = start[0].header.append_time;
-  const auto note = [&](const EntryHeader& header) {
-    if (epochs.empty() || epochs.back().term < header.term)
-      epochs.push_back({header.term, header.first_index, header.base_offset});
-  };
-  note(start[0].header);
+  if (epochs.empty() || epochs.back().term < start[0].header.term)
+    epochs.push_back(EpochBegunBy(start[0].header));
   Segment::TermsRead read;
   while (epochs.back().term < last) {
-    const Term known = epochs.back().term;
-    VARVE_RETURN_IF_ERROR(segment.Walk(segment.BeforeTermBeyond(known, placed->end, &read),
-                                       placed->end, false,
-                                       [&](const EntryHeader& header, uint64_t) {
-                                         note(header);
-                                         return header.term <= known;
-                                       }));
-    if (epochs.back().term == known) break;  // only where the last entry is not in its file
+    VARVE_ASSIGN_OR_RETURN(const auto next, NextEpoch(*placed, epochs.back().term, &read));
+    if (!next) break;  // only where the last entry is not in its file
+    epochs.push_back(*next);
   }
   return epochs;
 }
@@ -112,13 +144,16 @@ absl::StatusOr<std::vector<EpochStart>> ReplicaRecovery::EpochsIn(PlacedSegment*
 absl::Status ReplicaRecovery::LoadEnds() {
   ReplicaFiles& files = *files_;
   const Index first = files.scalars.commit_index;
+  Index due = std::max(first, files.scalars.start.index);  // from here on none may be missing
   for (size_t i = 0; i < files.segments.size(); ++i) {
     const PlacedSegment& placed = files.segments[i];
     if (i + 1 < files.segments.size() && files.segments[i + 1].segment->first_index() <= first)
       continue;
-    VARVE_RETURN_IF_ERROR(placed.segment->Walk(
-        placed.segment->Before(first), placed.end, false,
+    VARVE_RETURN_IF_ERROR(placed.segment->WalkHeaders(
+        placed.segment->Before(first), placed.end,
         [&](const EntryHeader& header, uint64_t position) {
+          if (header.first_index > due) return false;
+          due = std::max(due, header.last_index + 1);
           files.tail.push_back(
               {{header.last_index, header.term, header.next_offset(), header.append_time},
                placed.segment->file(),
@@ -127,10 +162,11 @@ absl::Status ReplicaRecovery::LoadEnds() {
           return true;
         }));
   }
-  if (files.tail.empty() || files.tail.front().end.last_index <= first) return absl::OkStatus();
-  return MakeError(Reason::DATA_LOSS, "entry ", first,
-                   ", the last one that is known to be committed, cannot be read, and what follows "
-                   "may have to go");
+  const bool begins = files.tail.empty() || files.tail.front().end.last_index <= first;
+  if (begins && due > files.scalars.end.last_index) return absl::OkStatus();
+  return MakeError(Reason::DATA_LOSS, "entry ", begins ? due : first,
+                   " cannot be read, and what follows entry ", first,
+                   ", the last one that is known to be committed, may have to go");
 }
 
 // Trims up to the recorded commit index are in the log start; those beyond it wait for their

@@ -126,6 +126,10 @@ class Segment {
   // decoded; with `verify`, whole frames are verified.
   absl::Status Walk(WalkStart start, uint64_t end, bool verify,
                     absl::FunctionRef<bool(const EntryHeader&, uint64_t position)> visit);
+  // For who believes what headers say: frames whose header fails its checksum are left out, which
+  // shows as a gap between indices. Records are not read.
+  absl::Status WalkHeaders(WalkStart start, uint64_t end,
+                           absl::FunctionRef<bool(const EntryHeader&, uint64_t position)> visit);
   // Verified entries [from, through] below position `end`: at most `max_bytes` but at least one.
   // `skip_to`: leaves out entries without records at or beyond that offset.
   absl::StatusOr<std::vector<Entry>> Read(WalkStart start, uint64_t end, Index from, Index through,
@@ -144,10 +148,11 @@ class Segment {
   [[nodiscard]] WalkStart BeforePosition(uint64_t position) const;
   // The last of the first `count` rows, or the beginning of the file.
   [[nodiscard]] WalkStart LastOf(const std::vector<IndexRow>& rows, size_t count) const;
-  // `prefix`: the frame's first bytes, with the record batch's header if it holds one.
+  // `prefix`: the frame's first EntryPrefixBytes.
   using PrefixVisitor =
       absl::FunctionRef<bool(const EntryHeader&, uint64_t position, std::string_view prefix)>;
   absl::Status WalkFrom(WalkStart start, uint64_t end, bool verify, PrefixVisitor visit);
+  absl::Status WalkFromHint(WalkStart start, uint64_t end, bool verify, PrefixVisitor visit);
   absl::Status Damaged(uint64_t position, std::string_view what) const;
   absl::StatusOr<uint64_t> LoadFrames(uint64_t end, const LogEnd* log_end, RecoveryTrace* trace);
 

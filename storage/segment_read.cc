@@ -25,19 +25,36 @@ WallTime MaxRecordTimestamp(const EntryHeader& header, std::string_view frame) {
       LoadBig<int64_t>(frame.data() + kEntryHeaderBytes + batch_layout::kMaxTimestampAt));
 }
 
-// A row of the index is a hint: where no frame of its index begins, the walk begins further back.
 absl::Status Segment::Walk(WalkStart start, uint64_t end, bool verify,
                            absl::FunctionRef<bool(const EntryHeader&, uint64_t)> visit) {
+  return WalkFromHint(start, end, verify,
+                      [&](const EntryHeader& header, uint64_t position, std::string_view) {
+                        return visit(header, position);
+                      });
+}
+
+absl::Status Segment::WalkHeaders(WalkStart start, uint64_t end,
+                                  absl::FunctionRef<bool(const EntryHeader&, uint64_t)> visit) {
+  return WalkFromHint(start, end, false,
+                      [&](const EntryHeader& header, uint64_t position, std::string_view prefix) {
+                        return !HeaderVerifies(header, prefix) || visit(header, position);
+                      });
+}
+
+// A row of the index is a hint: where no frame of its index begins, the walk begins further back.
+absl::Status Segment::WalkFromHint(WalkStart start, uint64_t end, bool verify,
+                                   PrefixVisitor visit) {
   // The index runs ahead of the file: what it knows beyond `end` is only in memory yet.
   if (start.position >= end) start = BeforePosition(end);
   if (start.position >= end) return absl::OkStatus();  // there may be no file yet
   for (;;) {
     bool begun = false;
-    absl::Status status = WalkFrom(
-        start, end, verify, [&](const EntryHeader& header, uint64_t position, std::string_view) {
-          begun = true;
-          return visit(header, position);
-        });
+    absl::Status status =
+        WalkFrom(start, end, verify,
+                 [&](const EntryHeader& header, uint64_t position, std::string_view prefix) {
+                   begun = true;
+                   return visit(header, position, prefix);
+                 });
     if (status.ok() || begun || start.position == kFileHeaderBytes) return status;
     start = BeforePosition(start.position);
   }
@@ -53,8 +70,8 @@ WalkStart Segment::BeforeTermBeyond(Term term, uint64_t end, TermsRead* read) {
     std::optional<Term>& found = known.first->second;
     if (known.second)
       WalkFrom({row.position, row.first_index}, end, false,
-               [&](const EntryHeader& header, uint64_t, std::string_view) {
-                 found = header.term;
+               [&](const EntryHeader& header, uint64_t, std::string_view prefix) {
+                 if (HeaderVerifies(header, prefix)) found = header.term;
                  return false;
                })
           .IgnoreError();
@@ -100,8 +117,7 @@ absl::Status Segment::WalkFrom(WalkStart start, uint64_t end, bool verify, Prefi
           std::string_view(buffer).substr(position - buffer_at, header->frame_bytes()));
       if (!verified.ok()) return Damaged(position, MessageOf(verified.status()));
     }
-    const size_t prefix_bytes =
-        std::min<uint64_t>(header->frame_bytes(), kEntryHeaderBytes + kBatchHeaderBytes);
+    const size_t prefix_bytes = EntryPrefixBytes(*header);
     VARVE_RETURN_IF_ERROR(fill(position, prefix_bytes));
     if (!visit(*header, position,
                std::string_view(buffer).substr(position - buffer_at, prefix_bytes)))

@@ -362,5 +362,61 @@ TEST_F(AcceptLossTest, SaysHowItIsUsedAndWhatIsNoDirectory) {
   EXPECT_EQ(Run({"data"}), 1);
 }
 
+// One bit of a frame header flips, in an active segment with several terms.
+class DamagedHeaderTest : public AcceptLossTest {
+ protected:
+  void SetUp() override {
+    AcceptLossTest::SetUp();
+    for (int term = 0; term < 3; ++term) {
+      script.NewTerm();
+      script.Append(3, 1500);
+    }
+    script.Commit(script.image().end().last_index - 2);
+    Settle();
+    LogWrite alone;
+    alone.configurations = Configurations{{Index{1}, OneVoter()}, std::nullopt};
+    ASSERT_TRUE(host.Write(kGroup, std::move(alone)).ok());
+    Close();
+  }
+  // Of the entry, in the active segment.
+  void Flip(const Entry& entry, size_t byte, unsigned bit) {
+    const std::string path = GroupFiles(".log").back();
+    const size_t at = ReadWholeFile(host.disk, path, 1 << 20)->find(entry.frame.view());
+    ASSERT_NE(at, std::string::npos);
+    ASSERT_TRUE(host.disk.FlipBit(path, at + byte, bit).ok());
+  }
+  const Entry& FromTheEnd(size_t count) {
+    return script.image().entries[script.image().entries.size() - 1 - count];
+  }
+  void ExpectSuspectUntilAccepted(const Entry& damaged) {
+    ASSERT_TRUE(host.Open().ok());
+    ASSERT_EQ(ReasonOf(log().suspicion()), Reason::REPLICA_SUSPECT);
+    Close();
+    ASSERT_EQ(Run({"data", "--accept-loss"}), 0) << out.str() << err.str();
+    ExpectGoesOn(damaged.header.first_index - 1);
+  }
+
+  static constexpr size_t kTermAt = 40;  // docs/formats.md
+};
+
+TEST_F(DamagedHeaderTest, WithinATermItChangesNoTerm) {
+  Flip(FromTheEnd(5), kTermAt + 2, 6);
+  ASSERT_TRUE(host.Open().ok());
+  EXPECT_TRUE(log().suspicion().ok()) << log().suspicion();
+  for (const Entry& entry : script.image().entries)
+    EXPECT_EQ(log().TermAt(entry.header.last_index), entry.header.term);
+}
+
+TEST_F(DamagedHeaderTest, WhereATermBeginsTheReplicaIsSuspect) {
+  ASSERT_NE(FromTheEnd(7).header.term, FromTheEnd(8).header.term);
+  Flip(FromTheEnd(7), kTermAt, 0);
+  ExpectSuspectUntilAccepted(FromTheEnd(7));
+}
+
+TEST_F(DamagedHeaderTest, AmongWhatMayHaveToGoTheReplicaIsSuspect) {
+  Flip(FromTheEnd(1), kTermAt + 2, 6);
+  ExpectSuspectUntilAccepted(FromTheEnd(1));
+}
+
 }  // namespace
 }  // namespace varve::storage

@@ -79,9 +79,10 @@ TEST(ClusterSim, SeedsThatFoundDefects) {
   }
 }
 
-// An idle replica did not lead again after its repair; two of three were emptied at once.
+// An idle replica did not lead again after its repair; two of three were emptied at once; a flipped
+// bit made up a term.
 TEST(ClusterSim, SeedsWithDamageThatFoundDefects) {
-  for (const uint64_t seed : {uint64_t{1379361872073206}, uint64_t{31001003}}) {
+  for (const uint64_t seed : {uint64_t{1379361872073206}, uint64_t{31001003}, uint64_t{41000599}}) {
     const RunResult result = RunCluster(DamageOptions(seed));
     EXPECT_TRUE(result.violations.empty()) << "seed " << seed << Told(result);
   }
