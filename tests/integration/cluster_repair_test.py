@@ -82,6 +82,13 @@ def metadata_segment(broker, _):
     return path, os.path.getsize(path) - 100
 
 
+def metadata_record(broker, _):
+    """The name of a topic, within a record."""
+    path = group_files(broker, METADATA, ".log")[-1]
+    with open(path, "rb") as file:
+        return path, file.read().index(b"headless")
+
+
 def metadata_head(broker, _):
     return group_files(broker, METADATA, ".log")[-1], 0
 
@@ -163,7 +170,7 @@ ROUNDS = [
             ("lock", LOCK, delete, REBUILT)]),
     (STOP, [("fold, current", CURRENT, delete, REBUILT),
             ("saved state", saved_state, delete, REBUILT)]),
-    (STOP, [("segment of the metadata: tail", metadata_segment, flip, REPAIRED)]),
+    (STOP, [("segment of the metadata: record", metadata_record, flip, REPAIRED)]),
     (STOP, [("active segment: tail", last_entry("cut"), cut, SUSPECT, "cut"),
             ("active segment: head", first_segment("headless"), flip, SUSPECT, "headless"),
             ("active segment", first_segment("deleted"), delete, SUSPECT, "deleted")]),
