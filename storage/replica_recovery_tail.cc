@@ -15,22 +15,30 @@ EpochStart EpochBegunBy(const EntryHeader& header) {
 }
 
 // Where the first term beyond `known` begins. Damage within a term hides nothing, for terms only
-// grow; DATA_LOSS when a header before the first sound one of a later term is damaged.
-absl::StatusOr<std::optional<EpochStart>> NextEpoch(const PlacedSegment& placed, Term known,
-                                                    Segment::TermsRead* read) {
+// grow. A damaged header just before a later term is DATA_LOSS in the active segment, whose terms
+// count in elections. In a closed one it is taken for the barrier that begins a term, unless that
+// follows: its terms are only compared with those of entries.
+absl::StatusOr<std::optional<EpochStart>> NextEpoch(const PlacedSegment& placed, bool active,
+                                                    Term known, Segment::TermsRead* read) {
   Segment& segment = *placed.segment;
-  std::optional<EpochStart> found;
+  std::optional<EntryHeader> later;
   Index behind_known;
-  VARVE_RETURN_IF_ERROR(segment.WalkHeaders(segment.BeforeTermBeyond(known, placed.end, read),
-                                            placed.end, [&](const EntryHeader& header, uint64_t) {
-                                              if (header.term > known) found = EpochBegunBy(header);
-                                              if (!found) behind_known = header.last_index + 1;
-                                              return !found;
-                                            }));
-  if (!found || found->index == behind_known) return found;
-  return MakeError(Reason::DATA_LOSS, "segment \"", segment.path(), "\": the header of entry ",
-                   found->index - 1, " is damaged, and nothing else says where term ", known,
-                   " ends");
+  const auto visit = [&](const EntryHeader& header, uint64_t) {
+    if (header.term > known) later = header;
+    if (!later) behind_known = header.last_index + 1;
+    return !later;
+  };
+  VARVE_RETURN_IF_ERROR(
+      segment.WalkHeaders(segment.BeforeTermBeyond(known, placed.end, read), placed.end, visit));
+  if (!later) return std::nullopt;
+  EpochStart found = EpochBegunBy(*later);
+  if (found.index == behind_known) return found;
+  if (active)
+    return MakeError(Reason::DATA_LOSS, "segment \"", segment.path(), "\": the header of entry ",
+                     found.index - 1, " is damaged, and nothing else says where term ", known,
+                     " ends");
+  if (later->kind != EntryKind::kBarrier) found.index = found.index - 1;
+  return found;
 }
 
 }  // namespace
@@ -132,7 +140,8 @@ absl::StatusOr<std::vector<EpochStart>> ReplicaRecovery::EpochsIn(PlacedSegment*
     epochs.push_back(EpochBegunBy(start[0].header));
   Segment::TermsRead read;
   while (epochs.back().term < last) {
-    VARVE_ASSIGN_OR_RETURN(const auto next, NextEpoch(*placed, epochs.back().term, &read));
+    VARVE_ASSIGN_OR_RETURN(const auto next, NextEpoch(*placed, placed == &files_->segments.back(),
+                                                      epochs.back().term, &read));
     if (!next) break;  // only where the last entry is not in its file
     epochs.push_back(*next);
   }

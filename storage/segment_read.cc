@@ -134,18 +134,24 @@ absl::StatusOr<std::vector<Entry>> Segment::Read(WalkStart start, uint64_t end, 
   // Find the first frame by headers alone, then read a run of whole frames into one buffer.
   std::optional<uint64_t> first;
   uint64_t stop = 0;
-  Index first_index;
-  VARVE_RETURN_IF_ERROR(Walk(start, end, false, [&](const EntryHeader& header, uint64_t position) {
+  std::optional<uint64_t> doubt;  // a damaged frame that was passed over, and may be the one wanted
+  const auto visit = [&](const EntryHeader& header, uint64_t position, std::string_view prefix) {
     if (header.first_index > through) return false;
-    const bool wanted = header.last_index >= from &&
-                        (!skip_to || (!header.zero_width() && header.last_offset >= *skip_to));
-    if (!first && !wanted) return true;
+    if (!first) {
+      if (skip_to ? header.base_offset <= *skip_to : header.first_index <= from) doubt.reset();
+      const bool wanted = header.last_index >= from &&
+                          (!skip_to || (!header.zero_width() && header.last_offset >= *skip_to));
+      if (!wanted && !HeaderVerifies(header, prefix)) doubt = position;
+      if (!wanted) return true;
+      first = position;
+    }
     const uint64_t next = position + header.frame_bytes();
-    if (first && next - *first > max_bytes) return false;
-    if (!first) first = position, first_index = header.first_index;
+    if (position != *first && next - *first > max_bytes) return false;
     stop = next;
     return true;
-  }));
+  };
+  VARVE_RETURN_IF_ERROR(WalkFromHint(start, end, false, visit));
+  if (doubt) return Damaged(*doubt, "the frame's checksum differs");
   std::vector<Entry> entries;
   if (!first) return entries;
   VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));

@@ -396,7 +396,7 @@ class DamagedHeaderTest : public AcceptLossTest {
     ExpectGoesOn(damaged.header.first_index - 1);
   }
 
-  static constexpr size_t kTermAt = 40;  // docs/formats.md
+  static constexpr size_t kTermAt = 40, kLastOffsetAt = 56;  // docs/formats.md
 };
 
 TEST_F(DamagedHeaderTest, WithinATermItChangesNoTerm) {
@@ -405,6 +405,22 @@ TEST_F(DamagedHeaderTest, WithinATermItChangesNoTerm) {
   EXPECT_TRUE(log().suspicion().ok()) << log().suspicion();
   for (const Entry& entry : script.image().entries)
     EXPECT_EQ(log().TermAt(entry.header.last_index), entry.header.term);
+}
+
+TEST_F(DamagedHeaderTest, NoReadPassesOverRecordsThatItDisowns) {
+  const EntryHeader header = FromTheEnd(5).header;
+  const auto lowered = [&](unsigned bit) { return header.last_offset.value() ^ (1 << bit); };
+  unsigned bit = 0;
+  while (bit < 8 &&
+         (lowered(bit) >= header.last_offset.value() || lowered(bit) < header.base_offset.value()))
+    ++bit;
+  ASSERT_LT(bit, 8u) << "offsets " << header.base_offset << " to " << header.last_offset;
+  Flip(FromTheEnd(5), kLastOffsetAt, bit);
+  ASSERT_TRUE(host.Open().ok());
+  const Index end = log().commit_index();
+  EXPECT_EQ(ReasonOf(host.ReadOffset(kGroup, header.last_offset, end, 1).status()),
+            Reason::DATA_LOSS);
+  EXPECT_TRUE(host.ReadOffset(kGroup, header.next_offset(), end, 1).ok());
 }
 
 TEST_F(DamagedHeaderTest, WhereATermBeginsTheReplicaIsSuspect) {
