@@ -69,7 +69,7 @@ class ReplicaRecovery {
   absl::StatusOr<std::vector<EpochStart>> EpochsIn(PlacedSegment* placed, Term last);
   absl::Status LoadEnds();
   absl::Status LoadPendingTrims();
-  absl::Status EndActiveAtDamage(const absl::Status& why);
+  absl::Status EndActiveAtDamage();
   void StandInForEnds();
   absl::Status Sync();
 

@@ -60,13 +60,13 @@ absl::Status ReplicaRecovery::LoadTail() {
     status = RefusalOf(row, MessageOf(status));
     Suspect(MessageOf(status));
   }
-  if (!status.ok()) VARVE_RETURN_IF_ERROR(EndActiveAtDamage(status));
+  if (!status.ok()) VARVE_RETURN_IF_ERROR(EndActiveAtDamage());
   if (!files_->suspicion.ok()) StandInForEnds();
   return absl::OkStatus();
 }
 
 // As if its load had found it: who accepts the loss then goes on from what verifies.
-absl::Status ReplicaRecovery::EndActiveAtDamage(const absl::Status& why) {
+absl::Status ReplicaRecovery::EndActiveAtDamage() {
   if (files_->segments.empty() || !files_->segments.back().damage.ok()) return absl::OkStatus();
   const PlacedSegment& active = files_->segments.back();
   absl::Status verified =
@@ -74,7 +74,7 @@ absl::Status ReplicaRecovery::EndActiveAtDamage(const absl::Status& why) {
                            [](const EntryHeader&, uint64_t) { return true; });
   if (ReasonOf(verified) != Reason::DATA_LOSS) return verified;
   files_->segments.pop_back();
-  return AddDamaged(record_.segments.back(), why);
+  return AddDamaged(record_.segments.back(), verified);
 }
 
 // A suspect replica truncates nothing, but whoever opens its log wants the ends of the committed
