@@ -27,12 +27,15 @@ Appender::Admission Appender::AdmitProducer(Waiting* next) {
   if (!next->produced.is_marker() && ledger_.IsOneTooMany(next->produced.producer)) {
     if (expiry_) return Admission::kWait;
     // After a step of the clock, producers at work would look idle.
-    if (const std::string doubt = parts_.clock_watch.Check(); !doubt.empty())
+    const std::string doubt = parts_.clock_watch.Check();
+    if (doubt.empty()) {
+      if (!std::exchange(expiry_refused_, false) && ExpireOldest()) return Admission::kWait;
+    } else if (next->produced.first_sequence == 0) {  // any other is refused for good
       return Act(MakeError(Reason::OVERLOADED, "the partition remembers ",
                            limits::kMaxProducersPerPartition, " producers and forgets none, as ",
                            doubt, "; if the clock is right: varve broker confirm-clock"),
                  next);
-    if (!std::exchange(expiry_refused_, false) && ExpireOldest()) return Admission::kWait;
+    }
   }
   return Act(ledger_.Judge(next->produced), next);
 }

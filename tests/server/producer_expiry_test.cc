@@ -98,6 +98,7 @@ TEST_F(ProducerExpiryTest, TheOldestMakeRoomButNobodyWhoIsAtWork) {
 
   broker.scheduler.StepWall(16 * kMinuteMs);
   ASSERT_EQ(ReasonOf(Produce(kAll, 0)), Reason::OVERLOADED) << "by a clock that nobody trusts";
+  EXPECT_EQ(ReasonOf(Produce(kAll, 1)), Reason::PRODUCER_STATE_LOST) << "waiting would not help it";
   ASSERT_TRUE(broker.broker().partitions().clock_watch().Confirm());
   ProduceByAll(0, kRecent, 1);
   const absl::Status newcomer = Produce(kAll, 0);
