@@ -57,8 +57,7 @@ absl::Status ReplicaRecovery::LoadTail() {
     const RecoveryRowInfo& row =
         Decide(SegmentObservation{SegmentSeen::kMismatch, SegmentPlace::kTail}, trace_);
     VARVE_CHECK(row.verdict == RecoveryVerdict::kSuspect);
-    status = RefusalOf(row, MessageOf(status));
-    Suspect(MessageOf(status));
+    Suspect(MessageOf(RefusalOf(row, MessageOf(status))));
   }
   if (!status.ok()) VARVE_RETURN_IF_ERROR(EndActiveAtDamage());
   if (!files_->suspicion.ok()) StandInForEnds();

@@ -1,6 +1,8 @@
 // Trims: when the log start moves, what goes with it, and what a crash may leave.
 #include <gtest/gtest.h>
 
+#include <algorithm>
+
 #include "common/error.h"
 #include "common/file_system.h"
 #include "storage/segment_names.h"
@@ -253,6 +255,42 @@ TEST(LateWrites, ATrimThatOvertakesThemHidesNothingFromReaders) {
   const auto image = host.Image(kGroup);
   ASSERT_TRUE(image.ok()) << image.status();
   EXPECT_EQ(image->Difference(script.image()), "");
+}
+
+// The terms of a closed segment that no later one states, around each header that may be damaged.
+TEST_F(OneLogTest, ADamagedHeaderOfAClosedSegmentMovesNoTerm) {
+  for (int term = 0; term < 3; ++term) {
+    script.NewTerm();
+    script.Append(2, 100);
+  }
+  Settle();
+  const std::vector<Entry> entries = script.image().entries;
+  const std::vector<EpochStart> epochs = log().epochs();
+  LogWrite roll;
+  roll.entries.push_back(RollEntry(kGroup, log().end(), epochs.back().term, {epochs.back()}));
+  ASSERT_TRUE(host.Write(kGroup, std::move(roll)).ok());
+  LogWrite commit;
+  commit.commit_index = log().end().last_index;
+  ASSERT_TRUE(host.Write(kGroup, std::move(commit)).ok());
+  ASSERT_TRUE(host.Close().ok());
+  const std::string path = GroupFiles(".log").front();
+  const std::string whole = *ReadWholeFile(host.disk, path, 1 << 20);
+  constexpr size_t kInTerm = 42;  // docs/formats.md
+  for (size_t i = 1; i < entries.size(); ++i) {
+    const size_t at = whole.find(entries[i].frame.view()) + kInTerm;
+    ASSERT_TRUE(host.disk.FlipBit(path, at, 6).ok());
+    ASSERT_TRUE(host.Open().ok());
+    EXPECT_TRUE(log().suspicion().ok()) << log().suspicion();
+    // A term that has no other frame is lost with this one (docs/recovery.md).
+    const Term term = entries[i].header.term;
+    const auto of_term = [term](const Entry& entry) { return entry.header.term == term; };
+    std::vector<EpochStart> expected = epochs;
+    if (std::count_if(entries.begin(), entries.end(), of_term) == 1)
+      std::erase_if(expected, [term](const EpochStart& epoch) { return epoch.term == term; });
+    EXPECT_EQ(log().epochs(), expected) << "entry " << entries[i].header.first_index;
+    ASSERT_TRUE(host.Close().ok());
+    ASSERT_TRUE(host.disk.FlipBit(path, at, 6).ok());
+  }
 }
 
 // A leader says at a segment's start which terms there were, as far as its own log goes back; this
