@@ -18,7 +18,7 @@ endfunction()
 
 varve_process_test(kill9_test SOURCES ack_ledger.cc DEPS varve::client TIMEOUT 300)
 varve_process_test(restart_test DEPS varve::client nlohmann_json::nlohmann_json TIMEOUT 120)
-varve_process_test(consumer_test DEPS varve::client TIMEOUT 300)
+varve_process_test(consumer_test SOURCES consumer_transaction_test.cc DEPS varve::client TIMEOUT 300)
 
 # The raw API, with full messages.
 add_library(varve_integration_raw_client STATIC support/raw_client.cc)

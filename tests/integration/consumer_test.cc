@@ -8,84 +8,10 @@
 #include <string>
 #include <vector>
 
-#include "tests/integration/support/test_broker.h"
-#include "tests/integration/support/wait_until.h"
-#include "varve/varve.h"
+#include "tests/integration/consumer_fixture.h"
 
 namespace varve::testing {
 namespace {
-
-using std::chrono::milliseconds;
-using std::chrono::seconds;
-
-constexpr seconds kPatience{30};
-constexpr uint32_t kPartitions = 4;
-
-class ConsumerTest : public ::testing::Test {
- protected:
-  void SetUp() override {
-    ASSERT_TRUE(broker_.Start());
-    ASSERT_TRUE(Admin(Connect()).CreateTopic({.name = "t", .partitions = kPartitions}).ok());
-  }
-  Client Connect() const {
-    return *Client::Create({.bootstrap = {broker_.address()}, .client_id = "consumer-test"});
-  }
-  // Numbered records, the same number in each partition.
-  void Produce(int per_partition) {
-    auto producer = Producer::Create(Connect());
-    for (int i = 0; i < per_partition; ++i) {
-      for (uint32_t p = 0; p < kPartitions; ++p) {
-        const std::string value = std::to_string(p) + ":" + std::to_string(produced_ + i);
-        ASSERT_TRUE(producer->Send({.topic = "t", .partition = p, .value = value}, nullptr).ok());
-      }
-    }
-    ASSERT_TRUE(producer->Flush(kPatience).ok());
-    produced_ += per_partition;
-  }
-  Consumer Join(ConsumerOptions options = {}) {
-    if (options.group.empty()) options.group = "g";
-    if (options.topics.empty() && options.pattern.empty()) options.topics = {"t"};
-    return *Consumer::Create(Connect(), std::move(options));
-  }
-  // One Poll; each record must be the next one of its partition, and is counted.
-  size_t PollOnce(Consumer& consumer, milliseconds timeout = milliseconds(100)) {
-    const auto records = consumer.Poll(timeout);
-    EXPECT_TRUE(records.ok()) << records.status().ToString();
-    if (!records.ok()) return 0;
-    for (const ReadRecord& record : *records) {
-      ++seen_[{record.partition, record.offset}];
-      EXPECT_EQ(record.value,
-                std::to_string(record.partition) + ":" + std::to_string(record.offset));
-    }
-    return records->size();
-  }
-  void ReadAll(Consumer& consumer) {
-    const bool all = WaitUntil(
-        [&] {
-          PollOnce(consumer);
-          return seen_.size() == static_cast<size_t>(produced_) * kPartitions || HasFailure();
-        },
-        kPatience, milliseconds(0));
-    ASSERT_TRUE(all) << seen_.size() << " of " << produced_ * kPartitions;
-  }
-  // As the coordinator has it; -1: nothing.
-  int64_t Committed(uint32_t partition) const {
-    const Result<GroupDescription> group = Admin(Connect()).DescribeGroup("g");
-    EXPECT_TRUE(group.ok()) << group.status().ToString();
-    if (!group.ok()) return -1;
-    for (const GroupPartition& at : group->partitions)
-      if (at.partition.partition == partition) return at.committed;
-    return -1;
-  }
-  void ExpectNothingTwice() const {
-    for (const auto& [record, times] : seen_)
-      ASSERT_EQ(times, 1) << "partition " << record.first << " offset " << record.second;
-  }
-
-  TestBroker broker_;
-  int64_t produced_ = 0;
-  std::map<std::pair<uint32_t, int64_t>, int> seen_;
-};
 
 TEST_F(ConsumerTest, AGroupGoesOnWhereItWas) {
   Produce(200);
@@ -220,69 +146,6 @@ TEST_F(ConsumerTest, AMemberThatGoesBackTakesTheGroupsOffsetAlong) {
   EXPECT_EQ(Committed(1), 3);
 }
 
-// --- Consumers whose offsets are a part of a transaction
-
-TEST_F(ConsumerTest, AfterAnAbortedTransactionItsInputComesAgain) {
-  Produce(10);
-  TransactionalProducer producer =
-      *TransactionalProducer::Create(Connect(), {.transactional_id = "copy"});
-  Consumer consumer = Join({.auto_commit = false});
-  ASSERT_TRUE(producer.Begin(consumer, kPatience).ok());
-  ReadAll(consumer);
-  EXPECT_EQ(producer.Abort(kPatience).ToString(), "OK");
-  ExpectNothingTwice();
-  seen_.clear();
-  ASSERT_TRUE(producer.Begin(consumer, kPatience).ok());
-  ReadAll(consumer);
-  EXPECT_EQ(producer.Commit(kPatience).ToString(), "OK");
-  ExpectNothingTwice();
-  EXPECT_TRUE(consumer.Close(kPatience).ok());
-
-  Produce(1);
-  seen_.clear();
-  Consumer next = Join({.auto_commit = false});
-  ASSERT_TRUE(WaitUntil([&] { return PollOnce(next) > 0; }, kPatience));
-  WaitUntil([&] { return PollOnce(next) == 0; }, kPatience);
-  EXPECT_EQ(seen_.size(), kPartitions) << "those of before are committed";
-}
-
-TEST_F(ConsumerTest, ATransactionWhoseInputWentToAnotherMemberCannotCommit) {
-  Produce(10);
-  TransactionalProducer producer =
-      *TransactionalProducer::Create(Connect(), {.transactional_id = "copy"});
-  Consumer first = Join({.auto_commit = false});
-  ASSERT_TRUE(producer.Begin(first, kPatience).ok());
-  ReadAll(first);
-  Consumer second = Join({.auto_commit = false});
-  ASSERT_TRUE(WaitUntil(
-      [&] {
-        PollOnce(first, milliseconds(10));
-        PollOnce(second, milliseconds(10));
-        return second.assignment().size() == kPartitions / 2;
-      },
-      kPatience));
-  EXPECT_EQ(producer.Commit(kPatience).reason(), "PARTITION_NOT_HELD");
-  EXPECT_EQ(producer.state(), TransactionalProducer::State::kFailed);
-  EXPECT_EQ(producer.Abort(kPatience).ToString(), "OK");
-  // Each goes on with its own, from the start.
-  seen_.clear();
-  ASSERT_TRUE(producer.Begin(first, kPatience).ok());
-  ASSERT_TRUE(WaitUntil(
-      [&] {
-        PollOnce(first);
-        return seen_.size() == 10 * kPartitions / 2;
-      },
-      kPatience));
-  EXPECT_EQ(producer.Commit(kPatience).ToString(), "OK");
-}
-
-TEST_F(ConsumerTest, WhoCommitsByItselfIsNoInput) {
-  TransactionalProducer producer =
-      *TransactionalProducer::Create(Connect(), {.transactional_id = "copy"});
-  EXPECT_EQ(producer.Begin(Join(), kPatience).reason(), "INVALID_REQUEST");
-  EXPECT_EQ(producer.state(), TransactionalProducer::State::kNone);
-}
-
 TEST_F(ConsumerTest, PausesResumesAndSeeks) {
   Produce(20);
   Consumer consumer = Join();
@@ -343,30 +206,6 @@ TEST_F(ConsumerTest, AGroupThatBeginsAtTheEndSkipsNothingAfterwards) {
       kPatience));
   EXPECT_TRUE(seen_.contains({0, 10}));
   ExpectNothingTwice();
-}
-
-TEST_F(ConsumerTest, AGroupGetsToTheEndBehindAnAbortedTransaction) {
-  auto producer = TransactionalProducer::Create(Connect(), {.transactional_id = "till"});
-  for (const bool commit : {true, false}) {
-    ASSERT_EQ(producer->Begin(kPatience).ToString(), "OK");
-    ASSERT_TRUE(producer->SendSync({.topic = "t", .partition = 0, .value = "0:0"}).ok());
-    ASSERT_EQ((commit ? producer->Commit(kPatience) : producer->Abort(kPatience)).ToString(), "OK");
-  }
-  constexpr int64_t kEnd = 4;  // a record and a marker of each
-  Consumer consumer = Join();
-  EXPECT_TRUE(WaitUntil(
-      [&] {
-        PollOnce(consumer);
-        const std::vector<PartitionOffset> assignment = consumer.assignment();
-        return !assignment.empty() && assignment[0].offset == kEnd;
-      },
-      kPatience, milliseconds(0)));
-  EXPECT_EQ(seen_.size(), 1u);
-  ASSERT_EQ(consumer.Close(kPatience).ToString(), "OK");
-  const auto group = Admin(Connect()).DescribeGroup("g");
-  ASSERT_TRUE(group.ok()) << group.status().ToString();
-  EXPECT_EQ(group->partitions.at(0).committed, kEnd);
-  EXPECT_EQ(group->partitions.at(0).lag_records, 0);
 }
 
 TEST_F(ConsumerTest, TheNewestInstanceOfAMemberWins) {
