@@ -18,7 +18,9 @@ PeerHub::PeerHub(PeerHubOptions options, Transport& transport, GroupRouter& rout
       home_(home),
       clock_(clock),
       shards_(std::move(shards)),
-      lanes_({options.self}, transport, clock),
+      outbox_(new Outbox{{{options.self}, transport, clock},
+                         std::vector<std::atomic<bool>>(shards_.size())}),
+      lanes_(outbox_->lanes),
       watches_(shards_.size()),
       self_(std::make_shared<PeerHub*>(this)) {}
 
@@ -74,7 +76,20 @@ void PeerHub::SetPeers(std::map<NodeId, std::string> addresses) {
 // --- Out
 // ------------------------------------------------------------------------------------------
 
-void PeerHub::Send(std::vector<Message> messages) { lanes_.Send(std::move(messages)); }
+// A packet costs far more than a message in it. So a shard first does what it has at hand: groups
+// that tick together, that one packet called, or that one commit of the journal served.
+void PeerHub::Send(std::vector<Message> messages) {
+  if (messages.empty()) return;
+  const size_t shard = messages.front().group.value() % shards_.size();
+  lanes_.Add(std::move(messages));
+  if (outbox_->flush_posted[shard].exchange(true)) return;
+  shards_[shard]->Post([weak = std::weak_ptr(outbox_), shard] {
+    const auto outbox = weak.lock();
+    if (outbox == nullptr) return;
+    outbox->flush_posted[shard].store(false);
+    outbox->lanes.Flush();
+  });
+}
 
 void PeerHub::SendPiece(PieceMessage piece) { lanes_.SendPiece(std::move(piece)); }
 

@@ -104,6 +104,11 @@ class PeerHub final : public GroupPeers, private TransportListener {
     uint64_t acked = 0;  // generation of our table that it knows
     int64_t clock_ahead_ms = 0;
   };
+  // Tasks of the shards hold it weakly.
+  struct Outbox {
+    PeerLanes lanes;
+    std::vector<std::atomic<bool>> flush_posted;  // by shard
+  };
   struct OwnGroup {
     Leadership leadership;
     uint64_t generation = 0;  // of its row in the table
@@ -144,7 +149,8 @@ class PeerHub final : public GroupPeers, private TransportListener {
   Executor& home_;
   const Clock& clock_;
   const std::vector<Executor*> shards_;
-  PeerLanes lanes_;
+  const std::shared_ptr<Outbox> outbox_;
+  PeerLanes& lanes_;  // of outbox_
 
   std::map<NodeId, Peer> peers_;
   LedTable table_;

@@ -22,11 +22,15 @@ void PeerLanes::SetNodes(const std::set<NodeId>& nodes) {
   for (const NodeId node : nodes) peers_.try_emplace(node);
 }
 
-void PeerLanes::Send(std::vector<Message> messages) {
+void PeerLanes::Add(std::vector<Message> messages) {
+  const std::lock_guard lock(mutex_);
+  for (Message& message : messages) Enqueue(std::move(message));
+}
+
+void PeerLanes::Flush() {
   std::vector<std::pair<Lane, Packet>> due;
   {
     const std::lock_guard lock(mutex_);
-    for (Message& message : messages) Enqueue(std::move(message));
     for (auto& [node, peer] : peers_)
       for (const Lane lane : kBothLanes)
         if (auto packet = Take(node, peer, lane)) due.emplace_back(lane, *std::move(packet));

@@ -45,8 +45,11 @@ class PeerLanes {
 
   // Of other nodes than these, lanes and what waits for them go; nothing is sent to them.
   void SetNodes(const std::set<NodeId>& nodes);
-  // Each may be lost.
-  void Send(std::vector<Message> messages);
+  // They go with the next packet of their lane, at the latest the one that Flush brings about. Each
+  // may be lost.
+  void Add(std::vector<Message> messages);
+  // Sends what waits, on each lane that takes a packet.
+  void Flush();
   void SendPiece(PieceMessage piece);
   // Goes first, in place of one that still waits; also when the lane is up only later. The clock is
   // set when it goes.

@@ -43,6 +43,10 @@ Message Probe(uint64_t group, uint64_t term) {
 class PeerLanesTest : public ::testing::Test {
  protected:
   PeerLanesTest() { lanes.SetNodes({kThere}); }
+  void Send(Message message) {
+    lanes.Add({std::move(message)});
+    lanes.Flush();
+  }
 
   KeepingTransport transport;
   PeerLanes lanes{{kHere}, transport, RealClock()};
@@ -50,7 +54,7 @@ class PeerLanesTest : public ::testing::Test {
 
 TEST_F(PeerLanesTest, WhatGathersWhileAPacketIsUnderWayGoesTogether) {
   lanes.OnReady(kThere, kControl);
-  for (uint64_t i = 1; i <= 5; ++i) lanes.Send({Probe(i, 1)});
+  for (uint64_t i = 1; i <= 5; ++i) Send(Probe(i, 1));
   ASSERT_EQ(transport.packets.size(), 1u);
   EXPECT_EQ(transport.packets[0].second.messages.size(), 1u);
   lanes.OnReady(kThere, kControl);
@@ -59,6 +63,15 @@ TEST_F(PeerLanesTest, WhatGathersWhileAPacketIsUnderWayGoesTogether) {
   lanes.OnReady(kThere, kControl);
   EXPECT_EQ(transport.packets.size(), 2u);  // nothing waits
   EXPECT_EQ(lanes.stats().messages_out, 5u);
+}
+
+TEST_F(PeerLanesTest, WhatIsAddedGoesWithTheFlush) {
+  lanes.OnReady(kThere, kControl);
+  for (uint64_t i = 1; i <= 3; ++i) lanes.Add({Probe(i, 1)});
+  EXPECT_TRUE(transport.packets.empty());
+  lanes.Flush();
+  ASSERT_EQ(transport.packets.size(), 1u);
+  EXPECT_EQ(transport.packets[0].second.messages.size(), 3u);
 }
 
 Message AppendOf(uint64_t group, size_t bytes) {
@@ -80,7 +93,7 @@ TEST_F(PeerLanesTest, APacketHoldsAtMost256KiBOrOneMessage) {
   lanes.OnReady(kThere, Lane::kBulk);
   uint64_t group = 0;
   for (const size_t bytes : {kKiB, 100 * kKiB, 100 * kKiB, 100 * kKiB, 300 * kKiB, kKiB})
-    lanes.Send({AppendOf(++group, bytes)});
+    Send(AppendOf(++group, bytes));
   for (int i = 0; i < 6; ++i) lanes.OnReady(kThere, Lane::kBulk);
   std::vector<size_t> packed;
   for (const auto& [lane, packet] : transport.packets) packed.push_back(packet.messages.size());
@@ -88,12 +101,12 @@ TEST_F(PeerLanesTest, APacketHoldsAtMost256KiBOrOneMessage) {
 }
 
 TEST_F(PeerLanesTest, ALaneThatIsDownTakesNothing) {
-  lanes.Send({Probe(1, 1)});
+  Send(Probe(1, 1));
   lanes.OnReady(kThere, kControl);
-  lanes.Send({Probe(2, 1)});
-  lanes.Send({Probe(3, 1)});  // waits
+  Send(Probe(2, 1));
+  Send(Probe(3, 1));  // waits
   EXPECT_FALSE(lanes.OnDown(kThere, kControl, false));
-  lanes.Send({Probe(4, 1)});
+  Send(Probe(4, 1));
   lanes.OnReady(kThere, kControl);
   ASSERT_EQ(transport.packets.size(), 1u);
   EXPECT_EQ(transport.packets[0].second.messages[0].group, GroupId{2});
@@ -105,10 +118,10 @@ TEST_F(PeerLanesTest, AProcessThatIsGoneIsToldOnceAndTakesNothingOnEitherLane) {
   lanes.OnReady(kThere, kControl);
   EXPECT_TRUE(lanes.OnDown(kThere, Lane::kBulk, true));
   EXPECT_FALSE(lanes.OnDown(kThere, Lane::kBulk, true));
-  lanes.Send({Probe(1, 1)});
+  Send(Probe(1, 1));
   EXPECT_TRUE(transport.packets.empty());
   lanes.OnReady(kThere, kControl);
-  lanes.Send({Probe(2, 1)});
+  Send(Probe(2, 1));
   EXPECT_EQ(transport.packets.size(), 1u);
   EXPECT_TRUE(lanes.OnDown(kThere, Lane::kBulk, true));
 }
@@ -133,7 +146,7 @@ TEST_F(PeerLanesTest, EachThreadsMessagesGoOnceAndInTheirOrder) {
   std::vector<std::thread> senders;
   for (uint64_t group = 1; group <= kThreads; ++group)
     senders.emplace_back([this, group] {
-      for (uint64_t i = 1; i <= kMessages; ++i) lanes.Send({Probe(group, i)});
+      for (uint64_t i = 1; i <= kMessages; ++i) Send(Probe(group, i));
     });
   std::map<GroupId, Term> last;
   uint64_t seen = 0;
