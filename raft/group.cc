@@ -19,6 +19,22 @@ constexpr uint32_t kQuietTicks = 20;
 // groups hear it again then.
 constexpr Nanos kDeafAfterLoss = 200 * kMillisecond;
 
+// So many groups of a node tick together: one wake-up and one packet to each peer serve them all.
+// The next ones have the next phase, so that thousands do not hold up their shard at one stroke.
+// Nodes differ in phase as well, or replicas that drew the same timeout would split the votes.
+constexpr uint64_t kGroupsInPhase = 128;
+constexpr Nanos kPhaseStep = 19 * kMillisecond;
+constexpr uint64_t kPhases = 50;  // then the steps repeat
+
+// Between half a tick and one and a half from now: a tick that came late is not made up for at
+// once.
+MonoTime NextTick(MonoTime now, NodeId node, GroupId group) {
+  const uint64_t steps = (node.value() + group.value() / kGroupsInPhase) % kPhases;
+  const Nanos phase = static_cast<Nanos>(steps) * kPhaseStep;
+  const MonoTime latest = now + kTickLength + kTickLength / 2;
+  return latest - ((latest - MonoTime{}) + phase) % kTickLength;
+}
+
 CoreState StateOf(const LogStore& log) {
   CoreState state;
   state.hard_state = log.hard_state();
@@ -62,8 +78,9 @@ void Group::Start() {
 // for, cost no timer.
 void Group::ArmTickTimer() {
   if (!started_ || stopped_ || asleep_ || tick_timer_ != TimerId{} || !core_.needs_tick()) return;
-  const Nanos wait = ticked_ ? kTickLength : 0;
-  tick_timer_ = shard_.RunAt(clock_.Now() + wait, [self = std::weak_ptr<Group*>(self_)] {
+  const MonoTime now = clock_.Now();
+  const MonoTime when = ticked_ ? NextTick(now, core_.self().node, group_) : now;
+  tick_timer_ = shard_.RunAt(when, [self = std::weak_ptr<Group*>(self_)] {
     if (const auto group = self.lock()) (*group)->OnTick();
   });
 }

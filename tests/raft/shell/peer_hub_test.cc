@@ -54,6 +54,23 @@ TEST(PeerHubTest, IdleGroupsFallSilent) {
   }
 }
 
+// Groups that woke at different moments have heartbeats and commits to tell at each tick.
+TEST(PeerHubTest, GroupsThatAreAwakeShareTheirPackets) {
+  constexpr size_t kGroups = 60;
+  ShellCluster cluster(4, 3, kGroups);
+  ASSERT_TRUE(cluster.AwaitLeaders().has_value());
+  cluster.scheduler.RunFor(5 * kSecond);
+  for (size_t g = 0; g < kGroups; ++g) ASSERT_TRUE(cluster.Commit(g));
+  cluster.scheduler.RunFor(100 * kMillisecond);
+  const uint64_t packets = cluster.network.stats().packets;
+  const uint64_t delivered = cluster.node(0).messages_delivered();
+  constexpr uint64_t kTicks = 8;
+  cluster.scheduler.RunFor(kTicks * 50 * kMillisecond);
+  EXPECT_GE(cluster.node(0).messages_delivered() - delivered, kGroups * kTicks / 2);
+  // In six directions: the groups' heartbeats, the answers, and every other tick the node's own.
+  EXPECT_LE(cluster.network.stats().packets - packets, 6 * kTicks * 4);
+}
+
 TEST(PeerHubTest, ASilentGroupTakesProposalsAtOnce) {
   ShellCluster cluster(3, 3, 5);
   ASSERT_TRUE(cluster.AwaitLeaders().has_value());
