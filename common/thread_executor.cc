@@ -12,11 +12,22 @@
 
 #include "common/check.h"
 #include "common/executor.h"
+#include "common/wake_batch.h"
 
 namespace varve {
 namespace {
 
 thread_local const Executor* current_executor = nullptr;
+
+// Shared, since the executor may be gone when a batch ends.
+using Alarm = std::shared_ptr<std::condition_variable>;
+thread_local int open_batches = 0;
+thread_local std::vector<Alarm> held_alarms;
+
+void Wake(const Alarm& alarm) {
+  if (open_batches > 0) return held_alarms.push_back(alarm);
+  alarm->notify_one();
+}
 
 // The thread takes all posted tasks at once and runs them without the lock, so that a poster seldom
 // meets it; timers are taken one by one, so that Cancel can stop each until it begins.
@@ -31,7 +42,7 @@ class Worker final : public Executor {
       const std::lock_guard lock(mutex_);
       stopping_ = true;
     }
-    wake_.notify_one();
+    wake_->notify_one();
     thread_.join();
     // Destroying a task may run code that posts here or cancels: hence without the lock.
     std::vector<Task> tasks;
@@ -52,7 +63,7 @@ class Worker final : public Executor {
       posted_.push_back(std::move(task));
       wake = std::exchange(asleep_, false);
     }
-    if (wake) wake_.notify_one();
+    if (wake) Wake(wake_);
   }
 
   TimerId RunAt(MonoTime when, Task task) override {
@@ -67,7 +78,7 @@ class Worker final : public Executor {
       // Only a timer that is now the first shortens the sleep.
       if (at == timers_.begin()) wake = std::exchange(asleep_, false);
     }
-    if (wake) wake_.notify_one();
+    if (wake) Wake(wake_);
     return id;
   }
 
@@ -111,12 +122,12 @@ class Worker final : public Executor {
     while (!stopping_ && posted_.empty()) {
       if (timers_.empty()) {
         asleep_ = true;
-        wake_.wait(lock);
+        wake_->wait(lock);
       } else {
         const Nanos wait = timers_.begin()->first.first - clock_.Now();
         if (wait <= 0) break;
         asleep_ = true;
-        wake_.wait_for(lock, std::chrono::nanoseconds(wait));
+        wake_->wait_for(lock, std::chrono::nanoseconds(wait));
       }
       asleep_ = false;
     }
@@ -145,7 +156,7 @@ class Worker final : public Executor {
 
   const Clock& clock_;
   std::mutex mutex_;
-  std::condition_variable wake_;
+  const Alarm wake_ = std::make_shared<std::condition_variable>();
   std::atomic<bool> stopping_ = false;  // changes under the lock
   bool asleep_ = false;                 // the thread waits on wake_ and nobody has woken it yet
   std::vector<Task> posted_;
@@ -156,6 +167,14 @@ class Worker final : public Executor {
 };
 
 }  // namespace
+
+WakeBatch::WakeBatch() { ++open_batches; }
+
+WakeBatch::~WakeBatch() {
+  if (--open_batches > 0) return;
+  for (const Alarm& alarm : held_alarms) alarm->notify_one();
+  held_alarms.clear();
+}
 
 std::unique_ptr<Executor> ThreadExecutor(std::string name, const Clock& clock) {
   return std::make_unique<Worker>(name, clock);

@@ -6,6 +6,7 @@
 #include "common/check.h"
 #include "common/error.h"
 #include "common/limits.h"
+#include "common/wake_batch.h"
 #include "storage/defect.h"
 #include "storage/format/replica_record.h"
 
@@ -234,6 +235,7 @@ void JournalWriter::AfterCommit(Frames frames) {
   AskWhenSpaceIsShort();
   MakeSpareAhead();
   ArmSeal();
+  const WakeBatch one_wake_up;
   for (WaitingFrame& waiting : frames) waiting.done(absl::OkStatus());
 }
 

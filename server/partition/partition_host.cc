@@ -5,6 +5,7 @@
 
 #include "common/check.h"
 #include "common/error.h"
+#include "common/wake_batch.h"
 #include "server/defect.h"
 
 namespace varve::server {
@@ -298,6 +299,7 @@ void PartitionHost::Deliver(std::vector<raft::Message> messages) {
     if (by_shard[i].empty()) continue;
     shards_[i]->executor->Post(
         [this, &shard = *shards_[i], groups = std::move(by_shard[i])]() mutable {
+          const WakeBatch one_commit;
           for (auto& [group, mine] : groups) {
             BeginSuccessorIfCalled(shard, group, mine);
             const auto at = shard.partitions.find(group);

@@ -14,6 +14,7 @@
 
 #include "common/executor.h"
 #include "common/sim/sim_scheduler.h"
+#include "common/wake_batch.h"
 
 namespace varve {
 namespace {
@@ -324,6 +325,26 @@ TEST(ThreadExecutorTest, TimersAreSetAndCancelledFromManyThreads) {
   for (std::thread& thread : threads) thread.join();
   for (int now = ran; now + cancelled < 2000; now = ran) ran.wait(now);
   EXPECT_EQ(ran + cancelled, 2000);
+}
+
+// Many rounds, so that the executors are asleep in some.
+TEST(ThreadExecutorTest, WhatIsPostedWithinABatchRunsWhenThatHasEnded) {
+  const std::array executors = {ThreadExecutor("one"), ThreadExecutor("two")};
+  for (int round = 0; round < 200; ++round) {
+    std::array<std::promise<void>, 3> ran;
+    const auto first = ran[0].get_future(), second = ran[1].get_future(),
+               third = ran[2].get_future();
+    {
+      const WakeBatch outer;
+      executors[0]->Post([done = std::move(ran[0])]() mutable { done.set_value(); });
+      const WakeBatch inner;
+      executors[1]->RunAt({}, [done = std::move(ran[1])]() mutable { done.set_value(); });
+    }
+    first.wait();
+    second.wait();
+    executors[0]->Post([done = std::move(ran[2])]() mutable { done.set_value(); });
+    third.wait();
+  }
 }
 
 TEST(ThreadExecutorTest, NamesItsThread) {
