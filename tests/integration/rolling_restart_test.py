@@ -13,10 +13,11 @@ from local_cluster import SEEDS, LocalCluster
 from recorded_load import RecordedLoad, acknowledged_writes, judge, percentile
 
 VARVED, VARVE, RECORDER, CHECKER, DIRECTORY = sys.argv[1:6]
-ROUNDS = 10 if os.environ.get("VARVE_SLOW") else 1
+SLOW = bool(os.environ.get("VARVE_SLOW"))
+ROUNDS = 10 if SLOW else 1
 PARTITIONS = 30
 RATE = 1000
-WANTED_GAP = 0.05    # at p99, on a machine that does nothing else; printed
+WANTED_GAP = 0.05    # at p99, on a machine that does nothing else; demanded of the slow form
 MOST_GAP = 1.0       # at p99, and so many times what writes wait anyway: other work may slow all of them
 MOST_TIMES_CALM = 5
 CALM = 3             # seconds before the first restart
@@ -93,7 +94,19 @@ def longest_waits(writes, begin, end):
     return waits
 
 
-def report_gaps(writes, times):
+def processor_ticks():
+    """Of all processors since the boot: what the host of a virtual machine withheld, and all."""
+    with open("/proc/stat", encoding="ascii") as stat:
+        ticks = [int(field) for field in stat.readline().split()[1:9]]
+    return ticks[7], sum(ticks)
+
+
+def stolen_since(before):
+    stolen, total = (now - then for now, then in zip(processor_ticks(), before))
+    return stolen / max(total, 1)
+
+
+def report_gaps(writes, times, stolen):
     """`times`: when the calm before and each restart began, and the end."""
     spans = [longest_waits(writes, begin, end) for begin, end in zip(times, times[1:])]
     calm, waits = spans[0], [wait for span in spans[1:] for wait in span]
@@ -102,7 +115,9 @@ def report_gaps(writes, times):
           "max %.0f ms (wanted: p99 %.0f ms); in the calm before: p50 %.0f ms, p99 %.0f ms"
           % (len(spans) - 1, percentile(waits, 0.5) * 1e3, gap * 1e3, max(waits) * 1e3,
              WANTED_GAP * 1e3, percentile(calm, 0.5) * 1e3, usual * 1e3))
-    assert gap <= MOST_GAP + MOST_TIMES_CALM * usual, "writes stood for too long"
+    print("the host withheld %.1f %% of the processors' time" % (stolen * 100))
+    most = WANTED_GAP if SLOW else MOST_GAP + MOST_TIMES_CALM * usual
+    assert gap <= most, "writes stood for too long"
 
 
 def main():
@@ -116,18 +131,20 @@ def main():
                             partitions=PARTITIONS,
                             options=["--writers", "1", "--readers", "1", "--rate", str(RATE)])
         load.await_progress()
+        ticks = processor_ticks()
         times = [time.monotonic_ns()]
         time.sleep(CALM)
         for node in SEEDS * ROUNDS:
             times.append(time.monotonic_ns())
             restart(cluster, node)
         times.append(time.monotonic_ns())
+        stolen = stolen_since(ticks)
         load.await_progress()
         load.finish()
-        report_gaps(acknowledged_writes(load.path, PARTITIONS), times)
         told = load.told
         assert told["failed"] == 0 and told["unknown"] == 0 and not told["problems"], told
         judge(CHECKER, load.path)
+        report_gaps(acknowledged_writes(load.path, PARTITIONS), times, stolen)
     finally:
         if load is not None:
             load.kill()
