@@ -29,6 +29,7 @@ Core::Core(const CoreOptions& options, const CoreState& state)
   DrawElectionTimeout();
   // Whoever started together is not to campaign together.
   election_timeout_ *= 2;
+  timeout_of_start_ = true;
 }
 
 void Core::Step(Input input) {

@@ -47,8 +47,8 @@ struct CoreOptions {
   // Frame bytes that a leader keeps for followers that keep up.
   size_t max_recent_bytes = 1 << 20;
   // Ticks between heartbeats; of silence before an election, drawn anew each time from
-  // [election_ticks, 2 * election_ticks), the first after a start twice that; of silence before a
-  // replica no longer holds back the compaction floor.
+  // [election_ticks, 2 * election_ticks), twice that from a start until a leader is heard; of
+  // silence before a replica no longer holds back the compaction floor.
   uint32_t heartbeat_ticks = 2;
   uint32_t election_ticks = 15;
   uint64_t floor_silence_ticks = 12'000;
@@ -345,6 +345,7 @@ class Core {
   // What the leader of a lost process sent still arrives, and is no sign of life for so long.
   uint64_t deaf_ticks_ = 0;
   uint64_t election_timeout_ = 0;
+  bool timeout_of_start_ = false;  // election_timeout_ is still the doubled one
   std::optional<uint64_t> fixed_timeout_;
   uint64_t ticks_without_leader_ = 0;
 

@@ -235,6 +235,7 @@ void Core::AddElection(FingerprintHasher* hasher) const {
   hasher->Add(made_way_);
   hasher->Add(deaf_ticks_);
   hasher->Add(election_timeout_);
+  hasher->Add(timeout_of_start_);
   hasher->Add(ticks_without_leader_);
   hasher->Add(votes_.size());
   for (const ReplicaId& vote : votes_) hasher->Add(vote);

@@ -1,5 +1,6 @@
 // Time: election timeouts, and what a leader does and checks as time passes.
 #include <algorithm>
+#include <utility>
 
 #include "raft/core/core.h"
 #include "raft/core/defect.h"
@@ -9,6 +10,7 @@ namespace varve::raft {
 
 void Core::DrawElectionTimeout() {
   election_elapsed_ = 0;
+  timeout_of_start_ = false;
   election_timeout_ = fixed_timeout_
                           ? *fixed_timeout_
                           : options_.election_ticks + random_->Below(options_.election_ticks);
@@ -17,11 +19,14 @@ void Core::DrawElectionTimeout() {
 void Core::FixElectionTimeout(uint64_t ticks) {
   fixed_timeout_ = ticks;
   election_timeout_ = ticks;
+  timeout_of_start_ = false;
 }
 
 // The leader of this term speaks: no reason to campaign, nor to help others to.
 void Core::HearLeader() {
   if (deaf_ticks_ > 0) return;
+  // The start is over (docs/design/first_timeout.md).
+  if (std::exchange(timeout_of_start_, false)) election_timeout_ /= 2;
   election_elapsed_ = 0;
   ticks_without_leader_ = 0;
   made_way_ = false;

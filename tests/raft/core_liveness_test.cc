@@ -121,6 +121,24 @@ TEST(CoreLivenessTest, WhoCampaignsAsksAgain) {
   EXPECT_EQ(cluster.core(2).role(), Role::kLeader);
 }
 
+// It may be the only one with all entries, days after its start.
+TEST(CoreLivenessTest, WhoHeardALeaderSinceItsStartWaitsNoLongerThanOthers) {
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    ClusterOptions options = Elections();
+    options.core.seed = seed;
+    CoreCluster cluster(options);
+    cluster.Elect(1);
+    cluster.Restart(2);
+    cluster.Propose(1);
+    ASSERT_TRUE(cluster.Stabilize());
+    cluster.Isolate(1);
+    cluster.Step(2, Tick{kElectionTicks - 1});
+    EXPECT_EQ(cluster.core(2).role(), Role::kFollower) << "seed " << seed;
+    cluster.Step(2, Tick{kElectionTicks});
+    EXPECT_EQ(cluster.core(2).role(), Role::kPreCandidate) << "seed " << seed;
+  }
+}
+
 // Connections are read to their end, after the process was found to be gone.
 TEST(CoreLivenessTest, WhatArrivesLateFromALostLeaderDoesNotVouchForIt) {
   CoreCluster cluster(Elections());
