@@ -1,4 +1,5 @@
 // WakeBatch: several tasks reach their executors with one wake-up each.
+// Implemented in thread_executor.cc, the only executor that sleeps.
 #ifndef VARVE_COMMON_WAKE_BATCH_H_
 #define VARVE_COMMON_WAKE_BATCH_H_
 
