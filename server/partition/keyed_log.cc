@@ -136,7 +136,9 @@ void KeyedLog::Pump() {
   if (absl::Status begun = BeginAnewIfBehind(); !begun.ok()) return FailState(std::move(begun));
   partition_.NoteApplied(state_.position().applied);
   // What a sole voter finds is committed when it leads; others hear it from their leader.
-  if (!was_current_ && alone() && !partition_.serving()) return;
+  const bool knows_all =
+      partition_.serving() && partition_.foldable_index() >= partition_.commit_index();
+  if (!was_current_ && alone() && !knows_all) return;
   if (Planted(Defect::kDecidesBeforeFolded)) BeginDeciding();
   if (state_.position().applied >= partition_.foldable_index()) return AfterRun();
   pumping_ = true;

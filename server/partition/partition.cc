@@ -193,11 +193,28 @@ void Partition::OnCommitted(Index index, Offset high_watermark) {
 // A follower may hear that an entry is committed before its own disk has it.
 void Partition::OnDurable() {
   appender_.OnCommitted(commit_index());
+  if (options_.group == kMetadataGroup) WriteCommitIndex();
   const Index foldable = foldable_index();
   if (foldable <= foldable_told_) return;
   foldable_told_ = foldable;
   if (commit_listener_) commit_listener_(foldable);
   NoteClosedSegments();
+}
+
+// Frames carry the commit index of their time, so that of the last entry is in none. A broker that
+// had removed a replica for that entry would begin it anew after a crash, under the same id.
+// A journal that refuses the write has failed, or its directory is given up: that is told
+// elsewhere.
+void Partition::WriteCommitIndex() {
+  const Index committed = std::min(commit_index(), raft_->core().durable_index());
+  if (stopped_ || committed <= commit_written_) return;
+  LogWrite write;
+  write.commit_index = commit_written_ = committed;
+  log_->Write(std::move(write), [self = self_, committed](const absl::Status&) {
+    if (*self == nullptr || (*self)->stopped_) return;
+    (*self)->commit_durable_ = std::max((*self)->commit_durable_, committed);
+    (*self)->OnDurable();
+  });
 }
 
 void Partition::OnRoleChange(const raft::RoleChange& change) {
@@ -276,7 +293,8 @@ Index Partition::commit_index() const { return raft_->core().commit_index(); }
 // By the core's word. A log whose disk has failed goes on with the entries it has, also with those
 // that the core was told to replace.
 Index Partition::foldable_index() const {
-  return std::min(commit_index(), raft_->core().durable_index());
+  const Index held = std::min(commit_index(), raft_->core().durable_index());
+  return options_.group == kMetadataGroup ? std::min(held, commit_durable_) : held;
 }
 
 // --- Who waits

@@ -196,7 +196,8 @@ class Partition final : private raft::GroupListener {
 
   // Called after every advance of the foldable index, with it; at most one listener.
   void SetCommitListener(absl::AnyInvocable<void(Index)> listener);
-  // Last index that folds may apply: committed, and durable in this replica's own journal.
+  // Last index that folds may apply: committed, and durable in this replica's own journal. Of the
+  // metadata, the journal also has that it is committed: no restart goes back behind a decision.
   [[nodiscard]] Index foldable_index() const;
   [[nodiscard]] const storage::PartitionLog& log() const { return *log_; }
   // Entries [from, foldable index], for folds; as PartitionLog::Read.
@@ -272,6 +273,7 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] ReplicaId RepairSource();
   [[nodiscard]] bool leader_is_known() const;
   void WakeLeaderWaiters();
+  void WriteCommitIndex();
   void CampaignFirst(int attempts);
   void OnStateChanged();
   [[nodiscard]] bool HasReadySuccessor() const;
@@ -394,6 +396,9 @@ class Partition final : private raft::GroupListener {
   TimerId watch_timer_;  // 0: every follower is up to date
   absl::AnyInvocable<void(Index)> commit_listener_;
   Index foldable_told_;
+  // Of the metadata alone: the commit index that the journal was given, and that it has.
+  Index commit_written_ = log_->commit_index();
+  Index commit_durable_ = commit_written_;
   // Guards posted tasks against a partition that is gone.
   std::shared_ptr<Partition*> self_;
 };

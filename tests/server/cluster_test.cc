@@ -182,5 +182,34 @@ TEST(ClusterTest, ADeletedTopicGoesOnEveryBroker) {
   }
 }
 
+// Else it would begin the replica anew, with the id that has voted and without its records.
+TEST(ClusterTest, ABrokerThatDiesRightAfterARemovalStillKnowsTheDecision) {
+  for (const size_t victim : {0, 1, 2}) {
+    SCOPED_TRACE(testing::Message() << "node " << victim);
+    SimCluster cluster(17, 3);
+    ASSERT_TRUE(cluster.AwaitReady());
+    ASSERT_TRUE(cluster.CreateTopic("t", 1, 3).ok());
+    ASSERT_TRUE(cluster.Append("t", 0, "x").ok());
+    SimNode& node = cluster.node(victim);
+    const GroupId group = *node.broker().catalogue().FindGroup("t", PartitionId(0));
+    const auto held = [&] {
+      const auto groups = node.broker().directory().groups();
+      return std::count(groups.begin(), groups.end(), group) > 0;
+    };
+    BrokerService& controller = cluster.node(*cluster.Controller()).broker().service();
+    controller.DeleteTopic(cluster.Context(), {"t", {}, {}}, [](const auto&) {});
+    ASSERT_TRUE(cluster.scheduler.RunUntil([&] { return !node.broker().catalogue().Find("t"); },
+                                           10 * kSecond));
+    cluster.Isolate(victim);  // no later entry tells it what is committed
+    ASSERT_TRUE(cluster.scheduler.RunUntil([&] { return !held(); }, 10 * kSecond));
+    cluster.scheduler.RunFor(50 * kMillisecond);
+    node.Crash(true);
+    node.Start();
+    ASSERT_TRUE(cluster.AwaitReady());
+    EXPECT_FALSE(held());
+    EXPECT_EQ(node.broker().catalogue().Find("t"), nullptr);
+  }
+}
+
 }  // namespace
 }  // namespace varve::server
