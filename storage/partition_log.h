@@ -113,6 +113,7 @@ class PartitionLog {
   [[nodiscard]] virtual LogStart start() const = 0;
   [[nodiscard]] virtual HardState hard_state() const = 0;
   [[nodiscard]] virtual Index commit_index() const = 0;
+  // As last written: `uncommitted` may lie at or below the commit index, and is committed then.
   [[nodiscard]] virtual const Configurations& configurations() const = 0;
   // Last index that is durable in the journal or in synced segments.
   [[nodiscard]] virtual Index durable_index() const = 0;

@@ -62,7 +62,10 @@ std::optional<raft::InstallPoint> Partition::MakeInstallPoint(Index at_least) co
   point.start = log_->start();
   point.end = ends.front();
   point.consistent_from = log_->consistent_from();
-  point.configuration = configurations.committed;
+  // A write that only records a commit leaves the log's configurations as they were.
+  const auto& newer = configurations.uncommitted;
+  point.configuration =
+      newer && newer->index <= point.end.last_index ? *newer : configurations.committed;
   if (point.configuration.index > point.end.last_index) return std::nullopt;
   for (const EpochStart& epoch : log_->epochs())
     if (epoch.index <= point.end.last_index) point.epochs.push_back(epoch);
