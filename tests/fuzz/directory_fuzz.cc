@@ -18,7 +18,7 @@
 #include "storage/format/journal_mark.h"
 #include "storage/format/replica_record.h"
 #include "storage/index_row.h"
-#include "tests/storage/directory_host.h"
+#include "tests/storage/log_script.h"
 
 namespace varve::storage {
 namespace {

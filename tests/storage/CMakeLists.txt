@@ -48,6 +48,7 @@ varve_test(segment_log_test
     journal_stall_test.cc
     local_directory_faults_test.cc
     local_directory_test.cc
+    log_script.cc
     many_groups_test.cc
     power_loss_test.cc
     restored_image_test.cc
@@ -70,6 +71,7 @@ if(VARVE_PLANTED_DEFECTS)
       fault_campaign_run.cc
       fault_campaign_targeted.cc
       fault_campaign_test.cc
+      log_script.cc
       log_script_shapes.cc
       trailer_defect_test.cc
     DEPS varve_storage varve_common_sim PLAIN)
@@ -104,6 +106,7 @@ varve_test(recovery_rows_test
     directory_host.cc
     fault_campaign.cc
     fault_campaign_run.cc
+    log_script.cc
     log_script_shapes.cc
     lost_commit_test.cc
     recovery_rows_test.cc

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "common/sim/faulty_file_system.h"
-#include "tests/storage/directory_host.h"
 #include "tests/storage/fault_campaign.h"
+#include "tests/storage/log_script.h"
 
 namespace varve::storage {
 

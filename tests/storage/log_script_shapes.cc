@@ -9,7 +9,7 @@
 
 #include "common/meta_entry.h"
 #include "storage/staged_log.h"
-#include "tests/storage/directory_host.h"
+#include "tests/storage/log_script.h"
 
 namespace varve::storage {
 

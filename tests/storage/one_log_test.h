@@ -10,7 +10,7 @@
 
 #include "common/file_system.h"
 #include "storage/segment_names.h"
-#include "tests/storage/directory_host.h"
+#include "tests/storage/log_script.h"
 
 namespace varve::storage {
 

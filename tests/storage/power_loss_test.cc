@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "common/error.h"
-#include "tests/storage/directory_host.h"
+#include "tests/storage/log_script.h"
 #include "tests/support/sanitized.h"
 
 namespace varve::storage {

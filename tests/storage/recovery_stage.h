@@ -12,7 +12,7 @@
 #include "absl/functional/function_ref.h"
 #include "storage/format/file_header.h"
 #include "storage/recovery_table.h"
-#include "tests/storage/directory_host.h"
+#include "tests/storage/log_script.h"
 
 namespace varve::storage {
 

@@ -5,7 +5,7 @@
 
 #include "common/error.h"
 #include "storage/recover_command.h"
-#include "tests/storage/directory_host.h"
+#include "tests/storage/log_script.h"
 #include "tests/support/disk_image.h"
 
 namespace varve::storage {

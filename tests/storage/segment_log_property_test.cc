@@ -7,7 +7,7 @@
 
 #include "common/error.h"
 #include "storage/format/file_header.h"
-#include "tests/storage/directory_host.h"
+#include "tests/storage/log_script.h"
 
 namespace varve::storage {
 namespace {
