@@ -9,6 +9,7 @@ import sys
 import time
 import urllib.request
 
+from bare_sync import BareSync
 from local_cluster import SEEDS, LocalCluster
 from recorded_load import RecordedLoad, acknowledged_writes, judge, percentile
 
@@ -106,7 +107,19 @@ def stolen_since(before):
     return stolen / max(total, 1)
 
 
-def report_gaps(writes, times, stolen):
+def report_long_restarts(spans, times, syncs):
+    """A long wait may be the machine's: a bare sync then waits, too. That explains a miss and excuses none."""
+    bare = [longest_waits([syncs], begin, end)[0] for begin, end in zip(times, times[1:])]
+    print("longest wait of a bare fdatasync beside them, by restart: p50 %.0f ms, max %.0f ms"
+          % (percentile(bare[1:], 0.5) * 1e3, max(bare[1:]) * 1e3))
+    for number in range(1, len(spans)):
+        late = [wait for wait in spans[number] if wait > WANTED_GAP]
+        if late:
+            print("restart %d: %d partitions waited up to %.0f ms, the bare fdatasync %.0f ms"
+                  % (number, len(late), max(late) * 1e3, bare[number] * 1e3))
+
+
+def report_gaps(writes, times, stolen, syncs):
     """`times`: when the calm before and each restart began, and the end."""
     spans = [longest_waits(writes, begin, end) for begin, end in zip(times, times[1:])]
     calm, waits = spans[0], [wait for span in spans[1:] for wait in span]
@@ -116,6 +129,7 @@ def report_gaps(writes, times, stolen):
           % (len(spans) - 1, percentile(waits, 0.5) * 1e3, gap * 1e3, max(waits) * 1e3,
              WANTED_GAP * 1e3, percentile(calm, 0.5) * 1e3, usual * 1e3))
     print("the host withheld %.1f %% of the processors' time" % (stolen * 100))
+    report_long_restarts(spans, times, syncs)
     most = WANTED_GAP if SLOW else MOST_GAP + MOST_TIMES_CALM * usual
     assert gap <= most, "writes stood for too long"
 
@@ -127,6 +141,7 @@ def main():
         cluster.start()
         cluster.varve("topic", "create", "t", "--partitions", str(PARTITIONS))
         await_balance(cluster)
+        bare = BareSync(os.path.join(DIRECTORY, "bare_sync"))
         load = RecordedLoad(RECORDER, cluster.servers, os.path.join(DIRECTORY, "history.jsonl"),
                             partitions=PARTITIONS,
                             options=["--writers", "1", "--readers", "1", "--rate", str(RATE)])
@@ -139,12 +154,13 @@ def main():
             restart(cluster, node)
         times.append(time.monotonic_ns())
         stolen = stolen_since(ticks)
+        syncs = bare.finish()
         load.await_progress()
         load.finish()
         told = load.told
         assert told["failed"] == 0 and told["unknown"] == 0 and not told["problems"], told
         judge(CHECKER, load.path)
-        report_gaps(acknowledged_writes(load.path, PARTITIONS), times, stolen)
+        report_gaps(acknowledged_writes(load.path, PARTITIONS), times, stolen, syncs)
     finally:
         if load is not None:
             load.kill()
