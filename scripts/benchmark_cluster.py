@@ -5,7 +5,7 @@ import subprocess
 import threading
 import time
 
-from benchmark_rows import Row
+from benchmark_rows import SPREAD, Row
 
 RECORD_BYTES = 1024
 KILLS = 10
@@ -71,7 +71,7 @@ def latency(bench):
     bench.rest()
     with bench.cluster() as cluster:
         cluster.varve("topic", "create", "spread", "-p", "1000", "--timeout", "60s")
-        measure("1,000 partitions", cluster, "--topic", "spread", "--rate", "2000", "--linger", "0s")
+        measure("1,000 partitions", cluster, "--topic", "spread", "--rate", "2000", "--linger", "0s", *SPREAD)
     figures["bare fdatasync p50 ms"] = bare["p50"] / 1e3
     figures["bare fdatasync p99 ms"] = bare["p99"] / 1e3
     return figures
@@ -117,7 +117,7 @@ class Gap:
 
     def run(self, bench, cluster, topic, rate, seconds):
         self.report = bench.perf(cluster, "produce", "--topic", topic, "--rate", str(rate), "--linger", "0s",
-                                 "--size", "100", "--duration", f"{seconds}s")
+                                 "--size", "100", "--duration", f"{seconds}s", *SPREAD)
 
     def seconds(self):
         self.thread.join()

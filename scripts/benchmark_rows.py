@@ -10,6 +10,8 @@ REPLICAS = 10_000
 TOPIC_PARTITIONS = 1000
 SETTLE_SECONDS = 120
 MAX_OPEN_FILES = 600  # the pool of storage.max_open_files, and what is open anyway
+# Records without a key stay in one partition until they fill a batch: a light load would meet few of many.
+SPREAD = ("--keys", "1000000")
 
 
 @dataclass(frozen=True)
@@ -59,7 +61,7 @@ def spread(bench):
     with bench.broker() as broker:
         for partitions in (1, 1000):
             report = bench.perf(broker, "produce", "--size", "1KiB", "--partitions", str(partitions), "--rate",
-                                "2000", "--linger", "0s", "--duration", "10s", "--warmup", "2s")
+                                "2000", "--linger", "0s", "--duration", "10s", "--warmup", "2s", *SPREAD)
             latency[partitions] = report["latency_us"]
     return {"1 partition p50 ms": latency[1]["p50"] / 1e3, "1 partition p99 ms": latency[1]["p99"] / 1e3,
             "1,000 partitions p50 ms": latency[1000]["p50"] / 1e3,
