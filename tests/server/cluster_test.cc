@@ -182,6 +182,40 @@ TEST(ClusterTest, ADeletedTopicGoesOnEveryBroker) {
   }
 }
 
+TEST(ClusterTest, AnAlteredRetentionTrimsEveryReplicaWhoeverLeads) {
+  SimCluster cluster(19, 3);
+  ASSERT_TRUE(cluster.AwaitReady());
+  ASSERT_NO_FATAL_FAILURE(cluster.MakeSegments("t", 40));
+  const GroupId group = *cluster.node(0).broker().catalogue().FindGroup("t", PartitionId(0));
+  const auto start_on = [&](size_t node) {
+    Offset start;
+    cluster.OnReplica(node, group,
+                      [&](Partition* replica) { start = replica->log().start().offset; });
+    return start;
+  };
+  ASSERT_EQ(start_on(0), Offset{0});
+  AlterTopicRequest request;
+  request.name = "t";
+  request.set = {{"retention.bytes", "100000"}};
+  ASSERT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::AlterTopic, request).ok());
+  cluster.scheduler.RunFor(2 * kSecond);
+  const Offset first = start_on(0);
+  EXPECT_GT(first, Offset{20});
+  EXPECT_LE(first, Offset{31}) << "100,000 bytes stay";
+  for (const size_t node : {1, 2}) EXPECT_EQ(start_on(node), first) << "node " << node;
+
+  const size_t former = *cluster.LeaderOf("t", 0);
+  cluster.node(former).Crash(true);
+  for (int i = 0; i < 30; ++i) ASSERT_TRUE(cluster.Append("t", 0, std::string(10'000, 'y')).ok());
+  cluster.scheduler.RunFor(2 * kSecond);
+  const Offset second = start_on((former + 1) % 3);
+  EXPECT_GT(second, Offset{40}) << "the next leader keeps to the setting";
+  cluster.node(former).Start();
+  cluster.scheduler.RunFor(30 * kSecond);
+  for (const size_t node : {1, 2}) EXPECT_EQ(start_on(node), start_on(0)) << "node " << node;
+  EXPECT_GE(start_on(former), second);
+}
+
 // Else it would begin the replica anew, with the id that has voted and without its records.
 TEST(ClusterTest, ABrokerThatDiesRightAfterARemovalStillKnowsTheDecision) {
   for (const size_t victim : {0, 1, 2}) {
