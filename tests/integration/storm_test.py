@@ -32,6 +32,7 @@ PARTITIONS = 6
 BUDGET = {"kill": 1.0, "stop": 3.0, "cut": 3.0, "blip": 1.0}  # seconds, at p99
 # A few faults on a machine that others use say little about p99: of them a median far above fails.
 JUDGED_SHARE, MOST_BUDGETS = (0.99, 1) if SLOW else (0.5, 4)
+LEAST_SILENCE = 0.5    # seconds; nobody gives up a silent leader that soon
 
 
 class Storm:
@@ -155,6 +156,12 @@ def report_gaps(faults, acknowledged):
     return gaps
 
 
+def check_effect(gaps):
+    """A freeze or a cut that stopped nothing would count as a fault, with excellent times."""
+    for kind in ("stop", "cut"):
+        assert percentile(gaps[kind], 0.5) >= LEAST_SILENCE, "most writes went on in spite of a " + kind
+
+
 def check_budgets(gaps):
     judged = {kind: percentile(values, JUDGED_SHARE) for kind, values in gaps.items()}
     late = {kind: gap for kind, gap in judged.items() if gap > MOST_BUDGETS * BUDGET[kind]}
@@ -206,6 +213,7 @@ def main():
         judge(CHECKER, recorder.path)
         judge(CHECKER, transactions.path)
         compare_replicas(cluster)
+        check_effect(gaps)
         check_budgets(gaps)
     finally:
         for load in (recorder, transactions):
