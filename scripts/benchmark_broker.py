@@ -51,11 +51,14 @@ class Broker:
         self.process.terminate()
         self.process.wait(timeout=READY_SECONDS)
 
-    def resident_kib(self):
+    def status_kib(self, field):
         for line in Path(f"/proc/{self.process.pid}/status").read_text().splitlines():
-            if line.startswith("VmRSS:"):
+            if line.startswith(field + ":"):
                 return int(line.split()[1])
-        raise BenchmarkError("no VmRSS in the broker's status: is it running?")
+        raise BenchmarkError(f"no {field} in the broker's status: is it running?")
+
+    def resident_kib(self):
+        return self.status_kib("VmRSS")
 
     def cpu_seconds(self):
         fields = Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
@@ -133,9 +136,9 @@ class Cluster:
     def syncs(self):
         return sum(broker.metric("varve_journal_sync_seconds_count") for broker in self.brokers.values())
 
-    def resident_kib(self):
-        """Of the largest."""
-        return max(broker.resident_kib() for broker in self.brokers.values())
+    def peak_resident_kib(self):
+        """Of the largest, since its start."""
+        return max(broker.status_kib("VmHWM") for broker in self.brokers.values())
 
     def stop(self):
         for broker in self.brokers.values():

@@ -38,13 +38,15 @@ def saturation(bench):
     with bench.cluster() as cluster:
         cluster.varve("topic", "create", "bulk", "-p", "8")
         report = produce(bench, cluster, "--topic", "bulk")
+        resident = cluster.peak_resident_kib()
         tuned = [megabytes(produce(bench, cluster, "--topic", "bulk", *tuning)) for tuning in TUNINGS]
-        resident = cluster.resident_kib()
+        tuned_resident = cluster.peak_resident_kib()
     stream = (stream + bench.bare_stream()) / 2
     best = max(tuned + [megabytes(report)])
     return {"default MB/s": megabytes(report), "best tuning MB/s": best, "default / best": megabytes(report) / best,
             "broker CPU s/GB": report["broker_cpu_per_gb"], "client CPU s/GB":
-            report["cpu"]["client_seconds"] / (report["bytes"] / 1e9), "resident MiB": resident / 1024,
+            report["cpu"]["client_seconds"] / (report["bytes"] / 1e9), "peak resident MiB": resident / 1024,
+            "peak resident MiB, tuned": tuned_resident / 1024,
             "fsyncs per 1,000 records": report["syncs_per_1000"],
             "written to the disk MB/s": report["written_per_second"] / 1e6, "bare stream MB/s": stream}
 
@@ -93,7 +95,7 @@ def partitions(bench):
             figures[f"{count} partitions MB/s"] = megabytes(report)
             figures[f"{count} partitions broker CPU s/GB"] = report["broker_cpu_per_gb"]
             figures[f"{count} partitions fsyncs per 1,000 records"] = report["syncs_per_1000"]
-            figures[f"{count} partitions resident MiB"] = cluster.resident_kib() / 1024
+            figures[f"{count} partitions peak resident MiB"] = cluster.peak_resident_kib() / 1024
     return figures
 
 
@@ -171,7 +173,7 @@ ROWS = [
     Row("cluster", "at least 100 MB/s; defaults at least 80 % of the best tuning; at most 12 broker CPU s/GB and "
         "192 MiB resident each", saturation,
         lambda figures: figures["best tuning MB/s"] >= 100 and figures["default / best"] >= 0.8
-        and figures["broker CPU s/GB"] <= 12 and figures["resident MiB"] <= 192),
+        and figures["broker CPU s/GB"] <= 12 and figures["peak resident MiB"] <= 192),
     Row("cluster-latency", "100/s: p50 at most 1 ms, p99 4 ms; 15 MB/s: p99 10 ms; 2,000/s over 1,000 partitions: "
         "p99 20 ms; or 8 x the bare fdatasync", latency, latency_met),
     Row("cluster-partitions", "none", partitions, lambda figures: True),
