@@ -16,7 +16,10 @@ namespace {
 
 // A broker that stops hands over what it leads within so long, or stops all the same.
 constexpr Nanos kDrainInterval = 20 * kMillisecond;
-constexpr int kDrainAttempts = 250;
+constexpr size_t kDrainSteps = 250;
+// It begins all hand-overs in the first so many, one in each where that is enough: elections that
+// come all at once, and the clients that follow them, hold up each other.
+constexpr size_t kPacedDrainSteps = 50;
 
 }  // namespace
 
@@ -336,8 +339,7 @@ void Broker::NoteConditions() {
 
 void Broker::HandOver(Task done) {
   if (peers_ == nullptr || !ready()) return done();
-  host_->Drain();
-  AwaitDrained(kDrainAttempts, std::move(done));
+  Drain(/*step=*/0, /*led=*/0, std::move(done));
 }
 
 void Broker::Stop(absl::AnyInvocable<void(absl::Status)> done) {
@@ -345,12 +347,13 @@ void Broker::Stop(absl::AnyInvocable<void(absl::Status)> done) {
 }
 
 // Clients go to the next leaders meanwhile, each told by the answer that it gets here.
-void Broker::AwaitDrained(int attempts, Task done) {
-  host_->CountLed([this, attempts, done = std::move(done)](size_t led) mutable {
-    if (led == 0 || attempts == 0) return done();
+void Broker::Drain(size_t step, size_t led, Task done) {
+  const size_t share = step < kPacedDrainSteps ? 1 + led / (kPacedDrainSteps - step) : SIZE_MAX;
+  host_->Drain(share, [this, step, done = std::move(done)](size_t left) mutable {
+    if (left == 0 || step == kDrainSteps) return done();
     host_->ShardOf(kMetadataGroup)
-        .RunAt(clock_.Now() + kDrainInterval, [this, attempts, done = std::move(done)]() mutable {
-          AwaitDrained(attempts - 1, std::move(done));
+        .RunAt(clock_.Now() + kDrainInterval, [this, step, left, done = std::move(done)]() mutable {
+          Drain(step + 1, left, std::move(done));
         });
   });
 }

@@ -143,7 +143,8 @@ class Broker {
   // `use` runs on the metadata partition's shard.
   void Look(absl::AnyInvocable<void(BrokerSight)> use);
   [[nodiscard]] std::string WhyNotJoined(const Partition* metadata) const;
-  void AwaitDrained(int attempts, Task done);
+  // `led`: what the step before left.
+  void Drain(size_t step, size_t led, Task done);
   void StartController(absl::AnyInvocable<void(absl::Status)> ready);
 
   const Clock& clock_;

@@ -152,6 +152,7 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] absl::Status WouldLead() const;
   // While the broker drains, its replicas hand leadership over and do not campaign.
   void SetDraining(bool draining);
+  [[nodiscard]] bool draining() const { return draining_; }
 
   // Committed Data entries from `from` on, at most `max_bytes` but at least one; none at the high
   // watermark, and none for 0 bytes. OFFSET_OUT_OF_RANGE below the log start or above the high

@@ -217,27 +217,21 @@ void PartitionHost::RemoveData(Shard& shard, GroupId group,
                        });
 }
 
-void PartitionHost::Drain() {
+void PartitionHost::Drain(size_t leaders, absl::AnyInvocable<void(size_t)> done) {
   draining_.store(true);
-  ForEach([](Partition& partition) { partition.SetDraining(true); });
-}
-
-void PartitionHost::CountLed(absl::AnyInvocable<void(size_t)> done) {
   struct Count {
-    std::atomic<size_t> shards;
     std::atomic<size_t> led = 0;
-    absl::AnyInvocable<void(size_t)> done;
+    std::atomic<size_t> undrained = 0;  // of those
   };
   auto count = std::make_shared<Count>();
-  count->shards = shards_.size();
-  count->done = std::move(done);
-  for (auto& shard : shards_) {
-    shard->executor->Post([&shard = *shard, count] {
-      for (const auto& [group, partition] : shard.partitions)
-        if (partition->has_successor()) ++count->led;
-      if (count->shards.fetch_sub(1) == 1) count->done(count->led.load());
-    });
-  }
+  ForEach(
+      [count, leaders](Partition& partition) {
+        const bool led = partition.has_successor();
+        if (led) ++count->led;
+        if (partition.draining() || (led && count->undrained++ >= leaders)) return;
+        partition.SetDraining(true);
+      },
+      [count, done = std::move(done)]() mutable { done(count->led.load()); });
 }
 
 void PartitionHost::ReviewRetention() {

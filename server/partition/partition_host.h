@@ -72,10 +72,9 @@ class PartitionHost final : public raft::GroupRouter {
   // Stops the replica and removes its data for good, if its epoch is at most `through`; `done` when
   // that is durable. OK when no such replica is here.
   void Remove(GroupId group, ReplicaEpoch through, absl::AnyInvocable<void(absl::Status)> done);
-  // From now on no replica here leads, if another one can.
-  void Drain();
-  // `done`, on some shard, with how many groups are led here that another voter could lead.
-  void CountLed(absl::AnyInvocable<void(size_t)> done);
+  // From now on no replica here begins to lead, if another one can, and up to `leaders` more hand
+  // over. `done`, on some shard, with how many groups are led here that another voter could lead.
+  void Drain(size_t leaders, absl::AnyInvocable<void(size_t)> done);
 
   // Runs `use` on the group's shard, with null when the group is not here.
   void With(GroupId group, absl::AnyInvocable<void(Partition*)> use);

@@ -182,6 +182,33 @@ TEST(ClusterTest, ADeletedTopicGoesOnEveryBroker) {
   }
 }
 
+// Elections that come all at once, and the clients that follow them, hold up each other.
+TEST(ClusterTest, AHandOverIsSpreadOverASecondAtMost) {
+  for (const uint32_t partitions : {30u, 450u}) {
+    SCOPED_TRACE(testing::Message() << partitions << " partitions");
+    SimCluster cluster(23, 3);
+    ASSERT_TRUE(cluster.AwaitReady());
+    ASSERT_TRUE(cluster.CreateTopic("t", partitions, 3).ok());
+    cluster.scheduler.RunFor(5 * kSecond);
+    Broker& broker = cluster.node(0).broker();
+    const auto count_led = [&] {
+      uint32_t led = 0;
+      bool counted = false;
+      broker.partitions().ForEach([&](Partition& replica) { led += replica.serving() ? 1 : 0; },
+                                  [&] { counted = true; });
+      EXPECT_TRUE(cluster.scheduler.RunUntil([&] { return counted; }, kSecond));
+      return led;
+    };
+    ASSERT_GE(count_led(), partitions / 3);
+    bool handed_over = false;
+    broker.HandOver([&] { handed_over = true; });
+    cluster.scheduler.RunFor(70 * kMillisecond);
+    EXPECT_GE(count_led(), partitions / 6);
+    ASSERT_TRUE(cluster.scheduler.RunUntil([&] { return handed_over; }, 1'100 * kMillisecond));
+    EXPECT_EQ(count_led(), 0u);
+  }
+}
+
 TEST(ClusterTest, AnAlteredRetentionTrimsEveryReplicaWhoeverLeads) {
   SimCluster cluster(19, 3);
   ASSERT_TRUE(cluster.AwaitReady());
