@@ -158,6 +158,30 @@ void ExpectSound(const DataDirectory& directory) {
   EXPECT_GT(scrubbed.bytes, 0u);
 }
 
+// Opens the directory once more.
+void ExpectEnds(const std::string& path, const std::vector<LogEnd>& ends) {
+  StorageThreads threads;
+  auto random = SeededRandom(2);
+  auto directory = DataDirectory::Open(RealFileSystem(), RealClock(), *random, Options(path),
+                                       threads.executors());
+  ASSERT_TRUE(directory.ok()) << directory.status();
+  auto shard = ThreadExecutor("shard");
+  ASSERT_EQ((*directory)->groups().size(), ends.size());
+  for (size_t i = 0; i < ends.size(); ++i) {
+    auto log = (*directory)->OpenLog(GroupId{100 + i}, *shard);
+    ASSERT_TRUE(log.ok());
+    RunOn(*shard, [&] {
+      EXPECT_EQ((*log)->end(), ends[i]);
+      log->reset();
+    });
+  }
+  std::promise<absl::Status> closed;
+  (*directory)->Close([&](absl::Status status) { closed.set_value(std::move(status)); });
+  const absl::Status status = closed.get_future().get();
+  EXPECT_TRUE(status.ok()) << status;
+  directory->reset();
+}
+
 TEST(SegmentLogStress, ConcurrentLogsAndReaders) {
   const std::string path = FreshPath();
   std::vector<LogEnd> ends;
@@ -206,26 +230,8 @@ TEST(SegmentLogStress, ConcurrentLogsAndReaders) {
     // No Close: the directory goes while tasks of it still wait on the executors.
     directory->reset();
   }
-  StorageThreads threads;
-  auto random = SeededRandom(2);
-  auto directory = DataDirectory::Open(RealFileSystem(), RealClock(), *random, Options(path),
-                                       threads.executors());
-  ASSERT_TRUE(directory.ok()) << directory.status();
-  auto shard = ThreadExecutor("shard");
-  ASSERT_EQ((*directory)->groups().size(), ends.size());
-  for (size_t i = 0; i < ends.size(); ++i) {
-    auto log = (*directory)->OpenLog(GroupId{100 + i}, *shard);
-    ASSERT_TRUE(log.ok());
-    RunOn(*shard, [&] {
-      EXPECT_EQ((*log)->end(), ends[i]);
-      log->reset();
-    });
-  }
-  std::promise<absl::Status> closed;
-  (*directory)->Close([&](absl::Status status) { closed.set_value(std::move(status)); });
-  const absl::Status status = closed.get_future().get();
-  EXPECT_TRUE(status.ok()) << status;
-  directory->reset();
+  ExpectEnds(path, ends);
+  // Only now that the threads have ended: a piece of a scrub may outlast its directory.
   std::filesystem::remove_all(path);
 }
 
