@@ -42,12 +42,13 @@ class Report:
         self.notes += other.notes
 
 
-def _first_line_after_place(message):
-    """GoogleTest puts "file:line" on the first line of a message; the reason follows."""
+def _reason_of(message):
+    """GoogleTest puts "file:line" on the first line of a message; the reason follows. The values of a comparison
+    come late, and may be all that is left of a failure on another machine."""
     lines = [line.strip() for line in (message or "").splitlines() if line.strip()]
     if lines and re.match(r"^\S.*:\d+$", lines[0]):
         lines = lines[1:]
-    return " ".join(lines[:2])[:200]
+    return " ".join(lines)[:1000]
 
 
 def read_gtest(path, prefix):
@@ -57,12 +58,12 @@ def read_gtest(path, prefix):
         name = f"{prefix}{case.get('classname')}.{case.get('name')}"
         failure, skipped = case.find("failure"), case.find("skipped")
         if failure is not None:
-            report.failures.append((name, _first_line_after_place(failure.get("message"))))
+            report.failures.append((name, _reason_of(failure.get("message"))))
         elif case.get("status") == "notrun":
             report.skips.append((name, "disabled in the source"))
         elif skipped is not None or case.get("result") == "skipped":
             message = skipped.get("message") if skipped is not None else ""
-            report.skips.append((name, _first_line_after_place(message) or NO_REASON))
+            report.skips.append((name, _reason_of(message) or NO_REASON))
         else:
             report.passed += 1
     return report

@@ -33,6 +33,11 @@ class ReadCtest(unittest.TestCase):
         self.assertIn(("a: A.Skips", "needs root: mounts"), report.skips)
         self.assertIn(("a: A.SkipsSilently", test_report.NO_REASON), report.skips)
 
+    def test_a_failed_comparison_says_its_values(self):
+        compared = GTEST.replace("1 is not 2", "Expected equality:&#x0A;  wrong&#x0A;    Which is: port in use")
+        report = self.read('<testcase name="a" status="fail"/>', a=compared)
+        self.assertIn("port in use", report.failures[0][1])
+
     def test_a_crash_is_a_failure_even_when_all_reported_cases_passed(self):
         passed = GTEST.replace("failure", "note")
         self.assertEqual(1, len(self.read('<testcase name="a" status="fail"/>', a=passed).failures))
