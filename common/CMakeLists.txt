@@ -17,6 +17,7 @@ varve_library(varve_common
     meta_entry.cc
     murmur2.cc
     posix_file_system.cc
+    posix_reserved_port.cc
     producer_state.cc
     random.cc
     real_clock.cc

@@ -25,7 +25,6 @@ constexpr milliseconds kLook{20};
 // Between two kills, so that something is written in between.
 constexpr milliseconds kCalm{1000};
 constexpr milliseconds kPatience{30'000};
-constexpr int kStarts = 3;
 
 std::string MakeDirectory() {
   const char* base = getenv("TMPDIR");
@@ -114,7 +113,6 @@ CommandEnd DemoRun::Run() {
   return Finish();
 }
 
-// Free ports may be taken by somebody else before the brokers have them.
 Status DemoRun::StartBrokers() {
   const std::string varved = options_.varved.empty() ? demo::FindVarved() : options_.varved;
   if (varved.empty())
@@ -123,22 +121,14 @@ Status DemoRun::StartBrokers() {
   directory_ = MakeDirectory();
   if (directory_.empty())
     return LocalError("cannot make a directory for the brokers", errno, "Set TMPDIR.");
-  std::string wrong;
-  for (int i = 1; i <= kStarts && !Interrupted(); ++i) {
-    const std::string directory = directory_ + "/" + std::to_string(i);
-    std::error_code error;
-    fs::create_directory(directory, error);
-    if (error) return LocalError("cannot write to " + directory_, error.value(), "Set TMPDIR.");
-    cluster_ = std::make_unique<demo::DemoCluster>(varved, directory);
-    const auto begin = Clock::now();
-    wrong = cluster_->Start();
-    if (!wrong.empty()) continue;
-    const auto took = std::chrono::duration_cast<milliseconds>(Clock::now() - begin);
-    Say("three brokers ready after " + std::to_string(took.count()) + " ms, data in " + directory);
-    Say("  export VARVE_SERVER=" + cluster_->addresses());
-    return {};
-  }
-  return LocalError("the brokers do not start: " + wrong, 0, "Look at the log above.");
+  cluster_ = std::make_unique<demo::DemoCluster>(varved, directory_);
+  const auto begin = Clock::now();
+  if (const std::string wrong = cluster_->Start(); !wrong.empty())
+    return LocalError("the brokers do not start: " + wrong, 0, "Look at the log above.");
+  const auto took = std::chrono::duration_cast<milliseconds>(Clock::now() - begin);
+  Say("three brokers ready after " + std::to_string(took.count()) + " ms, data in " + directory_);
+  Say("  export VARVE_SERVER=" + cluster_->addresses());
+  return {};
 }
 
 Status DemoRun::StartLoad() {

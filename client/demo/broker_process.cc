@@ -1,19 +1,19 @@
 #include "client/demo/broker_process.h"
 
-#include <arpa/inet.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/prctl.h>
-#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
 #include <fstream>
-#include <random>
 #include <sstream>
 #include <thread>
+#include <utility>
+
+#include "common/error.h"
 
 namespace varve::demo {
 namespace {
@@ -25,29 +25,12 @@ constexpr milliseconds kPollInterval{5};
 
 }  // namespace
 
-std::string FreeAddress() {
-  static std::mt19937 random{std::random_device()()};
-  for (int i = 0; i < 100; ++i) {
-    const auto port = std::uniform_int_distribution<uint16_t>(12'000, 31'000)(random);
-    sockaddr_in address{};
-    address.sin_family = AF_INET;
-    address.sin_port = htons(port);
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    const bool is_free = bind(fd, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0;
-    close(fd);
-    if (is_free) return "127.0.0.1:" + std::to_string(port);
-  }
-  return "127.0.0.1:0";
-}
-
 BrokerProcess::~BrokerProcess() { Kill(); }
 
 std::vector<std::string> BrokerProcess::Flags() const {
-  const std::string grpc = grpc_address_.empty() ? FreeAddress() : grpc_address_;
-  const std::string http = http_address_.empty() ? FreeAddress() : http_address_;
   std::vector<std::string> flags = {options_.program, "--data_dir=" + options_.data_directory,
-                                    "--grpc.address=" + grpc, "--http.address=" + http,
+                                    "--grpc.address=" + ports_[0].address(),
+                                    "--http.address=" + ports_[1].address(),
                                     "--ready-file=" + ready_file()};
   flags.insert(flags.end(), options_.extra_flags.begin(), options_.extra_flags.end());
   return flags;
@@ -79,6 +62,11 @@ std::string BrokerProcess::Start(milliseconds timeout) {
 }
 
 std::string BrokerProcess::Launch() {
+  while (ports_.size() < 2) {
+    absl::StatusOr<ReservedPort> port = ReservedPort::Take();
+    if (!port.ok()) return std::string(MessageOf(port.status()));
+    ports_.push_back(*std::move(port));
+  }
   unlink(ready_file().c_str());
   Spawn();
   if (pid_ < 0) return std::string("cannot start a process: ") + std::strerror(errno);

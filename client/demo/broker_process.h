@@ -8,12 +8,9 @@
 #include <string>
 #include <vector>
 
-namespace varve::demo {
+#include "common/reserved_port.h"
 
-// host:port on loopback where nobody listens now, outside the range from which the kernel takes the
-// ports of outgoing connections: otherwise a client that tries to reach a dead broker may be given
-// the broker's own port, and the broker could not come back.
-std::string FreeAddress();
+namespace varve::demo {
 
 struct BrokerProcessOptions {
   std::string program;         // path of varved
@@ -24,10 +21,10 @@ struct BrokerProcessOptions {
   bool own_group = false;
 };
 
-// One broker on loopback. The first start takes free ports, later ones the same again, so that
-// clients come back by themselves. Not thread-safe: all calls from one thread, which must live as
-// long as the broker shall (the kernel kills the broker with it). The destructor kills what still
-// runs.
+// One broker on loopback. The first start reserves free ports, which stay this object's, so that
+// the broker can come back and clients with it. Not thread-safe: all calls from one thread, which
+// must live as long as the broker shall (the kernel kills the broker with it). The destructor kills
+// what still runs.
 class BrokerProcess {
  public:
   explicit BrokerProcess(BrokerProcessOptions options) : options_(std::move(options)) {}
@@ -61,6 +58,7 @@ class BrokerProcess {
   [[nodiscard]] std::string EndOfLog() const;
 
   const BrokerProcessOptions options_;
+  std::vector<ReservedPort> ports_;  // of gRPC, of HTTP
   pid_t pid_ = 0;
   std::string grpc_address_;
   std::string http_address_;

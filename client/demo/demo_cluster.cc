@@ -5,9 +5,9 @@
 
 #include <cstdlib>
 #include <filesystem>
-#include <set>
 #include <utility>
-#include <vector>
+
+#include "common/error.h"
 
 namespace varve::demo {
 namespace {
@@ -16,15 +16,6 @@ namespace fs = std::filesystem;
 
 bool IsProgram(const fs::path& path) {
   return access(path.c_str(), X_OK) == 0 && fs::is_regular_file(path);
-}
-
-std::vector<std::string> DistinctAddresses(size_t count) {
-  std::vector<std::string> out;
-  std::set<std::string> seen;
-  while (out.size() < count)
-    if (std::string address = FreeAddress(); seen.insert(address).second)
-      out.push_back(std::move(address));
-  return out;
 }
 
 }  // namespace
@@ -46,25 +37,30 @@ std::string FindVarved() {
   return "";
 }
 
-DemoCluster::DemoCluster(std::string varved, std::string directory) {
-  const std::vector<std::string> peers = DistinctAddresses(kBrokers);
+std::string DemoCluster::MakeBrokers() {
   std::string seeds;
-  for (size_t i = 0; i < kBrokers; ++i)
-    seeds += (i == 0 ? "" : ", ") + std::to_string(i + 1) + "@" + peers[i];
+  for (size_t i = 0; i < kBrokers; ++i) {
+    absl::StatusOr<ReservedPort> port = ReservedPort::Take();
+    if (!port.ok()) return std::string(MessageOf(port.status()));
+    seeds += (i == 0 ? "" : ", ") + std::to_string(i + 1) + "@" + port->address();
+    peer_ports_.push_back(*std::move(port));
+  }
   for (size_t i = 0; i < kBrokers; ++i) {
     const std::string node = std::to_string(i + 1);
     BrokerProcessOptions options;
-    options.program = varved;
-    options.data_directory = directory + "/node" + node;
-    options.log_file = directory + "/node" + node + ".log";
-    options.extra_flags = {"--node_id=" + node, "--peer.address=" + peers[i],
+    options.program = varved_;
+    options.data_directory = directory_ + "/node" + node;
+    options.log_file = directory_ + "/node" + node + ".log";
+    options.extra_flags = {"--node_id=" + node, "--peer.address=" + peer_ports_[i].address(),
                            "--bootstrap.nodes=" + seeds};
     options.own_group = true;
     brokers_[i] = std::make_unique<BrokerProcess>(std::move(options));
   }
+  return {};
 }
 
 std::string DemoCluster::Start() {
+  if (std::string wrong = MakeBrokers(); !wrong.empty()) return wrong;
   for (auto& broker : brokers_)
     if (std::string wrong = broker->Launch(); !wrong.empty()) return wrong;
   for (auto& broker : brokers_)

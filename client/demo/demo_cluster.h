@@ -5,8 +5,11 @@
 #include <array>
 #include <memory>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "client/demo/broker_process.h"
+#include "common/reserved_port.h"
 
 namespace varve::demo {
 
@@ -20,9 +23,11 @@ class DemoCluster {
   static constexpr size_t kBrokers = 3;
 
   // `directory` exists and is empty.
-  DemoCluster(std::string varved, std::string directory);
+  DemoCluster(std::string varved, std::string directory)
+      : varved_(std::move(varved)), directory_(std::move(directory)) {}
 
-  // Returns when all are ready. Empty on success, else what went wrong.
+  // Once, and all else only after its success. Returns when all are ready. Empty on success, else
+  // what went wrong.
   std::string Start();
   // kill -9; returns when it is gone.
   void Kill(size_t broker) { brokers_[broker]->Kill(); }
@@ -40,6 +45,11 @@ class DemoCluster {
   [[nodiscard]] std::string addresses() const;
 
  private:
+  std::string MakeBrokers();
+
+  const std::string varved_;
+  const std::string directory_;
+  std::vector<ReservedPort> peer_ports_;
   std::array<std::unique_ptr<BrokerProcess>, kBrokers> brokers_;
 };
 

@@ -17,8 +17,6 @@ constexpr int kMostBrokers = 5;
 constexpr std::chrono::seconds kStartPatience{60};
 constexpr std::string_view kSource = "the test cluster";
 
-std::string LoopbackAddress(int port) { return FormatHostPort("127.0.0.1", port); }
-
 absl::StatusOr<Config> ResolveSettings(const std::map<std::string, std::string>& settings) {
   std::vector<GivenValue> values;
   for (const auto& [key, text] : settings)
@@ -84,7 +82,7 @@ absl::Status LocalCluster::AddMembers(int brokers) {
   for (int i = 0; i < brokers; ++i) {
     VARVE_ASSIGN_OR_RETURN(ReservedPort client_port, ReservedPort::Take());
     VARVE_ASSIGN_OR_RETURN(ReservedPort peer_port, ReservedPort::Take());
-    addresses_.push_back(LoopbackAddress(client_port.number()));
+    addresses_.push_back(client_port.address());
     members_.push_back({std::move(client_port), std::move(peer_port)});
   }
   return absl::OkStatus();
@@ -99,7 +97,7 @@ absl::StatusOr<Config> LocalCluster::ConfigOf(size_t member) const {
       {"data_dir", DirectoryOf(member)},
       {"node_id", StrCat(member + 1)},
       {"grpc.address", addresses_[member]},
-      {"http.address", LoopbackAddress(0)},
+      {"http.address", "127.0.0.1:0"},
       {"drain_timeout", "1s"},
       // Little of everything: a test has little data, and other tests run beside it.
       {"shards", "1"},
@@ -110,9 +108,8 @@ absl::StatusOr<Config> LocalCluster::ConfigOf(size_t member) const {
   if (members_.size() > 1) {
     std::string nodes;
     for (size_t i = 0; i < members_.size(); ++i)
-      nodes +=
-          StrCat(i == 0 ? "" : ", ", i + 1, "@", LoopbackAddress(members_[i].peer_port.number()));
-    settings["peer.address"] = LoopbackAddress(members_[member].peer_port.number());
+      nodes += StrCat(i == 0 ? "" : ", ", i + 1, "@", members_[i].peer_port.address());
+    settings["peer.address"] = members_[member].peer_port.address();
     settings["bootstrap.nodes"] = nodes;
   }
   return ResolveSettings(settings);

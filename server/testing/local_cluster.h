@@ -9,10 +9,10 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/reserved_port.h"
 #include "server/config/config.h"
 #include "server/rpc/answer_faults.h"
 #include "server/testing/local_broker.h"
-#include "server/testing/reserved_port.h"
 
 namespace varve::server {
 

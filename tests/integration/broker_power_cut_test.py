@@ -23,8 +23,8 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
 
 import power_cut  # noqa: E402
-from local_cluster import free_ports  # noqa: E402
 from recorded_load import RecordedLoad  # noqa: E402
+from reserved_ports import reserved_ports  # noqa: E402
 
 VARVED, VARVE, RECORDER, WITHOUT_SYNC = sys.argv[1:5]
 DIRECTORY = Path(sys.argv[5]).resolve()
@@ -138,7 +138,7 @@ class Run:
     def __init__(self, mount, preload=None):
         self.data = mount / "data"
         self.preload = preload
-        self.address = f"127.0.0.1:{free_ports(1)[0]}"
+        self.address = f"127.0.0.1:{reserved_ports(1)[0]}"
         self.broker = self.load = None
 
     def begin(self, mount):

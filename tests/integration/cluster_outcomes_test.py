@@ -8,7 +8,8 @@ import sys
 import time
 
 from full_disks import on_small_disks
-from outcome_cluster import Cluster, await_true, free_ports, group_files
+from outcome_cluster import Cluster, await_true, group_files
+from reserved_ports import reserved_ports
 
 VARVED, VARVE, RECORDER, CHECKER, FAULTY_MACHINE, DIRECTORY = sys.argv[1:7]
 FOREIGN = 11  # exit code
@@ -101,7 +102,7 @@ def restored_image(cluster):
 def join_once_reachable(cluster, broker):
     """With an empty directory, and at first with an address for the others at which it does not listen."""
     address = cluster.peers[broker.node]
-    cluster.peers[broker.node] = "127.0.0.1:%d" % free_ports(1)[0]
+    cluster.peers[broker.node] = "127.0.0.1:%d" % reserved_ports(1)[0]
     broker.settings = ["--peer.advertise=" + address]
     begin = time.monotonic()
     broker.start()

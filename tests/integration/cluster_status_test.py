@@ -3,10 +3,11 @@ import json
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import time
+
+from reserved_ports import reserved_ports
 
 VARVED, VARVE, DIRECTORY = sys.argv[1:4]
 NODES = (1, 2, 3)
@@ -14,19 +15,7 @@ UNHEALTHY = 9
 # How long before its cause a condition may be said to have begun: some things are looked at once a second.
 SEEN_EARLIER_MS = 1000
 
-
-def free_ports(count):
-    """Ports that nobody has now; asked for together, so that they differ."""
-    sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
-
-
-PORTS = free_ports(6)
+PORTS = reserved_ports(6)
 PEERS = {node: "127.0.0.1:%d" % PORTS[node - 1] for node in NODES}
 CLIENTS = {node: "127.0.0.1:%d" % PORTS[node + 2] for node in NODES}
 SERVERS = ",".join(CLIENTS.values())

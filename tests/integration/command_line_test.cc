@@ -13,6 +13,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/reserved_port.h"
 #include "tests/integration/support/run_program.h"
 #include "tests/integration/support/test_broker.h"
 #include "tests/integration/support/wait_until.h"
@@ -81,12 +82,14 @@ TEST_F(Cli, SaysWhatWentWrongInItsExitCode) {
   EXPECT_EQ(Varve({"topic", "create", "a/b"}).exit_code, 2);
   EXPECT_EQ(Varve({"topic", "frobnicate"}).exit_code, 2);
   EXPECT_EQ(Varve({"consume"}).exit_code, 2);
-  const RunResult alone = Varve({"topic", "list", "--server", demo::FreeAddress()});
+  const ReservedPort nobody = ReservedPort::Take().value();
+  const RunResult alone = Varve({"topic", "list", "--server", nobody.address()});
   EXPECT_EQ(alone.exit_code, 6) << alone;
 }
 
 TEST_F(Cli, ListsTheClusterBehindEachAddress) {
-  const std::string nobody = demo::FreeAddress();
+  const ReservedPort port = ReservedPort::Take().value();
+  const std::string nobody = port.address();
   const RunResult both =
       Varve({"cluster", "list", "-o", "json", "--server", broker_->address() + "," + nobody});
   EXPECT_EQ(both.exit_code, 0) << both;

@@ -69,7 +69,7 @@ def check_keep():
     assert done.returncode == 0, (done.returncode, done.stdout, done.stderr)
     kept = done.stdout.strip().splitlines()[-1]
     assert kept.startswith("kept: "), kept
-    assert os.path.exists(os.path.join(kept[len("kept: "):], "1", "node3.log")), kept
+    assert os.path.exists(os.path.join(kept[len("kept: "):], "node3.log")), kept
     assert brokers() == [], brokers()
 
 

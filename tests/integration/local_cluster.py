@@ -1,29 +1,14 @@
 """A cluster of three real brokers on this machine, for tests that are programs of their own."""
 import json
 import os
-import random
 import shutil
 import signal
-import socket
 import subprocess
 import time
 
+from reserved_ports import reserved_ports
+
 SEEDS = (1, 2, 3)
-
-
-def free_ports(count):
-    """Ports that nobody listens on, outside the range that outgoing connections take theirs from."""
-    ports = []
-    while len(ports) < count:
-        port = random.SystemRandom().randrange(20000, 32000)
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        if port not in ports:
-            ports.append(port)
-    return ports
 
 
 class Broker:
@@ -79,7 +64,7 @@ class LocalCluster:
         self.varved = varved
         self.varve_path = varve
         self.directory = directory
-        ports = free_ports(3 * most)
+        ports = reserved_ports(3 * most)
         self.http = {node: "127.0.0.1:%d" % ports.pop() for node in nodes}
         self.peers = {node: "127.0.0.1:%d" % ports.pop() for node in nodes}
         self.clients = {node: "127.0.0.1:%d" % ports.pop() for node in nodes}
@@ -92,7 +77,7 @@ class LocalCluster:
 
     def relay_ways(self):
         """Lets peers find each other at addresses of a PeerRelay; what that is to be made with."""
-        ports = free_ports(len(self.peers))
+        ports = reserved_ports(len(self.peers))
         self.advertised = {node: "127.0.0.1:%d" % ports.pop() for node in self.peers}
         return {node: (self.advertised[node], self.peers[node]) for node in self.peers}
 

@@ -17,7 +17,8 @@ import urllib.request
 
 import yaml
 
-from local_cluster import LocalCluster, free_ports
+from local_cluster import LocalCluster
+from reserved_ports import reserved_ports
 
 VARVED, VARVE, SOURCE, DIRECTORY = sys.argv[1:5]
 
@@ -159,7 +160,7 @@ class Prometheus:
     """Scrapes the brokers each second with the shipped rules, which wait for a second only."""
 
     def __init__(self, directory, targets, rules):
-        self.address = "127.0.0.1:%d" % free_ports(1)[0]
+        self.address = "127.0.0.1:%d" % reserved_ports(1)[0]
         os.makedirs(directory)
         shutil.copy(os.path.join(SOURCE, "deploy/prometheus/prometheus.yml"), directory)
         with open(os.path.join(directory, "prometheus.yml")) as file:

@@ -4,27 +4,17 @@ import json
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import time
 import urllib.request
+
+from reserved_ports import reserved_ports
 
 SEGMENT_BYTES = 65536
 JOURNAL_BYTES = 4 << 20
 UNHEALTHY = 9  # exit code of varve doctor
 # How long before its cause a condition may be said to have begun: what brokers look at once a second.
 SEEN_EARLIER = 2.0
-
-
-def free_ports(count):
-    """Ports that nobody has now; asked for together, so that they differ."""
-    sockets = [socket.socket() for _ in range(count)]
-    for each in sockets:
-        each.bind(("127.0.0.1", 0))
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
 
 
 def group_files(broker, group, suffix):
@@ -143,7 +133,7 @@ class Cluster:
         shutil.rmtree(directory, ignore_errors=True)
         os.makedirs(directory)
         nodes = (1, 2, 3)
-        ports = free_ports(6)
+        ports = reserved_ports(6)
         self.peers = {node: "127.0.0.1:%d" % ports[node - 1] for node in nodes}
         self.clients = {node: "127.0.0.1:%d" % ports[node + 2] for node in nodes}
         self.seeds = ", ".join("%d@%s" % item for item in self.peers.items())

@@ -11,6 +11,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/reserved_port.h"
 #include "tests/integration/support/http_get.h"
 #include "tests/integration/support/numbered_records.h"
 #include "tests/integration/support/run_program.h"
@@ -48,7 +49,8 @@ TEST(Prometheus, CountsWhatWasAcknowledged) {
   ASSERT_TRUE(broker.Start());
   const std::string config = broker.directory().File("prometheus.yml");
   WriteConfig(config, broker.process().http_address());
-  const std::string address = demo::FreeAddress();
+  const ReservedPort port = ReservedPort::Take().value();
+  const std::string address = port.address();
   RunResult ended;
   std::thread prometheus([&, store = broker.directory().File("prometheus")] {
     ended = RunProgram({kPrometheus, "--config.file=" + config, "--storage.tsdb.path=" + store,

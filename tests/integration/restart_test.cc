@@ -1,5 +1,8 @@
 // Clean stops, drains, a fold that is gone, a directory that moves.
 #include <gtest/gtest.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
@@ -238,6 +241,23 @@ TEST(Restart, AnswersHealthWhileItRuns) {
   EXPECT_EQ(broker.HttpGet("/no-such-page"), "");
   broker.StopCleanly();
   EXPECT_EQ(broker.HttpGet("/healthz"), "");
+}
+
+// Or another test, or its own second door, could be given a port that the broker is to listen on.
+TEST(Restart, ThePortsOfABrokerThatIsDownAreNotFree) {
+  TestBroker broker;
+  ASSERT_TRUE(broker.Start());
+  broker.process().Kill();
+  for (const std::string& door : {broker.address(), broker.process().http_address()}) {
+    sockaddr_in address{};
+    address.sin_family = AF_INET;
+    address.sin_port = htons(static_cast<uint16_t>(std::stoi(door.substr(door.find(':') + 1))));
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    const int other = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    EXPECT_NE(bind(other, reinterpret_cast<sockaddr*>(&address), sizeof address), 0) << door;
+    close(other);
+  }
+  EXPECT_TRUE(broker.Start());
 }
 
 TEST(Restart, OpensADirectoryThatWasMoved) {

@@ -1,4 +1,4 @@
-#include "server/testing/reserved_port.h"
+#include "common/reserved_port.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -11,7 +11,7 @@
 
 #include "common/error.h"
 
-namespace varve::server {
+namespace varve {
 
 absl::StatusOr<ReservedPort> ReservedPort::Take() {
   ReservedPort port(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
@@ -39,4 +39,4 @@ ReservedPort::~ReservedPort() {
   if (descriptor_ >= 0) ::close(descriptor_);
 }
 
-}  // namespace varve::server
+}  // namespace varve
