@@ -26,13 +26,16 @@ ETC = ("default", "group", "gshadow", "hosts", "ld.so.cache", "localtime", "logi
 PREFIX = "vrv%d" % (os.getpid() % 100000)
 
 # Makes a host of the namespace that it is started in, and then reads commands; the first that fails ends it.
+# It works below its own /tmp, which hides a checkout that lies in the machine's.
 HOST_SHELL = """
 set -eu
 for place in etc var/lib usr/local; do mount --bind "$1/$place" "/$place"; done
 mount --bind "$2" /mnt
 hostname "$3"
-cd "$1/work"
-mount --bind "$1/tmp" /tmp
+mkdir "$1/tmp/work"
+mount --bind "$1/work" "$1/tmp/work"
+mount --rbind "$1/tmp" /tmp
+cd /tmp/work
 export PATH=/mnt:/usr/local/bin:/usr/local/sbin:/usr/bin:/bin:/usr/sbin:/sbin HOME=/tmp
 unset VARVE_SERVER TMPDIR TEST_TMPDIR
 exec bash -eu
