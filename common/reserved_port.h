@@ -11,7 +11,7 @@ namespace varve {
 // Bound, and never listening: the system gives the port to nobody who asks for a free one, nor to
 // an outgoing connection, while a socket that names it may listen there. For whoever starts brokers
 // on one machine (tests, demonstrations); a port that was merely seen to be free may be gone by
-// then.
+// then. The port is held until the object goes; any thread may ask for its address.
 class ReservedPort {
  public:
   // A free one. INVALID_CONFIG when the system has none.
@@ -19,7 +19,6 @@ class ReservedPort {
   ReservedPort(ReservedPort&& other) noexcept;
   ReservedPort& operator=(ReservedPort&&) = delete;
   ~ReservedPort();
-  [[nodiscard]] int number() const { return number_; }
   // host:port
   [[nodiscard]] std::string address() const { return "127.0.0.1:" + std::to_string(number_); }
 
