@@ -1,5 +1,6 @@
 #include "raft/group.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/check.h"
@@ -12,9 +13,6 @@ namespace {
 // One tick of the core, in which its timeouts are counted: with its defaults heartbeats are 100 ms
 // apart, and a follower campaigns after 750 to 1,500 ms of silence.
 constexpr Nanos kTickLength = 50 * kMillisecond;
-// So long nothing must have happened before a group falls asleep; else one that has a little to do
-// would fall asleep and wake for each piece of it.
-constexpr uint32_t kQuietTicks = 20;
 // So long the packets of a process that is gone may take to arrive; if it lives after all, its
 // groups hear it again then.
 constexpr Nanos kDeafAfterLoss = 200 * kMillisecond;
@@ -88,13 +86,11 @@ void Group::ArmTickTimer() {
 void Group::OnTick() {
   tick_timer_ = TimerId{};
   ticked_ = true;
-  if (vouched_ && core_.leader().node == vouched_->node)
-    inputs_.emplace_back(PeerAlive{core_.leader(), vouched_->term});
+  if (LeaderIsVouchedFor()) inputs_.emplace_back(PeerAlive{core_.leader(), core_.term()});
+  for (const auto& [id, follower] : core_.followers())
+    if (IsConfirmed(id.node)) inputs_.emplace_back(PeerAlive{id, core_.term()});
   inputs_.emplace_back(Tick{});
   Flush();
-  quiet_ticks_ = core_.quiet() ? quiet_ticks_ + 1 : 0;
-  TellLeadership();
-  FallAsleepIfQuiet();
 }
 
 ProposalId Group::Propose(FrameBuffer payload, EntryKind kind, uint32_t records,
@@ -115,9 +111,6 @@ void Group::Receive(std::vector<Message> messages) {
       watch_.OnDeafMessage();
       continue;
     }
-    // Whoever asks for something is not asleep, and may know less than is believed here.
-    const MessageType type = TypeOf(message);
-    if (type != MessageType::kHeartbeat && type != MessageType::kHeartbeatReply) Wake();
     inputs_.emplace_back(raft::Receive{std::move(message)});
   }
   Flush();
@@ -162,9 +155,8 @@ void Group::Flush() {
   if (started_)
     Observe([&](GroupObserver& observer) { observer.OnEffects(group_, core_, effects); });
   Deliver(std::move(effects));
-  if (!core_.quiet()) Wake();
   TellLeadership();
-  ArmTickTimer();
+  SleepOrWake();
 }
 
 void Group::Step(Input input) {
@@ -243,36 +235,54 @@ void Group::OnWritten(DiskSequence sequence, Term term, const absl::Status& stat
   if (status.ok() && !stopped_) listener_.OnDurable();
 }
 
-// --- Silence
+// --- The heartbeat of the node
 // --------------------------------------------------------------------------------------
 
 // The node is told when this replica begins or ends to lead, who follows, and whether its
 // heartbeats are to vouch for the group.
 void Group::TellLeadership() {
-  if (peers_ == nullptr || stopped_) return;
-  std::optional<Leadership> now;
+  if (peers_ == nullptr || stopped_ || IsTold()) return;
+  told_.reset();
+  confirmed_.clear();
   if (core_.role() == Role::kLeader) {
-    now.emplace();
-    now->term = core_.term();
-    for (const auto& [id, follower] : core_.followers()) now->followers.push_back(id.node);
-    now->quiet = quiet_ticks_ >= kQuietTicks && !now->followers.empty();
+    told_ = Leadership{core_.term(), {}, core_.vouchable()};
+    for (const auto& [id, follower] : core_.followers()) told_->followers.push_back(id.node);
   }
-  if (now == told_) return;
-  told_ = now;
-  peers_->SetLeadership(group_, std::move(now));
+  peers_->SetLeadership(group_, told_);
 }
 
-// A follower; a leader falls asleep when all of them know (kAllKnow).
-void Group::FallAsleepIfQuiet() {
-  if (!vouched_ || quiet_ticks_ < kQuietTicks || core_.role() != Role::kFollower) return;
-  if (core_.term() != vouched_->term || core_.leader().node != vouched_->node) return;
-  asleep_ = true;
-  shard_.Cancel(std::exchange(tick_timer_, TimerId{}));
+bool Group::IsTold() const {
+  if (core_.role() != Role::kLeader) return !told_;
+  const auto& followers = core_.followers();
+  return told_ && told_->term == core_.term() && told_->vouched == core_.vouchable() &&
+         std::equal(followers.begin(), followers.end(), told_->followers.begin(),
+                    told_->followers.end(),
+                    [](const auto& follower, NodeId node) { return follower.first.node == node; });
 }
 
-void Group::Wake() {
-  if (!Planted(ShellDefect::kNeverWakes)) asleep_ = false;
-  quiet_ticks_ = 0;
+bool Group::LeaderIsVouchedFor() const {
+  return vouched_ && core_.term() == vouched_->term && core_.leader().node == vouched_->node;
+}
+
+bool Group::IsConfirmed(NodeId node) const {
+  return std::find(confirmed_.begin(), confirmed_.end(), node) != confirmed_.end();
+}
+
+// Whether all that a tick would bring is the word that the others live.
+bool Group::MaySleep() const {
+  if (!core_.quiet()) return false;
+  if (core_.role() == Role::kFollower)
+    return LeaderIsVouchedFor() && core_.ticks_without_leader() <= 1;
+  const auto& followers = core_.followers();
+  return !followers.empty() &&
+         std::all_of(followers.begin(), followers.end(),
+                     [this](const auto& follower) { return IsConfirmed(follower.first.node); });
+}
+
+void Group::SleepOrWake() {
+  asleep_ = MaySleep() || (asleep_ && Planted(ShellDefect::kNeverWakes));
+  if (!asleep_) return ArmTickTimer();
+  if (tick_timer_ != TimerId{}) shard_.Cancel(std::exchange(tick_timer_, TimerId{}));
 }
 
 ReplicaId Group::ReplicaOn(NodeId node) const {
@@ -286,35 +296,48 @@ void Group::Hear(const PeerNews& news) {
   if (stopped_) return;
   switch (news.kind) {
     case PeerNews::Kind::kVouched:
-      vouched_ = news;
-      return;
+      // A former leader's node says so until it knows better.
+      if (!vouched_ || news.term >= vouched_->term) vouched_ = news;
+      break;
     case PeerNews::Kind::kUnvouched:
-      if (vouched_ && vouched_->node == news.node && !Planted(ShellDefect::kUnvouchedForgotten))
-        vouched_.reset();
+      OnUnvouched(news);
       break;
-    case PeerNews::Kind::kAllKnow:
-      if (!told_ || !told_->quiet || told_->term != news.term || !core_.quiet()) return;
-      asleep_ = true;
-      shard_.Cancel(std::exchange(tick_timer_, TimerId{}));
-      return;
+    case PeerNews::Kind::kConfirmed:
+      if (told_ && told_->vouched && told_->term == news.term && !IsConfirmed(news.node))
+        confirmed_.push_back(news.node);
+      break;
     case PeerNews::Kind::kSilent:
+      // Its replica may have forgotten who leads: it is asked until it answers.
+      std::erase(confirmed_, news.node);
+      Give(HeartbeatNow{});
       break;
-    case PeerNews::Kind::kLost: {
-      const ReplicaId lost = ReplicaOn(news.node);
-      if (lost.empty()) return;
-      // Packets of the dead may still come, and would keep its followers waiting.
-      lost_node_ = news.node;
-      deaf_until_ = clock_.Now() + kDeafAfterLoss;
-      Give(PeerLost{lost});
+    case PeerNews::Kind::kLost:
+      OnLost(news.node);
       break;
-    }
     case PeerNews::Kind::kTookBytes:
       if (const ReplicaId peer = ReplicaOn(news.node); !peer.empty()) Give(PeerTookBytes{peer});
-      return;
+      break;
   }
-  Wake();
-  TellLeadership();
-  ArmTickTimer();
+  SleepOrWake();
+}
+
+// The leader was heard last when its node was, and the election timeout runs from then.
+void Group::OnUnvouched(const PeerNews& news) {
+  if (!vouched_ || vouched_->node != news.node || Planted(ShellDefect::kUnvouchedForgotten)) return;
+  if (LeaderIsVouchedFor() && news.unheard > 0) {
+    Give(PeerAlive{core_.leader(), core_.term()});
+    Give(Tick{static_cast<uint64_t>(news.unheard / kTickLength)});
+  }
+  vouched_.reset();
+}
+
+void Group::OnLost(NodeId node) {
+  const ReplicaId lost = ReplicaOn(node);
+  if (lost.empty()) return;
+  // Packets of the dead may still come, and would keep its followers waiting.
+  lost_node_ = node;
+  deaf_until_ = clock_.Now() + kDeafAfterLoss;
+  Give(PeerLost{lost});
 }
 
 }  // namespace varve::raft

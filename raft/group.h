@@ -52,8 +52,9 @@ class GroupListener {
 // to the core, so that a burst becomes one write of the log. The price is one hop through the
 // shard's queue.
 //
-// A group in which nothing happens falls asleep: it needs no timer and sends nothing, and the
-// heartbeats of the leader's node vouch for it (docs/peer_protocol.md, "Silent groups").
+// The heartbeats of the leader's node stand in for the group's, busy or not. So a group with
+// nothing under way is asleep: it needs no timer and sends nothing (docs/peer_protocol.md,
+// "Vouching").
 class Group {
  public:
   // Reads the log's state; everything passed must outlive the group. Without `peers` it reaches no
@@ -98,8 +99,13 @@ class Group {
   void ArmTickTimer();
   void OnTick();
   void TellLeadership();
-  void FallAsleepIfQuiet();
-  void Wake();
+  [[nodiscard]] bool IsTold() const;
+  [[nodiscard]] bool LeaderIsVouchedFor() const;
+  [[nodiscard]] bool IsConfirmed(NodeId node) const;
+  [[nodiscard]] bool MaySleep() const;
+  void SleepOrWake();
+  void OnUnvouched(const PeerNews& news);
+  void OnLost(NodeId node);
   // The replica on `node` that leads, or follows, this one; empty: none.
   [[nodiscard]] ReplicaId ReplicaOn(NodeId node) const;
 
@@ -120,10 +126,9 @@ class Group {
   bool started_ = false;
   bool stopped_ = false;
   bool ticked_ = false;
-  // Silence: ticks in which nothing was under way; whether the others were asked to believe it.
-  uint32_t quiet_ticks_ = 0;
   bool asleep_ = false;
   std::optional<Leadership> told_;  // what the node was told of this leadership
+  std::vector<NodeId> confirmed_;   // nodes of followers that live and know that
   // The node whose process was lost last, and until when what it sent before is not listened to.
   NodeId lost_node_;
   MonoTime deaf_until_;

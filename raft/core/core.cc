@@ -64,7 +64,8 @@ bool Core::quiet() const {
   if (!leadership_ || leadership_->transfer_to) return false;
   if (!leadership_->reads.empty() || !leadership_->early_reads.empty()) return false;
   for (const auto& [id, follower] : leadership_->followers) {
-    if (follower.outstanding() || follower.known_commit != commit_index()) return false;
+    if (follower.doubted || follower.outstanding()) return false;
+    if (follower.known_commit != commit_index()) return false;
   }
   return true;
 }

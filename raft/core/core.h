@@ -112,9 +112,12 @@ class Core {
   [[nodiscard]] uint64_t ticks_waited() const { return election_elapsed_; }
   // Ticks since a leader was heard of that gets entries through.
   [[nodiscard]] uint64_t ticks_without_leader() const { return ticks_without_leader_; }
+  // Whether a leader's followers may be told from beside the group (PeerAlive) that it leads: it
+  // has followers, and none that answers waits in vain for entries.
+  [[nodiscard]] bool vouchable() const;
   // Nothing is under way: every follower has everything and knows that it is committed, or this
-  // follower has a leader and nothing to learn. The owner may stop ticking it and vouch for it
-  // beside the group (PeerAlive) until something happens.
+  // follower has a leader and nothing to learn. While the owner would give PeerAlive with each
+  // tick, it may leave out both.
   [[nodiscard]] bool quiet() const;
   // Whether a Tick would change anything; else the owner needs no timer.
   [[nodiscard]] bool needs_tick() const;
@@ -261,7 +264,11 @@ class Core {
 
   // heartbeat.cc
   void On(const HeartbeatNow& now);
-  void SendHeartbeats();
+  // Unless `to_all`, not to those for whom the heartbeat of the node stands in.
+  void SendHeartbeats(bool to_all);
+  [[nodiscard]] bool GetsEntries(const Progress& follower) const;
+  [[nodiscard]] bool IsInStep(const Progress& follower) const;
+  void Doubt(ReplicaId follower);
   void On(const Message& message, const Heartbeat& heartbeat);
   void On(const Message& message, const HeartbeatReply& reply);
   void On(const PeerAlive& alive);

@@ -134,6 +134,7 @@ void Core::MakeWayFor(ReplicaId rival, const VoteRequest& request) {
 // resets no timer (trap 6) and tells the own term, so that a candidate that is behind catches up
 // and one that is ahead is found (trap 3).
 void Core::On(const Message& message, const VoteRequest& request) {
+  Doubt(message.from);  // it has lost its leader
   if (request.pre) return AnswerPreVote(message, request);
   if (message.term > hard_state_.term) {
     if (HearsLeader() && !request.forced) {

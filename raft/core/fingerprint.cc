@@ -141,12 +141,14 @@ void AddProgress(const Progress& progress, FingerprintHasher* hasher) {
   hasher->Add(progress.room);
   hasher->Add(progress.window.appends());
   hasher->Add(progress.window.bytes());
-  for (const bool flag : {progress.reported, progress.probe_sent, progress.loading, progress.active,
-                          progress.preparing, progress.offered.has_value()}) {
+  for (const bool flag :
+       {progress.reported, progress.probe_sent, progress.loading, progress.active, progress.vouched,
+        progress.doubted, progress.preparing, progress.offered.has_value()}) {
     hasher->Add(flag);
   }
   hasher->Add(progress.ticks_silent);
   hasher->Add(progress.ticks_no_news);
+  hasher->Add(progress.ticks_owed);
   hasher->Add(progress.read_context);
   if (progress.offered) AddPoint(*progress.offered, hasher);
 }

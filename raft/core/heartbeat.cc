@@ -1,6 +1,8 @@
 // Heartbeats: they keep leader and followers in touch, carry the commit index, and find out what
-// was lost on the way.
+// was lost on the way. Where the owner's heartbeat between two nodes keeps them in touch, the group
+// sends one only to ask after something.
 #include <algorithm>
+#include <utility>
 
 #include "raft/core/core.h"
 #include "raft/core/defect.h"
@@ -8,20 +10,51 @@
 namespace varve::raft {
 
 void Core::On(const HeartbeatNow& /*now*/) {
-  if (leadership_) SendHeartbeats();
+  if (leadership_) SendHeartbeats(/*to_all=*/true);
 }
 
-void Core::SendHeartbeats() {
+// A leader whose entries vanish must not keep its followers (DESIGN section 5).
+bool Core::GetsEntries(const Progress& follower) const {
+  return !follower.outstanding() ||
+         std::min(follower.ticks_owed, follower.ticks_no_news) < options_.election_ticks;
+}
+
+// A heartbeat would find out nothing that the answers to appends do not tell.
+bool Core::IsInStep(const Progress& follower) const {
+  return follower.state == ProgressState::kReplicate && follower.room == Room::kFree &&
+         !follower.doubted && follower.ticks_owed <= options_.heartbeat_ticks;
+}
+
+// One word goes to all followers. Who answers nothing has no say in it: else each group would send
+// heartbeats of its own to the living while a node is down. Too many of those end the leadership.
+bool Core::vouchable() const {
+  if (!leadership_ || leadership_->followers.empty()) return false;
+  for (const auto& [id, follower] : leadership_->followers) {
+    const bool answers = follower.ticks_silent < options_.election_ticks / 2;
+    if (answers && !GetsEntries(follower)) return false;
+  }
+  return true;
+}
+
+void Core::Doubt(ReplicaId follower) {
+  if (!leadership_) return;
+  const auto found = leadership_->followers.find(follower);
+  if (found != leadership_->followers.end()) found->second.doubted = true;
+}
+
+void Core::SendHeartbeats(bool to_all) {
   leadership_->heartbeat_elapsed = 0;
   RaiseFloor();
   for (auto& [id, follower] : leadership_->followers) {
+    if (std::exchange(follower.vouched, false) && IsInStep(follower) && !to_all) continue;
+    follower.doubted = true;
     Heartbeat heartbeat;
     // Never more than what the follower is known to hold (trap 15).
     heartbeat.commit = Planted(Defect::kCommitBeyondProven)
                            ? commit_index()
                            : std::min(commit_index(), follower.match);
     heartbeat.floor = floor_;
-    heartbeat.vouches = !follower.outstanding() || follower.ticks_no_news < options_.election_ticks;
+    heartbeat.vouches = GetsEntries(follower);
     Send(id, heartbeat);
   }
   const bool reading = !leadership_->reads.empty();
@@ -60,7 +93,9 @@ void Core::On(const PeerAlive& alive) {
   if (role_ == Role::kFollower && leader_ == alive.peer) HearLeader();
   if (!leadership_) return;
   const auto found = leadership_->followers.find(alive.peer);
-  if (found == leadership_->followers.end()) return;
+  // That its node lives says nothing for a follower that has something to answer.
+  if (found == leadership_->followers.end() || !IsInStep(found->second)) return;
+  found->second.vouched = true;
   found->second.active = true;
   found->second.ticks_silent = 0;
 }

@@ -111,7 +111,8 @@ struct Folded {
 };
 
 // News of another replica's node from beside the group: it lives and follows or leads this group in
-// `term`; it took bytes of an entry or an install; its process is gone.
+// `term`, which given before each tick stands in for the heartbeats between the two; it took bytes
+// of an entry or an install; its process is gone.
 struct PeerAlive {
   ReplicaId peer;
   Term term;

@@ -104,7 +104,7 @@ void Core::LeaveJoint() {
 // Leads until its removal is committed, without counting itself, and hands over (Ongaro's thesis,
 // 4.2.2), or the group would wait for an election timeout.
 void Core::ResignAfterRemoval() {
-  SendHeartbeats();
+  SendHeartbeats(/*to_all=*/true);
   const auto successor = BestSuccessor(options_.election_ticks);
   if (successor && !Planted(Defect::kNoSuccessorNamed)) Send(*successor, TimeoutNow{});
   BecomeFollower(hard_state_.term, {});

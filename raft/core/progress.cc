@@ -31,12 +31,14 @@ void Progress::Install() {
 
 bool Progress::Take(const FollowerReport& report) {
   const bool news = report.match > match || report.received > received;
+  if (news || report.commit > known_commit) ticks_owed = 0;
   match = std::max(match, report.match);
   received = std::max({received, report.received, match});
   known_commit = std::max(known_commit, report.commit);
   folded = std::max(folded, report.folded);
   room = report.room;
   reported = true;
+  doubted = false;
   window.FreeThrough(match);
   if (news) ticks_no_news = 0;
   return news;

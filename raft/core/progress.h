@@ -74,7 +74,10 @@ struct Progress {
   bool active = false;         // heard of since the last check of the quorum
   uint64_t ticks_silent = 0;   // since it was heard of
   uint64_t ticks_no_news = 0;  // since it acknowledged or took anything
+  uint64_t ticks_owed = 0;     // for which it owes an answer, and has told nothing new
   uint64_t read_context = 0;   // newest that it answered
+  bool vouched = false;        // its node's heartbeat stands in for the next one of the group
+  bool doubted = false;        // it was asked, or asked for votes, and has not reported since
   // Install: the point offered, once it is known.
   bool preparing = false;
   std::optional<InstallPoint> offered;
@@ -95,6 +98,7 @@ struct Progress {
   [[nodiscard]] bool outstanding() const {
     return state == ProgressState::kInstall || probe_sent || match + 1 < next;
   }
+  [[nodiscard]] bool owes_answer() const { return outstanding() || known_commit < sent_commit; }
   void Probe(Index from);
   void Replicate();
   void Install();

@@ -60,6 +60,7 @@ void Core::TickLeader(uint64_t n) {
   for (auto& [id, follower] : leadership_->followers) {
     follower.ticks_silent += n;
     follower.ticks_no_news += n;
+    follower.ticks_owed = follower.owes_answer() ? follower.ticks_owed + n : 0;
   }
   if (LeadershipHasFailed(n)) {
     const bool has_room = majority_has_room();
@@ -81,7 +82,7 @@ void Core::TickLeader(uint64_t n) {
     }
   }
   leadership_->heartbeat_elapsed += n;
-  if (leadership_->heartbeat_elapsed >= options_.heartbeat_ticks) SendHeartbeats();
+  if (leadership_->heartbeat_elapsed >= options_.heartbeat_ticks) SendHeartbeats(/*to_all=*/false);
 }
 
 // Two ways to lose the right to lead: no majority is heard of; or entries wait and for two silence

@@ -31,6 +31,7 @@ struct GroupMetrics {
   Counter deaf_messages;     // of a process that was lost, not listened to
   Counter refused_messages;  // that no correct replica sends
   Counter rejected_appends;  // that followers answered: their logs differ there
+  Counter heartbeats;        // of groups' own, where the node's does not stand in
   Counter installs_offered, installs_taken;
   // From an append with entries to the follower's word that they are durable.
   LatencyHistogram append_round_trip;

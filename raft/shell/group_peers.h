@@ -5,6 +5,7 @@
 #include <optional>
 #include <vector>
 
+#include "common/clock.h"
 #include "raft/core/message.h"
 #include "raft/shell/packet.h"
 
@@ -13,10 +14,8 @@ namespace varve::raft {
 // A leadership of this node, as it is told to the others.
 struct Leadership {
   Term term;
-  // Nodes of the other replicas: they must all know of the quietness before the group may fall
-  // silent.
-  std::vector<NodeId> followers;
-  bool quiet = false;
+  std::vector<NodeId> followers;  // nodes of the other replicas
+  bool vouched = false;           // the node's heartbeats are to stand in for the group's
   bool operator==(const Leadership&) const = default;
 };
 
@@ -28,8 +27,8 @@ class GroupPeers {
   virtual void Send(std::vector<Message> messages) = 0;
   // On the bulk lane, behind messages that wait.
   virtual void SendPiece(PieceMessage piece) = 0;
-  // This node leads the group, or (nullopt) does not any more. With `quiet` the node's heartbeats
-  // are to vouch for the group.
+  // This node leads the group, or (nullopt) does not any more. Where it is to be vouched for,
+  // kConfirmed follows anew for each follower.
   virtual void SetLeadership(GroupId group, std::optional<Leadership> leadership) = 0;
   // The group is new here: it is told again who vouches for it, if anybody does.
   virtual void Ask(GroupId group) = 0;
@@ -40,8 +39,8 @@ struct PeerNews {
   enum class Kind : uint8_t {
     kVouched,    // `node` leads the group in `term`, and its heartbeats say so from now on
     kUnvouched,  // not any more: time counts again
-    kAllKnow,    // of a leader: every follower's node was told that the group is quiet in `term`
-    kSilent,     // of a leader: the node of a follower does not answer, or was started anew
+    kConfirmed,  // to a leader: `node` lives, and knows that the group is vouched for in `term`
+    kSilent,     // to a leader: not any more; it does not answer, or was started anew
     kLost,       // the process of `node` is gone
     kTookBytes,  // `node` took bytes of entries that were under way for long
   };
@@ -49,6 +48,7 @@ struct PeerNews {
   GroupId group;
   NodeId node;
   Term term;
+  Nanos unheard = 0;  // kUnvouched: for so long already nothing was heard of `node`
 };
 
 // The way to the groups of this node. Thread-safe; posts to the shards of the groups.

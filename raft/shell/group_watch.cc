@@ -45,6 +45,8 @@ void GroupWatch::OnEffects(const Effects& effects) {
   if (metrics_ == nullptr) return;
   if (effects.role_change) OnRoleChange(*effects.role_change);
   NoteAppends(effects.messages);
+  for (const Message& message : effects.messages)
+    if (std::holds_alternative<Heartbeat>(message.body)) metrics_->heartbeats.Add();
   for (const ProposalResult& result : effects.results) CountResult(result);
   metrics_->installs_offered.Add(effects.prepare_installs.size());
   metrics_->refused_messages.Add(effects.refused.size());

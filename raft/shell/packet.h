@@ -23,11 +23,11 @@ inline constexpr size_t kMaxPacketBytes = limits::kMaxEntryPayloadBytes + limits
 inline constexpr size_t kMaxPacketMessages = 8'192;
 inline constexpr size_t kMaxHeartbeatGroups = 8'192;
 
-// A group that the sender leads. `quiet`: it sends no heartbeats of its own; this one vouches.
+// A group that the sender leads. `vouched`: this heartbeat stands in for those of the group.
 struct LedGroup {
   GroupId group;
   Term term;
-  bool quiet = false;
+  bool vouched = false;
   bool operator==(const LedGroup&) const = default;
 };
 

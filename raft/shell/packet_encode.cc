@@ -149,7 +149,7 @@ void PutHeartbeat(const NodeHeartbeat& heartbeat, ByteWriter* out) {
   for (const LedGroup& led : heartbeat.led) {
     out->Put(led.group.value());
     out->Put(led.term.value());
-    out->Put(static_cast<uint8_t>(led.quiet));
+    out->Put(static_cast<uint8_t>(led.vouched));
   }
   for (const GroupId group : heartbeat.not_led) out->Put(group.value());
   out->Put(heartbeat.revision);

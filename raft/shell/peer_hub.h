@@ -101,7 +101,8 @@ class PeerHub final : public GroupPeers, private TransportListener {
     bool live = false;
     std::optional<MonoTime> last_heard;
     LedView view;
-    uint64_t acked = 0;  // generation of our table that it knows
+    uint64_t acked = 0;             // generation of our table that it knows
+    std::set<GroupId> unconfirmed;  // that we vouch for to it, and that were not told that it knows
     int64_t clock_ahead_ms = 0;
   };
   // Tasks of the shards hold it weakly.
@@ -126,12 +127,12 @@ class PeerHub final : public GroupPeers, private TransportListener {
   void Beat();
   void OnHeartbeat(NodeId from, const NodeHeartbeat& heartbeat);
   void TellChanges(NodeId node, const LedView::Changes& changes);
-  void OnAcknowledged();
-  void TellWhoKnows(GroupId group, OwnGroup& own);
+  void OnAcknowledged(NodeId node, Peer& peer);
+  [[nodiscard]] bool Knows(const Peer& peer, GroupId group) const;
   void CheckSilence();
-  void SetLive(NodeId node, Peer& peer, bool live);
+  void SetLive(NodeId node, Peer& peer, bool live, Nanos unheard = 0);
   // Groups that the node vouched for count for themselves; groups that we lead with it are woken.
-  void WakeGroupsOf(NodeId node, const Peer& peer);
+  void WakeGroupsOf(NodeId node, Peer& peer, Nanos unheard);
   void OnProcessGone(NodeId node, Peer& peer);
   void ForgetProcess(NodeId node, Peer& peer);
   void ApplyLeadership(GroupId group, std::optional<Leadership> leadership);
@@ -155,7 +156,6 @@ class PeerHub final : public GroupPeers, private TransportListener {
   std::map<NodeId, Peer> peers_;
   LedTable table_;
   std::map<GroupId, OwnGroup> led_;
-  std::set<GroupId> untold_;  // quiet, and not all know
   struct ShardWatch {
     MonoTime asked;
     bool answered = true;

@@ -40,7 +40,7 @@ void PeerHub::OnHeartbeat(NodeId from, const NodeHeartbeat& heartbeat) {
   if (heartbeat.newest.process_epoch > before.process_epoch &&
       !Planted(ShellDefect::kRestartUnnoticed)) {
     // Started anew: it forgot what was not durable, and follows nobody yet.
-    WakeGroupsOf(from, peer);
+    WakeGroupsOf(from, peer, /*unheard=*/0);
     peer.acked = 0;
   }
   TellChanges(from, peer.view.Apply(heartbeat));
@@ -49,7 +49,7 @@ void PeerHub::OnHeartbeat(NodeId from, const NodeHeartbeat& heartbeat) {
       of_this_process ? std::min(heartbeat.known.generation, table_.newest()) : 0;
   const bool news = std::exchange(peer.acked, acked) != acked;
   if (!peer.live) SetLive(from, peer, true);
-  if (news) OnAcknowledged();
+  if (news) OnAcknowledged(from, peer);
   listener_.OnHeartbeat(from, heartbeat);
 }
 
@@ -58,7 +58,7 @@ void PeerHub::TellChanges(NodeId node, const LedView::Changes& changes) {
   std::vector<PeerNews> news;
   news.reserve(changes.led.size() + changes.not_led.size());
   for (const LedGroup& led : changes.led)
-    news.push_back({led.quiet ? PeerNews::Kind::kVouched : PeerNews::Kind::kUnvouched, led.group,
+    news.push_back({led.vouched ? PeerNews::Kind::kVouched : PeerNews::Kind::kUnvouched, led.group,
                     node, led.term});
   for (const GroupId group : changes.not_led)
     news.push_back({PeerNews::Kind::kUnvouched, group, node, Term{}});
@@ -66,55 +66,56 @@ void PeerHub::TellChanges(NodeId node, const LedView::Changes& changes) {
   listener_.OnLed(node, changes);
 }
 
-void PeerHub::OnAcknowledged() {
-  for (auto at = untold_.begin(); at != untold_.end();) {
-    const GroupId group = *at++;  // telling takes it out
-    TellWhoKnows(group, led_.at(group));
-  }
+void PeerHub::OnAcknowledged(NodeId node, Peer& peer) {
+  std::vector<PeerNews> news;
+  std::erase_if(peer.unconfirmed, [&](GroupId group) {
+    if (!Knows(peer, group)) return false;
+    news.push_back({PeerNews::Kind::kConfirmed, group, node, led_.at(group).leadership.term});
+    return true;
+  });
+  if (!news.empty()) router_.Tell(std::move(news));
   uint64_t all = table_.newest();
-  for (const auto& [node, peer] : peers_) all = std::min(all, peer.acked);
+  for (const auto& [id, other] : peers_) all = std::min(all, other.acked);
   table_.ForgetRemovedThrough(all);
 }
 
-void PeerHub::TellWhoKnows(GroupId group, OwnGroup& own) {
-  if (!own.leadership.quiet || OnStalledShard(group)) return;
-  for (const NodeId node : own.leadership.followers) {
-    const auto peer = peers_.find(node);
-    if (peer == peers_.end() || !peer->second.live || peer->second.acked < own.generation) return;
-  }
-  untold_.erase(group);
-  router_.Tell({{PeerNews::Kind::kAllKnow, group, NodeId{}, own.leadership.term}});
+bool PeerHub::Knows(const Peer& peer, GroupId group) const {
+  return peer.live && peer.acked >= led_.at(group).generation && !OnStalledShard(group);
 }
 
+// The silence counts for the followers' timers, but no more of it than it takes to be noticed: more
+// may be this process's own.
 void PeerHub::CheckSilence() {
-  for (auto& [node, peer] : peers_)
-    if (peer.live && clock_.Now() - *peer.last_heard > options_.silence) SetLive(node, peer, false);
+  for (auto& [node, peer] : peers_) {
+    if (peer.live && clock_.Now() - *peer.last_heard > options_.silence)
+      SetLive(node, peer, false, options_.silence);
+  }
 }
 
-void PeerHub::SetLive(NodeId node, Peer& peer, bool live) {
+void PeerHub::SetLive(NodeId node, Peer& peer, bool live, Nanos unheard) {
   if (std::exchange(peer.live, live) == live) return;
   if (live) {
     // What it vouched for before it fell silent holds again.
     std::vector<PeerNews> news;
     for (const auto& [group, led] : peer.view.groups())
-      if (led.quiet) news.push_back({PeerNews::Kind::kVouched, group, node, led.term});
+      if (led.vouched) news.push_back({PeerNews::Kind::kVouched, group, node, led.term});
     if (!news.empty()) router_.Tell(std::move(news));
-    OnAcknowledged();
+    OnAcknowledged(node, peer);
   } else {
-    WakeGroupsOf(node, peer);
+    WakeGroupsOf(node, peer, unheard);
   }
   listener_.OnLiveness(node, live);
 }
 
 // Once for each change of a node's state, not for each heartbeat.
-void PeerHub::WakeGroupsOf(NodeId node, const Peer& peer) {
+void PeerHub::WakeGroupsOf(NodeId node, Peer& peer, Nanos unheard) {
   std::vector<PeerNews> news;
   for (const auto& [group, led] : peer.view.groups())
-    if (led.quiet) news.push_back({PeerNews::Kind::kUnvouched, group, node, led.term});
+    if (led.vouched) news.push_back({PeerNews::Kind::kUnvouched, group, node, led.term, unheard});
   for (auto& [group, own] : led_) {
     const auto& followers = own.leadership.followers;
     if (std::find(followers.begin(), followers.end(), node) == followers.end()) continue;
-    if (own.leadership.quiet) untold_.insert(group);
+    if (own.leadership.vouched) peer.unconfirmed.insert(group);
     news.push_back({PeerNews::Kind::kSilent, group, node, own.leadership.term});
   }
   if (!news.empty()) router_.Tell(std::move(news));
@@ -147,14 +148,14 @@ void PeerHub::Ask(GroupId group) {
   Post([this, group] {
     for (const auto& [node, peer] : peers_) {
       const auto row = peer.view.groups().find(group);
-      if (!peer.live || row == peer.view.groups().end() || !row->second.quiet) continue;
+      if (!peer.live || row == peer.view.groups().end() || !row->second.vouched) continue;
       router_.Tell({{PeerNews::Kind::kVouched, group, node, row->second.term}});
     }
   });
 }
 
 void PeerHub::ApplyLeadership(GroupId group, std::optional<Leadership> leadership) {
-  untold_.erase(group);
+  for (auto& [node, peer] : peers_) peer.unconfirmed.erase(group);
   if (!leadership) {
     led_.erase(group);
     table_.Remove(group);
@@ -163,13 +164,20 @@ void PeerHub::ApplyLeadership(GroupId group, std::optional<Leadership> leadershi
   OwnGroup& own = led_[group];
   own.leadership = *std::move(leadership);
   PublishRow(group, own);
-  if (!own.leadership.quiet) return;
-  untold_.insert(group);
-  TellWhoKnows(group, own);
+  if (!own.leadership.vouched) return;
+  for (const NodeId node : own.leadership.followers) {
+    const auto peer = peers_.find(node);
+    if (peer == peers_.end()) continue;  // its first heartbeat makes up for it
+    if (Knows(peer->second, group)) {
+      router_.Tell({{PeerNews::Kind::kConfirmed, group, node, own.leadership.term}});
+    } else {
+      peer->second.unconfirmed.insert(group);
+    }
+  }
 }
 
 void PeerHub::PublishRow(GroupId group, OwnGroup& own) {
-  table_.Set({group, own.leadership.term, own.leadership.quiet && !OnStalledShard(group)});
+  table_.Set({group, own.leadership.term, own.leadership.vouched && !OnStalledShard(group)});
   own.generation = table_.GenerationOf(group);
 }
 
@@ -215,11 +223,8 @@ void PeerHub::NoteSilence(std::optional<size_t> shard, Nanos length) {
 
 void PeerHub::SetShardStalled(size_t shard, bool stalled) {
   watches_[shard].stalled = stalled;
-  for (auto& [group, own] : led_) {
-    if (group.value() % watches_.size() != shard || !own.leadership.quiet) continue;
-    PublishRow(group, own);
-    if (!stalled) untold_.insert(group);
-  }
+  for (auto& [group, own] : led_)
+    if (group.value() % watches_.size() == shard) PublishRow(group, own);
 }
 
 }  // namespace varve::raft

@@ -109,6 +109,10 @@ void AddCounts(MetricFamilies& page, const PartitionTotals& totals) {
   page.Counter("varve_raft_rejected_appends_total",
                "Appends to followers whose logs differ there or end before.",
                totals.rejected_appends);
+  page.Counter("varve_raft_group_heartbeats_total",
+               "Heartbeats that groups sent themselves, to followers that are silent, late or new; "
+               "else the node's stand in.",
+               totals.group_heartbeats);
   page.Counter("varve_raft_refused_messages_total", "Messages that no correct replica sends.",
                totals.refused_messages);
   page.Counter("varve_raft_deaf_messages_total",

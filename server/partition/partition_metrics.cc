@@ -14,6 +14,7 @@ void PartitionTotals::Add(const PartitionMetrics& cells) {
   deaf_messages += groups.deaf_messages.value();
   refused_messages += groups.refused_messages.value();
   rejected_appends += groups.rejected_appends.value();
+  group_heartbeats += groups.heartbeats.value();
   installs_offered += groups.installs_offered.value();
   installs_begun += cells.installs_begun.value();
   installs_taken += groups.installs_taken.value();

@@ -29,7 +29,7 @@ struct PartitionTotals {
   std::array<uint64_t, raft::kStepDownNames.size()> step_downs{};  // by raft::StepDown
   uint64_t proposals_committed = 0, proposals_refused = 0, proposals_lost = 0,
            proposals_unknown = 0;
-  uint64_t deaf_messages = 0, refused_messages = 0, rejected_appends = 0;
+  uint64_t deaf_messages = 0, refused_messages = 0, rejected_appends = 0, group_heartbeats = 0;
   uint64_t installs_offered = 0, installs_begun = 0, installs_taken = 0, installs_failed = 0;
   uint64_t segments_repaired = 0, recovery_bytes = 0;
   uint64_t compactions = 0, compactions_failed = 0, records_compacted = 0;

@@ -7,7 +7,7 @@ varve_test(raft_group_test
   DEPS varve_raft varve_raft_test_support varve_common_sim)
 varve_test(raft_shell_test
   SOURCES shell/group_watch_test.cc shell/led_table_test.cc shell/packet_test.cc shell/peer_hub_test.cc
-    shell/peer_lanes_test.cc
+    shell/peer_lanes_test.cc shell/vouching_test.cc
     shell/shell_cluster.cc memory_log_store.cc ../support/sim_network.cc
   DEPS varve_raft varve_raft_test_support varve_common_sim)
 
@@ -30,7 +30,8 @@ if(VARVE_PLANTED_DEFECTS)
   target_link_libraries(varve_raft_defect_names PUBLIC varve_raft_core)
   varve_test(raft_core_test
     SOURCES core_commit_test.cc core_election_test.cc core_hostile_test.cc core_liveness_test.cc
-      core_propose_test.cc core_replication_test.cc core_room_test.cc core_test_main.cc paper_test.cc quorum_test.cc
+      core_propose_test.cc core_replication_test.cc core_room_test.cc core_test_main.cc core_vouching_test.cc
+      paper_test.cc quorum_test.cc
     DEPS varve_raft_test_support varve_raft_defect_names ALONE core_replication_test.cc)
   varve_test(raft_traps_test
     SOURCES raft_traps_test.cc

@@ -54,21 +54,27 @@ TEST(PeerHubTest, IdleGroupsFallSilent) {
   }
 }
 
-// Groups that woke at different moments have heartbeats and commits to tell at each tick.
+// Groups that woke at different moments have commits to tell at the next tick.
 TEST(PeerHubTest, GroupsThatAreAwakeShareTheirPackets) {
   constexpr size_t kGroups = 60;
   ShellCluster cluster(4, 3, kGroups);
+  cluster.network.SetDelay(10 * kMicrosecond, 20 * kMicrosecond);
   ASSERT_TRUE(cluster.AwaitLeaders().has_value());
   cluster.scheduler.RunFor(5 * kSecond);
-  for (size_t g = 0; g < kGroups; ++g) ASSERT_TRUE(cluster.Commit(g));
-  cluster.scheduler.RunFor(100 * kMillisecond);
+  for (size_t g = 0; g < kGroups; ++g) {
+    ShellNode& node = cluster.node(*cluster.LeaderOf(g));
+    node.shard().Post(
+        [&node, g] { node.group(g).Propose(Batch(1), EntryKind::kData, 1, std::nullopt); });
+    cluster.scheduler.RunFor(100 * kMicrosecond);
+  }
+  cluster.scheduler.RunFor(15 * kMillisecond);
   const uint64_t packets = cluster.network.stats().packets;
   const uint64_t delivered = cluster.node(0).messages_delivered();
-  constexpr uint64_t kTicks = 8;
-  cluster.scheduler.RunFor(kTicks * 50 * kMillisecond);
-  EXPECT_GE(cluster.node(0).messages_delivered() - delivered, kGroups * kTicks / 2);
-  // In six directions: the groups' heartbeats, the answers, and every other tick the node's own.
-  EXPECT_LE(cluster.network.stats().packets - packets, 6 * kTicks * 4);
+  cluster.scheduler.RunFor(100 * kMillisecond);
+  EXPECT_TRUE(cluster.AllAsleep());
+  EXPECT_GE(cluster.node(0).messages_delivered() - delivered, kGroups / 2);
+  // In six directions, at two ticks: the commits, the answers, and the node's heartbeat.
+  EXPECT_LE(cluster.network.stats().packets - packets, 6u * 2 * 4);
 }
 
 TEST(PeerHubTest, ASilentGroupTakesProposalsAtOnce) {

@@ -47,6 +47,7 @@ void ShellNode::Start(uint64_t process_epoch, const std::vector<NodeId>& all) {
                                                    *replica.durable, replica.entries);
     CoreOptions core{GroupId{kFirstGroup.value() + i}, {id_, ReplicaEpoch{1}}, 1 << 20};
     core.seed = scheduler_.random().Next();
+    core.prompt_commits = false;  // as partitions
     replica.group = std::make_unique<Group>(core, *replica.log, *shard_, scheduler_.clock(),
                                             static_cast<GroupListener&>(replica), hub_.get());
     shard_->Post([group = replica.group.get()] { group->Start(); });
@@ -77,6 +78,7 @@ ShellNode::Replica* ShellNode::Find(GroupId group) {
 
 void ShellNode::Deliver(std::vector<Message> messages) {
   messages_delivered_ += messages.size();
+  for (const Message& message : messages) ++delivered_by_type_[TypeOf(message)];
   shard_->Post([this, messages = std::move(messages)]() mutable {
     std::map<GroupId, std::vector<Message>> by_group;
     for (Message& message : messages) by_group[message.group].push_back(std::move(message));

@@ -34,6 +34,9 @@ class ShellNode final : public GroupRouter, public PeerHubListener {
   PeerHub& hub() { return *hub_; }
   Executor& shard() { return *shard_; }
   [[nodiscard]] uint64_t messages_delivered() const { return messages_delivered_; }
+  [[nodiscard]] uint64_t messages_delivered(MessageType type) const {
+    return delivered_by_type_.contains(type) ? delivered_by_type_.at(type) : 0;
+  }
   // Nodes that live, as this one is told.
   [[nodiscard]] const std::map<NodeId, bool>& liveness() const { return liveness_; }
   [[nodiscard]] const std::map<GroupId, NodeId>& leaders() const { return leaders_; }
@@ -80,6 +83,7 @@ class ShellNode final : public GroupRouter, public PeerHubListener {
   std::unique_ptr<Transport> transport_;
   std::unique_ptr<PeerHub> hub_;
   uint64_t messages_delivered_ = 0;
+  std::map<MessageType, uint64_t> delivered_by_type_;
   size_t refused_ = 0;
   std::map<NodeId, bool> liveness_;
   std::map<GroupId, NodeId> leaders_;
