@@ -4,13 +4,13 @@ import contextlib
 import json
 import os
 import platform
-import random
 import shutil
-import socket
 import subprocess
 import time
 import urllib.request
 from pathlib import Path
+
+from reserved_ports import reserved_ports
 
 READY_SECONDS = 60
 RUN_SECONDS = 600
@@ -84,27 +84,12 @@ class Broker:
         return self.bench.varve("-s", self.address, *arguments)
 
 
-def free_ports(count):
-    """Ports that nobody listens on, outside the range that outgoing connections take theirs from."""
-    ports = []
-    while len(ports) < count:
-        port = random.randrange(20000, 32000)
-        with socket.socket() as probe:
-            try:
-                probe.bind(("127.0.0.1", port))
-            except OSError:
-                continue
-        if port not in ports:
-            ports.append(port)
-    return ports
-
-
 class Cluster:
     """Three brokers on this machine and its one disk."""
 
     def __init__(self, bench, directory):
         self.bench = bench
-        ports = free_ports(6)
+        ports = reserved_ports(6)
         seeds = ", ".join(f"{node + 1}@127.0.0.1:{ports[node]}" for node in range(3))
         self.settings = {node + 1: (f"--node_id={node + 1}", f"--peer.address=127.0.0.1:{ports[node]}",
                                     f"--grpc.address=127.0.0.1:{ports[3 + node]}", f"--bootstrap.nodes={seeds}")
