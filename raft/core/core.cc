@@ -65,7 +65,7 @@ bool Core::quiet() const {
   if (!leadership_->reads.empty() || !leadership_->early_reads.empty()) return false;
   for (const auto& [id, follower] : leadership_->followers) {
     if (follower.doubted || follower.outstanding()) return false;
-    if (follower.known_commit != commit_index()) return false;
+    if (follower.known_commit != commit_index() || follower.sent_floor != floor_) return false;
   }
   return true;
 }
@@ -94,12 +94,15 @@ void Core::On(const LogStartMoved& moved) {
   if (moved.start.index > log_.start().index) log_.MoveStart(moved.start);
 }
 
+// The leader is told at once: the floor is to rise though nothing more is written.
 void Core::On(const Folded& folded) {
+  const bool more = folded.index > folded_;
   folded_ = std::max(folded_, folded.index);
   // Only what is committed is folded, and a fold may be durable when the last write that told the
   // commit index is not.
   CommitThrough(std::min(folded.index, log_.last_index()));
   if (leadership_) RaiseFloor();
+  if (more && role_ == Role::kFollower && !leader_.empty()) Send(leader_, HeartbeatReply{Report()});
 }
 
 void Core::On(const PeerTookBytes& took) {

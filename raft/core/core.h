@@ -165,6 +165,7 @@ class Core {
     uint64_t transfer_elapsed = 0;
     bool timeout_sent = false;
     uint64_t last_read_context = 0;
+    uint64_t context_of_round = 0;  // the newest when heartbeats were due last
     bool probes_due = false;
     bool commits_due = false;  // since a tick
     Queue<PendingRead> reads;

@@ -137,6 +137,7 @@ void AddProgress(const Progress& progress, FingerprintHasher* hasher) {
   hasher->Add(progress.next);
   hasher->Add(progress.known_commit);
   hasher->Add(progress.sent_commit);
+  hasher->Add(progress.sent_floor);
   hasher->Add(progress.folded);
   hasher->Add(progress.room);
   hasher->Add(progress.window.appends());
@@ -269,6 +270,7 @@ void Core::AddLeadership(FingerprintHasher* hasher) const {
   hasher->Add(leadership_->transfer_elapsed);
   hasher->Add(leadership_->timeout_sent);
   hasher->Add(leadership_->last_read_context);
+  hasher->Add(leadership_->context_of_round);
   hasher->Add(leadership_->probes_due);
   hasher->Add(leadership_->commits_due && !options_.prompt_commits);
   hasher->Add(leadership_->reads.size());

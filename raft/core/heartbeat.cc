@@ -19,10 +19,11 @@ bool Core::GetsEntries(const Progress& follower) const {
          std::min(follower.ticks_owed, follower.ticks_no_news) < options_.election_ticks;
 }
 
-// A heartbeat would find out nothing that the answers to appends do not tell.
+// A heartbeat would tell and find out nothing that appends and their answers do not.
 bool Core::IsInStep(const Progress& follower) const {
   return follower.state == ProgressState::kReplicate && follower.room == Room::kFree &&
-         !follower.doubted && follower.ticks_owed <= options_.heartbeat_ticks;
+         !follower.doubted && follower.ticks_owed <= options_.heartbeat_ticks &&
+         follower.sent_floor == floor_;
 }
 
 // One word goes to all followers. Who answers nothing has no say in it: else each group would send
@@ -45,9 +46,13 @@ void Core::Doubt(ReplicaId follower) {
 void Core::SendHeartbeats(bool to_all) {
   leadership_->heartbeat_elapsed = 0;
   RaiseFloor();
+  // A read that has waited for a whole round: whether there is a majority is to be found out.
+  const uint64_t old = std::exchange(leadership_->context_of_round, leadership_->last_read_context);
+  if (!leadership_->reads.empty() && leadership_->reads.front().context <= old) to_all = true;
   for (auto& [id, follower] : leadership_->followers) {
     if (std::exchange(follower.vouched, false) && IsInStep(follower) && !to_all) continue;
     follower.doubted = true;
+    follower.sent_floor = floor_;
     Heartbeat heartbeat;
     // Never more than what the follower is known to hold (trap 15).
     heartbeat.commit = Planted(Defect::kCommitBeyondProven)

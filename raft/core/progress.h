@@ -65,6 +65,7 @@ struct Progress {
   Index next;          // first entry to send next
   Index known_commit;  // what it last said to be committed
   Index sent_commit;   // the largest that it was told
+  Index sent_floor;    // likewise
   Index folded;
   Room room = Room::kFree;  // what it last said
   bool reported = false;    // whether it has, to this leadership
@@ -77,7 +78,7 @@ struct Progress {
   uint64_t ticks_owed = 0;     // for which it owes an answer, and has told nothing new
   uint64_t read_context = 0;   // newest that it answered
   bool vouched = false;        // its node's heartbeat stands in for the next one of the group
-  bool doubted = false;        // it was asked, or asked for votes, and has not reported since
+  bool doubted = false;        // it has to report before its node is believed again
   // Install: the point offered, once it is known.
   bool preparing = false;
   std::optional<InstallPoint> offered;

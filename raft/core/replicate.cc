@@ -70,7 +70,7 @@ void Core::SendAppend(ReplicaId to, Progress& progress, std::vector<Entry> entri
   append.prev_index = progress.next - 1;
   append.prev_term = *prev_term;
   append.commit = commit_index();
-  append.floor = floor_;
+  append.floor = progress.sent_floor = floor_;
   size_t bytes = 0;
   for (const Entry& entry : entries) bytes += entry.header.frame_bytes();
   const Index last = entries.empty() ? append.prev_index : entries.back().header.last_index;
@@ -114,7 +114,9 @@ void Core::OnReport(const Message& message, const FollowerReport& report, Progre
   if (report.match > log_.last_index() || report.received > log_.last_index()) {
     return Refuse(message, Refusal::kNotContiguous);
   }
+  const bool folded_more = report.folded > progress.folded;
   const bool news = progress.Take(report);
+  if (folded_more) RaiseFloor();
   const Index has = std::max(progress.match, report.received);
   if (progress.state == ProgressState::kInstall) {
     if (progress.offered && progress.match >= progress.offered->end.last_index) {

@@ -12,6 +12,7 @@ void Core::On(const Transfer& transfer) {
   if (target == options_.self || !IsVoter(target) || !leadership_->followers.contains(target)) {
     return;
   }
+  Doubt(target);  // if it does not answer, the next attempt is to know
   leadership_->transfer_to = target;
   leadership_->transfer_elapsed = 0;
   leadership_->timeout_sent = false;

@@ -84,8 +84,7 @@ void Partition::ReviewCompaction() {
   const CompactionBacklog backlog = compaction_backlog();
   const bool asked = backlog.waiting > 0 && log_->compacted_through() < asked_through_;
   if (!asked && !IsDue(backlog)) return;
-  // A group that rests says nothing: neither how far the others have folded, nor what they may
-  // compact.
+  // The others said once how far they have folded, and that may have been lost.
   if (serving()) raft_->Give(raft::HeartbeatNow{});
   StateKeeper& state = appender_.state();
   state.Wake();

@@ -108,5 +108,40 @@ TEST_F(CoreVouchingTest, LivingNodesDoNotKeepALeaderThatNoReplicaAnswers) {
   EXPECT_NE(leader().role(), Role::kLeader);
 }
 
+TEST_F(CoreVouchingTest, NorOneWhoseReadsWait) {
+  cluster_.Isolate(1);
+  cluster_.ReadBarrier(1);
+  Pass(3 * kTimeoutTicks);
+  ASSERT_EQ(cluster_.node(1).reads.size(), 1u);
+  EXPECT_FALSE(cluster_.node(1).reads[0].index.has_value());
+}
+
+TEST_F(CoreVouchingTest, ReadsThatAreAnsweredCostNoHeartbeats) {
+  for (int i = 0; i < 20; ++i) {
+    cluster_.ReadBarrier(1);
+    EXPECT_EQ(Pass(1), nobody_);
+  }
+}
+
+TEST_F(CoreVouchingTest, WhoDidNotAnswerAHandOverIsNotChosenAgain) {
+  lost_ = [](const Message& message) { return message.to == ReplicaOf(2); };
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    cluster_.Step(1, Transfer{});
+    Pass(kTimeoutTicks + 1);
+  }
+  EXPECT_EQ(cluster_.core(3).role(), Role::kLeader);
+}
+
+TEST_F(CoreVouchingTest, TheFloorIsToldBeforeTheGroupRests) {
+  const Index folded = leader().commit_index();
+  for (uint64_t id = 1; id <= 3; ++id) cluster_.Step(id, Folded{folded});
+  Deliver();
+  EXPECT_FALSE(leader().quiet());
+  Pass(2);
+  for (uint64_t id = 1; id <= 3; ++id)
+    EXPECT_EQ(cluster_.core(id).compaction_floor(), folded) << id;
+  EXPECT_TRUE(leader().quiet());
+}
+
 }  // namespace
 }  // namespace varve::raft
