@@ -11,7 +11,7 @@
 namespace varve::server {
 namespace {
 
-// Others have folded a closed segment, and said so, within a few heartbeats.
+// By then the others have folded a closed segment, too, and said so.
 constexpr Nanos kShortestWait = kSecond;
 constexpr Nanos kLongestWait = 600 * kSecond;
 // Leaves most of any disk to producers and readers.
