@@ -20,8 +20,9 @@ foreach(name error log topic cluster group transaction)
 endforeach()
 
 set(common_dir ${CMAKE_SOURCE_DIR}/common)
-set(common_sources bytes check compression condition crc32c decompressor error murmur2 random real_clock record_batch
-  record_batch_builder record_batch_reader record_batch_validate thread_executor types)
+set(common_sources base/bytes base/check base/condition base/crc32c base/error base/murmur2 base/types
+  env/random env/real_clock env/thread_executor record/compression record/decompressor record/record_batch
+  record/record_batch_builder record/record_batch_reader record/record_batch_validate)
 list(TRANSFORM common_sources PREPEND ${common_dir}/)
 list(TRANSFORM common_sources APPEND .cc)
 
@@ -39,45 +40,45 @@ endfunction()
 varve_hidden_objects(varve_client_common ${common_sources})
 target_link_libraries(varve_client_common PRIVATE ZLIB::ZLIB PkgConfig::ZSTD PkgConfig::LZ4 Snappy::snappy)
 varve_hidden_objects(varve_client_wire ${wire_sources})
-varve_hidden_objects(varve_client_rpc rpc/grpc_connector.cc)
+varve_hidden_objects(varve_client_rpc core/grpc_connector.cc)
 target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++)
 varve_hidden_objects(varve_client_core
-  core/admin.cc
+  admin/admin.cc
   core/client_core.cc
-  core/cluster_survey.cc
-  core/commit_queue.cc
-  core/consumer.cc
-  core/consumer_core.cc
-  core/consumer_group.cc
-  core/consumer_member.cc
-  core/consumer_search.cc
+  admin/cluster_survey.cc
+  consumer/commit_queue.cc
+  consumer/consumer.cc
+  consumer/consumer_core.cc
+  consumer/consumer_group.cc
+  consumer/consumer_member.cc
+  consumer/consumer_search.cc
   core/coordinator_link.cc
-  core/group_admin.cc
-  core/memory_budget.cc
+  admin/group_admin.cc
+  producer/memory_budget.cc
   core/metadata.cc
-  core/offset_lookup.cc
-  core/partition_queue.cc
-  core/partition_window.cc
-  core/produce_link.cc
-  core/producer.cc
-  core/producer_core.cc
-  core/producer_pair.cc
-  core/producer_sender.cc
-  core/producer_topic.cc
-  core/producer_watch.cc
-  core/reader.cc
-  core/reader_core.cc
-  core/reader_inbox.cc
-  core/reader_streams.cc
-  core/reader_watch.cc
-  core/record_decoder.cc
-  core/redelivery_draw.cc
+  consumer/offset_lookup.cc
+  producer/partition_queue.cc
+  producer/partition_window.cc
+  producer/produce_link.cc
+  producer/producer.cc
+  producer/producer_core.cc
+  producer/producer_pair.cc
+  producer/producer_sender.cc
+  producer/producer_topic.cc
+  producer/producer_watch.cc
+  consumer/reader.cc
+  consumer/reader_core.cc
+  consumer/reader_inbox.cc
+  consumer/reader_streams.cc
+  consumer/reader_watch.cc
+  consumer/record_decoder.cc
+  consumer/redelivery_draw.cc
   core/status.cc
   core/status_mapping.cc
-  core/subscribe_link.cc
-  core/transaction_admin.cc
-  core/transaction_session.cc
-  core/transactional_producer.cc)
+  consumer/subscribe_link.cc
+  admin/transaction_admin.cc
+  producer/transaction_session.cc
+  producer/transactional_producer.cc)
 add_dependencies(varve_client_core varve_client_wire)
 target_precompile_headers(varve_client_core PRIVATE <algorithm> <chrono> <cstdint> <deque> <functional> <map> <memory>
   <mutex> <optional> <set> <span> <string> <string_view> <utility> <vector> <absl/status/statusor.h>

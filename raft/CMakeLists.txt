@@ -25,7 +25,7 @@ varve_library(varve_raft_core
   DEPS varve_common)
 varve_library(varve_raft
   SOURCES
-    group.cc
+    shell/group.cc
     shell/group_watch.cc
     shell/led_table.cc
     shell/packet_decode.cc

@@ -7,8 +7,8 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "common/log_state.h"
-#include "common/meta_entry.h"
+#include "common/log/log_state.h"
+#include "common/log/meta_entry.h"
 #include "raft/core/message.h"
 
 namespace varve::raft {

@@ -10,8 +10,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/bytes.h"
-#include "common/types.h"
+#include "common/base/bytes.h"
+#include "common/base/types.h"
 
 namespace varve::raft {
 

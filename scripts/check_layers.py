@@ -13,15 +13,15 @@ INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
 # rule, pattern, what to do instead. Applied to core code with comments and strings removed.
 CORE_RULES = [
     ("thread", r"std::j?thread\b|std::async\b|\bpthread_create\b",
-     "core code runs on an Executor (common/executor.h); it starts no thread"),
+     "core code runs on an Executor (common/env/executor.h); it starts no thread"),
     ("time", r"\b(system|steady|high_resolution)_clock\b|absl::(Now|SleepFor|GetCurrentTimeNanos)\b"
      r"|\b(clock_gettime|gettimeofday|usleep|nanosleep)\b|sleep_(for|until)\b|(?<!\w)::time\(",
-     "take the time from Clock (common/clock.h), and wait with Executor::RunAt"),
+     "take the time from Clock (common/env/clock.h), and wait with Executor::RunAt"),
     ("random", r"\brandom_device\b|std::mt19937|absl::(BitGen|InsecureBitGen)|\bgetrandom\b"
-     r"|(?<![\w:])s?rand\(", "draw from Random (common/random.h)"),
+     r"|(?<![\w:])s?rand\(", "draw from Random (common/env/random.h)"),
     ("file", r"std::(basic_)?[io]?fstream\b|std::filesystem\b|\bfopen\("
      r"|(?<![\w>.:])::(open|openat|read|pread|write|pwrite|pwritev|fsync|fdatasync|rename|unlink)\(",
-     "go through FileSystem (common/file_system.h)"),
+     "go through FileSystem (common/env/file_system.h)"),
     ("environment", r"\b(secure_)?getenv\(", "only the process reads the environment"),
 ]
 LOCK = re.compile(r"std::(recursive_|shared_|timed_)*mutex\b|std::condition_variable"

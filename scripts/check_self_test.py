@@ -21,15 +21,15 @@ GUARDED = "#ifndef VARVE_X_H_\n#define VARVE_X_H_\n\n{}\n#endif  // VARVE_X_H_\n
 
 # A tree that every rule accepts, each file close to the border of one.
 CLEAN = {
-    "common/types.h": GUARDED.format("#include <cstdint>\nusing Offset = int64_t;\n"),
-    "common/types.cc": '#include "common/types.h"\n',
-    "common/real_clock.cc": "#include <chrono>\nauto Now() { return std::chrono::steady_clock::now(); }\n",
-    "storage/log.cc": '#include <random>\n\n#include "common/types.h"\n\n// std::thread, std::mutex: only words here.\n'
+    "common/base/types.h": GUARDED.format("#include <cstdint>\nusing Offset = int64_t;\n"),
+    "common/base/types.cc": '#include "common/base/types.h"\n',
+    "common/env/real_clock.cc": "#include <chrono>\nauto Now() { return std::chrono::steady_clock::now(); }\n",
+    "storage/log.cc": '#include <random>\n\n#include "common/base/types.h"\n\n// std::thread, std::mutex: only words here.\n'
                       "// check-allow(random): an exception with a reason is accepted\n"
                       "std::random_device device;\n\nint utilization;\n",
-    "raft/core/core.cc": '#include "common/types.h"\n',
+    "raft/core/core.cc": '#include "common/base/types.h"\n',
     "server/rpc/adapter.cc": '#include <grpcpp/grpcpp.h>\n\n#include "storage/log.h"\n',
-    "storage/log.h": GUARDED.format('#include "common/types.h"\n'),
+    "storage/log.h": GUARDED.format('#include "common/base/types.h"\n'),
     "client/examples/send.cc": "int a;\n" * 60,
     "tests/storage/log_test.cc": '#include <thread>\n\n#include "storage/log.h"\n',
     "docs/a.md": "[b](b.md), see the last stable offset\n",
@@ -54,9 +54,9 @@ def _long_function(lines):
 
 # rule, file, what is appended to it (after a blank line), and for some what the finding must say.
 PLANTED = [
-    ("layers", "common/types.cc", '#include "storage/log.h"\n'),
-    ("layers", "common/types.cc", "#include <rocksdb/db.h>\n"),
-    ("layers", "common/types.cc", "#include <never_heard_of/it.h>\n"),
+    ("layers", "common/base/types.cc", '#include "storage/log.h"\n'),
+    ("layers", "common/base/types.cc", "#include <rocksdb/db.h>\n"),
+    ("layers", "common/base/types.cc", "#include <never_heard_of/it.h>\n"),
     ("layers", "raft/core/core.cc", "#include <chrono>\n"),
     ("layers", "raft/core/core.cc", '#include "storage/log.h"\n'),
     ("layers", "storage/log.cc", "#include <grpcpp/grpcpp.h>\n"),

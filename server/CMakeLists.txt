@@ -21,35 +21,35 @@ varve_library(varve_server
   SOURCES
     broker.cc
     broker_peers.cc
-    broker_watch.cc
+    cluster/broker_watch.cc
     coordinator/group_coordinator.cc
     coordinator/topic_tables.cc
     coordinator/transaction_coordinator.cc
     coordinator/transaction_links.cc
-    mark_note.cc
-    producer_ids.cc
-    replica_reporter.cc
-    metadata/catalogue.cc
-    metadata/cluster_view.cc
-    metadata/controller.cc
-    metadata/controller_brokers.cc
-    metadata/controller_loss.cc
-    metadata/controller_topics.cc
-    metadata/damaged_directory.cc
-    metadata/entity_key.cc
-    metadata/entity_values.cc
-    metadata/formation.cc
-    metadata/leader_balance.cc
-    metadata/membership.cc
-    metadata/metadata_fold.cc
-    metadata/placement.cc
-    metadata/replica_mover.cc
-    metadata/topic_settings.cc
-    metrics/broker_metrics.cc
+    cluster/mark_note.cc
+    controller/producer_ids.cc
+    controller/replica_reporter.cc
+    cluster/catalogue.cc
+    cluster/cluster_view.cc
+    controller/controller.cc
+    controller/controller_brokers.cc
+    controller/controller_loss.cc
+    controller/controller_topics.cc
+    controller/damaged_directory.cc
+    controller/entity_key.cc
+    controller/entity_values.cc
+    controller/formation.cc
+    controller/leader_balance.cc
+    cluster/membership.cc
+    controller/metadata_fold.cc
+    controller/placement.cc
+    controller/replica_mover.cc
+    cluster/topic_settings.cc
+    api/broker_metrics.cc
     partition/appender.cc
     partition/appender_producers.cc
     partition/clock_watch.cc
-    partition/keyed_log.cc
+    state_machine/keyed_log.cc
     partition/log_puller.cc
     partition/log_store_adapter.cc
     partition/partition.cc
@@ -68,13 +68,13 @@ varve_library(varve_server
     partition/room_watch.cc
     partition/replica_watch.cc
     partition/state_keeper.cc
-    partition/stored_fold.cc
+    state_machine/stored_fold.cc
     partition/transaction_gate.cc
     service/batch_intake.cc
     service/compact_topic_call.cc
     service/delete_records_call.cc
     service/fetch_call.cc
-    service/gate.cc
+    api/gate.cc
     service/group_admin_calls.cc
     service/group_calls.cc
     service/group_offset_calls.cc
@@ -96,33 +96,33 @@ varve_library(varve_server
 if(VARVE_GRPC)
   varve_library(varve_server_rpc
     SOURCES
-      rpc/answer_faults.cc
-      rpc/convert.cc
-      rpc/convert_groups.cc
-      rpc/convert_moves.cc
-      rpc/convert_producers.cc
-      rpc/convert_status.cc
-      rpc/convert_transactions.cc
-      rpc/group_door.cc
-      rpc/group_session_stream.cc
-      rpc/grpc_server.cc
-      rpc/inbound_streams.cc
-      rpc/listener_calls.cc
-      rpc/packet_bytes.cc
-      rpc/packet_stream.cc
-      rpc/peer_channel.cc
-      rpc/peer_client.cc
-      rpc/peer_codec.cc
-      rpc/peer_door.cc
-      rpc/peer_handshake.cc
-      rpc/peer_link.cc
-      rpc/peer_lookup_codec.cc
-      rpc/peer_transaction_codec.cc
-      rpc/peer_transport.cc
-      rpc/produce_stream.cc
-      rpc/status_codec.cc
-      rpc/subscribe_stream.cc
-      rpc/transaction_door.cc
+      grpc/answer_faults.cc
+      grpc/convert.cc
+      grpc/convert_groups.cc
+      grpc/convert_moves.cc
+      grpc/convert_producers.cc
+      grpc/convert_status.cc
+      grpc/convert_transactions.cc
+      grpc/group_door.cc
+      grpc/group_session_stream.cc
+      grpc/grpc_server.cc
+      peer/inbound_streams.cc
+      peer/listener_calls.cc
+      peer/packet_bytes.cc
+      peer/packet_stream.cc
+      peer/peer_channel.cc
+      peer/peer_client.cc
+      peer/peer_codec.cc
+      peer/peer_door.cc
+      peer/peer_handshake.cc
+      peer/peer_link.cc
+      peer/peer_lookup_codec.cc
+      peer/peer_transaction_codec.cc
+      peer/peer_transport.cc
+      grpc/produce_stream.cc
+      grpc/status_codec.cc
+      grpc/subscribe_stream.cc
+      grpc/transaction_door.cc
     DEPS varve_server varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ gRPC::grpc++_reflection)
 endif()
@@ -154,7 +154,7 @@ varve_library(varve_server_http
 
 # The process varved.
 varve_library(varve_server_log
-  SOURCES log/logging.cc
+  SOURCES process/logging.cc
   DEPS varve_common
   PRIVATE_DEPS spdlog::spdlog nlohmann_json::nlohmann_json)
 if(VARVE_GRPC)
@@ -171,7 +171,7 @@ if(VARVE_GRPC)
       process/stall_log.cc
     DEPS varve_server_config varve_server_http varve_server_log varve_server_rpc varve_state_store
     PRIVATE_DEPS nlohmann_json::nlohmann_json Threads::Threads)
-  add_executable(varved main.cc)
+  add_executable(varved process/main.cc)
   target_link_libraries(varved PRIVATE varve_server_process varve_inspect absl::synchronization)
   if(NOT VARVE_SANITIZE)
     target_link_libraries(varved PRIVATE PkgConfig::JEMALLOC)  # takes the place of the C library's allocator

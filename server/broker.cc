@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/service/local_group_service.h"

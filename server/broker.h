@@ -10,24 +10,24 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "server/api/broker_metrics.h"
+#include "server/api/broker_service.h"
+#include "server/api/gate.h"
+#include "server/api/group_service.h"
 #include "server/broker_peers.h"
-#include "server/broker_watch.h"
+#include "server/cluster/broker_watch.h"
+#include "server/cluster/cluster_view.h"
+#include "server/controller/controller.h"
+#include "server/controller/producer_ids.h"
+#include "server/controller/replica_reporter.h"
 #include "server/coordinator/topic_tables.h"
 #include "server/coordinator/transaction_links.h"
-#include "server/metadata/cluster_view.h"
-#include "server/metadata/controller.h"
-#include "server/metrics/broker_metrics.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/room_watch.h"
-#include "server/producer_ids.h"
-#include "server/replica_reporter.h"
-#include "server/service/broker_service.h"
-#include "server/service/gate.h"
-#include "server/service/group_service.h"
 #include "server/service/group_survey.h"
 #include "server/service/local_transaction_service.h"
 #include "storage/data_directory.h"
-#include "storage/state_store.h"
+#include "storage/state_store/state_store.h"
 
 namespace varve::server {
 
@@ -40,7 +40,7 @@ struct BrokerExecutors {
 };
 
 // How this broker comes into its cluster; found out before its directory is opened
-// (server/metadata/formation.h). Only the first start of a directory looks at the first two.
+// (server/controller/formation.h). Only the first start of a directory looks at the first two.
 struct ClusterEntry {
   bool founds = true;  // a new directory begins a cluster with this broker alone
   ReplicaEpoch metadata_epoch{1};

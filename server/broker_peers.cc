@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/error.h"
-#include "common/error_detail.h"
-#include "server/mark_note.h"
-#include "server/metadata/formation.h"
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "server/cluster/mark_note.h"
+#include "server/controller/formation.h"
 
 namespace varve::server {
 namespace {

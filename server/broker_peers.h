@@ -9,16 +9,16 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/executor.h"
+#include "common/env/clock.h"
+#include "common/env/executor.h"
 #include "raft/shell/peer_hub.h"
 #include "raft/transport.h"
+#include "server/api/peer_service.h"
+#include "server/cluster/cluster_view.h"
+#include "server/controller/controller.h"
 #include "server/coordinator/transaction_links.h"
-#include "server/metadata/cluster_view.h"
-#include "server/metadata/controller.h"
 #include "server/partition/partition_host.h"
 #include "server/service/offset_lookup.h"
-#include "server/service/peer_service.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {

@@ -9,13 +9,13 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/random.h"
-#include "storage/disk_watch.h"
+#include "common/env/random.h"
+#include "storage/disk/disk_watch.h"
+#include "storage/disk/space_class.h"
 #include "storage/journal.h"
+#include "storage/log/scrubber.h"
 #include "storage/partition_log.h"
 #include "storage/restored_image.h"
-#include "storage/scrubber.h"
-#include "storage/space_class.h"
 
 namespace varve::storage {
 

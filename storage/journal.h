@@ -10,10 +10,10 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
-#include "common/executor.h"
-#include "common/file_system.h"
-#include "common/metric_cells.h"
-#include "storage/disk_watch.h"
+#include "common/env/executor.h"
+#include "common/env/file_system.h"
+#include "common/env/metric_cells.h"
+#include "storage/disk/disk_watch.h"
 #include "storage/peer_marks.h"
 #include "storage/replica_state.h"
 

@@ -10,13 +10,13 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
-#include "common/derived_state.h"
-#include "common/entry.h"
-#include "common/executor.h"
-#include "common/log_state.h"
-#include "common/meta_entry.h"
-#include "common/metric_cells.h"
-#include "common/transaction_state.h"
+#include "common/env/executor.h"
+#include "common/env/metric_cells.h"
+#include "common/log/derived_state.h"
+#include "common/log/entry.h"
+#include "common/log/log_state.h"
+#include "common/log/meta_entry.h"
+#include "common/log/transaction_state.h"
 #include "storage/replica_state.h"
 
 namespace varve::storage {

@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "common/types.h"
+#include "common/base/types.h"
 
 namespace varve::storage {
 

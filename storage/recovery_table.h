@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "common/error.h"
+#include "common/base/error.h"
 
 namespace varve::storage {
 

@@ -13,10 +13,10 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "common/config.h"
-#include "common/entry.h"
-#include "common/log_state.h"
-#include "common/types.h"
+#include "common/base/types.h"
+#include "common/log/config.h"
+#include "common/log/entry.h"
+#include "common/log/log_state.h"
 #include "storage/peer_marks.h"
 
 namespace varve::storage {

@@ -2,7 +2,7 @@
 
 #include <array>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 
 namespace varve::storage {
 namespace {

@@ -15,20 +15,20 @@ add_library(varve_cli STATIC
   group_commands.cc
   group_output.cc
   move_commands.cc
-  perf_commands.cc
-  perf_commits.cc
-  perf_consume.cc
-  perf_fsync.cc
-  perf_load.cc
-  perf_produce.cc
-  perf_rebalance.cc
-  perf_rebalance_watch.cc
-  perf_report.cc
-  perf_progress.cc
-  perf_topic.cc
-  perf_transactions.cc
+  ../perf/perf_commands.cc
+  ../perf/perf_commits.cc
+  ../perf/perf_consume.cc
+  ../perf/perf_fsync.cc
+  ../perf/perf_load.cc
+  ../perf/perf_produce.cc
+  ../perf/perf_rebalance.cc
+  ../perf/perf_rebalance_watch.cc
+  ../perf/perf_report.cc
+  ../perf/perf_progress.cc
+  ../perf/perf_topic.cc
+  ../perf/perf_transactions.cc
   position.cc
-  process_cpu.cc
+  ../perf/process_cpu.cc
   produce_command.cc
   quantity.cc
   record_format.cc

@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 namespace varve::cli {
 namespace {

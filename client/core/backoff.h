@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <array>
 
-#include "common/clock.h"
-#include "common/random.h"
+#include "common/env/clock.h"
+#include "common/env/random.h"
 
 namespace varve::client {
 

@@ -9,7 +9,7 @@
 #include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/cluster.pb.h"
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 namespace varve {
 namespace client {

@@ -11,10 +11,10 @@
 
 #include "client/core/backoff.h"
 #include "client/core/broker_choice.h"
-#include "client/rpc/rpc.h"
-#include "common/clock.h"
-#include "common/executor.h"
-#include "common/random.h"
+#include "client/core/rpc.h"
+#include "common/env/clock.h"
+#include "common/env/executor.h"
+#include "common/env/random.h"
 #include "varve/client.h"
 #include "varve/status.h"
 

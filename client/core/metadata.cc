@@ -6,7 +6,7 @@
 #include "client/core/status_mapping.h"
 #include "client_wire/cluster.pb.h"
 #include "client_wire/topic.pb.h"
-#include "common/limits.h"
+#include "common/base/limits.h"
 
 namespace varve::client {
 

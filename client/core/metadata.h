@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
+#include "common/env/clock.h"
 #include "varve/status.h"
 
 namespace varve::client {

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "client/rpc/rpc.h"
-#include "common/error.h"
+#include "client/core/rpc.h"
+#include "common/base/error.h"
 #include "varve/status.h"
 
 namespace varve::client::wire {

@@ -13,7 +13,7 @@
 #include <thread>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 namespace varve::demo {
 namespace {

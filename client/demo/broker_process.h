@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "common/reserved_port.h"
+#include "common/env/reserved_port.h"
 
 namespace varve::demo {
 

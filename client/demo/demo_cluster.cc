@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 namespace varve::demo {
 namespace {

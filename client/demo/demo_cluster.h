@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "client/demo/broker_process.h"
-#include "common/reserved_port.h"
+#include "common/env/reserved_port.h"
 
 namespace varve::demo {
 

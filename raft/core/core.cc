@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "raft/core/defect.h"
 #include "raft/core/quorum.h"
 

@@ -16,10 +16,10 @@
 #include <set>
 #include <vector>
 
-#include "common/error.h"
-#include "common/limits.h"
-#include "common/log_state.h"
-#include "common/random.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/env/random.h"
+#include "common/log/log_state.h"
 #include "raft/core/effects.h"
 #include "raft/core/input.h"
 #include "raft/core/log_view.h"

@@ -7,8 +7,8 @@
 #include <variant>
 #include <vector>
 
-#include "common/error.h"
-#include "common/log_state.h"
+#include "common/base/error.h"
+#include "common/log/log_state.h"
 #include "raft/core/input.h"
 #include "raft/core/message.h"
 

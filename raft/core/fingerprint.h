@@ -9,8 +9,8 @@
 #include <type_traits>
 #include <vector>
 
-#include "common/log_state.h"
-#include "common/meta_entry.h"
+#include "common/log/log_state.h"
+#include "common/log/meta_entry.h"
 
 namespace varve::raft {
 

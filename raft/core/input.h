@@ -7,9 +7,9 @@
 #include <variant>
 #include <vector>
 
-#include "common/entry.h"
-#include "common/log_state.h"
-#include "common/types.h"
+#include "common/base/types.h"
+#include "common/log/entry.h"
+#include "common/log/log_state.h"
 #include "raft/core/message.h"
 
 namespace varve::raft {

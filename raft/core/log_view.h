@@ -10,8 +10,8 @@
 #include <optional>
 #include <vector>
 
-#include "common/log_state.h"
-#include "common/meta_entry.h"
+#include "common/log/log_state.h"
+#include "common/log/meta_entry.h"
 #include "raft/core/defect.h"
 #include "raft/core/message.h"
 #include "raft/core/queue.h"

@@ -10,10 +10,10 @@
 #include <variant>
 #include <vector>
 
-#include "common/entry.h"
-#include "common/log_state.h"
-#include "common/meta_entry.h"
-#include "common/types.h"
+#include "common/base/types.h"
+#include "common/log/entry.h"
+#include "common/log/log_state.h"
+#include "common/log/meta_entry.h"
 
 namespace varve::raft {
 

@@ -3,7 +3,7 @@
 #include <limits>
 #include <utility>
 
-#include "common/record_batch.h"
+#include "common/record/record_batch.h"
 #include "raft/core/core.h"
 #include "raft/core/defect.h"
 #include "raft/core/quorum.h"

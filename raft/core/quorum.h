@@ -5,8 +5,8 @@
 #define VARVE_RAFT_CORE_QUORUM_H_
 
 #include "absl/functional/function_ref.h"
-#include "common/config.h"
-#include "common/types.h"
+#include "common/base/types.h"
+#include "common/log/config.h"
 
 namespace varve::raft {
 

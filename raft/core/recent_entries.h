@@ -6,7 +6,7 @@
 
 #include <vector>
 
-#include "common/entry.h"
+#include "common/log/entry.h"
 #include "raft/core/queue.h"
 
 namespace varve::raft {

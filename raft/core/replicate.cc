@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "raft/core/core.h"
 #include "raft/core/defect.h"
 

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <string_view>
 
-#include "common/metric_cells.h"
+#include "common/env/metric_cells.h"
 
 namespace varve::raft {
 

@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-#include "common/clock.h"
+#include "common/env/clock.h"
 #include "raft/core/message.h"
 #include "raft/shell/packet.h"
 

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/clock.h"
+#include "common/env/clock.h"
 #include "raft/core/core.h"
 #include "raft/shell/group_metrics.h"
 

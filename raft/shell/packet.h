@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "raft/core/message.h"
 #include "raft/transport.h"
 

@@ -1,9 +1,9 @@
 // Bytes of packets: reading what may be hostile. The layout is in docs/peer_protocol.md, "Packets".
 #include <utility>
 
-#include "common/config.h"
-#include "common/crc32c.h"
-#include "common/error.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "common/log/config.h"
 #include "raft/shell/packet.h"
 #include "raft/shell/packet_layout.h"
 

@@ -1,8 +1,8 @@
 // Bytes of packets: writing. The layout is in docs/peer_protocol.md, "Packets".
 #include <type_traits>
 
-#include "common/config.h"
-#include "common/crc32c.h"
+#include "common/base/crc32c.h"
+#include "common/log/config.h"
 #include "raft/shell/packet.h"
 #include "raft/shell/packet_layout.h"
 

@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-#include "common/bytes.h"
+#include "common/base/bytes.h"
 #include "raft/shell/packet.h"
 
 namespace varve::raft::wire {

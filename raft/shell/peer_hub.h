@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
-#include "common/clock.h"
-#include "common/executor.h"
+#include "common/env/clock.h"
+#include "common/env/executor.h"
 #include "raft/shell/group_peers.h"
 #include "raft/shell/led_table.h"
 #include "raft/shell/peer_lanes.h"

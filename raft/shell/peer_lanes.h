@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/clock.h"
+#include "common/env/clock.h"
 #include "raft/shell/packet.h"
 #include "raft/transport.h"
 

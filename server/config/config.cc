@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/check.h"
-#include "common/error.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
 
 namespace varve::server {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <yaml-cpp/yaml.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/config/config.h"
 
 namespace varve::server {

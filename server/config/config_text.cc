@@ -1,7 +1,7 @@
 // What users see of the table: --print-config, --help, docs/configuration.md.
 #include <algorithm>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 #include "server/config/config.h"
 #include "server/config/units.h"
 

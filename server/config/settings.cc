@@ -6,8 +6,8 @@
 #include <numeric>
 #include <vector>
 
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "server/config/units.h"
 
 namespace varve::server {

@@ -4,7 +4,7 @@
 #include <limits>
 #include <span>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 
 namespace varve::server {
 namespace {

@@ -12,12 +12,12 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
-#include "server/coordinator/decision_log.h"
+#include "server/api/broker_metrics.h"
 #include "server/coordinator/topic_tables.h"
 #include "server/groups/group_core.h"
-#include "server/metrics/broker_metrics.h"
 #include "server/partition/coordinator.h"
 #include "server/partition/transaction_gate.h"
+#include "server/state_machine/decision_log.h"
 
 namespace varve::server {
 

@@ -5,8 +5,8 @@
 #include <memory>
 #include <mutex>
 
+#include "server/cluster/catalogue.h"
 #include "server/groups/group_core.h"
-#include "server/metadata/catalogue.h"
 
 namespace varve::server {
 

@@ -4,9 +4,9 @@
 #include <iterator>
 #include <limits>
 
-#include "common/error.h"
+#include "common/base/error.h"
+#include "server/api/defect.h"
 #include "server/coordinator/transaction_links.h"
-#include "server/defect.h"
 #include "server/partition/partition_census.h"
 
 namespace varve::server {

@@ -12,11 +12,11 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
-#include "server/coordinator/decision_log.h"
-#include "server/metadata/catalogue.h"
-#include "server/metrics/broker_metrics.h"
+#include "server/api/broker_metrics.h"
+#include "server/api/peer_service.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/coordinator.h"
-#include "server/service/peer_service.h"
+#include "server/state_machine/decision_log.h"
 #include "server/transactions/transaction_core.h"
 
 namespace varve::server {

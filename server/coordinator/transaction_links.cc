@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "common/error.h"
-#include "common/murmur2.h"
+#include "common/base/error.h"
+#include "common/base/murmur2.h"
 #include "server/coordinator/transaction_coordinator.h"
 
 namespace varve::server {

@@ -4,11 +4,11 @@
 
 #include <string>
 
-#include "server/metadata/catalogue.h"
-#include "server/metadata/cluster_view.h"
+#include "server/api/peer_service.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/cluster_view.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/transaction_gate.h"
-#include "server/service/peer_service.h"
 
 namespace varve::server {
 

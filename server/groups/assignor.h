@@ -6,8 +6,8 @@
 #include <set>
 #include <string>
 
-#include "common/types.h"
-#include "server/topic_partition.h"
+#include "common/base/topic_partition.h"
+#include "common/base/types.h"
 
 namespace varve::server {
 

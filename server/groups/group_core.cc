@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
 #include "server/groups/group_defect.h"
 #include "server/groups/group_limits.h"
 

@@ -18,7 +18,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "server/groups/group_state.h"
-#include "storage/state_store.h"
+#include "storage/state_store/state_store.h"
 
 namespace varve::server {
 

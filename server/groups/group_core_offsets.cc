@@ -1,8 +1,8 @@
 // GroupCore: committed offsets, groups as a whole, and what is written of them.
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_defect.h"
 #include "server/groups/group_limits.h"

@@ -1,9 +1,9 @@
-// Bounds of consumer groups, beside those of common/limits.h.
+// Bounds of consumer groups, beside those of common/base/limits.h.
 #ifndef VARVE_SERVER_GROUPS_GROUP_LIMITS_H_
 #define VARVE_SERVER_GROUPS_GROUP_LIMITS_H_
 
-#include "common/clock.h"
-#include "common/limits.h"
+#include "common/base/limits.h"
+#include "common/env/clock.h"
 
 namespace varve::server {
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/bytes.h"
-#include "common/error.h"
+#include "common/base/bytes.h"
+#include "common/base/error.h"
 #include "server/groups/group_limits.h"
 #include "varve/state/v1/group.pb.h"
 

@@ -11,9 +11,9 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "common/clock.h"
-#include "common/transaction_state.h"
-#include "common/types.h"
+#include "common/base/types.h"
+#include "common/env/clock.h"
+#include "common/log/transaction_state.h"
 #include "server/groups/assignor.h"
 
 namespace varve::server {

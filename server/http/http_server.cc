@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/http/bounded_stream.h"
 
 namespace varve::server {

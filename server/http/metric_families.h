@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/metric_cells.h"
+#include "common/env/metric_cells.h"
 
 namespace varve::server {
 

@@ -3,12 +3,12 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
+#include "common/base/error.h"
+#include "server/api/gate.h"
 #include "server/http/metric_families.h"
 #include "server/http/metrics_page_groups.h"
 #include "server/http/metrics_page_raft.h"
 #include "server/http/metrics_page_transactions.h"
-#include "server/service/gate.h"
 
 namespace varve::server {
 namespace {

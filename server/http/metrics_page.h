@@ -8,17 +8,17 @@
 #include <utility>
 #include <vector>
 
-#include "common/file_system.h"
+#include "common/env/file_system.h"
 #include "raft/shell/peer_hub.h"
+#include "server/api/broker_metrics.h"
 #include "server/http/process_stats.h"
-#include "server/metrics/broker_metrics.h"
 #include "server/partition/partition_census.h"
 #include "server/partition/partition_metrics.h"
 #include "server/service/group_survey.h"
-#include "storage/disk_watch.h"
+#include "storage/disk/disk_watch.h"
+#include "storage/disk/space_class.h"
 #include "storage/journal.h"
-#include "storage/scrubber.h"
-#include "storage/space_class.h"
+#include "storage/log/scrubber.h"
 
 namespace varve::server {
 

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 
 namespace varve::server {
 namespace {

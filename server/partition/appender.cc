@@ -2,11 +2,11 @@
 
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "common/meta_entry.h"
-#include "common/record_batch.h"
-#include "server/defect.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/log/meta_entry.h"
+#include "common/record/record_batch.h"
+#include "server/api/defect.h"
 
 namespace varve::server {
 namespace {

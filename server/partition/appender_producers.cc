@@ -2,11 +2,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "common/limits.h"
-#include "common/meta_entry.h"
-#include "server/defect.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/log/meta_entry.h"
+#include "server/api/defect.h"
 #include "server/partition/appender.h"
 
 namespace varve::server {

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "common/clock.h"
+#include "common/env/clock.h"
 
 namespace varve::server {
 

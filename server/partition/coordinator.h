@@ -7,8 +7,8 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
-#include "common/error.h"
-#include "common/transaction_state.h"
+#include "common/base/error.h"
+#include "common/log/transaction_state.h"
 
 namespace varve::server {
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/error.h"
-#include "common/limits.h"
-#include "server/defect.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "server/api/defect.h"
 
 namespace varve::server {
 namespace {

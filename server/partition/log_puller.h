@@ -6,12 +6,12 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
-#include "common/clock.h"
-#include "common/executor.h"
+#include "common/env/clock.h"
+#include "common/env/executor.h"
 #include "raft/shell/group_peers.h"
 #include "server/partition/recovery_pace.h"
+#include "storage/log/staged_log.h"
 #include "storage/partition_log.h"
-#include "storage/staged_log.h"
 
 namespace varve::server {
 

@@ -7,12 +7,12 @@
 #include <utility>
 #include <vector>
 
-#include "common/executor.h"
+#include "common/env/executor.h"
 #include "raft/log_store.h"
 #include "server/partition/recovery_pace.h"
 #include "storage/data_directory.h"
+#include "storage/log/staged_log.h"
 #include "storage/partition_log.h"
-#include "storage/staged_log.h"
 
 namespace varve::server {
 

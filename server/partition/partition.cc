@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "raft/core/quorum.h"
-#include "server/defect.h"
+#include "server/api/defect.h"
 
 namespace varve::server {
 

@@ -11,9 +11,11 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
-#include "common/executor.h"
-#include "raft/group.h"
-#include "server/metadata/cluster_view.h"
+#include "common/env/executor.h"
+#include "raft/shell/group.h"
+#include "server/api/messages.h"
+#include "server/api/status_messages.h"
+#include "server/cluster/cluster_view.h"
 #include "server/partition/appender.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/log_puller.h"
@@ -21,8 +23,6 @@
 #include "server/partition/partition_metrics.h"
 #include "server/partition/replica_reports.h"
 #include "server/partition/replica_watch.h"
-#include "server/service/messages.h"
-#include "server/service/status_messages.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {

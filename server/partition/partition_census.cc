@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/transaction_state.h"
+#include "common/log/transaction_state.h"
 
 namespace varve::server {
 namespace {

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "common/types.h"
+#include "common/base/types.h"
 #include "server/partition/partition.h"
 
 namespace varve::server {

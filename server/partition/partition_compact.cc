@@ -2,9 +2,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/limits.h"
-#include "server/defect.h"
+#include "common/base/check.h"
+#include "common/base/limits.h"
+#include "server/api/defect.h"
 #include "server/partition/partition.h"
 #include "server/partition/partition_census.h"
 

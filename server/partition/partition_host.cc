@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "common/wake_batch.h"
-#include "server/defect.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/env/wake_batch.h"
+#include "server/api/defect.h"
 
 namespace varve::server {
 

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
-#include "common/executor.h"
-#include "server/metadata/catalogue.h"
+#include "common/env/executor.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/coordinator.h"
 #include "server/partition/partition.h"

@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "raft/core/quorum.h"
 #include "server/partition/partition.h"
 

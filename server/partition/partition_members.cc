@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/error.h"
-#include "server/metadata/membership.h"
+#include "common/base/error.h"
+#include "server/cluster/membership.h"
 #include "server/partition/partition.h"
 
 namespace varve::server {

@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <memory>
 
-#include "common/metric_cells.h"
+#include "common/env/metric_cells.h"
 #include "raft/shell/group_metrics.h"
 
 namespace varve::server {

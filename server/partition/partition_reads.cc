@@ -2,11 +2,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "common/error_detail.h"
-#include "common/record_batch.h"
-#include "server/defect.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "common/record/record_batch.h"
+#include "server/api/defect.h"
 #include "server/partition/partition.h"
 
 namespace varve::server {

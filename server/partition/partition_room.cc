@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <optional>
 
-#include "common/error.h"
-#include "server/defect.h"
+#include "common/base/error.h"
+#include "server/api/defect.h"
 #include "server/partition/partition.h"
 
 namespace varve::server {

@@ -2,9 +2,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "server/defect.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "server/api/defect.h"
 #include "server/partition/partition.h"
 
 namespace varve::server {

@@ -9,9 +9,9 @@
 #include <variant>
 
 #include "absl/status/status.h"
-#include "common/derived_state.h"
-#include "common/producer_state.h"
-#include "common/types.h"
+#include "common/base/types.h"
+#include "common/log/derived_state.h"
+#include "common/log/producer_state.h"
 #include "raft/core/input.h"
 
 namespace varve::server {

@@ -6,8 +6,8 @@
 #include <cstdint>
 #include <vector>
 
-#include "common/clock.h"
-#include "common/entry.h"
+#include "common/env/clock.h"
+#include "common/log/entry.h"
 
 namespace varve::server {
 

@@ -2,7 +2,7 @@
 #ifndef VARVE_SERVER_PARTITION_REPLICA_REPORTS_H_
 #define VARVE_SERVER_PARTITION_REPLICA_REPORTS_H_
 
-#include "server/service/peer_service.h"
+#include "server/api/peer_service.h"
 
 namespace varve::server {
 

@@ -5,7 +5,7 @@
 #include <map>
 #include <optional>
 
-#include "common/clock.h"
+#include "common/env/clock.h"
 #include "raft/core/core.h"
 
 namespace varve::server {

@@ -4,8 +4,8 @@
 
 #include <memory>
 
-#include "common/clock.h"
-#include "common/executor.h"
+#include "common/env/clock.h"
+#include "common/env/executor.h"
 #include "server/partition/partition_host.h"
 #include "storage/data_directory.h"
 

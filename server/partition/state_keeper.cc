@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "common/limits.h"
-#include "common/meta_entry.h"
-#include "common/producer_state.h"
-#include "server/defect.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/log/meta_entry.h"
+#include "common/log/producer_state.h"
+#include "server/api/defect.h"
 
 namespace varve::server {
 namespace {

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "common/derived_state.h"
-#include "common/executor.h"
+#include "common/env/executor.h"
+#include "common/log/derived_state.h"
 #include "storage/partition_log.h"
 
 namespace varve::server {

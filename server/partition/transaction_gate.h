@@ -10,8 +10,8 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
-#include "common/executor.h"
-#include "common/types.h"
+#include "common/base/types.h"
+#include "common/env/executor.h"
 #include "server/transactions/transaction_permits.h"
 
 namespace varve::server {

@@ -8,7 +8,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/config/units.h"
 #include "server/http/metrics_page.h"
 #include "server/process/metrics_source.h"

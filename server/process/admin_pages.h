@@ -6,8 +6,8 @@
 #include <map>
 #include <string>
 
-#include "common/clock.h"
-#include "common/file_system.h"
+#include "common/env/clock.h"
+#include "common/env/file_system.h"
 #include "server/broker.h"
 #include "server/http/http_server.h"
 

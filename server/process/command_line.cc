@@ -2,9 +2,9 @@
 
 #include <utility>
 
-#include "common/error.h"
-#include "common/file_system.h"
-#include "server/version.h"
+#include "common/base/error.h"
+#include "common/env/file_system.h"
+#include "server/api/version.h"
 
 namespace varve::server {
 namespace {

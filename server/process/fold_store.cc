@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "common/error.h"
-#include "server/log/logging.h"
+#include "common/base/error.h"
+#include "server/process/logging.h"
 
 namespace varve::server {
 namespace {

@@ -6,8 +6,8 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "common/file_system.h"
-#include "storage/state_store.h"
+#include "common/env/file_system.h"
+#include "storage/state_store/state_store.h"
 
 namespace varve::server {
 

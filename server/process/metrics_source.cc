@@ -4,9 +4,9 @@
 #include <map>
 #include <utility>
 
-#include "server/log/logging.h"
+#include "server/api/version.h"
 #include "server/process/client_connections.h"
-#include "server/version.h"
+#include "server/process/logging.h"
 
 namespace varve::server {
 namespace {

@@ -8,11 +8,11 @@
 #include <thread>
 #include <utility>
 
-#include "common/error.h"
-#include "server/log/logging.h"
+#include "common/base/error.h"
+#include "server/api/version.h"
 #include "server/process/fold_store.h"
-#include "server/version.h"
-#include "storage/set_aside.h"
+#include "server/process/logging.h"
+#include "storage/directory/set_aside.h"
 
 namespace varve::server {
 namespace {

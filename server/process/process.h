@@ -11,16 +11,16 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/executor.h"
-#include "common/random.h"
+#include "common/env/executor.h"
+#include "common/env/random.h"
 #include "server/broker.h"
 #include "server/config/config.h"
+#include "server/controller/formation.h"
+#include "server/grpc/grpc_server.h"
 #include "server/http/http_server.h"
-#include "server/metadata/formation.h"
+#include "server/peer/peer_door.h"
 #include "server/process/admin_pages.h"
 #include "server/process/stall_log.h"
-#include "server/rpc/grpc_server.h"
-#include "server/rpc/peer_door.h"
 
 namespace varve::server {
 

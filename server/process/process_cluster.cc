@@ -2,12 +2,12 @@
 #include <future>
 #include <utility>
 
-#include "common/error.h"
-#include "server/log/logging.h"
-#include "server/metadata/damaged_directory.h"
+#include "common/base/error.h"
+#include "server/controller/damaged_directory.h"
+#include "server/peer/peer_client.h"
+#include "server/peer/peer_transport.h"
+#include "server/process/logging.h"
 #include "server/process/process.h"
-#include "server/rpc/peer_client.h"
-#include "server/rpc/peer_transport.h"
 
 namespace varve::server {
 namespace {

@@ -7,10 +7,10 @@
 #include <optional>
 #include <string_view>
 
-#include "common/clock.h"
+#include "common/env/clock.h"
 #include "raft/shell/peer_hub.h"
-#include "server/log/logging.h"
-#include "storage/disk_watch.h"
+#include "server/process/logging.h"
+#include "storage/disk/disk_watch.h"
 
 namespace varve::server {
 

@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "server/service/gate.h"
+#include "server/api/gate.h"
+#include "server/api/request_context.h"
 #include "server/service/pending_reply.h"
-#include "server/service/request_context.h"
 
 namespace varve::server {
 

@@ -2,11 +2,11 @@
 
 #include <string>
 
-#include "common/error.h"
-#include "common/limits.h"
-#include "common/murmur2.h"
-#include "common/record_batch_builder.h"
-#include "server/metadata/topic_settings.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/base/murmur2.h"
+#include "common/record/record_batch_builder.h"
+#include "server/cluster/topic_settings.h"
 
 namespace varve::server {
 namespace {

@@ -5,13 +5,13 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/clock.h"
-#include "common/entry.h"
-#include "common/record_batch.h"
-#include "server/metadata/catalogue.h"
-#include "server/metrics/broker_metrics.h"
+#include "common/env/clock.h"
+#include "common/log/entry.h"
+#include "common/record/record_batch.h"
+#include "server/api/broker_metrics.h"
+#include "server/api/messages.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/appender.h"
-#include "server/service/messages.h"
 
 namespace varve::server {
 

@@ -2,8 +2,8 @@
 #include <atomic>
 #include <utility>
 
-#include "common/error.h"
-#include "server/metadata/topic_settings.h"
+#include "common/base/error.h"
+#include "server/cluster/topic_settings.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {

@@ -7,8 +7,8 @@
 #include <string>
 #include <utility>
 
-#include "common/murmur2.h"
-#include "server/metadata/controller.h"
+#include "common/base/murmur2.h"
+#include "server/controller/controller.h"
 #include "server/partition/partition_host.h"
 #include "server/service/pending_reply.h"
 

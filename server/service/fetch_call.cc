@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"
 

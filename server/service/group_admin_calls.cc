@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <mutex>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/service/local_group_service.h"
 
 namespace varve::server {

@@ -1,7 +1,7 @@
 // LocalGroupService: members.
 #include <algorithm>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/service/local_group_service.h"
 
 namespace varve::server {

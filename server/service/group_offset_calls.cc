@@ -1,7 +1,7 @@
 // LocalGroupService: committed offsets.
 #include <algorithm>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/groups/group_limits.h"
 #include "server/service/local_group_service.h"
 

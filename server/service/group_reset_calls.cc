@@ -1,8 +1,8 @@
 // LocalGroupService: what needs a look into the partitions: lag, and offsets to begin anew from.
 #include <algorithm>
 
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "server/service/local_group_service.h"
 
 namespace varve::server {

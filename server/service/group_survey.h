@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "common/clock.h"
+#include "common/env/clock.h"
+#include "server/cluster/catalogue.h"
 #include "server/groups/assignor.h"
-#include "server/metadata/catalogue.h"
 #include "server/partition/partition_host.h"
 #include "server/service/offset_lookup.h"
 

@@ -2,7 +2,7 @@
 #include <mutex>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {

@@ -9,12 +9,12 @@
 #include <utility>
 #include <vector>
 
+#include "server/api/group_service.h"
+#include "server/controller/controller.h"
 #include "server/coordinator/group_coordinator.h"
-#include "server/metadata/controller.h"
 #include "server/partition/partition_host.h"
 #include "server/service/admission.h"
 #include "server/service/coordinator_route.h"
-#include "server/service/group_service.h"
 #include "server/service/offset_lookup.h"
 
 namespace varve::server {

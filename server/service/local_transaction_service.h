@@ -7,10 +7,10 @@
 #include <utility>
 #include <vector>
 
+#include "server/api/transaction_service.h"
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/service/admission.h"
 #include "server/service/coordinator_route.h"
-#include "server/service/transaction_service.h"
 
 namespace varve::server {
 

@@ -1,7 +1,7 @@
 // LocalService: where replicas are and which of them leads. Goals are the controller's.
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {

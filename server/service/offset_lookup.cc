@@ -6,9 +6,9 @@
 #include <mutex>
 #include <utility>
 
-#include "common/error.h"
-#include "common/limits.h"
-#include "common/record_batch.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/record/record_batch.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {

@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
-#include "server/metadata/cluster_view.h"
+#include "server/api/peer_service.h"
+#include "server/cluster/cluster_view.h"
 #include "server/partition/partition_host.h"
-#include "server/service/peer_service.h"
 
 namespace varve::server {
 

@@ -8,11 +8,11 @@
 #include <optional>
 #include <utility>
 
-#include "common/error.h"
-#include "common/executor.h"
-#include "server/metrics/broker_metrics.h"
-#include "server/service/broker_service.h"
-#include "server/service/gate.h"
+#include "common/base/error.h"
+#include "common/env/executor.h"
+#include "server/api/broker_metrics.h"
+#include "server/api/broker_service.h"
+#include "server/api/gate.h"
 
 namespace varve::server {
 

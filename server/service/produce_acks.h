@@ -5,9 +5,9 @@
 #include <cstdint>
 
 #include "absl/status/status.h"
-#include "common/error.h"
-#include "common/record_batch.h"
-#include "server/service/messages.h"
+#include "common/base/error.h"
+#include "common/record/record_batch.h"
+#include "server/api/messages.h"
 
 namespace varve::server {
 

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "server/service/produce_acks.h"
 
 namespace varve::server {

@@ -1,7 +1,7 @@
 // LocalService: who produces: names for producers, and what partitions remember of them.
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {

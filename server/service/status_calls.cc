@@ -5,9 +5,9 @@
 #include <mutex>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
+#include "server/api/version.h"
 #include "server/service/local_service.h"
-#include "server/version.h"
 
 namespace varve::server {
 namespace {

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
+#include "server/api/version.h"
 #include "server/service/local_service.h"
-#include "server/version.h"
 
 namespace varve::server {
 namespace {

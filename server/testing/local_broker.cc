@@ -3,8 +3,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/check.h"
-#include "common/error.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
 
 namespace varve::server {
 

@@ -11,8 +11,8 @@
 
 #include "absl/status/status.h"
 #include "server/config/config.h"
+#include "server/grpc/answer_faults.h"
 #include "server/process/process.h"
-#include "server/rpc/answer_faults.h"
 
 namespace varve::server {
 

@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/reserved_port.h"
+#include "common/env/reserved_port.h"
 #include "server/config/config.h"
-#include "server/rpc/answer_faults.h"
+#include "server/grpc/answer_faults.h"
 #include "server/testing/local_broker.h"
 
 namespace varve::server {

@@ -1,7 +1,7 @@
 // The public class, in the terms of the client library.
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/testing/local_cluster.h"
 #include "varve/testing.h"
 

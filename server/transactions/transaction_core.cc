@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/transactions/transaction_defect.h"
 
 namespace varve::server {

@@ -21,7 +21,7 @@
 #include "absl/status/statusor.h"
 #include "server/transactions/transaction_limits.h"
 #include "server/transactions/transactional_id.h"
-#include "storage/state_store.h"
+#include "storage/state_store/state_store.h"
 
 namespace varve::server {
 

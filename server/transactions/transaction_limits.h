@@ -1,9 +1,9 @@
-// Bounds of transactions, beside those of common/limits.h.
+// Bounds of transactions, beside those of common/base/limits.h.
 #ifndef VARVE_SERVER_TRANSACTIONS_TRANSACTION_LIMITS_H_
 #define VARVE_SERVER_TRANSACTIONS_TRANSACTION_LIMITS_H_
 
-#include "common/clock.h"
-#include "common/types.h"
+#include "common/base/types.h"
+#include "common/env/clock.h"
 
 namespace varve::server {
 

@@ -6,7 +6,7 @@
 #include <map>
 #include <utility>
 
-#include "common/transaction_state.h"
+#include "common/log/transaction_state.h"
 
 namespace varve::server {
 

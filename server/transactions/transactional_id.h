@@ -11,10 +11,10 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "common/clock.h"
-#include "common/transaction_state.h"
-#include "common/types.h"
-#include "server/topic_partition.h"
+#include "common/base/topic_partition.h"
+#include "common/base/types.h"
+#include "common/env/clock.h"
+#include "common/log/transaction_state.h"
 
 namespace varve::server {
 

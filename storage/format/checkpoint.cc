@@ -3,10 +3,10 @@
 #include <limits>
 #include <utility>
 
-#include "common/bytes.h"
-#include "common/crc32c.h"
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "storage/defect.h"
 #include "storage/format/replica_record.h"
 

@@ -2,10 +2,10 @@
 
 #include <cstring>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/crc32c.h"
-#include "common/error.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
 
 namespace varve::storage {
 namespace {

@@ -2,10 +2,10 @@
 
 #include <map>
 
-#include "common/check.h"
-#include "common/crc32c.h"
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "storage/defect.h"
 #include "storage/format/journal_frame.h"
 #include "storage/format/replica_record.h"

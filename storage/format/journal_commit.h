@@ -9,7 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "common/bytes.h"
+#include "common/base/bytes.h"
 #include "storage/replica_state.h"
 
 namespace varve::storage {

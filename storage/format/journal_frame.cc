@@ -3,9 +3,9 @@
 #include <limits>
 #include <utility>
 
-#include "common/check.h"
-#include "common/crc32c.h"
-#include "common/error.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
 #include "storage/defect.h"
 #include "storage/format/replica_record.h"
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/bytes.h"
+#include "common/base/bytes.h"
 #include "storage/replica_state.h"
 
 namespace varve::storage {

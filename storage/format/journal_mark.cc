@@ -1,7 +1,7 @@
 #include "storage/format/journal_mark.h"
 
-#include "common/bytes.h"
-#include "common/crc32c.h"
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
 
 namespace varve::storage {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/crc32c.h"
-#include "common/error.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
 #include "storage/defect.h"
 
 namespace varve::storage {

@@ -5,11 +5,11 @@
 #include <string>
 #include <vector>
 
-#include "common/check.h"
-#include "common/crc32c.h"
-#include "common/crc32c_variants.h"
-#include "common/entry.h"
-#include "common/record_batch_builder.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/base/crc32c_variants.h"
+#include "common/log/entry.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve {
 namespace {

@@ -12,8 +12,8 @@
 #include <filesystem>
 #include <vector>
 
-#include "common/check.h"
-#include "common/error.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
 #include "storage/journal.h"
 
 namespace varve::storage {

@@ -4,7 +4,7 @@
 
 #include <vector>
 
-#include "common/metric_cells.h"
+#include "common/env/metric_cells.h"
 #include "raft/shell/group_watch.h"
 
 namespace varve::raft {

@@ -9,9 +9,9 @@
 #include <filesystem>
 #include <functional>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "common/random.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/env/random.h"
 #include "storage/data_directory.h"
 
 namespace varve::storage {

@@ -8,9 +8,9 @@
 #include <mutex>
 #include <string>
 
-#include "common/executor.h"
-#include "server/rpc/peer_door.h"
-#include "server/rpc/peer_transport.h"
+#include "common/env/executor.h"
+#include "server/peer/peer_door.h"
+#include "server/peer/peer_transport.h"
 
 namespace varve::server {
 namespace {

@@ -6,7 +6,7 @@
 #include <memory>
 #include <vector>
 
-#include "common/record_batch.h"
+#include "common/record/record_batch.h"
 #include "raft/core/core.h"
 
 namespace varve::raft {

@@ -9,8 +9,8 @@ varve_test(varve_client_core_test
 
 # Members against the broker's own rules, so that both sides are held to one protocol.
 varve_test(consumer_member_test
-  SOURCES consumer_member_property_test.cc consumer_member_test.cc ${CMAKE_SOURCE_DIR}/client/core/commit_queue.cc
-    ${CMAKE_SOURCE_DIR}/client/core/consumer_member.cc ${CMAKE_SOURCE_DIR}/client/core/redelivery_draw.cc
+  SOURCES consumer_member_property_test.cc consumer_member_test.cc ${CMAKE_SOURCE_DIR}/client/consumer/commit_queue.cc
+    ${CMAKE_SOURCE_DIR}/client/consumer/consumer_member.cc ${CMAKE_SOURCE_DIR}/client/consumer/redelivery_draw.cc
     ${CMAKE_SOURCE_DIR}/client/core/status.cc
   DEPS varve_groups PLAIN)
 target_include_directories(consumer_member_test PRIVATE ${CMAKE_SOURCE_DIR}/client/include)

@@ -4,7 +4,7 @@
 #include <random>
 #include <thread>
 
-#include "client/cli/histogram.h"
+#include "client/perf/histogram.h"
 
 namespace varve::cli {
 namespace {

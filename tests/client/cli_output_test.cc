@@ -6,12 +6,12 @@
 
 #include "client/cli/cli_error.h"
 #include "client/cli/delivery_ledger.h"
-#include "client/cli/perf_progress.h"
-#include "client/cli/perf_report.h"
 #include "client/cli/record_format.h"
 #include "client/cli/table.h"
 #include "client/cli/topic_output.h"
-#include "common/error.h"
+#include "client/perf/perf_progress.h"
+#include "client/perf/perf_report.h"
+#include "common/base/error.h"
 
 namespace varve::cli {
 namespace {

@@ -2,12 +2,12 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "client/cli/perf_load.h"
 #include "client/cli/position.h"
-#include "client/cli/process_cpu.h"
 #include "client/cli/quantity.h"
 #include "client/cli/record_source.h"
 #include "client/cli/run_context.h"
+#include "client/perf/perf_load.h"
+#include "client/perf/process_cpu.h"
 
 namespace varve::cli {
 namespace {

@@ -4,8 +4,8 @@
 
 #include <nlohmann/json.hpp>
 
-#include "client/cli/perf_rebalance_watch.h"
-#include "client/cli/perf_report.h"
+#include "client/perf/perf_rebalance_watch.h"
+#include "client/perf/perf_report.h"
 
 namespace varve::cli {
 namespace {

@@ -7,7 +7,7 @@
 #include "client/cli/cluster_output.h"
 #include "client/cli/doctor_output.h"
 #include "client/cli/topic_output.h"
-#include "common/condition.h"
+#include "common/base/condition.h"
 
 namespace varve::cli {
 namespace {

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "client/core/consumer_member.h"
-#include "common/random.h"
+#include "client/consumer/consumer_member.h"
+#include "common/env/random.h"
 #include "tests/server/group_host.h"
 
 namespace varve::client {

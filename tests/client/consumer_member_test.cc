@@ -1,10 +1,10 @@
 // What a member knows of itself, event by event.
-#include "client/core/consumer_member.h"
+#include "client/consumer/consumer_member.h"
 
 #include <gtest/gtest.h>
 
-#include "client/core/redelivery_draw.h"
-#include "common/limits.h"
+#include "client/consumer/redelivery_draw.h"
+#include "common/base/limits.h"
 
 namespace varve::client {
 namespace {

@@ -7,7 +7,7 @@
 #include <memory>
 #include <string>
 
-#include "client/rpc/rpc.h"
+#include "client/core/rpc.h"
 #include "client_wire/topic.pb.h"
 
 namespace varve::client {

@@ -1,4 +1,4 @@
-#include "client/core/memory_budget.h"
+#include "client/producer/memory_budget.h"
 
 #include <gtest/gtest.h>
 

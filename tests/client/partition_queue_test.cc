@@ -1,10 +1,10 @@
-#include "client/core/partition_queue.h"
+#include "client/producer/partition_queue.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 
-#include "common/record_batch.h"
+#include "common/record/record_batch.h"
 
 namespace varve::client {
 namespace {

@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "client/core/partition_window.h"
 #include "client/core/status_mapping.h"
-#include "common/random.h"
+#include "client/producer/partition_window.h"
+#include "common/env/random.h"
 #include "tests/client/support/producer_table.h"
 
 namespace varve::client {

@@ -1,4 +1,4 @@
-#include "client/core/partition_window.h"
+#include "client/producer/partition_window.h"
 
 #include <gtest/gtest.h>
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "common/random.h"
+#include "common/env/random.h"
 #include "tests/client/support/delivery_log.h"
 #include "tests/client/support/fake_broker.h"
 #include "varve/varve.h"

@@ -1,11 +1,11 @@
-#include "client/core/producer_topic.h"
+#include "client/producer/producer_topic.h"
 
 #include <gtest/gtest.h>
 
 #include <map>
 #include <string>
 
-#include "common/murmur2.h"
+#include "common/base/murmur2.h"
 
 namespace varve::client {
 namespace {

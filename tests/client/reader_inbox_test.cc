@@ -1,4 +1,4 @@
-#include "client/core/reader_inbox.h"
+#include "client/consumer/reader_inbox.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/record_batch_builder.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve::client {
 namespace {

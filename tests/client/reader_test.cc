@@ -7,7 +7,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/record_batch_builder.h"
+#include "common/record/record_batch_builder.h"
 #include "tests/client/support/fake_broker.h"
 #include "varve/varve.h"
 

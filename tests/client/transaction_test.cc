@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "tests/client/support/delivery_log.h"
 #include "tests/client/support/fake_broker.h"
 #include "varve/varve.h"

@@ -1,12 +1,12 @@
 // What every Clock promises; the simulated one's virtual time is in sim_scheduler_test.cc.
-#include "common/clock.h"
+#include "common/env/clock.h"
 
 #include <gtest/gtest.h>
 
 #include <chrono>
 #include <memory>
 
-#include "common/sim/sim_scheduler.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve {
 namespace {

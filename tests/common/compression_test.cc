@@ -1,4 +1,4 @@
-#include "common/compression.h"
+#include "common/record/compression.h"
 
 #include <gtest/gtest.h>
 #include <lz4frame.h>
@@ -6,8 +6,8 @@
 
 #include <random>
 
-#include "common/bytes.h"
-#include "common/error.h"
+#include "common/base/bytes.h"
+#include "common/base/error.h"
 #include "tests/common/sample_batches.h"
 
 namespace varve {

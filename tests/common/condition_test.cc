@@ -1,5 +1,5 @@
 // The closed list of conditions, and its documentation.
-#include "common/condition.h"
+#include "common/base/condition.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <set>
 #include <sstream>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 
 namespace varve {
 namespace {

@@ -1,11 +1,11 @@
-#include "common/config.h"
+#include "common/log/config.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "common/bytes.h"
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/bytes.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 
 namespace varve {
 namespace {

@@ -1,10 +1,10 @@
-#include "common/crc32c.h"
+#include "common/base/crc32c.h"
 
 #include <gtest/gtest.h>
 
 #include <random>
 
-#include "common/crc32c_variants.h"
+#include "common/base/crc32c_variants.h"
 
 namespace varve {
 namespace {

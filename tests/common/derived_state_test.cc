@@ -1,15 +1,15 @@
-#include "common/derived_state.h"
+#include "common/log/derived_state.h"
 
 #include <gtest/gtest.h>
 
 #include <memory>
 #include <utility>
 
-#include "common/bytes.h"
-#include "common/crc32c.h"
-#include "common/error.h"
-#include "common/meta_entry.h"
-#include "common/xoshiro.h"
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "common/env/xoshiro.h"
+#include "common/log/meta_entry.h"
 
 namespace varve {
 namespace {

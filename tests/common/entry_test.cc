@@ -1,14 +1,14 @@
-#include "common/entry.h"
+#include "common/log/entry.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "common/config.h"
-#include "common/crc32c.h"
-#include "common/error.h"
-#include "common/limits.h"
-#include "common/meta_entry.h"
-#include "common/record_batch.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/log/config.h"
+#include "common/log/meta_entry.h"
+#include "common/record/record_batch.h"
 #include "tests/common/sample_batches.h"
 
 namespace varve {

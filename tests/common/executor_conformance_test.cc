@@ -12,9 +12,9 @@
 #include <thread>
 #include <vector>
 
-#include "common/executor.h"
-#include "common/sim/sim_scheduler.h"
-#include "common/wake_batch.h"
+#include "common/env/executor.h"
+#include "common/env/wake_batch.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve {
 namespace {

@@ -1,5 +1,5 @@
 // Each fault does what it says, where its rule says, and nothing else.
-#include "common/sim/faulty_file_system.h"
+#include "tests/support/sim/faulty_file_system.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -15,9 +15,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
-#include "common/sim/sim_scheduler.h"
+#include "common/base/error.h"
 #include "tests/common/file_system_hosts.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve {
 namespace {

@@ -10,9 +10,9 @@
 #include <thread>
 #include <vector>
 
-#include "common/error.h"
-#include "common/file_error.h"
-#include "common/file_system.h"
+#include "common/base/error.h"
+#include "common/env/file_error.h"
+#include "common/env/file_system.h"
 #include "tests/common/file_system_hosts.h"
 
 namespace varve {

@@ -9,10 +9,10 @@
 #include <memory>
 #include <string>
 
-#include "common/file_system.h"
-#include "common/sim/faulty_file_system.h"
-#include "common/sim/sim_file_system.h"
-#include "storage/overlay_file_system.h"
+#include "common/env/file_system.h"
+#include "storage/tools/overlay_file_system.h"
+#include "tests/support/sim/faulty_file_system.h"
+#include "tests/support/sim/sim_file_system.h"
 
 namespace varve {
 

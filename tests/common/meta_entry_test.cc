@@ -1,9 +1,9 @@
-#include "common/meta_entry.h"
+#include "common/log/meta_entry.h"
 
 #include <gtest/gtest.h>
 
-#include "common/bytes.h"
-#include "common/error.h"
+#include "common/base/bytes.h"
+#include "common/base/error.h"
 
 namespace varve {
 namespace {

@@ -1,4 +1,4 @@
-#include "common/murmur2.h"
+#include "common/base/murmur2.h"
 
 #include <gtest/gtest.h>
 

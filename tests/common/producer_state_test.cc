@@ -1,13 +1,13 @@
 // What a log says of its producers, entry by entry (docs/idempotence.md).
-#include "common/producer_state.h"
+#include "common/log/producer_state.h"
 
 #include <gtest/gtest.h>
 
 #include <limits>
 
-#include "common/error.h"
-#include "common/meta_entry.h"
-#include "common/record_batch_builder.h"
+#include "common/base/error.h"
+#include "common/log/meta_entry.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve {
 namespace {

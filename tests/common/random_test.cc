@@ -1,4 +1,4 @@
-#include "common/random.h"
+#include "common/env/random.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "common/xoshiro.h"
+#include "common/env/xoshiro.h"
 
 namespace varve {
 namespace {

@@ -2,8 +2,8 @@
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 
-#include "common/record_batch.h"
-#include "common/varint.h"
+#include "common/base/varint.h"
+#include "common/record/record_batch.h"
 #include "tests/common/sample_batches.h"
 
 namespace varve {

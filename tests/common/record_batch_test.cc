@@ -1,12 +1,12 @@
-#include "common/record_batch.h"
+#include "common/record/record_batch.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "common/bytes.h"
-#include "common/error.h"
-#include "common/record_batch_builder.h"
-#include "common/record_batch_layout.h"
+#include "common/base/bytes.h"
+#include "common/base/error.h"
+#include "common/record/record_batch_builder.h"
+#include "common/record/record_batch_layout.h"
 #include "tests/common/sample_batches.h"
 
 namespace varve {

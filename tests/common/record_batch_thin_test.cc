@@ -1,10 +1,10 @@
-#include "common/record_batch_thin.h"
+#include "common/record/record_batch_thin.h"
 
 #include <gtest/gtest.h>
 
-#include "common/bytes.h"
-#include "common/error.h"
-#include "common/record_batch_layout.h"
+#include "common/base/bytes.h"
+#include "common/base/error.h"
+#include "common/record/record_batch_layout.h"
 #include "tests/common/sample_batches.h"
 
 namespace varve {

@@ -5,11 +5,11 @@
 #include <random>
 
 #include "absl/strings/escaping.h"
-#include "common/bytes.h"
-#include "common/crc32c.h"
-#include "common/record_batch_layout.h"
-#include "common/strings.h"
-#include "common/varint.h"
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
+#include "common/base/strings.h"
+#include "common/base/varint.h"
+#include "common/record/record_batch_layout.h"
 
 namespace varve::testing {
 

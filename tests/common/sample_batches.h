@@ -7,9 +7,9 @@
 #include <string_view>
 #include <vector>
 
-#include "common/compression.h"
-#include "common/record_batch.h"
-#include "common/record_batch_builder.h"
+#include "common/record/compression.h"
+#include "common/record/record_batch.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve::testing {
 

@@ -8,9 +8,9 @@
 #include <set>
 #include <string>
 
-#include "common/error.h"
-#include "common/random.h"
-#include "common/sim/sim_file_system.h"
+#include "common/base/error.h"
+#include "common/env/random.h"
+#include "tests/support/sim/sim_file_system.h"
 
 namespace varve {
 namespace {

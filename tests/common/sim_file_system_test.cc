@@ -1,5 +1,5 @@
 // Faults, damage and the observation of the simulated disk; crashes are in sim_crash_test.cc.
-#include "common/sim/sim_file_system.h"
+#include "tests/support/sim/sim_file_system.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -9,10 +9,10 @@
 #include <string>
 #include <vector>
 
-#include "common/crc32c.h"
-#include "common/error.h"
-#include "common/sim/sim_content.h"
-#include "common/sim/sim_scheduler.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "tests/support/sim/sim_content.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve {
 namespace {

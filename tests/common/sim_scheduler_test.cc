@@ -1,4 +1,4 @@
-#include "common/sim/sim_scheduler.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

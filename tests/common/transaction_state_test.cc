@@ -1,13 +1,13 @@
 // What a log says of transactions, entry by entry (docs/transactions.md, "What the log says").
-#include "common/transaction_state.h"
+#include "common/log/transaction_state.h"
 
 #include <gtest/gtest.h>
 
-#include "common/aborted_ranges.h"
-#include "common/error.h"
-#include "common/meta_entry.h"
-#include "common/producer_state.h"
-#include "common/record_batch_builder.h"
+#include "common/base/error.h"
+#include "common/log/aborted_ranges.h"
+#include "common/log/meta_entry.h"
+#include "common/log/producer_state.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve {
 namespace {

@@ -1,4 +1,4 @@
-#include "common/types.h"
+#include "common/base/types.h"
 
 #include <gtest/gtest.h>
 
@@ -10,7 +10,7 @@
 #include <unordered_set>
 
 #include "absl/container/flat_hash_set.h"
-#include "common/strings.h"
+#include "common/base/strings.h"
 
 namespace varve {
 namespace {

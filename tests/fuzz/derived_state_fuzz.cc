@@ -5,11 +5,11 @@
 #include <string>
 #include <string_view>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/crc32c.h"
-#include "common/derived_state.h"
-#include "common/error.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "common/log/derived_state.h"
 
 namespace varve {
 namespace {

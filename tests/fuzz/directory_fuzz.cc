@@ -9,15 +9,15 @@
 #include <string>
 #include <string_view>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/crc32c.h"
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "storage/format/file_header.h"
+#include "storage/format/index_row.h"
 #include "storage/format/journal_mark.h"
 #include "storage/format/replica_record.h"
-#include "storage/index_row.h"
 #include "tests/storage/log_script.h"
 
 namespace varve::storage {

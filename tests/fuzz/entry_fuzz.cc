@@ -4,12 +4,12 @@
 #include <string>
 #include <string_view>
 
-#include "common/check.h"
-#include "common/config.h"
-#include "common/entry.h"
-#include "common/error.h"
-#include "common/meta_entry.h"
-#include "common/record_batch.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/log/config.h"
+#include "common/log/entry.h"
+#include "common/log/meta_entry.h"
+#include "common/record/record_batch.h"
 
 namespace varve {
 namespace {

@@ -3,9 +3,9 @@
 #include <cstdint>
 #include <string_view>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/error.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
 #include "server/groups/group_core.h"
 
 namespace varve::server {

@@ -2,9 +2,9 @@
 // message.
 #include <cstdint>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "server/rpc/convert_groups.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "server/grpc/convert_groups.h"
 
 namespace {
 

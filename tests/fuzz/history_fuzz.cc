@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "common/check.h"
-#include "common/strings.h"
+#include "common/base/check.h"
+#include "common/base/strings.h"
 #include "tests/history/checker.h"
 #include "tests/history/history_reader.h"
 

@@ -4,12 +4,10 @@
 #include <string>
 #include <string_view>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/crc32c.h"
-#include "common/error.h"
-#include "common/sim/sim_file_system.h"
-#include "common/sim/sim_scheduler.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/file_header.h"
 #include "storage/format/journal_commit.h"
@@ -17,6 +15,8 @@
 #include "storage/format/journal_mark.h"
 #include "storage/format/replica_record.h"
 #include "storage/journal.h"
+#include "tests/support/sim/sim_file_system.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::storage {
 namespace {

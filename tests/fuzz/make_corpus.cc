@@ -9,20 +9,20 @@
 #include <string_view>
 #include <utility>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/config.h"
-#include "common/derived_state.h"
-#include "common/entry.h"
-#include "common/meta_entry.h"
-#include "common/record_batch_builder.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/log/config.h"
+#include "common/log/derived_state.h"
+#include "common/log/entry.h"
+#include "common/log/meta_entry.h"
+#include "common/record/record_batch_builder.h"
 #include "raft/shell/packet.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/file_header.h"
+#include "storage/format/index_row.h"
 #include "storage/format/journal_frame.h"
 #include "storage/format/journal_mark.h"
 #include "storage/format/replica_record.h"
-#include "storage/index_row.h"
 
 namespace varve {
 namespace {

@@ -2,9 +2,9 @@
 #include <cstdint>
 #include <string_view>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "server/mark_note.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "server/cluster/mark_note.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace varve;

@@ -4,9 +4,9 @@
 #include <string>
 #include <string_view>
 
-#include "common/check.h"
-#include "common/crc32c.h"
-#include "common/error.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
 #include "raft/shell/packet.h"
 #include "raft/shell/packet_layout.h"
 

@@ -3,11 +3,11 @@
 #include <string>
 #include <string_view>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/crc32c.h"
-#include "common/record_batch.h"
-#include "common/record_batch_layout.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/record/record_batch.h"
+#include "common/record/record_batch_layout.h"
 
 namespace varve {
 namespace {

@@ -7,16 +7,16 @@
 #include <string_view>
 #include <vector>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/crc32c.h"
-#include "common/error.h"
-#include "common/meta_entry.h"
-#include "common/record_batch_builder.h"
-#include "common/sim/sim_file_system.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "common/log/meta_entry.h"
+#include "common/record/record_batch_builder.h"
 #include "storage/format/file_header.h"
-#include "storage/segment.h"
-#include "storage/segment_names.h"
+#include "storage/format/segment_names.h"
+#include "storage/segment/segment.h"
+#include "tests/support/sim/sim_file_system.h"
 
 namespace varve::storage {
 namespace {

@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "common/check.h"
-#include "common/transaction_state.h"
+#include "common/base/check.h"
+#include "common/log/transaction_state.h"
 #include "server/transactions/transaction_core.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

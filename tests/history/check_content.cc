@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <tuple>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 #include "tests/history/key_log.h"
 
 namespace varve::history {

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 #include "tests/history/key_log.h"
 
 namespace varve::history {

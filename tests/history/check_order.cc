@@ -4,7 +4,7 @@
 #include <optional>
 #include <tuple>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 #include "tests/history/key_log.h"
 
 namespace varve::history {

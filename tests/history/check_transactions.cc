@@ -3,7 +3,7 @@
 #include <map>
 #include <utility>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 #include "tests/history/key_log.h"
 
 namespace varve::history {

@@ -1,6 +1,6 @@
 #include "tests/history/history.h"
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 
 namespace varve::history {
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 #include "tests/history/checker.h"
 #include "tests/history/history_reader.h"
 #include "tests/history/verdict_report.h"

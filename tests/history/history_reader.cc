@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "absl/status/status.h"
-#include "common/strings.h"
+#include "common/base/strings.h"
 #include "tests/history/json_line.h"
 
 namespace varve::history {

@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/random.h"
-#include "common/strings.h"
+#include "common/base/strings.h"
+#include "common/env/random.h"
 #include "tests/history/checker.h"
 #include "tests/history/history_script.h"
 

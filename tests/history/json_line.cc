@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 
 namespace varve::history {
 namespace {

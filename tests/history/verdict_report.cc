@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 #include <ostream>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 
 namespace varve::history {
 namespace {

@@ -8,8 +8,8 @@
 #include <fstream>
 #include <sstream>
 
-#include "common/bytes.h"
-#include "common/crc32c.h"
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
 #include "tests/integration/support/raw_client.h"
 #include "tests/integration/support/run_program.h"
 #include "tests/integration/support/test_broker.h"

@@ -6,10 +6,10 @@
 #include <atomic>
 #include <thread>
 
-#include "common/bytes.h"
-#include "common/crc32c.h"
-#include "common/record_batch_builder.h"
-#include "common/record_batch_layout.h"
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
+#include "common/record/record_batch_builder.h"
+#include "common/record/record_batch_layout.h"
 #include "tests/integration/support/raw_client.h"
 #include "tests/integration/support/test_broker.h"
 #include "tests/integration/support/wait_until.h"

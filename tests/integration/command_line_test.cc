@@ -13,7 +13,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/reserved_port.h"
+#include "common/env/reserved_port.h"
 #include "tests/integration/support/run_program.h"
 #include "tests/integration/support/test_broker.h"
 #include "tests/integration/support/wait_until.h"

@@ -4,7 +4,7 @@
 #include <iostream>
 #include <sstream>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 namespace varve {
 namespace {
@@ -12,7 +12,7 @@ namespace {
 constexpr std::string_view kHead =
     R"(# Errors
 
-Generated from `common/error_table.inc` by `error_docs`; do not edit.
+Generated from `common/base/error_table.inc` by `error_docs`; do not edit.
 
 Every failure carries a **reason** of this table: in gRPC as `google.rpc.ErrorInfo` (`reason`, domain `varve`)
 in the details of the status, in the client library as `Status::reason()`, in the broker's metrics as the label

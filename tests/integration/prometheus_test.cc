@@ -11,7 +11,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "common/reserved_port.h"
+#include "common/env/reserved_port.h"
 #include "tests/integration/support/http_get.h"
 #include "tests/integration/support/numbered_records.h"
 #include "tests/integration/support/run_program.h"

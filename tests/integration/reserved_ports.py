@@ -1,4 +1,4 @@
-"""Ports of 127.0.0.1 for the servers that a test starts, as common/reserved_port.h has them for C++."""
+"""Ports of 127.0.0.1 for the servers that a test starts, as common/env/reserved_port.h has them for C++."""
 import socket
 
 _HELD = []

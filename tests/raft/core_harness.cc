@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "common/record_batch_builder.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve::raft {
 

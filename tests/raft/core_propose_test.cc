@@ -1,7 +1,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "common/record_batch.h"
+#include "common/record/record_batch.h"
 #include "tests/raft/core_harness.h"
 
 namespace varve::raft {

@@ -5,7 +5,7 @@
 #include <cstdio>
 #include <cstdlib>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "tests/sim/raft/defect_names.h"
 
 namespace varve::raft {

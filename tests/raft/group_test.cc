@@ -1,4 +1,4 @@
-#include "raft/group.h"
+#include "raft/shell/group.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,7 +7,7 @@
 #include <map>
 #include <memory>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/raft/core_harness.h"
 #include "tests/raft/memory_log_store.h"
 

@@ -6,9 +6,9 @@
 #include <optional>
 #include <vector>
 
-#include "common/sim/sim_scheduler.h"
 #include "raft/core/core.h"
 #include "raft/log_store.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::raft {
 

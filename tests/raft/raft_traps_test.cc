@@ -21,7 +21,7 @@
 #include <string>
 #include <vector>
 
-#include "common/check.h"
+#include "common/base/check.h"
 #include "tests/raft/script/script.h"
 #include "tests/sim/raft/defect_names.h"
 

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "common/random.h"
+#include "common/env/random.h"
 
 namespace varve::server {
 namespace {

@@ -1,7 +1,7 @@
 // Brokers that were away and do not know the addresses of those who lead now.
 #include <gtest/gtest.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/server/sim_cluster.h"
 
 namespace varve::server {

@@ -1,10 +1,10 @@
 // BrokerWatch: each condition of a broker as a whole, with cause and age.
-#include "server/broker_watch.h"
+#include "server/cluster/broker_watch.h"
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "common/sim/sim_scheduler.h"
+#include "common/base/error.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server {
 namespace {

@@ -3,9 +3,9 @@
 
 #include <algorithm>
 
-#include "common/error.h"
-#include "common/error_detail.h"
-#include "storage/segment_names.h"
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "storage/format/segment_names.h"
 #include "tests/server/sim_cluster.h"
 
 namespace varve::server {

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <map>
 
-#include "common/error.h"
-#include "common/error_detail.h"
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "tests/server/sim_cluster.h"
 
 namespace varve::server {

@@ -4,9 +4,9 @@
 #include <algorithm>
 #include <map>
 
-#include "common/error.h"
-#include "server/metadata/topic_settings.h"
-#include "storage/segment_names.h"
+#include "common/base/error.h"
+#include "server/cluster/topic_settings.h"
+#include "storage/format/segment_names.h"
 #include "tests/server/sim_cluster.h"
 
 namespace varve::server {

@@ -3,8 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "storage/segment_names.h"
+#include "common/base/error.h"
+#include "storage/format/segment_names.h"
 #include "tests/server/sim_broker.h"
 #include "tests/server/sim_cluster.h"
 

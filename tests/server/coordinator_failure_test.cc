@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "storage/segment_names.h"
+#include "storage/format/segment_names.h"
 #include "tests/server/group_cluster.h"
 
 namespace varve::server {

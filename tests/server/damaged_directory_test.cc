@@ -1,14 +1,14 @@
 // A broker whose data directory cannot be opened: replaced by itself where the others hold
 // everything in it, and left alone where they may not.
-#include "server/metadata/damaged_directory.h"
+#include "server/controller/damaged_directory.h"
 
 #include <gtest/gtest.h>
 
 #include <functional>
 #include <optional>
 
-#include "common/error.h"
-#include "storage/segment_names.h"
+#include "common/base/error.h"
+#include "storage/format/segment_names.h"
 #include "tests/server/sim_cluster.h"
 
 namespace varve::server {

@@ -1,11 +1,11 @@
 // How a new directory comes into a cluster: lists of seeds, and who founds, joins or waits.
-#include "server/metadata/formation.h"
+#include "server/controller/formation.h"
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "common/error_detail.h"
-#include "common/sim/sim_scheduler.h"
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server {
 namespace {

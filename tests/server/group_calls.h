@@ -12,9 +12,9 @@
 #include <string>
 #include <utility>
 
-#include "common/error.h"
-#include "common/sim/sim_scheduler.h"
-#include "server/service/group_service.h"
+#include "common/base/error.h"
+#include "server/api/group_service.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server {
 

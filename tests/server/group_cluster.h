@@ -7,8 +7,8 @@
 #include <optional>
 #include <string>
 
-#include "common/error.h"
-#include "common/murmur2.h"
+#include "common/base/error.h"
+#include "common/base/murmur2.h"
 #include "tests/server/group_calls.h"
 #include "tests/server/sim_cluster.h"
 

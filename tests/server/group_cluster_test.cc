@@ -1,8 +1,8 @@
 // Groups on three brokers: coordinators that die, are cut off, or come to lead.
 #include <gtest/gtest.h>
 
-#include "common/error_detail.h"
-#include "common/strings.h"
+#include "common/base/error_detail.h"
+#include "common/base/strings.h"
 #include "tests/server/group_cluster.h"
 
 namespace varve::server {

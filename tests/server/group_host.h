@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
 

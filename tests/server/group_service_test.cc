@@ -1,8 +1,8 @@
 // Groups through the in-process service of one broker, and across its restarts.
 #include <gtest/gtest.h>
 
-#include "common/murmur2.h"
-#include "common/strings.h"
+#include "common/base/murmur2.h"
+#include "common/base/strings.h"
 #include "tests/server/group_calls.h"
 #include "tests/server/sim_broker.h"
 

@@ -4,9 +4,9 @@
 
 #include <cstdlib>
 
-#include "common/random.h"
-#include "common/strings.h"
-#include "server/service/group_service.h"
+#include "common/base/strings.h"
+#include "common/env/random.h"
+#include "server/api/group_service.h"
 #include "tests/server/sim_cluster.h"
 
 namespace varve::server {

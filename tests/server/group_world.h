@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/random.h"
+#include "common/env/random.h"
 #include "tests/server/group_host.h"
 
 namespace varve::server {

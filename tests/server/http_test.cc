@@ -8,7 +8,7 @@
 
 #include <atomic>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 namespace varve::server {
 namespace {

@@ -1,8 +1,8 @@
 // Idempotent producers against whole brokers: docs/idempotence.md from the client's side.
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "storage/segment_names.h"
+#include "common/base/error.h"
+#include "storage/format/segment_names.h"
 #include "tests/server/sim_broker.h"
 #include "tests/server/sim_cluster.h"
 

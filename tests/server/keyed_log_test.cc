@@ -1,15 +1,15 @@
 // A keyed log whose fold cannot go on, or whose log gives way to another copy of it.
-#include "server/partition/keyed_log.h"
+#include "server/state_machine/keyed_log.h"
 
 #include <gtest/gtest.h>
 
 #include <map>
 
-#include "common/error.h"
-#include "server/coordinator/decision_log.h"
+#include "common/base/error.h"
 #include "server/partition/partition_census.h"
-#include "server/partition/stored_fold.h"
-#include "storage/staged_log.h"
+#include "server/state_machine/decision_log.h"
+#include "server/state_machine/stored_fold.h"
+#include "storage/log/staged_log.h"
 #include "tests/storage/directory_host.h"
 
 namespace varve::server {

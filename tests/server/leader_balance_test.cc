@@ -1,4 +1,4 @@
-#include "server/metadata/leader_balance.h"
+#include "server/controller/leader_balance.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/random.h"
-#include "common/sim/sim_scheduler.h"
+#include "common/env/random.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server {
 namespace {

@@ -6,9 +6,9 @@
 #include <string>
 #include <utility>
 
-#include "common/error.h"
-#include "common/error_detail.h"
-#include "storage/accept_loss.h"
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "storage/tools/accept_loss.h"
 #include "tests/server/sim_cluster.h"
 
 namespace varve::server {

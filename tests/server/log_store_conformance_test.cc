@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/meta_entry.h"
-#include "common/strings.h"
+#include "common/base/strings.h"
+#include "common/log/meta_entry.h"
 #include "tests/server/log_store_hosts.h"
 
 namespace varve::server {

@@ -6,11 +6,11 @@
 
 #include <memory>
 
-#include "common/error.h"
-#include "common/sim/faulty_file_system.h"
+#include "common/base/error.h"
 #include "server/partition/log_store_adapter.h"
 #include "tests/raft/memory_log_store.h"
 #include "tests/storage/directory_host.h"
+#include "tests/support/sim/faulty_file_system.h"
 
 namespace varve::server {
 

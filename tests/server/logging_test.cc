@@ -1,4 +1,4 @@
-#include "server/log/logging.h"
+#include "server/process/logging.h"
 
 #include <gtest/gtest.h>
 

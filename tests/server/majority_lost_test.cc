@@ -2,8 +2,8 @@
 // "varved recover"), and the lost ones are let in again only with empty directories.
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "storage/accept_loss.h"
+#include "common/base/error.h"
+#include "storage/tools/accept_loss.h"
 #include "tests/server/sim_cluster.h"
 
 namespace varve::server {

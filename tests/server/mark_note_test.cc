@@ -1,9 +1,9 @@
 // Notes of marks: what is written is read back, and nothing else is believed.
-#include "server/mark_note.h"
+#include "server/cluster/mark_note.h"
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "raft/shell/packet.h"
 
 namespace varve::server {

@@ -1,6 +1,6 @@
 // Members of the metadata log: each step is one that Raft allows, and the steps end where they
 // should.
-#include "server/metadata/membership.h"
+#include "server/cluster/membership.h"
 
 #include <gtest/gtest.h>
 

@@ -5,7 +5,7 @@
 #include <set>
 #include <string>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/server/sim_cluster.h"
 
 namespace varve::server {

@@ -1,5 +1,5 @@
 // Hello and Join over real sockets.
-#include "server/rpc/peer_door.h"
+#include "server/peer/peer_door.h"
 
 #include <gtest/gtest.h>
 
@@ -8,10 +8,10 @@
 #include <string>
 #include <utility>
 
-#include "common/error.h"
-#include "common/error_detail.h"
-#include "common/executor.h"
-#include "server/rpc/peer_client.h"
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "common/env/executor.h"
+#include "server/peer/peer_client.h"
 
 namespace varve::server {
 namespace {

@@ -15,10 +15,10 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
-#include "common/executor.h"
-#include "server/rpc/peer_door.h"
-#include "server/rpc/peer_transport.h"
+#include "common/base/error.h"
+#include "common/env/executor.h"
+#include "server/peer/peer_door.h"
+#include "server/peer/peer_transport.h"
 
 namespace varve::server {
 

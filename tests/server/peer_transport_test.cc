@@ -1,5 +1,5 @@
 // Transport and door between brokers, with real sockets on loopback.
-#include "server/rpc/peer_transport.h"
+#include "server/peer/peer_transport.h"
 
 #include <arpa/inet.h>
 #include <grpcpp/generic/generic_stub.h>
@@ -18,9 +18,9 @@
 #include <thread>
 #include <vector>
 
-#include "common/crc32c.h"
-#include "common/limits.h"
-#include "server/rpc/peer_codec.h"
+#include "common/base/crc32c.h"
+#include "common/base/limits.h"
+#include "server/peer/peer_codec.h"
 #include "tests/server/peer_node.h"
 #include "tests/server/unhelpful_sockets.h"
 

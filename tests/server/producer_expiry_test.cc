@@ -4,8 +4,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "tests/server/sim_broker.h"
 #include "tests/server/transaction_cluster.h"
 

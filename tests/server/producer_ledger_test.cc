@@ -3,8 +3,8 @@
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 
 namespace varve::server {
 namespace {

@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <map>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/server/sim_cluster.h"
 
 namespace varve::server {

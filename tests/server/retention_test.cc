@@ -1,10 +1,10 @@
 // Where logs start: topic settings, deletions that were asked for, retention by size and age.
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "server/metadata/topic_settings.h"
+#include "common/base/error.h"
+#include "server/cluster/topic_settings.h"
 #include "server/partition/clock_watch.h"
-#include "storage/segment_names.h"
+#include "storage/format/segment_names.h"
 #include "tests/server/sim_broker.h"
 
 namespace varve::server {

@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "tests/server/sim_broker.h"
 
 namespace varve::server {

@@ -7,7 +7,7 @@
 #include <set>
 #include <string>
 
-#include "server/service/gate.h"
+#include "server/api/gate.h"
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/group.pb.h"
 #include "varve/v1/log.pb.h"

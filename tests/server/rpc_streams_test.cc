@@ -13,13 +13,13 @@
 #include <thread>
 #include <vector>
 
-#include "common/executor.h"
-#include "common/file_system.h"
-#include "common/random.h"
-#include "common/record_batch_builder.h"
+#include "common/env/executor.h"
+#include "common/env/file_system.h"
+#include "common/env/random.h"
+#include "common/record/record_batch_builder.h"
 #include "server/broker.h"
-#include "server/rpc/grpc_server.h"
-#include "storage/state_store.h"
+#include "server/grpc/grpc_server.h"
+#include "storage/state_store/state_store.h"
 #include "varve/v1/group.grpc.pb.h"
 #include "varve/v1/log.grpc.pb.h"
 #include "varve/v1/topic.grpc.pb.h"

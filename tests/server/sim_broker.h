@@ -12,12 +12,12 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "common/random.h"
-#include "common/record_batch_builder.h"
-#include "common/sim/sim_file_system.h"
-#include "common/sim/sim_scheduler.h"
+#include "common/env/random.h"
+#include "common/record/record_batch_builder.h"
 #include "server/broker.h"
-#include "storage/state_store.h"
+#include "storage/state_store/state_store.h"
+#include "tests/support/sim/sim_file_system.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server {
 

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/error.h"
-#include "storage/set_aside.h"
+#include "common/base/error.h"
+#include "storage/directory/set_aside.h"
 
 namespace varve::server {
 namespace {

@@ -12,14 +12,14 @@
 #include <utility>
 #include <vector>
 
-#include "common/random.h"
-#include "common/sim/sim_file_system.h"
-#include "common/sim/sim_scheduler.h"
+#include "common/env/random.h"
 #include "server/broker.h"
-#include "server/metadata/damaged_directory.h"
-#include "server/metadata/formation.h"
-#include "storage/state_store.h"
+#include "server/controller/damaged_directory.h"
+#include "server/controller/formation.h"
+#include "storage/state_store/state_store.h"
 #include "tests/support/disk_image.h"
+#include "tests/support/sim/sim_file_system.h"
+#include "tests/support/sim/sim_scheduler.h"
 #include "tests/support/sim_network.h"
 
 namespace varve::server {

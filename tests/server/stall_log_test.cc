@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "common/sim/sim_scheduler.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server {
 namespace {

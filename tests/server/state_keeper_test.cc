@@ -4,10 +4,10 @@
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "common/producer_state.h"
-#include "common/record_batch_builder.h"
-#include "storage/segment_names.h"
+#include "common/base/error.h"
+#include "common/log/producer_state.h"
+#include "common/record/record_batch_builder.h"
+#include "storage/format/segment_names.h"
 #include "tests/storage/directory_host.h"
 
 namespace varve::server {

@@ -1,12 +1,12 @@
 // The fold of a keyed log: what changes often is written once, and the stored position never says
 // more than the stored values.
-#include "server/partition/stored_fold.h"
+#include "server/state_machine/stored_fold.h"
 
 #include <gtest/gtest.h>
 
 #include <map>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 namespace varve::server {
 namespace {

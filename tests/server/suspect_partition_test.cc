@@ -1,10 +1,10 @@
 // A broker one of whose replicas is suspect: it says so, and serves everything else.
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "storage/journal_files.h"
-#include "storage/journal_scan.h"
-#include "storage/segment_names.h"
+#include "common/base/error.h"
+#include "storage/format/segment_names.h"
+#include "storage/journal/journal_files.h"
+#include "storage/recovery/journal_scan.h"
 #include "tests/server/sim_broker.h"
 
 namespace varve::server {

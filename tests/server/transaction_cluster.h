@@ -10,9 +10,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
-#include "common/murmur2.h"
-#include "common/strings.h"
+#include "common/base/error.h"
+#include "common/base/murmur2.h"
+#include "common/base/strings.h"
 #include "tests/server/sim_cluster.h"
 
 namespace varve::server {

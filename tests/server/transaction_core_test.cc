@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "varve/state/v1/transaction.pb.h"
 
 namespace varve::server {

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "common/record_batch_builder.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/record/record_batch_builder.h"
 #include "server/partition/producer_ledger.h"
 #include "server/transactions/transaction_defect.h"
 

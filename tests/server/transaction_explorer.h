@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "common/derived_state.h"
-#include "common/error.h"
-#include "common/producer_state.h"
+#include "common/base/error.h"
+#include "common/log/derived_state.h"
+#include "common/log/producer_state.h"
 #include "server/transactions/transaction_core.h"
 #include "server/transactions/transaction_permits.h"
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/container/flat_hash_set.h"
-#include "server/defect.h"
+#include "server/api/defect.h"
 #include "server/transactions/transaction_defect.h"
 #include "tests/server/transaction_explorer.h"
 #include "tests/support/sanitized.h"

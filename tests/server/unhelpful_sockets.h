@@ -18,7 +18,7 @@
 #include <thread>
 #include <vector>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 
 namespace varve::server {
 

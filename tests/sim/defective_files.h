@@ -4,8 +4,8 @@
 
 #include <memory>
 
-#include "common/sim/faulty_file_system.h"
 #include "tests/sim/sim_options.h"
+#include "tests/support/sim/faulty_file_system.h"
 
 namespace varve::sim {
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/bytes.h"
-#include "common/error.h"
-#include "common/record_batch.h"
+#include "common/base/bytes.h"
+#include "common/base/error.h"
+#include "common/record/record_batch.h"
 
 namespace varve::sim {
 

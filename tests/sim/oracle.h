@@ -8,9 +8,9 @@
 #include <string_view>
 #include <vector>
 
-#include "common/error.h"
-#include "common/strings.h"
-#include "server/service/messages.h"
+#include "common/base/error.h"
+#include "common/base/strings.h"
+#include "server/api/messages.h"
 
 namespace varve::sim {
 

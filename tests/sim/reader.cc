@@ -1,6 +1,6 @@
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/sim/unary_clients.h"
 
 namespace varve::sim {

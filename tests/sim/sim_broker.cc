@@ -3,7 +3,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/sim/defective_files.h"
 
 namespace varve::sim {

@@ -7,10 +7,10 @@
 #include <string>
 #include <vector>
 
-#include "common/sim/sim_file_system.h"
-#include "common/sim/sim_scheduler.h"
 #include "server/broker.h"
 #include "tests/sim/sim_options.h"
+#include "tests/support/sim/sim_file_system.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::sim {
 

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "common/clock.h"
+#include "common/env/clock.h"
 #include "storage/data_directory.h"
 
 namespace varve::sim {

@@ -4,7 +4,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/sim/sim_broker.h"
 #include "tests/sim/workload.h"
 

@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/sim/session_clients.h"
 
 namespace varve::sim {

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <vector>
 
-#include "common/check.h"
-#include "common/error.h"
-#include "common/record_batch.h"
-#include "common/sim/trace_hash.h"
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/record/record_batch.h"
+#include "tests/support/sim/trace_hash.h"
 
 namespace varve::sim {
 namespace {

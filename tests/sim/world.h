@@ -9,11 +9,11 @@
 #include <string>
 #include <utility>
 
-#include "common/record_batch_builder.h"
-#include "common/sim/sim_scheduler.h"
-#include "server/service/broker_service.h"
+#include "common/record/record_batch_builder.h"
+#include "server/api/broker_service.h"
 #include "tests/sim/oracle.h"
 #include "tests/sim/sim_options.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::sim {
 

@@ -1,14 +1,14 @@
-#include "storage/accept_loss.h"
+#include "storage/tools/accept_loss.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <sstream>
 
-#include "common/error.h"
-#include "common/meta_entry.h"
+#include "common/base/error.h"
+#include "common/log/meta_entry.h"
 #include "storage/format/file_header.h"
-#include "storage/recover_command.h"
+#include "storage/tools/recover_command.h"
 #include "tests/storage/one_log_test.h"
 
 namespace varve::storage {

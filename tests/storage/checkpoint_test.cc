@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "storage/format/replica_record.h"
 #include "tests/storage/journal_script.h"
 

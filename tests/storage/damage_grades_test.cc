@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "storage/format/file_header.h"
 #include "tests/storage/one_log_test.h"
 

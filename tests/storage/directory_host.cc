@@ -2,9 +2,9 @@
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "common/record_batch_builder.h"
-#include "common/strings.h"
+#include "common/base/error.h"
+#include "common/base/strings.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve::storage {
 namespace {

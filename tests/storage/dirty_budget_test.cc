@@ -1,4 +1,4 @@
-#include "storage/dirty_budget.h"
+#include "storage/disk/dirty_budget.h"
 
 #include <gtest/gtest.h>
 

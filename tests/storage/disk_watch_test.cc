@@ -1,9 +1,9 @@
-#include "storage/disk_watch.h"
+#include "storage/disk/disk_watch.h"
 
 #include <gtest/gtest.h>
 
-#include "common/sim/sim_scheduler.h"
-#include "common/strings.h"
+#include "common/base/strings.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::storage {
 namespace {

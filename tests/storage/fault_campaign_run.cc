@@ -4,9 +4,9 @@
 #include <array>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "storage/format/file_header.h"
-#include "storage/segment_names.h"
+#include "storage/format/segment_names.h"
 
 namespace varve::storage {
 namespace {

@@ -9,9 +9,9 @@
 #include <string_view>
 #include <vector>
 
-#include "common/sim/faulty_file_system.h"
 #include "tests/storage/fault_campaign.h"
 #include "tests/storage/log_script.h"
+#include "tests/support/sim/faulty_file_system.h"
 
 namespace varve::storage {
 

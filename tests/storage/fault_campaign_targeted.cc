@@ -6,9 +6,9 @@
 #include <utility>
 #include <vector>
 
-#include "common/bytes.h"
-#include "common/error.h"
-#include "common/limits.h"
+#include "common/base/bytes.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/file_header.h"
 #include "storage/format/journal_commit.h"

@@ -2,9 +2,9 @@
 
 #include <gtest/gtest.h>
 
-#include "common/bytes.h"
-#include "common/crc32c.h"
-#include "common/error.h"
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
 #include "tests/storage/journal_script.h"
 
 namespace varve::storage {

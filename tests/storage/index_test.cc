@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
-#include "storage/index_row.h"
-#include "storage/segment_names.h"
+#include "storage/format/index_row.h"
+#include "storage/format/segment_names.h"
 
 namespace varve::storage {
 namespace {

@@ -2,10 +2,10 @@
 
 #include <gtest/gtest.h>
 
-#include "common/bytes.h"
-#include "common/crc32c.h"
-#include "common/meta_entry.h"
-#include "common/record_batch_builder.h"
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
+#include "common/log/meta_entry.h"
+#include "common/record/record_batch_builder.h"
 #include "storage/format/checkpoint.h"
 #include "storage/format/file_header.h"
 #include "storage/format/journal_commit.h"

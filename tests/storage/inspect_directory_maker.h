@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "common/entry.h"
+#include "common/log/entry.h"
 #include "storage/journal.h"
 
 namespace varve::storage {

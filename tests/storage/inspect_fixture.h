@@ -11,10 +11,10 @@
 #include <string>
 #include <vector>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "storage/format/file_header.h"
-#include "storage/inspect.h"
-#include "storage/segment_names.h"
+#include "storage/format/segment_names.h"
+#include "storage/tools/inspect.h"
 #include "tests/storage/inspect_directory_maker.h"
 
 namespace varve::storage {

@@ -1,11 +1,11 @@
-#include "storage/inspect.h"
+#include "storage/tools/inspect.h"
 
 #include <future>
 #include <nlohmann/json.hpp>
 
-#include "common/crc32c.h"
-#include "common/executor.h"
-#include "common/transaction_state.h"
+#include "common/base/crc32c.h"
+#include "common/env/executor.h"
+#include "common/log/transaction_state.h"
 #include "tests/storage/inspect_fixture.h"
 
 namespace varve::storage {

@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "common/random.h"
+#include "common/base/error.h"
+#include "common/env/random.h"
 #include "storage/format/replica_record.h"
 #include "tests/storage/journal_script.h"
 

@@ -1,7 +1,7 @@
 // The journal alone, with power lost behind every one of its operations.
 #include <gtest/gtest.h>
 
-#include "common/random.h"
+#include "common/env/random.h"
 #include "tests/storage/journal_script.h"
 
 namespace varve::storage {

@@ -1,4 +1,4 @@
-#include "storage/journal_queue.h"
+#include "storage/journal/journal_queue.h"
 
 #include <gtest/gtest.h>
 

@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "storage/journal_files.h"
+#include "common/base/error.h"
+#include "storage/journal/journal_files.h"
 
 namespace varve::storage {
 

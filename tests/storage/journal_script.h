@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "common/sim/sim_file_system.h"
-#include "common/sim/sim_scheduler.h"
 #include "storage/journal.h"
+#include "tests/support/sim/sim_file_system.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::storage {
 

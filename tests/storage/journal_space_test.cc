@@ -1,8 +1,8 @@
 // A journal on a disk that fills up: what it holds of its own must carry it on.
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "storage/journal_files.h"
+#include "common/base/error.h"
+#include "storage/journal/journal_files.h"
 #include "tests/storage/journal_script.h"
 
 namespace varve::storage {

@@ -1,12 +1,12 @@
 // Journal files that are made and filled ahead of their use.
-#include "storage/journal_spare.h"
+#include "storage/journal/journal_spare.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
 #include "storage/format/file_header.h"
-#include "storage/journal_files.h"
+#include "storage/journal/journal_files.h"
 #include "tests/storage/journal_script.h"
 
 namespace varve::storage {

@@ -3,9 +3,9 @@
 #include <atomic>
 #include <thread>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "storage/format/file_header.h"
-#include "storage/journal_files.h"
+#include "storage/journal/journal_files.h"
 #include "tests/storage/journal_script.h"
 
 namespace varve::storage {

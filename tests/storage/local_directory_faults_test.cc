@@ -1,7 +1,7 @@
 // A data directory whose disk fails or is full while it runs.
 #include <gtest/gtest.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/storage/one_log_test.h"
 
 namespace varve::storage {

@@ -1,17 +1,17 @@
-#include "storage/local_directory.h"
+#include "storage/directory/local_directory.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <cerrno>
 
-#include "common/crc32c.h"
-#include "common/error.h"
-#include "common/sim/faulty_file_system.h"
-#include "common/strings.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "common/base/strings.h"
 #include "storage/format/file_header.h"
-#include "storage/segment_names.h"
+#include "storage/format/segment_names.h"
 #include "tests/storage/one_log_test.h"
+#include "tests/support/sim/faulty_file_system.h"
 
 namespace varve::storage {
 namespace {

@@ -4,10 +4,10 @@
 #include <chrono>
 #include <future>
 
-#include "common/sim/faulty_file_system.h"
-#include "common/sim/sim_file_system.h"
-#include "storage/entry_cache.h"
-#include "storage/file_pool.h"
+#include "storage/disk/file_pool.h"
+#include "storage/segment/entry_cache.h"
+#include "tests/support/sim/faulty_file_system.h"
+#include "tests/support/sim/sim_file_system.h"
 
 namespace varve::storage {
 namespace {

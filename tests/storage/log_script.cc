@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 
 namespace varve::storage {
 

@@ -7,8 +7,8 @@
 #include <optional>
 #include <utility>
 
-#include "common/meta_entry.h"
-#include "storage/staged_log.h"
+#include "common/log/meta_entry.h"
+#include "storage/log/staged_log.h"
 #include "tests/storage/log_script.h"
 
 namespace varve::storage {

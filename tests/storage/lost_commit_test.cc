@@ -6,10 +6,10 @@
 #include <set>
 #include <sstream>
 
-#include "common/error.h"
-#include "storage/accept_loss.h"
-#include "storage/journal_scan.h"
-#include "storage/recover_command.h"
+#include "common/base/error.h"
+#include "storage/recovery/journal_scan.h"
+#include "storage/tools/accept_loss.h"
+#include "storage/tools/recover_command.h"
 #include "tests/storage/recovery_stage.h"
 
 namespace varve::storage {

@@ -1,7 +1,7 @@
 // One busy log among a thousand idle ones: nobody starves, and nobody holds up the others' files.
 #include <gtest/gtest.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "tests/storage/directory_host.h"
 
 namespace varve::storage {

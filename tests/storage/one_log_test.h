@@ -8,8 +8,8 @@
 #include <string_view>
 #include <vector>
 
-#include "common/file_system.h"
-#include "storage/segment_names.h"
+#include "common/env/file_system.h"
+#include "storage/format/segment_names.h"
 #include "tests/storage/log_script.h"
 
 namespace varve::storage {

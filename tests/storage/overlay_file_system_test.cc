@@ -1,6 +1,6 @@
 // What an overlay shows of the file system below it, and that it leaves that alone. What every file
 // system promises is asked of it in tests/common/file_system_conformance_test.cc.
-#include "storage/overlay_file_system.h"
+#include "storage/tools/overlay_file_system.h"
 
 #include <gtest/gtest.h>
 
@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "common/error.h"
-#include "common/random.h"
-#include "common/sim/sim_file_system.h"
+#include "common/base/error.h"
+#include "common/env/random.h"
+#include "tests/support/sim/sim_file_system.h"
 
 namespace varve::storage {
 namespace {

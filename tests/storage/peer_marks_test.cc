@@ -5,8 +5,8 @@
 
 #include <map>
 
-#include "common/error.h"
-#include "common/random.h"
+#include "common/base/error.h"
+#include "common/env/random.h"
 #include "storage/format/journal_frame.h"
 #include "storage/format/replica_record.h"
 #include "tests/storage/journal_script.h"

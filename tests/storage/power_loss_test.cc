@@ -1,7 +1,7 @@
 // The power goes at every write of a scripted run, and at every write of the recovery after it.
 #include <gtest/gtest.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/storage/log_script.h"
 #include "tests/support/sanitized.h"
 

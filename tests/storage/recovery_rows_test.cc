@@ -9,7 +9,7 @@
 #include <iterator>
 #include <sstream>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/storage/fault_campaign.h"
 #include "tests/storage/recovery_scenarios.h"
 

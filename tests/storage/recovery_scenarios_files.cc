@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "storage/segment_names.h"
+#include "common/base/error.h"
+#include "storage/format/segment_names.h"
 #include "tests/storage/recovery_scenarios.h"
 
 namespace varve::storage {

@@ -1,9 +1,9 @@
 #include <gtest/gtest.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "storage/format/journal_mark.h"
-#include "storage/journal_files.h"
-#include "storage/journal_scan.h"
+#include "storage/journal/journal_files.h"
+#include "storage/recovery/journal_scan.h"
 #include "tests/storage/recovery_scenarios.h"
 
 namespace varve::storage {

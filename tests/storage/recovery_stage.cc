@@ -2,15 +2,15 @@
 
 #include <gtest/gtest.h>
 
-#include "common/crc32c.h"
-#include "common/error.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
 #include "storage/format/journal_commit.h"
 #include "storage/format/journal_frame.h"
 #include "storage/format/journal_mark.h"
 #include "storage/format/replica_record.h"
-#include "storage/journal_files.h"
-#include "storage/journal_scan.h"
-#include "storage/segment_names.h"
+#include "storage/format/segment_names.h"
+#include "storage/journal/journal_files.h"
+#include "storage/recovery/journal_scan.h"
 
 namespace varve::storage {
 namespace {

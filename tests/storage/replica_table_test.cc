@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "storage/replica_state.h"
 #include "tests/storage/journal_script.h"
 

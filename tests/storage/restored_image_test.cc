@@ -3,8 +3,8 @@
 
 #include <sstream>
 
-#include "common/error.h"
-#include "storage/recover_command.h"
+#include "common/base/error.h"
+#include "storage/tools/recover_command.h"
 #include "tests/storage/log_script.h"
 #include "tests/support/disk_image.h"
 

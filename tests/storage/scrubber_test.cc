@@ -1,10 +1,10 @@
 // Scrubbing: damage below segments, of the active one in what is synced, is found while the broker
 // runs, at the pace that was asked.
-#include "storage/scrubber.h"
+#include "storage/log/scrubber.h"
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/storage/one_log_test.h"
 
 namespace varve::storage {

@@ -5,7 +5,7 @@
 #include <chrono>
 #include <iostream>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "storage/format/file_header.h"
 #include "tests/storage/log_script.h"
 

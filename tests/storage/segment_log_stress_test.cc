@@ -6,8 +6,8 @@
 #include <filesystem>
 #include <future>
 
-#include "common/error.h"
-#include "common/strings.h"
+#include "common/base/error.h"
+#include "common/base/strings.h"
 #include "tests/storage/directory_host.h"
 #include "tests/storage/storage_threads.h"
 

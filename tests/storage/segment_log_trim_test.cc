@@ -3,9 +3,9 @@
 
 #include <algorithm>
 
-#include "common/error.h"
-#include "common/file_system.h"
-#include "storage/segment_names.h"
+#include "common/base/error.h"
+#include "common/env/file_system.h"
+#include "storage/format/segment_names.h"
 #include "tests/storage/one_log_test.h"
 
 namespace varve::storage {

@@ -1,14 +1,14 @@
-#include "storage/segment.h"
+#include "storage/segment/segment.h"
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "common/limits.h"
-#include "common/meta_entry.h"
-#include "common/record_batch_builder.h"
-#include "common/sim/faulty_file_system.h"
-#include "common/sim/sim_file_system.h"
-#include "storage/segment_names.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/log/meta_entry.h"
+#include "common/record/record_batch_builder.h"
+#include "storage/format/segment_names.h"
+#include "tests/support/sim/faulty_file_system.h"
+#include "tests/support/sim/sim_file_system.h"
 
 namespace varve::storage {
 namespace {

@@ -1,9 +1,9 @@
-#include "storage/segment_writer.h"
+#include "storage/segment/segment_writer.h"
 
 #include <gtest/gtest.h>
 
-#include "common/sim/sim_scheduler.h"
 #include "tests/storage/journal_script.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::storage {
 namespace {

@@ -1,17 +1,17 @@
 // A directory that is put aside: whose it is, what counts as damage, and power lost on the way.
-#include "storage/set_aside.h"
+#include "storage/directory/set_aside.h"
 
 #include <gtest/gtest.h>
 
 #include <cerrno>
 
-#include "common/error.h"
-#include "common/sim/faulty_file_system.h"
-#include "common/sim/sim_file_system.h"
+#include "common/base/error.h"
 #include "storage/data_directory.h"
 #include "storage/format/file_header.h"
-#include "storage/journal_files.h"
-#include "storage/segment_names.h"
+#include "storage/format/segment_names.h"
+#include "storage/journal/journal_files.h"
+#include "tests/support/sim/faulty_file_system.h"
+#include "tests/support/sim/sim_file_system.h"
 
 namespace varve::storage {
 namespace {

@@ -1,10 +1,10 @@
-#include "storage/space_reserve.h"
+#include "storage/disk/space_reserve.h"
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "common/sim/sim_file_system.h"
-#include "common/sim/sim_scheduler.h"
+#include "common/base/error.h"
+#include "tests/support/sim/sim_file_system.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::storage {
 namespace {

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "storage/staged_log.h"
+#include "storage/log/staged_log.h"
 #include "tests/storage/one_log_test.h"
 
 namespace varve::storage {

@@ -1,7 +1,7 @@
 // Staged logs beside writes that wait: for room, or for nothing any more.
 #include <gtest/gtest.h>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/storage/staged_log_host.h"
 
 namespace varve::storage {

@@ -1,12 +1,12 @@
 // Staged logs: installs and repairs from another replica, whole or not at all.
-#include "storage/staged_log.h"
+#include "storage/log/staged_log.h"
 
 #include <gtest/gtest.h>
 
 #include <set>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/storage/staged_log_host.h"
 
 namespace varve::storage {

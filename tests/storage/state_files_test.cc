@@ -1,6 +1,6 @@
 // Saved states beside a log: durable when acknowledged, right wherever they are found, and never in
 // the way.
-#include "storage/state_files.h"
+#include "storage/log/state_files.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "storage/format/file_header.h"
 #include "tests/storage/staged_log_host.h"
 

@@ -1,7 +1,7 @@
 // One suite for every StateStore.
 #include <random>
 
-#include "storage/state_store.h"
+#include "storage/state_store/state_store.h"
 #include "tests/storage/state_store_hosts.h"
 
 namespace varve::storage {

@@ -8,7 +8,7 @@
 #include <memory>
 #include <string>
 
-#include "storage/state_store.h"
+#include "storage/state_store/state_store.h"
 
 namespace varve::storage {
 

@@ -6,9 +6,9 @@
 #include <map>
 #include <utility>
 
-#include "common/error.h"
-#include "storage/state_store.h"
-#include "storage/state_store_folds.h"
+#include "common/base/error.h"
+#include "storage/state_store/state_store.h"
+#include "storage/state_store/state_store_folds.h"
 #include "tests/storage/state_store_hosts.h"
 
 namespace varve::storage {

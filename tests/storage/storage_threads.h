@@ -4,7 +4,7 @@
 
 #include <memory>
 
-#include "common/executor.h"
+#include "common/env/executor.h"
 #include "storage/data_directory.h"
 
 namespace varve::storage {

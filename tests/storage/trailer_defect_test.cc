@@ -2,7 +2,7 @@
 // recovery takes from a commit has another checksum. docs/testing.md, "The storage fault campaign".
 #include <gtest/gtest.h>
 
-#include "common/limits.h"
+#include "common/base/limits.h"
 #include "storage/defect.h"
 #include "storage/format/journal_commit.h"
 #include "storage/format/journal_frame.h"

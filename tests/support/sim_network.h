@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/sim/sim_scheduler.h"
 #include "raft/transport.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::sim {
 

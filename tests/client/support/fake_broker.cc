@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "common/check.h"
-#include "common/record_batch.h"
+#include "common/base/check.h"
+#include "common/record/record_batch.h"
 #include "tests/client/support/fake_services.h"
 
 namespace varve::testing {

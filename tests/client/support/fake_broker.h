@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/client/support/producer_table.h"
 #include "tests/client/support/transaction_table.h"
 #include "varve/v1/cluster.grpc.pb.h"

@@ -2,7 +2,7 @@
 #include <atomic>
 #include <utility>
 
-#include "common/record_batch.h"
+#include "common/record/record_batch.h"
 #include "tests/client/support/fake_services.h"
 
 namespace varve::testing {

@@ -9,8 +9,8 @@
 #include <optional>
 #include <utility>
 
-#include "common/error.h"
-#include "common/record_batch.h"
+#include "common/base/error.h"
+#include "common/record/record_batch.h"
 
 namespace varve::testing {
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <thread>
 
-#include "common/random.h"
+#include "common/env/random.h"
 #include "tests/integration/recorder/recorded_reader.h"
 #include "tests/integration/recorder/recorded_run.h"
 #include "varve/transaction.h"

@@ -4,7 +4,7 @@
 #include <charconv>
 #include <sstream>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 namespace varve::raft {
 namespace {

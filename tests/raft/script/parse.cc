@@ -4,7 +4,7 @@
 #include <sstream>
 #include <string>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 namespace varve::raft {
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/types.h"
+#include "common/base/types.h"
 #include "tests/raft/script/command.h"
 
 namespace varve::raft {

@@ -5,7 +5,7 @@
 #include <ostream>
 #include <utility>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/raft/script/parse.h"
 #include "tests/raft/script/snapshot.h"
 

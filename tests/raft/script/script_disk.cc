@@ -1,5 +1,5 @@
 // Commands about disks and logs: disk, compact.
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/raft/script/parse.h"
 #include "tests/raft/script/script.h"
 

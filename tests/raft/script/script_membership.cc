@@ -1,7 +1,7 @@
 // propose-config: one change of the configuration on which the node acts.
 #include <algorithm>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/raft/script/parse.h"
 #include "tests/raft/script/script.h"
 

@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <set>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/raft/script/script.h"
 
 namespace varve::raft {

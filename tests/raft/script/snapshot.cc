@@ -3,8 +3,8 @@
 #include <sstream>
 #include <utility>
 
-#include "common/error.h"
-#include "common/strings.h"
+#include "common/base/error.h"
+#include "common/base/strings.h"
 
 namespace varve::raft {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/random.h"
+#include "common/env/random.h"
 
 namespace varve::raft {
 namespace {

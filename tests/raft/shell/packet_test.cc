@@ -3,9 +3,9 @@
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "common/random.h"
-#include "common/record_batch_builder.h"
+#include "common/base/error.h"
+#include "common/env/random.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve::raft {
 namespace {

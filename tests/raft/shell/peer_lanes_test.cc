@@ -6,8 +6,8 @@
 #include <condition_variable>
 #include <thread>
 
-#include "common/clock.h"
-#include "common/record_batch_builder.h"
+#include "common/env/clock.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve::raft {
 namespace {

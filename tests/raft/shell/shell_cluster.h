@@ -8,10 +8,10 @@
 #include <string>
 #include <vector>
 
-#include "common/sim/sim_scheduler.h"
-#include "raft/group.h"
+#include "raft/shell/group.h"
 #include "raft/shell/peer_hub.h"
 #include "tests/raft/memory_log_store.h"
+#include "tests/support/sim/sim_scheduler.h"
 #include "tests/support/sim_network.h"
 
 namespace varve::raft {

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "common/entry.h"
+#include "common/log/entry.h"
 #include "raft/group_observer.h"
 #include "tests/sim/cluster/raft_checks.h"
 #include "tests/sim/cluster/world.h"

@@ -2,10 +2,10 @@
 // hardly ever come by it.
 #include <gtest/gtest.h>
 
-#include "common/check.h"
-#include "server/defect.h"
-#include "server/partition/keyed_log.h"
-#include "storage/segment_names.h"
+#include "common/base/check.h"
+#include "server/api/defect.h"
+#include "server/state_machine/keyed_log.h"
+#include "storage/format/segment_names.h"
 #include "tests/server/group_cluster.h"
 
 namespace varve::server {

@@ -8,7 +8,7 @@
 #include <variant>
 
 #include "raft/shell/shell_defect.h"
-#include "server/defect.h"
+#include "server/api/defect.h"
 #include "server/groups/group_defect.h"
 #include "tests/sim/cluster/options.h"
 

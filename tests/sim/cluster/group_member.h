@@ -7,7 +7,7 @@
 #include <set>
 #include <string>
 
-#include "server/service/group_service.h"
+#include "server/api/group_service.h"
 #include "tests/sim/cluster/world.h"
 
 namespace varve::clustersim {

@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "common/producer_state.h"
-#include "common/record_batch_builder.h"
+#include "common/log/producer_state.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve::clustersim {
 

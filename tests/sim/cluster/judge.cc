@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <set>
 
-#include "common/crc32c.h"
-#include "common/record_batch.h"
-#include "server/metadata/leader_balance.h"
+#include "common/base/crc32c.h"
+#include "common/record/record_batch.h"
+#include "server/controller/leader_balance.h"
 #include "tests/sim/cluster/committed_reader.h"
 #include "tests/sim/raft/core_view.h"
 

@@ -5,7 +5,7 @@
 #include <array>
 #include <cstdint>
 
-#include "common/clock.h"
+#include "common/env/clock.h"
 #include "tests/server/sim_cluster.h"
 #include "tests/sim/cluster/fault_kind.h"
 

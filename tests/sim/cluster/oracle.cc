@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 namespace varve::clustersim {
 namespace {

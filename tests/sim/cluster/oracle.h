@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "common/strings.h"
-#include "common/types.h"
+#include "common/base/strings.h"
+#include "common/base/types.h"
 
 namespace varve::clustersim {
 

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "common/bytes.h"
-#include "common/sim/trace_hash.h"
+#include "common/base/bytes.h"
 #include "tests/sim/raft/core_view.h"
+#include "tests/support/sim/trace_hash.h"
 
 namespace varve::clustersim {
 namespace {

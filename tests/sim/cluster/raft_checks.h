@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 #include "raft/core/core.h"
 #include "tests/sim/raft/checker.h"
 

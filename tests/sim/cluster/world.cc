@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "common/error_detail.h"
+#include "common/base/error_detail.h"
 #include "tests/sim/cluster/committed_reader.h"
 #include "tests/sim/cluster/group_member.h"
 #include "tests/sim/cluster/idempotent_writer.h"

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/error.h"
+#include "common/base/error.h"
 #include "tests/sim/cluster/group_book.h"
 #include "tests/sim/cluster/options.h"
 #include "tests/sim/cluster/oracle.h"

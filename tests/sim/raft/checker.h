@@ -11,7 +11,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "common/strings.h"
+#include "common/base/strings.h"
 #include "tests/sim/raft/replica.h"
 
 namespace varve::raftsim {

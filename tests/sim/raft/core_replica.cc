@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/bytes.h"
-#include "common/check.h"
-#include "common/record_batch.h"
-#include "common/sim/trace_hash.h"
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/record/record_batch.h"
 #include "tests/sim/raft/core_view.h"
+#include "tests/support/sim/trace_hash.h"
 
 namespace varve::raftsim {
 namespace {

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/random.h"
+#include "common/env/random.h"
 #include "raft/core/core.h"
 #include "tests/sim/raft/defect_names.h"
 #include "tests/sim/raft/options.h"

@@ -4,7 +4,7 @@
 
 #include <vector>
 
-#include "common/config.h"
+#include "common/log/config.h"
 
 namespace varve::raftsim {
 

@@ -7,7 +7,7 @@
 #include <array>
 #include <vector>
 
-#include "common/random.h"
+#include "common/env/random.h"
 #include "tests/sim/raft/options.h"
 #include "tests/sim/raft/replica.h"
 

@@ -1,6 +1,6 @@
 #include "tests/sim/raft/options.h"
 
-#include "common/random.h"
+#include "common/env/random.h"
 
 namespace varve::raftsim {
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/sim/trace_hash.h"
+#include "common/base/check.h"
+#include "tests/support/sim/trace_hash.h"
 
 namespace varve::raftsim {
 

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/log_state.h"
+#include "common/log/log_state.h"
 #include "raft/core/effects.h"
 #include "raft/core/message.h"
 

@@ -5,8 +5,8 @@
 #include <stdexcept>
 #include <utility>
 
-#include "common/check.h"
-#include "common/sim/trace_hash.h"
+#include "common/base/check.h"
+#include "tests/support/sim/trace_hash.h"
 
 namespace varve::raftsim {
 namespace {

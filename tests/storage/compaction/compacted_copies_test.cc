@@ -3,8 +3,8 @@
 
 #include <functional>
 
-#include "common/error.h"
-#include "storage/staged_log.h"
+#include "common/base/error.h"
+#include "storage/log/staged_log.h"
 #include "tests/storage/compaction/keyed_log_host.h"
 
 namespace varve::storage {

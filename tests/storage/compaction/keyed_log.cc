@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "common/record_batch_builder.h"
-#include "common/strings.h"
+#include "common/base/strings.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve::storage {
 namespace {

@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "common/entry.h"
-#include "common/log_state.h"
-#include "common/transaction_state.h"
+#include "common/log/entry.h"
+#include "common/log/log_state.h"
+#include "common/log/transaction_state.h"
 
 namespace varve::storage {
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "common/producer_state.h"
+#include "common/log/producer_state.h"
 #include "tests/storage/compaction/keyed_log.h"
 #include "tests/storage/directory_host.h"
 

@@ -1,8 +1,8 @@
 // Compaction of a log in a data directory: what it leaves, whatever crashes when.
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "storage/segment_names.h"
+#include "common/base/error.h"
+#include "storage/format/segment_names.h"
 #include "tests/storage/compaction/keyed_log_host.h"
 
 namespace varve::storage {

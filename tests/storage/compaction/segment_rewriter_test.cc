@@ -1,11 +1,11 @@
-#include "storage/compaction/segment_rewriter.h"
+#include "storage/log/segment_rewriter.h"
 
 #include <gtest/gtest.h>
 
-#include "common/error.h"
-#include "common/producer_state.h"
-#include "common/record_batch_builder.h"
-#include "common/record_batch_thin.h"
+#include "common/base/error.h"
+#include "common/log/producer_state.h"
+#include "common/record/record_batch_builder.h"
+#include "common/record/record_batch_thin.h"
 #include "tests/storage/compaction/keyed_log.h"
 #include "tests/storage/directory_host.h"
 

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/check.h"
-#include "common/crc32c.h"
-#include "common/error.h"
-#include "common/record_batch_builder.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve::storage {
 namespace {

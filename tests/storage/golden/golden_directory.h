@@ -7,11 +7,11 @@
 #include <string>
 #include <vector>
 
-#include "common/compression.h"
-#include "common/random.h"
-#include "common/sim/sim_file_system.h"
-#include "common/sim/sim_scheduler.h"
+#include "common/env/random.h"
+#include "common/record/compression.h"
 #include "storage/data_directory.h"
+#include "tests/support/sim/sim_file_system.h"
+#include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::storage {
 

@@ -11,7 +11,7 @@
 #include <fstream>
 #include <iterator>
 
-#include "common/error.h"
+#include "common/base/error.h"
 
 namespace varve::storage {
 namespace {

@@ -11,8 +11,8 @@
 #include <map>
 #include <optional>
 
-#include "common/error.h"
-#include "common/strings.h"
+#include "common/base/error.h"
+#include "common/base/strings.h"
 #include "storage/defect.h"
 #include "tests/storage/directory_host.h"
 #include "tests/storage/storage_threads.h"

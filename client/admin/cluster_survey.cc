@@ -1,0 +1,394 @@
+// Admin: questions that go to every broker, since each answers for itself alone.
+#include <algorithm>
+#include <map>
+#include <tuple>
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "client/admin/transaction_admin.h"
+#include "client/core/admin_call.h"
+#include "client/core/blocking.h"
+#include "client/core/status_mapping.h"
+#include "client_wire/cluster.pb.h"
+#include "client_wire/group.pb.h"
+#include "client_wire/topic.pb.h"
+#include "client_wire/transaction.pb.h"
+#include "common/base/condition.h"
+#include "varve/admin.h"
+
+namespace varve {
+inline namespace v0 {
+namespace {
+
+using client::Await;
+using client::ClientCore;
+namespace wire = client::wire;
+
+// A broker that says nothing for so long is shown as silent, though the request may last longer.
+constexpr Nanos kMostPatience = 3 * kSecond;
+
+Condition FromWire(const wire::Condition& from, uint32_t stated_by) {
+  return {.code = from.code(),
+          .severity = from.severity(),
+          .age_ms = from.age_ms(),
+          .cause = from.cause(),
+          .advice = from.advice(),
+          .node = from.node(),
+          .group_id = from.group_id(),
+          .topic = from.topic(),
+          .partition = from.partition(),
+          .stated_by = {stated_by}};
+}
+
+void FromWire(const wire::DescribeBrokerReply& from, BrokerStatus* to) {
+  to->directory_id = absl::BytesToHexString(from.directory_id());
+  to->version = from.version();
+  to->peer_address = from.peer_address();
+  to->state = from.state();
+  to->uptime_ms = from.uptime_ms();
+  to->process_epoch = from.process_epoch();
+  to->controller_node = from.controller_node();
+  to->replicas = from.replicas();
+  to->leaders = from.leaders();
+  to->data_bytes = from.data_bytes();
+  to->directory_state = from.directory_state();
+  for (const wire::PeerBroker& peer : from.peers())
+    to->peers.push_back({peer.node(), peer.address(), peer.live(), peer.heard(), peer.silent_ms(),
+                         peer.clock_ahead_ms()});
+  for (const wire::Condition& condition : from.conditions())
+    to->conditions.push_back(FromWire(condition, to->node));
+  to->conditions_total = from.conditions_total();
+}
+
+ReplicaStatus FromWire(const wire::ReplicaStatus& from) {
+  return {from.node(),        from.epoch(),     from.membership(),  from.state(),
+          from.live(),        from.in_sync(),   from.match_index(), from.commit_index(),
+          from.lag_entries(), from.lag_bytes(), from.behind_ms(),   from.stalled_ms(),
+          from.full()};
+}
+
+PartitionStatus FromWire(const wire::PartitionStatus& from) {
+  PartitionStatus to;
+  to.topic = from.topic();
+  to.partition = from.partition();
+  to.group_id = from.group_id();
+  to.node = from.node();
+  to.epoch = from.epoch();
+  to.role = from.role();
+  to.term = from.term();
+  to.leader_node = from.leader_node();
+  to.serving = from.serving();
+  to.log_start = from.log_start();
+  to.high_watermark = from.high_watermark();
+  to.log_end = from.log_end();
+  to.size_bytes = from.size_bytes();
+  to.commit_index = from.commit_index();
+  to.durable_index = from.durable_index();
+  to.last_index = from.last_index();
+  to.damaged_ranges = from.damaged_ranges();
+  for (const wire::ReplicaStatus& replica : from.replicas())
+    to.replicas.push_back(FromWire(replica));
+  to.under_replicated = from.under_replicated();
+  to.configuration_change = from.configuration_change();
+  if (from.has_last_stable_offset()) to.last_stable_offset = from.last_stable_offset();
+  if (from.has_holding_producer_id()) to.holding_producer_id = from.holding_producer_id();
+  to.holding_producer_epoch = from.holding_producer_epoch();
+  return to;
+}
+
+// Conditions of several brokers about one thing become one.
+std::vector<Condition> Merge(const std::vector<BrokerStatus>& brokers) {
+  using Key = std::tuple<std::string, uint32_t, uint64_t>;
+  std::map<Key, Condition> merged;
+  for (const BrokerStatus& broker : brokers) {
+    for (const Condition& condition : broker.conditions) {
+      const auto [at, fresh] =
+          merged.try_emplace({condition.code, condition.node, condition.group_id}, condition);
+      if (fresh) continue;
+      std::vector<uint32_t> stated_by = std::move(at->second.stated_by);
+      stated_by.push_back(broker.node);
+      if (condition.age_ms > at->second.age_ms) at->second = condition;
+      at->second.stated_by = std::move(stated_by);
+    }
+  }
+  for (const BrokerStatus& broker : brokers) {
+    if (broker.status.ok()) continue;
+    const ConditionInfo& info = InfoOf(ConditionCode::kBrokerUnreachable);
+    Condition unreachable{.code = std::string(info.name),
+                          .severity = std::string(NameOf(info.severity)),
+                          .cause = "node " + std::to_string(broker.node) + " at " + broker.address +
+                                   " did not answer: " + std::string(broker.status.message()),
+                          .advice = std::string(info.advice),
+                          .node = broker.node};
+    merged.try_emplace({unreachable.code, broker.node, 0}, std::move(unreachable));
+  }
+  std::vector<Condition> out;
+  out.reserve(merged.size());
+  for (auto& [key, condition] : merged) out.push_back(std::move(condition));
+  std::stable_sort(out.begin(), out.end(), [](const Condition& a, const Condition& b) {
+    return std::tuple(a.severity, -static_cast<int64_t>(a.age_ms)) <
+           std::tuple(b.severity, -static_cast<int64_t>(b.age_ms));
+  });
+  return out;
+}
+
+using Found = std::map<std::pair<std::string, uint32_t>, PartitionReport>;
+
+void Add(const wire::DescribePartitionsReply& reply, Found* found) {
+  for (const wire::PartitionStatus& from : reply.partitions()) {
+    PartitionReport& report = (*found)[{from.topic(), from.partition()}];
+    report.topic = from.topic();
+    report.partition = from.partition();
+    report.group_id = from.group_id();
+    report.replicas.push_back(FromWire(from));
+  }
+}
+
+struct Known {
+  std::string cluster_id;
+  uint32_t controller_node = 0;
+  std::vector<BrokerStatus> brokers;
+};
+
+// Whom to ask. A broker that names no address of its own is where it was dialled; of another one
+// that joined a moment ago it may not be known yet.
+Known FromWire(const wire::GetClusterReply& reply, const std::string& answered_by) {
+  Known out;
+  out.cluster_id = absl::BytesToHexString(reply.cluster_id());
+  out.controller_node = reply.controller_node();
+  for (const wire::Broker& broker : reply.brokers()) {
+    BrokerStatus& each = out.brokers.emplace_back();
+    each.node = broker.node();
+    each.address = broker.address();
+    if (each.address.empty() && each.node == reply.answering_node()) each.address = answered_by;
+  }
+  return out;
+}
+
+// One question to every broker at once, each of which answers in pages. Belongs to the executor.
+template <class Request, class Reply>
+class Survey : public std::enable_shared_from_this<Survey<Request, Reply>> {
+ public:
+  using Take = std::function<void(const Reply&, BrokerStatus*)>;
+  using End = std::function<void(Result<Known>)>;
+  Survey(ClientCore& core, std::string method, Request request, Take take, End end)
+      : core_(core),
+        deadline_(client::CallDeadline(core)),
+        method_(std::move(method)),
+        request_(std::move(request)),
+        take_(std::move(take)),
+        end_(std::move(end)) {}
+
+  // On any thread.
+  void Start() {
+    auto reply = std::make_shared<wire::GetClusterReply>();
+    core_.Call(
+        client::CallKind::kRead, "/varve.v1.ClusterService/GetCluster",
+        std::make_shared<wire::GetClusterRequest>(), reply, deadline_,
+        [self = this->shared_from_this(), reply](const Status& status, const std::string& address) {
+          if (!status.ok()) return self->end_(status);
+          self->AskAll(FromWire(*reply, address));
+        });
+  }
+
+ private:
+  static constexpr bool kPaged = requires(Reply reply) { reply.next_page_token(); };
+
+  void AskAll(Known known) {
+    known_ = std::move(known);
+    const size_t brokers = known_.brokers.size();
+    awaited_ = brokers + 1;  // some may fail at once
+    for (size_t i = 0; i < brokers; ++i) Ask(i, "");
+    EndOne();
+  }
+  void Ask(size_t i, const std::string& page) {
+    const std::string& address = known_.brokers[i].address;
+    const Nanos left = deadline_ - core_.Now();
+    if (address.empty())
+      return OnAnswer(i, client::Error(Reason::UNAVAILABLE, "its address is not known yet"),
+                      Reply());
+    if (left <= 0)
+      return OnAnswer(i, client::Error(Reason::DEADLINE_EXCEEDED, "not all was said in time"),
+                      Reply());
+    if constexpr (kPaged) request_.set_page_token(page);
+    auto reply = std::make_shared<Reply>();
+    core_.CallAt(
+        address, method_, request_, reply, std::min(left, kMostPatience),
+        [self = this->shared_from_this(), i, reply](const Status& status, const std::string&) {
+          self->OnAnswer(i, status, *reply);
+        });
+  }
+  void OnAnswer(size_t i, const Status& status, const Reply& reply) {
+    known_.brokers[i].status = status;
+    if (!status.ok()) return EndOne();
+    take_(reply, &known_.brokers[i]);
+    if constexpr (kPaged) {
+      if (!reply.next_page_token().empty()) return Ask(i, reply.next_page_token());
+    }
+    EndOne();
+  }
+  void EndOne() {
+    if (--awaited_ == 0) end_(std::move(known_));
+  }
+
+  ClientCore& core_;
+  const MonoTime deadline_;
+  const std::string method_;
+  Request request_;
+  const Take take_;
+  const End end_;
+  Known known_;
+  size_t awaited_ = 0;
+};
+
+// `take` gets each page with the broker that sent it, and `conclude` makes the answer in the end.
+template <class Reply, class Request, class R, class Take, class Conclude>
+void AskBrokers(ClientCore& core, const std::string& method, Request request, Take take,
+                Conclude conclude, std::function<void(R)> done) {
+  const auto end = [conclude, tell = client::TellOnce(core, std::move(done))](Result<Known> known) {
+    tell(known.ok() ? R(conclude(*std::move(known))) : R(known.status()));
+  };
+  std::make_shared<Survey<Request, Reply>>(core, method, std::move(request), take, end)->Start();
+}
+
+std::vector<BrokerStatus> WithoutAnswer(std::vector<BrokerStatus> brokers) {
+  std::erase_if(brokers, [](const BrokerStatus& broker) { return broker.status.ok(); });
+  return brokers;
+}
+
+// The error if all have one: they were there a moment ago, so it is about the question.
+Status CommonError(const std::vector<BrokerStatus>& brokers) {
+  const bool answered = std::any_of(brokers.begin(), brokers.end(),
+                                    [](const BrokerStatus& broker) { return broker.status.ok(); });
+  return answered || brokers.empty() ? Status() : brokers.front().status;
+}
+
+// `read` makes the answer of the survey.
+template <class R, class Read>
+void AskForPartitions(ClientCore& core, const std::string& topic, bool metadata, Read read,
+                      std::function<void(R)> done) {
+  wire::DescribePartitionsRequest request;
+  request.set_topic(topic);
+  request.set_metadata(metadata);
+  const auto found = std::make_shared<Found>();
+  AskBrokers<wire::DescribePartitionsReply>(
+      core, "/varve.v1.ClusterService/DescribePartitions", std::move(request),
+      [found](const wire::DescribePartitionsReply& reply, BrokerStatus*) { Add(reply, &*found); },
+      [found, read](Known known) {
+        PartitionSurvey out;
+        out.unanswered = WithoutAnswer(std::move(known.brokers));
+        out.partitions.reserve(found->size());
+        for (auto& [key, report] : *found) {
+          std::sort(report.replicas.begin(), report.replicas.end(),
+                    [](const auto& a, const auto& b) { return a.node < b.node; });
+          out.partitions.push_back(std::move(report));
+        }
+        return read(std::move(out));
+      },
+      std::move(done));
+}
+
+}  // namespace
+
+void Admin::DescribeClusterAsync(Callback<ClusterStatus> done) {
+  AskBrokers<wire::DescribeBrokerReply>(
+      *core_, "/varve.v1.ClusterService/DescribeBroker", wire::DescribeBrokerRequest(),
+      [](const wire::DescribeBrokerReply& reply, BrokerStatus* broker) { FromWire(reply, broker); },
+      [](Known known) {
+        ClusterStatus out{known.cluster_id, known.controller_node, std::move(known.brokers), {}};
+        out.conditions = Merge(out.brokers);
+        return out;
+      },
+      std::move(done));
+}
+
+void Admin::DescribePartitionsAsync(const std::string& topic, Callback<PartitionSurvey> done) {
+  AskForPartitions(
+      *core_, topic, false, [](PartitionSurvey survey) { return survey; }, std::move(done));
+}
+
+void Admin::DescribeMetadataAsync(Callback<PartitionReport> done) {
+  AskForPartitions(
+      *core_, "", true,
+      [](PartitionSurvey survey) {
+        return survey.partitions.empty() ? PartitionReport() : std::move(survey.partitions.front());
+      },
+      std::move(done));
+}
+
+void Admin::CompactTopicAsync(std::string_view name, Callback<CompactionSurvey> done) {
+  wire::CompactTopicRequest request;
+  request.set_name(std::string(name));
+  const auto out = std::make_shared<CompactionSurvey>();
+  AskBrokers<wire::CompactTopicReply>(
+      *core_, "/varve.v1.TopicService/CompactTopic", std::move(request),
+      [out](const wire::CompactTopicReply& reply, BrokerStatus*) {
+        out->replicas += reply.replicas();
+        out->waiting_bytes += reply.waiting_bytes();
+      },
+      [out](Known known) -> Result<CompactionSurvey> {
+        if (Status status = CommonError(known.brokers); !status.ok()) return status;
+        out->unanswered = WithoutAnswer(std::move(known.brokers));
+        return std::move(*out);
+      },
+      std::move(done));
+}
+
+void Admin::ListGroupsAsync(Callback<GroupSurvey> done) {
+  const auto found = std::make_shared<std::map<std::string, GroupSummary>>();
+  AskBrokers<wire::ListGroupsReply>(
+      *core_, "/varve.v1.GroupService/ListGroups", wire::ListGroupsRequest(),
+      [found](const wire::ListGroupsReply& reply, BrokerStatus*) {
+        for (const wire::GroupSummary& group : reply.groups())
+          (*found)[group.group()] = {group.group(), static_cast<GroupState>(group.state()),
+                                     group.members()};
+      },
+      [found](Known known) -> Result<GroupSurvey> {
+        if (Status status = CommonError(known.brokers); !status.ok()) return status;
+        GroupSurvey out;
+        out.unanswered = WithoutAnswer(std::move(known.brokers));
+        for (auto& [name, group] : *found) out.groups.push_back(std::move(group));
+        return out;
+      },
+      std::move(done));
+}
+
+void Admin::ListTransactionsAsync(Callback<TransactionSurvey> done) {
+  const auto found = std::make_shared<std::map<std::string, TransactionSummary>>();
+  AskBrokers<wire::ListTransactionsReply>(
+      *core_, "/varve.v1.TransactionService/ListTransactions", wire::ListTransactionsRequest(),
+      [found](const wire::ListTransactionsReply& reply, BrokerStatus*) {
+        for (const wire::TransactionSummary& one : reply.transactions())
+          (*found)[one.transactional_id()] = client::FromWire(one);
+      },
+      [found](Known known) -> Result<TransactionSurvey> {
+        if (Status status = CommonError(known.brokers); !status.ok()) return status;
+        TransactionSurvey out;
+        out.unanswered = WithoutAnswer(std::move(known.brokers));
+        for (auto& [id, transaction] : *found) out.transactions.push_back(std::move(transaction));
+        return out;
+      },
+      std::move(done));
+}
+
+// --- The same, waiting
+
+Result<ClusterStatus> Admin::DescribeCluster() {
+  return Await(*core_, *this, &Admin::DescribeClusterAsync);
+}
+Result<PartitionSurvey> Admin::DescribePartitions(const std::string& topic) {
+  return Await(*core_, *this, &Admin::DescribePartitionsAsync, topic);
+}
+Result<PartitionReport> Admin::DescribeMetadata() {
+  return Await(*core_, *this, &Admin::DescribeMetadataAsync);
+}
+Result<CompactionSurvey> Admin::CompactTopic(std::string_view name) {
+  return Await(*core_, *this, &Admin::CompactTopicAsync, name);
+}
+Result<GroupSurvey> Admin::ListGroups() { return Await(*core_, *this, &Admin::ListGroupsAsync); }
+Result<TransactionSurvey> Admin::ListTransactions() {
+  return Await(*core_, *this, &Admin::ListTransactionsAsync);
+}
+
+}  // namespace v0
+}  // namespace varve

@@ -1,0 +1,86 @@
+#include "varve/consumer.h"
+
+#include <utility>
+
+#include "client/consumer/consumer_core.h"
+#include "client/core/status_mapping.h"
+
+namespace varve {
+inline namespace v0 {
+
+using client::ConsumerCore;
+using client::Error;
+
+Status ConsumerOptions::Validate() const {
+  const auto bad = [](const char* field, const char* what) {
+    return Error(Reason::INVALID_CONFIG, field, ": ", what);
+  };
+  if (group.empty() || group.size() > 249) return bad("group", "needs 1 to 249 bytes");
+  if (member.size() > 249) return bad("member", "at most 249 bytes");
+  if (topics.empty() && pattern.empty()) return bad("topics", "name some, or give a pattern");
+  if (start.kind == StartPosition::Kind::kOffset)
+    return bad("start", "partitions begin at the start, the end or a time");
+  if (auto_commit && auto_commit_interval.count() <= 0)
+    return bad("auto_commit_interval", "must be positive");
+  if (session_timeout.count() < 1'000 || session_timeout.count() > 1'800'000)
+    return bad("session_timeout", "1 s to 30 min");
+  if (disconnect_timeout.count() <= 0) return bad("disconnect_timeout", "must be positive");
+  if (progress_timeout < session_timeout || progress_timeout.count() > 86'400'000)
+    return bad("progress_timeout", "at least the session timeout, at most a day");
+  if (!(redelivery.probability >= 0 && redelivery.probability <= 1))
+    return bad("redelivery.probability", "0 to 1");
+  return reader.Validate();
+}
+
+Result<Consumer> Consumer::Create(const Client& client, ConsumerOptions options) {
+  if (Status status = options.Validate(); !status.ok()) return status;
+  auto core = std::make_shared<ConsumerCore>(client.core_, std::move(options));
+  core->Start();
+  return Consumer(std::move(core));
+}
+
+Consumer::Consumer(std::shared_ptr<ConsumerCore> core) : core_(std::move(core)) {}
+Consumer::Consumer(Consumer&&) noexcept = default;
+Consumer& Consumer::operator=(Consumer&& other) noexcept {
+  if (this != &other) {
+    Consumer old(std::move(*this));
+    core_ = std::move(other.core_);
+  }
+  return *this;
+}
+Consumer::~Consumer() {
+  if (core_) (void)core_->Close(std::chrono::seconds(5), false);
+}
+
+Result<Records> Consumer::Poll(std::chrono::milliseconds timeout) { return core_->Poll(timeout); }
+void Consumer::SetCallback(std::function<void(Result<Records>)> callback) {
+  core_->SetCallback(std::move(callback));
+}
+Status Consumer::Commit(std::chrono::milliseconds timeout) {
+  return core_->CommitAndWait(std::nullopt, timeout);
+}
+Status Consumer::Commit(std::vector<PartitionOffset> offsets, std::chrono::milliseconds timeout) {
+  return core_->CommitAndWait(std::move(offsets), timeout);
+}
+void Consumer::CommitAsync(std::vector<PartitionOffset> offsets,
+                           std::function<void(const Status&)> done) {
+  core_->Commit(std::move(offsets), std::move(done));
+}
+Status Consumer::Seek(const TopicPartition& partition, StartPosition to) {
+  if (to.kind == StartPosition::Kind::kOffset && to.value < 0)
+    return Error(Reason::INVALID_REQUEST, "seek to the negative offset ", to.value);
+  return core_->Seek(partition, to);
+}
+Status Consumer::Pause(const std::vector<TopicPartition>& partitions) {
+  return core_->Pause(partitions, true);
+}
+Status Consumer::Resume(const std::vector<TopicPartition>& partitions) {
+  return core_->Pause(partitions, false);
+}
+std::vector<PartitionOffset> Consumer::assignment() const { return core_->assignment(); }
+bool Consumer::settled() const { return core_->settled(); }
+ConsumerStats Consumer::stats() const { return core_->stats(); }
+Status Consumer::Close(std::chrono::milliseconds timeout) { return core_->Close(timeout, true); }
+
+}  // namespace v0
+}  // namespace varve

@@ -1,0 +1,383 @@
+#include "client/consumer/consumer_core.h"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "client/core/blocking.h"
+#include "client/core/status_mapping.h"
+
+namespace varve::client {
+namespace {
+
+// The brokers know of a new partition one after another.
+constexpr Nanos kUnknownPartitionPause = 500 * kMillisecond;
+
+std::string MemberName(const ConsumerOptions& options, const std::string& client_id,
+                       uint64_t session) {
+  if (!options.member.empty()) return options.member;
+  return client_id.substr(0, 200) + "-" + std::to_string(session);
+}
+
+uint64_t NewSession() { return std::max<uint64_t>(SystemRandom()->Next(), 1); }
+
+Status AwaitCommit(Answer<Status>& answer, std::chrono::milliseconds timeout) {
+  auto status = answer.Wait(timeout.count() * kMillisecond);
+  if (status) return *std::move(status);
+  return Error(Reason::DEADLINE_EXCEEDED, "the commit is not through within ", timeout.count(),
+               " ms");
+}
+
+TopicPartition PartitionOf(const Status& status) {
+  const std::string number(status.Detail("partition"));
+  return {std::string(status.Detail("topic")),
+          number.empty() ? 0 : static_cast<uint32_t>(std::stoul(number))};
+}
+
+// Of LOG_DIVERGED, where the broker knows it; else -1.
+int64_t DivergentOffset(const Status& status) {
+  const std::string_view text = status.Detail("divergent_offset");
+  int64_t offset = -1;
+  std::from_chars(text.data(), text.data() + text.size(), offset);
+  return offset;
+}
+
+}  // namespace
+
+ConsumerCore::ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions options)
+    : core_(std::move(core)),
+      options_(std::move(options)),
+      session_(NewSession()),
+      member_name_(MemberName(options_, core_->options().client_id, session_)),
+      reader_(std::make_shared<ReaderCore>(core_, options_.reader)),
+      member_(options_.session_timeout.count() * kMillisecond),
+      redelivery_(options_.redelivery),
+      returned_(core_->Now()) {}
+
+void ConsumerCore::Start() {
+  const auto weak = weak_from_this();
+  reader_->OnReady([weak] {
+    const std::shared_ptr<ConsumerCore> self = weak.lock();
+    if (self == nullptr) return;
+    std::lock_guard lock(self->mutex_);
+    self->signalled_ = true;
+    self->changed_.notify_all();
+    if (self->has_callback_) self->Post([](ConsumerCore& core) { core.Deliver(); });
+  });
+  reader_->Start();
+  link_ = std::make_shared<CoordinatorLink>(core_, [weak](const Status& trouble) {
+    const std::shared_ptr<ConsumerCore> self = weak.lock();
+    if (self == nullptr) return;
+    std::lock_guard lock(self->mutex_);
+    self->trouble_ = trouble;
+  });
+  Post([](ConsumerCore& self) {
+    self.SendBeat();
+    self.ArmAutoCommit();
+  });
+}
+
+void ConsumerCore::Post(std::function<void(ConsumerCore&)> task) {
+  core_->executor().Post([weak = weak_from_this(), task = std::move(task)] {
+    if (const std::shared_ptr<ConsumerCore> self = weak.lock()) task(*self);
+  });
+}
+
+void ConsumerCore::After(Nanos delay, std::function<void(ConsumerCore&)> task) {
+  core_->RunAfter(delay, [weak = weak_from_this(), task = std::move(task)] {
+    if (const std::shared_ptr<ConsumerCore> self = weak.lock()) task(*self);
+  });
+}
+
+void ConsumerCore::Changed() {
+  SyncReader();
+  signalled_ = true;
+  changed_.notify_all();
+  if (!std::exchange(work_posted_, true)) Post([](ConsumerCore& self) { self.Work(); });
+}
+
+void ConsumerCore::SyncReader() {
+  const std::map<TopicPartition, ConsumerMember::Reading> wanted = member_.Readings();
+  for (auto at = reading_.begin(); at != reading_.end();) {
+    const auto still = wanted.find(at->first);
+    if (still != wanted.end() && still->second.stay == at->second) {
+      ++at;
+      continue;
+    }
+    reader_->Remove(at->first);
+    at = reading_.erase(at);
+  }
+  for (const auto& [partition, reading] : wanted) {
+    if (reading_.emplace(partition, reading.stay).second)
+      reader_->Add(partition, StartPosition::Offset(reading.from, reading.leader_epoch));
+  }
+}
+
+// --- Turns
+
+Result<Records> ConsumerCore::Poll(std::chrono::milliseconds timeout) {
+  if (turn_thread_.load() == std::this_thread::get_id())
+    return Error(Reason::INVALID_REQUEST, "Poll cannot be called by a rebalance listener");
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
+  const bool in_executor = core_->executor().InExecutor();
+  std::unique_lock turn(turn_mutex_, std::defer_lock);
+  if (in_executor ? !turn.try_lock() : !turn.try_lock_until(deadline)) return Records();
+  Lock lock(mutex_);
+  BeginTurn();
+  std::optional<Result<Records>> out;
+  while (!(out = Step(lock))) {
+    const bool woken =
+        !in_executor && changed_.wait_until(lock, deadline, [this] { return signalled_; });
+    signalled_ = false;
+    if (woken) continue;
+    const Status trouble = Trouble();
+    out = trouble.ok() ? Result<Records>(Records()) : trouble;
+    break;
+  }
+  EndAsking();
+  return *std::move(out);
+}
+
+void ConsumerCore::BeginAsking() {
+  polling_ = true;
+  // So long a silence of the application costs the member its partitions.
+  const bool silent = !has_callback_ &&
+                      core_->Now() - returned_ >= options_.progress_timeout.count() * kMillisecond;
+  if (silent) member_.Distrust(core_->Now());
+  if (std::exchange(may_join_, true) && !silent) return;
+  beat_wanted_ = true;
+  Changed();
+}
+
+void ConsumerCore::EndAsking() {
+  polling_ = false;
+  ++progress_;
+  returned_ = core_->Now();
+}
+
+void ConsumerCore::BeginTurn() {
+  BeginAsking();
+  member_.Processed();
+  if (const size_t rewound = member_.Rewind(); rewound > 0) {
+    stats_.rewound += rewound;
+    Changed();
+  }
+}
+
+std::optional<Result<Records>> ConsumerCore::Step(Lock& lock) {
+  while (true) {
+    if (closing_) return Error(Reason::SHUTTING_DOWN, "the consumer is closed");
+    if (const ConsumerMember::News news = member_.TakeNews(); !news.empty()) {
+      Tell(lock, news);
+      continue;
+    }
+    if (!fatal_.ok()) return fatal_;
+    if (!member_.MayDeliver(core_->Now())) return std::nullopt;
+    std::vector<ReaderPosition> reached;
+    Result<Records> records = reader_->inbox().Take(&reached);
+    for (const ReaderPosition& at : reached)
+      member_.Delivered(at.partition, at.next_offset, at.leader_epoch);
+    if (records.ok()) {
+      if (records->empty()) return std::nullopt;
+      stats_.records += records->size();
+      PlanRedelivery(*records);
+      return records;
+    }
+    if (const std::optional<Status> error = OnReadError(records.status())) return *error;
+  }
+}
+
+void ConsumerCore::Tell(Lock& lock, const ConsumerMember::News& news) {
+  stats_.lost += news.lost.size();
+  stats_.revoked += news.revoked.size();
+  stats_.assigned += news.assigned.size();
+  EndAsking();
+  lock.unlock();
+  turn_thread_ = std::this_thread::get_id();
+  const RebalanceListener& listener = options_.listener;
+  if (!news.lost.empty() && listener.lost) listener.lost(news.lost);
+  if (!news.revoked.empty() && listener.revoked) listener.revoked(news.revoked);
+  if (!news.assigned.empty() && listener.assigned) listener.assigned(news.assigned);
+  turn_thread_ = std::thread::id();
+  lock.lock();
+  BeginAsking();
+  if (options_.auto_commit && !news.revoked.empty()) member_.CommitProcessed();
+  member_.Release(news.revoked);
+  Changed();
+}
+
+// What the application is to hear; nullopt: nothing.
+std::optional<Status> ConsumerCore::OnReadError(const Status& status) {
+  const TopicPartition partition = PartitionOf(status);
+  const auto at = reading_.find(partition);
+  if (at == reading_.end()) return std::nullopt;  // it was of a partition that is gone
+  const std::string_view reason = status.reason();
+  // The coordinator knows that it exists, or will take it away.
+  if (reason == "UNKNOWN_TOPIC" || reason == "UNKNOWN_PARTITION") {
+    reader_->Remove(partition);
+    reading_.erase(at);
+    After(kUnknownPartitionPause, [](ConsumerCore& self) {
+      std::lock_guard lock(self.mutex_);
+      self.Changed();
+    });
+    return std::nullopt;
+  }
+  if (reason == "OFFSET_OUT_OF_RANGE")
+    Post([partition](ConsumerCore& self) { self.FindLogStart(partition); });
+  // What the log holds from there on, nobody has processed.
+  if (const int64_t offset = DivergentOffset(status); offset >= 0) {
+    member_.GoBack(partition, offset);
+    Changed();
+  }
+  return status;
+}
+
+// What a test wants to see again.
+void ConsumerCore::PlanRedelivery(const Records& records) {
+  if (!redelivery_.enabled()) return;
+  for (const ReadRecord& record : records) {
+    const TopicPartition partition{std::string(record.topic), record.partition};
+    if (redelivery_.Choose(partition, record.offset)) member_.PlanRewind(partition);
+  }
+}
+
+// While the member reads, it need not know that nobody coordinates.
+Status ConsumerCore::Trouble() const {
+  if (reading_.empty() || !member_.MayDeliver(core_->Now())) return trouble_;
+  return reader_->inbox().trouble();
+}
+
+void ConsumerCore::SetCallback(Callback callback) {
+  std::lock_guard lock(mutex_);
+  has_callback_ = callback != nullptr;
+  Post([callback = std::move(callback)](ConsumerCore& self) {
+    self.callback_ = callback;
+    self.Deliver();
+  });
+}
+
+// One turn a task, so that a busy consumer leaves the executor to others in between.
+void ConsumerCore::Deliver() {
+  if (!callback_ || std::exchange(delivering_, true)) return;
+  Post([](ConsumerCore& self) {
+    self.delivering_ = false;
+    const Callback callback = self.callback_;  // it may replace itself
+    std::unique_lock turn(self.turn_mutex_, std::try_to_lock);
+    if (!callback || !turn.owns_lock()) return;
+    Lock lock(self.mutex_);
+    if (self.closing_) return;
+    self.BeginTurn();
+    std::optional<Result<Records>> out = self.Step(lock);
+    self.EndAsking();
+    if (!self.fatal_.ok()) self.callback_ = nullptr;  // there is nothing more to come
+    lock.unlock();
+    turn.unlock();
+    if (!out) return;
+    callback(*std::move(out));
+    self.Deliver();
+  });
+}
+
+// --- What the application asks for
+
+Status ConsumerCore::NotHeld(const TopicPartition& partition) {
+  return WithDetails(
+      Error(Reason::PARTITION_NOT_HELD, "partition ", partition.partition, " of topic \"",
+            std::string_view(partition.topic), "\" is not this member's"),
+      {{"topic", partition.topic}, {"partition", std::to_string(partition.partition)}});
+}
+
+void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
+                          CommitQueue::Done done) {
+  std::lock_guard lock(mutex_);
+  const bool all = !named;
+  std::vector<PartitionOffset> offsets = all ? member_.DeliveredOffsets() : *std::move(named);
+  std::optional<TopicPartition> foreign = all ? member_.lost_uncommitted() : std::nullopt;
+  std::erase_if(offsets, [&](const PartitionOffset& offset) {
+    if (member_.MayCommit(offset.partition)) return false;
+    if (!foreign) foreign = offset.partition;
+    return true;
+  });
+  if (foreign && done && !closing_)
+    done = [done = std::move(done), refused = NotHeld(*foreign)](const Status& rest) {
+      done(rest.ok() ? refused : rest);
+    };
+  if (!closing_) {
+    member_.Commit(std::move(offsets), std::move(done));
+  } else if (done) {
+    Post([done = std::move(done)](ConsumerCore&) {
+      done(Error(Reason::SHUTTING_DOWN, "the consumer is closed"));
+    });
+  }
+  Changed();
+}
+
+Status ConsumerCore::CommitAndWait(std::optional<std::vector<PartitionOffset>> offsets,
+                                   std::chrono::milliseconds timeout) {
+  if (core_->executor().InExecutor())
+    return Error(Reason::INVALID_REQUEST, "Commit waits; use CommitAsync in a callback");
+  auto answer = std::make_shared<Answer<Status>>();
+  Commit(std::move(offsets), [answer](const Status& status) { answer->Set(status); });
+  return AwaitCommit(*answer, timeout);
+}
+
+Status ConsumerCore::CommitWithin(OffsetTransaction transaction,
+                                  std::chrono::milliseconds timeout) {
+  auto answer = std::make_shared<Answer<Status>>();
+  {
+    std::lock_guard lock(mutex_);
+    if (closing_) return Error(Reason::SHUTTING_DOWN, "the consumer is closed");
+    if (!fatal_.ok()) return fatal_;
+    if (member_.HasLostRecords())
+      return Error(Reason::PARTITION_NOT_HELD,
+                   "another member has got partitions whose records are in this transaction");
+    member_.CommitWithin(std::move(transaction),
+                         [answer](const Status& status) { answer->Set(status); });
+    Changed();
+  }
+  return AwaitCommit(*answer, timeout);
+}
+
+void ConsumerCore::OnTransactionEnd(bool committed) {
+  std::lock_guard lock(mutex_);
+  member_.OnTransactionEnd(committed);
+  Changed();
+}
+
+Status ConsumerCore::Seek(const TopicPartition& partition, StartPosition to) {
+  std::lock_guard lock(mutex_);
+  if (!member_.Seek(partition, to))
+    return Error(Reason::INVALID_REQUEST, "partition ", partition.partition, " of topic \"",
+                 std::string_view(partition.topic), "\" is not this member's");
+  Changed();
+  return {};
+}
+
+Status ConsumerCore::Pause(const Partitions& partitions, bool paused) {
+  std::lock_guard lock(mutex_);
+  Status status;
+  for (const TopicPartition& partition : partitions) {
+    if (!member_.Pause(partition, paused) && status.ok())
+      status = Error(Reason::INVALID_REQUEST, "partition ", partition.partition, " of topic \"",
+                     std::string_view(partition.topic), "\" is not this member's");
+  }
+  Changed();
+  return status;
+}
+
+std::vector<PartitionOffset> ConsumerCore::assignment() const {
+  std::lock_guard lock(mutex_);
+  return member_.Owned();
+}
+
+bool ConsumerCore::settled() const {
+  std::lock_guard lock(mutex_);
+  return member_.IsSettled();
+}
+
+ConsumerStats ConsumerCore::stats() const {
+  std::lock_guard lock(mutex_);
+  return stats_;
+}
+
+}  // namespace varve::client

@@ -1,0 +1,161 @@
+// ConsumerCore: what a Consumer does behind its handle.
+#ifndef VARVE_CLIENT_CONSUMER_CONSUMER_CORE_H_
+#define VARVE_CLIENT_CONSUMER_CONSUMER_CORE_H_
+
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "client/consumer/consumer_member.h"
+#include "client/consumer/reader_core.h"
+#include "client/consumer/redelivery_draw.h"
+#include "client/core/client_core.h"
+#include "client/core/coordinator_link.h"
+#include "varve/consumer.h"
+
+namespace varve::client {
+
+namespace wire {
+class CommitOffsetsReply;
+class FetchOffsetsReply;
+class HeartbeatReply;
+}  // namespace wire
+
+// The application and the executor meet in a ConsumerMember, under one mutex: the application takes
+// turns (Poll, or a task of the executor with a callback) in which it hears of its partitions and
+// gets records; the executor talks to the coordinator. After each change the reader is given the
+// partitions that the member wants to read, so that nothing of another one can be returned.
+class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
+ public:
+  using Callback = std::function<void(Result<Records>)>;
+  using Partitions = std::vector<TopicPartition>;
+
+  ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions options);
+  // Call once, when owned by a shared_ptr.
+  void Start();
+
+  // Thread-safe.
+  Result<Records> Poll(std::chrono::milliseconds timeout);
+  void SetCallback(Callback callback);
+  // Without offsets: all that was delivered.
+  void Commit(std::optional<std::vector<PartitionOffset>> named, CommitQueue::Done done);
+  // Of all that was delivered, without `offsets`.
+  Status CommitAndWait(std::optional<std::vector<PartitionOffset>> offsets,
+                       std::chrono::milliseconds timeout);
+  [[nodiscard]] bool commits_by_itself() const { return options_.auto_commit; }
+  // Of all that was delivered, if the transaction commits. Then, or when it is aborted, call the
+  // other one.
+  Status CommitWithin(OffsetTransaction transaction, std::chrono::milliseconds timeout);
+  void OnTransactionEnd(bool committed);
+  Status Seek(const TopicPartition& partition, StartPosition to);
+  Status Pause(const Partitions& partitions, bool paused);
+  [[nodiscard]] std::vector<PartitionOffset> assignment() const;
+  [[nodiscard]] bool settled() const;
+  [[nodiscard]] ConsumerStats stats() const;
+  // `processed`: so are the records that were returned.
+  Status Close(std::chrono::milliseconds timeout, bool processed);
+
+ private:
+  using Lock = std::unique_lock<std::mutex>;
+  using Search = ConsumerMember::Search;
+
+  void Post(std::function<void(ConsumerCore&)> task);
+  void After(Nanos delay, std::function<void(ConsumerCore&)> task);
+
+  // --- The application's turns; with mutex_ held.
+  void BeginTurn();
+  // The application makes progress while it asks for records, and not while its listener runs: that
+  // may hang.
+  void BeginAsking();
+  void EndAsking();
+  // Records or an error, if there is anything to return.
+  std::optional<Result<Records>> Step(Lock& lock);
+  void Tell(Lock& lock, const ConsumerMember::News& news);
+  std::optional<Status> OnReadError(const Status& status);
+  void PlanRedelivery(const Records& records);
+  [[nodiscard]] Status Trouble() const;
+  // Something of member_ is another: the reader, the coordinator and pollers hear of it.
+  void Changed();
+  void SyncReader();
+
+  // --- On the executor
+  void Work();
+  void Deliver();
+  void SendBeat();
+  void OnBeat(uint64_t number, const ConsumerMember::Beat& beat, const Status& status,
+              const wire::HeartbeatReply& reply);
+  void SendCommit(const CommitQueue::Request& request);
+  void OnCommit(uint64_t membership, const CommitQueue::Request& request, const Status& status,
+                const wire::CommitOffsetsReply& reply);
+  void ArmAutoCommit();
+  // Ends the membership, and with a definite refusal the consumer.
+  void OnRefused(uint64_t membership, const Status& status);
+  // Where partitions begin.
+  void FindCommitted(const std::vector<Search>& searches);
+  void OnFetched(const std::vector<Search>& searches, const Status& status,
+                 const wire::FetchOffsetsReply& reply);
+  using Found = std::function<void(ConsumerCore&, const StartPosition& offset)>;
+  void Find(const Search& search, const StartPosition& to, Found found);
+  void AskLeader(const Search& search, const StartPosition& to, Found found,
+                 const std::string& leader);
+  void FindAgain(const Search& search, const StartPosition& to, Found found, const Status& why);
+  void OnFound(const Search& search, const StartPosition& offset, bool committed);
+  // Records below the log start are gone: the partition goes on with the oldest that is left.
+  void FindLogStart(const TopicPartition& partition);
+  static Status NotHeld(const TopicPartition& partition);
+  void NoteLastCommit(const Status& status);
+  void Leave();
+  void End();
+
+  const std::shared_ptr<ClientCore> core_;
+  const ConsumerOptions options_;
+  const uint64_t session_;
+  const std::string member_name_;
+  const std::shared_ptr<ReaderCore> reader_;
+  std::shared_ptr<CoordinatorLink> link_;
+
+  std::timed_mutex turn_mutex_;  // taken before mutex_
+  std::atomic<std::thread::id> turn_thread_;
+
+  mutable std::mutex mutex_;
+  std::condition_variable changed_;
+  ConsumerMember member_;
+  RedeliveryDraw redelivery_;
+  std::map<TopicPartition, uint64_t> reading_;  // the stay of each that the reader has
+  ConsumerStats stats_;
+  Status fatal_;    // the consumer is over
+  Status trouble_;  // of the coordinator
+  uint64_t progress_ = 1;
+  MonoTime returned_;     // when the application last stopped asking
+  bool may_join_ = true;  // it has asked since the last membership ended
+  bool signalled_ = false;
+  bool work_posted_ = false;
+  bool polling_ = false;
+  bool has_callback_ = false;
+  bool beat_wanted_ = false;
+  bool closing_ = false;
+  bool ended_ = false;
+  Status last_commit_;
+  bool late_ = false;  // some commits were not through at the end
+
+  // Executor only.
+  Callback callback_;
+  bool delivering_ = false;
+  uint64_t beats_ = 0;
+  bool joining_ = false;
+  bool leaving_ = false;
+  Nanos beat_interval_ = 0;
+  uint32_t search_failures_ = 0;
+  std::shared_ptr<ConsumerCore> keep_;  // while it closes behind a callback's back
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_CONSUMER_CONSUMER_CORE_H_

@@ -1,0 +1,309 @@
+// ConsumerCore: what it says to the group's coordinator: heartbeats, commits, and that it leaves.
+#include <algorithm>
+#include <utility>
+
+#include "client/consumer/consumer_core.h"
+#include "client/core/blocking.h"
+#include "client/core/status_mapping.h"
+#include "client_wire/group.pb.h"
+
+namespace varve::client {
+namespace {
+
+constexpr Nanos kCommitPatience = 3 * kSecond;
+constexpr Nanos kLeavePatience = 1 * kSecond;
+// The next heartbeat after one that brought nothing new, though its time was not over.
+constexpr Nanos kPauseBetweenBeats = 100 * kMillisecond;
+// Before it is asked again where a partition begins whose first commit was refused.
+constexpr Nanos kPauseAfterRefusal = 500 * kMillisecond;
+
+wire::Assignor ToWire(GroupAssignor assignor) {
+  switch (assignor) {
+    case GroupAssignor::kUniform:
+      return wire::ASSIGNOR_UNIFORM;
+    case GroupAssignor::kRange:
+      return wire::ASSIGNOR_RANGE;
+    case GroupAssignor::kSticky:
+      break;
+  }
+  return wire::ASSIGNOR_STICKY;
+}
+
+void AddSubscription(const ConsumerOptions& options, wire::HeartbeatRequest* request) {
+  wire::Subscription* wants = request->mutable_subscription();
+  for (const std::string& topic : options.topics) wants->add_topics(topic);
+  wants->set_pattern(options.pattern);
+  wants->set_assignor(ToWire(options.assignor));
+  wants->set_session_timeout_ms(static_cast<uint32_t>(options.session_timeout.count()));
+  wants->set_progress_timeout_ms(static_cast<uint32_t>(options.progress_timeout.count()));
+  const auto disconnect = std::min(options.disconnect_timeout, options.session_timeout);
+  if (options.member.empty())
+    wants->set_disconnect_timeout_ms(static_cast<uint32_t>(disconnect.count()));
+}
+
+std::optional<std::vector<HeldPartition>> AssignmentOf(const wire::HeartbeatReply& reply) {
+  if (!reply.has_assignment()) return std::nullopt;
+  std::vector<HeldPartition> out;
+  for (const wire::TopicPartitions& topic : reply.assignment().topics()) {
+    if (topic.topic().empty()) continue;  // it is gone
+    for (const uint32_t partition : topic.partitions())
+      out.push_back({{topic.topic(), partition}, topic.topic_id()});
+  }
+  return out;
+}
+
+}  // namespace
+
+// What the last changes ask for.
+void ConsumerCore::Work() {
+  std::vector<Search> searches;
+  std::optional<CommitQueue::Request> commit;
+  std::vector<std::function<void()>> done;
+  bool beat = false;
+  bool leave = false;
+  {
+    std::lock_guard lock(mutex_);
+    work_posted_ = false;
+    if (ended_) return;
+    searches = member_.TakeSearches();
+    commit = member_.commits().Next();
+    done = member_.commits().TakeDone();
+    beat = std::exchange(beat_wanted_, false) || member_.HasGivenUp();
+    leave = closing_ && member_.commits().empty();
+  }
+  for (const std::function<void()>& each : done) each();
+  if (!searches.empty()) FindCommitted(searches);
+  if (commit) SendCommit(*commit);
+  if (leave && !joining_) return Leave();  // who joins is not heard leaving before
+  if (beat) SendBeat();
+  Deliver();
+}
+
+// --- Heartbeats
+
+void ConsumerCore::SendBeat() {
+  ConsumerMember::Beat beat;
+  auto request = std::make_shared<wire::HeartbeatRequest>();
+  {
+    std::lock_guard lock(mutex_);
+    if (!fatal_.ok() || leaving_ || ended_ || (member_.epoch() == 0 && !may_join_)) return;
+    beat = member_.NextBeat(core_->Now());
+    // Who waits for records makes progress.
+    if (polling_ || has_callback_) ++progress_;
+    request->set_progress(progress_);
+  }
+  request->set_group(options_.group);
+  request->set_member(member_name_);
+  request->set_session(session_);
+  request->set_epoch(beat.epoch);
+  if (beat.epoch == 0) {
+    AddSubscription(options_, request.get());
+    request->set_rejoin(beat.membership > 1);
+    joining_ = true;
+  } else {
+    request->set_max_wait_ms(static_cast<uint32_t>(beat_interval_ / kMillisecond));
+    wire::HeldPartitions* held = request->mutable_held();
+    for (const HeldPartition& partition : beat.held) {
+      wire::TopicPartitions* topic = held->add_topics();
+      topic->set_topic(partition.partition.topic);
+      topic->set_topic_id(partition.topic_id);
+      topic->add_partitions(partition.partition.partition);
+    }
+  }
+  const Nanos session = options_.session_timeout.count() * kMillisecond;
+  const Nanos patience = beat_interval_ + std::clamp(session / 10, kSecond / 2, 3 * kSecond);
+  auto reply = std::make_shared<wire::HeartbeatReply>();
+  link_->Call("/varve.v1.GroupService/Heartbeat", request, reply, patience,
+              [weak = weak_from_this(), number = ++beats_, beat, reply](const Status& status) {
+                if (const std::shared_ptr<ConsumerCore> self = weak.lock())
+                  self->OnBeat(number, beat, status, *reply);
+              });
+}
+
+void ConsumerCore::OnBeat(uint64_t number, const ConsumerMember::Beat& beat, const Status& status,
+                          const wire::HeartbeatReply& reply) {
+  if (beat.epoch == 0) joining_ = false;
+  if (status.ok()) {
+    std::lock_guard lock(mutex_);
+    member_.OnAnswer(beat, reply.epoch(), AssignmentOf(reply));
+    beat_interval_ = reply.heartbeat_interval_ms() * kMillisecond;
+    Changed();
+  } else {
+    OnRefused(beat.membership, status);
+  }
+  if (number != beats_) return;  // another one is under way
+  const bool news = !status.ok() || reply.epoch() != beat.epoch;
+  After(news ? 0 : std::max<Nanos>(beat.sent + kPauseBetweenBeats - core_->Now(), 0),
+        [number](ConsumerCore& self) {
+          if (number == self.beats_) self.SendBeat();
+        });
+}
+
+void ConsumerCore::OnRefused(uint64_t membership, const Status& status) {
+  std::lock_guard lock(mutex_);
+  const bool over = status.reason() != "UNKNOWN_MEMBER";
+  const bool commits = !member_.commits().empty();
+  if (member_.OnLost(membership, status)) {
+    if (commits) NoteLastCommit(status);
+    // Partitions of an application that stands still would stand still, too.
+    may_join_ = polling_ || has_callback_;
+    beat_wanted_ = !over && may_join_;
+  }
+  if (over && fatal_.ok()) {
+    fatal_ = status;
+    core_->Log(LogLevel::kError, StrCat("the consumer is over: ", status.message()));
+  }
+  Changed();
+}
+
+// --- Commits
+
+void ConsumerCore::ArmAutoCommit() {
+  if (!options_.auto_commit) return;
+  After(options_.auto_commit_interval.count() * kMillisecond, [](ConsumerCore& self) {
+    {
+      std::lock_guard lock(self.mutex_);
+      if (self.closing_) return;
+      self.member_.CommitProcessed();
+      if (!self.member_.commits().empty()) self.Changed();
+    }
+    self.ArmAutoCommit();
+  });
+}
+
+void ConsumerCore::SendCommit(const CommitQueue::Request& commit) {
+  auto request = std::make_shared<wire::CommitOffsetsRequest>();
+  request->set_group(options_.group);
+  request->set_member(member_name_);
+  request->set_session(session_);
+  request->set_number(commit.number);
+  if (commit.transaction) {
+    request->set_transactional_id(commit.transaction->id);
+    request->set_producer_id(commit.transaction->producer_id);
+    request->set_producer_epoch(commit.transaction->producer_epoch);
+    request->add_required_features("transactional_offsets");
+  }
+  uint64_t membership = 0;
+  {
+    std::lock_guard lock(mutex_);
+    membership = member_.membership();
+    request->set_epoch(member_.epoch());
+    for (const PartitionOffset& offset : commit.offsets) {
+      wire::OffsetToCommit* item = request->add_offsets();
+      item->set_topic(offset.partition.topic);
+      item->set_topic_id(member_.TopicId(offset.partition));
+      item->set_partition(offset.partition.partition);
+      item->set_offset(offset.offset);
+      item->set_leader_epoch(offset.leader_epoch);
+      item->set_metadata(offset.metadata);
+    }
+  }
+  auto reply = std::make_shared<wire::CommitOffsetsReply>();
+  link_->Call("/varve.v1.GroupService/CommitOffsets", request, reply, kCommitPatience,
+              [weak = weak_from_this(), membership, commit, reply](const Status& status) {
+                if (const std::shared_ptr<ConsumerCore> self = weak.lock())
+                  self->OnCommit(membership, commit, status, *reply);
+              });
+}
+
+void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& request,
+                            const Status& status, const wire::CommitOffsetsReply& reply) {
+  if (status.reason() == "UNKNOWN_MEMBER" || status.reason() == "MEMBER_FENCED")
+    return OnRefused(membership, status);
+  std::vector<Status> results(request.offsets.size(), status);
+  for (size_t i = 0; status.ok() && i < results.size(); ++i) {
+    if (static_cast<int>(i) >= reply.results_size()) {
+      results[i] = Error(Reason::INTERNAL, "the broker left out an answer");
+    } else if (reply.results(static_cast<int>(i)).has_error()) {
+      const TopicPartition& partition = request.offsets[i].partition;
+      results[i] = WithDetails(
+          FromWire(reply.results(static_cast<int>(i)).error()),
+          {{"topic", partition.topic}, {"partition", std::to_string(partition.partition)}});
+    }
+  }
+  if (!std::all_of(results.begin(), results.end(), [](const Status& one) { return one.ok(); })) {
+    After(kPauseAfterRefusal, [](ConsumerCore& self) {
+      std::lock_guard lock(self.mutex_);
+      if (self.member_.BeginAgain()) self.Changed();
+    });
+  }
+  std::lock_guard lock(mutex_);
+  ++stats_.commits;
+  for (const Status& result : results) NoteLastCommit(result);
+  member_.OnCommitted(request.number, results);
+  Changed();
+}
+
+// --- The end
+
+// Under the lock. Nobody but Close could tell of an automatic commit that will not be made again.
+void ConsumerCore::NoteLastCommit(const Status& status) {
+  if (closing_ && options_.auto_commit && last_commit_.ok()) last_commit_ = status;
+}
+
+Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
+  const bool in_executor = core_->executor().InExecutor();
+  Lock lock(mutex_);
+  if (!std::exchange(closing_, true)) {
+    if (processed) member_.Processed();
+    if (const auto& lost = member_.lost_uncommitted()) NoteLastCommit(NotHeld(*lost));
+    if (options_.auto_commit) member_.CommitProcessed();
+    Changed();
+    // Whoever waits here owns this object; behind a callback's back it owns itself.
+    if (in_executor) keep_ = shared_from_this();
+    After(timeout.count() * kMillisecond, [](ConsumerCore& late) { late.End(); });
+  }
+  if (in_executor) return {};
+  // The executor is late only while a callback blocks it.
+  const auto patience = deadline + std::chrono::milliseconds(200);
+  const bool in_time = changed_.wait_until(lock, patience, [this] { return ended_; });
+  const bool all_answered = !late_;
+  Status last_commit = last_commit_;
+  lock.unlock();
+  reader_->Close();
+  if (in_time && all_answered) return last_commit;
+  return Error(Reason::DEADLINE_EXCEEDED, "not everything was committed within ", timeout.count(),
+               " ms");
+}
+
+void ConsumerCore::Leave() {
+  if (std::exchange(leaving_, true)) return;
+  bool member = options_.member.empty();
+  {
+    std::lock_guard lock(mutex_);
+    member = member && fatal_.ok() && member_.epoch() != 0;
+  }
+  if (!member) return End();
+  auto request = std::make_shared<wire::LeaveGroupRequest>();
+  request->set_group(options_.group);
+  request->set_member(member_name_);
+  request->set_session(session_);
+  link_->Call("/varve.v1.GroupService/LeaveGroup", request,
+              std::make_shared<wire::LeaveGroupReply>(), kLeavePatience,
+              [weak = weak_from_this()](const Status&) {
+                if (const std::shared_ptr<ConsumerCore> self = weak.lock()) self->End();
+              });
+}
+
+void ConsumerCore::End() {
+  const std::shared_ptr<ConsumerCore> self = std::exchange(keep_, nullptr);
+  link_->Close();
+  callback_ = nullptr;
+  if (self != nullptr) reader_->Close();
+  std::vector<std::function<void()>> done;
+  {
+    std::lock_guard lock(mutex_);
+    if (std::exchange(ended_, true)) return;
+    if (!member_.commits().empty()) {
+      // What is under way may arrive.
+      member_.commits().FailAll(Error(Reason::OUTCOME_UNKNOWN, "the consumer was closed"));
+      late_ = true;
+    }
+    done = member_.commits().TakeDone();
+    changed_.notify_all();
+  }
+  for (const std::function<void()>& each : done) each();
+}
+
+}  // namespace varve::client

@@ -1,0 +1,347 @@
+#include "client/consumer/consumer_member.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace varve::client {
+
+// --- Heartbeats
+
+bool ConsumerMember::IsGivenUp(const TopicPartition& partition, const Partition& at) const {
+  return at.stage == Stage::kReleased && !commits_.Contains(partition);
+}
+
+bool ConsumerMember::HasGivenUp() const {
+  return std::any_of(partitions_.begin(), partitions_.end(),
+                     [this](const auto& item) { return IsGivenUp(item.first, item.second); });
+}
+
+ConsumerMember::Beat ConsumerMember::NextBeat(MonoTime now) {
+  std::erase_if(partitions_,
+                [this](const auto& item) { return IsGivenUp(item.first, item.second); });
+  Beat beat{membership_, epoch_, {}, now};
+  for (const auto& [partition, at] : partitions_) beat.held.push_back({partition, at.topic_id});
+  return beat;
+}
+
+void ConsumerMember::OnAnswer(const Beat& beat, uint64_t epoch,
+                              const std::optional<std::vector<HeldPartition>>& assignment) {
+  if (beat.membership != membership_) return;
+  if (beat.sent >= distrusted_) valid_until_ = std::max(valid_until_, beat.sent + session_timeout_);
+  // Answers may overtake each other; the newest epoch is the truth.
+  if (epoch <= epoch_ || !assignment) return;
+  epoch_ = epoch;
+  std::map<TopicPartition, const HeldPartition*> wanted;
+  for (const HeldPartition& held : *assignment) wanted[held.partition] = &held;
+  for (auto& [partition, at] : partitions_) {
+    if (wanted.contains(partition)) continue;
+    if (at.stage == Stage::kOwned) at.stage = Stage::kTaken;
+    if (at.stage == Stage::kNew) at.stage = Stage::kReleased;  // the application never heard of it
+  }
+  for (const auto& [partition, held] : wanted) {
+    const auto known = partitions_.find(partition);
+    if (known != partitions_.end()) {
+      const Partition& at = known->second;
+      const bool stays = at.stage == Stage::kNew || at.stage == Stage::kOwned;
+      if (stays && at.topic_id == held->topic_id) continue;
+      // What is under way is of a topic that is gone, or of a time when others had the partition.
+      if (IsKnown(at.stage)) lost_.push_back(partition);
+      Leave(at);
+      commits_.FailAll(Status({.reason = "PARTITION_NOT_HELD",
+                               .message = "the partition was lost and assigned again",
+                               .outcome = RequestOutcome::kNotApplied}));
+    }
+    Add(*held);
+  }
+  BeginAgain();
+}
+
+void ConsumerMember::Add(const HeldPartition& added) {
+  Partition& at = partitions_[added.partition] = Partition{};
+  at.topic_id = added.topic_id;
+  Look(added.partition, &at, std::nullopt);
+}
+
+bool ConsumerMember::OnLost(uint64_t membership, const Status& why) {
+  if (membership != membership_) return false;
+  ++membership_;
+  epoch_ = 0;
+  valid_until_ = {};
+  for (const auto& [partition, at] : partitions_) {
+    if (IsKnown(at.stage)) lost_.push_back(partition);
+    if (MayCommit(partition) && at.position != at.committed) lost_uncommitted_ = partition;
+    Leave(at);
+  }
+  partitions_.clear();
+  delivered_.clear();
+  commits_.FailAll(why);
+  return true;
+}
+
+// --- The application
+
+ConsumerMember::News ConsumerMember::TakeNews() {
+  News news;
+  lost_uncommitted_.reset();
+  news.lost = std::exchange(lost_, {});
+  for (auto& [partition, at] : partitions_) {
+    if (at.stage == Stage::kTaken) {
+      at.stage = Stage::kFinishing;
+      news.revoked.push_back(partition);
+    } else if (at.stage == Stage::kNew && at.position >= 0 && at.committed >= 0) {
+      at.stage = Stage::kOwned;
+      news.assigned.push_back(partition);
+    }
+  }
+  return news;
+}
+
+void ConsumerMember::Release(const Partitions& revoked) {
+  for (const TopicPartition& partition : revoked) {
+    const auto at = partitions_.find(partition);
+    if (at == partitions_.end() || at->second.stage != Stage::kFinishing) continue;
+    Leave(at->second);
+    at->second.stage = Stage::kReleased;
+  }
+}
+
+// The partition is to be another member's.
+void ConsumerMember::Leave(const Partition& at) {
+  const bool delivered = at.position >= 0 && at.position != at.begun;
+  if (at.stage != Stage::kReleased && delivered && at.position != at.asked) lost_records_ = true;
+}
+
+void ConsumerMember::Distrust(MonoTime now) {
+  distrusted_ = now;
+  valid_until_ = {};
+}
+
+void ConsumerMember::Delivered(const TopicPartition& partition, int64_t next_offset,
+                               uint32_t leader_epoch) {
+  Partition* at = FindOwned(partition);
+  if (at == nullptr) return;
+  at->leader_epoch = leader_epoch;
+  if (at->position == next_offset) return;
+  at->position = next_offset;
+  delivered_.push_back(partition);
+}
+
+void ConsumerMember::Processed() {
+  for (const TopicPartition& partition : std::exchange(delivered_, {})) {
+    const auto at = partitions_.find(partition);
+    if (at != partitions_.end() && at->second.position >= 0)
+      at->second.processed = at->second.position;
+  }
+}
+
+// Whether an offset is one of this stay: of what was committed before a seek, none need be.
+bool ConsumerMember::IsReached(const Partition& at, int64_t offset) {
+  return at.begun <= offset && offset <= at.position;
+}
+
+void ConsumerMember::PlanRewind(const TopicPartition& partition) {
+  Partition* at = FindOwned(partition);
+  if (at == nullptr || at->position < 0 || at->rewind_to >= 0) return;
+  at->rewind_to = IsReached(*at, at->committed) ? at->committed : at->begun;
+}
+
+size_t ConsumerMember::Rewind() {
+  size_t count = 0;
+  for (auto& [partition, at] : partitions_) {
+    const int64_t to = std::exchange(at.rewind_to, -1);
+    const int64_t known = IsReached(at, at.asked) ? std::max(at.known, at.asked) : at.known;
+    if (to < 0 || to >= at.position || at.stage != Stage::kOwned) continue;
+    Seek(partition, StartPosition::Offset(to, at.leader_epoch));
+    at.known = known;
+    ++count;
+  }
+  return count;
+}
+
+// --- Positions
+
+void ConsumerMember::Look(const TopicPartition& partition, Partition* at,
+                          std::optional<StartPosition> to) {
+  at->stay = next_stay_++;
+  at->position = at->rewind_to = at->known = -1;
+  at->search = Search{partition, at->stay, to};
+}
+
+std::vector<ConsumerMember::Search> ConsumerMember::TakeSearches() {
+  std::vector<Search> out;
+  for (auto& [partition, at] : partitions_)
+    if (at.search) out.push_back(*std::exchange(at.search, std::nullopt));
+  return out;
+}
+
+bool ConsumerMember::Wants(const Search& search) const {
+  const auto at = partitions_.find(search.partition);
+  return at != partitions_.end() && at->second.stay == search.id;
+}
+
+void ConsumerMember::OnFound(const Search& search, int64_t offset, bool committed,
+                             uint32_t leader_epoch) {
+  if (!Wants(search)) return;
+  Partition& at = partitions_.at(search.partition);
+  at.position = at.processed = at.begun = offset;
+  at.leader_epoch = leader_epoch;
+  if (committed) at.asked = at.committed = offset;
+  if (at.committed >= 0 || at.stage != Stage::kNew) return;
+  at.asked = offset;
+  commits_.Add({Mark(search.partition, at, offset)}, nullptr);
+}
+
+ConsumerMember::Partition* ConsumerMember::FindOwned(const TopicPartition& partition) {
+  const auto at = partitions_.find(partition);
+  return at == partitions_.end() || at->second.stage != Stage::kOwned ? nullptr : &at->second;
+}
+
+bool ConsumerMember::Seek(const TopicPartition& partition, StartPosition to) {
+  Partition* at = FindOwned(partition);
+  if (at == nullptr) {
+    if (!MayCommit(partition) || to.kind != StartPosition::Kind::kOffset) return false;
+    // It is being taken, which the application cannot foresee: the next member begins there.
+    Partition& taken = partitions_.at(partition);
+    taken.stay = next_stay_++;
+    taken.position = taken.processed = to.value;
+    taken.leader_epoch = to.leader_epoch;
+    taken.known = -1;
+    return true;
+  }
+  if (to.kind != StartPosition::Kind::kOffset) {
+    Look(partition, at, to);
+    return true;
+  }
+  at->stay = next_stay_++;
+  at->search.reset();
+  at->position = at->processed = at->begun = to.value;
+  at->leader_epoch = to.leader_epoch;
+  at->rewind_to = at->known = -1;
+  return true;
+}
+
+void ConsumerMember::GoBack(const TopicPartition& partition, int64_t offset) {
+  const Partition* at = FindOwned(partition);
+  if (at != nullptr && offset < at->position) Seek(partition, StartPosition::Offset(offset));
+}
+
+bool ConsumerMember::Pause(const TopicPartition& partition, bool paused) {
+  Partition* at = FindOwned(partition);
+  if (at != nullptr) at->paused = paused;
+  return at != nullptr;
+}
+
+std::map<TopicPartition, ConsumerMember::Reading> ConsumerMember::Readings() const {
+  std::map<TopicPartition, Reading> out;
+  for (const auto& [partition, at] : partitions_)
+    if (at.stage == Stage::kOwned && at.position >= 0 && !at.paused)
+      out[partition] = {at.stay, at.position, at.leader_epoch};
+  return out;
+}
+
+std::vector<PartitionOffset> ConsumerMember::Owned() const {
+  std::vector<PartitionOffset> out;
+  for (const auto& [partition, at] : partitions_)
+    if (at.stage == Stage::kOwned) out.push_back(Mark(partition, at, at.position));
+  return out;
+}
+
+bool ConsumerMember::IsSettled() const {
+  return epoch_ != 0 && std::none_of(partitions_.begin(), partitions_.end(), [](const auto& item) {
+           return item.second.stage == Stage::kNew;
+         });
+}
+
+bool ConsumerMember::BeginAgain() {
+  bool any = false;
+  for (auto& [partition, at] : partitions_) {
+    if (at.stage != Stage::kNew || at.position < 0 || at.committed >= 0 ||
+        commits_.Contains(partition))
+      continue;
+    Look(partition, &at, std::nullopt);
+    any = true;
+  }
+  return any;
+}
+
+// --- Commits
+
+// What was known to be committed before a Rewind lies before the position of then.
+PartitionOffset ConsumerMember::Mark(const TopicPartition& partition, const Partition& at,
+                                     int64_t offset) {
+  const bool covered = offset <= std::max(at.position, at.known);
+  return {partition, offset, {}, covered ? at.leader_epoch : 0};
+}
+
+bool ConsumerMember::MayCommit(const TopicPartition& partition) const {
+  const auto at = partitions_.find(partition);
+  return at != partitions_.end() && at->second.stage != Stage::kNew &&
+         at->second.stage != Stage::kReleased;
+}
+
+void ConsumerMember::CommitProcessed() {
+  std::vector<PartitionOffset> offsets;
+  for (const auto& [partition, at] : partitions_)
+    if (MayCommit(partition) && at.processed >= 0 &&
+        (at.processed != at.asked ||
+         (at.processed != at.committed && !commits_.Contains(partition))))
+      offsets.push_back(Mark(partition, at, at.processed));
+  if (!offsets.empty()) Commit(std::move(offsets), nullptr);
+}
+
+std::vector<PartitionOffset> ConsumerMember::DeliveredOffsets() const {
+  std::vector<PartitionOffset> offsets;
+  for (const auto& [partition, at] : partitions_)
+    if (MayCommit(partition) && at.position >= 0 &&
+        (at.position != at.committed || at.position != at.asked))
+      offsets.push_back(Mark(partition, at, at.position));
+  return offsets;
+}
+
+void ConsumerMember::Commit(std::vector<PartitionOffset> offsets, CommitQueue::Done done) {
+  for (PartitionOffset& offset : offsets) {
+    const auto at = partitions_.find(offset.partition);
+    if (at == partitions_.end()) continue;
+    offset.offset = std::max(offset.offset, at->second.known);
+    const PartitionOffset known = Mark(offset.partition, at->second, offset.offset);
+    offset.leader_epoch = std::max(offset.leader_epoch, known.leader_epoch);
+    // Or the next automatic commit would take it back.
+    at->second.asked = at->second.processed = offset.offset;
+  }
+  commits_.Add(std::move(offsets), std::move(done));
+}
+
+void ConsumerMember::CommitWithin(OffsetTransaction transaction, CommitQueue::Done done) {
+  in_transaction_ = DeliveredOffsets();
+  commits_.Add(in_transaction_, std::move(done), std::move(transaction));
+}
+
+void ConsumerMember::OnTransactionEnd(bool committed) {
+  lost_records_ = false;
+  for (const PartitionOffset& offset : std::exchange(in_transaction_, {})) {
+    const auto at = partitions_.find(offset.partition);
+    if (committed && at != partitions_.end() && IsReached(at->second, offset.offset))
+      at->second.asked = at->second.committed = offset.offset;
+  }
+  if (committed) return;
+  for (auto& [partition, at] : partitions_) {
+    if (at.position < 0 || at.position == at.committed) continue;
+    // Only the group knows what became of a transaction whose end was not heard of.
+    if (at.stage == Stage::kOwned) Look(partition, &at, std::nullopt);
+    if (at.stage == Stage::kTaken || at.stage == Stage::kFinishing) at.position = at.begun;
+  }
+}
+
+void ConsumerMember::OnCommitted(uint64_t number, const std::vector<Status>& results) {
+  for (const PartitionOffset& committed : commits_.OnAnswer(number, results)) {
+    const auto at = partitions_.find(committed.partition);
+    if (at != partitions_.end()) at->second.committed = committed.offset;
+  }
+}
+
+std::string ConsumerMember::TopicId(const TopicPartition& partition) const {
+  const auto at = partitions_.find(partition);
+  return at == partitions_.end() ? std::string() : at->second.topic_id;
+}
+
+}  // namespace varve::client

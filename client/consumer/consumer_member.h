@@ -1,0 +1,179 @@
+// ConsumerMember: what a member of a group knows: its epoch, its partitions and how far each is.
+#ifndef VARVE_CLIENT_CONSUMER_CONSUMER_MEMBER_H_
+#define VARVE_CLIENT_CONSUMER_CONSUMER_MEMBER_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "client/consumer/commit_queue.h"
+#include "common/env/clock.h"
+#include "varve/consumer.h"
+
+namespace varve::client {
+
+// The id tells a topic from a later one of the same name.
+struct HeldPartition {
+  TopicPartition partition;
+  std::string topic_id;
+};
+
+// Pure: no thread, no clock, no I/O. Not thread-safe.
+//
+// A partition's way, which only goes forward:
+//   new       its offset is being looked up; if the group has none, the first one is committed
+//             before anything is delivered, so that whoever gets the partition next skips nothing
+//   owned     the application knows it, and gets its records
+//   taken     the coordinator wants it back: nothing is delivered any more
+//   finishing the application has been told, and may still commit
+//   released  once nothing of it is left to commit, heartbeats do not name it any more, and it is
+//             another member's
+class ConsumerMember {
+ public:
+  using Partitions = std::vector<TopicPartition>;
+
+  explicit ConsumerMember(Nanos session_timeout) : session_timeout_(session_timeout) {}
+
+  // --- Heartbeats
+  struct Beat {
+    uint64_t membership = 0;  // answers to those of a former one mean nothing
+    uint64_t epoch = 0;       // 0: joins
+    std::vector<HeldPartition> held;
+    MonoTime sent;
+  };
+  // Partitions that it leaves out are forgotten.
+  Beat NextBeat(MonoTime now);
+  // Whether the next one gives something up, which others wait for.
+  [[nodiscard]] bool HasGivenUp() const;
+  void OnAnswer(const Beat& beat, uint64_t epoch,
+                const std::optional<std::vector<HeldPartition>>& assignment);
+  // The membership is over, and with it all that was its; the next heartbeat joins. False when it
+  // was a former one.
+  bool OnLost(uint64_t membership, const Status& why);
+
+  // --- The application
+  struct News {
+    Partitions lost, revoked, assigned;  // to be told in this order
+    [[nodiscard]] bool empty() const { return lost.empty() && revoked.empty() && assigned.empty(); }
+  };
+  News TakeNews();
+  // The application has been told, and asked for all commits that it wants.
+  void Release(const Partitions& revoked);
+  // Others may have its partitions once the coordinator has not heard it for the session timeout.
+  [[nodiscard]] bool MayDeliver(MonoTime now) const { return now < valid_until_; }
+  // It may have lost its partitions without a word: nothing is delivered until a heartbeat that was
+  // sent from now on has been answered.
+  void Distrust(MonoTime now);
+  void Delivered(const TopicPartition& partition, int64_t next_offset, uint32_t leader_epoch = 0);
+  // All that was delivered is processed.
+  void Processed();
+  // After Delivered: as if the member died now and another one went on; Rewind does so.
+  void PlanRewind(const TopicPartition& partition);
+  // How many partitions went back. What the group has does not: until they are there again, commits
+  // of less say no more than that.
+  size_t Rewind();
+
+  // --- Positions
+  struct Search {
+    TopicPartition partition;
+    uint64_t id = 0;
+    std::optional<StartPosition> to;  // absent: what the group has committed
+  };
+  // Each once; whoever takes them answers in the end.
+  std::vector<Search> TakeSearches();
+  // Whether the answer still matters.
+  [[nodiscard]] bool Wants(const Search& search) const;
+  // `committed`: by the group.
+  void OnFound(const Search& search, int64_t offset, bool committed, uint32_t leader_epoch = 0);
+  // False when the partition is not the member's.
+  bool Seek(const TopicPartition& partition, StartPosition to);
+  // The same if it is beyond that offset: the application may have sought further back meanwhile.
+  void GoBack(const TopicPartition& partition, int64_t offset);
+  bool Pause(const TopicPartition& partition, bool paused);
+  struct Reading {
+    uint64_t stay = 0;  // another one after each seek
+    int64_t from = 0;
+    uint32_t leader_epoch = 0;  // belongs to it
+  };
+  // What is to be read now.
+  [[nodiscard]] std::map<TopicPartition, Reading> Readings() const;
+  // What the application knows to be its own.
+  [[nodiscard]] std::vector<PartitionOffset> Owned() const;
+  // Whether it is a member, and the application knows of all partitions that it was given.
+  [[nodiscard]] bool IsSettled() const;
+  // Where it could not be committed where a partition begins, that is looked up again. Whether
+  // there was such a one.
+  bool BeginAgain();
+
+  // --- Commits
+  [[nodiscard]] bool MayCommit(const TopicPartition& partition) const;
+  // Of what was processed and never asked to be committed.
+  void CommitProcessed();
+  // Of what was delivered.
+  [[nodiscard]] std::vector<PartitionOffset> DeliveredOffsets() const;
+  // One that is missing among those, since the membership ended; until the application is told.
+  [[nodiscard]] const std::optional<TopicPartition>& lost_uncommitted() const {
+    return lost_uncommitted_;
+  }
+  void Commit(std::vector<PartitionOffset> offsets, CommitQueue::Done done);
+  // The same of what was delivered, if the transaction commits.
+  void CommitWithin(OffsetTransaction transaction, CommitQueue::Done done);
+  // Whether records went away with their partition before they were committed: others get them
+  // too, so a transaction that is made of them must not commit.
+  [[nodiscard]] bool HasLostRecords() const { return lost_records_; }
+  // Unless it was committed, what was delivered since is delivered again.
+  void OnTransactionEnd(bool committed);
+  void OnCommitted(uint64_t number, const std::vector<Status>& results);
+  CommitQueue& commits() { return commits_; }
+  [[nodiscard]] uint64_t epoch() const { return epoch_; }
+  [[nodiscard]] uint64_t membership() const { return membership_; }
+  [[nodiscard]] std::string TopicId(const TopicPartition& partition) const;
+
+ private:
+  enum class Stage { kNew, kOwned, kTaken, kFinishing, kReleased };
+  struct Partition {
+    std::string topic_id;
+    Stage stage = Stage::kNew;
+    uint64_t stay = 0;
+    std::optional<Search> search;  // not begun yet
+    bool paused = false;
+    int64_t position = -1;      // of the next record to deliver; -1: looked up
+    uint32_t leader_epoch = 0;  // belongs to it, and so to all offsets before it
+    int64_t processed = -1;     // of the next record to process
+    int64_t asked = -1;         // of the newest commit
+    int64_t committed = -1;     // as the group has it
+    int64_t begun = -1;         // position at the beginning of the stay
+    int64_t rewind_to = -1;     // at the next Rewind; -1: none
+    int64_t known = -1;         // was committed before a Rewind
+  };
+
+  void Add(const HeldPartition& added);
+  void Look(const TopicPartition& partition, Partition* at, std::optional<StartPosition> to);
+  Partition* FindOwned(const TopicPartition& partition);
+  [[nodiscard]] bool IsGivenUp(const TopicPartition& partition, const Partition& at) const;
+  static bool IsReached(const Partition& at, int64_t offset);
+  // An offset to commit, with its leader epoch where that is known.
+  static PartitionOffset Mark(const TopicPartition& partition, const Partition& at, int64_t offset);
+  void Leave(const Partition& at);
+  static bool IsKnown(Stage stage) { return stage == Stage::kOwned || stage == Stage::kTaken; }
+
+  const Nanos session_timeout_;
+  uint64_t membership_ = 1;
+  uint64_t epoch_ = 0;
+  MonoTime valid_until_;
+  MonoTime distrusted_;
+  uint64_t next_stay_ = 1;
+  std::map<TopicPartition, Partition> partitions_;
+  Partitions delivered_;  // since Processed
+  Partitions lost_;       // not told yet
+  std::optional<TopicPartition> lost_uncommitted_;
+  CommitQueue commits_;
+  std::vector<PartitionOffset> in_transaction_;
+  bool lost_records_ = false;  // since the last transaction
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_CONSUMER_CONSUMER_MEMBER_H_

@@ -1,0 +1,167 @@
+// ConsumerCore: where its partitions begin: what the group has committed, else as the options say.
+#include <utility>
+
+#include "client/consumer/consumer_core.h"
+#include "client/core/metadata.h"
+#include "client/core/status_mapping.h"
+#include "client_wire/group.pb.h"
+#include "client_wire/log.pb.h"
+#include "common/base/limits.h"
+
+namespace varve::client {
+namespace {
+
+constexpr Nanos kPatience = 3 * kSecond;
+
+}  // namespace
+
+void ConsumerCore::FindCommitted(const std::vector<Search>& searches) {
+  // Each answer may have 4 KiB of metadata.
+  constexpr size_t kMostAtOnce = 2'000;
+  static_assert(kMostAtOnce <= limits::kMaxRequestItems);
+  if (searches.size() > kMostAtOnce) {
+    FindCommitted({searches.begin(), searches.begin() + kMostAtOnce});
+    return FindCommitted({searches.begin() + kMostAtOnce, searches.end()});
+  }
+  std::vector<Search> asked;
+  auto request = std::make_shared<wire::FetchOffsetsRequest>();
+  request->set_group(options_.group);
+  for (const Search& search : searches) {
+    if (search.to) {
+      Find(search, *search.to, [search](ConsumerCore& self, const StartPosition& found) {
+        self.OnFound(search, found, false);
+      });
+      continue;
+    }
+    asked.push_back(search);
+    wire::TopicPartitions* topic = request->add_topics();
+    topic->set_topic(search.partition.topic);
+    topic->add_partitions(search.partition.partition);
+  }
+  if (asked.empty()) return;
+  auto reply = std::make_shared<wire::FetchOffsetsReply>();
+  link_->Call("/varve.v1.GroupService/FetchOffsets", request, reply, kPatience,
+              [weak = weak_from_this(), asked, reply](const Status& status) {
+                if (const std::shared_ptr<ConsumerCore> self = weak.lock())
+                  self->OnFetched(asked, status, *reply);
+              });
+}
+
+void ConsumerCore::OnFetched(const std::vector<Search>& searches, const Status& status,
+                             const wire::FetchOffsetsReply& reply) {
+  std::vector<Search> again;
+  for (size_t i = 0; i < searches.size(); ++i) {
+    const Search& search = searches[i];
+    const bool answered = status.ok() && static_cast<int>(i) < reply.offsets_size() &&
+                          !reply.offsets(static_cast<int>(i)).has_error();
+    if (!answered) {
+      again.push_back(search);
+    } else if (const wire::CommittedOffset& at = reply.offsets(static_cast<int>(i));
+               at.offset() >= 0) {
+      OnFound(search, StartPosition::Offset(at.offset(), at.leader_epoch()), true);
+    } else {
+      Find(search, options_.start, [search](ConsumerCore& self, const StartPosition& found) {
+        self.OnFound(search, found, false);
+      });
+    }
+  }
+  if (again.empty()) return;
+  // A topic that this coordinator does not know yet, or no more.
+  After(core_->BackoffFor(++search_failures_), [again](ConsumerCore& self) {
+    std::vector<Search> wanted;
+    {
+      std::lock_guard lock(self.mutex_);
+      for (const Search& search : again)
+        if (self.member_.Wants(search)) wanted.push_back(search);
+    }
+    self.FindCommitted(wanted);
+  });
+}
+
+void ConsumerCore::Find(const Search& search, const StartPosition& to, Found found) {
+  if (to.kind == StartPosition::Kind::kOffset) return found(*this, to);
+  core_->metadata().Refresh(
+      search.partition.topic,
+      [weak = weak_from_this(), search, to, found = std::move(found)](
+          const Status& status, const std::shared_ptr<const TopicInfo>& topic) {
+        const std::shared_ptr<ConsumerCore> self = weak.lock();
+        if (self == nullptr) return;
+        const uint32_t number = search.partition.partition;
+        if (!status.ok() || number >= topic->leaders.size() || topic->leaders[number].empty())
+          return self->FindAgain(search, to, found, status);
+        self->AskLeader(search, to, found, topic->leaders[number]);
+      });
+}
+
+void ConsumerCore::AskLeader(const Search& search, const StartPosition& to, Found found,
+                             const std::string& leader) {
+  wire::ListOffsetsRequest request;
+  wire::ListOffsetsItem* item = request.add_items();
+  item->set_topic(search.partition.topic);
+  item->set_partition(search.partition.partition);
+  ToWire(to, item->mutable_position());
+  request.set_isolation(options_.reader.isolation == ReadIsolation::kCommitted
+                            ? wire::ISOLATION_READ_COMMITTED
+                            : wire::ISOLATION_READ_UNCOMMITTED);
+  auto reply = std::make_shared<wire::ListOffsetsReply>();
+  core_->CallAt(leader, "/varve.v1.LogService/ListOffsets", request, reply, kPatience,
+                [weak = weak_from_this(), search, to, found = std::move(found), reply](
+                    const Status& status, const std::string&) {
+                  const std::shared_ptr<ConsumerCore> self = weak.lock();
+                  if (self == nullptr) return;
+                  const bool answered = status.ok() && reply->results_size() == 1;
+                  const Status result = answered ? FromWire(reply->results(0).error()) : status;
+                  if (!answered || !result.ok()) return self->FindAgain(search, to, found, result);
+                  self->search_failures_ = 0;
+                  const wire::ListOffsetsResult& at = reply->results(0);
+                  found(*self, StartPosition::Offset(at.offset(), at.leader_epoch()));
+                });
+}
+
+// For as long as the partition is the member's: whoever assigns it knows that it exists.
+void ConsumerCore::FindAgain(const Search& search, const StartPosition& to, Found found,
+                             const Status& why) {
+  if (search_failures_ == 0 && !why.ok())
+    core_->Log(LogLevel::kWarning,
+               StrCat("no start of a partition of topic \"",
+                      std::string_view(search.partition.topic), "\" yet: ", why.message()));
+  if (++search_failures_ % kFailuresPerBroker == 0) core_->AskSomebodyElse("");
+  After(core_->BackoffFor(search_failures_),
+        [search, to, found = std::move(found)](ConsumerCore& self) {
+          {
+            std::lock_guard lock(self.mutex_);
+            if (!self.member_.Wants(search)) return;
+          }
+          self.Find(search, to, found);
+        });
+}
+
+void ConsumerCore::OnFound(const Search& search, const StartPosition& offset, bool committed) {
+  std::lock_guard lock(mutex_);
+  // Nothing will be read from there, and the member leaves without committing it.
+  if (closing_) return;
+  member_.OnFound(search, offset.value, committed, offset.leader_epoch);
+  Changed();
+}
+
+void ConsumerCore::FindLogStart(const TopicPartition& partition) {
+  Search search{partition, 0, std::nullopt};
+  int64_t position = 0;
+  {
+    std::lock_guard lock(mutex_);
+    const auto readings = member_.Readings();
+    const auto at = readings.find(partition);
+    if (at == readings.end()) return;
+    search.id = at->second.stay;
+    position = at->second.from;
+  }
+  Find(search, StartPosition::Start(),
+       [search, position](ConsumerCore& self, const StartPosition& start) {
+         std::lock_guard lock(self.mutex_);
+         if (start.value <= position || !self.member_.Wants(search)) return;
+         self.member_.Seek(search.partition, start);
+         self.Changed();
+       });
+}
+
+}  // namespace varve::client

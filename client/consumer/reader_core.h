@@ -1,0 +1,106 @@
+// ReaderCore: what a Reader does behind its handle.
+#ifndef VARVE_CLIENT_CONSUMER_READER_CORE_H_
+#define VARVE_CLIENT_CONSUMER_READER_CORE_H_
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "client/consumer/reader_inbox.h"
+#include "client/consumer/subscribe_link.h"
+#include "client/core/client_core.h"
+#include "varve/reader.h"
+
+namespace varve::client {
+
+struct TopicInfo;
+
+// Pollers meet the executor in the inbox. Methods in the first part are thread-safe, all others run
+// on the executor. Each subscription is at any time on a link, waiting, or ended.
+class ReaderCore : public SubscribeLinkOwner, public std::enable_shared_from_this<ReaderCore> {
+ public:
+  ReaderCore(std::shared_ptr<ClientCore> core, ReaderOptions options);
+  // Call once, when owned by a shared_ptr.
+  void Start();
+
+  ReaderInbox& inbox() { return *inbox_; }
+  const std::shared_ptr<ClientCore>& client() { return core_; }
+  void Assign(std::vector<Assignment> assignments);
+  // One partition more, or less, while the others are read on.
+  void Add(const TopicPartition& partition, StartPosition from);
+  void Remove(const TopicPartition& partition);
+  Status Seek(const TopicPartition& partition, StartPosition to);
+  Status Pause(const std::vector<TopicPartition>& partitions, bool paused);
+  void SetCallback(Reader::RecordsCallback callback);
+  // Before Start. `call` runs on the executor whenever the inbox has something new.
+  void OnReady(std::function<void()> call) { ready_ = std::move(call); }
+  void Close();
+  [[nodiscard]] ReaderStats stats() const;
+  [[nodiscard]] ReadIsolation isolation() const { return options_.isolation; }
+
+  void OnReceived(SubscribeLink& link, Subscription& subscription, InboxItem item,
+                  int64_t high_watermark, int64_t log_start) override;
+  void OnStale(SubscribeLink& link, int64_t bytes, int64_t records) override;
+  void OnEnded(Subscription& subscription, const Status& status) override;
+  void OnClosed(SubscribeLink& link, const Status& status,
+                const std::vector<Subscription*>& left) override;
+
+ private:
+  struct Route {  // to one broker
+    std::shared_ptr<SubscribeLink> link;
+    uint32_t failures = 0;
+    MonoTime not_before;
+    int64_t held_bytes = 0;  // received and not yet polled: not to be granted again
+    int64_t held_records = 0;
+  };
+  using Subscriptions = std::map<ReadEpoch, std::unique_ptr<Subscription>>;
+
+  void Post(std::function<void(ReaderCore&)> task);
+  void After(Nanos delay, std::function<void(ReaderCore&)> task);
+  // The same for one subscription: nothing happens if its epoch is over by then.
+  void AfterFor(Nanos delay, ReadEpoch epoch, std::function<void(ReaderCore&, Subscription&)> task);
+  Subscription* Find(ReadEpoch epoch);
+
+  void Begin(const Assignment& assignment, ReadEpoch epoch);
+  void Replace(const std::vector<Assignment>& assignments, const std::vector<ReadEpoch>& epochs);
+  void Restart(const NextStay& stay);
+  // Nothing of it is read until a Restart.
+  void Detach(Subscription& subscription);
+  // Puts a subscription on a link, or waits for what that needs.
+  void Attach(Subscription& subscription);
+  void SeekLeader(Subscription& subscription);
+  void Fail(Subscription& subscription, const Status& status);
+  void TakeBack(const std::string& address, int64_t bytes, int64_t records);
+  void DropLinks();
+  // Looks a few times whether brokers that have fallen silent still lead.
+  void ArmWatch();
+  void Watch();
+  void AskAbout(const std::shared_ptr<SubscribeLink>& link);
+  void OnLeaders(SubscribeLink& link, const TopicInfo& topic);
+  void Deliver();
+
+  const std::shared_ptr<ClientCore> core_;
+  const ReaderOptions options_;
+  std::mutex change_mutex_;  // so that the executor hears of changes in the order of the inbox
+  std::unique_ptr<ReaderInbox> inbox_;
+  std::function<void()> ready_;
+  std::atomic<bool> closed_{false};
+  std::atomic<uint64_t> stale_{0}, reconnects_{0};
+
+  // Executor only.
+  std::map<std::string, Route> routes_;
+  Subscriptions subscriptions_;
+  Reader::RecordsCallback callback_;
+  bool delivering_ = false;
+  bool watching_ = false;
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_CONSUMER_READER_CORE_H_

@@ -1,0 +1,282 @@
+#include "client/consumer/reader_inbox.h"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+#include "client/consumer/record_decoder.h"
+#include "client/core/status_mapping.h"
+
+namespace varve::client {
+
+std::vector<ReadEpoch> ReaderInbox::Assign(const std::vector<Assignment>& assignments) {
+  Lock lock(mutex_);
+  for (auto at = places_.begin(); at != places_.end();) {
+    Drop(lock, at->first);
+    at = places_.erase(at);
+  }
+  std::vector<ReadEpoch> epochs;
+  for (const Assignment& assignment : assignments) {
+    Place place;
+    place.partition = std::make_shared<const TopicPartition>(assignment.partition);
+    place.MoveTo(assignment.from);
+    epochs.push_back(next_epoch_);
+    places_[next_epoch_++] = std::move(place);
+  }
+  stopping_ = false;
+  deferred_ = {};
+  changed_.notify_all();
+  return epochs;
+}
+
+ReadEpoch ReaderInbox::Add(const TopicPartition& partition, const StartPosition& from) {
+  std::lock_guard lock(mutex_);
+  Place& place = places_[next_epoch_];
+  place.partition = std::make_shared<const TopicPartition>(partition);
+  place.MoveTo(from);
+  return next_epoch_++;
+}
+
+std::optional<ReadEpoch> ReaderInbox::Remove(const TopicPartition& partition) {
+  Lock lock(mutex_);
+  const auto at = Find(partition);
+  if (at == places_.end()) return std::nullopt;
+  const ReadEpoch removed = at->first;
+  Drop(lock, removed);
+  places_.erase(at);
+  return removed;
+}
+
+ReaderInbox::Places::iterator ReaderInbox::Find(const TopicPartition& partition) {
+  return std::find_if(places_.begin(), places_.end(),
+                      [&](const auto& item) { return *item.second.partition == partition; });
+}
+
+std::optional<NextStay> ReaderInbox::Seek(const TopicPartition& partition,
+                                          const StartPosition& to) {
+  Lock lock(mutex_);
+  const auto at = Find(partition);
+  if (at == places_.end()) return std::nullopt;
+  at->second.MoveTo(to);
+  NextStay stay = BeginNextStay(lock, at->first);
+  stay.from = to;
+  return stay;
+}
+
+std::optional<NextStay> ReaderInbox::Pause(const TopicPartition& partition, bool paused) {
+  Lock lock(mutex_);
+  const auto at = Find(partition);
+  if (at == places_.end()) return std::nullopt;
+  if (std::exchange(at->second.paused, paused) == paused)
+    return NextStay{at->first, at->first, std::nullopt, paused};
+  return BeginNextStay(lock, at->first);
+}
+
+NextStay ReaderInbox::BeginNextStay(Lock& lock, ReadEpoch old_epoch) {
+  Drop(lock, old_epoch);
+  auto moved = places_.extract(old_epoch);
+  moved.key() = next_epoch_++;
+  Place& place = moved.mapped();
+  place.failed = false;
+  NextStay stay{old_epoch, moved.key(), std::nullopt, place.paused};
+  if (place.next_offset >= 0)
+    stay.from = StartPosition::Offset(place.next_offset, place.leader_epoch);
+  places_.insert(std::move(moved));
+  return stay;
+}
+
+// Removes what an epoch has in the inbox, and gives back its credit.
+void ReaderInbox::Drop(Lock&, ReadEpoch epoch) {
+  if (deferred_epoch_ == epoch) deferred_ = {};
+  std::erase_if(items_, [&](const InboxItem& item) {
+    if (item.epoch != epoch) return false;
+    if (item.batches) {
+      return_credit_(item.address, static_cast<int64_t>(item.batches->size()), item.records);
+    }
+    return true;
+  });
+}
+
+std::vector<ReaderPosition> ReaderInbox::positions() const {
+  std::lock_guard lock(mutex_);
+  std::vector<ReaderPosition> out;
+  for (const auto& [epoch, place] : places_) out.push_back(place.Position());
+  std::sort(out.begin(), out.end(),
+            [](const auto& a, const auto& b) { return a.partition < b.partition; });
+  return out;
+}
+
+void ReaderInbox::StopAt(const TopicPartition& partition, int64_t offset) {
+  std::lock_guard lock(mutex_);
+  stopping_ = true;
+  for (auto& [epoch, place] : places_) {
+    if (*place.partition == partition) place.stop_at = offset;
+  }
+  changed_.notify_all();
+}
+
+bool ReaderInbox::AtStopLocked() const {
+  return stopping_ && std::all_of(places_.begin(), places_.end(), [](const auto& item) {
+           const Place& place = item.second;
+           return place.stop_at >= 0 && place.next_offset >= place.stop_at;
+         });
+}
+
+bool ReaderInbox::AtStop() const {
+  std::lock_guard lock(mutex_);
+  return AtStopLocked();
+}
+
+bool ReaderInbox::Push(InboxItem item) {
+  std::lock_guard lock(mutex_);
+  const bool news_only = item.batches == nullptr && item.error.ok();
+  const auto at = places_.find(item.epoch);
+  const bool paused = at != places_.end() && at->second.paused;
+  if (at == places_.end() || at->second.failed || (paused && !news_only)) {
+    if (item.batches) {
+      return_credit_(item.address, static_cast<int64_t>(item.batches->size()), item.records);
+    }
+    return !paused;
+  }
+  // News replaces older news, so that a program that does not poll costs nothing.
+  if (news_only && !items_.empty() && items_.back().epoch == item.epoch &&
+      items_.back().batches == nullptr && items_.back().error.ok()) {
+    items_.back() = std::move(item);
+  } else {
+    items_.push_back(std::move(item));
+  }
+  changed_.notify_all();
+  return !paused;
+}
+
+void ReaderInbox::NoteLog(ReadEpoch epoch, int64_t high_watermark, int64_t log_start) {
+  std::lock_guard lock(mutex_);
+  const auto at = places_.find(epoch);
+  if (at == places_.end()) return;
+  at->second.high_watermark = high_watermark;
+  if (log_start >= 0) at->second.log_start = log_start;
+}
+
+void ReaderInbox::SetTrouble(Status trouble) {
+  std::lock_guard lock(mutex_);
+  trouble_ = std::move(trouble);
+}
+
+void ReaderInbox::Close() {
+  std::lock_guard lock(mutex_);
+  closed_ = true;
+  items_.clear();
+  changed_.notify_all();
+}
+
+bool ReaderInbox::HasItems() const {
+  std::lock_guard lock(mutex_);
+  return !items_.empty() || !deferred_.ok();
+}
+
+uint64_t ReaderInbox::records_returned() const {
+  std::lock_guard lock(mutex_);
+  return records_;
+}
+
+uint64_t ReaderInbox::bytes_returned() const {
+  std::lock_guard lock(mutex_);
+  return bytes_;
+}
+
+Status ReaderInbox::WithPartition(const Status& status, const TopicPartition& partition) const {
+  return WithDetails(
+      status, {{"topic", partition.topic}, {"partition", std::to_string(partition.partition)}});
+}
+
+Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
+  const InboxItem item = std::move(items_.front());
+  items_.pop_front();
+  const auto at = places_.find(item.epoch);
+  if (at == places_.end()) return {};
+  Place& place = at->second;
+  if (!item.error.ok()) return WithPartition(item.error, *place.partition);
+  moved_.insert(item.epoch);
+  const int64_t until = place.stop_at >= 0 ? place.stop_at : std::numeric_limits<int64_t>::max();
+  if (item.batches == nullptr) {
+    if (item.next_offset < place.next_offset || place.next_offset >= until) return {};
+    place.next_offset = std::min(item.next_offset, until);
+    place.leader_epoch = item.leader_epoch;
+    return {};
+  }
+  const std::shared_ptr<const TopicPartition> partition = place.partition;
+  const int64_t from = place.next_offset;
+  lock.unlock();  // decoding takes long, and only pollers change positions
+  const auto size = static_cast<int64_t>(item.batches->size());
+  const size_t before = out->size();
+  const Status status = DecodeBatches(item.batches, partition, from, until, out);
+  return_credit_(item.address, size, item.records);
+  if (!status.ok()) on_bad_data_(item.epoch);
+  lock.lock();
+  const auto again = places_.find(item.epoch);
+  if (again == places_.end()) {  // a seek came between
+    RecordsAccess::records(*out).resize(before);
+    return {};
+  }
+  *bytes += static_cast<size_t>(size);
+  records_ += out->size() - before;
+  bytes_ += static_cast<uint64_t>(size);
+  again->second.leader_epoch = item.leader_epoch;
+  if (status.ok()) {
+    again->second.next_offset = std::min(item.next_offset, until);
+    return {};
+  }
+  if (out->size() > before) again->second.next_offset = (*out)[out->size() - 1].offset + 1;
+  again->second.failed = true;
+  Drop(lock, item.epoch);
+  return WithPartition(status, *partition);
+}
+
+std::optional<Result<Records>> ReaderInbox::TakeReady(Lock& lock) {
+  Records out;
+  while (true) {
+    if (closed_) return Error(Reason::SHUTTING_DOWN, "the reader is closed");
+    if (!deferred_.ok()) return std::exchange(deferred_, Status());
+    size_t bytes = 0;
+    while (!items_.empty() && bytes < poll_bytes_ && deferred_.ok() && !closed_) {
+      deferred_epoch_ = items_.front().epoch;
+      deferred_ = TakeOne(lock, &out, &bytes);
+    }
+    if (!out.empty()) return out;
+    if (deferred_.ok() && items_.empty() && !closed_) return std::nullopt;
+  }
+}
+
+Result<Records> ReaderInbox::Poll(std::chrono::milliseconds timeout) {
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
+  std::unique_lock turn(poll_mutex_);
+  Lock lock(mutex_);
+  while (true) {
+    if (auto ready = TakeReady(lock)) return *std::move(ready);
+    if (AtStopLocked()) return Records();
+    const auto more = [&] { return closed_ || !items_.empty() || AtStopLocked(); };
+    if (!changed_.wait_until(lock, deadline, more)) {
+      if (!trouble_.ok()) return trouble_;
+      return Records();
+    }
+  }
+}
+
+Result<Records> ReaderInbox::Take(std::vector<ReaderPosition>* reached) {
+  std::unique_lock turn(poll_mutex_);
+  Lock lock(mutex_);
+  moved_.clear();
+  auto ready = TakeReady(lock);
+  for (const ReadEpoch epoch : moved_) {
+    const auto at = places_.find(epoch);
+    if (reached != nullptr && at != places_.end()) reached->push_back(at->second.Position());
+  }
+  return ready ? *std::move(ready) : Result<Records>(Records());
+}
+
+Status ReaderInbox::trouble() const {
+  std::lock_guard lock(mutex_);
+  return trouble_;
+}
+
+}  // namespace varve::client

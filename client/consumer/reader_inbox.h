@@ -1,0 +1,144 @@
+// ReaderInbox: what has been received and not yet returned, and how far each partition is.
+#ifndef VARVE_CLIENT_CONSUMER_READER_INBOX_H_
+#define VARVE_CLIENT_CONSUMER_READER_INBOX_H_
+
+#include <chrono>
+#include <condition_variable>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "varve/reader.h"
+#include "varve/status.h"
+
+namespace varve::client {
+
+// Names one stay of a partition in the inbox: every assignment, seek, pause and resumption begins
+// another, so that what belongs to an earlier one is recognised and dropped.
+using ReadEpoch = uint64_t;
+
+// How a partition that was there before goes on.
+struct NextStay {
+  ReadEpoch old_epoch = 0;
+  ReadEpoch new_epoch = 0;            // the old one: nothing has changed
+  std::optional<StartPosition> from;  // the first record that was not returned, if that is known
+  bool paused = false;
+};
+
+// Something received for one partition, in the order of its stream.
+struct InboxItem {
+  ReadEpoch epoch = 0;
+  std::shared_ptr<const std::string> batches;  // null: news of the position only
+  uint32_t records = 0;
+  int64_t next_offset = -1;
+  Status error;               // the partition ends here
+  std::string address;        // whose credit the item took
+  uint32_t leader_epoch = 0;  // belongs to next_offset
+};
+
+// Thread-safe. The executor pushes, pollers take.
+class ReaderInbox {
+ public:
+  // Given back when an item leaves the inbox: the broker's address, bytes and records.
+  using ReturnCredit = std::function<void(const std::string&, int64_t, int64_t)>;
+  ReaderInbox(size_t poll_bytes, ReturnCredit return_credit)
+      : poll_bytes_(poll_bytes), return_credit_(std::move(return_credit)) {}
+
+  // Replaces the partitions; one epoch for each, in order.
+  std::vector<ReadEpoch> Assign(const std::vector<Assignment>& assignments);
+  // One partition more, or less; the others go on. Nothing of a removed one is returned afterwards.
+  ReadEpoch Add(const TopicPartition& partition, const StartPosition& from);
+  std::optional<ReadEpoch> Remove(const TopicPartition& partition);
+  // Goes on elsewhere. nullopt when the partition is not assigned.
+  std::optional<NextStay> Seek(const TopicPartition& partition, const StartPosition& to);
+  // Keeps where it is: what is here of it and was not returned is to be read again.
+  std::optional<NextStay> Pause(const TopicPartition& partition, bool paused);
+  [[nodiscard]] std::vector<ReaderPosition> positions() const;
+  // Records at or above an offset are not returned.
+  void StopAt(const TopicPartition& partition, int64_t offset);
+  [[nodiscard]] bool AtStop() const;
+
+  // False: the partition is paused, and takes no more than news of where it is.
+  bool Push(InboxItem item);
+  // News that needs no order: what the broker last said of its log.
+  void NoteLog(ReadEpoch epoch, int64_t high_watermark, int64_t log_start);
+  // Why nothing comes at present; an OK status when that is over.
+  void SetTrouble(Status trouble);
+  void Close();
+
+  Result<Records> Poll(std::chrono::milliseconds timeout);
+  // What is there now, be it nothing. Says nothing of trouble.
+  // `reached`, unless null, gets the partitions that moved on and where they are now: some have no
+  // record for readers, as those of aborted transactions.
+  Result<Records> Take(std::vector<ReaderPosition>* reached = nullptr);
+  [[nodiscard]] Status trouble() const;
+  [[nodiscard]] bool HasItems() const;
+  // Called after a partition's data turned out to be bad; its stream must end.
+  void OnBadData(std::function<void(ReadEpoch)> call) { on_bad_data_ = std::move(call); }
+  [[nodiscard]] uint64_t records_returned() const;
+  [[nodiscard]] uint64_t bytes_returned() const;
+
+ private:
+  struct Place {
+    std::shared_ptr<const TopicPartition> partition;
+    int64_t next_offset = -1;
+    uint32_t leader_epoch = 0;  // belongs to next_offset
+    int64_t stop_at = -1;
+    int64_t high_watermark = -1;
+    int64_t log_start = -1;
+    bool paused = false;
+    bool failed = false;  // at a batch that does not decode: nothing behind it counts in this stay
+    // An offset that is asked for is the position, whether its broker has answered or not.
+    void MoveTo(const StartPosition& from) {
+      const bool known = from.kind == StartPosition::Kind::kOffset;
+      next_offset = known ? from.value : -1;
+      leader_epoch = known ? from.leader_epoch : 0;
+    }
+    [[nodiscard]] ReaderPosition Position() const {
+      return {*partition, next_offset, high_watermark, log_start, leader_epoch};
+    }
+  };
+  using Lock = std::unique_lock<std::mutex>;
+  using Places = std::map<ReadEpoch, Place>;
+
+  [[nodiscard]] bool AtStopLocked() const;
+  Places::iterator Find(const TopicPartition& partition);
+  NextStay BeginNextStay(Lock& lock, ReadEpoch old_epoch);
+  void Drop(Lock& lock, ReadEpoch epoch);
+  // Records or an error, if there is anything to return.
+  std::optional<Result<Records>> TakeReady(Lock& lock);
+  // Takes and decodes one item into *out.
+  Status TakeOne(Lock& lock, Records* out, size_t* bytes);
+  Status WithPartition(const Status& status, const TopicPartition& partition) const;
+
+  const size_t poll_bytes_;
+  const ReturnCredit return_credit_;
+  std::function<void(ReadEpoch)> on_bad_data_;
+  std::mutex poll_mutex_;  // pollers take turns; taken before mutex_
+
+  mutable std::mutex mutex_;
+  std::condition_variable changed_;
+  Places places_;
+  std::deque<InboxItem> items_;
+  std::set<ReadEpoch> moved_;  // since Take began
+  ReadEpoch next_epoch_ = 1;
+  Status trouble_;
+  // An error that waits until the records before it have been returned, and whose it is.
+  Status deferred_;
+  ReadEpoch deferred_epoch_ = 0;
+  bool stopping_ = false;
+  bool closed_ = false;
+  uint64_t records_ = 0;
+  uint64_t bytes_ = 0;
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_CONSUMER_READER_INBOX_H_

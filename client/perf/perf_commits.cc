@@ -1,0 +1,190 @@
+// varve perf commits
+#include <atomic>
+#include <cerrno>
+#include <chrono>
+#include <memory>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include "client/cli/cli_error.h"
+#include "client/cli/quantity.h"
+#include "client/cli/terminal.h"
+#include "client/perf/perf_commands.h"
+#include "client/perf/perf_load.h"
+#include "client/perf/perf_progress.h"
+#include "client/perf/perf_topic.h"
+#include "varve/consumer.h"
+
+namespace varve::cli {
+namespace {
+
+using Clock = std::chrono::steady_clock;
+constexpr std::chrono::seconds kCommitPatience{30};
+
+struct PerfCommitsOptions {
+  uint32_t partitions = 4;
+  uint32_t groups = 1;
+  std::chrono::nanoseconds duration = std::chrono::seconds(10);
+  std::chrono::nanoseconds warmup = std::chrono::seconds(1);
+  BrokerViewOptions broker;
+};
+
+struct CommitCounts {
+  ConcurrentHistogram latency;
+  std::atomic<uint64_t> committed = 0;
+  std::atomic<bool> failed = false;
+  std::mutex mutex;
+  Status first_error;  // under mutex
+
+  void Fail(const Status& status) {
+    std::lock_guard lock(mutex);
+    if (!failed.exchange(true)) first_error = status;
+  }
+};
+
+// The only member of one group; it commits one offset of a partition after another.
+class CommitLoop {
+ public:
+  CommitLoop(Consumer consumer, std::string topic, uint32_t partitions)
+      : consumer_(std::move(consumer)), topic_(std::move(topic)), partitions_(partitions) {}
+
+  // Until all partitions are this member's.
+  Status Join() {
+    const Clock::time_point end = Clock::now() + kCommitPatience;
+    while (consumer_.assignment().size() < partitions_) {
+      if (Clock::now() > end || Interrupted())
+        return LocalError("a member got no partitions", ETIMEDOUT,
+                          "Look at 'varve group describe'.");
+      if (auto polled = consumer_.Poll(std::chrono::milliseconds(50)); !polled.ok())
+        return polled.status();
+    }
+    return Status();
+  }
+  void Run(Clock::time_point end, CommitCounts& counts) {
+    while (Clock::now() < end && !Interrupted() && !counts.failed) {
+      const Clock::time_point begin = Clock::now();
+      const TopicPartition partition{topic_, static_cast<uint32_t>(next_ % partitions_)};
+      const int64_t offset = next_++ / partitions_;
+      if (Status status = consumer_.Commit({{partition, offset}}, kCommitPatience); !status.ok())
+        return counts.Fail(status);
+      counts.latency.Record(static_cast<uint64_t>((Clock::now() - begin).count()));
+      ++counts.committed;
+    }
+  }
+
+ private:
+  Consumer consumer_;
+  const std::string topic_;
+  const uint32_t partitions_;
+  int64_t next_ = 0;
+};
+
+using CommitLoops = std::vector<std::unique_ptr<CommitLoop>>;
+
+Result<CommitLoops> JoinGroups(const Client& client, const PerfCommitsOptions& options,
+                               const std::string& topic) {
+  CommitLoops loops;
+  for (uint32_t i = 0; i < options.groups; ++i) {
+    ConsumerOptions consumer;
+    consumer.group = topic + "-" + std::to_string(i);
+    consumer.topics = {topic};
+    consumer.auto_commit = false;
+    Result<Consumer> made = Consumer::Create(client, consumer);
+    if (!made.ok()) return made.status();
+    loops.push_back(std::make_unique<CommitLoop>(std::move(*made), topic, options.partitions));
+  }
+  for (const auto& loop : loops)
+    if (Status status = loop->Join(); !status.ok()) return status;
+  return loops;
+}
+
+double RunLoops(CommitLoops& loops, std::chrono::nanoseconds time, CommitCounts& counts) {
+  const Clock::time_point begin = Clock::now();
+  std::vector<std::thread> threads;
+  for (auto& loop : loops)
+    threads.emplace_back([&, each = loop.get()] { each->Run(begin + time, counts); });
+  for (std::thread& thread : threads) thread.join();
+  return std::chrono::duration<double>(Clock::now() - begin).count();
+}
+
+Status MeasureCommits(const GlobalOptions& global, const PerfCommitsOptions& options,
+                      CommitLoops& loops, PerfReport& report) {
+  CommitCounts warmup, counts;
+  RunLoops(loops, options.warmup, warmup);
+  if (warmup.failed) return warmup.first_error;
+  CpuMeter cpu(options.broker.cpu);
+  if (Status status = cpu.Start(); !status.ok()) return status;
+  {
+    const PerfProgress progress(global.quiet, "commits", "commit", [&] {
+      return PerfSample{counts.committed, 0, 0, counts.latency.Snapshot()};
+    });
+    report.seconds = RunLoops(loops, options.duration, counts);
+  }
+  if (counts.failed) return counts.first_error;
+  report.records = counts.committed;
+  report.latency = counts.latency.Snapshot();
+  return cpu.Finish(report);
+}
+
+void DeleteGroups(Admin& admin, const std::string& topic, uint32_t groups) {
+  for (uint32_t i = 0; i < groups; ++i) {
+    const std::string name = topic + "-" + std::to_string(i);
+    if (const Status status = admin.DeleteGroup(name); !status.ok())
+      return WriteErr("warning: the group " + name + " is left behind: " + status.ToString() +
+                      "\n");
+  }
+}
+
+CommandEnd PerfCommits(const CommandContext& context, const PerfCommitsOptions& options) {
+  const GlobalOptions& global = context.options;
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  PerfTopic topic(admin);
+  if (Status status = topic.Prepare("", options.partitions); !status.ok()) return status;
+  PerfReport report;
+  report.benchmark = "commits";
+  report.unit = "commits";
+  report.command = context.command_text;
+  report.context = ReadRunContext(options.broker.directory);
+  report.latency_meaning = "of a commit of one offset, from the call to its answer";
+  if (Status status = DescribeTarget(admin, global, topic.name(), report.settings); !status.ok())
+    return status;
+  report.settings["groups"] = options.groups;
+  report.settings["warmup"] = ExactDuration(options.warmup);
+  CatchInterrupts();
+  auto loops = JoinGroups(*client, options, topic.name());
+  if (!loops.ok()) return loops.status();
+  const Status measured = MeasureCommits(global, options, *loops, report);
+  loops->clear();  // the members leave
+  DeleteGroups(admin, topic.name(), options.groups);
+  if (!measured.ok()) return measured;
+  return FinishPerf(global, report);
+}
+
+}  // namespace
+
+void AddPerfCommits(CLI::App& perf, CommandContext& context) {
+  auto options = std::make_shared<PerfCommitsOptions>();
+  CLI::App* command =
+      AddCommand(perf, "commits", "Rate and latency of commits of consumer groups",
+                 {"varve perf commits --duration 30s", "varve perf commits --groups 100 -o json"});
+  const auto number = [&](const char* name, uint32_t& to, const char* help, uint32_t most) {
+    command->add_option(name, to, help)
+        ->type_name("N")
+        ->check(CLI::Range(1u, most))
+        ->capture_default_str();
+  };
+  number("-p,--partitions", options->partitions, "Partitions of the topic made for the run", 1'000);
+  number("--groups", options->groups, "Groups of one member, which commits without a pause", 500);
+  AddDuration(*command, "--duration", options->duration, "Time of the measurement");
+  AddDuration(*command, "--warmup", options->warmup, "Time before the measurement");
+  AddBrokerViewOptions(*command, options->broker);
+  AddCommonOptions(*command, context.options, {"table", "json"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return PerfCommits(context, *options); };
+  });
+}
+
+}  // namespace varve::cli

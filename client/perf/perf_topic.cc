@@ -1,0 +1,31 @@
+#include "client/perf/perf_topic.h"
+
+#include <unistd.h>
+
+#include <cstdio>
+#include <ctime>
+#include <utility>
+
+#include "client/cli/terminal.h"
+
+namespace varve::cli {
+
+PerfTopic::~PerfTopic() {
+  if (!created_) return;
+  if (const Status status = admin_.DeleteTopic(name_); !status.ok())
+    WriteErr("warning: the topic " + name_ + " is left behind: " + status.ToString() + "\n");
+}
+
+Status PerfTopic::Prepare(std::string name, uint32_t partitions) {
+  name_ = std::move(name);
+  if (!name_.empty()) return Status();
+  char text[64];
+  std::snprintf(text, sizeof text, "perf-%lld-%d", static_cast<long long>(time(nullptr)),
+                static_cast<int>(getpid()));
+  name_ = text;
+  const auto created = admin_.CreateTopic({.name = name_, .partitions = partitions});
+  created_ = created.ok();
+  return created.status();
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,222 @@
+// varve perf transactions
+#include <atomic>
+#include <chrono>
+#include <memory>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include "client/cli/quantity.h"
+#include "client/cli/terminal.h"
+#include "client/perf/perf_commands.h"
+#include "client/perf/perf_load.h"
+#include "client/perf/perf_progress.h"
+#include "client/perf/perf_topic.h"
+#include "varve/transaction.h"
+
+namespace varve::cli {
+namespace {
+
+using Clock = std::chrono::steady_clock;
+constexpr std::chrono::seconds kPatience{60};
+
+struct PerfTransactionsOptions {
+  std::string topic;
+  uint32_t partitions = 4;
+  uint32_t producers = 1;
+  uint32_t records = 1;
+  uint32_t abort_percent = 0;
+  uint64_t size = 1024;
+  std::chrono::nanoseconds duration = std::chrono::seconds(10);
+  std::chrono::nanoseconds warmup = std::chrono::seconds(1);
+  BrokerViewOptions broker;
+};
+
+uint64_t NanosSince(Clock::time_point begin) {
+  return static_cast<uint64_t>(
+      std::chrono::duration_cast<std::chrono::nanoseconds>(Clock::now() - begin).count());
+}
+
+// What all producers did in one phase.
+struct TransactionCounts {
+  ConcurrentHistogram whole;  // from the first record to the answer
+  ConcurrentHistogram end;    // from the call of Commit or Abort
+  std::atomic<uint64_t> ended = 0;
+  std::mutex mutex;
+  Status first_error;  // under mutex
+
+  void Fail(const Status& status) {
+    std::lock_guard lock(mutex);
+    if (first_error.ok()) first_error = status;
+  }
+  bool failed() {
+    std::lock_guard lock(mutex);
+    return !first_error.ok();
+  }
+};
+
+// One producer, and the thread that it works on.
+class TransactionLoop {
+ public:
+  TransactionLoop(const PerfTransactionsOptions& options, const std::string& topic,
+                  std::string value, TransactionalProducer producer, uint32_t number)
+      : options_(options),
+        topic_(topic),
+        value_(std::move(value)),
+        producer_(std::move(producer)),
+        next_partition_(number) {}
+
+  void Run(Clock::time_point end, TransactionCounts& counts) {
+    while (Clock::now() < end && !Interrupted() && !counts.failed()) {
+      const Clock::time_point begin = Clock::now();
+      Status status = Send();
+      const Clock::time_point ends = Clock::now();
+      // Every hundred of them have their share of aborted ones.
+      const bool aborts = done_++ % 100 < options_.abort_percent;
+      if (status.ok()) status = aborts ? producer_.Abort(kPatience) : producer_.Commit(kPatience);
+      if (!status.ok()) return counts.Fail(status);
+      counts.end.Record(NanosSince(ends));
+      counts.whole.Record(NanosSince(begin));
+      ++counts.ended;
+    }
+  }
+
+ private:
+  Status Send() {
+    Status status = producer_.Begin(kPatience);
+    for (uint32_t i = 0; status.ok() && i < options_.records; ++i)
+      status = producer_.Send(
+          {.topic = topic_, .partition = next_partition_++ % options_.partitions, .value = value_});
+    return status;
+  }
+
+  const PerfTransactionsOptions& options_;
+  const std::string topic_;
+  const std::string value_;
+  TransactionalProducer producer_;
+  uint32_t next_partition_;
+  uint32_t done_ = 0;
+};
+
+// All producers at once, each on a thread of its own; seconds that it took.
+double RunAll(std::vector<std::unique_ptr<TransactionLoop>>& loops, std::chrono::nanoseconds time,
+              TransactionCounts& counts) {
+  const Clock::time_point begin = Clock::now();
+  std::vector<std::thread> threads;
+  for (auto& loop : loops)
+    threads.emplace_back([&, loop = loop.get()] { loop->Run(begin + time, counts); });
+  for (std::thread& thread : threads) thread.join();
+  return std::chrono::duration<double>(Clock::now() - begin).count();
+}
+
+Result<std::vector<std::unique_ptr<TransactionLoop>>> MakeLoops(
+    const Client& client, const PerfTransactionsOptions& options, const std::string& topic) {
+  Result<PerfPayload> payload = PerfPayload::Make(options.size, 0, "");
+  if (!payload.ok()) return payload.status();
+  std::vector<std::unique_ptr<TransactionLoop>> loops;
+  for (uint32_t i = 0; i < options.producers; ++i) {
+    TransactionOptions producer;
+    producer.transactional_id = topic + "-" + std::to_string(i);
+    Result<TransactionalProducer> made = TransactionalProducer::Create(client, producer);
+    if (!made.ok()) return made.status();
+    loops.push_back(std::make_unique<TransactionLoop>(
+        options, topic, std::string(payload->NextValue()), std::move(*made), i));
+  }
+  return loops;
+}
+
+void DescribeTransactions(const PerfTransactionsOptions& options, nlohmann::ordered_json& out) {
+  out["producers"] = options.producers;
+  out["records_per_transaction"] = options.records;
+  out["record_bytes"] = options.size;
+  out["aborted_percent"] = options.abort_percent;
+  out["warmup"] = ExactDuration(options.warmup);
+}
+
+Status MeasureTransactions(const GlobalOptions& global, const PerfTransactionsOptions& options,
+                           std::vector<std::unique_ptr<TransactionLoop>>& loops,
+                           PerfReport& report) {
+  TransactionCounts warmup;
+  RunAll(loops, options.warmup, warmup);
+  if (warmup.failed()) return warmup.first_error;
+  CpuMeter cpu(options.broker.cpu);
+  if (Status status = cpu.Start(); !status.ok()) return status;
+  TransactionCounts counts;
+  {
+    const PerfProgress progress(global.quiet, "transactions", "txn", [&] {
+      const uint64_t ended = counts.ended;
+      return PerfSample{ended, ended * options.records * options.size, 0, counts.whole.Snapshot()};
+    });
+    report.seconds = RunAll(loops, options.duration, counts);
+  }
+  if (counts.failed()) return counts.first_error;
+  report.records = counts.ended;
+  report.bytes = report.records * options.records * options.size;
+  report.latency = counts.whole.Snapshot();
+  const Histogram ends = counts.end.Snapshot();
+  report.settings["end_p50_us"] = ends.Percentile(50) / 1000;
+  report.settings["end_p99_us"] = ends.Percentile(99) / 1000;
+  return cpu.Finish(report);
+}
+
+CommandEnd PerfTransactions(const CommandContext& context, const PerfTransactionsOptions& options) {
+  const GlobalOptions& global = context.options;
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  PerfTopic topic(admin);
+  if (Status status = topic.Prepare(options.topic, options.partitions); !status.ok()) return status;
+  PerfReport report;
+  report.benchmark = "transactions";
+  report.unit = "transactions";
+  report.command = context.command_text;
+  report.context = ReadRunContext(options.broker.directory);
+  report.latency_meaning = "of a transaction, from Begin to the answer of Commit or Abort";
+  if (Status status = DescribeTarget(admin, global, topic.name(), report.settings); !status.ok())
+    return status;
+  PerfTransactionsOptions actual = options;
+  actual.partitions = report.settings["partitions"].get<uint32_t>();
+  DescribeTransactions(actual, report.settings);
+  CatchInterrupts();
+  auto loops = MakeLoops(*client, actual, topic.name());
+  if (!loops.ok()) return loops.status();
+  if (Status status = MeasureTransactions(global, actual, *loops, report); !status.ok())
+    return status;
+  return FinishPerf(global, report);
+}
+
+}  // namespace
+
+void AddPerfTransactions(CLI::App& perf, CommandContext& context) {
+  auto options = std::make_shared<PerfTransactionsOptions>();
+  CLI::App* command =
+      AddCommand(perf, "transactions", "Rate and latency of transactions",
+                 {"varve perf transactions --duration 30s",
+                  "varve perf transactions --producers 100 --records 10 --abort 10 -o json"});
+  command
+      ->add_option("--topic", options->topic, "Topic; default: one made for the run, deleted after")
+      ->type_name("NAME");
+  const auto number = [&](const char* name, uint32_t& to, const char* help, uint32_t least,
+                          uint32_t most) {
+    command->add_option(name, to, help)
+        ->type_name("N")
+        ->check(CLI::Range(least, most))
+        ->capture_default_str();
+  };
+  number("-p,--partitions", options->partitions, "Partitions of the topic made for the run", 1,
+         10'000);
+  number("--producers", options->producers, "Producers, each with transactions of its own", 1,
+         1'000);
+  number("--records", options->records, "Records of each, over the partitions in turn", 1, 100'000);
+  number("--abort", options->abort_percent, "Percent of them that are aborted", 0, 100);
+  AddSize(*command, "--size", options->size, "Size of a record's value");
+  AddDuration(*command, "--duration", options->duration, "Time of the measurement");
+  AddDuration(*command, "--warmup", options->warmup, "Time before the measurement");
+  AddBrokerViewOptions(*command, options->broker);
+  AddCommonOptions(*command, context.options, {"table", "json"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return PerfTransactions(context, *options); };
+  });
+}
+
+}  // namespace varve::cli

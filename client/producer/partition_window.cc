@@ -1,0 +1,239 @@
+#include "client/producer/partition_window.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "client/core/status_mapping.h"
+
+namespace varve::client {
+namespace {
+
+// Sequences are 31 bits long and go on at 0.
+int32_t SequencePlus(int32_t sequence, uint32_t records) {
+  constexpr uint32_t kMask = 0x7fffffff;
+  return static_cast<int32_t>((static_cast<uint32_t>(sequence) + records) & kMask);
+}
+
+// Whether the partition does not go on with this pair. It is the broker's state that has changed:
+// numbers that were right are not any more.
+bool RefusesPair(const Status& status) {
+  const std::string_view reason = status.reason();
+  return reason == "OUT_OF_ORDER_SEQUENCE" || reason == "PRODUCER_FENCED" ||
+         reason == "PRODUCER_STATE_LOST";
+}
+
+}  // namespace
+
+// --- What goes out
+
+void PartitionWindow::Adopt(const ProducerPair& pair) {
+  pair_ = pair;
+  numbering_ = true;
+  Renumber(0);
+}
+
+void PartitionWindow::Renumber(int32_t first) {
+  next_sequence_ = first;
+  for (Entry& entry : entries_) {
+    auto bytes = std::make_shared<std::string>(*entry.batch->bytes);  // the old ones may be in use
+    StampProducer(bytes.get(), pair_.id, pair_.epoch, next_sequence_);
+    entry.batch->bytes = std::move(bytes);
+    entry.first_sequence = next_sequence_;
+    next_sequence_ = SequencePlus(next_sequence_, entry.batch->records);
+  }
+}
+
+size_t PartitionWindow::NextToSend() const {
+  const size_t end = failed_ ? 0 : gap_ ? gap_->at : entries_.size();
+  for (size_t i = 0; i < end; ++i) {
+    if (entries_[i].attempt == 0) return i;
+  }
+  return entries_.size();
+}
+
+// The span counts, not the number: a broker remembers the newest batches only, and the oldest one
+// here may have to be recognised.
+bool PartitionWindow::HasRoom() const {
+  return !failed_ && !gap_ && !HasRepeat() &&
+         (entries_.empty() || next_place_ - entries_.front().place < options_.most);
+}
+
+void PartitionWindow::Number(ProducerBatch& batch) const {
+  if (options_.numbered) batch.builder.SetProducer(pair_.id, pair_.epoch, next_sequence_);
+}
+
+void PartitionWindow::Add(std::unique_ptr<ProducerBatch> batch) {
+  if (entries_.empty()) refusal_ = Status();
+  Entry entry;
+  entry.place = next_place_++;
+  entry.first_sequence = next_sequence_;
+  next_sequence_ = SequencePlus(next_sequence_, batch->records);
+  entry.batch = std::move(batch);
+  entries_.push_back(std::move(entry));
+}
+
+PartitionWindow::Attempt PartitionWindow::Send() {
+  Entry& entry = entries_.at(NextToSend());
+  entry.attempt = ++last_attempt_;
+  ++under_way_;
+  bytes_under_way_ += entry.batch->bytes->size();
+  return {entry.attempt, entry.batch.get()};
+}
+
+// --- What comes back
+
+void PartitionWindow::Land(Entry& entry) {
+  if (std::exchange(entry.attempt, 0) == 0) return;
+  --under_way_;
+  bytes_under_way_ -= entry.batch->bytes->size();
+}
+
+PartitionWindow::Endings PartitionWindow::OnAnswer(uint64_t attempt, const Status& status) {
+  Endings endings;
+  const auto entry = std::find_if(entries_.begin(), entries_.end(),
+                                  [&](const Entry& each) { return each.attempt == attempt; });
+  if (attempt == 0 || entry == entries_.end()) return endings;
+  const auto at = static_cast<size_t>(entry - entries_.begin());
+  if (at == 0) refusal_ = status;  // later ones are refused because of it
+  if (status.ok()) {
+    Land(*entry);
+    endings.push_back({std::move(entry->batch), status});
+    entries_.erase(entry);
+    if (gap_ && at < gap_->at) --gap_->at;
+  } else {
+    failed_ = true;
+    Fail(at, status, &endings);
+  }
+  Settle(&endings);
+  return endings;
+}
+
+PartitionWindow::Endings PartitionWindow::OnLost(const Status& why) {
+  Endings endings;
+  for (size_t i = 0; i < entries_.size();) {
+    const bool ended = entries_[i].attempt != 0 && Fail(i, why, &endings);
+    if (!ended) ++i;
+  }
+  Settle(&endings);
+  return endings;
+}
+
+bool PartitionWindow::Fail(size_t at, const Status& status, Endings* endings) {
+  Land(entries_[at]);
+  ProducerBatch& batch = *entries_[at].batch;
+  ++batch.failures;
+  const bool unknown = status.outcome() == RequestOutcome::kUnknown;
+  batch.doubtful = unknown;
+  // That batches are missing is no news while an earlier one has no answer.
+  if (options_.numbered && at > 0 && RefusesPair(status)) return false;
+  if (options_.numbered && RefusesPair(status) && !batch.maybe_applied) {
+    Break(at, true);
+    return false;
+  }
+  if (!status.retryable() || (unknown && !options_.retry_unknown)) {
+    End(at, status, endings);
+    return true;
+  }
+  batch.maybe_applied |= unknown;
+  return false;
+}
+
+Status PartitionWindow::Late(const ProducerBatch& batch) const {
+  const auto timeout = (batch.deadline - batch.created) / kMillisecond;
+  const std::string why = refusal_.ok() ? std::string()
+                                        : StrCat("; the last refusal was ", refusal_.reason(), ": ",
+                                                 refusal_.message());
+  return batch.maybe_applied
+             ? Error(Reason::OUTCOME_UNKNOWN, "no answer within ", timeout, " ms", why)
+             : Error(Reason::DEADLINE_EXCEEDED, "not delivered within ", timeout, " ms", why);
+}
+
+PartitionWindow::Endings PartitionWindow::Expire(MonoTime now) {
+  Endings endings;
+  while (!entries_.empty() && entries_.front().batch->deadline <= now) {
+    Entry& entry = entries_.front();
+    entry.batch->maybe_applied |= entry.attempt != 0;
+    Land(entry);
+    const Status late = Late(*entry.batch);
+    // One question to the cluster is cheaper than to rely on every refusal of all that time: a
+    // number that was taken after all would hide another batch.
+    pair_is_spent_ = true;
+    End(0, WithOutcome(late, RequestOutcome::kNotApplied), &endings);
+  }
+  Settle(&endings);
+  return endings;
+}
+
+PartitionWindow::Endings PartitionWindow::GiveUp(const Status& why) {
+  Endings endings;
+  while (!entries_.empty()) {
+    Entry& entry = entries_.front();
+    entry.batch->maybe_applied |= entry.attempt != 0;
+    Land(entry);
+    End(0, WithOutcome(why, RequestOutcome::kNotApplied), &endings);
+  }
+  Settle(&endings);
+  return endings;
+}
+
+std::optional<MonoTime> PartitionWindow::deadline() const {
+  if (entries_.empty()) return std::nullopt;
+  return entries_.front().batch->deadline;
+}
+
+// --- What is missing
+
+Status PartitionWindow::Unknown(const Entry& entry, const Status& status) const {
+  const Status unknown = WithOutcome(status, RequestOutcome::kUnknown);
+  if (!options_.numbered) return unknown;
+  const int32_t last = SequencePlus(entry.first_sequence, entry.batch->records - 1);
+  return WithDetails(unknown, {{"producer_id", std::to_string(pair_.id)},
+                               {"producer_epoch", std::to_string(pair_.epoch)},
+                               {"first_sequence", std::to_string(entry.first_sequence)},
+                               {"last_sequence", std::to_string(last)}});
+}
+
+void PartitionWindow::End(size_t at, const Status& status, Endings* endings) {
+  Entry& entry = entries_[at];
+  // That the last attempt did nothing says nothing about one before it.
+  const bool unknown = entry.batch->maybe_applied || status.outcome() == RequestOutcome::kUnknown;
+  Break(at, unknown);
+  const Status fate = unknown ? Unknown(entry, status) : status;
+  endings->push_back({std::move(entry.batch), fate});
+  entries_.erase(entries_.begin() + static_cast<ptrdiff_t>(at));
+}
+
+void PartitionWindow::Break(size_t at, bool maybe_there) {
+  if (!options_.numbered) return;
+  pair_is_spent_ |= maybe_there;
+  if (!gap_ || at < gap_->at) gap_ = Gap{at, entries_[at].first_sequence, maybe_there};
+}
+
+void PartitionWindow::Settle(Endings* endings) {
+  if (under_way_ > 0) return;
+  failed_ = false;
+  if (!gap_ || gap_->at > 0) return;
+  const Gap gap = *std::exchange(gap_, std::nullopt);
+  bool spent = std::exchange(pair_is_spent_, false);
+  const Status behind = Error(Reason::OUTCOME_UNKNOWN, "sent behind a batch of unknown fate");
+  for (auto entry = entries_.begin(); entry != entries_.end();) {
+    if (entry->batch->maybe_applied && gap.maybe_there) {
+      const Status fate = Unknown(*entry, behind);
+      endings->push_back({std::move(entry->batch), fate});
+      entry = entries_.erase(entry);
+      continue;
+    }
+    // Without the batch before it, it was never appended, and its old number never will be: unless
+    // that number is given to another batch.
+    spent |= std::exchange(entry->batch->maybe_applied, false);
+    ++entry;
+  }
+  if (spent) {
+    numbering_ = false;
+  } else {
+    Renumber(gap.sequence);
+  }
+}
+
+}  // namespace varve::client

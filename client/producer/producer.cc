@@ -1,0 +1,93 @@
+#include "varve/producer.h"
+
+#include <utility>
+
+#include "client/core/blocking.h"
+#include "client/core/status_mapping.h"
+#include "client/producer/producer_core.h"
+#include "common/base/limits.h"
+
+namespace varve {
+namespace client {
+
+Result<Delivery> SendAndWait(const ProducerCore& core,
+                             const std::function<Status(DeliveryCallback)>& send) {
+  if (core.InExecutor()) {
+    return Error(Reason::INVALID_REQUEST, "SendSync waits; it cannot be called from a callback");
+  }
+  const auto answer = std::make_shared<Answer<Result<Delivery>>>();
+  const Status accepted = send([answer](const DeliveryReport& report) {
+    if (report.status.ok()) {
+      answer->Set(Delivery{report.partition, report.offset, report.timestamp_ms});
+    } else {
+      answer->Set(report.status);
+    }
+  });
+  if (!accepted.ok()) return accepted;
+  // The report comes within the delivery timeout, unless a callback blocks the client's thread.
+  auto result = answer->Wait(core.delivery_timeout().count() * kMillisecond + 5 * kSecond);
+  if (!result) return Error(Reason::DEADLINE_EXCEEDED, "no report within the delivery timeout");
+  return *std::move(result);
+}
+
+}  // namespace client
+
+inline namespace v0 {
+
+using client::Error;
+using client::ProducerCore;
+
+Status ProducerOptions::Validate() const {
+  const auto bad = [](const char* field, const char* what) {
+    return Error(Reason::INVALID_CONFIG, field, ": ", what);
+  };
+  if (batch_bytes < 1024) return bad("batch_bytes", "at least 1024");
+  if (batch_max_bytes < batch_bytes) return bad("batch_max_bytes", "at least batch_bytes");
+  if (batch_max_bytes > limits::kMaxBatchBytes) return bad("batch_max_bytes", "at most 8 MiB");
+  if (linger.count() < 0) return bad("linger", "not negative");
+  if (buffer_bytes < batch_max_bytes) return bad("buffer_bytes", "at least batch_max_bytes");
+  if (delivery_timeout.count() <= 0) return bad("delivery_timeout", "must be positive");
+  if (delivery_timeout < linger) return bad("delivery_timeout", "at least linger");
+  if (static_cast<int>(compression) < 0 || static_cast<int>(compression) >= kCodecCount) {
+    return bad("compression", "not a codec");
+  }
+  if (max_in_flight < 1 || max_in_flight > 5) return bad("max_in_flight", "1 to 5");
+  return {};
+}
+
+Result<Producer> Producer::Create(const Client& client, ProducerOptions options) {
+  if (Status status = options.Validate(); !status.ok()) return status;
+  return Producer(std::make_shared<ProducerCore>(client.core_, std::move(options)));
+}
+
+Producer::Producer(std::shared_ptr<ProducerCore> core) : core_(std::move(core)) {}
+Producer::Producer(Producer&&) noexcept = default;
+Producer& Producer::operator=(Producer&& other) noexcept {
+  if (this != &other) {
+    Producer old(std::move(*this));
+    core_ = std::move(other.core_);
+  }
+  return *this;
+}
+Producer::~Producer() {
+  if (core_) core_->Close(std::chrono::seconds(5));
+}
+
+Status Producer::Send(const ProducerRecord& record, DeliveryCallback callback) {
+  return core_->Send(record, std::move(callback));
+}
+
+Result<Delivery> Producer::SendSync(const ProducerRecord& record) {
+  return client::SendAndWait(
+      *core_, [&](DeliveryCallback callback) { return core_->Send(record, std::move(callback)); });
+}
+
+Status Producer::Flush(std::chrono::milliseconds timeout) { return core_->Flush(timeout); }
+void Producer::FlushAsync(std::function<void(const Status&)> done) {
+  core_->FlushAsync(std::move(done));
+}
+Status Producer::Close(std::chrono::milliseconds timeout) { return core_->Close(timeout); }
+ProducerStats Producer::stats() const { return core_->stats(); }
+
+}  // namespace v0
+}  // namespace varve

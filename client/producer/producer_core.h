@@ -1,0 +1,167 @@
+// ProducerCore: what a Producer does behind its handle.
+#ifndef VARVE_CLIENT_PRODUCER_PRODUCER_CORE_H_
+#define VARVE_CLIENT_PRODUCER_PRODUCER_CORE_H_
+
+#include <atomic>
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <shared_mutex>
+#include <string>
+#include <vector>
+
+#include "client/core/client_core.h"
+#include "client/producer/memory_budget.h"
+#include "client/producer/produce_link.h"
+#include "client/producer/producer_topic.h"
+#include "varve/producer.h"
+
+namespace varve::client {
+
+struct TopicInfo;
+
+// Threads call Send; the executor (the "sender") decides which batch goes where and when. Methods
+// in the first part are thread-safe, all others run on the executor. Whatever happens to a
+// partition ends in Dispatch, which decides what comes next.
+class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_this<ProducerCore> {
+ public:
+  // With a transactional id, all records belong to transactions, whose pairs AdoptPair names.
+  ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions options,
+               std::string transactional_id = {});
+
+  Status Send(const ProducerRecord& record, DeliveryCallback callback);
+  Status Flush(std::chrono::milliseconds timeout);
+  // For little longer than the delivery timeout.
+  void FlushAsync(std::function<void(const Status&)> done);
+  Status Close(std::chrono::milliseconds timeout);
+  [[nodiscard]] bool InExecutor() const { return core_->executor().InExecutor(); }
+  [[nodiscard]] ProducerStats stats() const;
+  [[nodiscard]] std::chrono::milliseconds delivery_timeout() const {
+    return options_.delivery_timeout;
+  }
+
+  // Fails, soon, all that was accepted and is not reported yet.
+  void GiveUp(const Status& why);
+  // The first failure of a record since AdoptPair: the transaction lacks it, and can only be
+  // aborted. OK without any.
+  [[nodiscard]] Status transaction_failure() const;
+  // On the executor, with all reported: another transaction begins, under this pair.
+  void AdoptPair(const ProducerPair& pair);
+
+  PartitionWindow::Attempt BatchToSend(ProduceLink& link, ProducerPartition& partition) override;
+  void OnTurnOver(ProducerPartition& partition) override { Dispatch(partition); }
+  void OnAck(ProduceLink& link, ProducerPartition& partition, uint64_t attempt, Ack ack) override;
+  void OnRefused(ProducerPartition& partition, const Status& status) override;
+  void OnMoved(ProduceLink& link, const std::string& leader,
+               const std::vector<ProducerPartition*>& unsent) override;
+  void OnClosed(ProduceLink& link, const Status& status,
+                const std::vector<ProducerPartition*>& in_flight,
+                const std::vector<ProducerPartition*>& unsent) override;
+
+ private:
+  struct Route {  // to one broker
+    std::shared_ptr<ProduceLink> link;
+    uint32_t failures = 0;
+    MonoTime not_before;
+  };
+
+  // Runs `task` on the executor if this producer is still there then.
+  void Post(std::function<void(ProducerCore&)> task);
+  void After(Nanos delay, std::function<void(ProducerCore&)> task);
+
+  Status Reserve(size_t bytes);
+  ProducerTopic* TopicNamed(std::string_view name);
+
+  void ResolveTopic(ProducerTopic& topic, uint32_t failures);
+  void OnTopicAnswer(ProducerTopic& topic, uint32_t failures, const Status& status,
+                     uint32_t partitions, size_t max_batch_bytes);
+  void ExpireWaiting(ProducerTopic& topic);
+  void FailWaiting(ProducerTopic& topic, WaitingRecord& record, const Status& status);
+
+  // Decides what happens next with a partition, unless it waits for something.
+  void Dispatch(ProducerPartition& partition);
+  // An attempt failed, and none is under way any more.
+  void Recover(ProducerPartition& partition);
+  // Whether so little is under way that lingering would only add latency.
+  [[nodiscard]] bool Idle() const;
+  [[nodiscard]] bool SendNow(const ProducerPartition& partition,
+                             const PartitionQueue::Waiting& waiting) const;
+  void Linger(ProducerPartition& partition, MonoTime created);
+  void WakeLingering();
+  void SeekLeader(ProducerPartition& partition);
+  void Pause(ProducerPartition& partition, Nanos delay);
+  [[nodiscard]] bool transactional() const { return !transactional_id_.empty(); }
+  void NoteFailure(const Status& status);
+  // Whether the partition has a producer id to go on with; without, it waits for one. A transaction
+  // has one only, and is given up.
+  bool HasPair(ProducerPartition& partition);
+  void AskForPair(uint32_t failures);
+  void OnPair(const Status& status, const ProducerPair& pair, uint32_t failures);
+  void ArmDeadline(ProducerPartition& partition, MonoTime deadline);
+  void Expire(ProducerPartition& partition);
+  // What is under way has changed.
+  void Recount(ProducerPartition& partition);
+  void Report(ProducerPartition& partition, PartitionWindow::Endings endings, const Ack& ack);
+  void Complete(ProducerPartition& partition, std::unique_ptr<ProducerBatch> batch, const Ack& ack);
+  void FailAll(ProducerPartition& partition, const Status& status);
+  void FailEverything(const Status& status);
+  void Finished(size_t records, size_t bytes, bool delivered);
+  void FlushLingering();
+  // Those who wait since FlushAsync, if nothing is outstanding. With done_mutex_ held.
+  void TellFlushed();
+  // Looks every now and then whether brokers that owe an answer still lead, while one does.
+  void ArmWatch();
+  void Watch();
+  void AskAbout(const std::shared_ptr<ProduceLink>& link);
+  void OnLeaders(ProduceLink& link, const TopicInfo& topic);
+  void Shutdown(const Status& why, std::shared_ptr<ProducerCore> self);
+  Route& RouteTo(const std::string& address) { return routes_[address]; }
+
+  const std::shared_ptr<ClientCore> core_;
+  const ProducerOptions options_;
+  const std::string transactional_id_;
+  const Nanos delivery_timeout_;
+  MemoryBudget budget_;
+
+  std::shared_mutex topics_mutex_;
+  std::map<std::string, std::unique_ptr<ProducerTopic>, std::less<>> topics_;  // never erased
+
+  mutable std::mutex done_mutex_;
+  std::condition_variable all_done_;
+  std::atomic<uint64_t> outstanding_{0};  // records accepted and not yet reported
+  std::atomic<int> flushing_{0};
+  std::atomic<bool> closed_{false};
+  // Under done_mutex_.
+  bool shut_down_ = false;
+  std::map<uint64_t, std::function<void(Status)>> flushes_;  // who waits since FlushAsync
+  uint64_t last_flush_ = 0;
+
+  std::atomic<uint64_t> accepted_{0}, delivered_{0}, failed_{0}, batches_{0}, resent_{0};
+  std::atomic<uint64_t> bytes_sent_{0}, duplicates_{0}, reconnects_{0};
+  std::atomic<uint64_t> duplicates_avoided_{0}, producer_ids_{0};
+
+  std::atomic<bool> transaction_failed_{false};
+  Status transaction_failure_;  // under done_mutex_
+
+  // Executor only.
+  std::map<std::string, Route> routes_;
+  std::vector<std::shared_ptr<ProduceLink>> draining_;  // moved, not yet closed
+  std::vector<ProducerPartition*> lingering_;
+  bool watching_ = false;
+  ProducerPair pair_;  // the newest
+  bool asking_for_pair_ = false;
+  std::vector<ProducerPartition*> without_pair_;  // waiting for one
+  size_t in_flight_bytes_ = 0;
+  size_t in_flight_batches_ = 0;
+};
+
+// Sends one record, as `send` does, and waits for its report. Never from a callback.
+Result<Delivery> SendAndWait(const ProducerCore& core,
+                             const std::function<Status(DeliveryCallback)>& send);
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_PRODUCER_PRODUCER_CORE_H_

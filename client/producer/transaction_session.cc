@@ -1,0 +1,259 @@
+#include "client/producer/transaction_session.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "client/core/blocking.h"
+#include "client/core/status_mapping.h"
+#include "client_wire/log.pb.h"
+#include "client_wire/transaction.pb.h"
+
+namespace varve::client {
+namespace {
+
+// A broker that says nothing for so long is passed over.
+constexpr Nanos kCoordinatorPatience = 3 * kSecond;
+
+}  // namespace
+
+TransactionSession::TransactionSession(std::shared_ptr<ClientCore> core, TransactionOptions options)
+    : core_(std::move(core)),
+      options_(std::move(options)),
+      producer_(
+          std::make_shared<ProducerCore>(core_, options_.producer, options_.transactional_id)) {
+  OpenLink();
+}
+
+Nanos TransactionSession::Left(MonoTime deadline) const {
+  return std::max<Nanos>(deadline - core_->Now(), 0);
+}
+
+// --- Turns
+
+Status TransactionSession::TakeTurn(std::string_view call) {
+  if (producer_->InExecutor())
+    return Error(Reason::INVALID_REQUEST, call, " waits; it cannot be called from a callback");
+  std::lock_guard lock(mutex_);
+  if (closed_) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
+  if (turn_taken_)
+    return Error(Reason::INVALID_REQUEST, call, ": another thread begins or ends a transaction");
+  if (state_ == State::kOver) return why_over_;
+  turn_taken_ = true;
+  return {};
+}
+
+Status TransactionSession::EndTurn(State next, const Status& status) {
+  std::lock_guard lock(mutex_);
+  state_ = next;
+  if (next == State::kOver) why_over_ = status;
+  turn_taken_ = false;
+  changed_.notify_all();
+  return status;
+}
+
+TransactionSession::State TransactionSession::state() const {
+  std::lock_guard lock(mutex_);
+  const bool failed = state_ == State::kOpen && !producer_->transaction_failure().ok();
+  return failed ? State::kFailed : state_;
+}
+
+// --- Records
+
+Status TransactionSession::Send(const ProducerRecord& record, DeliveryCallback callback) {
+  {
+    std::lock_guard lock(mutex_);
+    if (closed_) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
+    if (state_ == State::kOver) return why_over_;
+    if (state_ != State::kOpen || turn_taken_)
+      return Error(Reason::INVALID_REQUEST, "no transaction is open: Begin comes before Send");
+    if (Status failure = producer_->transaction_failure(); !failure.ok()) return failure;
+    ++sending_;
+  }
+  Status status = producer_->Send(record, std::move(callback));
+  std::lock_guard lock(mutex_);
+  if (--sending_ == 0 && turn_taken_) changed_.notify_all();
+  return status;
+}
+
+bool TransactionSession::AwaitSenders(MonoTime deadline) {
+  std::unique_lock lock(mutex_);
+  return changed_.wait_for(lock, std::chrono::nanoseconds(Left(deadline)),
+                           [&] { return sending_ == 0; });
+}
+
+// --- The coordinator
+
+void TransactionSession::OpenLink() {
+  trouble_ = std::make_shared<Trouble>();
+  link_ = std::make_shared<CoordinatorLink>(core_, [trouble = trouble_](const Status& status) {
+    std::lock_guard lock(trouble->mutex);
+    trouble->status = status;
+  });
+}
+
+template <class Reply, class Request>
+Status TransactionSession::AskForPair(const char* method, std::shared_ptr<Request> request,
+                                      MonoTime deadline) {
+  auto reply = std::make_shared<Reply>();
+  auto answer = std::make_shared<Answer<Status>>();
+  const auto pair = [reply] {
+    return ProducerPair{reply->producer_id(), static_cast<int16_t>(reply->producer_epoch())};
+  };
+  // The producer has the pair before anybody can send under it.
+  auto done = [weak = std::weak_ptr(producer_), pair, answer](const Status& status) {
+    const std::shared_ptr<ProducerCore> producer = weak.lock();
+    if (status.ok() && producer != nullptr) producer->AdoptPair(pair());
+    answer->Set(status);
+  };
+  core_->executor().Post([link = link_, method, request, reply, done = std::move(done)] {
+    link->Call(method, request, reply, kCoordinatorPatience, done);
+  });
+  if (const auto status = answer->Wait(Left(deadline))) {
+    if (status->ok()) pair_ = pair();
+    return *status;
+  }
+  // Nobody asks any more; what was asked may have been done.
+  core_->executor().Post([link = link_] { link->Close(); });
+  const std::shared_ptr<Trouble> trouble = trouble_;
+  OpenLink();
+  std::lock_guard lock(trouble->mutex);
+  const std::string_view why = trouble->status.message();
+  return Error(Reason::DEADLINE_EXCEEDED, "the coordinator of transactional id \"",
+               std::string_view(options_.transactional_id), "\" did not answer in time",
+               why.empty() ? "" : ": ", why);
+}
+
+Status TransactionSession::AskToEnd(bool commit, MonoTime deadline) {
+  auto request = std::make_shared<wire::EndTransactionRequest>();
+  request->set_transactional_id(options_.transactional_id);
+  request->set_producer_id(pair_.id);
+  request->set_producer_epoch(static_cast<uint32_t>(pair_.epoch));
+  request->set_commit(commit);
+  return AskForPair<wire::EndTransactionReply>("/varve.v1.TransactionService/EndTransaction",
+                                               std::move(request), deadline);
+}
+
+// --- Transactions
+
+Status TransactionSession::Begin(std::shared_ptr<ConsumerCore> input,
+                                 std::chrono::milliseconds timeout) {
+  const MonoTime deadline = core_->Now() + timeout.count() * kMillisecond;
+  if (Status status = TakeTurn("Begin"); !status.ok()) return status;
+  if (state_ != State::kNone)
+    return EndTurn(state_, Error(Reason::INVALID_REQUEST,
+                                 "the transaction before has not ended: Commit or Abort it"));
+  if (input != nullptr && input->commits_by_itself())
+    return EndTurn(state_, Error(Reason::INVALID_REQUEST,
+                                 "the input commits by itself: set auto_commit to false"));
+  if (pair_ == ProducerPair{}) {
+    auto request = std::make_shared<wire::InitProducerRequest>();
+    request->set_transactional_id(options_.transactional_id);
+    request->set_transaction_timeout_ms(
+        static_cast<uint32_t>(options_.transaction_timeout.count()));
+    const Status status = AskForPair<wire::InitProducerReply>("/varve.v1.LogService/InitProducer",
+                                                              std::move(request), deadline);
+    if (!status.ok()) return EndTurn(State::kNone, status);
+  }
+  input_ = std::move(input);
+  return EndTurn(State::kOpen, Status());
+}
+
+Status TransactionSession::Commit(std::chrono::milliseconds timeout) {
+  const MonoTime deadline = core_->Now() + timeout.count() * kMillisecond;
+  if (Status status = TakeTurn("Commit"); !status.ok()) return status;
+  if (state_ == State::kNone)
+    return EndTurn(state_, Error(Reason::INVALID_REQUEST, "no transaction is open to commit"));
+  if (state_ == State::kFailed)
+    return EndTurn(state_, Error(Reason::INVALID_REQUEST,
+                                 "the transaction has failed, and can only be aborted"));
+  if (state_ == State::kOpen) {
+    if (Status status = FinishOpen(deadline); !status.ok()) return EndTurn(state_, status);
+    if (Status failure = producer_->transaction_failure(); !failure.ok())
+      return EndTurn(State::kFailed, failure);
+    if (Status status = CommitInput(deadline); !status.ok()) {
+      const bool late = status.reason() == "DEADLINE_EXCEEDED";
+      return EndTurn(late ? State::kOpen : State::kFailed, status);
+    }
+  }
+  return End(true, deadline);
+}
+
+Status TransactionSession::CommitInput(MonoTime deadline) {
+  if (input_ == nullptr) return {};
+  return input_->CommitWithin(
+      {options_.transactional_id, pair_.id, static_cast<uint32_t>(pair_.epoch)},
+      std::chrono::milliseconds(Left(deadline) / kMillisecond));
+}
+
+void TransactionSession::EndInput(bool committed) {
+  if (const auto input = std::exchange(input_, nullptr)) input->OnTransactionEnd(committed);
+}
+
+Status TransactionSession::FinishOpen(MonoTime deadline) {
+  if (!AwaitSenders(deadline))
+    return Error(Reason::DEADLINE_EXCEEDED, "some thread is still within Send");
+  return producer_->Flush(std::chrono::milliseconds(Left(deadline) / kMillisecond));
+}
+
+Status TransactionSession::Abort(std::chrono::milliseconds timeout) {
+  const MonoTime deadline = core_->Now() + timeout.count() * kMillisecond;
+  if (Status status = TakeTurn("Abort"); !status.ok()) return status;
+  if (state_ == State::kNone)
+    return EndTurn(state_, Error(Reason::INVALID_REQUEST, "no transaction is open to abort"));
+  return AbortOpen(deadline);
+}
+
+Status TransactionSession::AbortOpen(MonoTime deadline) {
+  const Status why = WithOutcome(Error(Reason::TRANSACTION_ABORTED, "its producer aborted it"),
+                                 RequestOutcome::kNotApplied);
+  producer_->GiveUp(why);  // a thread within Send may wait for the memory
+  if (!AwaitSenders(deadline))
+    return EndTurn(State::kFailed,
+                   Error(Reason::DEADLINE_EXCEEDED, "some thread is still within Send"));
+  producer_->GiveUp(why);
+  const std::chrono::milliseconds left(Left(deadline) / kMillisecond);
+  if (Status status = producer_->Flush(left); !status.ok()) return EndTurn(State::kFailed, status);
+  return End(false, deadline);
+}
+
+Status TransactionSession::End(bool commit, MonoTime deadline) {
+  Status status = AskToEnd(commit, deadline);
+  if (status.ok()) {
+    EndInput(commit);
+    return EndTurn(State::kNone, status);
+  }
+  if (!commit && status.reason() == "TRANSACTION_COMMITTED") {
+    // Only whoever asks for what happened hears the next pair.
+    const Status committed = AskToEnd(true, deadline);
+    if (committed.ok()) {
+      EndInput(true);
+      return EndTurn(State::kNone, status);
+    }
+    status = committed;
+  }
+  if (status.reason() == "DEADLINE_EXCEEDED")
+    return EndTurn(commit ? State::kUndecided : State::kFailed, status);
+  if (status.reason() == "TRANSACTION_ABORTED") return EndTurn(State::kFailed, status);
+  EndInput(false);
+  return EndTurn(State::kOver, status);
+}
+
+Status TransactionSession::Close(std::chrono::milliseconds timeout) {
+  const MonoTime deadline = core_->Now() + timeout.count() * kMillisecond;
+  const bool may_wait = !producer_->InExecutor();
+  bool abort = false;
+  {
+    std::unique_lock lock(mutex_);
+    if (std::exchange(closed_, true)) return {};
+    const bool free = may_wait && changed_.wait_for(lock, std::chrono::nanoseconds(Left(deadline)),
+                                                    [&] { return !turn_taken_; });
+    abort = free && state_ != State::kNone && state_ != State::kOver;
+    turn_taken_ = true;
+  }
+  Status status;
+  if (abort) status = AbortOpen(deadline);
+  const Status closed = producer_->Close(std::chrono::milliseconds(Left(deadline) / kMillisecond));
+  return status.ok() ? closed : status;
+}
+
+}  // namespace varve::client

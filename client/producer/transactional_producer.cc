@@ -1,0 +1,77 @@
+#include <utility>
+
+#include "client/consumer/consumer_core.h"
+#include "client/core/status_mapping.h"
+#include "client/producer/transaction_session.h"
+#include "varve/transaction.h"
+
+namespace varve {
+inline namespace v0 {
+
+using client::Error;
+using client::TransactionSession;
+
+Status TransactionOptions::Validate() const {
+  const auto bad = [](const char* field, const char* what) {
+    return Error(Reason::INVALID_CONFIG, field, ": ", what);
+  };
+  if (transactional_id.empty() || transactional_id.size() > 249)
+    return bad("transactional_id", "needs 1 to 249 bytes");
+  if (transaction_timeout.count() < 1'000 || transaction_timeout.count() > 900'000)
+    return bad("transaction_timeout", "1 s to 15 min");
+  if (!producer.idempotent) return bad("producer.idempotent", "a transaction needs it");
+  return producer.Validate();
+}
+
+Result<TransactionalProducer> TransactionalProducer::Create(const Client& client,
+                                                            TransactionOptions options) {
+  if (Status status = options.Validate(); !status.ok()) return status;
+  return TransactionalProducer(
+      std::make_shared<TransactionSession>(client.core_, std::move(options)));
+}
+
+TransactionalProducer::TransactionalProducer(std::shared_ptr<TransactionSession> session)
+    : session_(std::move(session)) {}
+TransactionalProducer::TransactionalProducer(TransactionalProducer&&) noexcept = default;
+TransactionalProducer& TransactionalProducer::operator=(TransactionalProducer&& other) noexcept {
+  if (this != &other) {
+    TransactionalProducer old(std::move(*this));
+    session_ = std::move(other.session_);
+  }
+  return *this;
+}
+TransactionalProducer::~TransactionalProducer() {
+  if (session_) (void)session_->Close(std::chrono::seconds(5));
+}
+
+Status TransactionalProducer::Begin(std::chrono::milliseconds timeout) {
+  return session_->Begin(nullptr, timeout);
+}
+Status TransactionalProducer::Begin(const Consumer& input, std::chrono::milliseconds timeout) {
+  return session_->Begin(input.core_, timeout);
+}
+Status TransactionalProducer::Commit(std::chrono::milliseconds timeout) {
+  return session_->Commit(timeout);
+}
+Status TransactionalProducer::Abort(std::chrono::milliseconds timeout) {
+  return session_->Abort(timeout);
+}
+Status TransactionalProducer::Send(const ProducerRecord& record, DeliveryCallback callback) {
+  return session_->Send(record, std::move(callback));
+}
+Result<Delivery> TransactionalProducer::SendSync(const ProducerRecord& record) {
+  return client::SendAndWait(session_->producer(), [&](DeliveryCallback callback) {
+    return session_->Send(record, std::move(callback));
+  });
+}
+Status TransactionalProducer::Flush(std::chrono::milliseconds timeout) {
+  return session_->producer().Flush(timeout);
+}
+TransactionalProducer::State TransactionalProducer::state() const { return session_->state(); }
+ProducerStats TransactionalProducer::stats() const { return session_->producer().stats(); }
+Status TransactionalProducer::Close(std::chrono::milliseconds timeout) {
+  return session_->Close(timeout);
+}
+
+}  // namespace v0
+}  // namespace varve

@@ -1,0 +1,117 @@
+#include "common/record/record_batch_thin.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "common/base/bytes.h"
+#include "common/base/check.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/record/record_batch_layout.h"
+#include "common/record/record_encoder.h"
+
+namespace varve {
+namespace {
+
+using namespace batch_layout;  // NOLINT: positions and bits
+
+void SealBatch(std::string* batch) {
+  StoreBig(batch->data() + kLengthAt, static_cast<int32_t>(batch->size() - kBatchPrefixBytes));
+  StoreBig(batch->data() + kCrcAt, Crc32c(std::string_view(*batch).substr(kBatchCrcCoversFrom)));
+}
+
+// The records that `kept` marks, with timestamps that count from `base`.
+absl::StatusOr<std::string> Rebuild(const RecordBatchView& batch, const std::vector<bool>& kept,
+                                    WallTime base) {
+  std::string records;
+  WallTime newest{-1};
+  int32_t count = 0;
+  RecordBatchReader reader(batch);
+  for (size_t i = 0; const RecordView* record = reader.Next(); ++i) {
+    if (!kept[i]) continue;
+    int64_t delta = 0;
+    if (__builtin_sub_overflow(record->timestamp.value(), base.value(), &delta))
+      return MakeError(Reason::INVALID_TIMESTAMP, "timestamps ", record->timestamp, " and ", base,
+                       " do not fit one batch");
+    // Unsigned, as the reader counted: a hostile base offset wraps.
+    const uint64_t offset_delta = static_cast<uint64_t>(record->offset.value()) -
+                                  static_cast<uint64_t>(batch.base_offset().value());
+    internal::AppendRecord(delta, static_cast<int32_t>(offset_delta), record->key, record->value,
+                           record->headers, &records);
+    newest = std::max(newest, record->timestamp);
+    ++count;
+  }
+  VARVE_RETURN_IF_ERROR(reader.status());
+  std::string out(batch.bytes().substr(0, kBatchHeaderBytes));
+  VARVE_ASSIGN_OR_RETURN(const std::string blob, Compress(batch.codec(), records));
+  out += blob;
+  StoreBig(out.data() + kBaseTimestampAt, base.value());
+  StoreBig(out.data() + kMaxTimestampAt, newest.value());
+  StoreBig(out.data() + kRecordCountAt, count);
+  return out;
+}
+
+}  // namespace
+
+std::optional<WallTime> DeleteHorizonOf(const RecordBatchView& batch) {
+  if (!batch.has_delete_horizon()) return std::nullopt;
+  return batch.base_timestamp();
+}
+
+absl::StatusOr<ThinnedBatch> ThinRecordBatch(const RecordBatchView& batch, WallTime delete_horizon,
+                                             absl::FunctionRef<bool(const RecordView&)> keep) {
+  ThinnedBatch out;
+  std::vector<bool> kept;
+  bool tombstones = false;
+  RecordBatchReader reader(batch);
+  while (const RecordView* record = reader.Next()) {
+    kept.push_back(keep(*record));
+    ++(kept.back() ? out.kept : out.removed);
+    tombstones = tombstones || (kept.back() && !record->value);
+  }
+  VARVE_RETURN_IF_ERROR(reader.status());
+  const bool horizon_due = tombstones && !batch.has_delete_horizon();
+  if (out.kept == 0 || (out.removed == 0 && !horizon_due)) return out;
+  if (horizon_due) {
+    VARVE_ASSIGN_OR_RETURN(out.bytes, Rebuild(batch, kept, delete_horizon));
+    const auto attributes = static_cast<uint16_t>(batch.attributes() | kDeleteHorizonBit);
+    StoreBig(out.bytes.data() + kAttributesAt, attributes);
+  }
+  // Other timestamp deltas may take more room. Without a time the tombstones stay, which harms
+  // nobody.
+  if (out.bytes.empty() || out.bytes.size() > limits::kMaxEntryPayloadBytes) {
+    out.bytes.clear();
+    if (out.removed == 0) return out;
+    VARVE_ASSIGN_OR_RETURN(out.bytes, Rebuild(batch, kept, batch.base_timestamp()));
+  }
+  if (out.bytes.size() > limits::kMaxEntryPayloadBytes)
+    return MakeError(Reason::BATCH_TOO_LARGE, "a batch of ", batch.bytes().size(), " bytes takes ",
+                     out.bytes.size(), " without ", out.removed,
+                     " of its records, compressed anew");
+  SealBatch(&out.bytes);
+  return out;
+}
+
+std::string WidenRecordBatch(std::string batch, int32_t last_offset_delta) {
+  VARVE_CHECK(last_offset_delta >= LoadBig<int32_t>(batch.data() + kLastOffsetDeltaAt));
+  StoreBig(batch.data() + kLastOffsetDeltaAt, last_offset_delta);
+  SealBatch(&batch);
+  return batch;
+}
+
+std::string EmptyRecordBatch(int32_t last_offset_delta) {
+  std::string out(kBatchHeaderBytes, '\0');
+  StoreBig(out.data() + kMagicAt, kBatchMagic);
+  StoreBig(out.data() + kLastOffsetDeltaAt, last_offset_delta);
+  StoreBig(out.data() + kBaseTimestampAt, int64_t{-1});
+  StoreBig(out.data() + kMaxTimestampAt, int64_t{-1});
+  StoreBig(out.data() + kProducerIdAt, kNoProducerId);
+  StoreBig(out.data() + kProducerEpochAt, kNoProducerEpoch);
+  StoreBig(out.data() + kBaseSequenceAt, kNoSequence);
+  SealBatch(&out);
+  return out;
+}
+
+}  // namespace varve

@@ -1,0 +1,74 @@
+// BrokerMetrics: what the broker counts about itself, cheap enough for the hot path, read at
+// scrape.
+//
+// Names, labels and help texts of the exported series live in server/http/metrics_page.cc.
+#ifndef VARVE_SERVER_API_BROKER_METRICS_H_
+#define VARVE_SERVER_API_BROKER_METRICS_H_
+
+#include <array>
+#include <atomic>
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/env/metric_cells.h"
+#include "server/api/gate.h"
+#include "server/api/named_cells.h"
+
+namespace varve::server {
+
+// Counts of one topic. Records in are those acknowledged.
+struct TopicMetrics {
+  Counter records_in, bytes_in, batches_in, records_out, bytes_out;
+  Counter batches_repeated;  // acknowledged again: an earlier attempt had appended them
+};
+
+// Topics that have cells of their own at a time; the others share those of "_other".
+inline constexpr size_t kMaxTopicSeries = 1000;
+
+// Counts of one consumer group, of what was decided here and is durable.
+struct GroupMetrics {
+  Counter rebalances, commits, members_expired;
+};
+inline constexpr size_t kMaxGroupSeries = 1000;
+
+// Transactions that this broker decided, when that is durable.
+struct TransactionMetrics {
+  Counter committed;
+  std::array<Counter, 4> aborted;  // by the numbers of TransactionDecider
+};
+
+class BrokerMetrics {
+ public:
+  static constexpr size_t kRpcs = kRpcCount;
+  struct RpcMetrics {
+    Counter requests;
+    LatencyHistogram latency;
+  };
+  [[nodiscard]] RpcMetrics& rpc(Rpc which) { return rpcs_[static_cast<size_t>(which)]; }
+  // From the arrival of a batch to its acknowledgement.
+  LatencyHistogram produce_latency;
+  Counter batches_refused;
+  std::atomic<int64_t> produce_sessions{0}, subscribe_sessions{0};
+
+  void CountError(Rpc which, Reason reason);
+  // (rpc, reason) with their counts, in order.
+  [[nodiscard]] std::vector<std::pair<std::pair<Rpc, Reason>, uint64_t>> Errors() const;
+
+  NamedCells<TopicMetrics> topics{kMaxTopicSeries};
+  // Of the groups that this broker coordinates.
+  NamedCells<GroupMetrics> groups{kMaxGroupSeries};
+  TransactionMetrics transactions;
+  std::atomic<int64_t> requests_in_flight{0};
+
+ private:
+  std::array<RpcMetrics, kRpcs> rpcs_;
+  mutable std::mutex mutex_;
+  std::map<std::pair<Rpc, Reason>, uint64_t> errors_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_BROKER_METRICS_H_

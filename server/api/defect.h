@@ -1,0 +1,66 @@
+// Defects of the broker that a test plants to see that it would find them: where partitions meet
+// the storage, and where their members change. Only a build with
+// VARVE_PLANTED_DEFECTS, for tests, knows how to be wrong; elsewhere Planted is false at compile
+// time.
+#ifndef VARVE_SERVER_API_DEFECT_H_
+#define VARVE_SERVER_API_DEFECT_H_
+
+#include <cstdint>
+
+namespace varve::server {
+
+enum class Defect : uint8_t {
+  kNone,
+  // What clients are told.
+  kAcknowledgedWhenAccepted,  // by the leader alone
+  kUnknownTakenForLost,       // a batch that may be in the log is refused
+  kReadsUncommitted,          // readers get what the leader's log ends with
+  kReadsBeforeConfirmed,      // a new leader answers for offsets that it has not committed
+  // Transactions.
+  kAbortedShown,      // to readers of committed records
+  kOpenShown,         // likewise
+  kStableIncluded,    // the record at the last stable offset is taken for a stable one
+  kOutcomesUnknown,   // readers are served before their broker knows how transactions ended
+  kUndecidedCounts,   // what a coordinator could not write down
+  kMarkersSentOnce,   // whether or not they arrive
+  kLateMarkersCount,  // those of an earlier transaction
+  // Coordinators and their folds.
+  kFoldKeptBehind,         // though what deletes its keys was compacted away
+  kFoldKeptAhead,          // of a log that began anew
+  kCompactedAboveFold,     // whose own replica has not folded it; the fold goes on
+  kKnownInFormerTerm,      // who leads again goes on with what it knew
+  kTermOfDecisionIgnored,  // what was decided in one term is appended in another
+  kDecidesBeforeFolded,    // who leads goes by what it had folded before it led
+  // Where raft meets the storage.
+  kWritesOvertake,          // one that needs no room goes before those that wait for it
+  kRoomUnnoticed,           // by the writes that wait for it
+  kRoomNotReturned,         // of batches that were refused
+  kTrimmedBeforeCommitted,  // the log moves its start when the trim is appended
+  kFullUnreported,          // leaders elsewhere do not hear of a full disk
+  // Producers whose records are to be there once.
+  kRepetitionsAppended,   // what is under way is not looked at
+  kRepetitionsForgotten,  // what was appended is not remembered
+  kUnderWayLeftOut,       // of what a segment start states
+  kOffsetsFromLogStart,   // of what was appended before are told
+  kStateUnsaved,          // when the log before it goes
+  kStateNotInstalled,     // with the log
+  // Who belongs to a group.
+  kRemovedDataKept,     // and reported as removed
+  kAnyDirectoryBegins,  // a wiped broker begins its old replicas anew, and votes
+  kWipedKeepsEpoch,     // nobody gives its replicas another epoch
+  kLeavingForgotten,    // nobody removes what a broker gave up
+  kRemovalUnchecked,    // an older removal takes a newer replica along
+  kJointLeftOut,        // two voters change in one step
+};
+
+#ifdef VARVE_PLANTED_DEFECTS
+// One at a time; single-threaded tests alone.
+inline Defect planted_defect = Defect::kNone;
+inline bool Planted(Defect defect) { return planted_defect == defect; }
+#else
+constexpr bool Planted(Defect /*defect*/) { return false; }
+#endif
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_DEFECT_H_

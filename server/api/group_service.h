@@ -1,0 +1,197 @@
+// GroupService: what clients ask of consumer groups, in process. The fields mean what
+// proto/varve/v1/group.proto says of their namesakes; its rules are in docs/groups.md.
+#ifndef VARVE_SERVER_API_GROUP_SERVICE_H_
+#define VARVE_SERVER_API_GROUP_SERVICE_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "server/api/broker_service.h"
+#include "server/groups/group_state.h"
+
+namespace varve::server {
+
+struct TopicPartitions {
+  std::string topic;  // replies: empty when the topic is gone
+  std::optional<TopicId> id;
+  std::vector<PartitionId> partitions;
+};
+
+struct HeartbeatRequest {
+  std::string group;
+  std::string member;
+  uint64_t session = 0;
+  GroupEpoch epoch;
+  std::optional<Subscription> subscription;
+  std::optional<std::vector<TopicPartitions>> held;
+  uint64_t progress = 0;
+  Nanos max_wait = 0;
+  bool rejoin = false;
+  std::vector<std::string> required_features;
+};
+struct HeartbeatReply {
+  GroupEpoch epoch;
+  std::optional<std::vector<TopicPartitions>> assignment;
+  Nanos heartbeat_interval = 0;
+};
+
+struct LeaveGroupRequest {
+  std::string group;
+  std::string member;
+  uint64_t session = 0;
+  std::vector<std::string> required_features;
+};
+struct LeaveGroupReply {};
+
+struct CommitOffsetsRequest {
+  struct Item {
+    std::string topic;
+    std::optional<TopicId> id;
+    PartitionId partition;
+    Offset offset;
+    std::string metadata;
+    uint32_t leader_epoch = 0;
+  };
+  std::string group;
+  std::string member;
+  uint64_t session = 0;
+  GroupEpoch epoch;
+  uint64_t number = 0;
+  std::vector<Item> offsets;
+  std::optional<OffsetTransaction> transaction;
+  std::vector<std::string> required_features;
+};
+struct CommitOffsetsReply {
+  struct Result {
+    std::string topic;
+    PartitionId partition;
+    absl::Status status;
+  };
+  std::vector<Result> results;
+};
+
+struct FetchOffsetsRequest {
+  std::string group;
+  std::vector<TopicPartitions> topics;  // empty: all that there are
+  std::vector<std::string> required_features;
+};
+struct FetchedOffset {
+  std::string topic;
+  TopicId id;
+  PartitionId partition;
+  std::optional<CommittedOffset> committed;  // absent: none
+  absl::Status status;
+};
+struct FetchOffsetsReply {
+  std::vector<FetchedOffset> offsets;
+};
+
+struct GroupSummary {
+  std::string group;
+  size_t members = 0;
+  bool stable = true;
+};
+struct ListGroupsRequest {
+  uint32_t page_size = 0;
+  std::string page_token;
+  std::vector<std::string> required_features;
+};
+struct ListGroupsReply {
+  std::vector<GroupSummary> groups;
+  std::string next_page_token;
+};
+
+struct DescribeGroupRequest {
+  std::string group;
+  std::vector<std::string> required_features;
+};
+struct DescribedMember {
+  std::string member;
+  std::string client_id;
+  GroupEpoch epoch;
+  WallTime joined;
+  Subscription subscription;
+  std::vector<TopicPartitions> assigned;
+  std::vector<TopicPartitions> giving_up;
+  std::vector<TopicPartitions> awaited;
+  Nanos silent = 0;
+};
+struct DescribedPartition {
+  FetchedOffset committed;
+  std::string member;  // empty: nobody
+  // Absent: the partition's leader did not answer.
+  std::optional<int64_t> lag_records;
+  Nanos lag = 0;  // since the first of them was appended
+  std::optional<PendingOffset> pending = {};
+};
+struct DescribeGroupReply {
+  GroupSummary summary;
+  ConsumerGroupId id;
+  GroupEpoch epoch;
+  Assignor assignor = Assignor::kSticky;
+  std::vector<DescribedMember> members;
+  std::vector<DescribedPartition> partitions;
+};
+
+struct OffsetShift {
+  int64_t records = 0;
+};
+using ResetTarget = std::variant<Position, OffsetShift>;
+struct ResetOffsetsRequest {
+  struct Item {
+    std::string topic;
+    std::vector<PartitionId> partitions;  // empty: all of the topic
+    ResetTarget to;
+  };
+  std::string group;
+  std::vector<Item> resets;
+  bool dry_run = false;
+  std::vector<std::string> required_features;
+};
+struct ResetOffsetsReply {
+  struct Result {
+    std::string topic;
+    PartitionId partition;
+    Offset former;  // -1: none
+    Offset offset;
+    absl::Status status;
+  };
+  std::vector<Result> results;
+};
+
+struct DeleteGroupRequest {
+  std::string group;
+  std::vector<std::string> required_features;
+};
+struct DeleteGroupReply {};
+
+// Threads and replies as for BrokerService. Whoever does not coordinate the group answers
+// NOT_LEADER.
+class GroupService {
+ public:
+  virtual ~GroupService() = default;
+  virtual void Heartbeat(RequestContext context, HeartbeatRequest request,
+                         Reply<HeartbeatReply> reply) = 0;
+  virtual void LeaveGroup(RequestContext context, LeaveGroupRequest request,
+                          Reply<LeaveGroupReply> reply) = 0;
+  virtual void CommitOffsets(RequestContext context, CommitOffsetsRequest request,
+                             Reply<CommitOffsetsReply> reply) = 0;
+  virtual void FetchOffsets(RequestContext context, FetchOffsetsRequest request,
+                            Reply<FetchOffsetsReply> reply) = 0;
+  virtual void ListGroups(RequestContext context, ListGroupsRequest request,
+                          Reply<ListGroupsReply> reply) = 0;
+  virtual void DescribeGroup(RequestContext context, DescribeGroupRequest request,
+                             Reply<DescribeGroupReply> reply) = 0;
+  virtual void ResetOffsets(RequestContext context, ResetOffsetsRequest request,
+                            Reply<ResetOffsetsReply> reply) = 0;
+  virtual void DeleteGroup(RequestContext context, DeleteGroupRequest request,
+                           Reply<DeleteGroupReply> reply) = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_GROUP_SERVICE_H_

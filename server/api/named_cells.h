@@ -1,0 +1,64 @@
+// NamedCells: counters by name, of which only so many have a series of their own.
+#ifndef VARVE_SERVER_API_NAMED_CELLS_H_
+#define VARVE_SERVER_API_NAMED_CELLS_H_
+
+#include <cstddef>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace varve::server {
+
+// The name under which the others are shown.
+inline constexpr char kOtherSeries[] = "_other";
+
+// Thread-safe; the cells are, too. A name that comes while `most` others have their own cells is
+// counted in shared ones until it is forgotten: no count ever falls or moves to another series.
+template <class Cells>
+class NamedCells {
+ public:
+  using Row = std::pair<std::string, std::shared_ptr<Cells>>;
+  explicit NamedCells(size_t most) : most_(most) {}
+
+  // Made on first use; they live until the name is forgotten and nobody holds them.
+  std::shared_ptr<Cells> Of(const std::string& name) {
+    const std::lock_guard lock(mutex_);
+    if (const auto at = own_.find(name); at != own_.end()) return at->second;
+    if (!other_names_.contains(name) && own_.size() < most_ && name != kOtherSeries)
+      return own_.emplace(name, std::make_shared<Cells>()).first->second;
+    other_names_.insert(name);
+    if (!other_) other_ = std::make_shared<Cells>();
+    return other_;
+  }
+  [[nodiscard]] bool HasOwn(const std::string& name) const {
+    const std::lock_guard lock(mutex_);
+    return own_.contains(name);
+  }
+  // With cells of their own in order of name, then the shared ones, if anything is counted there.
+  [[nodiscard]] std::vector<Row> Rows() const {
+    const std::lock_guard lock(mutex_);
+    std::vector<Row> rows(own_.begin(), own_.end());
+    if (other_) rows.emplace_back(kOtherSeries, other_);
+    return rows;
+  }
+  void Forget(const std::string& name) {
+    const std::lock_guard lock(mutex_);
+    own_.erase(name);
+    other_names_.erase(name);
+  }
+
+ private:
+  const size_t most_;
+  mutable std::mutex mutex_;  // guards the maps, not the cells
+  std::map<std::string, std::shared_ptr<Cells>> own_;
+  std::set<std::string> other_names_;
+  std::shared_ptr<Cells> other_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_NAMED_CELLS_H_

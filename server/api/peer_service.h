@@ -1,0 +1,193 @@
+// PeerService: what brokers ask each other, apart from the packets of Raft; PeerClient: the side
+// that asks. Without a word of gRPC, so that the simulator implements both.
+#ifndef VARVE_SERVER_API_PEER_SERVICE_H_
+#define VARVE_SERVER_API_PEER_SERVICE_H_
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/base/types.h"
+#include "common/env/clock.h"
+#include "server/api/broker_service.h"
+#include "server/transactions/transaction_core.h"
+
+namespace varve::server {
+
+// A broker as the metadata knows it.
+struct BrokerInfo {
+  NodeId node;
+  DirectoryId directory;       // names its data; another one is a broker that lost its data
+  std::string client_address;  // host:port of the gRPC door; empty: the one that the client dialled
+  std::string peer_address;    // host:port for other brokers
+  bool operator==(const BrokerInfo&) const = default;
+};
+
+struct HelloRequest {
+  NodeId node;        // of who asks
+  ClusterId cluster;  // empty: in none yet
+};
+struct HelloReply {
+  NodeId node;
+  ClusterId cluster;      // empty: in none yet
+  DirectoryId directory;  // empty: none yet
+  uint64_t process_epoch = 0;
+  bool directory_empty = false;  // no file of varve's at all
+  NodeId controller;             // 0: not known
+  std::vector<BrokerInfo> brokers;
+};
+
+// Asks the controller for a place in the cluster, or tells it the addresses of now. Idempotent.
+struct JoinRequest {
+  BrokerInfo broker;
+};
+struct JoinReply {
+  ClusterId cluster;
+  ReplicaEpoch metadata_epoch;  // of this broker's replica of the metadata log
+  std::vector<BrokerInfo> brokers;
+  uint64_t recovery_number = 0;  // of the cluster; a new directory begins with it
+};
+
+// What a broker tells the controller of its replicas. At least once, until it is taken.
+struct ReplicaReport {
+  enum class Kind : uint8_t {
+    kGoalReached =
+        1,         // by the leader: the group's voters are exactly `replicas`, and nobody learns
+    kSuspect = 2,  // the one replica lost something: it is of use under a new epoch only
+    kRemoved = 3,  // the data of the one replica, and of its node's former ones, is gone
+  };
+  Kind kind = Kind::kGoalReached;
+  GroupId group;
+  std::vector<ReplicaId> replicas;
+  bool operator==(const ReplicaReport&) const = default;
+};
+struct ReportRequest {
+  std::vector<ReplicaReport> reports;
+};
+struct ReportReply {};
+
+// Asks that `to` leads the group. The broker `to` asks the leader's, if it would lead; that one
+// hands over. Answered when the hand-over has begun.
+struct TransferRequest {
+  GroupId group;
+  NodeId to;
+};
+struct TransferReply {};
+
+// Producer ids [first, end), which nobody had before.
+struct ProducerIdBlock {
+  int64_t first = 0;
+  int64_t end = 0;
+};
+struct ProducerIdsRequest {};
+
+// Where positions lie in partitions that the broker leads.
+struct LookUpItem {
+  GroupId group;
+  Position position;  // an offset is moved into the log's bounds
+};
+struct LookUpRequest {
+  std::vector<LookUpItem> items;  // at most limits::kMaxRequestItems
+};
+struct LookUpResult {
+  absl::Status status;  // the rest is set when OK
+  Offset offset;
+  // Of the first record at or behind the offset, for an offset or a time; absent: there is none.
+  std::optional<WallTime> append_time;
+  LogBounds bounds;
+};
+struct LookUpReply {
+  std::vector<LookUpResult> results;  // in order
+};
+
+// Makes a partition a part of a transaction: its leader asks the coordinator, with EnlistRequest.
+struct EnlistReply {};
+// Ends a transaction in a partition: the coordinator tells the leader.
+struct MarkRequest {
+  GroupId partition;
+  TransactionMarker marker;
+};
+struct MarkReply {};
+
+// Asks whether others hold all that a node's data directory held, so that the node may go on
+// without it. Changes nothing.
+struct CheckLossRequest {
+  NodeId node;  // of who asks
+  ClusterId cluster;
+  DirectoryId directory;  // the one in question
+};
+// What one broker can say of the copies of a group.
+struct GroupCopies {
+  GroupId group;
+  ReplicaEpoch epoch;  // of the replica here; 0: there is none
+  Term term;
+  bool whole = false;  // that one is neither damaged nor suspect
+  // From the leader: the voters on other nodes that durably have all that is committed, and how
+  // many voters are a majority. 0 from everybody else, and while the members change.
+  uint32_t majority = 0;
+  std::vector<ReplicaId> holders;
+  bool operator==(const GroupCopies&) const = default;
+};
+struct CheckLossReply {
+  NodeId node;  // who answers
+  // Those with a replica on the node, the metadata first, as far as this broker knows. All of them
+  // are known where the metadata has a majority: on the controller.
+  std::vector<GroupCopies> groups;
+  std::vector<BrokerInfo> brokers;
+};
+
+// Thread-safe. Answers come on any executor, never from within the call.
+class PeerService {
+ public:
+  virtual ~PeerService() = default;
+  virtual void Hello(HelloRequest request, Reply<HelloReply> reply) = 0;
+  // NOT_LEADER, with leader_address (the peer address), on any broker but the controller;
+  // FOREIGN_DIRECTORY for a node id that another directory has.
+  virtual void Join(JoinRequest request, Reply<JoinReply> reply) = 0;
+  // Answered when what follows from the reports is decided. NOT_LEADER on any broker but the
+  // controller.
+  virtual void Report(ReportRequest request, Reply<ReportReply> reply) = 0;
+  // OVERLOADED when the replica would not lead now, or lags; NOT_LEADER when it cannot be done
+  // here.
+  virtual void Transfer(TransferRequest request, Reply<TransferReply> reply) = 0;
+  // NOT_LEADER on any broker but the controller.
+  virtual void TakeProducerIds(ProducerIdsRequest request, Reply<ProducerIdBlock> reply) = 0;
+  // What another broker leads is NOT_LEADER in its result.
+  virtual void LookUp(LookUpRequest request, Reply<LookUpReply> reply) = 0;
+  // Errors as TransactionCore::Enlist; NOT_LEADER on any broker but the coordinator's.
+  virtual void Enlist(EnlistRequest request, Reply<EnlistReply> reply) = 0;
+  // Answered when the marker is durable, or has been before.
+  virtual void Mark(MarkRequest request, Reply<MarkReply> reply) = 0;
+  // FOREIGN_CLUSTER; DISK_FAILED: what is here is no copy to rely on. From the controller also
+  // UNKNOWN_BROKER, BROKER_LEFT, FOREIGN_DIRECTORY when it knows the node with another directory,
+  // and PEER_REFUSED while the node is believed to live.
+  virtual void CheckLoss(CheckLossRequest request, Reply<CheckLossReply> reply) = 0;
+};
+
+// Thread-safe. UNAVAILABLE when nobody answers there, DEADLINE_EXCEEDED after `timeout`.
+class PeerClient {
+ public:
+  virtual ~PeerClient() = default;
+  virtual void Hello(const std::string& address, HelloRequest request, Nanos timeout,
+                     Reply<HelloReply> reply) = 0;
+  virtual void Join(const std::string& address, JoinRequest request, Nanos timeout,
+                    Reply<JoinReply> reply) = 0;
+  virtual void Report(const std::string& address, ReportRequest request, Nanos timeout,
+                      Reply<ReportReply> reply) = 0;
+  virtual void Transfer(const std::string& address, TransferRequest request, Nanos timeout,
+                        Reply<TransferReply> reply) = 0;
+  virtual void TakeProducerIds(const std::string& address, ProducerIdsRequest request,
+                               Nanos timeout, Reply<ProducerIdBlock> reply) = 0;
+  virtual void LookUp(const std::string& address, LookUpRequest request, Nanos timeout,
+                      Reply<LookUpReply> reply) = 0;
+  virtual void Enlist(const std::string& address, EnlistRequest request, Nanos timeout,
+                      Reply<EnlistReply> reply) = 0;
+  virtual void Mark(const std::string& address, MarkRequest request, Nanos timeout,
+                    Reply<MarkReply> reply) = 0;
+  virtual void CheckLoss(const std::string& address, CheckLossRequest request, Nanos timeout,
+                         Reply<CheckLossReply> reply) = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_PEER_SERVICE_H_

@@ -1,0 +1,324 @@
+#include "server/controller/controller.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/record/record_batch.h"
+#include "server/api/defect.h"
+#include "server/cluster/topic_settings.h"
+#include "varve/state/v1/metadata.pb.h"
+
+namespace varve::server {
+namespace {
+
+namespace state = varve::state::v1;
+
+// How long a starting broker waits for the controller before it serves without.
+constexpr Nanos kReadyPatience = 5 * kSecond;
+
+// The replica that the node has or is to have; else the last one that leaves it.
+const PlacedReplica* MineOf(const PartitionPlacement& placement, NodeId node) {
+  if (const PlacedReplica* wanted = placement.OnNode(node)) return wanted;
+  const PlacedReplica* last = nullptr;
+  for (const PlacedReplica& placed : placement.leaving)
+    if (placed.replica.node == node) last = &placed;
+  return last;
+}
+
+LogPolicy PolicyOf(const TopicConfig& config) {
+  LogPolicy policy;
+  policy.segment_bytes = static_cast<uint64_t>(EffectiveSetting("segment.bytes", config));
+  policy.segment_ms = EffectiveSetting("segment.ms", config);
+  policy.compacts = IsCompacted(config);
+  policy.retains_all = PolicyIn(config) == CleanupPolicy::kCompact;
+  if (!policy.retains_all) {
+    policy.retention_ms = EffectiveSetting("retention.ms", config);
+    policy.retention_bytes = EffectiveSetting("retention.bytes", config);
+  }
+  policy.delete_retention_ms = EffectiveSetting("delete.retention.ms", config);
+  policy.min_compaction_lag_ms = EffectiveSetting("min.compaction.lag.ms", config);
+  return policy;
+}
+
+}  // namespace
+
+LogPolicy MetadataLogPolicy() {
+  LogPolicy policy = PolicyOf(InternalConfig());
+  policy.is_folded = true;
+  return policy;
+}
+
+Controller::Controller(ControllerOptions options, PartitionHost& host, Partition& metadata,
+                       storage::StateStore& store, Catalogue& catalogue, ClusterView& view,
+                       Random& random, const Clock& clock, Executor& flusher)
+    : options_(std::move(options)),
+      host_(host),
+      metadata_(metadata),
+      store_(store),
+      catalogue_(catalogue),
+      view_(view),
+      random_(random),
+      clock_(clock),
+      fold_(store, catalogue, view),
+      log_("the metadata", metadata, store, *this, clock, flusher, options_.flush_interval),
+      mover_(std::make_unique<ReplicaMover>(
+          fold_, catalogue, view, clock,
+          [this](const std::vector<EntityChange>& changes, Done done) {
+            ProposeAndFold(changes, std::move(done));
+          })),
+      balancer_(catalogue, view, clock,
+                [this](GroupId group, NodeId to) {
+                  if (options_.transfer) options_.transfer(group, to);
+                }),
+      self_(std::make_shared<Controller*>(this)) {}
+
+Controller::~Controller() { *self_ = nullptr; }
+
+void Controller::Start(Done ready) {
+  ready_ = std::move(ready);
+  if (absl::Status opened = log_.Open(); !opened.ok()) return std::exchange(ready_, {})(opened);
+  if (brokers_listener_) brokers_listener_();
+  patience_ends_ = clock_.Now() + kReadyPatience;
+  metadata_.shard().RunAt(patience_ends_, [self = self_] {
+    if (*self != nullptr) (*self)->log_.Pump();
+  });
+  log_.Start();
+}
+
+// What a replica finds at its start may be old: it is of use when the leader has told it what is
+// committed. Without a leader it serves what it has, after a while.
+bool Controller::up_to_date() const {
+  return log_.alone() || !metadata_.core().leader().empty() || clock_.Now() >= patience_ends_;
+}
+
+// --- Folding
+// --------------------------------------------------------------------------------------
+
+absl::Status Controller::Apply(const Entry& entry) {
+  VARVE_ASSIGN_OR_RETURN(const MetadataChanges changes,
+                         fold_.Apply(entry, metadata_.log().consistent_from()));
+  if (changes.brokers && brokers_listener_) brokers_listener_();
+  if (caught_up_) Act(changes);
+  return absl::OkStatus();
+}
+
+void Controller::OnApplied() {
+  ResolveDeletes();
+  ResolveJoins();
+}
+
+// At start, decisions are carried out once for the state that they lead to.
+// Three brokers that are ready are three that any one of them may leave: while the cluster forms,
+// its founder is the only voter, and the last ones wait until they vote as well.
+bool Controller::survives_a_loss() const {
+  const Configuration& now = metadata_.core().log().configuration();
+  const bool formed = now.outgoing.empty() && now.voters.size() >= 3;
+  return formed || fold_.brokers().size() < 3 || clock_.Now() >= patience_ends_;
+}
+
+void Controller::OnCurrent() {
+  if (!log_.failure().ok()) {
+    if (ready_) std::exchange(ready_, {})(log_.failure());
+    return;
+  }
+  if (ready_ && caught_up_ && placed_ && registered() && up_to_date() && survives_a_loss())
+    std::exchange(ready_, {})(absl::OkStatus());
+  if (std::exchange(caught_up_, true)) return;
+  RemoveGroups(fold_.removed_groups());
+  auto left = std::make_shared<size_t>(1);
+  auto finish = [self = self_, left](absl::Status status) {
+    Controller* me = *self;
+    if (me == nullptr || !me->ready_) return;
+    if (status.ok() && --*left > 0) return;
+    if (!status.ok()) return std::exchange(me->ready_, {})(std::move(status));
+    me->placed_ = true;
+    me->log_.Pump();
+  };
+  for (std::string after;;) {
+    const auto page = catalogue_.List(after, 1000);
+    if (page.empty()) break;
+    *left += page.size();
+    for (const TopicRef& topic : page) PlaceTopic(topic, finish);
+    after = page.back()->name;
+  }
+  finish(absl::OkStatus());
+}
+
+// Also in a term in which it decided before: what is under way keeps its ids.
+void Controller::OnDeciding() {
+  next_group_ = std::max(next_group_, fold_.next_group());
+  next_producer_ = std::max(next_producer_, fold_.next_producer());
+  deleting_.clear();
+  for (const auto& [id, done] : deletes_) deleting_.insert(id);
+  if (!fold_.has_cluster()) FoundCluster();
+  mover_->Begin();
+  RegisterSelf();
+  ArmMembership();
+}
+
+void Controller::Act(const MetadataChanges& changes) {
+  for (const TopicRef& topic : changes.put_topics) {
+    PlaceTopic(topic, [self = self_, topic](absl::Status status) {
+      if (*self == nullptr) return;
+      auto node = (*self)->creates_.extract(topic->id);
+      if (node.empty()) return;
+      (*self)->creating_.erase(topic->name);
+      if (status.ok())
+        return (*self)->AnswerWhenLed(topic, (*self)->fold_.position().applied, 0, kLedAttempts,
+                                      std::move(node.mapped()));
+      // The decision stands: the topic is there at the next start, whatever became of its logs.
+      node.mapped()(MakeError(Reason::OUTCOME_UNKNOWN, "the creation of topic \"", topic->name,
+                              "\" was decided, but not carried out: ", MessageOf(status)));
+    });
+  }
+  if (changes.brokers || !changes.put_topics.empty()) mover_->LookAgain();
+  RemoveGroups(changes.removed_groups);
+}
+
+// A topic is of use when each partition has a leader and the other brokers know of it. The first
+// `led` partitions had one already: they are not looked at again and again.
+void Controller::AnswerWhenLed(TopicRef topic, Index decided, size_t led, int attempts,
+                               TopicDone done) {
+  const auto& partitions = topic->partitions;
+  while (led < partitions.size() && view_.LeaderOf(partitions[led].group)) ++led;
+  const auto& followers = metadata_.core().followers();
+  const bool known = std::all_of(followers.begin(), followers.end(), [&](const auto& follower) {
+    return follower.second.known_commit >= decided || !view_.IsLive(follower.first.node);
+  });
+  // It exists, whoever leads it and whenever.
+  if ((led == partitions.size() && known) || attempts == 0 || stopped_) return done(topic);
+  metadata_.shard().RunAt(clock_.Now() + kLedInterval, [self = self_, topic, decided, led, attempts,
+                                                        done = std::move(done)]() mutable {
+    if (*self == nullptr)
+      return done(MakeError(Reason::OUTCOME_UNKNOWN, "the broker stopped meanwhile"));
+    (*self)->AnswerWhenLed(topic, decided, led, attempts - 1, std::move(done));
+  });
+}
+
+// Opens or creates what this broker hosts of the topic; `done` (on this shard) when all of it
+// serves.
+void Controller::PlaceTopic(const TopicRef& topic, Done done) {
+  struct Progress {
+    size_t left = 1;
+    absl::Status status;
+    Done done;
+  };
+  auto progress = std::make_shared<Progress>();
+  progress->done = std::move(done);
+  Executor& home = metadata_.shard();
+  const auto step = [progress, &home](absl::Status status) {
+    home.Post([progress, status = std::move(status)] {
+      progress->status.Update(status);
+      if (--progress->left == 0) progress->done(progress->status);
+    });
+  };
+  for (const PartitionPlacement& placement : topic->partitions) {
+    const PlacedReplica* mine = MineOf(placement, metadata_.self().node);
+    if (mine == nullptr) continue;
+    ++progress->left;
+    const bool sole = placement.replicas.size() == 1 && placement.leaving.empty();
+    host_.Place(PlacementHere(*topic, placement, *mine),
+                [this, group = placement.group, sole, step](absl::Status status) {
+                  Partition* partition = host_.Find(group);
+                  // Others may have to come up before there is a leader.
+                  if (!status.ok() || !sole || partition == nullptr) return step(std::move(status));
+                  partition->AwaitLeader([step] { step(absl::OkStatus()); });
+                });
+  }
+  step(absl::OkStatus());
+}
+
+// A replica is begun only in the directory that it was given to: what a wiped disk held is not
+// made up for by an empty log that votes.
+Placement Controller::PlacementHere(const TopicEntry& topic, const PartitionPlacement& p,
+                                    const PlacedReplica& mine) const {
+  Placement place;
+  place.options.group = p.group;
+  place.options.self = mine.replica;
+  place.options.policy = PolicyOf(topic.config);
+  place.options.policy.is_folded = IsInternalTopic(topic.name);
+  place.options.goal = {p.goal(), !p.leaving.empty()};
+  place.options.leads_first = mine == p.replicas.front();
+  place.create =
+      p.OnNode(mine.replica.node) == &mine &&
+      (mine.broker_epoch == metadata_.self().epoch || Planted(Defect::kAnyDirectoryBegins));
+  if (std::find(p.founders.begin(), p.founders.end(), mine.replica) == p.founders.end())
+    return place;
+  place.bootstrap.emplace();
+  place.bootstrap->configuration.voters = p.founders;
+  auto& voters = place.bootstrap->configuration.voters;
+  std::sort(voters.begin(), voters.end());
+  place.bootstrap->append_time = p.created;
+  return place;
+}
+
+void Controller::RemoveGroups(const std::map<GroupId, std::vector<ReplicaId>>& groups) {
+  for (const auto& [group, replicas] : groups) {
+    for (const ReplicaId& replica : replicas) {
+      if (replica.node != metadata_.self().node) continue;
+      // A removal that failed stays recorded and is tried again at the next start.
+      host_.Remove(group, replica.epoch,
+                   [reports = options_.reports, group = group, replica](absl::Status status) {
+                     if (status.ok() && reports != nullptr)
+                       reports->Tell({ReplicaReport::Kind::kRemoved, group, {replica}});
+                   });
+    }
+  }
+}
+
+// --- Decisions
+// ------------------------------------------------------------------------------------
+
+void Controller::Propose(const std::vector<EntityChange>& changes, Done done) {
+  log_.Propose(KeyedChanges(changes), log_.deciding_in(), std::move(done));
+}
+
+void Controller::ProposeAndFold(const std::vector<EntityChange>& changes, Done done) {
+  log_.ProposeAndFold(KeyedChanges(changes), log_.deciding_in(), std::move(done));
+}
+
+EntityChange Controller::ClusterChange(GroupId next_group) const {
+  state::ClusterValue value;
+  value.set_cluster_id(StoredId(options_.cluster));
+  value.set_next_group_id(next_group.value());
+  value.set_feature_level(1);
+  value.set_next_producer_id(next_producer_);
+  return {ClusterKey(), value.SerializeAsString()};
+}
+
+// Given once it is folded: a later controller begins above it.
+void Controller::TakeProducerIds(ProducerIdsDone done) {
+  if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
+  const int64_t first = next_producer_;
+  next_producer_ += kProducerIdBlock;
+  ProposeAndFold({ClusterChange(next_group_)},
+                 [done = std::move(done), first](absl::Status status) mutable {
+                   if (!status.ok()) return done(std::move(status));
+                   done(ProducerIdBlock{first, first + kProducerIdBlock});
+                 });
+}
+
+void Controller::FoundCluster() {
+  Propose({ClusterChange(next_group_)}, [](absl::Status) {});
+}
+
+void Controller::Stop() {
+  if (stopped_) return;
+  stopped_ = true;
+  metadata_.shard().Cancel(membership_timer_);
+  // Proposed already: the next start may find them committed.
+  const absl::Status unknown =
+      MakeError(Reason::OUTCOME_UNKNOWN,
+                "the broker stopped before the decision was known to be carried out");
+  for (auto& [id, done] : std::exchange(creates_, {})) done(unknown);
+  for (auto& [id, done] : std::exchange(deletes_, {})) done(unknown);
+  log_.Stop();
+  for (auto& [node, join] : std::exchange(joins_, {})) join.second(unknown);
+  if (ready_) std::exchange(ready_, {})(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  store_.Flush().IgnoreError();
+}
+
+}  // namespace varve::server

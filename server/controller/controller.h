@@ -1,0 +1,203 @@
+// Controller: folds the metadata log and carries its decisions out on this broker; on the leader of
+// that log it also takes the decisions.
+#ifndef VARVE_SERVER_CONTROLLER_CONTROLLER_H_
+#define VARVE_SERVER_CONTROLLER_CONTROLLER_H_
+
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
+#include "common/env/random.h"
+#include "server/controller/leader_balance.h"
+#include "server/controller/metadata_fold.h"
+#include "server/controller/replica_mover.h"
+#include "server/partition/partition_host.h"
+#include "server/state_machine/keyed_log.h"
+
+namespace varve::server {
+
+// Of the metadata log.
+LogPolicy MetadataLogPolicy();
+
+struct ControllerOptions {
+  ReplicaId self;  // this broker's replica of the metadata log
+  ClusterId cluster;
+  DirectoryId directory;
+  BrokerInfo addresses;                // of this broker's doors; the other fields are not looked at
+  ReplicaReports* reports = nullptr;   // takes what this broker tells the controller
+  LeaderBalancer::Transfer transfer;   // to another broker
+  Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
+};
+
+// Confined to the metadata partition's shard. A decision is a record batch of the metadata
+// partition; it takes effect when the fold applies it, on every broker alike: only then are logs
+// created or removed and the caller answered. Only the leader of the metadata log decides, after it
+// has folded all that was committed before it led; elsewhere requests get NOT_LEADER. Data is
+// removed only for a RemovedGroupValue that names this replica.
+class Controller final : private KeyedState {
+ public:
+  using TopicDone = absl::AnyInvocable<void(absl::StatusOr<TopicRef>)>;
+  using Done = absl::AnyInvocable<void(absl::Status)>;
+
+  // All must outlive the controller; `flusher` may block.
+  Controller(ControllerOptions options, PartitionHost& host, Partition& metadata,
+             storage::StateStore& store, Catalogue& catalogue, ClusterView& view, Random& random,
+             const Clock& clock, Executor& flusher);
+  ~Controller() override;
+
+  // Catches the fold up, opens what this broker hosts, founds the cluster if the log has none; then
+  // `ready`: as sole voter when everything here is led, else when it is known to the fold and,
+  // of three brokers or more, any one may die.
+  void Start(Done ready);
+  // Called when the brokers that the fold knows have changed.
+  void SetBrokersListener(Task listener) { brokers_listener_ = std::move(listener); }
+
+  // Records the broker, or its new addresses; answered with its replica of the metadata log.
+  // NOT_LEADER; FOREIGN_DIRECTORY when a live broker has the node id with another directory.
+  using JoinDone = absl::AnyInvocable<void(absl::StatusOr<ReplicaEpoch>)>;
+  void Join(BrokerInfo broker, JoinDone done);
+
+  // Producer ids that nobody had before. NOT_LEADER and the like as Append.
+  using ProducerIdsDone = absl::AnyInvocable<void(absl::StatusOr<ProducerIdBlock>)>;
+  void TakeProducerIds(ProducerIdsDone done);
+
+  // What this broker knows of the copies of all that the node in question holds; errors as
+  // PeerService::CheckLoss. `done` runs on any shard.
+  using LossDone = absl::AnyInvocable<void(absl::StatusOr<std::vector<GroupCopies>>)>;
+  void CheckLoss(const CheckLossRequest& request, LossDone done) const;
+
+  // What brokers tell of their replicas; answered when what follows is decided.
+  void TakeReports(const std::vector<ReplicaReport>& reports, Done done);
+  // Moves all replicas of a broker to others (to `replacement`, where that is not empty), or calls
+  // that off. Answered when it is recorded. UNKNOWN_BROKER; INVALID_REPLICATION when too few
+  // brokers would stay for some topic.
+  void SetBrokerDuty(SetBrokerDutyRequest request, Done done);
+  // Moves the replicas of one partition to other brokers; answered when it is recorded.
+  // UNKNOWN_TOPIC, UNKNOWN_PARTITION, UNKNOWN_BROKER, INVALID_REPLICATION.
+  void MovePartition(MovePartitionRequest request, Done done);
+
+  // Answered when every partition of the new topic serves. Errors: INVALID_TOPIC_NAME,
+  // TOPIC_EXISTS, INVALID_PARTITIONS, INVALID_REPLICATION, INVALID_CONFIG, OVERLOADED, and those of
+  // Append.
+  void CreateTopic(CreateTopicRequest request, TopicDone done);
+  // One of varve's own topics, which is created when it is first asked for. Errors: those of
+  // CreateTopic.
+  void OpenInternalTopic(const InternalTopic& internal, TopicDone done);
+  // Answered when the fold has the new settings and this broker's partitions act by them.
+  // UNKNOWN_TOPIC, INVALID_CONFIG; OVERLOADED while another change of the topic is under way.
+  void AlterTopic(AlterTopicRequest request, TopicDone done);
+  // Answered when every new partition serves. UNKNOWN_TOPIC, INVALID_PARTITIONS unless there are to
+  // be more than now; OVERLOADED as above.
+  void AddPartitions(AddPartitionsRequest request, TopicDone done);
+  // Answered when the topic is gone from the catalogue. UNKNOWN_TOPIC when it is not there.
+  void DeleteTopic(DeleteTopicRequest request, Done done);
+
+  // Writes the fold to disk and stops; nothing may be asked afterwards.
+  void Stop();
+  [[nodiscard]] storage::FoldPosition fold_position() const { return fold_.position(); }
+
+ private:
+  absl::Status Load() override { return fold_.Load(metadata_.log().consistent_from()); }
+  absl::Status Restart() override { return fold_.Restart(metadata_.log().consistent_from()); }
+  [[nodiscard]] storage::FoldPosition position() const override { return fold_.position(); }
+  absl::Status Store() override { return fold_.Store(); }
+  absl::Status Apply(const Entry& entry) override;
+  void OnApplied() override;
+  void OnDeciding() override;
+  void OnCurrent() override;
+  // Why nothing can be decided here now, if so.
+  [[nodiscard]] absl::Status CheckDeciding() const { return log_.CheckDeciding(); }
+  [[nodiscard]] bool registered() const;
+  [[nodiscard]] bool up_to_date() const;
+  [[nodiscard]] bool survives_a_loss() const;
+  void AnswerWhenLed(TopicRef topic, Index decided, size_t led, int attempts, TopicDone done);
+  // controller_loss.cc
+  [[nodiscard]] absl::Status CheckReturn(const CheckLossRequest& request) const;
+  [[nodiscard]] std::map<GroupId, GroupCopies> GroupsOn(NodeId node) const;
+  // controller_brokers.cc
+  // The live ones if those are enough for so many replicas, else all; by node.
+  [[nodiscard]] std::vector<NodeId> BrokersForReplicas(size_t wanted) const;
+  [[nodiscard]] ReplicaEpoch EpochOf(NodeId node) const;
+  void RegisterSelf();
+  void ArmMembership();
+  void ReviewMembership();
+  void ResolveJoins();
+  absl::Status CheckEnoughStay(const Brokers& brokers) const;
+  void Act(const MetadataChanges& changes);
+  void FoundCluster();
+  void PlaceTopic(const TopicRef& topic, Done done);
+  void RemoveGroups(const std::map<GroupId, std::vector<ReplicaId>>& groups);
+  void Propose(const std::vector<EntityChange>& changes, Done done);
+  // The same; OK when the fold has applied it.
+  void ProposeAndFold(const std::vector<EntityChange>& changes, Done done);
+  // Whether nobody may write about the topic's partitions now.
+  [[nodiscard]] bool IsBusy(TopicId topic) const;
+  [[nodiscard]] Placement PlacementHere(const TopicEntry& topic, const PartitionPlacement& p,
+                                        const PlacedReplica& mine) const;
+  // Those under way included.
+  [[nodiscard]] uint64_t PartitionsInAll() const;
+  absl::Status CheckCreate(CreateTopicRequest* request) const;
+  std::vector<EntityChange> CreateChanges(const CreateTopicRequest& request, TopicId id,
+                                          WallTime now);
+  void ProposeTopic(const CreateTopicRequest& request, TopicDone done);
+  // Internal topics have three replicas, or as many as there are brokers.
+  void ReviewInternalTopics();
+  // Appends partitions to the topic until it has so many, and the changes that record them.
+  void AddNewPartitions(size_t count, WallTime now, TopicEntry* topic,
+                        std::vector<EntityChange>* changes);
+  // The topic of that name and id, if it may be changed now. UNKNOWN_TOPIC, OVERLOADED.
+  absl::StatusOr<TopicRef> FindToChange(const std::string& name,
+                                        const std::optional<TopicId>& id) const;
+  // Changes the topic's replicas to so many on each partition, in the topic and in `changes`.
+  absl::Status ChangeReplication(uint32_t replicas, TopicEntry* topic,
+                                 std::vector<EntityChange>* changes);
+  void ProposeAlteration(TopicId id, std::vector<EntityChange> changes, TopicDone done);
+  EntityChange ClusterChange(GroupId next_group) const;
+  void ResolveDeletes();
+
+  // How long a new topic is waited for until it has leaders: so many times.
+  static constexpr Nanos kLedInterval = 5 * kMillisecond;
+  static constexpr int kLedAttempts = 1'000;
+  static constexpr int64_t kProducerIdBlock = 1'000;
+
+  const ControllerOptions options_;
+  PartitionHost& host_;
+  Partition& metadata_;
+  storage::StateStore& store_;
+  Catalogue& catalogue_;
+  ClusterView& view_;
+  Random& random_;
+  const Clock& clock_;
+  MetadataFold fold_;
+  KeyedLog log_;
+
+  bool caught_up_ = false;
+  bool placed_ = false;     // what the fold had at start is open
+  MonoTime patience_ends_;  // then it is ready without a controller
+  bool stopped_ = false;
+  Task brokers_listener_;
+  std::unique_ptr<ReplicaMover> mover_;
+  LeaderBalancer balancer_;
+  std::multimap<NodeId, std::pair<BrokerInfo, JoinDone>> joins_;
+  TimerId membership_timer_;
+  Done ready_;
+  // Above every id given away, decisions under way included.
+  GroupId next_group_;
+  int64_t next_producer_ = 0;
+  std::map<std::string, uint32_t> creating_;  // names under way, with their partitions
+  std::map<TopicId, TopicDone> creates_;
+  std::map<std::string_view, std::vector<TopicDone>> opening_;  // internal ones
+  std::multimap<TopicId, Done> deletes_;
+  std::set<TopicId> altering_;
+  std::set<TopicId>
+      deleting_;  // decided or about to be: nothing may be written about them any more
+  std::shared_ptr<Controller*> self_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_CONTROLLER_CONTROLLER_H_

@@ -1,0 +1,187 @@
+#include "server/controller/metadata_fold.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "varve/state/v1/metadata.pb.h"
+
+namespace varve::server {
+namespace {
+
+namespace state = varve::state::v1;
+
+template <class Id>
+bool ReadId(const std::string& bytes, Id* out) {
+  if (bytes.size() != out->bytes.size()) return false;
+  std::copy(bytes.begin(), bytes.end(), out->bytes.begin());
+  return true;
+}
+
+}  // namespace
+
+std::vector<KeyedChange> KeyedChanges(const std::vector<EntityChange>& changes) {
+  std::vector<KeyedChange> out;
+  out.reserve(changes.size());
+  for (const EntityChange& change : changes)
+    out.push_back({EncodeEntityKey(change.key), change.value});
+  return out;
+}
+
+MetadataFold::MetadataFold(storage::StateStore& store, Catalogue& catalogue, ClusterView& view)
+    : stored_(store, kMetadataGroup), catalogue_(catalogue), view_(view) {}
+
+absl::Status MetadataFold::Load(Index complete_from) {
+  VARVE_RETURN_IF_ERROR(stored_.Load());
+  if (position().applied < complete_from) return absl::OkStatus();
+  return ShowAll().status();
+}
+
+absl::Status MetadataFold::Restart(Index complete_from) {
+  VARVE_RETURN_IF_ERROR(stored_.Restart());
+  if (complete_from > Index{}) return absl::OkStatus();
+  return ShowAll().status();
+}
+
+absl::StatusOr<MetadataChanges> MetadataFold::ShowAll() {
+  const std::map<NodeId, BrokerRecord> brokers = std::exchange(brokers_, {});
+  removed_groups_.clear();
+  std::map<TopicId, Draft> drafts;
+  MetadataChanges changes;
+  changes.brokers = true;
+  catalogue_.BeginChange();
+  VARVE_RETURN_IF_ERROR(
+      stored_.ForEach([&](std::string_view key, std::string_view value) -> absl::Status {
+        VARVE_ASSIGN_OR_RETURN(const EntityKey entity, DecodeEntityKey(key));
+        return ReadEntity(entity, value, &drafts, &changes);
+      }));
+  for (const auto& [node, record] : brokers)
+    if (!brokers_.contains(node)) view_.RemoveBroker(node);
+  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX))
+    if (!drafts.contains(topic->id)) catalogue_.Remove(topic->id);
+  VARVE_RETURN_IF_ERROR(Publish(std::move(drafts), &changes));
+  catalogue_.EndChange(position().applied);
+  return changes;
+}
+
+absl::StatusOr<MetadataChanges> MetadataFold::Apply(const Entry& entry, Index complete_from) {
+  VARVE_ASSIGN_OR_RETURN(std::vector<KeyedChange> records, DecodeKeyedEntry(entry));
+  if (position().applied < complete_from) {
+    VARVE_RETURN_IF_ERROR(stored_.Apply(entry, std::move(records)));
+    if (position().applied < complete_from) return MetadataChanges{};
+    return ShowAll();
+  }
+  MetadataChanges changes;
+  std::map<TopicId, Draft> drafts;
+  catalogue_.BeginChange();
+  for (const KeyedChange& record : records)
+    VARVE_RETURN_IF_ERROR(ReadRecord(record, &drafts, &changes));
+  VARVE_RETURN_IF_ERROR(stored_.Apply(entry, std::move(records)));
+  // Changes are rare: whoever looks at the store sees the newest. Without room it is done later.
+  if (absl::Status stored = stored_.Store(); !stored.ok() && ReasonOf(stored) != Reason::NO_SPACE)
+    return stored;
+  VARVE_RETURN_IF_ERROR(Publish(std::move(drafts), &changes));
+  catalogue_.EndChange(position().applied);
+  return changes;
+}
+
+absl::Status MetadataFold::ReadRecord(const KeyedChange& record, std::map<TopicId, Draft>* drafts,
+                                      MetadataChanges* changes) {
+  VARVE_ASSIGN_OR_RETURN(const EntityKey entity, DecodeEntityKey(record.key));
+  if (record.value) return ReadEntity(entity, *record.value, drafts, changes);
+  RemoveEntity(entity);
+  return absl::OkStatus();
+}
+
+absl::Status MetadataFold::ReadEntity(const EntityKey& key, std::string_view value,
+                                      std::map<TopicId, Draft>* drafts, MetadataChanges* changes) {
+  switch (key.type) {
+    case EntityType::kCluster: {
+      state::ClusterValue cluster;
+      if (!cluster.ParseFromArray(value.data(), static_cast<int>(value.size())))
+        return MakeError(Reason::DATA_LOSS, "the cluster value does not parse (", value.size(),
+                         " bytes)");
+      if (!ReadId(cluster.cluster_id(), &cluster_))
+        return MakeError(Reason::DATA_LOSS, "the cluster id has ", cluster.cluster_id().size(),
+                         " bytes");
+      has_cluster_ = true;
+      next_group_ = std::max(next_group_, GroupId(cluster.next_group_id()));
+      next_producer_ = std::max(next_producer_, cluster.next_producer_id());
+      return absl::OkStatus();
+    }
+    case EntityType::kTopic: {
+      VARVE_ASSIGN_OR_RETURN((*drafts)[key.topic].topic, ReadTopicValue(key.topic, value));
+      return absl::OkStatus();
+    }
+    case EntityType::kPartition: {
+      VARVE_ASSIGN_OR_RETURN((*drafts)[key.topic].partitions[key.partition],
+                             ReadPartitionValue(value));
+      return absl::OkStatus();
+    }
+    case EntityType::kRemovedGroup: {
+      VARVE_ASSIGN_OR_RETURN(removed_groups_[key.group], ReadRemovedGroupValue(value));
+      changes->removed_groups[key.group] = removed_groups_[key.group];
+      return absl::OkStatus();
+    }
+    case EntityType::kBroker:
+      changes->brokers = true;
+      return ReadBroker(key.node, value);
+  }
+  return MakeError(Reason::DATA_LOSS, "unknown entity type");
+}
+
+// Who has left is not among the brokers any more.
+absl::Status MetadataFold::ReadBroker(NodeId node, std::string_view value) {
+  VARVE_ASSIGN_OR_RETURN(const BrokerRecord broker, ReadBrokerValue(node, value));
+  brokers_[node] = broker;
+  if (broker.duty == BrokerDuty::kLeft) {
+    view_.RemoveBroker(node);
+  } else {
+    view_.PutBroker(broker.info);
+    const bool leaves = broker.duty == BrokerDuty::kLeaving;
+    view_.SetLeaving(node, leaves ? std::optional(broker.replacement) : std::nullopt);
+  }
+  return absl::OkStatus();
+}
+
+void MetadataFold::RemoveEntity(const EntityKey& key) {
+  if (key.type == EntityType::kTopic) catalogue_.Remove(key.topic);
+  if (key.type == EntityType::kRemovedGroup) removed_groups_.erase(key.group);
+  if (key.type != EntityType::kBroker) return;
+  brokers_.erase(key.node);
+  view_.RemoveBroker(key.node);
+}
+
+// A new topic and its partitions are written together; a partition alone replaces one of a known
+// topic, a topic alone its settings.
+absl::Status MetadataFold::Publish(std::map<TopicId, Draft> drafts, MetadataChanges* changes) {
+  for (auto& [id, draft] : drafts) {
+    const TopicRef known = catalogue_.FindById(id);
+    if (draft.topic && known) {  // new settings: the partitions stay where they are
+      const size_t count = std::min(known->partitions.size(), draft.topic->partitions.size());
+      std::copy_n(known->partitions.begin(), count, draft.topic->partitions.begin());
+    }
+    if (!draft.topic) {
+      if (!known)
+        return MakeError(Reason::DATA_LOSS, "a partition of topic ", id.ToString(),
+                         ", which does not exist");
+      draft.topic = std::make_shared<TopicEntry>(*known);
+    }
+    for (auto& [number, placement] : draft.partitions) {
+      if (number.value() >= draft.topic->partitions.size())
+        return MakeError(Reason::DATA_LOSS, "partition ", number, " of topic \"", draft.topic->name,
+                         "\", which has ", draft.topic->partitions.size());
+      draft.topic->partitions[number.value()] = std::move(placement);
+    }
+    for (size_t i = 0; i < draft.topic->partitions.size(); ++i)
+      if (draft.topic->partitions[i].group == GroupId{})
+        return MakeError(Reason::DATA_LOSS, "topic \"", draft.topic->name, "\" lacks partition ",
+                         i);
+    changes->put_topics.push_back(draft.topic);
+    catalogue_.Put(std::move(draft.topic));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace varve::server

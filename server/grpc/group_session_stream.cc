@@ -1,0 +1,97 @@
+#include "server/grpc/group_session_stream.h"
+
+#include <utility>
+
+#include "common/base/error.h"
+
+namespace varve::server {
+
+GroupSessionStream* GroupSessionStream::Begin(GroupService& service, const Clock& clock,
+                                              OpenStreams& streams,
+                                              grpc::CallbackServerContext* call) {
+  const auto stream = std::make_shared<GroupSessionStream>(service, clock, streams, call);
+  stream->self_ = stream;
+  streams.Insert(stream.get());
+  stream->StartRead(&stream->request_);
+  return stream.get();
+}
+
+void GroupSessionStream::OnReadDone(bool ok) {
+  if (ok) {
+    Ask();
+    if (outgoing_.MayRead()) StartRead(&request_);
+    return;
+  }
+  {
+    std::lock_guard lock(mutex_);
+    if (!end_) end_ = grpc::Status::OK;
+  }
+  EndIfOver();
+}
+
+void GroupSessionStream::Ask() {
+  absl::StatusOr<HeartbeatRequest> request = FromProto(request_);
+  if (!request.ok()) return Stop(ToGrpcStatus(request.status()));
+  RequestContext context = ContextOf(*call_, clock_);
+  uint64_t number = 0;
+  {
+    std::lock_guard lock(mutex_);
+    if (end_) return;
+    number = ++asked_;
+    under_way_.emplace(number, context.cancellation);
+  }
+  outgoing_.Expect();
+  service_.Heartbeat(std::move(context), *std::move(request),
+                     [self = shared_from_this(), number](absl::StatusOr<HeartbeatReply> answer) {
+                       self->OnAnswer(number, answer);
+                     });
+}
+
+void GroupSessionStream::OnAnswer(uint64_t number, const absl::StatusOr<HeartbeatReply>& answer) {
+  if (answer.ok()) {
+    varve::v1::HeartbeatReply reply;
+    ToProto(*answer, &reply);
+    outgoing_.Answer(std::move(reply));
+  }
+  {
+    std::lock_guard lock(mutex_);
+    under_way_.erase(number);
+  }
+  if (!answer.ok()) return Stop(ToGrpcStatus(answer.status()));
+  EndIfOver();
+}
+
+void GroupSessionStream::Stop(const grpc::Status& why) {
+  std::map<uint64_t, std::shared_ptr<Cancellation>> dropped;
+  {
+    std::lock_guard lock(mutex_);
+    if (!end_ || end_->ok()) end_ = why;
+    dropped = under_way_;
+  }
+  for (const auto& [number, cancellation] : dropped) cancellation->Cancel();
+  EndIfOver();
+}
+
+void GroupSessionStream::EndIfOver() {
+  std::optional<grpc::Status> end;
+  {
+    std::lock_guard lock(mutex_);
+    if (under_way_.empty()) end = end_;
+  }
+  if (end) outgoing_.End(*end);
+}
+
+void GroupSessionStream::OnCancel() {
+  Stop(grpc::Status(grpc::StatusCode::CANCELLED, "the client went away"));
+}
+
+void GroupSessionStream::Move() {
+  Stop(ToGrpcStatus(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping")));
+}
+
+void GroupSessionStream::OnDone() {
+  streams_.Erase(this);
+  self_.reset();
+}
+
+}  // namespace varve::server

@@ -1,0 +1,21 @@
+// PeerClient on gRPC.
+#ifndef VARVE_SERVER_PEER_PEER_CLIENT_H_
+#define VARVE_SERVER_PEER_PEER_CLIENT_H_
+
+#include <memory>
+
+#include "common/env/executor.h"
+#include "server/api/peer_service.h"
+
+namespace varve::server {
+
+// Each call has a connection of its own, and fails at once where nobody listens; but those of
+// transactions, of which there are many, share one until it fails. Answers
+// come on `loop`, which makes and destroys connections; it must outlive the client and must not be
+// the thread that destroys it. The destructor cancels what is under way and returns when every
+// answer was given.
+std::unique_ptr<PeerClient> NewPeerClient(Executor& loop);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PEER_PEER_CLIENT_H_

@@ -1,0 +1,327 @@
+#include "storage/log/scrubber.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
+#include "common/base/error.h"
+#include "storage/format/file_header.h"
+#include "storage/format/segment_names.h"
+#include "storage/log/state_files.h"
+
+namespace varve::storage {
+namespace {
+
+// One piece: enough to be worth a seek, too little to hold up a read behind it.
+constexpr uint64_t kPieceBytes = 1 << 20;
+constexpr Nanos kShortestWait = kMillisecond;
+constexpr Nanos kLongestWait = 60 * kSecond;
+
+// The file of the place. docs/formats.md, "Scrub place".
+constexpr uint32_t kPlaceMagic = 0x52435356;  // "VSCR"
+constexpr uint32_t kPlaceVersion = 1;
+constexpr size_t kPlaceBytes = 36;
+
+}  // namespace
+
+Scrubber::Scrubber(Executor& executor, const Clock& clock, Nanos period, Replicas replicas,
+                   FileSystem& files, std::string place_path)
+    : executor_(executor),
+      clock_(clock),
+      period_(period),
+      replicas_(std::move(replicas)),
+      files_(files),
+      place_path_(std::move(place_path)) {}
+
+void Scrubber::Start() {
+  if (period_ == 0) return;
+  std::lock_guard lock(mutex_);
+  if (detached_) return;
+  executor_.Post([weak = weak_from_this()] {
+    const auto self = weak.lock();
+    if (self == nullptr) return;
+    self->BeginPass();
+    self->ResumePass();
+    self->Arm(self->WaitBetweenPieces());
+  });
+}
+
+void Scrubber::Detach() {
+  std::lock_guard lock(mutex_);
+  detached_ = true;
+}
+
+void Scrubber::AddListener(Listener listener) {
+  std::lock_guard lock(mutex_);
+  if (detached_) return;
+  executor_.Post([self = shared_from_this(), listener = std::move(listener)]() mutable {
+    self->listeners_.push_back(std::move(listener));
+  });
+}
+
+ScrubStats Scrubber::stats() const {
+  std::lock_guard lock(mutex_);
+  return stats_;
+}
+
+void Scrubber::Arm(Nanos wait) {
+  std::lock_guard lock(mutex_);
+  if (detached_) return;
+  executor_.RunAt(clock_.Now() + wait, [weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->Step();
+  });
+}
+
+void Scrubber::BeginPass() {
+  group_ = GroupId{};
+  index_ = Index{};
+  place_ = {};
+  begun_ = clock_.Now();
+}
+
+void Scrubber::ResumePass() {
+  const auto bytes = ReadWholeFile(files_, place_path_, kPlaceBytes);
+  if (!bytes.ok() || bytes->size() != kPlaceBytes) return;
+  ByteReader in(*bytes);
+  const auto magic = in.Get<uint32_t>();
+  const auto version = in.Get<uint32_t>();
+  const GroupId group{in.Get<uint64_t>()};
+  const Index index{in.Get<uint64_t>()};
+  const auto elapsed = static_cast<Nanos>(in.Get<uint64_t>());
+  if (magic != kPlaceMagic || version != kPlaceVersion || elapsed < 0 ||
+      in.Get<uint32_t>() != Crc32c(std::string_view(*bytes).substr(0, kPlaceBytes - 4)))
+    return;
+  group_ = group;
+  index_ = index;
+  begun_ = clock_.Now() - std::min(elapsed, period_);
+}
+
+// Behind a whole segment, and the saved states of its replica. Nobody is told when it fails: then a
+// later start begins further back.
+void Scrubber::SavePlace() {
+  std::string bytes;
+  ByteWriter out(&bytes);
+  out.Put<uint32_t>(kPlaceMagic);
+  out.Put<uint32_t>(kPlaceVersion);
+  out.Put<uint64_t>(group_.value());
+  out.Put<uint64_t>(index_.value());
+  out.Put<uint64_t>(static_cast<uint64_t>(clock_.Now() - begun_));
+  out.Put<uint32_t>(Crc32c(bytes));
+  auto file = files_.Open(place_path_, OpenMode::kReadWrite);
+  if (absl::IsNotFound(file.status())) file = files_.Open(place_path_, OpenMode::kCreate);
+  if (file.ok()) (*file)->WriteAt(0, bytes).IgnoreError();
+}
+
+bool Scrubber::IsBehind(GroupId group, const Segment& segment) const {
+  return group > group_ || (group == group_ && segment.first_index() > index_);
+}
+
+std::vector<std::shared_ptr<ReplicaFiles>> Scrubber::TakeReplicas() const {
+  std::lock_guard lock(mutex_);
+  if (detached_) return {};
+  return replicas_();
+}
+
+// Spreads what is left of the pass over what is left of the period; both change meanwhile.
+Nanos Scrubber::WaitBetweenPieces() const {
+  Nanos pieces = 1;
+  for (const auto& replica : TakeReplicas()) {
+    std::lock_guard lock(replica->mutex);
+    for (const PlacedSegment& placed : replica->segments) {
+      if (!IsBehind(replica->group, *placed.segment)) continue;
+      pieces += static_cast<Nanos>(placed.end / kPieceBytes + 1);
+    }
+  }
+  const Nanos left = std::max<Nanos>(begun_ + period_ - clock_.Now(), 0);
+  return std::clamp(left / pieces, kShortestWait, std::min(kLongestWait, period_));
+}
+
+// What is not in the file yet comes with a later pass, and damage is known once.
+uint64_t Scrubber::JudgedEnd(const ReplicaFiles& replica, const PlacedSegment& placed) {
+  if (replica.removed || !placed.damage.ok()) return 0;
+  if (&placed != &replica.segments.back()) return placed.written_end == placed.end ? placed.end : 0;
+  if (replica.synced.file != placed.segment->file()) return 0;
+  return std::min(replica.synced.position, placed.written_end);
+}
+
+Scrubber::Place Scrubber::StartOf(const std::shared_ptr<ReplicaFiles>& replica,
+                                  const PlacedSegment& placed) {
+  return {replica,
+          placed.segment,
+          JudgedEnd(*replica, placed),
+          {kFileHeaderBytes, placed.segment->first_index()},
+          &placed == &replica->segments.back(),
+          replica->synced.index,
+          replica->truncations};
+}
+
+void Scrubber::Examine(const std::shared_ptr<ReplicaFiles>& replica, FileNumber file) {
+  Place place;
+  {
+    std::lock_guard lock(replica->mutex);
+    for (const PlacedSegment& placed : replica->segments)
+      if (placed.segment->file() == file) place = StartOf(replica, placed);
+  }
+  if (place.end <= kFileHeaderBytes || named_.contains(file) || !examined_.insert(file).second)
+    return;
+  ExamineOn(std::move(place));
+}
+
+void Scrubber::ExamineOn(Place place) {
+  std::lock_guard lock(mutex_);
+  if (detached_) return;
+  executor_.Post([weak = weak_from_this(), place = std::move(place)]() mutable {
+    const auto self = weak.lock();
+    if (self == nullptr) return;
+    const FileNumber file = place.segment->file();
+    self->VerifyPiece(place);
+    if (place.segment != nullptr) return self->ExamineOn(std::move(place));
+    self->examined_.erase(file);
+  });
+}
+
+bool Scrubber::FindNext() {
+  for (const auto& replica : TakeReplicas()) {
+    if (replica->group < group_) continue;
+    std::lock_guard lock(replica->mutex);
+    for (const PlacedSegment& placed : replica->segments) {
+      if (!IsBehind(replica->group, *placed.segment)) continue;
+      if (JudgedEnd(*replica, placed) <= kFileHeaderBytes) continue;
+      if (group_ != replica->group) {
+        for (const SavedState& state : UsableStates(*replica))
+          states_.push_back({replica, placed.segment->context(), state});
+      }
+      group_ = replica->group;
+      index_ = placed.segment->first_index();
+      place_ = StartOf(replica, placed);
+      return true;
+    }
+  }
+  return false;
+}
+
+void Scrubber::Step() {
+  if (place_.segment == nullptr && !states_.empty()) {
+    VerifyState();
+  } else if (place_.segment != nullptr || FindNext()) {
+    VerifyPiece(place_);
+  } else {
+    return EndPass();
+  }
+  if (place_.segment == nullptr && states_.empty()) SavePlace();
+  Arm(WaitBetweenPieces());
+}
+
+void Scrubber::EndPass() {
+  {
+    std::lock_guard lock(mutex_);
+    if (detached_) return;
+    ++stats_.passes;
+    stats_.last_pass = clock_.Now() - begun_;
+  }
+  // The next one begins when this one was meant to end.
+  const Nanos left = begun_ + period_ - clock_.Now();
+  BeginPass();
+  SavePlace();
+  Arm(std::max(left, kShortestWait));
+}
+
+void Scrubber::VerifyPiece(Place& place) {
+  const uint64_t from = place.next.position;
+  const absl::Status status = place.segment->Walk(
+      place.next, place.end, true, [&](const EntryHeader& header, uint64_t position) {
+        place.next = {position + header.frame_bytes(), header.last_index + 1};
+        return place.next.position - from < kPieceBytes;
+      });
+  {
+    std::lock_guard lock(mutex_);
+    stats_.bytes += place.next.position - from;
+  }
+  if (status.ok() && place.next.position < place.end) return;
+  if (!status.ok()) Report(place, status);
+  place = {};
+}
+
+// One that nobody needs any more may go meanwhile.
+void Scrubber::VerifyState() {
+  const StatePlace place = std::move(states_.front());
+  states_.pop_front();
+  const std::string path = JoinPath(place.replica->directory, StateFileName(place.name));
+  const auto read = ReadStateFile(place.context.files, place.context.identity, path,
+                                  place.replica->group, place.name, nullptr);
+  if (!read.ok() && ReasonOf(read.status()) == Reason::DATA_LOSS) {
+    std::lock_guard lock(place.replica->mutex);
+    if (place.replica->removed || std::erase(place.replica->states, place.name) == 0) return;
+  }
+  {
+    std::lock_guard lock(mutex_);
+    if (read.ok()) {
+      stats_.bytes += kFileHeaderBytes + read->size();
+    } else if (ReasonOf(read.status()) == Reason::DISK_FAILED) {
+      ++stats_.errors;
+    } else if (ReasonOf(read.status()) == Reason::DATA_LOSS) {
+      ++stats_.damaged;
+    }
+  }
+  if (ReasonOf(read.status()) != Reason::DATA_LOSS) return;
+  const ScrubFinding finding{
+      place.replica->group,
+      path,
+      {place.name.index, place.name.index, std::string(MessageOf(read.status()))}};
+  for (Listener& listener : listeners_) listener(finding);
+}
+
+// The file may have left the log while it was read, or what was read may have been cut off and
+// written anew: then it is nobody's damage, or the next pass's.
+void Scrubber::Report(const Place& place, const absl::Status& why) {
+  if (absl::IsNotFound(why)) return;  // trimmed or compacted; a missing file is recovery's find
+  if (ReasonOf(why) != Reason::DATA_LOSS) {
+    std::lock_guard lock(mutex_);
+    ++stats_.errors;
+    return;
+  }
+  const FileNumber file = place.segment->file();
+  ScrubFinding finding{place.replica->group,
+                       place.segment->path(),
+                       {place.next.first_index, place.last, std::string(MessageOf(why))}};
+  bool counted = false;
+  {
+    std::lock_guard lock(place.replica->mutex);
+    auto& segments = place.replica->segments;
+    const auto at = std::find_if(segments.begin(), segments.end(), [&](const PlacedSegment& p) {
+      return p.segment == place.segment;
+    });
+    if (place.replica->removed || at == segments.end() || !at->damage.ok() ||
+        place.replica->truncations != place.truncations ||
+        place.active != (std::next(at) == segments.end()))
+      return;
+    if (place.active) {
+      if (!named_.insert(file).second) return;
+      NoteDamage({finding.range.first, finding.range.first, finding.range.why},
+                 place.replica.get());
+    } else {
+      finding.range.last = std::next(at)->segment->first_index() - 1;
+      counted = named_.erase(file) > 0;
+      at->damage = why;
+      at->end = at->written_end = place.next.position;
+      NoteDamage(finding.range, place.replica.get());
+    }
+  }
+  if (!counted) {
+    std::lock_guard lock(mutex_);
+    ++stats_.damaged;
+  }
+  for (Listener& listener : listeners_) listener(finding);
+}
+
+void Scrubber::NoteDamage(const DamagedRange& range, ReplicaFiles* replica) {
+  auto& damaged = replica->damaged;
+  std::erase_if(damaged, [&](const DamagedRange& known) { return known.first == range.first; });
+  damaged.insert(
+      std::upper_bound(damaged.begin(), damaged.end(), range.first,
+                       [](Index index, const DamagedRange& other) { return index < other.first; }),
+      range);
+}
+
+}  // namespace varve::storage

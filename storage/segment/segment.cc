@@ -1,0 +1,338 @@
+#include "storage/segment/segment.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "storage/defect.h"
+#include "storage/format/file_header.h"
+#include "storage/format/segment_names.h"
+
+namespace varve::storage {
+namespace {
+
+constexpr uint64_t kWriteBackBytes = 256 * limits::kKiB;
+
+}  // namespace
+
+Segment::Segment(const SegmentContext& context, std::string directory, GroupId group,
+                 SegmentRef ref)
+    : context_(context),
+      group_(group),
+      ref_(ref),
+      path_(JoinPath(directory, SegmentFileName(ref.base_offset, ref.file))),
+      index_path_(JoinPath(directory, IndexFileName(ref.base_offset, ref.file))) {}
+
+// --- Index
+// ----------------------------------------------------------------------------------------
+
+void Segment::Note(const EntryHeader& entry, WallTime max_record_timestamp, uint64_t position) {
+  std::lock_guard lock(mutex_);
+  if (rows_.empty() || position >= rows_.back().position + limits::kIndexIntervalBytes) {
+    rows_.push_back(
+        {entry.first_index, entry.base_offset, position, max_append_time_, max_record_timestamp_});
+  }
+  max_append_time_ = std::max(max_append_time_, entry.append_time);
+  max_record_timestamp_ = std::max(max_record_timestamp_, max_record_timestamp);
+}
+
+void Segment::Forget(uint64_t position) {
+  std::lock_guard lock(mutex_);
+  while (!rows_.empty() && rows_.back().position >= position) rows_.pop_back();
+  // The times may stay too large: they only say where not to begin a search. The index file is
+  // void from here on, and goes when the file is cut.
+  saved_rows_ = 0;
+  ++generation_;
+}
+
+WallTime Segment::max_append_time() const {
+  std::lock_guard lock(mutex_);
+  return max_append_time_;
+}
+
+WalkStart Segment::LastOf(const std::vector<IndexRow>& rows, size_t count) const {
+  if (count == 0) return {kFileHeaderBytes, ref_.first_index};
+  return {rows[count - 1].position, rows[count - 1].first_index};
+}
+WalkStart Segment::Before(Index index) const {
+  std::lock_guard lock(mutex_);
+  return LastOf(rows_,
+                CountWhere(rows_, [&](const IndexRow& r) { return r.first_index <= index; }));
+}
+WalkStart Segment::Before(Offset offset) const {
+  std::lock_guard lock(mutex_);
+  return LastOf(rows_,
+                CountWhere(rows_, [&](const IndexRow& r) { return r.base_offset <= offset; }));
+}
+WalkStart Segment::BeforeTime(WallTime time) const {
+  std::lock_guard lock(mutex_);
+  return LastOf(rows_,
+                CountWhere(rows_, [&](const IndexRow& r) { return r.max_append_time < time; }));
+}
+WalkStart Segment::BeforePosition(uint64_t position) const {
+  std::lock_guard lock(mutex_);
+  return LastOf(rows_, CountWhere(rows_, [&](const IndexRow& r) { return r.position < position; }));
+}
+
+// --- Files
+// ----------------------------------------------------------------------------------------
+
+absl::Status Segment::Damaged(uint64_t position, std::string_view what) const {
+  return MakeError(Reason::DATA_LOSS, "segment \"", path_, "\" at position ", position, ": ", what);
+}
+
+std::string Segment::HeaderBlock(FileKind kind) const {
+  FileHeader header;
+  header.kind = kind;
+  header.identity = context_.identity;
+  header.file = ref_.file;
+  header.group = group_;
+  header.base_offset = ref_.base_offset;
+  header.first_index = ref_.first_index;
+  return EncodeFileHeader(header);
+}
+
+absl::Status Segment::Create() {
+  VARVE_ASSIGN_OR_RETURN(std::unique_ptr<File> created,
+                         context_.files.Open(path_, OpenMode::kCreate));
+  context_.pool->Put(path_, std::move(created));
+  return WriteHeader();
+}
+
+absl::Status Segment::WriteHeader() {
+  VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
+  VARVE_RETURN_IF_ERROR(file->WriteAt(0, HeaderBlock(FileKind::kSegment)));
+  return Touch();
+}
+
+absl::Status Segment::Touch() {
+  VARVE_ASSIGN_OR_RETURN(std::shared_ptr<File> file, context_.pool->Get(path_));
+  std::lock_guard lock(mutex_);
+  unsynced_ = std::move(file);
+  return absl::OkStatus();
+}
+
+absl::Status Segment::Write(uint64_t position, const std::vector<Entry>& entries) {
+  VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
+  std::vector<std::string_view> pieces;
+  pieces.reserve(entries.size());
+  uint64_t end = position;
+  for (const Entry& entry : entries) {
+    pieces.push_back(entry.frame.view());
+    end += entry.frame.size();
+  }
+  VARVE_RETURN_IF_ERROR(file->WriteAt(position, pieces));
+  std::lock_guard lock(mutex_);
+  unsynced_ = file;
+  written_ = end;
+  written_back_ = std::min(written_back_, position);
+  return absl::OkStatus();
+}
+
+absl::Status Segment::WriteBackEnough() {
+  std::shared_ptr<File> file;
+  uint64_t from = 0;
+  uint64_t length = 0;
+  {
+    std::lock_guard lock(mutex_);
+    // The last block is not full yet, and would be written again.
+    const uint64_t end = written_ - written_ % limits::kBlockBytes;
+    if (unsynced_ == nullptr || end < written_back_ + kWriteBackBytes) return absl::OkStatus();
+    file = unsynced_;
+    from = std::exchange(written_back_, end);
+    length = end - from;
+  }
+  return file->StartWriteBack(from, length);
+}
+
+absl::Status Segment::RemoveIndex() {
+  std::lock_guard index_lock(index_mutex_);
+  {
+    std::lock_guard lock(mutex_);
+    saved_rows_ = 0;
+    ++generation_;
+  }
+  absl::Status status = context_.files.RemoveFile(index_path_);
+  return absl::IsNotFound(status) ? absl::OkStatus() : status;
+}
+
+absl::Status Segment::Truncate(uint64_t position) {
+  if (!Planted(Defect::kStaleIndexKept)) VARVE_RETURN_IF_ERROR(RemoveIndex());
+  VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
+  VARVE_RETURN_IF_ERROR(file->Truncate(position));
+  std::lock_guard lock(mutex_);
+  unsynced_ = file;
+  return absl::OkStatus();
+}
+
+absl::Status Segment::SyncData() {
+  std::shared_ptr<File> file;
+  {
+    std::lock_guard lock(mutex_);
+    file = std::exchange(unsynced_, nullptr);
+    written_back_ = written_;
+  }
+  return file ? file->SyncData() : absl::OkStatus();
+}
+
+absl::Status Segment::Remove() {
+  VARVE_RETURN_IF_ERROR(RemoveIndex());
+  context_.pool->Forget(path_);
+  absl::Status status = context_.files.RemoveFile(path_);
+  if (!status.ok() && !absl::IsNotFound(status)) return status;
+  context_.pool->Forget(path_);  // a reader may have opened it meanwhile
+  std::lock_guard lock(mutex_);
+  unsynced_.reset();
+  return absl::OkStatus();
+}
+
+UnsavedRows Segment::TakeUnsavedRows(uint64_t end) const {
+  std::lock_guard lock(mutex_);
+  UnsavedRows out{generation_, saved_rows_, 0, {}};
+  for (size_t i = saved_rows_; i < rows_.size() && rows_[i].position < end; ++i, ++out.count)
+    EncodeIndexRow(rows_[i], ref_.file, &out.bytes);
+  return out;
+}
+
+absl::Status Segment::SaveIndex(const UnsavedRows& rows) {
+  if (rows.count == 0) return absl::OkStatus();
+  std::lock_guard index_lock(index_mutex_);
+  {
+    std::lock_guard lock(mutex_);
+    if (rows.generation != generation_) return absl::OkStatus();
+  }
+  auto file = context_.files.Open(index_path_, OpenMode::kReadWrite);
+  if (absl::IsNotFound(file.status())) {
+    file = context_.files.Open(index_path_, OpenMode::kCreate);
+    if (!file.ok()) return file.status();
+    VARVE_RETURN_IF_ERROR((*file)->WriteAt(0, HeaderBlock(FileKind::kIndex)));
+  }
+  VARVE_RETURN_IF_ERROR(file.status());
+  VARVE_RETURN_IF_ERROR(
+      (*file)->WriteAt(kFileHeaderBytes + rows.begin * kIndexRowBytes, rows.bytes));
+  std::lock_guard lock(mutex_);
+  if (rows.generation == generation_) saved_rows_ = rows.begin + rows.count;
+  return absl::OkStatus();
+}
+
+absl::Status Segment::CheckHeader() {
+  VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
+  std::string block(kFileHeaderBytes, '\0');
+  VARVE_ASSIGN_OR_RETURN(const size_t read, file->ReadAt(0, block.size(), block.data()));
+  block.resize(read);
+  const auto header = DecodeFileHeader(block, FileKind::kSegment);
+  if (!header.ok()) return AddContext(header.status(), path_);
+  VARVE_RETURN_IF_ERROR(AddContext(CheckBelongs(*header, context_.identity), path_));
+  if (header->group != group_ || header->file != ref_.file ||
+      header->base_offset != ref_.base_offset || header->first_index != ref_.first_index)
+    return Damaged(0, "the header is that of another segment");
+  return absl::OkStatus();
+}
+
+// Rows that validate, ascend and lie below `end`. Whatever else the file holds is ignored: it is a
+// hint.
+std::vector<IndexRow> Segment::ReadIndexFile(uint64_t end, IndexSeen* seen) {
+  std::vector<IndexRow> rows;
+  const auto bytes =
+      ReadWholeFile(context_.files, index_path_, kFileHeaderBytes + 64 * limits::kMiB);
+  *seen = absl::IsNotFound(bytes.status()) ? IndexSeen::kMissing : IndexSeen::kForeign;
+  if (!bytes.ok() || bytes->size() < kFileHeaderBytes ||
+      bytes->substr(0, kFileHeaderBytes) != HeaderBlock(FileKind::kIndex))
+    return rows;
+  const std::string_view all = std::string_view(*bytes).substr(kFileHeaderBytes);
+  for (size_t at = 0; at + kIndexRowBytes <= all.size(); at += kIndexRowBytes) {
+    const auto row = DecodeIndexRow(all.substr(at, kIndexRowBytes), ref_.file);
+    if (!row || row->position >= end || row->position < kFileHeaderBytes) break;
+    if (rows.empty()
+            ? row->position != kFileHeaderBytes
+            : row->position <= rows.back().position || row->first_index <= rows.back().first_index)
+      break;
+    rows.push_back(*row);
+  }
+  *seen = all.size() == rows.size() * kIndexRowBytes ? IndexSeen::kIntact : IndexSeen::kStale;
+  return rows;
+}
+
+absl::Status Segment::Load(uint64_t end, RecoveryTrace* trace) {
+  VARVE_RETURN_IF_ERROR(CheckHeader());
+  VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
+  VARVE_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
+  if (size < end) return Damaged(size, StrCat("the file ends here, and the segment at ", end));
+  return LoadFrames(end, nullptr, trace).status();
+}
+
+absl::StatusOr<uint64_t> Segment::LoadUpTo(const LogEnd& end, RecoveryTrace* trace) {
+  VARVE_RETURN_IF_ERROR(CheckHeader());
+  VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
+  VARVE_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
+  return LoadFrames(size, &end, trace);
+}
+
+// Begins the index with the rows of its file, up to the last one that fits its frame.
+absl::Status Segment::TakeIndexFile(uint64_t end, const LogEnd* log_end, WalkStart* start,
+                                    RecoveryTrace* trace) {
+  *start = {kFileHeaderBytes, ref_.first_index};
+  IndexObservation seen;
+  std::vector<IndexRow> rows = ReadIndexFile(end, &seen.index);
+  while (!rows.empty()) {
+    const IndexRow& row = rows.back();
+    bool fits = false;
+    WalkFrom({row.position, row.first_index}, end, true,
+             [&](const EntryHeader& header, uint64_t, std::string_view) {
+               fits = header.base_offset == row.base_offset;
+               return false;
+             })
+        .IgnoreError();
+    if (fits && (log_end == nullptr || row.first_index <= log_end->last_index)) break;
+    rows.pop_back();
+    seen.index = IndexSeen::kStale;
+  }
+  const bool intact = Decide(seen, trace).verdict == RecoveryVerdict::kUse;
+  // Rows that are left behind, or that come back when the power goes, would be believed once the
+  // log has grown past them.
+  if (!intact) VARVE_RETURN_IF_ERROR(RemoveIndex());
+  if (!intact && seen.index != IndexSeen::kMissing)
+    VARVE_RETURN_IF_ERROR(
+        context_.files.SyncDirectory(index_path_.substr(0, index_path_.rfind('/'))));
+  std::lock_guard lock(mutex_);
+  saved_rows_ = intact ? rows.size() : 0;
+  max_append_time_ = {};
+  max_record_timestamp_ = WallTime(-1);
+  if (!rows.empty()) {
+    *start = {rows.back().position, rows.back().first_index};
+    max_append_time_ = rows.back().max_append_time;
+    max_record_timestamp_ = rows.back().max_record_timestamp;
+    rows.pop_back();  // noted again by the walk
+  }
+  rows_ = std::move(rows);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<uint64_t> Segment::LoadFrames(uint64_t end, const LogEnd* log_end,
+                                             RecoveryTrace* trace) {
+  WalkStart start;
+  VARVE_RETURN_IF_ERROR(TakeIndexFile(end, log_end, &start, trace));
+  uint64_t next = start.position;
+  LogEnd last;
+  const auto visit = [&](const EntryHeader& header, uint64_t position, std::string_view prefix) {
+    if (log_end != nullptr && header.first_index > log_end->last_index) return false;
+    Note(header, MaxRecordTimestamp(header, prefix), position);
+    next = position + header.frame_bytes();
+    last = {header.last_index, header.term, header.next_offset(), header.append_time};
+    return log_end == nullptr || last.last_index < log_end->last_index;
+  };
+  VARVE_RETURN_IF_ERROR(WalkFrom(start, end, false, visit));
+  if (log_end != nullptr && last.last_index != log_end->last_index)
+    return Damaged(next, StrCat("the log's last index ", log_end->last_index,
+                                " is missing; the file ends at ", last.last_index));
+  if (log_end != nullptr && last != *log_end)
+    return Damaged(next,
+                   StrCat("the last entry, ", last.last_index, " of term ", last.last_term,
+                          ", is not the one that the journal knows, of term ", log_end->last_term));
+  if (log_end == nullptr && next != end)
+    return Damaged(next, StrCat("the frames end here, and the segment at ", end));
+  return next;
+}
+
+}  // namespace varve::storage

@@ -1,0 +1,177 @@
+// Segment: finding frames in the file, and reading them.
+#include <algorithm>
+#include <utility>
+
+#include "common/base/bytes.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/record/record_batch.h"
+#include "common/record/record_batch_layout.h"
+#include "storage/defect.h"
+#include "storage/segment/segment.h"
+
+namespace varve::storage {
+namespace {
+
+// Reads so much at once while walking: several frames of usual size.
+constexpr size_t kWalkBytes = 256 * limits::kKiB;
+
+}  // namespace
+
+WallTime MaxRecordTimestamp(const EntryHeader& header, std::string_view frame) {
+  if (header.kind != EntryKind::kData || frame.size() < kEntryHeaderBytes + kBatchHeaderBytes)
+    return WallTime(-1);
+  return WallTime(
+      LoadBig<int64_t>(frame.data() + kEntryHeaderBytes + batch_layout::kMaxTimestampAt));
+}
+
+absl::Status Segment::Walk(WalkStart start, uint64_t end, bool verify,
+                           absl::FunctionRef<bool(const EntryHeader&, uint64_t)> visit) {
+  return WalkFromHint(start, end, verify,
+                      [&](const EntryHeader& header, uint64_t position, std::string_view) {
+                        return visit(header, position);
+                      });
+}
+
+absl::Status Segment::WalkHeaders(WalkStart start, uint64_t end,
+                                  absl::FunctionRef<bool(const EntryHeader&, uint64_t)> visit) {
+  return WalkFromHint(start, end, false,
+                      [&](const EntryHeader& header, uint64_t position, std::string_view prefix) {
+                        return !HeaderVerifies(header, prefix) || visit(header, position);
+                      });
+}
+
+// A row of the index is a hint: where no frame of its index begins, the walk begins further back.
+absl::Status Segment::WalkFromHint(WalkStart start, uint64_t end, bool verify,
+                                   PrefixVisitor visit) {
+  // The index runs ahead of the file: what it knows beyond `end` is only in memory yet.
+  if (start.position >= end) start = BeforePosition(end);
+  if (start.position >= end) return absl::OkStatus();  // there may be no file yet
+  for (;;) {
+    bool begun = false;
+    absl::Status status =
+        WalkFrom(start, end, verify,
+                 [&](const EntryHeader& header, uint64_t position, std::string_view prefix) {
+                   begun = true;
+                   return visit(header, position, prefix);
+                 });
+    if (status.ok() || begun || start.position == kFileHeaderBytes) return status;
+    start = BeforePosition(start.position);
+  }
+}
+
+WalkStart Segment::BeforeTermBeyond(Term term, uint64_t end, TermsRead* read) {
+  const std::vector<IndexRow> rows = [&] {
+    std::lock_guard lock(mutex_);
+    return rows_;
+  }();
+  const auto term_at = [&](const IndexRow& row) {
+    const auto known = read->try_emplace(row.position);
+    std::optional<Term>& found = known.first->second;
+    if (known.second)
+      WalkFrom({row.position, row.first_index}, end, false,
+               [&](const EntryHeader& header, uint64_t, std::string_view prefix) {
+                 if (HeaderVerifies(header, prefix)) found = header.term;
+                 return false;
+               })
+          .IgnoreError();
+    return found;
+  };
+  // A row that fits no frame says nothing: what lies before it will do.
+  return LastOf(rows, CountWhere(rows, [&](const IndexRow& row) {
+                  const std::optional<Term> at = term_at(row);
+                  return at && *at <= term;
+                }));
+}
+
+absl::Status Segment::WalkFrom(WalkStart start, uint64_t end, bool verify, PrefixVisitor visit) {
+  VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
+  std::string buffer;
+  uint64_t buffer_at = start.position;
+  const auto fill = [&](uint64_t position, size_t bytes) -> absl::Status {
+    if (position >= buffer_at && position + bytes <= buffer_at + buffer.size())
+      return absl::OkStatus();
+    buffer.resize(
+        std::min<uint64_t>(std::max(bytes, verify ? kWalkBytes : size_t{4096}), end - position));
+    VARVE_ASSIGN_OR_RETURN(const size_t read, file->ReadAt(position, buffer.size(), buffer.data()));
+    buffer.resize(read);
+    buffer_at = position;
+    if (read < bytes) return Damaged(position, "the file ends within a frame");
+    return absl::OkStatus();
+  };
+  Index expected = start.first_index;
+  for (uint64_t position = start.position; position < end;) {
+    if (end - position < kEntryHeaderBytes)
+      return Damaged(position, "the segment ends within a frame");
+    VARVE_RETURN_IF_ERROR(fill(position, kEntryHeaderBytes));
+    const auto header = DecodeEntryHeader(std::string_view(buffer).substr(position - buffer_at));
+    if (!header.ok()) return Damaged(position, MessageOf(header.status()));
+    if (header->group != group_ || header->first_index != expected)
+      return Damaged(position, StrCat("index ", header->first_index, " of group ", header->group,
+                                      " where ", expected, " is due"));
+    if (header->frame_bytes() > end - position)
+      return Damaged(position, "the frame passes the segment's end");
+    if (verify) {
+      VARVE_RETURN_IF_ERROR(fill(position, header->frame_bytes()));
+      const auto verified = VerifyEntryFrame(
+          std::string_view(buffer).substr(position - buffer_at, header->frame_bytes()));
+      if (!verified.ok()) return Damaged(position, MessageOf(verified.status()));
+    }
+    const size_t prefix_bytes = EntryPrefixBytes(*header);
+    VARVE_RETURN_IF_ERROR(fill(position, prefix_bytes));
+    if (!visit(*header, position,
+               std::string_view(buffer).substr(position - buffer_at, prefix_bytes)))
+      return absl::OkStatus();
+    position += header->frame_bytes();
+    expected = header->last_index + 1;
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<Entry>> Segment::Read(WalkStart start, uint64_t end, Index from,
+                                                 Index through, std::optional<Offset> skip_to,
+                                                 size_t max_bytes) {
+  // Find the first frame by headers alone, then read a run of whole frames into one buffer.
+  std::optional<uint64_t> first;
+  uint64_t stop = 0;
+  std::optional<uint64_t> doubt;  // a damaged frame that was passed over, and may be the one wanted
+  const auto visit = [&](const EntryHeader& header, uint64_t position, std::string_view prefix) {
+    if (header.first_index > through) return false;
+    if (!first) {
+      if (skip_to ? header.base_offset <= *skip_to : header.first_index <= from) doubt.reset();
+      const bool wanted = header.last_index >= from &&
+                          (!skip_to || (!header.zero_width() && header.last_offset >= *skip_to));
+      if (!wanted && !HeaderVerifies(header, prefix)) doubt = position;
+      if (!wanted) return true;
+      first = position;
+    }
+    const uint64_t next = position + header.frame_bytes();
+    if (position != *first && next - *first > max_bytes) return false;
+    stop = next;
+    return true;
+  };
+  VARVE_RETURN_IF_ERROR(WalkFromHint(start, end, false, visit));
+  if (doubt) return Damaged(*doubt, "the frame's checksum differs");
+  std::vector<Entry> entries;
+  if (!first) return entries;
+  VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
+  const size_t length = stop - *first;
+  std::shared_ptr<char[]> bytes = std::make_shared_for_overwrite<char[]>(length);
+  VARVE_ASSIGN_OR_RETURN(const size_t read, file->ReadAt(*first, length, bytes.get()));
+  if (read < length) return Damaged(*first, "the file ends within a frame");
+  const SharedBytes run(bytes, {bytes.get(), length});
+  for (size_t at = 0; at < length;) {
+    const auto header = DecodeEntryHeader(run.view().substr(at));
+    if (!header.ok() || header->frame_bytes() > length - at)
+      return Damaged(*first + at, "the frame changed while it was read");
+    SharedBytes frame = run.Slice(at, header->frame_bytes());
+    const auto verified = Planted(Defect::kEntryChecksumIgnored) ? DecodeEntryHeader(frame.view())
+                                                                 : VerifyEntryFrame(frame.view());
+    if (!verified.ok()) return Damaged(*first + at, MessageOf(verified.status()));
+    at += header->frame_bytes();
+    entries.push_back({*verified, std::move(frame)});
+  }
+  return entries;
+}
+
+}  // namespace varve::storage
