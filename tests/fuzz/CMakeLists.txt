@@ -8,7 +8,7 @@ target_include_directories(make_corpus PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(make_corpus PRIVATE varve_raft varve_storage)
 varve_fuzzer(journal_fuzz SOURCES journal_fuzz.cc DEPS varve_storage varve_common_sim)
 varve_fuzzer(segment_fuzz SOURCES segment_fuzz.cc DEPS varve_storage varve_common_sim)
-varve_fuzzer(directory_fuzz SOURCES directory_fuzz.cc ../storage/directory_host.cc ../storage/log_script.cc
+varve_fuzzer(directory_fuzz SOURCES directory_fuzz.cc ../support/storage/directory_host.cc ../support/storage/log_script.cc
   DEPS varve_storage varve_common_sim GTest::gtest)
 varve_fuzzer(packet_fuzz SOURCES packet_fuzz.cc DEPS varve_raft)
 varve_fuzzer(mark_note_fuzz SOURCES mark_note_fuzz.cc DEPS varve_server)

@@ -18,7 +18,7 @@
 #include "storage/format/index_row.h"
 #include "storage/format/journal_mark.h"
 #include "storage/format/replica_record.h"
-#include "tests/storage/log_script.h"
+#include "tests/support/storage/log_script.h"
 
 namespace varve::storage {
 namespace {

@@ -1,14 +1,14 @@
 # tests of raft
-add_library(varve_raft_test_support STATIC EXCLUDE_FROM_ALL core_cluster.cc core_harness.cc memory_log.cc)
+add_library(varve_raft_test_support STATIC EXCLUDE_FROM_ALL ../support/raft/core_cluster.cc ../support/raft/core_harness.cc ../support/raft/memory_log.cc)
 target_link_libraries(varve_raft_test_support PUBLIC varve_raft_core GTest::gtest)
-varve_test(raft_core_property_test SOURCES core_property_test.cc DEPS varve_raft_test_support)
+varve_test(raft_core_property_test SOURCES core/core_property_test.cc DEPS varve_raft_test_support)
 varve_test(raft_group_test
-  SOURCES group_test.cc memory_log_store.cc
+  SOURCES shell/group_test.cc ../support/raft/memory_log_store.cc
   DEPS varve_raft varve_raft_test_support varve_common_sim)
 varve_test(raft_shell_test
   SOURCES shell/group_watch_test.cc shell/led_table_test.cc shell/packet_test.cc shell/peer_hub_test.cc
     shell/peer_lanes_test.cc shell/vouching_test.cc
-    shell/shell_cluster.cc memory_log_store.cc ../support/sim_network.cc
+    shell/shell_cluster.cc ../support/raft/memory_log_store.cc ../support/sim_network.cc
   DEPS varve_raft varve_raft_test_support varve_common_sim)
 
 # Scenarios as text (docs/raft_script.md). The program is built with the tests and not installed.
@@ -29,10 +29,10 @@ if(VARVE_PLANTED_DEFECTS)
   add_library(varve_raft_defect_names STATIC EXCLUDE_FROM_ALL ../sim/raft/defect_names.cc)
   target_link_libraries(varve_raft_defect_names PUBLIC varve_raft_core)
   varve_test(raft_core_test
-    SOURCES core_commit_test.cc core_election_test.cc core_hostile_test.cc core_liveness_test.cc
-      core_propose_test.cc core_replication_test.cc core_room_test.cc core_test_main.cc core_vouching_test.cc
-      paper_test.cc quorum_test.cc
-    DEPS varve_raft_test_support varve_raft_defect_names ALONE core_replication_test.cc)
+    SOURCES core/core_commit_test.cc core/core_election_test.cc core/core_hostile_test.cc core/core_liveness_test.cc
+      core/core_propose_test.cc core/core_replication_test.cc core/core_room_test.cc core/core_test_main.cc core/core_vouching_test.cc
+      core/paper_test.cc core/quorum_test.cc
+    DEPS varve_raft_test_support varve_raft_defect_names ALONE core/core_replication_test.cc)
   varve_test(raft_traps_test
     SOURCES raft_traps_test.cc
     DEPS varve_raft_script varve_raft_defect_names)

@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
-#include "tests/server/sim_cluster.h"
+#include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {
 namespace {

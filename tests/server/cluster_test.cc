@@ -6,7 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
-#include "tests/server/sim_cluster.h"
+#include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {
 namespace {

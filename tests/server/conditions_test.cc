@@ -5,8 +5,8 @@
 
 #include "common/base/error.h"
 #include "storage/format/segment_names.h"
-#include "tests/server/sim_broker.h"
-#include "tests/server/sim_cluster.h"
+#include "tests/support/server/sim_broker.h"
+#include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {
 namespace {

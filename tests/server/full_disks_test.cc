@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "common/base/error.h"
-#include "tests/server/sim_cluster.h"
+#include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {
 namespace {

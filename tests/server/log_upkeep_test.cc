@@ -2,7 +2,7 @@
 // idle.
 #include <gtest/gtest.h>
 
-#include "tests/server/sim_cluster.h"
+#include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {
 namespace {

@@ -8,8 +8,8 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "tests/raft/core_cluster.h"
 #include "tests/raft/script/command.h"
+#include "tests/support/raft/core_cluster.h"
 
 namespace varve::raft {
 

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
-#include "tests/raft/core_cluster.h"
+#include "tests/support/raft/core_cluster.h"
 
 namespace varve::raft {
 

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/raft/core_harness.h"
+#include "tests/support/raft/core_harness.h"
 
 namespace varve::raft {
 namespace {

@@ -4,8 +4,8 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/raft/core_harness.h"
 #include "tests/raft/shell/shell_cluster.h"
+#include "tests/support/raft/core_harness.h"
 
 namespace varve::raft {
 namespace {

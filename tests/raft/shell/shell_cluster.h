@@ -10,7 +10,7 @@
 
 #include "raft/shell/group.h"
 #include "raft/shell/peer_hub.h"
-#include "tests/raft/memory_log_store.h"
+#include "tests/support/raft/memory_log_store.h"
 #include "tests/support/sim/sim_scheduler.h"
 #include "tests/support/sim_network.h"
 

@@ -2,8 +2,8 @@
 // "Vouching".
 #include <gtest/gtest.h>
 
-#include "tests/raft/core_harness.h"
 #include "tests/raft/shell/shell_cluster.h"
+#include "tests/support/raft/core_harness.h"
 
 namespace varve::raft {
 namespace {

@@ -1,7 +1,7 @@
 # Whole brokers and their clients in one thread.
 varve_library(varve_cluster_sim
   SOURCES
-    ../../server/sim_cluster.cc
+    ../../support/server/sim_cluster.cc
     ../../support/sim_network.cc
     checker.cc
     clients.cc

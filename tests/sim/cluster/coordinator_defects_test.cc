@@ -6,7 +6,7 @@
 #include "server/api/defect.h"
 #include "server/state_machine/keyed_log.h"
 #include "storage/format/segment_names.h"
-#include "tests/server/group_cluster.h"
+#include "tests/support/server/group_cluster.h"
 
 namespace varve::server {
 namespace {

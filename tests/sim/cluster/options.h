@@ -6,8 +6,8 @@
 #include <cstdint>
 
 #include "common/env/clock.h"
-#include "tests/server/sim_cluster.h"
 #include "tests/sim/cluster/fault_kind.h"
+#include "tests/support/server/sim_cluster.h"
 
 namespace varve::clustersim {
 

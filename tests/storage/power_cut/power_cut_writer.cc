@@ -14,8 +14,8 @@
 #include "common/base/error.h"
 #include "common/base/strings.h"
 #include "storage/defect.h"
-#include "tests/storage/directory_host.h"
-#include "tests/storage/storage_threads.h"
+#include "tests/support/storage/directory_host.h"
+#include "tests/support/storage/storage_threads.h"
 
 namespace varve::storage {
 namespace {

@@ -1,0 +1,779 @@
+# For each alert of deploy/prometheus/alerts.yml a case in which it fires and one in which it does not.
+# promtool test rules tests/deploy/alerts_test.yml
+rule_files: [../../deploy/prometheus/alerts.yml]
+evaluation_interval: 15s
+tests:
+  - name: VarveBrokerDown fires
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b1:9644"}', values: '0x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveBrokerDown
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
+            exp_annotations:
+              summary: 'varved on b1:9644 does not answer'
+              runbook: docs/operations.md#varvebrokerdown
+  - name: VarveBrokerDown is silent
+    interval: 15s
+    input_series:
+      - {series: 'up{job="varve", instance="b1:9644"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveBrokerDown
+        exp_alerts: []
+  - name: VarveNotReady fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_ready{job="varve", instance="b1:9644"}', values: '0x20'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: VarveNotReady
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
+            exp_annotations:
+              summary: 'varved on b1:9644 has served nobody for 2 minutes'
+              runbook: docs/operations.md#varvenotready
+  - name: VarveNotReady is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_ready{job="varve", instance="b1:9644"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: VarveNotReady
+        exp_alerts: []
+  - name: VarveLeaderless fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_leaderless_partitions{job="varve", instance="b1:9644"}', values: '3x20'}
+      - {series: 'varve_leaderless_partitions{job="varve", instance="b2:9644"}', values: '2x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: VarveLeaderless
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: '3 partitions have no leader: nothing can be written to or read from them'
+              runbook: docs/operations.md#varveleaderless
+  - name: VarveLeaderless is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_leaderless_partitions{job="varve", instance="b1:9644"}', values: '0x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: VarveLeaderless
+        exp_alerts: []
+  - name: VarveUnderReplicated fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_under_replicated_partitions{job="varve", instance="b1:9644"}', values: '1x40'}
+      - {series: 'varve_under_replicated_partitions{job="varve", instance="b2:9644"}', values: '2x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveUnderReplicated
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: '3 partitions have fewer replicas in sync than they should'
+              runbook: docs/operations.md#varveunderreplicated
+  - name: VarveUnderReplicated is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_under_replicated_partitions{job="varve", instance="b1:9644"}', values: '0x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveUnderReplicated
+        exp_alerts: []
+  - name: VarveNoController fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_controller_is_leader{job="varve", instance="b1:9644"}', values: '0x20'}
+      - {series: 'varve_controller_is_leader{job="varve", instance="b2:9644"}', values: '0x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveNoController
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: 'no broker takes decisions: topics cannot be created or changed'
+              runbook: docs/operations.md#varvenocontroller
+  - name: VarveNoController is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_controller_is_leader{job="varve", instance="b1:9644"}', values: '0x20'}
+      - {series: 'varve_controller_is_leader{job="varve", instance="b2:9644"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveNoController
+        exp_alerts: []
+  - name: VarvePeerUnheard fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_peer_live{job="varve", instance="b1:9644", peer="3"}', values: '0x20'}
+      - {series: 'varve_peer_live{job="varve", instance="b1:9644", peer="2"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarvePeerUnheard
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, peer: '3', severity: warning}
+            exp_annotations:
+              summary: 'b1:9644 hears nothing of broker 3'
+              runbook: docs/operations.md#varvepeerunheard
+  - name: VarvePeerUnheard is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_peer_live{job="varve", instance="b1:9644", peer="3"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarvePeerUnheard
+        exp_alerts: []
+  - name: VarveLeadersMove fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_raft_leader_changes_total{job="varve", instance="b1:9644"}', values: '0+1x80'}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: VarveLeadersMove
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: 'leaders have been changing for 10 minutes'
+              runbook: docs/operations.md#varveleadersmove
+  - name: VarveLeadersMove is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_raft_leader_changes_total{job="varve", instance="b1:9644"}', values: '5x80'}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: VarveLeadersMove
+        exp_alerts: []
+  - name: VarveElections fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_raft_elections_total{job="varve", instance="b1:9644"}', values: '0+1x80'}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: VarveElections
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', severity: warning}
+            exp_annotations:
+              summary: 'replicas on b1:9644 have been calling elections for 10 minutes'
+              runbook: docs/operations.md#varveelections
+  - name: VarveElections is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_raft_elections_total{job="varve", instance="b1:9644"}', values: '5x80'}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: VarveElections
+        exp_alerts: []
+  - name: VarveClockOff fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_clock_off_seconds{job="varve", instance="b1:9644"}', values: '-1.5x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveClockOff
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'the clock of b1:9644 is 1.5 s off those of the other brokers'
+              runbook: docs/operations.md#varveclockoff
+  - name: VarveClockOff is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_clock_off_seconds{job="varve", instance="b1:9644"}', values: '-0.9x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveClockOff
+        exp_alerts: []
+  - name: VarveRetentionPaused fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_retention_paused{job="varve", instance="b1:9644"}', values: '1x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveRetentionPaused
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'deletion by age is paused on b1:9644: its clock jumped'
+              runbook: docs/operations.md#varveretentionpaused
+  - name: VarveRetentionPaused is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_retention_paused{job="varve", instance="b1:9644"}', values: '0x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveRetentionPaused
+        exp_alerts: []
+  - name: VarveSuspectReplica fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_suspect_replicas{job="varve", instance="b1:9644"}', values: '4x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: VarveSuspectReplica
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
+            exp_annotations:
+              summary: '4 replicas on b1:9644 lost what they had acknowledged and do not vote'
+              runbook: docs/operations.md#varvesuspectreplica
+  - name: VarveSuspectReplica is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_suspect_replicas{job="varve", instance="b1:9644"}', values: '0x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: VarveSuspectReplica
+        exp_alerts: []
+  - name: VarveDamagedReplica fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_damaged_replicas{job="varve", instance="b1:9644"}', values: '1x60'}
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: VarveDamagedReplica
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
+            exp_annotations:
+              summary: '1 replicas on b1:9644 are damaged and were not repaired from others'
+              runbook: docs/operations.md#varvedamagedreplica
+  - name: VarveDamagedReplica is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_damaged_replicas{job="varve", instance="b1:9644"}', values: '1x20 0x40'}
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: VarveDamagedReplica
+        exp_alerts: []
+  - name: VarveShardStalled fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_shards_stalled{job="varve", instance="b1:9644"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: VarveShardStalled
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
+            exp_annotations:
+              summary: 'a thread of varved on b1:9644 stands still'
+              runbook: docs/operations.md#varveshardstalled
+  - name: VarveShardStalled is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_shards_stalled{job="varve", instance="b1:9644"}', values: '0 1 0 0 1 0x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: VarveShardStalled
+        exp_alerts: []
+  - name: VarveDiskFailed fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_failed{job="varve", instance="b1:9644"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: VarveDiskFailed
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
+            exp_annotations:
+              summary: 'the disk of varved on b1:9644 reported an error; writes are refused'
+              runbook: docs/operations.md#varvediskfailed
+  - name: VarveDiskFailed is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_failed{job="varve", instance="b1:9644"}', values: '0x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: VarveDiskFailed
+        exp_alerts: []
+  - name: VarveDiskFilling fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_free_bytes{job="varve", instance="b1:9644"}', values: '14x40'}
+      - {series: 'varve_disk_total_bytes{job="varve", instance="b1:9644"}', values: '100x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveDiskFilling
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'less than 15 % of the disk of b1:9644 is free'
+              runbook: docs/operations.md#varvediskfilling
+  - name: VarveDiskFilling is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_free_bytes{job="varve", instance="b1:9644"}', values: '16x40'}
+      - {series: 'varve_disk_total_bytes{job="varve", instance="b1:9644"}', values: '100x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveDiskFilling
+        exp_alerts: []
+  - name: VarveSlowSyncs fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_journal_sync_seconds_bucket{job="varve", instance="b1:9644", le="0.1024"}', values: '0+10x80'}
+      - {series: 'varve_journal_sync_seconds_bucket{job="varve", instance="b1:9644", le="0.2048"}', values: '0+100x80'}
+      - {series: 'varve_journal_sync_seconds_bucket{job="varve", instance="b1:9644", le="+Inf"}', values: '0+100x80'}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: VarveSlowSyncs
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', severity: warning}
+            exp_annotations:
+              summary: '1 % of the syncs of b1:9644 take over 100 ms'
+              runbook: docs/operations.md#varveslowsyncs
+  - name: VarveSlowSyncs is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_journal_sync_seconds_bucket{job="varve", instance="b1:9644", le="0.0032"}', values: '0+100x80'}
+      - {series: 'varve_journal_sync_seconds_bucket{job="varve", instance="b1:9644", le="+Inf"}', values: '0+100x80'}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: VarveSlowSyncs
+        exp_alerts: []
+  - name: VarveDiskNearlyFull fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_free_bytes{job="varve", instance="b1:9644"}', values: '4x20'}
+      - {series: 'varve_disk_total_bytes{job="varve", instance="b1:9644"}', values: '100x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveDiskNearlyFull
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
+            exp_annotations:
+              summary: 'less than 5 % of the disk of b1:9644 is free'
+              runbook: docs/operations.md#varvedisknearlyfull
+  - name: VarveDiskNearlyFull is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_free_bytes{job="varve", instance="b1:9644"}', values: '6x20'}
+      - {series: 'varve_disk_total_bytes{job="varve", instance="b1:9644"}', values: '100x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveDiskNearlyFull
+        exp_alerts: []
+  - name: VarveDiskFull fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_full{job="varve", instance="b1:9644"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: VarveDiskFull
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
+            exp_annotations:
+              summary: 'the disk of b1:9644 is full; appends are refused'
+              runbook: docs/operations.md#varvediskfull
+  - name: VarveDiskFull is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_full{job="varve", instance="b1:9644"}', values: '0x20'}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: VarveDiskFull
+        exp_alerts: []
+  - name: VarveDiskSlow fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_slow{job="varve", instance="b1:9644"}', values: '0x20'}
+      - {series: 'varve_disk_stalls_total{job="varve", instance="b1:9644"}', values: '0 0 0 1x17'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveDiskSlow
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'the disk of b1:9644 stands still for seconds'
+              runbook: docs/operations.md#varvediskslow
+  - name: VarveDiskSlow is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_slow{job="varve", instance="b1:9644"}', values: '0x20'}
+      - {series: 'varve_disk_stalls_total{job="varve", instance="b1:9644"}', values: '2x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveDiskSlow
+        exp_alerts: []
+  - name: VarveDamagedSegment fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_scrub_damaged_total{job="varve", instance="b1:9644"}', values: '0 0 1x18'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveDamagedSegment
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
+            exp_annotations:
+              summary: 'a segment of b1:9644 no longer verifies'
+              runbook: docs/operations.md#varvedamagedsegment
+  - name: VarveDamagedSegment is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_scrub_damaged_total{job="varve", instance="b1:9644"}', values: '1x20'}
+      - {series: 'varve_scrub_errors_total{job="varve", instance="b1:9644"}', values: '0x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveDamagedSegment
+        exp_alerts: []
+  - name: VarveRestarted fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b1:9644"}', values: '100 100 100 160x17'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveRestarted
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: info}
+            exp_annotations:
+              summary: 'varved on b1:9644 restarted within the last 5 minutes'
+              runbook: docs/operations.md#varverestarted
+  - name: VarveRestarted is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_start_timestamp_seconds{job="varve", instance="b1:9644"}', values: '100x20'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveRestarted
+        exp_alerts: []
+  - name: VarveErrors fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_request_errors_total{job="varve", instance="b1:9644", method="m", reason="NO_SPACE"}', values: '0+2x60'}
+      - {series: 'varve_requests_total{job="varve", instance="b1:9644", method="m"}', values: '0+100x60'}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: VarveErrors
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', severity: warning}
+            exp_annotations:
+              summary: 'more than 1 % of the requests to b1:9644 fail on the broker''s side'
+              runbook: docs/operations.md#varveerrors
+  - name: VarveErrors is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_request_errors_total{job="varve", instance="b1:9644", method="m", reason="NOT_LEADER"}', values: '0+50x60'}
+      - {series: 'varve_requests_total{job="varve", instance="b1:9644", method="m"}', values: '0+100x60'}
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: VarveErrors
+        exp_alerts: []
+  - name: VarveSlowProduce fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_produce_seconds_bucket{job="varve", instance="b1:9644", le="0.1024"}', values: '0+10x80'}
+      - {series: 'varve_produce_seconds_bucket{job="varve", instance="b1:9644", le="0.2048"}', values: '0+100x80'}
+      - {series: 'varve_produce_seconds_bucket{job="varve", instance="b1:9644", le="+Inf"}', values: '0+100x80'}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: VarveSlowProduce
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', severity: warning}
+            exp_annotations:
+              summary: '5 % of the batches sent to b1:9644 wait over 100 ms for their acknowledgement'
+              runbook: docs/operations.md#varveslowproduce
+  - name: VarveSlowProduce is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_produce_seconds_bucket{job="varve", instance="b1:9644", le="0.0512"}', values: '0+100x80'}
+      - {series: 'varve_produce_seconds_bucket{job="varve", instance="b1:9644", le="+Inf"}', values: '0+100x80'}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: VarveSlowProduce
+        exp_alerts: []
+  - name: VarveBatchesRepeated fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_batches_repeated_total{job="varve", instance="b1:9644", topic="t"}', values: '0+2x80'}
+      - {series: 'varve_batches_in_total{job="varve", instance="b1:9644", topic="t"}', values: '0+100x80'}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: VarveBatchesRepeated
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', severity: warning}
+            exp_annotations:
+              summary: 'more than 1 % of the batches sent to b1:9644 were there already: answers get lost'
+              runbook: docs/operations.md#varvebatchesrepeated
+  - name: VarveBatchesRepeated is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_batches_repeated_total{job="varve", instance="b1:9644", topic="t"}', values: '0x20 500x60'}
+      - {series: 'varve_batches_in_total{job="varve", instance="b1:9644", topic="t"}', values: '0+100x80'}
+      - {series: 'varve_batches_repeated_total{job="varve", instance="b2:9644", topic="t"}', values: '0+1x80'}
+      - {series: 'varve_batches_in_total{job="varve", instance="b2:9644", topic="t"}', values: '0+200x80'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: VarveBatchesRepeated
+        exp_alerts: []
+      - eval_time: 16m
+        alertname: VarveBatchesRepeated
+        exp_alerts: []
+  - name: VarveGroupFallsBehind fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_group_lag_seconds{job="varve", instance="b1:9644", group="billing"}', values: '0+15x200'}
+      - {series: 'varve_group_lag_records{job="varve", instance="b1:9644", group="billing"}', values: '0+100x200'}
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: VarveGroupFallsBehind
+        exp_alerts:
+          - exp_labels: {group: billing, severity: warning}
+            exp_annotations:
+              summary: 'group billing falls behind: a record has waited for 40m 0s'
+              runbook: docs/operations.md#varvegroupfallsbehind
+  - name: VarveGroupFallsBehind is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_group_lag_seconds{job="varve", instance="b1:9644", group="billing"}', values: '900x200'}
+      - {series: 'varve_group_lag_records{job="varve", instance="b1:9644", group="billing"}', values: '50000-100x200'}
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: VarveGroupFallsBehind
+        exp_alerts: []
+  - name: VarveGroupStandsStill fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_group_commits_total{job="varve", instance="b1:9644", group="billing"}', values: '7x100'}
+      - {series: 'varve_group_lag_records{job="varve", instance="b1:9644", group="billing"}', values: '0+10x100'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveGroupStandsStill
+        exp_alerts:
+          - exp_labels: {group: billing, severity: warning}
+            exp_annotations:
+              summary: 'group billing has committed nothing for 10 minutes while records come in'
+              runbook: docs/operations.md#varvegroupstandsstill
+  - name: VarveGroupStandsStill is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_group_commits_total{job="varve", instance="b1:9644", group="billing"}', values: '7x100'}
+      - {series: 'varve_group_lag_records{job="varve", instance="b1:9644", group="billing"}', values: '40x100'}
+      - {series: 'varve_group_commits_total{job="varve", instance="b1:9644", group="audit"}', values: '0+1x100'}
+      - {series: 'varve_group_lag_records{job="varve", instance="b1:9644", group="audit"}', values: '0+10x100'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveGroupStandsStill
+        exp_alerts: []
+  - name: VarveGroupRecordWaits fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_group_lag_seconds{job="varve", instance="b1:9644", group="billing"}', values: '0+60x100'}
+      - {series: 'varve_group_lag_records{job="varve", instance="b1:9644", group="billing"}', values: '1x100'}
+      - {series: 'varve_group_members{job="varve", instance="b1:9644", group="billing"}', values: '2x100'}
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: VarveGroupFallsBehind
+        exp_alerts: []
+      - eval_time: 70m
+        alertname: VarveGroupRecordWaits
+        exp_alerts:
+          - exp_labels: {group: billing, severity: warning}
+            exp_annotations:
+              summary: 'a record has waited for group billing for 1h 10m 0s'
+              runbook: docs/operations.md#varvegrouprecordwaits
+  - name: VarveGroupRecordWaits is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_group_lag_seconds{job="varve", instance="b1:9644", group="billing"}', values: '0+60x55 0+60x100'}
+      - {series: 'varve_group_lag_seconds{job="varve", instance="b1:9644", group="read"}', values: '0x200'}
+    alert_rule_test:
+      - eval_time: 70m
+        alertname: VarveGroupRecordWaits
+        exp_alerts: []
+  - name: VarveGroupWithoutMembers fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_group_lag_records{job="varve", instance="b1:9644", group="billing"}', values: '40x100'}
+      - {series: 'varve_group_members{job="varve", instance="b1:9644", group="billing"}', values: '0x100'}
+      - {series: 'varve_group_commits_total{job="varve", instance="b1:9644", group="billing"}', values: '7x100'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveGroupWithoutMembers
+        exp_alerts:
+          - exp_labels: {group: billing, severity: warning}
+            exp_annotations:
+              summary: 'group billing has no members, and 40 records wait for it'
+              runbook: docs/operations.md#varvegroupwithoutmembers
+  - name: VarveGroupWithoutMembers is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_group_lag_records{job="varve", instance="b1:9644", group="read"}', values: '0x100'}
+      - {series: 'varve_group_members{job="varve", instance="b1:9644", group="read"}', values: '0x100'}
+      - {series: 'varve_group_commits_total{job="varve", instance="b1:9644", group="read"}', values: '7x100'}
+      - {series: 'varve_group_lag_records{job="varve", instance="b1:9644", group="has-members"}', values: '40x100'}
+      - {series: 'varve_group_members{job="varve", instance="b1:9644", group="has-members"}', values: '1x100'}
+      - {series: 'varve_group_commits_total{job="varve", instance="b1:9644", group="has-members"}', values: '7x100'}
+      - {series: 'varve_group_lag_records{job="varve", instance="b1:9644", group="commits-alone"}', values: '40x100'}
+      - {series: 'varve_group_members{job="varve", instance="b1:9644", group="commits-alone"}', values: '0x100'}
+      - {series: 'varve_group_commits_total{job="varve", instance="b1:9644", group="commits-alone"}', values: '0+1x100'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveGroupWithoutMembers
+        exp_alerts: []
+  - name: VarveGroupNeverSettles fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_group_rebalances_total{job="varve", instance="b1:9644", group="billing"}', values: '0x4 1x4 2x4 3x4 4x4 5x4 6x4 7x4 8x4 9x4 10x4'}
+    alert_rule_test:
+      - eval_time: 45m
+        alertname: VarveGroupNeverSettles
+        exp_alerts:
+          - exp_labels: {group: billing, severity: warning}
+            exp_annotations:
+              summary: 'partitions of group billing have been changing hands for half an hour'
+              runbook: docs/operations.md#varvegroupneversettles
+  - name: VarveGroupNeverSettles is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_group_rebalances_total{job="varve", instance="b1:9644", group="billing"}', values: '0+10x10 100x40'}
+      - {series: 'varve_group_rebalances_total{job="varve", instance="b1:9644", group="_other"}', values: '0+10x50'}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: VarveGroupNeverSettles
+        exp_alerts: []
+      - eval_time: 45m
+        alertname: VarveGroupNeverSettles
+        exp_alerts: []
+  - name: VarveTransactionHoldsBack fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_held_back_seconds{job="varve", instance="b1:9644"}', values: '0+15x100'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveTransactionHoldsBack
+        exp_alerts:
+          - exp_labels: {job: varve, instance: "b1:9644", severity: warning}
+            exp_annotations:
+              summary: 'readers of committed records wait on b1:9644 for a transaction that has been open for 20m 0s'
+              runbook: docs/operations.md#varvetransactionholdsback
+  - name: VarveTransactionHoldsBack is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_held_back_seconds{job="varve", instance="b1:9644"}', values: '0+15x40 0x40'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveTransactionHoldsBack
+        exp_alerts: []
+  - name: VarveTransactionsTimeOut fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_transactions_total{job="varve", instance="b1:9644", outcome="aborted", by="timeout"}', values: '0+1x100'}
+      - {series: 'varve_transactions_total{job="varve", instance="b2:9644", outcome="aborted", by="successor"}', values: '0+1x100'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveTransactionsTimeOut
+        exp_alerts:
+          - exp_labels: {by: timeout, severity: warning}
+            exp_annotations:
+              summary: 'producers leave transactions open until their timeout aborts them'
+              runbook: docs/operations.md#varvetransactionstimeout
+          - exp_labels: {by: successor, severity: warning}
+            exp_annotations:
+              summary: 'producers leave transactions open until their successor aborts them'
+              runbook: docs/operations.md#varvetransactionstimeout
+  - name: VarveTransactionsTimeOut is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_transactions_total{job="varve", instance="b1:9644", outcome="aborted", by="timeout"}', values: '3x100'}
+      - {series: 'varve_transactions_total{job="varve", instance="b1:9644", outcome="aborted", by="producer"}', values: '0+5x100'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveTransactionsTimeOut
+        exp_alerts: []
+  - name: VarveMarkersMissing fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_transaction_markers_missing{job="varve", instance="b1:9644"}', values: '0x10 3x40'}
+      - {series: 'varve_transactions_total{job="varve", instance="b1:9644", outcome="committed", by="producer"}', values: '0+15x50'}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: VarveMarkersMissing
+        exp_alerts: []
+      - eval_time: 8m
+        alertname: VarveMarkersMissing
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', severity: warning}
+            exp_annotations:
+              summary: '3 partitions have not heard from b1:9644 how their transactions ended'
+              runbook: docs/operations.md#varvemarkersmissing
+  # One broker ends 100 transactions a second, another one now and then a large one.
+  - name: VarveMarkersMissing is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_transaction_markers_missing{job="varve", instance="b1:9644"}', values: '5x60'}
+      - {series: 'varve_transactions_total{job="varve", instance="b1:9644", outcome="committed", by="producer"}', values: '0+1500x60'}
+      - {series: 'varve_transaction_markers_missing{job="varve", instance="b2:9644"}', values: '900x10 0 900x10 0 900x10 0 900x20'}
+      - {series: 'varve_transactions_total{job="varve", instance="b2:9644", outcome="committed", by="producer"}', values: '0+1x60'}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: VarveMarkersMissing
+        exp_alerts: []
+      - eval_time: 12m
+        alertname: VarveMarkersMissing
+        exp_alerts: []
+  - name: VarveProducersFenced fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_request_errors_total{job="varve", instance="b1:9644", method="m", reason="PRODUCER_FENCED"}', values: '0+1x80'}
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: VarveProducersFenced
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: 'producers keep sending though newer instances have their transactional ids'
+              runbook: docs/operations.md#varveproducersfenced
+  - name: VarveProducersFenced is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_request_errors_total{job="varve", instance="b1:9644", method="m", reason="PRODUCER_FENCED"}', values: '0x20 100x60'}
+      - {series: 'varve_request_errors_total{job="varve", instance="b1:9644", method="m", reason="NOT_LEADER"}', values: '0+5x80'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: VarveProducersFenced
+        exp_alerts: []
+      - eval_time: 16m
+        alertname: VarveProducersFenced
+        exp_alerts: []
+  - name: VarveCompactionFails fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_compactions_failed_total{job="varve", instance="b1:9644"}', values: '0x10 1x30'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: VarveCompactionFails
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'compaction of a log breaks off on b1:9644'
+              runbook: docs/operations.md#varvecompactionfails
+  - name: VarveCompactionFails is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_compactions_failed_total{job="varve", instance="b1:9644"}', values: '3x40'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: VarveCompactionFails
+        exp_alerts: []
+  - name: VarveCompactionBehind fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_compactions_due{job="varve", instance="b1:9644"}', values: '2x150'}
+    alert_rule_test:
+      - eval_time: 121m
+        alertname: VarveCompactionBehind
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: '2 logs on b1:9644 have been due for compaction for 2 hours'
+              runbook: docs/operations.md#varvecompactionbehind
+  - name: VarveCompactionBehind is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_compactions_due{job="varve", instance="b1:9644"}', values: '1x60 0 1x80'}
+    alert_rule_test:
+      - eval_time: 121m
+        alertname: VarveCompactionBehind
+        exp_alerts: []
