@@ -1,6 +1,6 @@
 // Transport: carries packets between the nodes of a cluster. What is in them, how they are packed
 // and what goes first is decided above it (raft/shell), so that the simulator runs all of that on a
-// transport of its own. docs/peer_protocol.md.
+// transport of its own. docs/internals/peer_protocol.md.
 #ifndef VARVE_RAFT_TRANSPORT_H_
 #define VARVE_RAFT_TRANSPORT_H_
 

@@ -41,7 +41,7 @@ CLEAN = {
                                          "  kVoteTwice,  // in one term\n  kTimersOf32Bits,\n};\n"),
     "tests/sim/raft/defect_names.cc": 'constexpr const char* kDefectNames[3] = {"none", "vote-twice", '
                                       '"timers-of-32-bits"};\n',
-    "docs/raft_traps.md": "| 1 | a | `vote-twice` | `CoreTest.Holds`, `scenario story` |\n"
+    "docs/development/raft_traps.md": "| 1 | a | `vote-twice` | `CoreTest.Holds`, `scenario story` |\n"
                           "| 26 | b | | issue 3 |\n"
                           + "".join(f"| {trap} | c | `timers-of-32-bits` | open |\n"
                                     for trap in range(2, 52) if trap != 26),
@@ -83,12 +83,12 @@ PLANTED = [
     ("vocabulary", "storage/log_utils.cc", "int a;\n"),
     ("links", "docs/a.md", "[gone](gone.md)\n"),
     ("tests", "tests/raft/forgotten_test.py", "assert False\n"),
-    ("traps", "docs/raft_traps.md", "| 51 | x | | open |\n", "second row"),
-    ("traps", "docs/raft_traps.md", "| 52 | x | | `CoreTest.Gone` |\n", "CoreTest.Gone"),
-    ("traps", "docs/raft_traps.md", "| 52 | x | | `scenario gone` |\n", "scenario gone"),
-    ("traps", "docs/raft_traps.md", "| 52 | x | | later |\n", "neither"),
-    ("traps", "docs/raft_traps.md", "| 52 | x | `vote-thrice` | open |\n", "vote-thrice"),
-    ("traps", "docs/raft_traps.md", "| 52 | x | | open |\n", "name the defect"),
+    ("traps", "docs/development/raft_traps.md", "| 51 | x | | open |\n", "second row"),
+    ("traps", "docs/development/raft_traps.md", "| 52 | x | | `CoreTest.Gone` |\n", "CoreTest.Gone"),
+    ("traps", "docs/development/raft_traps.md", "| 52 | x | | `scenario gone` |\n", "scenario gone"),
+    ("traps", "docs/development/raft_traps.md", "| 52 | x | | later |\n", "neither"),
+    ("traps", "docs/development/raft_traps.md", "| 52 | x | `vote-thrice` | open |\n", "vote-thrice"),
+    ("traps", "docs/development/raft_traps.md", "| 52 | x | | open |\n", "name the defect"),
     ("traps", "tests/sim/raft/defect_names.cc", 'constexpr const char* kDefectNames[1] = {"other"};\n',
      "stands where"),
     ("size", "storage/log.cc", "int a;\n" * 701),

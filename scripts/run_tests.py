@@ -1,4 +1,4 @@
-"""The stages of scripts/test: what is built, what runs, how long each may take. See docs/testing.md."""
+"""The stages of scripts/test: what is built, what runs, how long each may take. See docs/development/testing.md."""
 
 import argparse
 import os

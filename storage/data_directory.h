@@ -104,7 +104,7 @@ absl::StatusOr<DirectoryGlance> GlanceAtDirectory(FileSystem& files, const std::
 // Open and the destructor block; everything else is thread-safe and does not.
 class DataDirectory {
  public:
-  // Creates or recovers (docs/formats.md, "What a crash leaves"). Errors name the path and what to
+  // Creates or recovers (docs/internals/formats.md, "What a crash leaves"). Errors name the path and what to
   // do: DIRECTORY_IN_USE, FOREIGN_DIRECTORY, NEWER_FORMAT, PERMISSION_DENIED, NO_SPACE, DATA_LOSS,
   // REPLICA_SUSPECT (see `vital`).
   static absl::StatusOr<std::unique_ptr<DataDirectory>> Open(FileSystem& files, const Clock& clock,
@@ -119,7 +119,7 @@ class DataDirectory {
   // How often an operator let the cluster go on without a majority, as this directory knows.
   [[nodiscard]] virtual uint64_t recovery_number() const = 0;
 
-  // --- Marks: how a node that came back from a restored image is found out (docs/recovery.md,
+  // --- Marks: how a node that came back from a restored image is found out (docs/internals/recovery.md,
   // "Restored images"). Sent to every peer, with what is remembered of that peer.
   // What this directory says of itself. Its present mark grows with frames of replicas alone, so
   // that two idle nodes fall silent.

@@ -59,7 +59,7 @@ struct TimeLookup {
   WallTime append_time;
 };
 
-// What a pass of compaction may do. docs/compaction.md, "The limit" and "Time".
+// What a pass of compaction may do. docs/internals/compaction.md, "The limit" and "Time".
 struct CompactionOptions {
   Index through;                     // entries beyond stay
   WallTime newest;                   // so do segments with younger entries
@@ -117,7 +117,7 @@ class PartitionLog {
   [[nodiscard]] virtual const Configurations& configurations() const = 0;
   // Last index that is durable in the journal or in synced segments.
   [[nodiscard]] virtual Index durable_index() const = 0;
-  // Grades of damage, as recovery found it (docs/recovery.md). A damaged replica goes on, and reads
+  // Grades of damage, as recovery found it (docs/internals/recovery.md). A damaged replica goes on, and reads
   // of these ranges fail with DATA_LOSS.
   [[nodiscard]] virtual std::vector<DamagedRange> damaged_ranges() const = 0;
   // REPLICA_SUSPECT when a vote or an acknowledged entry may be lost: every write gets that answer,
@@ -166,7 +166,7 @@ class PartitionLog {
   // under two of them is no copy of this log.
   [[nodiscard]] virtual uint64_t Edition(Index through) const = 0;
 
-  // --- Installs (docs/formats.md, "Installs"; DESIGN section 5, catch-up)
+  // --- Installs (docs/internals/formats.md, "Installs"; DESIGN section 5, catch-up)
   // Room beside the log for entries of another replica. The directory has room for it or says so.
   [[nodiscard]] virtual std::unique_ptr<StagedLog> Stage() = 0;
   // The staged entries replace the whole log, by one frame: after a crash it is the old log or the
@@ -180,7 +180,7 @@ class PartitionLog {
   // the log start to beyond that.
   virtual void Repair(std::unique_ptr<StagedLog> staged, Done done) = 0;
 
-  // --- Derived state (docs/formats.md, "Saved state")
+  // --- Derived state (docs/internals/formats.md, "Saved state")
   // Saves the state up to entry `at.index`, which the caller knows to be committed and durable
   // here; durable when `done` gets OK, and the file is whole or not there after any crash. Older
   // saves that nobody needs any more go: those below the log start, and of those that are not of a

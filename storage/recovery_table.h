@@ -1,5 +1,5 @@
 // The decisions of recovery as tables: what was seen (a closed struct of small enums) selects
-// exactly one named row, which says what is done. docs/recovery.md shows the same rows.
+// exactly one named row, which says what is done. docs/internals/recovery.md shows the same rows.
 //
 // Pure: no files, no clock. Whoever recovers observes, asks Decide, and does what the row says.
 // That every combination matches exactly one row is shown by recovery_table_test; that rows are

@@ -1,7 +1,7 @@
 // What the journal knows of each replica: the state that checkpoints hold and that frames change.
 //
 // These are plain values. The same ReplicaTable::Apply serves the running journal and recovery, so
-// that what is replayed is what was meant. docs/formats.md, "Journal file".
+// that what is replayed is what was meant. docs/internals/formats.md, "Journal file".
 #ifndef VARVE_STORAGE_REPLICA_STATE_H_
 #define VARVE_STORAGE_REPLICA_STATE_H_
 
@@ -27,7 +27,7 @@ struct ReplicaScalars {
   Index commit_index;  // as known when the frame was written; may lag
   LogStart start;
   LogEnd end;
-  Index consistent_from;    // of folds from the log start on; docs/compaction.md
+  Index consistent_from;    // of folds from the log start on; docs/internals/compaction.md
   Index compacted_through;  // the next pass begins its map behind it
   bool operator==(const ReplicaScalars&) const = default;
 };

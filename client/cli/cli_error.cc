@@ -9,7 +9,7 @@
 namespace varve::cli {
 namespace {
 
-// The details that brokers attach; docs/errors.md says which reason carries which.
+// The details that brokers attach; docs/reference/errors.md says which reason carries which.
 constexpr const char* kDetailNames[] = {"topic",     "partition", "leader_address", "leader_node",
                                         "log_start", "log_end",   "high_watermark", "limit"};
 

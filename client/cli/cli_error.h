@@ -1,7 +1,7 @@
 // What a command reports when it fails, and the exit code that goes with it.
 //
 // Every failure is a varve::Status: those of the library as they are, those of the command line
-// made here. The reasons are those of docs/errors.md, and LOCAL_ERROR for files and the terminal of
+// made here. The reasons are those of docs/reference/errors.md, and LOCAL_ERROR for files and the terminal of
 // this machine.
 #ifndef VARVE_CLIENT_CLI_CLI_ERROR_H_
 #define VARVE_CLIENT_CLI_CLI_ERROR_H_
@@ -13,7 +13,7 @@
 
 namespace varve::cli {
 
-// docs/cli.md, "Exit codes".
+// docs/reference/cli.md, "Exit codes".
 inline constexpr int kExitOk = 0;
 inline constexpr int kExitFailed = 1;
 inline constexpr int kExitUsage = 2;

@@ -35,7 +35,7 @@ struct PerfReport {
   RunContext context;
 };
 
-// Tables for people, or one JSON object (docs/cli.md).
+// Tables for people, or one JSON object (docs/reference/cli.md).
 std::string RenderPerfReport(const PerfReport& report, OutputFormat format, bool bold);
 
 }  // namespace varve::cli

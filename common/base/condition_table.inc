@@ -1,9 +1,9 @@
-// What can be wrong or stuck: the closed list (docs/conditions.md, and a test that compares). A code is
+// What can be wrong or stuck: the closed list (docs/reference/conditions.md, and a test that compares). A code is
 // never reused: scripts ask for it.
 //
 // VARVE_CONDITION(kName, "code", severity, "what it means", "what to do next")
-VARVE_CONDITION(kLeaderless, "leaderless", kCritical, "a partition has no leader that could take writes", "Start the brokers that hold its replicas ('varve topic describe'); if a majority of them is lost for good, see docs/recovery.md.")
-VARVE_CONDITION(kSuspect, "suspect", kCritical, "a replica may have lost what it acknowledged: it neither votes nor acknowledges", "Others fill it under a new epoch, when they work without it. If it stays, look at 'varved inspect' and docs/recovery.md.")
+VARVE_CONDITION(kLeaderless, "leaderless", kCritical, "a partition has no leader that could take writes", "Start the brokers that hold its replicas ('varve topic describe'); if a majority of them is lost for good, see docs/internals/recovery.md.")
+VARVE_CONDITION(kSuspect, "suspect", kCritical, "a replica may have lost what it acknowledged: it neither votes nor acknowledges", "Others fill it under a new epoch, when they work without it. If it stays, look at 'varved inspect' and docs/internals/recovery.md.")
 VARVE_CONDITION(kFoldFailed, "fold_failed", kCritical, "a broker cannot read one of varve's own logs (groups, transactions, metadata): it decides nothing there", "Nothing while another broker leads that log: damage is fetched from there, and reading begins again every second. If it stays, check the disk and the file that the cause names.")
 VARVE_CONDITION(kDiskFailed, "disk_failed", kCritical, "the disk of a data directory failed to write or sync; nothing is retried", "Replace the disk, then start the broker with an empty data directory.")
 VARVE_CONDITION(kDiskFull, "disk_full", kCritical, "a data directory has no room for records", "Delete topics or records, set retention, or grow the file system; writes go on by themselves.")

@@ -1,10 +1,10 @@
-// The error table (DESIGN section 8). One row per reason; enum, lookup, docs/errors.md and the client's
+// The error table (DESIGN section 8). One row per reason; enum, lookup, docs/reference/errors.md and the client's
 // copy come from it. A number is never reused or changed: it travels in replies.
 //
 // phase: ADMISSION (refused before anything was proposed) or PROPOSED (the log may hold it).
 // outcome: NOT_APPLIED, APPLIED or UNKNOWN. No UNKNOWN outcome maps to a definite Kafka code.
 // Kafka codes: https://kafka.apache.org/protocol, "Error Codes"; -1 is UNKNOWN_SERVER_ERROR.
-// exit: docs/cli.md, "Exit codes".
+// exit: docs/reference/cli.md, "Exit codes".
 //
 // VARVE_ERROR(number, REASON, phase, outcome, retryable, grpc code, kafka, exit, "what to do")
 VARVE_ERROR(1, INTERNAL, PROPOSED, UNKNOWN, false, kInternal, -1, 1, "This is a defect of varve: please report it with the broker's log.")
@@ -19,7 +19,7 @@ VARVE_ERROR(9, INVALID_CONFIG, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 
 VARVE_ERROR(10, OFFSET_OUT_OF_RANGE, ADMISSION, NOT_APPLIED, false, kOutOfRange, 1, 1, "Start from the log start or the end ('varve consume --from start').")
 VARVE_ERROR(11, OFFSET_NOT_AVAILABLE, ADMISSION, NOT_APPLIED, true, kUnavailable, 78, 6, "Retry: the partition's leader does not yet know how far the log goes.")
 VARVE_ERROR(12, CORRUPT_BATCH, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 2, 1, "The batch was damaged before it reached the broker, or the client built it wrongly.")
-VARVE_ERROR(13, INVALID_BATCH, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 87, 2, "The client built a batch that breaks the format; see docs/record_batch.md.")
+VARVE_ERROR(13, INVALID_BATCH, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 87, 2, "The client built a batch that breaks the format; see docs/internals/record_batch.md.")
 VARVE_ERROR(14, INVALID_TIMESTAMP, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 32, 2, "Send a record timestamp within the allowed distance of the broker's clock.")
 VARVE_ERROR(15, UNSUPPORTED_COMPRESSION, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 76, 2, "Use none, gzip, snappy, lz4 or zstd.")
 VARVE_ERROR(16, BATCH_TOO_LARGE, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 10, 2, "Send smaller batches, or raise the topic's max_batch_bytes.")

@@ -1,5 +1,5 @@
 // Configuration of a group: who votes, who learns. The payload of a Config entry, and part of
-// segment starts, checkpoints and bootstrap. docs/formats.md, "Configuration".
+// segment starts, checkpoints and bootstrap. docs/internals/formats.md, "Configuration".
 #ifndef VARVE_COMMON_LOG_CONFIG_H_
 #define VARVE_COMMON_LOG_CONFIG_H_
 

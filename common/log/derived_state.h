@@ -1,5 +1,5 @@
 // Derived state of a log: what its entries say beyond themselves (producers, open transactions,
-// deduplication ids), as tables of items, and their bytes. docs/formats.md, "Derived state".
+// deduplication ids), as tables of items, and their bytes. docs/internals/formats.md, "Derived state".
 //
 // The state is a pure function of the log up to an entry, the same on every replica; so are its
 // bytes. Values, not thread-safe.

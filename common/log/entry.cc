@@ -11,7 +11,7 @@
 namespace varve {
 namespace {
 
-// Positions in the frame header; docs/formats.md, "Entry frame".
+// Positions in the frame header; docs/internals/formats.md, "Entry frame".
 constexpr size_t kLengthAt = 0;
 constexpr size_t kCrcAt = 4;
 constexpr size_t kVersionAt = 8;
@@ -100,7 +100,7 @@ std::string_view Contradiction(const EntryHeader& header) {
   if (header.payload_bytes > limits::kMaxEntryPayloadBytes) return "length beyond the limit";
   if (!PayloadSizeFits(header.kind, header.payload_bytes)) return "length does not fit the kind";
   if (header.group == GroupId{}) return "no group";
-  // Term 0 is that of the bootstrap entry alone, which no leader wrote (docs/formats.md).
+  // Term 0 is that of the bootstrap entry alone, which no leader wrote (docs/internals/formats.md).
   const bool bootstrap = header.kind == EntryKind::kMeta && header.first_index == Index{1};
   if ((header.term == Term{} && !bootstrap) || header.term > kMaxTerm) return "term out of range";
   const bool compacted = (header.flags & kEntryFlagCompacted) != 0;

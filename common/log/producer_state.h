@@ -1,4 +1,4 @@
-// What a log says of its producers: who appended what last (docs/idempotence.md). Section
+// What a log says of its producers: who appended what last (docs/internals/idempotence.md). Section
 // kProducers of the derived state.
 #ifndef VARVE_COMMON_LOG_PRODUCER_STATE_H_
 #define VARVE_COMMON_LOG_PRODUCER_STATE_H_

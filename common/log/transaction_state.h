@@ -1,5 +1,5 @@
 // Transactions as the log of a partition tells of them: markers, which end them, and the two tables
-// of the derived state that follow (docs/transactions.md): those that are open, and the ranges of
+// of the derived state that follow (docs/internals/transactions.md): those that are open, and the ranges of
 // those that were aborted.
 #ifndef VARVE_COMMON_LOG_TRANSACTION_STATE_H_
 #define VARVE_COMMON_LOG_TRANSACTION_STATE_H_
@@ -38,7 +38,7 @@ struct TransactionMarker {
   uint64_t decision = 0;  // its number among those of the transactional id
   bool operator==(const TransactionMarker&) const = default;
 };
-// A control batch of one record (docs/transactions.md, "Markers").
+// A control batch of one record (docs/internals/transactions.md, "Markers").
 std::string EncodeMarker(const TransactionMarker& marker, WallTime now);
 // DATA_LOSS when the control batch holds no marker that makes sense.
 absl::StatusOr<TransactionMarker> DecodeMarker(const RecordBatchView& batch);

@@ -1,4 +1,4 @@
-// Record batch: Kafka's format version 2, byte for byte (docs/record_batch.md).
+// Record batch: Kafka's format version 2, byte for byte (docs/internals/record_batch.md).
 //
 // One format from the producer's memory to the disk and back: the client builds a batch
 // (common/record/record_batch_builder.h), the broker validates it in full and stores it unchanged,

@@ -1,4 +1,4 @@
-// Writes one record behind those of a batch. docs/record_batch.md, "Records".
+// Writes one record behind those of a batch. docs/internals/record_batch.md, "Records".
 #ifndef VARVE_COMMON_RECORD_RECORD_ENCODER_H_
 #define VARVE_COMMON_RECORD_RECORD_ENCODER_H_
 

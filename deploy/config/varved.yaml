@@ -1,6 +1,6 @@
 # Configuration of one varve broker: every setting with its default. Start it with
 #   varved --config=/etc/varve/varved.yaml
-# docs/configuration.md says more. Unknown and repeated keys are errors; 'varved --check-config' checks.
+# docs/reference/configuration.md says more. Unknown and repeated keys are errors; 'varved --check-config' checks.
 #
 # As it stands, one broker for this machine alone. For a cluster of three hosts change, on each of them, the lines that
 # are marked (three hosts), and nothing else; docs/operations/deploy.md shows how.

@@ -1,4 +1,4 @@
-# Alerts for varve. What to do about each: docs/operations.md; every metric: docs/metrics.md.
+# Alerts for varve. What to do about each: docs/operations.md; every metric: docs/reference/metrics.md.
 groups:
   - name: varve
     rules:

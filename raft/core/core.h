@@ -6,7 +6,7 @@
 // acknowledgements wait inside the core for the completion (Ongaro's thesis, section 3.8).
 //
 // Equal inputs give equal effects: the core has no thread, clock, file, socket, lock or global
-// random. Not thread-safe; one shard owns it. docs/raft.md tells the rules.
+// random. Not thread-safe; one shard owns it. docs/internals/raft.md tells the rules.
 #ifndef VARVE_RAFT_CORE_CORE_H_
 #define VARVE_RAFT_CORE_CORE_H_
 

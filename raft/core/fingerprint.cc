@@ -5,7 +5,7 @@
 namespace varve::raft {
 namespace {
 
-// Position of the checksum in an entry frame; docs/formats.md, "Entry frame".
+// Position of the checksum in an entry frame; docs/internals/formats.md, "Entry frame".
 constexpr size_t kFrameCrcAt = 4;
 
 void AddResult(const ProposalResult& result, FingerprintHasher* hasher) {

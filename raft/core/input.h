@@ -1,4 +1,4 @@
-// Inputs of the Raft core: everything that can happen to a replica. docs/raft.md, "Inputs".
+// Inputs of the Raft core: everything that can happen to a replica. docs/internals/raft.md, "Inputs".
 #ifndef VARVE_RAFT_CORE_INPUT_H_
 #define VARVE_RAFT_CORE_INPUT_H_
 

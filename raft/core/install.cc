@@ -97,7 +97,7 @@ void Core::On(const Message& message, const InstallRequest& request) {
 
 // The log may have moved on while the files came. What was committed stays so, whoever leads now;
 // and a log that lacks it holds nothing behind that could ever be committed
-// (docs/design/install.md).
+// (docs/internals/design/install.md).
 void Core::On(const InstallStaged& staged) {
   if (staging_ != staged.point) return;
   staging_.reset();

@@ -1,4 +1,4 @@
-// Messages between the replicas of one group. docs/raft.md, "Messages".
+// Messages between the replicas of one group. docs/internals/raft.md, "Messages".
 //
 // Plain values; the transport gives them bytes. Everything here may come late, twice, out of order
 // or never, and from a replica that is not what it says: the core checks before it believes.

@@ -1,5 +1,5 @@
 // Group: drives one Raft core: gives it time, proposals and messages, passes its effects to the
-// log, to the other replicas and to a listener. docs/raft.md, "The driver".
+// log, to the other replicas and to a listener. docs/internals/raft.md, "The driver".
 #ifndef VARVE_RAFT_SHELL_GROUP_H_
 #define VARVE_RAFT_SHELL_GROUP_H_
 
@@ -53,7 +53,7 @@ class GroupListener {
 // shard's queue.
 //
 // The heartbeats of the leader's node stand in for the group's, busy or not. So a group with
-// nothing under way is asleep: it needs no timer and sends nothing (docs/peer_protocol.md,
+// nothing under way is asleep: it needs no timer and sends nothing (docs/internals/peer_protocol.md,
 // "Vouching").
 class Group {
  public:

@@ -1,4 +1,4 @@
-// Bytes of packets: reading what may be hostile. The layout is in docs/peer_protocol.md, "Packets".
+// Bytes of packets: reading what may be hostile. The layout is in docs/internals/peer_protocol.md, "Packets".
 #include <utility>
 
 #include "common/base/crc32c.h"

@@ -1,4 +1,4 @@
-// Bytes of packets: writing. The layout is in docs/peer_protocol.md, "Packets".
+// Bytes of packets: writing. The layout is in docs/internals/peer_protocol.md, "Packets".
 #include <type_traits>
 
 #include "common/base/crc32c.h"

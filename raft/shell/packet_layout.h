@@ -1,4 +1,4 @@
-// Codes and sizes of packets that both directions need. docs/peer_protocol.md, "Packets".
+// Codes and sizes of packets that both directions need. docs/internals/peer_protocol.md, "Packets".
 #ifndef VARVE_RAFT_SHELL_PACKET_LAYOUT_H_
 #define VARVE_RAFT_SHELL_PACKET_LAYOUT_H_
 

@@ -1,5 +1,5 @@
 // PeerHub: one node's links to the others: keeps one heartbeat for each pair of nodes, and says
-// which nodes live. Messages of its groups go through its lanes. docs/peer_protocol.md.
+// which nodes live. Messages of its groups go through its lanes. docs/internals/peer_protocol.md.
 #ifndef VARVE_RAFT_SHELL_PEER_HUB_H_
 #define VARVE_RAFT_SHELL_PEER_HUB_H_
 

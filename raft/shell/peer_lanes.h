@@ -1,5 +1,5 @@
 // PeerLanes: what goes out to the other nodes: messages of all groups, packed, on two lanes each.
-// docs/peer_protocol.md, "Packets".
+// docs/internals/peer_protocol.md, "Packets".
 #ifndef VARVE_RAFT_SHELL_PEER_LANES_H_
 #define VARVE_RAFT_SHELL_PEER_LANES_H_
 

@@ -1,5 +1,5 @@
 // GroupService: what clients ask of consumer groups, in process. The fields mean what
-// proto/varve/v1/group.proto says of their namesakes; its rules are in docs/groups.md.
+// proto/varve/v1/group.proto says of their namesakes; its rules are in docs/internals/groups.md.
 #ifndef VARVE_SERVER_API_GROUP_SERVICE_H_
 #define VARVE_SERVER_API_GROUP_SERVICE_H_
 

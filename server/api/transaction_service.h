@@ -1,5 +1,5 @@
 // TransactionService: what clients ask of transactions, in process. The fields mean what
-// proto/varve/v1/transaction.proto says of their namesakes; its rules are in docs/transactions.md.
+// proto/varve/v1/transaction.proto says of their namesakes; its rules are in docs/internals/transactions.md.
 #ifndef VARVE_SERVER_API_TRANSACTION_SERVICE_H_
 #define VARVE_SERVER_API_TRANSACTION_SERVICE_H_
 

@@ -1,5 +1,5 @@
 // MarkNote: what brokers tell each other of their data directories with every heartbeat, so that a
-// restored image is found out (docs/recovery.md, "Restored images"; docs/peer_protocol.md,
+// restored image is found out (docs/internals/recovery.md, "Restored images"; docs/internals/peer_protocol.md,
 // "Marks").
 #ifndef VARVE_SERVER_CLUSTER_MARK_NOTE_H_
 #define VARVE_SERVER_CLUSTER_MARK_NOTE_H_

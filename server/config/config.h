@@ -69,7 +69,7 @@ class Config {
 
 // "key = value  # source" per setting, aligned.
 std::string FormatConfig(const Config& config);
-// docs/configuration.md.
+// docs/reference/configuration.md.
 std::string FormatConfigDocs();
 // The settings part of --help.
 std::string FormatConfigHelp();

@@ -1,4 +1,4 @@
-// What users see of the table: --print-config, --help, docs/configuration.md.
+// What users see of the table: --print-config, --help, docs/reference/configuration.md.
 #include <algorithm>
 
 #include "common/base/strings.h"

@@ -1,5 +1,5 @@
 // The table of settings: everything that may be configured, in one place. File parsing,
-// environment, flags, --print-config and docs/configuration.md all follow from it.
+// environment, flags, --print-config and docs/reference/configuration.md all follow from it.
 #ifndef VARVE_SERVER_CONFIG_SETTINGS_H_
 #define VARVE_SERVER_CONFIG_SETTINGS_H_
 

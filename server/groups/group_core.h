@@ -1,4 +1,4 @@
-// GroupCore: decides for the consumer groups of one coordinator. docs/groups.md has its rules.
+// GroupCore: decides for the consumer groups of one coordinator. docs/internals/groups.md has its rules.
 //
 //   core.Load(key, value) for each entity; core.Begin(now, topics)
 //   core.Heartbeat(now, ...), core.Commit(now, ...), ...   answers are kept back

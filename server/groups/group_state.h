@@ -1,4 +1,4 @@
-// What a coordinator knows of a group, and how that is written: keys and values of docs/groups.md.
+// What a coordinator knows of a group, and how that is written: keys and values of docs/internals/groups.md.
 #ifndef VARVE_SERVER_GROUPS_GROUP_STATE_H_
 #define VARVE_SERVER_GROUPS_GROUP_STATE_H_
 

@@ -52,7 +52,7 @@ struct AppenderParts {
 };
 
 // Proposes batches in the order of the calls: each takes its room from the dirty budget, a batch of
-// an idempotent producer is appended once (docs/idempotence.md), and a segment that is full ends
+// an idempotent producer is appended once (docs/internals/idempotence.md), and a segment that is full ends
 // before the next one. What has to wait holds up what came behind it. Confined to its shard;
 // callbacks run there, never from within Append.
 class Appender {
@@ -68,7 +68,7 @@ class Appender {
   void Append(FrameBuffer batch, uint32_t records, AppendDone done,
               std::optional<Term> expected_term);
   // One validated batch of a transaction: it is appended once the partition is enlisted in that
-  // (docs/transactions.md).
+  // (docs/internals/transactions.md).
   void AppendTransactional(std::string transactional_id, FrameBuffer batch, uint32_t records,
                            AppendDone done);
   // Ends the transaction of the marker's pair here. OK also when it had ended before.

@@ -34,7 +34,7 @@ struct LogPolicy {
   int64_t segment_ms = -1;
   int64_t retention_ms = -1;
   int64_t retention_bytes = -1;  // whole segments go while so much stays
-  // On every replica, of a keyed log (docs/compaction.md).
+  // On every replica, of a keyed log (docs/internals/compaction.md).
   bool compacts = false;
   bool retains_all = false;  // nothing is trimmed
   bool is_folded = false;    // its owner says how far: NoteFolded
@@ -126,7 +126,7 @@ class Partition final : private raft::GroupListener {
 
   // Proposes one validated batch of `records` records. NOT_LEADER and LEADER_UNKNOWN when another
   // replica leads, OVERLOADED when too much is uncommitted.
-  // CLOCK_OFF while this broker's clock is. Batches of idempotent producers: docs/idempotence.md.
+  // CLOCK_OFF while this broker's clock is. Batches of idempotent producers: docs/internals/idempotence.md.
   // With `expected_term` it is appended in that term or not at all.
   void Append(FrameBuffer batch, uint32_t records, AppendDone done,
               std::optional<Term> expected_term = std::nullopt);

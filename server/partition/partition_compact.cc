@@ -1,4 +1,4 @@
-// Partition: when its log is compacted. docs/compaction.md, "When".
+// Partition: when its log is compacted. docs/internals/compaction.md, "When".
 #include <algorithm>
 #include <utility>
 
@@ -97,7 +97,7 @@ void Partition::ReviewCompaction() {
     return ArmCompaction();
   options.transactions = VerdictsIn(state.items());
   const WallTime newest = log_->ends().front().append_time;
-  options.now = std::min(newest, clock_.Wall());  // docs/design/ages.md
+  options.now = std::min(newest, clock_.Wall());  // docs/internals/design/ages.md
   options.newest =
       policy_.min_compaction_lag_ms == 0 ? newest : options.now - policy_.min_compaction_lag_ms;
   options.delete_retention_ms = policy_.delete_retention_ms;

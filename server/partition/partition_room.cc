@@ -1,4 +1,4 @@
-// Partition: full disks: what is admitted, and who leads while some are full. docs/design/room.md.
+// Partition: full disks: what is admitted, and who leads while some are full. docs/internals/design/room.md.
 #include <algorithm>
 #include <optional>
 

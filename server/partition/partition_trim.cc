@@ -90,7 +90,7 @@ void Partition::SetPolicy(const LogPolicy& policy) {
   ReviewRetention();
 }
 
-// The end of the log is no clock: docs/design/ages.md.
+// The end of the log is no clock: docs/internals/design/ages.md.
 void Partition::ReviewRetention() {
   if (!serving()) return;
   ages_count_ = clock_watch_.Check().empty();

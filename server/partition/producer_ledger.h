@@ -18,7 +18,7 @@ namespace varve::server {
 
 // Two layers: the producers as the log says (`folded`: everything committed that was folded), and
 // the batches that this leader has under way, which it forgets when it leads no more. The table of
-// decisions is in docs/idempotence.md, "What the leader decides". Pure; not thread-safe.
+// decisions is in docs/internals/idempotence.md, "What the leader decides". Pure; not thread-safe.
 //
 // A proposal is *settled* when the log has it or has refused it. A producer's next batch is only
 // proposed then: so no batch enters the log behind a refused one.
@@ -41,7 +41,7 @@ class ProducerLedger {
   // `folded` must outlive the ledger.
   explicit ProducerLedger(const StateItems& folded) : folded_(folded) {}
 
-  // Errors as docs/idempotence.md says; OVERLOADED for a newcomer beyond the bound, too: then
+  // Errors as docs/internals/idempotence.md says; OVERLOADED for a newcomer beyond the bound, too: then
   // expiries may help.
   [[nodiscard]] Verdict Judge(const ProducedBatch& batch) const;
   // Whether the producer would be one more than a partition remembers.

@@ -1,5 +1,5 @@
 // StateKeeper: the derived state of one replica's log, as far as it is committed
-// (docs/formats.md, "Derived state").
+// (docs/internals/formats.md, "Derived state").
 #ifndef VARVE_SERVER_PARTITION_STATE_KEEPER_H_
 #define VARVE_SERVER_PARTITION_STATE_KEEPER_H_
 

@@ -1,4 +1,4 @@
-// PeerDoor: the inter-broker port. docs/peer_protocol.md, "Connections".
+// PeerDoor: the inter-broker port. docs/internals/peer_protocol.md, "Connections".
 #ifndef VARVE_SERVER_PEER_PEER_DOOR_H_
 #define VARVE_SERVER_PEER_PEER_DOOR_H_
 

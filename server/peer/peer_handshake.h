@@ -14,7 +14,7 @@
 
 namespace varve::server {
 
-// docs/peer_protocol.md, "Connections". Another one is refused.
+// docs/internals/peer_protocol.md, "Connections". Another one is refused.
 inline constexpr uint32_t kPeerProtocolVersion = 1;
 // The stream of packets: a method without protobuf messages.
 inline constexpr char kPacketsMethod[] = "/varve.internal.v1.PeerLink/Packets";

@@ -98,7 +98,7 @@ std::string HelpText() {
       "  --print-config         shows every setting and where its value came from\n"
       "  --check-config         checks all settings and exits\n"
       "  --ready-file=FILE      writes \"grpc=HOST:PORT http=HOST:PORT pid=N\" there when ready\n"
-      "  --print-config-docs    prints docs/configuration.md\n"
+      "  --print-config-docs    prints docs/reference/configuration.md\n"
       "  --version, --help\n\n"
       "Settings, each also as a line of the file and as an environment variable (grpc.address is\n"
       "VARVE_GRPC_ADDRESS), with their defaults:\n",

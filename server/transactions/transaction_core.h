@@ -1,4 +1,4 @@
-// TransactionCore: decides for the transactional ids of one coordinator. docs/transactions.md has
+// TransactionCore: decides for the transactional ids of one coordinator. docs/internals/transactions.md has
 // its rules.
 //
 //   core.Load(key, value) for each entity; core.Begin(now)

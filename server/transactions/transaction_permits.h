@@ -14,7 +14,7 @@ namespace varve::server {
 // it will get a marker. The leader asks before the first batch of each pair. However late questions
 // and answers arrive, nothing is let in behind the marker: that uses the pair up (ProducerLedger).
 //
-// Pure and copyable. The table of decisions is in docs/transactions.md, "What the leader of a
+// Pure and copyable. The table of decisions is in docs/internals/transactions.md, "What the leader of a
 // partition decides".
 class TransactionPermits {
  public:

@@ -1,5 +1,5 @@
 // What a coordinator knows of a transactional id, and how that is written: keys and values of
-// docs/transactions.md.
+// docs/internals/transactions.md.
 #ifndef VARVE_SERVER_TRANSACTIONS_TRANSACTIONAL_ID_H_
 #define VARVE_SERVER_TRANSACTIONS_TRANSACTIONAL_ID_H_
 

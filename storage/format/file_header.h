@@ -1,5 +1,5 @@
 // The first block of every file of a data directory: what the file is and to whom it belongs.
-// docs/formats.md, "File header".
+// docs/internals/formats.md, "File header".
 #ifndef VARVE_STORAGE_FORMAT_FILE_HEADER_H_
 #define VARVE_STORAGE_FORMAT_FILE_HEADER_H_
 

@@ -1,4 +1,4 @@
-// IndexRow: one row of a segment's sparse index. docs/formats.md, "Index file".
+// IndexRow: one row of a segment's sparse index. docs/internals/formats.md, "Index file".
 #ifndef VARVE_STORAGE_FORMAT_INDEX_ROW_H_
 #define VARVE_STORAGE_FORMAT_INDEX_ROW_H_
 

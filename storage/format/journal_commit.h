@@ -1,4 +1,4 @@
-// Bytes around the frames of one commit. docs/formats.md, "Commit".
+// Bytes around the frames of one commit. docs/internals/formats.md, "Commit".
 #ifndef VARVE_STORAGE_FORMAT_JOURNAL_COMMIT_H_
 #define VARVE_STORAGE_FORMAT_JOURNAL_COMMIT_H_
 

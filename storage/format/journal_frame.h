@@ -1,4 +1,4 @@
-// Bytes of a journal frame. docs/formats.md, "Frame".
+// Bytes of a journal frame. docs/internals/formats.md, "Frame".
 #ifndef VARVE_STORAGE_FORMAT_JOURNAL_FRAME_H_
 #define VARVE_STORAGE_FORMAT_JOURNAL_FRAME_H_
 

@@ -1,4 +1,4 @@
-// The journal's mark: which journal file is the newest, said outside of it. docs/formats.md,
+// The journal's mark: which journal file is the newest, said outside of it. docs/internals/formats.md,
 // "Journal mark".
 #ifndef VARVE_STORAGE_FORMAT_JOURNAL_MARK_H_
 #define VARVE_STORAGE_FORMAT_JOURNAL_MARK_H_

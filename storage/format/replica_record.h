@@ -1,5 +1,5 @@
 // The pieces that checkpoints and journal frames share: scalars, configurations, segment
-// references, marks of peers, and the replica record. docs/formats.md, "Checkpoint".
+// references, marks of peers, and the replica record. docs/internals/formats.md, "Checkpoint".
 //
 // Encoders append; decoders take from a ByteReader over bytes that may be hostile, allocate only
 // after comparing counts with what remains, and report DATA_LOSS.

@@ -1,4 +1,4 @@
-// Names of the files and directories of a data directory. docs/formats.md gives them.
+// Names of the files and directories of a data directory. docs/internals/formats.md gives them.
 #ifndef VARVE_STORAGE_FORMAT_SEGMENT_NAMES_H_
 #define VARVE_STORAGE_FORMAT_SEGMENT_NAMES_H_
 

@@ -1,4 +1,4 @@
-// JournalWriter: the running journal behind Journal. docs/formats.md, "Journal file".
+// JournalWriter: the running journal behind Journal. docs/internals/formats.md, "Journal file".
 #ifndef VARVE_STORAGE_JOURNAL_JOURNAL_WRITER_H_
 #define VARVE_STORAGE_JOURNAL_JOURNAL_WRITER_H_
 

@@ -18,7 +18,7 @@ constexpr uint64_t kPieceBytes = 1 << 20;
 constexpr Nanos kShortestWait = kMillisecond;
 constexpr Nanos kLongestWait = 60 * kSecond;
 
-// The file of the place. docs/formats.md, "Scrub place".
+// The file of the place. docs/internals/formats.md, "Scrub place".
 constexpr uint32_t kPlaceMagic = 0x52435356;  // "VSCR"
 constexpr uint32_t kPlaceVersion = 1;
 constexpr size_t kPlaceBytes = 36;

@@ -1,4 +1,4 @@
-// SegmentLog: its compaction. docs/compaction.md.
+// SegmentLog: its compaction. docs/internals/compaction.md.
 #include <algorithm>
 #include <utility>
 

@@ -1,4 +1,4 @@
-// What a pass of compaction makes of the entries of a log. docs/compaction.md. Pure.
+// What a pass of compaction makes of the entries of a log. docs/internals/compaction.md. Pure.
 #ifndef VARVE_STORAGE_LOG_SEGMENT_REWRITER_H_
 #define VARVE_STORAGE_LOG_SEGMENT_REWRITER_H_
 

@@ -1,5 +1,5 @@
 // Saved states: the derived state of a log (common/log/derived_state.h) in files beside its
-// segments. docs/formats.md, "Saved state".
+// segments. docs/internals/formats.md, "Saved state".
 #ifndef VARVE_STORAGE_LOG_STATE_FILES_H_
 #define VARVE_STORAGE_LOG_STATE_FILES_H_
 

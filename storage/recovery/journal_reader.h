@@ -1,6 +1,6 @@
 // JournalRecovery: one reading of a journal directory. It observes, and does what the recovery
 // tables say; nothing is changed on disk. For ReadJournal alone; one thread, files open until it
-// goes. Memory: one checkpoint and one commit. docs/formats.md, "What a crash leaves",
+// goes. Memory: one checkpoint and one commit. docs/internals/formats.md, "What a crash leaves",
 // steps 2 to 4.
 #ifndef VARVE_STORAGE_RECOVERY_JOURNAL_READER_H_
 #define VARVE_STORAGE_RECOVERY_JOURNAL_READER_H_

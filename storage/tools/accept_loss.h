@@ -1,5 +1,5 @@
 // What may be lost in a data directory that no broker has open, and the operator's decision to go
-// on without it. docs/recovery.md, "varved recover".
+// on without it. docs/internals/recovery.md, "varved recover".
 #ifndef VARVE_STORAGE_TOOLS_ACCEPT_LOSS_H_
 #define VARVE_STORAGE_TOOLS_ACCEPT_LOSS_H_
 

@@ -185,7 +185,7 @@ absl::StatusOr<InspectReport> InspectDirectory(FileSystem& files, const std::str
 
 // Tables for people. With `commits`, one line per journal commit and frame instead of one per file.
 void WriteInspectText(const InspectReport& report, bool commits, std::ostream& out);
-// One JSON object, documented in docs/inspect.md; 64-bit numbers are JSON numbers.
+// One JSON object, documented in docs/reference/inspect.md; 64-bit numbers are JSON numbers.
 void WriteInspectJson(const InspectReport& report, std::ostream& out);
 // One JSON object on a line, documented there as well.
 void WriteEntryJson(const InspectedEntry& entry, std::ostream& out);

@@ -11,7 +11,7 @@
 namespace varve::storage {
 
 // `arguments` without "recover". Prints what may be lost before anything is changed; changes
-// nothing without --accept-loss. Returns the exit code (docs/recovery.md).
+// nothing without --accept-loss. Returns the exit code (docs/internals/recovery.md).
 int RunRecover(FileSystem& files, std::span<const std::string> arguments, std::ostream& out,
                std::ostream& err);
 

@@ -1,4 +1,4 @@
-# Histories of what clients saw, and the checker that judges them (docs/history.md). Without gRPC.
+# Histories of what clients saw, and the checker that judges them (docs/development/history.md). Without gRPC.
 varve_library(varve_history
   SOURCES
     check_content.cc

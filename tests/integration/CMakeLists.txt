@@ -26,12 +26,12 @@ target_link_libraries(varve_integration_raw_client PUBLIC varve_proto_v1)
 target_include_directories(varve_integration_raw_client PUBLIC ${CMAKE_SOURCE_DIR})
 varve_process_test(bad_input_test DEPS varve_integration_raw_client varve_common TIMEOUT 180)
 
-# docs/errors.md comes from the error table; the test compares.
+# docs/reference/errors.md comes from the error table; the test compares.
 add_executable(error_docs error_docs.cc)
 target_include_directories(error_docs PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(error_docs PRIVATE varve_common)
 varve_script_test(error_docs_test LABELS unit TIMEOUT 10
-  COMMAND $<TARGET_FILE:error_docs> ${CMAKE_SOURCE_DIR}/docs/errors.md)
+  COMMAND $<TARGET_FILE:error_docs> ${CMAKE_SOURCE_DIR}/docs/reference/errors.md)
 
 varve_process_test(prometheus_test DEPS varve::client nlohmann_json::nlohmann_json TIMEOUT 150)
 varve_process_test(varve_examples_test DEPS varve::client
@@ -66,7 +66,7 @@ varve_script_test(cluster_status_test LABELS process TIMEOUT 120 COMMAND python3
   ${CMAKE_CURRENT_SOURCE_DIR}/cluster_status_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   ${CMAKE_BINARY_DIR}/tmp/cluster_status)
 
-# A load whose clients write down what they saw (docs/history.md).
+# A load whose clients write down what they saw (docs/development/history.md).
 add_executable(varve-history-record
   recorder/history_record_main.cc
   recorder/history_sink.cc

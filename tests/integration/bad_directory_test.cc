@@ -19,7 +19,7 @@ namespace {
 
 using ::testing::HasSubstr;
 
-constexpr size_t kHeaderBytes = 4096;  // docs/formats.md, "File header"
+constexpr size_t kHeaderBytes = 4096;  // docs/internals/formats.md, "File header"
 constexpr size_t kVersionAt = 8;
 constexpr size_t kCrcAt = kHeaderBytes - 4;
 

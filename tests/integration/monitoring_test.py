@@ -1,4 +1,4 @@
-"""Three live brokers against everything that names their metrics: docs/metrics.md, the dashboard, the alert rules.
+"""Three live brokers against everything that names their metrics: docs/reference/metrics.md, the dashboard, the alert rules.
 
 A real Prometheus runs the rules, with their waits made short: a killed broker fires its alert.
 Usage: monitoring_test.py VARVED VARVE SOURCE_DIR DIRECTORY
@@ -69,13 +69,13 @@ def parse_page(text, families):
 
 def read_docs():
     families = {}
-    with open(os.path.join(SOURCE, "docs/metrics.md")) as page:
+    with open(os.path.join(SOURCE, "docs/reference/metrics.md")) as page:
         for line in page:
             row = TABLE_ROW.match(line.rstrip("\n"))
             if row is None:
                 continue
             name, kind, labels, meaning, _ = row.groups()
-            assert name not in families, "docs/metrics.md names %s twice" % name
+            assert name not in families, "docs/reference/metrics.md names %s twice" % name
             families[name] = Family()
             families[name].type, families[name].help = kind, meaning
             families[name].labels = set(re.findall(r"`(\w+)`", labels))
@@ -84,19 +84,19 @@ def read_docs():
 
 def check_docs(live):
     documented = read_docs()
-    problems = ["%s is exported and not in docs/metrics.md" % name for name in live if name not in documented]
-    problems += ["%s is in docs/metrics.md and no broker exports it" % name for name in documented if name not in live]
+    problems = ["%s is exported and not in docs/reference/metrics.md" % name for name in live if name not in documented]
+    problems += ["%s is in docs/reference/metrics.md and no broker exports it" % name for name in documented if name not in live]
     for name in live.keys() & documented.keys():
         page, seen = documented[name], live[name]
         for what in ("type", "help"):
             if getattr(page, what) != getattr(seen, what):
-                problems.append("%s: its %s is %r in docs/metrics.md and %r live" %
+                problems.append("%s: its %s is %r in docs/reference/metrics.md and %r live" %
                                 (name, what, getattr(page, what), getattr(seen, what)))
         if seen.sampled and page.labels != seen.labels:
-            problems.append("%s: labels %s in docs/metrics.md, %s live" %
+            problems.append("%s: labels %s in docs/reference/metrics.md, %s live" %
                             (name, sorted(page.labels), sorted(seen.labels)))
     assert not problems, "\n".join(problems)
-    print("docs/metrics.md: %d metrics, as exported" % len(documented))
+    print("docs/reference/metrics.md: %d metrics, as exported" % len(documented))
 
 
 def check_lint(pages):

@@ -52,7 +52,7 @@ def compare_group(group, records, logs):
     nodes = sorted(records)
     start = max(record["log_start_index"] for record in records.values())
     end = min(record["last_index"] for record in records.values())
-    # Each replica compacts by itself, and stamps tombstones with the time of its own pass (docs/compaction.md).
+    # Each replica compacts by itself, and stamps tombstones with the time of its own pass (docs/internals/compaction.md).
     compacted = max(record["consistent_from"] for record in records.values())
     outlines, common, tails = {}, {}, {}
     for node in nodes:

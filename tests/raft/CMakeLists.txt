@@ -11,7 +11,7 @@ varve_test(raft_shell_test
     shell/shell_cluster.cc ../support/raft/memory_log_store.cc ../support/sim_network.cc
   DEPS varve_raft varve_raft_test_support varve_common_sim)
 
-# Scenarios as text (docs/raft_script.md). The program is built with the tests and not installed.
+# Scenarios as text (docs/development/raft_script.md). The program is built with the tests and not installed.
 set(VARVE_RAFT_SCRIPT_SOURCES
   script/command.cc script/parse.cc script/script.cc script/script_disk.cc
   script/script_membership.cc script/script_network.cc script/snapshot.cc)
@@ -24,7 +24,7 @@ set_target_properties(varve-raft-script PROPERTIES EXCLUDE_FROM_ALL "${VARVE_SAN
 varve_test(raft_scenario_test SOURCES script/scenario_test.cc DEPS varve_raft_script)
 target_compile_definitions(raft_scenario_test PRIVATE
   VARVE_RAFT_SCENARIOS="${CMAKE_CURRENT_SOURCE_DIR}/scenarios")
-# The cases of the core, and docs/raft_traps.md: each trap's tests fail when its guard is removed.
+# The cases of the core, and docs/development/raft_traps.md: each trap's tests fail when its guard is removed.
 if(VARVE_PLANTED_DEFECTS)
   add_library(varve_raft_defect_names STATIC EXCLUDE_FROM_ALL ../sim/raft/defect_names.cc)
   target_link_libraries(varve_raft_defect_names PUBLIC varve_raft_core)
@@ -39,6 +39,6 @@ if(VARVE_PLANTED_DEFECTS)
   add_dependencies(raft_traps_test raft_core_test)
   target_compile_definitions(raft_traps_test PRIVATE
     VARVE_RAFT_CORE_TEST="$<TARGET_FILE:raft_core_test>"
-    VARVE_RAFT_TRAPS="${CMAKE_SOURCE_DIR}/docs/raft_traps.md"
+    VARVE_RAFT_TRAPS="${CMAKE_SOURCE_DIR}/docs/development/raft_traps.md"
     VARVE_RAFT_SCENARIOS="${CMAKE_CURRENT_SOURCE_DIR}/scenarios")
 endif()

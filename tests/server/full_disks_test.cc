@@ -1,4 +1,4 @@
-// Most disks of a cluster fill up while many records are under way (docs/design/room.md).
+// Most disks of a cluster fill up while many records are under way (docs/internals/design/room.md).
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -116,7 +116,7 @@ varve_test(recovery_rows_test
   DEPS varve_storage varve_common_sim
   ALONE recovery/recovery_scenarios_files.cc)
 target_compile_definitions(recovery_rows_test PRIVATE
-  VARVE_RECOVERY_PAGE="${CMAKE_SOURCE_DIR}/docs/recovery.md")
+  VARVE_RECOVERY_PAGE="${CMAKE_SOURCE_DIR}/docs/internals/recovery.md")
 
 # Real power cuts; root and loop mounts.
 if(VARVE_PLANTED_DEFECTS AND NOT VARVE_SANITIZE)

@@ -11,7 +11,7 @@
 namespace varve {
 inline namespace v0 {
 
-// Something that is wrong or stuck. docs/conditions.md has the closed list.
+// Something that is wrong or stuck. docs/reference/conditions.md has the closed list.
 struct Condition {
   std::string code;      // such as "leaderless"
   std::string severity;  // "critical" or "warning"

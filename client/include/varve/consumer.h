@@ -1,5 +1,5 @@
 // Consumer: a member of a consumer group. Members share the partitions of topics, and the group
-// remembers how far each partition was processed (docs/groups.md).
+// remembers how far each partition was processed (docs/internals/groups.md).
 #ifndef VARVE_CONSUMER_H_
 #define VARVE_CONSUMER_H_
 

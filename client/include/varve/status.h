@@ -23,7 +23,7 @@ enum class RequestOutcome { kNotApplied, kApplied, kUnknown };
 
 // What a Status is made of.
 struct StatusParts {
-  std::string reason;   // "UNKNOWN_TOPIC": a row of docs/errors.md, stable, for programs
+  std::string reason;   // "UNKNOWN_TOPIC": a row of docs/reference/errors.md, stable, for programs
   std::string message;  // what and why, for people
   std::string advice;   // what to do about it
   bool retryable = false;

@@ -23,9 +23,9 @@ TEST(ConditionTest, EachHasARowOfItsOwn) {
   EXPECT_EQ(ConditionNamed("fine"), std::nullopt);
 }
 
-// docs/conditions.md has the same rows, in the same order.
+// docs/reference/conditions.md has the same rows, in the same order.
 TEST(ConditionTest, TheDocumentHasTheTable) {
-  std::ifstream file(VARVE_SOURCE_DIR "/docs/conditions.md");
+  std::ifstream file(VARVE_SOURCE_DIR "/docs/reference/conditions.md");
   std::stringstream text;
   text << file.rdbuf();
   std::string table;
@@ -33,7 +33,7 @@ TEST(ConditionTest, TheDocumentHasTheTable) {
     table += StrCat("| `", info.name, "` | ", NameOf(info.severity), " | ", info.meaning, " | ",
                     info.advice, " |\n");
   EXPECT_NE(text.str().find("|---|---|---|---|\n" + table + "\n"), std::string::npos)
-      << "docs/conditions.md should have these rows:\n"
+      << "docs/reference/conditions.md should have these rows:\n"
       << table;
 }
 

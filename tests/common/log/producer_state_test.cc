@@ -1,4 +1,4 @@
-// What a log says of its producers, entry by entry (docs/idempotence.md).
+// What a log says of its producers, entry by entry (docs/internals/idempotence.md).
 #include "common/log/producer_state.h"
 
 #include <gtest/gtest.h>

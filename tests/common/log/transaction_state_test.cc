@@ -1,4 +1,4 @@
-// What a log says of transactions, entry by entry (docs/transactions.md, "What the log says").
+// What a log says of transactions, entry by entry (docs/internals/transactions.md, "What the log says").
 #include "common/log/transaction_state.h"
 
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-// One heartbeat for each pair of nodes, whatever their groups do: docs/peer_protocol.md,
+// One heartbeat for each pair of nodes, whatever their groups do: docs/internals/peer_protocol.md,
 // "Vouching".
 #include <gtest/gtest.h>
 

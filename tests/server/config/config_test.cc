@@ -193,11 +193,11 @@ TEST(Config, ValuesFromFlagsAndVariablesNameTheirSource) {
 }
 
 TEST(Config, CommittedDocumentIsWhatTheTableSays) {
-  std::ifstream file(VARVE_SOURCE_DIR "/docs/configuration.md");
+  std::ifstream file(VARVE_SOURCE_DIR "/docs/reference/configuration.md");
   std::stringstream committed;
   committed << file.rdbuf();
   EXPECT_EQ(committed.str(), FormatConfigDocs())
-      << "write it again: varved --print-config-docs > docs/configuration.md";
+      << "write it again: varved --print-config-docs > docs/reference/configuration.md";
 }
 
 TEST(Config, AnnotatedExampleIsValidAndNamesEverySetting) {

@@ -1,4 +1,4 @@
-// How a partition forgets producers: docs/idempotence.md, "What the leader decides".
+// How a partition forgets producers: docs/internals/idempotence.md, "What the leader decides".
 #include <gtest/gtest.h>
 
 #include <utility>

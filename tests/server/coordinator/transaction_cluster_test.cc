@@ -144,7 +144,7 @@ TEST_F(TransactionClusterTest, AGroupDoesNotLagForWhatCompactionLeft) {
   EXPECT_EQ(LagOfGroup(), std::pair(int64_t{0}, int64_t{0}));
 }
 
-// As docs/transactions.md says that it costs.
+// As docs/internals/transactions.md says that it costs.
 TEST_F(TransactionClusterTest, ACommitWaitsForThreeDurableRounds) {
   Start(1, {"a"});
   const auto rounds = [&] {

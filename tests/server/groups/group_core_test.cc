@@ -1,4 +1,4 @@
-// The rules of docs/groups.md, one by one.
+// The rules of docs/internals/groups.md, one by one.
 #include "server/groups/group_core.h"
 
 #include <gtest/gtest.h>

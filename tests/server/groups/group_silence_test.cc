@@ -1,5 +1,5 @@
 // Members that are silent, cut off or stand still: how long a group waits for them
-// (docs/groups.md).
+// (docs/internals/groups.md).
 #include <gtest/gtest.h>
 
 #include "server/groups/group_core.h"

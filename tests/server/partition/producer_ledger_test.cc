@@ -1,4 +1,4 @@
-// Each row of docs/idempotence.md, "What the leader decides".
+// Each row of docs/internals/idempotence.md, "What the leader decides".
 #include "server/partition/producer_ledger.h"
 
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-// Idempotent producers against whole brokers: docs/idempotence.md from the client's side.
+// Idempotent producers against whole brokers: docs/internals/idempotence.md from the client's side.
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"

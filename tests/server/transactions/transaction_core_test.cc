@@ -1,4 +1,4 @@
-// The table "What the coordinator decides" of docs/transactions.md, row by row.
+// The table "What the coordinator decides" of docs/internals/transactions.md, row by row.
 #include "server/transactions/transaction_core.h"
 
 #include <gtest/gtest.h>

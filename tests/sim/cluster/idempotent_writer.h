@@ -1,5 +1,5 @@
 // IdempotentWriter: a client that numbers its records and sends each batch until it knows what
-// became of it (docs/idempotence.md, "What the client does").
+// became of it (docs/internals/idempotence.md, "What the client does").
 #ifndef VARVE_TESTS_SIM_CLUSTER_IDEMPOTENT_WRITER_H_
 #define VARVE_TESTS_SIM_CLUSTER_IDEMPOTENT_WRITER_H_
 

@@ -12,7 +12,7 @@ namespace {
 using raftsim::Show;
 
 // Of a frame, where the checksum is that covers all of it, or the checksums of the rest
-// (docs/formats.md, "Entry frame").
+// (docs/internals/formats.md, "Entry frame").
 constexpr size_t kFrameCrcAt = 4;
 
 // `payload` tells contents apart. The first entry has none: founders have it without their cores.

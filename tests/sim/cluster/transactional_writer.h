@@ -11,7 +11,7 @@
 
 namespace varve::clustersim {
 
-// Sends records to several partitions and ends their transaction, as docs/transactions.md asks of
+// Sends records to several partitions and ends their transaction, as docs/internals/transactions.md asks of
 // a producer: whatever may have been lost is asked again, unchanged. Now and then it dies and goes
 // on as a newer instance.
 class TransactionalWriter {

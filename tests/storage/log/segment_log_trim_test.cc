@@ -275,13 +275,13 @@ TEST_F(OneLogTest, ADamagedHeaderOfAClosedSegmentMovesNoTerm) {
   ASSERT_TRUE(host.Close().ok());
   const std::string path = GroupFiles(".log").front();
   const std::string whole = *ReadWholeFile(host.disk, path, 1 << 20);
-  constexpr size_t kInTerm = 42;  // docs/formats.md
+  constexpr size_t kInTerm = 42;  // docs/internals/formats.md
   for (size_t i = 1; i < entries.size(); ++i) {
     const size_t at = whole.find(entries[i].frame.view()) + kInTerm;
     ASSERT_TRUE(host.disk.FlipBit(path, at, 6).ok());
     ASSERT_TRUE(host.Open().ok());
     EXPECT_TRUE(log().suspicion().ok()) << log().suspicion();
-    // A term that has no other frame is lost with this one (docs/recovery.md).
+    // A term that has no other frame is lost with this one (docs/internals/recovery.md).
     const Term term = entries[i].header.term;
     const auto of_term = [term](const Entry& entry) { return entry.header.term == term; };
     std::vector<EpochStart> expected = epochs;

@@ -112,7 +112,7 @@ TEST(RecoveryRows, EveryRowIsReachedOrProvenUnreachable) {
   }
 }
 
-// The tables as docs/recovery.md shows them.
+// The tables as docs/internals/recovery.md shows them.
 std::string TablesAsText() {
   const std::vector<RecoveryScenario> scenarios = AllScenarios();
   std::string text;

@@ -309,7 +309,7 @@ TEST_F(SegmentTest, AnotherSegmentsHeaderIsRefused) {
   ExpectDataLoss(Segment(context_, "g", kGroup + 1, kRef).Load(end), "another segment");
 }
 
-// docs/formats.md, "Index file": rows tell record timestamps and append times apart, whether they
+// docs/internals/formats.md, "Index file": rows tell record timestamps and append times apart, whether they
 // were noted while appending or rebuilt from the frames.
 TEST_F(SegmentTest, RowsHoldTheLargestRecordTimestamp) {
   const auto check = [&](Segment& in) {

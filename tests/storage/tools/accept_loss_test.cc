@@ -396,7 +396,7 @@ class DamagedHeaderTest : public AcceptLossTest {
     ExpectGoesOn(damaged.header.first_index - 1);
   }
 
-  static constexpr size_t kTermAt = 40, kLastOffsetAt = 56;  // docs/formats.md
+  static constexpr size_t kTermAt = 40, kLastOffsetAt = 56;  // docs/internals/formats.md
 };
 
 TEST_F(DamagedHeaderTest, WithinATermItChangesNoTerm) {

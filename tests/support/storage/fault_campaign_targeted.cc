@@ -21,7 +21,7 @@ namespace {
 constexpr uint64_t kSector = kSimSectorBytes;
 constexpr Nanos kWindow = 400 * kMillisecond;  // of a slow disk: bursts are drawn to lie within
 
-// A journal file as docs/formats.md lays it out; read without the code under test.
+// A journal file as docs/internals/formats.md lays it out; read without the code under test.
 struct JournalImage {
   std::string path;
   std::string bytes;
