@@ -13,9 +13,9 @@
 #include "storage/disk/disk_watch.h"
 #include "storage/disk/space_class.h"
 #include "storage/journal.h"
-#include "storage/log/scrubber.h"
 #include "storage/partition_log.h"
 #include "storage/restored_image.h"
+#include "storage/scrub_report.h"
 
 namespace varve::storage {
 
@@ -104,9 +104,9 @@ absl::StatusOr<DirectoryGlance> GlanceAtDirectory(FileSystem& files, const std::
 // Open and the destructor block; everything else is thread-safe and does not.
 class DataDirectory {
  public:
-  // Creates or recovers (docs/internals/formats.md, "What a crash leaves"). Errors name the path and what to
-  // do: DIRECTORY_IN_USE, FOREIGN_DIRECTORY, NEWER_FORMAT, PERMISSION_DENIED, NO_SPACE, DATA_LOSS,
-  // REPLICA_SUSPECT (see `vital`).
+  // Creates or recovers (docs/internals/formats.md, "What a crash leaves"). Errors name the path
+  // and what to do: DIRECTORY_IN_USE, FOREIGN_DIRECTORY, NEWER_FORMAT, PERMISSION_DENIED, NO_SPACE,
+  // DATA_LOSS, REPLICA_SUSPECT (see `vital`).
   static absl::StatusOr<std::unique_ptr<DataDirectory>> Open(FileSystem& files, const Clock& clock,
                                                              Random& random,
                                                              DataDirectoryOptions options,
@@ -119,10 +119,10 @@ class DataDirectory {
   // How often an operator let the cluster go on without a majority, as this directory knows.
   [[nodiscard]] virtual uint64_t recovery_number() const = 0;
 
-  // --- Marks: how a node that came back from a restored image is found out (docs/internals/recovery.md,
-  // "Restored images"). Sent to every peer, with what is remembered of that peer.
-  // What this directory says of itself. Its present mark grows with frames of replicas alone, so
-  // that two idle nodes fall silent.
+  // --- Marks: how a node that came back from a restored image is found out
+  // (docs/internals/recovery.md, "Restored images"). Sent to every peer, with what is remembered of
+  // that peer. What this directory says of itself. Its present mark grows with frames of replicas
+  // alone, so that two idle nodes fall silent.
   [[nodiscard]] virtual NodeMarks own_marks() const = 0;
   [[nodiscard]] PeerMark own_mark() const { return own_marks().now; }
   // What this start recovered from; process epoch 0 when the directory was empty.
@@ -190,7 +190,7 @@ class DataDirectory {
   virtual void AddDiskListener(DiskWatch::Listener listener) = 0;
   [[nodiscard]] virtual DiskWatchStats disk_watch_stats() const = 0;
   // Tells of damage that scrubbing finds, on the reader's executor, until the directory is gone.
-  virtual void AddScrubListener(Scrubber::Listener listener) = 0;
+  virtual void AddScrubListener(ScrubListener listener) = 0;
   [[nodiscard]] virtual ScrubStats scrub_stats() const = 0;
   [[nodiscard]] virtual JournalStats journal_stats() const = 0;
   [[nodiscard]] virtual size_t dirty_bytes() const = 0;

@@ -18,7 +18,7 @@
 #include "storage/disk/disk_watch.h"
 #include "storage/disk/space_class.h"
 #include "storage/journal.h"
-#include "storage/log/scrubber.h"
+#include "storage/scrub_report.h"
 
 namespace varve::server {
 

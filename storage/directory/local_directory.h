@@ -10,6 +10,7 @@
 
 #include "storage/data_directory.h"
 #include "storage/disk/dirty_budget.h"
+#include "storage/log/scrubber.h"
 #include "storage/log/segment_log.h"
 #include "storage/recovery/recovery.h"
 #include "storage/segment/entry_cache.h"
@@ -56,7 +57,7 @@ class LocalDirectory final : public DataDirectory {
     watch_->AddListener(std::move(listener));
   }
   [[nodiscard]] DiskWatchStats disk_watch_stats() const override { return watch_->stats(); }
-  void AddScrubListener(Scrubber::Listener listener) override {
+  void AddScrubListener(ScrubListener listener) override {
     scrubber_->AddListener(std::move(listener));
   }
   [[nodiscard]] ScrubStats scrub_stats() const override { return scrubber_->stats(); }

@@ -52,7 +52,7 @@ void Scrubber::Detach() {
   detached_ = true;
 }
 
-void Scrubber::AddListener(Listener listener) {
+void Scrubber::AddListener(ScrubListener listener) {
   std::lock_guard lock(mutex_);
   if (detached_) return;
   executor_.Post([self = shared_from_this(), listener = std::move(listener)]() mutable {
@@ -269,7 +269,7 @@ void Scrubber::VerifyState() {
       place.replica->group,
       path,
       {place.name.index, place.name.index, std::string(MessageOf(read.status()))}};
-  for (Listener& listener : listeners_) listener(finding);
+  for (ScrubListener& listener : listeners_) listener(finding);
 }
 
 // The file may have left the log while it was read, or what was read may have been cut off and
@@ -312,7 +312,7 @@ void Scrubber::Report(const Place& place, const absl::Status& why) {
     std::lock_guard lock(mutex_);
     ++stats_.damaged;
   }
-  for (Listener& listener : listeners_) listener(finding);
+  for (ScrubListener& listener : listeners_) listener(finding);
 }
 
 void Scrubber::NoteDamage(const DamagedRange& range, ReplicaFiles* replica) {

@@ -11,32 +11,13 @@
 #include <string>
 #include <vector>
 
-#include "absl/functional/any_invocable.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
 #include "storage/partition_log.h"
+#include "storage/scrub_report.h"
 #include "storage/segment/replica_files.h"
 
 namespace varve::storage {
-
-struct ScrubStats {
-  uint64_t bytes = 0;    // verified since the start
-  uint64_t passes = 0;   // over everything
-  uint64_t damaged = 0;  // ranges found
-  uint64_t errors = 0;   // reads that the disk refused
-  Nanos last_pass = 0;   // time that the newest whole pass took
-};
-
-struct ScrubFinding {
-  GroupId group;
-  // Of the segment, or of a saved state: then the range is the entry of its name, and nothing is
-  // refused, since an older state serves.
-  std::string path;
-  // The first entry does not verify, what follows was not looked at. Of a closed segment the range
-  // is refused from now on, as after a recovery that finds it. Of the active one, which goes on, a
-  // read gives what verifies.
-  DamagedRange range;
-};
 
 // A pass takes about `period`: pieces of one pass are spread evenly over it. It goes on where it
 // was when the broker was started again: a file says so, which is a hint and never synced; without
@@ -51,8 +32,6 @@ struct ScrubFinding {
 // Thread-safe; the work runs on one executor, which it shares with others, a piece at a time.
 class Scrubber : public std::enable_shared_from_this<Scrubber> {
  public:
-  // Called on the executor.
-  using Listener = absl::AnyInvocable<void(const ScrubFinding&)>;
   // The replicas of the directory now, by group.
   using Replicas = std::function<std::vector<std::shared_ptr<ReplicaFiles>>()>;
 
@@ -63,7 +42,7 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   void Start();
   // Nothing is posted any more, and `replicas` is not called.
   void Detach();
-  void AddListener(Listener listener);
+  void AddListener(ScrubListener listener);
   // On the executor: a read of this segment failed. It is verified now, also without a period.
   void Examine(const std::shared_ptr<ReplicaFiles>& replica, FileNumber file);
   [[nodiscard]] ScrubStats stats() const;
@@ -115,7 +94,7 @@ class Scrubber : public std::enable_shared_from_this<Scrubber> {
   const std::string place_path_;
 
   // Of the executor.
-  std::vector<Listener> listeners_;
+  std::vector<ScrubListener> listeners_;
   GroupId group_;  // where the pass is
   Index index_;
   Place place_;
