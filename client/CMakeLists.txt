@@ -30,59 +30,21 @@ set(client_deps absl::status absl::statusor absl::strings absl::any_invocable Th
 
 # Hidden objects, so that libvarve.so exports the public API alone and tests can reach the rest.
 function(varve_hidden_objects name)
-  add_library(${name} OBJECT ${ARGN})
+  varve_library(${name} OBJECT ${ARGN})
   set_target_properties(${name} PROPERTIES CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON)
-  target_include_directories(${name} PUBLIC ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/include)
+  target_include_directories(${name} PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
   target_include_directories(${name} SYSTEM PUBLIC ${wire_dir})
   target_link_libraries(${name} PUBLIC ${client_deps} protobuf::libprotobuf-lite)
 endfunction()
 
-varve_hidden_objects(varve_client_common ${common_sources})
+varve_hidden_objects(varve_client_common HOT SOURCES ${common_sources})
 target_link_libraries(varve_client_common PRIVATE ZLIB::ZLIB PkgConfig::ZSTD PkgConfig::LZ4 Snappy::snappy)
-varve_hidden_objects(varve_client_wire ${wire_sources})
-varve_hidden_objects(varve_client_rpc core/grpc_connector.cc)
+varve_hidden_objects(varve_client_wire COLD SOURCES ${wire_sources})
+varve_hidden_objects(varve_client_rpc COLD SOURCES core/grpc_connector.cc)
 target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++)
-varve_hidden_objects(varve_client_core
-  admin/admin.cc
-  core/client_core.cc
-  admin/cluster_survey.cc
-  consumer/commit_queue.cc
-  consumer/consumer.cc
-  consumer/consumer_core.cc
-  consumer/consumer_group.cc
-  consumer/consumer_member.cc
-  consumer/consumer_search.cc
-  core/coordinator_link.cc
-  admin/group_admin.cc
-  producer/memory_budget.cc
-  core/metadata.cc
-  consumer/offset_lookup.cc
-  producer/partition_queue.cc
-  producer/partition_window.cc
-  producer/produce_link.cc
-  producer/producer.cc
-  producer/producer_core.cc
-  producer/producer_pair.cc
-  producer/producer_sender.cc
-  producer/producer_topic.cc
-  producer/producer_watch.cc
-  consumer/reader.cc
-  consumer/reader_core.cc
-  consumer/reader_inbox.cc
-  consumer/reader_streams.cc
-  consumer/reader_watch.cc
-  consumer/record_decoder.cc
-  consumer/redelivery_draw.cc
-  core/status.cc
-  core/status_mapping.cc
-  consumer/subscribe_link.cc
-  admin/transaction_admin.cc
-  producer/transaction_session.cc
-  producer/transactional_producer.cc)
+varve_hidden_objects(varve_client_core COLD FOLDERS core consumer producer admin EXCEPT core/grpc_connector.cc)
 add_dependencies(varve_client_core varve_client_wire)
-target_precompile_headers(varve_client_core PRIVATE <algorithm> <chrono> <cstdint> <deque> <functional> <map> <memory>
-  <mutex> <optional> <set> <span> <string> <string_view> <utility> <vector> <absl/status/statusor.h>
-  <absl/strings/str_cat.h>)
+target_precompile_headers(varve_client_core PRIVATE ${VARVE_PCH})
 
 add_library(varve_client SHARED)
 add_library(varve::client ALIAS varve_client)
@@ -113,6 +75,7 @@ install(FILES ${CMAKE_CURRENT_BINARY_DIR}/varveConfig.cmake ${CMAKE_CURRENT_BINA
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/varve-client.pc
   DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT client)
 
+add_compile_options(${VARVE_COLD_OPTIONS})  # for the programs below
 foreach(name produce read admin consume_group process_once transaction transform)
   add_executable(varve_example_${name} examples/${name}.cc)
   target_link_libraries(varve_example_${name} PRIVATE varve::client)
@@ -120,7 +83,5 @@ endforeach()
 add_executable(varve_example_test_cluster examples/test_cluster.cc)
 target_link_libraries(varve_example_test_cluster PRIVATE varve::testing)
 
-if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/cli/CMakeLists.txt)
-  add_subdirectory(cli)
-endif()
+add_subdirectory(cli)
 add_subdirectory(demo)

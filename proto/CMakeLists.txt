@@ -3,12 +3,14 @@
 # lite copy. varve_proto_internal: what brokers say to each other.
 set(VARVE_GENERATED ${CMAKE_BINARY_DIR}/generated)
 file(MAKE_DIRECTORY ${VARVE_GENERATED})
-set(CMAKE_UNITY_BUILD OFF)  # for this directory alone
+# For this directory alone.
+set(CMAKE_UNITY_BUILD OFF)
+add_compile_options(${VARVE_COLD_OPTIONS})
 
-set(state_protos varve/state/v1/metadata.proto varve/state/v1/group.proto varve/state/v1/transaction.proto)
-set(internal_protos varve/internal/v1/peer.proto)
-set(v1_protos varve/v1/error.proto varve/v1/log.proto varve/v1/topic.proto varve/v1/cluster.proto
-  varve/v1/group.proto varve/v1/transaction.proto)
+foreach(package state internal)
+  file(GLOB ${package}_protos CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} varve/${package}/v1/*.proto)
+endforeach()
+file(GLOB v1_protos CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} varve/v1/*.proto)
 
 # varve_generate(OUT sources GRPC on|off PROTOS a.proto ...)
 function(varve_generate)
@@ -33,6 +35,7 @@ endfunction()
 
 # Most of what a generated file costs is headers. Two names that all of them use are made to differ.
 function(varve_compile_at_once target)
+  target_precompile_headers(${target} REUSE_FROM varve_cold_pch)
   set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_UNIQUE_ID VARVE_FILE
     UNITY_BUILD_CODE_BEFORE_INCLUDE "#include <google/protobuf/generated_message_reflection.h>
 #define VARVE_JOIN_(a, b) a##b
@@ -58,4 +61,5 @@ if(VARVE_GRPC)
   add_library(varve_proto_internal STATIC ${internal_sources})
   target_include_directories(varve_proto_internal SYSTEM PUBLIC ${VARVE_GENERATED})
   target_link_libraries(varve_proto_internal PUBLIC protobuf::libprotobuf gRPC::grpc++)
+  varve_compile_at_once(varve_proto_internal)
 endif()

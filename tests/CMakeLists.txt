@@ -1,10 +1,10 @@
-# Tests mirror the modules. Labels: unit, conformance, sim, process, fuzz, slow.
+# Tests mirror the modules. Labels: unit, sim, process, fuzz, slow, serial.
+add_subdirectory(support)
 add_subdirectory(common)
 add_subdirectory(storage)
 add_subdirectory(raft)
 add_subdirectory(server)
 add_subdirectory(fuzz)
-add_subdirectory(bench)
 add_subdirectory(history)
 add_subdirectory(sim)
 if(VARVE_GRPC AND VARVE_CLIENT)
@@ -13,3 +13,4 @@ if(VARVE_GRPC AND VARVE_CLIENT)
   add_subdirectory(integration)
   add_subdirectory(deploy)
 endif()
+add_subdirectory(bench)

@@ -1,47 +1,8 @@
 # varve: the command line. A library without main, so that its parts are tested; the tests reach the
 # broker through libvarve.so alone, as users do.
-add_library(varve_cli STATIC
-  cli_error.cc
-  cluster_commands.cc
-  cluster_output.cc
-  command.cc
-  command_line.cc
-  command_options.cc
-  consume_command.cc
-  delivery_ledger.cc
-  demo_command.cc
-  demo_run.cc
-  doctor_output.cc
-  group_commands.cc
-  group_output.cc
-  move_commands.cc
-  ../perf/perf_commands.cc
-  ../perf/perf_commits.cc
-  ../perf/perf_consume.cc
-  ../perf/perf_fsync.cc
-  ../perf/perf_load.cc
-  ../perf/perf_produce.cc
-  ../perf/perf_rebalance.cc
-  ../perf/perf_rebalance_watch.cc
-  ../perf/perf_report.cc
-  ../perf/perf_progress.cc
-  ../perf/perf_topic.cc
-  ../perf/perf_transactions.cc
-  position.cc
-  ../perf/process_cpu.cc
-  produce_command.cc
-  quantity.cc
-  record_format.cc
-  record_source.cc
-  run_context.cc
-  status_json.cc
-  table.cc
-  terminal.cc
-  setting_commands.cc
-  topic_commands.cc
-  topic_output.cc
-  transaction_commands.cc
-  transaction_output.cc)
+varve_sources_in(cli_sources . ../perf)
+add_library(varve_cli STATIC ${cli_sources})
+varve_group_sources(varve_cli "${cli_sources}" "")
 target_include_directories(varve_cli PUBLIC ${CMAKE_SOURCE_DIR})
 target_compile_definitions(varve_cli PRIVATE VARVE_VERSION="${PROJECT_VERSION}")
 target_link_libraries(varve_cli PUBLIC varve::client PRIVATE varve_demo varve_common nlohmann_json::nlohmann_json)

@@ -3,3 +3,4 @@ varve_script_test(deploy_files_test LABELS process TIMEOUT 120 COMMAND sh
   ${CMAKE_CURRENT_SOURCE_DIR}/files_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_BINARY_DIR}/tmp/deploy_files)
 varve_script_test(deploy_page_test LABELS process TIMEOUT 180 COMMAND python3
   ${CMAKE_CURRENT_SOURCE_DIR}/page_test.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR}/tmp/deploy_page)
+varve_script_test(prometheus_files_test LABELS unit COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/prometheus_files_test.sh)

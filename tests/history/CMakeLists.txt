@@ -1,16 +1,6 @@
 # Histories of what clients saw, and the checker that judges them (docs/development/history.md). Without gRPC.
 varve_library(varve_history
-  SOURCES
-    check_content.cc
-    check_groups.cc
-    check_order.cc
-    check_transactions.cc
-    checker.cc
-    history.cc
-    history_reader.cc
-    json_line.cc
-    key_log.cc
-    verdict_report.cc
+  FOLDERS .
   DEPS varve_common
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 

@@ -1,30 +1,26 @@
 # Real processes: each test starts varved and talks to it through the doors that users have.
-add_library(varve_integration_support STATIC
-  support/http_get.cc
-  support/numbered_records.cc
-  support/run_program.cc
-  support/test_broker.cc)
-target_include_directories(varve_integration_support PUBLIC ${CMAKE_SOURCE_DIR})
-target_link_libraries(varve_integration_support PUBLIC varve_broker_process GTest::gtest PRIVATE PkgConfig::HTTPLIB)
+varve_library(varve_integration_support COLD
+  FOLDERS support
+  DEPS varve_broker_process varve_proto_v1 GTest::gtest
+  PRIVATE_DEPS PkgConfig::HTTPLIB)
 target_compile_definitions(varve_integration_support PRIVATE VARVE_VARVED_PATH="$<TARGET_FILE:varved>")
 
-# varve_process_test(NAME DEPS target ... NEEDS program ... TIMEOUT seconds)   NAME.cc, and the programs that it runs
-function(varve_process_test name)
-  cmake_parse_arguments(A "" "TIMEOUT" "SOURCES;DEPS;NEEDS" ${ARGN})
-  varve_test(${name} SOURCES ${name}.cc ${A_SOURCES} DEPS varve_integration_support ${A_DEPS}
-    LABELS process TIMEOUT ${A_TIMEOUT})
-  add_dependencies(${name} varved ${A_NEEDS})
-endfunction()
-
-varve_process_test(kill9_test SOURCES ack_ledger.cc DEPS varve::client TIMEOUT 300)
-varve_process_test(restart_test DEPS varve::client nlohmann_json::nlohmann_json TIMEOUT 120)
-varve_process_test(consumer_test SOURCES consumer_transaction_test.cc DEPS varve::client TIMEOUT 300)
-
-# The raw API, with full messages.
-add_library(varve_integration_raw_client STATIC support/raw_client.cc)
-target_link_libraries(varve_integration_raw_client PUBLIC varve_proto_v1)
-target_include_directories(varve_integration_raw_client PUBLIC ${CMAKE_SOURCE_DIR})
-varve_process_test(bad_input_test DEPS varve_integration_raw_client varve_common TIMEOUT 180)
+varve_test(integration_test
+  FOLDERS . EXCEPT error_docs.cc faulty_machine.cc without_sync.cc
+  DEPS varve_integration_support varve::client varve_common nlohmann_json::nlohmann_json
+  NEEDS varved varve varve_example_admin varve_example_consume_group varve_example_process_once
+    varve_example_produce varve_example_read varve_example_transaction varve_example_transform
+  DEFINES VARVE_CLI_PATH="$<TARGET_FILE:varve>"
+    VARVE_EXAMPLE_ADMIN="$<TARGET_FILE:varve_example_admin>" VARVE_EXAMPLE_READ="$<TARGET_FILE:varve_example_read>"
+    VARVE_EXAMPLE_PRODUCE="$<TARGET_FILE:varve_example_produce>"
+    VARVE_EXAMPLE_GROUP="$<TARGET_FILE:varve_example_consume_group>"
+    VARVE_EXAMPLE_ONCE="$<TARGET_FILE:varve_example_process_once>"
+    VARVE_EXAMPLE_TRANSACTION="$<TARGET_FILE:varve_example_transaction>"
+    VARVE_EXAMPLE_TRANSFORM="$<TARGET_FILE:varve_example_transform>"
+    VARVE_EXAMPLE_PYTHON="${CMAKE_SOURCE_DIR}/client/examples/plain_records.py"
+    VARVE_EXAMPLE_PYTHON_GROUP="${CMAKE_SOURCE_DIR}/client/examples/group_member.py"
+    VARVE_EXAMPLE_PYTHON_TRANSACTION="${CMAKE_SOURCE_DIR}/client/examples/plain_transaction.py"
+  LABELS process TIMEOUT 300)
 
 # docs/reference/errors.md comes from the error table; the test compares.
 add_executable(error_docs error_docs.cc)
@@ -32,25 +28,6 @@ target_include_directories(error_docs PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(error_docs PRIVATE varve_common)
 varve_script_test(error_docs_test LABELS unit TIMEOUT 10
   COMMAND $<TARGET_FILE:error_docs> ${CMAKE_SOURCE_DIR}/docs/reference/errors.md)
-
-varve_process_test(prometheus_test DEPS varve::client nlohmann_json::nlohmann_json TIMEOUT 150)
-varve_process_test(varve_examples_test DEPS varve::client
-  NEEDS varve_example_admin varve_example_consume_group varve_example_process_once varve_example_produce
-    varve_example_read varve_example_transaction varve_example_transform
-  TIMEOUT 120)
-target_compile_definitions(varve_examples_test PRIVATE
-  VARVE_EXAMPLE_ADMIN="$<TARGET_FILE:varve_example_admin>" VARVE_EXAMPLE_READ="$<TARGET_FILE:varve_example_read>"
-  VARVE_EXAMPLE_PRODUCE="$<TARGET_FILE:varve_example_produce>"
-  VARVE_EXAMPLE_GROUP="$<TARGET_FILE:varve_example_consume_group>"
-  VARVE_EXAMPLE_ONCE="$<TARGET_FILE:varve_example_process_once>"
-  VARVE_EXAMPLE_TRANSACTION="$<TARGET_FILE:varve_example_transaction>"
-  VARVE_EXAMPLE_TRANSFORM="$<TARGET_FILE:varve_example_transform>"
-  VARVE_EXAMPLE_PYTHON="${CMAKE_SOURCE_DIR}/client/examples/plain_records.py"
-  VARVE_EXAMPLE_PYTHON_GROUP="${CMAKE_SOURCE_DIR}/client/examples/group_member.py"
-  VARVE_EXAMPLE_PYTHON_TRANSACTION="${CMAKE_SOURCE_DIR}/client/examples/plain_transaction.py")
-varve_process_test(bad_directory_test DEPS varve_integration_raw_client varve_common TIMEOUT 120)
-varve_process_test(command_line_test DEPS nlohmann_json::nlohmann_json NEEDS varve TIMEOUT 120)
-target_compile_definitions(command_line_test PRIVATE VARVE_CLI_PATH="$<TARGET_FILE:varve>")
 
 varve_script_test(retention_process_test LABELS process TIMEOUT 120 COMMAND python3
   ${CMAKE_CURRENT_SOURCE_DIR}/retention_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
@@ -67,16 +44,12 @@ varve_script_test(cluster_status_test LABELS process TIMEOUT 120 COMMAND python3
   ${CMAKE_BINARY_DIR}/tmp/cluster_status)
 
 # A load whose clients write down what they saw (docs/development/history.md).
-add_executable(varve-history-record
-  recorder/history_record_main.cc
-  recorder/history_sink.cc
-  recorder/recorded_reader.cc
-  recorder/recorded_run.cc
-  recorder/recorded_transactions.cc
-  recorder/recorded_writer.cc)
-target_include_directories(varve-history-record PRIVATE ${CMAKE_SOURCE_DIR})
-target_link_libraries(varve-history-record PRIVATE varve::client varve_history
-  CLI11::CLI11 nlohmann_json::nlohmann_json)
+varve_library(varve_history_recorder COLD
+  FOLDERS recorder
+  DEPS varve::client varve_history nlohmann_json::nlohmann_json)
+add_executable(varve-history-record recorder/history_record_main.cc)
+target_compile_options(varve-history-record PRIVATE ${VARVE_COLD_OPTIONS})
+target_link_libraries(varve-history-record PRIVATE varve_history_recorder CLI11::CLI11)
 varve_script_test(demo_test LABELS process TIMEOUT 120 COMMAND python3
   ${CMAKE_CURRENT_SOURCE_DIR}/demo_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   ${CMAKE_BINARY_DIR}/tmp/demo)

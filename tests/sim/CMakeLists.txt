@@ -1,20 +1,8 @@
 # The whole broker in one thread on simulated seams; links neither gRPC nor RocksDB.
 varve_library(varve_sim
-  SOURCES
-    defective_files.cc
-    oracle.cc
-    oracle_read_back.cc
-    produce_client.cc
-    reader.cc
-    sim_broker.cc
-    sim_options.cc
-    simulation.cc
-    subscribe_client.cc
-    workload.cc
-    world.cc
-    writer.cc
+  FOLDERS .
   DEPS varve_server varve_common_sim varve_state_store_memory)
-varve_test(varve_sim_test SOURCES broker_sim_test.cc DEPS varve_sim LABELS sim TIMEOUT 600)
+varve_test(varve_sim_test SOURCES broker_sim_test.cc DEPS varve_sim LABELS sim TIMEOUT 600 WHOLE)
 
 # Below brokers: Raft replicas alone. Above them: whole clusters, which would take too long with sanitizers.
 if(VARVE_PLANTED_DEFECTS)

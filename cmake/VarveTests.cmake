@@ -1,0 +1,169 @@
+# varve_test, varve_script_test, varve_bench and varve_fuzzer: one call per target, the same rules for all.
+
+# Optimising the code of tests takes longer than it saves, except for simulators and tests marked OPTIMISED.
+# ThreadSanitizer makes unoptimised tests too slow.
+if(NOT VARVE_SANITIZE STREQUAL "thread")
+  set(VARVE_TEST_OPTIONS ${VARVE_COLD_OPTIONS})
+endif()
+varve_pch(varve_test_pch executable HEADERS ${VARVE_PCH} ${VARVE_GRPC_PCH} <gtest/gtest.h> <gmock/gmock.h>
+  OPTIONS ${VARVE_TEST_OPTIONS})
+add_library(varve_test_main STATIC EXCLUDE_FROM_ALL ${CMAKE_SOURCE_DIR}/tests/support/test_main.cc)
+target_link_libraries(varve_test_main PUBLIC GTest::gmock GTest::gtest)
+target_compile_options(varve_test_main PRIVATE ${VARVE_COLD_OPTIONS})
+
+# Rules for every ctest entry. Labels: unit, sim, process, fuzz. In addition, slow keeps an entry out of the
+# default run, and serial keeps other tests off the machine while it runs. Temporary files stay inside the build
+# directory. A script that cannot run here exits with 77 and prints "SKIP: reason".
+function(varve_set_test_rules name timeout)
+  set_tests_properties(${name} PROPERTIES LABELS "${ARGN}" TIMEOUT ${timeout} SKIP_RETURN_CODE 77
+    ENVIRONMENT "TMPDIR=${CMAKE_BINARY_DIR}/tmp;TEST_TMPDIR=${CMAKE_BINARY_DIR}/tmp")
+  if("serial" IN_LIST ARGN)
+    set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE)
+  endif()
+endfunction()
+file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/tmp ${CMAKE_BINARY_DIR}/reports)
+
+# One program of a varve_test call, whose A_* variables it reads.
+function(varve_test_program name sources)
+  add_executable(${name} ${sources})
+  varve_group_sources(${name} "${sources}" "${A_ALONE}")
+  target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR})
+  target_link_libraries(${name} PRIVATE ${A_DEPS} varve_test_main)
+  target_compile_definitions(${name} PRIVATE VARVE_SOURCE_DIR="${CMAKE_SOURCE_DIR}" ${A_DEFINES})
+  if(VARVE_EDIT_LOOP OR NOT A_OPTIMISED)
+    target_compile_options(${name} PRIVATE ${VARVE_TEST_OPTIONS})
+    target_precompile_headers(${name} REUSE_FROM varve_test_pch)
+  endif()
+  if(A_NEEDS)
+    add_dependencies(${name} ${A_NEEDS})
+  endif()
+  if(elsewhere)
+    set_target_properties(${name} PROPERTIES EXCLUDE_FROM_ALL ON)
+  endif()
+endfunction()
+
+# One ctest entry of a varve_test call. scripts/test adds up the cases from build/<preset>/reports/NAME.xml
+# (XML, because the JSON of GoogleTest 1.12 leaves out why a case was skipped).
+function(varve_test_entry name program)
+  if(NOT elsewhere)
+    add_test(NAME ${name} COMMAND ${program} ${ARGN} --gtest_output=xml:${CMAKE_BINARY_DIR}/reports/${name}.xml)
+    varve_set_test_rules(${name} ${A_TIMEOUT} ${A_LABELS})
+  endif()
+endfunction()
+
+# varve_test(NAME [FOLDERS folder ...] [SOURCES a_test.cc ...] [EXCEPT a.cc ...] [ALONE a_test.cc ...]
+#            DEPS target ... [NEEDS program ...] [DEFINES name=value ...] [LABELS unit|sim|process|slow ...]
+#            [TIMEOUT seconds] [PLAIN] [OPTIMISED] [WHOLE])
+# Builds one GoogleTest program. Each *_test.cc is a ctest entry of its own, named after its path:
+# tests/server/service/retention_test.cc is server.service.retention_test. With VARVE_EDIT_LOOP each is also a
+# program of that name, so that it builds without its neighbours.
+# PLAIN: never built with sanitizers, because it links gRPC or tests that a checker notices a defect.
+#   VARVE_SANITIZED_APART leaves all other unit tests to the build with sanitizers.
+# WHOLE: always one program and one ctest entry.
+function(varve_test name)
+  cmake_parse_arguments(A "PLAIN;OPTIMISED;WHOLE" "TIMEOUT" "FOLDERS;SOURCES;EXCEPT;ALONE;DEPS;NEEDS;DEFINES;LABELS"
+    ${ARGN})
+  if(VARVE_SANITIZE AND A_PLAIN)
+    return()
+  endif()
+  if(NOT A_LABELS)
+    set(A_LABELS unit)
+  endif()
+  if(NOT A_TIMEOUT)
+    set(A_TIMEOUT 900)
+  endif()
+  set(elsewhere OFF)
+  if(VARVE_SANITIZED_APART AND NOT A_PLAIN AND A_LABELS STREQUAL "unit")
+    set(elsewhere ON)
+  endif()
+  varve_sources_in(sources ${A_FOLDERS})
+  if(A_EXCEPT)
+    list(REMOVE_ITEM sources ${A_EXCEPT})
+  endif()
+  list(APPEND sources ${A_SOURCES})
+  if(A_WHOLE)
+    varve_test_program(${name} "${sources}")
+    varve_test_entry(${name} ${name})
+    return()
+  endif()
+
+  set(tests ${sources})
+  list(FILTER tests INCLUDE REGEX "_test\\.cc$")
+  if(VARVE_EDIT_LOOP)
+    add_custom_target(${name})
+    list(REMOVE_ITEM sources ${tests})
+    if(sources)
+      varve_library(${name}_support SOURCES ${sources} ALONE ${A_ALONE} DEPS ${A_DEPS} GTest::gmock COLD)
+      target_compile_definitions(${name}_support PRIVATE ${A_DEFINES})
+      list(PREPEND A_DEPS ${name}_support)
+    endif()
+  else()
+    varve_test_program(${name} "${sources}")
+  endif()
+  foreach(test ${tests})
+    file(RELATIVE_PATH path ${CMAKE_SOURCE_DIR}/tests ${CMAKE_CURRENT_SOURCE_DIR}/${test})
+    string(REGEX REPLACE "\\.cc$" "" entry ${path})
+    string(REPLACE "/" "." entry ${entry})
+    if(VARVE_EDIT_LOOP)
+      varve_test_program(${entry} ${test})
+      set_target_properties(${entry} PROPERTIES UNITY_BUILD OFF)
+      add_dependencies(${name} ${entry})
+      varve_test_entry(${entry} ${entry})
+    else()
+      varve_test_entry(${entry} ${name} --only_file=tests/${path})
+    endif()
+  endforeach()
+endfunction()
+
+# varve_script_test(NAME COMMAND program argument ... [LABELS process ...] [TIMEOUT seconds])
+# A test that is a program of its own. It counts as one, or as what its last line of the form
+# "N passed, N failed, N skipped" says; lines "SKIP: name: reason" and "FAIL: name: reason" say which.
+function(varve_script_test name)
+  cmake_parse_arguments(A "" "TIMEOUT" "COMMAND;LABELS" ${ARGN})
+  if(NOT A_LABELS)
+    set(A_LABELS process)
+  endif()
+  if(NOT A_TIMEOUT)
+    set(A_TIMEOUT 300)
+  endif()
+  add_test(NAME ${name} COMMAND ${A_COMMAND} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+  varve_set_test_rules(${name} ${A_TIMEOUT} ${A_LABELS})
+endfunction()
+
+# varve_bench(NAME SOURCES a_bench.cc DEPS target ...)   Google Benchmark; never a timed test
+function(varve_bench name)
+  if(NOT VARVE_BENCH)
+    return()
+  endif()
+  cmake_parse_arguments(A "" "" "SOURCES;DEPS" ${ARGN})
+  add_executable(${name} ${A_SOURCES})
+  target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR})
+  target_link_libraries(${name} PRIVATE ${A_DEPS} benchmark::benchmark_main)
+endfunction()
+
+# varve_fuzzer(NAME SOURCES a_fuzz.cc DEPS target ... [PLAIN])
+# LLVMFuzzerTestOneInput; with VARVE_FUZZ a libFuzzer binary in fuzzers/ of the build directory, else a
+# test that replays tests/fuzz/corpus/NAME. The target varve_fuzzers builds all of them.
+if(NOT TARGET varve_fuzzers)
+  add_custom_target(varve_fuzzers)
+endif()
+function(varve_fuzzer name)
+  cmake_parse_arguments(A "PLAIN" "" "SOURCES;DEPS" ${ARGN})
+  set(corpus ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/${name})
+  if(VARVE_FUZZ)
+    add_executable(${name} ${A_SOURCES})
+    target_link_options(${name} PRIVATE -fsanitize=fuzzer)
+    set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/fuzzers)
+  else()
+    add_executable(${name} ${A_SOURCES} ${CMAKE_SOURCE_DIR}/tests/fuzz/replay_corpus_main.cc)
+    if(VARVE_SANITIZED_APART AND NOT A_PLAIN)
+      set_target_properties(${name} PROPERTIES EXCLUDE_FROM_ALL ON)
+    else()
+      add_test(NAME ${name} COMMAND ${name} ${corpus})
+      varve_set_test_rules(${name} 120 fuzz)
+    endif()
+  endif()
+  add_dependencies(varve_fuzzers ${name})
+  target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR})
+  target_link_libraries(${name} PRIVATE ${A_DEPS})
+endfunction()
