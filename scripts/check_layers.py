@@ -30,6 +30,11 @@ TEST_SLEEP = re.compile(r"sleep_(for|until)\b|absl::SleepFor\b|\b(u|nano)?sleep\
 HASH_TYPE = re.compile(r"(?:absl::(?:flat|node)_hash_|std::unordered_(?:multi)?)(?:map|set)<")
 
 
+def _matches(path, pattern):
+    """Like fnmatch, but only ** crosses folders."""
+    return fnmatch(path, pattern) and ("**" in pattern or path.count("/") == pattern.count("/"))
+
+
 class Layers:
     def __init__(self, tree):
         table = configparser.ConfigParser(delimiters=("=",), comment_prefixes=("#",),
@@ -43,10 +48,16 @@ class Layers:
         self.locks = list(table["locks"])
 
     def of(self, path):
-        for name, layer in self.layers.items():
-            if any(fnmatch(path, pattern) for pattern in layer["files"]):
+        for name, layer in reversed(self.layers.items()):
+            if any(_matches(path, pattern) for pattern in layer["files"]):
                 return name
         return None
+
+    def may_include(self, name, other):
+        """A layer includes only layers that stand above it, so that no two include each other."""
+        order = list(self.layers)
+        wanted = any(fnmatch(other or "", pattern) for pattern in self.layers[name].get("ours", []))
+        return wanted and other in order[:order.index(name)]
 
     def groups(self, header):
         return [name for name, patterns in self.outside.items()
@@ -77,7 +88,7 @@ def _include_problem(tree, layers, path, quote, header):
             return f'include "{target}" by its path from the root, not "{header}"'
         other = layers.of(target)
         permitted = layer.get("ours", [])
-        if other in (name, *permitted) or ("*" in permitted and other != "tests"):
+        if other == name or layers.may_include(name, other):
             return None
         return f"{name} may not include {target} (layer {other}); it may: {' '.join(permitted) or 'only itself'}"
     groups = layers.groups(header)

@@ -77,8 +77,15 @@ def check_links(tree):
     return problems
 
 
+def _names_folder(text, lists, path):
+    folder = str(PurePosixPath(path).parent.relative_to(PurePosixPath(lists).parent))
+    named = re.findall(r"(?:varve_test\([^)]*?FOLDERS|varve_sources_in\(\w+)((?:\s+[a-z_./]+)+)", text)
+    return any(folder in words.split() for words in named)
+
+
 def check_tests_are_named(tree):
-    """A file of tests is named, with or without its ending, by the CMakeLists.txt that is nearest above it."""
+    """A file of tests is named, with or without its ending, by the CMakeLists.txt that is nearest above it;
+    a C++ file may also lie in a folder that it names."""
     problems = []
     for path in tree.files:
         test = re.fullmatch(r"tests/(?:.*/)?(\w+_test)\.(?:cc|py|sh)", path)
@@ -86,6 +93,8 @@ def check_tests_are_named(tree):
             continue
         above = (str(folder / "CMakeLists.txt") for folder in PurePosixPath(path).parents)
         lists = next((name for name in above if name in tree.files), None)
+        if lists and path.endswith(".cc") and _names_folder(tree.text(lists), lists, path):
+            continue
         if lists is None or not re.search(rf"\b{test.group(1)}\b", tree.text(lists)):
             problems.append(Problem(path, 1, "tests", f"nothing runs it; name it in {lists or 'a CMakeLists.txt'}"))
     return problems

@@ -19,4 +19,5 @@ varve_library(varve_inspect COLD
   FOLDERS tools
   DEPS varve_storage
   PRIVATE_DEPS nlohmann_json::nlohmann_json absl::str_format
-  ALONE tools/inspect_files.cc tools/inspect_json.cc tools/inspect_segment.cc tools/inspect_state.cc)
+  ALONE tools/inspect_files.cc tools/inspect_json.cc tools/inspect_segment.cc tools/inspect_state.cc
+    tools/recover_command.cc)

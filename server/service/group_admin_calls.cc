@@ -8,7 +8,7 @@
 namespace varve::server {
 namespace {
 
-constexpr uint32_t kMaxPage = 1'000;
+constexpr uint32_t kMaxGroupPage = 1'000;
 
 GroupSummary Summarise(const std::string& name, const Group& group) {
   return {name, group.members.size(), GroupCore::IsStable(group)};
@@ -84,7 +84,8 @@ void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest req
   auto gathering = std::make_shared<GroupsGathering>();
   gathering->pending = std::move(pending);
   gathering->left = 1 + (topic ? topic->partitions.size() : 0);
-  gathering->page = request.page_size == 0 ? kMaxPage : std::min(request.page_size, kMaxPage);
+  gathering->page =
+      request.page_size == 0 ? kMaxGroupPage : std::min(request.page_size, kMaxGroupPage);
   parts_.host.ShardOf(kMetadataGroup).Post([gathering] {
     gathering->Add(std::vector<GroupSummary>{});
   });

@@ -14,7 +14,7 @@ namespace varve::storage {
 namespace {
 
 // One piece: enough to be worth a seek, too little to hold up a read behind it.
-constexpr uint64_t kPieceBytes = 1 << 20;
+constexpr uint64_t kScrubBytes = 1 << 20;
 constexpr Nanos kShortestWait = kMillisecond;
 constexpr Nanos kLongestWait = 60 * kSecond;
 
@@ -130,7 +130,7 @@ Nanos Scrubber::WaitBetweenPieces() const {
     std::lock_guard lock(replica->mutex);
     for (const PlacedSegment& placed : replica->segments) {
       if (!IsBehind(replica->group, *placed.segment)) continue;
-      pieces += static_cast<Nanos>(placed.end / kPieceBytes + 1);
+      pieces += static_cast<Nanos>(placed.end / kScrubBytes + 1);
     }
   }
   const Nanos left = std::max<Nanos>(begun_ + period_ - clock_.Now(), 0);
@@ -232,7 +232,7 @@ void Scrubber::VerifyPiece(Place& place) {
   const absl::Status status = place.segment->Walk(
       place.next, place.end, true, [&](const EntryHeader& header, uint64_t position) {
         place.next = {position + header.frame_bytes(), header.last_index + 1};
-        return place.next.position - from < kPieceBytes;
+        return place.next.position - from < kScrubBytes;
       });
   {
     std::lock_guard lock(mutex_);

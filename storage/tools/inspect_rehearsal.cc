@@ -9,7 +9,7 @@
 namespace varve::storage {
 namespace {
 
-constexpr uint32_t kOpenFiles = 64;
+constexpr uint32_t kDryRunOpenFiles = 64;
 
 }  // namespace
 
@@ -18,7 +18,7 @@ Rehearsal::Rehearsal(FileSystem& files, std::string directory)
 
 void Rehearsal::Run(const DirectoryIdentity& identity, RecoveryPreview* preview) {
   const DirectoryPaths paths(directory_);
-  const SegmentContext context{overlay_, std::make_shared<FilePool>(overlay_, kOpenFiles),
+  const SegmentContext context{overlay_, std::make_shared<FilePool>(overlay_, kDryRunOpenFiles),
                                identity};
   // What a start makes before it recovers; a crash may have come before it.
   for (const std::string& path : {paths.groups, paths.trash})

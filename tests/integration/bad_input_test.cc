@@ -23,7 +23,7 @@ using std::chrono::steady_clock;
 using ::testing::HasSubstr;
 namespace layout = batch_layout;
 
-constexpr char kTopic[] = "sound";
+constexpr char kInputTopic[] = "sound";
 constexpr int64_t kNow = 1'700'000'000'000;
 
 std::string Batch(const std::vector<std::string>& values, Codec codec = Codec::kNone,
@@ -53,7 +53,7 @@ class BadInput : public ::testing::Test {
     broker_ = new TestBroker;
     ASSERT_TRUE(broker_->Start());
     client_ = new RawClient(broker_->address());
-    ASSERT_EQ(client_->CreateTopic(kTopic, 2).reason, "OK");
+    ASSERT_EQ(client_->CreateTopic(kInputTopic, 2).reason, "OK");
     pid_ = broker_->process().pid();
   }
   static void TearDownTestSuite() {
@@ -68,7 +68,7 @@ class BadInput : public ::testing::Test {
     EXPECT_EQ(broker_->HttpGet("/readyz"), "ok\n");
     EXPECT_EQ(kill(pid_, 0), 0) << "the broker is not the same process any more";
     v1::FetchResult result;
-    ASSERT_EQ(client_->Fetch(kTopic, 0, 0, &result).reason, "OK");
+    ASSERT_EQ(client_->Fetch(kInputTopic, 0, 0, &result).reason, "OK");
     ASSERT_EQ(result.records_size(), static_cast<int>(kept_.size()));
     for (int i = 0; i < result.records_size(); ++i) {
       EXPECT_EQ(result.records(i).value(), kept_[i]);
@@ -78,7 +78,7 @@ class BadInput : public ::testing::Test {
   static void AppendOne() {
     const std::string value = "kept " + std::to_string(kept_.size());
     int64_t offset = -1;
-    const Answer answer = client_->Produce(kTopic, 0, Batch({value}), &offset);
+    const Answer answer = client_->Produce(kInputTopic, 0, Batch({value}), &offset);
     ASSERT_EQ(answer.reason, "OK") << answer.message;
     ASSERT_EQ(offset, static_cast<int64_t>(kept_.size()));
     kept_.push_back(value);
@@ -158,7 +158,7 @@ std::vector<DamagedBatch> DamagedBatches() {
 TEST_F(BadInput, RefusesDamagedBatches) {
   for (const DamagedBatch& damaged : DamagedBatches()) {
     SCOPED_TRACE(damaged.name);
-    ExpectRefused(client_->Produce(kTopic, 0, damaged.batch), damaged.reason, damaged.text);
+    ExpectRefused(client_->Produce(kInputTopic, 0, damaged.batch), damaged.reason, damaged.text);
   }
 }
 
@@ -171,15 +171,15 @@ TEST_F(BadInput, RefusesACompressionBomb) {
   ASSERT_LT(bomb.size(), 100u << 10);
   const size_t before = broker_->ResidentBytes();
   for (int i = 0; i < 5; ++i)
-    ExpectRefused(client_->Produce(kTopic, 0, bomb), "BATCH_TOO_LARGE", "decompress");
+    ExpectRefused(client_->Produce(kInputTopic, 0, bomb), "BATCH_TOO_LARGE", "decompress");
   EXPECT_LT(broker_->ResidentBytes(), before + (16u << 20));
 }
 
 TEST_F(BadInput, RefusesWhatIsTooLarge) {
-  ExpectRefused(client_->Produce(kTopic, 0, Batch({std::string(2 << 20, 'x')})), "BATCH_TOO_LARGE",
-                "at most 1048576 are allowed");
+  ExpectRefused(client_->Produce(kInputTopic, 0, Batch({std::string(2 << 20, 'x')})),
+                "BATCH_TOO_LARGE", "at most 1048576 are allowed");
   // Beyond one message: gRPC refuses before anything of ours sees it.
-  const Answer answer = client_->Produce(kTopic, 0, std::string(17 << 20, 'x'));
+  const Answer answer = client_->Produce(kInputTopic, 0, std::string(17 << 20, 'x'));
   EXPECT_EQ(answer.reason, "grpc 8") << answer.message;
   EXPECT_THAT(answer.message, HasSubstr("16777216"));
 }
@@ -188,11 +188,12 @@ TEST_F(BadInput, NamesWhatIsUnknown) {
   const std::string batch = Batch({"x"});
   ExpectRefused(client_->Produce("nowhere", 0, batch), "UNKNOWN_TOPIC", "\"nowhere\"");
   ExpectRefused(client_->Fetch("nowhere", 0, 0), "UNKNOWN_TOPIC", "\"nowhere\"");
-  ExpectRefused(client_->Produce(kTopic, 2, batch), "UNKNOWN_PARTITION", "has 2 partitions, not 2");
-  ExpectRefused(client_->Fetch(kTopic, 4'000'000'000u, 0), "UNKNOWN_PARTITION", "4000000000");
-  ExpectRefused(client_->Fetch(kTopic, 0, 1'000'000), "OFFSET_OUT_OF_RANGE",
+  ExpectRefused(client_->Produce(kInputTopic, 2, batch), "UNKNOWN_PARTITION",
+                "has 2 partitions, not 2");
+  ExpectRefused(client_->Fetch(kInputTopic, 4'000'000'000u, 0), "UNKNOWN_PARTITION", "4000000000");
+  ExpectRefused(client_->Fetch(kInputTopic, 0, 1'000'000), "OFFSET_OUT_OF_RANGE",
                 "offset 1000000 is beyond the high watermark");
-  ExpectRefused(client_->Fetch(kTopic, 0, -3), "OFFSET_OUT_OF_RANGE", "below the log start 0");
+  ExpectRefused(client_->Fetch(kInputTopic, 0, -3), "OFFSET_OUT_OF_RANGE", "below the log start 0");
 }
 
 TEST_F(BadInput, RefusesIllegalTopics) {
@@ -203,7 +204,7 @@ TEST_F(BadInput, RefusesIllegalTopics) {
     EXPECT_EQ(client_->CreateTopic(name, 1).reason, "INVALID_TOPIC_NAME") << "name: " << name;
   ExpectRefused(client_->CreateTopic("a/b", 1), "INVALID_TOPIC_NAME", "position 1");
   ExpectRefused(client_->CreateTopic("s", 4'000'000'000u), "INVALID_PARTITIONS", "10000");
-  ExpectRefused(client_->CreateTopic(kTopic, 1), "TOPIC_EXISTS", kTopic);
+  ExpectRefused(client_->CreateTopic(kInputTopic, 1), "TOPIC_EXISTS", kInputTopic);
   EXPECT_EQ(client_->CreateTopic(std::string(249, 'a'), 1).reason, "OK");
 }
 
@@ -310,7 +311,7 @@ TEST_F(BadInput, BoundsTheMemoryOfProducersThatDoNotRead) {
   std::atomic<uint64_t> sent{0};
   std::thread flood([&] {
     v1::ProduceStreamRequest request;
-    request.mutable_open()->set_topic(kTopic);
+    request.mutable_open()->set_topic(kInputTopic);
     stream->Write(request);
     request.mutable_batch()->set_batch("x");
     while (stream->Write(request)) ++sent;

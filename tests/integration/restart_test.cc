@@ -24,8 +24,9 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-constexpr Compression kCodecs[] = {Compression::kNone, Compression::kGzip, Compression::kSnappy,
-                                   Compression::kLz4, Compression::kZstd};
+constexpr Compression kRestartCodecs[] = {Compression::kNone, Compression::kGzip,
+                                          Compression::kSnappy, Compression::kLz4,
+                                          Compression::kZstd};
 
 Client Connect(const TestBroker& broker) {
   auto client = Client::Create({.bootstrap = {broker.address()}, .client_id = "restart"});
@@ -59,7 +60,7 @@ Content ReadAll(const Client& client, const std::string& topic) {
 // Sends `count` numbered records with every codec over all partitions; all must be durable.
 void Fill(const Client& client, const std::string& topic, uint32_t partitions, uint64_t count) {
   uint32_t codec = 0;
-  for (const Compression compression : kCodecs) {
+  for (const Compression compression : kRestartCodecs) {
     auto producer = Producer::Create(client, {.compression = compression});
     ASSERT_TRUE(producer.ok());
     for (uint64_t i = 0; i < count; ++i) {

@@ -6,7 +6,7 @@
 namespace varve::sim {
 namespace {
 
-constexpr Nanos kPatience = 5 * kSecond;
+constexpr Nanos kWriterPatience = 5 * kSecond;
 
 }  // namespace
 
@@ -32,7 +32,7 @@ void Writer::CreateTopic() {
       1 + static_cast<uint32_t>(world_.random->Below(world_.options.max_partitions));
   request.config.segment_bytes = limits::kMinSegmentBytes;
   world_.oracle.TopicAsked(request.name, request.partitions);
-  const auto context = world_.Context(kPatience);
+  const auto context = world_.Context(kWriterPatience);
   auto reply = world_.Expect<server::TopicInfo>(
       "create topic", topics_made_, context,
       [this, name = request.name](const absl::StatusOr<server::TopicInfo>& answer) {
@@ -44,7 +44,7 @@ void Writer::CreateTopic() {
 
 void Writer::DeleteTopic(const std::string& topic) {
   world_.oracle.DeleteAsked(topic);
-  const auto context = world_.Context(kPatience);
+  const auto context = world_.Context(kWriterPatience);
   auto reply = world_.Expect<server::DeleteTopicReply>(
       "delete topic", topic.size(), context,
       [this, topic](const absl::StatusOr<server::DeleteTopicReply>& answer) {
@@ -82,7 +82,7 @@ void Writer::Produce() {
     request.items.push_back({to.partition, FrameBuffer::Copy(batch.bytes)});
   }
   // Now and then a client that does not wait long.
-  const auto context = world_.Context(world_.random->OneIn(20) ? kMillisecond : kPatience);
+  const auto context = world_.Context(world_.random->OneIn(20) ? kMillisecond : kWriterPatience);
   auto reply = world_.Expect<server::ProduceReply>(
       "produce", numbers.back(), context,
       [this, numbers](const absl::StatusOr<server::ProduceReply>& answer) {
@@ -107,7 +107,7 @@ void Writer::ProducePlain(const std::string& topic) {
   server::ProduceRequest request;
   request.topic = topic;
   request.items.push_back({std::nullopt, std::move(records)});
-  const auto context = world_.Context(kPatience);
+  const auto context = world_.Context(kWriterPatience);
   auto reply = world_.Expect<server::ProduceReply>(
       "produce plain", number, context,
       [this, number](const absl::StatusOr<server::ProduceReply>& answer) {
@@ -127,7 +127,7 @@ void Writer::ProduceBad(const Target& target) {
   request.topic = what == 1 ? "no-such-topic" : target.topic;
   const PartitionId partition = what == 2 ? PartitionId(1000) : target.partition;
   request.items.push_back({partition, FrameBuffer::Copy(batch.bytes)});
-  const auto context = world_.Context(kPatience);
+  const auto context = world_.Context(kWriterPatience);
   auto reply = world_.Expect<server::ProduceReply>(
       "produce bad", what, context,
       [this, what, number = batch.number](absl::StatusOr<server::ProduceReply> answer) {

@@ -14,13 +14,13 @@ namespace {
 
 using std::chrono::milliseconds;
 
-const TopicPartition kFirst{"t", 0};
+const TopicPartition kFirstPartition{"t", 0};
 
 class ReaderInboxTest : public ::testing::Test {
  protected:
   ReaderInboxTest() {
     inbox_.OnBadData([this](ReadEpoch epoch) { bad_ = epoch; });
-    epoch_ = inbox_.Assign({{kFirst, StartPosition::Start()}})[0];
+    epoch_ = inbox_.Assign({{kFirstPartition, StartPosition::Start()}})[0];
   }
   static std::string Batch(int64_t base, int records, Codec codec = Codec::kNone) {
     RecordBatchBuilder builder(BatchOptions{.codec = codec});
@@ -60,12 +60,12 @@ TEST_F(ReaderInboxTest, RecordsBeforeThePositionAskedForAreLeftOut) {
 // Whoever goes on from there must not begin anew because no broker had answered yet.
 TEST_F(ReaderInboxTest, AnOffsetThatIsAskedForIsThePosition) {
   EXPECT_EQ(inbox_.positions()[0].next_offset, -1) << "where the log starts is not known";
-  inbox_.Assign({{kFirst, StartPosition::Offset(40, 3)}});
+  inbox_.Assign({{kFirstPartition, StartPosition::Offset(40, 3)}});
   EXPECT_EQ(inbox_.positions()[0].next_offset, 40);
   EXPECT_EQ(inbox_.positions()[0].leader_epoch, 3u);
-  inbox_.Seek(kFirst, StartPosition::Offset(7));
+  inbox_.Seek(kFirstPartition, StartPosition::Offset(7));
   EXPECT_EQ(inbox_.positions()[0].next_offset, 7);
-  inbox_.Seek(kFirst, StartPosition::End());
+  inbox_.Seek(kFirstPartition, StartPosition::End());
   EXPECT_EQ(inbox_.positions()[0].next_offset, -1);
 }
 
@@ -91,7 +91,7 @@ TEST_F(ReaderInboxTest, CreditComesBackOnceForWhatWasPolledAndForWhatASeekDroppe
   ASSERT_EQ(Poll()->size(), 10u);
   EXPECT_EQ(returned_bytes_, static_cast<int64_t>(batch.size()));
   Push(Batch(20, 10), 30);
-  const auto moved = inbox_.Seek(kFirst, StartPosition::Start());
+  const auto moved = inbox_.Seek(kFirstPartition, StartPosition::Start());
   ASSERT_TRUE(moved);
   EXPECT_EQ(returned_bytes_, 2 * static_cast<int64_t>(batch.size()));
   EXPECT_EQ(Poll()->size(), 0u);
@@ -124,7 +124,7 @@ TEST_F(ReaderInboxTest, ADamagedBatchIsReportedAfterTheRecordsBeforeIt) {
 
 TEST_F(ReaderInboxTest, NothingAtOrBehindTheStopIsReturned) {
   Opened(0);
-  inbox_.StopAt(kFirst, 7);
+  inbox_.StopAt(kFirstPartition, 7);
   EXPECT_FALSE(inbox_.AtStop());
   Push(Batch(0, 10), 10);
   EXPECT_EQ(Poll()->size(), 7u);
@@ -136,7 +136,7 @@ TEST_F(ReaderInboxTest, NothingAtOrBehindTheStopIsReturned) {
 // which is committed before the reader ends.
 TEST_F(ReaderInboxTest, ThePositionDoesNotPassTheStop) {
   Opened(0);
-  inbox_.StopAt(kFirst, 7);
+  inbox_.StopAt(kFirstPartition, 7);
   Push(Batch(0, 7), 7);
   Push(Batch(7, 3), 10);
   Opened(11);
@@ -160,7 +160,7 @@ TEST_F(ReaderInboxTest, TakeTellsOfOffsetsWithoutRecords) {
   std::vector<ReaderPosition> reached;
   EXPECT_EQ(inbox_.Take(&reached)->size(), 10u);
   ASSERT_EQ(reached.size(), 1u);
-  EXPECT_EQ(reached[0].partition, kFirst);
+  EXPECT_EQ(reached[0].partition, kFirstPartition);
   EXPECT_EQ(reached[0].next_offset, 12);
   reached.clear();
   Opened(15);

@@ -57,12 +57,12 @@ class SimHost final : public Host {
   std::unique_ptr<Executor> executor_ = scheduler_.NewExecutor("tested");
 };
 
-struct Implementation {
+struct ExecutorImplementation {
   std::string name;
   std::function<std::unique_ptr<Host>()> make;
 };
 
-class ExecutorConformance : public testing::TestWithParam<Implementation> {
+class ExecutorConformance : public testing::TestWithParam<ExecutorImplementation> {
  protected:
   Executor& executor() { return *host_->executor(); }
   MonoTime Now() { return host_->clock().Now(); }
@@ -81,8 +81,9 @@ class ExecutorConformance : public testing::TestWithParam<Implementation> {
 
 INSTANTIATE_TEST_SUITE_P(
     All, ExecutorConformance,
-    testing::Values(Implementation{"Thread", [] { return std::make_unique<ThreadHost>(); }},
-                    Implementation{"Simulated", [] { return std::make_unique<SimHost>(); }}),
+    testing::Values(ExecutorImplementation{"Thread", [] { return std::make_unique<ThreadHost>(); }},
+                    ExecutorImplementation{"Simulated",
+                                           [] { return std::make_unique<SimHost>(); }}),
     [](const auto& tested) { return tested.param.name; });
 
 TEST_P(ExecutorConformance, RunsTasksInTheOrderOfPosting) {

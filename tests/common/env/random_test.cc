@@ -61,20 +61,21 @@ TEST(SystemRandomTest, DiffersFromOneToTheNext) {
 
 // --- What every Random promises
 
-struct Implementation {
+struct RandomImplementation {
   std::string name;
   std::function<std::unique_ptr<Random>()> make;
 };
 
-class RandomConformance : public testing::TestWithParam<Implementation> {
+class RandomConformance : public testing::TestWithParam<RandomImplementation> {
  protected:
   const std::unique_ptr<Random> random_ = GetParam().make();
 };
 
-INSTANTIATE_TEST_SUITE_P(All, RandomConformance,
-                         testing::Values(Implementation{"Seeded", [] { return SeededRandom(42); }},
-                                         Implementation{"System", [] { return SystemRandom(); }}),
-                         [](const auto& tested) { return tested.param.name; });
+INSTANTIATE_TEST_SUITE_P(
+    All, RandomConformance,
+    testing::Values(RandomImplementation{"Seeded", [] { return SeededRandom(42); }},
+                    RandomImplementation{"System", [] { return SystemRandom(); }}),
+    [](const auto& tested) { return tested.param.name; });
 
 TEST_P(RandomConformance, BelowStaysBelowAndReachesEveryValue) {
   std::array<int, 10> seen{};

@@ -9,7 +9,7 @@
 namespace varve::storage {
 namespace {
 
-constexpr Generation kGeneration{3};
+constexpr Generation kCheckpointGeneration{3};
 
 DirectoryId Directory(uint8_t number) {
   DirectoryId out;
@@ -17,7 +17,7 @@ DirectoryId Directory(uint8_t number) {
   return out;
 }
 
-Checkpoint Sample() {
+Checkpoint SampleCheckpoint() {
   Checkpoint out;
   out.process_epoch = 7;
   out.recovery_number = 1;
@@ -25,7 +25,7 @@ Checkpoint Sample() {
   out.durable_through = CommitSequence{499};
   out.next_file = FileNumber{30};
   out.next_generation = Generation{4};
-  out.live_files = {{FileNumber{2}, Generation{1}}, {FileNumber{8}, kGeneration}};
+  out.live_files = {{FileNumber{2}, Generation{1}}, {FileNumber{8}, kCheckpointGeneration}};
   out.incarnation = 0x1234567890abcdef;
   out.settled_epoch = 6;
   out.peers.Note({NodeId{2}, Directory(1), 5, 77, CommitSequence{44}});
@@ -42,12 +42,12 @@ Checkpoint Sample() {
 }
 
 TEST(Checkpoint, ReadsBackWhatWasWritten) {
-  const std::string bytes = EncodeCheckpoint(Sample(), kGeneration);
+  const std::string bytes = EncodeCheckpoint(SampleCheckpoint(), kCheckpointGeneration);
   ASSERT_EQ(bytes.size() % 4096, 0u);
-  EXPECT_EQ(*CheckpointBytes(bytes, kGeneration), bytes.size());
-  const auto read = DecodeCheckpoint(bytes, kGeneration);
+  EXPECT_EQ(*CheckpointBytes(bytes, kCheckpointGeneration), bytes.size());
+  const auto read = DecodeCheckpoint(bytes, kCheckpointGeneration);
   ASSERT_TRUE(read.ok()) << read.status();
-  const Checkpoint sample = Sample();
+  const Checkpoint sample = SampleCheckpoint();
   EXPECT_EQ(read->process_epoch, 7u);
   EXPECT_EQ(read->recovery_number, 1u);
   EXPECT_EQ(read->last_commit, sample.last_commit);
@@ -63,26 +63,26 @@ TEST(Checkpoint, ReadsBackWhatWasWritten) {
 }
 
 TEST(Checkpoint, AnyFlippedBitFailsUnlessItIsPadding) {
-  const std::string good = EncodeCheckpoint(Sample(), kGeneration);
+  const std::string good = EncodeCheckpoint(SampleCheckpoint(), kCheckpointGeneration);
   EXPECT_FALSE(DecodeCheckpoint(good, Generation{4}).ok());
   for (size_t at = 0; at < good.size(); ++at) {
     std::string bad = good;
     bad[at] = static_cast<char>(bad[at] ^ (1 << (at % 8)));
-    const auto read = DecodeCheckpoint(bad, kGeneration);
+    const auto read = DecodeCheckpoint(bad, kCheckpointGeneration);
     if (!read.ok()) continue;
     EXPECT_EQ(good[at], 0) << at;
-    EXPECT_EQ(read->replicas.records(), Sample().replicas.records());
+    EXPECT_EQ(read->replicas.records(), SampleCheckpoint().replicas.records());
   }
 }
 
 TEST(Checkpoint, WithoutItsClosingBlockItIsNone) {
-  std::string bytes = EncodeCheckpoint(Sample(), kGeneration);
+  std::string bytes = EncodeCheckpoint(SampleCheckpoint(), kCheckpointGeneration);
   std::fill(bytes.end() - 4096, bytes.end(), '\0');
-  EXPECT_EQ(ReasonOf(DecodeCheckpoint(bytes, kGeneration).status()), Reason::DATA_LOSS);
+  EXPECT_EQ(ReasonOf(DecodeCheckpoint(bytes, kCheckpointGeneration).status()), Reason::DATA_LOSS);
 }
 
 TEST(ReplicaRecordCodec, FieldsOfALaterVersionAreIgnored) {
-  const Checkpoint sample = Sample();
+  const Checkpoint sample = SampleCheckpoint();
   const ReplicaRecord& record = *sample.replicas.Find(GroupId{65536});
   const auto read = DecodeReplicaRecord(EncodeReplicaRecord(record) + "later");
   ASSERT_TRUE(read.ok()) << read.status();
@@ -90,7 +90,7 @@ TEST(ReplicaRecordCodec, FieldsOfALaterVersionAreIgnored) {
 }
 
 TEST(ReplicaRecordCodec, AnyCutIsDataLoss) {
-  const Checkpoint sample = Sample();
+  const Checkpoint sample = SampleCheckpoint();
   const std::string bytes = EncodeReplicaRecord(*sample.replicas.Find(GroupId{65536}));
   for (size_t length = 0; length < bytes.size(); ++length) {
     EXPECT_EQ(ReasonOf(DecodeReplicaRecord(bytes.substr(0, length)).status()), Reason::DATA_LOSS);

@@ -10,7 +10,7 @@
 namespace varve::storage {
 namespace {
 
-FileHeader Sample(FileKind kind) {
+FileHeader SampleHeader(FileKind kind) {
   FileHeader header;
   header.kind = kind;
   header.optional_features = 0x80;
@@ -32,16 +32,16 @@ void Reseal(std::string* block) {
 TEST(FileHeader, ReadsBackWhatWasWritten) {
   for (const FileKind kind : {FileKind::kIdentity, FileKind::kJournal, FileKind::kSegment,
                               FileKind::kIndex, FileKind::kDerivedState}) {
-    const std::string block = EncodeFileHeader(Sample(kind));
+    const std::string block = EncodeFileHeader(SampleHeader(kind));
     ASSERT_EQ(block.size(), kFileHeaderBytes);
     const auto header = DecodeFileHeader(block, kind);
     ASSERT_TRUE(header.ok()) << header.status();
-    EXPECT_EQ(*header, Sample(kind)) << NameOf(kind);
+    EXPECT_EQ(*header, SampleHeader(kind)) << NameOf(kind);
   }
 }
 
 TEST(FileHeader, LayoutIsThatOfTheFormatsPage) {
-  const std::string block = EncodeFileHeader(Sample(FileKind::kSegment));
+  const std::string block = EncodeFileHeader(SampleHeader(FileKind::kSegment));
   EXPECT_EQ(block.substr(0, 8), "VARVESEG");
   EXPECT_EQ(LoadLittle<uint16_t>(block.data() + 8), 1);
   EXPECT_EQ(LoadLittle<uint32_t>(block.data() + 12), 4096u);
@@ -58,7 +58,7 @@ TEST(FileHeader, LayoutIsThatOfTheFormatsPage) {
 }
 
 TEST(FileHeader, AnyFlippedBitIsDataLoss) {
-  const std::string good = EncodeFileHeader(Sample(FileKind::kJournal));
+  const std::string good = EncodeFileHeader(SampleHeader(FileKind::kJournal));
   for (size_t at = 0; at < good.size(); ++at) {
     std::string bad = good;
     bad[at] = static_cast<char>(bad[at] ^ (1 << (at % 8)));
@@ -71,18 +71,18 @@ TEST(FileHeader, AnyFlippedBitIsDataLoss) {
 }
 
 TEST(FileHeader, NewerVersionOrUnknownRequiredFeatureIsNewerFormat) {
-  std::string version = EncodeFileHeader(Sample(FileKind::kJournal));
+  std::string version = EncodeFileHeader(SampleHeader(FileKind::kJournal));
   StoreLittle(version.data() + 8, uint16_t{2});
   Reseal(&version);
   EXPECT_EQ(ReasonOf(DecodeFileHeader(version, FileKind::kJournal).status()), Reason::NEWER_FORMAT);
-  FileHeader header = Sample(FileKind::kJournal);
+  FileHeader header = SampleHeader(FileKind::kJournal);
   header.required_features = 4;
   EXPECT_EQ(ReasonOf(DecodeFileHeader(EncodeFileHeader(header), FileKind::kJournal).status()),
             Reason::NEWER_FORMAT);
 }
 
 TEST(FileHeader, AnotherDirectoryIsForeign) {
-  const FileHeader header = Sample(FileKind::kIdentity);
+  const FileHeader header = SampleHeader(FileKind::kIdentity);
   EXPECT_TRUE(CheckBelongs(header, TestIdentity()).ok());
   for (int field = 0; field < 3; ++field) {
     DirectoryIdentity other = TestIdentity();

@@ -26,7 +26,7 @@ std::string Encode(const JournalFrame& frame, Generation generation) {
 }
 
 // One of each step; what the steps mean together is not the codec's business.
-JournalFrame Sample() {
+JournalFrame SampleFrame() {
   JournalFrame frame;
   frame.group = GroupId{65540};
   frame.replica_epoch = ReplicaEpoch{3};
@@ -55,7 +55,7 @@ JournalFrame Sample() {
 }
 
 TEST(JournalFrame, ReadsBackEveryStep) {
-  const JournalFrame frame = Sample();
+  const JournalFrame frame = SampleFrame();
   const SharedBytes bytes = SharedBytes::Take(Encode(frame, Generation{4}));
   const auto verified = VerifyFrame(bytes.view(), GenerationSeed(Generation{4}));
   ASSERT_TRUE(verified.ok()) << verified.status();
@@ -84,7 +84,7 @@ TEST(JournalFrame, ReadsBackEveryStep) {
 }
 
 TEST(JournalFrame, PayloadsAreNotCopied) {
-  const JournalFrame frame = Sample();
+  const JournalFrame frame = SampleFrame();
   const FrameImage image = FrameImage::Of(frame);
   std::vector<std::string_view> pieces;
   image.AppendPieces(&pieces);
@@ -95,7 +95,7 @@ TEST(JournalFrame, PayloadsAreNotCopied) {
 }
 
 TEST(JournalFrame, AnyFlippedBitOrOtherGenerationFails) {
-  const std::string good = Encode(Sample(), Generation{4});
+  const std::string good = Encode(SampleFrame(), Generation{4});
   EXPECT_FALSE(VerifyFrame(good, GenerationSeed(Generation{5})).ok());
   for (size_t at = 0; at < good.size(); ++at) {
     std::string bad = good;
@@ -109,7 +109,7 @@ TEST(JournalFrame, AnyFlippedBitOrOtherGenerationFails) {
 
 // The checksum of hostile bytes may be right: decoding stays within them and says what is wrong.
 TEST(JournalFrame, HostileContentsAreRefusedOrRead) {
-  const std::string good = Encode(Sample(), Generation{4});
+  const std::string good = Encode(SampleFrame(), Generation{4});
   const auto random = SeededRandom(20260101);
   uint64_t refused = 0;
   for (int i = 0; i < 20000; ++i) {

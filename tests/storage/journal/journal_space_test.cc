@@ -8,8 +8,8 @@
 namespace varve::storage {
 namespace {
 
-constexpr JournalOptions kSmall = {.file_bytes = 160 << 10, .max_live_files = 4};
-constexpr GroupId kGroup{65536};
+constexpr JournalOptions kSmallJournal = {.file_bytes = 160 << 10, .max_live_files = 4};
+constexpr GroupId kSpaceGroup{65536};
 
 // Commits as many votes as fill several files, on a disk that gives no byte more.
 void CommitManyVotes(JournalHost& host, GroupScript& group) {
@@ -37,7 +37,7 @@ TEST_P(FilledAt, EveryPointTheJournalGoesOn) {
   uint64_t moments = 0;
   for (uint64_t at = 0;; ++at) {
     SCOPED_TRACE(at);
-    JournalHost host(at + 1, kSmall);
+    JournalHost host(at + 1, kSmallJournal);
     host.spares_ahead = spares_ahead;
     ASSERT_TRUE(host.Start().ok());
     uint64_t seen = 0;
@@ -45,7 +45,7 @@ TEST_P(FilledAt, EveryPointTheJournalGoesOn) {
       const bool changes = op.name != "read" && op.name != "list" && op.name != "stat";
       if (changes && seen++ == at) host.disk.SetCapacity(host.disk.used_bytes());
     });
-    GroupScript group(kGroup, FileNumber{100});
+    GroupScript group(kSpaceGroup, FileNumber{100});
     host.Submit(group.Create());
     for (int i = 0; i < 44; ++i) {
       host.Submit(group.Append(1, 12'000));
@@ -74,9 +74,9 @@ INSTANTIATE_TEST_SUITE_P(Journal, FilledAt, ::testing::Bool());
 TEST(JournalReserve, APowerCutOnAFullDiskLosesNothing) {
   for (uint64_t seed = 1; seed <= 40; ++seed) {
     SCOPED_TRACE(seed);
-    JournalHost host(seed, kSmall);
+    JournalHost host(seed, kSmallJournal);
     ASSERT_TRUE(host.Start().ok());
-    GroupScript group(kGroup, FileNumber{100});
+    GroupScript group(kSpaceGroup, FileNumber{100});
     host.Submit(group.Create());
     for (uint64_t i = 0; i < seed; ++i) {
       host.Submit(group.Append(1, 9000));
@@ -99,14 +99,14 @@ TEST(JournalReserve, APowerCutOnAFullDiskLosesNothing) {
     ASSERT_TRUE(again.ok()) << again;
     const auto contents = host.Read();
     ASSERT_TRUE(contents.ok()) << contents.status();
-    const ReplicaRecord* found = contents->replicas.Find(kGroup);
+    const ReplicaRecord* found = contents->replicas.Find(kSpaceGroup);
     ASSERT_NE(found, nullptr);
     EXPECT_GE(found->last_frame, host.acknowledged.back().sequence);
   }
 }
 
 TEST(JournalReserve, ANewJournalBeginsWithItOrNotAtAll) {
-  JournalHost host(1, kSmall);
+  JournalHost host(1, kSmallJournal);
   host.disk.SetCapacity(host.disk.used_bytes() + (100 << 10));  // room for one file
   EXPECT_EQ(ReasonOf(host.Start()), Reason::NO_SPACE);
   host.disk.SetCapacity(1 << 30);

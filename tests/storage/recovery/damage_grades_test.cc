@@ -9,7 +9,7 @@
 namespace varve::storage {
 namespace {
 
-constexpr GroupId kOther{200};
+constexpr GroupId kOtherGroup{200};
 
 class DamageGradesTest : public OneLogTest {
  protected:
@@ -20,7 +20,7 @@ class DamageGradesTest : public OneLogTest {
     script.Append(5, 2000);
     script.Commit(script.image().end().last_index);
     Settle();
-    ASSERT_TRUE(host.Create(kOther).ok());
+    ASSERT_TRUE(host.Create(kOtherGroup).ok());
     other.Begin();
     other.NewTerm();
     other.Append(3, 500);
@@ -47,7 +47,7 @@ class DamageGradesTest : public OneLogTest {
     return host.Write(kGroup, std::move(write));
   }
 
-  LogScript other{&host, kOther};
+  LogScript other{&host, kOtherGroup};
 };
 
 TEST_F(DamageGradesTest, ASuspectReplicaStopsAloneAndStaysSo) {
@@ -83,7 +83,7 @@ TEST_F(DamageGradesTest, TheBudgetOfARefusedWriteComesBack) {
   EXPECT_EQ(ReasonOf(host.Write(kGroup, std::move(write))), Reason::REPLICA_SUSPECT);
   EXPECT_EQ(host.directory->dirty_bytes(), 0u);
   ASSERT_TRUE(host.Remove(kGroup).ok());
-  EXPECT_THAT(host.directory->groups(), testing::ElementsAre(kOther));
+  EXPECT_THAT(host.directory->groups(), testing::ElementsAre(kOtherGroup));
 }
 
 // What was synced is gone, and the journal goes on behind it: its entries would hide the hole.
@@ -106,8 +106,8 @@ TEST_F(DamageGradesTest, AHoleBeforeWhatTheJournalHoldsIsFound) {
 // The number of the first removal is given again: no frame knows it.
 TEST_F(DamageGradesTest, ARemovalThatWasCutShortMeetsAnEarlierOneInTheTrash) {
   ASSERT_TRUE(host.Open().ok());
-  const std::string directory = JoinPath("data/groups", GroupDirectoryName(kOther));
-  ASSERT_TRUE(host.Remove(kOther).ok());
+  const std::string directory = JoinPath("data/groups", GroupDirectoryName(kOtherGroup));
+  ASSERT_TRUE(host.Remove(kOtherGroup).ok());
   ASSERT_TRUE(
       host.scheduler.RunUntil([&] { return !host.disk.Stat(directory).ok(); }, 10 * kSecond));
   host.Crash(false);

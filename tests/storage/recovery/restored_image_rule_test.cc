@@ -8,14 +8,14 @@
 namespace varve::storage {
 namespace {
 
-DirectoryId Directory(uint8_t number) {
+DirectoryId DirectoryNumbered(uint8_t number) {
   DirectoryId out;
   out.bytes.fill(number);
   return out;
 }
 
 PeerMark Mark(uint64_t epoch, uint64_t incarnation, uint64_t durable) {
-  return {NodeId{2}, Directory(7), epoch, incarnation, CommitSequence{durable}};
+  return {NodeId{2}, DirectoryNumbered(7), epoch, incarnation, CommitSequence{durable}};
 }
 
 // In its sixth life, at commit 120; the fifth ended with commit 100.
@@ -32,7 +32,7 @@ std::vector<Case> Cases() {
   PeerMark other_node = Mark(9, 90, 900);
   other_node.node = NodeId{3};
   PeerMark other_directory = Mark(9, 90, 900);
-  other_directory.directory = Directory(8);
+  other_directory.directory = DirectoryNumbered(8);
   PeerMark no_directory = Mark(9, 90, 900);
   no_directory.directory = {};
   NodeMarks settled = Node();
@@ -129,7 +129,7 @@ TEST(RestoredImageRule, APeerHearsLessThanItHolds) {
   EXPECT_FALSE(JudgePeer({Mark(6, 60, 120), Mark(5, 50, 100), 7}, Mark(7, 70, 90)).suspect());
   // A wiped disk is another directory.
   PeerMark wiped = Mark(1, 10, 0);
-  wiped.directory = Directory(8);
+  wiped.directory = DirectoryNumbered(8);
   EXPECT_FALSE(JudgePeer({wiped, std::nullopt, 0}, Mark(7, 70, 90)).suspect());
 }
 

@@ -184,7 +184,7 @@ TEST_F(RocksDbDirectoryTest, AnIdleStoreIsSmall) {
 }
 
 // A disk of 64 MiB that something else fills.
-class FullDiskTest : public RocksDbDirectoryTest {
+class RocksDbFullDiskTest : public RocksDbDirectoryTest {
  protected:
   void SetUp() override {
     RocksDbDirectoryTest::SetUp();
@@ -210,7 +210,7 @@ class FullDiskTest : public RocksDbDirectoryTest {
   std::string disk_;
 };
 
-TEST_F(FullDiskTest, TheFoldsGoOnInMemoryAndAreFlushedWhenThereIsRoom) {
+TEST_F(RocksDbFullDiskTest, TheFoldsGoOnInMemoryAndAreFlushedWhenThereIsRoom) {
   auto store = Open();
   const uint64_t generation = store->BeginFold(kGroup).value();
   Fill();
@@ -227,7 +227,7 @@ TEST_F(FullDiskTest, TheFoldsGoOnInMemoryAndAreFlushedWhenThereIsRoom) {
 }
 
 // More than memory holds: whoever writes is told to wait, not that the disk failed.
-TEST_F(FullDiskTest, WhatMemoryDoesNotHoldHasToWait) {
+TEST_F(RocksDbFullDiskTest, WhatMemoryDoesNotHoldHasToWait) {
   auto store = Open();
   const uint64_t generation = store->BeginFold(kGroup).value();
   Fill();
