@@ -33,7 +33,7 @@ std::vector<AbortedRange> AbortedIn(const StateItems& items, Offset from, Offset
   std::vector<AbortedRange> out;
   for (const auto& [key, value] : items.table(StateSection::kAbortedRanges)) {
     const AbortedRange range = DecodeAbortedRange(key, value);
-    if (range.first < to && range.marker >= from) out.push_back(range);
+    if (range.pair.exists() && range.first < to && range.marker >= from) out.push_back(range);
   }
   std::sort(out.begin(), out.end(),
             [](const AbortedRange& a, const AbortedRange& b) { return a.first < b.first; });

@@ -332,10 +332,12 @@ absl::Status DerivedState::Apply(const Entry& entry) {
   return absl::OkStatus();
 }
 
-void DerivedState::StartAt(const StatePosition& at) {
+void DerivedState::StartAt(const StatePosition& at) { ResumeAt(at, {}); }
+
+void DerivedState::ResumeAt(const StatePosition& at, StateItems items) {
   VARVE_CHECK(at.group == at_.group);
   at_ = at;
-  items_ = {};
+  items_ = std::move(items);
 }
 
 absl::Status DerivedState::Decode(std::string_view bytes) {

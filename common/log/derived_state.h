@@ -1,5 +1,6 @@
 // Derived state of a log: what its entries say beyond themselves (producers, open transactions,
-// deduplication ids), as tables of items, and their bytes. docs/internals/formats.md, "Derived state".
+// deduplication ids), as tables of items, and their bytes. docs/internals/formats.md, "Derived
+// state".
 //
 // The state is a pure function of the log up to an entry, the same on every replica; so are its
 // bytes. Values, not thread-safe.
@@ -125,6 +126,8 @@ class DerivedState {
   // An empty state at this position: of a log whose first segment start says that nothing came
   // before it.
   void StartAt(const StatePosition& at);
+  // Continues with these items at a later position, behind entries that could not be applied.
+  void ResumeAt(const StatePosition& at, StateItems items);
 
   [[nodiscard]] const StatePosition& position() const { return at_; }
   // Of everything folded so far: what a segment start behind the position states.

@@ -6,6 +6,7 @@
 #include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "common/log/append_time_stamp.h"
 #include "common/record/record_batch.h"
 
 namespace varve {
@@ -160,6 +161,7 @@ Entry FrameBuffer::Seal(EntryHeader header) && {
   VARVE_CHECK(wrong.empty(), "group ", header.group, " index ", header.first_index, ": ", wrong);
   if (header.kind == EntryKind::kData) {
     StampBatch(payload(), header.base_offset, static_cast<int32_t>(header.term.value()));
+    CompleteAppendTimeStamp({payload(), payload_bytes_}, header.append_time);
   }
   StoreHeader(header, bytes_.get());
   const std::string_view frame(bytes_.get(), header.frame_bytes());

@@ -57,8 +57,9 @@ uint32_t SequenceDistance(int32_t from, int32_t to) {
 ProducedBatch ProducedBatchOf(const RecordBatchView& batch) {
   if (batch.producer_id() == kNoProducerId) return {};
   if (batch.is_control()) {
-    const auto next = static_cast<int16_t>(batch.producer_epoch() + 1);
-    return {batch.producer_id(), next, kNoSequence, kNoSequence, true};
+    const TransactionMarker marker = DecodeMarker(batch).value_or(TransactionMarker{});
+    return {batch.producer_id(), batch.producer_epoch(), kNoSequence, kNoSequence, true,
+            marker.decision,     marker.keeps_epoch};
   }
   const auto further = static_cast<uint32_t>(std::max(batch.last_offset_delta(), 0));
   return {batch.producer_id(), batch.producer_epoch(), batch.base_sequence(),
@@ -74,10 +75,11 @@ void ProducerState::Add(const ProducedBatch& batch, Offset base_offset, WallTime
 }
 
 void ProducerState::End(const TransactionMarker& marker, WallTime append_time) {
-  epoch = std::max<int16_t>(epoch, static_cast<int16_t>(marker.pair.epoch + 1));
+  const auto next = static_cast<int16_t>(marker.pair.epoch + (marker.keeps_epoch ? 0 : 1));
+  if (!marker.keeps_epoch || next > epoch) batches.clear();
+  epoch = std::max(epoch, next);
   decision = marker.decision;
   last_append = append_time;
-  batches.clear();
 }
 
 const RememberedBatch* ProducerState::Find(const ProducedBatch& batch) const {
@@ -144,6 +146,16 @@ std::optional<ProducerState> FindProducer(const StateItems& items, int64_t produ
   absl::StatusOr<ProducerState> state = DecodeProducer(*value);
   VARVE_CHECK(state.ok(), "an item that no fold wrote: ", MessageOf(state.status()));
   return *std::move(state);
+}
+
+std::vector<ActiveProducer> ActiveProducersIn(const StateItems& items) {
+  std::vector<ActiveProducer> out;
+  for (const auto& [key, value] : items.table(StateSection::kProducers)) {
+    const auto producer = static_cast<int64_t>(LoadBig<uint64_t>(key.data()));
+    if (auto state = DecodeProducer(value); state.ok())
+      out.push_back({producer, *std::move(state), FindOpenTransaction(items, producer)});
+  }
+  return out;
 }
 
 absl::Status ProducerFold::Apply(const Entry& entry, StateItems* items) const {

@@ -34,9 +34,12 @@ struct ProducedBatch {
   int32_t first_sequence = kNoSequence;
   int32_t last_sequence = kNoSequence;
   bool transactional = false;
+  // Of a marker, as in TransactionMarker.
+  uint64_t decision = 0;
+  bool keeps_epoch = false;
   [[nodiscard]] bool idempotent() const { return producer != kNoProducerId; }
   [[nodiscard]] ProducerPair pair() const { return {producer, epoch}; }
-  // Of a marker; `epoch` is then the one that begins with it.
+  // Of a marker; `epoch` is then that of the transaction which it ends.
   [[nodiscard]] bool is_marker() const { return transactional && first_sequence == kNoSequence; }
   bool operator==(const ProducedBatch&) const = default;
 };
@@ -60,7 +63,7 @@ struct ProducerState {
 
   // What the state is after this batch.
   void Add(const ProducedBatch& batch, Offset base_offset, WallTime append_time);
-  // What it is after this marker: the pair is used up, and the next epoch begins with sequence 0.
+  // Applies a marker. The next epoch begins with sequence 0, unless the marker keeps the epoch.
   void End(const TransactionMarker& marker, WallTime append_time);
   // The remembered batch with these sequences.
   [[nodiscard]] const RememberedBatch* Find(const ProducedBatch& batch) const;
@@ -73,6 +76,15 @@ std::string EncodeProducer(const ProducerState& state);
 absl::StatusOr<ProducerState> DecodeProducer(std::string_view value);
 // The producer as the items have it. Items that were decoded from a file have been looked at.
 std::optional<ProducerState> FindProducer(const StateItems& items, int64_t producer);
+
+// A producer of one partition, as an operator sees it.
+struct ActiveProducer {
+  int64_t producer = kNoProducerId;
+  ProducerState state;
+  std::optional<OpenTransaction> open;
+};
+// Ascending by producer id.
+std::vector<ActiveProducer> ActiveProducersIn(const StateItems& items);
 
 // Batches add to their producer, markers end its epoch, expiries forget; nothing is refused but
 // items that no fold wrote.

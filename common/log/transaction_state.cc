@@ -6,6 +6,7 @@
 #include "common/base/bytes.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/log/aborted_ranges.h"
 #include "common/log/meta_entry.h"
 #include "common/record/record_batch_builder.h"
@@ -15,7 +16,11 @@ namespace {
 
 constexpr size_t kMarkerKeyBytes = 4;
 constexpr size_t kMarkerValueBytes = 14;
+constexpr uint8_t kKeepsEpochFlag = 0x01;  // in the optional byte behind the decision number
 constexpr size_t kOpenValueBytes = 20;
+// Ranges of unknown outcomes are stored among the aborted ranges, under a producer that cannot
+// exist.
+constexpr ProducerPair kUnknownOutcomes{};
 
 std::string ProducerPart(int64_t producer) {
   std::string key(8, '\0');
@@ -61,6 +66,14 @@ bool IsIn(const StateItems::Table& ranges, const ProducerPair& pair, Offset offs
   return range.pair == pair && range.first <= offset;
 }
 
+// The first range of unknown outcomes that ends at or behind the offset.
+std::optional<AbortedRange> NextUnknownRange(const StateItems& items, Offset offset) {
+  const StateItems::Table& ranges = items.table(StateSection::kAbortedRanges);
+  const auto at = ranges.lower_bound(AbortedRangeKey(kUnknownOutcomes, offset));
+  if (at == ranges.end()) return std::nullopt;
+  return DecodeAbortedRange(at->first, at->second);  // their keys sort behind all others
+}
+
 }  // namespace
 
 std::string_view NameOf(TransactionOutcome outcome) {
@@ -75,6 +88,7 @@ std::string EncodeMarker(const TransactionMarker& marker, WallTime now) {
   StoreBig(key.data() + 2, static_cast<uint16_t>(marker.outcome));
   std::string value(kMarkerValueBytes, '\0');
   StoreBig(value.data() + 6, marker.decision);
+  if (marker.keeps_epoch) value.push_back(static_cast<char>(kKeepsEpochFlag));
   RecordBatchBuilder builder({.producer_id = marker.pair.producer,
                               .producer_epoch = marker.pair.epoch,
                               .transactional = true,
@@ -97,9 +111,12 @@ absl::StatusOr<TransactionMarker> DecodeMarker(const RecordBatchView& batch) {
   if (LoadBig<uint16_t>(record->key->data()) != 0 || type > 1 || batch.producer_id() < 0 ||
       batch.producer_epoch() < 0)
     return wrong("holds a marker of a kind that does not exist");
+  const bool keeps_epoch = record->value->size() > kMarkerValueBytes &&
+                           ((*record->value)[kMarkerValueBytes] & kKeepsEpochFlag) != 0;
   return TransactionMarker{{batch.producer_id(), batch.producer_epoch()},
                            static_cast<TransactionOutcome>(type),
-                           LoadBig<uint64_t>(record->value->data() + 6)};
+                           LoadBig<uint64_t>(record->value->data() + 6),
+                           keeps_epoch};
 }
 
 // --- What the items say
@@ -120,6 +137,38 @@ std::optional<OpenTransaction> FirstOpenTransaction(const StateItems& items) {
   return first;
 }
 
+std::vector<OpenTransaction> OpenTransactionsIn(const StateItems& items) {
+  std::vector<OpenTransaction> out;
+  for (const auto& [key, value] : items.table(StateSection::kOpenTransactions))
+    out.push_back(DecodeOpen(key, value));
+  return out;
+}
+
+// Ranges are added in ascending order; those that touch are merged.
+void AddUnknownOutcomes(Offset from, Offset to, StateItems* items) {
+  if (from >= to) return;
+  while (const auto touched = NextUnknownRange(*items, std::max(from - 1, Offset{0}))) {
+    from = std::min(from, touched->first);
+    to = std::max(to, touched->marker + 1);
+    items->Erase(StateSection::kAbortedRanges, AbortedRangeKey(kUnknownOutcomes, touched->marker));
+  }
+  items->Put(StateSection::kAbortedRanges, AbortedRangeKey(kUnknownOutcomes, to - 1),
+             AbortedRangeValue(from));
+}
+
+absl::Status CheckOutcomeKnown(const StateItems& items, Offset offset) {
+  const std::optional<AbortedRange> range = NextUnknownRange(items, offset);
+  if (!range || range->first > offset) return absl::OkStatus();
+  const Offset next = range->marker + 1;
+  absl::Status why = MakeError(
+      Reason::DATA_LOSS, "it is not known whether the transactional records at offsets ",
+      range->first, " to ", range->marker,
+      " were committed, because the only replica lost that part of its state; continue at offset ",
+      next, ", or read uncommitted records");
+  SetErrorDetail("next_offset", StrCat(next), &why);
+  return why;
+}
+
 bool IsAborted(const StateItems& items, const ProducerPair& pair, Offset offset) {
   return IsIn(items.table(StateSection::kAbortedRanges), pair, offset);
 }
@@ -133,6 +182,8 @@ bool TransactionVerdicts::Counts(const RecordBatchView& batch) const {
 TransactionVerdicts VerdictsIn(const StateItems& items) {
   TransactionVerdicts out;
   if (const auto open = FirstOpenTransaction(items)) out.undecided_from = open->first_offset;
+  if (const auto unknown = NextUnknownRange(items, Offset{0}))
+    out.undecided_from = std::min(out.undecided_from, unknown->first);
   out.aborted = items.table(StateSection::kAbortedRanges);
   return out;
 }

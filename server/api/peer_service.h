@@ -101,7 +101,9 @@ struct LookUpReply {
 };
 
 // Makes a partition a part of a transaction: its leader asks the coordinator, with EnlistRequest.
-struct EnlistReply {};
+struct EnlistReply {
+  uint64_t number = 0;  // TransactionalId::current_number
+};
 // Ends a transaction in a partition: the coordinator tells the leader.
 struct MarkRequest {
   GroupId partition;

@@ -89,12 +89,23 @@ void TransactionCoordinator::KeepProducerId(const TransactionCore& core) {
   FetchProducerId([this] { fetching_ = false; });
 }
 
-void TransactionCoordinator::Open(std::string id, Nanos timeout, Answer<ProducerPair> answer) {
-  auto open = [this, id = std::move(id), timeout, answer = std::move(answer)]() mutable {
-    Ask<ProducerPair>(
+void TransactionCoordinator::Confirm(absl::AnyInvocable<void(absl::Status)> done) {
+  partition_.ConfirmLeading([done = std::move(done)](absl::Status leads) mutable {
+    // Coordinators do not answer with the error of a partition's readers.
+    if (ReasonOf(leads) == Reason::OFFSET_NOT_AVAILABLE)
+      return done(MakeError(Reason::LEADER_UNKNOWN, "the transaction coordinator has changed"));
+    done(std::move(leads));
+  });
+}
+
+void TransactionCoordinator::Open(std::string id, Nanos timeout, ProducerPair current,
+                                  Answer<ProducerPair> answer) {
+  auto open = [this, id = std::move(id), timeout, current, answer = std::move(answer)]() mutable {
+    AskCurrent<ProducerPair>(
         kRequestBytes,
-        [id = std::move(id), timeout](TransactionCore& core, const TransactionTimes& times) {
-          return core.Open(times, id, timeout);
+        [id = std::move(id), timeout, current](TransactionCore& core,
+                                               const TransactionTimes& times) {
+          return core.Open(times, id, timeout, current);
         },
         std::move(answer));
   };
@@ -108,38 +119,49 @@ void TransactionCoordinator::Open(std::string id, Nanos timeout, Answer<Producer
 // ----------------------------------------------------------------------------------
 
 void TransactionCoordinator::Enlist(EnlistRequest request, Answer<EnlistReply> answer) {
-  EnlistUntil(std::move(request), parts_.clock.Now() + kLongestWait, std::move(answer));
+  std::string id = request.id;
+  AskPatiently(
+      std::move(id), kRequestBytes,
+      [request = std::move(request)](TransactionCore& core, const TransactionTimes& times) {
+        return core.Enlist(times, request);
+      },
+      std::move(answer));
 }
 
-void TransactionCoordinator::EnlistUntil(EnlistRequest request, MonoTime until,
-                                         Answer<EnlistReply> answer) {
-  auto asked = std::make_shared<EnlistRequest>(std::move(request));
-  Ask<EnlistReply>(
-      kRequestBytes,
+void TransactionCoordinator::AskPatiently(std::string id, size_t bytes, Step step,
+                                          Answer<EnlistReply> answer) {
+  Attempt({std::move(id), bytes, std::move(step), parts_.clock.Now() + kLongestWait,
+           std::move(answer)});
+}
+
+void TransactionCoordinator::Attempt(Waiting request) {
+  auto asked = std::make_shared<Waiting>(std::move(request));
+  AskCurrent<EnlistReply>(
+      asked->bytes,
       [asked](TransactionCore& core, const TransactionTimes& times) -> absl::StatusOr<EnlistReply> {
-        VARVE_RETURN_IF_ERROR(core.Enlist(times, *asked));
-        return EnlistReply{};
+        VARVE_RETURN_IF_ERROR(asked->step(core, times));
+        const auto at = core.ids().find(asked->id);
+        return EnlistReply{at == core.ids().end() ? 0 : at->second.current_number()};
       },
-      [this, asked, until,
-       answer = std::move(answer)](const absl::StatusOr<EnlistReply>& got) mutable {
+      [this, asked](const absl::StatusOr<EnlistReply>& got) {
         const bool waits = !got.ok() && ReasonOf(got.status()) == Reason::CONCURRENT_TRANSACTIONS &&
-                           parts_.clock.Now() < until;
-        if (!waits) return answer(got);
-        waiting_.push_back({std::move(*asked), until, std::move(answer)});
+                           parts_.clock.Now() < asked->until;
+        if (!waits) return asked->answer(got);
+        waiting_.push_back(std::move(*asked));
       });
 }
 
-void TransactionCoordinator::EnlistAgain(const TransactionCore& core) {
+void TransactionCoordinator::AttemptAgain(const TransactionCore& core) {
   std::vector<Waiting> due;
   const MonoTime now = parts_.clock.Now();
   const auto goes_on = [&](const Waiting& one) {
-    const auto at = core.ids().find(one.request.id);
+    const auto at = core.ids().find(one.id);
     return one.until > now && at != core.ids().end() && at->second.completing();
   };
   const auto first = std::stable_partition(waiting_.begin(), waiting_.end(), goes_on);
   std::move(first, waiting_.end(), std::back_inserter(due));
   waiting_.erase(first, waiting_.end());
-  for (Waiting& one : due) EnlistUntil(std::move(one.request), one.until, std::move(one.answer));
+  for (Waiting& one : due) Attempt(std::move(one));
 }
 
 // --- Markers
@@ -159,14 +181,15 @@ void TransactionCoordinator::OnSettled(TransactionCore* core) {
   if (waiting_.empty()) return;
   partition_.shard().Post([self = self_] {
     if (*self != nullptr && (*self)->log_.core() != nullptr)
-      (*self)->EnlistAgain(*(*self)->log_.core());
+      (*self)->AttemptAgain(*(*self)->log_.core());
   });
 }
 
 void TransactionCoordinator::SendMarkers(const TransactionCore& core) {
   const MonoTime now = parts_.clock.Now();
   for (const MissingMarker& missing : core.MissingMarkers()) {
-    const auto [at, first] = sent_.try_emplace({missing.marker.pair, missing.partition}, now);
+    const auto [at, first] =
+        sent_.try_emplace({missing.marker.pair, missing.marker.decision, missing.partition}, now);
     if (!first && at->second > now) continue;
     at->second = kUnderWay;
     Send(missing);
@@ -194,7 +217,7 @@ void TransactionCoordinator::Send(const MissingMarker& missing) {
 }
 
 void TransactionCoordinator::OnMarked(const MissingMarker& missing, const absl::Status& status) {
-  const Receiver receiver{missing.marker.pair, missing.partition};
+  const Receiver receiver{missing.marker.pair, missing.marker.decision, missing.partition};
   if (!status.ok()) {
     if (Planted(Defect::kMarkersSentOnce)) return;
     sent_[receiver] = parts_.clock.Now() + kMarkerPause;
@@ -203,9 +226,9 @@ void TransactionCoordinator::OnMarked(const MissingMarker& missing, const absl::
   Ask<bool>(
       kRequestBytes,
       [this, missing](TransactionCore& core, const TransactionTimes&) {
-        core.Marked(missing.id, missing.marker.pair, missing.partition);
+        core.Marked(missing);
         // Whoever waits for this goes on in the same batch.
-        EnlistAgain(core);
+        AttemptAgain(core);
         return true;
       },
       [this, receiver](const absl::StatusOr<bool>&) { sent_.erase(receiver); });

@@ -7,11 +7,13 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "common/base/error.h"
 #include "server/api/broker_metrics.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/catalogue.h"
@@ -56,20 +58,50 @@ class TransactionCoordinator final : public Coordinator {
   void Ask(size_t bytes, Log::Decide<T> decide, Answer<T> answer) {
     log_.Ask<T>(bytes, std::move(decide), std::move(answer));
   }
+  // The same for an answer that must not come from a deposed coordinator: if the request writes
+  // nothing, a majority has to confirm the leadership instead.
+  template <class T>
+  void AskCurrent(size_t bytes, Log::Decide<T> decide, Answer<T> answer) {
+    auto read_only = std::make_shared<bool>(false);
+    Ask<T>(
+        bytes,
+        [read_only, decide = std::move(decide)](TransactionCore& core,
+                                                const TransactionTimes& times) mutable {
+          absl::StatusOr<T> result = decide(core, times);
+          // A request to try again promises nothing, so it needs no confirmation.
+          *read_only =
+              !core.has_changes() && ReasonOf(result.status()) != Reason::CONCURRENT_TRANSACTIONS;
+          return result;
+        },
+        [this, read_only, answer = std::move(answer)](absl::StatusOr<T> got) mutable {
+          if (!*read_only) return answer(std::move(got));
+          Confirm([answer = std::move(answer), got = std::move(got)](absl::Status leads) mutable {
+            if (!leads.ok()) return answer(std::move(leads));
+            answer(std::move(got));
+          });
+        });
+  }
   // As TransactionCore::Open, once there is a producer id to give.
-  void Open(std::string id, Nanos timeout, Answer<ProducerPair> answer);
+  void Open(std::string id, Nanos timeout, ProducerPair current, Answer<ProducerPair> answer);
   // As TransactionCore::Enlist, but for a while it waits until the transaction before is complete.
   void Enlist(EnlistRequest request, Answer<EnlistReply> answer);
+  using Step = std::function<absl::Status(TransactionCore& core, const TransactionTimes& times)>;
+  // Runs `step`, and for a while runs it again whenever it answers CONCURRENT_TRANSACTIONS and the
+  // id's previous transaction has become complete. `bytes` as in Ask.
+  void AskPatiently(std::string id, size_t bytes, Step step, Answer<EnlistReply> answer);
 
  private:
   struct Waiting {
-    EnlistRequest request;
+    std::string id;
+    size_t bytes = 0;
+    Step step;
     MonoTime until;
     Answer<EnlistReply> answer;
   };
+  void Confirm(absl::AnyInvocable<void(absl::Status)> done);
   void OnSettled(TransactionCore* core);
-  void EnlistAgain(const TransactionCore& core);
-  void EnlistUntil(EnlistRequest request, MonoTime until, Answer<EnlistReply> answer);
+  void Attempt(Waiting request);
+  void AttemptAgain(const TransactionCore& core);
   void SendMarkers(const TransactionCore& core);
   void Send(const MissingMarker& missing);
   void OnMarked(const MissingMarker& missing, const absl::Status& status);
@@ -80,7 +112,7 @@ class TransactionCoordinator final : public Coordinator {
   Partition& partition_;
   const TransactionCoordinatorParts parts_;
   std::vector<Waiting> waiting_;  // for transactions that are being completed
-  using Receiver = std::pair<ProducerPair, TopicPartition>;
+  using Receiver = std::tuple<ProducerPair, uint64_t, TopicPartition>;  // with the decision number
   std::map<Receiver, MonoTime> sent_;  // markers: under way, or not to be sent again before
   TimerId timer_;
   bool fetching_ = false;  // a producer id to keep

@@ -21,10 +21,16 @@ absl::StatusOr<GroupId> CoordinatorOf(const Catalogue& catalogue, const std::str
   return topic->partitions[PartitionForKey(id, partitions)].group;
 }
 
-template <class Reply>
-auto OnlyStatus(Enlister::Done done) {
-  return [done = std::move(done)](const absl::StatusOr<Reply>& reply) mutable {
+Reply<MarkReply> OnlyStatus(TransactionLinks::MarkDone done) {
+  return [done = std::move(done)](const absl::StatusOr<MarkReply>& reply) mutable {
     done(reply.status());
+  };
+}
+
+Reply<EnlistReply> OnlyNumber(Enlister::Done done) {
+  return [done = std::move(done)](const absl::StatusOr<EnlistReply>& reply) mutable {
+    if (!reply.ok()) return done(reply.status());
+    done(reply->number);
   };
 }
 
@@ -38,25 +44,23 @@ std::string TransactionLinks::Elsewhere(GroupId group) const {
 }
 
 void TransactionLinks::Enlist(const std::string& id, const ProducerPair& pair, GroupId partition,
-                              Done done) {
+                              bool verify_only, Done done) {
   const auto at = parts_.catalogue.FindPlacement(partition);
   const absl::StatusOr<GroupId> coordinator = CoordinatorOf(parts_.catalogue, id);
   if (!at || !coordinator.ok())
     return done(at ? coordinator.status()
                    : MakeError(Reason::UNKNOWN_TOPIC, "the partition's topic was deleted"));
-  EnlistRequest request{id, pair, {at->topic->id, at->partition}, parts_.catalogue.revision()};
+  EnlistRequest request{
+      id, pair, {at->topic->id, at->partition}, parts_.catalogue.revision(), verify_only};
   const std::string address = Elsewhere(*coordinator);
-  if (address.empty())
-    return EnlistHere(std::move(request), OnlyStatus<EnlistReply>(std::move(done)));
-  parts_.client->Enlist(address, std::move(request), kEnlistTimeout,
-                        OnlyStatus<EnlistReply>(std::move(done)));
+  if (address.empty()) return EnlistHere(std::move(request), OnlyNumber(std::move(done)));
+  parts_.client->Enlist(address, std::move(request), kEnlistTimeout, OnlyNumber(std::move(done)));
 }
 
-void TransactionLinks::Mark(GroupId partition, const TransactionMarker& marker, Done done) {
+void TransactionLinks::Mark(GroupId partition, const TransactionMarker& marker, MarkDone done) {
   const std::string address = Elsewhere(partition);
-  if (address.empty()) return MarkHere({partition, marker}, OnlyStatus<MarkReply>(std::move(done)));
-  parts_.client->Mark(address, {partition, marker}, kMarkTimeout,
-                      OnlyStatus<MarkReply>(std::move(done)));
+  if (address.empty()) return MarkHere({partition, marker}, OnlyStatus(std::move(done)));
+  parts_.client->Mark(address, {partition, marker}, kMarkTimeout, OnlyStatus(std::move(done)));
 }
 
 void TransactionLinks::EnlistHere(EnlistRequest request, Reply<EnlistReply> reply) {

@@ -26,10 +26,11 @@ class TransactionLinks final : public Enlister {
  public:
   explicit TransactionLinks(const TransactionLinksParts& parts) : parts_(parts) {}
 
-  void Enlist(const std::string& id, const ProducerPair& pair, GroupId partition,
+  void Enlist(const std::string& id, const ProducerPair& pair, GroupId partition, bool verify_only,
               Done done) override;
+  using MarkDone = absl::AnyInvocable<void(absl::Status)>;
   // Appends the marker to the partition, wherever it is led. OK when it is durable.
-  void Mark(GroupId partition, const TransactionMarker& marker, Done done);
+  void Mark(GroupId partition, const TransactionMarker& marker, MarkDone done);
 
   // The same for this broker's coordinators and partitions.
   void EnlistHere(EnlistRequest request, Reply<EnlistReply> reply);

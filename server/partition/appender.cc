@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/log/append_time_stamp.h"
 #include "common/log/meta_entry.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
@@ -13,12 +14,21 @@ namespace {
 
 // How long a refusal waits for the name of a leader: a hand-over takes some milliseconds.
 constexpr Nanos kLongestNameless = 200 * kMillisecond;
+// How long the state waits when descriptors or memory ran out while it was read.
+constexpr Nanos kStateRetryPause = 500 * kMillisecond;
 
 }  // namespace
 
 Appender::Appender(AppenderParts parts)
     : parts_(std::move(parts)),
-      state_(parts_.group, parts_.log, [this] { OnStateChanged(); }),
+      state_(
+          parts_.group, parts_.log, [this] { OnStateChanged(); },
+          [this](Task retry) {
+            parts_.shard.RunAt(parts_.clock.Now() + kStateRetryPause,
+                               [self = self_, retry = std::move(retry)]() mutable {
+                                 if (*self != nullptr) retry();
+                               });
+          }),
       ledger_(state_.items()),
       gate_({parts_.group, parts_.shard, parts_.enlister, [this] { return KnownState(); }}),
       self_(std::make_shared<Appender*>(this)) {}
@@ -42,12 +52,13 @@ void Appender::Stop() {
 }
 
 void Appender::Append(FrameBuffer batch, uint32_t records, AppendDone done,
-                      std::optional<Term> expected_term) {
+                      std::optional<Term> expected_term, AppendOptions options) {
   const auto view = RecordBatchView::Parse(batch.payload_view());
   VARVE_CHECK(view.ok(), "a batch that was not validated");
   const ProducedBatch produced = ProducedBatchOf(*view);
   if (Planted(Defect::kTermOfDecisionIgnored)) expected_term.reset();
-  waiting_.push_back({std::move(batch), records, std::move(done), expected_term, produced});
+  waiting_.push_back(
+      {std::move(batch), records, std::move(done), expected_term, produced, options});
   Admit();
 }
 
@@ -96,6 +107,8 @@ void Appender::Propose(Waiting next) {
   asked_for_segment_ = false;
   // What was decided about a producer holds in this term alone.
   if (next.produced.idempotent()) next.expected_term = raft_->core().term();
+  if (next.options.log_append_time)
+    RequestAppendTimeStamp({next.batch.payload(), next.batch.payload_bytes()});
   const raft::ProposalId id =
       raft_->Propose(std::move(next.batch), EntryKind::kData, next.records, next.expected_term);
   if (next.produced.idempotent()) ledger_.Proposed(id, next.produced);

@@ -35,6 +35,15 @@ struct AppendOutcome {
 };
 using AppendDone = absl::AnyInvocable<void(absl::StatusOr<AppendOutcome>)>;
 
+struct AppendOptions {
+  // An unknown producer may begin at any sequence, as in Kafka, unless the log never had records.
+  bool any_first_sequence = false;
+  // A transactional batch does not add the partition to its transaction (classic protocol).
+  bool verify_only = false;
+  // The records get the append time of the entry as their timestamp.
+  bool log_append_time = false;
+};
+
 struct AppenderParts {
   GroupId group;
   storage::PartitionLog& log;
@@ -52,9 +61,9 @@ struct AppenderParts {
 };
 
 // Proposes batches in the order of the calls: each takes its room from the dirty budget, a batch of
-// an idempotent producer is appended once (docs/internals/idempotence.md), and a segment that is full ends
-// before the next one. What has to wait holds up what came behind it. Confined to its shard;
-// callbacks run there, never from within Append.
+// an idempotent producer is appended once (docs/internals/idempotence.md), and a segment that is
+// full ends before the next one. What has to wait holds up what came behind it. Confined to its
+// shard; callbacks run there, never from within Append.
 class Appender {
  public:
   explicit Appender(AppenderParts parts);
@@ -66,11 +75,11 @@ class Appender {
   // One validated batch of `records` records, to a replica that leads.
   // With `expected_term` it is appended in that term or not at all.
   void Append(FrameBuffer batch, uint32_t records, AppendDone done,
-              std::optional<Term> expected_term);
+              std::optional<Term> expected_term, AppendOptions options = {});
   // One validated batch of a transaction: it is appended once the partition is enlisted in that
   // (docs/internals/transactions.md).
   void AppendTransactional(std::string transactional_id, FrameBuffer batch, uint32_t records,
-                           AppendDone done);
+                           AppendDone done, AppendOptions options = {});
   // Ends the transaction of the marker's pair here. OK also when it had ended before.
   void Mark(const TransactionMarker& marker, AppendDone done);
   // Answers what is not appended here. LEADER_UNKNOWN waits for a while, until it can say who
@@ -86,6 +95,9 @@ class Appender {
   // appended nothing, or nothing for long. NOT_LEADER when another one leads meanwhile.
   using ProducerDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<ProducerState>>)>;
   void DescribeProducer(int64_t producer, ProducerDone done);
+  // Every producer that the committed log knows. NOT_LEADER as above.
+  using ProducersDone = absl::AnyInvocable<void(absl::StatusOr<std::vector<ActiveProducer>>)>;
+  void DescribeProducers(ProducersDone done);
   [[nodiscard]] const StateKeeper& state() const { return state_; }
   [[nodiscard]] StateKeeper& state() { return state_; }
 
@@ -112,6 +124,7 @@ class Appender {
     AppendDone done;
     std::optional<Term> expected_term;
     ProducedBatch produced;
+    AppendOptions options;
   };
   struct Proposed {
     size_t dirty_bytes;  // reserved; the log gives them back once the entry is in a segment
@@ -135,6 +148,8 @@ class Appender {
   // appender_producers.cc
   Admission AdmitProducer(Waiting* next);
   Admission Act(const ProducerLedger::Verdict& verdict, Waiting* next);
+  [[nodiscard]] std::optional<ProducerPair> FindStranded(const ProducerPair& later) const;
+  void ResolveStranded(const std::string& transactional_id, const ProducerPair& stranded);
   bool ExpireOldest();
   void ExpireIdle();
   bool Expire(const std::vector<WallTime>& appends, WallTime idle_since);

@@ -30,14 +30,21 @@ Appender::Admission Appender::AdmitProducer(Waiting* next) {
     const std::string doubt = parts_.clock_watch.Check();
     if (doubt.empty()) {
       if (!std::exchange(expiry_refused_, false) && ExpireOldest()) return Admission::kWait;
-    } else if (next->produced.first_sequence == 0) {  // any other is refused for good
+    } else if (next->produced.first_sequence == 0 || next->options.any_first_sequence) {
       return Act(MakeError(Reason::OVERLOADED, "the partition remembers ",
                            limits::kMaxProducersPerPartition, " producers and forgets none, as ",
                            doubt, "; if the clock is right: varve broker confirm-clock"),
                  next);
     }
   }
-  return Act(ledger_.Judge(next->produced), next);
+  if (!next->options.any_first_sequence) return Act(ledger_.Judge(next->produced), next);
+  // No producer can have expired from a log that never had records: its first batch is missing.
+  const bool had_records = parts_.log.end().next_offset > Offset{0};
+  ProducerLedger::Verdict verdict = ledger_.Judge(next->produced, had_records);
+  if (const auto* refused = std::get_if<absl::Status>(&verdict);
+      refused != nullptr && ReasonOf(*refused) == Reason::PRODUCER_STATE_LOST)
+    verdict = MakeError(Reason::OUT_OF_ORDER_SEQUENCE, MessageOf(*refused));
+  return Act(verdict, next);
 }
 
 Appender::Admission Appender::Act(const ProducerLedger::Verdict& verdict, Waiting* next) {
@@ -70,22 +77,69 @@ const StateItems* Appender::KnownState() {
 }
 
 void Appender::AppendTransactional(std::string transactional_id, FrameBuffer batch,
-                                   uint32_t records, AppendDone done) {
+                                   uint32_t records, AppendDone done, AppendOptions options) {
   const auto view = RecordBatchView::Parse(batch.payload_view());
   VARVE_CHECK(view.ok() && view->is_transactional(), "a batch that was not validated");
   const ProducerPair pair = ProducedBatchOf(*view).pair();
-  gate_.Enter(std::move(transactional_id), pair,
-              [this, batch = std::move(batch), records,
-               done = std::move(done)](const absl::Status& verdict) mutable {
-                if (!verdict.ok()) return Refuse(std::move(done), verdict);
-                Append(std::move(batch), records, std::move(done), std::nullopt);
-              });
+  auto append = [this, id = transactional_id, pair, batch = std::move(batch), records, options,
+                 done = std::move(done)](const absl::Status& verdict) mutable {
+    if (!verdict.ok()) return Refuse(std::move(done), verdict);
+    if (const auto stranded = FindStranded(pair)) ResolveStranded(id, *stranded);
+    Append(std::move(batch), records, std::move(done), std::nullopt, options);
+  };
+  gate_.Enter(std::move(transactional_id), pair, std::move(append), options.verify_only);
+}
+
+// The coordinator begins a transaction only when the previous one has all its markers. An earlier
+// one that is open here nevertheless will get none: its marker was lost with a part of the log.
+std::optional<ProducerPair> Appender::FindStranded(const ProducerPair& later) const {
+  const std::optional<int16_t> open = ledger_.OpenEpoch(later.producer);
+  if (!open || *open >= later.epoch) return std::nullopt;
+  return ProducerPair{later.producer, *open};
+}
+
+// The coordinator's refusal to enlist the old transaction says how it ended. One that the
+// coordinator does not remember is aborted. Meanwhile the producer's batches get
+// CONCURRENT_TRANSACTIONS.
+void Appender::ResolveStranded(const std::string& transactional_id, const ProducerPair& stranded) {
+  auto on_answer = [self = self_, stranded](Reason reason) {
+    if (*self == nullptr || !(*self)->raft_->core().leadership_confirmed()) return;
+    const bool committed = reason == Reason::TRANSACTION_COMMITTED;
+    if (!committed && reason != Reason::TRANSACTION_ABORTED && reason != Reason::PRODUCER_FENCED)
+      return;
+    (*self)->Mark(
+        {stranded, committed ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted},
+        [](const absl::StatusOr<AppendOutcome>&) {});
+  };
+  parts_.enlister->Enlist(
+      transactional_id, stranded, parts_.group, /*verify_only=*/true,
+      [&shard = parts_.shard, on_answer](const absl::StatusOr<uint64_t>& answer) {
+        shard.Post([on_answer, reason = ReasonOf(answer.status())] { on_answer(reason); });
+      });
 }
 
 void Appender::Mark(const TransactionMarker& marker, AppendDone done) {
-  gate_.Forget(marker.pair);
-  Append(FrameBuffer::Copy(EncodeMarker(marker, parts_.clock.Wall())), 1, std::move(done),
-         std::nullopt);
+  // A marker closes whichever transaction its producer has open. The outcome of a later transaction
+  // must not decide a stranded one: the ledger refuses the marker until that one is aborted.
+  if (const auto stranded = KnownState() != nullptr ? FindStranded(marker.pair) : std::nullopt)
+    Mark({*stranded, TransactionOutcome::kAborted}, [](const absl::StatusOr<AppendOutcome>&) {});
+  gate_.BeginMarker(marker.pair);
+  Append(
+      FrameBuffer::Copy(EncodeMarker(marker, parts_.clock.Wall())), 1,
+      [self = self_, pair = marker.pair,
+       done = std::move(done)](absl::StatusOr<AppendOutcome> outcome) mutable {
+        if (*self != nullptr) (*self)->gate_.EndMarker(pair);
+        done(std::move(outcome));
+      },
+      std::nullopt);
+}
+
+// No batch has the producer id kNoProducerId, so this question waits only for the state.
+void Appender::DescribeProducers(ProducersDone done) {
+  DescribeProducer(kNoProducerId, [this, done = std::move(done)](const auto& known) mutable {
+    if (!known.ok()) return done(known.status());
+    done(ActiveProducersIn(state_.items()));
+  });
 }
 
 void Appender::DescribeProducer(int64_t producer, ProducerDone done) {

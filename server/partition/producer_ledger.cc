@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/defect.h"
+#include "server/transactions/transaction_defect.h"
 
 namespace varve::server {
 namespace {
@@ -23,6 +24,11 @@ absl::Status WhyNotNext(int32_t next, const ProducedBatch& batch) {
   if (behind) return MakeError(Reason::DUPLICATE_SEQUENCE, NameOf(batch), " were appended before");
   return MakeError(Reason::OUT_OF_ORDER_SEQUENCE, NameOf(batch), " do not follow: ", next,
                    " is next");
+}
+
+absl::Status WhyNotInTransaction(const ProducedBatch& batch) {
+  return MakeError(Reason::INVALID_TRANSACTION_STATE, NameOf(batch),
+                   " were used before the current transaction");
 }
 
 }  // namespace
@@ -56,57 +62,134 @@ ProducerLedger::Verdict ProducerLedger::JudgeNext(const Items* items) {
   return Append{};
 }
 
-// One that the log has, or that a later epoch has overtaken, is there. It takes no place among
-// those that may be under way: nobody can send it in another order.
-ProducerLedger::Verdict ProducerLedger::JudgeMarker(const ProducedBatch& marker) const {
-  const std::optional<ProducerState> state = FindProducer(folded_, marker.producer);
-  if (state && state->epoch >= marker.epoch && !Planted(Defect::kLateMarkersCount))
-    return Appended{};
-  const auto at = under_way_.find(marker.producer);
-  if (at == under_way_.end()) return Append{};
-  if (const Item* equal = FindEqual(at->second, marker))
-    return equal->committed ? Verdict(Appended{equal->base_offset, equal->append_time})
-                            : Verdict(UnderWay{equal->id});
-  return at->second.back().index ? Verdict(Append{}) : Verdict(NotYet{});
+const ProducerLedger::Items* ProducerLedger::ItemsOf(int64_t producer) const {
+  const auto at = under_way_.find(producer);
+  return at == under_way_.end() ? nullptr : &at->second;
 }
 
-ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch) const {
-  if (batch.is_marker()) return JudgeMarker(batch);
-  const auto at = under_way_.find(batch.producer);
-  const bool none = at == under_way_.end() || Planted(Defect::kRepetitionsAppended);
-  const Items* items = none ? nullptr : &at->second;
-  const std::optional<ProducerState> state = FindProducer(folded_, batch.producer);
-  if (items == nullptr && !state) {
-    if (batch.first_sequence != 0)
-      return MakeError(Reason::PRODUCER_STATE_LOST, NameOf(batch),
-                       " are its first ones that this partition knows of");
-    if (IsOneTooMany(batch.producer))
-      return MakeError(Reason::OVERLOADED, "the partition remembers ",
-                       limits::kMaxProducersPerPartition, " producers, and all are at work");
-    return Append{};
+ProducerLedger::Standing ProducerLedger::StandingOf(int64_t producer,
+                                                    const std::optional<ProducerState>& state,
+                                                    const Items* items) const {
+  Standing out;
+  if (state) {
+    out.epoch = state->epoch;
+    out.decision = state->decision;
+    if (!state->batches.empty()) out.last_sequence = state->batches.back().last_sequence;
   }
-  const int16_t epoch = items != nullptr ? items->back().batch.epoch : state->epoch;
-  if (batch.epoch < epoch)
-    return MakeError(Reason::PRODUCER_FENCED, NameOf(batch), ", but epoch ", epoch, " is at work");
-  if (batch.epoch > epoch)
+  if (const auto open = FindOpenTransaction(folded_, producer)) {
+    out.open_epoch = open->pair.epoch;
+    out.open_from = open->first_offset;
+  }
+  if (items == nullptr) return out;
+  for (const Item& item : *items) {
+    const ProducedBatch& batch = item.batch;
+    if (batch.is_marker()) {
+      const auto next = static_cast<int16_t>(batch.epoch + (batch.keeps_epoch ? 0 : 1));
+      if (!batch.keeps_epoch || next > out.epoch) out.last_sequence = kNoSequence;
+      out.epoch = std::max(out.epoch, next);
+      out.decision = batch.decision;
+      out.open_epoch.reset();
+      continue;
+    }
+    out.epoch = batch.epoch;
+    out.last_sequence = batch.last_sequence;
+    if (!batch.transactional || out.open_epoch) continue;
+    out.open_epoch = batch.epoch;
+    out.open_from = item.base_offset;
+  }
+  return out;
+}
+
+std::optional<int16_t> ProducerLedger::OpenEpoch(int64_t producer) const {
+  return StandingOf(producer, std::nullopt, ItemsOf(producer)).open_epoch;
+}
+
+// A marker is a duplicate only if committed entries say so, and never because of the producer's
+// epoch while the marker's transaction is open. It does not count among the batches in flight.
+ProducerLedger::Verdict ProducerLedger::JudgeMarker(const ProducedBatch& marker) const {
+  const Standing log = StandingOf(marker.producer, FindProducer(folded_, marker.producer), nullptr);
+  const bool overtaken = log.open_epoch ? *log.open_epoch > marker.epoch : log.epoch > marker.epoch;
+  const bool repeated = marker.keeps_epoch && log.epoch >= marker.epoch &&
+                        log.decision >= marker.decision &&
+                        !Planted(TransactionDefect::kDecisionNumberIgnored);
+  if ((overtaken || repeated) && !Planted(Defect::kLateMarkersCount)) return Appended{};
+  if (Planted(TransactionDefect::kMarkerOvertaken) && log.epoch > marker.epoch) return Appended{};
+  if (const auto open = OpenEpoch(marker.producer); open && *open < marker.epoch)
+    return MakeError(Reason::CONCURRENT_TRANSACTIONS, "producer ", marker.producer,
+                     " still has a transaction of epoch ", *open, " open");
+  const Items* items = ItemsOf(marker.producer);
+  if (items == nullptr) return Append{};
+  if (const Item* equal = FindEqual(*items, marker))
+    return equal->committed ? Verdict(Appended{equal->base_offset, equal->append_time})
+                            : Verdict(UnderWay{equal->id});
+  // A later marker or transaction in flight may make this marker a late one.
+  const bool may_be_late = std::any_of(items->begin(), items->end(), [&](const Item& item) {
+    return item.batch.is_marker() || item.batch.epoch > marker.epoch;
+  });
+  return items->back().index && !may_be_late ? Verdict(Append{}) : Verdict(NotYet{});
+}
+
+// While a transaction is open, its producer appends nothing but batches of that transaction. Any
+// other batch would change the epoch or the open range that the marker has to find.
+absl::Status ProducerLedger::CheckTransaction(const ProducedBatch& batch,
+                                              const Standing& standing) {
+  if (!standing.open_epoch || Planted(TransactionDefect::kMarkerOvertaken)) return absl::OkStatus();
+  if (batch.epoch > *standing.open_epoch)
+    return MakeError(Reason::CONCURRENT_TRANSACTIONS, NameOf(batch),
+                     " must wait for the marker of the transaction of epoch ",
+                     *standing.open_epoch);
+  if (batch.transactional) return absl::OkStatus();
+  return MakeError(Reason::INVALID_TRANSACTION_STATE, NameOf(batch),
+                   " are not transactional, but the producer has an open transaction here");
+}
+
+// A transactional batch is a duplicate only of a batch that the open transaction contains.
+ProducerLedger::Verdict ProducerLedger::JudgeDuplicate(const ProducedBatch& batch,
+                                                       const Standing& standing,
+                                                       const Appended& original) {
+  const bool contained = standing.open_epoch && original.base_offset >= standing.open_from;
+  if (!batch.transactional || contained || Planted(TransactionDefect::kAbortedRemembered))
+    return original;
+  return WhyNotInTransaction(batch);
+}
+
+ProducerLedger::Verdict ProducerLedger::JudgeNewcomer(const ProducedBatch& batch,
+                                                      bool any_first_sequence) const {
+  if (batch.first_sequence != 0 && !any_first_sequence)
+    return MakeError(Reason::PRODUCER_STATE_LOST, NameOf(batch),
+                     " are its first ones that this partition knows of");
+  if (IsOneTooMany(batch.producer))
+    return MakeError(Reason::OVERLOADED, "the partition remembers ",
+                     limits::kMaxProducersPerPartition, " producers, and all are at work");
+  return Append{};
+}
+
+ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch,
+                                              bool any_first_sequence) const {
+  if (batch.is_marker()) return JudgeMarker(batch);
+  const Items* items = Planted(Defect::kRepetitionsAppended) ? nullptr : ItemsOf(batch.producer);
+  const std::optional<ProducerState> state = FindProducer(folded_, batch.producer);
+  const Standing now = StandingOf(batch.producer, state, items);
+  if (batch.epoch < now.epoch)
+    return MakeError(Reason::PRODUCER_FENCED, NameOf(batch), ", but epoch ", now.epoch,
+                     " is at work");
+  if (absl::Status status = CheckTransaction(batch, now); !status.ok()) return status;
+  if (items == nullptr && !state) return JudgeNewcomer(batch, any_first_sequence);
+  if (batch.epoch > now.epoch)
     return batch.first_sequence == 0 ? JudgeNext(items) : Verdict(WhyNotNext(0, batch));
   if (const Item* equal = items == nullptr ? nullptr : FindEqual(*items, batch)) {
-    if (equal->committed) return Appended{equal->base_offset, equal->append_time};
-    return UnderWay{equal->id};
+    if (!equal->committed) return UnderWay{equal->id};
+    return JudgeDuplicate(batch, now, {equal->base_offset, equal->append_time});
   }
-  if (state && state->epoch == epoch && !Planted(Defect::kRepetitionsForgotten)) {
+  if (state && state->epoch == now.epoch && !Planted(Defect::kRepetitionsForgotten)) {
     if (const RememberedBatch* equal = state->Find(batch))
-      return Appended{equal->base_offset, equal->append_time};
+      return JudgeDuplicate(batch, now, {equal->base_offset, equal->append_time});
   }
-  int32_t last = kNoSequence;
-  if (items != nullptr) {
-    last = items->back().batch.last_sequence;
-  } else if (!state->batches.empty()) {
-    last = state->batches.back().last_sequence;
-  }
-  const int32_t next = SequencePlus(last, 1);
-  if (batch.first_sequence != next) return WhyNotNext(next, batch);
-  return JudgeNext(items);
+  const int32_t next = SequencePlus(now.last_sequence, 1);
+  if (batch.first_sequence == next) return JudgeNext(items);
+  absl::Status why = WhyNotNext(next, batch);
+  const bool outside = batch.transactional && !now.open_epoch;
+  return outside && ReasonOf(why) == Reason::DUPLICATE_SEQUENCE ? WhyNotInTransaction(batch) : why;
 }
 
 // --- What becomes of proposals

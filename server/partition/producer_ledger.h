@@ -41,9 +41,12 @@ class ProducerLedger {
   // `folded` must outlive the ledger.
   explicit ProducerLedger(const StateItems& folded) : folded_(folded) {}
 
-  // Errors as docs/internals/idempotence.md says; OVERLOADED for a newcomer beyond the bound, too: then
-  // expiries may help.
-  [[nodiscard]] Verdict Judge(const ProducedBatch& batch) const;
+  // Errors as docs/internals/idempotence.md says; OVERLOADED for a newcomer beyond the bound, too:
+  // then expiries may help. With `any_first_sequence` an unknown producer need not begin at
+  // sequence 0.
+  [[nodiscard]] Verdict Judge(const ProducedBatch& batch, bool any_first_sequence = false) const;
+  // The epoch of the producer's open transaction, after everything in flight.
+  [[nodiscard]] std::optional<int16_t> OpenEpoch(int64_t producer) const;
   // Whether the producer would be one more than a partition remembers.
   [[nodiscard]] bool IsOneTooMany(int64_t producer) const;
 
@@ -81,6 +84,22 @@ class ProducerLedger {
   };
   // Of one producer, in order of their sequences; never empty.
   using Items = std::deque<Item>;
+  // A producer after its batches and markers in flight.
+  struct Standing {
+    int16_t epoch = kNoProducerEpoch;  // of an unknown producer
+    int32_t last_sequence = kNoSequence;
+    uint64_t decision = 0;
+    std::optional<int16_t> open_epoch;
+    Offset open_from;  // first offset of the open transaction, as far as it is known
+  };
+  [[nodiscard]] Standing StandingOf(int64_t producer, const std::optional<ProducerState>& state,
+                                    const Items* items) const;
+  [[nodiscard]] const Items* ItemsOf(int64_t producer) const;
+  [[nodiscard]] static absl::Status CheckTransaction(const ProducedBatch& batch,
+                                                     const Standing& standing);
+  [[nodiscard]] static Verdict JudgeDuplicate(const ProducedBatch& batch, const Standing& standing,
+                                              const Appended& original);
+  [[nodiscard]] Verdict JudgeNewcomer(const ProducedBatch& batch, bool any_first_sequence) const;
   [[nodiscard]] static const Item* FindEqual(const Items& items, const ProducedBatch& batch);
   [[nodiscard]] static Verdict JudgeNext(const Items* items);
   [[nodiscard]] Verdict JudgeMarker(const ProducedBatch& marker) const;

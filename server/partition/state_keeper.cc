@@ -9,6 +9,7 @@
 #include "common/log/meta_entry.h"
 #include "common/log/producer_state.h"
 #include "server/api/defect.h"
+#include "server/partition/state_rebuilder.h"
 
 namespace varve::server {
 namespace {
@@ -18,10 +19,17 @@ constexpr size_t kReadBytes = 1 * limits::kMiB;
 
 }  // namespace
 
-StateKeeper::StateKeeper(GroupId group, storage::PartitionLog& log, std::function<void()> changed)
-    : group_(group), log_(log), changed_(std::move(changed)), state_(group, AllStateFolds()) {
+StateKeeper::StateKeeper(GroupId group, storage::PartitionLog& log, std::function<void()> changed,
+                         std::function<void(Task)> after_pause)
+    : group_(group),
+      log_(log),
+      changed_(std::move(changed)),
+      after_pause_(std::move(after_pause)),
+      state_(group, AllStateFolds()) {
   Restart(log_.commit_index());
 }
+
+StateKeeper::~StateKeeper() = default;
 
 void StateKeeper::Restart(Index committed) {
   ++round_;
@@ -30,7 +38,8 @@ void StateKeeper::Restart(Index committed) {
   saves_.clear();
   const bool had_failed = !std::exchange(failure_, absl::OkStatus()).ok();
   differed_at_ = Index{};
-  unstated_until_.reset();
+  rebuilder_.reset();
+  sound_so_far_ = false;
   asleep_ = true;
   asleep_at_ = log_.end().next_offset;
   floor_ = log_.start().index;
@@ -60,18 +69,25 @@ void StateKeeper::BeginWithWhatIsLeft() {
   failure_ = absl::OkStatus();
   saves_.clear();
   saving_ = false;
-  if (std::exchange(unstated_until_, std::nullopt)) return BeginWithoutItems();
-  unstated_until_ = reach();
-  BeginAt(log_.start());
+  reading_ = true;
+  const std::vector<LogEnd> ends = log_.ends();
+  const auto end = std::find_if(ends.rbegin(), ends.rend(),
+                                [&](const LogEnd& one) { return one.last_index <= committed_; });
+  VARVE_CHECK(end != ends.rend());
+  rebuilder_ = std::make_unique<StateRebuilder>(
+      log_, std::exchange(sound_so_far_, false) ? state_ : StateRebuilder::EmptyAtLogStart(log_),
+      *end, [this](absl::StatusOr<DerivedState> rebuilt) { OnRebuilt(std::move(rebuilt)); });
 }
 
-void StateKeeper::BeginWithoutItems() {
+void StateKeeper::OnRebuilt(absl::StatusOr<DerivedState> rebuilt) {
+  rebuilder_.reset();
+  if (!rebuilt.ok()) return Fail(rebuilt.status());
+  state_ = *std::move(rebuilt);
   reading_ = false;
-  const std::vector<LogEnd> ends = log_.ends();
-  VARVE_CHECK(!ends.empty() && ends.front().last_index <= committed_);
-  const LogEnd& at = ends.front();
-  state_.StartAt({group_, at.last_index, at.last_term, at.next_offset});
+  began_at_ = Index{};
+  QueueSave(/*segment_start=*/false);
   Pump();
+  if (current()) changed_();
 }
 
 // --- Where to begin
@@ -139,7 +155,7 @@ void StateKeeper::BeginAt(LogStart start) {
     const auto* segment = body.ok() ? std::get_if<SegmentStart>(&*body) : nullptr;
     const bool nothing_before =
         segment != nullptr && (!IsStated(segment->digest) || segment->digest == EmptyStateDigest());
-    if (!nothing_before && !unstated_until_)
+    if (!nothing_before)
       return Fail(MakeError(Reason::DATA_LOSS, "group ", group_,
                             ": the state of the producers before index ", start.index,
                             " is not there any more"));
@@ -150,6 +166,13 @@ void StateKeeper::BeginAt(LogStart start) {
 }
 
 void StateKeeper::Fail(absl::Status why) {
+  if (absl::IsResourceExhausted(why) && after_pause_) {
+    reading_ = true;
+    sound_so_far_ = false;
+    return after_pause_([this, round = round_] {
+      if (round == round_) Load(committed_);
+    });
+  }
   reading_ = false;
   failure_ = std::move(why);
   changed_();
@@ -175,6 +198,7 @@ void StateKeeper::ReadOn() {
   log_.Read(folded() + 1, reach(), kReadBytes, [this, round = round_](auto read) {
     if (round != round_) return;
     reading_ = false;
+    sound_so_far_ = !read.ok();
     if (!read.ok()) return Fail(read.status());
     if (!Fold(read->entries)) return;
     // Also when this was all of it: whoever waits is told.
@@ -190,17 +214,13 @@ bool StateKeeper::Fold(const std::vector<Entry>& entries) {
     if (entry.header.last_index > committed_) break;
     const bool segment_start =
         entry.header.kind == EntryKind::kMeta && IsSegmentStart(entry.payload());
-    if (segment_start && !unstated_until_ && !Compare(entry).ok()) return false;
+    if (segment_start && !Compare(entry).ok()) return false;
     if (absl::Status status = state_.Apply(entry); !status.ok()) {
       Fail(std::move(status));
       return false;
     }
     unsaved_bytes_ += entry.frame.size();
-    if (unstated_until_) {
-      if (entry.header.last_index < *unstated_until_) continue;
-      unstated_until_.reset();
-      QueueSave(/*segment_start=*/false);
-    } else if (segment_start) {
+    if (segment_start) {
       NoteSegmentStart(entry.header.first_index);
     } else if (unsaved_bytes_ >= kSaveInterval) {
       QueueSave(/*segment_start=*/false);

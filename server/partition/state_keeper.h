@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -17,6 +18,8 @@
 
 namespace varve::server {
 
+class StateRebuilder;
+
 // Folds every committed entry, compares the state with what segment starts say of it, saves it
 // beside the segments, and lets trims remove only what lies before a state that is durable.
 // Confined to the log's shard.
@@ -27,7 +30,11 @@ class StateKeeper {
  public:
   // `changed` is called, not within a call from outside but for Advance, when more was folded or
   // saved, and when the state is found to be wrong.
-  StateKeeper(GroupId group, storage::PartitionLog& log, std::function<void()> changed);
+  // `after_pause` runs a task a little later, unless the keeper is gone by then. With it, a
+  // shortage of descriptors or memory is waited out instead of counting as a failure.
+  StateKeeper(GroupId group, storage::PartitionLog& log, std::function<void()> changed,
+              std::function<void(Task)> after_pause = {});
+  ~StateKeeper();
 
   // Everything up to `committed` is; it never falls but by Restart.
   void Advance(Index committed);
@@ -37,8 +44,8 @@ class StateKeeper {
   // failure it does not sleep: `changed` tells whether the state can be had now.
   void Restart(Index committed);
   void Wake();
-  // There is no better copy of the log: the state is what the log still tells, from its start on,
-  // or nothing if that is not readable either.
+  // After a failure, when there is no better copy of the log: rebuilds the state from the readable
+  // entries, as StateRebuilder describes.
   void BeginWithWhatIsLeft();
 
   // Whether all that is committed is folded.
@@ -66,7 +73,7 @@ class StateKeeper {
   void OnLoaded(absl::StatusOr<std::optional<storage::LoadedState>> loaded);
   void BeginAtLogStart();
   void BeginAt(LogStart start);
-  void BeginWithoutItems();
+  void OnRebuilt(absl::StatusOr<DerivedState> rebuilt);
   [[nodiscard]] std::optional<LogStart> FirstWholeSegment() const;
   void Fail(absl::Status why);
   // Entries that are committed and here: those of a leader may wait for room.
@@ -82,6 +89,7 @@ class StateKeeper {
   const GroupId group_;
   storage::PartitionLog& log_;
   const std::function<void()> changed_;
+  const std::function<void(Task)> after_pause_;
   DerivedState state_;
   Index committed_;
   bool asleep_ = true;
@@ -89,10 +97,10 @@ class StateKeeper {
   bool reading_ = false;  // from the disk
   uint64_t round_ = 0;    // answers to questions of an earlier one are void
   absl::Status failure_;
-  Index began_at_;     // where this fold began: a save, or 0 for the log start
-  Index differed_at_;  // segment start that made it begin again
-  // Up to here the log is folded without what came before its start: segment starts state more.
-  std::optional<Index> unstated_until_;
+  Index began_at_;             // where this fold began: a save, or 0 for the log start
+  Index differed_at_;          // segment start that made it begin again
+  bool sound_so_far_ = false;  // the failure is an unreadable entry behind the state
+  std::unique_ptr<StateRebuilder> rebuilder_;
   Index floor_;  // newest segment start whose state is durable, or the save that was loaded
   uint64_t unsaved_bytes_ = 0;
   std::vector<Save> saves_;  // that wait; at most one of each kind

@@ -11,11 +11,11 @@ TransactionGate::TransactionGate(TransactionGateParts parts)
 
 TransactionGate::~TransactionGate() { *self_ = nullptr; }
 
-void TransactionGate::Enter(std::string id, const ProducerPair& pair, Then then) {
+void TransactionGate::Enter(std::string id, const ProducerPair& pair, Then then, bool verify_only) {
   if (parts_.enlister == nullptr)
     return then(MakeError(Reason::UNSUPPORTED_FEATURE, "this broker has no transactions"));
   auto& waiting = waiting_[pair];
-  waiting.push_back({std::move(id), std::move(then)});
+  waiting.push_back({std::move(id), std::move(then), verify_only});
   if (waiting.size() == 1) Look(pair);
 }
 
@@ -28,7 +28,17 @@ void TransactionGate::Review() {
 
 void TransactionGate::Forget(const ProducerPair& pair) {
   permits_.Forget(pair);
-  asked_.erase(pair);
+  asked_.erase(asked_.lower_bound({pair.producer, 0}), asked_.upper_bound(pair));
+}
+
+void TransactionGate::BeginMarker(const ProducerPair& pair) {
+  Forget(pair);
+  permits_.BeginMarker(pair);
+}
+
+void TransactionGate::EndMarker(const ProducerPair& pair) {
+  permits_.EndMarker(pair);
+  Review();
 }
 
 void TransactionGate::Clear(const absl::Status& why) {
@@ -54,9 +64,10 @@ void TransactionGate::Look(const ProducerPair& pair) {
 void TransactionGate::Ask(const ProducerPair& pair) {
   permits_.Asked(pair);
   const uint64_t question = asked_[pair] = ++questions_;
+  const Waiting& first = waiting_.at(pair).front();
   parts_.enlister->Enlist(
-      waiting_.at(pair).front().id, pair, parts_.group,
-      [&shard = parts_.shard, self = self_, pair, question](absl::Status answer) {
+      first.id, pair, parts_.group, first.verify_only,
+      [&shard = parts_.shard, self = self_, pair, question](absl::StatusOr<uint64_t> answer) {
         shard.Post([self, pair, question, answer = std::move(answer)] {
           if (*self != nullptr) (*self)->OnAnswer(pair, question, answer);
         });
@@ -64,16 +75,20 @@ void TransactionGate::Ask(const ProducerPair& pair) {
 }
 
 void TransactionGate::OnAnswer(const ProducerPair& pair, uint64_t question,
-                               const absl::Status& answer) {
+                               const absl::StatusOr<uint64_t>& answer) {
   const auto asked = asked_.find(pair);
   if (asked == asked_.end() || asked->second != question) return Look(pair);
   asked_.erase(asked);
   if (answer.ok()) {
-    permits_.Permit(pair);
+    permits_.Permit(pair, *answer);
     return Look(pair);
   }
   permits_.Refuse(pair);
-  Release(pair, answer);
+  // TRANSACTION_COMMITTED would promise that these records are visible, which holds only for a
+  // copy.
+  if (ReasonOf(answer.status()) == Reason::TRANSACTION_COMMITTED)
+    return Release(pair, MakeError(Reason::INVALID_TRANSACTION_STATE, MessageOf(answer.status())));
+  Release(pair, answer.status());
 }
 
 void TransactionGate::Release(const ProducerPair& pair, const absl::Status& verdict) {

@@ -10,6 +10,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "common/base/types.h"
 #include "common/env/executor.h"
 #include "server/transactions/transaction_permits.h"
@@ -19,11 +20,13 @@ namespace varve::server {
 // The way to the coordinators of transactions, wherever they are. Thread-safe.
 class Enlister {
  public:
-  using Done = absl::AnyInvocable<void(absl::Status)>;
+  // With the number of the transaction, as in EnlistReply.
+  using Done = absl::AnyInvocable<void(absl::StatusOr<uint64_t>)>;
   virtual ~Enlister() = default;
-  // Asks the coordinator of the id to enlist the partition of this group. `done` on any thread.
+  // Asks the coordinator of the id to enlist the partition of this group, or with `verify_only`
+  // whether the producer has enlisted it. `done` on any thread.
   virtual void Enlist(const std::string& id, const ProducerPair& pair, GroupId partition,
-                      Done done) = 0;
+                      bool verify_only, Done done) = 0;
 };
 
 struct TransactionGateParts {
@@ -42,10 +45,18 @@ class TransactionGate {
   explicit TransactionGate(TransactionGateParts parts);
   ~TransactionGate();
 
-  // `then` may run within the call.
-  void Enter(std::string id, const ProducerPair& pair, Then then);
+  // `then` may run within the call. `verify_only`: a classic producer must have added the partition
+  // to its transaction itself.
+  void Enter(std::string id, const ProducerPair& pair, Then then, bool verify_only = false);
+  // Within `then`: the lowest decision number of a marker that ends this transaction.
+  [[nodiscard]] uint64_t TransactionNumber(const ProducerPair& pair) const {
+    return permits_.NumberOf(pair);
+  }
   // The transaction of the pair is over. Answers that are under way count no more.
   void Forget(const ProducerPair& pair);
+  // As Forget, and batches of the pair wait until the marker is committed or has failed.
+  void BeginMarker(const ProducerPair& pair);
+  void EndMarker(const ProducerPair& pair);
   // More is known.
   void Review();
   // This replica does not lead any more, or in another term.
@@ -55,10 +66,12 @@ class TransactionGate {
   struct Waiting {
     std::string id;
     Then then;
+    bool verify_only = false;
   };
   void Look(const ProducerPair& pair);
   void Ask(const ProducerPair& pair);
-  void OnAnswer(const ProducerPair& pair, uint64_t question, const absl::Status& answer);
+  void OnAnswer(const ProducerPair& pair, uint64_t question,
+                const absl::StatusOr<uint64_t>& answer);
   void Release(const ProducerPair& pair, const absl::Status& verdict);
 
   const TransactionGateParts parts_;

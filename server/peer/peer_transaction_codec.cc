@@ -17,6 +17,7 @@ void ToProto(const EnlistRequest& in, pb::EnlistRequest* out) {
   out->set_topic_id(std::string(topic.begin(), topic.end()));
   out->set_partition(in.partition.partition.value());
   out->set_metadata_index(in.metadata.value());
+  out->set_verify_only(in.verify_only);
 }
 
 absl::StatusOr<EnlistRequest> FromProto(const pb::EnlistRequest& in) {
@@ -30,11 +31,14 @@ absl::StatusOr<EnlistRequest> FromProto(const pb::EnlistRequest& in) {
   std::copy(in.topic_id().begin(), in.topic_id().end(), topic.begin());
   out.partition.partition = PartitionId(in.partition());
   out.metadata = Index(in.metadata_index());
+  out.verify_only = in.verify_only();
   return out;
 }
 
-void ToProto(const EnlistReply& /*in*/, pb::EnlistReply* /*out*/) {}
-absl::StatusOr<EnlistReply> FromProto(const pb::EnlistReply& /*in*/) { return EnlistReply{}; }
+void ToProto(const EnlistReply& in, pb::EnlistReply* out) { out->set_number(in.number); }
+absl::StatusOr<EnlistReply> FromProto(const pb::EnlistReply& in) {
+  return EnlistReply{in.number()};
+}
 
 void ToProto(const MarkRequest& in, pb::MarkRequest* out) {
   out->set_group_id(in.partition.value());
@@ -42,6 +46,7 @@ void ToProto(const MarkRequest& in, pb::MarkRequest* out) {
   out->set_producer_epoch(static_cast<uint32_t>(in.marker.pair.epoch));
   out->set_committed(in.marker.outcome == TransactionOutcome::kCommitted);
   out->set_decision(in.marker.decision);
+  out->set_keeps_epoch(in.marker.keeps_epoch);
 }
 
 absl::StatusOr<MarkRequest> FromProto(const pb::MarkRequest& in) {
@@ -51,6 +56,7 @@ absl::StatusOr<MarkRequest> FromProto(const pb::MarkRequest& in) {
   out.marker.outcome =
       in.committed() ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted;
   out.marker.decision = in.decision();
+  out.marker.keeps_epoch = in.keeps_epoch();
   return out;
 }
 

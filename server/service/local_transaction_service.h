@@ -61,8 +61,9 @@ class LocalTransactionService final : public TransactionService {
         std::move(id), std::move(pending),
         [bytes, decide = std::move(decide)](TransactionCoordinator& coordinator,
                                             std::shared_ptr<PendingReply<T>> answer) mutable {
-          coordinator.Ask<T>(bytes, std::move(decide),
-                             [answer](absl::StatusOr<T> got) { answer->Answer(std::move(got)); });
+          coordinator.AskCurrent<T>(bytes, std::move(decide), [answer](absl::StatusOr<T> got) {
+            answer->Answer(std::move(got));
+          });
         });
   }
 

@@ -19,6 +19,25 @@ absl::Status Unfinished(const std::string& id) {
                    "\": partitions of the transaction before are still being told how it ended");
 }
 
+absl::Status UnknownId(const std::string& id) {
+  return MakeError(Reason::UNKNOWN_TRANSACTION, "nobody uses transactional id \"", id, "\"");
+}
+
+absl::Status Ended(const std::string& id, const DecidedTransaction& decided) {
+  const bool committed = decided.outcome == TransactionOutcome::kCommitted;
+  return MakeError(committed ? Reason::TRANSACTION_COMMITTED : Reason::TRANSACTION_ABORTED,
+                   "transactional id \"", id, "\": the transaction was ", NameOf(decided.outcome),
+                   " by ", NameOf(decided.by));
+}
+
+// Why a request under a former pair is refused.
+absl::Status WhyFormer(const std::string& id, const TransactionalId& known,
+                       const ProducerPair& pair) {
+  const DecidedTransaction* over = known.Find(pair);
+  if (over == nullptr || over->by == TransactionDecider::kSuccessor) return Fenced(id, pair);
+  return Ended(id, *over);
+}
+
 absl::Status CheckOpen(const std::string& id, Nanos timeout) {
   if (id.empty() || id.size() > kMaxTransactionalIdBytes)
     return MakeError(Reason::INVALID_REQUEST, "transactional_id has ", id.size(),
@@ -49,7 +68,9 @@ absl::Status TransactionCore::Load(std::string_view key, std::string_view value)
 absl::Status TransactionCore::Begin(MonoTime now) {
   std::map<ProducerPair, Named*> open, decided;
   for (Named& named : ids_) {
-    open[named.second.pair] = &named;
+    // The enlistments of a shared pair belong to the decided transaction until the next one begins.
+    if (!named.second.shares_pair() || named.second.begun != WallTime{})
+      open[named.second.pair] = &named;
     if (!named.second.decided.empty()) decided[named.second.decided.back().pair] = &named;
   }
   for (const auto& [enlistment, since] : std::exchange(loaded_, {})) {
@@ -99,17 +120,24 @@ absl::StatusOr<ProducerPair> TransactionCore::Create(const TransactionTimes& tim
 }
 
 absl::StatusOr<ProducerPair> TransactionCore::Open(const TransactionTimes& times,
-                                                   const std::string& id, Nanos timeout) {
+                                                   const std::string& id, Nanos timeout,
+                                                   const ProducerPair& current) {
   VARVE_RETURN_IF_ERROR(CheckOpen(id, timeout));
   const auto at = ids_.find(id);
   if (at == ids_.end()) return Create(times, id, timeout);
   TransactionalId& known = at->second;
+  if (current.exists() && current != known.pair) {
+    if (!known.Succeeds(current)) return Fenced(id, current);
+    return known.pair;
+  }
   if (known.ongoing() && !Planted(TransactionDefect::kFormerLeftOpen)) {
-    VARVE_RETURN_IF_ERROR(
-        Decide(times, *at, TransactionOutcome::kAborted, TransactionDecider::kSuccessor).status());
+    const auto by =
+        current.exists() ? TransactionDecider::kProducer : TransactionDecider::kSuccessor;
+    VARVE_RETURN_IF_ERROR(Decide(times, *at, TransactionOutcome::kAborted, by).status());
   } else {
     VARVE_ASSIGN_OR_RETURN(known.pair, NextPair(known.pair));
   }
+  known.previous = current;
   known.timeout = timeout;
   known.changed = times.wall;
   changed_[id];
@@ -121,27 +149,50 @@ absl::Status TransactionCore::Enlist(const TransactionTimes& times, const Enlist
   if (at == ids_.end()) return Fenced(request.id, request.pair);
   TransactionalId& known = at->second;
   if (request.pair != known.pair) {
-    const DecidedTransaction* over = known.Find(request.pair);
-    if (over == nullptr || over->by == TransactionDecider::kSuccessor)
-      return Fenced(request.id, request.pair);
-    if (!Planted(TransactionDefect::kLateEnlistmentTaken))
-      return MakeError(Reason::TRANSACTION_ABORTED, "transactional id \"", request.id,
-                       "\": the transaction was ", NameOf(over->outcome), " by ", NameOf(over->by));
+    absl::Status why = WhyFormer(request.id, known, request.pair);
+    if (!Planted(TransactionDefect::kLateEnlistmentTaken) ||
+        ReasonOf(why) == Reason::PRODUCER_FENCED)
+      return why;
   }
-  if (known.completing() && !Planted(TransactionDefect::kPreviousIgnored))
-    return Unfinished(request.id);
+  const bool verifies = request.verify_only || known.shares_pair();
+  if (!verifies || Planted(TransactionDefect::kLateWriteEnlists))
+    return Add(times, *at, {request.partition}, request.metadata);
   if (known.enlisted.contains(request.partition)) return absl::OkStatus();
-  if (known.enlisted.size() >= kMaxTransactionPartitions)
+  return MakeError(Reason::INVALID_TRANSACTION_STATE, "transactional id \"", request.id,
+                   "\": the partition was not added to an open transaction");
+}
+
+absl::Status TransactionCore::AddPartitions(const TransactionTimes& times, const std::string& id,
+                                            const ProducerPair& pair,
+                                            const std::set<TopicPartition>& partitions,
+                                            Index metadata) {
+  const auto at = ids_.find(id);
+  if (at == ids_.end()) return UnknownId(id);
+  if (pair != at->second.pair) return WhyFormer(id, at->second, pair);
+  return Add(times, *at, partitions, metadata);
+}
+
+absl::Status TransactionCore::Add(const TransactionTimes& times, Named& named,
+                                  const std::set<TopicPartition>& partitions, Index metadata) {
+  auto& [id, known] = named;
+  if (known.completing() && !Planted(TransactionDefect::kPreviousIgnored)) return Unfinished(id);
+  std::vector<TopicPartition> added;
+  for (const TopicPartition& partition : partitions)
+    if (!known.enlisted.contains(partition)) added.push_back(partition);
+  if (added.empty()) return absl::OkStatus();
+  if (known.enlisted.size() + added.size() > kMaxTransactionPartitions)
     return MakeError(Reason::OVERLOADED, "a transaction has at most ", kMaxTransactionPartitions,
                      " partitions");
   if (!known.ongoing()) {
-    known.begun = times.wall;
+    known.begun = std::max(times.wall, WallTime{1});  // 0 is stored when none is open
     known.deadline = times.now + known.timeout;
   }
-  known.metadata = std::max(known.metadata, request.metadata);
+  known.metadata = std::max(known.metadata, metadata);
   known.changed = times.wall;
-  known.enlisted[request.partition] = times.wall;
-  changed_[request.id].enlistments.insert({known.pair, request.partition});
+  for (const TopicPartition& partition : added) {
+    known.enlisted[partition] = times.wall;
+    changed_[id].enlistments.insert({known.pair, partition});
+  }
   return absl::OkStatus();
 }
 
@@ -151,8 +202,16 @@ absl::Status TransactionCore::Enlist(const TransactionTimes& times, const Enlist
 absl::StatusOr<ProducerPair> TransactionCore::Decide(const TransactionTimes& times, Named& named,
                                                      TransactionOutcome outcome,
                                                      TransactionDecider by) {
+  VARVE_ASSIGN_OR_RETURN(const ProducerPair next, NextPair(named.second.pair));
+  Record(times, named, outcome, by, next);
+  named.second.previous = {};
+  return next;
+}
+
+void TransactionCore::Record(const TransactionTimes& times, Named& named,
+                             TransactionOutcome outcome, TransactionDecider by,
+                             const ProducerPair& next) {
   auto& [id, known] = named;
-  VARVE_ASSIGN_OR_RETURN(const ProducerPair next, NextPair(known.pair));
   const uint64_t number = known.decided.empty() ? 1 : known.decided.back().number + 1;
   known.decided.push_back({known.pair, outcome, by, number, next, times.wall});
   if (known.decided.size() > kRememberedTransactions) known.decided.erase(known.decided.begin());
@@ -166,7 +225,6 @@ absl::StatusOr<ProducerPair> TransactionCore::Decide(const TransactionTimes& tim
   known.begun = WallTime{};
   known.changed = times.wall;
   changed_[id];
-  return next;
 }
 
 // Whoever asks again does so because the answer was lost.
@@ -177,18 +235,14 @@ absl::StatusOr<ProducerPair> TransactionCore::Repeat(const std::string& id,
   const bool refuses = Planted(TransactionDefect::kRetriedCommitRefused) &&
                        decided.outcome == TransactionOutcome::kCommitted;
   if (decided.outcome == outcome && !refuses) return decided.next;
-  const bool aborted = decided.outcome == TransactionOutcome::kAborted || refuses;
-  return MakeError(aborted ? Reason::TRANSACTION_ABORTED : Reason::TRANSACTION_COMMITTED,
-                   "transactional id \"", id, "\": the transaction was ", NameOf(decided.outcome),
-                   " by ", NameOf(decided.by));
+  return refuses ? MakeError(Reason::TRANSACTION_ABORTED, "a planted defect") : Ended(id, decided);
 }
 
 absl::StatusOr<ProducerPair> TransactionCore::End(const TransactionTimes& times,
                                                   const std::string& id, const ProducerPair& pair,
                                                   TransactionOutcome outcome) {
   const auto at = ids_.find(id);
-  if (at == ids_.end())
-    return MakeError(Reason::UNKNOWN_TRANSACTION, "nobody uses transactional id \"", id, "\"");
+  if (at == ids_.end()) return UnknownId(id);
   const bool counts = Planted(TransactionDefect::kLateEndCounts) && at->second.ongoing();
   const DecidedTransaction* const over = counts ? nullptr : at->second.Find(pair);
   if (over != nullptr) return Repeat(id, *over, outcome);
@@ -202,6 +256,22 @@ absl::StatusOr<ProducerPair> TransactionCore::End(const TransactionTimes& times,
   }
   if (at->second.completing()) return Unfinished(id);
   return Decide(times, *at, outcome, TransactionDecider::kProducer);
+}
+
+absl::Status TransactionCore::EndClassic(const TransactionTimes& times, const std::string& id,
+                                         const ProducerPair& pair, TransactionOutcome outcome) {
+  const auto at = ids_.find(id);
+  if (at == ids_.end()) return UnknownId(id);
+  const TransactionalId& known = at->second;
+  // Not even an abort succeeds after a timeout: the answer could not carry the new epoch.
+  if (pair != known.pair) return Fenced(id, pair);
+  if (known.ongoing()) {
+    Record(times, *at, outcome, TransactionDecider::kProducer, pair);
+    return absl::OkStatus();
+  }
+  if (known.shares_pair()) return Repeat(id, known.decided.back(), outcome).status();
+  return MakeError(Reason::INVALID_TRANSACTION_STATE, "transactional id \"", id,
+                   "\" has no open transaction");
 }
 
 absl::Status TransactionCore::Abort(const TransactionTimes& times, const std::string& id) {
@@ -241,19 +311,25 @@ std::vector<MissingMarker> TransactionCore::MissingMarkers() const {
     const TransactionalId& known = ids_.at(id);
     const DecidedTransaction& last = known.decided.back();
     for (const auto& [partition, since] : known.unmarked)
-      out.push_back({id, {last.pair, last.outcome, last.number}, partition, known.metadata});
+      out.push_back({id,
+                     {last.pair, last.outcome, last.number, last.keeps_epoch()},
+                     partition,
+                     known.metadata});
   }
   return out;
 }
 
-void TransactionCore::Marked(const std::string& id, const ProducerPair& pair,
-                             const TopicPartition& partition) {
-  const auto at = ids_.find(id);
-  if (at == ids_.end() || at->second.decided.empty() || at->second.decided.back().pair != pair ||
-      at->second.unmarked.erase(partition) == 0)
+void TransactionCore::Marked(const MissingMarker& missing) {
+  const auto at = ids_.find(missing.id);
+  if (at == ids_.end() || at->second.decided.empty()) return;
+  const DecidedTransaction& last = at->second.decided.back();
+  const bool current =
+      last.number == missing.marker.decision || Planted(TransactionDefect::kLateMarkedCounts);
+  if (last.pair != missing.marker.pair || !current ||
+      at->second.unmarked.erase(missing.partition) == 0)
     return;
-  changed_[id].enlistments.insert({pair, partition});
-  if (!at->second.completing()) completing_.erase(id);
+  changed_[missing.id].enlistments.insert({last.pair, missing.partition});
+  if (!at->second.completing()) completing_.erase(missing.id);
 }
 
 bool TransactionCore::has_open() const {
@@ -281,7 +357,7 @@ void TransactionCore::AddChanges(const std::string& id, const Changed& changed,
     if (at == ids_.end()) continue;
     // Of a pair before these two every partition has its marker.
     const TransactionalId& known = at->second;
-    const bool last = !known.decided.empty() && pair == known.decided.back().pair;
+    const bool last = known.completing() && pair == known.decided.back().pair;
     if (pair != known.pair && !last) continue;
     const auto& now = last ? known.unmarked : known.enlisted;
     if (const auto since = now.find(partition); since != now.end())

@@ -1,5 +1,5 @@
-// TransactionCore: decides for the transactional ids of one coordinator. docs/internals/transactions.md has
-// its rules.
+// TransactionCore: decides for the transactional ids of one coordinator.
+// docs/internals/transactions.md has its rules.
 //
 //   core.Load(key, value) for each entity; core.Begin(now)
 //   core.Open(now, ...), core.Enlist(now, ...), ...   answers are kept back
@@ -34,7 +34,8 @@ struct EnlistRequest {
   std::string id;
   ProducerPair pair;
   TopicPartition partition;
-  Index metadata;  // the partition exists as of this entry
+  Index metadata;            // the partition exists as of this entry
+  bool verify_only = false;  // the producer must have added the partition itself
 };
 
 // A marker that a partition lacks.
@@ -57,8 +58,9 @@ struct TransactionCounts {
 // when the batch of TakeChanges is committed. Whoever answers earlier, sends a marker earlier, or
 // goes on with a core whose batch was not committed, tears transactions apart.
 //
-// For ever: a pair names one transaction, and a transaction has one outcome. Between two calls, of
-// each id: a transaction has enlisted partitions only if the one before has all its markers.
+// For ever: a transaction has one outcome, and only EndClassic lets two share a pair. Between two
+// calls, of each id: a transaction has enlisted partitions only if the one before has all its
+// markers.
 class TransactionCore {
  public:
   using Times = TransactionTimes;
@@ -79,16 +81,30 @@ class TransactionCore {
   // The pair for the next transaction of a producer that begins now: whoever used the id before is
   // fenced, and what it left open is aborted. INVALID_REQUEST; OVERLOADED at a bound; STARTING
   // without a producer id.
+  // A producer that names its `current` pair asks for a new epoch (KIP-360). It gets the same
+  // answer when it asks again, and PRODUCER_FENCED when another instance has taken over.
   absl::StatusOr<ProducerPair> Open(const TransactionTimes& times, const std::string& id,
-                                    Nanos timeout);
+                                    Nanos timeout, const ProducerPair& current = {});
   // Makes the partition a part of the transaction; OK also when it is one. PRODUCER_FENCED,
-  // TRANSACTION_ABORTED; CONCURRENT_TRANSACTIONS while the one before lacks markers.
+  // TRANSACTION_ABORTED, TRANSACTION_COMMITTED; CONCURRENT_TRANSACTIONS while the one before lacks
+  // markers. Under a pair that classic transactions share, the request may come from a late batch,
+  // so it only verifies: INVALID_TRANSACTION_STATE unless AddPartitions has added the partition.
   absl::Status Enlist(const TransactionTimes& times, const EnlistRequest& request);
+  // A classic producer adds all of these partitions to its transaction, or none. Errors as Enlist;
+  // UNKNOWN_TRANSACTION for an unknown id.
+  absl::Status AddPartitions(const TransactionTimes& times, const std::string& id,
+                             const ProducerPair& pair, const std::set<TopicPartition>& partitions,
+                             Index metadata);
   // Ends the transaction, and answers the pair of the next one; the same when it is asked again.
   // TRANSACTION_ABORTED, TRANSACTION_COMMITTED when it has ended otherwise; UNKNOWN_TRANSACTION,
   // PRODUCER_FENCED, CONCURRENT_TRANSACTIONS.
   absl::StatusOr<ProducerPair> End(const TransactionTimes& times, const std::string& id,
                                    const ProducerPair& pair, TransactionOutcome outcome);
+  // Ends the transaction of a classic producer, which keeps its pair. Without an open transaction
+  // the request repeats the latest decision, or gets INVALID_TRANSACTION_STATE. Other errors as
+  // End.
+  absl::Status EndClassic(const TransactionTimes& times, const std::string& id,
+                          const ProducerPair& pair, TransactionOutcome outcome);
   // An operator's. UNKNOWN_TRANSACTION when none is open.
   absl::Status Abort(const TransactionTimes& times, const std::string& id);
   // Aborts what is open beyond its timeout, and forgets ids that nobody uses.
@@ -98,7 +114,7 @@ class TransactionCore {
   // its changes are.
   [[nodiscard]] std::vector<MissingMarker> MissingMarkers() const;
   // The partition has the marker, or does not exist any more.
-  void Marked(const std::string& id, const ProducerPair& pair, const TopicPartition& partition);
+  void Marked(const MissingMarker& missing);
 
   // What was decided since the last call.
   [[nodiscard]] TransactionCounts TakeCounts() { return std::exchange(counts_, {}); }
@@ -109,6 +125,7 @@ class TransactionCore {
 
   // Adds a change that changes nothing: when it is committed, what is read now was the newest.
   void Confirm(const std::string& id);
+  [[nodiscard]] bool has_changes() const { return !changed_.empty(); }
   // What changed since the last call, id by id: as many as fit into about `max_bytes`, at least
   // one. None: there is nothing more. Each batch is whole by itself.
   std::vector<storage::StateBatch::Change> TakeChanges(size_t max_bytes = SIZE_MAX);
@@ -125,6 +142,10 @@ class TransactionCore {
                                       Nanos timeout);
   absl::StatusOr<ProducerPair> Decide(const TransactionTimes& times, Named& named,
                                       TransactionOutcome outcome, TransactionDecider by);
+  void Record(const TransactionTimes& times, Named& named, TransactionOutcome outcome,
+              TransactionDecider by, const ProducerPair& next);
+  absl::Status Add(const TransactionTimes& times, Named& named,
+                   const std::set<TopicPartition>& partitions, Index metadata);
   absl::StatusOr<ProducerPair> Repeat(const std::string& id, const DecidedTransaction& decided,
                                       TransactionOutcome outcome) const;
   void AddChanges(const std::string& id, const Changed& changed,

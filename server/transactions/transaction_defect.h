@@ -19,10 +19,14 @@ enum class TransactionDefect : uint8_t {
   kLateEndCounts,         // one of an earlier transaction ends that of now
   kFormerLeftOpen,        // nobody ends what a former instance began
   kPartitionLeftOut,      // one that is enlisted gets no marker
+  kLateWriteEnlists,      // a late batch of a classic producer opens a transaction
+  kLateMarkedCounts,      // the acknowledgement of an earlier marker counts for the current one
   // The leader of a partition.
-  kPermitForAnyPair,   // one for an earlier transaction counts for the next
-  kUnasked,            // no permit is needed
-  kAbortedRemembered,  // the next transaction's first batch is taken for one of them
+  kMarkerOvertaken,        // a plain batch of the next epoch makes the marker look like a duplicate
+  kDecisionNumberIgnored,  // a late classic marker ends the next transaction
+  kPermitForAnyPair,       // one for an earlier transaction counts for the next
+  kUnasked,                // no permit is needed
+  kAbortedRemembered,      // the next transaction's first batch is taken for one of them
 };
 
 #ifdef VARVE_PLANTED_DEFECTS

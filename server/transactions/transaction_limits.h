@@ -12,7 +12,7 @@ inline constexpr size_t kMaxTransactionalIdBytes = 249;
 // All of one coordinator are read when it begins.
 inline constexpr size_t kMaxTransactionalIds = 10'000;
 // Each gets a marker.
-inline constexpr size_t kMaxTransactionPartitions = 1'000;
+inline constexpr size_t kMaxTransactionPartitions = 10'000;
 // Outcomes that an id remembers.
 inline constexpr size_t kRememberedTransactions = 8;
 // The pair after this one has another producer id. Below the largest int16: a marker leaves the

@@ -7,6 +7,7 @@ namespace varve::server {
 TransactionPermits::Verdict TransactionPermits::Judge(const ProducerPair& pair,
                                                       const StateItems& folded) const {
   if (Planted(TransactionDefect::kUnasked)) return Verdict::kPermitted;
+  if (markers_.contains(pair)) return Verdict::kAsked;
   // Whatever is open in the log is enlisted.
   if (const auto open = FindOpenTransaction(folded, pair.producer); open && open->pair == pair)
     return Verdict::kPermitted;
@@ -15,10 +16,15 @@ TransactionPermits::Verdict TransactionPermits::Judge(const ProducerPair& pair,
   return at->second ? Verdict::kPermitted : Verdict::kAsked;
 }
 
-void TransactionPermits::Permit(const ProducerPair& pair) {
+void TransactionPermits::Permit(const ProducerPair& pair, uint64_t number) {
   if (Planted(TransactionDefect::kPermitForAnyPair))
-    for (auto& [other, given] : permits_) given = true;
-  if (const auto at = permits_.find(pair); at != permits_.end()) at->second = true;
+    for (auto& [other, given] : permits_) given = number;
+  if (const auto at = permits_.find(pair); at != permits_.end()) at->second = number;
+}
+
+uint64_t TransactionPermits::NumberOf(const ProducerPair& pair) const {
+  const auto at = permits_.find(pair);
+  return at == permits_.end() ? 0 : at->second.value_or(0);
 }
 
 void TransactionPermits::Refuse(const ProducerPair& pair) { permits_.erase(pair); }

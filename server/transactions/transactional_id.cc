@@ -82,9 +82,16 @@ std::string_view NameOf(TransactionDecider decider) {
 }
 
 const DecidedTransaction* TransactionalId::Find(const ProducerPair& of) const {
-  const auto at = std::find_if(decided.begin(), decided.end(),
-                               [&](const DecidedTransaction& one) { return one.pair == of; });
+  const auto at = std::find_if(decided.begin(), decided.end(), [&](const DecidedTransaction& one) {
+    return one.pair == of && !one.keeps_epoch();
+  });
   return at == decided.end() ? nullptr : &*at;
+}
+
+bool TransactionalId::Succeeds(const ProducerPair& former) const {
+  if (previous.exists() && former == previous) return true;
+  const DecidedTransaction* last = Find(former);
+  return last != nullptr && last->next == pair && last->by != TransactionDecider::kSuccessor;
 }
 
 std::string EncodeTransactionKey(const TransactionKey& key) {
@@ -133,7 +140,12 @@ std::string TransactionalIdValue(const TransactionalId& id) {
   value.set_changed_ms(id.changed.value());
   value.set_begun_ms(id.begun.value());
   value.set_metadata_index(id.metadata.value());
+  if (id.previous.exists()) {
+    value.set_previous_producer_id(id.previous.producer);
+    value.set_previous_producer_epoch(static_cast<uint32_t>(id.previous.epoch));
+  }
   for (const DecidedTransaction& one : id.decided) {
+    if (one.keeps_epoch()) value.set_protocol(state::TRANSACTION_PROTOCOL_CLASSIC);
     state::DecidedTransaction* to = value.add_decided();
     to->set_producer_id(one.pair.producer);
     to->set_producer_epoch(static_cast<uint32_t>(one.pair.epoch));
@@ -150,7 +162,7 @@ std::string TransactionalIdValue(const TransactionalId& id) {
 absl::StatusOr<TransactionalId> ReadTransactionalIdValue(std::string_view value) {
   state::TransactionalIdValue in;
   if (!ParseValue(value, &in)) return NoTransactionValue("a transactional id", value.size());
-  if (in.protocol() != state::TRANSACTION_PROTOCOL_PER_TRANSACTION)
+  if (!state::TransactionProtocol_IsValid(in.protocol()))
     return MakeError(Reason::UNSUPPORTED_FEATURE, "a transactional id follows protocol ",
                      static_cast<int>(in.protocol()), ", which is not known to this version");
   if (in.prepared())
@@ -159,6 +171,10 @@ absl::StatusOr<TransactionalId> ReadTransactionalIdValue(std::string_view value)
         "a transaction is prepared for a two-phase commit, which this version cannot do");
   TransactionalId out;
   VARVE_ASSIGN_OR_RETURN(out.pair, ReadPair(in.producer_id(), in.producer_epoch()));
+  if (in.has_previous_producer_id()) {
+    VARVE_ASSIGN_OR_RETURN(out.previous,
+                           ReadPair(in.previous_producer_id(), in.previous_producer_epoch()));
+  }
   out.timeout = in.timeout_ms() * kMillisecond;
   out.changed = WallTime(in.changed_ms());
   out.begun = WallTime(in.begun_ms());

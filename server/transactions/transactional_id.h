@@ -36,11 +36,14 @@ struct DecidedTransaction {
   uint64_t number = 0;
   ProducerPair next;  // what the transaction after it runs under
   WallTime decided;
+  // A classic producer ended it and goes on under the same id and epoch.
+  [[nodiscard]] bool keeps_epoch() const { return next == pair; }
   bool operator==(const DecidedTransaction&) const = default;
 };
 
 struct TransactionalId {
-  ProducerPair pair;  // of now
+  ProducerPair pair;      // of now
+  ProducerPair previous;  // that the producer itself exchanged for `pair` (KIP-360), if it did
   Nanos timeout = 0;
   WallTime changed;
   Index metadata;                               // the topics below exist as of this entry
@@ -55,7 +58,16 @@ struct TransactionalId {
 
   [[nodiscard]] bool ongoing() const { return !enlisted.empty(); }
   [[nodiscard]] bool completing() const { return !unmarked.empty(); }
-  // The one that ran under the pair, if it is remembered.
+  // Whether a classic transaction has ended under the current pair.
+  [[nodiscard]] bool shares_pair() const { return !decided.empty() && decided.back().pair == pair; }
+  // Tells the current transaction from earlier ones under the same pair: their markers have lower
+  // decision numbers. 0 when there were none.
+  [[nodiscard]] uint64_t current_number() const {
+    return shares_pair() ? decided.back().number + 1 : 0;
+  }
+  // Whether `former` became the current pair without another instance of the producer taking over.
+  [[nodiscard]] bool Succeeds(const ProducerPair& former) const;
+  // The transaction that used the pair up, if it is remembered.
   [[nodiscard]] const DecidedTransaction* Find(const ProducerPair& pair) const;
 };
 
@@ -75,7 +87,7 @@ absl::StatusOr<TransactionKey> DecodeTransactionKey(std::string_view bytes);
 
 // Without enlistments and markers, which are entities of their own.
 std::string TransactionalIdValue(const TransactionalId& id);
-// DATA_LOSS; UNSUPPORTED_FEATURE for one that follows another protocol.
+// DATA_LOSS; UNSUPPORTED_FEATURE for an unknown protocol.
 absl::StatusOr<TransactionalId> ReadTransactionalIdValue(std::string_view value);
 std::string EnlistmentValue(WallTime enlisted);
 absl::StatusOr<WallTime> ReadEnlistmentValue(std::string_view value);

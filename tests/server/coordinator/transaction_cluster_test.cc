@@ -46,6 +46,8 @@ TEST_F(TransactionClusterTest, AnEndMayBeAskedForAgainButNotOtherwise) {
   const absl::Status late = Send("pay", *pair, "a", "late", 1);
   EXPECT_FALSE(late.ok()) << "the pair is used up";
   cluster_->scheduler.RunFor(kSecond);
+  EXPECT_EQ(ReasonOf(Send("pay", *pair, "a", "x")), Reason::INVALID_TRANSACTION_STATE)
+      << "a late copy of a committed batch must not be called aborted";
   EXPECT_EQ(Committed("a"), Values{"x"});
 }
 
@@ -98,7 +100,7 @@ TEST_F(TransactionClusterTest, OffsetsOfAGroupCountWhenTheTransactionCommits) {
   EXPECT_EQ(CommittedOffset().value_or(-2), 5);
   // What was sent before an end and comes after it does not stay pending for ever.
   EXPECT_EQ(ReasonOf(CommitOffset(7, OffsetTransaction{"copy", committed})),
-            Reason::TRANSACTION_ABORTED);
+            Reason::INVALID_TRANSACTION_STATE);
   EXPECT_EQ(CommittedOffset().value_or(-2), 5);
 }
 

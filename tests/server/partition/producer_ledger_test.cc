@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "common/record/record_batch_builder.h"
 
 namespace varve::server {
 namespace {
@@ -42,16 +43,97 @@ class ProducerLedgerTest : public testing::Test {
     folded.Put(StateSection::kProducers, ProducerKey(producer), EncodeProducer(state));
   }
 
+  // Appends a batch or marker to the log behind `folded`.
+  void Log(const std::string& batch) {
+    EntryHeader header;
+    header.kind = EntryKind::kData;
+    header.group = log_.position().group;
+    header.first_index = header.last_index = log_.position().index + 1;
+    header.term = Term{1};
+    header.base_offset = header.last_offset = log_.position().next_offset;
+    ASSERT_TRUE(log_.Apply(FrameBuffer::Copy(batch).Seal(header)).ok());
+    folded = log_.items();
+  }
+  static std::string Batch(int16_t epoch, int32_t sequence, bool transactional) {
+    RecordBatchBuilder builder({.producer_id = kProducer,
+                                .producer_epoch = epoch,
+                                .base_sequence = sequence,
+                                .transactional = transactional});
+    EXPECT_TRUE(builder.Add(WallTime{1}, {}, "x").ok());
+    return *builder.Build();
+  }
+  static std::string Marker(int16_t epoch, uint64_t decision, bool keeps_epoch = false) {
+    return EncodeMarker({{kProducer, epoch}, TransactionOutcome::kAborted, decision, keeps_epoch},
+                        WallTime{1});
+  }
+  static ProducedBatch Parsed(const std::string& batch) {
+    return ProducedBatchOf(*RecordBatchView::Parse(batch));
+  }
+
   StateItems folded;
   ProducerLedger ledger{folded};
 
  private:
   uint64_t number_ = 0;
+  DerivedState log_{GroupId{70'000}, AllStateFolds()};
 };
 
 TEST_F(ProducerLedgerTest, AStrangerBeginsAtSequenceZero) {
   EXPECT_EQ(Judge(0, 0, 4), "append");
   EXPECT_EQ(Judge(0, 5, 9), "PRODUCER_STATE_LOST");
+}
+
+TEST_F(ProducerLedgerTest, AKafkaStrangerBeginsAnywhere) {
+  EXPECT_TRUE(std::holds_alternative<ProducerLedger::Append>(
+      ledger.Judge({kProducer, 0, 5, 9}, /*any_first_sequence=*/true)));
+  Fold(kProducer, 0, 5, 9, 100);
+  EXPECT_TRUE(std::holds_alternative<absl::Status>(ledger.Judge({kProducer, 0, 20, 21}, true)));
+}
+
+TEST_F(ProducerLedgerTest, NothingOvertakesTheMarkerOfAnOpenTransaction) {
+  for (const bool in_log : {false, true}) {
+    if (in_log) {
+      ledger.Clear();
+      Log(Batch(0, 0, true));
+    } else {
+      ledger.Proposed(raft::ProposalId{1}, Parsed(Batch(0, 0, true)));
+      Accept(raft::ProposalId{1});
+    }
+    EXPECT_EQ(Judge(Parsed(Batch(1, 0, false))), "CONCURRENT_TRANSACTIONS");
+    EXPECT_EQ(Judge(Parsed(Batch(1, 0, true))), "CONCURRENT_TRANSACTIONS");
+    EXPECT_EQ(Judge(Parsed(Batch(0, 1, false))), "INVALID_TRANSACTION_STATE");
+    EXPECT_EQ(Judge(Parsed(Marker(1, 2))), "CONCURRENT_TRANSACTIONS");
+    EXPECT_EQ(Judge(Parsed(Marker(0, 1))), "append");
+  }
+  Log(Marker(0, 1));
+  EXPECT_EQ(Judge(Parsed(Batch(1, 0, false))), "append");
+}
+
+// Logs of the first release may hold such a batch.
+TEST_F(ProducerLedgerTest, AMarkerIsAppendedAlsoWhereABatchOvertookIt) {
+  Log(Batch(0, 0, true));
+  Log(Batch(1, 0, false));
+  EXPECT_EQ(Judge(Parsed(Marker(0, 1))), "append");
+}
+
+TEST_F(ProducerLedgerTest, APlainBatchIsNotTheOriginalOfATransactionalOne) {
+  Log(Batch(0, 0, false));
+  EXPECT_EQ(Judge(Parsed(Batch(0, 0, true))), "INVALID_TRANSACTION_STATE");
+  Log(Batch(0, 1, true));
+  EXPECT_EQ(Judge(Parsed(Batch(0, 0, true))), "INVALID_TRANSACTION_STATE");
+  EXPECT_EQ(Judge(Parsed(Batch(0, 1, true))), "at 1");
+}
+
+TEST_F(ProducerLedgerTest, ClassicMarkersKeepSequencesAndAreToldApartByNumber) {
+  Log(Batch(0, 0, true));
+  Log(Marker(0, 1, /*keeps_epoch=*/true));
+  EXPECT_EQ(Judge(Parsed(Batch(0, 1, true))), "append");
+  Log(Batch(0, 1, true));
+  EXPECT_EQ(Judge(Parsed(Marker(0, 1, true))), "at 0") << "late: it is not appended";
+  EXPECT_EQ(Judge(Parsed(Marker(0, 2, true))), "append");
+  Log(Marker(0, 2));  // a timeout
+  EXPECT_EQ(Judge(Parsed(Batch(0, 2, true))), "PRODUCER_FENCED");
+  EXPECT_EQ(Judge(Parsed(Batch(1, 0, true))), "append");
 }
 
 TEST_F(ProducerLedgerTest, WhatTheLogHasDecides) {

@@ -21,12 +21,17 @@ class TransactionCoreTest : public testing::Test {
   absl::Status Enlist(const ProducerPair& pair, uint32_t partition = 0) {
     return core.Enlist(times, {kPay, pair, {{}, PartitionId(partition)}, Index{1}});
   }
+  absl::Status Verify(const ProducerPair& pair) {
+    return core.Enlist(times, {kPay, pair, {}, Index{1}, /*verify_only=*/true});
+  }
+  absl::Status Add(const ProducerPair& pair) {
+    return core.AddPartitions(times, kPay, pair, {TopicPartition{}}, Index{1});
+  }
   Reason WhyNotEnd(const ProducerPair& pair, TransactionOutcome outcome) {
     return ReasonOf(core.End(times, kPay, pair, outcome).status());
   }
   void MarkAll() {
-    for (const MissingMarker& missing : core.MissingMarkers())
-      core.Marked(missing.id, missing.marker.pair, missing.partition);
+    for (const MissingMarker& missing : core.MissingMarkers()) core.Marked(missing);
   }
   // As the next coordinator finds it.
   void Reload() {
@@ -111,7 +116,8 @@ TEST_F(TransactionCoreTest, AnOutcomeIsSaidAgainAndNeverAnother) {
   EXPECT_EQ(*core.End(times, kPay, second, kAbort), third);
   EXPECT_EQ(WhyNotEnd(first, kAbort), Reason::TRANSACTION_COMMITTED);
   EXPECT_EQ(WhyNotEnd(second, kCommit), Reason::TRANSACTION_ABORTED);
-  EXPECT_EQ(ReasonOf(Enlist(first)), Reason::TRANSACTION_ABORTED) << "it is over";
+  EXPECT_EQ(ReasonOf(Enlist(first)), Reason::TRANSACTION_COMMITTED);
+  EXPECT_EQ(ReasonOf(Enlist(second)), Reason::TRANSACTION_ABORTED);
   EXPECT_EQ(WhyNotEnd({99, 0}, kCommit), Reason::PRODUCER_FENCED) << "long forgotten";
   EXPECT_EQ(WhyNotEnd({third.producer, 99}, kCommit), Reason::UNKNOWN_TRANSACTION);
   EXPECT_EQ(ReasonOf(core.End(times, "other", first, kCommit).status()),
@@ -193,6 +199,72 @@ TEST_F(TransactionCoreTest, NonsenseIsRefused) {
   EXPECT_EQ(ReasonOf(core.Load(std::string("\1\1\7default", 10), "")), Reason::DATA_LOSS);
 }
 
+TEST_F(TransactionCoreTest, ClassicTransactionsShareAPair) {
+  const ProducerPair pair = Open();
+  EXPECT_EQ(ReasonOf(core.EndClassic(times, kPay, pair, kAbort)),
+            Reason::INVALID_TRANSACTION_STATE);
+  for (uint64_t number = 1; number <= 2 * kRememberedTransactions; ++number) {
+    EXPECT_EQ(ReasonOf(Verify(pair)), Reason::INVALID_TRANSACTION_STATE);
+    ASSERT_TRUE(Add(pair).ok());
+    Reload();
+    EXPECT_TRUE(Verify(pair).ok());
+    EXPECT_EQ(core.ids().at(kPay).current_number(), number == 1 ? 0 : number);
+    ASSERT_TRUE(core.EndClassic(times, kPay, pair, kCommit).ok());
+    Reload();
+    ASSERT_EQ(core.MissingMarkers().size(), 1u);
+    EXPECT_EQ(core.MissingMarkers()[0].marker, (TransactionMarker{pair, kCommit, number, true}));
+    EXPECT_TRUE(core.EndClassic(times, kPay, pair, kCommit).ok()) << "repeated";
+    EXPECT_EQ(ReasonOf(core.EndClassic(times, kPay, pair, kAbort)), Reason::TRANSACTION_COMMITTED);
+    EXPECT_EQ(ReasonOf(Add(pair)), Reason::CONCURRENT_TRANSACTIONS);
+    MarkAll();
+    EXPECT_EQ(ReasonOf(Enlist(pair)), Reason::INVALID_TRANSACTION_STATE) << "a late write";
+  }
+  ASSERT_TRUE(Add(pair).ok()) << "in the same batch as the last marker";
+  Reload();
+  EXPECT_TRUE(core.has_open());
+}
+
+TEST_F(TransactionCoreTest, TheAcknowledgementOfAnEarlierClassicMarkerCountsForNothing) {
+  const ProducerPair pair = Open();
+  ASSERT_TRUE(Add(pair).ok());
+  ASSERT_TRUE(core.EndClassic(times, kPay, pair, kCommit).ok());
+  const MissingMarker first = core.MissingMarkers().at(0);
+  MarkAll();
+  ASSERT_TRUE(Add(pair).ok());
+  ASSERT_TRUE(core.EndClassic(times, kPay, pair, kAbort).ok());
+  core.Marked(first);
+  EXPECT_EQ(core.MissingMarkers().size(), 1u);
+}
+
+TEST_F(TransactionCoreTest, ATimeoutFencesAClassicProducerUntilItAsksForANewEpoch) {
+  const ProducerPair pair = Open();
+  ASSERT_TRUE(Add(pair).ok());
+  times.now = times.now + 11 * kSecond;
+  core.EndOverdue(times);
+  EXPECT_FALSE(core.MissingMarkers().at(0).marker.keeps_epoch);
+  MarkAll();
+  EXPECT_EQ(ReasonOf(core.EndClassic(times, kPay, pair, kCommit)), Reason::PRODUCER_FENCED);
+  EXPECT_EQ(ReasonOf(Add(pair)), Reason::TRANSACTION_ABORTED);
+  const auto next = core.Open(times, kPay, kSecond, pair);
+  ASSERT_TRUE(next.ok()) << next.status();
+  EXPECT_TRUE(Add(*next).ok());
+}
+
+TEST_F(TransactionCoreTest, AProducerRaisesItsOwnEpochUntilAnotherInstanceTakesOver) {
+  const ProducerPair first = Open();
+  ASSERT_TRUE(Add(first).ok());
+  const ProducerPair second = *core.Open(times, kPay, kSecond, first);
+  EXPECT_EQ(second, (ProducerPair{first.producer, 1}));
+  EXPECT_EQ(core.MissingMarkers().at(0).marker.outcome, kAbort);
+  const ProducerPair third = *core.Open(times, kPay, kSecond, second);
+  Reload();
+  EXPECT_EQ(*core.Open(times, kPay, kSecond, second), third) << "repeated";
+  EXPECT_EQ(ReasonOf(core.Open(times, kPay, kSecond, first).status()), Reason::PRODUCER_FENCED);
+  Open();
+  for (const ProducerPair& former : {second, third})
+    EXPECT_EQ(ReasonOf(core.Open(times, kPay, kSecond, former).status()), Reason::PRODUCER_FENCED);
+}
+
 // Of versions to come: nothing is decided about what is not understood.
 TEST_F(TransactionCoreTest, ReservedValuesAreRefused) {
   const std::string key =
@@ -203,7 +275,7 @@ TEST_F(TransactionCoreTest, ReservedValuesAreRefused) {
   value.set_prepared(true);
   EXPECT_EQ(ReasonOf(core.Load(key, value.SerializeAsString())), Reason::UNSUPPORTED_FEATURE);
   value.set_prepared(false);
-  value.set_protocol(varve::state::v1::TRANSACTION_PROTOCOL_CLASSIC);
+  value.set_protocol(static_cast<varve::state::v1::TransactionProtocol>(2));
   EXPECT_EQ(ReasonOf(core.Load(key, value.SerializeAsString())), Reason::UNSUPPORTED_FEATURE);
 }
 

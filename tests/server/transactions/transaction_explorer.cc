@@ -1,6 +1,7 @@
 #include "tests/server/transactions/transaction_explorer.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "common/base/check.h"
@@ -27,16 +28,23 @@ using Plan = std::vector<PlannedTransaction>;
 const Plan kPlans[2][2] = {{Plan{{3, true}, {1, true}}, Plan{{2, false}}},
                            {Plan{{3, true}}, Plan{{3, false}}}};
 
+// A classic producer aborts and then commits under one pair, in the same partition.
+const Plan kClassicPlan = {{1, false}, {3, true}};
+
+const Plan& PlanOf(const TransactionWorld::Setting& setting, uint8_t client) {
+  return setting.classic && client == 0 ? kClassicPlan : kPlans[setting.own_ids][client];
+}
+
 // Bits of batches: client, transaction and partition name one.
 uint8_t BatchNumber(uint8_t client, uint8_t transaction, uint8_t partition) {
   return static_cast<uint8_t>(client * 4 + transaction * 2 + partition);
 }
 
-std::string MakeBatch(const ProducerPair& pair) {
+std::string MakeBatch(const ProducerPair& pair, int32_t sequence, bool transactional) {
   RecordBatchBuilder builder({.producer_id = pair.producer,
                               .producer_epoch = pair.epoch,
-                              .base_sequence = 0,
-                              .transactional = true});
+                              .base_sequence = sequence,
+                              .transactional = transactional});
   VARVE_CHECK(builder.Add(WallTime{1}, {}, "x").ok());
   return *builder.Build();
 }
@@ -61,6 +69,12 @@ class RememberingFold final : public StateFold {
  private:
   const std::shared_ptr<const StateFold> right_;
 };
+
+TransactionMarker MarkerIn(const TransactionWorld::Message& message) {
+  return {message.pair,
+          message.commit ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted,
+          message.decision, message.keeps_epoch};
+}
 
 StateFolds Folds() {
   StateFolds folds = AllStateFolds();
@@ -100,11 +114,21 @@ void TransactionWorld::Send(const Message& message) {
 
 // Nothing would change by it now.
 bool TransactionWorld::Waits(const Message& message) const {
-  if (message.kind != Kind::kEnlist) return false;
+  if (message.kind != Kind::kEnlist && message.kind != Kind::kAdd) return false;
   TransactionCore core = core_;
-  const absl::Status status = core.Enlist(
-      Times(), {IdOf(message.client), message.pair, NameOfPartition(message.partition), Index{1}});
-  return ReasonOf(status) == Reason::CONCURRENT_TRANSACTIONS;
+  return ReasonOf(Enlist(&core, message)) == Reason::CONCURRENT_TRANSACTIONS;
+}
+
+// In a message of kind kAdd, `partition` has a bit for each partition.
+absl::Status TransactionWorld::Enlist(TransactionCore* core, const Message& message) const {
+  const std::string& id = IdOf(message.client);
+  if (message.kind == Kind::kEnlist)
+    return core->Enlist(Times(), {id, message.pair, NameOfPartition(message.partition), Index{1},
+                                  IsClassic(message.client)});
+  std::set<TopicPartition> partitions;
+  for (uint8_t i = 0; i < partitions_.size(); ++i)
+    if ((message.partition & (1 << i)) != 0) partitions.insert(NameOfPartition(i));
+  return core->AddPartitions(Times(), id, message.pair, partitions, Index{1});
 }
 
 std::vector<TransactionWorld> TransactionWorld::Next() const {
@@ -133,7 +157,9 @@ void TransactionWorld::AddDeliveries(std::vector<TransactionWorld>* out) const {
       return world;
     };
     taken().Deliver(message);
-    if (left_.repeated > 0) {
+    const bool unprotected =
+        IsClassic(message.client) && (message.kind == Kind::kAdd || message.kind == Kind::kEnd);
+    if (left_.repeated > 0 && !unprotected) {
       TransactionWorld& repeated = out->emplace_back(*this);
       --repeated.left_.repeated;
       repeated.Deliver(message);
@@ -147,6 +173,12 @@ void TransactionWorld::AddDeliveries(std::vector<TransactionWorld>* out) const {
 }
 
 void TransactionWorld::AddFailures(std::vector<TransactionWorld>* out) const {
+  for (uint8_t client = 0; client < clients_.size() && left_.plain > 0; ++client) {
+    if (!clients_[client].pair.exists()) continue;
+    TransactionWorld& misused = out->emplace_back(*this);
+    --misused.left_.plain;
+    misused.Send({.kind = Kind::kPlain, .client = client, .pair = clients_[client].pair});
+  }
   if (left_.timeout > 0 && core_.has_open()) {
     TransactionWorld& late = out->emplace_back(*this);
     --late.left_.timeout;
@@ -176,6 +208,7 @@ TransactionWorld::Message TransactionWorld::MarkOf(const MissingMarker& missing)
           .client = static_cast<uint8_t>(missing.id == kIds[1]),
           .partition = static_cast<uint8_t>(missing.partition.partition.value()),
           .commit = missing.marker.outcome == TransactionOutcome::kCommitted,
+          .keeps_epoch = missing.marker.keeps_epoch,
           .decision = missing.marker.decision,
           .pair = missing.marker.pair};
 }
@@ -183,7 +216,7 @@ TransactionWorld::Message TransactionWorld::MarkOf(const MissingMarker& missing)
 bool TransactionWorld::IsUnderWay(const Message& mark) const {
   return std::any_of(messages_.begin(), messages_.end(), [&](const Message& m) {
     return (m.kind == Kind::kMark || m.kind == Kind::kMarked) && m.partition == mark.partition &&
-           m.pair == mark.pair;
+           m.pair == mark.pair && m.decision == mark.decision;
   });
 }
 
@@ -202,9 +235,15 @@ void TransactionWorld::Deliver(const Message& message) {
     case Kind::kMark:
       return OnMark(message);
     case Kind::kMarked:
-      core_.Marked(IdOf(message.client), message.pair, NameOfPartition(message.partition));
+      core_.Marked(
+          {IdOf(message.client), MarkerIn(message), NameOfPartition(message.partition), {}});
       return Decided();
+    case Kind::kAdd:
+      return OnAdd(message);
+    case Kind::kPlain:
+      return OnPlain(message);
     case Kind::kOpened:
+    case Kind::kAdded:
     case Kind::kProduced:
     case Kind::kEnded:
       return OnReply(message);
@@ -222,6 +261,9 @@ void TransactionWorld::Lose(const Message& message) {
       break;
     case Kind::kProduced:
       again.kind = Kind::kProduce;
+      break;
+    case Kind::kAdded:
+      again.kind = Kind::kAdd;
       break;
     case Kind::kEnded:
       again.kind = Kind::kEnd;
@@ -264,19 +306,31 @@ void TransactionWorld::OnOpen(const Message& message) {
 }
 
 void TransactionWorld::OnEnlist(const Message& message) {
-  const absl::Status status = core_.Enlist(
-      Times(), {IdOf(message.client), message.pair, NameOfPartition(message.partition), Index{1}});
+  const absl::Status status = Enlist(&core_, message);
   Decided();
   Message reply = message;
-  reply.kind = Kind::kEnlisted;
+  reply.kind = message.kind == Kind::kAdd ? Kind::kAdded : Kind::kEnlisted;
   if (!status.ok()) reply.reason = ReasonOf(status);
   Send(reply);
 }
 
+void TransactionWorld::OnAdd(const Message& message) {
+  const auto& decided = core_.ids().at(IdOf(message.client)).decided;
+  numbers_.try_emplace({message.pair, message.transaction},
+                       decided.empty() ? 1 : decided.back().number + 1);
+  OnEnlist(message);
+}
+
 void TransactionWorld::OnEnd(const Message& message) {
-  const auto next =
-      core_.End(Times(), IdOf(message.client), message.pair,
-                message.commit ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted);
+  const std::string& id = IdOf(message.client);
+  const TransactionOutcome outcome = MarkerIn(message).outcome;
+  absl::StatusOr<ProducerPair> next = message.pair;
+  if (!IsClassic(message.client)) {
+    next = core_.End(Times(), id, message.pair, outcome);
+  } else if (absl::Status ended = core_.EndClassic(Times(), id, message.pair, outcome);
+             !ended.ok()) {
+    next = ended;
+  }
   // Asked again until the one before is complete.
   if (!next.ok() && ReasonOf(next.status()) == Reason::CONCURRENT_TRANSACTIONS)
     return Send(message);
@@ -306,19 +360,30 @@ void TransactionWorld::Append(Partition* partition, const std::string& batch, ui
 
 void TransactionWorld::Admit(const Message& produce) {
   Partition& partition = partitions_[produce.partition];
-  const std::string batch = MakeBatch(produce.pair);
+  const std::string batch = MakeBatch(produce.pair, produce.sequence, /*transactional=*/true);
   const ProducedBatch produced = ProducedBatchOf(*RecordBatchView::Parse(batch));
   const auto verdict = ProducerLedger(partition.state.items()).Judge(produced);
   Message reply = produce;
   reply.kind = Kind::kProduced;
   if (std::holds_alternative<ProducerLedger::Append>(verdict)) {
-    partition.batches.push_back(
-        {produce.batch, produce.pair, partition.state.position().next_offset});
+    const Name name{produce.pair, produce.transaction};
+    partition.batches.push_back({produce.batch, produce.pair,
+                                 IsClassic(produce.client) ? numbers_.at(name) : 0, name,
+                                 partition.state.position().next_offset});
     Append(&partition, batch, 1);
   } else if (const auto* refused = std::get_if<absl::Status>(&verdict)) {
     reply.reason = ReasonOf(*refused);
   }
   Send(reply);
+}
+
+void TransactionWorld::OnPlain(const Message& message) {
+  Partition& partition = partitions_[message.partition];
+  const std::string batch = MakeBatch(message.pair, 0, /*transactional=*/false);
+  const ProducedBatch produced = ProducedBatchOf(*RecordBatchView::Parse(batch));
+  if (std::holds_alternative<ProducerLedger::Append>(
+          ProducerLedger(partition.state.items()).Judge(produced)))
+    Append(&partition, batch, 1);
 }
 
 void TransactionWorld::OnProduce(const Message& message) {
@@ -364,17 +429,21 @@ void TransactionWorld::OnEnlisted(const Message& message) {
 
 void TransactionWorld::OnMark(const Message& message) {
   Partition& partition = partitions_[message.partition];
-  const TransactionMarker marker{
-      message.pair, message.commit ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted,
-      message.decision};
-  const std::string batch = EncodeMarker(marker, WallTime{1});
+  const std::string batch = EncodeMarker(MarkerIn(message), WallTime{1});
   const ProducedBatch produced = ProducedBatchOf(*RecordBatchView::Parse(batch));
   const auto verdict = ProducerLedger(partition.state.items()).Judge(produced);
   if (std::holds_alternative<ProducerLedger::Append>(verdict)) {
     Append(&partition, batch, 1);
-    for (Appended& appended : partition.batches) appended.marked |= appended.pair == message.pair;
+    for (Appended& appended : partition.batches)
+      appended.marked |= appended.pair == message.pair && appended.number <= message.decision;
   }
   partition.permits.Forget(message.pair);
+  // TransactionGate drops the answers to questions that it asked before the marker, and asks again.
+  for (Message& asked : messages_)
+    if (message.keeps_epoch && asked.kind == Kind::kEnlisted && asked.pair == message.pair &&
+        asked.partition == message.partition)
+      asked.reason = Reason::LEADER_UNKNOWN;
+  std::sort(messages_.begin(), messages_.end());
   Message reply = message;
   reply.kind = Kind::kMarked;
   Send(reply);
@@ -385,27 +454,45 @@ void TransactionWorld::OnMark(const Message& message) {
 
 void TransactionWorld::BeginTransaction(uint8_t client, const ProducerPair& pair) {
   Client& self = clients_[client];
-  self.pair = pair;
+  if (std::exchange(self.pair, pair) != pair || !IsClassic(client)) self.sequences = {};
   self.acked = 0;
-  const Plan& plan = kPlans[setting_.own_ids][client];
+  const Plan& plan = PlanOf(setting_, client);
   if (self.transaction == plan.size()) {
     self.stage = Stage::kOver;
     return;
   }
+  if (!IsClassic(client)) return SendBatches(client);
+  self.stage = Stage::kAdding;
+  Send({.kind = Kind::kAdd,
+        .client = client,
+        .partition = plan[self.transaction].partitions,
+        .transaction = self.transaction,
+        .pair = pair});
+}
+
+void TransactionWorld::SendBatches(uint8_t client) {
+  Client& self = clients_[client];
   self.stage = Stage::kSending;
   for (uint8_t i = 0; i < partitions_.size(); ++i)
-    if ((plan[self.transaction].partitions & (1 << i)) != 0)
+    if ((PlanOf(setting_, client)[self.transaction].partitions & (1 << i)) != 0)
       Send({.kind = Kind::kProduce,
             .client = client,
             .partition = i,
             .batch = BatchNumber(client, self.transaction, i),
-            .pair = pair});
+            .sequence = self.sequences[i]++,
+            .transaction = self.transaction,
+            .pair = self.pair});
 }
 
 void TransactionWorld::AskForEnd(uint8_t client, bool commit) {
-  clients_[client].stage = Stage::kEnding;
-  clients_[client].commit = commit;
-  Send({.kind = Kind::kEnd, .client = client, .commit = commit, .pair = clients_[client].pair});
+  Client& self = clients_[client];
+  self.stage = Stage::kEnding;
+  self.commit = commit;
+  Send({.kind = Kind::kEnd,
+        .client = client,
+        .transaction = self.transaction,
+        .commit = commit,
+        .pair = self.pair});
 }
 
 void TransactionWorld::OnReply(const Message& message) {
@@ -414,23 +501,35 @@ void TransactionWorld::OnReply(const Message& message) {
     if (self.stage == Stage::kOpening) BeginTransaction(message.client, message.pair);
     return;
   }
-  if (self.stage == Stage::kOver || message.pair != self.pair) return;
+  if (self.stage == Stage::kOver || message.pair != self.pair ||
+      message.transaction != self.transaction)
+    return;
+  const Name name{self.pair, self.transaction};
   const bool ok = message.reason == Reason::INTERNAL;
   if (message.reason == Reason::PRODUCER_FENCED) {
     self.stage = Stage::kOver;
     return;
   }
+  if (message.kind == Kind::kAdded) {
+    if (self.stage == Stage::kAdding)
+      ok ? SendBatches(message.client) : void(self.stage = Stage::kOver);
+    return;
+  }
   if (message.kind == Kind::kProduced) {
     if (self.stage != Stage::kSending) return;
+    if (!ok && IsClassic(message.client)) {  // it would have to ask for a new epoch
+      self.stage = Stage::kOver;
+      return;
+    }
     if (!ok) return AskForEnd(message.client, false);
-    acked_[self.pair] = static_cast<uint8_t>(acked_[self.pair] | (1 << message.batch));
+    acked_[name] = static_cast<uint8_t>(acked_[name] | (1 << message.batch));
     self.acked = static_cast<uint8_t>(self.acked | (1 << message.partition));
-    const PlannedTransaction& plan = kPlans[setting_.own_ids][message.client][self.transaction];
+    const PlannedTransaction& plan = PlanOf(setting_, message.client)[self.transaction];
     if (self.acked == plan.partitions) AskForEnd(message.client, plan.commit);
     return;
   }
   if (self.stage != Stage::kEnding || message.commit != self.commit) return;
-  Told& told = told_[self.pair];
+  Told& told = told_[name];
   const bool committed = ok ? message.commit : message.reason == Reason::TRANSACTION_COMMITTED;
   (committed ? told.committed : told.aborted) = true;
   if (!ok && message.commit) return AskForEnd(message.client, false);

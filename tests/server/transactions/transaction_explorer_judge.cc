@@ -8,9 +8,12 @@
 namespace varve::server {
 namespace {
 
-const DecidedTransaction* FindDecided(const TransactionCore& core, const ProducerPair& pair) {
+// `number` 0: the only transaction of the pair.
+const DecidedTransaction* FindDecided(const TransactionCore& core, const ProducerPair& pair,
+                                      uint64_t number) {
   for (const auto& [id, known] : core.ids())
-    if (const DecidedTransaction* decided = known.Find(pair)) return decided;
+    for (const DecidedTransaction& decided : known.decided)
+      if (decided.pair == pair && (number == 0 || decided.number == number)) return &decided;
   return nullptr;
 }
 
@@ -18,21 +21,21 @@ bool WillBeMarked(const TransactionCore& core, const ProducerPair& pair,
                   const TopicPartition& partition) {
   return std::any_of(core.ids().begin(), core.ids().end(), [&](const auto& named) {
     const TransactionalId& known = named.second;
-    if (known.pair == pair) return known.enlisted.contains(partition);
-    return known.unmarked.contains(partition) && known.decided.back().pair == pair;
+    return (known.pair == pair && known.enlisted.contains(partition)) ||
+           (known.unmarked.contains(partition) && known.decided.back().pair == pair);
   });
 }
 
 }  // namespace
 
-std::map<ProducerPair, uint8_t> TransactionWorld::Visible() const {
-  std::map<ProducerPair, uint8_t> out;
+std::map<TransactionWorld::Name, uint8_t> TransactionWorld::Visible() const {
+  std::map<Name, uint8_t> out;
   for (const Partition& partition : partitions_) {
     const TransactionVerdicts known = VerdictsIn(partition.state.items());
     for (const Appended& batch : partition.batches)
       if (batch.offset < known.undecided_from &&
           !IsAborted(partition.state.items(), batch.pair, batch.offset))
-        out[batch.pair] = static_cast<uint8_t>(out[batch.pair] | (1 << batch.batch));
+        out[batch.name] = static_cast<uint8_t>(out[batch.name] | (1 << batch.batch));
   }
   return out;
 }
@@ -57,9 +60,12 @@ std::string TransactionWorld::ViolationIn(uint8_t partition) const {
 std::string TransactionWorld::Violation() const {
   for (uint8_t i = 0; i < partitions_.size(); ++i)
     if (std::string why = ViolationIn(i); !why.empty()) return why;
-  const std::map<ProducerPair, uint8_t> visible = Visible();
-  for (const auto& [pair, batches] : visible) {
-    const DecidedTransaction* decided = FindDecided(core_, pair);
+  const std::map<Name, uint8_t> visible = Visible();
+  for (const auto& [name, batches] : visible) {
+    const ProducerPair& pair = name.first;
+    const auto number = numbers_.find(name);
+    const DecidedTransaction* decided =
+        FindDecided(core_, pair, number == numbers_.end() ? 0 : number->second);
     if (decided == nullptr || decided->outcome == TransactionOutcome::kAborted)
       return StrCat("records of a transaction that is not committed are visible, producer ",
                     pair.producer, " epoch ", pair.epoch);
@@ -80,12 +86,12 @@ std::string TransactionWorld::ViolationWhenAlone() const {
     alone.core_.EndOverdue({MonoTime{} + kMaxTransactionTimeout + kSecond, WallTime{1}});
   for (const MissingMarker& missing : alone.core_.MissingMarkers()) {
     alone.OnMark(MarkOf(missing));
-    alone.core_.Marked(missing.id, missing.marker.pair, missing.partition);
+    alone.core_.Marked(missing);
   }
   if (std::string why = alone.Violation(); !why.empty()) return why;
   for (const Partition& partition : alone.partitions_)
     if (FirstOpenTransaction(partition.state.items())) return "a transaction stays open for ever";
-  std::map<ProducerPair, uint8_t> visible = alone.Visible();
+  std::map<Name, uint8_t> visible = alone.Visible();
   for (const auto& [pair, told] : told_) {
     const auto acked = acked_.find(pair);
     if (told.committed && acked != acked_.end() && visible[pair] != acked->second)
@@ -113,13 +119,14 @@ uint64_t TransactionWorld::Hash() const {
     add(std::tuple(static_cast<int>(client.stage), client.transaction, client.commit, client.acked,
                    client.pair.producer, client.pair.epoch));
   for (const Message& m : messages_)
-    add(std::tuple(static_cast<int>(m.kind), m.client, m.partition, m.batch, m.commit, m.decision,
-                   static_cast<int>(m.reason), m.pair.producer, m.pair.epoch, m.next.producer,
-                   m.next.epoch));
-  for (const auto& [pair, told] : told_)
-    add(std::tuple(pair.producer, pair.epoch, told.committed, told.aborted));
-  add(std::tuple(left_.repeated, left_.lost, left_.new_coordinator, left_.new_leader,
-                 left_.timeout));
+    add(std::tuple(static_cast<int>(m.kind), m.client, m.partition, m.batch, m.transaction,
+                   m.commit, m.decision, static_cast<int>(m.reason), m.pair.producer, m.pair.epoch,
+                   m.next.producer, m.next.epoch));
+  for (const auto& [name, told] : told_)
+    add(std::tuple(name.first.producer, name.first.epoch, name.second, told.committed,
+                   told.aborted));
+  add(std::tuple(left_.repeated, left_.lost, left_.new_coordinator, left_.new_leader, left_.timeout,
+                 left_.plain));
   return absl::HashOf(words);
 }
 

@@ -64,6 +64,11 @@ TEST(TransactionExplorer, NoOrderOfEventsTearsATransaction) {
         Row{"two instances", {}, {0, 0, 1, 0, 1}}, Row{"two instances", {}, {0, 0, 0, 1, 0}},
         Row{"two instances", {}, {0, 1, 1, 0, 0}},
         Row{"two producers", {.own_ids = true}, {0, 0, 0, 0, 0}},
+        Row{"plain batches", {}, {0, 0, 0, 0, 0, 1}},
+        Row{"classic", {.classic = true}, {1, 0, 0, 0, 0}},
+        Row{"classic", {.classic = true}, {0, 1, 0, 0, 0}},
+        Row{"classic", {.classic = true}, {0, 0, 1, 0, 1}},
+        Row{"classic", {.classic = true}, {0, 0, 0, 1, 0}},
         Row{"new producer ids", {.last_epoch = 1}, {0, 1, 0, 0, 0}}}) {
     const Exploration run = Explore(TransactionWorld(row.setting, row.budget), kMostStates);
     EXPECT_EQ(run.violation, "") << row.world;
@@ -84,6 +89,7 @@ TEST(TransactionExplorer, FindsPlantedDefects) {
     TransactionDefect defect;
     TransactionWorld::Budget budget;
     Defect leader = Defect::kNone;
+    bool classic = false;
   };
   for (const Row& row :
        {Row{TransactionDefect::kPairUsedTwice, {1, 0, 0, 0, 0}},
@@ -97,11 +103,15 @@ TEST(TransactionExplorer, FindsPlantedDefects) {
         Row{TransactionDefect::kPermitForAnyPair, {1, 0, 0, 0, 0}},
         Row{TransactionDefect::kUnasked, {1, 0, 0, 0, 0}},
         Row{TransactionDefect::kAbortedRemembered, {0, 0, 0, 0, 0}},
+        Row{TransactionDefect::kMarkerOvertaken, {0, 0, 0, 0, 0, 1}},
+        Row{TransactionDefect::kLateWriteEnlists, {1, 0, 0, 0, 0}, Defect::kNone, true},
+        Row{TransactionDefect::kLateMarkedCounts, {1, 0, 0, 0, 0}, Defect::kNone, true},
+        Row{TransactionDefect::kDecisionNumberIgnored, {1, 0, 0, 0, 0}, Defect::kNone, true},
         Row{TransactionDefect::kNone, {1, 0, 0, 0, 0}, Defect::kLateMarkersCount}}) {
     planted_transaction_defect = row.defect;
     planted_defect = row.leader;
     const Exploration run =
-        Explore(TransactionWorld({}, row.budget), 1'000'000);  // the last one takes 42,000
+        Explore(TransactionWorld({.classic = row.classic}, row.budget), 1'000'000);
     planted_transaction_defect = TransactionDefect::kNone;
     planted_defect = Defect::kNone;
     EXPECT_NE(run.violation, "") << "defect " << static_cast<int>(row.defect) << ", of leaders "
