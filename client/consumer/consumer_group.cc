@@ -17,7 +17,7 @@ constexpr Nanos kPauseBetweenBeats = 100 * kMillisecond;
 // Before it is asked again where a partition begins whose first commit was refused.
 constexpr Nanos kPauseAfterRefusal = 500 * kMillisecond;
 
-wire::Assignor ToWire(GroupAssignor assignor) {
+wire::Assignor AssignorToWire(GroupAssignor assignor) {
   switch (assignor) {
     case GroupAssignor::kUniform:
       return wire::ASSIGNOR_UNIFORM;
@@ -33,7 +33,7 @@ void AddSubscription(const ConsumerOptions& options, wire::HeartbeatRequest* req
   wire::Subscription* wants = request->mutable_subscription();
   for (const std::string& topic : options.topics) wants->add_topics(topic);
   wants->set_pattern(options.pattern);
-  wants->set_assignor(ToWire(options.assignor));
+  wants->set_assignor(AssignorToWire(options.assignor));
   wants->set_session_timeout_ms(static_cast<uint32_t>(options.session_timeout.count()));
   wants->set_progress_timeout_ms(static_cast<uint32_t>(options.progress_timeout.count()));
   const auto disconnect = std::min(options.disconnect_timeout, options.session_timeout);
