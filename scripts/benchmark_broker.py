@@ -136,6 +136,7 @@ class Bench:
     """The release programs and a scratch directory."""
 
     def __init__(self, build, directory):
+        self.build = build
         self.varved = build / "server" / "varved"
         self.program = build / "client" / "cli" / "varve"
         for program in (self.varved, self.program):

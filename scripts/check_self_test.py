@@ -10,6 +10,7 @@ from pathlib import Path
 
 import check_compiled
 import check_layers
+import check_lint
 import check_sizes
 import check_text
 import check_traps
@@ -28,7 +29,7 @@ CLEAN = {
                       "// check-allow(random): an exception with a reason is accepted\n"
                       "std::random_device device;\n\nint utilization;\n",
     "raft/core/core.cc": '#include "common/base/types.h"\n',
-    "server/rpc/adapter.cc": '#include <grpcpp/grpcpp.h>\n\n#include "storage/log.h"\n',
+    "server/grpc/adapter.cc": '#include <grpcpp/grpcpp.h>\n\n#include "common/base/types.h"\n',
     "storage/log.h": GUARDED.format('#include "common/base/types.h"\n'),
     "client/examples/send.cc": "int a;\n" * 60,
     "tests/storage/log_test.cc": '#include <thread>\n\n#include "storage/log.h"\n',
@@ -62,8 +63,10 @@ PLANTED = [
     ("layers", "storage/log.cc", "#include <grpcpp/grpcpp.h>\n"),
     ("layers", "storage/log.cc", '#include "varve/v1/log.grpc.pb.h"\n'),
     ("layers", "storage/log.cc", '#include "log.h"\n'),
-    ("layers", "server/rpc/adapter.cc", '#include "tests/storage/log_test.cc"\n'),
+    ("layers", "server/grpc/adapter.cc", '#include "tests/storage/log_test.cc"\n'),
     ("layers", "nowhere/new.cc", "int a;\n"),
+    ("layers", "server/nowhere/new.cc", "int a;\n", "no layer"),
+    ("layers", "common/base/types.cc", '#include "common/env/real_clock.cc"\n'),
     ("thread", "storage/log.cc", "std::thread runner;\n"),
     ("time", "storage/log.cc", "auto now = std::chrono::system_clock::now();\n"),
     ("time", "raft/core/core.cc", "void Wait() { std::this_thread::sleep_for(a); }\n"),
@@ -102,6 +105,9 @@ PLANTED = [
     ("self-contained", "storage/log.h", "inline std::string Name();\n"),
     ("self-contained", "storage/log.h", '#include "storage/gone.h"\n'),
     ("lint", "storage/log.cc", "struct A {\n  A(int);\n};\n", "explicit"),
+    ("ruff", "scripts/a.py", "import os\n", "unused"),
+    ("mypy", "scripts/a.py", "def f(a):\n    return a\n", "annotation"),
+    ("shellcheck", "scripts/a.sh", "#!/bin/sh\nrm $1\n", "SC2086"),
 ]
 
 
@@ -121,7 +127,7 @@ def _make_tree(root):
     table = root / check_layers.TABLE
     table.write_text(table.read_text().split("[locks]")[0] + "[locks]\n")
     _write(root, check_sizes.RATCHET, "# none\n")
-    for name in (".clang-format", ".clang-tidy"):
+    for name in (".clang-format", ".clang-tidy", "ruff.toml"):
         shutil.copy(HERE.parent / name, root / name)
     identity = ["-c", "user.name=check", "-c", "user.email=check@localhost"]
     for message in ("base", "head"):  # the ratchet compares with the commit before
@@ -149,9 +155,12 @@ def _all_problems(root, rule, work):
         tree.files = headers
         problems += check_compiled.check_headers(tree, _commands(root), work / "headers", set(headers))
     if rule in ("lint", None):
-        found, late = check_compiled.check_lint(tree, _commands(root), work / "tidy",
-                                                {"storage/log.cc"}, 300)
-        problems += found + [Problem(name, 1, "lint", "not reached in time") for name in late]
+        problems += check_lint.check_cpp(tree, _commands(root), {"storage/log.cc"}, work / "tidy",
+                                         work / "tidy-cache")
+    for name, check in (("ruff", check_lint.check_python), ("mypy", check_lint.check_types),
+                        ("shellcheck", check_lint.check_shell)):
+        if rule == name:
+            problems += check(tree, set(tree.files))
     return problems
 
 
@@ -160,11 +169,15 @@ def _plant(root, work, rule, name, text, says=""):
     path = root / name
     before = path.read_text() if path.exists() else None
     _write(root, name, (before + "\n" if before else "") + text)
-    found = _all_problems(root, rule, work)
-    if before is None:
-        path.unlink()
-    else:
-        path.write_text(before)
+    try:
+        found = _all_problems(root, rule, work)
+    except check_lint.Unavailable:
+        return None  # the rule's own check reports the skip
+    finally:
+        if before is None:
+            path.unlink()
+        else:
+            path.write_text(before)
     if any((one.rule, one.path) == (rule, name) and says in one.text for one in found):
         return None
     return Problem(f"rule {rule}", 0, "self-test", f"did not see in {name}: {text.splitlines()[0]}"

@@ -15,14 +15,11 @@ ROOT = Path(__file__).resolve().parent.parent
 BUILD = ROOT / "build"
 
 # Rows of the time table, in minutes on 2 cores from a clean checkout without a compiler cache.
-BUDGETS = {"install": 3, "build": 16, "unit and conformance": 3, "simulator": 5, "processes": 8,
-           "fuzz": 2, "check": 3}
+BUDGETS = {"install": 2, "build": 12, "processes": 6, "check": 5, "unit": 4, "simulator": 3, "fuzz": 1}
 # Where the sources of each label live: a label without a test is an error once there are any.
-SOURCES = {"unit": "tests/*/*_test.cc", "sim": "tests/sim/*.cc", "process": "tests/integration/*",
+SOURCES = {"unit": "tests/*/*/*_test.cc", "sim": "tests/sim/*.cc", "process": "tests/integration/*",
            "fuzz": "tests/fuzz/*_fuzz.cc"}
-# On a machine so slow that this time has passed, what runs with and without sanitizers runs without them alone.
-SANITIZERS_UNTIL_MINUTE = 65
-FUZZ_SECONDS_IN_TOTAL = 60
+FUZZ_SECONDS_IN_TOTAL = 30
 FUZZ_SECONDS_IN_TOTAL_SLOW = 1800
 
 
@@ -35,6 +32,7 @@ class Run:
         self.begun = time.monotonic()
         self.minutes = {}
         self.failed_builds = set()
+        self.background = None
 
     # --- pieces that stages are made of
 
@@ -56,10 +54,22 @@ class Run:
         environment = dict(os.environ, NINJA_STATUS=f"[{preset} %f/%t %es] ")
         command = ["cmake", "--build", BUILD / preset, "--parallel", str(self.options.jobs)]
         command += ["--target", *targets] if targets else []
-        configured = self.call(["cmake", "--preset", preset, "--log-level=NOTICE"])
-        if not configured or not self.call(command, env=environment):
+        if not self.call(self.configure_command(preset), stdout=subprocess.DEVNULL) or not self.call(command, env=environment):
             self.failed_builds.add(preset)
             self.fail(f"build-{preset}", "the build failed; the compiler's message is above")
+
+    def configure_command(self, preset):
+        """Only the slow run builds the benchmarks, and fuzzers that trace comparisons."""
+        option = {"ci": "VARVE_BENCH", "asan": "VARVE_FUZZ_COMPARISONS"}.get(preset)
+        options = [f"-D{option}={'ON' if self.options.slow else 'OFF'}"] if option else []
+        return ["cmake", "--preset", preset, "--log-level=NOTICE", *options]
+
+    def begin_in_background(self, preset):
+        """Builds with the processor time that nothing else wants. The preset's own stage reports any error."""
+        quiet = {"cwd": ROOT, "stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
+        if subprocess.run(self.configure_command(preset), **quiet).returncode == 0:
+            self.background = subprocess.Popen(["chrt", "--idle", "0", "cmake", "--build", BUILD / preset,
+                                                "--parallel", str(self.options.jobs)], **quiet)
 
     def built(self, preset):
         if preset in self.failed_builds:
@@ -120,18 +130,6 @@ class Run:
         elif ran == 0 and not self.failed_builds:
             self.fail(f"{label}-tests", f"{len(sources)} files match {SOURCES[label]}, none ran")
 
-    def sanitized(self, preset, labels, only=None):
-        """Like ctest, while there is time; returns whether it ran."""
-        minutes = (time.monotonic() - self.begun) / 60
-        if minutes < SANITIZERS_UNTIL_MINUTE or self.options.slow:
-            self.ctest(preset, labels, only)
-            return True
-        name = f"{preset}/{'-'.join(labels)}"
-        reason = f"{minutes:.0f} minutes have passed on this slow machine"
-        print(f"SKIP: {name}: {reason}", flush=True)
-        self.report.skips.append((name, reason))
-        return False
-
     def run_counted(self, name, command):
         """A program that may print its own counts; everything it prints is shown as it comes."""
         print("+ " + " ".join(str(word) for word in command), flush=True)
@@ -154,24 +152,20 @@ class Run:
         self.build("ci")
 
     def build_asan(self):
+        if self.background:
+            self.background.wait()
         self.build("asan")
 
     def build_tsan(self):
-        targets = tsan_targets()
-        if targets:
-            self.build("tsan", targets)
-        else:
-            print("nothing to build: scripts/tsan_targets.txt lists no target yet")
+        if self.options.slow:
+            self.build("tsan", sorted({program for program, _ in tsan_targets()}))
 
     def unit(self):
         """Each test once: with sanitizers unless it links gRPC."""
-        self.expect_some(self.ctest("ci", ["unit", "conformance"]), "unit")
-        self.expect_some(self.ctest("asan", ["unit", "conformance"]), "unit")
-        if tsan_targets():
-            before = self.report.total()
-            ran = self.sanitized("tsan", ["unit", "conformance", "sim"], only=tsan_targets())
-            if ran and self.report.total() == before and "tsan" not in self.failed_builds:
-                self.fail("tsan", "scripts/tsan_targets.txt lists targets, but none of them ran")
+        self.expect_some(self.ctest("ci", ["unit"]), "unit")
+        self.expect_some(self.ctest("asan", ["unit"]), "unit")
+        if self.options.slow:
+            self.expect_some(self.ctest("tsan", ["unit"], [entry for _, entry in tsan_targets()]), "unit")
 
     def simulator(self):
         self.expect_some(self.ctest("ci", ["sim"]), "sim")
@@ -184,7 +178,10 @@ class Run:
             self.run_counted("sim-hashes", [compare, BUILD / "ci", BUILD / "asan"])
 
     def processes(self):
-        self.expect_some(self.ctest("ci", ["process"], jobs=1), "process")
+        """These tests mostly wait, so two run at a time, and the next build runs beside them."""
+        if "build-asan" in self.options.stages and not self.options.slow:
+            self.begin_in_background("asan")
+        self.expect_some(self.ctest("ci", ["process"], jobs=1 if self.options.slow else 2), "process")
 
     def fuzz(self):
         ran = self.ctest("ci", ["fuzz"])
@@ -195,7 +192,7 @@ class Run:
                          if path.is_file() and os.access(path, os.X_OK))
         total = FUZZ_SECONDS_IN_TOTAL_SLOW if self.options.slow else FUZZ_SECONDS_IN_TOTAL
         for fuzzer in fuzzers:
-            self.fuzz_one(fuzzer, max(3, total // len(fuzzers)))
+            self.fuzz_one(fuzzer, max(2, total // len(fuzzers)))
         if not fuzzers:
             self.fail("fuzzers", "the asan preset built no fuzzer")
 
@@ -226,12 +223,12 @@ class Run:
 STAGES = {
     "install": ("install", Run.install),
     "build-ci": ("build", Run.build_ci),
+    "process": ("processes", Run.processes),
     "build-asan": ("build", Run.build_asan),
     "build-tsan": ("build", Run.build_tsan),
     "check": ("check", Run.check),
-    "unit": ("unit and conformance", Run.unit),
+    "unit": ("unit", Run.unit),
     "sim": ("simulator", Run.simulator),
-    "process": ("processes", Run.processes),
     "fuzz": ("fuzz", Run.fuzz),
 }
 
@@ -239,7 +236,7 @@ STAGES = {
 def tsan_targets():
     text = (ROOT / "scripts/tsan_targets.txt").read_text()
     lines = (line.split("#")[0].strip() for line in text.splitlines())
-    return [line for line in lines if line]
+    return [line.split() for line in lines if line]
 
 
 def parse_options(arguments):

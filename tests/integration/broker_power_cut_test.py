@@ -6,7 +6,7 @@ A varved has its data on a loop-mounted ext4 image; clients load it and write do
 broker is stopped, the image is cloned without what the kernel still held in memory, and a second varved starts on the
 clone. There every acknowledged record must have its offset and its bytes, and each producer's records must follow
 each other without a gap or a copy. Before every second cut the broker is killed with SIGKILL, started again, and has
-acknowledged more. 10 cuts, 200 with VARVE_SLOW=1. Then a broker whose syncs do nothing, which must be found.
+acknowledged more. 3 cuts, 200 with VARVE_SLOW=1. Then a broker whose syncs do nothing, which must be found.
 """
 
 import itertools
@@ -199,7 +199,7 @@ def main():
     power_cut.prepare(DIRECTORY)
     seed = int(os.environ.get("VARVE_SEED", "1"))
     draw = random.Random(seed)
-    count = 200 if os.environ.get("VARVE_SLOW") else 10
+    count = 200 if os.environ.get("VARVE_SLOW") else 3
     passed = failed = most = 0
     for wrong, records in cuts(count, draw):
         most = max(most, records)

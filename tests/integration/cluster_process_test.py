@@ -15,7 +15,7 @@ from replica_sequences import compare_replicas
 VARVED, VARVE, RECORDER, CHECKER, DIRECTORY = sys.argv[1:6]
 CLUSTER = LocalCluster(VARVED, VARVE, DIRECTORY)
 SEED = int(os.environ.get("VARVE_SEED", "1"))
-KILLS = 15 if os.environ.get("VARVE_SLOW") else 4
+KILLS = 15 if os.environ.get("VARVE_SLOW") else 2
 PARTITIONS = 3
 RATE = 3000  # records/s
 

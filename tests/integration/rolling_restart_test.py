@@ -1,6 +1,7 @@
 """Three real brokers are restarted one after the other at 1,000 records/s over 30 partitions: no client
-sees an error, and the gap of each partition's writes is measured."""
+sees an error. `scripts/benchmark rolling-restart` judges the gaps of writes that this prints."""
 import bisect
+import json
 import os
 import re
 import signal
@@ -18,11 +19,8 @@ SLOW = bool(os.environ.get("VARVE_SLOW"))
 ROUNDS = 10 if SLOW else 1
 PARTITIONS = 30
 RATE = 1000
-WANTED_GAP = 0.05    # at p99, on a machine that does nothing else; demanded of the slow form
-MOST_GAP = 1.0       # at p99, and so many times what writes wait anyway: other work may slow all of them
-MOST_TIMES_CALM = 5
-CALM = 3             # seconds before the first restart
-MOST_HAND_OVER = 5   # seconds until a broker that drains leads nothing
+CALM = 3 if SLOW else 1  # seconds before the first restart
+MOST_HAND_OVER = 15      # seconds until a broker that drains leads nothing
 LED = re.compile(r'^varve_raft_groups\{role="leader"\} (\S+)$', re.MULTILINE)
 
 
@@ -107,31 +105,15 @@ def stolen_since(before):
     return stolen / max(total, 1)
 
 
-def report_long_restarts(spans, times, syncs):
-    """A long wait may be the machine's: a bare sync then waits, too. That explains a miss and excuses none."""
-    bare = [longest_waits([syncs], begin, end)[0] for begin, end in zip(times, times[1:])]
-    print("longest wait of a bare fdatasync beside them, by restart: p50 %.0f ms, max %.0f ms"
-          % (percentile(bare[1:], 0.5) * 1e3, max(bare[1:]) * 1e3))
-    for number in range(1, len(spans)):
-        late = [wait for wait in spans[number] if wait > WANTED_GAP]
-        if late:
-            print("restart %d: %d partitions waited up to %.0f ms, the bare fdatasync %.0f ms"
-                  % (number, len(late), max(late) * 1e3, bare[number] * 1e3))
-
-
 def report_gaps(writes, times, stolen, syncs):
     """`times`: when the calm before and each restart began, and the end."""
     spans = [longest_waits(writes, begin, end) for begin, end in zip(times, times[1:])]
     calm, waits = spans[0], [wait for span in spans[1:] for wait in span]
-    gap, usual = percentile(waits, 0.99), percentile(calm, 0.99)
-    print("%d restarts; longest wait of a write, by partition and restart: p50 %.0f ms, p99 %.0f ms, "
-          "max %.0f ms (wanted: p99 %.0f ms); in the calm before: p50 %.0f ms, p99 %.0f ms"
-          % (len(spans) - 1, percentile(waits, 0.5) * 1e3, gap * 1e3, max(waits) * 1e3,
-             WANTED_GAP * 1e3, percentile(calm, 0.5) * 1e3, usual * 1e3))
-    print("the host withheld %.1f %% of the processors' time" % (stolen * 100))
-    report_long_restarts(spans, times, syncs)
-    most = WANTED_GAP if SLOW else MOST_GAP + MOST_TIMES_CALM * usual
-    assert gap <= most, "writes stood for too long"
+    bare = longest_waits([syncs], times[1], times[-1])[0]
+    print("FIGURES:", json.dumps({
+        "p50 ms": percentile(waits, 0.5) * 1e3, "p99 ms": percentile(waits, 0.99) * 1e3, "max ms": max(waits) * 1e3,
+        "calm p99 ms": percentile(calm, 0.99) * 1e3, "bare fdatasync max ms": bare * 1e3,
+        "processor time withheld by the host %": stolen * 100}))
 
 
 def main():

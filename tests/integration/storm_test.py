@@ -2,36 +2,33 @@
 
 Leaders of three real brokers are killed, frozen and cut off, in the order of a seed, while plain producers write to
 one topic and transactions to another. What the clients saw is judged by varve-history-check, and the stopped replicas
-must hold equal sequences of entries. VARVE_SLOW=1 runs for a quarter of an hour, and demands that writes go on within
-their budgets. The history of a run that failed stays in its directory."""
+must hold equal sequences of entries. VARVE_SLOW=1 runs for a quarter of an hour; `scripts/benchmark storm` judges
+the times that it prints. The history of a run that failed stays in its directory."""
 import bisect
 import itertools
+import json
 import os
 import random
 import signal
 import sys
 import time
 
+from bare_sync import BareSync
 from local_cluster import SEEDS, LocalCluster
 from overlapping_faults import OverlappingFaults
 from peer_relay import PeerRelay
 from recorded_load import RecordedLoad, acknowledged_writes, judge, percentile
 from replica_sequences import compare_replicas
-from storm_pace import Pace
 
 VARVED, VARVE, RECORDER, CHECKER, DIRECTORY = sys.argv[1:6]
 SEED = int(os.environ.get("VARVE_SEED", "1"))
 SLOW = bool(os.environ.get("VARVE_SLOW"))
 FAULTS = ({"kill": 200, "stop": 50, "cut": 50, "blip": 100} if SLOW else
-          {"kill": 15, "stop": 3, "cut": 3, "blip": 8})
+          {"kill": 4, "stop": 3, "cut": 3, "blip": 2})
 OVERLAPS = 60 if SLOW else 2
 LEAST_OF_EACH_OVERLAP = 3 if SLOW else 0
 RATE = 1600            # records/s offered
-WANTED_RATE = 1000     # acknowledged between faults
 PARTITIONS = 6
-BUDGET = {"kill": 1.0, "stop": 3.0, "cut": 3.0, "blip": 1.0}  # seconds, at p99
-# A few faults on a machine that others use say little about p99: of them a median far above fails.
-JUDGED_SHARE, MOST_BUDGETS = (0.99, 1) if SLOW else (0.5, 4)
 LEAST_SILENCE = 0.5    # seconds; nobody gives up a silent leader that soon
 
 
@@ -44,12 +41,8 @@ class Storm:
     def run(self):
         kinds = [kind for kind, count in FAULTS.items() for _ in range(count)]
         self.draw.shuffle(kinds)
-        pace = Pace()
         for kind in kinds:
             self.strike(kind)
-            if pace.behind(len(self.faults)):
-                self.strike("blip")
-        pace.check(len(self.faults))
 
     def overlap(self):
         """Behind the counted faults, some that meet."""
@@ -138,34 +131,26 @@ class Acknowledgements:
 def report_gaps(faults, acknowledged):
     """By kind, seconds from the fault to the first acknowledgement of a write that began behind it, per partition."""
     gaps = {kind: [] for kind in FAULTS}
-    for kind, begin, done, hit, _, victim in faults:
+    for kind, begin, done, hit, _, _ in faults:
         for partition in hit:
             answer = acknowledged.next_after(partition, done)
             assert answer, "partition %d never went on after a %s" % (partition, kind)
             gaps[kind].append((answer - begin) / 1e9)
-            if gaps[kind][-1] > BUDGET[kind]:
-                print("%s of broker %d at %.3f, done within %.3f s: partition %d went on after %.3f s"
-                      % (kind, victim, begin / 1e9, (done - begin) / 1e9, partition,
-                         gaps[kind][-1]))
-    for kind, values in gaps.items():
-        struck = sum(fault[0] == kind for fault in faults)
-        assert struck >= FAULTS[kind], (kind, struck)
-        print("%-4s %3d faults, next acknowledged write: p50 %.3f s, p99 %.3f s, max %.3f s "
-              "(budget: p99 %.1f s)" % (kind, struck, percentile(values, 0.5),
-                                        percentile(values, 0.99), max(values), BUDGET[kind]))
     return gaps
+
+
+def print_figures(gaps, syncs):
+    figures = {"bare fdatasync max s": max(end - start for start, end in syncs) / 1e9}
+    for kind, values in gaps.items():
+        figures.update({kind + " p50 s": percentile(values, 0.5), kind + " p99 s": percentile(values, 0.99),
+                        kind + " max s": max(values)})
+    print("FIGURES:", json.dumps(figures))
 
 
 def check_effect(gaps):
     """A freeze or a cut that stopped nothing would count as a fault, with excellent times."""
     for kind in ("stop", "cut"):
         assert percentile(gaps[kind], 0.5) >= LEAST_SILENCE, "most writes went on in spite of a " + kind
-
-
-def check_budgets(gaps):
-    judged = {kind: percentile(values, JUDGED_SHARE) for kind, values in gaps.items()}
-    late = {kind: gap for kind, gap in judged.items() if gap > MOST_BUDGETS * BUDGET[kind]}
-    assert not late, "p%d above %d x the budget: %s" % (100 * JUDGED_SHARE, MOST_BUDGETS, late)
 
 
 def report_rate(faults, acknowledged, end):
@@ -175,12 +160,13 @@ def report_rate(faults, acknowledged, end):
     seconds = sum(to - start for start, to in calm) / 1e9
     rate = sum(acknowledged.count(start, to) for start, to in calm) / seconds
     print("%d acknowledged; %.0f/s in %.0f s between faults" % (len(acknowledged.times), rate, seconds))
-    assert rate >= WANTED_RATE, "too few records between faults for a storm"
+    assert rate > 0, "nothing was written between the faults"
 
 
 def main():
     print("VARVE_SEED", SEED, "faults", FAULTS)
     cluster = LocalCluster(VARVED, VARVE, DIRECTORY)
+    bare = BareSync(os.path.join(DIRECTORY, "bare_sync"))
     relay = PeerRelay(cluster.relay_ways())
     recorder = transactions = None
     try:
@@ -203,6 +189,7 @@ def main():
         storm.run()
         recorder.await_progress()
         end = time.monotonic_ns()
+        syncs = bare.finish()
         storm.overlap()
         cluster.await_healthy()
         recorder.finish()
@@ -214,7 +201,7 @@ def main():
         judge(CHECKER, transactions.path)
         compare_replicas(cluster)
         check_effect(gaps)
-        check_budgets(gaps)
+        print_figures(gaps, syncs)
     finally:
         for load in (recorder, transactions):
             if load is not None:

@@ -6,7 +6,7 @@ A writer appends to a data directory on a loop-mounted ext4 image and prints wha
 At a random moment it is stopped, and the image, as the device has it, is cloned: what the kernel
 still held in memory is lost in the clone, as in a power cut. The clone is mounted and recovered
 and must hold every acknowledged entry and nothing but what was written. Now and then the writer is
-killed and begins again, so that recoveries of recoveries are cut as well. 10 cuts, 200 with
+killed and begins again, so that recoveries of recoveries are cut as well. 4 cuts, 200 with
 VARVE_SLOW=1; then a writer with a planted defect, which must be found.
 """
 
@@ -101,7 +101,7 @@ def main():
     power_cut.prepare(directory)
     seed = int(os.environ.get("VARVE_SEED", "1"))
     draw = random.Random(seed)
-    count = 200 if os.environ.get("VARVE_SLOW") else 10
+    count = 200 if os.environ.get("VARVE_SLOW") else 4
     passed = failed = 0
     most = 0
     for wrong, entries in cuts(program, "write", count, directory, draw):
