@@ -1,10 +1,10 @@
-// Defects that a test plants to see that it would find them. Only a build with
-// VARVE_PLANTED_DEFECTS, for tests, knows how to be wrong; elsewhere Planted is false at compile
-// time.
+// Defects of storage that tests plant (common/base/planted_defect.h).
 #ifndef VARVE_STORAGE_DEFECT_H_
 #define VARVE_STORAGE_DEFECT_H_
 
 #include <cstdint>
+
+#include "common/base/planted_defect.h"
 
 namespace varve::storage {
 
@@ -35,13 +35,7 @@ enum class Defect : uint8_t {
   kPinsReleasedEarly,          // a pass lets go of frames that it does not cover
 };
 
-#ifdef VARVE_PLANTED_DEFECTS
-// One at a time; single-threaded tests alone.
-inline Defect planted_defect = Defect::kNone;
-inline bool Planted(Defect defect) { return planted_defect == defect; }
-#else
-constexpr bool Planted(Defect /*defect*/) { return false; }
-#endif
+inline Defect& planted_defect = DefectSwitch<Defect>::planted;
 
 }  // namespace varve::storage
 

@@ -1,12 +1,11 @@
-// Defects that a test plants to see that it would find them. Only a build with
-// VARVE_PLANTED_DEFECTS, for tests, knows how to be wrong; elsewhere Planted is false at compile
-// time.
+// Defects of the Raft core that tests plant (common/base/planted_defect.h).
 #ifndef VARVE_RAFT_CORE_DEFECT_H_
 #define VARVE_RAFT_CORE_DEFECT_H_
 
-#include <array>
 #include <cstddef>
 #include <cstdint>
+
+#include "common/base/planted_defect.h"
 
 namespace varve::raft {
 
@@ -97,18 +96,9 @@ enum class Defect : uint8_t {
 };
 inline constexpr size_t kDefects = 83;
 
-#ifdef VARVE_PLANTED_DEFECTS
-// One at a time, and how often each site was asked while that counts; single-threaded tests alone.
-inline Defect planted_defect = Defect::kNone;
-inline bool defect_sites_count = false;
-inline std::array<uint64_t, kDefects> defect_sites{};
-inline bool Planted(Defect defect) {
-  if (defect_sites_count) ++defect_sites[static_cast<size_t>(defect)];
-  return planted_defect == defect;
-}
-#else
-constexpr bool Planted(Defect /*defect*/) { return false; }
-#endif
+inline Defect& planted_defect = DefectSwitch<Defect>::planted;
+inline bool& defect_sites_count = DefectSwitch<Defect>::counting;
+inline auto& defect_sites = DefectSwitch<Defect>::sites;
 
 }  // namespace varve::raft
 

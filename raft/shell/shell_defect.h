@@ -1,10 +1,10 @@
-// Defects of the shell that a test plants to see that it would find them. Only a build
-// with VARVE_PLANTED_DEFECTS, for tests, knows how to be wrong; elsewhere Planted is false at
-// compile time.
+// Defects of the Raft shell that tests plant (common/base/planted_defect.h).
 #ifndef VARVE_RAFT_SHELL_SHELL_DEFECT_H_
 #define VARVE_RAFT_SHELL_SHELL_DEFECT_H_
 
 #include <cstdint>
+
+#include "common/base/planted_defect.h"
 
 namespace varve::raft {
 
@@ -18,13 +18,7 @@ enum class ShellDefect : uint8_t {
   kRestartUnnoticed,    // what a former process vouched for counts on
 };
 
-#ifdef VARVE_PLANTED_DEFECTS
-// One at a time; single-threaded tests alone.
-inline ShellDefect planted_shell_defect = ShellDefect::kNone;
-inline bool Planted(ShellDefect defect) { return planted_shell_defect == defect; }
-#else
-constexpr bool Planted(ShellDefect /*defect*/) { return false; }
-#endif
+inline ShellDefect& planted_shell_defect = DefectSwitch<ShellDefect>::planted;
 
 }  // namespace varve::raft
 

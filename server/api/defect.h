@@ -1,11 +1,10 @@
-// Defects of the broker that a test plants to see that it would find them: where partitions meet
-// the storage, and where their members change. Only a build with
-// VARVE_PLANTED_DEFECTS, for tests, knows how to be wrong; elsewhere Planted is false at compile
-// time.
+// Defects of the broker that tests plant (common/base/planted_defect.h).
 #ifndef VARVE_SERVER_API_DEFECT_H_
 #define VARVE_SERVER_API_DEFECT_H_
 
 #include <cstdint>
+
+#include "common/base/planted_defect.h"
 
 namespace varve::server {
 
@@ -53,13 +52,7 @@ enum class Defect : uint8_t {
   kJointLeftOut,        // two voters change in one step
 };
 
-#ifdef VARVE_PLANTED_DEFECTS
-// One at a time; single-threaded tests alone.
-inline Defect planted_defect = Defect::kNone;
-inline bool Planted(Defect defect) { return planted_defect == defect; }
-#else
-constexpr bool Planted(Defect /*defect*/) { return false; }
-#endif
+inline Defect& planted_defect = DefectSwitch<Defect>::planted;
 
 }  // namespace varve::server
 

@@ -1,10 +1,10 @@
-// Defects of the groups' rules that a test plants to see that it would find them. Only a
-// build with VARVE_PLANTED_DEFECTS, for tests, knows how to be wrong; elsewhere Planted is false at
-// compile time.
+// Defects of consumer groups that tests plant (common/base/planted_defect.h).
 #ifndef VARVE_SERVER_GROUPS_GROUP_DEFECT_H_
 #define VARVE_SERVER_GROUPS_GROUP_DEFECT_H_
 
 #include <cstdint>
+
+#include "common/base/planted_defect.h"
 
 namespace varve::server {
 
@@ -22,13 +22,7 @@ enum class GroupDefect : uint8_t {
   kAbortedOffsetCounts,  // offsets of an aborted transaction are committed
 };
 
-#ifdef VARVE_PLANTED_DEFECTS
-// One at a time; single-threaded tests alone.
-inline GroupDefect planted_group_defect = GroupDefect::kNone;
-inline bool Planted(GroupDefect defect) { return planted_group_defect == defect; }
-#else
-constexpr bool Planted(GroupDefect /*defect*/) { return false; }
-#endif
+inline GroupDefect& planted_group_defect = DefectSwitch<GroupDefect>::planted;
 
 }  // namespace varve::server
 

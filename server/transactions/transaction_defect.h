@@ -1,10 +1,10 @@
-// Defects of transactions that a test plants to see that it would find them. Only a build
-// with VARVE_PLANTED_DEFECTS, for tests, knows how to be wrong; elsewhere Planted is false at
-// compile time.
+// Defects of transactions that tests plant (common/base/planted_defect.h).
 #ifndef VARVE_SERVER_TRANSACTIONS_TRANSACTION_DEFECT_H_
 #define VARVE_SERVER_TRANSACTIONS_TRANSACTION_DEFECT_H_
 
 #include <cstdint>
+
+#include "common/base/planted_defect.h"
 
 namespace varve::server {
 
@@ -29,13 +29,7 @@ enum class TransactionDefect : uint8_t {
   kAbortedRemembered,      // the next transaction's first batch is taken for one of them
 };
 
-#ifdef VARVE_PLANTED_DEFECTS
-// One at a time; single-threaded tests alone.
-inline TransactionDefect planted_transaction_defect = TransactionDefect::kNone;
-inline bool Planted(TransactionDefect defect) { return planted_transaction_defect == defect; }
-#else
-constexpr bool Planted(TransactionDefect /*defect*/) { return false; }
-#endif
+inline TransactionDefect& planted_transaction_defect = DefectSwitch<TransactionDefect>::planted;
 
 }  // namespace varve::server
 
