@@ -10,7 +10,7 @@
 
 #include "client/cli/quantity.h"
 #include "client/cli/status_json.h"
-#include "client/cli/table.h"
+#include "common/base/table.h"
 #include "client/cli/terminal.h"
 
 namespace varve::cli {

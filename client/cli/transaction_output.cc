@@ -6,7 +6,7 @@
 
 #include "client/cli/quantity.h"
 #include "client/cli/status_json.h"
-#include "client/cli/table.h"
+#include "common/base/table.h"
 
 namespace varve::cli {
 namespace {

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "client/cli/quantity.h"
-#include "client/cli/table.h"
+#include "common/base/table.h"
 
 namespace varve::cli {
 namespace {

@@ -1,37 +1,22 @@
 // The report as tables for people.
 #include <algorithm>
+#include <initializer_list>
 #include <ostream>
+#include <utility>
 
 #include "common/base/strings.h"
+#include "common/base/table.h"
 #include "storage/tools/inspect.h"
 #include "storage/tools/inspect_text.h"
 
 namespace varve::storage {
 namespace {
 
-// Columns as wide as their widest cell, two blanks between them.
-class Table {
- public:
-  explicit Table(std::vector<std::string> head) { rows_.push_back(std::move(head)); }
-  void Add(std::vector<std::string> row) { rows_.push_back(std::move(row)); }
-  void Print(std::ostream& out, std::string_view indent) const {
-    std::vector<size_t> widths(rows_.front().size());
-    for (const auto& row : rows_)
-      for (size_t n = 0; n < row.size(); ++n) widths[n] = std::max(widths[n], row[n].size());
-    for (const auto& row : rows_) {
-      std::string line(indent);
-      for (size_t n = 0; n < row.size(); ++n) {
-        line += row[n];
-        if (n + 1 < row.size()) line.append(widths[n] - row[n].size() + 2, ' ');
-      }
-      line.erase(line.find_last_not_of(' ') + 1);
-      out << line << '\n';
-    }
-  }
-
- private:
-  std::vector<std::vector<std::string>> rows_;
-};
+Table TableOf(std::initializer_list<const char*> headings) {
+  std::vector<Table::Column> columns;
+  for (const char* heading : headings) columns.push_back({heading});
+  return Table(std::move(columns));
+}
 
 std::string Number(uint64_t v) { return std::to_string(v); }
 template <class Tag, class Rep>
@@ -51,9 +36,9 @@ void PrintFindings(std::string_view title, const std::vector<FileFinding>& findi
                    std::ostream& out) {
   if (findings.empty()) return;
   out << '\n' << title << '\n';
-  Table table({"file", "bytes", "state"});
-  for (const FileFinding& f : findings) table.Add({f.path, Number(f.bytes), State(f)});
-  table.Print(out, "  ");
+  Table table = TableOf({"file", "bytes", "state"});
+  for (const FileFinding& f : findings) table.AddRow({f.path, Number(f.bytes), State(f)});
+  out << table.Render(/*bold=*/false, "  ");
 }
 
 void PrintIdentity(const InspectReport& report, std::ostream& out) {
@@ -70,7 +55,7 @@ void PrintIdentity(const InspectReport& report, std::ostream& out) {
 
 void PrintJournal(const InspectReport& report, bool commits, std::ostream& out) {
   out << "\njournal\n";
-  Table table({"file", "bytes", "generation", "checkpoint", "commits", "frames", "sequences",
+  Table table = TableOf({"file", "bytes", "generation", "checkpoint", "commits", "frames", "sequences",
                "durable through", "state"});
   for (const InspectedJournalFile& file : report.journal) {
     size_t frames = 0;
@@ -79,7 +64,7 @@ void PrintJournal(const InspectReport& report, bool commits, std::ostream& out) 
       frames += commit.frames.size();
       durable = std::max(durable, commit.durable_through);
     }
-    table.Add({file.finding.path, Number(file.finding.bytes), Number(file.generation),
+    table.AddRow({file.finding.path, Number(file.finding.bytes), Number(file.generation),
                file.checkpoint ? (file.newest_checkpoint ? "newest" : "valid") : "none",
                Number(file.commits.size()), Number(frames),
                file.commits.empty()
@@ -87,7 +72,7 @@ void PrintJournal(const InspectReport& report, bool commits, std::ostream& out) 
                    : StrCat(file.commits.front().sequence, "-", file.commits.back().sequence),
                Number(durable), State(file.finding)});
   }
-  table.Print(out, "  ");
+  out << table.Render(/*bold=*/false, "  ");
   if (!commits) return;
   for (const InspectedJournalFile& file : report.journal) {
     for (const InspectedCommit& commit : file.commits) {
@@ -104,11 +89,11 @@ void PrintRecords(std::string_view title, const std::vector<const ReplicaRecord*
                   std::ostream& out) {
   if (records.empty()) return;
   out << '\n' << title << '\n';
-  Table table({"group", "epoch", "term", "vote", "commit", "log start", "log end", "next offset",
+  Table table = TableOf({"group", "epoch", "term", "vote", "commit", "log start", "log end", "next offset",
                "last frame", "synced", "voters", "segments", ""});
   for (const ReplicaRecord* r : records) {
     const ReplicaScalars& s = r->scalars;
-    table.Add({Number(r->group), Number(r->replica_epoch), Number(s.hard_state.term),
+    table.AddRow({Number(r->group), Number(r->replica_epoch), Number(s.hard_state.term),
                DescribeReplica(s.hard_state.vote), Number(s.commit_index), Number(s.start.index),
                Number(s.end.last_index), Number(s.end.next_offset), Number(r->last_frame),
                Number(r->sync_point.index),
@@ -118,59 +103,59 @@ void PrintRecords(std::string_view title, const std::vector<const ReplicaRecord*
                : r->suspect_why.empty() ? "suspect"
                                         : "suspect: " + r->suspect_why});
   }
-  table.Print(out, "  ");
+  out << table.Render(/*bold=*/false, "  ");
 }
 
 void PrintMarks(const PeerMarks& peers, std::ostream& out) {
   if (peers.marks().empty()) return;
   out << "\nmarks of peers\n";
-  Table table({"node", "directory", "process epoch", "incarnation", "durable commit"});
+  Table table = TableOf({"node", "directory", "process epoch", "incarnation", "durable commit"});
   for (const PeerMark& mark : peers.marks()) {
-    table.Add({Number(mark.node), mark.directory.ToString(), Number(mark.process_epoch),
+    table.AddRow({Number(mark.node), mark.directory.ToString(), Number(mark.process_epoch),
                Number(mark.incarnation), Number(mark.durable)});
   }
-  table.Print(out, "  ");
+  out << table.Render(/*bold=*/false, "  ");
 }
 
 void PrintSegments(const InspectReport& report, std::ostream& out) {
-  Table table({"segment, index or state", "bytes", "entries", "indices", "offsets", "valid to",
+  Table table = TableOf({"segment, index or state", "bytes", "entries", "indices", "offsets", "valid to",
                "synced to", "state"});
   bool any = false;
   for (const InspectedGroup& group : report.groups) {
     any |= !group.segments.empty() || !group.indexes.empty() || !group.states.empty() ||
            !group.others.empty();
     for (const InspectedSegment& s : group.segments) {
-      table.Add({s.finding.path, Number(s.finding.bytes), Number(s.frames),
+      table.AddRow({s.finding.path, Number(s.finding.bytes), Number(s.frames),
                  s.first ? StrCat(s.first->first_index, "-", s.last->last_index) : "-",
                  s.first ? StrCat(s.first->base_offset, "-", s.last->last_offset) : "-",
                  Number(s.end_position), Number(s.synced_position), State(s.finding)});
     }
     for (const InspectedIndex& i : group.indexes) {
-      table.Add({i.finding.path, Number(i.finding.bytes), StrCat(i.rows, " rows"), "", "", "", "",
+      table.AddRow({i.finding.path, Number(i.finding.bytes), StrCat(i.rows, " rows"), "", "", "", "",
                  State(i.finding)});
     }
     for (const InspectedState& s : group.states) {
-      table.Add({s.finding.path, Number(s.finding.bytes), StrCat(s.summary.digest.items, " items"),
+      table.AddRow({s.finding.path, Number(s.finding.bytes), StrCat(s.summary.digest.items, " items"),
                  StrCat("-", s.name.index), "", "", "", State(s.finding)});
     }
     for (const FileFinding& f : group.others)
-      table.Add({f.path, Number(f.bytes), "", "", "", "", "", State(f)});
+      table.AddRow({f.path, Number(f.bytes), "", "", "", "", "", State(f)});
   }
   if (!any) return;
   out << "\nsegments\n";
-  table.Print(out, "  ");
+  out << table.Render(/*bold=*/false, "  ");
 }
 
 void PrintFolds(const InspectReport& report, std::ostream& out) {
   if (!report.fold) return;
   out << "\nfolds: " << State(report.fold->finding) << '\n';
   if (report.fold->folds.empty()) return;
-  Table table({"group", "generation", "applied", "term", "keys", "bytes", "hash"});
+  Table table = TableOf({"group", "generation", "applied", "term", "keys", "bytes", "hash"});
   for (const InspectedFold& f : report.fold->folds) {
-    table.Add({Number(f.group), Number(f.fold.generation), Number(f.fold.position.applied),
+    table.AddRow({Number(f.group), Number(f.fold.generation), Number(f.fold.position.applied),
                Number(f.fold.position.term), Number(f.keys), Number(f.bytes), Number(f.hash)});
   }
-  table.Print(out, "  ");
+  out << table.Render(/*bold=*/false, "  ");
 }
 
 void PrintRecovery(const InspectReport& report, std::ostream& out) {

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "storage/tools/accept_loss.h"
+#include "storage/tools/tool_arguments.h"
 
 namespace varve::storage {
 namespace {
@@ -29,39 +30,9 @@ another cluster or node, 78 written by a newer varve, 1 otherwise: damage that c
 directory, for example
 )";
 
-struct Arguments {
-  std::string path;
-  bool accept = false;
-  LossScope scope = LossScope::kSoleVoters;
-  bool help = false;
-};
-
-// The text says what is wrong; empty when nothing is.
-std::string ParseArguments(std::span<const std::string> arguments, Arguments* out) {
-  for (const std::string& argument : arguments) {
-    if (argument == "--accept-loss") {
-      out->accept = true;
-    } else if (argument == "--only-survivor") {
-      out->scope = LossScope::kOnlySurvivor;
-    } else if (argument == "--help" || argument == "-h") {
-      out->help = true;
-    } else if (argument.starts_with("-")) {
-      return StrCat("unknown option ", argument);
-    } else if (!out->path.empty()) {
-      return StrCat("one directory at a time, not ", out->path, " and ", argument);
-    } else {
-      out->path = argument;
-    }
-  }
-  return out->path.empty() && !out->help ? "which directory?" : "";
-}
-
 int Fail(const absl::Status& status, std::ostream& err) {
   err << "varved recover: " << MessageOf(status) << '\n';
-  if (ReasonOf(status) != Reason::INTERNAL) return InfoOf(ReasonOf(status)).exit_code;
-  if (absl::IsNotFound(status)) return InfoOf(Reason::UNKNOWN_TOPIC).exit_code;
-  if (absl::IsPermissionDenied(status)) return InfoOf(Reason::PERMISSION_DENIED).exit_code;
-  return InfoOf(Reason::INTERNAL).exit_code;
+  return ToolExitCode(status);
 }
 
 void PrintEnd(const ReplicaLoss& loss, std::ostream& out) {
@@ -117,16 +88,18 @@ size_t Count(const LossReport& report, bool (ReplicaLoss::*which)() const) {
 
 int RunRecover(FileSystem& files, std::span<const std::string> arguments, std::ostream& out,
                std::ostream& err) {
-  Arguments parsed;
-  if (const std::string wrong = ParseArguments(arguments, &parsed); !wrong.empty()) {
-    err << "varved recover: " << wrong << '\n' << kUsage;
+  bool accept = false, only_survivor = false;
+  const ToolArguments parsed = ParseToolArguments(
+      arguments, {{"--accept-loss", &accept}, {"--only-survivor", &only_survivor}});
+  if (!parsed.error.empty()) {
+    err << "varved recover: " << parsed.error << '\n' << kUsage;
     return kUsageError;
   }
   if (parsed.help) {
     out << kUsage;
     return kClean;
   }
-  const auto report = ExamineLoss(files, parsed.path, parsed.scope);
+  const auto report = ExamineLoss(files, parsed.directory, only_survivor ? LossScope::kOnlySurvivor : LossScope::kSoleVoters);
   if (!report.ok()) return Fail(report.status(), err);
   for (const ReplicaLoss& loss : report->losses) Print(loss, out);
   const size_t suspect = Count(*report, &ReplicaLoss::suspect);
@@ -134,12 +107,12 @@ int RunRecover(FileSystem& files, std::span<const std::string> arguments, std::o
   const size_t acceptable = Count(*report, &ReplicaLoss::acceptable);
   const size_t damaged = Count(*report, &ReplicaLoss::damaged_only);
   out << report->replicas << " replicas, " << damaged << " damaged, " << suspect << " suspect\n";
-  if (!parsed.accept || acceptable == 0) {
+  if (!accept || acceptable == 0) {
     if (suspect + survivors > 0) out << "nothing was changed\n";
     return suspect + survivors > 0 ? kLossRemains : kClean;
   }
   out.flush();  // before anything is changed
-  if (const absl::Status status = AcceptLoss(files, parsed.path, *report); !status.ok())
+  if (const absl::Status status = AcceptLoss(files, parsed.directory, *report); !status.ok())
     return Fail(status, err);
   size_t left = 0;
   for (const ReplicaLoss& loss : report->losses)

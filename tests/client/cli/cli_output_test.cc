@@ -7,7 +7,7 @@
 #include "client/cli/cli_error.h"
 #include "client/cli/delivery_ledger.h"
 #include "client/cli/record_format.h"
-#include "client/cli/table.h"
+#include "common/base/table.h"
 #include "client/cli/topic_output.h"
 #include "client/perf/perf_progress.h"
 #include "client/perf/perf_report.h"

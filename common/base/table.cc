@@ -1,8 +1,8 @@
-#include "client/cli/table.h"
+#include "common/base/table.h"
 
 #include <algorithm>
 
-namespace varve::cli {
+namespace varve {
 namespace {
 
 // Code points, near enough to columns: topic names are ASCII, values that are not are rare.
@@ -24,7 +24,7 @@ void Table::AddRow(std::vector<std::string> cells) {
   rows_.push_back(std::move(cells));
 }
 
-std::string Table::Render(bool bold) const {
+std::string Table::Render(bool bold, std::string_view indent) const {
   std::vector<size_t> widths;
   for (size_t i = 0; i < columns_.size(); ++i) {
     size_t width = WidthOf(columns_[i].heading);
@@ -32,7 +32,7 @@ std::string Table::Render(bool bold) const {
     widths.push_back(width);
   }
   const auto line = [&](const auto& text_of) {
-    std::string out;
+    std::string out(indent);
     for (size_t i = 0; i < columns_.size(); ++i) {
       const std::string& text = text_of(i);
       const std::string pad(widths[i] - WidthOf(text), ' ');
@@ -50,4 +50,4 @@ std::string Table::Render(bool bold) const {
   return out;
 }
 
-}  // namespace varve::cli
+}  // namespace varve

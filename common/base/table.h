@@ -1,11 +1,13 @@
-// Table: columns for people, aligned, upper-case headings, two spaces between columns.
-#ifndef VARVE_CLIENT_CLI_TABLE_H_
-#define VARVE_CLIENT_CLI_TABLE_H_
+// Table: columns for people, aligned, with two spaces between columns.
+#ifndef VARVE_COMMON_BASE_TABLE_H_
+#define VARVE_COMMON_BASE_TABLE_H_
 
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
-namespace varve::cli {
+namespace varve {
 
 enum class Align { kLeft, kRight };
 
@@ -21,13 +23,13 @@ class Table {
   // elsewhere must not steer the terminal.
   void AddRow(std::vector<std::string> cells);
   // With a line end after every row; no blanks at the end of a line. `bold`: the headings.
-  [[nodiscard]] std::string Render(bool bold) const;
+  [[nodiscard]] std::string Render(bool bold, std::string_view indent = "") const;
 
  private:
   std::vector<Column> columns_;
   std::vector<std::vector<std::string>> rows_;
 };
 
-}  // namespace varve::cli
+}  // namespace varve
 
-#endif  // VARVE_CLIENT_CLI_TABLE_H_
+#endif  // VARVE_COMMON_BASE_TABLE_H_
