@@ -10,17 +10,20 @@ varve_library(varve_server
 # Settings of the process: table, YAML file, environment, flags.
 varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
 
+# Listening sockets and connection budgets, for every port.
+varve_library(varve_server_net COLD FOLDERS net DEPS varve_common)
+
 # The HTTP listener: metrics, health, admin.
 varve_library(varve_server_http COLD
   FOLDERS http
-  DEPS varve_server
+  DEPS varve_server varve_server_net
   PRIVATE_DEPS PkgConfig::HTTPLIB prometheus-cpp::core)
 
 if(VARVE_GRPC)
   # The gRPC listeners for clients and for other brokers; no other server code includes generated gRPC code.
   varve_library(varve_server_rpc COLD
     FOLDERS grpc peer
-    DEPS varve_server varve_proto_v1 varve_proto_internal
+    DEPS varve_server varve_server_net varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ gRPC::grpc++_reflection)
 
   # The process varved.

@@ -57,7 +57,11 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   VARVE_ASSIGN_OR_RETURN(broker->directory_, storage::DataDirectory::Open(
                                                  files, clock, random, broker->options_.directory,
                                                  broker->executors_.storage));
-  VARVE_ASSIGN_OR_RETURN(broker->store_, open_store());
+  // Opening the store creates files, and a broker must start on a full disk.
+  VARVE_RETURN_IF_ERROR(broker->directory_->WriteWithReserve([&]() -> absl::Status {
+    VARVE_ASSIGN_OR_RETURN(broker->store_, open_store());
+    return absl::OkStatus();
+  }));
   broker->host_ =
       std::make_unique<PartitionHost>(*broker->directory_, broker->executors_.shards, clock,
                                       broker->view_, broker->catalogue_, random.Next());

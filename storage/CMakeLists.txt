@@ -1,10 +1,10 @@
 # State machines' storage. The simulator links the in-memory store without RocksDB.
 varve_library(varve_state_store_memory HOT
-  FOLDERS state_store EXCEPT state_store/state_store_rocksdb.cc
+  FOLDERS state_store EXCEPT state_store/state_store_rocksdb.cc state_store/state_store_rocksdb_env.cc
   DEPS varve_common absl::function_ref
   PRIVATE_DEPS absl::synchronization)
 varve_library(varve_state_store
-  SOURCES state_store/state_store_rocksdb.cc
+  SOURCES state_store/state_store_rocksdb.cc state_store/state_store_rocksdb_env.cc
   DEPS varve_state_store_memory
   PRIVATE_DEPS absl::synchronization RocksDB::rocksdb-shared)
 

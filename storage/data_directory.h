@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
 #include "common/env/random.h"
 #include "storage/disk/disk_watch.h"
@@ -183,6 +184,9 @@ class DataDirectory {
   // written before has its room. Ends by itself, when space returns.
   [[nodiscard]] virtual absl::Status Admit(SpaceClass wanted) const = 0;
   [[nodiscard]] absl::Status AdmitData() const { return Admit(SpaceClass::kData); }
+  // For files that a start must write besides the logs: runs `write`, and while it fails with
+  // NO_SPACE gives the disk a part of the reserve and runs it again. Blocks.
+  virtual absl::Status WriteWithReserve(absl::FunctionRef<absl::Status()> write) = 0;
   [[nodiscard]] virtual SpaceStats space_stats() const = 0;
   [[nodiscard]] virtual absl::Status health() const = 0;
   // Tells of a disk that stalls and comes back: reason enough to give leaderships away meanwhile.

@@ -10,8 +10,8 @@
 
 #include "client/cli/quantity.h"
 #include "client/cli/status_json.h"
-#include "common/base/table.h"
 #include "client/cli/terminal.h"
+#include "common/base/table.h"
 
 namespace varve::cli {
 namespace {

@@ -1,66 +1,19 @@
 #include "client/cli/quantity.h"
 
-#include <charconv>
 #include <cmath>
 #include <cstdio>
-#include <limits>
 #include <optional>
 #include <utility>
 
 #include "client/cli/cli_error.h"
+#include "common/base/units.h"
 
 namespace varve::cli {
 namespace {
 
-struct Unit {
-  std::string_view name;
-  double factor;
-};
-
 constexpr double kKi = 1024;
-constexpr Unit kSizeUnits[] = {
-    {"", 1},
-    {"B", 1},
-    {"KiB", kKi},
-    {"MiB", kKi* kKi},
-    {"GiB", kKi* kKi* kKi},
-    {"TiB", kKi* kKi* kKi* kKi},
-    {"kB", 1e3},
-    {"KB", 1e3},
-    {"MB", 1e6},
-    {"GB", 1e9},
-    {"TB", 1e12},
-};
-constexpr Unit kTimeUnits[] = {{"ns", 1},   {"us", 1e3},   {"ms", 1e6},   {"s", 1e9},
-                               {"m", 60e9}, {"h", 3600e9}, {"d", 86400e9}};
 
 bool IsDigit(char c) { return c >= '0' && c <= '9'; }
-
-// Takes "12.5" off the front.
-std::optional<double> TakeNumber(std::string_view& text) {
-  size_t length = 0;
-  while (length < text.size() && (IsDigit(text[length]) || text[length] == '.')) ++length;
-  double value = 0;
-  const auto [end, error] =
-      std::from_chars(text.data(), text.data() + length, value, std::chars_format::fixed);
-  if (length == 0 || error != std::errc() || end != text.data() + length) return std::nullopt;
-  text.remove_prefix(length);
-  return value;
-}
-
-// Takes a unit's letters off the front; nothing when no unit has that name.
-template <size_t N>
-std::optional<double> TakeUnit(std::string_view& text, const Unit (&units)[N]) {
-  size_t length = 0;
-  while (length < text.size() && !IsDigit(text[length]) && text[length] != '.') ++length;
-  for (const Unit& unit : units) {
-    if (unit.name == text.substr(0, length)) {
-      text.remove_prefix(length);
-      return unit.factor;
-    }
-  }
-  return std::nullopt;
-}
 
 Status NoSize(std::string_view text) {
   return UsageError("\"" + std::string(text) + "\" is not a size",
@@ -144,42 +97,19 @@ std::optional<int64_t> TakeClock(std::string_view& text) {
 }  // namespace
 
 Result<uint64_t> ParseCount(std::string_view text) {
-  uint64_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (text.empty() || error != std::errc() || end != text.data() + text.size())
-    return UsageError("\"" + std::string(text) + "\" is not a count", "Write digits alone.");
-  return value;
+  if (const std::optional<uint64_t> count = units::ParseCount(text)) return *count;
+  return UsageError("\"" + std::string(text) + "\" is not a count", "Write digits alone.");
 }
 
 Result<uint64_t> ParseSize(std::string_view text) {
-  std::string_view rest = text;
-  if (text.find_first_not_of("0123456789") == std::string_view::npos && !text.empty()) {
-    Result<uint64_t> exact = ParseCount(text);  // beyond 2^53 a double would round
-    return exact.ok() ? exact : Result<uint64_t>(NoSize(text));
-  }
-  const auto number = TakeNumber(rest);
-  if (!number) return NoSize(text);
-  if (!rest.empty() && rest.front() == ' ') rest.remove_prefix(1);
-  const auto factor = TakeUnit(rest, kSizeUnits);
-  if (!factor || !rest.empty()) return NoSize(text);
-  const double bytes = std::floor(*number * *factor);
-  if (bytes >= 9.2e18) return NoSize(text);
-  return static_cast<uint64_t>(bytes);
+  if (const std::optional<uint64_t> bytes = units::ParseBytes(text)) return *bytes;
+  return NoSize(text);
 }
 
 Result<std::chrono::nanoseconds> ParseDuration(std::string_view text) {
-  if (text == "0") return std::chrono::nanoseconds(0);
-  std::string_view rest = text;
-  double total = 0;
-  if (rest.empty()) return NoDuration(text);
-  while (!rest.empty()) {
-    const auto number = TakeNumber(rest);
-    const auto factor = number ? TakeUnit(rest, kTimeUnits) : std::nullopt;
-    if (!factor) return NoDuration(text);
-    total += *number * *factor;
-  }
-  if (total >= 9.2e18) return NoDuration(text);
-  return std::chrono::nanoseconds(std::llround(total));
+  if (const std::optional<int64_t> nanos = units::ParseDuration(text))
+    return std::chrono::nanoseconds(*nanos);
+  return NoDuration(text);
 }
 
 std::string Fixed(double value, int digits) {

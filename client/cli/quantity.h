@@ -11,13 +11,9 @@
 
 namespace varve::cli {
 
-// A decimal number without sign, of digits alone.
+// The parsers of common/base/units.h, with a usage error for what they refuse.
 Result<uint64_t> ParseCount(std::string_view text);
-// "512", "4KiB", "64MiB", "1GiB", "2TiB" (powers of 1024) or "4kB", "64MB", "1GB", "2TB" (powers of
-// 1000); fractions as in "1.5GiB". Bytes.
 Result<uint64_t> ParseSize(std::string_view text);
-// "250us", "10ms", "1.5s", "2m", "3h", "7d"; parts may follow each other: "1h30m". A bare "0" needs
-// no unit. Never negative.
 Result<std::chrono::nanoseconds> ParseDuration(std::string_view text);
 
 // "0 B", "1.5 KiB", "118 MiB": for people; programs get plain bytes.

@@ -12,6 +12,7 @@ namespace varve {
 absl::Status FileError(std::string_view call, std::string_view path, int error) {
   const std::string text = StrCat(call, " \"", path, "\": ", std::generic_category().message(error),
                                   " (errno ", error, ")");
+  if (IsShortageErrno(error)) return MakeError(Reason::OVERLOADED, text);
   switch (error) {
     case ENOSPC:
     case EDQUOT:

@@ -48,6 +48,12 @@ Descriptor OpenDescriptor(const std::string& path, int flags) {
   return Descriptor(Retrying([&] { return open(path.c_str(), flags | O_CLOEXEC, 0644); }));
 }
 
+// A sync that lacked memory must not be repeated either: the state of its bytes is unknown.
+absl::Status SyncError(std::string_view call, std::string_view path, int error) {
+  const absl::Status status = FileError(call, path, error);
+  return IsShortageErrno(error) ? MakeErrorText(Reason::DISK_FAILED, MessageOf(status)) : status;
+}
+
 class PosixFile final : public File {
  public:
   PosixFile(Descriptor fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
@@ -78,7 +84,7 @@ class PosixFile final : public File {
   }
 
   absl::Status SyncData() override {
-    if (Retrying([&] { return fdatasync(fd_.get()); }) < 0) return Failed("sync");
+    if (Retrying([&] { return fdatasync(fd_.get()); }) < 0) return SyncError("sync", path_, errno);
     return absl::OkStatus();
   }
 
@@ -97,10 +103,16 @@ class PosixFile final : public File {
   }
 
   absl::Status Allocate(uint64_t size, bool zero_fill) override {
-    VARVE_ASSIGN_OR_RETURN(const uint64_t before, Size());
+    struct stat info;
+    if (fstat(fd_.get(), &info) < 0) return Failed("stat");
+    const auto before = static_cast<uint64_t>(info.st_size);
+    // xfs wants free space for the whole range, even for blocks that the file already has. So the
+    // range begins at the file's end, unless the file has holes.
+    const uint64_t from = static_cast<uint64_t>(info.st_blocks) * 512 >= before ? before : 0;
     bool written = false;
     absl::Status result;
-    if (size > 0 && Retrying([&] { return fallocate(fd_.get(), 0, 0, Place(size)); }) < 0) {
+    if (size > from &&
+        Retrying([&] { return fallocate(fd_.get(), 0, Place(from), Place(size - from)); }) < 0) {
       if (errno != EOPNOTSUPP) {
         result = Failed("allocate");
       } else {
@@ -265,7 +277,7 @@ class PosixFileSystem final : public FileSystem {
     const Descriptor fd = OpenDescriptor(path, O_RDONLY | O_DIRECTORY);
     if (!fd.ok()) return FileError("open directory", path, errno);
     if (Retrying([&] { return fsync(fd.get()); }) < 0)
-      return FileError("sync directory", path, errno);
+      return SyncError("sync directory", path, errno);
     return absl::OkStatus();
   }
 

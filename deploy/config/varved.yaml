@@ -37,8 +37,10 @@ security:
   # whoever reaches the port may read, write and delete everything. (three hosts) true, behind a firewall.
   allow_anonymous: false
 
-# Threads that run partitions; 0: as many as processors.
+# Threads that run partitions; 0: one for each processor that the broker may use.
 shards: 0
+# Client connections at a time; fewer if the limit of open files is too low for so many.
+max_connections: 50000
 
 journal:
   # Their product bounds the journal's disk space and what a restart replays.

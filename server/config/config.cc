@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/base/types.h"
 
 namespace varve::server {
 namespace {
@@ -79,7 +80,30 @@ absl::Status Config::Check() const {
       return MakeError(Reason::CONFIG_FILE_INVALID, entry.setting->key, " is not set: give --",
                        entry.setting->key, "=..., ", EnvironmentName(*entry.setting), " or \"",
                        entry.setting->key, ": ...\" in the configuration file");
-  return CheckAddresses();
+  ClusterId cluster;
+  if (!Text("cluster_id").empty() && !ClusterId::Parse(Text("cluster_id"), &cluster))
+    return MakeError(Reason::CONFIG_FILE_INVALID, "cluster_id is \"", Text("cluster_id"),
+                     "\", which is not the id of a cluster");
+  VARVE_RETURN_IF_ERROR(CheckAddresses());
+  return CheckPeers();
+}
+
+absl::Status Config::CheckPeers() const {
+  if (Text("peer.address").empty()) {
+    if (Text("bootstrap.nodes").empty()) return absl::OkStatus();
+    return MakeError(Reason::CONFIG_FILE_INVALID,
+                     "bootstrap.nodes names other brokers, and peer.address, where they reach this "
+                     "one, is not set");
+  }
+  if (IsWildcard(Address("peer.address").host) && Text("peer.advertise").empty())
+    return MakeError(Reason::CONFIG_FILE_INVALID, "peer.address is ", Text("peer.address"),
+                     ", which is no address for others: add the line \"peer.advertise: "
+                     "HOST:PORT\" with the one under which they reach this machine");
+  if (IsWildcard(Address("grpc.address").host) && Text("advertise").empty())
+    return MakeError(Reason::CONFIG_FILE_INVALID, "grpc.address is ", Text("grpc.address"),
+                     ", which is no address for clients of other brokers: add the line "
+                     "\"advertise: HOST:PORT\" with the one under which they reach this machine");
+  return absl::OkStatus();
 }
 
 absl::Status Config::CheckAddresses() const {

@@ -26,7 +26,8 @@ struct GivenValue {
 
 // Reads one YAML file: sections nest, or their names are joined by dots ("grpc.address: ...").
 // Errors (CONFIG_FILE_INVALID) name file, line and key: syntax, unknown keys (with the nearest
-// known one), duplicates, values that are lists or missing. Values are checked by Resolve.
+// known one), duplicates, values that are missing, lists where one value belongs. Values are
+// checked by Resolve. The file may be UTF-8 or UTF-16, with any kind of line end.
 absl::StatusOr<std::vector<GivenValue>> ReadConfigFile(const std::string& name,
                                                        const std::string& text);
 
@@ -49,8 +50,9 @@ class Config {
   // Later lists win. CONFIG_FILE_INVALID for a value that its setting does not allow, with the
   // source.
   static absl::StatusOr<Config> Resolve(const std::vector<std::vector<GivenValue>>& lists);
-  // Whether a broker may run with it. CONFIG_FILE_INVALID for a missing required setting, and for
-  // an address beyond loopback without security.allow_anonymous.
+  // Whether a broker may run with it. CONFIG_FILE_INVALID for a missing required setting, for
+  // an address beyond loopback without security.allow_anonymous, and for a cluster whose brokers
+  // could not reach this one.
   [[nodiscard]] absl::Status Check() const;
 
   // By key; a key that is not in the table is a defect.
@@ -64,6 +66,7 @@ class Config {
  private:
   [[nodiscard]] const Entry& Find(std::string_view key) const;
   [[nodiscard]] absl::Status CheckAddresses() const;
+  [[nodiscard]] absl::Status CheckPeers() const;
   std::vector<Entry> entries_;
 };
 

@@ -1,16 +1,45 @@
-// The YAML side of Config. yaml-cpp throws; nothing leaves this file.
+// The YAML side of Config: from the keys of a document to settings.
+#include <optional>
 #include <set>
+#include <utility>
 
 #include <yaml-cpp/yaml.h>
 
+#include "absl/strings/escaping.h"
 #include "common/base/error.h"
 #include "server/config/config.h"
+#include "server/config/yaml_document.h"
 
 namespace varve::server {
 namespace {
 
 // The table has two levels; deeper files are mistakes, whatever they mean.
 constexpr int kMaxDepth = 4;
+
+// Longer than any value that a setting takes. Aliases can make a list far longer than its file.
+constexpr size_t kMaxListBytes = 8192;
+
+std::string DescribeUnknown(const std::string& key) {
+  if (IsSection(key))
+    return StrCat("\"", key, "\" is a section and takes no value: indent its keys below it");
+  // Escapes show what an editor hides, such as a no-break space.
+  return StrCat("unknown key \"", absl::CHexEscape(key.substr(0, 100)), "\"; the nearest is \"",
+                NearestSetting(key).key, "\"",
+                key.find("\u00a0") == std::string::npos ? "" : " (the line has a no-break space)");
+}
+
+// The value as a flag would give it; nullopt if the setting does not take a value of that shape.
+std::optional<std::string> TextOf(const Setting& setting, const YAML::Node& value) {
+  if (value.IsScalar()) return value.Scalar();
+  if (value.IsNull() && !setting.required && setting.initial.empty()) return "";
+  if (!value.IsSequence() || setting.type != SettingType::kNodes) return std::nullopt;
+  std::string list;
+  for (const auto& item : value) {
+    if (!item.IsScalar()) return std::nullopt;
+    if (list.size() <= kMaxListBytes) list += StrCat(list.empty() ? "" : ", ", item.Scalar());
+  }
+  return list;
+}
 
 class FileReader {
  public:
@@ -20,7 +49,9 @@ class FileReader {
     for (const auto& pair : map) {
       if (!pair.first.IsScalar()) return Refuse(pair.first, "a key must be a plain word");
       const std::string key = prefix + pair.first.Scalar();
-      if (pair.second.IsMap() && depth < kMaxDepth && FindSetting(key) == nullptr) {
+      const bool empty = pair.second.IsNull() || (pair.second.IsMap() && pair.second.size() == 0);
+      if (empty && IsSection(key)) continue;
+      if (!empty && pair.second.IsMap() && depth < kMaxDepth && FindSetting(key) == nullptr) {
         VARVE_RETURN_IF_ERROR(Read(pair.second, key + ".", depth + 1));
         continue;
       }
@@ -33,15 +64,14 @@ class FileReader {
  private:
   absl::Status Take(const std::string& key, const YAML::Node& at, const YAML::Node& value) {
     const Setting* setting = FindSetting(key);
-    if (setting == nullptr)
-      return Refuse(at, StrCat("unknown key \"", key.substr(0, 100), "\"; the nearest is \"",
-                               NearestSetting(key).key, "\""));
+    if (setting == nullptr) return Refuse(at, DescribeUnknown(key));
     if (!seen_.insert(key).second) return Refuse(at, StrCat("key \"", key, "\" is given twice"));
-    if (!value.IsScalar())
+    std::optional<std::string> text = TextOf(*setting, value);
+    if (!text)
       return Refuse(at,
                     StrCat("key \"", key, "\" has ", value.IsNull() ? "no value" : "no plain value",
                            ", allowed is ", DescribeAllowed(*setting)));
-    values.push_back({setting, value.Scalar(), Place(at)});
+    values.push_back({setting, *std::move(text), Place(at)});
     return absl::OkStatus();
   }
   [[nodiscard]] std::string Place(const YAML::Node& at) const {
@@ -59,22 +89,14 @@ class FileReader {
 
 absl::StatusOr<std::vector<GivenValue>> ReadConfigFile(const std::string& name,
                                                        const std::string& text) {
-  try {
-    const std::vector<YAML::Node> documents = YAML::LoadAll(text);
-    if (documents.size() > 1)
-      return MakeError(Reason::CONFIG_FILE_INVALID, name, ": holds ", documents.size(),
-                       " YAML documents, allowed is one");
-    FileReader reader(name);
-    if (documents.empty() || documents[0].IsNull()) return reader.values;
-    if (!documents[0].IsMap())
-      return MakeError(Reason::CONFIG_FILE_INVALID, name, ":", documents[0].Mark().line + 1,
-                       ": expected lines of the form \"key: value\"");
-    VARVE_RETURN_IF_ERROR(reader.Read(documents[0], "", 1));
-    return std::move(reader.values);
-  } catch (const YAML::Exception& e) {
-    return MakeError(Reason::CONFIG_FILE_INVALID, name, ":", e.mark.line + 1,
-                     ": not valid YAML: ", e.msg);
-  }
+  VARVE_ASSIGN_OR_RETURN(const YAML::Node document, LoadYamlDocument(name, text));
+  FileReader reader(name);
+  if (document.IsNull()) return reader.values;
+  if (!document.IsMap())
+    return MakeError(Reason::CONFIG_FILE_INVALID, name, ":", document.Mark().line + 1,
+                     ": expected lines of the form \"key: value\", with a blank after the colon");
+  VARVE_RETURN_IF_ERROR(reader.Read(document, "", 1));
+  return std::move(reader.values);
 }
 
 }  // namespace varve::server

@@ -3,7 +3,6 @@
 
 #include "common/base/strings.h"
 #include "server/config/config.h"
-#include "server/config/units.h"
 
 namespace varve::server {
 namespace {
@@ -20,7 +19,10 @@ std::string_view NameOf(SettingType type) {
     case SettingType::kPath:
       return "path";
     case SettingType::kAddress:
+    case SettingType::kAdvertised:
       return "address";
+    case SettingType::kNodes:
+      return "nodes";
     case SettingType::kFlag:
       return "flag";
     case SettingType::kCount:
@@ -85,10 +87,13 @@ std::string FormatConfigDocs() {
       "by\n"
       "dots (`grpc.address:`). Unknown and repeated keys are errors.\n\n"
       "`varved --print-config` shows every value and where it came from; `varved --check-config`\n"
-      "checks and exits. Sizes take B, KiB, MiB, GiB, TiB, kB, MB, GB and TB; durations take ns, "
-      "us,\n"
-      "ms, s, m, h and d. A change takes effect at the next start unless the table says "
-      "otherwise.\n\n"
+      "checks and exits. Sizes take B, KiB, MiB, GiB and TiB (also Ki, Mi, Gi and Ti), or kB, MB, "
+      "GB\n"
+      "and TB. Durations take ns, us, ms, s, m, h and d. Fractions (`1.5GiB`) and sums (`1h30m`)\n"
+      "work as on the command line. In the file, `bootstrap.nodes` may be a list, and an IPv6\n"
+      "address needs quotes. `0.0.0.0` listens on IPv4 only, `[::]` on IPv4 and IPv6. A change "
+      "takes\n"
+      "effect at the next start unless the table says otherwise.\n\n"
       "| setting | default | restart |\n|---|---|---|\n";
   for (const Setting& setting : AllSettings())
     out += StrCat("| `", setting.key, "` | ",

@@ -2,13 +2,16 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <numeric>
+#include <optional>
+#include <set>
 #include <vector>
 
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_split.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "server/config/units.h"
+#include "common/base/units.h"
 
 namespace varve::server {
 namespace {
@@ -47,7 +50,7 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description =
          "Where /metrics, /healthz, /readyz and /admin answer. Port 0 takes a free one."},
     {.key = "advertise",
-     .type = SettingType::kText,
+     .type = SettingType::kAdvertised,
      .initial = "",
      .description = "Address that clients are told for this broker. Empty: the one they dialled."},
     {.key = "peer.address",
@@ -57,12 +60,12 @@ constexpr auto kSettings = std::to_array<Setting>({
          "Where other brokers connect, such as 127.0.0.1:9641. Port 0 takes a free one and "
          "logs it. Empty: this broker stays alone."},
     {.key = "peer.advertise",
-     .type = SettingType::kText,
+     .type = SettingType::kAdvertised,
      .initial = "",
      .description = "Address, host:port, that other brokers are told for this one. Empty: "
                     "peer.address, which then must not be a wildcard such as 0.0.0.0."},
     {.key = "bootstrap.nodes",
-     .type = SettingType::kText,
+     .type = SettingType::kNodes,
      .initial = "",
      .description =
          "The brokers that a cluster begins with, as node@host:port of peer.address, the "
@@ -80,7 +83,16 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "0",
      .min = 0,
      .max = 256,
-     .description = "Threads that run partitions. 0: as many as processors."},
+     .description = "Threads that run partitions. 0: one for each processor that the CPU affinity "
+                    "and the cgroup quota let the broker use."},
+    {.key = "max_connections",
+     .type = SettingType::kCount,
+     .initial = "50000",
+     .min = 1,
+     .max = 1'000'000,
+     .description = "Client connections that the broker holds at a time, on all client ports "
+                    "together. The broker takes fewer if its limit of open files is too low, and "
+                    "logs the number at the start. Further connections are closed at once."},
     {.key = "journal.file_bytes",
      .type = SettingType::kBytes,
      .initial = "64MiB",
@@ -124,7 +136,7 @@ constexpr auto kSettings = std::to_array<Setting>({
      .min = 16,
      .max = 1'000'000,
      .description = "Segment files kept open. Those that were written and wait for their sync stay "
-                    "open as well, at most half of what the process may open."},
+                    "open as well. Together they take at most a third of the limit of open files."},
     {.key = "storage.sync_interval",
      .type = SettingType::kDuration,
      .initial = "5s",
@@ -209,14 +221,19 @@ bool IsChoice(std::string_view choices, std::string_view text) {
   return false;
 }
 
+std::optional<int64_t> AsSigned(std::optional<uint64_t> number) {
+  if (!number || *number > uint64_t{INT64_MAX}) return std::nullopt;
+  return static_cast<int64_t>(*number);
+}
+
 std::optional<int64_t> ParseNumber(const Setting& setting, std::string_view text) {
   switch (setting.type) {
     case SettingType::kBytes:
-      return ParseBytes(text);
+      return AsSigned(units::ParseBytes(text));
     case SettingType::kDuration:
-      return ParseDuration(text);
+      return units::ParseDuration(text);
     case SettingType::kCount:
-      return ParseCount(text);
+      return AsSigned(units::ParseCount(text));
     case SettingType::kFlag:
       if (text == "true") return 1;
       if (text == "false") return 0;
@@ -224,6 +241,47 @@ std::optional<int64_t> ParseNumber(const Setting& setting, std::string_view text
     default:
       return 0;
   }
+}
+
+// Drops what cannot be part of the value: blanks around it, such as the CR of an environment file,
+// and the case of a keyword. A path may hold anything.
+std::string CanonicalText(const Setting& setting, std::string_view text) {
+  if (setting.type == SettingType::kPath) return std::string(text);
+  std::string value(absl::StripAsciiWhitespace(ToAbsl(text)));
+  if (setting.type == SettingType::kFlag || setting.type == SettingType::kChoice)
+    absl::AsciiStrToLower(&value);
+  return value;
+}
+
+absl::Status CheckNodes(std::string_view text) {
+  if (text.ends_with(',')) text.remove_suffix(1);
+  std::set<uint64_t> nodes;
+  for (const absl::string_view piece : absl::StrSplit(ToAbsl(text), ',')) {
+    const std::string_view item = ToStd(absl::StripAsciiWhitespace(piece));
+    const size_t at = item.find('@');
+    const uint64_t node = units::ParseCount(item.substr(0, at)).value_or(0);
+    if (at == std::string_view::npos || node == 0 || node > UINT32_MAX)
+      return MakeError(Reason::CONFIG_FILE_INVALID, "\"", item, "\" does not name a broker");
+    if (!nodes.insert(node).second)
+      return MakeError(Reason::CONFIG_FILE_INVALID, "node ", node, " is named twice");
+    if (const absl::Status address = CheckAdvertisedAddress(item.substr(at + 1)); !address.ok())
+      return AddContext(address, StrCat("the address of node ", node));
+  }
+  return absl::OkStatus();
+}
+
+// The error's text is the cause alone.
+absl::Status CheckForm(const Setting& setting, std::string_view text) {
+  // YAML takes these for ordinary characters, so they would become part of the value.
+  for (const std::string_view quote : {"\u201c", "\u201d", "\u201e", "\u2018", "\u2019"})
+    if (text.starts_with(quote))
+      return MakeError(Reason::CONFIG_FILE_INVALID, "it begins with a typographic quote");
+  if (text.starts_with("\u00a0") || text.ends_with("\u00a0"))
+    return MakeError(Reason::CONFIG_FILE_INVALID, "it has a no-break space at one end");
+  if (text.empty()) return absl::OkStatus();
+  if (setting.type == SettingType::kAdvertised) return CheckAdvertisedAddress(text);
+  if (setting.type == SettingType::kNodes) return CheckNodes(text);
+  return absl::OkStatus();
 }
 
 bool HasRange(const Setting& setting) { return setting.max > setting.min; }
@@ -241,6 +299,12 @@ const Setting* FindSetting(std::string_view key) {
   for (const Setting& setting : kSettings)
     if (setting.key == key) return &setting;
   return nullptr;
+}
+
+bool IsSection(std::string_view key) {
+  const std::string prefix = StrCat(key, ".");
+  return std::any_of(kSettings.begin(), kSettings.end(),
+                     [&](const Setting& setting) { return setting.key.starts_with(prefix); });
 }
 
 const Setting& NearestSetting(std::string_view key) {
@@ -267,16 +331,20 @@ std::string DescribeAllowed(const Setting& setting) {
       return "a path";
     case SettingType::kAddress:
       return "host:port, such as 127.0.0.1:9640 or [::1]:9640";
+    case SettingType::kAdvertised:
+      return "host:port that others can dial, such as db1.example.com:9640";
+    case SettingType::kNodes:
+      return "NODE@HOST:PORT for each broker, such as 1@db1:9641, 2@db2:9641, 3@db3:9641";
     case SettingType::kFlag:
       return "true or false";
     case SettingType::kCount:
       return StrCat("a number from ", setting.min, " to ", setting.max);
     case SettingType::kBytes:
-      return StrCat("a size from ", FormatBytes(setting.min), " to ", FormatBytes(setting.max),
-                    ", such as 64MiB");
+      return StrCat("a size from ", units::FormatBytes(setting.min), " to ",
+                    units::FormatBytes(setting.max), ", such as 64MiB");
     case SettingType::kDuration:
-      return StrCat("a duration from ", FormatDuration(setting.min), " to ",
-                    FormatDuration(setting.max), ", such as 5s or 500ms");
+      return StrCat("a duration from ", units::FormatDuration(setting.min), " to ",
+                    units::FormatDuration(setting.max), ", such as 5s or 500ms");
     case SettingType::kChoice: {
       std::string list(setting.choices);
       for (size_t at = 0; (at = list.find('|', at)) != std::string::npos;)
@@ -287,14 +355,17 @@ std::string DescribeAllowed(const Setting& setting) {
   return "";
 }
 
-absl::StatusOr<SettingValue> ParseSetting(const Setting& setting, std::string_view text) {
+absl::StatusOr<SettingValue> ParseSetting(const Setting& setting, std::string_view given) {
+  const std::string text = CanonicalText(setting, given);
   const auto refuse = [&] {
     return MakeError(Reason::CONFIG_FILE_INVALID, setting.key, " is \"", text, "\", allowed is ",
                      DescribeAllowed(setting));
   };
   if (text.size() > 4096 || HasControlCharacter(text))
     return MakeError(Reason::CONFIG_FILE_INVALID, setting.key,
-                     " is longer than 4096 bytes or holds control characters");
+                     " is longer than 4096 bytes or holds control characters, such as a line end");
+  if (const absl::Status form = CheckForm(setting, text); !form.ok())
+    return MakeError(Reason::CONFIG_FILE_INVALID, MessageOf(refuse()), "; ", MessageOf(form));
   const std::optional<int64_t> number = ParseNumber(setting, text);
   if (!number) return refuse();
   if (HasRange(setting) && (*number < setting.min || *number > setting.max)) return refuse();
@@ -302,43 +373,7 @@ absl::StatusOr<SettingValue> ParseSetting(const Setting& setting, std::string_vi
   const bool unset = text.empty() && setting.initial.empty();
   if (setting.type == SettingType::kAddress && !unset && !ParseHostPort(text).ok()) return refuse();
   if (setting.required && text.empty()) return refuse();
-  return SettingValue{std::string(text), *number};
-}
-
-absl::StatusOr<HostPort> ParseHostPort(std::string_view text) {
-  const auto refuse = [&] {
-    return MakeError(Reason::CONFIG_FILE_INVALID, "\"", text, "\" is not of the form host:port");
-  };
-  const size_t colon = text.rfind(':');
-  if (colon == std::string_view::npos) return refuse();
-  std::string_view host = text.substr(0, colon);
-  const std::string_view digits = text.substr(colon + 1);
-  if (host.starts_with('[') && host.ends_with(']'))
-    host = host.substr(1, host.size() - 2);
-  else if (host.find(':') != std::string_view::npos)
-    return refuse();  // IPv6 without brackets: which colon ends it is a guess
-  const auto fits = [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           std::string_view(".-:%_").find(c) != std::string_view::npos;
-  };
-  int port = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), port);
-  if (host.empty() || host.size() > 253 || !std::all_of(host.begin(), host.end(), fits) ||
-      error != std::errc() || end != digits.data() + digits.size() || port < 0 || port > 65535)
-    return refuse();
-  return HostPort{std::string(host), port};
-}
-
-std::string FormatHostPort(std::string_view host, int port) {
-  const bool ipv6 = host.find(':') != std::string_view::npos;
-  return ipv6 ? StrCat("[", host, "]:", port) : StrCat(host, ":", port);
-}
-
-bool IsLoopback(std::string_view host) {
-  if (host == "localhost" || host == "::1") return true;
-  // A name such as 127.evil.example must not pass: digits and dots only.
-  return host.starts_with("127.") &&
-         host.find_first_not_of("0123456789.") == std::string_view::npos;
+  return SettingValue{text, *number};
 }
 
 }  // namespace varve::server

@@ -9,18 +9,21 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "common/base/host_port.h"
 
 namespace varve::server {
 
 enum class SettingType : uint8_t {
   kText,
   kPath,
-  kAddress,   // host:port
-  kFlag,      // true, false
-  kCount,     // a plain number
-  kBytes,     // 64MiB
-  kDuration,  // 5s; kept in nanoseconds
-  kChoice,    // one of a list
+  kAddress,     // host:port to listen on
+  kAdvertised,  // host:port that others dial
+  kNodes,       // node@host:port, separated by commas
+  kFlag,        // true, false
+  kCount,       // a plain number
+  kBytes,       // 64MiB
+  kDuration,    // 5s; kept in nanoseconds
+  kChoice,      // one of a list
 };
 
 struct Setting {
@@ -39,6 +42,8 @@ struct Setting {
 std::span<const Setting> AllSettings();
 // nullptr when there is none of that key.
 const Setting* FindSetting(std::string_view key);
+// Whether `key` is the section of some setting, as "log" is of "log.level".
+bool IsSection(std::string_view key);
 // The setting whose key is fewest edits away; used to answer a typo.
 const Setting& NearestSetting(std::string_view key);
 
@@ -53,17 +58,7 @@ struct SettingValue {
   int64_t number = 0;
 };
 // CONFIG_FILE_INVALID saying what is allowed, without naming where the text stood.
-absl::StatusOr<SettingValue> ParseSetting(const Setting& setting, std::string_view text);
-
-// "host:port" or "[ipv6]:port".
-struct HostPort {
-  std::string host;
-  int port = 0;
-};
-absl::StatusOr<HostPort> ParseHostPort(std::string_view text);
-std::string FormatHostPort(std::string_view host, int port);
-// Whether only this machine can reach an address bound to `host`.
-bool IsLoopback(std::string_view host);
+absl::StatusOr<SettingValue> ParseSetting(const Setting& setting, std::string_view given);
 
 }  // namespace varve::server
 

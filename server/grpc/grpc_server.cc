@@ -12,6 +12,7 @@
 #include "common/base/limits.h"
 #include "server/grpc/call_context.h"
 #include "server/grpc/group_door.h"
+#include "server/grpc/grpc_port.h"
 #include "server/grpc/produce_stream.h"
 #include "server/grpc/subscribe_stream.h"
 #include "server/grpc/transaction_door.h"
@@ -205,7 +206,7 @@ class GrpcServerImpl final : public GrpcServer {
   ~GrpcServerImpl() override { Shutdown(0); }
 
   absl::Status Listen(const GrpcServerOptions& options);
-  [[nodiscard]] int port() const override { return port_; }
+  [[nodiscard]] int port() const override { return port_.number(); }
   void SetServing(bool serving) override {
     auto* health = server_->GetHealthCheckService();
     health->SetServingStatus("varve.v1.LogService", serving);
@@ -214,6 +215,7 @@ class GrpcServerImpl final : public GrpcServer {
   void Shutdown(Nanos grace) override {
     if (!server_ || std::exchange(down_, true)) return;
     SetServing(false);
+    port_.Stop();
     if (grace > 0) streams_.MoveAll();
     server_->Shutdown(std::chrono::system_clock::now() + std::chrono::nanoseconds(grace));
     server_->Wait();
@@ -227,7 +229,7 @@ class GrpcServerImpl final : public GrpcServer {
   ClusterDoor cluster_;
   const std::unique_ptr<grpc::Service> groups_, transactions_;
   std::unique_ptr<grpc::Server> server_;
-  int port_ = 0;
+  GrpcPort port_;
   bool down_ = false;
 };
 
@@ -236,7 +238,11 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   grpc::EnableDefaultHealthCheckService(true);
   grpc::reflection::InitProtoReflectionServerBuilderPlugin();
   grpc::ServerBuilder builder;
-  builder.AddListeningPort(options.address, grpc::InsecureServerCredentials(), &port_);
+  VARVE_RETURN_IF_ERROR(port_.Open({.name = "grpc",
+                                    .address = options.address,
+                                    .budget = options.budget,
+                                    .unacknowledged_timeout = std::chrono::seconds(20)},
+                                   builder));
   builder.RegisterService(&log_);
   builder.RegisterService(&topics_);
   builder.RegisterService(&cluster_);
@@ -248,9 +254,8 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
                              static_cast<int>(limits::kMaxMetadataBytes));
   builder.AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, 1000);
   builder.AddChannelArgument(GRPC_ARG_ENABLE_CHANNELZ, 0);  // nobody reads its counts
-  // Two brokers must never share a port, and clients may ping (the library's default punishes
-  // that).
-  builder.AddChannelArgument(GRPC_ARG_ALLOW_REUSEPORT, 0);
+  builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, 20'000);
+  // Clients may ping (the library's default punishes that).
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS, 10'000);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_TIME_MS, 60'000);
@@ -261,10 +266,9 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
     builder.experimental().SetInterceptorCreators(std::move(creators));
   }
   server_ = builder.BuildAndStart();
-  if (!server_ || port_ == 0)
-    return MakeError(Reason::ADDRESS_IN_USE, "cannot listen on ", options.address,
-                     " (in use, or not an address of this machine)");
+  if (!server_) return MakeError(Reason::INTERNAL, "gRPC cannot serve ", options.address);
   SetServing(false);
+  port_.Start();
   return absl::OkStatus();
 }
 

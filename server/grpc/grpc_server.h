@@ -11,12 +11,14 @@
 #include "server/api/group_service.h"
 #include "server/api/transaction_service.h"
 #include "server/grpc/answer_faults.h"
+#include "server/net/connection_budget.h"
 
 namespace varve::server {
 
 struct GrpcServerOptions {
-  std::string address;             // "127.0.0.1:9640"; port 0 takes a free one
-  AnswerFaults* faults = nullptr;  // of a test
+  std::string address;                       // "127.0.0.1:9640"; port 0 takes a free one
+  AnswerFaults* faults = nullptr;            // of a test
+  std::shared_ptr<ConnectionBudget> budget;  // null: one of its own
 };
 
 // Everything here is gRPC's callback API: its threads parse, copy and hand over, and never wait.

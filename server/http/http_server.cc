@@ -1,123 +1,57 @@
 #include "server/http/http_server.h"
 
+#include <fcntl.h>
 #include <httplib.h>
 
 #include <array>
-#include <atomic>
-#include <cerrno>
-#include <condition_variable>
-#include <cstring>
-#include <deque>
-#include <mutex>
-#include <thread>
+#include <string_view>
 #include <utility>
-#include <vector>
 
 #include "common/base/error.h"
+#include "common/base/host_port.h"
 #include "server/http/bounded_stream.h"
+#include "server/net/acceptor.h"
 
 namespace varve::server {
 namespace {
 
 constexpr size_t kMaxHeadBytes = 8192;
 
-// The library's pool queues without bound. Here the accepting thread waits for a free worker, so
-// that what is too much stays in the kernel's backlog, which is bounded.
-class WaitingPool final : public httplib::TaskQueue {
- public:
-  explicit WaitingPool(int threads) {
-    for (int i = 0; i < threads; ++i) threads_.emplace_back([this] { Work(); });
-  }
-  void enqueue(std::function<void()> task) override {
-    std::unique_lock lock(mutex_);
-    changed_.wait(lock, [&] { return tasks_.empty(); });
-    tasks_.push_back(std::move(task));
-    changed_.notify_all();
-  }
-  void shutdown() override {
-    {
-      std::lock_guard lock(mutex_);
-      stopped_ = true;
-      changed_.notify_all();
-    }
-    for (std::thread& thread : threads_) thread.join();
-  }
+// Workers take a connection only when its head has arrived, so slow senders occupy none of them.
+bool IsWholeHead(std::string_view bytes) {
+  return bytes.find("\n\r\n") != std::string_view::npos ||
+         bytes.find("\n\n") != std::string_view::npos;
+}
 
- private:
-  void Work() {
-    std::unique_lock lock(mutex_);
-    for (;;) {
-      changed_.wait(lock, [&] { return stopped_ || !tasks_.empty(); });
-      if (tasks_.empty()) return;
-      const std::function<void()> task = std::move(tasks_.front());
-      tasks_.pop_front();
-      changed_.notify_all();
-      lock.unlock();
-      task();
-      lock.lock();
-    }
-  }
-
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  std::deque<std::function<void()>> tasks_;
-  bool stopped_ = false;
-  std::vector<std::thread> threads_;
-};
-
+// The library's server, for connections that were accepted elsewhere.
 class BoundedServer final : public httplib::Server {
  public:
-  explicit BoundedServer(std::chrono::milliseconds deadline) : deadline_(deadline) {}
-
- private:
-  bool process_and_close_socket(socket_t socket) override {
-    BoundedStream stream(socket, kMaxHeadBytes, deadline_);
+  // Answers one request, and closes the socket.
+  void Serve(int socket, std::chrono::steady_clock::time_point deadline) {
+    ::fcntl(socket, F_SETFL, ::fcntl(socket, F_GETFL) & ~O_NONBLOCK);
+    BoundedStream stream(
+        socket, kMaxHeadBytes,
+        std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now()));
     bool closed = false;
-    const bool ok = process_request(stream, /*close_connection=*/true, closed, nullptr);
+    process_request(stream, /*close_connection=*/true, closed, nullptr);
     ::shutdown(socket, SHUT_WR);
     // Closing over unread bytes resets the connection, and the client may lose the answer.
     std::array<char, 4096> rest;
     for (int i = 0; i < 16 && ::recv(socket, rest.data(), rest.size(), MSG_DONTWAIT) > 0; ++i) {
     }
     ::close(socket);
-    return ok;
-  }
-
-  const std::chrono::milliseconds deadline_;
-};
-
-// Closes on scope exit.
-struct Socket {
-  int fd = -1;
-  ~Socket() {
-    if (fd >= 0) ::close(fd);
   }
 };
-
-absl::Status BindError(const std::string& address, int error) {
-  if (error == EADDRINUSE)
-    return MakeError(Reason::ADDRESS_IN_USE, "cannot listen on ", address, ": already in use");
-  if (error == EACCES)
-    return MakeError(Reason::PERMISSION_DENIED, "cannot listen on ", address, ": ",
-                     std::strerror(error));
-  return MakeError(Reason::INVALID_CONFIG, "cannot listen on ", address, ": ",
-                   std::strerror(error));
-}
 
 class HttpServerImpl final : public HttpServer {
  public:
-  explicit HttpServerImpl(const HttpServerOptions& options) : server_(options.deadline) {
-    server_.new_task_queue = [threads = options.threads] { return new WaitingPool(threads); };
-    // Reuse of addresses, not of ports: a second broker must not share the port in silence.
-    server_.set_socket_options([](socket_t socket) {
-      const int yes = 1;
-      ::setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
-    });
+  explicit HttpServerImpl(const HttpServerOptions& options)
+      : workers_(static_cast<size_t>(options.threads)) {
     server_.set_payload_max_length(0);
   }
   ~HttpServerImpl() override {
-    server_.stop();
-    if (thread_.joinable()) thread_.join();
+    acceptor_.reset();
+    workers_.shutdown();
   }
 
   void Route(std::map<std::string, HttpHandler> handlers) {
@@ -129,23 +63,21 @@ class HttpServerImpl final : public HttpServer {
         });
   }
   absl::Status Listen(const HttpServerOptions& options) {
-    VARVE_RETURN_IF_ERROR(ProbeAddress(options.host, options.port));
-    if (options.port == 0)
-      port_ = server_.bind_to_any_port(options.host);
-    else
-      port_ = server_.bind_to_port(options.host, options.port) ? options.port : -1;
-    if (port_ <= 0)
-      return MakeError(Reason::ADDRESS_IN_USE, "cannot listen on ", options.host, ":",
-                       options.port);
-    thread_ = std::thread([this] {
-      server_.listen_after_bind();
-      ended_ = true;
+    VARVE_ASSIGN_OR_RETURN(acceptor_,
+                           Acceptor::Listen({.name = "http",
+                                             .address = FormatHostPort(options.host, options.port),
+                                             .budget = options.budget,
+                                             .is_opening = IsWholeHead,
+                                             .opening_timeout = options.deadline,
+                                             .keep_spare_descriptor = true}));
+    acceptor_->Start([this, allowed = options.deadline](int socket) {
+      workers_.enqueue([this, socket, deadline = std::chrono::steady_clock::now() + allowed] {
+        server_.Serve(socket, deadline);
+      });
     });
-    // A stop before the thread accepts would be lost.
-    while (!server_.is_running() && !ended_) std::this_thread::yield();
     return absl::OkStatus();
   }
-  [[nodiscard]] int port() const override { return port_; }
+  [[nodiscard]] int port() const override { return acceptor_->port(); }
 
  private:
   static void Answer(const std::map<std::string, HttpHandler>& handlers,
@@ -174,33 +106,11 @@ class HttpServerImpl final : public HttpServer {
   }
 
   BoundedServer server_;
-  int port_ = 0;
-  std::atomic<bool> ended_{false};
-  std::thread thread_;
+  httplib::ThreadPool workers_;  // the connection budget bounds its queue
+  std::unique_ptr<Acceptor> acceptor_;
 };
 
 }  // namespace
-
-absl::Status ProbeAddress(const std::string& host, int port) {
-  const std::string address = StrCat(host, ":", port);
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  hints.ai_flags = AI_PASSIVE;
-  addrinfo* found = nullptr;
-  const int error = ::getaddrinfo(host.c_str(), StrCat(port).c_str(), &hints, &found);
-  if (error != 0)
-    return MakeError(Reason::INVALID_CONFIG, "cannot resolve ", address, ": ",
-                     ::gai_strerror(error));
-  const std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> owned(found, &::freeaddrinfo);
-  const Socket socket{::socket(found->ai_family, found->ai_socktype | SOCK_CLOEXEC, 0)};
-  if (socket.fd < 0) return BindError(address, errno);
-  const int yes = 1;
-  ::setsockopt(socket.fd, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof(yes));
-  if (::bind(socket.fd, found->ai_addr, found->ai_addrlen) != 0) return BindError(address, errno);
-  // Sockets that do not listen may share an address; only listening tells.
-  if (::listen(socket.fd, 1) != 0) return BindError(address, errno);
-  return absl::OkStatus();
-}
 
 absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(
     HttpServerOptions options, std::map<std::string, HttpHandler> handlers) {

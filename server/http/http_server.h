@@ -9,6 +9,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "server/net/connection_budget.h"
 
 namespace varve::server {
 
@@ -25,9 +26,10 @@ using HttpHandler = std::function<HttpResponse(const HttpQuery&)>;
 struct HttpServerOptions {
   std::string host;
   int port = 0;     // 0 takes a free one
-  int threads = 2;  // requests served at once; further connections wait in the kernel
-  // From accept to the last byte of the answer, however slowly the client sends or reads.
+  int threads = 2;  // requests served at once; further ones wait
+  // For the head to arrive, and again from then to the last byte of the answer.
   std::chrono::milliseconds deadline{5000};
+  std::shared_ptr<ConnectionBudget> budget;  // null: one of its own
 };
 
 // Limits against hostile clients: heads of at most 8 KiB in all, one request per connection, a
@@ -42,10 +44,6 @@ class HttpServer {
   virtual ~HttpServer() = default;  // waits for requests under way
   [[nodiscard]] virtual int port() const = 0;
 };
-
-// Whether `host`:`port` can be listened on right now; the errors of HttpServer::Start. For doors
-// that open late and should fail early.
-absl::Status ProbeAddress(const std::string& host, int port);
 
 }  // namespace varve::server
 

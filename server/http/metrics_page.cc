@@ -66,8 +66,6 @@ void AddRequests(Page& page, const MetricsInput::BrokerPart& broker) {
                       {"reason", std::string(InfoOf(what.second).name)}});
   page.Counter("varve_batches_refused_total", "Batches that did not validate.",
                metrics.batches_refused.value());
-  page.Gauge("varve_connections", "Open connections of clients.",
-             static_cast<double>(broker.connections), {{"listener", "grpc"}});
   page.Gauge("varve_produce_streams", "Open produce streams.",
              static_cast<double>(metrics.produce_sessions.load(std::memory_order_relaxed)));
   page.Gauge("varve_subscribe_streams", "Open subscriptions.",
@@ -204,11 +202,31 @@ void AddProcess(Page& page, const MetricsInput& input) {
     Page::AddCounter(messages, static_cast<double>(count), {{"level", std::string(level)}});
 }
 
+void AddListeners(Page& page, const std::vector<ListenerReport>& listeners) {
+  if (listeners.empty()) return;
+  MetricFamily& open = page.Add("varve_connections", MetricType::Gauge, "Open connections.");
+  for (const ListenerReport& row : listeners)
+    Page::AddGauge(open, static_cast<double>(row.open), {{"listener", row.name}});
+  MetricFamily& limit = page.Add("varve_connections_limit", MetricType::Gauge,
+                                 "Connections allowed; client listeners share theirs.");
+  for (const ListenerReport& row : listeners)
+    Page::AddGauge(limit, static_cast<double>(row.limit), {{"listener", row.name}});
+  MetricFamily& accepted =
+      page.Add("varve_connections_accepted_total", MetricType::Counter, "Connections accepted.");
+  for (const ListenerReport& row : listeners)
+    Page::AddCounter(accepted, static_cast<double>(row.accepted), {{"listener", row.name}});
+  MetricFamily& refused = page.Add("varve_connections_refused_total", MetricType::Counter,
+                                   "Connections closed because the limit was reached.");
+  for (const ListenerReport& row : listeners)
+    Page::AddCounter(refused, static_cast<double>(row.refused), {{"listener", row.name}});
+}
+
 }  // namespace
 
 std::string RenderMetrics(const MetricsInput& input) {
   Page page;
   AddProcess(page, input);
+  AddListeners(page, input.listeners);
   if (input.broker) {
     AddTopics(page, *input.broker->metrics);
     AddRequests(page, *input.broker);

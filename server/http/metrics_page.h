@@ -12,6 +12,7 @@
 #include "raft/shell/peer_hub.h"
 #include "server/api/broker_metrics.h"
 #include "server/http/process_stats.h"
+#include "server/net/connection_budget.h"
 #include "server/partition/partition_census.h"
 #include "server/partition/partition_metrics.h"
 #include "server/service/group_survey.h"
@@ -73,7 +74,6 @@ struct MetricsInput {
     uint64_t other_log_bytes = 0, other_log_segments = 0;
     size_t dirty_bytes = 0, dirty_budget_bytes = 0;
     size_t request_memory_bytes = 0, request_memory_limit_bytes = 0;
-    uint64_t connections = 0;  // of clients, to the gRPC port
     uint64_t topics = 0, partitions = 0;
     bool disk_failed = false;
     bool retention_paused = false;
@@ -84,6 +84,7 @@ struct MetricsInput {
   std::optional<BrokerPart> broker;
   std::optional<SpaceInfo> disk;
   ProcessStats process;
+  std::vector<ListenerReport> listeners;
   std::vector<std::pair<std::string_view, uint64_t>> messages;  // in the process's log, by level
 };
 

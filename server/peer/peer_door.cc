@@ -11,6 +11,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/grpc/grpc_port.h"
 #include "server/peer/packet_stream.h"
 #include "server/peer/peer_codec.h"
 #include "varve/internal/v1/peer.grpc.pb.h"
@@ -166,7 +167,7 @@ class PeerDoorImpl final : public PeerDoor {
  public:
   ~PeerDoorImpl() override { PeerDoorImpl::Shutdown(); }
   absl::Status Listen(const PeerDoorOptions& options);
-  [[nodiscard]] int port() const override { return port_; }
+  [[nodiscard]] int port() const override { return port_.number(); }
   void SetService(PeerService* service) override { calls_.SetService(service); }
   void SetInbound(std::shared_ptr<InboundStreams> inbound) override {
     streams_.SetInbound(std::move(inbound));
@@ -174,6 +175,7 @@ class PeerDoorImpl final : public PeerDoor {
   void Shutdown() override {
     std::lock_guard lock(mutex_);
     if (!server_ || std::exchange(down_, true)) return;
+    port_.Stop();
     server_->Shutdown(std::chrono::system_clock::now());
     server_->Wait();
   }
@@ -183,13 +185,18 @@ class PeerDoorImpl final : public PeerDoor {
   PeerStreams streams_;
   std::mutex mutex_;  // held through Shutdown: whoever comes second waits for it
   std::unique_ptr<grpc::Server> server_;
-  int port_ = 0;
+  GrpcPort port_;
   bool down_ = false;
 };
 
 absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
   grpc::ServerBuilder builder;
-  builder.AddListeningPort(options.address, grpc::InsecureServerCredentials(), &port_);
+  VARVE_RETURN_IF_ERROR(port_.Open({.name = "peer",
+                                    .address = options.address,
+                                    .budget = options.budget,
+                                    .unacknowledged_timeout = std::chrono::milliseconds(
+                                        options.keepalive.timeout / kMillisecond)},
+                                   builder));
   builder.RegisterService(&calls_);
   builder.RegisterCallbackGenericService(&streams_);
   builder.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxPeerMessageBytes));
@@ -204,8 +211,6 @@ absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
   builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, 10'000);
   builder.AddChannelArgument(GRPC_ARG_MAX_CONNECTION_IDLE_MS, 60'000);
   builder.AddChannelArgument(GRPC_ARG_ENABLE_CHANNELZ, 0);  // nobody reads its counts
-  // Two brokers must never share a port.
-  builder.AddChannelArgument(GRPC_ARG_ALLOW_REUSEPORT, 0);
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS,
                              static_cast<int>(options.keepalive.time / 2 / kMillisecond));
   builder.AddChannelArgument(GRPC_ARG_KEEPALIVE_PERMIT_WITHOUT_CALLS, 1);
@@ -216,9 +221,8 @@ absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
   // The receiving side sends nothing else.
   builder.AddChannelArgument(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
   server_ = builder.BuildAndStart();
-  if (!server_ || port_ == 0)
-    return MakeError(Reason::ADDRESS_IN_USE, "cannot listen on ", options.address,
-                     " (in use, or not an address of this machine)");
+  if (!server_) return MakeError(Reason::INTERNAL, "gRPC cannot serve ", options.address);
+  port_.Start();
   return absl::OkStatus();
 }
 

@@ -7,6 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/api/peer_service.h"
+#include "server/net/connection_budget.h"
 #include "server/peer/inbound_streams.h"
 #include "server/peer/peer_channel.h"
 
@@ -16,6 +17,7 @@ struct PeerDoorOptions {
   std::string address;  // "127.0.0.1:9641"; port 0 takes a free one
   // Pings that come twice as often are taken for an attack: all brokers have the same here.
   PeerKeepalive keepalive;
+  std::shared_ptr<ConnectionBudget> budget;  // null: one of its own
 };
 
 // Listens before the broker has recovered, so that others learn that its process lives: calls and

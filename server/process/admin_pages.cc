@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/config/units.h"
+#include "common/base/units.h"
 #include "server/http/metrics_page.h"
 #include "server/process/metrics_source.h"
 
@@ -36,6 +36,8 @@ HttpResponse Ready(AdminView& view) {
   if (view.draining.load(std::memory_order_acquire)) return Unavailable("draining");
   if (broker == nullptr || !broker->ready()) return Unavailable("starting");
   HttpResponse response = Health(view);
+  if (const std::string why = DescribeShortage(view); !why.empty() && response.status == 200)
+    response = Unavailable(why);
   if (const std::string why = broker->partitions().clock_watch().Off(); !why.empty())
     response.body += StrCat("no records are taken: ", why, "\n");
   if (const std::string why = broker->partitions().clock_watch().Check(); !why.empty())
@@ -66,13 +68,13 @@ absl::StatusOr<std::optional<FoldView>> LookAtFold(storage::StateStore& store, G
 HttpResponse Fold(AdminView& view, const HttpQuery& query) {
   Broker* broker = view.broker.load(std::memory_order_acquire);
   if (broker == nullptr || !broker->ready()) return Unavailable("starting");
-  int64_t number = static_cast<int64_t>(kMetadataGroup.value());
+  uint64_t number = kMetadataGroup.value();
   if (const auto given = query.find("group"); given != query.end()) {
-    const std::optional<int64_t> parsed = ParseCount(given->second);
+    const std::optional<uint64_t> parsed = units::ParseCount(given->second);
     if (!parsed) return {.status = 400, .body = "group is not a number\n"};
     number = *parsed;
   }
-  const auto fold = LookAtFold(broker->state_store(), GroupId(static_cast<uint64_t>(number)));
+  const auto fold = LookAtFold(broker->state_store(), GroupId(number));
   if (!fold.ok()) return Unavailable(MessageOf(fold.status()));
   if (!*fold) return {.status = 404, .body = StrCat("group ", number, " has no fold\n")};
   const nlohmann::ordered_json json = {
@@ -124,6 +126,12 @@ HttpResponse Peers(AdminView& view) {
 }
 
 }  // namespace
+
+std::string DescribeShortage(const AdminView& view) {
+  if (view.shortage != nullptr && view.shortage->waiting())
+    return "storage waits for a file descriptor or for memory";
+  return view.connections.WhyNotAccepting();
+}
 
 std::map<std::string, HttpHandler> AdminPages(AdminView& view) {
   return {

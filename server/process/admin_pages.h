@@ -8,8 +8,10 @@
 
 #include "common/env/clock.h"
 #include "common/env/file_system.h"
+#include "common/env/shortage.h"
 #include "server/broker.h"
 #include "server/http/http_server.h"
+#include "server/process/descriptor_budget.h"
 
 namespace varve::server {
 
@@ -19,13 +21,19 @@ struct AdminView {
   std::string data_dir;
   WallTime started;
   size_t dirty_budget_bytes = 0;
+  ConnectionBudgets connections{DescriptorPlan{}};
+  const ShortageWaiter* shortage = nullptr;  // of storage
   // Set when the broker is open; it then outlives the HTTP server.
   std::atomic<Broker*> broker{nullptr};
   std::atomic<bool> draining{false};
-  std::atomic<int> grpc_port{0};  // 0: clients cannot connect yet
 };
 
-// /metrics, /healthz (503 once the disk failed), /readyz (503 while starting and draining),
+// The shortage of connections, descriptors or memory that keeps the broker from serving for now;
+// empty if there is none.
+std::string DescribeShortage(const AdminView& view);
+
+// /metrics, /healthz (503 once the disk failed), /readyz (503 while starting and draining, and
+// during a shortage),
 // /admin/fold?group=N (position of a fold and hash of its content, JSON).
 std::map<std::string, HttpHandler> AdminPages(AdminView& view);
 

@@ -20,17 +20,22 @@ absl::Status RemoveTree(FileSystem& files, const std::string& path) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<storage::StateStore>> OpenFoldStore(FileSystem& files,
-                                                                   const std::string& data_dir) {
+                                                                   const std::string& data_dir,
+                                                                   ShortageWaiter* waiter) {
   const std::string path = JoinPath(data_dir, "fold");
-  absl::StatusOr<std::unique_ptr<storage::StateStore>> store = storage::OpenRocksDbStateStore(path);
+  absl::StatusOr<std::unique_ptr<storage::StateStore>> store =
+      storage::OpenRocksDbStateStore(path, waiter);
   if (store.ok()) return store;
-  // Whatever is wrong with it, nothing in it is worth keeping.
+  // A lack of space or descriptors says nothing about the store.
+  const Reason reason = ReasonOf(store.status());
+  if (reason == Reason::NO_SPACE || reason == Reason::OVERLOADED) return store;
+  // Whatever else is wrong with it, nothing in it is worth keeping.
   Log(LogLevel::kWarn, "storage", "the fold cannot be opened and is rebuilt from the logs",
       {{"path", path}, {"why", MessageOf(store.status())}});
   if (absl::Status removed = RemoveTree(files, path); !removed.ok())
     return AddContext(removed,
                       StrCat("removing the unusable fold (", MessageOf(store.status()), ")"));
-  return storage::OpenRocksDbStateStore(path);
+  return storage::OpenRocksDbStateStore(path, waiter);
 }
 
 }  // namespace varve::server

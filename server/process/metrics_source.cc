@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "server/api/version.h"
-#include "server/process/client_connections.h"
 #include "server/process/logging.h"
 
 namespace varve::server {
@@ -133,7 +132,6 @@ MetricsInput::BrokerPart MetricsSource::CollectBroker(Broker& broker) const {
       .dirty_budget_bytes = view_.dirty_budget_bytes,
       .request_memory_bytes = broker.gate().memory_used(),
       .request_memory_limit_bytes = broker.gate().memory_limit(),
-      .connections = CountConnections(view_.grpc_port.load(std::memory_order_relaxed)),
       .topics = broker.catalogue().size(),
       .partitions = broker.catalogue().partition_count(),
       .disk_failed = !broker.health().ok(),
@@ -150,6 +148,7 @@ MetricsInput MetricsSource::Collect() {
   input.started = view_.started;
   input.now = RealClock().Wall();
   input.process = ReadProcessStats();
+  input.listeners = view_.connections.Report();
   input.messages = CountMessages();
   if (auto space = view_.files.Space(view_.data_dir); space.ok()) input.disk = *space;
   if (Broker* broker = view_.broker.load(std::memory_order_acquire)) {

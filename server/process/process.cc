@@ -1,6 +1,5 @@
 #include "server/process/process.h"
 
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -10,8 +9,10 @@
 
 #include "common/base/error.h"
 #include "server/api/version.h"
+#include "server/net/listening_socket.h"
 #include "server/process/fold_store.h"
 #include "server/process/logging.h"
+#include "server/process/processors.h"
 #include "storage/directory/set_aside.h"
 
 namespace varve::server {
@@ -21,19 +22,10 @@ constexpr std::string_view kModule = "varved";
 // How often a running process looks at its disk's health.
 constexpr std::chrono::seconds kHealthInterval{1};
 constexpr std::chrono::milliseconds kRedirectTime{200};
+constexpr std::chrono::milliseconds kShortageRetry{20};
 
 // The thread's name has at most 15 bytes.
 std::string ShardName(size_t i) { return StrCat("shard-", i); }
-
-// As many files as the system allows, whatever the shell that started the broker was given.
-uint64_t RaiseOpenFiles() {
-  rlimit limit{};
-  if (getrlimit(RLIMIT_NOFILE, &limit) != 0) return 1024;
-  rlimit raised = limit;
-  raised.rlim_cur = raised.rlim_max;
-  if (setrlimit(RLIMIT_NOFILE, &raised) == 0) limit = raised;
-  return limit.rlim_cur;
-}
 
 void LogDamage(const storage::ScrubFinding& finding) {
   Log(LogLevel::kError, "storage",
@@ -55,11 +47,17 @@ BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::functio
       faults_(faults),
       begun_(RealClock().Now()),
       random_(SystemRandom()),
+      descriptors_(PlanDescriptors(RaiseOpenFiles(),
+                                   static_cast<uint32_t>(config_.Number("storage.max_open_files")),
+                                   static_cast<uint32_t>(config_.Number("max_connections")))),
+      shortage_([] { std::this_thread::sleep_for(kShortageRetry); }),
+      files_(WaitingOutShortages(RealFileSystem(), shortage_)),
       view_{.files = RealFileSystem(),
             .data_dir = config_.Text("data_dir"),
             .started = RealClock().Wall(),
-            .dirty_budget_bytes =
-                static_cast<size_t>(config_.Number("storage.dirty_budget_bytes"))} {}
+            .dirty_budget_bytes = static_cast<size_t>(config_.Number("storage.dirty_budget_bytes")),
+            .connections = ConnectionBudgets(descriptors_),
+            .shortage = &shortage_} {}
 
 BrokerProcess::~BrokerProcess() {
   // Pages may be looking at the broker.
@@ -87,7 +85,7 @@ Executor* BrokerProcess::AddExecutor(std::string name) {
 
 void BrokerProcess::MakeExecutors() {
   size_t shards = static_cast<size_t>(config_.Number("shards"));
-  if (shards == 0) shards = std::clamp<size_t>(std::thread::hardware_concurrency(), 1, 256);
+  if (shards == 0) shards = std::min<size_t>(UsableProcessors(), 256);
   for (size_t i = 0; i < shards; ++i) executors_.shards.push_back(AddExecutor(ShardName(i)));
   executors_.storage.journal = AddExecutor("journal");
   executors_.storage.segments = AddExecutor("segments");
@@ -111,9 +109,8 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   directory.dirty_budget_bytes = view_.dirty_budget_bytes;
   directory.reserve_bytes = static_cast<uint64_t>(config_.Number("storage.reserve_bytes"));
   directory.cache_bytes = static_cast<size_t>(config_.Number("storage.cache_bytes"));
-  directory.max_open_files = static_cast<uint32_t>(config_.Number("storage.max_open_files"));
-  directory.max_unsynced_files =
-      static_cast<uint32_t>(std::clamp<uint64_t>(RaiseOpenFiles() / 2, 64, 1 << 20));
+  directory.max_open_files = descriptors_.open_segments;
+  directory.max_unsynced_files = descriptors_.unsynced_segments;
   directory.sync_interval = config_.Number("storage.sync_interval");
   directory.stall_after = config_.Number("storage.stall_after");
   directory.scrub_period = config_.Number("storage.scrub_period");
@@ -133,24 +130,24 @@ absl::Status BrokerProcess::AsOperatorsError(const absl::Status& status) {
 absl::Status BrokerProcess::OpenHttp() {
   const HostPort address = config_.Address("http.address");
   VARVE_ASSIGN_OR_RETURN(
-      http_, HttpServer::Start({.host = address.host, .port = address.port}, AdminPages(view_)));
+      http_, HttpServer::Start(
+                 {.host = address.host, .port = address.port, .budget = view_.connections.http},
+                 AdminPages(view_)));
   return absl::OkStatus();
 }
 
 absl::Status BrokerProcess::OpenDirectory(bool* formed, storage::RecoveryTrace* trace) {
   BrokerOptions options = MakeOptions();
   options.directory.recovery_trace = trace;
-  const std::string& cluster = config_.Text("cluster_id");
-  if (!cluster.empty() && !ClusterId::Parse(cluster, &options.directory.expected_cluster))
-    return MakeError(Reason::CONFIG_FILE_INVALID, "cluster_id is \"", cluster,
-                     "\", which is not the id of a cluster");
+  // Config::Check has refused a malformed id; an empty one expects no cluster.
+  (void)ClusterId::Parse(config_.Text("cluster_id"), &options.directory.expected_cluster);
   if (peer_door_ != nullptr) {
     options.directory.vital = kMetadataGroup;
     VARVE_ASSIGN_OR_RETURN(*formed, EnterCluster(&options));
   }
   absl::StatusOr<std::unique_ptr<Broker>> opened = Broker::Open(
-      RealFileSystem(), RealClock(), *random_,
-      Broker::StoreOpener([this] { return OpenFoldStore(RealFileSystem(), view_.data_dir); }),
+      *files_, RealClock(), *random_,
+      Broker::StoreOpener([this] { return OpenFoldStore(*files_, view_.data_dir, &shortage_); }),
       std::move(options), executors_);
   if (!opened.ok()) return AsOperatorsError(opened.status());
   broker_ = *std::move(opened);
@@ -224,15 +221,22 @@ absl::Status BrokerProcess::Announce() {
        {"topics", broker_->catalogue().size()},
        {"after_ms", (RealClock().Now() - begun_) / kMillisecond}});
   if (ready_file_.empty()) return absl::OkStatus();
-  return ReplaceFile(RealFileSystem(), ready_file_,
-                     StrCat("grpc=", grpc, " http=", http,
-                            peer_door_ == nullptr ? "" : StrCat(" peer=", PeerAddress()),
-                            " pid=", ::getpid(), "\n"));
+  const std::string text = StrCat("grpc=", grpc, " http=", http,
+                                  peer_door_ == nullptr ? "" : StrCat(" peer=", PeerAddress()),
+                                  " pid=", ::getpid(), "\n");
+  return broker_->directory().WriteWithReserve(
+      [&] { return ReplaceFile(*files_, ready_file_, text); });
 }
 
 absl::Status BrokerProcess::StartDoorsAndBroker() {
   Log(LogLevel::kInfo, kModule, "starting",
-      {{"version", kVersion}, {"data_dir", view_.data_dir}, {"pid", ::getpid()}});
+      {{"version", kVersion},
+       {"data_dir", view_.data_dir},
+       {"pid", ::getpid()},
+       {"max_connections", descriptors_.clients}});
+  if (descriptors_.limit < kMinOpenFiles)
+    return MakeError(Reason::CONFIG_FILE_INVALID, "the limit of open files is ", descriptors_.limit,
+                     ", and a broker needs at least ", kMinOpenFiles, " (ulimit -n, LimitNOFILE)");
   const HostPort address = config_.Address("grpc.address");
   // The door opens after recovery; whether it can is worth knowing before.
   VARVE_RETURN_IF_ERROR(ProbeAddress(address.host, address.port));
@@ -241,11 +245,11 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   VARVE_RETURN_IF_ERROR(OpenPeerDoor());
   VARVE_RETURN_IF_ERROR(OpenBroker());
   VARVE_ASSIGN_OR_RETURN(
-      grpc_,
-      GrpcServer::Start({.address = FormatHostPort(address.host, address.port), .faults = faults_},
-                        broker_->service(), broker_->groups(), broker_->transactions(), RealClock(),
-                        *timers_));
-  view_.grpc_port.store(grpc_->port(), std::memory_order_relaxed);
+      grpc_, GrpcServer::Start({.address = FormatHostPort(address.host, address.port),
+                                .faults = faults_,
+                                .budget = view_.connections.clients},
+                               broker_->service(), broker_->groups(), broker_->transactions(),
+                               RealClock(), *timers_));
   SetAddresses();
   if (peer_door_ != nullptr) peer_door_->SetService(broker_->peers());
   return StartBroker();
@@ -262,9 +266,11 @@ absl::Status BrokerProcess::Run() {
 
 void BrokerProcess::WatchUntilStop() {
   bool sound = true;
+  bool was_ready = true;
   bool full = false;
   std::string paused;
   bool off = false;
+  std::string shortage;
   std::unique_lock lock(mutex_);
   while (!changed_.wait_for(lock, kHealthInterval, [&] { return stop_; })) {
     if (std::string why = broker_->partitions().clock_watch().Check(); why != paused) {
@@ -287,13 +293,22 @@ void BrokerProcess::WatchUntilStop() {
       Log(full ? LogLevel::kWarn : LogLevel::kInfo, "storage",
           full ? StrCat(MessageOf(space), "; delete topics or grow the file system")
                : "the disk has room again: appends are taken");
+    WatchShortage(&shortage);
     const absl::Status health = broker_->health();
-    if (health.ok() || !sound) continue;
-    sound = false;
     // It stays up: what is stored can still be read, and an operator decides about the disk.
-    Log(LogLevel::kError, "storage", MessageOf(health));
-    grpc_->SetServing(false);
+    if (!health.ok() && std::exchange(sound, false))
+      Log(LogLevel::kError, "storage", MessageOf(health));
+    const bool ready = sound && shortage.empty();
+    if (std::exchange(was_ready, ready) != ready) grpc_->SetServing(ready);
   }
+}
+
+void BrokerProcess::WatchShortage(std::string* last) const {
+  const std::string now = DescribeShortage(view_);
+  if (std::exchange(*last, now) == now) return;
+  Log(now.empty() ? LogLevel::kInfo : LogLevel::kWarn, kModule,
+      now.empty() ? "the shortage has passed" : now,
+      {{"open_files_limit", descriptors_.limit}, {"max_connections", descriptors_.clients}});
 }
 
 absl::Status BrokerProcess::Drain() {

@@ -13,6 +13,7 @@
 #include "absl/status/statusor.h"
 #include "common/env/executor.h"
 #include "common/env/random.h"
+#include "common/env/shortage.h"
 #include "server/broker.h"
 #include "server/config/config.h"
 #include "server/controller/formation.h"
@@ -20,6 +21,7 @@
 #include "server/http/http_server.h"
 #include "server/peer/peer_door.h"
 #include "server/process/admin_pages.h"
+#include "server/process/descriptor_budget.h"
 #include "server/process/stall_log.h"
 
 namespace varve::server {
@@ -76,6 +78,8 @@ class BrokerProcess {
   absl::Status StartBroker();
   absl::Status Announce();
   void WatchUntilStop();
+  // Logs a change since `last`, which it updates.
+  void WatchShortage(std::string* last) const;
   absl::Status Drain();
   void HandOver();
   void MakeExecutors();
@@ -88,6 +92,9 @@ class BrokerProcess {
   AnswerFaults* const faults_;
   const MonoTime begun_;
   std::unique_ptr<Random> random_;
+  const DescriptorPlan descriptors_;
+  ShortageWaiter shortage_;
+  const std::unique_ptr<FileSystem> files_;  // waits out shortages
 
   std::mutex mutex_;
   std::condition_variable changed_;

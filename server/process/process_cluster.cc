@@ -15,8 +15,6 @@ namespace {
 // A start waits no longer for brokers that do not answer.
 constexpr Nanos kSeedPatience = kSecond;
 
-bool IsWildcard(const std::string& host) { return host == "0.0.0.0" || host == "::"; }
-
 void LogPeer(NodeId to, raft::Lane lane, const absl::Status& status) {
   const LogField node{"node", to.value()};
   const LogField which{"lane", lane == raft::Lane::kControl ? "control" : "bulk"};
@@ -27,24 +25,9 @@ void LogPeer(NodeId to, raft::Lane lane, const absl::Status& status) {
 }  // namespace
 
 absl::Status BrokerProcess::OpenPeerDoor() {
-  VARVE_ASSIGN_OR_RETURN(const std::vector<SeedNode> seeds,
-                         ParseSeeds(config_.Text("bootstrap.nodes")));
-  if (config_.Text("peer.address").empty()) {
-    if (seeds.empty()) return absl::OkStatus();
-    return MakeError(Reason::CONFIG_FILE_INVALID,
-                     "bootstrap.nodes names other brokers, and peer.address, where they reach this "
-                     "one, is not set");
-  }
-  const HostPort address = config_.Address("peer.address");
-  if (IsWildcard(address.host) && config_.Text("peer.advertise").empty())
-    return MakeError(Reason::CONFIG_FILE_INVALID, "peer.address is ", config_.Text("peer.address"),
-                     ", which is no address for others: add the line \"peer.advertise: "
-                     "HOST:PORT\" with the one under which they reach this machine");
-  if (IsWildcard(config_.Address("grpc.address").host) && config_.Text("advertise").empty())
-    return MakeError(Reason::CONFIG_FILE_INVALID, "grpc.address is ", config_.Text("grpc.address"),
-                     ", which is no address for clients of other brokers: add the line "
-                     "\"advertise: HOST:PORT\" with the one under which they reach this machine");
-  VARVE_ASSIGN_OR_RETURN(peer_door_, PeerDoor::Start({FormatHostPort(address.host, address.port)}));
+  if (config_.Text("peer.address").empty()) return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(peer_door_, PeerDoor::Start({.address = config_.Text("peer.address"),
+                                                      .budget = view_.connections.peers}));
   peer_loop_ = AddExecutor("peer-loop");
   executors_.peers = AddExecutor("peers");
   peer_client_ = NewPeerClient(*peer_loop_);
@@ -114,7 +97,7 @@ absl::StatusOr<bool> BrokerProcess::EnterCluster(BrokerOptions* options) {
         {});
   };
   absl::StatusOr<storage::DirectoryGlance> glance =
-      storage::GlanceAtDirectory(RealFileSystem(), view_.data_dir);
+      storage::GlanceAtDirectory(*files_, view_.data_dir);
   if (!glance.ok()) return AsOperatorsError(glance.status());
   // A directory without identity that is not empty is damaged: opening it says so.
   if (glance->identity) {
@@ -145,7 +128,7 @@ absl::Status BrokerProcess::GiveUpDirectory(const absl::Status& damage) {
   options.node = NodeId(static_cast<uint32_t>(config_.Number("node_id")));
   options.path = view_.data_dir;
   VARVE_ASSIGN_OR_RETURN(options.seeds, ParseSeeds(config_.Text("bootstrap.nodes")));
-  DamagedDirectory directory(std::move(options), RealFileSystem(), *peer_client_, *executors_.peers,
+  DamagedDirectory directory(std::move(options), *files_, *peer_client_, *executors_.peers,
                              RealClock());
   std::promise<absl::StatusOr<std::string>> promise;
   executors_.peers->Post([&] {

@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/base/limits.h"
 #include "common/log/meta_entry.h"
 #include "storage/format/file_header.h"
 #include "storage/format/segment_names.h"
@@ -379,6 +380,15 @@ absl::Status LocalDirectory::Admit(SpaceClass wanted) const {
   if (status.ok()) return status;
   return AddContext(status, StrCat("data directory \"", paths_.root,
                                    "\", whose writes resume by themselves when there is room"));
+}
+
+// The parts double, because the reserve takes back half of what is free from time to time.
+absl::Status LocalDirectory::WriteWithReserve(absl::FunctionRef<absl::Status()> write) {
+  for (uint64_t part = 256 * limits::kKiB; part != 0; part *= 2) {
+    absl::Status status = write();
+    if (ReasonOf(status) != Reason::NO_SPACE || !reserve_->Draw(part).ok()) return status;
+  }
+  return write();
 }
 
 // Twice: on a full disk the journal could wait for segments without end, and what it commits last

@@ -51,6 +51,7 @@ class LocalDirectory final : public DataDirectory {
   void ChargeDirty(size_t bytes) override { budget_->Charge(bytes); }
   void ReturnDirty(size_t bytes) override { budget_->Release(bytes); }
   [[nodiscard]] absl::Status Admit(SpaceClass wanted) const override;
+  absl::Status WriteWithReserve(absl::FunctionRef<absl::Status()> write) override;
   [[nodiscard]] SpaceStats space_stats() const override { return reserve_->stats(); }
   [[nodiscard]] absl::Status health() const override;
   void AddDiskListener(DiskWatch::Listener listener) override {

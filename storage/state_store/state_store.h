@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
+#include "common/env/shortage.h"
 
 namespace varve::storage {
 
@@ -78,8 +79,9 @@ class StateStore {
 };
 
 // RocksDB without its own log, atomic flush over all column families. Creates the directory when
-// missing.
-absl::StatusOr<std::unique_ptr<StateStore>> OpenRocksDbStateStore(const std::string& path);
+// missing. With a `waiter`, which must outlive the store, it waits out a shortage of descriptors.
+absl::StatusOr<std::unique_ptr<StateStore>> OpenRocksDbStateStore(const std::string& path,
+                                                                  ShortageWaiter* waiter = nullptr);
 
 // What an in-memory store keeps across its own destruction, like a disk: the state as of the last
 // Flush.

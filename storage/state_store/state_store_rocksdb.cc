@@ -21,6 +21,7 @@
 #include "storage/state_store/state_store.h"
 #include "storage/state_store/state_store_errors.h"
 #include "storage/state_store/state_store_folds.h"
+#include "storage/state_store/state_store_rocksdb_env.h"
 
 namespace varve::storage {
 namespace {
@@ -98,6 +99,8 @@ absl::Status FromRocksDb(const rocksdb::Status& status, std::string_view path,
   }
   if (status.IsNoSpace())
     return MakeError(Reason::NO_SPACE, "state store ", path, ": ", what, ": ", text);
+  if (IsRocksDbShortage(status))
+    return MakeError(Reason::OVERLOADED, "state store ", path, ": ", what, ": ", text);
   if (text.find("lock ") != std::string::npos && status.IsIOError() && what == "open")
     return MakeError(Reason::DIRECTORY_IN_USE, "state store ", path, ": ", what, ": ", text);
   return MakeError(Reason::DISK_FAILED, "state store ", path, ": ", what, ": ", text);
@@ -119,6 +122,8 @@ rocksdb::Options StoreOptions() {
   options.max_write_buffer_number = 2;
   options.max_background_jobs = 2;
   options.max_open_files = 64;
+  // Space that is merely set aside would be missing on a full disk.
+  options.allow_fallocate = false;
   options.max_file_opening_threads = 1;
   options.table_cache_numshardbits = 2;
   options.max_manifest_file_size = limits::kMiB;
@@ -135,8 +140,9 @@ rocksdb::Options StoreOptions() {
 
 class RocksDbStateStore final : public StateStore {
  public:
-  RocksDbStateStore(std::string path, std::unique_ptr<rocksdb::DB> db)
-      : path_(std::move(path)), db_(std::move(db)) {
+  RocksDbStateStore(std::string path, std::unique_ptr<rocksdb::DB> db,
+                    std::unique_ptr<rocksdb::Env> env = nullptr)
+      : path_(std::move(path)), env_(std::move(env)), db_(std::move(db)) {
     write_options_.disableWAL = true;
   }
 
@@ -167,6 +173,7 @@ class RocksDbStateStore final : public StateStore {
   void DeleteFold(GroupId group, const Fold& fold, rocksdb::WriteBatch* batch);
 
   const std::string path_;
+  const std::unique_ptr<rocksdb::Env> env_;  // null: the default
   const std::unique_ptr<rocksdb::DB> db_;
   rocksdb::WriteOptions write_options_;
   // Held over a write, so that the check of a generation and the write are one step.
@@ -329,11 +336,16 @@ absl::Status RocksDbStateStore::Flush() {
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<StateStore>> OpenRocksDbStateStore(const std::string& path) {
+absl::StatusOr<std::unique_ptr<StateStore>> OpenRocksDbStateStore(const std::string& path,
+                                                                  ShortageWaiter* waiter) {
+  rocksdb::Options options = StoreOptions();
+  std::unique_ptr<rocksdb::Env> env = waiter == nullptr ? nullptr : NewWaitingRocksDbEnv(*waiter);
+  if (env != nullptr) options.env = env.get();
   rocksdb::DB* db = nullptr;
-  const rocksdb::Status opened = rocksdb::DB::Open(StoreOptions(), path, &db);
+  const rocksdb::Status opened = rocksdb::DB::Open(options, path, &db);
   VARVE_RETURN_IF_ERROR(FromRocksDb(opened, path, "open"));
-  auto store = std::make_unique<RocksDbStateStore>(path, std::unique_ptr<rocksdb::DB>(db));
+  auto store =
+      std::make_unique<RocksDbStateStore>(path, std::unique_ptr<rocksdb::DB>(db), std::move(env));
   VARVE_RETURN_IF_ERROR(store->Load());
   return store;
 }

@@ -46,7 +46,8 @@ int RunInspect(FileSystem& files, std::span<const std::string> arguments, std::o
   InspectOptions options;
   options.verify = !no_verify;
   options.look_at_folds = std::move(look_at_folds);
-  if (entries) options.on_entry = [&out](const InspectedEntry& entry) { WriteEntryJson(entry, out); };
+  if (entries)
+    options.on_entry = [&out](const InspectedEntry& entry) { WriteEntryJson(entry, out); };
   const absl::StatusOr<InspectReport> report = InspectDirectory(files, parsed.directory, options);
   if (!report.ok()) {
     err << "varved inspect: " << MessageOf(report.status()) << '\n';

@@ -55,8 +55,8 @@ void PrintIdentity(const InspectReport& report, std::ostream& out) {
 
 void PrintJournal(const InspectReport& report, bool commits, std::ostream& out) {
   out << "\njournal\n";
-  Table table = TableOf({"file", "bytes", "generation", "checkpoint", "commits", "frames", "sequences",
-               "durable through", "state"});
+  Table table = TableOf({"file", "bytes", "generation", "checkpoint", "commits", "frames",
+                         "sequences", "durable through", "state"});
   for (const InspectedJournalFile& file : report.journal) {
     size_t frames = 0;
     CommitSequence durable;
@@ -65,12 +65,12 @@ void PrintJournal(const InspectReport& report, bool commits, std::ostream& out) 
       durable = std::max(durable, commit.durable_through);
     }
     table.AddRow({file.finding.path, Number(file.finding.bytes), Number(file.generation),
-               file.checkpoint ? (file.newest_checkpoint ? "newest" : "valid") : "none",
-               Number(file.commits.size()), Number(frames),
-               file.commits.empty()
-                   ? "-"
-                   : StrCat(file.commits.front().sequence, "-", file.commits.back().sequence),
-               Number(durable), State(file.finding)});
+                  file.checkpoint ? (file.newest_checkpoint ? "newest" : "valid") : "none",
+                  Number(file.commits.size()), Number(frames),
+                  file.commits.empty()
+                      ? "-"
+                      : StrCat(file.commits.front().sequence, "-", file.commits.back().sequence),
+                  Number(durable), State(file.finding)});
   }
   out << table.Render(/*bold=*/false, "  ");
   if (!commits) return;
@@ -89,19 +89,19 @@ void PrintRecords(std::string_view title, const std::vector<const ReplicaRecord*
                   std::ostream& out) {
   if (records.empty()) return;
   out << '\n' << title << '\n';
-  Table table = TableOf({"group", "epoch", "term", "vote", "commit", "log start", "log end", "next offset",
-               "last frame", "synced", "voters", "segments", ""});
+  Table table = TableOf({"group", "epoch", "term", "vote", "commit", "log start", "log end",
+                         "next offset", "last frame", "synced", "voters", "segments", ""});
   for (const ReplicaRecord* r : records) {
     const ReplicaScalars& s = r->scalars;
     table.AddRow({Number(r->group), Number(r->replica_epoch), Number(s.hard_state.term),
-               DescribeReplica(s.hard_state.vote), Number(s.commit_index), Number(s.start.index),
-               Number(s.end.last_index), Number(s.end.next_offset), Number(r->last_frame),
-               Number(r->sync_point.index),
-               DescribeReplicas(r->configurations.committed.configuration.voters),
-               Number(r->segments.size()),
-               !r->suspect              ? ""
-               : r->suspect_why.empty() ? "suspect"
-                                        : "suspect: " + r->suspect_why});
+                  DescribeReplica(s.hard_state.vote), Number(s.commit_index), Number(s.start.index),
+                  Number(s.end.last_index), Number(s.end.next_offset), Number(r->last_frame),
+                  Number(r->sync_point.index),
+                  DescribeReplicas(r->configurations.committed.configuration.voters),
+                  Number(r->segments.size()),
+                  !r->suspect              ? ""
+                  : r->suspect_why.empty() ? "suspect"
+                                           : "suspect: " + r->suspect_why});
   }
   out << table.Render(/*bold=*/false, "  ");
 }
@@ -112,31 +112,32 @@ void PrintMarks(const PeerMarks& peers, std::ostream& out) {
   Table table = TableOf({"node", "directory", "process epoch", "incarnation", "durable commit"});
   for (const PeerMark& mark : peers.marks()) {
     table.AddRow({Number(mark.node), mark.directory.ToString(), Number(mark.process_epoch),
-               Number(mark.incarnation), Number(mark.durable)});
+                  Number(mark.incarnation), Number(mark.durable)});
   }
   out << table.Render(/*bold=*/false, "  ");
 }
 
 void PrintSegments(const InspectReport& report, std::ostream& out) {
-  Table table = TableOf({"segment, index or state", "bytes", "entries", "indices", "offsets", "valid to",
-               "synced to", "state"});
+  Table table = TableOf({"segment, index or state", "bytes", "entries", "indices", "offsets",
+                         "valid to", "synced to", "state"});
   bool any = false;
   for (const InspectedGroup& group : report.groups) {
     any |= !group.segments.empty() || !group.indexes.empty() || !group.states.empty() ||
            !group.others.empty();
     for (const InspectedSegment& s : group.segments) {
       table.AddRow({s.finding.path, Number(s.finding.bytes), Number(s.frames),
-                 s.first ? StrCat(s.first->first_index, "-", s.last->last_index) : "-",
-                 s.first ? StrCat(s.first->base_offset, "-", s.last->last_offset) : "-",
-                 Number(s.end_position), Number(s.synced_position), State(s.finding)});
+                    s.first ? StrCat(s.first->first_index, "-", s.last->last_index) : "-",
+                    s.first ? StrCat(s.first->base_offset, "-", s.last->last_offset) : "-",
+                    Number(s.end_position), Number(s.synced_position), State(s.finding)});
     }
     for (const InspectedIndex& i : group.indexes) {
-      table.AddRow({i.finding.path, Number(i.finding.bytes), StrCat(i.rows, " rows"), "", "", "", "",
-                 State(i.finding)});
+      table.AddRow({i.finding.path, Number(i.finding.bytes), StrCat(i.rows, " rows"), "", "", "",
+                    "", State(i.finding)});
     }
     for (const InspectedState& s : group.states) {
-      table.AddRow({s.finding.path, Number(s.finding.bytes), StrCat(s.summary.digest.items, " items"),
-                 StrCat("-", s.name.index), "", "", "", State(s.finding)});
+      table.AddRow({s.finding.path, Number(s.finding.bytes),
+                    StrCat(s.summary.digest.items, " items"), StrCat("-", s.name.index), "", "", "",
+                    State(s.finding)});
     }
     for (const FileFinding& f : group.others)
       table.AddRow({f.path, Number(f.bytes), "", "", "", "", "", State(f)});
@@ -153,7 +154,7 @@ void PrintFolds(const InspectReport& report, std::ostream& out) {
   Table table = TableOf({"group", "generation", "applied", "term", "keys", "bytes", "hash"});
   for (const InspectedFold& f : report.fold->folds) {
     table.AddRow({Number(f.group), Number(f.fold.generation), Number(f.fold.position.applied),
-               Number(f.fold.position.term), Number(f.keys), Number(f.bytes), Number(f.hash)});
+                  Number(f.fold.position.term), Number(f.keys), Number(f.bytes), Number(f.hash)});
   }
   out << table.Render(/*bold=*/false, "  ");
 }

@@ -99,7 +99,8 @@ int RunRecover(FileSystem& files, std::span<const std::string> arguments, std::o
     out << kUsage;
     return kClean;
   }
-  const auto report = ExamineLoss(files, parsed.directory, only_survivor ? LossScope::kOnlySurvivor : LossScope::kSoleVoters);
+  const auto report = ExamineLoss(
+      files, parsed.directory, only_survivor ? LossScope::kOnlySurvivor : LossScope::kSoleVoters);
   if (!report.ok()) return Fail(report.status(), err);
   for (const ReplicaLoss& loss : report->losses) Print(loss, out);
   const size_t suspect = Count(*report, &ReplicaLoss::suspect);

@@ -32,6 +32,10 @@ varve_script_test(error_docs_test LABELS unit TIMEOUT 10
 varve_script_test(retention_process_test LABELS process TIMEOUT 120 COMMAND python3
   ${CMAKE_CURRENT_SOURCE_DIR}/retention_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   ${CMAKE_BINARY_DIR}/tmp/retention_process)
+# Descriptors, connections and disk space run out and come back; the disks need root and loop mounts.
+varve_script_test(resource_shortage_test LABELS process TIMEOUT 180 COMMAND python3 -B
+  ${CMAKE_CURRENT_SOURCE_DIR}/resource_shortage_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
+  ${CMAKE_BINARY_DIR}/tmp/resource_shortage)
 varve_script_test(cluster_process_test LABELS process TIMEOUT 300 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/cluster_process_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   $<TARGET_FILE:varve-history-record> $<TARGET_FILE:varve-history-check> ${CMAKE_BINARY_DIR}/tmp/cluster_process)

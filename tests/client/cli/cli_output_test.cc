@@ -7,11 +7,11 @@
 #include "client/cli/cli_error.h"
 #include "client/cli/delivery_ledger.h"
 #include "client/cli/record_format.h"
-#include "common/base/table.h"
 #include "client/cli/topic_output.h"
 #include "client/perf/perf_progress.h"
 #include "client/perf/perf_report.h"
 #include "common/base/error.h"
+#include "common/base/table.h"
 
 namespace varve::cli {
 namespace {

@@ -64,7 +64,7 @@ TEST(DurationTest, AcceptsUnitsAndSums) {
 }
 
 TEST(DurationTest, RefusesWhatHasNoUnitOrSign) {
-  for (const char* text : {"", "10", "s", "-1s", "1x", "1s2", "1 s", "99999999999d"}) {
+  for (const char* text : {"", "10", "s", "-1s", "1x", "1s2", "1  s", "99999999999d"}) {
     EXPECT_FALSE(ParseDuration(text).ok()) << text;
   }
 }

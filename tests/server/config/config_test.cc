@@ -7,7 +7,6 @@
 #include <sstream>
 
 #include "common/base/error.h"
-#include "server/config/units.h"
 
 namespace varve::server {
 namespace {
@@ -31,29 +30,6 @@ absl::StatusOr<Config> Resolve(const std::string& yaml,
       Config config, Config::Resolve({std::move(file), std::move(variables), std::move(given)}));
   VARVE_RETURN_IF_ERROR(config.Check());
   return config;
-}
-
-TEST(Units, ParsesWhatPeopleWrite) {
-  EXPECT_EQ(ParseBytes("64MiB"), 64 << 20);
-  EXPECT_EQ(ParseBytes("64 MiB"), 64 << 20);
-  EXPECT_EQ(ParseBytes("65536"), 65536);
-  EXPECT_EQ(ParseBytes("2kB"), 2000);
-  EXPECT_EQ(ParseDuration("5s"), 5'000'000'000);
-  EXPECT_EQ(ParseDuration("500ms"), 500'000'000);
-  EXPECT_EQ(ParseDuration("0"), 0);
-  for (const char* bad : {"", "MiB", "-1", "1.5GiB", "64mib", "64 MiB x", "99999999999999999999",
-                          "9999999TiB", " 1", "0x10"})
-    EXPECT_EQ(ParseBytes(bad), std::nullopt) << bad;
-  for (const char* bad : {"5", "5 sec", "s", "-5s", "300000d"})
-    EXPECT_EQ(ParseDuration(bad), std::nullopt) << bad;
-  for (const char* bad : {"", "5s", "5 ", "+5"}) EXPECT_EQ(ParseCount(bad), std::nullopt) << bad;
-}
-
-TEST(Units, FormatsWithTheLargestUnitThatDivides) {
-  EXPECT_EQ(FormatBytes(64 << 20), "64MiB");
-  EXPECT_EQ(FormatBytes(1025), "1025B");
-  EXPECT_EQ(FormatDuration(1'500'000'000), "1500ms");
-  EXPECT_EQ(FormatDuration(0), "0");
 }
 
 TEST(Settings, EveryDefaultIsAllowedAndEveryNameIsUnique) {
@@ -162,6 +138,31 @@ INSTANTIATE_TEST_SUITE_P(
         BadFile{"Choice", "data_dir: /d\nlog.format: xml\n", {"one of text, json"}},
         BadFile{"Flag", "data_dir: /d\nsecurity.allow_anonymous: yes\n", {"true or false"}},
         BadFile{"Control", "data_dir: \"/d\\0x\"\n", {"control characters"}},
+        BadFile{"StrayComma", "{\"data_dir\": \"data\"},\n", {"varved.yaml:1", "stray comma"}},
+        BadFile{"LeadingComma", "# x\n, a: 1\n", {"varved.yaml:2", "stray comma"}},
+        BadFile{"Tab", "data_dir: d\nlog:\n\tlevel: debug\n", {"varved.yaml:3", "tab"}},
+        BadFile{"OpenQuote",
+                "shards: 1\ndata_dir: \"d\nnode_id: 2\n",
+                {"varved.yaml:2", "never closed"}},
+        BadFile{"CurlyQuotes", "data_dir: \u201cd\u201d\n", {"varved.yaml:1", "typographic quote"}},
+        BadFile{
+            "NoBreakSpace", "log:\n\u00a0\u00a0level: warn\n", {"varved.yaml:2", "no-break space"}},
+        BadFile{"BareIpv6", "grpc.address: [::1]:9640\n", {"varved.yaml:1", "needs quotes"}},
+        BadFile{"ValueOfSection", "log: debug\n", {"\"log\" is a section"}},
+        BadFile{"EmptyUnknownSection", "data_dir: d\nlgo: {}\n", {"unknown key \"lgo\""}},
+        BadFile{"AdvertiseUrl",
+                "advertise: PLAINTEXT://h:9640\n",
+                {"advertise is", "host:port", "URL"}},
+        BadFile{"AdvertiseWildcard",
+                "peer.advertise: 0.0.0.0:9641\n",
+                {"peer.advertise is", "wildcard"}},
+        BadFile{"NodeAtWildcard", "bootstrap.nodes: 1@a:1, 2@0.0.0.0:1\n", {"node 2", "wildcard"}},
+        BadFile{"NodeWithoutNumber",
+                "bootstrap.nodes: a:1\n",
+                {"1@db1:9641, 2@", "does not name a broker"}},
+        BadFile{"NodeTwice", "bootstrap.nodes: [1@a:1, 1@b:1]\n", {"node 1 is named twice"}},
+        BadFile{"NodesWithoutPeerPort", "data_dir: d\nbootstrap.nodes: 1@a:1\n", {"peer.address"}},
+        BadFile{"ClusterId", "data_dir: d\ncluster_id: x\n", {"not the id of a cluster"}},
         BadFile{"Missing", "shards: 1\n", {"data_dir is not set", "--data_dir=", "VARVE_DATA_DIR"}},
         BadFile{"Empty", "", {"data_dir is not set"}},
         BadFile{"OpenToTheWorld",
@@ -171,6 +172,43 @@ INSTANTIATE_TEST_SUITE_P(
                 "data_dir: /d\nhttp.address: \"[::]:9644\"\n",
                 {"http.address", "\"security.allow_anonymous: true\""}}),
     [](const auto& file) { return file.param.name; });
+
+std::string AsUtf16(const std::string& ascii) {
+  std::string wide = "\xff\xfe";
+  for (const char c : ascii) wide += {c, '\0'};
+  return wide;
+}
+
+TEST(Config, FilesAreReadAsEditorsSaveThem) {
+  const std::string cr = "# a comment\rdata_dir: data\rnode_id: 2\r";
+  const std::string crlf = "# a comment\r\ndata_dir: data\r\nnode_id: 2\r\n";
+  for (const std::string& file : {cr, crlf, AsUtf16(cr), AsUtf16(crlf), "\xef\xbb\xbf" + crlf,
+                                  std::string("---\ndata_dir: data\nnode_id: 2\n---\n"),
+                                  std::string("\ndata_dir: data\nnode_id: 2")}) {
+    const auto config = Resolve(file);
+    ASSERT_TRUE(config.ok()) << config.status();
+    EXPECT_EQ(config->Text("data_dir"), "data");
+    EXPECT_EQ(config->Number("node_id"), 2);
+    EXPECT_THAT(FormatConfig(*config), HasSubstr("# varved.yaml:3\n"));
+  }
+}
+
+TEST(Config, ValuesAreReadAsPeopleWriteThem) {
+  const auto config = Resolve(
+      "data_dir: data\nlog:\n  # level: debug\nadvertise:\npeer.address: 127.0.0.1:1\n"
+      "storage:\n  replace_damaged: False\n  cache_bytes: 1.5GiB\n  reserve_bytes: 512Mi\n"
+      "  scrub_period: 1h30m\nbootstrap:\n  nodes:\n    - 1@a:1\n    - 2@b:2\n",
+      {{"VARVE_LOG_FORMAT", "JSON\r"}});
+  ASSERT_TRUE(config.ok()) << config.status();
+  EXPECT_EQ(config->Text("log.level"), "info");
+  EXPECT_EQ(config->Text("log.format"), "json");
+  EXPECT_EQ(config->Text("advertise"), "");
+  EXPECT_FALSE(config->Flag("storage.replace_damaged"));
+  EXPECT_EQ(config->Number("storage.cache_bytes"), 1'610'612'736);
+  EXPECT_EQ(config->Number("storage.reserve_bytes"), 536'870'912);
+  EXPECT_EQ(config->Number("storage.scrub_period"), 5'400'000'000'000);
+  EXPECT_EQ(config->Text("bootstrap.nodes"), "1@a:1, 2@b:2");
+}
 
 TEST(Config, BindBeyondLoopbackPassesWithTheLineThatTheErrorPrints) {
   EXPECT_TRUE(

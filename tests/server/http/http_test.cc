@@ -9,6 +9,7 @@
 #include <atomic>
 
 #include "common/base/error.h"
+#include "server/net/listening_socket.h"
 
 namespace varve::server {
 namespace {
@@ -133,6 +134,15 @@ TEST_F(Http, SilentClientsAreCutAtTheDeadlineAndOthersAreServed) {
   c.Send("GET /hello HT");
   EXPECT_THAT(Ask("GET /hello HTTP/1.1\r\n\r\n"), HasSubstr(" 200 "));
   EXPECT_THAT(c.ReadAll(), testing::Not(HasSubstr(" 200 ")));
+}
+
+TEST_F(Http, ClientsThatStopInTheirHeadOccupyNoThread) {
+  Start(std::chrono::hours(1));
+  Client a(server_->port()), b(server_->port()), c(server_->port());
+  for (Client* client : {&a, &b, &c}) client->Send("GET /hello HTTP/1.1\r\n");
+  EXPECT_THAT(Ask("GET /hello HTTP/1.1\r\n\r\n"), HasSubstr(" 200 "));
+  c.Send("\r\n");
+  EXPECT_THAT(c.ReadAll(), HasSubstr(" 200 "));
 }
 
 TEST_F(Http, PortInUseIsNamed) {

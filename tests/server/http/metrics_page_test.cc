@@ -29,7 +29,7 @@ MetricsInput Input(BrokerMetrics& metrics) {
   input.broker->logs = {{"orders", 1, Offset{40}, Offset{50}, 600, 12}};
   input.broker->other_log_bytes = 70;
   input.broker->other_log_segments = 13;
-  input.broker->connections = 11;
+  input.listeners = {{.name = "grpc", .open = 11, .limit = 20, .accepted = 30, .refused = 2}};
   input.broker->topics = 3;
   input.disk = SpaceInfo{1000, 400};
   input.process.resident_bytes = 4096;
@@ -84,6 +84,7 @@ TEST(MetricsPage, ShowsWhatWasCounted) {
         "varve_scrub_damaged_total 1\n",
         "varve_scrub_errors_total 3\n",
         "varve_connections{listener=\"grpc\"} 11\n",
+        "varve_connections_refused_total{listener=\"grpc\"} 2\n",
         "varve_topics 3\n",
         "varve_disk_free_bytes 400\n",
         "varve_ready 1\n",

@@ -172,6 +172,24 @@ def test_configuration_errors(data):
     assert code == 78 and "security.allow_anonymous: true" in error, (code, error)
 
 
+def test_configuration_from_a_pipe(data):
+    done = subprocess.run(command(data, "--config=/dev/stdin", "--print-config"), input="node_id: 7\n",
+                          capture_output=True, text=True, timeout=WAIT)
+    assert done.returncode == 0 and "node_id: 7 " in done.stdout, done.stdout + done.stderr
+
+
+def test_shards_follow_the_cpu_affinity(data):
+    allowed = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, {min(allowed)})
+    try:
+        broker = Varved(data)
+    finally:
+        os.sched_setaffinity(0, allowed)
+    names = [(task / "comm").read_text() for task in Path(f"/proc/{broker.process.pid}/task").iterdir()]
+    assert broker.end() == 0
+    assert [name for name in names if name.startswith("shard-")] == ["shard-0\n"], names
+
+
 def test_inspect_after_a_clean_stop(data):
     assert Varved(data).end() == 0
     done = subprocess.run([VARVED, "inspect", data, "--json"], capture_output=True, text=True, timeout=WAIT)

@@ -1,6 +1,8 @@
 // What only a StateStore that lives in a directory can show.
 #include <sys/mount.h>
+#include <sys/resource.h>
 
+#include <atomic>
 #include <filesystem>
 #include <fstream>
 #include <map>
@@ -90,6 +92,28 @@ TEST_F(RocksDbDirectoryTest, DeletingTheDirectoryWhileStoppedGivesAnEmptyStore) 
   store.reset();
   std::filesystem::remove_all(path_);
   EXPECT_EQ(Open()->FindFold(kGroup).value(), std::nullopt);
+}
+
+TEST_F(RocksDbDirectoryTest, AFlushWithoutDescriptorsWaitsAndTheStoreGoesOn) {
+  rlimit before{};
+  ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &before), 0);
+  std::atomic<int> pauses = 0;
+  ShortageWaiter waiter([&] {
+    if (++pauses == 3) setrlimit(RLIMIT_NOFILE, &before);
+  });
+  auto store = OpenRocksDbStateStore(path_, &waiter).value();
+  const uint64_t generation = store->BeginFold(kGroup).value();
+  ASSERT_TRUE(PutOne(*store, generation, "n", "1", 1).ok());
+  // UBSan needs a pipe to check a type that it sees for the first time.
+  ASSERT_TRUE(store->Flush().ok());
+  ASSERT_TRUE(PutOne(*store, generation, "n", "2", 2).ok());
+  const rlimit none{0, before.rlim_max};
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &none), 0);
+  const absl::Status flushed = store->Flush();
+  setrlimit(RLIMIT_NOFILE, &before);
+  EXPECT_TRUE(flushed.ok()) << flushed;
+  EXPECT_GE(pauses, 3);
+  EXPECT_TRUE(PutOne(*store, generation, "n", "3", 3).ok());
 }
 
 TEST_F(RocksDbDirectoryTest, ASecondOpenIsRefused) {

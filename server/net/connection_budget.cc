@@ -1,0 +1,85 @@
+#include "server/net/connection_budget.h"
+
+#include <fcntl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+
+#include <utility>
+
+namespace varve::server {
+namespace {
+
+// The pause between two checks of all connections, per connection. It keeps the checks to a small
+// share of one processor however fast new connections arrive.
+constexpr std::chrono::microseconds kCheckPause{10};
+
+// Identifies the socket behind a descriptor; 0 if it is closed or is something else. The owner may
+// close the descriptor at any time.
+uint64_t SocketInode(int descriptor) {
+  struct stat info {};
+  if (::fstatat(descriptor, "", &info, AT_EMPTY_PATH) != 0 || !S_ISSOCK(info.st_mode)) return 0;
+  return info.st_ino;
+}
+
+}  // namespace
+
+size_t ConnectionBudget::AddListener(std::string name) {
+  const std::lock_guard lock(mutex_);
+  listeners_.push_back({.name = std::move(name), .limit = limit_});
+  return listeners_.size() - 1;
+}
+
+void ConnectionBudget::SetFailure(size_t listener, std::string failure) {
+  const std::lock_guard lock(mutex_);
+  listeners_[listener].failure = std::move(failure);
+}
+
+bool ConnectionBudget::Admit(size_t listener, int socket) {
+  const std::lock_guard lock(mutex_);
+  connections_.erase(socket);  // the number is in use again, so its former connection is closed
+  if (connections_.size() >= limit_) DropClosed();
+  if (connections_.size() >= limit_ && !EvictOldestSilent()) {
+    ++listeners_[listener].refused;
+    return false;
+  }
+  ++listeners_[listener].accepted;
+  connections_[socket] = {listener, SocketInode(socket), next_sequence_};
+  silent_[next_sequence_++] = socket;
+  return true;
+}
+
+bool ConnectionBudget::EndSilence(int socket) {
+  const std::lock_guard lock(mutex_);
+  const auto found = connections_.find(socket);
+  return found != connections_.end() && silent_.erase(found->second.sequence) > 0;
+}
+
+bool ConnectionBudget::EvictOldestSilent() {
+  if (silent_.empty()) return false;
+  const int socket = silent_.extract(silent_.begin()).mapped();
+  ++listeners_[connections_.extract(socket).mapped().listener].refused;
+  ::shutdown(socket, SHUT_RDWR);
+  return true;
+}
+
+void ConnectionBudget::DropClosed() {
+  if (std::chrono::steady_clock::now() < next_check_) return;
+  std::erase_if(connections_, [this](const auto& entry) {
+    const auto& [socket, connection] = entry;
+    return !silent_.contains(connection.sequence) && SocketInode(socket) != connection.inode;
+  });
+  next_check_ =
+      std::chrono::steady_clock::now() + kCheckPause * static_cast<int64_t>(connections_.size());
+}
+
+std::vector<ListenerReport> ConnectionBudget::Report() {
+  const std::lock_guard lock(mutex_);
+  DropClosed();
+  std::vector<ListenerReport> reports = listeners_;
+  for (const auto& [socket, connection] : connections_) ++reports[connection.listener].open;
+  for (ListenerReport& report : reports)
+    report.full = connections_.size() >= limit_ && silent_.empty();
+  return reports;
+}
+
+}  // namespace varve::server

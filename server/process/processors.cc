@@ -1,0 +1,92 @@
+#include "server/process/processors.h"
+
+#include <sched.h>
+
+#include <algorithm>
+#include <array>
+#include <fstream>
+#include <sstream>
+#include <thread>
+#include <vector>
+
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_split.h"
+
+namespace varve::server {
+namespace {
+
+std::vector<std::string> FieldsOf(const std::string& text, char separator) {
+  return absl::StrSplit(text, separator, absl::SkipEmpty());
+}
+
+bool ListsCpu(const std::string& controllers) {
+  return absl::StrContains("," + controllers + ",", ",cpu,");
+}
+
+// Lines of /proc/self/cgroup are "id:controllers:path"; that of version 2 has no controllers.
+std::optional<std::string> OwnCgroup(const std::string& cgroups, bool version2) {
+  for (const std::string& line : FieldsOf(cgroups, '\n')) {
+    const std::vector<std::string> fields = absl::StrSplit(line, absl::MaxSplits(':', 2));
+    if (fields.size() == 3 && (version2 ? fields[1].empty() : ListsCpu(fields[1])))
+      return fields[2];
+  }
+  return std::nullopt;
+}
+
+// Without a quota, version 2 says "max" and version 1 says -1.
+std::optional<size_t> QuotaOf(const TextReader& read, const std::string& directory, bool version2) {
+  std::istringstream numbers(version2 ? read(directory + "/cpu.max")
+                                      : read(directory + "/cpu.cfs_quota_us") + " " +
+                                            read(directory + "/cpu.cfs_period_us"));
+  int64_t quota = 0, period = 0;
+  if (!(numbers >> quota >> period) || quota <= 0 || period <= 0) return std::nullopt;
+  return static_cast<size_t>((quota - 1) / period + 1);
+}
+
+// mountinfo writes blanks and backslashes in paths as octal escapes.
+std::string Unescaped(const std::string& path) {
+  std::string plain;
+  return absl::CUnescape(path, &plain) ? plain : path;
+}
+
+std::string ReadText(const std::string& path) {
+  std::ostringstream text;
+  text << std::ifstream(path).rdbuf();
+  return text.str();
+}
+
+}  // namespace
+
+std::optional<size_t> CgroupProcessors(const TextReader& read) {
+  const std::string cgroups = read("/proc/self/cgroup");
+  std::optional<size_t> least;
+  // "id parent device root mount-point options [optional...] - type source super-options"
+  for (const std::string& line : FieldsOf(read("/proc/self/mountinfo"), '\n')) {
+    const std::vector<std::string> fields = FieldsOf(line, ' ');
+    const auto dash = std::find(fields.begin(), fields.end(), "-");
+    if (dash - fields.begin() < 6 || fields.end() - dash < 3) continue;
+    const bool version2 = dash[1] == "cgroup2";
+    if (!version2 && !(dash[1] == "cgroup" && ListsCpu(fields.back()))) continue;
+    const std::optional<std::string> own = OwnCgroup(cgroups, version2);
+    // A container may have only its own part of the hierarchy mounted.
+    const std::string root = fields[3] == "/" ? "" : Unescaped(fields[3]);
+    if (!own || !(*own + "/").starts_with(root + "/")) continue;
+    for (std::string path = own->substr(root.size());; path.resize(path.rfind('/'))) {
+      const auto quota = QuotaOf(read, Unescaped(fields[4]) + path, version2);
+      if (quota && (!least || *quota < *least)) least = quota;
+      if (path.empty()) break;
+    }
+  }
+  return least;
+}
+
+size_t UsableProcessors() {
+  std::array<cpu_set_t, 8> mask{};  // the kernel supports up to 8,192 processors
+  size_t count = std::thread::hardware_concurrency();
+  if (sched_getaffinity(0, sizeof(mask), mask.data()) == 0)
+    count = static_cast<size_t>(CPU_COUNT_S(sizeof(mask), mask.data()));
+  return std::max<size_t>(std::min(count, CgroupProcessors(ReadText).value_or(count)), 1);
+}
+
+}  // namespace varve::server

@@ -1,0 +1,24 @@
+// How many processors this process can keep busy.
+#ifndef VARVE_SERVER_PROCESS_PROCESSORS_H_
+#define VARVE_SERVER_PROCESS_PROCESSORS_H_
+
+#include <cstddef>
+#include <functional>
+#include <optional>
+#include <string>
+
+namespace varve::server {
+
+// The content of a file; empty if it cannot be read.
+using TextReader = std::function<std::string(const std::string& path)>;
+
+// The tightest CPU quota of the process's cgroup and its ancestors, version 1 or 2, in processors
+// and rounded up; nullopt if there is none.
+std::optional<size_t> CgroupProcessors(const TextReader& read);
+
+// The processors of the CPU affinity mask, or the cgroup quota if that is less. At least 1.
+size_t UsableProcessors();
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PROCESS_PROCESSORS_H_

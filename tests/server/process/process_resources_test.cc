@@ -1,0 +1,61 @@
+#include <gtest/gtest.h>
+
+#include <map>
+
+#include "server/process/descriptor_budget.h"
+#include "server/process/processors.h"
+
+namespace varve::server {
+namespace {
+
+TEST(DescriptorPlanning, EveryUseHasAShareAndTheSharesFitTheLimit) {
+  for (uint64_t limit = kMinOpenFiles; limit < (uint64_t{1} << 32); limit += limit / 16) {
+    const DescriptorPlan plan = PlanDescriptors(limit, 1'000'000, 1'000'000);
+    EXPECT_LE(uint64_t{48} + plan.open_segments + plan.unsynced_segments + plan.clients +
+                  2 * uint64_t{plan.peers} + plan.http,
+              limit);
+    for (const uint32_t share :
+         {plan.open_segments, plan.unsynced_segments, plan.clients, plan.peers, plan.http})
+      EXPECT_GE(share, 4U) << limit;
+  }
+}
+
+TEST(DescriptorPlanning, SettingsHoldWhereTheyFit) {
+  EXPECT_EQ(PlanDescriptors(1 << 20, 512, 50'000).open_segments, 512U);
+  EXPECT_EQ(PlanDescriptors(1 << 20, 512, 50'000).clients, 50'000U);
+  EXPECT_EQ(PlanDescriptors(1024, 512, 50'000).clients, 352U);
+}
+
+std::optional<size_t> QuotaIn(const std::string& mounts, const std::string& cgroups,
+                              std::map<std::string, std::string> files) {
+  files["/proc/self/mountinfo"] = "20 1 8:1 / / rw - ext4 /dev/sda1 rw\n" + mounts;
+  files["/proc/self/cgroup"] = cgroups;
+  return CgroupProcessors([&](const std::string& path) { return files[path]; });
+}
+
+TEST(CgroupQuota, Version2TakesTheTightestAncestorAndRoundsUp) {
+  const std::string mounts = "30 20 0:26 / /cg rw shared:4 - cgroup2 cgroup2 rw\n";
+  EXPECT_EQ(
+      QuotaIn(mounts, "0::/pod/c\n",
+              {{"/cg/pod/c/cpu.max", "800000 100000\n"}, {"/cg/pod/cpu.max", "250000 100000\n"}}),
+      3U);
+  EXPECT_EQ(QuotaIn(mounts, "0::/\n", {{"/cg/cpu.max", "10000 100000\n"}}), 1U);
+  EXPECT_EQ(QuotaIn(mounts, "0::/\n", {{"/cg/cpu.max", "max 100000\n"}}), std::nullopt);
+}
+
+TEST(CgroupQuota, Version1IsFoundBelowTheRootOfItsMount) {
+  const std::string mounts =
+      "31 20 0:27 /docker/a /set rw - cgroup cgroup rw,cpuset\n"
+      "32 20 0:28 /docker/a /c\\040g rw - cgroup cgroup rw,cpu,cpuacct\n";
+  const std::string cgroups = "5:cpuset:/other\n4:cpu,cpuacct:/docker/a\n0::/\n";
+  std::map<std::string, std::string> files = {{"/c g/cpu.cfs_quota_us", "200000\n"},
+                                              {"/c g/cpu.cfs_period_us", "100000\n"}};
+  EXPECT_EQ(QuotaIn(mounts, cgroups, files), 2U);
+  EXPECT_EQ(QuotaIn(mounts, "4:cpu,cpuacct:/docker/ab\n", files), std::nullopt);
+  files["/c g/cpu.cfs_quota_us"] = "-1\n";
+  EXPECT_EQ(QuotaIn(mounts, cgroups, files), std::nullopt);
+  EXPECT_EQ(QuotaIn("", "", {}), std::nullopt);
+}
+
+}  // namespace
+}  // namespace varve::server
