@@ -18,6 +18,7 @@
 #include "common/log/producer_state.h"
 #include "raft/shell/group.h"
 #include "server/cluster/cluster_view.h"
+#include "server/partition/append_outcome.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/partition_metrics.h"
 #include "server/partition/producer_ledger.h"
@@ -26,23 +27,6 @@
 #include "storage/data_directory.h"
 
 namespace varve::server {
-
-struct AppendOutcome {
-  Offset base_offset;
-  WallTime append_time;
-  Term leader_epoch;
-  bool duplicate = false;  // an earlier attempt of the producer had appended it
-};
-using AppendDone = absl::AnyInvocable<void(absl::StatusOr<AppendOutcome>)>;
-
-struct AppendOptions {
-  // An unknown producer may begin at any sequence, as in Kafka, unless the log never had records.
-  bool any_first_sequence = false;
-  // A transactional batch does not add the partition to its transaction (classic protocol).
-  bool verify_only = false;
-  // The records get the append time of the entry as their timestamp.
-  bool log_append_time = false;
-};
 
 struct AppenderParts {
   GroupId group;

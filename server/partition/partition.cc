@@ -6,106 +6,98 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "raft/core/quorum.h"
 #include "server/api/defect.h"
+#include "server/cluster/cluster_view.h"
+#include "server/partition/appender.h"
+#include "server/partition/clock_watch.h"
+#include "server/partition/leadership_policy.h"
+#include "server/partition/local_replica.h"
+#include "server/partition/log_cleaner.h"
+#include "server/partition/log_store_adapter.h"
+#include "server/partition/membership_reconciler.h"
+#include "server/partition/partition_metrics.h"
+#include "server/partition/partition_reader.h"
+#include "server/partition/replica_health.h"
+#include "server/partition/replica_repair.h"
+#include "server/partition/replica_space.h"
 
 namespace varve::server {
 
 Partition::Partition(PartitionOptions options, std::unique_ptr<storage::PartitionLog> log,
                      Executor& shard, const PartitionContext& context)
-    : options_(options),
-      directory_(context.directory),
+    : options_(std::move(options)),
       shard_(shard),
-      clock_(context.clock),
-      clock_watch_(context.clock_watch),
       view_(context.view),
       log_(std::move(log)),
-      log_store_(*log_, directory_, shard, context.recovery),
-      metrics_(context.metrics),
-      peers_(context.peers),
-      reports_(context.reports),
-      goal_(options.goal),
-      appender_({options_.group, *log_, directory_, shard_, clock_, clock_watch_, view_, metrics_,
+      log_store_(std::make_unique<LogStoreAdapter>(*log_, context.directory, shard, context.recovery)),
+      first_election_(shard, context.clock),
+      commit_written_(log_->commit_index()) {
+  PartitionMetrics* const metrics = context.metrics;
+  appender_ = std::make_unique<Appender>(AppenderParts{options_.group, *log_, context.directory, shard_, context.clock, context.clock_watch, view_, metrics,
                  context.enlister,
-                 [this](bool refused) { refused ? ArmReview() : ReviewRetention(); },
-                 [this] { OnStateChanged(); }}),
-      policy_(options.policy),
-      self_(std::make_shared<Partition*>(this)) {
+                 [this](bool refused) { refused ? cleaner_->ArmReview() : ReviewRetention(); },
+                 [this] { OnStateChanged(); }});
   raft::CoreOptions core{options_.group, options_.self, limits::kMaxUncommittedBytes};
   core.seed = options_.seed;
   core.start_grace = true;
   core.prompt_commits = options_.group == kMetadataGroup;  // every broker acts on it
-  leaderless_since_ = role_since_ = clock_.Now();
-  if (!log_->suspicion().ok()) suspect_since_ = role_since_;
-  if (!log_->damaged_ranges().empty()) damaged_since_ = role_since_;
-  raft_ = std::make_unique<raft::Group>(core, log_store_, shard_, clock_watch_.stamp_clock(),
-                                        static_cast<raft::GroupListener&>(*this), peers_,
-                                        metrics_ == nullptr ? nullptr : &metrics_->groups);
-  appender_.SetGroup(*raft_);
-  appender_.SetSegmentBytes(policy_.segment_bytes);
-  log_store_.SetInstallListener(
-      [this] { appender_.state().Restart(raft_->core().commit_index()); });
-  if (peers_ != nullptr)
-    puller_.emplace(options_.group, options_.self, *peers_, shard_, clock_, context.recovery);
+  raft_ = std::make_unique<raft::Group>(core, *log_store_, shard_, context.clock_watch.stamp_clock(),
+                                        static_cast<raft::GroupListener&>(*this), context.peers,
+                                        metrics == nullptr ? nullptr : &metrics->groups);
+  appender_->SetGroup(*raft_);
+  log_store_->SetInstallListener([this] { appender_->state().Restart(commit_index()); });
+
+  replica_ = std::make_unique<LocalReplica>(LocalReplica::Parts{
+      options_.group, options_.self, *log_, *raft_, appender_->state(), view_, shard_, context.clock});
+  health_ = std::make_unique<ReplicaHealth>(*replica_, context.peers != nullptr);
+  space_ = std::make_unique<ReplicaSpace>(*replica_, context.directory, *log_store_);
+  leadership_ = std::make_unique<LeadershipPolicy>(*replica_, context.directory, context.clock_watch);
+  members_ = std::make_unique<MembershipReconciler>(*replica_, context.reports, options_.goal);
+  cleaner_ = std::make_unique<LogCleaner>(*replica_, *appender_, context.clock_watch, metrics, options_.policy);
+  repair_ = std::make_unique<ReplicaRepair>(*replica_, ReplicaRepair::Parts{*log_store_, *appender_, *health_, cleaner_->policy(), context.peers, context.recovery, metrics});
+  reader_ = std::make_unique<PartitionReader>(*replica_, [this](absl::Status why) { return repair_->WhyUnreadable(std::move(why)); });
 }
 
-Partition::~Partition() {
-  Stop();
-  *self_ = nullptr;
-}
+Partition::~Partition() { Stop(); }
 
-// A suspect replica is given no time: it neither votes nor leads.
+// A suspect replica gets no ticks, so it neither votes nor leads.
 void Partition::Start() {
-  if (!log_->suspicion().ok()) return TellSuspect();
+  if (!log_->suspicion().ok()) return members_->ReportSuspect();
   raft_->Start();
   RepairDamage();
   if (options_.leads_first && log_->end().last_index == Index{1}) CampaignFirst(30);
 }
 
-// The other replicas of a new group may not be there yet.
+// The other replicas of a new group may not exist yet, so the campaign is repeated.
 void Partition::CampaignFirst(int attempts) {
   constexpr Nanos kAgain = 100 * kMillisecond;
-  if (stopped_ || attempts == 0 || leader_is_known()) return;
+  if (replica_->stopped() || attempts == 0 || replica_->leader_is_known()) return;
   if (raft_->core().term() <= Term{1} || raft_->core().role() != raft::Role::kFollower)
     raft_->Give(raft::Campaign{});
-  first_election_ = shard_.RunAt(clock_.Now() + kAgain, [self = self_, attempts] {
-    if (*self != nullptr) (*self)->CampaignFirst(attempts - 1);
-  });
+  first_election_.Arm(kAgain, [this, attempts] { CampaignFirst(attempts - 1); });
 }
 
 void Partition::Stop() {
-  if (stopped_) return;
-  stopped_ = true;
-  shard_.Cancel(std::exchange(review_timer_, TimerId{}));
-  shard_.Cancel(std::exchange(repair_timer_, TimerId{}));
-  shard_.Cancel(std::exchange(compaction_timer_, TimerId{}));
-  shard_.Cancel(std::exchange(members_timer_, TimerId{}));
-  shard_.Cancel(std::exchange(first_election_, TimerId{}));
-  shard_.Cancel(std::exchange(watch_timer_, TimerId{}));
+  if (replica_->stopped()) return;
+  replica_->Stop();
+  first_election_.Cancel();
+  members_->Stop();
+  health_->Stop();
   if (noted_leader_ == options_.self.node) view_.ForgetLeader(options_.group, noted_leader_);
   if (doubted_leader_ != NodeId{}) view_.DoubtLeader(options_.group, doubted_leader_, false);
-  if (puller_) puller_->Cancel();
+  repair_->Stop();
   raft_->Stop();
-  const absl::Status unknown = MakeError(
-      Reason::OUTCOME_UNKNOWN, "the broker stopped before the trim was known to be committed");
-  appender_.Stop();
-  const absl::Status stopping = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
-  for (auto& [id, done] : std::exchange(trims_, {})) ReplyTrim(std::move(done), unknown);
-  for (auto& [id, read] : std::exchange(reads_, {}))
-    shard_.Post([done = std::move(read.done), stopping]() mutable { done(stopping); });
-  for (auto& [id, done] : std::exchange(lookups_, {}))
-    shard_.Post([done = std::move(done), stopping]() mutable { done(stopping); });
-  for (auto& [id, done] : std::exchange(barriers_, {})) TellConfirmed(std::move(done), stopping);
-  WakeAllReaders();
+  appender_->Stop();
+  cleaner_->Stop();
+  reader_->Stop();
   WakeLeaderWaiters();
 }
 
 // --- Appends
-// --------------------------------------------------------------------------------------
 
-// Before anything else: whoever does not lead has to say who does, however full it is.
+// This check comes before the one for space: a follower must name the leader even if it is full.
 absl::Status Partition::WhyNotLeading() const {
-  if (stopped_) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  if (replica_->stopped()) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   if (out_of_service()) return view_.NotLeader(options_.group);
   VARVE_RETURN_IF_ERROR(log_->suspicion());
   return raft_->core().role() == raft::Role::kLeader ? absl::OkStatus()
@@ -113,56 +105,83 @@ absl::Status Partition::WhyNotLeading() const {
 }
 
 void Partition::Append(FrameBuffer batch, uint32_t records, AppendDone done,
-                       std::optional<Term> expected_term) {
+                       std::optional<Term> expected_term, AppendOptions options) {
   VARVE_CHECK(shard_.InExecutor());
   absl::Status why = WhyNotLeading();
-  if (why.ok()) why = CheckRoom();
-  if (why.ok()) return appender_.Append(std::move(batch), records, std::move(done), expected_term);
-  appender_.Refuse(std::move(done), std::move(why));
+  if (why.ok()) why = space_->CheckRoom();
+  if (why.ok()) return appender_->Append(std::move(batch), records, std::move(done), expected_term, options);
+  appender_->Refuse(std::move(done), std::move(why));
 }
 
 void Partition::AppendTransactional(std::string transactional_id, FrameBuffer batch,
-                                    uint32_t records, AppendDone done) {
+                                    uint32_t records, AppendDone done, AppendOptions options) {
   VARVE_CHECK(shard_.InExecutor());
   absl::Status why = WhyNotLeading();
-  if (why.ok()) why = CheckRoom();
-  if (!why.ok()) return appender_.Refuse(std::move(done), std::move(why));
-  appender_.AppendTransactional(std::move(transactional_id), std::move(batch), records,
-                                std::move(done));
+  if (why.ok()) why = space_->CheckRoom();
+  if (!why.ok()) return appender_->Refuse(std::move(done), std::move(why));
+  appender_->AppendTransactional(std::move(transactional_id), std::move(batch), records, std::move(done), options);
 }
 
-// Also on a full disk: it lets readers go on, and retention.
+// A marker is accepted on a full disk too, because readers and retention wait for it.
 void Partition::Mark(const TransactionMarker& marker, AppendDone done) {
   VARVE_CHECK(shard_.InExecutor());
   if (absl::Status why = WhyNotLeading(); !why.ok())
-    return appender_.Refuse(std::move(done), std::move(why));
-  appender_.Mark(marker, std::move(done));
+    return appender_->Refuse(std::move(done), std::move(why));
+  appender_->Mark(marker, std::move(done));
 }
 
-void Partition::DescribeProducer(int64_t producer, Appender::ProducerDone done) {
-  if (serving()) return appender_.DescribeProducer(producer, std::move(done));
+void Partition::DescribeProducer(int64_t producer, ProducerDone done) {
+  if (serving()) return appender_->DescribeProducer(producer, std::move(done));
   shard_.Post([done = std::move(done), why = WhyNotServing()]() mutable { done(std::move(why)); });
 }
 
-// A state that cannot be had here is no matter where this is the only copy of the log: what counts
-// then is what is left of it. Elsewhere another replica leads, and this one begins
-// anew, unless damage explains it, which is repaired first.
-void Partition::OnStateChanged() {
-  if (stopped_) return;
-  ApplyTrims(commit_index());
-  StateKeeper& state = appender_.state();
-  if (!state.failure().ok() &&
-      raft::IsSoleVoter(raft_->core().log().configuration(), options_.self))
-    state.BeginWithWhatIsLeft();
-  ReadAgain();
-  WakeReaders();
-  const bool failed = !state.failure().ok();
-  if (std::exchange(state_failed_, failed) != failed) TellWhetherToLead();
-  if (failed && log_->damaged_ranges().empty()) TellSuspect();
+void Partition::TrimTo(std::optional<Offset> before, TrimDone done) {
+  VARVE_CHECK(shard_.InExecutor());
+  absl::Status why = log_->suspicion();
+  if (why.ok()) why = reader_->CheckReadable({bounds().log_start, {}});
+  if (why.ok()) return cleaner_->TrimTo(before, std::move(done));
+  shard_.Post([done = std::move(done), why = std::move(why)]() mutable { done(why); });
 }
 
-// --- Raft
-// -----------------------------------------------------------------------------------------
+// If the derived state cannot be rebuilt and this is the only copy of the log, the state restarts
+// from what is left. Otherwise another replica leads, and this one is repaired if it is damaged and
+// replaced if it is not.
+void Partition::OnStateChanged() {
+  if (replica_->stopped()) return;
+  cleaner_->ApplyTrims(commit_index());
+  StateKeeper& state = appender_->state();
+  if (!state.failure().ok() &&
+      replica_->is_sole_voter())
+    state.BeginWithWhatIsLeft();
+  reader_->ReadAgain();
+  reader_->WakeReaders();
+  const bool failed = !state.failure().ok();
+  if (std::exchange(state_failed_, failed) != failed) leadership_->UpdateCore();
+  if (failed && log_->damaged_ranges().empty()) members_->ReportSuspect();
+}
+
+// --- Raft events
+
+// A suspect replica takes no part in the group.
+void Partition::Receive(std::vector<raft::Message> messages) {
+  if (replica_->stopped() || !log_->suspicion().ok()) return;
+  space_->Refresh();  // entries may be among them
+  raft_->Receive(std::move(messages));
+}
+
+void Partition::Hear(const raft::PeerNews& news) {
+  if (replica_->stopped() || !log_->suspicion().ok()) return;
+  raft_->Hear(news);
+  health_->ArmWatch();
+}
+
+void Partition::MakeSuspect() {
+  health_->NoteSuspect();
+  raft_->Give(raft::DiskSuspect{});
+  members_->ReportSuspect();
+}
+
+void Partition::OnRefusedMessage(const raft::RefusedMessage& /*refused*/) { ++refused_messages_; }
 
 void Partition::OnProposal(raft::ProposalResult result) {
   if (const auto* accepted = std::get_if<raft::ProposalAccepted>(&result.result);
@@ -170,51 +189,41 @@ void Partition::OnProposal(raft::ProposalResult result) {
     result.result =
         raft::ProposalCommitted{accepted->index, accepted->base_offset, accepted->append_time};
   }
-  if (!std::holds_alternative<raft::ProposalAccepted>(result.result)) {
-    if (auto trim = trims_.extract(result.id); !trim.empty())
-      return FinishTrim(std::move(trim.mapped()), result);
-    if (retention_trim_ == result.id) {
-      retention_trim_.reset();
-      return ArmReview();
-    }
-  }
-  appender_.OnProposal(result);
+  if (!cleaner_->OnProposal(result)) appender_->OnProposal(result);
 }
 
-void Partition::OnCommitted(Index index, Offset high_watermark) {
-  appender_.OnCommitted(index);
-  ApplyTrims(index);
-  if (review_timer_ == TimerId{}) ArmReview();
-  ArmWatch();
-  WakeReaders();
+void Partition::OnCommitted(Index index, Offset /*high_watermark*/) {
+  appender_->OnCommitted(index);
+  cleaner_->OnCommitted(index);
+  health_->ArmWatch();
+  reader_->WakeReaders();
   OnDurable();
 }
 
-// A follower may hear that an entry is committed before its own disk has it.
+// A follower may learn that an entry is committed before its own disk has the entry.
 void Partition::OnDurable() {
-  appender_.OnCommitted(commit_index());
+  appender_->OnCommitted(commit_index());
   if (options_.group == kMetadataGroup) WriteCommitIndex();
   const Index foldable = foldable_index();
   if (foldable <= foldable_told_) return;
   foldable_told_ = foldable;
   if (commit_listener_) commit_listener_(foldable);
-  NoteClosedSegments();
+  cleaner_->NoteClosedSegments();
 }
 
-// Frames carry the commit index of their time, so that of the last entry is in none. A broker that
-// had removed a replica for that entry would begin it anew after a crash, under the same id.
-// A journal that refuses the write has failed, or its directory is given up: that is told
-// elsewhere.
+// A journal frame carries the commit index of its time, so no frame says that the last entry is
+// committed. A broker that had removed a replica because of that entry would create it again after
+// a crash, under the same id. A failed write is ignored here because the journal reports it.
 void Partition::WriteCommitIndex() {
   const Index committed = std::min(commit_index(), raft_->core().durable_index());
-  if (stopped_ || committed <= commit_written_) return;
+  if (replica_->stopped() || committed <= commit_written_) return;
   LogWrite write;
   write.commit_index = commit_written_ = committed;
-  log_->Write(std::move(write), [self = self_, committed](const absl::Status&) {
-    if (*self == nullptr || (*self)->stopped_) return;
-    (*self)->commit_durable_ = std::max((*self)->commit_durable_, committed);
-    (*self)->OnDurable();
-  });
+  log_->Write(std::move(write), replica_->Guard([this, committed](const absl::Status&) {
+    if (replica_->stopped()) return;
+    replica_->NoteDurableCommit(committed);
+    OnDurable();
+  }));
 }
 
 void Partition::OnRoleChange(const raft::RoleChange& change) {
@@ -227,86 +236,99 @@ void Partition::OnRoleChange(const raft::RoleChange& change) {
   }
   noted_leader_ = leader;
   if (leader != NodeId{}) view_.NoteLeader(options_.group, leader, change.term);
-  role_since_ = clock_.Now();
-  watch_.Clear();
-  NoteLeaderKnown();
-  ArmWatch();
-  appender_.OnRoleChange(change);
+  health_->OnRoleChange();
+  appender_->OnRoleChange(change);
   if (change.role != raft::Role::kLeader) {
-    WakeAllReaders();
-    if (leader_is_known()) WakeLeaderWaiters();
+    reader_->WakeAllReaders();
+    if (replica_->leader_is_known()) WakeLeaderWaiters();
   }
 }
 
 void Partition::OnLeadershipConfirmed() {
-  NoteLeaderKnown();
-  WakeAllReaders();
+  health_->NoteLeaderKnown();
+  reader_->WakeAllReaders();
   WakeLeaderWaiters();
-  appender_.OnLeadershipConfirmed();
+  appender_->OnLeadershipConfirmed();
   ReviewRetention();
-  ReviewMembers();
+  members_->Reconcile();
 }
 
 void Partition::WakeLeaderWaiters() {
   for (Task& wake : std::exchange(leader_waiters_, {})) shard_.Post(std::move(wake));
 }
 
-bool Partition::leader_is_known() const {
-  const ReplicaId leader = raft_->core().leader();
-  return leader == options_.self ? serving() : !leader.empty();
-}
-
-bool Partition::out_of_service() const {
-  return !log_->suspicion().ok() &&
-         !raft::IsSoleVoter(raft_->core().log().configuration(), options_.self);
-}
-
-absl::Status Partition::WhyNotServing() const {
-  if (out_of_service()) return view_.NotLeader(options_.group);
-  const ReplicaId leader = raft_->core().leader();
-  if (leader.empty() || leader == options_.self)
-    return MakeError(Reason::OFFSET_NOT_AVAILABLE,
-                     "the partition has no leader yet that has committed in its term");
-  return view_.NotLeader(options_.group);
-}
-
-bool Partition::serving() const { return !stopped_ && raft_->core().leadership_confirmed(); }
-LogBounds Partition::bounds() const {
-  const Offset high_watermark =
-      Planted(Defect::kReadsUncommitted) ? log_->end().next_offset : raft_->core().high_watermark();
-  Offset last_stable = high_watermark;
-  // What is not known yet is read before anybody gets committed records.
-  if (appender_.state().current() && !Planted(Defect::kOpenShown)) {
-    if (const auto first = FirstOpenTransaction(appender_.state().items()))
-      last_stable = std::min(last_stable, first->first_offset);
-  }
-  return {log_->start().offset, last_stable, high_watermark};
-}
-Term Partition::leader_epoch() const { return raft_->core().term(); }
-// Who asks for the leader of a suspect replica without one is to be told here that it is suspect.
-NodeId Partition::leader() const {
-  if (out_of_service()) return view_.LeaderOf(options_.group).value_or(ClusterView::Leader{}).node;
-  const NodeId known = raft_->core().leader().node;
-  return known == NodeId{} && !log_->suspicion().ok() ? options_.self.node : known;
-}
-Index Partition::commit_index() const { return raft_->core().commit_index(); }
-// By the core's word. A log whose disk has failed goes on with the entries it has, also with those
-// that the core was told to replace.
-Index Partition::foldable_index() const {
-  const Index held = std::min(commit_index(), raft_->core().durable_index());
-  return options_.group == kMetadataGroup ? std::min(held, commit_durable_) : held;
-}
-
-// --- Who waits
-// -------------------------------------------------------------------------------------
-
 void Partition::AwaitLeader(Task wake) {
-  if (stopped_ || leader_is_known() || !log_->suspicion().ok()) return shard_.Post(std::move(wake));
+  if (replica_->stopped() || replica_->leader_is_known() || !log_->suspicion().ok()) return shard_.Post(std::move(wake));
   leader_waiters_.push_back(std::move(wake));
 }
 
 void Partition::SetCommitListener(absl::AnyInvocable<void(Index)> listener) {
   commit_listener_ = std::move(listener);
 }
+
+// A suspect replica without a leader names itself, so that clients come here and learn the cause.
+NodeId Partition::leader() const {
+  if (out_of_service()) return view_.LeaderOf(options_.group).value_or(ClusterView::Leader{}).node;
+  const NodeId known = raft_->core().leader().node;
+  return known == NodeId{} && !log_->suspicion().ok() ? options_.self.node : known;
+}
+
+void Partition::ReadCommitted(Index from, size_t max_bytes, storage::PartitionLog::ReadDone done) {
+  log_->Read(from, foldable_index(), max_bytes, std::move(done));
+}
+
+void Partition::NoteFoldFailure(absl::Status why) {
+  health_->NoteFoldFailure(why);
+  leadership_->NoteFoldFailure(std::move(why));
+}
+
+// --- Calls that a component answers
+
+void Partition::Read(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done) { reader_->Read(from, max_bytes, isolation, std::move(done)); }
+void Partition::ConfirmLeading(ConfirmDone done) { reader_->ConfirmLeading(std::move(done)); }
+void Partition::FindBounds(Isolation isolation, BoundsDone done) { reader_->FindBounds(isolation, std::move(done)); }
+void Partition::FindAppendTime(WallTime time, TimeDone done) { reader_->FindAppendTime(time, std::move(done)); }
+Partition::WaiterId Partition::AwaitAbove(Offset offset, Isolation isolation, Task wake) { return reader_->AwaitAbove(offset, isolation, std::move(wake)); }
+void Partition::CancelWait(WaiterId waiter) { reader_->CancelWait(waiter); }
+void Partition::OnRead(const raft::ReadResult& read) { reader_->OnRead(read); }
+
+void Partition::SetPolicy(const LogPolicy& policy) { cleaner_->SetPolicy(policy); }
+void Partition::ReviewRetention() { cleaner_->ReviewRetention(); }
+uint64_t Partition::CompactNow() { return cleaner_->CompactNow(); }
+CompactionBacklog Partition::compaction_backlog() const { return cleaner_->compaction_backlog(); }
+void Partition::NoteFolded(Index durable) { cleaner_->NoteFolded(durable); }
+void Partition::NoteApplied(Index applied) { cleaner_->NoteApplied(applied); }
+uint64_t Partition::apply_lag() const { return cleaner_->apply_lag(); }
+
+void Partition::ReceivePiece(raft::PieceMessage piece) { repair_->ReceivePiece(std::move(piece)); }
+void Partition::RepairDamage() { repair_->RepairDamage(); }
+void Partition::OnPrepareInstall(const raft::PrepareInstall& prepare) { repair_->OnPrepareInstall(prepare); }
+void Partition::OnStageInstall(const raft::StageInstall& stage) { repair_->OnStageInstall(stage); }
+
+void Partition::ProposeConfiguration(const Configuration& next) { members_->ProposeConfiguration(next); }
+void Partition::SetGoal(ReplicaGoal goal) { members_->SetGoal(std::move(goal)); }
+const ReplicaGoal& Partition::goal() const { return members_->goal(); }
+
+absl::Status Partition::TransferTo(NodeId node) { return leadership_->TransferTo(node); }
+bool Partition::has_successor() const { return leadership_->has_successor(); }
+absl::Status Partition::WouldLead() const { return leadership_->WouldLead(); }
+void Partition::SetDiskSlow(bool slow) { leadership_->SetDiskSlow(slow); }
+void Partition::SetDraining(bool draining) { leadership_->SetDraining(draining); }
+bool Partition::draining() const { return leadership_->draining(); }
+void Partition::ReviewRoom() { space_->ReviewRoom(); }
+
+PartitionStatus Partition::Describe(const std::vector<ReplicaId>& placed) { return health_->Describe(placed); }
+size_t Partition::VotersOutOfSync() const { return health_->VotersOutOfSync(); }
+void Partition::AddConditions(std::vector<Condition>* out) { health_->AddConditions(out); }
+
+void Partition::HandOver() { replica_->HandOver(); }
+const StateKeeper& Partition::state() const { return replica_->state(); }
+bool Partition::serving() const { return replica_->serving(); }
+bool Partition::out_of_service() const { return replica_->out_of_service(); }
+absl::Status Partition::WhyNotServing() const { return replica_->WhyNotServing(); }
+LogBounds Partition::bounds() const { return replica_->bounds(); }
+Term Partition::leader_epoch() const { return replica_->leader_epoch(); }
+Index Partition::commit_index() const { return replica_->commit_index(); }
+Index Partition::foldable_index() const { return replica_->foldable_index(); }
 
 }  // namespace varve::server

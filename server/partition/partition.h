@@ -3,10 +3,9 @@
 #ifndef VARVE_SERVER_PARTITION_PARTITION_H_
 #define VARVE_SERVER_PARTITION_PARTITION_H_
 
-#include <map>
 #include <memory>
 #include <optional>
-#include <set>
+#include <string>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -15,47 +14,30 @@
 #include "raft/shell/group.h"
 #include "server/api/messages.h"
 #include "server/api/status_messages.h"
-#include "server/cluster/cluster_view.h"
-#include "server/partition/appender.h"
-#include "server/partition/clock_watch.h"
-#include "server/partition/log_puller.h"
-#include "server/partition/log_store_adapter.h"
-#include "server/partition/partition_metrics.h"
-#include "server/partition/replica_reports.h"
-#include "server/partition/replica_watch.h"
+#include "server/partition/append_outcome.h"
+#include "server/partition/partition_types.h"
+#include "server/partition/shard_timer.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {
 
-// What the leader of a partition does about its segments, from the topic's settings.
-struct LogPolicy {
-  uint64_t segment_bytes = 0;  // a new segment begins when the active one has reached it
-  // -1: no limit. Times are ages by append time, in ms.
-  int64_t segment_ms = -1;
-  int64_t retention_ms = -1;
-  int64_t retention_bytes = -1;  // whole segments go while so much stays
-  // On every replica, of a keyed log (docs/internals/compaction.md).
-  bool compacts = false;
-  bool retains_all = false;  // nothing is trimmed
-  bool is_folded = false;    // its owner says how far: NoteFolded
-  int64_t delete_retention_ms = 0;
-  int64_t min_compaction_lag_ms = 0;
-  bool operator==(const LogPolicy&) const = default;
-};
-
-// Closed segments of a log that is compacted, in bytes.
-struct CompactionBacklog {
-  uint64_t waiting = 0;    // for their first pass
-  uint64_t compacted = 0;  // the others
-};
-
-// Where the replicas of a partition are to be, as the metadata says. Its leader brings the group
-// there.
-struct ReplicaGoal {
-  std::vector<ReplicaId> replicas;  // empty: the group is not moved from here
-  bool report_reached = false;      // the controller waits for it
-  bool operator==(const ReplicaGoal&) const = default;
-};
+class Appender;
+class ClockWatch;
+class ClusterView;
+class Enlister;
+class LeadershipPolicy;
+class LocalReplica;
+class LogCleaner;
+class LogStoreAdapter;
+class MembershipReconciler;
+class PartitionReader;
+class RecoveryPace;
+class ReplicaHealth;
+class ReplicaRepair;
+class ReplicaReports;
+class ReplicaSpace;
+class StateKeeper;
+struct PartitionMetrics;
 
 struct PartitionOptions {
   GroupId group;
@@ -80,14 +62,10 @@ struct PartitionContext {
   Enlister* enlister = nullptr;         // null: transactions are refused
 };
 
-struct ReadOutcome {
-  std::vector<Entry>
-      entries;  // committed Data entries; the first may begin before the offset asked for
-  Offset next_offset;
-  LogBounds bounds;
-  Term leader_epoch;  // belongs to next_offset, as in ReadPoint
-};
-
+// Owns the log and the Raft group, and routes calls and Raft events to the components that do the
+// work: Appender, PartitionReader, LogCleaner, ReplicaRepair, MembershipReconciler,
+// LeadershipPolicy, ReplicaSpace and ReplicaHealth.
+//
 // Confined to its shard; callbacks run there, never from within the call.
 //
 // Appends are committed in the order of the calls; an append is answered OK only when it is durable
@@ -100,6 +78,7 @@ class Partition final : private raft::GroupListener {
   using BoundsDone = absl::AnyInvocable<void(absl::StatusOr<LogBounds>)>;
   using TrimDone = absl::AnyInvocable<void(absl::StatusOr<Offset>)>;
   using ConfirmDone = absl::AnyInvocable<void(absl::Status)>;
+  using ProducerDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<ProducerState>>)>;
   using WaiterId = uint64_t;
 
   Partition(PartitionOptions options, std::unique_ptr<storage::PartitionLog> log, Executor& shard,
@@ -129,20 +108,19 @@ class Partition final : private raft::GroupListener {
   // CLOCK_OFF while this broker's clock is. Batches of idempotent producers: docs/internals/idempotence.md.
   // With `expected_term` it is appended in that term or not at all.
   void Append(FrameBuffer batch, uint32_t records, AppendDone done,
-              std::optional<Term> expected_term = std::nullopt);
+              std::optional<Term> expected_term = std::nullopt, AppendOptions options = {});
   // The same for a batch of a transaction, and for the marker that ends it; as Appender says.
-  void AppendTransactional(std::string transactional_id, FrameBuffer batch, uint32_t records,
-                           AppendDone done);
+  void AppendTransactional(std::string transactional_id, FrameBuffer batch, uint32_t records, AppendDone done, AppendOptions options = {});
   void Mark(const TransactionMarker& marker, AppendDone done);
   // What this partition remembers of a producer, as Appender says.
-  void DescribeProducer(int64_t producer, Appender::ProducerDone done);
+  void DescribeProducer(int64_t producer, ProducerDone done);
   // The derived state of the log, as far as it is folded here.
-  [[nodiscard]] const StateKeeper& state() const { return appender_.state(); }
+  [[nodiscard]] const StateKeeper& state() const;
   // Proposes a change of the members, in this term; what becomes of it shows in core().
   void ProposeConfiguration(const Configuration& next);
   // Takes effect at once where this replica leads, else when it does.
   void SetGoal(ReplicaGoal goal);
-  [[nodiscard]] const ReplicaGoal& goal() const { return goal_; }
+  [[nodiscard]] const ReplicaGoal& goal() const;
   // Hands leadership to the replica on the node: NOT_LEADER, or OVERLOADED when that one cannot
   // take over at once. Succeeds or is given up within an election timeout.
   absl::Status TransferTo(NodeId node);
@@ -152,8 +130,10 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] absl::Status WouldLead() const;
   // While the broker drains, its replicas hand leadership over and do not campaign.
   void SetDraining(bool draining);
-  [[nodiscard]] bool draining() const { return draining_; }
+  [[nodiscard]] bool draining() const;
 
+  // The read side, for the lookups that have no method here.
+  [[nodiscard]] PartitionReader& reader() { return *reader_; }
   // Committed Data entries from `from` on, at most `max_bytes` but at least one; none at the high
   // watermark, and none for 0 bytes. OFFSET_OUT_OF_RANGE below the log start or above the high
   // watermark of a confirmed leader, OFFSET_NOT_AVAILABLE before leadership is confirmed. Markers
@@ -220,7 +200,7 @@ class Partition final : private raft::GroupListener {
   // The fold of this log is durable up to here: a start would go on from there.
   void NoteFolded(Index durable);
   // It has so much, durable or not.
-  void NoteApplied(Index applied) { applied_ = applied; }
+  void NoteApplied(Index applied);
   // Committed entries that the fold lacks; 0 for a log without one.
   [[nodiscard]] uint64_t apply_lag() const;
   // Why the log's owner cannot fold it here; OK when it has everything again. Until then another
@@ -251,157 +231,38 @@ class Partition final : private raft::GroupListener {
   void OnStageInstall(const raft::StageInstall& stage) override;
   void OnRefusedMessage(const raft::RefusedMessage& refused) override;
 
-  // partition_room.cc
-  [[nodiscard]] storage::SpaceClass space_class() const;
-  [[nodiscard]] raft::Room FindRoom() const;
-  void TellRoom(raft::Room room);
-  void LeadWhereRoomIs();
-  absl::Status CheckRoom();
-  // partition_members.cc
-  void ReviewMembers();
-  void ArmMembersReview();
-  void TellSuspect();
-  [[nodiscard]] bool KeepsUp(const raft::Progress& follower) const;
-  [[nodiscard]] std::set<ReplicaId> ReadyReplicas() const;
-  // partition_install.cc
-  [[nodiscard]] std::optional<raft::InstallPoint> MakeInstallPoint(Index at_least) const;
-  void ServePiece(const raft::PieceRequest& request);
-  void ServeState(const raft::StateRequest& request);
-  void FinishRepair(absl::StatusOr<std::unique_ptr<storage::StagedLog>> staged);
-  void ArmRepair();
-  void CloseSegmentOf(Index index);
-  absl::Status WhyUnreadable(absl::Status why);
-  [[nodiscard]] ReplicaId RepairSource();
-  [[nodiscard]] bool leader_is_known() const;
-  void WakeLeaderWaiters();
-  void WriteCommitIndex();
+  absl::Status WhyNotLeading() const;
   void CampaignFirst(int attempts);
   void OnStateChanged();
-  [[nodiscard]] bool HasReadySuccessor() const;
-  void TellWhetherToLead();
-  // partition_status.cc
-  void ArmWatch();
-  void NoteLeaderKnown();
-  [[nodiscard]] ReplicaStatus DescribeMember(ReplicaId member, Membership as) const;
-  [[nodiscard]] std::vector<ReplicaStatus> DescribeMembers(
-      const std::vector<ReplicaId>& placed) const;
-  [[nodiscard]] uint64_t BytesAbove(Index match) const;
-  [[nodiscard]] std::optional<MonoTime> LeaderlessSince() const;
-  [[nodiscard]] std::string WhyLeaderless() const;
-  [[nodiscard]] std::optional<MonoTime> NotCurrentSince(ReplicaId follower) const;
-  void AddReplicationConditions(MonoTime now, std::vector<Condition>* out);
-  // partition_compact.cc
-  [[nodiscard]] Index dispensable_index() const;
-  void NoteClosedSegments();
-  void ArmCompaction();
-  void ReviewCompaction();
-  void FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report, bool rewrote);
-  // partition_trim.cc
-  raft::ProposalId ProposeTrim(Offset log_start);
-  void ApplyTrims(Index committed);
-  void FinishTrim(TrimDone done, const raft::ProposalResult& result);
-  void ReplyTrim(TrimDone done, absl::StatusOr<Offset> outcome);
-  [[nodiscard]] Offset RetainedFrom(WallTime now) const;
-  [[nodiscard]] bool RollIsDue(WallTime now) const;
-  [[nodiscard]] std::optional<WallTime> NextReview() const;
-  void ArmReview();
-  [[nodiscard]] absl::Status WhyNotLeading() const;
-  // partition_reads.cc
-  absl::StatusOr<bool> KnowsEnough(Isolation isolation);
-  void FinishRead(uint64_t read, absl::StatusOr<storage::ReadResult> result);
-  [[nodiscard]] ReadOutcome NothingAt(const ReadPoint& point) const;
-  [[nodiscard]] bool IsHidden(const Entry& entry, Isolation isolation) const;
-  [[nodiscard]] Offset EndFor(Isolation isolation) const;
-  void ReadAgain();
-  void FinishLookup(uint64_t lookup, absl::StatusOr<std::optional<storage::TimeLookup>> result);
-  void WakeReaders();
-  void WakeAllReaders();
-  absl::Status CheckReadable(const ReadPoint& point) const;
-  absl::Status CheckHistory(const ReadPoint& point) const;
-  [[nodiscard]] bool IsBehind(const ReadPoint& point) const;
-  void ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done);
-  void TellConfirmed(ConfirmDone done, absl::Status status);
-  absl::Status CheckServing() const;
+  void WriteCommitIndex();
+  void WakeLeaderWaiters();
 
   const PartitionOptions options_;
-  storage::DataDirectory& directory_;
   Executor& shard_;
-  const Clock& clock_;
-  ClockWatch& clock_watch_;
   ClusterView& view_;
+  // Each of these may refer to those above it.
   std::unique_ptr<storage::PartitionLog> log_;
-  LogStoreAdapter log_store_;
-  PartitionMetrics* const metrics_;
+  std::unique_ptr<LogStoreAdapter> log_store_;
   std::unique_ptr<raft::Group> raft_;
-  raft::GroupPeers* const peers_;
-  ReplicaReports* const reports_;
-  ReplicaGoal goal_;
-  TimerId members_timer_;
-  Nanos members_wait_ = 0;
-  bool disk_slow_ = false;
-  bool draining_ = false;
-  bool state_failed_ = false;
-  absl::Status fold_failure_;        // of the log's owner
-  std::optional<LogPuller> puller_;  // with peers
-  TimerId repair_timer_;
-  uint64_t repair_attempts_ = 0;
-  bool repairs_whole_ = false;                // others have compacted this log
-  bool gave_way_ = false;                     // handed its leadership over for the present damage
-  std::optional<MonoTime> unreadable_since_;  // when a reader first met that
-  uint32_t pieces_being_read_ = 0;
-  uint64_t refused_messages_ = 0;
-  bool stopped_ = false;
+  std::unique_ptr<Appender> appender_;
+  std::unique_ptr<LocalReplica> replica_;
+  std::unique_ptr<ReplicaHealth> health_;
+  std::unique_ptr<ReplicaSpace> space_;
+  std::unique_ptr<LeadershipPolicy> leadership_;
+  std::unique_ptr<MembershipReconciler> members_;
+  std::unique_ptr<LogCleaner> cleaner_;
+  std::unique_ptr<ReplicaRepair> repair_;
+  std::unique_ptr<PartitionReader> reader_;
 
-  Appender appender_;
-  LogPolicy policy_;
-  bool ages_count_ = true;  // false while deletion by age is paused
-  std::map<raft::ProposalId, TrimDone> trims_;
-  std::optional<raft::ProposalId> retention_trim_;  // a trim by retention under way
-  TimerId review_timer_;                            // 0: nothing will be due
-
-  Index folded_;         // by the log's owner, durably
-  Index applied_;        // the same, in memory
-  Index asked_through_;  // by CompactNow: up to here it is done without regard to its worth
-  Index closed_told_;    // to the core, as folded: last entry of the closed segments
-  bool compacting_ = false;
-  Nanos compaction_wait_ = 0;
-  TimerId compaction_timer_;  // 0: no closed segment waits
-
-  // Under way in the log, which drops them when it is destroyed: Stop answers what is left.
-  struct PendingRead {
-    ReadPoint from;  // with the epoch of now: what is read can be named with it
-    size_t max_bytes;
-    Isolation isolation;
-    Offset end;  // when it began
-    ReadDone done;
-  };
-  std::map<uint64_t, PendingRead> reads_;
-  std::map<raft::ReadId, ConfirmDone> barriers_;
-  std::vector<Task> state_readers_;  // ask again when more of the derived state is known
-  std::map<uint64_t, TimeDone> lookups_;
-  uint64_t last_read_ = 0;
-  std::map<Isolation, std::map<std::pair<Offset, WaiterId>, Task>> readers_;
-  std::map<WaiterId, std::pair<Isolation, Offset>> waiters_;
-  WaiterId next_waiter_ = 1;
+  ShardTimer first_election_;
   std::vector<Task> leader_waiters_;
   NodeId noted_leader_;  // in the view
   NodeId doubted_leader_;
-  TimerId first_election_;
-  // Since when, for those who ask what is stuck.
-  std::optional<MonoTime> leaderless_since_;
-  std::optional<MonoTime> suspect_since_;
-  std::optional<MonoTime> damaged_since_;
-  std::optional<MonoTime> fold_failed_since_;
-  MonoTime role_since_;
-  ReplicaWatch watch_;   // while it leads
-  TimerId watch_timer_;  // 0: every follower is up to date
+  bool state_failed_ = false;
+  uint64_t refused_messages_ = 0;
   absl::AnyInvocable<void(Index)> commit_listener_;
   Index foldable_told_;
-  // Of the metadata alone: the commit index that the journal was given, and that it has.
-  Index commit_written_ = log_->commit_index();
-  Index commit_durable_ = commit_written_;
-  // Guards posted tasks against a partition that is gone.
-  std::shared_ptr<Partition*> self_;
+  Index commit_written_;  // metadata partition only: the commit index last given to the journal
 };
 
 }  // namespace varve::server

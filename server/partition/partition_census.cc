@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/log/transaction_state.h"
+#include "server/partition/state_keeper.h"
 
 namespace varve::server {
 namespace {

@@ -13,10 +13,14 @@
 #include "absl/functional/any_invocable.h"
 #include "common/env/executor.h"
 #include "server/cluster/catalogue.h"
+#include "server/cluster/cluster_view.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/coordinator.h"
 #include "server/partition/partition.h"
 #include "server/partition/partition_census.h"
+#include "server/partition/partition_metrics.h"
+#include "server/partition/recovery_pace.h"
+#include "server/partition/replica_reports.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {

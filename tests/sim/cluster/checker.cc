@@ -1,3 +1,4 @@
+#include "server/partition/state_keeper.h"
 #include "tests/sim/cluster/checker.h"
 
 #include <algorithm>

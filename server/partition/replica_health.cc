@@ -1,16 +1,18 @@
-// Partition: what it says of itself and of the replicas that it leads, and what is stuck.
+#include "server/partition/replica_health.h"
+
 #include <algorithm>
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/partition/partition.h"
+#include "server/cluster/cluster_view.h"
+#include "server/partition/state_keeper.h"
 
 namespace varve::server {
 namespace {
 
-// What passes by itself within this time, such as an election, is not stuck.
+// An ordinary election ends within this time and is not reported.
 constexpr Nanos kLeaderlessPatience = kSecond;
-// A replica that was behind for no longer keeps up.
+// A follower counts as in sync until it has been behind for this long.
 constexpr Nanos kBehindPatience = 2 * kSecond;
 constexpr Nanos kTick = 50 * kMillisecond;
 
@@ -59,55 +61,67 @@ std::string WhyNotInSync(const ReplicaStatus& replica) {
 
 }  // namespace
 
-// --- Since when
-// -----------------------------------------------------------------------------------
+ReplicaHealth::ReplicaHealth(const LocalReplica& replica, bool has_peers)
+    : replica_(replica), has_peers_(has_peers), role_since_(replica.clock().Now()), leaderless_since_(role_since_),
+      watch_timer_(replica.shard(), replica.clock()) {
+  if (!replica.log().suspicion().ok()) suspect_since_ = role_since_;
+  if (!replica.log().damaged_ranges().empty()) damaged_since_ = role_since_;
+}
 
-void Partition::NoteLeaderKnown() {
-  if (leader_is_known()) {
-    leaderless_since_.reset();
-  } else if (!leaderless_since_) {
-    leaderless_since_ = clock_.Now();
+void ReplicaHealth::Track(bool present, std::optional<MonoTime>* since) const {
+  if (!present) {
+    since->reset();
+  } else if (!*since) {
+    *since = replica_.clock().Now();
   }
 }
 
-// Runs while a follower lacks something; else the next commit, or news of a node, begins it again.
-void Partition::ArmWatch() {
-  if (stopped_ || watch_timer_ != TimerId{} || raft_->core().followers().empty()) return;
-  watch_timer_ = shard_.RunAt(clock_.Now() + ReplicaWatch::kInterval, [self = self_] {
-    if (*self == nullptr) return;
-    Partition& me = **self;
-    me.watch_timer_ = TimerId{};
-    if (me.watch_.Look(me.raft_->core(), me.clock_.Now())) me.ArmWatch();
+void ReplicaHealth::NoteLeaderKnown() { Track(!replica_.leader_is_known(), &leaderless_since_); }
+void ReplicaHealth::NoteSuspect() { Track(true, &suspect_since_); }
+void ReplicaHealth::NoteDamage(bool damaged) { Track(damaged, &damaged_since_); }
+
+void ReplicaHealth::NoteFoldFailure(const absl::Status& why) {
+  fold_failure_ = why;
+  Track(!why.ok(), &fold_failed_since_);
+}
+
+void ReplicaHealth::OnRoleChange() {
+  role_since_ = replica_.clock().Now();
+  watch_.Clear();
+  NoteLeaderKnown();
+  ArmWatch();
+}
+
+void ReplicaHealth::ArmWatch() {
+  if (replica_.stopped() || watch_timer_.armed() || replica_.core().followers().empty()) return;
+  watch_timer_.Arm(ReplicaWatch::kInterval, [this] {
+    if (watch_.Look(replica_.core(), replica_.clock().Now())) ArmWatch();
   });
 }
 
-std::optional<MonoTime> Partition::NotCurrentSince(ReplicaId follower) const {
+std::optional<MonoTime> ReplicaHealth::NotCurrentSince(ReplicaId follower) const {
   std::optional<MonoTime> since = watch_.BehindSince(follower);
-  if (view_.IsLive(follower.node)) return since;
-  const MonoTime lost = view_.LostSince(follower.node).value_or(role_since_);
+  if (replica_.view().IsLive(follower.node)) return since;
+  const MonoTime lost = replica_.view().LostSince(follower.node).value_or(role_since_);
   return since ? std::min(*since, lost) : lost;
 }
 
-// What the conditions say, without their words: cheap enough for each scrape.
-size_t Partition::VotersOutOfSync() const {
-  if (raft_->core().role() != raft::Role::kLeader) return 0;
+// Agrees with the conditions but builds no text, so it is cheap enough for every scrape.
+size_t ReplicaHealth::VotersOutOfSync() const {
+  if (replica_.core().role() != raft::Role::kLeader) return 0;
   size_t out = 0;
-  for (const ReplicaId voter : raft_->core().log().configuration().voters) {
-    if (voter == options_.self) continue;
+  for (const ReplicaId voter : replica_.core().log().configuration().voters) {
+    if (voter == replica_.self()) continue;
     const auto since = NotCurrentSince(voter);
-    if (!view_.IsLive(voter.node) || (since && clock_.Now() - *since > kBehindPatience)) ++out;
+    if (!replica_.view().IsLive(voter.node) || (since && replica_.clock().Now() - *since > kBehindPatience)) ++out;
   }
   return out;
 }
 
-// --- Description
-// ----------------------------------------------------------------------------------
-
-// Whole segments, and of the one where `match` lies what is above it if its entries were of one
-// size.
-uint64_t Partition::BytesAbove(Index match) const {
-  const std::vector<storage::SegmentSpan> segments = log_->Segments();
-  const Index last = raft_->core().end().last_index;
+// An estimate: the entries of the segment that holds `match` are taken to be of equal size.
+uint64_t ReplicaHealth::BytesAbove(Index match) const {
+  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  const Index last = replica_.core().end().last_index;
   uint64_t bytes = 0;
   for (size_t i = 0; i < segments.size(); ++i) {
     const Index first = segments[i].first_index;
@@ -120,12 +134,12 @@ uint64_t Partition::BytesAbove(Index match) const {
   return bytes;
 }
 
-ReplicaStatus Partition::DescribeMember(ReplicaId member, Membership as) const {
+ReplicaStatus ReplicaHealth::DescribeMember(ReplicaId member, Membership as) const {
   ReplicaStatus out;
   out.replica = member;
   out.membership = as;
-  const raft::Core& core = raft_->core();
-  if (member == options_.self) {
+  const raft::Core& core = replica_.core();
+  if (member == replica_.self()) {
     out.state = ReplicaState::kLeader;
     out.live = true;
     out.in_sync = as == Membership::kVoter;
@@ -133,7 +147,7 @@ ReplicaStatus Partition::DescribeMember(ReplicaId member, Membership as) const {
     out.commit = core.commit_index();
     return out;
   }
-  out.live = view_.IsLive(member.node);
+  out.live = replica_.view().IsLive(member.node);
   const auto at = core.followers().find(member);
   if (at == core.followers().end()) return out;
   const raft::Progress& progress = at->second;
@@ -147,13 +161,13 @@ ReplicaStatus Partition::DescribeMember(ReplicaId member, Membership as) const {
     out.lag_bytes = BytesAbove(progress.match);
     out.stalled = static_cast<Nanos>(progress.ticks_no_news) * kTick;
   }
-  if (const auto since = NotCurrentSince(member)) out.behind = clock_.Now() - *since;
+  if (const auto since = NotCurrentSince(member)) out.behind = replica_.clock().Now() - *since;
   out.in_sync = as == Membership::kVoter && out.live && out.behind <= kBehindPatience;
   return out;
 }
 
-std::vector<ReplicaStatus> Partition::DescribeMembers(const std::vector<ReplicaId>& placed) const {
-  const Configuration& now = raft_->core().log().configuration();
+std::vector<ReplicaStatus> ReplicaHealth::DescribeMembers(const std::vector<ReplicaId>& placed) const {
+  const Configuration& now = replica_.core().log().configuration();
   std::vector<ReplicaStatus> out;
   for (const ReplicaId member : now.voters)
     out.push_back(DescribeMember(member, Membership::kVoter));
@@ -171,95 +185,92 @@ std::vector<ReplicaStatus> Partition::DescribeMembers(const std::vector<ReplicaI
   return out;
 }
 
-PartitionStatus Partition::Describe(const std::vector<ReplicaId>& placed) {
-  const raft::Core& core = raft_->core();
+PartitionStatus ReplicaHealth::Describe(const std::vector<ReplicaId>& placed) {
+  const raft::Core& core = replica_.core();
   PartitionStatus out;
-  out.group = options_.group;
-  out.self = options_.self;
-  out.role = log_->suspicion().ok() ? RoleOf(core.role()) : PartitionRole::kSuspect;
+  out.group = replica_.group();
+  out.self = replica_.self();
+  out.role = replica_.log().suspicion().ok() ? RoleOf(core.role()) : PartitionRole::kSuspect;
   out.term = core.term();
   out.leader = core.leader().node;
-  out.serving = serving();
-  const LogBounds now = bounds();
+  out.serving = replica_.serving();
+  const LogBounds now = replica_.bounds();
   out.log_start = now.log_start;
   out.high_watermark = now.high_watermark;
   out.log_end = core.end().next_offset;
-  out.size_bytes = size_bytes();
+  out.size_bytes = replica_.log().size_bytes();
   out.commit = core.commit_index();
   out.durable = core.durable_index();
   out.last = core.end().last_index;
-  out.damaged_ranges = static_cast<uint32_t>(log_->damaged_ranges().size());
+  out.damaged_ranges = static_cast<uint32_t>(replica_.log().damaged_ranges().size());
   if (out.role != PartitionRole::kLeader) return out;
-  if (watch_.Look(core, clock_.Now())) ArmWatch();
+  if (watch_.Look(core, replica_.clock().Now())) ArmWatch();
   out.replicas = DescribeMembers(placed);
   out.change = ChangeOf(core);
   const size_t wanted = placed.empty() ? core.log().configuration().voters.size() : placed.size();
   const auto in_sync = std::count_if(out.replicas.begin(), out.replicas.end(),
                                      [](const ReplicaStatus& r) { return r.in_sync; });
   out.under_replicated = static_cast<size_t>(in_sync) < wanted;
-  // Who only looks wakes no log that nobody reads or writes.
-  const StateKeeper& state = appender_.state();
+  // A status request must not load the state of an idle partition.
+  const StateKeeper& state = replica_.state();
   if (!state.current()) return out;
   out.last_stable = now.last_stable;
   if (const auto first = FirstOpenTransaction(state.items())) out.holding_producer = first->pair;
   return out;
 }
 
-// A learner holds no elections: it would follow a dead leader for ever.
-std::optional<MonoTime> Partition::LeaderlessSince() const {
-  const NodeId leader = raft_->core().leader().node;
-  if (leaderless_since_ || leader == NodeId{} || leader == options_.self.node ||
-      peers_ == nullptr || view_.IsLive(leader))
+// A learner holds no elections and would follow a dead leader forever, so liveness counts too.
+std::optional<MonoTime> ReplicaHealth::LeaderlessSince() const {
+  const NodeId leader = replica_.core().leader().node;
+  if (leaderless_since_ || leader == NodeId{} || leader == replica_.self().node ||
+      !has_peers_ || replica_.view().IsLive(leader))
     return leaderless_since_;
-  return view_.LostSince(leader).value_or(role_since_);
+  return replica_.view().LostSince(leader).value_or(role_since_);
 }
 
-std::string Partition::WhyLeaderless() const {
-  const raft::Core& core = raft_->core();
+std::string ReplicaHealth::WhyLeaderless() const {
+  const raft::Core& core = replica_.core();
   if (core.role() == raft::Role::kLeader)
-    return StrCat("node ", options_.self.node, " was elected in term ", leader_epoch(),
+    return StrCat("node ", replica_.self().node, " was elected in term ", replica_.leader_epoch(),
                   " and has committed nothing in it: no majority acknowledges");
   if (!core.leader().empty())
-    return StrCat("the leader that node ", options_.self.node, " knows, node ", core.leader().node,
+    return StrCat("the leader that node ", replica_.self().node, " knows, node ", core.leader().node,
                   ", is not heard, and nobody has taken over");
-  return StrCat("node ", options_.self.node, " hears no leader in term ", leader_epoch(),
+  return StrCat("node ", replica_.self().node, " hears no leader in term ", replica_.leader_epoch(),
                 ": no majority of its voters is reachable from here");
 }
 
-// --- Conditions
-// -----------------------------------------------------------------------------------
-
-void Partition::AddConditions(std::vector<Condition>* out) {
-  const MonoTime now = clock_.Now();
+void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
+  const MonoTime now = replica_.clock().Now();
   const auto add = [&](ConditionCode code, MonoTime since, std::string cause, NodeId node) {
-    out->push_back({code, now - since, std::move(cause), node, options_.group});
+    out->push_back({code, now - since, std::move(cause), node, replica_.group()});
   };
-  const absl::Status suspicion = log_->suspicion();
+  const absl::Status suspicion = replica_.log().suspicion();
   if (!suspicion.ok()) {
     if (!suspect_since_) suspect_since_ = now;
     return add(ConditionCode::kSuspect, *suspect_since_, std::string(MessageOf(suspicion)),
-               options_.self.node);
+               replica_.self().node);
   }
-  if (const auto damaged = log_->damaged_ranges(); !damaged.empty()) {
+  if (const auto damaged = replica_.log().damaged_ranges(); !damaged.empty()) {
     if (!damaged_since_) damaged_since_ = now;
     add(ConditionCode::kDamaged, *damaged_since_,
         StrCat("entries ", damaged.front().first, " to ", damaged.front().last, " on node ",
-               options_.self.node, " do not verify: ", damaged.front().why),
-        options_.self.node);
+               replica_.self().node, " do not verify: ", damaged.front().why),
+        replica_.self().node);
   }
   if (fold_failed_since_)
     add(ConditionCode::kFoldFailed, *fold_failed_since_,
-        StrCat("node ", options_.self.node,
+        StrCat("node ", replica_.self().node,
                " lacks a part of what the log says: ", MessageOf(fold_failure_)),
-        options_.self.node);
-  if (stopped_) return;
+        replica_.self().node);
+  if (replica_.stopped()) return;
   if (const auto since = LeaderlessSince(); since && now - *since > kLeaderlessPatience)
     add(ConditionCode::kLeaderless, *since, WhyLeaderless(), NodeId{});
-  if (raft_->core().role() == raft::Role::kLeader) AddReplicationConditions(now, out);
+  if (replica_.core().role() == raft::Role::kLeader) AddReplicationConditions(now, out);
 }
 
-void Partition::AddReplicationConditions(MonoTime now, std::vector<Condition>* out) {
-  if (watch_.Look(raft_->core(), now)) ArmWatch();
+void ReplicaHealth::AddReplicationConditions(MonoTime now, std::vector<Condition>* out) {
+  if (watch_.Look(replica_.core(), now)) ArmWatch();
   std::string missing;
   Nanos oldest = 0;
   size_t voters = 0, in_sync = 0;
@@ -274,18 +285,18 @@ void Partition::AddReplicationConditions(MonoTime now, std::vector<Condition>* o
           StrCat(missing.empty() ? "" : ", ", "node ", node, " (", WhyNotInSync(replica), ")");
       oldest = std::max(oldest, replica.behind);
     }
-    // A learner that keeps up has nothing to catch up with.
+    // A learner that keeps up is not reported as catching up.
     if (!replica.live || replica.behind <= kBehindPatience) continue;
     out->push_back(
         {ConditionCode::kCatchingUp, replica.behind,
          StrCat("node ", node, ": ", WhyNotInSync(replica), ", about ", replica.lag_bytes,
                 " bytes; no progress for ", replica.stalled / kMillisecond, " ms"),
-         node, options_.group});
+         node, replica_.group()});
   }
   if (missing.empty()) return;
   out->push_back({ConditionCode::kUnderReplicated, oldest,
                   StrCat(in_sync, " of ", voters, " replicas in sync; not: ", missing), NodeId{},
-                  options_.group});
+                  replica_.group()});
 }
 
 }  // namespace varve::server

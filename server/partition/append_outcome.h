@@ -1,0 +1,30 @@
+// The options and the outcome of an append.
+#ifndef VARVE_SERVER_PARTITION_APPEND_OUTCOME_H_
+#define VARVE_SERVER_PARTITION_APPEND_OUTCOME_H_
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
+#include "common/base/types.h"
+
+namespace varve::server {
+
+struct AppendOptions {
+  // An unknown producer may begin at any sequence, as in Kafka, unless the log never had records.
+  bool any_first_sequence = false;
+  // A transactional batch does not add the partition to its transaction (classic protocol).
+  bool verify_only = false;
+  // The records get the append time of the entry as their timestamp.
+  bool log_append_time = false;
+};
+
+struct AppendOutcome {
+  Offset base_offset;
+  WallTime append_time;
+  Term leader_epoch;
+  bool duplicate = false;  // an earlier attempt of the producer had appended it
+};
+using AppendDone = absl::AnyInvocable<void(absl::StatusOr<AppendOutcome>)>;
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_APPEND_OUTCOME_H_

@@ -1,0 +1,94 @@
+// LocalReplica: the view of a replica that the components of a Partition share.
+#ifndef VARVE_SERVER_PARTITION_LOCAL_REPLICA_H_
+#define VARVE_SERVER_PARTITION_LOCAL_REPLICA_H_
+
+#include <memory>
+#include <set>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "common/env/clock.h"
+#include "common/env/executor.h"
+#include "raft/shell/group.h"
+#include "server/api/messages.h"
+#include "storage/partition_log.h"
+
+namespace varve::server {
+
+class ClusterView;
+class StateKeeper;
+
+// Gives access to the replica's log, Raft group and derived state, and answers the questions that
+// follow from them: who leads, what is committed, which followers keep up. Confined to the shard.
+// The Partition owns the parts, and destroys this object together with its components.
+class LocalReplica {
+ public:
+  struct Parts {
+    GroupId group;
+    ReplicaId self;
+    storage::PartitionLog& log;
+    raft::Group& raft;
+    StateKeeper& state;
+    const ClusterView& view;
+    Executor& shard;
+    const Clock& clock;
+  };
+  explicit LocalReplica(const Parts& parts)
+      : parts_(parts), durable_commit_(parts.log.commit_index()) {}
+
+  [[nodiscard]] GroupId group() const { return parts_.group; }
+  [[nodiscard]] ReplicaId self() const { return parts_.self; }
+  [[nodiscard]] storage::PartitionLog& log() const { return parts_.log; }
+  [[nodiscard]] raft::Group& raft() const { return parts_.raft; }
+  [[nodiscard]] const raft::Core& core() const { return parts_.raft.core(); }
+  [[nodiscard]] StateKeeper& state() const { return parts_.state; }
+  [[nodiscard]] const ClusterView& view() const { return parts_.view; }
+  [[nodiscard]] Executor& shard() const { return parts_.shard; }
+  [[nodiscard]] const Clock& clock() const { return parts_.clock; }
+
+  void Stop() { stopped_ = true; }
+  [[nodiscard]] bool stopped() const { return stopped_; }
+  // Expires when the partition is destroyed.
+  [[nodiscard]] std::weak_ptr<const void> lifetime() const { return lifetime_; }
+  // Wraps a callback so that it does nothing once the partition is destroyed.
+  template <class Callback>
+  [[nodiscard]] auto Guard(Callback callback) const {
+    return [alive = lifetime(), callback = std::move(callback)](auto&&... args) mutable {
+      if (!alive.expired()) callback(std::forward<decltype(args)>(args)...);
+    };
+  }
+
+  // These mean the same as the methods of Partition with the same names.
+  [[nodiscard]] bool serving() const { return !stopped_ && core().leadership_confirmed(); }
+  [[nodiscard]] bool out_of_service() const;
+  [[nodiscard]] absl::Status WhyNotServing() const;
+  [[nodiscard]] LogBounds bounds() const;
+  [[nodiscard]] Term leader_epoch() const { return core().term(); }
+  [[nodiscard]] Index commit_index() const { return core().commit_index(); }
+  [[nodiscard]] Index foldable_index() const;
+
+  // Metadata partition only: the journal has durably recorded this commit index.
+  void NoteDurableCommit(Index committed);
+  [[nodiscard]] bool is_sole_voter() const;
+  // True if another replica leads, or if this one does and has committed in its term.
+  [[nodiscard]] bool leader_is_known() const;
+
+  // On the leader: whether the follower replicates and is close to the commit index.
+  [[nodiscard]] bool KeepsUp(const raft::Progress& follower) const;
+  // This replica and the live followers that keep up.
+  [[nodiscard]] std::set<ReplicaId> ReadyReplicas() const;
+  // Whether another voter could take over at once.
+  [[nodiscard]] bool HasReadySuccessor() const;
+  // Transfers leadership to any suitable voter, if this replica leads.
+  void HandOver();
+
+ private:
+  const Parts parts_;
+  bool stopped_ = false;
+  Index durable_commit_;
+  const std::shared_ptr<const void> lifetime_ = std::make_shared<char>();
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_LOCAL_REPLICA_H_

@@ -1,0 +1,319 @@
+#include "server/partition/log_cleaner.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "server/api/defect.h"
+#include "server/partition/appender.h"
+#include "server/partition/clock_watch.h"
+#include "server/partition/partition_census.h"
+#include "server/partition/partition_metrics.h"
+
+namespace varve::server {
+namespace {
+
+constexpr int64_t kUnbounded = -1;
+constexpr int64_t kPausedReviewMs = 60'000;
+// Keeps a refused trim or roll from being proposed again at once.
+constexpr int64_t kLeastReviewMs = 10;
+// Gives the other replicas time to apply a closed segment and report it.
+constexpr Nanos kShortestCompactionWait = kSecond;
+constexpr Nanos kLongestCompactionWait = 600 * kSecond;
+// Leaves most of any disk's bandwidth to producers and readers.
+constexpr uint64_t kCompactionBytesPerSecond = 32 * limits::kMiB;
+
+}  // namespace
+
+LogCleaner::LogCleaner(const LocalReplica& replica, Appender& appender, ClockWatch& clock_watch,
+                       PartitionMetrics* metrics, const LogPolicy& policy)
+    : replica_(replica),
+      appender_(appender),
+      clock_watch_(clock_watch),
+      metrics_(metrics),
+      policy_(policy),
+      review_timer_(replica.shard(), replica.clock()),
+      compaction_timer_(replica.shard(), replica.clock()) {
+  appender_.SetSegmentBytes(policy_.segment_bytes);
+}
+
+void LogCleaner::SetPolicy(const LogPolicy& policy) {
+  if (policy_ == policy) return;
+  policy_ = policy;
+  appender_.SetSegmentBytes(policy_.segment_bytes);
+  closed_reported_ = Index{};
+  NoteClosedSegments();
+  ReviewRetention();
+}
+
+void LogCleaner::Stop() {
+  review_timer_.Cancel();
+  compaction_timer_.Cancel();
+  const absl::Status unknown = MakeError(
+      Reason::OUTCOME_UNKNOWN, "the broker stopped before the trim was known to be committed");
+  for (auto& [id, done] : std::exchange(trims_, {})) ReplyTrim(std::move(done), unknown);
+}
+
+// --- Trims
+
+void LogCleaner::TrimTo(std::optional<Offset> before, TrimDone done) {
+  const LogBounds now = replica_.bounds();
+  const Offset to = before.value_or(now.high_watermark);
+  if (to < Offset{0} || to > now.high_watermark)
+    return ReplyTrim(std::move(done),
+                     MakeError(Reason::OFFSET_OUT_OF_RANGE, "records before offset ", to,
+                               " cannot be deleted: the log reaches from ", now.log_start, " to ",
+                               now.high_watermark));
+  if (to <= now.log_start) return ReplyTrim(std::move(done), now.log_start);
+  trims_.emplace(ProposeTrim(to), std::move(done));
+}
+
+// The proposal is fenced with the current term.
+raft::ProposalId LogCleaner::ProposeTrim(Offset log_start) {
+  return replica_.raft().Propose(FrameBuffer::Copy(EncodeMeta(Trim{log_start})), EntryKind::kMeta, 0,
+                        replica_.leader_epoch());
+}
+
+bool LogCleaner::OnProposal(const raft::ProposalResult& result) {
+  if (std::holds_alternative<raft::ProposalAccepted>(result.result)) return false;
+  if (auto trim = trims_.extract(result.id); !trim.empty()) {
+    FinishTrim(std::move(trim.mapped()), result);
+    return true;
+  }
+  if (retention_trim_ != result.id) return false;
+  retention_trim_.reset();
+  ArmReview();
+  return true;
+}
+
+void LogCleaner::OnCommitted(Index index) {
+  ApplyTrims(index);
+  if (!review_timer_.armed()) ArmReview();
+}
+
+void LogCleaner::ReplyTrim(TrimDone done, absl::StatusOr<Offset> outcome) {
+  replica_.shard().Post([done = std::move(done), outcome = std::move(outcome)]() mutable {
+    done(std::move(outcome));
+  });
+}
+
+void LogCleaner::FinishTrim(TrimDone done, const raft::ProposalResult& result) {
+  if (std::holds_alternative<raft::ProposalCommitted>(result.result)) {
+    ReviewRetention();
+    return ReplyTrim(std::move(done), replica_.log().start().offset);
+  }
+  if (const auto* refused = std::get_if<raft::ProposalRefused>(&result.result))
+    return ReplyTrim(std::move(done),
+                     MakeError(refused->reason, "partition group ", replica_.group(),
+                               " refused the trim: ", InfoOf(refused->reason).advice));
+  if (std::holds_alternative<raft::ProposalLost>(result.result))
+    return ReplyTrim(std::move(done), MakeError(Reason::PROPOSAL_LOST, "another leader took over"));
+  ReplyTrim(std::move(done), MakeError(Reason::OUTCOME_UNKNOWN,
+                                       "the trim may or may not be in the log: the replica "
+                                       "stopped leading"));
+}
+
+// An idle log learns of a commit only through this empty write. Nothing waits for the write,
+// because the same entry is committed again after a crash.
+void LogCleaner::ApplyTrims(Index committed) {
+  if (Planted(Defect::kTrimmedBeforeCommitted)) committed = replica_.log().end().last_index;
+  if (replica_.log().TrimDue(committed)) {
+    LogWrite write;
+    write.commit_index = committed;
+    replica_.log().Write(std::move(write), [](const absl::Status&) {});
+  }
+  const LogStart start = replica_.log().start();
+  if (start.index <= replica_.core().log().start().index) return;
+  replica_.raft().Give(raft::LogStartMoved{start});
+}
+
+// --- Retention
+
+// Ages are measured against the clock, not the end of the log: docs/internals/design/ages.md.
+void LogCleaner::ReviewRetention() {
+  if (!replica_.serving()) return;
+  ages_count_ = clock_watch_.Check().empty();
+  const WallTime now = clock_watch_.stamp_clock().Wall();
+  const bool rolls = appender_.segment_under_way();
+  if (!rolls && RollIsDue(now)) return appender_.WantSegment();  // The new segment triggers another check.
+  if (!retention_trim_ && !rolls) {
+    const Offset from = RetainedFrom(now);
+    if (from > replica_.log().start().offset) retention_trim_ = ProposeTrim(from);
+  }
+  ArmReview();
+}
+
+// An active segment without records never rolls because of its age.
+bool LogCleaner::RollIsDue(WallTime now) const {
+  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  if (segments.empty()) return false;
+  const storage::SegmentSpan& active = segments.back();
+  if (replica_.log().end().next_offset <= active.base_offset) return false;
+  if (replica_.log().end().next_offset <= replica_.log().start().offset) return true;  // Lets the file be deleted.
+  if (policy_.segment_ms != kUnbounded && now - active.begin_time >= policy_.segment_ms)
+    return true;
+  return ages_count_ && policy_.retention_ms != kUnbounded &&
+         now - active.max_append_time >= policy_.retention_ms;
+}
+
+// Returns the base offset of the first segment that must stay.
+Offset LogCleaner::RetainedFrom(WallTime now) const {
+  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  uint64_t bytes = 0;
+  for (const storage::SegmentSpan& segment : segments) bytes += segment.bytes;
+  Offset from = replica_.log().start().offset;
+  for (size_t i = 0; i + 1 < segments.size(); ++i) {
+    const bool gone = segments[i + 1].base_offset <= replica_.log().start().offset;
+    const bool old = ages_count_ && policy_.retention_ms != kUnbounded &&
+                     now - segments[i].max_append_time >= policy_.retention_ms;
+    const bool surplus =
+        policy_.retention_bytes != kUnbounded &&
+        bytes - segments[i].bytes >= static_cast<uint64_t>(policy_.retention_bytes);
+    if (!gone && !old && !surplus) break;
+    if (segments[i + 1].first_index > replica_.commit_index()) break;
+    bytes -= segments[i].bytes;
+    from = std::max(from, segments[i + 1].base_offset);
+  }
+  return from;
+}
+
+// Only age needs a timer. Size limits are checked whenever a segment begins.
+std::optional<WallTime> LogCleaner::NextReview() const {
+  std::optional<WallTime> next;
+  const auto at = [&](WallTime time) { next = next ? std::min(*next, time) : time; };
+  if (policy_.retention_ms == kUnbounded && policy_.segment_ms == kUnbounded) return next;
+  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  if (segments.empty() || replica_.log().end().next_offset <= replica_.log().start().offset) return next;
+  const Offset start = replica_.log().start().offset;
+  for (size_t i = 0; i < segments.size() && policy_.retention_ms != kUnbounded; ++i) {
+    if (i + 1 < segments.size() && segments[i + 1].base_offset <= start) continue;
+    at(segments[i].max_append_time + policy_.retention_ms);
+    break;
+  }
+  if (policy_.segment_ms != kUnbounded && replica_.log().end().next_offset > segments.back().base_offset)
+    at(segments.back().begin_time + policy_.segment_ms);
+  return next;
+}
+
+// A partition without an age limit, or without records, has no timer.
+void LogCleaner::ArmReview() {
+  review_timer_.Cancel();
+  if (!replica_.serving() || appender_.segment_under_way() || retention_trim_) return;
+  const std::optional<WallTime> next = NextReview();
+  if (!next) return;
+  // A pause of age-based deletion ends without an event, so overdue segments are polled.
+  const int64_t wait_ms =
+      std::max<int64_t>(*next - replica_.clock().Wall(), ages_count_ ? kLeastReviewMs : kPausedReviewMs);
+  review_timer_.Arm(wait_ms * kMillisecond, [this] { ReviewRetention(); });
+}
+
+// --- Compaction
+
+// A user topic has no state machine, so its committed and durable entries count as applied.
+Index LogCleaner::dispensable_index() const {
+  const bool is_folded = policy_.is_folded && !Planted(Defect::kCompactedAboveFold);
+  return is_folded ? std::min(folded_, replica_.foldable_index()) : replica_.foldable_index();
+}
+
+void LogCleaner::NoteFolded(Index durable) {
+  folded_ = std::max(folded_, durable);
+  NoteClosedSegments();
+}
+
+uint64_t LogCleaner::apply_lag() const {
+  if (!policy_.is_folded || applied_ >= replica_.commit_index()) return 0;
+  return replica_.commit_index() - applied_;
+}
+
+void LogCleaner::NoteClosedSegments() {
+  if (!policy_.compacts) return;
+  const Index closed = replica_.log().active_first_index() - 1;
+  if (closed <= closed_reported_ || closed > dispensable_index()) return;
+  closed_reported_ = closed;
+  replica_.raft().Give(raft::Folded{closed});
+  compaction_wait_ = 0;
+  ArmCompaction();
+}
+
+// The leader closes the active segment if it holds entries, and followers close theirs with it.
+uint64_t LogCleaner::CompactNow() {
+  VARVE_CHECK(replica_.shard().InExecutor());
+  asked_through_ = replica_.log().end().last_index;
+  if (replica_.serving() && !appender_.segment_under_way() && replica_.log().active_first_index() < asked_through_)
+    appender_.WantSegment();
+  compaction_wait_ = 0;
+  ArmCompaction();
+  return compaction_backlog().waiting + replica_.log().active_segment_bytes();
+}
+
+// The timer runs only while closed segments wait. It backs off until another segment is closed.
+void LogCleaner::ArmCompaction() {
+  compaction_timer_.Cancel();
+  if (replica_.stopped() || compacting_) return;
+  compaction_wait_ =
+      std::clamp(2 * compaction_wait_, kShortestCompactionWait, kLongestCompactionWait);
+  compaction_timer_.Arm(compaction_wait_, [this] { ReviewCompaction(); });
+}
+
+CompactionBacklog LogCleaner::compaction_backlog() const {
+  CompactionBacklog out;
+  if (!policy_.compacts) return out;
+  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  const Index done = replica_.log().compacted_through();
+  for (size_t i = 0; i + 1 < segments.size(); ++i)
+    (segments[i + 1].first_index > done + 1 ? out.waiting : out.compacted) += segments[i].bytes;
+  return out;
+}
+
+void LogCleaner::ReviewCompaction() {
+  if (replica_.stopped() || compacting_ || !policy_.compacts || !replica_.log().suspicion().ok()) return;
+  const CompactionBacklog backlog = compaction_backlog();
+  const bool asked = backlog.waiting > 0 && replica_.log().compacted_through() < asked_through_;
+  if (!asked && !IsDue(backlog)) return;
+  // Followers report their applied index once, and that message may have been lost.
+  if (replica_.serving()) replica_.raft().Give(raft::HeartbeatNow{});
+  StateKeeper& state = replica_.state();
+  state.Wake();
+  storage::CompactionOptions options;
+  options.through =
+      std::min({replica_.core().compaction_floor(), dispensable_index(), state.folded()});
+  // Tombstones expire by time, so compaction pauses while the clock is not trusted.
+  if (options.through <= replica_.log().compacted_through() || !clock_watch_.Check().empty() ||
+      !state.current())
+    return ArmCompaction();
+  options.transactions = VerdictsIn(state.items());
+  const WallTime newest = replica_.log().ends().front().append_time;
+  options.now = std::min(newest, replica_.clock().Wall());  // docs/internals/design/ages.md
+  options.newest =
+      policy_.min_compaction_lag_ms == 0 ? newest : options.now - policy_.min_compaction_lag_ms;
+  options.delete_retention_ms = policy_.delete_retention_ms;
+  // Retention requires equal segment boundaries on all replicas, which rules out merging.
+  options.segment_bytes = policy_.retains_all ? policy_.segment_bytes : 0;
+  options.bytes_per_second = kCompactionBytesPerSecond;
+  if (metrics_ != nullptr) options.bytes_read = metrics_->compaction_bytes_read;
+  compacting_ = true;
+  replica_.log().Compact(options, replica_.Guard([this, through = options.through, before = replica_.log().Edition(options.through)](const auto& report) {
+    FinishCompaction(report, replica_.log().Edition(through) != before);
+  }));
+}
+
+void LogCleaner::FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report,
+                                 bool rewrote) {
+  compacting_ = false;
+  if (replica_.stopped()) return;
+  if (metrics_ != nullptr) {
+    (report.ok() ? metrics_->compactions : metrics_->compactions_failed).Add();
+    if (report.ok()) metrics_->records_compacted.Add(report->records_removed);
+  }
+  // The pass may have changed a snapshot that was offered to a follower; offer a new one.
+  for (const auto& [follower, progress] : replica_.core().followers())
+    if (rewrote && progress.state == raft::ProgressState::kInstall)
+      replica_.raft().Give(raft::InstallFailed{follower});
+  if (report.ok() && report->more) compaction_wait_ = 0;
+  if (!report.ok() || report->through < closed_reported_) ArmCompaction();
+}
+
+}  // namespace varve::server

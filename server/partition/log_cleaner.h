@@ -1,0 +1,90 @@
+// LogCleaner: decides when a log rolls, is trimmed and is compacted.
+#ifndef VARVE_SERVER_PARTITION_LOG_CLEANER_H_
+#define VARVE_SERVER_PARTITION_LOG_CLEANER_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
+#include "server/partition/local_replica.h"
+#include "server/partition/partition_types.h"
+#include "server/partition/shard_timer.h"
+
+namespace varve::server {
+
+class Appender;
+class ClockWatch;
+struct PartitionMetrics;
+
+// Applies the topic's LogPolicy. The leader replicates each roll and trim as a log entry, so they
+// are durable once committed; every replica compacts its own files (docs/internals/compaction.md,
+// "When"). Confined to the shard. A method that Partition also has is documented there.
+class LogCleaner {
+ public:
+  using TrimDone = absl::AnyInvocable<void(absl::StatusOr<Offset>)>;
+
+  // The references must outlive the cleaner. `metrics` may be null.
+  LogCleaner(const LocalReplica& replica, Appender& appender, ClockWatch& clock_watch,
+             PartitionMetrics* metrics, const LogPolicy& policy);
+
+  [[nodiscard]] const LogPolicy& policy() const { return policy_; }
+  void SetPolicy(const LogPolicy& policy);
+  // Cancels the timers and answers the trims in flight with OUTCOME_UNKNOWN.
+  void Stop();
+
+  // Requires that this replica is a confirmed leader.
+  void TrimTo(std::optional<Offset> before, TrimDone done);
+  // Returns true if the proposal was a trim, which is then finished.
+  bool OnProposal(const raft::ProposalResult& result);
+  void OnCommitted(Index index);
+  // Makes the trim entries up to `committed` take effect in the log.
+  void ApplyTrims(Index committed);
+  void ReviewRetention();
+  // Sets the retention timer to the next time at which a segment becomes too old.
+  void ArmReview();
+
+  uint64_t CompactNow();
+  [[nodiscard]] CompactionBacklog compaction_backlog() const;
+  // Schedules compaction if more closed segments have been applied.
+  void NoteClosedSegments();
+  void NoteFolded(Index durable);
+  void NoteApplied(Index applied) { applied_ = applied; }
+  [[nodiscard]] uint64_t apply_lag() const;
+
+ private:
+  raft::ProposalId ProposeTrim(Offset log_start);
+  void FinishTrim(TrimDone done, const raft::ProposalResult& result);
+  void ReplyTrim(TrimDone done, absl::StatusOr<Offset> outcome);
+  [[nodiscard]] bool RollIsDue(WallTime now) const;
+  [[nodiscard]] Offset RetainedFrom(WallTime now) const;
+  [[nodiscard]] std::optional<WallTime> NextReview() const;
+  [[nodiscard]] Index dispensable_index() const;
+  void ArmCompaction();
+  void ReviewCompaction();
+  void FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report, bool rewrote);
+
+  const LocalReplica& replica_;
+  Appender& appender_;
+  ClockWatch& clock_watch_;
+  PartitionMetrics* const metrics_;
+  LogPolicy policy_;
+
+  bool ages_count_ = true;  // false while deletion by age is paused
+  std::map<raft::ProposalId, TrimDone> trims_;
+  std::optional<raft::ProposalId> retention_trim_;  // in flight
+  ShardTimer review_timer_;
+
+  Index folded_;           // the log's state machine has durably applied entries up to here
+  Index applied_;          // the same, in memory
+  Index asked_through_;    // CompactNow forces compaction up to here
+  Index closed_reported_;  // last entry of the closed segments, as reported to the Raft core
+  bool compacting_ = false;
+  Nanos compaction_wait_ = 0;
+  ShardTimer compaction_timer_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_LOG_CLEANER_H_

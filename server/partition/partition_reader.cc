@@ -1,0 +1,267 @@
+#include "server/partition/partition_reader.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "common/record/record_batch.h"
+#include "server/api/defect.h"
+#include "server/partition/state_keeper.h"
+
+namespace varve::server {
+
+void PartitionReader::Stop() {
+  const absl::Status stopping = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  for (auto& [id, read] : std::exchange(reads_, {}))
+    replica_.shard().Post([done = std::move(read.done), stopping]() mutable { done(stopping); });
+  for (auto& [id, done] : std::exchange(lookups_, {}))
+    replica_.shard().Post([done = std::move(done), stopping]() mutable { done(stopping); });
+  for (auto& [id, done] : std::exchange(barriers_, {})) ReplyConfirmed(std::move(done), stopping);
+  WakeAllReaders();
+}
+
+absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
+  if (replica_.stopped()) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  const LogBounds now = replica_.bounds();
+  const Offset from = point.offset;
+  // A follower's bounds may be stale, its log start included.
+  if (replica_.out_of_service()) return replica_.WhyNotServing();
+  if (replica_.log().suspicion().ok() && replica_.core().role() != raft::Role::kLeader) return replica_.WhyNotServing();
+  if (from < now.log_start)
+    return MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", from, " is below the log start ",
+                     now.log_start);
+  // A suspect replica does not know where its log really ends.
+  if (!replica_.log().suspicion().ok())
+    return from < now.high_watermark ? absl::OkStatus() : replica_.log().suspicion();
+  if (!replica_.serving() && !Planted(Defect::kReadsBeforeConfirmed)) return replica_.WhyNotServing();
+  VARVE_RETURN_IF_ERROR(CheckHistory(point));
+  if (from > now.high_watermark)
+    return MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", from, " is beyond the high watermark ",
+                     now.high_watermark);
+  return absl::OkStatus();
+}
+
+// An elected leader has every committed entry and appends after them. If a later term begins below
+// the reader's position, its entries replaced records that the reader saw: most replicas were lost.
+absl::Status PartitionReader::CheckHistory(const ReadPoint& point) const {
+  if (point.leader_epoch == Term{} || point.leader_epoch >= replica_.leader_epoch()) return absl::OkStatus();
+  const std::vector<EpochStart>& epochs = replica_.core().log().epochs();
+  const auto later =
+      std::upper_bound(epochs.begin(), epochs.end(), point.leader_epoch,
+                       [](Term epoch, const EpochStart& start) { return epoch < start.term; });
+  if (later == epochs.end() || later->offset >= point.offset) return absl::OkStatus();
+  const Offset first = std::max(later->offset, replica_.log().start().offset);
+  absl::Status why = MakeError(Reason::LOG_DIVERGED, "from offset ", first,
+                               " on the log has other records than those that were read up to ",
+                               point.offset, " under leader epoch ", point.leader_epoch);
+  SetErrorDetail("divergent_offset", StrCat(first), &why);
+  return why;
+}
+
+void PartitionReader::ConfirmLeading(ConfirmDone done) {
+  if (!replica_.serving()) return ReplyConfirmed(std::move(done), CheckServing());
+  const raft::ReadId barrier{++last_read_};
+  barriers_.emplace(barrier, std::move(done));
+  replica_.raft().Give(raft::ReadBarrier{barrier});
+}
+
+void PartitionReader::OnRead(const raft::ReadResult& read) {
+  auto node = barriers_.extract(read.id);
+  if (node.empty()) return;
+  ReplyConfirmed(std::move(node.mapped()), read.index ? absl::OkStatus() : replica_.WhyNotServing());
+}
+
+void PartitionReader::ReplyConfirmed(ConfirmDone done, absl::Status status) {
+  replica_.shard().Post([alive = replica_.lifetime(), done = std::move(done), status = std::move(status)]() mutable {
+    done(alive.expired() ? MakeError(Reason::SHUTTING_DOWN, "the broker is stopping") : status);
+  });
+}
+
+bool PartitionReader::IsBehind(const ReadPoint& point) const {
+  return replica_.serving() &&
+         (point.leader_epoch > replica_.leader_epoch() || point.offset > replica_.bounds().high_watermark);
+}
+
+// The reader has seen more than this leader has. Either this replica was replaced and does not know
+// it yet, or the reader's position is wrong.
+void PartitionReader::ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation isolation,
+                              ReadDone done) {
+  ConfirmLeading([this, from, max_bytes, isolation,
+                  done = std::move(done)](const absl::Status& leads) mutable {
+    if (!leads.ok()) return done(leads);
+    if (!IsBehind(from)) return Read(from, max_bytes, isolation, std::move(done));
+    if (from.leader_epoch <= replica_.leader_epoch()) return done(CheckReadable(from));
+    done(MakeError(Reason::LOG_DIVERGED, "records up to offset ", from.offset,
+                   " were read under leader epoch ", from.leader_epoch,
+                   ", and this log has not got beyond ", replica_.leader_epoch(),
+                   ": the cluster was set back, or the topic was created anew"));
+  });
+}
+
+// A suspect replica that is the only voter serves the records that it knows to be committed.
+absl::Status PartitionReader::CheckServing() const {
+  if (replica_.stopped()) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  const bool shows = !replica_.log().suspicion().ok() && !replica_.out_of_service();
+  return replica_.serving() || shows ? absl::OkStatus() : replica_.WhyNotServing();
+}
+
+// A read-committed reader requires the transaction state of the whole committed log. A suspect
+// replica cannot have that state, so it hides all transactional records instead.
+absl::StatusOr<bool> PartitionReader::KnowsEnough(Isolation isolation) {
+  if (isolation == Isolation::kReadUncommitted || !replica_.log().suspicion().ok() ||
+      Planted(Defect::kOutcomesUnknown))
+    return true;
+  StateKeeper& state = replica_.state();
+  state.Wake();
+  if (state.failure().ok()) return state.current();
+  return MakeError(Reason::OFFSET_NOT_AVAILABLE, "another replica has to lead group ",
+                   replica_.group(), ": ", MessageOf(state.failure()));
+}
+
+void PartitionReader::Read(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done) {
+  VARVE_CHECK(replica_.stopped() || replica_.shard().InExecutor());
+  if (IsBehind(from)) return ReadIfLeading(from, max_bytes, isolation, std::move(done));
+  const absl::Status readable = CheckReadable(from);
+  const absl::StatusOr<bool> known = readable.ok() ? KnowsEnough(isolation) : readable;
+  if (!known.ok())
+    return replica_.shard().Post([done = std::move(done), why = known.status()]() mutable { done(why); });
+  if (!*known) {
+    state_readers_.push_back([this, from, max_bytes, isolation, done = std::move(done)]() mutable {
+      Read(from, max_bytes, isolation, std::move(done));
+    });
+    return;
+  }
+  PendingRead pending{
+      {from.offset, replica_.leader_epoch()}, max_bytes, isolation, EndFor(isolation), std::move(done)};
+  if (max_bytes == 0 || from.offset >= pending.end) {
+    return replica_.shard().Post([done = std::move(pending.done), out = NothingAt(pending.from)]() mutable {
+      done(std::move(out));
+    });
+  }
+  const uint64_t read = ++last_read_;
+  reads_.emplace(read, std::move(pending));
+  const Index last = Planted(Defect::kReadsUncommitted) ? replica_.log().end().last_index : replica_.commit_index();
+  replica_.log().ReadOffset(from.offset, last, max_bytes,
+                   replica_.Guard([this, read](absl::StatusOr<storage::ReadResult> result) { FinishRead(read, std::move(result)); }));
+}
+
+void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResult> result) {
+  auto node = reads_.extract(read);
+  if (node.empty()) return;
+  PendingRead& pending = node.mapped();
+  if (!result.ok()) return pending.done(explain_(result.status()));
+  // A snapshot install may have replaced the log and its transaction state during the read.
+  const bool committed = pending.isolation == Isolation::kReadCommitted;
+  if (committed && replica_.log().suspicion().ok() && !replica_.state().current() &&
+      !Planted(Defect::kOutcomesUnknown))
+    return Read(pending.from, pending.max_bytes, pending.isolation, std::move(pending.done));
+  ReadOutcome out = NothingAt(pending.from);
+  for (Entry& entry : result->entries) {
+    // Raft's own entries take no offsets, so skipping them leaves the next offset unchanged.
+    if (entry.header.kind != EntryKind::kData || entry.header.next_offset() <= pending.from.offset)
+      continue;
+    if (entry.header.base_offset >= pending.end + (Planted(Defect::kStableIncluded) ? 1 : 0)) break;
+    out.next_offset = entry.header.next_offset();
+    if (!IsHidden(entry, pending.isolation)) out.entries.push_back(std::move(entry));
+  }
+  pending.done(std::move(out));
+}
+
+ReadOutcome PartitionReader::NothingAt(const ReadPoint& point) const {
+  return {{}, point.offset, replica_.bounds(), point.leader_epoch};
+}
+
+// Markers are always hidden. So are transactional batches below the log start, whose outcome is
+// forgotten.
+bool PartitionReader::IsHidden(const Entry& entry, Isolation isolation) const {
+  const auto batch = RecordBatchView::Parse(entry.payload());
+  if (!batch.ok() || !batch->is_transactional()) return false;
+  if (batch->is_control()) return true;
+  if (isolation == Isolation::kReadUncommitted || Planted(Defect::kAbortedShown)) return false;
+  return !replica_.log().suspicion().ok() || entry.header.next_offset() <= replica_.log().start().offset ||
+         IsAborted(replica_.state().items(), {batch->producer_id(), batch->producer_epoch()},
+                   entry.header.base_offset);
+}
+
+void PartitionReader::FindBounds(Isolation isolation, BoundsDone done) {
+  VARVE_CHECK(replica_.stopped() || replica_.shard().InExecutor());
+  const absl::Status status = CheckServing();
+  const absl::StatusOr<bool> known = status.ok() ? KnowsEnough(isolation) : status;
+  if (known.ok() && !*known) {
+    state_readers_.push_back([this, isolation, done = std::move(done)]() mutable {
+      FindBounds(isolation, std::move(done));
+    });
+    return;
+  }
+  auto found = known.ok() ? absl::StatusOr<LogBounds>(replica_.bounds()) : known.status();
+  replica_.shard().Post([done = std::move(done), found = std::move(found)]() mutable { done(found); });
+}
+
+void PartitionReader::FindAppendTime(WallTime time, TimeDone done) {
+  if (absl::Status status = CheckReadable({replica_.bounds().log_start, {}}); !status.ok()) {
+    return replica_.shard().Post(
+        [done = std::move(done), status = std::move(status)]() mutable { done(status); });
+  }
+  const uint64_t lookup = ++last_read_;
+  lookups_.emplace(lookup, std::move(done));
+  replica_.log().FindAppendTime(time, replica_.commit_index(), replica_.Guard([this, lookup](auto result) { FinishLookup(lookup, std::move(result)); }));
+}
+
+void PartitionReader::FinishLookup(uint64_t lookup,
+                             absl::StatusOr<std::optional<storage::TimeLookup>> result) {
+  auto node = lookups_.extract(lookup);
+  if (node.empty()) return;
+  if (!result.ok()) return node.mapped()(explain_(result.status()));
+  node.mapped()(std::move(result));
+}
+
+Offset PartitionReader::EndFor(Isolation isolation) const {
+  const LogBounds now = replica_.bounds();
+  return isolation == Isolation::kReadCommitted ? now.last_stable : now.high_watermark;
+}
+
+PartitionReader::WaiterId PartitionReader::AwaitAbove(Offset offset, Isolation isolation, Task wake) {
+  const WaiterId id = next_waiter_++;
+  if (!replica_.serving() || EndFor(isolation) > offset) {
+    replica_.shard().Post(std::move(wake));
+    return id;
+  }
+  readers_[isolation].emplace(std::pair(offset, id), std::move(wake));
+  waiters_.emplace(id, std::pair(isolation, offset));
+  return id;
+}
+
+void PartitionReader::CancelWait(WaiterId waiter) {
+  const auto at = waiters_.find(waiter);
+  if (at == waiters_.end()) return;
+  const auto& [isolation, offset] = at->second;
+  readers_[isolation].erase({offset, waiter});
+  waiters_.erase(at);
+}
+
+void PartitionReader::WakeReaders() {
+  if (!replica_.serving()) return;
+  for (auto& [isolation, readers] : readers_) {
+    const Offset end = readers.empty() ? Offset{} : EndFor(isolation);
+    while (!readers.empty() && readers.begin()->first.first < end) {
+      auto node = readers.extract(readers.begin());
+      waiters_.erase(node.key().second);
+      replica_.shard().Post(std::move(node.mapped()));
+    }
+  }
+}
+
+void PartitionReader::WakeAllReaders() {
+  waiters_.clear();
+  for (auto& [isolation, readers] : std::exchange(readers_, {}))
+    for (auto& [key, wake] : readers) replica_.shard().Post(std::move(wake));
+  ReadAgain();
+}
+
+void PartitionReader::ReadAgain() {
+  for (Task& again : std::exchange(state_readers_, {})) again();
+}
+
+}  // namespace varve::server

@@ -1,0 +1,91 @@
+// PartitionReader: serves reads of one replica's committed records.
+#ifndef VARVE_SERVER_PARTITION_PARTITION_READER_H_
+#define VARVE_SERVER_PARTITION_PARTITION_READER_H_
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
+#include "server/partition/local_replica.h"
+#include "server/partition/partition_types.h"
+
+namespace varve::server {
+
+// Reads batches, hides aborted transactions, looks up offsets, and keeps the readers that wait for
+// new records. It writes nothing. Confined to the shard; callbacks run there, never from within the
+// call. A method that Partition also has is documented there.
+class PartitionReader {
+ public:
+  using ReadDone = absl::AnyInvocable<void(absl::StatusOr<ReadOutcome>)>;
+  using TimeDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<storage::TimeLookup>>)>;
+  using BoundsDone = absl::AnyInvocable<void(absl::StatusOr<LogBounds>)>;
+  using ConfirmDone = absl::AnyInvocable<void(absl::Status)>;
+  using WaiterId = uint64_t;
+  // Turns a storage error into the error that the reader gets.
+  using ExplainError = std::function<absl::Status(absl::Status)>;
+
+  PartitionReader(const LocalReplica& replica, ExplainError explain)
+      : replica_(replica), explain_(std::move(explain)) {}
+
+  void Read(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done);
+  void ConfirmLeading(ConfirmDone done);
+  void FindBounds(Isolation isolation, BoundsDone done);
+  void FindAppendTime(WallTime time, TimeDone done);
+  WaiterId AwaitAbove(Offset offset, Isolation isolation, Task wake);
+  void CancelWait(WaiterId waiter);
+  // Returns the error that a read at `point` would get now, or OK.
+  [[nodiscard]] absl::Status CheckReadable(const ReadPoint& point) const;
+
+  // Delivers the result of a Raft read barrier.
+  void OnRead(const raft::ReadResult& read);
+  // Wakes the waiters whose offset has become readable.
+  void WakeReaders();
+  // Wakes every waiter. Call when leadership changes.
+  void WakeAllReaders();
+  // Retries the calls that wait for the transaction state. Call when that state changes.
+  void ReadAgain();
+  // Answers everything in flight with SHUTTING_DOWN.
+  void Stop();
+
+ private:
+  struct PendingRead {
+    ReadPoint from;  // carries the current leader epoch, which the outcome reports
+    size_t max_bytes;
+    Isolation isolation;
+    Offset end;  // the reader's end of the log when the read began
+    ReadDone done;
+  };
+
+  [[nodiscard]] absl::Status CheckServing() const;
+  [[nodiscard]] absl::Status CheckHistory(const ReadPoint& point) const;
+  [[nodiscard]] bool IsBehind(const ReadPoint& point) const;
+  absl::StatusOr<bool> KnowsEnough(Isolation isolation);
+  void ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done);
+  void FinishRead(uint64_t read, absl::StatusOr<storage::ReadResult> result);
+  void FinishLookup(uint64_t lookup, absl::StatusOr<std::optional<storage::TimeLookup>> result);
+  void ReplyConfirmed(ConfirmDone done, absl::Status status);
+  [[nodiscard]] ReadOutcome NothingAt(const ReadPoint& point) const;
+  [[nodiscard]] bool IsHidden(const Entry& entry, Isolation isolation) const;
+  [[nodiscard]] Offset EndFor(Isolation isolation) const;
+
+  const LocalReplica& replica_;
+  const ExplainError explain_;
+  // The log drops its callbacks when it is destroyed, so calls in flight are kept here for Stop.
+  std::map<uint64_t, PendingRead> reads_;
+  std::map<uint64_t, TimeDone> lookups_;
+  std::map<raft::ReadId, ConfirmDone> barriers_;
+  uint64_t last_read_ = 0;
+  std::vector<Task> state_readers_;  // retried when more of the derived state is known
+  std::map<Isolation, std::map<std::pair<Offset, WaiterId>, Task>> readers_;
+  std::map<WaiterId, std::pair<Isolation, Offset>> waiters_;
+  WaiterId next_waiter_ = 1;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_PARTITION_READER_H_

@@ -1,0 +1,55 @@
+// The plain values that Partition and its components exchange with their callers.
+#ifndef VARVE_SERVER_PARTITION_PARTITION_TYPES_H_
+#define VARVE_SERVER_PARTITION_PARTITION_TYPES_H_
+
+#include <cstdint>
+#include <vector>
+
+#include "common/base/types.h"
+#include "common/log/config.h"
+#include "common/log/entry.h"
+#include "server/api/messages.h"
+
+namespace varve::server {
+
+// What the leader of a partition does about its segments, from the topic's settings.
+struct LogPolicy {
+  uint64_t segment_bytes = 0;  // a new segment begins when the active one has reached it
+  // -1: no limit. Times are ages by append time, in ms.
+  int64_t segment_ms = -1;
+  int64_t retention_ms = -1;
+  int64_t retention_bytes = -1;  // whole segments go while so much stays
+  // On every replica, of a keyed log (docs/internals/compaction.md).
+  bool compacts = false;
+  bool retains_all = false;  // nothing is trimmed
+  bool is_folded = false;    // its owner says how far: NoteFolded
+  int64_t delete_retention_ms = 0;
+  int64_t min_compaction_lag_ms = 0;
+  bool operator==(const LogPolicy&) const = default;
+};
+
+// Closed segments of a log that is compacted, in bytes.
+struct CompactionBacklog {
+  uint64_t waiting = 0;    // for their first pass
+  uint64_t compacted = 0;  // the others
+};
+
+// Where the replicas of a partition are to be, as the metadata says. Its leader brings the group
+// there.
+struct ReplicaGoal {
+  std::vector<ReplicaId> replicas;  // empty: the group is not moved from here
+  bool report_reached = false;      // the controller waits for it
+  bool operator==(const ReplicaGoal&) const = default;
+};
+
+struct ReadOutcome {
+  std::vector<Entry>
+      entries;  // committed Data entries; the first may begin before the offset asked for
+  Offset next_offset;
+  LogBounds bounds;
+  Term leader_epoch;  // belongs to next_offset, as in ReadPoint
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_PARTITION_TYPES_H_
