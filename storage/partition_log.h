@@ -59,6 +59,13 @@ struct TimeLookup {
   WallTime append_time;
 };
 
+// A record that was found by its timestamp.
+struct RecordLookup {
+  Offset offset;
+  WallTime timestamp;
+  Term term;
+};
+
 // What a pass of compaction may do. docs/internals/compaction.md, "The limit" and "Time".
 struct CompactionOptions {
   Index through;                     // entries beyond stay
@@ -102,6 +109,7 @@ class PartitionLog {
   using Done = absl::AnyInvocable<void(absl::Status)>;
   using ReadDone = absl::AnyInvocable<void(absl::StatusOr<ReadResult>)>;
   using TimeDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<TimeLookup>>)>;
+  using RecordDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<RecordLookup>>)>;
   using CompactionDone = absl::AnyInvocable<void(absl::StatusOr<CompactionReport>)>;
   using LoadDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<LoadedState>>)>;
   virtual ~PartitionLog() = default;
@@ -117,8 +125,8 @@ class PartitionLog {
   [[nodiscard]] virtual const Configurations& configurations() const = 0;
   // Last index that is durable in the journal or in synced segments.
   [[nodiscard]] virtual Index durable_index() const = 0;
-  // Grades of damage, as recovery found it (docs/internals/recovery.md). A damaged replica goes on, and reads
-  // of these ranges fail with DATA_LOSS.
+  // Grades of damage, as recovery found it (docs/internals/recovery.md). A damaged replica goes on,
+  // and reads of these ranges fail with DATA_LOSS.
   [[nodiscard]] virtual std::vector<DamagedRange> damaged_ranges() const = 0;
   // REPLICA_SUSPECT when a vote or an acknowledged entry may be lost: every write gets that answer,
   // so that the replica neither votes nor acknowledges; what verifies can be read. Else OK.
@@ -205,6 +213,10 @@ class PartitionLog {
   virtual void ReadOffset(Offset offset, Index through, size_t max_bytes, ReadDone done) = 0;
   // First Data entry up to `through` whose append time is >= `time`; nullopt when there is none.
   virtual void FindAppendTime(WallTime time, Index through, TimeDone done) = 0;
+  // Finds the first record whose timestamp is at least `time`, or without `time` the first one with
+  // the largest timestamp. Searches from the log start up to `end`, which must be committed and the
+  // end of a batch. Records without a timestamp never match.
+  virtual void FindRecordTime(std::optional<WallTime> time, Offset end, RecordDone done) = 0;
 };
 
 }  // namespace varve::storage

@@ -12,7 +12,8 @@ inline constexpr size_t kMiB = 1024 * kKiB;
 
 // Record batch, as stored (compressed). The default suits streams; a topic may raise it to the
 // ceiling, which bounds every buffer that must hold one whole batch.
-inline constexpr size_t kDefaultBatchBytes = 1 * kMiB;
+// The default equals Kafka's, which does not count the 12 bytes of base offset and length.
+inline constexpr size_t kDefaultBatchBytes = 1 * kMiB + 12;
 inline constexpr size_t kMaxBatchBytes = 8 * kMiB;
 // What a batch may decompress to while it is validated: a streaming bound, never allocated at once.
 inline constexpr size_t kMaxDecompressedBatchBytes = 128 * kMiB;

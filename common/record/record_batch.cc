@@ -88,6 +88,11 @@ void StampBatch(char* batch, Offset base_offset, int32_t leader_epoch) {
   StoreBig(batch + kLeaderEpochAt, leader_epoch);
 }
 
+void StampMaxTimestamp(char* batch, size_t bytes, WallTime max_timestamp) {
+  StoreBig(batch + kMaxTimestampAt, max_timestamp.value());
+  StoreBig(batch + kCrcAt, Crc32c(std::string_view(batch, bytes).substr(kBatchCrcCoversFrom)));
+}
+
 void StampProducer(std::string* batch, int64_t producer_id, int16_t producer_epoch,
                    int32_t base_sequence) {
   StoreBig(batch->data() + kProducerIdAt, producer_id);

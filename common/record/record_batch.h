@@ -84,6 +84,9 @@ void StampBatch(char* batch, Offset base_offset, int32_t leader_epoch);
 void StampProducer(std::string* batch, int64_t producer_id, int16_t producer_epoch,
                    int32_t base_sequence);
 
+// Corrects the maximum timestamp of a batch, and its CRC.
+void StampMaxTimestamp(char* batch, size_t bytes, WallTime max_timestamp);
+
 // What a validator accepts. The default is what a broker takes from a client without transactions.
 struct BatchLimits {
   size_t max_batch_bytes = limits::kDefaultBatchBytes;
@@ -95,6 +98,9 @@ struct BatchLimits {
   bool accept_transactional = false;
   bool accept_control = false;
   bool accept_log_append_time = false;
+  // Accepts what Kafka accepts: any base and maximum timestamp in the header, and times before
+  // 1970. The summary then has the records' maximum, which the caller must stamp into the header.
+  bool accept_loose_timestamps = false;
 };
 
 // What validation learnt. Decompressed bytes are those of the records, without the header.

@@ -186,32 +186,40 @@ class TimestampCheck {
       : base_(batch.base_timestamp().value()),
         max_(batch.max_timestamp().value()),
         latest_(limits.latest_timestamp.value()),
+        loose_(limits.accept_loose_timestamps),
         from_records_(batch.timestamp_type() == TimestampType::kCreateTime) {}
 
   absl::Status Add(int32_t number, int64_t delta) {
     int64_t timestamp = 0;
-    if ((number == 0 && delta != 0) || __builtin_add_overflow(base_, delta, &timestamp)) {
+    if ((number == 0 && delta != 0 && !loose_) ||
+        __builtin_add_overflow(base_, delta, &timestamp)) {
       return MakeError(Reason::INVALID_TIMESTAMP, "record ", number, " is ", delta,
                        " ms from the base timestamp ", base_);
     }
-    if (from_records_ && (timestamp < -1 || timestamp > latest_)) {
+    const int64_t earliest = loose_ ? kEarliestLoose : -1;
+    if (from_records_ && (timestamp < earliest || timestamp > latest_)) {
       return MakeError(Reason::INVALID_TIMESTAMP, "record ", number, " has timestamp ", timestamp,
-                       "; allowed are -1 (none) to ", latest_);
+                       "; allowed are ", earliest, loose_ ? "" : " (none)", " to ", latest_);
     }
     largest_ = std::max(largest_, timestamp);
     return absl::OkStatus();
   }
-  [[nodiscard]] absl::Status Finish() const {
+  [[nodiscard]] absl::Status Finish(BatchSummary* summary) const {
     // With log append time the header holds the broker's time and overrides the records'.
-    if (!from_records_ || largest_ == max_) return absl::OkStatus();
+    if (from_records_) summary->max_timestamp = WallTime{largest_};
+    if (!from_records_ || largest_ == max_ || loose_) return absl::OkStatus();
     return MakeError(Reason::INVALID_TIMESTAMP, "record batch has maximum timestamp ", max_,
                      ", its records ", largest_);
   }
 
  private:
+  // Leaves room for the differences that compaction computes.
+  static constexpr int64_t kEarliestLoose = std::numeric_limits<int64_t>::min() / 4;
+
   const int64_t base_;
   const int64_t max_;
   const int64_t latest_;
+  const bool loose_;
   const bool from_records_;
   int64_t largest_ = std::numeric_limits<int64_t>::min();
 };
@@ -238,7 +246,7 @@ absl::Status CheckRecords(const RecordBatchView& batch, const BatchLimits& limit
   }
   if (!stream->AtEnd()) return BadRecord(*stream, count, "more bytes than records");
   VARVE_RETURN_IF_ERROR(stream->status());
-  return timestamps.Finish();
+  return timestamps.Finish(summary);
 }
 
 BatchSummary SummaryOf(const RecordBatchView& batch) {

@@ -37,6 +37,9 @@ struct ProduceItem {
   // Of plain records: who sends them, if that is known.
   ProducerPair producer = {};
   int32_t first_sequence = kNoSequence;
+  // A producer that the partition has forgotten may continue at any sequence, as in Kafka. The
+  // caller must know that no earlier batch of the producer is in flight or has to be sent again.
+  bool may_resume = false;
 };
 struct ProduceRequest {
   std::string topic;
@@ -44,6 +47,8 @@ struct ProduceRequest {
   Acks acks = Acks::kAll;
   std::vector<ProduceItem> items;
   std::vector<std::string> required_features;
+  // The client adds partitions to its transaction itself; the leader only verifies that it has.
+  bool verify_only = false;
 };
 struct ProduceResult {
   absl::Status status;  // OK: durable, and the rest is set
@@ -51,7 +56,9 @@ struct ProduceResult {
   Offset base_offset{};
   WallTime append_time{};
   Term leader_epoch{};
-  bool duplicate = false;  // an earlier attempt had appended it
+  bool duplicate = false;        // an earlier attempt had appended it
+  bool log_append_time = false;  // the records carry `append_time` as their timestamp
+  Offset log_start{};
 };
 struct ProduceReply {
   std::vector<ProduceResult> results;
@@ -97,6 +104,9 @@ struct FetchPartition {
   uint32_t max_bytes = 0;
   Term leader_epoch = {};
 };
+// Whether a read returns transaction markers. They are for readers that advance only over the
+// batches that they receive: with kShown, the last batch of a read always ends at `next_offset`.
+enum class Markers : uint8_t { kHidden, kShown };
 struct FetchRequest {
   std::vector<FetchPartition> partitions;
   uint32_t max_bytes = 0;  // 0: 1 MiB
@@ -105,6 +115,7 @@ struct FetchRequest {
   Isolation isolation = Isolation::kReadCommitted;
   bool plain_records = false;
   std::vector<std::string> required_features;
+  Markers markers = Markers::kHidden;
 };
 // Bounds of a partition's log as a reader sees them.
 struct LogBounds {
@@ -128,10 +139,28 @@ struct FetchReply {
   std::vector<FetchResult> results;
 };
 
+// The first record whose timestamp is at least `time`, below the reader's end of the log.
+struct RecordTimeQuery {
+  WallTime time;
+};
+// The first record with the largest timestamp, below the reader's end of the log.
+struct MaxTimestampQuery {};
+// The offset at which the records of `epoch` and of earlier leader epochs end.
+struct EpochEndQuery {
+  Term epoch;
+};
+using OffsetQuery = std::variant<RecordTimeQuery, MaxTimestampQuery, EpochEndQuery>;
+struct OffsetMatch {
+  Offset offset;
+  Term epoch;  // of the record; for an EpochEndQuery, the last epoch up to the one asked for
+  WallTime timestamp{-1};
+};
+
 struct ListOffsetsItem {
   std::string topic;
   PartitionId partition;
   Position position;
+  std::optional<OffsetQuery> query = {};  // if set, it is answered in place of `position`
 };
 struct ListOffsetsRequest {
   std::vector<ListOffsetsItem> items;
@@ -145,6 +174,7 @@ struct ListOffsetsResult {
   Offset offset;
   std::optional<WallTime> append_time;
   Term leader_epoch;
+  std::optional<OffsetMatch> match = {};  // the answer to a query; none if nothing matches
 };
 struct ListOffsetsReply {
   std::vector<ListOffsetsResult> results;

@@ -72,9 +72,11 @@ void LeadershipPolicy::NoteFoldFailure(absl::Status why) {
 // from a leader. So the leader stays until a successor is ready. The state machine retries every
 // second and reports each failure, which runs this check again.
 void LeadershipPolicy::UpdateCore() {
-  const bool is_needed = replica_.core().role() == raft::Role::kLeader && !replica_.HasReadySuccessor();
+  const bool is_needed =
+      replica_.core().role() == raft::Role::kLeader && !replica_.HasReadySuccessor();
   const bool unfolded = !fold_failure_.ok() && !is_needed;
-  replica_.raft().Give(raft::DiskSlow{disk_slow_ || draining_ || !replica_.state().failure().ok() || unfolded});
+  replica_.raft().Give(
+      raft::DiskSlow{disk_slow_ || draining_ || !replica_.state().failure().ok() || unfolded});
 }
 
 }  // namespace varve::server

@@ -16,7 +16,8 @@ class ClockWatch;
 class LeadershipPolicy {
  public:
   // The references must outlive this object.
-  LeadershipPolicy(const LocalReplica& replica, storage::DataDirectory& directory, ClockWatch& clock_watch)
+  LeadershipPolicy(const LocalReplica& replica, storage::DataDirectory& directory,
+                   ClockWatch& clock_watch)
       : replica_(replica), directory_(directory), clock_watch_(clock_watch) {}
 
   absl::Status TransferTo(NodeId node);

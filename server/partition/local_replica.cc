@@ -25,10 +25,7 @@ bool LocalReplica::leader_is_known() const {
   return leader == self() ? serving() : !leader.empty();
 }
 
-bool LocalReplica::out_of_service() const {
-  return !log().suspicion().ok() &&
-         !is_sole_voter();
-}
+bool LocalReplica::out_of_service() const { return !log().suspicion().ok() && !is_sole_voter(); }
 
 absl::Status LocalReplica::WhyNotServing() const {
   if (out_of_service()) return view().NotLeader(group());

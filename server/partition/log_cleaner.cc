@@ -73,8 +73,8 @@ void LogCleaner::TrimTo(std::optional<Offset> before, TrimDone done) {
 
 // The proposal is fenced with the current term.
 raft::ProposalId LogCleaner::ProposeTrim(Offset log_start) {
-  return replica_.raft().Propose(FrameBuffer::Copy(EncodeMeta(Trim{log_start})), EntryKind::kMeta, 0,
-                        replica_.leader_epoch());
+  return replica_.raft().Propose(FrameBuffer::Copy(EncodeMeta(Trim{log_start})), EntryKind::kMeta,
+                                 0, replica_.leader_epoch());
 }
 
 bool LogCleaner::OnProposal(const raft::ProposalResult& result) {
@@ -138,7 +138,8 @@ void LogCleaner::ReviewRetention() {
   ages_count_ = clock_watch_.Check().empty();
   const WallTime now = clock_watch_.stamp_clock().Wall();
   const bool rolls = appender_.segment_under_way();
-  if (!rolls && RollIsDue(now)) return appender_.WantSegment();  // The new segment triggers another check.
+  if (!rolls && RollIsDue(now))
+    return appender_.WantSegment();  // The new segment triggers another check.
   if (!retention_trim_ && !rolls) {
     const Offset from = RetainedFrom(now);
     if (from > replica_.log().start().offset) retention_trim_ = ProposeTrim(from);
@@ -152,7 +153,8 @@ bool LogCleaner::RollIsDue(WallTime now) const {
   if (segments.empty()) return false;
   const storage::SegmentSpan& active = segments.back();
   if (replica_.log().end().next_offset <= active.base_offset) return false;
-  if (replica_.log().end().next_offset <= replica_.log().start().offset) return true;  // Lets the file be deleted.
+  if (replica_.log().end().next_offset <= replica_.log().start().offset)
+    return true;  // Lets the file be deleted.
   if (policy_.segment_ms != kUnbounded && now - active.begin_time >= policy_.segment_ms)
     return true;
   return ages_count_ && policy_.retention_ms != kUnbounded &&
@@ -186,14 +188,16 @@ std::optional<WallTime> LogCleaner::NextReview() const {
   const auto at = [&](WallTime time) { next = next ? std::min(*next, time) : time; };
   if (policy_.retention_ms == kUnbounded && policy_.segment_ms == kUnbounded) return next;
   const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
-  if (segments.empty() || replica_.log().end().next_offset <= replica_.log().start().offset) return next;
+  if (segments.empty() || replica_.log().end().next_offset <= replica_.log().start().offset)
+    return next;
   const Offset start = replica_.log().start().offset;
   for (size_t i = 0; i < segments.size() && policy_.retention_ms != kUnbounded; ++i) {
     if (i + 1 < segments.size() && segments[i + 1].base_offset <= start) continue;
     at(segments[i].max_append_time + policy_.retention_ms);
     break;
   }
-  if (policy_.segment_ms != kUnbounded && replica_.log().end().next_offset > segments.back().base_offset)
+  if (policy_.segment_ms != kUnbounded &&
+      replica_.log().end().next_offset > segments.back().base_offset)
     at(segments.back().begin_time + policy_.segment_ms);
   return next;
 }
@@ -205,8 +209,8 @@ void LogCleaner::ArmReview() {
   const std::optional<WallTime> next = NextReview();
   if (!next) return;
   // A pause of age-based deletion ends without an event, so overdue segments are polled.
-  const int64_t wait_ms =
-      std::max<int64_t>(*next - replica_.clock().Wall(), ages_count_ ? kLeastReviewMs : kPausedReviewMs);
+  const int64_t wait_ms = std::max<int64_t>(*next - replica_.clock().Wall(),
+                                            ages_count_ ? kLeastReviewMs : kPausedReviewMs);
   review_timer_.Arm(wait_ms * kMillisecond, [this] { ReviewRetention(); });
 }
 
@@ -242,7 +246,8 @@ void LogCleaner::NoteClosedSegments() {
 uint64_t LogCleaner::CompactNow() {
   VARVE_CHECK(replica_.shard().InExecutor());
   asked_through_ = replica_.log().end().last_index;
-  if (replica_.serving() && !appender_.segment_under_way() && replica_.log().active_first_index() < asked_through_)
+  if (replica_.serving() && !appender_.segment_under_way() &&
+      replica_.log().active_first_index() < asked_through_)
     appender_.WantSegment();
   compaction_wait_ = 0;
   ArmCompaction();
@@ -269,7 +274,8 @@ CompactionBacklog LogCleaner::compaction_backlog() const {
 }
 
 void LogCleaner::ReviewCompaction() {
-  if (replica_.stopped() || compacting_ || !policy_.compacts || !replica_.log().suspicion().ok()) return;
+  if (replica_.stopped() || compacting_ || !policy_.compacts || !replica_.log().suspicion().ok())
+    return;
   const CompactionBacklog backlog = compaction_backlog();
   const bool asked = backlog.waiting > 0 && replica_.log().compacted_through() < asked_through_;
   if (!asked && !IsDue(backlog)) return;
@@ -295,13 +301,16 @@ void LogCleaner::ReviewCompaction() {
   options.bytes_per_second = kCompactionBytesPerSecond;
   if (metrics_ != nullptr) options.bytes_read = metrics_->compaction_bytes_read;
   compacting_ = true;
-  replica_.log().Compact(options, replica_.Guard([this, through = options.through, before = replica_.log().Edition(options.through)](const auto& report) {
-    FinishCompaction(report, replica_.log().Edition(through) != before);
-  }));
+  replica_.log().Compact(
+      options,
+      replica_.Guard([this, through = options.through,
+                      before = replica_.log().Edition(options.through)](const auto& report) {
+        FinishCompaction(report, replica_.log().Edition(through) != before);
+      }));
 }
 
 void LogCleaner::FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report,
-                                 bool rewrote) {
+                                  bool rewrote) {
   compacting_ = false;
   if (replica_.stopped()) return;
   if (metrics_ != nullptr) {

@@ -17,7 +17,7 @@ constexpr Nanos kLongestMembersWait = 1 * kSecond;
 
 void MembershipReconciler::ProposeConfiguration(const Configuration& next) {
   replica_.raft().Propose(FrameBuffer::Copy(EncodeConfiguration(next)), EntryKind::kConfig, 0,
-                 replica_.leader_epoch());
+                          replica_.leader_epoch());
 }
 
 void MembershipReconciler::SetGoal(ReplicaGoal goal) {

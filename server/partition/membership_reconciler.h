@@ -19,7 +19,10 @@ class MembershipReconciler {
  public:
   // `reports` may be null.
   MembershipReconciler(const LocalReplica& replica, ReplicaReports* reports, ReplicaGoal goal)
-      : replica_(replica), reports_(reports), goal_(std::move(goal)), timer_(replica.shard(), replica.clock()) {}
+      : replica_(replica),
+        reports_(reports),
+        goal_(std::move(goal)),
+        timer_(replica.shard(), replica.clock()) {}
 
   [[nodiscard]] const ReplicaGoal& goal() const { return goal_; }
   void SetGoal(ReplicaGoal goal);

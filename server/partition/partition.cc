@@ -29,33 +29,42 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
       shard_(shard),
       view_(context.view),
       log_(std::move(log)),
-      log_store_(std::make_unique<LogStoreAdapter>(*log_, context.directory, shard, context.recovery)),
+      log_store_(
+          std::make_unique<LogStoreAdapter>(*log_, context.directory, shard, context.recovery)),
       first_election_(shard, context.clock),
       commit_written_(log_->commit_index()) {
   PartitionMetrics* const metrics = context.metrics;
-  appender_ = std::make_unique<Appender>(AppenderParts{options_.group, *log_, context.directory, shard_, context.clock, context.clock_watch, view_, metrics,
-                 context.enlister,
-                 [this](bool refused) { refused ? cleaner_->ArmReview() : ReviewRetention(); },
-                 [this] { OnStateChanged(); }});
+  appender_ = std::make_unique<Appender>(
+      AppenderParts{options_.group, *log_, context.directory, shard_, context.clock,
+                    context.clock_watch, view_, metrics, context.enlister,
+                    [this](bool refused) { refused ? cleaner_->ArmReview() : ReviewRetention(); },
+                    [this] { OnStateChanged(); }});
   raft::CoreOptions core{options_.group, options_.self, limits::kMaxUncommittedBytes};
   core.seed = options_.seed;
   core.start_grace = true;
   core.prompt_commits = options_.group == kMetadataGroup;  // every broker acts on it
-  raft_ = std::make_unique<raft::Group>(core, *log_store_, shard_, context.clock_watch.stamp_clock(),
-                                        static_cast<raft::GroupListener&>(*this), context.peers,
-                                        metrics == nullptr ? nullptr : &metrics->groups);
+  raft_ =
+      std::make_unique<raft::Group>(core, *log_store_, shard_, context.clock_watch.stamp_clock(),
+                                    static_cast<raft::GroupListener&>(*this), context.peers,
+                                    metrics == nullptr ? nullptr : &metrics->groups);
   appender_->SetGroup(*raft_);
   log_store_->SetInstallListener([this] { appender_->state().Restart(commit_index()); });
 
-  replica_ = std::make_unique<LocalReplica>(LocalReplica::Parts{
-      options_.group, options_.self, *log_, *raft_, appender_->state(), view_, shard_, context.clock});
+  replica_ = std::make_unique<LocalReplica>(LocalReplica::Parts{options_.group, options_.self,
+                                                                *log_, *raft_, appender_->state(),
+                                                                view_, shard_, context.clock});
   health_ = std::make_unique<ReplicaHealth>(*replica_, context.peers != nullptr);
   space_ = std::make_unique<ReplicaSpace>(*replica_, context.directory, *log_store_);
-  leadership_ = std::make_unique<LeadershipPolicy>(*replica_, context.directory, context.clock_watch);
+  leadership_ =
+      std::make_unique<LeadershipPolicy>(*replica_, context.directory, context.clock_watch);
   members_ = std::make_unique<MembershipReconciler>(*replica_, context.reports, options_.goal);
-  cleaner_ = std::make_unique<LogCleaner>(*replica_, *appender_, context.clock_watch, metrics, options_.policy);
-  repair_ = std::make_unique<ReplicaRepair>(*replica_, ReplicaRepair::Parts{*log_store_, *appender_, *health_, cleaner_->policy(), context.peers, context.recovery, metrics});
-  reader_ = std::make_unique<PartitionReader>(*replica_, [this](absl::Status why) { return repair_->WhyUnreadable(std::move(why)); });
+  cleaner_ = std::make_unique<LogCleaner>(*replica_, *appender_, context.clock_watch, metrics,
+                                          options_.policy);
+  repair_ = std::make_unique<ReplicaRepair>(
+      *replica_, ReplicaRepair::Parts{*log_store_, *appender_, *health_, cleaner_->policy(),
+                                      context.peers, context.recovery, metrics});
+  reader_ = std::make_unique<PartitionReader>(
+      *replica_, [this](absl::Status why) { return repair_->WhyUnreadable(std::move(why)); });
 }
 
 Partition::~Partition() { Stop(); }
@@ -109,7 +118,8 @@ void Partition::Append(FrameBuffer batch, uint32_t records, AppendDone done,
   VARVE_CHECK(shard_.InExecutor());
   absl::Status why = WhyNotLeading();
   if (why.ok()) why = space_->CheckRoom();
-  if (why.ok()) return appender_->Append(std::move(batch), records, std::move(done), expected_term, options);
+  if (why.ok())
+    return appender_->Append(std::move(batch), records, std::move(done), expected_term, options);
   appender_->Refuse(std::move(done), std::move(why));
 }
 
@@ -119,7 +129,8 @@ void Partition::AppendTransactional(std::string transactional_id, FrameBuffer ba
   absl::Status why = WhyNotLeading();
   if (why.ok()) why = space_->CheckRoom();
   if (!why.ok()) return appender_->Refuse(std::move(done), std::move(why));
-  appender_->AppendTransactional(std::move(transactional_id), std::move(batch), records, std::move(done), options);
+  appender_->AppendTransactional(std::move(transactional_id), std::move(batch), records,
+                                 std::move(done), options);
 }
 
 // A marker is accepted on a full disk too, because readers and retention wait for it.
@@ -150,9 +161,7 @@ void Partition::OnStateChanged() {
   if (replica_->stopped()) return;
   cleaner_->ApplyTrims(commit_index());
   StateKeeper& state = appender_->state();
-  if (!state.failure().ok() &&
-      replica_->is_sole_voter())
-    state.BeginWithWhatIsLeft();
+  if (!state.failure().ok() && replica_->is_sole_voter()) state.BeginWithWhatIsLeft();
   reader_->ReadAgain();
   reader_->WakeReaders();
   const bool failed = !state.failure().ok();
@@ -258,7 +267,8 @@ void Partition::WakeLeaderWaiters() {
 }
 
 void Partition::AwaitLeader(Task wake) {
-  if (replica_->stopped() || replica_->leader_is_known() || !log_->suspicion().ok()) return shard_.Post(std::move(wake));
+  if (replica_->stopped() || replica_->leader_is_known() || !log_->suspicion().ok())
+    return shard_.Post(std::move(wake));
   leader_waiters_.push_back(std::move(wake));
 }
 
@@ -284,11 +294,19 @@ void Partition::NoteFoldFailure(absl::Status why) {
 
 // --- Calls that a component answers
 
-void Partition::Read(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done) { reader_->Read(from, max_bytes, isolation, std::move(done)); }
+void Partition::Read(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done) {
+  reader_->Read(from, max_bytes, isolation, Markers::kHidden, std::move(done));
+}
 void Partition::ConfirmLeading(ConfirmDone done) { reader_->ConfirmLeading(std::move(done)); }
-void Partition::FindBounds(Isolation isolation, BoundsDone done) { reader_->FindBounds(isolation, std::move(done)); }
-void Partition::FindAppendTime(WallTime time, TimeDone done) { reader_->FindAppendTime(time, std::move(done)); }
-Partition::WaiterId Partition::AwaitAbove(Offset offset, Isolation isolation, Task wake) { return reader_->AwaitAbove(offset, isolation, std::move(wake)); }
+void Partition::FindBounds(Isolation isolation, BoundsDone done) {
+  reader_->FindBounds(isolation, std::move(done));
+}
+void Partition::FindAppendTime(WallTime time, TimeDone done) {
+  reader_->FindAppendTime(time, std::move(done));
+}
+Partition::WaiterId Partition::AwaitAbove(Offset offset, Isolation isolation, Task wake) {
+  return reader_->AwaitAbove(offset, isolation, std::move(wake));
+}
 void Partition::CancelWait(WaiterId waiter) { reader_->CancelWait(waiter); }
 void Partition::OnRead(const raft::ReadResult& read) { reader_->OnRead(read); }
 
@@ -302,10 +320,14 @@ uint64_t Partition::apply_lag() const { return cleaner_->apply_lag(); }
 
 void Partition::ReceivePiece(raft::PieceMessage piece) { repair_->ReceivePiece(std::move(piece)); }
 void Partition::RepairDamage() { repair_->RepairDamage(); }
-void Partition::OnPrepareInstall(const raft::PrepareInstall& prepare) { repair_->OnPrepareInstall(prepare); }
+void Partition::OnPrepareInstall(const raft::PrepareInstall& prepare) {
+  repair_->OnPrepareInstall(prepare);
+}
 void Partition::OnStageInstall(const raft::StageInstall& stage) { repair_->OnStageInstall(stage); }
 
-void Partition::ProposeConfiguration(const Configuration& next) { members_->ProposeConfiguration(next); }
+void Partition::ProposeConfiguration(const Configuration& next) {
+  members_->ProposeConfiguration(next);
+}
 void Partition::SetGoal(ReplicaGoal goal) { members_->SetGoal(std::move(goal)); }
 const ReplicaGoal& Partition::goal() const { return members_->goal(); }
 
@@ -317,7 +339,9 @@ void Partition::SetDraining(bool draining) { leadership_->SetDraining(draining);
 bool Partition::draining() const { return leadership_->draining(); }
 void Partition::ReviewRoom() { space_->ReviewRoom(); }
 
-PartitionStatus Partition::Describe(const std::vector<ReplicaId>& placed) { return health_->Describe(placed); }
+PartitionStatus Partition::Describe(const std::vector<ReplicaId>& placed) {
+  return health_->Describe(placed);
+}
 size_t Partition::VotersOutOfSync() const { return health_->VotersOutOfSync(); }
 void Partition::AddConditions(std::vector<Condition>* out) { health_->AddConditions(out); }
 

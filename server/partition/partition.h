@@ -105,12 +105,13 @@ class Partition final : private raft::GroupListener {
 
   // Proposes one validated batch of `records` records. NOT_LEADER and LEADER_UNKNOWN when another
   // replica leads, OVERLOADED when too much is uncommitted.
-  // CLOCK_OFF while this broker's clock is. Batches of idempotent producers: docs/internals/idempotence.md.
-  // With `expected_term` it is appended in that term or not at all.
+  // CLOCK_OFF while this broker's clock is. Batches of idempotent producers:
+  // docs/internals/idempotence.md. With `expected_term` it is appended in that term or not at all.
   void Append(FrameBuffer batch, uint32_t records, AppendDone done,
               std::optional<Term> expected_term = std::nullopt, AppendOptions options = {});
   // The same for a batch of a transaction, and for the marker that ends it; as Appender says.
-  void AppendTransactional(std::string transactional_id, FrameBuffer batch, uint32_t records, AppendDone done, AppendOptions options = {});
+  void AppendTransactional(std::string transactional_id, FrameBuffer batch, uint32_t records,
+                           AppendDone done, AppendOptions options = {});
   void Mark(const TransactionMarker& marker, AppendDone done);
   // What this partition remembers of a producer, as Appender says.
   void DescribeProducer(int64_t producer, ProducerDone done);

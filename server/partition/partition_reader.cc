@@ -1,22 +1,46 @@
 #include "server/partition/partition_reader.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "common/log/transaction_state.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
 #include "server/partition/state_keeper.h"
 
 namespace varve::server {
+namespace {
+
+std::vector<EpochStart>::const_iterator FirstEpochAfter(const std::vector<EpochStart>& epochs,
+                                                        Term term) {
+  return std::upper_bound(epochs.begin(), epochs.end(), term,
+                          [](Term epoch, const EpochStart& start) { return epoch < start.term; });
+}
+
+// Returns an abort marker at the last offset of an aborted batch. It is never stored.
+Entry MarkerInPlaceOf(const Entry& aborted) {
+  const RecordBatchView batch = *RecordBatchView::Parse(aborted.payload());
+  TransactionMarker marker;
+  marker.pair = {batch.producer_id(), batch.producer_epoch()};
+  marker.outcome = TransactionOutcome::kAborted;
+  EntryHeader header = aborted.header;
+  header.base_offset = header.last_offset;
+  return FrameBuffer::Copy(EncodeMarker(marker, header.append_time)).Seal(header);
+}
+
+}  // namespace
 
 void PartitionReader::Stop() {
   const absl::Status stopping = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   for (auto& [id, read] : std::exchange(reads_, {}))
     replica_.shard().Post([done = std::move(read.done), stopping]() mutable { done(stopping); });
   for (auto& [id, done] : std::exchange(lookups_, {}))
+    replica_.shard().Post([done = std::move(done), stopping]() mutable { done(stopping); });
+  for (auto& [id, done] : std::exchange(searches_, {}))
     replica_.shard().Post([done = std::move(done), stopping]() mutable { done(stopping); });
   for (auto& [id, done] : std::exchange(barriers_, {})) ReplyConfirmed(std::move(done), stopping);
   WakeAllReaders();
@@ -28,14 +52,16 @@ absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
   const Offset from = point.offset;
   // A follower's bounds may be stale, its log start included.
   if (replica_.out_of_service()) return replica_.WhyNotServing();
-  if (replica_.log().suspicion().ok() && replica_.core().role() != raft::Role::kLeader) return replica_.WhyNotServing();
+  if (replica_.log().suspicion().ok() && replica_.core().role() != raft::Role::kLeader)
+    return replica_.WhyNotServing();
   if (from < now.log_start)
     return MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", from, " is below the log start ",
                      now.log_start);
   // A suspect replica does not know where its log really ends.
   if (!replica_.log().suspicion().ok())
     return from < now.high_watermark ? absl::OkStatus() : replica_.log().suspicion();
-  if (!replica_.serving() && !Planted(Defect::kReadsBeforeConfirmed)) return replica_.WhyNotServing();
+  if (!replica_.serving() && !Planted(Defect::kReadsBeforeConfirmed))
+    return replica_.WhyNotServing();
   VARVE_RETURN_IF_ERROR(CheckHistory(point));
   if (from > now.high_watermark)
     return MakeError(Reason::OFFSET_OUT_OF_RANGE, "offset ", from, " is beyond the high watermark ",
@@ -46,11 +72,10 @@ absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
 // An elected leader has every committed entry and appends after them. If a later term begins below
 // the reader's position, its entries replaced records that the reader saw: most replicas were lost.
 absl::Status PartitionReader::CheckHistory(const ReadPoint& point) const {
-  if (point.leader_epoch == Term{} || point.leader_epoch >= replica_.leader_epoch()) return absl::OkStatus();
+  if (point.leader_epoch == Term{} || point.leader_epoch >= replica_.leader_epoch())
+    return absl::OkStatus();
   const std::vector<EpochStart>& epochs = replica_.core().log().epochs();
-  const auto later =
-      std::upper_bound(epochs.begin(), epochs.end(), point.leader_epoch,
-                       [](Term epoch, const EpochStart& start) { return epoch < start.term; });
+  const auto later = FirstEpochAfter(epochs, point.leader_epoch);
   if (later == epochs.end() || later->offset >= point.offset) return absl::OkStatus();
   const Offset first = std::max(later->offset, replica_.log().start().offset);
   absl::Status why = MakeError(Reason::LOG_DIVERGED, "from offset ", first,
@@ -70,28 +95,30 @@ void PartitionReader::ConfirmLeading(ConfirmDone done) {
 void PartitionReader::OnRead(const raft::ReadResult& read) {
   auto node = barriers_.extract(read.id);
   if (node.empty()) return;
-  ReplyConfirmed(std::move(node.mapped()), read.index ? absl::OkStatus() : replica_.WhyNotServing());
+  ReplyConfirmed(std::move(node.mapped()),
+                 read.index ? absl::OkStatus() : replica_.WhyNotServing());
 }
 
 void PartitionReader::ReplyConfirmed(ConfirmDone done, absl::Status status) {
-  replica_.shard().Post([alive = replica_.lifetime(), done = std::move(done), status = std::move(status)]() mutable {
-    done(alive.expired() ? MakeError(Reason::SHUTTING_DOWN, "the broker is stopping") : status);
-  });
+  replica_.shard().Post(
+      [alive = replica_.lifetime(), done = std::move(done), status = std::move(status)]() mutable {
+        done(alive.expired() ? MakeError(Reason::SHUTTING_DOWN, "the broker is stopping") : status);
+      });
 }
 
 bool PartitionReader::IsBehind(const ReadPoint& point) const {
-  return replica_.serving() &&
-         (point.leader_epoch > replica_.leader_epoch() || point.offset > replica_.bounds().high_watermark);
+  return replica_.serving() && (point.leader_epoch > replica_.leader_epoch() ||
+                                point.offset > replica_.bounds().high_watermark);
 }
 
 // The reader has seen more than this leader has. Either this replica was replaced and does not know
 // it yet, or the reader's position is wrong.
 void PartitionReader::ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation isolation,
-                              ReadDone done) {
-  ConfirmLeading([this, from, max_bytes, isolation,
+                                    Markers markers, ReadDone done) {
+  ConfirmLeading([this, from, max_bytes, isolation, markers,
                   done = std::move(done)](const absl::Status& leads) mutable {
     if (!leads.ok()) return done(leads);
-    if (!IsBehind(from)) return Read(from, max_bytes, isolation, std::move(done));
+    if (!IsBehind(from)) return Read(from, max_bytes, isolation, markers, std::move(done));
     if (from.leader_epoch <= replica_.leader_epoch()) return done(CheckReadable(from));
     done(MakeError(Reason::LOG_DIVERGED, "records up to offset ", from.offset,
                    " were read under leader epoch ", from.leader_epoch,
@@ -120,31 +147,43 @@ absl::StatusOr<bool> PartitionReader::KnowsEnough(Isolation isolation) {
                    replica_.group(), ": ", MessageOf(state.failure()));
 }
 
-void PartitionReader::Read(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done) {
+void PartitionReader::Read(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers,
+                           ReadDone done) {
   VARVE_CHECK(replica_.stopped() || replica_.shard().InExecutor());
-  if (IsBehind(from)) return ReadIfLeading(from, max_bytes, isolation, std::move(done));
+  if (IsBehind(from)) return ReadIfLeading(from, max_bytes, isolation, markers, std::move(done));
   const absl::Status readable = CheckReadable(from);
   const absl::StatusOr<bool> known = readable.ok() ? KnowsEnough(isolation) : readable;
   if (!known.ok())
-    return replica_.shard().Post([done = std::move(done), why = known.status()]() mutable { done(why); });
+    return replica_.shard().Post(
+        [done = std::move(done), why = known.status()]() mutable { done(why); });
   if (!*known) {
-    state_readers_.push_back([this, from, max_bytes, isolation, done = std::move(done)]() mutable {
-      Read(from, max_bytes, isolation, std::move(done));
-    });
+    state_readers_.push_back(
+        [this, from, max_bytes, isolation, markers, done = std::move(done)]() mutable {
+          Read(from, max_bytes, isolation, markers, std::move(done));
+        });
     return;
   }
-  PendingRead pending{
-      {from.offset, replica_.leader_epoch()}, max_bytes, isolation, EndFor(isolation), std::move(done)};
+  PendingRead pending{{from.offset, replica_.leader_epoch()},
+                      max_bytes,
+                      isolation,
+                      markers,
+                      EndFor(isolation),
+                      std::move(done)};
   if (max_bytes == 0 || from.offset >= pending.end) {
-    return replica_.shard().Post([done = std::move(pending.done), out = NothingAt(pending.from)]() mutable {
-      done(std::move(out));
-    });
+    return replica_.shard().Post(
+        [done = std::move(pending.done), out = NothingAt(pending.from)]() mutable {
+          done(std::move(out));
+        });
   }
   const uint64_t read = ++last_read_;
   reads_.emplace(read, std::move(pending));
-  const Index last = Planted(Defect::kReadsUncommitted) ? replica_.log().end().last_index : replica_.commit_index();
-  replica_.log().ReadOffset(from.offset, last, max_bytes,
-                   replica_.Guard([this, read](absl::StatusOr<storage::ReadResult> result) { FinishRead(read, std::move(result)); }));
+  const Index last = Planted(Defect::kReadsUncommitted) ? replica_.log().end().last_index
+                                                        : replica_.commit_index();
+  replica_.log().ReadOffset(
+      from.offset, last, max_bytes,
+      replica_.Guard([this, read](absl::StatusOr<storage::ReadResult> result) {
+        FinishRead(read, std::move(result));
+      }));
 }
 
 void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResult> result) {
@@ -156,16 +195,21 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
   const bool committed = pending.isolation == Isolation::kReadCommitted;
   if (committed && replica_.log().suspicion().ok() && !replica_.state().current() &&
       !Planted(Defect::kOutcomesUnknown))
-    return Read(pending.from, pending.max_bytes, pending.isolation, std::move(pending.done));
+    return Read(pending.from, pending.max_bytes, pending.isolation, pending.markers,
+                std::move(pending.done));
   ReadOutcome out = NothingAt(pending.from);
+  const Entry* hidden = nullptr;  // the last batch, if it was left out
   for (Entry& entry : result->entries) {
     // Raft's own entries take no offsets, so skipping them leaves the next offset unchanged.
     if (entry.header.kind != EntryKind::kData || entry.header.next_offset() <= pending.from.offset)
       continue;
     if (entry.header.base_offset >= pending.end + (Planted(Defect::kStableIncluded) ? 1 : 0)) break;
     out.next_offset = entry.header.next_offset();
-    if (!IsHidden(entry, pending.isolation)) out.entries.push_back(std::move(entry));
+    hidden = IsHidden(entry, pending.isolation, pending.markers) ? &entry : nullptr;
+    if (hidden == nullptr) out.entries.push_back(std::move(entry));
   }
+  if (hidden != nullptr && pending.markers == Markers::kShown)
+    out.entries.push_back(MarkerInPlaceOf(*hidden));
   pending.done(std::move(out));
 }
 
@@ -173,14 +217,14 @@ ReadOutcome PartitionReader::NothingAt(const ReadPoint& point) const {
   return {{}, point.offset, replica_.bounds(), point.leader_epoch};
 }
 
-// Markers are always hidden. So are transactional batches below the log start, whose outcome is
-// forgotten.
-bool PartitionReader::IsHidden(const Entry& entry, Isolation isolation) const {
+// Transactional batches below the log start are hidden, because their outcome is forgotten.
+bool PartitionReader::IsHidden(const Entry& entry, Isolation isolation, Markers markers) const {
   const auto batch = RecordBatchView::Parse(entry.payload());
   if (!batch.ok() || !batch->is_transactional()) return false;
-  if (batch->is_control()) return true;
+  if (batch->is_control()) return markers == Markers::kHidden;
   if (isolation == Isolation::kReadUncommitted || Planted(Defect::kAbortedShown)) return false;
-  return !replica_.log().suspicion().ok() || entry.header.next_offset() <= replica_.log().start().offset ||
+  return !replica_.log().suspicion().ok() ||
+         entry.header.next_offset() <= replica_.log().start().offset ||
          IsAborted(replica_.state().items(), {batch->producer_id(), batch->producer_epoch()},
                    entry.header.base_offset);
 }
@@ -196,7 +240,8 @@ void PartitionReader::FindBounds(Isolation isolation, BoundsDone done) {
     return;
   }
   auto found = known.ok() ? absl::StatusOr<LogBounds>(replica_.bounds()) : known.status();
-  replica_.shard().Post([done = std::move(done), found = std::move(found)]() mutable { done(found); });
+  replica_.shard().Post(
+      [done = std::move(done), found = std::move(found)]() mutable { done(found); });
 }
 
 void PartitionReader::FindAppendTime(WallTime time, TimeDone done) {
@@ -206,15 +251,57 @@ void PartitionReader::FindAppendTime(WallTime time, TimeDone done) {
   }
   const uint64_t lookup = ++last_read_;
   lookups_.emplace(lookup, std::move(done));
-  replica_.log().FindAppendTime(time, replica_.commit_index(), replica_.Guard([this, lookup](auto result) { FinishLookup(lookup, std::move(result)); }));
+  replica_.log().FindAppendTime(
+      time, replica_.commit_index(),
+      replica_.Guard([this, lookup](auto result) { FinishLookup(lookup, std::move(result)); }));
 }
 
 void PartitionReader::FinishLookup(uint64_t lookup,
-                             absl::StatusOr<std::optional<storage::TimeLookup>> result) {
+                                   absl::StatusOr<std::optional<storage::TimeLookup>> result) {
   auto node = lookups_.extract(lookup);
   if (node.empty()) return;
   if (!result.ok()) return node.mapped()(explain_(result.status()));
   node.mapped()(std::move(result));
+}
+
+void PartitionReader::Find(const OffsetQuery& query, Isolation isolation, MatchDone done) {
+  FindBounds(isolation, [this, alive = replica_.lifetime(), query, isolation,
+                         done = std::move(done)](const absl::StatusOr<LogBounds>& bounds) mutable {
+    if (!bounds.ok()) return done(bounds.status());
+    if (alive.expired() || replica_.stopped())
+      return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    if (const auto* epoch = std::get_if<EpochEndQuery>(&query))
+      return done(EndOfEpoch(epoch->epoch));
+    const auto* time = std::get_if<RecordTimeQuery>(&query);
+    Search(time == nullptr ? std::nullopt : std::optional(time->time),
+           isolation == Isolation::kReadCommitted ? bounds->last_stable : bounds->high_watermark,
+           std::move(done));
+  });
+}
+
+void PartitionReader::Search(std::optional<WallTime> time, Offset end, MatchDone done) {
+  const uint64_t search = ++last_read_;
+  searches_.emplace(search, std::move(done));
+  const auto finish = [this,
+                       search](const absl::StatusOr<std::optional<storage::RecordLookup>>& found) {
+    auto node = searches_.extract(search);
+    if (node.empty()) return;
+    if (!found.ok()) return node.mapped()(explain_(found.status()));
+    std::optional<OffsetMatch> match;
+    if (const auto& record = *found)
+      match = OffsetMatch{record->offset, record->term, record->timestamp};
+    node.mapped()(match);
+  };
+  replica_.log().FindRecordTime(time, end, replica_.Guard(finish));
+}
+
+// Consumers read only committed records, so the current epoch ends at the high watermark.
+std::optional<OffsetMatch> PartitionReader::EndOfEpoch(Term epoch) const {
+  if (epoch > replica_.leader_epoch()) return std::nullopt;
+  const std::vector<EpochStart>& epochs = replica_.core().log().epochs();
+  const auto later = FirstEpochAfter(epochs, epoch);
+  return OffsetMatch{later == epochs.end() ? replica_.bounds().high_watermark : later->offset,
+                     later == epochs.begin() ? epoch : std::prev(later)->term};
 }
 
 Offset PartitionReader::EndFor(Isolation isolation) const {
@@ -222,7 +309,8 @@ Offset PartitionReader::EndFor(Isolation isolation) const {
   return isolation == Isolation::kReadCommitted ? now.last_stable : now.high_watermark;
 }
 
-PartitionReader::WaiterId PartitionReader::AwaitAbove(Offset offset, Isolation isolation, Task wake) {
+PartitionReader::WaiterId PartitionReader::AwaitAbove(Offset offset, Isolation isolation,
+                                                      Task wake) {
   const WaiterId id = next_waiter_++;
   if (!replica_.serving() || EndFor(isolation) > offset) {
     replica_.shard().Post(std::move(wake));

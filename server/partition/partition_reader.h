@@ -24,6 +24,7 @@ class PartitionReader {
   using ReadDone = absl::AnyInvocable<void(absl::StatusOr<ReadOutcome>)>;
   using TimeDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<storage::TimeLookup>>)>;
   using BoundsDone = absl::AnyInvocable<void(absl::StatusOr<LogBounds>)>;
+  using MatchDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<OffsetMatch>>)>;
   using ConfirmDone = absl::AnyInvocable<void(absl::Status)>;
   using WaiterId = uint64_t;
   // Turns a storage error into the error that the reader gets.
@@ -32,7 +33,11 @@ class PartitionReader {
   PartitionReader(const LocalReplica& replica, ExplainError explain)
       : replica_(replica), explain_(std::move(explain)) {}
 
-  void Read(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done);
+  // With Markers::kShown, markers are among the entries, and a read that ends in aborted batches
+  // ends with an abort marker that is made up for their last offset.
+  void Read(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers, ReadDone done);
+  // Answers a query within the bounds that FindBounds reports; fails as FindBounds does.
+  void Find(const OffsetQuery& query, Isolation isolation, MatchDone done);
   void ConfirmLeading(ConfirmDone done);
   void FindBounds(Isolation isolation, BoundsDone done);
   void FindAppendTime(WallTime time, TimeDone done);
@@ -57,6 +62,7 @@ class PartitionReader {
     ReadPoint from;  // carries the current leader epoch, which the outcome reports
     size_t max_bytes;
     Isolation isolation;
+    Markers markers;
     Offset end;  // the reader's end of the log when the read began
     ReadDone done;
   };
@@ -65,12 +71,15 @@ class PartitionReader {
   [[nodiscard]] absl::Status CheckHistory(const ReadPoint& point) const;
   [[nodiscard]] bool IsBehind(const ReadPoint& point) const;
   absl::StatusOr<bool> KnowsEnough(Isolation isolation);
-  void ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation isolation, ReadDone done);
+  void ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers,
+                     ReadDone done);
   void FinishRead(uint64_t read, absl::StatusOr<storage::ReadResult> result);
   void FinishLookup(uint64_t lookup, absl::StatusOr<std::optional<storage::TimeLookup>> result);
+  void Search(std::optional<WallTime> time, Offset end, MatchDone done);
+  [[nodiscard]] std::optional<OffsetMatch> EndOfEpoch(Term epoch) const;
   void ReplyConfirmed(ConfirmDone done, absl::Status status);
   [[nodiscard]] ReadOutcome NothingAt(const ReadPoint& point) const;
-  [[nodiscard]] bool IsHidden(const Entry& entry, Isolation isolation) const;
+  [[nodiscard]] bool IsHidden(const Entry& entry, Isolation isolation, Markers markers) const;
   [[nodiscard]] Offset EndFor(Isolation isolation) const;
 
   const LocalReplica& replica_;
@@ -78,6 +87,7 @@ class PartitionReader {
   // The log drops its callbacks when it is destroyed, so calls in flight are kept here for Stop.
   std::map<uint64_t, PendingRead> reads_;
   std::map<uint64_t, TimeDone> lookups_;
+  std::map<uint64_t, MatchDone> searches_;
   std::map<raft::ReadId, ConfirmDone> barriers_;
   uint64_t last_read_ = 0;
   std::vector<Task> state_readers_;  // retried when more of the derived state is known

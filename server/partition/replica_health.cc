@@ -62,7 +62,10 @@ std::string WhyNotInSync(const ReplicaStatus& replica) {
 }  // namespace
 
 ReplicaHealth::ReplicaHealth(const LocalReplica& replica, bool has_peers)
-    : replica_(replica), has_peers_(has_peers), role_since_(replica.clock().Now()), leaderless_since_(role_since_),
+    : replica_(replica),
+      has_peers_(has_peers),
+      role_since_(replica.clock().Now()),
+      leaderless_since_(role_since_),
       watch_timer_(replica.shard(), replica.clock()) {
   if (!replica.log().suspicion().ok()) suspect_since_ = role_since_;
   if (!replica.log().damaged_ranges().empty()) damaged_since_ = role_since_;
@@ -113,7 +116,9 @@ size_t ReplicaHealth::VotersOutOfSync() const {
   for (const ReplicaId voter : replica_.core().log().configuration().voters) {
     if (voter == replica_.self()) continue;
     const auto since = NotCurrentSince(voter);
-    if (!replica_.view().IsLive(voter.node) || (since && replica_.clock().Now() - *since > kBehindPatience)) ++out;
+    if (!replica_.view().IsLive(voter.node) ||
+        (since && replica_.clock().Now() - *since > kBehindPatience))
+      ++out;
   }
   return out;
 }
@@ -166,7 +171,8 @@ ReplicaStatus ReplicaHealth::DescribeMember(ReplicaId member, Membership as) con
   return out;
 }
 
-std::vector<ReplicaStatus> ReplicaHealth::DescribeMembers(const std::vector<ReplicaId>& placed) const {
+std::vector<ReplicaStatus> ReplicaHealth::DescribeMembers(
+    const std::vector<ReplicaId>& placed) const {
   const Configuration& now = replica_.core().log().configuration();
   std::vector<ReplicaStatus> out;
   for (const ReplicaId member : now.voters)
@@ -222,8 +228,8 @@ PartitionStatus ReplicaHealth::Describe(const std::vector<ReplicaId>& placed) {
 // A learner holds no elections and would follow a dead leader forever, so liveness counts too.
 std::optional<MonoTime> ReplicaHealth::LeaderlessSince() const {
   const NodeId leader = replica_.core().leader().node;
-  if (leaderless_since_ || leader == NodeId{} || leader == replica_.self().node ||
-      !has_peers_ || replica_.view().IsLive(leader))
+  if (leaderless_since_ || leader == NodeId{} || leader == replica_.self().node || !has_peers_ ||
+      replica_.view().IsLive(leader))
     return leaderless_since_;
   return replica_.view().LostSince(leader).value_or(role_since_);
 }
@@ -234,8 +240,8 @@ std::string ReplicaHealth::WhyLeaderless() const {
     return StrCat("node ", replica_.self().node, " was elected in term ", replica_.leader_epoch(),
                   " and has committed nothing in it: no majority acknowledges");
   if (!core.leader().empty())
-    return StrCat("the leader that node ", replica_.self().node, " knows, node ", core.leader().node,
-                  ", is not heard, and nobody has taken over");
+    return StrCat("the leader that node ", replica_.self().node, " knows, node ",
+                  core.leader().node, ", is not heard, and nobody has taken over");
   return StrCat("node ", replica_.self().node, " hears no leader in term ", replica_.leader_epoch(),
                 ": no majority of its voters is reachable from here");
 }

@@ -41,7 +41,8 @@ class ReplicaHealth {
   [[nodiscard]] std::optional<MonoTime> NotCurrentSince(ReplicaId follower) const;
   [[nodiscard]] uint64_t BytesAbove(Index match) const;
   [[nodiscard]] ReplicaStatus DescribeMember(ReplicaId member, Membership as) const;
-  [[nodiscard]] std::vector<ReplicaStatus> DescribeMembers(const std::vector<ReplicaId>& placed) const;
+  [[nodiscard]] std::vector<ReplicaStatus> DescribeMembers(
+      const std::vector<ReplicaId>& placed) const;
   [[nodiscard]] std::optional<MonoTime> LeaderlessSince() const;
   [[nodiscard]] std::string WhyLeaderless() const;
   void AddReplicationConditions(MonoTime now, std::vector<Condition>* out);

@@ -24,7 +24,8 @@ constexpr Nanos kRepairPatience = 20 * kSecond;
 ReplicaRepair::ReplicaRepair(LocalReplica& replica, const Parts& parts)
     : replica_(replica), parts_(parts), retry_timer_(replica.shard(), replica.clock()) {
   if (parts.peers != nullptr)
-    puller_.emplace(replica.group(), replica.self(), *parts.peers, replica.shard(), replica.clock(), parts.pace);
+    puller_.emplace(replica.group(), replica.self(), *parts.peers, replica.shard(), replica.clock(),
+                    parts.pace);
 }
 
 void ReplicaRepair::Stop() {
@@ -79,8 +80,8 @@ void ReplicaRepair::ServePiece(const raft::PieceRequest& request) {
   const uint64_t edition = replica_.log().Edition(through);
   auto answer = [this, request, edition](std::vector<Entry> entries) {
     parts_.peers->SendPiece(raft::Piece{request.group, request.to_replica, request.from_replica,
-                                  request.token, request.from, edition, replica_.log().consistent_from(),
-                                  std::move(entries)});
+                                        request.token, request.from, edition,
+                                        replica_.log().consistent_from(), std::move(entries)});
   };
   if (request.from > through) return answer({});
   if (request.from < replica_.log().start().index) {
@@ -91,19 +92,21 @@ void ReplicaRepair::ServePiece(const raft::PieceRequest& request) {
   const size_t most = std::clamp<size_t>(request.max_bytes, 1, 1 * limits::kMiB);
   ++pieces_being_read_;
   replica_.log().Read(request.from, through, most,
-             [this, through, edition,
-              answer = std::move(answer)](absl::StatusOr<storage::ReadResult> read) mutable {
-               --pieces_being_read_;
-               const bool readable = read.ok() && replica_.log().Edition(through) == edition;
-               answer(readable ? std::move(read->entries) : std::vector<Entry>());
-             });
+                      [this, through, edition, answer = std::move(answer)](
+                          absl::StatusOr<storage::ReadResult> read) mutable {
+                        --pieces_being_read_;
+                        const bool readable =
+                            read.ok() && replica_.log().Edition(through) == edition;
+                        answer(readable ? std::move(read->entries) : std::vector<Entry>());
+                      });
 }
 
 // The saved state has a few chunks at most, so it is read again for each one.
 void ReplicaRepair::ServeState(const raft::StateRequest& request) {
   if (request.to_replica != replica_.self() || pieces_being_read_ >= limits::kMaxReplicas) return;
   ++pieces_being_read_;
-  replica_.log().LoadState(std::min(request.from, replica_.commit_index()), [this, request](auto loaded) {
+  replica_.log().LoadState(std::min(request.from, replica_.commit_index()), [this,
+                                                                             request](auto loaded) {
     --pieces_being_read_;
     raft::StatePiece piece{request.group, request.to_replica, request.from_replica, request.token};
     if (loaded.ok() && *loaded) {
@@ -163,7 +166,8 @@ void ReplicaRepair::RepairDamage() {
   if (replica_.stopped() || !puller_ || damaged.empty()) return;
   const ReplicaId source = RepairSource();
   // Transfer leadership only once, because the next leader may be damaged as well.
-  if (replica_.serving() && replica_.HasReadySuccessor() && !std::exchange(gave_way_, true)) replica_.HandOver();
+  if (replica_.serving() && replica_.HasReadySuccessor() && !std::exchange(gave_way_, true))
+    replica_.HandOver();
   if (source.empty() || puller_->pulling()) return ArmRepair();
   const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
   const Index broken = damaged.front().first;
@@ -190,14 +194,14 @@ void ReplicaRepair::RepairDamage() {
 }
 
 void ReplicaRepair::CloseSegmentOf(Index index) {
-  const bool active = index >= replica_.log().active_first_index() && index <= replica_.commit_index();
-  if (replica_.serving() && active && !parts_.appender.segment_under_way()) parts_.appender.WantSegment();
+  const bool active =
+      index >= replica_.log().active_first_index() && index <= replica_.commit_index();
+  if (replica_.serving() && active && !parts_.appender.segment_under_way())
+    parts_.appender.WantSegment();
 }
 
 absl::Status ReplicaRepair::WhyUnreadable(absl::Status why) {
-  if (ReasonOf(why) != Reason::DATA_LOSS ||
-      replica_.is_sole_voter())
-    return why;
+  if (ReasonOf(why) != Reason::DATA_LOSS || replica_.is_sole_voter()) return why;
   if (!unreadable_since_) unreadable_since_ = replica_.clock().Now();
   if (replica_.clock().Now() - *unreadable_since_ >= kRepairPatience) return why;
   return MakeError(Reason::OFFSET_NOT_AVAILABLE,

@@ -18,7 +18,7 @@ constexpr uint64_t kMostTicksSilent = 10;
 
 storage::SpaceClass ReplicaSpace::space_class() const {
   return replica_.group() < kFirstTopicGroup ? storage::SpaceClass::kSystem
-                                           : storage::SpaceClass::kData;
+                                             : storage::SpaceClass::kData;
 }
 
 // Entries that wait for space block every later write, votes included, so no more are accepted.

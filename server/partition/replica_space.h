@@ -16,7 +16,8 @@ class LogStoreAdapter;
 class ReplicaSpace {
  public:
   // The references must outlive this object.
-  ReplicaSpace(const LocalReplica& replica, storage::DataDirectory& directory, const LogStoreAdapter& log_store)
+  ReplicaSpace(const LocalReplica& replica, storage::DataDirectory& directory,
+               const LogStoreAdapter& log_store)
       : replica_(replica), directory_(directory), log_store_(log_store) {}
 
   // Passes the current disk state to the Raft core.

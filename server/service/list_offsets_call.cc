@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/partition/partition_reader.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {
@@ -56,6 +57,22 @@ void ListOne(Partition& partition, const Position& position, Isolation isolation
                            }
                            done(std::move(result));
                          });
+}
+
+// Runs on the partition's shard. A leader that has been replaced must not answer.
+void QueryOne(Partition& partition, const OffsetQuery& query, Isolation isolation,
+              absl::AnyInvocable<void(ListOffsetsResult)> done) {
+  partition.ConfirmLeading([&partition, query, isolation,
+                            done = std::move(done)](const absl::Status& leads) mutable {
+    if (!leads.ok()) return done({.status = leads});
+    partition.reader().Find(query, isolation,
+                            [epoch = partition.leader_epoch(), done = std::move(done)](
+                                const absl::StatusOr<std::optional<OffsetMatch>>& found) mutable {
+                              done({.status = found.status(),
+                                    .leader_epoch = epoch,
+                                    .match = found.value_or(std::nullopt)});
+                            });
+  });
 }
 
 }  // namespace
@@ -117,7 +134,7 @@ void LocalService::ListOffsets(RequestContext context, ListOffsetsRequest reques
     const ListOffsetsItem& item = request.items[i];
     const auto group = parts_.catalogue.FindGroup(item.topic, item.partition);
     absl::Status status = group.status();
-    if (status.ok() && std::holds_alternative<Offset>(item.position))
+    if (status.ok() && !item.query && std::holds_alternative<Offset>(item.position))
       status =
           MakeError(Reason::INVALID_REQUEST, "ask for start, end or a time, not for an offset");
     if (!status.ok()) {
@@ -128,13 +145,17 @@ void LocalService::ListOffsets(RequestContext context, ListOffsetsRequest reques
       });
       continue;
     }
-    parts_.host.With(*group, [gathering, i, group = *group, &host = parts_.host,
-                              position = item.position,
-                              isolation = request.isolation](Partition* partition) {
-      if (partition == nullptr) return gathering->Set(i, {.status = host.WhyMissing(group)});
-      ListOne(*partition, position, isolation,
-              [gathering, i](ListOffsetsResult result) { gathering->Set(i, std::move(result)); });
-    });
+    parts_.host.With(*group,
+                     [gathering, i, group = *group, &host = parts_.host, position = item.position,
+                      query = item.query, isolation = request.isolation](Partition* partition) {
+                       if (partition == nullptr)
+                         return gathering->Set(i, {.status = host.WhyMissing(group)});
+                       auto done = [gathering, i](ListOffsetsResult result) {
+                         gathering->Set(i, std::move(result));
+                       };
+                       if (query) return QueryOne(*partition, *query, isolation, std::move(done));
+                       ListOne(*partition, position, isolation, std::move(done));
+                     });
   }
 }
 

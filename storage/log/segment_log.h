@@ -84,6 +84,7 @@ class SegmentLog final : public PartitionLog {
   void Read(Index from, Index through, size_t max_bytes, ReadDone done) override;
   void ReadOffset(Offset offset, Index through, size_t max_bytes, ReadDone done) override;
   void FindAppendTime(WallTime time, Index through, TimeDone done) override;
+  void FindRecordTime(std::optional<WallTime> time, Offset end, RecordDone done) override;
 
  private:
   struct Draft {  // a frame and its file work, while they are made

@@ -1,9 +1,11 @@
 // SegmentLog: reading, from memory where possible, else from files on the reader's executor.
 #include <algorithm>
+#include <limits>
 #include <utility>
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "storage/log/record_time_search.h"
 #include "storage/log/segment_log.h"
 
 namespace varve::storage {
@@ -231,6 +233,20 @@ void SegmentLog::ReadOffset(Offset offset, Index through, size_t max_bytes, Read
                       offset, through, max_bytes, start = files_->scalars.start.index,
                       done = std::move(done)]() mutable {
     auto result = ReadBlocking(files, *scrubber, start, offset, through, max_bytes);
+    shard.Post([self, done = std::move(done), result = std::move(result)]() mutable {
+      if (*self != nullptr) done(std::move(result));
+    });
+  });
+}
+
+void SegmentLog::FindRecordTime(std::optional<WallTime> time, Offset end, RecordDone done) {
+  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, &shard = shard_, self = self_,
+                      time, end, done = std::move(done)]() mutable {
+    const auto read = [&](Offset from, size_t max_bytes) {
+      return ReadBlocking(files, *scrubber, Index{}, from,
+                          Index{std::numeric_limits<uint64_t>::max()}, max_bytes);
+    };
+    auto result = SearchRecordTime(*files, read, time, end);
     shard.Post([self, done = std::move(done), result = std::move(result)]() mutable {
       if (*self != nullptr) done(std::move(result));
     });

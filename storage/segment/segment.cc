@@ -70,6 +70,19 @@ WalkStart Segment::BeforeTime(WallTime time) const {
   return LastOf(rows_,
                 CountWhere(rows_, [&](const IndexRow& r) { return r.max_append_time < time; }));
 }
+std::optional<Offset> Segment::BeforeRecordTime(WallTime time) const {
+  std::lock_guard lock(mutex_);
+  if (max_record_timestamp_ < time) return std::nullopt;
+  const size_t count =
+      CountWhere(rows_, [&](const IndexRow& r) { return r.max_record_timestamp < time; });
+  return count == 0 ? ref_.base_offset : rows_[count - 1].base_offset;
+}
+WallTime Segment::MaxRecordTimeBelow(std::optional<Offset> end) const {
+  std::lock_guard lock(mutex_);
+  if (!end) return max_record_timestamp_;
+  const size_t count = CountWhere(rows_, [&](const IndexRow& r) { return r.base_offset <= *end; });
+  return count == 0 ? WallTime(-1) : rows_[count - 1].max_record_timestamp;
+}
 WalkStart Segment::BeforePosition(uint64_t position) const {
   std::lock_guard lock(mutex_);
   return LastOf(rows_, CountWhere(rows_, [&](const IndexRow& r) { return r.position < position; }));

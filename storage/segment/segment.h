@@ -82,6 +82,11 @@ class Segment {
   [[nodiscard]] WalkStart Before(Offset offset) const;
   // Last row before which every append time is below `time`.
   [[nodiscard]] WalkStart BeforeTime(WallTime time) const;
+  // An offset below which every record timestamp of the segment is below `time`; none if all are.
+  [[nodiscard]] std::optional<Offset> BeforeRecordTime(WallTime time) const;
+  // The largest record timestamp that the index knows of below `end`; all records count if there
+  // is no `end`. It may belong to a record that was truncated since.
+  [[nodiscard]] WallTime MaxRecordTimeBelow(std::optional<Offset> end) const;
 
   // --- files; these block
   // Creates the file with its header; it is durable after a sync of file and directory.

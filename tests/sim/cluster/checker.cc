@@ -1,5 +1,5 @@
-#include "server/partition/state_keeper.h"
 #include "tests/sim/cluster/checker.h"
+#include "server/partition/state_keeper.h"
 
 #include <algorithm>
 #include <set>

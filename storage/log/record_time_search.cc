@@ -1,0 +1,116 @@
+#include "storage/log/record_time_search.h"
+
+#include <algorithm>
+#include <functional>
+#include <limits>
+#include <mutex>
+#include <set>
+
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/record/record_batch.h"
+
+namespace varve::storage {
+namespace {
+
+// One pass over the log for records whose timestamps reach a threshold. To find the maximum, the
+// pass raises the threshold above each match and continues.
+class RecordTimeScan {
+ public:
+  RecordTimeScan(WallTime threshold, Offset end, bool to_maximum)
+      : threshold_(threshold), end_(end), to_maximum_(to_maximum) {}
+
+  absl::StatusOr<std::optional<RecordLookup>> Run(ReplicaFiles& files, BlockingRead read) {
+    while (!finished_ && SkipAhead(files)) {
+      const absl::StatusOr<ReadResult> result = read(at_, 2 * limits::kIndexIntervalBytes);
+      if (ReasonOf(result.status()) == Reason::OFFSET_OUT_OF_RANGE && WasTrimmed(files)) continue;
+      if (!result.ok()) return result.status();
+      const Offset before = at_;
+      for (const Entry& entry : result->entries) VARVE_RETURN_IF_ERROR(Visit(entry));
+      if (at_ == before) break;
+    }
+    return found_;
+  }
+
+ private:
+  // Moves past everything that the indexes rule out. Returns false if nothing is left.
+  bool SkipAhead(ReplicaFiles& files) {
+    std::lock_guard lock(files.mutex);
+    if (!files.log_open) return false;
+    at_ = std::max(at_, files.scalars.start.offset);
+    for (size_t i = 0; i < files.segments.size(); ++i) {
+      if (i + 1 < files.segments.size() && files.segments[i + 1].segment->base_offset() <= at_)
+        continue;
+      const PlacedSegment& placed = files.segments[i];
+      // The index of a damaged segment is incomplete; reading the segment reports the damage.
+      const std::optional<Offset> from = placed.damage.ok()
+                                             ? placed.segment->BeforeRecordTime(threshold_)
+                                             : placed.segment->base_offset();
+      if (!from) continue;
+      at_ = std::max(at_, *from);
+      return at_ < end_;
+    }
+    return false;
+  }
+
+  bool WasTrimmed(ReplicaFiles& files) const {
+    std::lock_guard lock(files.mutex);
+    return at_ < files.scalars.start.offset;
+  }
+
+  absl::Status Visit(const Entry& entry) {
+    if (entry.header.base_offset >= end_) finished_ = true;
+    if (finished_ || entry.header.kind != EntryKind::kData) return absl::OkStatus();
+    const Offset from = at_;
+    at_ = std::max(at_, entry.header.next_offset());
+    VARVE_ASSIGN_OR_RETURN(const RecordBatchView batch, RecordBatchView::Parse(entry.payload()));
+    if (batch.max_timestamp() < threshold_) return absl::OkStatus();
+    RecordBatchReader reader(batch);
+    while (const RecordView* record = reader.Next()) {
+      if (record->offset < from || record->timestamp < threshold_) continue;
+      found_ = RecordLookup{record->offset, record->timestamp, entry.header.term};
+      finished_ = !to_maximum_ || record->timestamp.value() == std::numeric_limits<int64_t>::max();
+      if (finished_) break;
+      threshold_ = record->timestamp + 1;
+    }
+    return reader.status();
+  }
+
+  WallTime threshold_;
+  const Offset end_;
+  const bool to_maximum_;
+  Offset at_;
+  bool finished_ = false;
+  std::optional<RecordLookup> found_;
+};
+
+// Returns thresholds from which to search for the maximum, the highest first. A search from the
+// highest reads little, but finds nothing if that record was deleted or truncated.
+std::set<WallTime, std::greater<>> LikelyMaxima(ReplicaFiles& files, Offset end) {
+  std::set<WallTime, std::greater<>> maxima = {WallTime{0}};
+  std::lock_guard lock(files.mutex);
+  for (size_t i = 0; i < files.segments.size(); ++i) {
+    const bool whole =
+        i + 1 < files.segments.size() && files.segments[i + 1].segment->base_offset() <= end;
+    const WallTime most =
+        files.segments[i].segment->MaxRecordTimeBelow(whole ? std::nullopt : std::optional(end));
+    maxima.insert(std::max(most, WallTime{0}));
+  }
+  return maxima;
+}
+
+}  // namespace
+
+absl::StatusOr<std::optional<RecordLookup>> SearchRecordTime(ReplicaFiles& files, BlockingRead read,
+                                                             std::optional<WallTime> time,
+                                                             Offset end) {
+  if (time)
+    return RecordTimeScan(std::max(*time, WallTime{0}), end, /*to_maximum=*/false).Run(files, read);
+  for (const WallTime threshold : LikelyMaxima(files, end)) {
+    auto found = RecordTimeScan(threshold, end, /*to_maximum=*/true).Run(files, read);
+    if (!found.ok() || found->has_value()) return found;
+  }
+  return std::nullopt;
+}
+
+}  // namespace varve::storage
