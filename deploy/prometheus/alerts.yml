@@ -1,4 +1,4 @@
-# Alerts for varve. What to do about each: docs/operations.md; every metric: docs/reference/metrics.md.
+# Alerts for varve. What to do about each: docs/operations/alerts.md; every metric: docs/reference/metrics.md.
 groups:
   - name: varve
     rules:
@@ -8,141 +8,141 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "varved on {{ $labels.instance }} does not answer"
-          runbook: "docs/operations.md#varvebrokerdown"
+          runbook: "docs/operations/alerts.md#varvebrokerdown"
       - alert: VarveNotReady
         expr: varve_ready == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "varved on {{ $labels.instance }} has served nobody for 2 minutes"
-          runbook: "docs/operations.md#varvenotready"
+          summary: "varved on {{ $labels.instance }} has not been ready for 2 minutes"
+          runbook: "docs/operations/alerts.md#varvenotready"
       - alert: VarveLeaderless
         expr: max(varve_leaderless_partitions) > 0
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions have no leader: nothing can be written to or read from them"
-          runbook: "docs/operations.md#varveleaderless"
+          summary: "{{ $value }} partitions have no leader and cannot be written or read"
+          runbook: "docs/operations/alerts.md#varveleaderless"
       - alert: VarveUnderReplicated
         expr: sum(varve_under_replicated_partitions) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions have fewer replicas in sync than they should"
-          runbook: "docs/operations.md#varveunderreplicated"
+          runbook: "docs/operations/alerts.md#varveunderreplicated"
       - alert: VarveNoController
         expr: max(varve_controller_is_leader) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "no broker takes decisions: topics cannot be created or changed"
-          runbook: "docs/operations.md#varvenocontroller"
+          summary: "the cluster has no controller: topics cannot be created or changed"
+          runbook: "docs/operations/alerts.md#varvenocontroller"
       - alert: VarvePeerUnheard
         expr: varve_peer_live == 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} hears nothing of broker {{ $labels.peer }}"
-          runbook: "docs/operations.md#varvepeerunheard"
+          summary: "{{ $labels.instance }} gets no heartbeats from broker {{ $labels.peer }}"
+          runbook: "docs/operations/alerts.md#varvepeerunheard"
       - alert: VarveLeadersMove
         expr: sum(increase(varve_raft_leader_changes_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "leaders have been changing for 10 minutes"
-          runbook: "docs/operations.md#varveleadersmove"
+          runbook: "docs/operations/alerts.md#varveleadersmove"
       - alert: VarveElections
         expr: sum by (instance) (increase(varve_raft_elections_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "replicas on {{ $labels.instance }} have been calling elections for 10 minutes"
-          runbook: "docs/operations.md#varveelections"
+          summary: "replicas on {{ $labels.instance }} have been starting elections for 10 minutes"
+          runbook: "docs/operations/alerts.md#varveelections"
       - alert: VarveClockOff
         expr: abs(varve_clock_off_seconds) > 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "the clock of {{ $labels.instance }} is {{ $value }} s off those of the other brokers"
-          runbook: "docs/operations.md#varveclockoff"
+          summary: "the clock of {{ $labels.instance }} is {{ $value }} s from the median of the brokers"
+          runbook: "docs/operations/alerts.md#varveclockoff"
       - alert: VarveRetentionPaused
         expr: varve_retention_paused == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "deletion by age is paused on {{ $labels.instance }}: its clock jumped"
-          runbook: "docs/operations.md#varveretentionpaused"
+          runbook: "docs/operations/alerts.md#varveretentionpaused"
       - alert: VarveSuspectReplica
         expr: varve_suspect_replicas > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} lost what they had acknowledged and do not vote"
-          runbook: "docs/operations.md#varvesuspectreplica"
+          summary: "{{ $value }} replicas on {{ $labels.instance }} lost acknowledged data and do not vote"
+          runbook: "docs/operations/alerts.md#varvesuspectreplica"
       - alert: VarveDamagedReplica
         expr: varve_damaged_replicas > 0
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and were not repaired from others"
-          runbook: "docs/operations.md#varvedamagedreplica"
+          summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and could not be repaired from other replicas"
+          runbook: "docs/operations/alerts.md#varvedamagedreplica"
       - alert: VarveShardStalled
         expr: varve_shards_stalled > 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "a thread of varved on {{ $labels.instance }} stands still"
-          runbook: "docs/operations.md#varveshardstalled"
+          summary: "a thread of varved on {{ $labels.instance }} is stalled"
+          runbook: "docs/operations/alerts.md#varveshardstalled"
       - alert: VarveDiskFailed
         expr: varve_disk_failed == 1
         labels: {severity: critical}
         annotations:
           summary: "the disk of varved on {{ $labels.instance }} reported an error; writes are refused"
-          runbook: "docs/operations.md#varvediskfailed"
+          runbook: "docs/operations/alerts.md#varvediskfailed"
       - alert: VarveDiskFilling
         expr: varve_disk_free_bytes / varve_disk_total_bytes < 0.15
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "less than 15 % of the disk of {{ $labels.instance }} is free"
-          runbook: "docs/operations.md#varvediskfilling"
+          runbook: "docs/operations/alerts.md#varvediskfilling"
       - alert: VarveSlowSyncs
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(varve_journal_sync_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "1 % of the syncs of {{ $labels.instance }} take over 100 ms"
-          runbook: "docs/operations.md#varveslowsyncs"
+          runbook: "docs/operations/alerts.md#varveslowsyncs"
       - alert: VarveDiskNearlyFull
         expr: varve_disk_free_bytes / varve_disk_total_bytes < 0.05
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "less than 5 % of the disk of {{ $labels.instance }} is free"
-          runbook: "docs/operations.md#varvedisknearlyfull"
+          runbook: "docs/operations/alerts.md#varvedisknearlyfull"
       - alert: VarveDiskFull
         expr: varve_disk_full == 1
         labels: {severity: critical}
         annotations:
           summary: "the disk of {{ $labels.instance }} is full; appends are refused"
-          runbook: "docs/operations.md#varvediskfull"
+          runbook: "docs/operations/alerts.md#varvediskfull"
       - alert: VarveDiskSlow
         expr: varve_disk_slow == 1 or increase(varve_disk_stalls_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "the disk of {{ $labels.instance }} stands still for seconds"
-          runbook: "docs/operations.md#varvediskslow"
+          summary: "the disk of {{ $labels.instance }} stalls for seconds"
+          runbook: "docs/operations/alerts.md#varvediskslow"
       - alert: VarveDamagedSegment
         expr: increase(varve_scrub_damaged_total[1h]) > 0 or increase(varve_scrub_errors_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "a segment of {{ $labels.instance }} no longer verifies"
-          runbook: "docs/operations.md#varvedamagedsegment"
+          summary: "a segment of {{ $labels.instance }} fails its checksum or cannot be read"
+          runbook: "docs/operations/alerts.md#varvedamagedsegment"
       - alert: VarveRestarted
         expr: changes(varve_start_timestamp_seconds[5m]) > 0
         labels: {severity: info}
         annotations:
           summary: "varved on {{ $labels.instance }} restarted within the last 5 minutes"
-          runbook: "docs/operations.md#varverestarted"
+          runbook: "docs/operations/alerts.md#varverestarted"
       - alert: VarveErrors
         expr: >-
           sum by (instance) (rate(varve_request_errors_total{reason=~"INTERNAL|DATA_LOSS|DISK_FAILED|NO_SPACE|OVERLOADED"}[5m]))
@@ -151,14 +151,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "more than 1 % of the requests to {{ $labels.instance }} fail on the broker's side"
-          runbook: "docs/operations.md#varveerrors"
+          runbook: "docs/operations/alerts.md#varveerrors"
       - alert: VarveSlowProduce
         expr: histogram_quantile(0.95, sum by (instance, le) (rate(varve_produce_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "5 % of the batches sent to {{ $labels.instance }} wait over 100 ms for their acknowledgement"
-          runbook: "docs/operations.md#varveslowproduce"
+          runbook: "docs/operations/alerts.md#varveslowproduce"
       - alert: VarveBatchesRepeated
         expr: >-
           sum by (instance) (rate(varve_batches_repeated_total[5m]))
@@ -166,8 +166,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "more than 1 % of the batches sent to {{ $labels.instance }} were there already: answers get lost"
-          runbook: "docs/operations.md#varvebatchesrepeated"
+          summary: "more than 1 % of the batches sent to {{ $labels.instance }} are duplicates, because acknowledgements are lost or late"
+          runbook: "docs/operations/alerts.md#varvebatchesrepeated"
       - alert: VarveGroupFallsBehind
         expr: >-
           max by (group) (varve_group_lag_seconds) > 300
@@ -176,7 +176,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "group {{ $labels.group }} falls behind: a record has waited for {{ $value | humanizeDuration }}"
-          runbook: "docs/operations.md#varvegroupfallsbehind"
+          runbook: "docs/operations/alerts.md#varvegroupfallsbehind"
       - alert: VarveGroupStandsStill
         expr: >-
           sum by (group) (increase(varve_group_commits_total[10m])) == 0
@@ -185,14 +185,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "group {{ $labels.group }} has committed nothing for 10 minutes while records come in"
-          runbook: "docs/operations.md#varvegroupstandsstill"
+          runbook: "docs/operations/alerts.md#varvegroupstandsstill"
       - alert: VarveGroupRecordWaits
         expr: max by (group) (varve_group_lag_seconds) > 3600
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "a record has waited for group {{ $labels.group }} for {{ $value | humanizeDuration }}"
-          runbook: "docs/operations.md#varvegrouprecordwaits"
+          runbook: "docs/operations/alerts.md#varvegrouprecordwaits"
       - alert: VarveGroupWithoutMembers
         expr: >-
           max by (group) (varve_group_lag_records) > 0
@@ -202,28 +202,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "group {{ $labels.group }} has no members, and {{ $value }} records wait for it"
-          runbook: "docs/operations.md#varvegroupwithoutmembers"
+          runbook: "docs/operations/alerts.md#varvegroupwithoutmembers"
       - alert: VarveGroupNeverSettles
         expr: sum by (group) (increase(varve_group_rebalances_total{group!="_other"}[15m])) >= 2
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "partitions of group {{ $labels.group }} have been changing hands for half an hour"
-          runbook: "docs/operations.md#varvegroupneversettles"
+          summary: "partitions of group {{ $labels.group }} have been rebalancing for half an hour"
+          runbook: "docs/operations/alerts.md#varvegroupneversettles"
       - alert: VarveTransactionHoldsBack
         expr: varve_held_back_seconds > 900
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "readers of committed records wait on {{ $labels.instance }} for a transaction that has been open for {{ $value | humanizeDuration }}"
-          runbook: "docs/operations.md#varvetransactionholdsback"
+          summary: "read-committed consumers wait on {{ $labels.instance }} for a transaction that has been open for {{ $value | humanizeDuration }}"
+          runbook: "docs/operations/alerts.md#varvetransactionholdsback"
       - alert: VarveTransactionsTimeOut
         expr: sum by (by) (increase(varve_transactions_total{outcome="aborted", by=~"timeout|successor"}[10m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "producers leave transactions open until their {{ $labels.by }} aborts them"
-          runbook: "docs/operations.md#varvetransactionstimeout"
+          runbook: "docs/operations/alerts.md#varvetransactionstimeout"
       # Some are always missing where transactions end all the time: but not as many as end in a second.
       - alert: VarveMarkersMissing
         expr: >-
@@ -232,25 +232,25 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} partitions have not heard from {{ $labels.instance }} how their transactions ended"
-          runbook: "docs/operations.md#varvemarkersmissing"
+          summary: "{{ $value }} partitions still lack transaction markers from {{ $labels.instance }}"
+          runbook: "docs/operations/alerts.md#varvemarkersmissing"
       - alert: VarveProducersFenced
         expr: sum(increase(varve_request_errors_total{reason="PRODUCER_FENCED"}[5m])) > 5
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "producers keep sending though newer instances have their transactional ids"
-          runbook: "docs/operations.md#varveproducersfenced"
+          summary: "producers keep sending after newer instances have fenced them"
+          runbook: "docs/operations/alerts.md#varveproducersfenced"
       - alert: VarveCompactionFails
         expr: increase(varve_compactions_failed_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "compaction of a log breaks off on {{ $labels.instance }}"
-          runbook: "docs/operations.md#varvecompactionfails"
+          summary: "compaction of a log failed on {{ $labels.instance }}"
+          runbook: "docs/operations/alerts.md#varvecompactionfails"
       - alert: VarveCompactionBehind
         expr: varve_compactions_due > 0
         for: 2h
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} logs on {{ $labels.instance }} have been due for compaction for 2 hours"
-          runbook: "docs/operations.md#varvecompactionbehind"
+          runbook: "docs/operations/alerts.md#varvecompactionbehind"

@@ -14,7 +14,7 @@ tests:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
             exp_annotations:
               summary: 'varved on b1:9644 does not answer'
-              runbook: docs/operations.md#varvebrokerdown
+              runbook: docs/operations/alerts.md#varvebrokerdown
   - name: VarveBrokerDown is silent
     interval: 15s
     input_series:
@@ -33,8 +33,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
             exp_annotations:
-              summary: 'varved on b1:9644 has served nobody for 2 minutes'
-              runbook: docs/operations.md#varvenotready
+              summary: 'varved on b1:9644 has not been ready for 2 minutes'
+              runbook: docs/operations/alerts.md#varvenotready
   - name: VarveNotReady is silent
     interval: 15s
     input_series:
@@ -54,8 +54,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: '3 partitions have no leader: nothing can be written to or read from them'
-              runbook: docs/operations.md#varveleaderless
+              summary: '3 partitions have no leader and cannot be written or read'
+              runbook: docs/operations/alerts.md#varveleaderless
   - name: VarveLeaderless is silent
     interval: 15s
     input_series:
@@ -76,7 +76,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: '3 partitions have fewer replicas in sync than they should'
-              runbook: docs/operations.md#varveunderreplicated
+              runbook: docs/operations/alerts.md#varveunderreplicated
   - name: VarveUnderReplicated is silent
     interval: 15s
     input_series:
@@ -96,8 +96,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: 'no broker takes decisions: topics cannot be created or changed'
-              runbook: docs/operations.md#varvenocontroller
+              summary: 'the cluster has no controller: topics cannot be created or changed'
+              runbook: docs/operations/alerts.md#varvenocontroller
   - name: VarveNoController is silent
     interval: 15s
     input_series:
@@ -118,8 +118,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', job: varve, peer: '3', severity: warning}
             exp_annotations:
-              summary: 'b1:9644 hears nothing of broker 3'
-              runbook: docs/operations.md#varvepeerunheard
+              summary: 'b1:9644 gets no heartbeats from broker 3'
+              runbook: docs/operations/alerts.md#varvepeerunheard
   - name: VarvePeerUnheard is silent
     interval: 15s
     input_series:
@@ -139,7 +139,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: 'leaders have been changing for 10 minutes'
-              runbook: docs/operations.md#varveleadersmove
+              runbook: docs/operations/alerts.md#varveleadersmove
   - name: VarveLeadersMove is silent
     interval: 15s
     input_series:
@@ -158,8 +158,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', severity: warning}
             exp_annotations:
-              summary: 'replicas on b1:9644 have been calling elections for 10 minutes'
-              runbook: docs/operations.md#varveelections
+              summary: 'replicas on b1:9644 have been starting elections for 10 minutes'
+              runbook: docs/operations/alerts.md#varveelections
   - name: VarveElections is silent
     interval: 15s
     input_series:
@@ -178,8 +178,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
             exp_annotations:
-              summary: 'the clock of b1:9644 is 1.5 s off those of the other brokers'
-              runbook: docs/operations.md#varveclockoff
+              summary: 'the clock of b1:9644 is 1.5 s from the median of the brokers'
+              runbook: docs/operations/alerts.md#varveclockoff
   - name: VarveClockOff is silent
     interval: 15s
     input_series:
@@ -199,7 +199,7 @@ tests:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
             exp_annotations:
               summary: 'deletion by age is paused on b1:9644: its clock jumped'
-              runbook: docs/operations.md#varveretentionpaused
+              runbook: docs/operations/alerts.md#varveretentionpaused
   - name: VarveRetentionPaused is silent
     interval: 15s
     input_series:
@@ -218,8 +218,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
             exp_annotations:
-              summary: '4 replicas on b1:9644 lost what they had acknowledged and do not vote'
-              runbook: docs/operations.md#varvesuspectreplica
+              summary: '4 replicas on b1:9644 lost acknowledged data and do not vote'
+              runbook: docs/operations/alerts.md#varvesuspectreplica
   - name: VarveSuspectReplica is silent
     interval: 15s
     input_series:
@@ -238,8 +238,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
             exp_annotations:
-              summary: '1 replicas on b1:9644 are damaged and were not repaired from others'
-              runbook: docs/operations.md#varvedamagedreplica
+              summary: '1 replicas on b1:9644 are damaged and could not be repaired from other replicas'
+              runbook: docs/operations/alerts.md#varvedamagedreplica
   - name: VarveDamagedReplica is silent
     interval: 15s
     input_series:
@@ -258,8 +258,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
             exp_annotations:
-              summary: 'a thread of varved on b1:9644 stands still'
-              runbook: docs/operations.md#varveshardstalled
+              summary: 'a thread of varved on b1:9644 is stalled'
+              runbook: docs/operations/alerts.md#varveshardstalled
   - name: VarveShardStalled is silent
     interval: 15s
     input_series:
@@ -279,7 +279,7 @@ tests:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
             exp_annotations:
               summary: 'the disk of varved on b1:9644 reported an error; writes are refused'
-              runbook: docs/operations.md#varvediskfailed
+              runbook: docs/operations/alerts.md#varvediskfailed
   - name: VarveDiskFailed is silent
     interval: 15s
     input_series:
@@ -300,7 +300,7 @@ tests:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
             exp_annotations:
               summary: 'less than 15 % of the disk of b1:9644 is free'
-              runbook: docs/operations.md#varvediskfilling
+              runbook: docs/operations/alerts.md#varvediskfilling
   - name: VarveDiskFilling is silent
     interval: 15s
     input_series:
@@ -323,7 +323,7 @@ tests:
           - exp_labels: {instance: 'b1:9644', severity: warning}
             exp_annotations:
               summary: '1 % of the syncs of b1:9644 take over 100 ms'
-              runbook: docs/operations.md#varveslowsyncs
+              runbook: docs/operations/alerts.md#varveslowsyncs
   - name: VarveSlowSyncs is silent
     interval: 15s
     input_series:
@@ -345,7 +345,7 @@ tests:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
             exp_annotations:
               summary: 'less than 5 % of the disk of b1:9644 is free'
-              runbook: docs/operations.md#varvedisknearlyfull
+              runbook: docs/operations/alerts.md#varvedisknearlyfull
   - name: VarveDiskNearlyFull is silent
     interval: 15s
     input_series:
@@ -366,7 +366,7 @@ tests:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
             exp_annotations:
               summary: 'the disk of b1:9644 is full; appends are refused'
-              runbook: docs/operations.md#varvediskfull
+              runbook: docs/operations/alerts.md#varvediskfull
   - name: VarveDiskFull is silent
     interval: 15s
     input_series:
@@ -386,8 +386,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
             exp_annotations:
-              summary: 'the disk of b1:9644 stands still for seconds'
-              runbook: docs/operations.md#varvediskslow
+              summary: 'the disk of b1:9644 stalls for seconds'
+              runbook: docs/operations/alerts.md#varvediskslow
   - name: VarveDiskSlow is silent
     interval: 15s
     input_series:
@@ -407,8 +407,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
             exp_annotations:
-              summary: 'a segment of b1:9644 no longer verifies'
-              runbook: docs/operations.md#varvedamagedsegment
+              summary: 'a segment of b1:9644 fails its checksum or cannot be read'
+              runbook: docs/operations/alerts.md#varvedamagedsegment
   - name: VarveDamagedSegment is silent
     interval: 15s
     input_series:
@@ -429,7 +429,7 @@ tests:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: info}
             exp_annotations:
               summary: 'varved on b1:9644 restarted within the last 5 minutes'
-              runbook: docs/operations.md#varverestarted
+              runbook: docs/operations/alerts.md#varverestarted
   - name: VarveRestarted is silent
     interval: 15s
     input_series:
@@ -450,7 +450,7 @@ tests:
           - exp_labels: {instance: 'b1:9644', severity: warning}
             exp_annotations:
               summary: 'more than 1 % of the requests to b1:9644 fail on the broker''s side'
-              runbook: docs/operations.md#varveerrors
+              runbook: docs/operations/alerts.md#varveerrors
   - name: VarveErrors is silent
     interval: 15s
     input_series:
@@ -473,7 +473,7 @@ tests:
           - exp_labels: {instance: 'b1:9644', severity: warning}
             exp_annotations:
               summary: '5 % of the batches sent to b1:9644 wait over 100 ms for their acknowledgement'
-              runbook: docs/operations.md#varveslowproduce
+              runbook: docs/operations/alerts.md#varveslowproduce
   - name: VarveSlowProduce is silent
     interval: 15s
     input_series:
@@ -494,8 +494,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', severity: warning}
             exp_annotations:
-              summary: 'more than 1 % of the batches sent to b1:9644 were there already: answers get lost'
-              runbook: docs/operations.md#varvebatchesrepeated
+              summary: 'more than 1 % of the batches sent to b1:9644 are duplicates, because acknowledgements are lost or late'
+              runbook: docs/operations/alerts.md#varvebatchesrepeated
   - name: VarveBatchesRepeated is silent
     interval: 15s
     input_series:
@@ -522,7 +522,7 @@ tests:
           - exp_labels: {group: billing, severity: warning}
             exp_annotations:
               summary: 'group billing falls behind: a record has waited for 40m 0s'
-              runbook: docs/operations.md#varvegroupfallsbehind
+              runbook: docs/operations/alerts.md#varvegroupfallsbehind
   - name: VarveGroupFallsBehind is silent
     interval: 15s
     input_series:
@@ -544,7 +544,7 @@ tests:
           - exp_labels: {group: billing, severity: warning}
             exp_annotations:
               summary: 'group billing has committed nothing for 10 minutes while records come in'
-              runbook: docs/operations.md#varvegroupstandsstill
+              runbook: docs/operations/alerts.md#varvegroupstandsstill
   - name: VarveGroupStandsStill is silent
     interval: 15s
     input_series:
@@ -572,7 +572,7 @@ tests:
           - exp_labels: {group: billing, severity: warning}
             exp_annotations:
               summary: 'a record has waited for group billing for 1h 10m 0s'
-              runbook: docs/operations.md#varvegrouprecordwaits
+              runbook: docs/operations/alerts.md#varvegrouprecordwaits
   - name: VarveGroupRecordWaits is silent
     interval: 1m
     input_series:
@@ -595,7 +595,7 @@ tests:
           - exp_labels: {group: billing, severity: warning}
             exp_annotations:
               summary: 'group billing has no members, and 40 records wait for it'
-              runbook: docs/operations.md#varvegroupwithoutmembers
+              runbook: docs/operations/alerts.md#varvegroupwithoutmembers
   - name: VarveGroupWithoutMembers is silent
     interval: 15s
     input_series:
@@ -622,8 +622,8 @@ tests:
         exp_alerts:
           - exp_labels: {group: billing, severity: warning}
             exp_annotations:
-              summary: 'partitions of group billing have been changing hands for half an hour'
-              runbook: docs/operations.md#varvegroupneversettles
+              summary: 'partitions of group billing have been rebalancing for half an hour'
+              runbook: docs/operations/alerts.md#varvegroupneversettles
   - name: VarveGroupNeverSettles is silent
     interval: 1m
     input_series:
@@ -646,8 +646,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: varve, instance: "b1:9644", severity: warning}
             exp_annotations:
-              summary: 'readers of committed records wait on b1:9644 for a transaction that has been open for 20m 0s'
-              runbook: docs/operations.md#varvetransactionholdsback
+              summary: 'read-committed consumers wait on b1:9644 for a transaction that has been open for 20m 0s'
+              runbook: docs/operations/alerts.md#varvetransactionholdsback
   - name: VarveTransactionHoldsBack is silent
     interval: 15s
     input_series:
@@ -668,11 +668,11 @@ tests:
           - exp_labels: {by: timeout, severity: warning}
             exp_annotations:
               summary: 'producers leave transactions open until their timeout aborts them'
-              runbook: docs/operations.md#varvetransactionstimeout
+              runbook: docs/operations/alerts.md#varvetransactionstimeout
           - exp_labels: {by: successor, severity: warning}
             exp_annotations:
               summary: 'producers leave transactions open until their successor aborts them'
-              runbook: docs/operations.md#varvetransactionstimeout
+              runbook: docs/operations/alerts.md#varvetransactionstimeout
   - name: VarveTransactionsTimeOut is silent
     interval: 15s
     input_series:
@@ -696,8 +696,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', severity: warning}
             exp_annotations:
-              summary: '3 partitions have not heard from b1:9644 how their transactions ended'
-              runbook: docs/operations.md#varvemarkersmissing
+              summary: '3 partitions still lack transaction markers from b1:9644'
+              runbook: docs/operations/alerts.md#varvemarkersmissing
   # One broker ends 100 transactions a second, another one now and then a large one.
   - name: VarveMarkersMissing is silent
     interval: 15s
@@ -723,8 +723,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: 'producers keep sending though newer instances have their transactional ids'
-              runbook: docs/operations.md#varveproducersfenced
+              summary: 'producers keep sending after newer instances have fenced them'
+              runbook: docs/operations/alerts.md#varveproducersfenced
   - name: VarveProducersFenced is silent
     interval: 15s
     input_series:
@@ -747,8 +747,8 @@ tests:
         exp_alerts:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
             exp_annotations:
-              summary: 'compaction of a log breaks off on b1:9644'
-              runbook: docs/operations.md#varvecompactionfails
+              summary: 'compaction of a log failed on b1:9644'
+              runbook: docs/operations/alerts.md#varvecompactionfails
   - name: VarveCompactionFails is silent
     interval: 15s
     input_series:
@@ -768,7 +768,7 @@ tests:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
             exp_annotations:
               summary: '2 logs on b1:9644 have been due for compaction for 2 hours'
-              runbook: docs/operations.md#varvecompactionbehind
+              runbook: docs/operations/alerts.md#varvecompactionbehind
   - name: VarveCompactionBehind is silent
     interval: 1m
     input_series:

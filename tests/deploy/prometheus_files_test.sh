@@ -10,7 +10,7 @@ alerts=$(sed -n 's/^ *- alert: //p' deploy/prometheus/alerts.yml)
 [ "$(echo "$alerts" | wc -l)" -ge 20 ] || { echo "FAIL: prometheus_files: found only: $alerts"; exit 1; }
 for alert in $alerts; do
   for wanted in "tests/deploy/alerts_test.yml:name: $alert fires" "tests/deploy/alerts_test.yml:name: $alert is silent" \
-    "docs/operations.md:### $alert"; do
+    "docs/operations/alerts.md:### $alert"; do
     grep -q -- "${wanted#*:}\$" "${wanted%%:*}" && continue
     echo "FAIL: prometheus_files: ${wanted%%:*} has no \"${wanted#*:}\""
     missing=1
