@@ -43,7 +43,7 @@ CLEAN = {
     "tests/sim/raft/defect_names.cc": 'constexpr const char* kDefectNames[3] = {"none", "vote-twice", '
                                       '"timers-of-32-bits"};\n',
     "docs/development/raft_traps.md": "| 1 | a | `vote-twice` | `CoreTest.Holds`, `scenario story` |\n"
-                          "| 26 | b | | issue 3 |\n"
+                          "| 26 | b | | open |\n"
                           + "".join(f"| {trap} | c | `timers-of-32-bits` | open |\n"
                                     for trap in range(2, 52) if trap != 26),
 }
@@ -85,11 +85,13 @@ PLANTED = [
     ("vocabulary", "storage/log.cc", "// TODO: later\n"),
     ("vocabulary", "storage/log_utils.cc", "int a;\n"),
     ("links", "docs/a.md", "[gone](gone.md)\n"),
+    ("links", "docs/a.md", "[gone](b.md#gone)\n", "heading"),
+    ("links", "storage/log.cc", "// See docs/gone.md.\n"),
     ("tests", "tests/raft/forgotten_test.py", "assert False\n"),
     ("traps", "docs/development/raft_traps.md", "| 51 | x | | open |\n", "second row"),
     ("traps", "docs/development/raft_traps.md", "| 52 | x | | `CoreTest.Gone` |\n", "CoreTest.Gone"),
     ("traps", "docs/development/raft_traps.md", "| 52 | x | | `scenario gone` |\n", "scenario gone"),
-    ("traps", "docs/development/raft_traps.md", "| 52 | x | | later |\n", "neither"),
+    ("traps", "docs/development/raft_traps.md", "| 52 | x | | later |\n", "no test"),
     ("traps", "docs/development/raft_traps.md", "| 52 | x | `vote-thrice` | open |\n", "vote-thrice"),
     ("traps", "docs/development/raft_traps.md", "| 52 | x | | open |\n", "name the defect"),
     ("traps", "tests/sim/raft/defect_names.cc", 'constexpr const char* kDefectNames[1] = {"other"};\n',

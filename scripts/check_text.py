@@ -59,21 +59,33 @@ def check_vocabulary(tree):
     return problems
 
 
-LINK = re.compile(r"\]\(([^)\s#]+)(#[^)\s]*)?\)")
+LINK = re.compile(r"\]\(([^)\s#]*)(?:#([^)\s]*))?\)")
+CITED_PAGE = re.compile(r"(?<![\w/.])(docs/[\w/-]+\.md)(?:#([\w-]+))?")
+
+
+def _anchors(text):
+    """The anchors that GitHub gives to the headings of a page."""
+    headings = re.findall(r"^#+ (.*)$", re.sub(r"```.*?```", "", text, flags=re.DOTALL), re.MULTILINE)
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
 def check_links(tree):
-    """Relative links of Markdown files name files that exist."""
+    """Links of Markdown files, and pages that any other file cites, lead to files and headings that exist."""
     problems = []
     for path in tree.files:
-        if not path.endswith(".md"):
+        if path in SPEAKS_OF_THEM or path.startswith(NOT_OURS):
             continue
+        page = tree.root / path
+        pattern, base = (LINK, page.parent) if path.endswith(".md") else (CITED_PAGE, tree.root)
         for number, line in enumerate(tree.lines(path), 1):
-            for target, _ in LINK.findall(line):
+            for target, anchor in pattern.findall(line):
+                file = base / target if target else page
                 if re.match(r"[a-z]+:", target):
                     continue
-                if not ((tree.root / path).parent / target).exists():
+                if not file.exists():
                     problems.append(Problem(path, number, "links", f"{target} does not exist"))
+                elif anchor and anchor not in _anchors(file.read_text()):
+                    problems.append(Problem(path, number, "links", f"{file.name} has no heading #{anchor}"))
     return problems
 
 

@@ -13,7 +13,7 @@ SCENARIOS = "tests/raft/scenarios/"
 DEFECTS = "raft/core/defect.h"
 NAMES = "tests/sim/raft/defect_names.cc"
 # | number | trap | defects | tests |; defects and tests in backquotes; tests are `scenario NAME` or
-# `Suite.Name`; or: issue N; or: open.
+# `Suite.Name`; or: open.
 ROW = re.compile(r"^\|\s*(\d+)\s*\|([^|]*)\|([^|]*)\|([^|]*)\|\s*$")
 GTEST = re.compile(r"^TEST(?:_F|_P)?\(\s*(\w+)\s*,\s*(\w+)\s*\)", re.MULTILINE)
 
@@ -45,8 +45,8 @@ def _what_is_wrong(trap, cells, tests, defects):
     unknown = [defect for defect in removed if defect not in defects]
     if unknown:
         return f"{DEFECTS} has no defect `{unknown[0]}`"
-    if not shown and not re.search(r"\bissue \d+\b|\bopen\b", cells[1]):
-        return "names neither a test nor an issue, and is not open"
+    if not shown and not re.search(r"\bopen\b", cells[1]):
+        return "names no test, and is not marked as open"
     if not removed and trap not in OUTSIDE_THE_CORE:
         return f"trap {trap} is of the core: name the defect that removes its guard"
     return None
