@@ -124,6 +124,7 @@ void Broker::MakeServices() {
   service_ = std::make_unique<LocalService>(LocalServiceParts{
       .clock = clock_,
       .gate = gate_,
+      .workers = workers_,
       .metrics = metrics_,
       .catalogue = catalogue_,
       .view = view_,
@@ -365,6 +366,11 @@ void Broker::Drain(size_t step, size_t led, Task done) {
 void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
   ready_.store(false, std::memory_order_release);
   gate_.Close();
+  // Queued work sees the closed gate and ends at once.
+  workers_.WhenIdle([this, done = std::move(done)]() mutable { StopParts(std::move(done)); });
+}
+
+void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
   host_->ShardOf(kMetadataGroup).Post([this, done = std::move(done)]() mutable {
     reporter_->Stop();
     room_watch_.reset();

@@ -14,6 +14,7 @@
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
 #include "server/api/group_service.h"
+#include "server/api/work_pool.h"
 #include "server/broker_peers.h"
 #include "server/cluster/broker_watch.h"
 #include "server/cluster/cluster_view.h"
@@ -37,6 +38,8 @@ struct BrokerExecutors {
   storage::StorageExecutors storage;
   Executor* background = nullptr;  // blocking chores: flushing the fold
   Executor* peers = nullptr;       // links to other brokers; with a transport
+  // For the WorkPool. None: that work runs on the thread that asks for it.
+  std::vector<Executor*> workers = {};
 };
 
 // How this broker comes into its cluster; found out before its directory is opened
@@ -113,6 +116,7 @@ class Broker {
   [[nodiscard]] TransactionService& transactions() { return *transactions_; }
   [[nodiscard]] BrokerMetrics& metrics() { return metrics_; }
   [[nodiscard]] Gate& gate() { return gate_; }
+  [[nodiscard]] WorkPool& workers() { return workers_; }
   [[nodiscard]] storage::DataDirectory& directory() { return *directory_; }
   [[nodiscard]] storage::StateStore& state_store() { return *store_; }
   [[nodiscard]] const Catalogue& catalogue() const { return catalogue_; }
@@ -145,6 +149,7 @@ class Broker {
   [[nodiscard]] std::string WhyNotJoined(const Partition* metadata) const;
   // `led`: what the step before left.
   void Drain(size_t step, size_t led, Task done);
+  void StopParts(absl::AnyInvocable<void(absl::Status)> done);
   void StartController(absl::AnyInvocable<void(absl::Status)> ready);
 
   const Clock& clock_;
@@ -173,6 +178,7 @@ class Broker {
   std::unique_ptr<GroupService> groups_;
   std::unique_ptr<GroupSurvey> group_survey_;
   std::atomic<bool> ready_{false};
+  WorkPool workers_{executors_.workers};  // last: its tasks use the services
 };
 
 }  // namespace varve::server

@@ -34,12 +34,18 @@ inline constexpr size_t kMaxMetadataBytes = 16 * kKiB;
 // Names.
 inline constexpr size_t kMaxTopicNameBytes = 249;
 inline constexpr size_t kMaxClientIdBytes = 255;
+// The name of a consumer group, and a transactional id.
+inline constexpr size_t kMaxResourceNameBytes = 249;
 // Partitions.
 inline constexpr uint32_t kMaxPartitionsPerTopic = 10'000;
 inline constexpr uint32_t kMaxPartitionsPerBroker = 100'000;
 inline constexpr uint32_t kMaxTopics = 100'000;
 // Items of one request: batches of a Produce, partitions of a Fetch.
 inline constexpr uint32_t kMaxRequestItems = 10'000;
+// Fields of one protobuf request at all depths, such as its plain records, their keys, values and
+// headers. Each takes far more memory parsed than on the wire. Checked before parsing.
+inline constexpr size_t kMaxRequestFields = 1'000'000;
+inline constexpr size_t kMaxRequestMessages = 300'000;
 // Offsets of one commit with their metadata: they are one batch in the coordinator's log.
 inline constexpr size_t kMaxOffsetCommitBytes = 2 * kMiB;
 
@@ -63,6 +69,15 @@ inline constexpr size_t kMaxSubscribeMessageBytes = 256 * kKiB;
 // Memory that requests under way may hold in one broker.
 inline constexpr size_t kRequestMemoryBytes = 128 * kMiB;
 static_assert(kRequestMemoryBytes >= 4 * kMaxRequestBytes);
+// Memory for records that are being read and replies that are not yet sent, and for the state of
+// open streams. One connection may hold half of each of the three budgets.
+inline constexpr size_t kReplyMemoryBytes = 128 * kMiB;
+inline constexpr size_t kStreamMemoryBytes = 128 * kMiB;
+// A request or reply up to this size is not counted, so that heartbeats, commits and status calls
+// go on when a budget is used up. The number of calls per connection bounds their sum.
+inline constexpr size_t kUncountedCallBytes = 16 * kKiB;
+// Bytes that the gRPC library has received on one port and not yet handed over.
+inline constexpr size_t kTransportMemoryBytes = 256 * kMiB;
 // Proposals of one partition that are not yet committed.
 inline constexpr size_t kMaxUncommittedBytes = 32 * kMiB;
 static_assert(kMaxUncommittedBytes >= 2 * kMaxBatchBytes);

@@ -101,6 +101,8 @@ struct BatchLimits {
   // Accepts what Kafka accepts: any base and maximum timestamp in the header, and times before
   // 1970. The summary then has the records' maximum, which the caller must stamp into the header.
   bool accept_loose_timestamps = false;
+  // Whether a header key that is not UTF-8 is INVALID_BATCH. Stored batches may hold such keys.
+  bool require_utf8_header_keys = false;
 };
 
 // What validation learnt. Decompressed bytes are those of the records, without the header.
@@ -155,6 +157,11 @@ class RecordBatchReader {
 
   // The next record, or null at the end and after an error.
   const RecordView* Next();
+  // Makes Next pass over the body of a record of more than `bytes` (at least 32) without holding it
+  // in memory. Such a record has its offset and timestamp only, and skipped_bytes() is its size.
+  void SkipRecordsAbove(size_t bytes) { max_record_bytes_ = bytes; }
+  // 0 when the last record of Next is whole.
+  [[nodiscard]] size_t skipped_bytes() const { return skipped_bytes_; }
   // OK until an error; OK at the end only if count and length of the batch came out exactly.
   [[nodiscard]] const absl::Status& status() const { return status_; }
 
@@ -163,6 +170,8 @@ class RecordBatchReader {
   const RecordView* Finish();
   // The next whole record without its length, in pending(); empty and !status_.ok() on an error.
   std::string_view TakeRecord();
+  // Consumes `length` bytes, and returns a record that has their first fields and nothing else.
+  std::string_view SkipRecord(size_t length);
   // More decompressed bytes behind pending(); false at their end and on an error.
   bool Refill();
   [[nodiscard]] std::string_view pending() const { return window_.substr(at_); }
@@ -175,6 +184,9 @@ class RecordBatchReader {
   size_t at_ = 0;  // consumed bytes of window_
   int32_t next_record_ = 0;
   int32_t last_delta_ = -1;
+  size_t max_record_bytes_ = std::numeric_limits<size_t>::max();
+  size_t skipped_bytes_ = 0;
+  std::string skipped_record_;
   absl::Status status_;
   RecordView record_;
 };

@@ -87,6 +87,11 @@ std::string_view RecordBatchReader::TakeRecord() {
     Fail(BadRecord(next_record_, "it has no valid length"));
     return {};
   }
+  skipped_bytes_ = 0;
+  if (static_cast<size_t>(length) > max_record_bytes_) {
+    at_ += prefix;
+    return SkipRecord(static_cast<size_t>(length));
+  }
   const size_t whole = prefix + static_cast<size_t>(length);
   while (pending().size() < whole && Refill()) {
   }
@@ -97,6 +102,33 @@ std::string_view RecordBatchReader::TakeRecord() {
   const std::string_view record = pending().substr(prefix, static_cast<size_t>(length));
   at_ += whole;
   return record;
+}
+
+std::string_view RecordBatchReader::SkipRecord(size_t length) {
+  constexpr size_t kHeadBytes = 1 + kMaxVarintBytes<int64_t> + kMaxVarintBytes<int32_t>;
+  constexpr std::string_view kNullKeyNullValueNoHeaders("\x01\x01\x00", 3);
+  while (pending().size() < kHeadBytes && Refill()) {
+  }
+  internal::RecordBytes head(pending().substr(0, length));
+  const size_t available = head.remaining();
+  internal::ParsedRecord<std::string_view> parsed;
+  uint8_t attributes = 0;
+  bool whole = head.Byte(&attributes) && head.Varint(&parsed.timestamp_delta) &&
+               head.Varint(&parsed.offset_delta);
+  skipped_record_ = pending().substr(0, available - head.remaining());
+  skipped_record_ += kNullKeyNullValueNoHeaders;
+  skipped_bytes_ = length;
+  while (whole && length > pending().size()) {
+    length -= pending().size();
+    at_ = window_.size();
+    whole = Refill();
+  }
+  if (!whole) {
+    Fail(BadRecord(next_record_, "it is cut short"));
+    return {};
+  }
+  at_ += length;
+  return skipped_record_;
 }
 
 const RecordView* RecordBatchReader::Next() {

@@ -1,8 +1,10 @@
 #include <algorithm>
 #include <limits>
+#include <optional>
 
 #include "common/base/bytes.h"
 #include "common/base/error.h"
+#include "common/base/text.h"
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_layout.h"
 #include "common/record/record_parser.h"
@@ -20,7 +22,8 @@ class RecordStream {
   struct Bytes {};  // keys and values are passed over
 
   // For kNone `decompressor` is null and the window is all of the records.
-  RecordStream(Decompressor* decompressor, std::string_view records) : decompressor_(decompressor) {
+  RecordStream(Decompressor* decompressor, std::string_view records, const BatchLimits& limits)
+      : decompressor_(decompressor), check_header_keys_(limits.require_utf8_header_keys) {
     if (decompressor_ == nullptr) {
       window_ = records;
     } else {
@@ -57,14 +60,24 @@ class RecordStream {
     while (n > window_.size() - at_) {
       const size_t here = window_.size() - at_;
       n -= here;
+      if (header_key_) header_key_->Add(window_.substr(at_));
       Advance(here);
       if (!Refill()) return false;
     }
+    if (header_key_) header_key_->Add(window_.substr(at_, n));
     Advance(n);
     return true;
   }
   [[nodiscard]] size_t remaining() const { return record_left_; }
   void MarkHeaders() {}
+  void BeginHeaderKey() {
+    if (check_header_keys_) header_key_.emplace();
+  }
+  bool EndHeaderKey() {
+    const bool ok = !header_key_ || header_key_->ok();
+    header_key_.reset();
+    return ok;
+  }
 
   // Whether nothing is left, neither of the output nor of the compressed input.
   bool AtEnd() { return at_ == window_.size() && !Refill(); }
@@ -101,6 +114,8 @@ class RecordStream {
   }
 
   Decompressor* decompressor_;  // null once it has ended or failed
+  const bool check_header_keys_;
+  std::optional<Utf8Checker> header_key_;  // while a key that must be checked streams by
   std::unique_ptr<char[]> buffer_;
   std::string_view window_;
   size_t at_ = 0;
@@ -281,13 +296,13 @@ absl::StatusOr<BatchSummary> ValidateRecordBatch(std::string_view bytes,
       return MakeError(Reason::BATCH_TOO_LARGE, "records of ", summary.decompressed_bytes,
                        " bytes; at most ", limits.max_decompressed_bytes, " are allowed");
     }
-    RecordStream stream(nullptr, batch.records());
+    RecordStream stream(nullptr, batch.records(), limits);
     VARVE_RETURN_IF_ERROR(CheckRecords(batch, limits, &stream, &summary));
     return summary;
   }
   VARVE_ASSIGN_OR_RETURN(const auto decompressor, MakeDecompressor(batch.codec(), batch.records(),
                                                                    limits.max_decompressed_bytes));
-  RecordStream stream(decompressor.get(), {});
+  RecordStream stream(decompressor.get(), {}, limits);
   VARVE_RETURN_IF_ERROR(CheckRecords(batch, limits, &stream, &summary));
   summary.decompressed_bytes = decompressor->produced();
   return summary;

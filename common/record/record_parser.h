@@ -47,8 +47,10 @@ template <class Source>
 ParseError ParseHeaders(Source* source, uint32_t count) {
   std::optional<typename Source::Bytes> part;
   for (uint32_t i = 0; i < count; ++i) {
+    source->BeginHeaderKey();
     if (ParseError error = ParseNullable(source, &part)) return error;
     if (!part) return "a header has no key";
+    if (!source->EndHeaderKey()) return "a header key is not UTF-8";
     if (ParseError error = ParseNullable(source, &part)) return error;
   }
   return nullptr;
@@ -57,6 +59,7 @@ ParseError ParseHeaders(Source* source, uint32_t count) {
 // Parses a record behind its length. `source` ends where the record ends and must be used up:
 //   using Bytes;  bool Byte(uint8_t*);  template <class Int> bool Varint(Int*);
 //   bool Take(size_t, Bytes*);  size_t remaining();  void MarkHeaders();
+//   void BeginHeaderKey();  bool EndHeaderKey(), false to refuse what Take got since then.
 template <class Source>
 ParseError ParseRecord(Source* source, ParsedRecord<typename Source::Bytes>* out) {
   uint8_t attributes = 0;
@@ -103,6 +106,8 @@ class RecordBytes {
   }
   [[nodiscard]] size_t remaining() const { return rest_.size(); }
   void MarkHeaders() { headers_ = rest_; }
+  void BeginHeaderKey() {}
+  static bool EndHeaderKey() { return true; }
   [[nodiscard]] std::string_view headers() const { return headers_; }
 
  private:

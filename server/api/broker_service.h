@@ -116,8 +116,8 @@ struct SubscribeOptions {
 
 // Thread-safe. Every call passes the gate first: authorised, admitted within limits, deadline
 // looked at. Each reply is called exactly once, from any thread, never from within the call, and by
-// the deadline of its context: then with DEADLINE_EXCEEDED. Batches are validated in full on the
-// calling thread.
+// the deadline of its context: then with DEADLINE_EXCEEDED. Batches are validated in full; those
+// of one RequestContext::client reach their partition in the order of the calls.
 class BrokerService {
  public:
   virtual ~BrokerService() = default;

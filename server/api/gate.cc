@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/base/text.h"
 
 namespace varve::server {
 namespace {
@@ -64,6 +65,22 @@ constexpr auto kFeatures = std::to_array<std::string_view>(
     {"produce_stream", "subscribe", "plain_records", "append_time_lookup", "idempotence", "groups",
      "transactions", "transactional_offsets"});
 
+constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
+                                                                           "streams"};
+
+// A connection that holds less than this for replies reads them. Stalled readers elsewhere must not
+// stop it, so it may overdraw the budget for replies, up to twice its size.
+constexpr size_t kPromptReaderBytes = 256 * limits::kKiB;
+
+absl::Status CheckText(const RequestScope::Text& text, Reason reason = Reason::INVALID_REQUEST) {
+  if (text.text.size() > text.max_bytes)
+    return MakeError(reason, text.what, " has ", text.text.size(), " bytes, more than ",
+                     text.max_bytes);
+  if (!IsUtf8(text.text))
+    return MakeError(reason, text.what, " is not UTF-8: ", QuoteText(text.text));
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 std::span<const RpcRow> RpcRows() { return kRows; }
@@ -76,20 +93,35 @@ absl::Status CheckItemCount(size_t items) {
                    limits::kMaxRequestItems);
 }
 
-MemoryPermit::MemoryPermit(std::shared_ptr<std::atomic<size_t>> used, size_t bytes)
-    : used_(std::move(used)), bytes_(bytes) {}
+absl::Status CheckResource(const Resource& resource) {
+  if (resource.kind == Resource::Kind::kTopic)
+    return CheckText({"the topic name", resource.name, limits::kMaxTopicNameBytes},
+                     Reason::INVALID_TOPIC_NAME);
+  const bool group = resource.kind == Resource::Kind::kGroup;
+  return CheckText({group ? "the group name" : "the transactional id", resource.name,
+                    limits::kMaxResourceNameBytes});
+}
+
+MemoryPermit::MemoryPermit(Counter used, Counter used_by_client, size_t bytes)
+    : used_(std::move(used)), used_by_client_(std::move(used_by_client)), bytes_(bytes) {}
 MemoryPermit::MemoryPermit(MemoryPermit&& other) noexcept
-    : used_(std::move(other.used_)), bytes_(std::exchange(other.bytes_, 0)) {}
+    : used_(std::move(other.used_)),
+      used_by_client_(std::move(other.used_by_client_)),
+      bytes_(std::exchange(other.bytes_, 0)) {}
 MemoryPermit& MemoryPermit::operator=(MemoryPermit&& other) noexcept {
   std::swap(used_, other.used_);
+  std::swap(used_by_client_, other.used_by_client_);
   std::swap(bytes_, other.bytes_);
   return *this;
 }
 MemoryPermit::~MemoryPermit() {
   if (used_) used_->fetch_sub(bytes_, std::memory_order_relaxed);
+  if (used_by_client_) used_by_client_->fetch_sub(bytes_, std::memory_order_relaxed);
 }
 
-Gate::Gate(const Clock& clock, size_t memory_bytes) : clock_(clock), memory_bytes_(memory_bytes) {}
+Gate::Gate(const Clock& clock, size_t memory_bytes)
+    : clock_(clock),
+      budgets_{memory_bytes, limits::kReplyMemoryBytes, limits::kStreamMemoryBytes} {}
 
 void Gate::Open() { phase_.store(Phase::kOpen, std::memory_order_release); }
 void Gate::Leave() {
@@ -98,7 +130,8 @@ void Gate::Leave() {
 }
 void Gate::Close() { phase_.store(Phase::kClosed, std::memory_order_release); }
 
-absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc, size_t bytes) {
+absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
+                                         const RequestScope& scope) {
   const RpcRow& row = RowOf(rpc);
   const Phase phase = phase_.load(std::memory_order_acquire);
   if (phase == Phase::kStarting && !row.before_ready)
@@ -107,9 +140,7 @@ absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
     return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   if (phase == Phase::kLeft && rpc != Rpc::kDescribeBroker && rpc != Rpc::kGetFeatures)
     return MakeError(Reason::BROKER_LEFT, "the broker was taken out of the cluster");
-  if (context.client_id.size() > limits::kMaxClientIdBytes)
-    return MakeError(Reason::INVALID_REQUEST, "the client id has ", context.client_id.size(),
-                     " bytes, more than ", limits::kMaxClientIdBytes);
+  VARVE_RETURN_IF_ERROR(CheckText({"the client id", context.client_id, limits::kMaxClientIdBytes}));
   if (context.name_space != "default")
     return MakeError(Reason::UNSUPPORTED_FEATURE, "namespace \"", context.name_space,
                      "\": only \"default\" exists");
@@ -117,17 +148,51 @@ absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
     return MakeError(Reason::UNAUTHENTICATED, "the request names no principal");
   if (clock_.Now() >= context.deadline)
     return MakeError(Reason::DEADLINE_EXCEEDED, "the deadline had passed when the request arrived");
-  return Reserve(bytes);
+  if (scope.items > 0) VARVE_RETURN_IF_ERROR(CheckItemCount(scope.items));
+  for (const Resource& resource : scope.resources)
+    VARVE_RETURN_IF_ERROR(AdmitResource(context, rpc, resource));
+  for (const RequestScope::Text& text : scope.texts) VARVE_RETURN_IF_ERROR(CheckText(text));
+  if (scope.bytes <= limits::kUncountedCallBytes) return MemoryPermit();
+  return Reserve(context.client, scope.use, scope.bytes);
 }
 
-absl::StatusOr<MemoryPermit> Gate::Reserve(size_t bytes) {
-  const size_t before = used_->fetch_add(bytes, std::memory_order_relaxed);
-  MemoryPermit permit(used_, bytes);
-  // A request larger than what is left waits for nobody: the client retries after a pause.
-  if (before > memory_bytes_ || bytes > memory_bytes_ - before)
-    return MakeError(Reason::OVERLOADED, "requests hold ", before, " bytes, and ", bytes,
-                     " more would exceed ", memory_bytes_);
+// Every principal has every right, so only the name can be refused.
+absl::Status Gate::AdmitResource(const RequestContext& /*context*/, Rpc /*rpc*/,
+                                 const Resource& resource) const {
+  return CheckResource(resource);
+}
+
+MemoryPermit Gate::Charge(const ClientRef& client, MemoryUse use, size_t bytes) {
+  const auto index = static_cast<size_t>(use);
+  MemoryPermit::Counter used(used_, &(*used_)[index]);
+  used->fetch_add(bytes, std::memory_order_relaxed);
+  if (!client) return {std::move(used), nullptr, bytes};
+  MemoryPermit::Counter used_by_client(client, &client->memory_[index]);
+  used_by_client->fetch_add(bytes, std::memory_order_relaxed);
+  return {std::move(used), std::move(used_by_client), bytes};
+}
+
+// A request larger than what is left waits for nobody: the client retries after a pause.
+absl::StatusOr<MemoryPermit> Gate::Reserve(const ClientRef& client, MemoryUse use, size_t bytes) {
+  const auto index = static_cast<size_t>(use);
+  const size_t budget = budgets_[index];
+  MemoryPermit permit = Charge(client, use, bytes);
+  const size_t held = client ? client->memory_[index].load(std::memory_order_relaxed) : 0;
+  const bool prompt = client && use == MemoryUse::kReplies && held - bytes < kPromptReaderBytes;
+  if (const size_t all = memory_used(use); all > (prompt ? 2 * budget : budget))
+    return MakeError(Reason::OVERLOADED, kMemoryUseNames[index], " hold ", all - bytes,
+                     " bytes, and ", bytes, " more would exceed ", budget);
+  if (held > bytes && held > budget / 2)
+    return MakeError(Reason::OVERLOADED, kMemoryUseNames[index], " of this connection hold ",
+                     held - bytes, " bytes, and ", bytes, " more would exceed ", budget / 2);
   return permit;
+}
+
+bool Gate::Exhausted(const ClientRef& client, MemoryUse use) const {
+  const auto index = static_cast<size_t>(use);
+  const size_t held = client->memory_[index].load(std::memory_order_relaxed);
+  return held > budgets_[index] / 4 * 3 ||
+         (held >= kPromptReaderBytes && memory_used(use) > 2 * budgets_[index]);
 }
 
 std::span<const std::string_view> SupportedFeatures() { return kFeatures; }
@@ -135,7 +200,8 @@ std::span<const std::string_view> SupportedFeatures() { return kFeatures; }
 absl::Status CheckFeatures(std::span<const std::string> required) {
   for (const std::string& feature : required)
     if (std::find(kFeatures.begin(), kFeatures.end(), feature) == kFeatures.end())
-      return MakeError(Reason::UNSUPPORTED_FEATURE, "feature \"", feature, "\" is not known here");
+      return MakeError(Reason::UNSUPPORTED_FEATURE, "feature ", QuoteText(feature),
+                       " is not known here");
   return absl::OkStatus();
 }
 

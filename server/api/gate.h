@@ -2,17 +2,21 @@
 #ifndef VARVE_SERVER_API_GATE_H_
 #define VARVE_SERVER_API_GATE_H_
 
+#include <array>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
 #include "common/base/limits.h"
 #include "common/env/clock.h"
+#include "server/api/client_share.h"
 #include "server/api/request_context.h"
+#include "server/api/request_scope.h"
 
 namespace varve::server {
 
@@ -58,9 +62,8 @@ enum class Rpc : uint8_t {
 };
 inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kCompactTopic) + 1;
 
-// What a principal must be allowed. Resources come with authentication; until then everybody who
-// reaches a door is "anonymous", and doors open on loopback only unless the configuration says
-// otherwise.
+// What a principal must be allowed on the resources of a request. Until there is authentication,
+// every client is "anonymous", and listeners open on loopback only unless configured otherwise.
 enum class Right : uint8_t { kNone, kRead, kWrite, kDescribe, kCreate, kAlter, kDelete };
 
 struct RpcRow {
@@ -76,17 +79,24 @@ const RpcRow& RowOf(Rpc rpc);
 // INVALID_REQUEST, REQUEST_TOO_LARGE.
 absl::Status CheckItemCount(size_t items);
 
+// INVALID_TOPIC_NAME or INVALID_REQUEST for a name that no such resource can have, because it is
+// too long or not UTF-8. The error does not repeat the name in full.
+absl::Status CheckResource(const Resource& resource);
+
 // Memory that a request holds; given back when destroyed. Movable.
 class MemoryPermit {
  public:
   MemoryPermit() = default;
-  MemoryPermit(std::shared_ptr<std::atomic<size_t>> used, size_t bytes);
+  // The counters of the broker and of the client (may be null) include `bytes` already.
+  using Counter = std::shared_ptr<std::atomic<size_t>>;
+  MemoryPermit(Counter used, Counter used_by_client, size_t bytes);
   MemoryPermit(MemoryPermit&& other) noexcept;
   MemoryPermit& operator=(MemoryPermit&& other) noexcept;
   ~MemoryPermit();
 
  private:
-  std::shared_ptr<std::atomic<size_t>> used_;
+  Counter used_;
+  Counter used_by_client_;
   size_t bytes_ = 0;
 };
 
@@ -97,13 +107,24 @@ class Gate {
 
   // Refusals: STARTING before Open, SHUTTING_DOWN after Close, BROKER_LEFT after Leave,
   // PERMISSION_DENIED, DEADLINE_EXCEEDED for a deadline that has passed, INVALID_REQUEST for a
-  // context beyond the limits, OVERLOADED when `bytes` more would exceed the memory for requests.
-  // The permit lives as long as the request's bytes.
-  absl::StatusOr<MemoryPermit> Admit(const RequestContext& context, Rpc rpc, size_t bytes);
+  // context or text beyond the limits, those of CheckResource, REQUEST_TOO_LARGE for too many
+  // items, OVERLOADED as Reserve. The permit must live as long as the request's bytes.
+  absl::StatusOr<MemoryPermit> Admit(const RequestContext& context, Rpc rpc,
+                                     const RequestScope& scope);
+  // The checks of Admit for a resource that an admitted stream names later.
+  [[nodiscard]] absl::Status AdmitResource(const RequestContext& context, Rpc rpc,
+                                           const Resource& resource) const;
 
-  // Memory for what a request that was admitted needs later on: what it reads, or the batches of a
-  // stream. OVERLOADED as above.
-  absl::StatusOr<MemoryPermit> Reserve(size_t bytes);
+  // Memory that an admitted request needs later. OVERLOADED when `bytes` more would exceed the
+  // broker's budget for that use, or when the client (may be null) holds something already and
+  // would get more than half of the budget. A client that reads its replies promptly may overdraw
+  // the budget for replies to twice its size.
+  absl::StatusOr<MemoryPermit> Reserve(const ClientRef& client, MemoryUse use, size_t bytes);
+  // Counts memory that is allocated already, also beyond the budget.
+  MemoryPermit Charge(const ClientRef& client, MemoryUse use, size_t bytes);
+  // Whether Charge has taken the client (not null) far beyond what Reserve would grant. Its
+  // listener should then take no further requests from it.
+  [[nodiscard]] bool Exhausted(const ClientRef& client, MemoryUse use) const;
 
   void Open();
   void Close();
@@ -111,15 +132,19 @@ class Gate {
   void Leave();
   [[nodiscard]] bool open() const { return phase_.load() == Phase::kOpen; }
   [[nodiscard]] bool closed() const { return phase_.load() == Phase::kClosed; }
-  [[nodiscard]] size_t memory_used() const { return used_->load(std::memory_order_relaxed); }
-  [[nodiscard]] size_t memory_limit() const { return memory_bytes_; }
+  [[nodiscard]] size_t memory_used(MemoryUse use = MemoryUse::kRequests) const {
+    return (*used_)[static_cast<size_t>(use)].load(std::memory_order_relaxed);
+  }
+  [[nodiscard]] size_t memory_limit(MemoryUse use = MemoryUse::kRequests) const {
+    return budgets_[static_cast<size_t>(use)];
+  }
 
  private:
   enum class Phase : uint8_t { kStarting, kOpen, kLeft, kClosed };
   const Clock& clock_;
-  const size_t memory_bytes_;
+  const std::array<size_t, kMemoryUseCount> budgets_;
   std::atomic<Phase> phase_{Phase::kStarting};
-  std::shared_ptr<std::atomic<size_t>> used_ = std::make_shared<std::atomic<size_t>>(0);
+  const std::shared_ptr<MemoryCounters> used_ = std::make_shared<MemoryCounters>();
 };
 
 // Refuses the first feature of `required` that this version does not have: UNSUPPORTED_FEATURE.

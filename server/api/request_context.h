@@ -11,6 +11,7 @@
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "server/api/client_share.h"
 
 namespace varve::server {
 
@@ -46,11 +47,12 @@ class Cancellation {
 struct RequestContext {
   std::string principal = "anonymous";
   std::string listener;   // "grpc", "sim", later "kafka", "amqp"
-  std::string client_id;  // at most limits::kMaxClientIdBytes
+  std::string client_id;  // UTF-8 of at most limits::kMaxClientIdBytes: see ToValidUtf8
   std::string name_space = "default";
   MonoTime deadline;                           // absolute; the door always sets one
   std::string trace;                           // W3C traceparent, or empty
   std::shared_ptr<Cancellation> cancellation;  // never null
+  ClientRef client = {};  // of the connection; null: the request shares nothing with others
 };
 
 }  // namespace varve::server

@@ -5,6 +5,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/error.h"
+#include "common/base/text.h"
 #include "server/groups/group_limits.h"
 #include "varve/state/v1/group.pb.h"
 
@@ -166,7 +167,7 @@ absl::Status ReadMemberValue(std::string_view value, GroupMember* member) {
   std::vector<uint64_t>& former = member->former_sessions;
   former = {in.earlier_sessions().begin(), in.earlier_sessions().end()};
   if (in.former_session() != 0) former.insert(former.begin(), in.former_session());
-  member->client_id = in.client_id();
+  member->client_id = ToValidUtf8(in.client_id(), limits::kMaxClientIdBytes);
   member->joined = WallTime(in.joined_ms());
   member->joined_epoch = GroupEpoch(in.joined_epoch());
   Subscription& wants = member->subscription;

@@ -10,6 +10,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "common/base/text.h"
 #include "server/grpc/call_context.h"
 #include "server/grpc/group_door.h"
 #include "server/grpc/grpc_port.h"
@@ -31,8 +32,12 @@ RequestContext ContextOf(const grpc::CallbackServerContext& call, const Clock& c
   // No deadline is one of centuries.
   context.deadline = clock.Now() + std::min<Nanos>(nanos, kDefaultDeadline);
   const auto& metadata = call.client_metadata();
-  if (const auto at = metadata.find("varve-client-id"); at != metadata.end())
+  if (const auto at = metadata.find("varve-client-id"); at != metadata.end()) {
     context.client_id.assign(at->second.data(), at->second.size());
+    // The gate refuses an id that is too long.
+    if (context.client_id.size() <= limits::kMaxClientIdBytes)
+      context.client_id = ToValidUtf8(context.client_id, limits::kMaxClientIdBytes);
+  }
   if (const auto at = metadata.find("traceparent"); at != metadata.end())
     context.trace.assign(at->second.data(), at->second.size());
   return context;

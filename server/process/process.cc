@@ -87,6 +87,8 @@ void BrokerProcess::MakeExecutors() {
   size_t shards = static_cast<size_t>(config_.Number("shards"));
   if (shards == 0) shards = std::min<size_t>(UsableProcessors(), 256);
   for (size_t i = 0; i < shards; ++i) executors_.shards.push_back(AddExecutor(ShardName(i)));
+  for (size_t i = 0; i < std::max<size_t>(shards, 2); ++i)
+    executors_.workers.push_back(AddExecutor(StrCat("worker-", i)));
   executors_.storage.journal = AddExecutor("journal");
   executors_.storage.segments = AddExecutor("segments");
   executors_.storage.sync = AddExecutor("segment-sync");

@@ -4,9 +4,7 @@
 #define VARVE_SERVER_SERVICE_ADMISSION_H_
 
 #include <memory>
-#include <string>
 #include <utility>
-#include <vector>
 
 #include "server/api/gate.h"
 #include "server/api/request_context.h"
@@ -21,12 +19,11 @@ struct Admission {
   Executor& home;  // runs deadlines
 
   // Null when the request was refused (and answered, posted).
-  template <class T>
-  std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc, size_t bytes,
-                                         const std::vector<std::string>& features,
-                                         Reply<T> reply) const {
-    auto permit = gate.Admit(context, rpc, bytes);
-    absl::Status status = permit.ok() ? CheckFeatures(features) : permit.status();
+  template <class T, class Request>
+  std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
+                                         const Request& request, Reply<T> reply) const {
+    auto permit = gate.Admit(context, rpc, ScopeOf(request));
+    absl::Status status = permit.ok() ? CheckFeatures(request.required_features) : permit.status();
     auto pending = std::make_shared<PendingReply<T>>(
         metrics, clock, rpc, permit.ok() ? std::move(*permit) : MemoryPermit(), std::move(reply));
     if (!status.ok()) {

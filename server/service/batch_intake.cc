@@ -24,29 +24,6 @@ std::optional<std::string_view> View(const std::optional<std::string>& s) {
   return std::string_view(*s);
 }
 
-// What a record takes in plain form: also one of no bytes takes room in memory and on the wire.
-size_t PlainBytes(const RecordView& record) {
-  constexpr size_t kOverhead = 32;
-  size_t bytes =
-      kOverhead + (record.key ? record.key->size() : 0) + (record.value ? record.value->size() : 0);
-  for (const RecordHeaderView& header : record.headers)
-    bytes += kOverhead + header.key.size() + (header.value ? header.value->size() : 0);
-  return bytes;
-}
-
-PlainRecord ToPlain(const RecordView& record) {
-  PlainRecord out;
-  out.offset = record.offset;
-  out.timestamp_ms = record.timestamp.value();
-  if (record.key) out.key = std::string(*record.key);
-  if (record.value) out.value = std::string(*record.value);
-  for (const RecordHeaderView& header : record.headers)
-    out.headers.emplace_back(
-        std::string(header.key),
-        header.value ? std::optional(std::string(*header.value)) : std::nullopt);
-  return out;
-}
-
 // Nothing would ever take its place, and no tombstone could delete it.
 absl::Status NoKey(const TopicEntry& topic) {
   return MakeError(Reason::INVALID_BATCH, "a record without a key, in topic \"", topic.name,
@@ -62,6 +39,7 @@ absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_vie
   limits.latest_timestamp = now + kMaxTimestampAheadMs;
   limits.accept_producer_id = true;
   limits.accept_transactional = true;
+  limits.require_utf8_header_keys = true;
   auto summary = ValidateRecordBatch(batch, limits);
   if (summary.ok() && summary->transactional != transactional)
     return MakeError(Reason::INVALID_BATCH, "the batch is ", transactional ? "not " : "",
@@ -119,31 +97,6 @@ PartitionId ChoosePartition(const TopicEntry& topic, const std::vector<PlainReco
   if (!records.empty() && records.front().key)
     return PartitionId(PartitionForKey(*records.front().key, count));
   return PartitionId(static_cast<uint32_t>(sticky % count));
-}
-
-absl::StatusOr<std::vector<PlainRecord>> DecodePlainRecords(const std::vector<Entry>& entries,
-                                                            Offset from, size_t max_bytes,
-                                                            Offset* next_offset) {
-  std::vector<PlainRecord> out;
-  size_t bytes = 0;
-  for (const Entry& entry : entries) {
-    VARVE_ASSIGN_OR_RETURN(const RecordBatchView view, RecordBatchView::Parse(entry.payload()));
-    RecordBatchReader reader(view);
-    while (const RecordView* record = reader.Next()) {
-      if (record->offset < from) continue;
-      // At least one record, else at most the bytes asked for: the answer is a message of its own.
-      const size_t size = PlainBytes(*record);
-      if (!out.empty() && bytes + size > max_bytes) return out;
-      bytes += size;
-      out.push_back(ToPlain(*record));
-      *next_offset = record->offset + 1;
-    }
-    if (!reader.status().ok())
-      return MakeError(Reason::DATA_LOSS, "a stored batch at offset ", entry.header.base_offset,
-                       " does not decode: ", MessageOf(reader.status()));
-    *next_offset = entry.header.next_offset();
-  }
-  return out;
 }
 
 }  // namespace varve::server

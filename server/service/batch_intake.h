@@ -39,12 +39,6 @@ PartitionId ChoosePartition(const TopicEntry& topic, const std::vector<PlainReco
 // Records of a committed batch: fewer than its offsets where the log was compacted.
 uint32_t RecordsIn(const Entry& entry);
 
-// The records of committed batches from `from` on, in plain form, for small clients. DATA_LOSS when
-// a stored batch does not decode.
-absl::StatusOr<std::vector<PlainRecord>> DecodePlainRecords(const std::vector<Entry>& entries,
-                                                            Offset from, size_t max_bytes,
-                                                            Offset* next_offset);
-
 }  // namespace varve::server
 
 #endif  // VARVE_SERVER_SERVICE_BATCH_INTAKE_H_

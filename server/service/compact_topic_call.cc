@@ -33,7 +33,7 @@ absl::StatusOr<TopicRef> FindCompacted(const Catalogue& catalogue, const std::st
 
 void LocalService::CompactTopic(RequestContext context, CompactTopicRequest request,
                                 Reply<CompactTopicReply> reply) {
-  auto pending = Admit(context, Rpc::kCompactTopic, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kCompactTopic, request, std::move(reply));
   if (!pending) return;
   const absl::StatusOr<TopicRef> topic = FindCompacted(parts_.catalogue, request.name);
   if (!topic.ok()) {

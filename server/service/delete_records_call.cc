@@ -30,8 +30,7 @@ struct DeletionsGathering {
 
 void LocalService::DeleteRecords(RequestContext context, DeleteRecordsRequest request,
                                  Reply<DeleteRecordsReply> reply) {
-  auto pending =
-      Admit(context, Rpc::kDeleteRecords, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kDeleteRecords, request, std::move(reply));
   if (!pending) return;
   Executor& home = parts_.host.ShardOf(kMetadataGroup);
   if (absl::Status refused = CheckItemCount(request.items.size()); !refused.ok())

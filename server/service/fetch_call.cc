@@ -1,6 +1,7 @@
 // LocalService::Fetch: read each partition; while there is too little, wait for more and read
 // again.
 #include <algorithm>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <utility>
@@ -10,6 +11,7 @@
 #include "common/base/limits.h"
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"
+#include "server/service/plain_decoder.h"
 
 namespace varve::server {
 namespace {
@@ -20,22 +22,29 @@ constexpr Nanos kAnswerMargin = 50 * kMillisecond;
 // Rounds of one fetch lie so far apart from the second on: many small commits must not make it read
 // the same bytes for each of them.
 constexpr Nanos kRoundInterval = 10 * kMillisecond;
+// A fetch that finds no memory tries again at growing intervals, up to this one.
+constexpr Nanos kLongestMemoryPause = 200 * kMillisecond;
+// Small records take several times their size on the wire once they are decoded.
+constexpr size_t kPlainMemoryFactor = 4;
 
 // One fetch under way. A round reads one partition after another, so that what it holds in memory
 // stays within the limit and nothing but the waiting needs a lock.
 class FetchCall : public std::enable_shared_from_this<FetchCall> {
  public:
-  FetchCall(const LocalServiceParts& parts, FetchRequest request,
+  FetchCall(const LocalServiceParts& parts, ClientRef client, FetchRequest request,
             std::shared_ptr<PendingReply<FetchReply>> pending)
-      : parts_(parts), request_(std::move(request)), pending_(std::move(pending)) {
-    if (request_.max_bytes == 0) request_.max_bytes = kDefaultFetchBytes;
-    request_.max_bytes = std::min<uint32_t>(request_.max_bytes, limits::kMaxFetchBytes);
-  }
+      : parts_(parts),
+        client_(client ? std::move(client) : std::make_shared<ClientShare>()),
+        request_(std::move(request)),
+        max_bytes_(
+            std::min<size_t>(request_.max_bytes == 0 ? kDefaultFetchBytes : request_.max_bytes,
+                             limits::kMaxFetchBytes)),
+        pending_(std::move(pending)) {}
 
   void Begin(MonoTime deadline) {
-    give_up_ =
-        std::min(parts_.clock.Now() + static_cast<Nanos>(request_.max_wait_ms) * kMillisecond,
-                 deadline - kAnswerMargin);
+    answer_by_ = deadline - kAnswerMargin;
+    give_up_ = std::min(
+        parts_.clock.Now() + static_cast<Nanos>(request_.max_wait_ms) * kMillisecond, answer_by_);
     home().Post([self = shared_from_this()] { self->Round(); });
     // A caller that goes away, or a deadline, leaves no waiter and no timer behind.
     pending_->WhenAnswered([weak = weak_from_this()] {
@@ -54,13 +63,24 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   // Reads every partition once.
   void Round() {
     round_began_ = parts_.clock.Now();
-    auto permit = parts_.gate.Reserve(request_.max_bytes);
-    if (!permit.ok()) return pending_->Answer(permit.status());
+    auto permit =
+        parts_.gate.Reserve(client_, MemoryUse::kReplies,
+                            max_bytes_ * (request_.plain_records ? kPlainMemoryFactor : 1));
+    if (!permit.ok()) return WaitForMemory(permit.status());
     memory_ = std::move(*permit);
     results_.clear();
     bytes_ = 0;
     full_ = false;
     ReadNext();
+  }
+
+  void WaitForMemory(const absl::Status& refusal) {
+    memory_pause_ = std::clamp(2 * memory_pause_, kMillisecond, kLongestMemoryPause);
+    const MonoTime next = parts_.clock.Now() + memory_pause_;
+    if (next >= answer_by_) return pending_->Answer(refusal);
+    home().RunAt(next, [self = shared_from_this()] {
+      if (!self->pending_->answered()) self->Round();
+    });
   }
 
   // On any shard; what fails at once takes no turn of a shard.
@@ -76,9 +96,9 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   }
 
   void ReadOne(GroupId group, const FetchPartition& asked) {
-    const size_t share = std::max<size_t>(request_.max_bytes / request_.partitions.size(), 1);
+    const size_t share = std::max<size_t>(max_bytes_ / request_.partitions.size(), 1);
     const size_t wanted = asked.max_bytes == 0 ? share : asked.max_bytes;
-    const size_t limit = full_ ? 0 : std::min(wanted, request_.max_bytes - bytes_);
+    const size_t limit = full_ ? 0 : std::min(wanted, max_bytes_ - bytes_);
     parts_.host.With(group,
                      [self = shared_from_this(), limit, group,
                       from = ReadPoint{asked.offset, asked.leader_epoch}](Partition* partition) {
@@ -108,7 +128,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     result.leader_epoch = outcome->leader_epoch;
     for (Entry& entry : outcome->entries) {
       const size_t bytes = entry.header.payload_bytes;
-      full_ = full_ || (bytes_ > 0 && bytes_ + bytes > request_.max_bytes);
+      full_ = full_ || (bytes_ > 0 && bytes_ + bytes > max_bytes_);
       if (full_) break;
       bytes_ += bytes;
       result.next_offset = entry.header.next_offset();
@@ -116,7 +136,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     }
     // Nobody asks again for what was left out behind the last entry.
     if (result.entries.size() == outcome->entries.size()) result.next_offset = outcome->next_offset;
-    full_ = full_ || bytes_ >= request_.max_bytes;
+    full_ = full_ || bytes_ >= max_bytes_;
   }
 
   void EndRound() {
@@ -194,22 +214,28 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   }
 
   void Finish() {
-    FetchReply reply;
-    reply.results = std::move(results_);
-    if (request_.plain_records) {
-      for (size_t i = 0; i < reply.results.size(); ++i) {
-        FetchResult& result = reply.results[i];
-        auto records = DecodePlainRecords(result.entries, request_.partitions[i].offset,
-                                          request_.max_bytes, &result.next_offset);
-        result.entries.clear();
-        if (records.ok())
-          result.records = std::move(*records);
-        else
-          result.status = records.status();
-      }
+    reply_.results = std::move(results_);
+    if (!request_.plain_records || bytes_ == 0) return Answer();
+    decoder_.emplace(request_, max_bytes_, reply_);
+    // One task for each partition, so that other clients get their turns in between.
+    for (size_t i = 0; i < reply_.results.size(); ++i) {
+      if (reply_.results[i].entries.empty()) continue;
+      parts_.workers.Post(client_, [self = shared_from_this(), i] {
+        if (self->parts_.gate.closed())
+          self->pending_->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+        if (self->pending_->answered()) return;
+        self->decoder_->Decode(self->request_.partitions[i], &self->reply_.results[i]);
+      });
     }
-    Count(reply);
-    pending_->Answer(std::move(reply));
+    parts_.workers.Post(client_, [self = shared_from_this()] { self->Answer(); });
+  }
+
+  // The listener counts the reply's memory from here on.
+  void Answer() {
+    if (pending_->answered()) return;
+    Count(reply_);
+    pending_->Answer(std::move(reply_));
+    memory_ = MemoryPermit();
   }
 
   void Count(const FetchReply& reply) {
@@ -225,12 +251,18 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   }
 
   const LocalServiceParts& parts_;
-  FetchRequest request_;
+  const ClientRef client_;
+  const FetchRequest request_;
+  const size_t max_bytes_;
   const std::shared_ptr<PendingReply<FetchReply>> pending_;
   MonoTime give_up_;
+  MonoTime answer_by_;
+  Nanos memory_pause_ = 0;
   // Of the round under way: each step of it is posted by the one before.
   MemoryPermit memory_;
   std::vector<FetchResult> results_;
+  FetchReply reply_;
+  std::optional<PlainDecoder> decoder_;
   size_t bytes_ = 0;
   bool full_ = false;
   bool failed_ = false;
@@ -247,12 +279,12 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
 }  // namespace
 
 void LocalService::Fetch(RequestContext context, FetchRequest request, Reply<FetchReply> reply) {
-  auto pending = Admit(context, Rpc::kFetch, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kFetch, request, std::move(reply));
   if (!pending) return;
   if (absl::Status status = CheckItemCount(request.partitions.size()); !status.ok()) {
     return parts_.host.ShardOf(kMetadataGroup).Post([pending, status] { pending->Answer(status); });
   }
-  std::make_shared<FetchCall>(parts_, std::move(request), std::move(pending))
+  std::make_shared<FetchCall>(parts_, context.client, std::move(request), std::move(pending))
       ->Begin(context.deadline);
 }
 

@@ -78,7 +78,7 @@ DescribedMember DescribeMember(const Catalogue& catalogue, const std::string& na
 
 void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest request,
                                    Reply<ListGroupsReply> reply) {
-  auto pending = Admit(context, Rpc::kListGroups, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kListGroups, request, std::move(reply));
   if (!pending) return;
   const TopicRef topic = parts_.catalogue.Find(kGroupsTopic);
   auto gathering = std::make_shared<GroupsGathering>();
@@ -109,8 +109,7 @@ void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest req
 
 void LocalGroupService::DescribeGroup(RequestContext context, DescribeGroupRequest request,
                                       Reply<DescribeGroupReply> reply) {
-  auto pending =
-      Admit(context, Rpc::kDescribeGroup, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kDescribeGroup, request, std::move(reply));
   if (!pending) return;
   const auto describe = [this, name = request.group](
                             GroupCore& core,
@@ -159,7 +158,7 @@ DescribeGroupReply LocalGroupService::Describe(const std::string& name, const Gr
 
 void LocalGroupService::DeleteGroup(RequestContext context, DeleteGroupRequest request,
                                     Reply<DeleteGroupReply> reply) {
-  auto pending = Admit(context, Rpc::kDeleteGroup, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kDeleteGroup, request, std::move(reply));
   if (!pending) return;
   DecideThere<DeleteGroupReply>(
       request.group, std::move(pending), 0,

@@ -49,7 +49,7 @@ std::set<TopicPartition> HeldOf(const Catalogue& catalogue,
 
 void LocalGroupService::Heartbeat(RequestContext context, HeartbeatRequest request,
                                   Reply<HeartbeatReply> reply) {
-  auto pending = Admit(context, Rpc::kHeartbeat, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kHeartbeat, request, std::move(reply));
   if (!pending) return;
   MemberHeartbeat beat;
   beat.group = request.group;
@@ -87,7 +87,7 @@ void LocalGroupService::Heartbeat(RequestContext context, HeartbeatRequest reque
 
 void LocalGroupService::LeaveGroup(RequestContext context, LeaveGroupRequest request,
                                    Reply<LeaveGroupReply> reply) {
-  auto pending = Admit(context, Rpc::kLeaveGroup, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kLeaveGroup, request, std::move(reply));
   if (!pending) return;
   const size_t bytes = request.member.size();
   std::string group = request.group;

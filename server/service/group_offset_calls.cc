@@ -73,8 +73,7 @@ void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsReque
                                       Reply<CommitOffsetsReply> reply) {
   size_t bytes = 0;
   for (const auto& item : request.offsets) bytes += kOffsetBytes + item.metadata.size();
-  auto pending =
-      Admit(context, Rpc::kCommitOffsets, bytes, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kCommitOffsets, request, std::move(reply));
   if (!pending) return;
   absl::Status refused = CheckItemCount(request.offsets.size());
   if (refused.ok() && bytes > limits::kMaxOffsetCommitBytes)
@@ -119,7 +118,7 @@ FetchedOffset LocalGroupService::NameOffset(const TopicPartition& partition,
 
 void LocalGroupService::FetchOffsets(RequestContext context, FetchOffsetsRequest request,
                                      Reply<FetchOffsetsReply> reply) {
-  auto pending = Admit(context, Rpc::kFetchOffsets, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kFetchOffsets, request, std::move(reply));
   if (!pending) return;
   FetchOffsetsReply asked;
   for (const TopicPartitions& topic : request.topics) {

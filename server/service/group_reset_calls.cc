@@ -83,12 +83,14 @@ struct OffsetsReset {
 
 void LocalGroupService::ResetOffsets(RequestContext context, ResetOffsetsRequest request,
                                      Reply<ResetOffsetsReply> reply) {
-  auto pending = Admit(context, Rpc::kResetOffsets, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kResetOffsets, request, std::move(reply));
   if (!pending) return;
   auto reset = std::make_shared<OffsetsReset>();
   reset->group = request.group;
   reset->dry_run = request.dry_run;
-  for (const ResetOffsetsRequest::Item& item : request.resets) reset->Add(parts_.catalogue, item);
+  // Each item may stand for all partitions of a topic.
+  for (const ResetOffsetsRequest::Item& item : request.resets)
+    if (reset->partitions.size() <= limits::kMaxRequestItems) reset->Add(parts_.catalogue, item);
   if (absl::Status refused = CheckItemCount(reset->partitions.size()); !refused.ok())
     return Refuse(std::move(pending), std::move(refused));
   WithCoordinator(request.group, std::move(pending),

@@ -116,7 +116,7 @@ void ResolveCurrentPosition(Partition& partition, const Position& position, Isol
 
 void LocalService::ListOffsets(RequestContext context, ListOffsetsRequest request,
                                Reply<ListOffsetsReply> reply) {
-  auto pending = Admit(context, Rpc::kListOffsets, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kListOffsets, request, std::move(reply));
   if (!pending) return;
   Executor& home = parts_.host.ShardOf(kMetadataGroup);
   if (absl::Status refused = CheckItemCount(request.items.size()); !refused.ok())

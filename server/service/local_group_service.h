@@ -62,11 +62,11 @@ class LocalGroupService final : public GroupService {
                    Reply<DeleteGroupReply> reply) override;
 
  private:
-  template <class T>
-  std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc, size_t bytes,
-                                         const std::vector<std::string>& features, Reply<T> reply) {
+  template <class T, class Request>
+  std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
+                                         const Request& request, Reply<T> reply) {
     return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.ShardOf(kMetadataGroup)}
-        .Admit(context, rpc, bytes, features, std::move(reply));
+        .Admit(context, rpc, request, std::move(reply));
   }
   template <class T, class Use>
   void WithCoordinator(std::string group, std::shared_ptr<PendingReply<T>> pending, Use use) {

@@ -9,6 +9,7 @@
 #include "server/api/broker_metrics.h"
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
+#include "server/api/work_pool.h"
 #include "server/cluster/broker_watch.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
@@ -26,6 +27,7 @@ namespace varve::server {
 struct LocalServiceParts {
   const Clock& clock;
   Gate& gate;
+  WorkPool& workers;
   BrokerMetrics& metrics;
   Catalogue& catalogue;
   ClusterView& view;
@@ -100,11 +102,11 @@ class LocalService final : public BrokerService {
 
  private:
   // Admits the request and arms its deadline; null when it was refused (and answered, posted).
-  template <class T>
-  std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc, size_t bytes,
-                                         const std::vector<std::string>& features, Reply<T> reply) {
+  template <class T, class Request>
+  std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
+                                         const Request& request, Reply<T> reply) {
     return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.ShardOf(kMetadataGroup)}
-        .Admit(context, rpc, bytes, features, std::move(reply));
+        .Admit(context, rpc, request, std::move(reply));
   }
   // Runs `use(controller, pending)` on the metadata partition's shard.
   template <class T, class Use>

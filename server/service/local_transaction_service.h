@@ -46,11 +46,11 @@ class LocalTransactionService final : public TransactionService {
                            Reply<DescribeTransactionReply> reply) override;
 
  private:
-  template <class T>
+  template <class T, class Request>
   std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
-                                         const std::vector<std::string>& features, Reply<T> reply) {
+                                         const Request& request, Reply<T> reply) {
     return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.ShardOf(kMetadataGroup)}
-        .Admit(context, rpc, 0, features, std::move(reply));
+        .Admit(context, rpc, request, std::move(reply));
   }
   // Answers what the id's coordinator decides, once that is durable.
   template <class T>

@@ -20,8 +20,7 @@ absl::AnyInvocable<void(absl::Status)> AnswerDone(std::shared_ptr<PendingReply<T
 
 void LocalService::MovePartition(RequestContext context, MovePartitionRequest request,
                                  Reply<MovePartitionReply> reply) {
-  auto pending =
-      Admit(context, Rpc::kMovePartition, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kMovePartition, request, std::move(reply));
   if (!pending) return;
   WithController(std::move(pending),
                  [request = std::move(request)](Controller& controller, auto answer) mutable {
@@ -31,8 +30,7 @@ void LocalService::MovePartition(RequestContext context, MovePartitionRequest re
 
 void LocalService::SetBrokerDuty(RequestContext context, SetBrokerDutyRequest request,
                                  Reply<SetBrokerDutyReply> reply) {
-  auto pending =
-      Admit(context, Rpc::kSetBrokerDuty, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kSetBrokerDuty, request, std::move(reply));
   if (!pending) return;
   WithController(std::move(pending),
                  [request = std::move(request)](Controller& controller, auto answer) mutable {
@@ -42,8 +40,7 @@ void LocalService::SetBrokerDuty(RequestContext context, SetBrokerDutyRequest re
 
 void LocalService::TransferLeader(RequestContext context, TransferLeaderRequest request,
                                   Reply<TransferLeaderReply> reply) {
-  auto pending =
-      Admit(context, Rpc::kTransferLeader, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kTransferLeader, request, std::move(reply));
   if (!pending) return;
   const auto group = parts_.catalogue.FindGroup(request.topic, request.partition);
   const bool possible = group.ok() && (parts_.ask_to_lead || request.to == parts_.self);

@@ -17,7 +17,8 @@
 namespace varve::server {
 
 // Shared between the work, a deadline timer and the door's cancellation; whoever is first answers.
-// Thread-safe. Holds the memory permit until answered, counts the request and its latency.
+// Thread-safe. Counts the request and its latency. Holds the memory permit until it is destroyed,
+// since work that is queued keeps its memory after the caller has gone.
 template <class T>
 class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
  public:
@@ -81,7 +82,6 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
       if (!reply_) return;
       reply = std::exchange(reply_, {});
       when_answered = std::exchange(when_answered_, {});
-      permit_ = MemoryPermit();
     }
     if (executor_ != nullptr) executor_->Cancel(timer_);
     auto& cells = metrics_.rpc(rpc_);
@@ -98,8 +98,8 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
   const Clock& clock_;
   const Rpc rpc_;
   const MonoTime began_;
-  mutable std::mutex mutex_;  // guards the next three; never held while calling out
-  MemoryPermit permit_;
+  const MemoryPermit permit_;
+  mutable std::mutex mutex_;  // guards the next two; never held while calling out
   Reply<T> reply_;
   Task when_answered_;
   Executor* executor_ = nullptr;  // set before the work begins

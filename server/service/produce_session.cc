@@ -4,19 +4,32 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "server/service/produce_acks.h"
 
 namespace varve::server {
+namespace {
+
+// The memory of an open handle, and of the note that a partition's last batch failed.
+constexpr size_t kOpenTopicBytes = 512;
+constexpr size_t kFailedLaneBytes = 256;
+// The memory of a batch in flight, besides its bytes.
+constexpr size_t kQueuedBatchBytes = 512;
+
+}  // namespace
 
 LocalProduceSession::LocalProduceSession(const LocalServiceParts& parts, RequestContext context,
                                          MemoryPermit permit, ProduceEvents& events)
-    : parts_(parts), context_(std::move(context)), shared_(std::make_shared<Shared>(events)) {
+    : parts_(parts),
+      context_(std::move(context)),
+      shared_(std::make_shared<Shared>(
+          parts.gate, context_.client ? context_.client : std::make_shared<ClientShare>(),
+          events)) {
   shared_->permit = std::move(permit);
   parts_.metrics.produce_sessions.fetch_add(1, std::memory_order_relaxed);
 }
 
 void LocalProduceSession::Close() {
-  if (std::exchange(closed_, true)) return;
+  if (shared_->closed.exchange(true)) return;
+  topics_.clear();
   std::lock_guard lock(shared_->mutex);
   shared_->events = nullptr;
   shared_->permit = MemoryPermit();
@@ -40,7 +53,7 @@ void LocalProduceSession::Shared::Ack(const Slot& slot, ProduceResult result) {
   slot->result = std::move(result);
   slot->memory = MemoryPermit();
   const auto lane = lanes.find(slot->lane);
-  auto& [queue, failed] = lane->second;
+  auto& [queue, failed, memory] = lane->second;
   SessionCredit back;
   while (!queue.empty() && queue.front()->result) {
     Waiting& next = *queue.front();
@@ -56,31 +69,53 @@ void LocalProduceSession::Shared::Ack(const Slot& slot, ProduceResult result) {
     if (events != nullptr) events->OnAck(next.request_id, *next.result);
     queue.pop_front();
   }
-  if (queue.empty() && !failed) lanes.erase(lane);
+  if (queue.empty()) {
+    // Without memory the failure is forgotten: a successor then gets the partition's own refusal.
+    absl::StatusOr<MemoryPermit> kept = absl::CancelledError();
+    if (failed) kept = gate.Reserve(client, MemoryUse::kStreams, kFailedLaneBytes);
+    if (kept.ok())
+      memory = *std::move(kept);
+    else
+      lanes.erase(lane);
+  }
   credit.bytes += back.bytes;
   credit.records += back.records;
   if (events != nullptr && back.records > 0) events->OnCredit(back);
 }
 
+absl::StatusOr<TopicRef> LocalProduceSession::OpenTopic(uint32_t handle, const std::string& name,
+                                                        std::string transactional_id, Acks acks) {
+  const RequestScope scope = RequestScope().AddTopic(name).AddTransactionalId(transactional_id);
+  for (const Resource& resource : scope.resources)
+    VARVE_RETURN_IF_ERROR(parts_.gate.AdmitResource(context_, Rpc::kProduceStream, resource));
+  if (topics_.contains(handle))
+    return MakeError(Reason::INVALID_REQUEST, "handle ", handle, " is open already");
+  if (topics_.size() >= kMaxOpenTopics)
+    return MakeError(Reason::OVERLOADED, "the stream has ", kMaxOpenTopics, " topics open");
+  VARVE_RETURN_IF_ERROR(CheckNotInternal(name));
+  TopicRef topic = parts_.catalogue.Find(name);
+  if (!topic) return UnknownTopic(name);
+  VARVE_ASSIGN_OR_RETURN(
+      MemoryPermit memory,
+      parts_.gate.Reserve(shared_->client, MemoryUse::kStreams, kOpenTopicBytes));
+  AppendTarget target{topic, parts_.metrics.topics.Of(name), std::move(transactional_id), acks};
+  topics_[handle] = {std::make_shared<const AppendTarget>(std::move(target)), std::move(memory)};
+  return topic;
+}
+
 // Answers are posted, so that the door is never called from within its own call.
 void LocalProduceSession::Open(uint32_t handle, std::string name, std::string transactional_id,
                                Acks acks, std::vector<std::string> required_features) {
-  const TopicRef topic = parts_.catalogue.Find(name);
-  absl::Status status = CheckFeatures(required_features);
-  if (status.ok() && topics_.contains(handle))
-    status = MakeError(Reason::INVALID_REQUEST, "handle ", handle, " is open already");
-  if (status.ok() && topics_.size() >= kMaxOpenTopics)
-    status = MakeError(Reason::OVERLOADED, "the stream has ", kMaxOpenTopics, " topics open");
-  if (status.ok()) status = CheckNotInternal(name);
-  if (status.ok() && !topic) status = UnknownTopic(name);
-  if (status.ok())
-    topics_[handle] = {topic, parts_.metrics.topics.Of(name), std::move(transactional_id), acks};
+  const absl::Status supported = CheckFeatures(required_features);
+  const absl::StatusOr<TopicRef> opened =
+      supported.ok() ? OpenTopic(handle, name, std::move(transactional_id), acks) : supported;
   const bool first = !std::exchange(credit_announced_, true);
-  parts_.host.ShardOf(kMetadataGroup).Post([shared = shared_, handle, topic, status, first] {
+  parts_.host.ShardOf(kMetadataGroup).Post([shared = shared_, handle, opened, first] {
     std::lock_guard lock(shared->mutex);
     if (shared->events == nullptr) return;
     if (first) shared->events->OnCredit(kInitialCredit);
-    if (!status.ok()) return shared->events->OnOpened(handle, status);
+    if (!opened.ok()) return shared->events->OnOpened(handle, opened.status());
+    const TopicRef& topic = *opened;
     const uint32_t max_batch = topic->config.max_batch_bytes;
     shared->events->OnOpened(
         handle,
@@ -102,25 +137,25 @@ void LocalProduceSession::Append(uint64_t request_id, uint32_t handle, Partition
   if (at == topics_.end())
     return Refuse(slot, MakeError(Reason::INVALID_REQUEST, "handle ", handle, " was not opened"));
   // It may have more partitions by now, or other settings. Another topic of its name is not meant.
-  if (TopicRef now = parts_.catalogue.Find(at->second.topic->name);
-      now && now->id == at->second.topic->id)
-    at->second.topic = std::move(now);
-  const TopicEntry& topic = *at->second.topic;
-  if (absl::Status unknown = CheckPartition(topic, partition); !unknown.ok())
-    return Refuse(slot, std::move(unknown));
-  auto memory = parts_.gate.Reserve(slot->bytes);
+  std::shared_ptr<const AppendTarget>& target = at->second.target;
+  if (TopicRef now = parts_.catalogue.Find(target->topic->name);
+      now && now != target->topic && now->id == target->topic->id)
+    target = std::make_shared<const AppendTarget>(
+        AppendTarget{std::move(now), target->cells, target->transactional_id, target->acks});
+  auto memory =
+      parts_.gate.Reserve(context_.client, MemoryUse::kRequests, slot->bytes + kQueuedBatchBytes);
   if (!memory.ok()) return Refuse(slot, memory.status());
   slot->memory = std::move(*memory);
-  const auto summary = CheckBatch(topic, batch.payload_view(), parts_.clock.Wall(),
-                                  !at->second.transactional_id.empty());
-  absl::Status checked = summary.status();
-  if (checked.ok()) checked = CheckAcks(at->second.acks, summary->producer_id);
-  if (!checked.ok()) {
-    parts_.metrics.batches_refused.Add(1);
-    return Refuse(slot, std::move(checked));
-  }
-  Submit(slot, at->second, partition, std::move(batch),
-         static_cast<uint32_t>(summary->record_count));
+  AppendBatch(parts_, shared_->client,
+              {.target = target,
+               .item = {partition, std::move(batch)},
+               .abandoned = [shared = shared_] { return shared->closed.load(); },
+               .done =
+                   [shared = shared_, slot, &metrics = parts_.metrics](ProduceResult result) {
+                     if (!result.status.ok())
+                       metrics.CountError(Rpc::kProduceStream, ReasonOf(result.status));
+                     shared->Ack(slot, std::move(result));
+                   }});
 }
 
 // Posted, so that the door is never called from within its own call.
@@ -131,33 +166,9 @@ void LocalProduceSession::Refuse(const Slot& slot, absl::Status status) {
   });
 }
 
-void LocalProduceSession::Submit(const Slot& slot, const Topic& topic, PartitionId partition,
-                                 FrameBuffer batch, uint32_t records) {
-  const GroupId group = topic.topic->partitions[partition.value()].group;
-  const MonoTime began = parts_.clock.Now();
-  parts_.host.With(group, [shared = shared_, group, &host = parts_.host, cells = topic.cells,
-                           &metrics = parts_.metrics, &clock = parts_.clock, slot, partition,
-                           id = topic.transactional_id, batch = std::move(batch), records,
-                           began](Partition* target) mutable {
-    if (target == nullptr)
-      return shared->Ack(slot, {.status = host.WhyMissing(group), .partition = partition});
-    AppendDone done = [shared, cells, &metrics, &clock, slot, partition, records,
-                       began](absl::StatusOr<AppendOutcome> outcome) {
-      if (outcome.ok()) {
-        metrics.produce_latency.Observe(clock.Now() - began);
-      } else {
-        metrics.CountError(Rpc::kProduceStream, ReasonOf(outcome.status()));
-      }
-      shared->Ack(slot, Acknowledge(outcome, partition, records, slot->bytes, *cells));
-    };
-    if (id.empty()) return target->Append(std::move(batch), records, std::move(done));
-    target->AppendTransactional(std::move(id), std::move(batch), records, std::move(done));
-  });
-}
-
 absl::StatusOr<std::unique_ptr<ProduceSession>> LocalService::OpenProduce(RequestContext context,
                                                                           ProduceEvents& events) {
-  auto permit = parts_.gate.Admit(context, Rpc::kProduceStream, 0);
+  auto permit = parts_.gate.Admit(context, Rpc::kProduceStream, {});
   if (!permit.ok()) {
     parts_.metrics.CountError(Rpc::kProduceStream, ReasonOf(permit.status()));
     return permit.status();

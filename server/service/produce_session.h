@@ -2,7 +2,8 @@
 #ifndef VARVE_SERVER_SERVICE_PRODUCE_SESSION_H_
 #define VARVE_SERVER_SERVICE_PRODUCE_SESSION_H_
 
-#include <deque>
+#include <atomic>
+#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -10,12 +11,12 @@
 #include <string>
 #include <utility>
 
-#include "server/service/batch_intake.h"
+#include "server/service/batch_append.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {
 
-// Validates on the calling thread, appends on the partition's shard, acknowledges from there.
+// Hands each batch to AppendBatch, and acknowledges from the partition's shard.
 // Credit is returned with each acknowledgement, so that a session never holds more than its credit
 // and one batch.
 class LocalProduceSession final : public ProduceSession {
@@ -37,10 +38,8 @@ class LocalProduceSession final : public ProduceSession {
 
  private:
   struct Topic {
-    TopicRef topic;
-    std::shared_ptr<TopicMetrics> cells;
-    std::string transactional_id;
-    Acks acks = Acks::kAll;
+    std::shared_ptr<const AppendTarget> target;
+    MemoryPermit memory;
   };
   // Batches of one partition are acknowledged in their order.
   using Lane = std::pair<uint32_t, PartitionId>;  // handle, partition
@@ -54,31 +53,34 @@ class LocalProduceSession final : public ProduceSession {
   using Slot = std::shared_ptr<Waiting>;
   // Outlives the session while batches are under way; speaks to the door only until Close.
   struct Shared {
-    explicit Shared(ProduceEvents& e) : events(&e) {}
+    Shared(Gate& g, ClientRef c, ProduceEvents& e) : gate(g), client(std::move(c)), events(&e) {}
     Slot Take(uint64_t request_id, Lane lane, size_t bytes, bool* overdrawn);
     void Ack(const Slot& slot, ProduceResult result);
 
+    Gate& gate;
+    const ClientRef client;
+    std::atomic<bool> closed{false};
     std::mutex mutex;  // also held while calling events: one call at a time, none after Close
     ProduceEvents* events;
     SessionCredit credit = kInitialCredit;
     struct LaneState {
-      std::deque<Slot> waiting;
-      bool failed =
-          false;  // the last one that was answered; idempotent ones that need it fail, too
+      std::list<Slot> waiting;
+      // Whether the last batch that was answered failed; idempotent ones that need it fail, too.
+      bool failed = false;
+      MemoryPermit memory;  // for remembering the failure while nothing waits
     };
     std::map<Lane, LaneState> lanes;
     MemoryPermit permit;
   };
   void Refuse(const Slot& slot, absl::Status status);
-  void Submit(const Slot& slot, const Topic& topic, PartitionId partition, FrameBuffer batch,
-              uint32_t records);
+  absl::StatusOr<TopicRef> OpenTopic(uint32_t handle, const std::string& name,
+                                     std::string transactional_id, Acks acks);
 
   const LocalServiceParts& parts_;
   const RequestContext context_;
   std::shared_ptr<Shared> shared_;
   std::map<uint32_t, Topic> topics_;
   bool credit_announced_ = false;
-  bool closed_ = false;
 };
 
 }  // namespace varve::server

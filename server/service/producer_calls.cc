@@ -8,7 +8,7 @@ namespace varve::server {
 
 void LocalService::InitProducer(RequestContext context, InitProducerRequest request,
                                 Reply<InitProducerReply> reply) {
-  auto pending = Admit(context, Rpc::kInitProducer, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kInitProducer, request, std::move(reply));
   if (!pending) return;
   if (!request.transactional_id.empty())
     return parts_.transactions.Open(request, std::move(pending));
@@ -23,8 +23,7 @@ void LocalService::InitProducer(RequestContext context, InitProducerRequest requ
 
 void LocalService::DescribeProducer(RequestContext context, DescribeProducerRequest request,
                                     Reply<DescribeProducerReply> reply) {
-  auto pending =
-      Admit(context, Rpc::kDescribeProducer, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kDescribeProducer, request, std::move(reply));
   if (!pending) return;
   const auto group = parts_.catalogue.FindGroup(request.topic, request.partition);
   if (!group.ok())

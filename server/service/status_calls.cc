@@ -158,8 +158,7 @@ struct Page {
 
 void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest request,
                                   Reply<DescribeBrokerReply> reply) {
-  auto pending =
-      Admit(context, Rpc::kDescribeBroker, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kDescribeBroker, request, std::move(reply));
   if (!pending) return;
   parts_.look([this, pending, most = request.max_conditions](BrokerSight sight) {
     struct Gathered {
@@ -232,8 +231,7 @@ DescribeBrokerReply LocalService::DescribeSelf(const BrokerSight& sight) const {
 
 void LocalService::DescribePartitions(RequestContext context, DescribePartitionsRequest request,
                                       Reply<DescribePartitionsReply> reply) {
-  auto pending =
-      Admit(context, Rpc::kDescribePartitions, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kDescribePartitions, request, std::move(reply));
   if (!pending) return;
   Executor& home = parts_.host.ShardOf(kMetadataGroup);
   auto page = std::make_shared<Page>();

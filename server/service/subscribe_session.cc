@@ -392,7 +392,7 @@ void LocalSubscribeSession::Close() { shared_->Close(); }
 
 absl::StatusOr<std::unique_ptr<SubscribeSession>> LocalService::OpenSubscribe(
     RequestContext context, SubscribeOptions options, SubscribeEvents& events) {
-  auto permit = parts_.gate.Admit(context, Rpc::kSubscribe, 0);
+  auto permit = parts_.gate.Admit(context, Rpc::kSubscribe, {});
   absl::Status status = permit.ok() ? CheckFeatures(options.required_features) : permit.status();
   if (!status.ok()) {
     parts_.metrics.CountError(Rpc::kSubscribe, ReasonOf(status));

@@ -100,7 +100,7 @@ absl::AnyInvocable<void(absl::StatusOr<TopicRef>)> LocalService::AnswerTopic(
 
 void LocalService::CreateTopic(RequestContext context, CreateTopicRequest request,
                                Reply<TopicInfo> reply) {
-  auto pending = Admit(context, Rpc::kCreateTopic, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kCreateTopic, request, std::move(reply));
   if (!pending) return;
   const bool validate_only = request.validate_only;
   WithController(std::move(pending), [this, request = std::move(request), validate_only](
@@ -111,7 +111,7 @@ void LocalService::CreateTopic(RequestContext context, CreateTopicRequest reques
 
 void LocalService::AlterTopic(RequestContext context, AlterTopicRequest request,
                               Reply<TopicInfo> reply) {
-  auto pending = Admit(context, Rpc::kAlterTopic, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kAlterTopic, request, std::move(reply));
   if (!pending) return;
   const bool validate_only = request.validate_only;
   WithController(std::move(pending), [this, request = std::move(request), validate_only](
@@ -122,8 +122,7 @@ void LocalService::AlterTopic(RequestContext context, AlterTopicRequest request,
 
 void LocalService::AddPartitions(RequestContext context, AddPartitionsRequest request,
                                  Reply<TopicInfo> reply) {
-  auto pending =
-      Admit(context, Rpc::kAddPartitions, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kAddPartitions, request, std::move(reply));
   if (!pending) return;
   const bool validate_only = request.validate_only;
   WithController(std::move(pending), [this, request = std::move(request), validate_only](
@@ -134,7 +133,7 @@ void LocalService::AddPartitions(RequestContext context, AddPartitionsRequest re
 
 void LocalService::DeleteTopic(RequestContext context, DeleteTopicRequest request,
                                Reply<DeleteTopicReply> reply) {
-  auto pending = Admit(context, Rpc::kDeleteTopic, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kDeleteTopic, request, std::move(reply));
   if (!pending) return;
   WithController(
       std::move(pending),
@@ -151,7 +150,7 @@ void LocalService::DeleteTopic(RequestContext context, DeleteTopicRequest reques
 
 void LocalService::GetTopic(RequestContext context, GetTopicRequest request,
                             Reply<TopicInfo> reply) {
-  auto pending = Admit(context, Rpc::kGetTopic, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kGetTopic, request, std::move(reply));
   if (!pending) return;
   const TopicRef topic = parts_.catalogue.Find(request.name);
   if (!topic) {
@@ -164,7 +163,7 @@ void LocalService::GetTopic(RequestContext context, GetTopicRequest request,
 
 void LocalService::ListTopics(RequestContext context, ListTopicsRequest request,
                               Reply<ListTopicsReply> reply) {
-  auto pending = Admit(context, Rpc::kListTopics, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kListTopics, request, std::move(reply));
   if (!pending) return;
   const uint32_t page = request.page_size == 0 ? kMaxPage : std::min(request.page_size, kMaxPage);
   auto topics = ListPage(parts_.catalogue, request, page + 1);
@@ -199,7 +198,7 @@ void LocalService::ListTopics(RequestContext context, ListTopicsRequest request,
 
 void LocalService::GetFeatures(RequestContext context, GetFeaturesRequest request,
                                Reply<GetFeaturesReply> reply) {
-  auto pending = Admit(context, Rpc::kGetFeatures, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kGetFeatures, request, std::move(reply));
   if (!pending) return;
   GetFeaturesReply out;
   out.version = kVersion;
@@ -211,7 +210,7 @@ void LocalService::GetFeatures(RequestContext context, GetFeaturesRequest reques
 
 void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
                               Reply<GetClusterReply> reply) {
-  auto pending = Admit(context, Rpc::kGetCluster, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kGetCluster, request, std::move(reply));
   if (!pending) return;
   GetClusterReply out{parts_.cluster, NodeId{}, parts_.self, {}};
   if (const auto controller = parts_.view.LeaderOf(kMetadataGroup))
@@ -237,7 +236,7 @@ void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
 
 void LocalService::ConfirmClock(RequestContext context, ConfirmClockRequest request,
                                 Reply<ConfirmClockReply> reply) {
-  auto pending = Admit(context, Rpc::kConfirmClock, 0, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kConfirmClock, request, std::move(reply));
   if (!pending) return;
   ConfirmClockReply out{parts_.host.clock_watch().Check()};
   parts_.host.clock_watch().Confirm();

@@ -83,7 +83,7 @@ void LocalTransactionService::Open(const InitProducerRequest& request,
 
 void LocalTransactionService::EndTransaction(RequestContext context, EndTransactionRequest request,
                                              Reply<EndTransactionReply> reply) {
-  auto pending = Admit(context, Rpc::kEndTransaction, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kEndTransaction, request, std::move(reply));
   if (!pending) return;
   const auto outcome =
       request.commit ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted;
@@ -100,8 +100,7 @@ void LocalTransactionService::EndTransaction(RequestContext context, EndTransact
 void LocalTransactionService::AbortTransaction(RequestContext context,
                                                AbortTransactionRequest request,
                                                Reply<AbortTransactionReply> reply) {
-  auto pending =
-      Admit(context, Rpc::kAbortTransaction, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kAbortTransaction, request, std::move(reply));
   if (!pending) return;
   DecideThere<AbortTransactionReply>(
       request.id, std::move(pending),
@@ -115,8 +114,7 @@ void LocalTransactionService::AbortTransaction(RequestContext context,
 void LocalTransactionService::ListTransactions(RequestContext context,
                                                ListTransactionsRequest request,
                                                Reply<ListTransactionsReply> reply) {
-  auto pending =
-      Admit(context, Rpc::kListTransactions, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kListTransactions, request, std::move(reply));
   if (!pending) return;
   const TopicRef topic = parts_.catalogue.Find(kTransactionsTopic);
   auto gathering = std::make_shared<TransactionsGathering>();
@@ -144,8 +142,7 @@ void LocalTransactionService::ListTransactions(RequestContext context,
 void LocalTransactionService::DescribeTransaction(RequestContext context,
                                                   DescribeTransactionRequest request,
                                                   Reply<DescribeTransactionReply> reply) {
-  auto pending =
-      Admit(context, Rpc::kDescribeTransaction, request.required_features, std::move(reply));
+  auto pending = Admit(context, Rpc::kDescribeTransaction, request, std::move(reply));
   if (!pending) return;
   DecideThere<DescribeTransactionReply>(
       request.id, std::move(pending),

@@ -44,6 +44,7 @@ class RpcStreamsTest : public ::testing::Test {
     executors.storage.sync = Make("sync");
     executors.storage.reader = Make("reader");
     executors.background = Make("background");
+    executors.workers = {Make("worker-0"), Make("worker-1")};
     timers_ = Make("timers");
     BrokerOptions options;
     options.directory.path = directory_ + "/data";

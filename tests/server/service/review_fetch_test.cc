@@ -31,7 +31,7 @@ TEST(FetchTest, AnAnswerStaysWithinItsLimitWhateverThePartitionsAskFor) {
   }
   EXPECT_GT(bytes, 30'000u);
   EXPECT_LE(bytes, 50'000u);
-  EXPECT_EQ(broker.broker().gate().memory_used(), 0u);
+  EXPECT_EQ(broker.broker().gate().memory_used(MemoryUse::kReplies), 0u);
 }
 
 TEST(FetchTest, ABatchLargerThanTheLimitIsSentOnce) {
@@ -60,7 +60,8 @@ TEST(FetchTest, AFetchThatWasWokenLeavesNothingBehind) {
                            [&](absl::StatusOr<FetchReply> got) { answer = std::move(got); });
     broker.scheduler.RunFor(kMillisecond);
     EXPECT_FALSE(answer.has_value());
-    EXPECT_EQ(broker.broker().gate().memory_used(), 0u) << "waiting holds no memory";
+    EXPECT_EQ(broker.broker().gate().memory_used(MemoryUse::kReplies), 0u)
+        << "waiting holds no memory";
     broker.Append("t", 0, "x");
     ASSERT_TRUE(broker.scheduler.RunUntil([&] { return answer.has_value(); }, kSecond));
     ASSERT_TRUE(answer->ok());
@@ -83,7 +84,8 @@ TEST(FetchTest, WaitsUntilMinBytesAreThereHoweverOftenItWakes) {
     broker.Append("t", static_cast<uint32_t>(i), std::string(10'000, 'x'));
     broker.scheduler.RunFor(kSecond);
     ASSERT_FALSE(answer.has_value()) << "after " << i + 1 << " of 3 batches";
-    EXPECT_EQ(broker.broker().gate().memory_used(), 0u) << "waiting holds no memory";
+    EXPECT_EQ(broker.broker().gate().memory_used(MemoryUse::kReplies), 0u)
+        << "waiting holds no memory";
   }
   broker.Append("t", 0, std::string(10'000, 'x'));
   ASSERT_TRUE(broker.scheduler.RunUntil([&] { return answer.has_value(); }, kSecond));
@@ -132,7 +134,7 @@ TEST(FetchTest, ACallerThatGoesAwayIsAnsweredAtOnceAndLeavesNothingBehind) {
     EXPECT_EQ(answers, 1);
   }
   EXPECT_LE(broker.scheduler.events_waiting(), before + 2);
-  EXPECT_EQ(broker.broker().gate().memory_used(), 0u);
+  EXPECT_EQ(broker.broker().gate().memory_used(MemoryUse::kReplies), 0u);
 }
 
 TEST(FetchTest, ManyUnknownPartitionsAreAnsweredEachWithItsError) {

@@ -96,6 +96,7 @@ class SimBroker {
     executors.storage.sync = Make("sync");
     executors.storage.reader = Make("reader");
     executors.background = Make("background");
+    executors.workers = {Make("worker0"), Make("worker1")};
     BrokerOptions options;
     options.directory.path = "data";
     options.directory.node = NodeId(1);

@@ -1,0 +1,208 @@
+#include "server/api/request_scope.h"
+
+#include <string>
+#include <variant>
+
+#include "common/base/limits.h"
+#include "server/api/group_service.h"
+#include "server/api/messages.h"
+#include "server/api/status_messages.h"
+#include "server/api/transaction_service.h"
+#include "server/groups/group_limits.h"
+
+namespace varve::server {
+namespace {
+
+// An item's request, result, error and queued task, without the copies of its topic's name.
+constexpr size_t kBytesPerItem = 400;
+constexpr size_t kNameCopiesPerItem = 3;
+// An element of a std::set or std::vector of names or partitions, with its allocation.
+constexpr size_t kBytesPerElement = 80;
+
+void AddResource(Resource resource, RequestScope* scope) {
+  // Items of one topic usually follow each other.
+  if (resource.name.empty() || (!scope->resources.empty() && scope->resources.back() == resource))
+    return;
+  scope->resources.push_back(resource);
+}
+
+RequestScope TopicScope(std::string_view name) { return RequestScope().AddTopic(name); }
+RequestScope GroupScope(std::string_view name) { return RequestScope().AddGroup(name); }
+RequestScope TransactionScope(std::string_view id) { return RequestScope().AddTransactionalId(id); }
+
+// A token is a name, at most with a partition number.
+RequestScope PageScope(std::string_view token) {
+  return {.texts = {{"the page token", token, 2 * limits::kMaxTopicNameBytes}}};
+}
+
+RequestScope MemberScope(std::string_view group, std::string_view member) {
+  RequestScope scope = GroupScope(group);
+  scope.texts.push_back({"the member name", member, kMaxGroupNameBytes});
+  return scope;
+}
+
+template <class Items>
+RequestScope ItemsScope(const Items& items) {
+  RequestScope scope;
+  for (const auto& item : items) scope.AddItems(item.topic);
+  return scope;
+}
+
+size_t MemoryOf(const PlainRecord& record) {
+  size_t bytes = sizeof record + (record.key ? record.key->size() : 0) +
+                 (record.value ? record.value->size() : 0);
+  for (const auto& [key, value] : record.headers)
+    bytes += sizeof record.headers.front() + key.size() + (value ? value->size() : 0);
+  return bytes;
+}
+
+size_t MemoryOf(const std::vector<TopicSetting>& settings) {
+  size_t bytes = 0;
+  for (const TopicSetting& setting : settings)
+    bytes += sizeof setting + setting.name.size() + setting.value.size();
+  return bytes;
+}
+
+}  // namespace
+
+RequestScope& RequestScope::AddTopic(std::string_view name) {
+  AddResource({Resource::Kind::kTopic, name}, this);
+  return *this;
+}
+
+RequestScope& RequestScope::AddGroup(std::string_view name) {
+  AddResource({Resource::Kind::kGroup, name}, this);
+  return *this;
+}
+
+RequestScope& RequestScope::AddTransactionalId(std::string_view name) {
+  AddResource({Resource::Kind::kTransactionalId, name}, this);
+  return *this;
+}
+
+RequestScope& RequestScope::AddItems(std::string_view topic, size_t count) {
+  items += count;
+  bytes += count * (kBytesPerItem + kNameCopiesPerItem * topic.size());
+  return AddTopic(topic);
+}
+
+RequestScope ScopeOf(const ProduceRequest& request) {
+  RequestScope scope;
+  scope.AddItems(request.topic, request.items.size()).AddTransactionalId(request.transactional_id);
+  for (const ProduceItem& item : request.items) {
+    if (const auto* batch = std::get_if<FrameBuffer>(&item.data)) {
+      scope.bytes += batch->payload_bytes();
+      continue;
+    }
+    for (const PlainRecord& record : std::get<std::vector<PlainRecord>>(item.data))
+      scope.bytes += MemoryOf(record);
+  }
+  return scope;
+}
+
+RequestScope ScopeOf(const InitProducerRequest& request) {
+  return TransactionScope(request.transactional_id);
+}
+RequestScope ScopeOf(const DescribeProducerRequest& request) { return TopicScope(request.topic); }
+
+RequestScope ScopeOf(const FetchRequest& request) {
+  RequestScope scope = ItemsScope(request.partitions);
+  scope.use = MemoryUse::kStreams;
+  return scope;
+}
+
+RequestScope ScopeOf(const ListOffsetsRequest& request) { return ItemsScope(request.items); }
+RequestScope ScopeOf(const DeleteRecordsRequest& request) { return ItemsScope(request.items); }
+
+RequestScope ScopeOf(const CreateTopicRequest& request) {
+  RequestScope scope = TopicScope(request.name);
+  scope.bytes = MemoryOf(request.settings);
+  return scope;
+}
+
+RequestScope ScopeOf(const AlterTopicRequest& request) {
+  RequestScope scope = TopicScope(request.name);
+  scope.bytes = MemoryOf(request.set);
+  for (const std::string& name : request.unset) scope.bytes += kBytesPerElement + name.size();
+  return scope;
+}
+
+RequestScope ScopeOf(const GetTopicRequest& request) { return TopicScope(request.name); }
+RequestScope ScopeOf(const ListTopicsRequest& request) { return PageScope(request.page_token); }
+RequestScope ScopeOf(const CompactTopicRequest& request) { return TopicScope(request.name); }
+RequestScope ScopeOf(const AddPartitionsRequest& request) { return TopicScope(request.name); }
+RequestScope ScopeOf(const MovePartitionRequest& request) { return TopicScope(request.topic); }
+RequestScope ScopeOf(const TransferLeaderRequest& request) { return TopicScope(request.topic); }
+RequestScope ScopeOf(const DeleteTopicRequest& request) { return TopicScope(request.name); }
+
+RequestScope ScopeOf(const GetFeaturesRequest&) { return {}; }
+RequestScope ScopeOf(const GetClusterRequest&) { return {}; }
+RequestScope ScopeOf(const SetBrokerDutyRequest&) { return {}; }
+RequestScope ScopeOf(const ConfirmClockRequest&) { return {}; }
+RequestScope ScopeOf(const DescribeBrokerRequest&) { return {}; }
+RequestScope ScopeOf(const DescribePartitionsRequest& request) {
+  return PageScope(request.page_token).AddTopic(request.topic);
+}
+
+RequestScope ScopeOf(const HeartbeatRequest& request) {
+  RequestScope scope = MemberScope(request.group, request.member);
+  scope.use = MemoryUse::kStreams;
+  if (request.subscription) {
+    const std::string& pattern = request.subscription->pattern;
+    scope.texts.push_back({"the subscription's pattern", pattern, kMaxSubscriptionBytes});
+    scope.bytes += pattern.size();
+    for (const std::string& topic : request.subscription->topics)
+      scope.AddTopic(topic).bytes += kBytesPerElement + topic.size();
+  }
+  if (!request.held) return scope;
+  for (const TopicPartitions& held : *request.held)
+    scope.AddTopic(held.topic).bytes += kBytesPerElement * (1 + held.partitions.size());
+  return scope;
+}
+
+RequestScope ScopeOf(const LeaveGroupRequest& request) {
+  return MemberScope(request.group, request.member);
+}
+
+RequestScope ScopeOf(const CommitOffsetsRequest& request) {
+  RequestScope scope = MemberScope(request.group, request.member);
+  if (request.transaction) scope.AddTransactionalId(request.transaction->id);
+  for (const CommitOffsetsRequest::Item& item : request.offsets) {
+    scope.AddItems(item.topic).bytes += item.metadata.size();
+    // Metadata that is merely too long fails its own item only.
+    if (!item.metadata.empty())
+      scope.texts.push_back({"the metadata of an offset", item.metadata, limits::kMaxRequestBytes});
+  }
+  return scope;
+}
+
+RequestScope ScopeOf(const FetchOffsetsRequest& request) {
+  RequestScope scope = GroupScope(request.group);
+  for (const TopicPartitions& topic : request.topics)
+    scope.AddItems(topic.topic, topic.partitions.size());
+  return scope;
+}
+
+RequestScope ScopeOf(const ResetOffsetsRequest& request) {
+  RequestScope scope = GroupScope(request.group);
+  for (const ResetOffsetsRequest::Item& item : request.resets)
+    scope.AddItems(item.topic, item.partitions.empty() ? 1 : item.partitions.size());
+  return scope;
+}
+
+RequestScope ScopeOf(const ListGroupsRequest& request) { return PageScope(request.page_token); }
+RequestScope ScopeOf(const DescribeGroupRequest& request) { return GroupScope(request.group); }
+RequestScope ScopeOf(const DeleteGroupRequest& request) { return GroupScope(request.group); }
+
+RequestScope ScopeOf(const EndTransactionRequest& request) { return TransactionScope(request.id); }
+RequestScope ScopeOf(const AbortTransactionRequest& request) {
+  return TransactionScope(request.id);
+}
+RequestScope ScopeOf(const ListTransactionsRequest& request) {
+  return PageScope(request.page_token);
+}
+RequestScope ScopeOf(const DescribeTransactionRequest& request) {
+  return TransactionScope(request.id);
+}
+
+}  // namespace varve::server

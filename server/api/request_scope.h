@@ -1,0 +1,86 @@
+// RequestScope: what admission control must know of a request before any handler sees it.
+#ifndef VARVE_SERVER_API_REQUEST_SCOPE_H_
+#define VARVE_SERVER_API_REQUEST_SCOPE_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "server/api/client_share.h"
+
+namespace varve::server {
+
+// A thing that access control grants rights on.
+struct Resource {
+  enum class Kind : uint8_t { kTopic, kGroup, kTransactionalId };
+  Kind kind;
+  std::string_view name;
+  bool operator==(const Resource&) const = default;
+};
+
+// The views point into the request, and are valid during Gate::Admit only.
+struct RequestScope {
+  // Other text that the broker stores or echoes. It must be UTF-8.
+  struct Text {
+    std::string_view what;  // for the error: "the member name"
+    std::string_view text;
+    size_t max_bytes;
+  };
+
+  // An empty name adds nothing: the request's handler decides what that means.
+  RequestScope& AddTopic(std::string_view name);
+  RequestScope& AddGroup(std::string_view name);
+  RequestScope& AddTransactionalId(std::string_view name);
+  // `count` partitions of a topic, each of which gets a result of its own.
+  RequestScope& AddItems(std::string_view topic, size_t count = 1);
+
+  std::vector<Resource> resources = {};  // none: the cluster as a whole
+  std::vector<Text> texts = {};
+  size_t items = 0;  // at most limits::kMaxRequestItems are admitted
+  size_t bytes = 0;  // the memory that the request holds while it is in flight
+  MemoryUse use = MemoryUse::kRequests;
+};
+
+// Every request type has an overload; a handler does not compile without it.
+RequestScope ScopeOf(const struct ProduceRequest& request);
+RequestScope ScopeOf(const struct InitProducerRequest& request);
+RequestScope ScopeOf(const struct DescribeProducerRequest& request);
+RequestScope ScopeOf(const struct FetchRequest& request);
+RequestScope ScopeOf(const struct ListOffsetsRequest& request);
+RequestScope ScopeOf(const struct DeleteRecordsRequest& request);
+
+RequestScope ScopeOf(const struct CreateTopicRequest& request);
+RequestScope ScopeOf(const struct GetTopicRequest& request);
+RequestScope ScopeOf(const struct ListTopicsRequest& request);
+RequestScope ScopeOf(const struct AlterTopicRequest& request);
+RequestScope ScopeOf(const struct CompactTopicRequest& request);
+RequestScope ScopeOf(const struct AddPartitionsRequest& request);
+RequestScope ScopeOf(const struct MovePartitionRequest& request);
+RequestScope ScopeOf(const struct TransferLeaderRequest& request);
+RequestScope ScopeOf(const struct DeleteTopicRequest& request);
+
+RequestScope ScopeOf(const struct GetFeaturesRequest& request);
+RequestScope ScopeOf(const struct GetClusterRequest& request);
+RequestScope ScopeOf(const struct SetBrokerDutyRequest& request);
+RequestScope ScopeOf(const struct ConfirmClockRequest& request);
+RequestScope ScopeOf(const struct DescribeBrokerRequest& request);
+RequestScope ScopeOf(const struct DescribePartitionsRequest& request);
+
+RequestScope ScopeOf(const struct HeartbeatRequest& request);
+RequestScope ScopeOf(const struct LeaveGroupRequest& request);
+RequestScope ScopeOf(const struct CommitOffsetsRequest& request);
+RequestScope ScopeOf(const struct FetchOffsetsRequest& request);
+RequestScope ScopeOf(const struct ListGroupsRequest& request);
+RequestScope ScopeOf(const struct DescribeGroupRequest& request);
+RequestScope ScopeOf(const struct ResetOffsetsRequest& request);
+RequestScope ScopeOf(const struct DeleteGroupRequest& request);
+
+RequestScope ScopeOf(const struct EndTransactionRequest& request);
+RequestScope ScopeOf(const struct AbortTransactionRequest& request);
+RequestScope ScopeOf(const struct ListTransactionsRequest& request);
+RequestScope ScopeOf(const struct DescribeTransactionRequest& request);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_REQUEST_SCOPE_H_

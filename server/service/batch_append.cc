@@ -1,0 +1,126 @@
+#include "server/service/batch_append.h"
+
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "server/service/batch_intake.h"
+#include "server/service/local_service.h"
+
+namespace varve::server {
+namespace {
+
+// Up to these sizes, validation costs about as much as handing it to another thread.
+constexpr size_t kInlineBatchBytes = 128 * limits::kKiB;
+constexpr size_t kInlinePlainRecords = 100;
+
+struct ValidBatch {
+  PartitionId partition;
+  FrameBuffer frame;
+  uint32_t records = 0;
+};
+
+bool IsCheapToValidate(const ProduceItem& item) {
+  if (const auto* records = std::get_if<std::vector<PlainRecord>>(&item.data))
+    return records->size() <= kInlinePlainRecords;
+  const auto& frame = std::get<FrameBuffer>(item.data);
+  if (frame.payload_bytes() > kInlineBatchBytes) return false;
+  const auto batch = RecordBatchView::Parse(frame.payload_view());
+  return !batch.ok() || batch->codec() == Codec::kNone;
+}
+
+// Today both values mean durable on a majority. Where less is enough one day, an acknowledged batch
+// may be lost, and that leaves a gap in its producer's sequence that no retry closes.
+absl::Status CheckAcks(Acks acks, int64_t producer_id) {
+  if (acks == Acks::kAll || producer_id == kNoProducerId) return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, "acks must be ACKS_ALL for a batch with a producer id");
+}
+
+absl::StatusOr<ValidBatch> ValidatePlainItem(const AppendTarget& target, const ProduceItem& item,
+                                             uint64_t sticky, WallTime now) {
+  const auto& records = std::get<std::vector<PlainRecord>>(item.data);
+  if (item.producer.exists() && !item.partition)
+    return MakeError(Reason::INVALID_REQUEST, "numbered records must name their partition");
+  VARVE_RETURN_IF_ERROR(CheckAcks(target.acks, item.producer.producer));
+  const ProducedBatch producer{item.producer.producer, item.producer.epoch, item.first_sequence,
+                               kNoSequence, !target.transactional_id.empty()};
+  VARVE_ASSIGN_OR_RETURN(FrameBuffer frame, BuildBatch(*target.topic, records, now, producer));
+  const PartitionId partition =
+      item.partition ? *item.partition : ChoosePartition(*target.topic, records, sticky);
+  VARVE_RETURN_IF_ERROR(CheckPartition(*target.topic, partition));
+  return ValidBatch{partition, std::move(frame), static_cast<uint32_t>(records.size())};
+}
+
+absl::StatusOr<ValidBatch> ValidateItem(const AppendTarget& target, ProduceItem item,
+                                        uint64_t sticky, WallTime now) {
+  auto* frame = std::get_if<FrameBuffer>(&item.data);
+  if (frame == nullptr) return ValidatePlainItem(target, item, sticky, now);
+  if (!item.partition)
+    return MakeError(Reason::INVALID_REQUEST,
+                     "an item with an opaque batch must name its partition");
+  VARVE_RETURN_IF_ERROR(CheckPartition(*target.topic, *item.partition));
+  VARVE_ASSIGN_OR_RETURN(
+      const BatchSummary summary,
+      CheckBatch(*target.topic, frame->payload_view(), now, !target.transactional_id.empty()));
+  VARVE_RETURN_IF_ERROR(CheckAcks(target.acks, summary.producer_id));
+  return ValidBatch{*item.partition, std::move(*frame),
+                    static_cast<uint32_t>(summary.record_count)};
+}
+
+// On the partition's shard.
+void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, ValidBatch batch,
+                      MonoTime began, BatchAppend append) {
+  const std::shared_ptr<const AppendTarget> target = append.target;
+  AppendDone done = [&parts, began, target, number = batch.partition, records = batch.records,
+                     bytes = batch.frame.payload_bytes(), done = std::move(append.done)](
+                        const absl::StatusOr<AppendOutcome>& outcome) mutable {
+    if (outcome.ok()) parts.metrics.produce_latency.Observe(parts.clock.Now() - began);
+    done(Acknowledge(outcome, number, records, bytes, *target->cells));
+  };
+  if (target->transactional_id.empty())
+    return partition.Append(std::move(batch.frame), batch.records, std::move(done));
+  partition.AppendTransactional(target->transactional_id, std::move(batch.frame), batch.records,
+                                std::move(done));
+}
+
+void ValidateAndSubmit(const LocalServiceParts& parts, MonoTime began, BatchAppend append) {
+  const auto refuse = [&, named = append.item.partition](absl::Status status) {
+    ProduceResult result{.status = std::move(status), .partition = named.value_or(PartitionId{})};
+    parts.host.ShardOf(kMetadataGroup)
+        .Post([done = std::move(append.done), result = std::move(result)]() mutable {
+          done(std::move(result));
+        });
+  };
+  if (append.abandoned()) return refuse(MakeError(Reason::CANCELLED, "the caller went away"));
+  if (parts.gate.closed())
+    return refuse(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  auto batch =
+      ValidateItem(*append.target, std::move(append.item), append.sticky, parts.clock.Wall());
+  if (!batch.ok()) {
+    parts.metrics.batches_refused.Add(1);
+    return refuse(batch.status());
+  }
+  const GroupId group = append.target->topic->partitions[batch->partition.value()].group;
+  parts.host.With(group, [&parts, group, began, batch = *std::move(batch),
+                          append = std::move(append)](Partition* partition) mutable {
+    if (partition == nullptr)
+      return append.done({.status = parts.host.WhyMissing(group), .partition = batch.partition});
+    AppendValidBatch(parts, *partition, std::move(batch), began, std::move(append));
+  });
+}
+
+}  // namespace
+
+void AppendBatch(const LocalServiceParts& parts, const ClientRef& client, BatchAppend append) {
+  const MonoTime began = parts.clock.Now();
+  // A cheap batch must not overtake an expensive one of the same client.
+  if (!WorkPool::Busy(*client) && IsCheapToValidate(append.item))
+    return ValidateAndSubmit(parts, began, std::move(append));
+  parts.workers.Post(client, [&parts, began, append = std::move(append)]() mutable {
+    ValidateAndSubmit(parts, began, std::move(append));
+  });
+}
+
+}  // namespace varve::server

@@ -1,0 +1,38 @@
+// PlainDecoder: turns the batches of a Fetch reply into plain records, within the reply's limit.
+#ifndef VARVE_SERVER_SERVICE_PLAIN_DECODER_H_
+#define VARVE_SERVER_SERVICE_PLAIN_DECODER_H_
+
+#include <cstddef>
+
+#include "absl/status/status.h"
+#include "common/log/entry.h"
+#include "server/api/messages.h"
+
+namespace varve::server {
+
+// One for each reply; not thread-safe. It decompresses, so it must run on the WorkPool.
+//
+// The records of all partitions together take at most max_bytes, and each partition gets a fair
+// part. Only the first record of the reply may exceed that. A record that cannot be sent in plain
+// form is RECORD_UNREADABLE for its partition, once the records before it have been delivered.
+class PlainDecoder {
+ public:
+  // `max_bytes` is the limit in effect, and `reply` holds the batches that were read.
+  PlainDecoder(const FetchRequest& request, size_t max_bytes, const FetchReply& reply);
+
+  // Replaces the result's entries by records from `asked.offset` on, and sets its next_offset.
+  void Decode(const FetchPartition& asked, FetchResult* result);
+
+ private:
+  // False when the partition's result is complete.
+  bool DecodeBatch(const Entry& entry, size_t until_bytes, FetchResult* result);
+
+  const size_t max_bytes_;
+  const size_t max_record_bytes_;
+  size_t partitions_left_;  // with batches that are not decoded yet
+  size_t bytes_ = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SERVICE_PLAIN_DECODER_H_

@@ -1,0 +1,236 @@
+// What one client can do to the in-process service: names, memory, expensive batches, plain form.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "server/api/work_pool.h"
+#include "server/groups/group_state.h"
+#include "tests/support/server/sim_broker.h"
+
+namespace varve::server {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+class RequestLimitsTest : public ::testing::Test {
+ protected:
+  RequestLimitsTest() { broker_.CreateTopic("t", 6); }
+
+  std::string Batch(const std::vector<std::string>& values, Codec codec,
+                    const std::vector<RecordHeaderView>& headers = {}) {
+    RecordBatchBuilder builder({.codec = codec});
+    for (const std::string& value : values)
+      EXPECT_TRUE(builder.Add(broker_.scheduler.clock().Wall(), {}, value, headers).ok());
+    return *builder.Build();
+  }
+  static ProduceRequest ProduceOf(uint32_t partition, const std::string& batch) {
+    ProduceRequest request;
+    request.topic = "t";
+    request.items.push_back({PartitionId(partition), FrameBuffer::Copy(batch)});
+    return request;
+  }
+  absl::Status Produce(uint32_t partition, const std::string& batch) {
+    const auto reply = broker_.Ask(&BrokerService::Produce, ProduceOf(partition, batch));
+    return reply.ok() ? reply->results.at(0).status : reply.status();
+  }
+  // Of the first partitions, one for each offset.
+  std::vector<FetchResult> FetchPlain(const std::vector<int64_t>& offsets, uint32_t max_bytes = 0) {
+    FetchRequest request;
+    request.plain_records = true;
+    request.max_bytes = max_bytes;
+    for (uint32_t p = 0; p < offsets.size(); ++p)
+      request.partitions.push_back({"t", PartitionId(p), Offset(offsets[p])});
+    return broker_.Ask(&BrokerService::Fetch, std::move(request)).value().results;
+  }
+  template <class Answer, class Request>
+  absl::Status AskGroups(void (GroupService::*method)(RequestContext, Request, Reply<Answer>),
+                         Request request) {
+    std::optional<absl::Status> answer;
+    (broker_.broker().groups().*method)(
+        broker_.Context(), std::move(request),
+        [&](const absl::StatusOr<Answer>& got) { answer = got.status(); });
+    EXPECT_TRUE(broker_.scheduler.RunUntil([&] { return answer.has_value(); }, 60 * kSecond));
+    return answer.value();
+  }
+  Gate& gate() { return broker_.broker().gate(); }
+
+  SimBroker broker_{1};
+};
+
+TEST_F(RequestLimitsTest, AdmissionSeesEveryResourceOfACommit) {
+  CommitOffsetsRequest request;
+  request.group = "g";
+  request.transaction = OffsetTransaction{"id", {}};
+  for (const char* topic : {"a", "a", "b"}) request.offsets.emplace_back().topic = topic;
+  using Kind = Resource::Kind;
+  EXPECT_THAT(ScopeOf(request).resources,
+              ElementsAre(Resource{Kind::kGroup, "g"}, Resource{Kind::kTransactionalId, "id"},
+                          Resource{Kind::kTopic, "a"}, Resource{Kind::kTopic, "b"}));
+}
+
+TEST_F(RequestLimitsTest, TextThatIsNotUtf8IsNeverStored) {
+  const std::string latin1 = "m\xfcller";
+  CommitOffsetsRequest commit;
+  commit.group = "g";
+  commit.offsets.push_back({"t", {}, PartitionId(0), Offset(0), latin1, 0});
+  EXPECT_THAT(AskGroups(&GroupService::CommitOffsets, commit).ToString(),
+              HasSubstr("the metadata of an offset is not UTF-8"));
+  commit.offsets[0].metadata = "fine";
+  EXPECT_TRUE(AskGroups(&GroupService::CommitOffsets, commit).ok());
+  commit.group = latin1;
+  EXPECT_EQ(ReasonOf(AskGroups(&GroupService::CommitOffsets, commit)), Reason::INVALID_REQUEST);
+
+  InitProducerRequest init;
+  init.transactional_id = latin1;
+  EXPECT_EQ(ReasonOf(broker_.Ask(&BrokerService::InitProducer, init).status()),
+            Reason::INVALID_REQUEST);
+  RequestContext context = broker_.Context();
+  context.client_id = latin1;
+  EXPECT_EQ(ReasonOf(gate().Admit(context, Rpc::kHeartbeat, {}).status()), Reason::INVALID_REQUEST);
+}
+
+TEST_F(RequestLimitsTest, AStoredClientIdThatIsNotUtf8IsRepairedWhenRead) {
+  GroupMember stored, read;
+  stored.client_id = "m\xfcller";
+  ASSERT_TRUE(ReadMemberValue(MemberValue(stored), &read).ok());
+  EXPECT_EQ(read.client_id, "m\xef\xbf\xbdller");
+}
+
+TEST_F(RequestLimitsTest, LongNamesAndManyItemsAreRefusedBeforeTheyAreMultiplied) {
+  FetchOffsetsRequest fetch;
+  fetch.group = "g";
+  fetch.topics.push_back({std::string(100'000, 'n'), {}, std::vector<PartitionId>(10'000)});
+  const absl::Status refused = AskGroups(&GroupService::FetchOffsets, fetch);
+  EXPECT_EQ(ReasonOf(refused), Reason::INVALID_TOPIC_NAME);
+  EXPECT_LT(refused.message().size(), 100u);
+  fetch.topics = {{"t", {}, std::vector<PartitionId>(10'001)}};
+  EXPECT_EQ(ReasonOf(AskGroups(&GroupService::FetchOffsets, fetch)), Reason::REQUEST_TOO_LARGE);
+}
+
+TEST_F(RequestLimitsTest, OneConnectionGetsHalfOfABudget) {
+  const auto greedy = std::make_shared<ClientShare>(), other = std::make_shared<ClientShare>();
+  const size_t half = gate().memory_limit() / 2;
+  const auto held = gate().Reserve(greedy, MemoryUse::kRequests, half);
+  ASSERT_TRUE(held.ok());
+  EXPECT_EQ(ReasonOf(gate().Reserve(greedy, MemoryUse::kRequests, 1).status()), Reason::OVERLOADED);
+  EXPECT_TRUE(gate().Reserve(greedy, MemoryUse::kReplies, 1).ok());
+  EXPECT_TRUE(gate().Reserve(other, MemoryUse::kRequests, half).ok());
+  EXPECT_FALSE(gate().Reserve(other, MemoryUse::kRequests, half + 1).ok());
+  EXPECT_EQ(gate().memory_used(), half);
+}
+
+TEST_F(RequestLimitsTest, AFetchWaitsForMemory) {
+  broker_.Append("t", 0, "x");
+  MemoryPermit all = gate().Charge(nullptr, MemoryUse::kReplies, 2 * limits::kReplyMemoryBytes);
+  FetchRequest request;
+  request.partitions.push_back({"t", PartitionId(0), Offset(0)});
+  EXPECT_EQ(ReasonOf(broker_.Ask(&BrokerService::Fetch, request).status()), Reason::OVERLOADED);
+  std::optional<absl::StatusOr<FetchReply>> reply;
+  broker_.service().Fetch(broker_.Context(), request,
+                          [&](absl::StatusOr<FetchReply> got) { reply = std::move(got); });
+  EXPECT_FALSE(broker_.scheduler.RunUntil([&] { return reply.has_value(); }, kSecond));
+  all = MemoryPermit();
+  ASSERT_TRUE(broker_.scheduler.RunUntil([&] { return reply.has_value(); }, kSecond));
+  EXPECT_EQ(reply->value().results.at(0).entries.size(), 1u);
+}
+
+TEST_F(RequestLimitsTest, ClientsTakeTurnsOnTheWorkers) {
+  const std::unique_ptr<Executor> worker = broker_.scheduler.NewExecutor("worker");
+  WorkPool pool({worker.get()});
+  const auto busy = std::make_shared<ClientShare>(), other = std::make_shared<ClientShare>();
+  std::string order;
+  for (const char name : {'a', 'b', 'c'}) pool.Post(busy, [&order, name] { order += name; });
+  pool.Post(other, [&] { order += 'X'; });
+  pool.WhenIdle([&] { order += '.'; });
+  EXPECT_TRUE(WorkPool::Busy(*busy));
+  ASSERT_TRUE(broker_.scheduler.RunUntil([&] { return order.size() == 5; }, kSecond));
+  EXPECT_EQ(order, "aXbc.");
+  EXPECT_FALSE(WorkPool::Busy(*busy));
+}
+
+TEST_F(RequestLimitsTest, ACompressedBatchIsValidatedOnAWorkerAndIsNotOvertaken) {
+  RequestContext context = broker_.Context();
+  context.client = std::make_shared<ClientShare>();
+  std::vector<int64_t> offsets(4, -1);
+  for (size_t i = 0; i < offsets.size(); ++i) {
+    broker_.service().Produce(context,
+                              ProduceOf(0, Batch({"x"}, i % 2 ? Codec::kNone : Codec::kGzip)),
+                              [&offsets, i](const absl::StatusOr<ProduceReply>& reply) {
+                                offsets[i] = reply.value().results.at(0).base_offset.value();
+                              });
+    EXPECT_TRUE(WorkPool::Busy(*context.client));
+  }
+  ASSERT_TRUE(broker_.scheduler.RunUntil([&] { return offsets.back() >= 0; }, 10 * kSecond));
+  EXPECT_THAT(offsets, ElementsAre(0, 1, 2, 3));
+}
+
+TEST_F(RequestLimitsTest, AQueuedBatchIsCountedUntilItIsDropped) {
+  const RequestContext context = broker_.Context();
+  broker_.service().Produce(context, ProduceOf(0, Batch({std::string(500'000, 'x')}, Codec::kNone)),
+                            [](const absl::StatusOr<ProduceReply>& reply) {
+                              EXPECT_EQ(ReasonOf(reply.status()), Reason::CANCELLED);
+                            });
+  context.cancellation->Cancel();
+  EXPECT_GT(gate().memory_used(), 500'000u);
+  EXPECT_TRUE(broker_.scheduler.RunUntil([&] { return gate().memory_used() == 0; }, kSecond));
+  EXPECT_EQ(FetchPlain({0})[0].bounds.high_watermark, Offset(0));
+}
+
+TEST_F(RequestLimitsTest, MaxBytesBoundsAPlainReplyAndEveryPartitionGetsItsPart) {
+  const std::string batch = Batch(std::vector(1'500, std::string(999, 'x')), Codec::kZstd);
+  for (uint32_t p = 0; p < 6; ++p) ASSERT_TRUE(Produce(p, batch).ok());
+  size_t bytes = 0;
+  for (const FetchResult& result : FetchPlain({0, 0, 0, 0, 0, 0})) {
+    EXPECT_GT(result.records.size(), 100u);
+    EXPECT_EQ(result.next_offset, Offset(static_cast<int64_t>(result.records.size())));
+    bytes += result.records.size() * 999;
+  }
+  EXPECT_LE(bytes, limits::kMiB);
+}
+
+TEST_F(RequestLimitsTest, ARecordTooLargeForPlainFormSaysWhereToContinue) {
+  ASSERT_TRUE(
+      Produce(0, Batch({"before", std::string(5'000'000, 'x'), "after"}, Codec::kZstd)).ok());
+  broker_.Append("t", 1, "neighbour");
+  EXPECT_EQ(FetchPlain({0})[0].next_offset, Offset(1));
+  const std::vector<FetchResult> results = FetchPlain({1, 0});
+  EXPECT_EQ(ReasonOf(results[0].status), Reason::RECORD_UNREADABLE);
+  EXPECT_EQ(ErrorDetail("next_offset", results[0].status), "2");
+  EXPECT_EQ(results[0].next_offset, Offset(2));
+  EXPECT_EQ(results[1].records.at(0).value, "neighbour");
+  EXPECT_EQ(FetchPlain({2})[0].records.at(0).value, "after");
+  EXPECT_EQ(FetchPlain({1}, 6'000'000)[0].records.at(0).value->size(), 5'000'000u);
+}
+
+TEST_F(RequestLimitsTest, AHeaderKeyThatIsNotUtf8IsRefusedAndAStoredOneCanBePassed) {
+  // The long keys span the validator's window.
+  std::string long_key;
+  for (int i = 0; i < 50'000; ++i) long_key += "\xe2\x82\xac";
+  EXPECT_TRUE(Produce(1, Batch({"x"}, Codec::kGzip, {{long_key, "\xff"}})).ok());
+  EXPECT_EQ(ReasonOf(Produce(1, Batch({"x"}, Codec::kGzip, {{"\xff" + long_key, {}}}))),
+            Reason::INVALID_BATCH);
+  const std::string batch = Batch({"x"}, Codec::kNone, {{"m\xfcller", {}}});
+  EXPECT_THAT(Produce(0, batch).ToString(), HasSubstr("a header key is not UTF-8"));
+
+  // An earlier release stored such a batch.
+  bool stored = false;
+  const GroupId group = broker_.broker().catalogue().FindGroup("t", PartitionId(0)).value();
+  broker_.broker().partitions().With(group, [&](Partition* partition) {
+    partition->Append(FrameBuffer::Copy(batch), 1, [&](const auto& got) { stored = got.ok(); });
+  });
+  ASSERT_TRUE(broker_.scheduler.RunUntil([&] { return stored; }, 10 * kSecond));
+  const FetchResult result = FetchPlain({0})[0];
+  EXPECT_EQ(ReasonOf(result.status), Reason::RECORD_UNREADABLE);
+  EXPECT_EQ(result.next_offset, Offset(1));
+}
+
+}  // namespace
+}  // namespace varve::server
