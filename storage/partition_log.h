@@ -174,7 +174,7 @@ class PartitionLog {
   // under two of them is no copy of this log.
   [[nodiscard]] virtual uint64_t Edition(Index through) const = 0;
 
-  // --- Installs (docs/internals/formats.md, "Installs"; DESIGN section 5, catch-up)
+  // --- Installs (docs/internals/formats.md, "Installs")
   // Room beside the log for entries of another replica. The directory has room for it or says so.
   [[nodiscard]] virtual std::unique_ptr<StagedLog> Stage() = 0;
   // The staged entries replace the whole log, by one frame: after a crash it is the old log or the

@@ -1,4 +1,4 @@
-// The error table (DESIGN section 8). One row per reason; enum, lookup, docs/reference/errors.md and the client's
+// The error table. One row per reason; enum, lookup, docs/reference/errors.md and the client's
 // copy come from it. A number is never reused or changed: it travels in replies.
 //
 // phase: ADMISSION (refused before anything was proposed) or PROPOSED (the log may hold it).

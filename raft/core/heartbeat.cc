@@ -13,7 +13,7 @@ void Core::On(const HeartbeatNow& /*now*/) {
   if (leadership_) SendHeartbeats(/*to_all=*/true);
 }
 
-// A leader whose entries vanish must not keep its followers (DESIGN section 5).
+// A leader whose entries vanish must not keep its followers.
 bool Core::GetsEntries(const Progress& follower) const {
   return !follower.outstanding() ||
          std::min(follower.ticks_owed, follower.ticks_no_news) < options_.election_ticks;

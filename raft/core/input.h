@@ -1,4 +1,5 @@
-// Inputs of the Raft core: everything that can happen to a replica. docs/internals/raft.md, "Inputs".
+// Inputs of the Raft core: everything that can happen to a replica. docs/internals/raft.md,
+// "Inputs".
 #ifndef VARVE_RAFT_CORE_INPUT_H_
 #define VARVE_RAFT_CORE_INPUT_H_
 
@@ -67,7 +68,7 @@ struct DiskDone {
 
 // The disk failed for good: no vote, no acknowledgement, no leadership until a restart.
 struct DiskFailed {};
-// The log or the hard state may have lost something (DESIGN section 4, suspect): the same, until
+// The log or the hard state may have lost something: the same, until
 // the replica comes back under another epoch.
 struct DiskSuspect {};
 // The disk does not finish what it was asked for (or does again): while it is slow the replica

@@ -1,5 +1,5 @@
-// Install: a follower that needs entries which the leader no longer has gets the log as files
-// (DESIGN section 5, catch-up). The core decides whether, from where, and when they replace the
+// Install: a follower that needs entries which the leader no longer has gets the log as files.
+// The core decides whether, from where, and when they replace the
 // log; the owner moves the files.
 #include <algorithm>
 #include <utility>
@@ -97,7 +97,7 @@ void Core::On(const Message& message, const InstallRequest& request) {
 
 // The log may have moved on while the files came. What was committed stays so, whoever leads now;
 // and a log that lacks it holds nothing behind that could ever be committed
-// (docs/internals/design/install.md).
+// (docs/internals/design-notes.md).
 void Core::On(const InstallStaged& staged) {
   if (staging_ != staged.point) return;
   staging_.reset();

@@ -73,7 +73,7 @@ struct Heartbeat {
   Index commit;  // at most what the receiver is known to hold
   Index floor;
   // Whether the sender still gets entries through: a heartbeat alone must not keep a leader whose
-  // entries vanish (DESIGN section 5, heartbeat).
+  // entries vanish.
   bool vouches = true;
 };
 struct HeartbeatReply {

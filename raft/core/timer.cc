@@ -25,7 +25,7 @@ void Core::FixElectionTimeout(uint64_t ticks) {
 // The leader of this term speaks: no reason to campaign, nor to help others to.
 void Core::HearLeader() {
   if (deaf_ticks_ > 0) return;
-  // The start is over (docs/internals/design/first_timeout.md).
+  // The start is over (docs/internals/design-notes.md).
   if (std::exchange(timeout_of_start_, false)) election_timeout_ /= 2;
   election_elapsed_ = 0;
   ticks_without_leader_ = 0;

@@ -60,7 +60,7 @@ struct Formed {
   uint64_t recovery_number = 0;   // of the cluster
 };
 
-// DESIGN section 6: without seeds a node founds a cluster by itself. With seeds only the first of
+// Without seeds a node founds a cluster by itself. With seeds only the first of
 // them founds one, and only after every other has answered that it is empty; when one knows a
 // cluster, the node joins that. It asks until one of both holds: nodes start in any order.
 //

@@ -132,7 +132,7 @@ void LogCleaner::ApplyTrims(Index committed) {
 
 // --- Retention
 
-// Ages are measured against the clock, not the end of the log: docs/internals/design/ages.md.
+// Ages are measured against the clock, not the end of the log: docs/internals/design-notes.md.
 void LogCleaner::ReviewRetention() {
   if (!replica_.serving()) return;
   ages_count_ = clock_watch_.Check().empty();
@@ -292,7 +292,7 @@ void LogCleaner::ReviewCompaction() {
     return ArmCompaction();
   options.transactions = VerdictsIn(state.items());
   const WallTime newest = replica_.log().ends().front().append_time;
-  options.now = std::min(newest, replica_.clock().Wall());  // docs/internals/design/ages.md
+  options.now = std::min(newest, replica_.clock().Wall());  // docs/internals/design-notes.md
   options.newest =
       policy_.min_compaction_lag_ms == 0 ? newest : options.now - policy_.min_compaction_lag_ms;
   options.delete_retention_ms = policy_.delete_retention_ms;

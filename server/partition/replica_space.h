@@ -11,7 +11,7 @@ namespace varve::server {
 class LogStoreAdapter;
 
 // Reports this disk's state (ok, low or full) to the Raft group, refuses appends that a majority
-// cannot store, and moves leadership to a replica with free space (docs/internals/design/room.md).
+// cannot store, and moves leadership to a replica with free space (docs/internals/design-notes.md).
 // It stores nothing. Confined to the shard.
 class ReplicaSpace {
  public:

@@ -30,7 +30,7 @@ std::string ShardName(size_t i) { return StrCat("shard-", i); }
 void LogDamage(const storage::ScrubFinding& finding) {
   Log(LogLevel::kError, "storage",
       "a segment is damaged: reads of what does not verify are refused; all else goes on. See "
-      "'varved inspect', and docs/operations.md",
+      "'varved inspect', and docs/operations/alerts.md",
       {{"path", finding.path},
        {"group", finding.group.value()},
        {"first_index", finding.range.first.value()},

@@ -44,7 +44,7 @@ absl::Status SegmentLog::WhyNotInstall(const StagedLog& staged, const InstalledL
   }
   // A log that holds the last entry of the other agrees with it up to there, and may have
   // acknowledged what follows. One that does not hold it loses nothing that can ever be committed
-  // (docs/internals/design/install.md).
+  // (docs/internals/design-notes.md).
   const LogEnd& end = staged.end();
   if (end.last_index < now.end.last_index && TermAt(end.last_index) == end.last_term) {
     return MakeError(Reason::DATA_LOSS, "group ", files_->group, ": a log to index ",

@@ -80,7 +80,7 @@ TEST_F(InstallTest, ATrimMeanwhileIsFollowedByAnotherOffer) {
   ExpectInstalled(Offset{39});
 }
 
-// DESIGN section 6: a wiped disk is a new replica; it does not vote for what it has forgotten.
+// A wiped disk is a new replica; it does not vote for what it has forgotten.
 TEST(ClusterTest, AWipedBrokerComesBackUnderANewEpoch) {
   SimCluster cluster(5, 3);
   ASSERT_TRUE(cluster.AwaitReady());

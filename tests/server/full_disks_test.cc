@@ -1,4 +1,5 @@
-// Most disks of a cluster fill up while many records are under way (docs/internals/design/room.md).
+// Most disks of a cluster fill up while many records are under way
+// (docs/internals/design-notes.md).
 #include <gtest/gtest.h>
 
 #include <algorithm>

@@ -24,7 +24,7 @@ TEST(PeerHubTest, GroupsElectAndCommit) {
   for (size_t i = 0; i < 3; ++i) EXPECT_EQ(cluster.node(i).refused(), 0u);
 }
 
-// DESIGN section 5: idle groups cost no traffic and no timer.
+// Idle groups cost no traffic and no timer.
 TEST(PeerHubTest, IdleGroupsFallSilent) {
   ShellCluster cluster(2, 3, 200);
   ASSERT_TRUE(cluster.AwaitLeaders().has_value());
@@ -89,7 +89,7 @@ TEST(PeerHubTest, ASilentGroupTakesProposalsAtOnce) {
   EXPECT_TRUE(cluster.AllAsleep());
 }
 
-// DESIGN section 12: p99 of 1 s after a process died, asleep or not, for 1,000 groups too.
+// P99 of 1 s after a process died, asleep or not, for 1,000 groups too.
 TEST(PeerHubTest, TheGroupsOfADeadProcessAreLedAgainWithinASecond) {
   for (uint64_t seed = 1; seed <= 10; ++seed) {
     SCOPED_TRACE(testing::Message() << "seed " << seed);

@@ -72,7 +72,7 @@ TEST_F(DiskWatchTest, ABusyDiskThatAnswersIsNotSlowAndAnIdleOneArmsNothing) {
   EXPECT_EQ(heard, std::vector<std::string>{"slow 1000"});
 }
 
-// DESIGN section 12: what may explain an election is known, however short of a reason to act.
+// What may explain an election is known, however short of a reason to act.
 TEST_F(DiskWatchTest, StallsOfHalfASecondAreToldAndCountedOnceTheyAreOver) {
   for (const Nanos stall : {499, 500, 999, 1000}) {
     watch->Begin();
