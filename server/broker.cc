@@ -93,6 +93,9 @@ void Broker::MakeControllerClients() {
       ProducerIdsParts{
           .view = view_, .self = self, .client = options_.peer_client, .controller = controller},
       host_->ShardOf(kMetadataGroup));
+  controller_client_ = std::make_unique<ControllerClient>(
+      ControllerClientParts{catalogue_, view_, clock_, host_->ShardOf(kMetadataGroup), self,
+                            options_.peer_client, controller});
 }
 
 // A disk that stalls is no place for a leader; what is damaged is fetched from others. Events end
@@ -139,6 +142,8 @@ void Broker::MakeServices() {
       .ask_to_lead = AskToLead(),
       .producer_ids = *producer_ids_,
       .transactions = *transactions_,
+      .controller_client = *controller_client_,
+      .describe_self = [this] { return Self(); },
   });
   const OffsetLookup lookup(*host_, view_, directory_->identity().node, options_.peer_client);
   group_survey_ = std::make_unique<GroupSurvey>(clock_, catalogue_, *host_, lookup);
@@ -187,7 +192,8 @@ std::unique_ptr<Coordinator> Broker::MakeTransactionCoordinator(Partition& parti
 
 BrokerInfo Broker::Self() const {
   const storage::DirectoryIdentity& identity = directory_->identity();
-  return {identity.node, identity.directory, options_.advertised_address, options_.peer_address};
+  return {identity.node,         identity.directory,     options_.advertised_address,
+          options_.peer_address, options_.kafka_address, options_.max_feature_level};
 }
 
 std::function<void(TransferRequest, Reply<TransferReply>)> Broker::AskToLead() {
@@ -238,6 +244,11 @@ void Broker::SetAddresses(std::string client_address, std::string peer_address) 
   if (peers_ != nullptr) peers_->SetSelf(Self());
 }
 
+void Broker::SetKafkaAddress(std::string address) {
+  options_.kafka_address = std::move(address);
+  if (peers_ != nullptr) peers_->SetSelf(Self());
+}
+
 bool Broker::in_cluster() const {
   const std::vector<GroupId> groups = directory_->groups();
   return std::find(groups.begin(), groups.end(), kMetadataGroup) != groups.end();
@@ -271,6 +282,7 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
   options.cluster = identity.cluster;
   options.directory = identity.directory;
   options.addresses = Self();
+  for (const BrokerInfo& seed : options_.seeds) options.seeds.push_back(seed.node);
   options.reports = reporter_.get();
   if (peers_ != nullptr)
     options.transfer = [this](GroupId group, NodeId to) {
@@ -375,6 +387,7 @@ void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
     reporter_->Stop();
     room_watch_.reset();
     producer_ids_->Stop();
+    controller_client_->Stop();
     if (controller_) controller_->Stop();
     auto close = [this, done = std::move(done)]() mutable {
       directory_->Close(

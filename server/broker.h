@@ -19,6 +19,7 @@
 #include "server/cluster/broker_watch.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/controller.h"
+#include "server/controller/controller_client.h"
 #include "server/controller/producer_ids.h"
 #include "server/controller/replica_reporter.h"
 #include "server/coordinator/topic_tables.h"
@@ -54,6 +55,11 @@ struct BrokerOptions {
   storage::DataDirectoryOptions directory;
   std::string advertised_address;  // of the gRPC door; empty: the one the caller dialled
   std::string peer_address;        // of the door for other brokers, as they reach it
+  std::string kafka_address;       // of the Kafka listener, as clients reach it; empty: none
+  // The highest feature level that this broker reports and accepts.
+  uint32_t max_feature_level = kMaxFeatureLevel;
+  // The nodes and peer addresses of bootstrap.nodes.
+  std::vector<BrokerInfo> seeds;
   // After it a transactional producer gets another producer id; tests lower it.
   int16_t last_transaction_epoch = kLastTransactionEpoch;
   // Bytes a second that are copied at most for replicas that are being filled; 0: no limit.
@@ -95,6 +101,8 @@ class Broker {
   // Addresses of its doors as others reach them; before Start, when the options could not know them
   // yet.
   void SetAddresses(std::string client_address, std::string peer_address);
+  // The same for the Kafka listener, also on a broker without peers.
+  void SetKafkaAddress(std::string address);
   // Whether this directory has a replica of the metadata log, so that it is in its cluster.
   [[nodiscard]] bool in_cluster() const;
   // Opens the metadata partition, catches up, opens every replica; `ready` runs on a shard.
@@ -171,6 +179,7 @@ class Broker {
   // Touched on the metadata partition's shard only.
   std::unique_ptr<Controller> controller_;
   std::unique_ptr<ProducerIds> producer_ids_;
+  std::unique_ptr<ControllerClient> controller_client_;
   std::unique_ptr<RoomWatch> room_watch_;
   Gate gate_;
   std::unique_ptr<LocalTransactionService> transactions_;

@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "server/cluster/mark_note.h"
+#include "server/controller/controller_client.h"
 #include "server/controller/formation.h"
 
 namespace varve::server {
@@ -67,6 +68,7 @@ void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat)
   JudgeClock();
   const auto note = DecodeMarkNote(heartbeat.note, from, parts_.self.node);
   if (!note.ok()) return;
+  parts_.view.NoteRunningLevel(from, note->max_feature_level);
   directories_[from] = note->said.now.directory;
   if (heartbeat.recovery_number > parts_.directory.recovery_number())
     return StopForGood(
@@ -113,6 +115,7 @@ void BrokerPeers::StopForGood(const std::string& why, const storage::PeerMark& e
 
 std::string BrokerPeers::NoteFor(NodeId node) {
   MarkNote note;
+  note.max_feature_level = parts_.self.max_feature_level;
   note.said = parts_.directory.own_marks();
   if (const auto at = directories_.find(node); at != directories_.end())
     note.remembered = parts_.directory.MarkOf(node, at->second);
@@ -187,6 +190,13 @@ void BrokerPeers::Report(ReportRequest request, Reply<ReportReply> reply) {
 void BrokerPeers::TakeProducerIds(ProducerIdsRequest /*request*/, Reply<ProducerIdBlock> reply) {
   WithController(std::move(reply), [](Controller& controller, Reply<ProducerIdBlock> answer) {
     controller.TakeProducerIds(std::move(answer));
+  });
+}
+
+void BrokerPeers::Forward(ForwardRequest request, Reply<ForwardReply> reply) {
+  WithController(std::move(reply), [request = std::move(request)](
+                                       Controller& controller, Reply<ForwardReply> answer) mutable {
+    ExecuteForwarded(controller, std::move(request), std::move(answer));
   });
 }
 

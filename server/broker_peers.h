@@ -80,6 +80,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   void Mark(MarkRequest request, Reply<MarkReply> reply) override {
     parts_.transactions.MarkHere(request, std::move(reply));
   }
+  void Forward(ForwardRequest request, Reply<ForwardReply> reply) override;
   // Passes the request to the broker that is to lead.
   void AskToLead(TransferRequest request, Reply<TransferReply> reply);
 

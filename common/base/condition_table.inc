@@ -15,3 +15,4 @@ VARVE_CONDITION(kNotJoined, "not_joined", kWarning, "a broker is not a member of
 VARVE_CONDITION(kClockOff, "clock_off", kWarning, "a broker's wall clock is more than 1 s off the median of the live brokers", "Correct that machine's clock (NTP).")
 VARVE_CONDITION(kDeletionPaused, "deletion_paused", kWarning, "deletion by age is paused because the wall clock jumped", "Check the clock; when it is right: 'varve broker confirm-clock'.")
 VARVE_CONDITION(kDiskSlow, "disk_slow", kWarning, "a write or sync of a data directory is under way for too long", "Look at the kernel's log and at what else uses the disk.")
+VARVE_CONDITION(kBelowDefaultReplication, "below_default_replication", kWarning, "a topic with default replication has fewer replicas, because brokers of bootstrap.nodes had not joined when it was created", "Start the missing brokers; the replicas are then added automatically. To keep fewer, set the topic's replication factor.")

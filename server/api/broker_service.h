@@ -134,6 +134,9 @@ class BrokerService {
                              Reply<DeleteRecordsReply> reply) = 0;
   virtual void CreateTopic(RequestContext context, CreateTopicRequest request,
                            Reply<TopicInfo> reply) = 0;
+  // Always forwards to the controller. Succeeds when this broker's catalogue has the topic.
+  virtual void EnsureTopic(RequestContext context, EnsureTopicRequest request,
+                           Reply<EnsureTopicReply> reply) = 0;
   virtual void GetTopic(RequestContext context, GetTopicRequest request,
                         Reply<TopicInfo> reply) = 0;
   virtual void ListTopics(RequestContext context, ListTopicsRequest request,

@@ -5,6 +5,8 @@
 #define VARVE_SERVER_API_MESSAGES_H_
 
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -212,6 +214,11 @@ struct TopicConfig {
   std::optional<int64_t> cleanup_policy;  // a CleanupPolicy
   std::optional<int64_t> delete_retention_ms;
   std::optional<int64_t> min_compaction_lag_ms;
+  // The rest requires feature level 2.
+  std::optional<int64_t> timestamp_type;  // 0: CreateTime; 1: LogAppendTime
+  std::optional<int64_t> min_insync_replicas;
+  // The given text of settings that have no effect, or whose effective value above was clamped.
+  std::map<std::string, std::string, std::less<>> texts;
   bool operator==(const TopicConfig&) const = default;
 };
 // A setting as text: name and value as in docs/operations.md, "Topic settings".
@@ -247,7 +254,17 @@ struct CreateTopicRequest {
   bool validate_only = false;
   std::vector<TopicSetting> settings;  // after `config`
   std::vector<std::string> required_features;
+  // Accepts every value that Kafka accepts, and clamps it to the supported range.
+  bool kafka_ranges = false;
+  // The replicas of each partition, instead of `partitions` and `replication_factor`.
+  std::vector<std::vector<NodeId>> assignments = {};
 };
+// Creates a topic with default settings unless it exists. Internal topics may be named too.
+struct EnsureTopicRequest {
+  std::string name;
+  uint32_t partitions = 0;  // 0: 1
+};
+struct EnsureTopicReply {};
 struct AlterTopicRequest {
   std::string name;
   std::optional<TopicId> id;
@@ -256,6 +273,11 @@ struct AlterTopicRequest {
   uint32_t replication_factor = 0;  // 0: as it is
   bool validate_only = false;
   std::vector<std::string> required_features;
+  bool kafka_ranges = false;      // as in CreateTopicRequest
+  bool replace_settings = false;  // settings that `set` does not name return to their defaults
+  // Items to add to, or remove from, settings that are lists.
+  std::vector<TopicSetting> append = {};
+  std::vector<TopicSetting> subtract = {};
 };
 struct AddPartitionsRequest {
   std::string name;
@@ -263,6 +285,7 @@ struct AddPartitionsRequest {
   uint32_t partitions = 0;  // in all; more than now
   bool validate_only = false;
   std::vector<std::string> required_features;
+  std::vector<std::vector<NodeId>> assignments = {};  // of each new partition; empty: any brokers
 };
 struct CompactTopicRequest {
   std::string name;
@@ -277,6 +300,8 @@ struct MovePartitionRequest {
   PartitionId partition;
   std::vector<NodeId> nodes;  // of all replicas; the first is preferred as leader
   std::vector<std::string> required_features;
+  bool any_count = false;  // `nodes` may change the partition's number of replicas
+  bool cancel = false;     // instead of `nodes`: back to the replicas before the pending move
 };
 struct MovePartitionReply {};
 struct TransferLeaderRequest {
@@ -333,16 +358,19 @@ struct ConfirmClockReply {
 };
 struct ClusterBroker {
   NodeId node;
-  std::string address;    // empty: the one the caller dialled
-  bool leaving = false;   // its replicas move to others
-  NodeId replacement;     // of a leaving one: who takes them; 0: whoever has room
-  uint64_t replicas = 0;  // of a leaving one: partitions that still have one there, or had
+  std::string address;             // empty: the one the caller dialled
+  bool leaving = false;            // its replicas move to others
+  NodeId replacement;              // of a leaving one: who takes them; 0: whoever has room
+  uint64_t replicas = 0;           // of a leaving one: partitions that still have one there, or had
+  std::string kafka_address = {};  // empty: it has no Kafka listener
+  uint32_t max_feature_level = 0;
 };
 struct GetClusterReply {
   ClusterId cluster;
   NodeId controller;
   NodeId answering;
   std::vector<ClusterBroker> brokers;
+  uint32_t feature_level = 0;
 };
 
 }  // namespace varve::server

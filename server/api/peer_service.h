@@ -5,11 +5,13 @@
 
 #include <optional>
 #include <string>
+#include <variant>
 #include <vector>
 
 #include "common/base/types.h"
 #include "common/env/clock.h"
 #include "server/api/broker_service.h"
+#include "server/api/feature_level.h"
 #include "server/transactions/transaction_core.h"
 
 namespace varve::server {
@@ -20,6 +22,8 @@ struct BrokerInfo {
   DirectoryId directory;       // names its data; another one is a broker that lost its data
   std::string client_address;  // host:port of the gRPC door; empty: the one that the client dialled
   std::string peer_address;    // host:port for other brokers
+  std::string kafka_address = {};  // host:port of the Kafka listener; empty: it has none
+  uint32_t max_feature_level = kMaxFeatureLevel;  // the highest level that it supports
   bool operator==(const BrokerInfo&) const = default;
 };
 
@@ -138,6 +142,15 @@ struct CheckLossReply {
   std::vector<BrokerInfo> brokers;
 };
 
+// A client's request that only the controller can carry out.
+using ForwardRequest = std::variant<CreateTopicRequest, AlterTopicRequest, AddPartitionsRequest,
+                                    DeleteTopicRequest, MovePartitionRequest, EnsureTopicRequest>;
+struct ForwardReply {
+  Index metadata;           // the change is applied as of this entry of the metadata log
+  TopicId topic;            // empty when the request was only validated, or returns no topic
+  std::string topic_value;  // a serialized TopicValue; empty: the request returns no topic
+};
+
 // Thread-safe. Answers come on any executor, never from within the call.
 class PeerService {
  public:
@@ -164,6 +177,8 @@ class PeerService {
   // UNKNOWN_BROKER, BROKER_LEFT, FOREIGN_DIRECTORY when it knows the node with another directory,
   // and PEER_REFUSED while the node is believed to live.
   virtual void CheckLoss(CheckLossRequest request, Reply<CheckLossReply> reply) = 0;
+  // NOT_LEADER on any broker but the controller; otherwise the errors of the request.
+  virtual void Forward(ForwardRequest request, Reply<ForwardReply> reply) = 0;
 };
 
 // Thread-safe. UNAVAILABLE when nobody answers there, DEADLINE_EXCEEDED after `timeout`.
@@ -188,6 +203,8 @@ class PeerClient {
                     Reply<MarkReply> reply) = 0;
   virtual void CheckLoss(const std::string& address, CheckLossRequest request, Nanos timeout,
                          Reply<CheckLossReply> reply) = 0;
+  virtual void Forward(const std::string& address, ForwardRequest request, Nanos timeout,
+                       Reply<ForwardReply> reply) = 0;
 };
 
 }  // namespace varve::server

@@ -53,6 +53,8 @@ struct RequestContext {
   std::string trace;                           // W3C traceparent, or empty
   std::shared_ptr<Cancellation> cancellation;  // never null
   ClientRef client = {};  // of the connection; null: the request shares nothing with others
+  // This broker passes requests for the controller on to it, instead of answering NOT_LEADER.
+  bool forward = false;
 };
 
 }  // namespace varve::server

@@ -122,7 +122,7 @@ RequestScope ScopeOf(const CreateTopicRequest& request) {
 
 RequestScope ScopeOf(const AlterTopicRequest& request) {
   RequestScope scope = TopicScope(request.name);
-  scope.bytes = MemoryOf(request.set);
+  scope.bytes = MemoryOf(request.set) + MemoryOf(request.append) + MemoryOf(request.subtract);
   for (const std::string& name : request.unset) scope.bytes += kBytesPerElement + name.size();
   return scope;
 }

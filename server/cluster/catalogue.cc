@@ -107,6 +107,17 @@ Index Catalogue::revision() const {
   return revision_;
 }
 
+absl::Status Catalogue::RequireFeatureLevel(uint32_t level, std::string_view what) const {
+  const uint32_t current = feature_level();
+  if (current >= level) return absl::OkStatus();
+  return MakeError(Reason::UNSUPPORTED_FEATURE, what, " requires feature level ", level,
+                   ", and the cluster is at level ", current, " until every broker is upgraded");
+}
+
+void Catalogue::RaiseFeatureLevel(uint32_t level) {
+  feature_level_.store(std::max(feature_level(), level));
+}
+
 void Catalogue::BeginChange() {
   std::unique_lock lock(mutex_);
   changing_ = true;

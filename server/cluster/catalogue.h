@@ -3,6 +3,7 @@
 #ifndef VARVE_SERVER_CLUSTER_CATALOGUE_H_
 #define VARVE_SERVER_CLUSTER_CATALOGUE_H_
 
+#include <atomic>
 #include <map>
 #include <memory>
 #include <optional>
@@ -15,6 +16,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
+#include "server/api/feature_level.h"
 #include "server/api/messages.h"
 
 namespace varve::server {
@@ -34,6 +36,7 @@ struct PartitionPlacement {
   ReplicaEpoch last_epoch;              // highest that was ever given in this group
   std::vector<ReplicaId> founders;      // they may begin their log with the bootstrap entry
   std::vector<PlacedReplica> leaving;   // not in the goal any more, and perhaps still voting
+  std::vector<NodeId> moved_from = {};  // the nodes before a requested move that is still pending
   [[nodiscard]] std::vector<ReplicaId> goal() const;
   [[nodiscard]] const PlacedReplica* OnNode(NodeId node) const;  // of the goal; null: none
   // Whether the node has a replica, is to have one, or has one that leaves.
@@ -48,6 +51,8 @@ struct TopicEntry {
   TopicConfig config;
   WallTime created;
   std::vector<PartitionPlacement> partitions;  // by number
+  // The default replication factor, while too few brokers have joined for it; else 0.
+  uint32_t promised_replication_factor = 0;
 };
 using TopicRef = std::shared_ptr<const TopicEntry>;
 
@@ -90,6 +95,14 @@ class Catalogue {
   // Of the last entry; 0: none yet.
   [[nodiscard]] Index revision() const;
 
+  // The cluster's feature level as of the newest applied entry; one atomic load. It never falls.
+  // Check it before writing a format of a higher level. Never check it before reading one: another
+  // broker may have seen the higher level first.
+  [[nodiscard]] uint32_t feature_level() const { return feature_level_.load(); }
+  // UNSUPPORTED_FEATURE, naming `what`, while the cluster is below `level`.
+  [[nodiscard]] absl::Status RequireFeatureLevel(uint32_t level, std::string_view what) const;
+  void RaiseFeatureLevel(uint32_t level);
+
   // Around the changes of one entry.
   void BeginChange();
   void EndChange(Index revision);
@@ -107,6 +120,7 @@ class Catalogue {
   uint64_t partitions_ = 0;
   Index revision_;
   bool changing_ = true;
+  std::atomic<uint32_t> feature_level_{kBaseFeatureLevel};
 };
 
 // Topics that varve keeps its own state in. Their names are none that a topic can be given. They

@@ -124,6 +124,17 @@ bool ClusterView::IsLive(NodeId node) const {
   return live_.contains(node);
 }
 
+void ClusterView::NoteRunningLevel(NodeId node, uint32_t level) {
+  std::lock_guard lock(mutex_);
+  running_levels_[node] = level;
+}
+
+uint32_t ClusterView::RunningLevel(NodeId node) const {
+  std::shared_lock lock(mutex_);
+  const auto at = running_levels_.find(node);
+  return at == running_levels_.end() || !live_.contains(node) ? 0 : at->second;
+}
+
 absl::Status ClusterView::NotLeader(GroupId group) const {
   std::shared_lock lock(mutex_);
   const Leader* leader = FindLeader(group);

@@ -54,6 +54,11 @@ class ClusterView {
   // live.
   [[nodiscard]] uint64_t changes() const;
 
+  // The highest feature level that the node's running process supports, from its heartbeats; 0
+  // while the node is not live. The metadata may still describe the process before a downgrade.
+  void NoteRunningLevel(NodeId node, uint32_t level);
+  [[nodiscard]] uint32_t RunningLevel(NodeId node) const;
+
   // Why a replica here cannot do what its leader could: NOT_LEADER with leader_node and
   // leader_address, or LEADER_UNKNOWN.
   [[nodiscard]] absl::Status NotLeader(GroupId group) const;
@@ -69,6 +74,7 @@ class ClusterView {
   std::set<GroupId> doubts_;  // of these
   std::set<NodeId> live_;
   std::map<NodeId, MonoTime> lost_since_;
+  std::map<NodeId, uint32_t> running_levels_;
   uint64_t changes_ = 0;
 };
 

@@ -40,6 +40,7 @@ std::string EncodeMarkNote(const MarkNote& note) {
   PutMark(note.said.recovered.value_or(storage::PeerMark{}), &out);
   out.Put(note.said.settled_epoch);
   PutMark(note.remembered, &out);
+  if (note.max_feature_level > kBaseFeatureLevel) out.Put(note.max_feature_level);
   return bytes;
 }
 
@@ -53,6 +54,7 @@ absl::StatusOr<MarkNote> DecodeMarkNote(std::string_view bytes, NodeId from, Nod
   if (recovered == 1) note.said.recovered = began;
   note.said.settled_epoch = in.Get<uint64_t>();
   note.remembered = GetMark(to, &in);
+  if (in.ok() && in.remaining() >= sizeof(uint32_t)) note.max_feature_level = in.Get<uint32_t>();
   if (!in.ok() || version != kVersion || recovered > 1)
     return MakeError(Reason::DATA_LOSS, "a note of ", bytes.size(), " bytes and version ",
                      static_cast<int>(version), " holds no marks of directories");

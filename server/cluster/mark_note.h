@@ -1,6 +1,6 @@
 // MarkNote: what brokers tell each other of their data directories with every heartbeat, so that a
-// restored image is found out (docs/internals/recovery.md, "Restored images"; docs/internals/peer_protocol.md,
-// "Marks").
+// restored image is found out (docs/internals/recovery.md, "Restored images";
+// docs/internals/peer_protocol.md, "Marks").
 #ifndef VARVE_SERVER_CLUSTER_MARK_NOTE_H_
 #define VARVE_SERVER_CLUSTER_MARK_NOTE_H_
 
@@ -8,13 +8,15 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "server/api/feature_level.h"
 #include "storage/restored_image.h"
 
 namespace varve::server {
 
 struct MarkNote {
-  storage::NodeMarks said;       // of the sender's directory
-  storage::PeerMark remembered;  // of the receiver's; incomplete: nothing
+  storage::NodeMarks said;                         // of the sender's directory
+  storage::PeerMark remembered;                    // of the receiver's; incomplete: nothing
+  uint32_t max_feature_level = kBaseFeatureLevel;  // of the sender
 };
 
 std::string EncodeMarkNote(const MarkNote& note);

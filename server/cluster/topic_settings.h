@@ -10,14 +10,15 @@
 
 #include "absl/status/status.h"
 #include "server/api/messages.h"
+#include "server/cluster/inert_settings.h"
 
 namespace varve::server {
 
 // "No limit", where a setting allows it.
 inline constexpr int64_t kUnlimited = -1;
 
-// One setting. Values are integers in decimal, or words; docs/operations.md, "Topic settings", has
-// this table.
+// A setting that has an effect. Values are integers in decimal, or words.
+// docs/reference/topic-settings.md has this table.
 struct TopicSettingRow {
   std::string_view name;
   int64_t default_value;
@@ -28,12 +29,22 @@ struct TopicSettingRow {
 // In order of name.
 std::span<const TopicSettingRow> TopicSettingRows();
 
-// INVALID_CONFIG names setting, value and range. `config` is unchanged then.
-absl::Status SetTopicSetting(std::string_view name, std::string_view value, TopicConfig* config);
+// Takes the names of rows, Kafka's aliases for them, and inert settings. INVALID_CONFIG names
+// setting, value and range; `config` is unchanged then. With `kafka_ranges`, a value that Kafka
+// accepts is clamped to the row's range instead, and its text is kept.
+absl::Status SetTopicSetting(std::string_view name, std::string_view value, TopicConfig* config,
+                             bool kafka_ranges = false);
+// Applies all settings of the request. INVALID_CONFIG also when it names one twice.
+absl::Status ApplySettings(const CreateTopicRequest& request, TopicConfig* config);
+absl::Status ApplySettings(const AlterTopicRequest& request, TopicConfig* config);
 // Back to the default.
 absl::Status UnsetTopicSetting(std::string_view name, TopicConfig* config);
 // Every setting that somebody set is within its range.
 absl::Status CheckTopicConfig(const TopicConfig& config);
+// INVALID_CONFIG when min.insync.replicas exceeds the majority that acknowledges every write.
+absl::Status CheckMinInsyncReplicas(const TopicConfig& config, uint32_t replicas);
+// The name of a setting that can be stored only at kKafkaFeatureLevel; empty: there is none.
+std::string SettingOfKafkaLevel(const TopicConfig& config);
 // As it is written.
 std::string SettingText(const TopicSettingRow& row, int64_t value);
 // The value that acts, default or not.
@@ -41,9 +52,16 @@ int64_t EffectiveSetting(std::string_view name, const TopicConfig& config);
 CleanupPolicy PolicyIn(const TopicConfig& config);
 // Its records have keys, and the newest of each stays.
 bool IsCompacted(const TopicConfig& config);
+// Whether the leader replaces the records' timestamps with the append time.
+inline bool UsesLogAppendTime(const TopicConfig& config) { return config.timestamp_type == 1; }
 // Of varve's own keyed logs. Every replica folds them, so tombstones wait for nobody.
 TopicConfig InternalConfig();
+// Every setting that has an effect, under each of its names, and the inert ones that are set. In
+// order of name.
 std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config);
+// What a Kafka broker would list: only Kafka's names, and the defaults of inert settings too.
+std::vector<TopicSetting> DescribeKafkaTopicConfig(const TopicConfig& config);
+TopicSettingType TypeOfTopicSetting(std::string_view name);
 
 }  // namespace varve::server
 

@@ -62,7 +62,7 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
       view_(view),
       random_(random),
       clock_(clock),
-      fold_(store, catalogue, view),
+      fold_(store, catalogue, view, options_.addresses.max_feature_level),
       log_("the metadata", metadata, store, *this, clock, flusher, options_.flush_interval),
       mover_(std::make_unique<ReplicaMover>(
           fold_, catalogue, view, clock,
@@ -124,7 +124,8 @@ void Controller::OnCurrent() {
     if (ready_) std::exchange(ready_, {})(log_.failure());
     return;
   }
-  if (ready_ && caught_up_ && placed_ && registered() && up_to_date() && survives_a_loss())
+  if (ready_ && caught_up_ && placed_ && registered() && up_to_date() && survives_a_loss() &&
+      (awaited_proposals_ == 0 || !log_.alone()))
     std::exchange(ready_, {})(absl::OkStatus());
   if (std::exchange(caught_up_, true)) return;
   RemoveGroups(fold_.removed_groups());
@@ -153,7 +154,7 @@ void Controller::OnDeciding() {
   next_producer_ = std::max(next_producer_, fold_.next_producer());
   deleting_.clear();
   for (const auto& [id, done] : deletes_) deleting_.insert(id);
-  if (!fold_.has_cluster()) FoundCluster();
+  ReviewFeatureLevel();
   mover_->Begin();
   RegisterSelf();
   ArmMembership();
@@ -240,7 +241,7 @@ Placement Controller::PlacementHere(const TopicEntry& topic, const PartitionPlac
   place.options.self = mine.replica;
   place.options.policy = PolicyOf(topic.config);
   place.options.policy.is_folded = IsInternalTopic(topic.name);
-  place.options.goal = {p.goal(), !p.leaving.empty()};
+  place.options.goal = {p.goal(), !p.leaving.empty() || !p.moved_from.empty()};
   place.options.leads_first = mine == p.replicas.front();
   place.create =
       p.OnNode(mine.replica.node) == &mine &&
@@ -284,7 +285,7 @@ EntityChange Controller::ClusterChange(GroupId next_group) const {
   state::ClusterValue value;
   value.set_cluster_id(StoredId(options_.cluster));
   value.set_next_group_id(next_group.value());
-  value.set_feature_level(1);
+  value.set_feature_level(std::max(catalogue_.feature_level(), proposed_level_));
   value.set_next_producer_id(next_producer_);
   return {ClusterKey(), value.SerializeAsString()};
 }
@@ -301,8 +302,37 @@ void Controller::TakeProducerIds(ProducerIdsDone done) {
                  });
 }
 
-void Controller::FoundCluster() {
-  Propose({ClusterChange(next_group_)}, [](absl::Status) {});
+void Controller::ProposeBeforeServing(const std::vector<EntityChange>& changes, Done done) {
+  ++awaited_proposals_;
+  ProposeAndFold(changes, [self = self_, done = std::move(done)](absl::Status status) mutable {
+    if (*self == nullptr) return;
+    --(*self)->awaited_proposals_;
+    done(std::move(status));
+    if (!(*self)->ready_) return;
+    (*self)->metadata_.shard().Post([self] {
+      if (*self != nullptr) (*self)->log_.Pump();
+    });
+  });
+}
+
+// A member counts with the lower of what it registered and what its heartbeats say, so a broker
+// that is down or was downgraded holds the level back. So does a broker whose join is in flight.
+uint32_t Controller::CommonFeatureLevel() const {
+  uint32_t level = options_.addresses.max_feature_level;
+  for (const auto& [node, record] : fold_.brokers())
+    if (node != options_.self.node && record.duty != BrokerDuty::kLeft)
+      level = std::min({level, record.info.max_feature_level, view_.RunningLevel(node)});
+  for (const auto& [node, join] : joins_) level = std::min(level, join.first.max_feature_level);
+  return level;
+}
+
+void Controller::ReviewFeatureLevel() {
+  const uint32_t level = std::max(CommonFeatureLevel(), catalogue_.feature_level());
+  if (proposed_level_ != 0 || (fold_.has_cluster() && level == catalogue_.feature_level())) return;
+  proposed_level_ = level;
+  std::vector<EntityChange> changes = {ClusterChange(next_group_)};
+  if (level > kBaseFeatureLevel) changes.push_back(FeatureLevelChange(level));
+  ProposeBeforeServing(changes, [this](const absl::Status&) { proposed_level_ = 0; });
 }
 
 void Controller::Stop() {

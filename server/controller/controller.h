@@ -27,11 +27,15 @@ struct ControllerOptions {
   ReplicaId self;  // this broker's replica of the metadata log
   ClusterId cluster;
   DirectoryId directory;
-  BrokerInfo addresses;                // of this broker's doors; the other fields are not looked at
+  BrokerInfo addresses;                // and feature level; node and directory are not looked at
+  std::vector<NodeId> seeds;           // the nodes of bootstrap.nodes
   ReplicaReports* reports = nullptr;   // takes what this broker tells the controller
   LeaderBalancer::Transfer transfer;   // to another broker
   Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
 };
+
+// Whether the controller refused a request only because another change of the topic is in flight.
+bool IsTopicBusy(const absl::Status& status);
 
 // Confined to the metadata partition's shard. A decision is a record batch of the metadata
 // partition; it takes effect when the fold applies it, on every broker alike: only then are logs
@@ -96,6 +100,9 @@ class Controller final : private KeyedState {
   // Answered when the topic is gone from the catalogue. UNKNOWN_TOPIC when it is not there.
   void DeleteTopic(DeleteTopicRequest request, Done done);
 
+  // Carries out any of the requests above. The topic is null where the request returns none.
+  void Execute(ForwardRequest request, TopicDone done);
+
   // Writes the fold to disk and stops; nothing may be asked afterwards.
   void Stop();
   [[nodiscard]] storage::FoldPosition fold_position() const { return fold_.position(); }
@@ -122,13 +129,20 @@ class Controller final : private KeyedState {
   // The live ones if those are enough for so many replicas, else all; by node.
   [[nodiscard]] std::vector<NodeId> BrokersForReplicas(size_t wanted) const;
   [[nodiscard]] ReplicaEpoch EpochOf(NodeId node) const;
+  // The replication factor of a topic that names none, once all seeds have joined.
+  [[nodiscard]] uint32_t DefaultReplication() const;
+  // The highest level that every member supports.
+  [[nodiscard]] uint32_t CommonFeatureLevel() const;
+  // Founds the cluster, or raises its feature level when every member supports a higher one.
+  void ReviewFeatureLevel();
+  // A proposal that a starting broker waits for before it serves.
+  void ProposeBeforeServing(const std::vector<EntityChange>& changes, Done done);
   void RegisterSelf();
   void ArmMembership();
   void ReviewMembership();
   void ResolveJoins();
   absl::Status CheckEnoughStay(const Brokers& brokers) const;
   void Act(const MetadataChanges& changes);
-  void FoundCluster();
   void PlaceTopic(const TopicRef& topic, Done done);
   void RemoveGroups(const std::map<GroupId, std::vector<ReplicaId>>& groups);
   void Propose(const std::vector<EntityChange>& changes, Done done);
@@ -140,15 +154,21 @@ class Controller final : private KeyedState {
                                         const PlacedReplica& mine) const;
   // Those under way included.
   [[nodiscard]] uint64_t PartitionsInAll() const;
-  absl::Status CheckCreate(CreateTopicRequest* request) const;
-  std::vector<EntityChange> CreateChanges(const CreateTopicRequest& request, TopicId id,
-                                          WallTime now);
-  void ProposeTopic(const CreateTopicRequest& request, TopicDone done);
+  absl::Status CheckCreate(CreateTopicRequest* request, uint32_t* promised) const;
+  // `promised`: TopicEntry::promised_replication_factor.
+  std::vector<EntityChange> CreateChanges(const CreateTopicRequest& request, uint32_t promised,
+                                          TopicId id, WallTime now);
+  void ProposeTopic(const CreateTopicRequest& request, uint32_t promised, TopicDone done);
   // Internal topics have three replicas, or as many as there are brokers.
-  void ReviewInternalTopics();
+  // Other topics grow to the default replication that they were promised.
+  void ReviewReplication();
+  void SetReplication(const TopicRef& topic, uint32_t replicas);
+  absl::Status CheckAssignments(const std::vector<std::vector<NodeId>>& assignments,
+                                size_t replicas) const;
+  absl::Status CheckSettings(const TopicConfig& config, uint32_t replicas) const;
   // Appends partitions to the topic until it has so many, and the changes that record them.
-  void AddNewPartitions(size_t count, WallTime now, TopicEntry* topic,
-                        std::vector<EntityChange>* changes);
+  void AddNewPartitions(size_t count, const std::vector<std::vector<NodeId>>& assignments,
+                        WallTime now, TopicEntry* topic, std::vector<EntityChange>* changes);
   // The topic of that name and id, if it may be changed now. UNKNOWN_TOPIC, OVERLOADED.
   absl::StatusOr<TopicRef> FindToChange(const std::string& name,
                                         const std::optional<TopicId>& id) const;
@@ -159,6 +179,8 @@ class Controller final : private KeyedState {
   EntityChange ClusterChange(GroupId next_group) const;
   void ResolveDeletes();
 
+  // Replicas of a topic that does not say how many, where there are as many brokers.
+  static constexpr size_t kMostDefaultReplicas = 3;
   // How long a new topic is waited for until it has leaders: so many times.
   static constexpr Nanos kLedInterval = 5 * kMillisecond;
   static constexpr int kLedAttempts = 1'000;
@@ -188,6 +210,10 @@ class Controller final : private KeyedState {
   // Above every id given away, decisions under way included.
   GroupId next_group_;
   int64_t next_producer_ = 0;
+  // The level being proposed, which every ClusterValue proposed meanwhile must carry too; 0: none.
+  uint32_t proposed_level_ = 0;
+  size_t awaited_proposals_ = 0;  // of ProposeBeforeServing
+  MonoTime next_replication_review_;
   std::map<std::string, uint32_t> creating_;  // names under way, with their partitions
   std::map<TopicId, TopicDone> creates_;
   std::map<std::string_view, std::vector<TopicDone>> opening_;  // internal ones

@@ -56,7 +56,7 @@ void Controller::RegisterSelf() {
   record.info = std::move(self);
   record.metadata_epoch = metadata_.self().epoch;
   record.joined = clock_.Wall();
-  Propose({BrokerChange(record)}, [](absl::Status) {});
+  ProposeBeforeServing({BrokerChange(record)}, [](absl::Status) {});
 }
 
 void Controller::Join(BrokerInfo broker, JoinDone done) {
@@ -69,6 +69,11 @@ void Controller::Join(BrokerInfo broker, JoinDone done) {
   if (broker.node == NodeId{} || broker.directory.empty() || broker.peer_address.empty())
     return done(MakeError(Reason::INVALID_REQUEST,
                           "a broker that joins names its node, directory and peer address"));
+  const uint32_t level = std::max(catalogue_.feature_level(), proposed_level_);
+  if (broker.max_feature_level < level)
+    return done(MakeError(Reason::UNSUPPORTED_FEATURE, "the cluster is at feature level ", level,
+                          ", and node ", broker.node, " supports only level ",
+                          broker.max_feature_level, ": run a newer version"));
   const auto at = fold_.brokers().find(broker.node);
   BrokerRecord record;
   const bool known = at != fold_.brokers().end();
@@ -131,7 +136,8 @@ void Controller::ReviewMembership() {
   ArmMembership();
   mover_->Review([this](TopicId topic) { return IsBusy(topic); });
   balancer_.Review();
-  ReviewInternalTopics();
+  ReviewFeatureLevel();
+  ReviewReplication();
   const raft::Core& core = metadata_.core();
   if (core.configurations().uncommitted) return;
   MetadataMembers wanted;
@@ -205,35 +211,6 @@ absl::Status Controller::CheckEnoughStay(const Brokers& brokers) const {
   }
   return active > 0 ? absl::OkStatus()
                     : MakeError(Reason::INVALID_REPLICATION, "no broker would stay");
-}
-
-void Controller::MovePartition(MovePartitionRequest request, Done done) {
-  if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
-  const auto topic = FindToChange(request.topic, std::nullopt);
-  if (!topic.ok()) return done(topic.status());
-  if (absl::Status status = CheckPartition(**topic, request.partition); !status.ok())
-    return done(std::move(status));
-  const Brokers brokers = mover_->LookAtBrokers();
-  for (const NodeId node : request.nodes) {
-    if (!brokers.IsActive(node))
-      return done(
-          MakeError(Reason::UNKNOWN_BROKER, "node ", node, " is no active broker of the cluster"));
-    if (std::count(request.nodes.begin(), request.nodes.end(), node) > 1)
-      return done(MakeError(Reason::INVALID_REPLICATION, "node ", node, " is named twice"));
-  }
-  if (request.nodes.size() != (*topic)->replication_factor)
-    return done(MakeError(Reason::INVALID_REPLICATION, "topic \"", request.topic, "\" has ",
-                          (*topic)->replication_factor, " replicas, and the request names ",
-                          request.nodes.size(), " nodes"));
-  const PartitionPlacement& now = (*topic)->partitions[request.partition.value()];
-  const TopicId id = (*topic)->id;
-  altering_.insert(id);
-  ProposeAndFold(
-      {PartitionChange(id, request.partition, WithReplicasOn(now, request.nodes, brokers))},
-      [self = self_, id, done = std::move(done)](absl::Status status) mutable {
-        if (*self != nullptr) (*self)->altering_.erase(id);
-        done(std::move(status));
-      });
 }
 
 }  // namespace varve::server

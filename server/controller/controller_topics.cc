@@ -1,18 +1,16 @@
 // Controller: decisions about topics: create, alter, delete.
 #include <algorithm>
-#include <set>
 #include <utility>
+#include <variant>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/base/limits.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
 
 namespace varve::server {
 namespace {
-
-// Replicas of a topic that does not say how many, where there are as many brokers.
-constexpr size_t kMostDefaultReplicas = 3;
 
 TopicId RandomTopicId(Random& random) {
   TopicId id;
@@ -22,26 +20,16 @@ TopicId RandomTopicId(Random& random) {
   return id;
 }
 
-absl::Status SetTwice(std::string_view name) {
-  return MakeError(Reason::INVALID_CONFIG, "the request names the setting ", name, " twice");
-}
+constexpr char kBusyDetail[] = "busy";
 
-absl::Status AlterConfig(const AlterTopicRequest& request, TopicConfig* config) {
-  std::set<std::string_view> named;
-  for (const TopicSetting& setting : request.set) {
-    if (!named.insert(setting.name).second) return SetTwice(setting.name);
-    VARVE_RETURN_IF_ERROR(SetTopicSetting(setting.name, setting.value, config));
-  }
-  for (const std::string& name : request.unset) {
-    if (!named.insert(name).second) return SetTwice(name);
-    VARVE_RETURN_IF_ERROR(UnsetTopicSetting(name, config));
-  }
-  if (named.empty() && request.replication_factor == 0)
-    return MakeError(Reason::INVALID_REQUEST, "the request neither sets nor unsets anything");
-  return absl::OkStatus();
+absl::Status MarkedBusy(absl::Status status) {
+  SetErrorDetail(kBusyDetail, "topic", &status);
+  return status;
 }
 
 }  // namespace
+
+bool IsTopicBusy(const absl::Status& status) { return !ErrorDetail(kBusyDetail, status).empty(); }
 
 uint64_t Controller::PartitionsInAll() const {
   uint64_t partitions = catalogue_.partition_count();
@@ -49,13 +37,14 @@ uint64_t Controller::PartitionsInAll() const {
   return partitions;
 }
 
-absl::Status Controller::CheckCreate(CreateTopicRequest* request) const {
+absl::Status Controller::CheckCreate(CreateTopicRequest* request, uint32_t* promised) const {
   VARVE_RETURN_IF_ERROR(CheckTopicName(request->name));
   if (catalogue_.Find(request->name))
     return MakeError(Reason::TOPIC_EXISTS, "topic \"", request->name, "\" exists already");
   // Nobody is told of a topic that may never come.
   if (creating_.contains(request->name))
-    return MakeError(Reason::OVERLOADED, "topic \"", request->name, "\" is being created");
+    return MarkedBusy(
+        MakeError(Reason::OVERLOADED, "topic \"", request->name, "\" is being created"));
   std::string colliding;
   if (const TopicRef other = catalogue_.FindColliding(request->name)) colliding = other->name;
   for (const auto& [name, count] : creating_) {
@@ -64,10 +53,18 @@ absl::Status Controller::CheckCreate(CreateTopicRequest* request) const {
   if (!colliding.empty())
     return MakeError(Reason::INVALID_TOPIC_NAME, "topic \"", request->name, "\" differs from \"",
                      colliding, "\" only in '.' and '_', which metrics cannot tell apart");
+  if (!request->assignments.empty()) {
+    request->partitions = static_cast<uint32_t>(request->assignments.size());
+    request->replication_factor = static_cast<uint32_t>(request->assignments.front().size());
+  }
   if (request->partitions == 0) request->partitions = 1;
   const size_t brokers = BrokersForReplicas(SIZE_MAX).size();
-  if (request->replication_factor == 0)
+  if (request->replication_factor == 0) {
     request->replication_factor = static_cast<uint32_t>(std::min(brokers, kMostDefaultReplicas));
+    if (request->replication_factor < DefaultReplication() &&
+        catalogue_.feature_level() >= kKafkaFeatureLevel)
+      *promised = DefaultReplication();
+  }
   if (request->partitions > limits::kMaxPartitionsPerTopic)
     return MakeError(Reason::INVALID_PARTITIONS, request->partitions, " partitions are more than ",
                      limits::kMaxPartitionsPerTopic);
@@ -80,16 +77,20 @@ absl::Status Controller::CheckCreate(CreateTopicRequest* request) const {
     return MakeError(Reason::INVALID_REPLICATION, "replication factor ",
                      request->replication_factor, " needs as many brokers, and the cluster has ",
                      brokers);
-  for (size_t i = 0; i < request->settings.size(); ++i) {
-    const TopicSetting& setting = request->settings[i];
-    VARVE_RETURN_IF_ERROR(SetTopicSetting(setting.name, setting.value, &request->config));
-    for (size_t k = 0; k < i; ++k)
-      if (request->settings[k].name == setting.name) return SetTwice(setting.name);
-  }
-  return CheckTopicConfig(request->config);
+  VARVE_RETURN_IF_ERROR(CheckAssignments(request->assignments, request->replication_factor));
+  VARVE_RETURN_IF_ERROR(ApplySettings(*request, &request->config));
+  return CheckSettings(request->config, std::max(request->replication_factor, *promised));
 }
 
-void Controller::AddNewPartitions(size_t count, WallTime now, TopicEntry* topic,
+absl::Status Controller::CheckSettings(const TopicConfig& config, uint32_t replicas) const {
+  if (const std::string name = SettingOfKafkaLevel(config); !name.empty())
+    VARVE_RETURN_IF_ERROR(
+        catalogue_.RequireFeatureLevel(kKafkaFeatureLevel, StrCat("this value of ", name)));
+  return CheckMinInsyncReplicas(config, replicas);
+}
+
+void Controller::AddNewPartitions(size_t count, const std::vector<std::vector<NodeId>>& assignments,
+                                  WallTime now, TopicEntry* topic,
                                   std::vector<EntityChange>* changes) {
   std::vector<NodeId> brokers = BrokersForReplicas(topic->replication_factor);
   const size_t old = topic->partitions.size();
@@ -104,7 +105,8 @@ void Controller::AddNewPartitions(size_t count, WallTime now, TopicEntry* topic,
     PartitionPlacement placement;
     placement.group = internal != nullptr ? internal->first + i : next_group_;
     if (internal == nullptr) ++next_group_;
-    for (const NodeId node : spread.Next(topic->replication_factor)) {
+    for (const NodeId node :
+         assignments.empty() ? spread.Next(topic->replication_factor) : assignments[i - old]) {
       placement.replicas.push_back({{node, EpochOf(node)}, EpochOf(node)});
       placement.last_epoch = std::max(placement.last_epoch, EpochOf(node));
     }
@@ -117,23 +119,26 @@ void Controller::AddNewPartitions(size_t count, WallTime now, TopicEntry* topic,
   changes->push_back(ClusterChange(next_group_));
 }
 
-std::vector<EntityChange> Controller::CreateChanges(const CreateTopicRequest& request, TopicId id,
-                                                    WallTime now) {
+std::vector<EntityChange> Controller::CreateChanges(const CreateTopicRequest& request,
+                                                    uint32_t promised, TopicId id, WallTime now) {
   TopicEntry topic;
   topic.name = request.name;
   topic.id = id;
   topic.replication_factor = request.replication_factor;
   topic.config = request.config;
   topic.created = now;
+  topic.promised_replication_factor = promised;
   std::vector<EntityChange> changes;
-  AddNewPartitions(request.partitions, now, &topic, &changes);
+  AddNewPartitions(request.partitions, request.assignments, now, &topic, &changes);
   changes.insert(changes.begin(), TopicChange(topic));
   return changes;
 }
 
 void Controller::CreateTopic(CreateTopicRequest request, TopicDone done) {
   if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
-  if (absl::Status status = CheckCreate(&request); !status.ok()) return done(std::move(status));
+  uint32_t promised = 0;
+  if (absl::Status status = CheckCreate(&request, &promised); !status.ok())
+    return done(std::move(status));
   if (request.validate_only) {
     auto topic = std::make_shared<TopicEntry>();
     topic->name = request.name;
@@ -142,14 +147,15 @@ void Controller::CreateTopic(CreateTopicRequest request, TopicDone done) {
     topic->partitions.resize(request.partitions);
     return done(TopicRef(std::move(topic)));
   }
-  ProposeTopic(request, std::move(done));
+  ProposeTopic(request, promised, std::move(done));
 }
 
-void Controller::ProposeTopic(const CreateTopicRequest& request, TopicDone done) {
+void Controller::ProposeTopic(const CreateTopicRequest& request, uint32_t promised,
+                              TopicDone done) {
   const auto id = RandomTopicId(random_);
   creating_.emplace(request.name, request.partitions);
   creates_.emplace(id, std::move(done));
-  Propose(CreateChanges(request, id, clock_.Wall()),
+  Propose(CreateChanges(request, promised, id, clock_.Wall()),
           [self = self_, id, name = request.name](absl::Status status) {
             if (*self == nullptr || status.ok()) return;  // OK: the fold answers
             auto node = (*self)->creates_.extract(id);
@@ -170,27 +176,10 @@ void Controller::OpenInternalTopic(const InternalTopic& internal, TopicDone done
   request.replication_factor =
       static_cast<uint32_t>(std::min(BrokersForReplicas(SIZE_MAX).size(), kMostDefaultReplicas));
   request.config = InternalConfig();
-  ProposeTopic(request, [this, name = internal.name](const absl::StatusOr<TopicRef>& topic) {
-    for (TopicDone& waiting : std::exchange(opening_[name], {})) waiting(topic);
-  });
-}
-
-void Controller::ReviewInternalTopics() {
-  const Brokers brokers = mover_->LookAtBrokers();
-  size_t active = 0;
-  for (const auto& [node, record] : brokers.records) active += brokers.IsActive(node) ? 1 : 0;
-  const auto wanted = static_cast<uint32_t>(std::min(active, kMostDefaultReplicas));
-  for (const InternalTopic& internal : kInternalTopics) {
-    const TopicRef topic = catalogue_.Find(internal.name);
-    if (!topic || IsBusy(topic->id) || mover_->IsChanging(topic->id) || wanted == 0 ||
-        wanted == topic->replication_factor)
-      continue;
-    auto altered = std::make_shared<TopicEntry>(*topic);
-    std::vector<EntityChange> changes;
-    if (!ChangeReplication(wanted, altered.get(), &changes).ok()) continue;  // not live yet: later
-    changes.insert(changes.begin(), TopicChange(*altered));
-    ProposeAlteration(altered->id, std::move(changes), [](const absl::StatusOr<TopicRef>&) {});
-  }
+  ProposeTopic(request, /*promised=*/0,
+               [this, name = internal.name](const absl::StatusOr<TopicRef>& topic) {
+                 for (TopicDone& waiting : std::exchange(opening_[name], {})) waiting(topic);
+               });
 }
 
 absl::StatusOr<TopicRef> Controller::FindToChange(const std::string& name,
@@ -201,7 +190,8 @@ absl::StatusOr<TopicRef> Controller::FindToChange(const std::string& name,
                      topic ? " has another id, or is being deleted" : " does not exist");
   // The next change must begin from this one.
   if (altering_.contains(topic->id) || mover_->IsChanging(topic->id))
-    return MakeError(Reason::OVERLOADED, "another change of topic \"", name, "\" is under way");
+    return MarkedBusy(
+        MakeError(Reason::OVERLOADED, "another change of topic \"", name, "\" is under way"));
   return topic;
 }
 
@@ -213,40 +203,20 @@ void Controller::AlterTopic(AlterTopicRequest request, TopicDone done) {
   if (!topic.ok()) return done(topic.status());
   auto altered = std::make_shared<TopicEntry>(**topic);
   std::vector<EntityChange> changes;
-  absl::Status status = AlterConfig(request, &altered->config);
-  if (status.ok() && request.replication_factor != 0)
+  absl::Status status = ApplySettings(request, &altered->config);
+  if (status.ok() && request.replication_factor != 0) {
+    altered->promised_replication_factor = 0;
     status = ChangeReplication(request.replication_factor, altered.get(), &changes);
+  }
+  if (status.ok())
+    status = CheckSettings(altered->config, std::max(altered->replication_factor,
+                                                     altered->promised_replication_factor));
   if (!status.ok()) return done(std::move(status));
-  if (request.validate_only || (altered->config == (*topic)->config && changes.empty()))
-    return done(TopicRef(altered));
+  const bool same = altered->config == (*topic)->config && changes.empty() &&
+                    altered->promised_replication_factor == (*topic)->promised_replication_factor;
+  if (request.validate_only || same) return done(TopicRef(altered));
   changes.insert(changes.begin(), TopicChange(*altered));
   ProposeAlteration(altered->id, std::move(changes), std::move(done));
-}
-
-// The first replicas stay; others come to the brokers that have the fewest.
-absl::Status Controller::ChangeReplication(uint32_t replicas, TopicEntry* topic,
-                                           std::vector<EntityChange>* changes) {
-  if (topic->replication_factor == replicas) return absl::OkStatus();
-  Brokers brokers = mover_->LookAtBrokers();
-  for (size_t i = 0; i < topic->partitions.size(); ++i) {
-    PartitionPlacement& placement = topic->partitions[i];
-    std::vector<NodeId> nodes;
-    for (const ReplicaId& replica : placement.goal())
-      if (nodes.size() < replicas) nodes.push_back(replica.node);
-    while (nodes.size() < replicas) {
-      const auto node = brokers.LeastLoaded(nodes);
-      if (!node)
-        return MakeError(Reason::INVALID_REPLICATION, "replication factor ", replicas,
-                         " needs as many live brokers");
-      ++brokers.replicas[*node];
-      nodes.push_back(*node);
-    }
-    placement = WithReplicasOn(placement, nodes, brokers);
-    changes->push_back(
-        PartitionChange(topic->id, PartitionId(static_cast<uint32_t>(i)), placement));
-  }
-  topic->replication_factor = replicas;
-  return absl::OkStatus();
 }
 
 // The answer is the topic as it is then.
@@ -285,12 +255,19 @@ void Controller::AddPartitions(AddPartitionsRequest request, TopicDone done) {
   if (PartitionsInAll() + request.partitions - now > limits::kMaxPartitionsPerBroker)
     return done(MakeError(Reason::OVERLOADED, "the broker would have more than ",
                           limits::kMaxPartitionsPerBroker, " partitions"));
+  if (!request.assignments.empty() && request.assignments.size() != request.partitions - now)
+    return done(MakeError(Reason::INVALID_REPLICATION, "the request adds ",
+                          request.partitions - now, " partitions and assigns replicas to ",
+                          request.assignments.size()));
+  if (absl::Status status = CheckAssignments(request.assignments, topic->replication_factor);
+      !status.ok())
+    return done(std::move(status));
   if (request.validate_only) {
     topic->partitions.resize(request.partitions);
     return done(TopicRef(std::move(topic)));
   }
   std::vector<EntityChange> changes;
-  AddNewPartitions(request.partitions, clock_.Wall(), topic.get(), &changes);
+  AddNewPartitions(request.partitions, request.assignments, clock_.Wall(), topic.get(), &changes);
   changes.insert(changes.begin(), TopicChange(*topic));
   ProposeAlteration(topic->id, std::move(changes), std::move(done));
 }
@@ -342,6 +319,31 @@ void Controller::DeleteTopic(DeleteTopicRequest request, Done done) {
             (*self)->deletes_.emplace(id, std::move(done));
             (*self)->ResolveDeletes();
           });
+}
+
+void Controller::Execute(ForwardRequest request, TopicDone done) {
+  if (auto* create = std::get_if<CreateTopicRequest>(&request))
+    return CreateTopic(std::move(*create), std::move(done));
+  if (auto* alter = std::get_if<AlterTopicRequest>(&request))
+    return AlterTopic(std::move(*alter), std::move(done));
+  if (auto* add = std::get_if<AddPartitionsRequest>(&request))
+    return AddPartitions(std::move(*add), std::move(done));
+  if (auto* ensure = std::get_if<EnsureTopicRequest>(&request)) {
+    for (const InternalTopic& internal : kInternalTopics)
+      if (internal.name == ensure->name) return OpenInternalTopic(internal, std::move(done));
+    if (TopicRef topic = catalogue_.Find(ensure->name)) return done(std::move(topic));
+    CreateTopicRequest create;
+    create.name = std::move(ensure->name);
+    create.partitions = ensure->partitions;
+    return CreateTopic(std::move(create), std::move(done));
+  }
+  Done without_topic = [done = std::move(done)](absl::Status status) mutable {
+    if (!status.ok()) return done(std::move(status));
+    done(TopicRef());
+  };
+  if (auto* remove = std::get_if<DeleteTopicRequest>(&request))
+    return DeleteTopic(std::move(*remove), std::move(without_topic));
+  MovePartition(std::get<MovePartitionRequest>(std::move(request)), std::move(without_topic));
 }
 
 void Controller::ResolveDeletes() {

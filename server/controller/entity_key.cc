@@ -59,6 +59,7 @@ EntityKey RemovedGroupKey(GroupId group) {
 }
 
 EntityKey BrokerKey(NodeId node) { return {.type = EntityType::kBroker, .node = node}; }
+EntityKey FeatureLevelKey() { return {.type = EntityType::kFeatureLevel}; }
 
 std::string EntityTypePrefix(EntityType type) {
   return {static_cast<char>(type), static_cast<char>(kKeyVersion)};
@@ -75,6 +76,7 @@ std::string EncodeEntityKey(const EntityKey& key) {
   std::string out = EntityTypePrefix(key.type);
   switch (key.type) {
     case EntityType::kCluster:
+    case EntityType::kFeatureLevel:
       break;
     case EntityType::kTopic:
       PutScope(&out, key.name_space);
@@ -100,13 +102,14 @@ absl::StatusOr<EntityKey> DecodeEntityKey(std::string_view bytes) {
   EntityKey key;
   const auto type = in.Get<uint8_t>();
   const auto version = in.Get<uint8_t>();
-  if (type < 1 || type > static_cast<uint8_t>(EntityType::kBroker) || version != kKeyVersion)
+  if (type < 1 || type > static_cast<uint8_t>(EntityType::kFeatureLevel) || version != kKeyVersion)
     return MakeError(Reason::UNSUPPORTED_FEATURE, "metadata key of type ", +type, " version ",
                      +version, " is not known to this version");
   key.type = static_cast<EntityType>(type);
   bool ok = true;
   switch (key.type) {
     case EntityType::kCluster:
+    case EntityType::kFeatureLevel:
       break;
     case EntityType::kTopic:
       ok = GetScope(in, &key);

@@ -17,6 +17,7 @@ enum class EntityType : uint8_t {
   kPartition = 3,     // PartitionValue
   kRemovedGroup = 4,  // RemovedGroupValue
   kBroker = 5,        // BrokerValue
+  kFeatureLevel = 6,  // FeatureLevelValue
 };
 
 // Only the fields that belong to the type are set; the others stay at their defaults.
@@ -35,6 +36,7 @@ EntityKey TopicKey(std::string name_space, TopicId topic);
 EntityKey PartitionKey(std::string name_space, TopicId topic, PartitionId partition);
 EntityKey RemovedGroupKey(GroupId group);
 EntityKey BrokerKey(NodeId node);
+EntityKey FeatureLevelKey();
 
 // A cluster's, directory's or topic's id as values hold it: its 16 bytes.
 template <class Id>

@@ -71,6 +71,15 @@ EntityChange TopicChange(const TopicEntry& topic) {
     value.set_delete_retention_ms(*topic.config.delete_retention_ms);
   if (topic.config.min_compaction_lag_ms)
     value.set_min_compaction_lag_ms(*topic.config.min_compaction_lag_ms);
+  if (topic.config.timestamp_type) value.set_timestamp_type(*topic.config.timestamp_type);
+  if (topic.config.min_insync_replicas)
+    value.set_min_insync_replicas(*topic.config.min_insync_replicas);
+  for (const auto& [name, text] : topic.config.texts) {
+    state::StoredSetting* setting = value.add_settings();
+    setting->set_name(name);
+    setting->set_value(text);
+  }
+  value.set_promised_replication_factor(topic.promised_replication_factor);
   return {TopicKey(std::string(kNamespace), topic.id), value.SerializeAsString()};
 }
 
@@ -83,6 +92,7 @@ EntityChange PartitionChange(TopicId topic, PartitionId partition,
   value.set_last_replica_epoch(placement.last_epoch.value());
   for (const ReplicaId& replica : placement.founders) Write(replica, value.add_founders());
   for (const PlacedReplica& placed : placement.leaving) Write(placed, value.add_leaving());
+  for (const NodeId node : placement.moved_from) value.add_moved_from(node.value());
   return {PartitionKey(std::string(kNamespace), topic, partition), value.SerializeAsString()};
 }
 
@@ -103,7 +113,21 @@ EntityChange BrokerChange(const BrokerRecord& broker) {
   value.set_joined_ms(broker.joined.value());
   value.set_duty(static_cast<state::BrokerDuty>(broker.duty));
   value.set_replacement_node(broker.replacement.value());
+  value.set_kafka_address(broker.info.kafka_address);
+  value.set_max_feature_level(broker.info.max_feature_level);
   return {BrokerKey(broker.info.node), value.SerializeAsString()};
+}
+
+EntityChange FeatureLevelChange(uint32_t level) {
+  state::FeatureLevelValue value;
+  value.set_level(level);
+  return {FeatureLevelKey(), value.SerializeAsString()};
+}
+
+absl::StatusOr<uint32_t> ReadFeatureLevelValue(std::string_view value) {
+  state::FeatureLevelValue in;
+  VARVE_RETURN_IF_ERROR(ParseValue(value, "feature level value", &in));
+  return in.level();
 }
 
 absl::StatusOr<std::shared_ptr<TopicEntry>> ReadTopicValue(TopicId id, std::string_view value) {
@@ -125,6 +149,11 @@ absl::StatusOr<std::shared_ptr<TopicEntry>> ReadTopicValue(TopicId id, std::stri
   if (in.has_delete_retention_ms()) topic->config.delete_retention_ms = in.delete_retention_ms();
   if (in.has_min_compaction_lag_ms())
     topic->config.min_compaction_lag_ms = in.min_compaction_lag_ms();
+  if (in.has_timestamp_type()) topic->config.timestamp_type = in.timestamp_type();
+  if (in.has_min_insync_replicas()) topic->config.min_insync_replicas = in.min_insync_replicas();
+  for (const state::StoredSetting& setting : in.settings())
+    topic->config.texts[setting.name()] = setting.value();
+  topic->promised_replication_factor = in.promised_replication_factor();
   topic->created = WallTime(in.created_ms());
   topic->partitions.resize(in.partitions());
   return topic;
@@ -141,6 +170,7 @@ absl::StatusOr<PartitionPlacement> ReadPartitionValue(std::string_view value) {
   out.leaving = ReadPlaced(in.leaving());
   for (const PlacedReplica& placed : out.replicas)
     out.last_epoch = std::max(out.last_epoch, placed.replica.epoch);
+  for (const uint32_t node : in.moved_from()) out.moved_from.emplace_back(node);
   out.founders = in.founders().empty() ? out.goal() : ReadReplicas(in.founders());
   return out;
 }
@@ -155,7 +185,8 @@ absl::StatusOr<BrokerRecord> ReadBrokerValue(NodeId node, std::string_view value
   state::BrokerValue in;
   VARVE_RETURN_IF_ERROR(ParseValue(value, "broker value", &in));
   BrokerRecord out;
-  out.info = {node, {}, in.client_address(), in.peer_address()};
+  out.info = {node, {}, in.client_address(), in.peer_address(), in.kafka_address()};
+  out.info.max_feature_level = std::max(in.max_feature_level(), kBaseFeatureLevel);
   if (in.directory_id().size() != out.info.directory.bytes.size())
     return MakeError(Reason::DATA_LOSS, "the directory id of broker ", node, " has ",
                      in.directory_id().size(), " bytes");

@@ -44,12 +44,14 @@ EntityChange PartitionChange(TopicId topic, PartitionId partition,
 EntityChange RemovedGroupChange(GroupId group, const std::vector<ReplicaId>& replicas,
                                 WallTime now);
 EntityChange BrokerChange(const BrokerRecord& broker);
+EntityChange FeatureLevelChange(uint32_t level);
 
 // DATA_LOSS when the bytes are not such a value. Of a topic without its partitions: as many as the
 // topic has, empty.
 absl::StatusOr<std::shared_ptr<TopicEntry>> ReadTopicValue(TopicId id, std::string_view value);
 absl::StatusOr<PartitionPlacement> ReadPartitionValue(std::string_view value);
 absl::StatusOr<std::vector<ReplicaId>> ReadRemovedGroupValue(std::string_view value);
+absl::StatusOr<uint32_t> ReadFeatureLevelValue(std::string_view value);
 absl::StatusOr<BrokerRecord> ReadBrokerValue(NodeId node, std::string_view value);
 
 }  // namespace varve::server

@@ -256,5 +256,8 @@ void Formation::Mark(MarkRequest /*request*/, Reply<MarkReply> reply) { Refuse(s
 void Formation::CheckLoss(CheckLossRequest /*request*/, Reply<CheckLossReply> reply) {
   Refuse(std::move(reply));
 }
+void Formation::Forward(ForwardRequest /*request*/, Reply<ForwardReply> reply) {
+  Refuse(std::move(reply));
+}
 
 }  // namespace varve::server

@@ -87,6 +87,7 @@ class Formation final : public PeerService {
   void Enlist(EnlistRequest request, Reply<EnlistReply> reply) override;
   void Mark(MarkRequest request, Reply<MarkReply> reply) override;
   void CheckLoss(CheckLossRequest request, Reply<CheckLossReply> reply) override;
+  void Forward(ForwardRequest request, Reply<ForwardReply> reply) override;
 
  private:
   template <class Answer>

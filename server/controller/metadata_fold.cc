@@ -29,8 +29,12 @@ std::vector<KeyedChange> KeyedChanges(const std::vector<EntityChange>& changes) 
   return out;
 }
 
-MetadataFold::MetadataFold(storage::StateStore& store, Catalogue& catalogue, ClusterView& view)
-    : stored_(store, kMetadataGroup), catalogue_(catalogue), view_(view) {}
+MetadataFold::MetadataFold(storage::StateStore& store, Catalogue& catalogue, ClusterView& view,
+                           uint32_t max_feature_level)
+    : stored_(store, kMetadataGroup),
+      catalogue_(catalogue),
+      view_(view),
+      max_feature_level_(max_feature_level) {}
 
 absl::Status MetadataFold::Load(Index complete_from) {
   VARVE_RETURN_IF_ERROR(stored_.Load());
@@ -105,6 +109,7 @@ absl::Status MetadataFold::ReadEntity(const EntityKey& key, std::string_view val
       if (!ReadId(cluster.cluster_id(), &cluster_))
         return MakeError(Reason::DATA_LOSS, "the cluster id has ", cluster.cluster_id().size(),
                          " bytes");
+      VARVE_RETURN_IF_ERROR(AdoptFeatureLevel(cluster.feature_level()));
       has_cluster_ = true;
       next_group_ = std::max(next_group_, GroupId(cluster.next_group_id()));
       next_producer_ = std::max(next_producer_, cluster.next_producer_id());
@@ -127,8 +132,21 @@ absl::Status MetadataFold::ReadEntity(const EntityKey& key, std::string_view val
     case EntityType::kBroker:
       changes->brokers = true;
       return ReadBroker(key.node, value);
+    case EntityType::kFeatureLevel: {
+      VARVE_ASSIGN_OR_RETURN(const uint32_t level, ReadFeatureLevelValue(value));
+      return AdoptFeatureLevel(level);
+    }
   }
   return MakeError(Reason::DATA_LOSS, "unknown entity type");
+}
+
+absl::Status MetadataFold::AdoptFeatureLevel(uint32_t level) {
+  if (level > max_feature_level_)
+    return MakeError(Reason::UNSUPPORTED_FEATURE, "the cluster is at feature level ", level,
+                     ", and this broker supports only level ", max_feature_level_,
+                     ": run a newer version");
+  catalogue_.RaiseFeatureLevel(level);
+  return absl::OkStatus();
 }
 
 // Who has left is not among the brokers any more.

@@ -42,7 +42,9 @@ struct MetadataChanges {
 // until then, and gives way to the new state at once.
 class MetadataFold {
  public:
-  MetadataFold(storage::StateStore& store, Catalogue& catalogue, ClusterView& view);
+  // A log at a feature level above `max_feature_level` is UNSUPPORTED_FEATURE.
+  MetadataFold(storage::StateStore& store, Catalogue& catalogue, ClusterView& view,
+               uint32_t max_feature_level = kMaxFeatureLevel);
 
   // Opens the fold (or begins an empty one) and fills the catalogue from it.
   absl::Status Load(Index complete_from);
@@ -81,12 +83,14 @@ class MetadataFold {
   absl::Status ReadEntity(const EntityKey& key, std::string_view value,
                           std::map<TopicId, Draft>* drafts, MetadataChanges* changes);
   absl::Status ReadBroker(NodeId node, std::string_view value);
+  absl::Status AdoptFeatureLevel(uint32_t level);
   void RemoveEntity(const EntityKey& key);
   absl::Status Publish(std::map<TopicId, Draft> drafts, MetadataChanges* changes);
 
   StoredFold stored_;
   Catalogue& catalogue_;
   ClusterView& view_;
+  const uint32_t max_feature_level_;
   GroupId next_group_ = kFirstTopicGroup;
   int64_t next_producer_ = 0;
   bool has_cluster_ = false;

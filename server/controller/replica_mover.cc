@@ -198,7 +198,8 @@ void ReplicaMover::OnGoalReached(const ReplicaReport& report, std::vector<Entity
                                  std::set<TopicId>* topics, Removed* removed) const {
   const auto at = catalogue_.FindPlacement(report.group);
   PartitionPlacement next = at->placement();
-  if (next.leaving.empty() || next.goal() != report.replicas) return;
+  if ((next.leaving.empty() && next.moved_from.empty()) || next.goal() != report.replicas) return;
+  next.moved_from.clear();
   std::vector<ReplicaId>& gone = RemovedOf(report.group, removed);
   for (const PlacedReplica& placed : std::exchange(next.leaving, {}))
     if (std::find(gone.begin(), gone.end(), placed.replica) == gone.end())

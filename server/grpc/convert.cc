@@ -353,6 +353,7 @@ void ToProto(const GetClusterReply& in, v1::GetClusterReply* out) {
       {reinterpret_cast<const char*>(in.cluster.bytes.data()), in.cluster.bytes.size()});
   out->set_controller_node(in.controller.value());
   out->set_answering_node(in.answering.value());
+  out->set_feature_level(in.feature_level);
   for (const ClusterBroker& broker : in.brokers) {
     v1::Broker* to = out->add_brokers();
     to->set_node(broker.node.value());
@@ -360,6 +361,8 @@ void ToProto(const GetClusterReply& in, v1::GetClusterReply* out) {
     to->set_leaving(broker.leaving);
     to->set_replacement_node(broker.replacement.value());
     to->set_replicas(broker.replicas);
+    to->set_kafka_address(broker.kafka_address);
+    to->set_max_feature_level(broker.max_feature_level);
   }
 }
 

@@ -118,6 +118,12 @@ class GrpcPeerClient final : public PeerClient {
         address, request, timeout, std::move(reply),
         [](Stub& stub, auto... arguments) { stub.async()->CheckLoss(std::move(arguments)...); });
   }
+  void Forward(const std::string& address, ForwardRequest request, Nanos timeout,
+               Reply<ForwardReply> reply) override {
+    Begin<pb::ForwardRequest, pb::ForwardReply>(
+        address, request, timeout, std::move(reply),
+        [](Stub& stub, auto... arguments) { stub.async()->Forward(std::move(arguments)...); });
+  }
 
  private:
   template <class ProtoRequest, class ProtoReply, class Request, class Answer, class Method>

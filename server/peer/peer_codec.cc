@@ -1,5 +1,6 @@
 #include "server/peer/peer_codec.h"
 
+#include <algorithm>
 #include <cstring>
 #include <string>
 #include <utility>
@@ -47,6 +48,8 @@ void ToProto(const BrokerInfo& in, pb::Broker* out) {
   out->set_directory_id(BytesOf(in.directory));
   out->set_client_address(in.client_address);
   out->set_peer_address(in.peer_address);
+  out->set_kafka_address(in.kafka_address);
+  out->set_max_feature_level(in.max_feature_level);
 }
 
 absl::StatusOr<BrokerInfo> ReadBroker(const pb::Broker& in) {
@@ -57,6 +60,9 @@ absl::StatusOr<BrokerInfo> ReadBroker(const pb::Broker& in) {
   VARVE_RETURN_IF_ERROR(
       ReadAddress(in.client_address(), "broker.client_address", &out.client_address));
   VARVE_RETURN_IF_ERROR(ReadAddress(in.peer_address(), "broker.peer_address", &out.peer_address));
+  VARVE_RETURN_IF_ERROR(
+      ReadAddress(in.kafka_address(), "broker.kafka_address", &out.kafka_address));
+  out.max_feature_level = std::max(in.max_feature_level(), kBaseFeatureLevel);
   return out;
 }
 

@@ -35,6 +35,8 @@ void ToProto(const MarkRequest& in, internal::v1::MarkRequest* out);
 void ToProto(const MarkReply& in, internal::v1::MarkReply* out);
 void ToProto(const CheckLossRequest& in, internal::v1::CheckLossRequest* out);
 void ToProto(const CheckLossReply& in, internal::v1::CheckLossReply* out);
+void ToProto(const ForwardRequest& in, internal::v1::ForwardRequest* out);
+void ToProto(const ForwardReply& in, internal::v1::ForwardReply* out);
 // From another process: INVALID_REQUEST names the field.
 absl::StatusOr<HelloRequest> FromProto(const internal::v1::HelloRequest& in);
 absl::StatusOr<HelloReply> FromProto(const internal::v1::HelloReply& in);
@@ -54,6 +56,8 @@ absl::StatusOr<MarkRequest> FromProto(const internal::v1::MarkRequest& in);
 absl::StatusOr<MarkReply> FromProto(const internal::v1::MarkReply& in);
 absl::StatusOr<CheckLossRequest> FromProto(const internal::v1::CheckLossRequest& in);
 absl::StatusOr<CheckLossReply> FromProto(const internal::v1::CheckLossReply& in);
+absl::StatusOr<ForwardRequest> FromProto(const internal::v1::ForwardRequest& in);
+absl::StatusOr<ForwardReply> FromProto(const internal::v1::ForwardReply& in);
 
 // A refused call, with reason and details, and what the other side makes of it. What gRPC itself
 // says gets a reason by its code: UNAVAILABLE, DEADLINE_EXCEEDED, CANCELLED, OVERLOADED,

@@ -111,6 +111,11 @@ class PeerCalls final : public pb::PeerService::CallbackService {
                                       pb::CheckLossReply* reply) override {
     return Call(*request, reply, &PeerService::CheckLoss);
   }
+  grpc::ServerUnaryReactor* Forward(grpc::CallbackServerContext* /*context*/,
+                                    const pb::ForwardRequest* request,
+                                    pb::ForwardReply* reply) override {
+    return Call(*request, reply, &PeerService::Forward);
+  }
 
  private:
   template <class ProtoRequest, class ProtoReply, class Request, class Answer>

@@ -14,6 +14,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/controller.h"
+#include "server/controller/controller_client.h"
 #include "server/controller/producer_ids.h"
 #include "server/partition/partition_host.h"
 #include "server/service/admission.h"
@@ -46,6 +47,10 @@ struct LocalServiceParts {
   // On the metadata partition's shard.
   ProducerIds& producer_ids;
   LocalTransactionService& transactions;
+  // On the metadata partition's shard.
+  ControllerClient& controller_client;
+  // This broker's current addresses, which the metadata may not have yet.
+  std::function<BrokerInfo()> describe_self;
 };
 
 // One call file per request family: produce_call.cc, fetch_call.cc, list_offsets_call.cc,
@@ -67,6 +72,8 @@ class LocalService final : public BrokerService {
                      Reply<DeleteRecordsReply> reply) override;
   void CreateTopic(RequestContext context, CreateTopicRequest request,
                    Reply<TopicInfo> reply) override;
+  void EnsureTopic(RequestContext context, EnsureTopicRequest request,
+                   Reply<EnsureTopicReply> reply) override;
   void GetTopic(RequestContext context, GetTopicRequest request, Reply<TopicInfo> reply) override;
   void ListTopics(RequestContext context, ListTopicsRequest request,
                   Reply<ListTopicsReply> reply) override;
@@ -119,6 +126,9 @@ class LocalService final : public BrokerService {
           use(*controller, std::move(pending));
         });
   }
+  // Gives the request to this broker's controller, or forwards it if the context says so.
+  void AskController(const RequestContext& context, ForwardRequest request,
+                     Controller::TopicDone done);
   // Answers with the topic as it is once the decision about it is made.
   absl::AnyInvocable<void(absl::StatusOr<TopicRef>)> AnswerTopic(
       std::shared_ptr<PendingReply<TopicInfo>> pending, bool validate_only);

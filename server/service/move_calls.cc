@@ -22,10 +22,9 @@ void LocalService::MovePartition(RequestContext context, MovePartitionRequest re
                                  Reply<MovePartitionReply> reply) {
   auto pending = Admit(context, Rpc::kMovePartition, request, std::move(reply));
   if (!pending) return;
-  WithController(std::move(pending),
-                 [request = std::move(request)](Controller& controller, auto answer) mutable {
-                   controller.MovePartition(std::move(request), AnswerDone(std::move(answer)));
-                 });
+  AskController(context, std::move(request),
+                [done = AnswerDone(std::move(pending))](
+                    const absl::StatusOr<TopicRef>& result) mutable { done(result.status()); });
 }
 
 void LocalService::SetBrokerDuty(RequestContext context, SetBrokerDutyRequest request,

@@ -55,6 +55,19 @@ void AddAbandoned(const LocalServiceParts& parts, MonoTime now, std::vector<Cond
   });
 }
 
+// Only the controller reports these, so that each topic appears once.
+void AddBelowDefaultReplication(const LocalServiceParts& parts, std::vector<Condition>* out) {
+  ForEachTopic(parts.catalogue, "", [&](const TopicRef& topic) {
+    if (topic->replication_factor >= topic->promised_replication_factor) return true;
+    const int64_t age_ms = std::max<int64_t>(parts.clock.Wall() - topic->created, 0);
+    out->push_back({ConditionCode::kBelowDefaultReplication, age_ms * kMillisecond,
+                    StrCat("topic \"", topic->name, "\" has ", topic->replication_factor,
+                           " of its ", topic->promised_replication_factor, " default replicas"),
+                    NodeId{}, topic->partitions.front().group, topic->name, PartitionId{}});
+    return true;
+  });
+}
+
 void NamePartitions(const Catalogue& catalogue, std::vector<Condition>* conditions) {
   std::multimap<GroupId, Condition*> unnamed;
   for (Condition& condition : *conditions)
@@ -181,6 +194,8 @@ void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest 
         },
         [this, out, pending, most, somebody_silent] {
           if (somebody_silent) AddAbandoned(parts_, parts_.clock.Now(), &out->reply.conditions);
+          if (out->reply.controller == parts_.self)
+            AddBelowDefaultReplication(parts_, &out->reply.conditions);
           Bound(most, &out->reply);
           NamePartitions(parts_.catalogue, &out->reply.conditions);
           pending->Answer(std::move(out->reply));

@@ -98,15 +98,26 @@ absl::AnyInvocable<void(absl::StatusOr<TopicRef>)> LocalService::AnswerTopic(
       };
 }
 
+void LocalService::AskController(const RequestContext& context, ForwardRequest request,
+                                 Controller::TopicDone done) {
+  parts_.host.ShardOf(kMetadataGroup)
+      .Post([this, forward = context.forward, deadline = context.deadline,
+             request = std::move(request), done = std::move(done)]() mutable {
+        if (forward)
+          return parts_.controller_client.Submit(std::move(request), deadline, std::move(done));
+        Controller* controller = parts_.controller();
+        if (controller == nullptr)
+          return done(MakeError(Reason::STARTING, "the broker is starting"));
+        controller->Execute(std::move(request), std::move(done));
+      });
+}
+
 void LocalService::CreateTopic(RequestContext context, CreateTopicRequest request,
                                Reply<TopicInfo> reply) {
   auto pending = Admit(context, Rpc::kCreateTopic, request, std::move(reply));
   if (!pending) return;
   const bool validate_only = request.validate_only;
-  WithController(std::move(pending), [this, request = std::move(request), validate_only](
-                                         Controller& controller, auto answer) mutable {
-    controller.CreateTopic(std::move(request), AnswerTopic(std::move(answer), validate_only));
-  });
+  AskController(context, std::move(request), AnswerTopic(std::move(pending), validate_only));
 }
 
 void LocalService::AlterTopic(RequestContext context, AlterTopicRequest request,
@@ -114,10 +125,7 @@ void LocalService::AlterTopic(RequestContext context, AlterTopicRequest request,
   auto pending = Admit(context, Rpc::kAlterTopic, request, std::move(reply));
   if (!pending) return;
   const bool validate_only = request.validate_only;
-  WithController(std::move(pending), [this, request = std::move(request), validate_only](
-                                         Controller& controller, auto answer) mutable {
-    controller.AlterTopic(std::move(request), AnswerTopic(std::move(answer), validate_only));
-  });
+  AskController(context, std::move(request), AnswerTopic(std::move(pending), validate_only));
 }
 
 void LocalService::AddPartitions(RequestContext context, AddPartitionsRequest request,
@@ -125,27 +133,33 @@ void LocalService::AddPartitions(RequestContext context, AddPartitionsRequest re
   auto pending = Admit(context, Rpc::kAddPartitions, request, std::move(reply));
   if (!pending) return;
   const bool validate_only = request.validate_only;
-  WithController(std::move(pending), [this, request = std::move(request), validate_only](
-                                         Controller& controller, auto answer) mutable {
-    controller.AddPartitions(std::move(request), AnswerTopic(std::move(answer), validate_only));
-  });
+  AskController(context, std::move(request), AnswerTopic(std::move(pending), validate_only));
 }
 
 void LocalService::DeleteTopic(RequestContext context, DeleteTopicRequest request,
                                Reply<DeleteTopicReply> reply) {
   auto pending = Admit(context, Rpc::kDeleteTopic, request, std::move(reply));
   if (!pending) return;
-  WithController(
-      std::move(pending),
-      [this, request = std::move(request)](
-          Controller& controller, std::shared_ptr<PendingReply<DeleteTopicReply>> answer) mutable {
-        const std::string name = request.name;
-        controller.DeleteTopic(std::move(request), [this, answer, name](absl::Status status) {
-          if (!status.ok()) return answer->Answer(std::move(status));
-          parts_.metrics.topics.Forget(name);
-          answer->Answer(DeleteTopicReply{});
-        });
-      });
+  std::string name = request.name;
+  AskController(context, std::move(request),
+                [this, pending, name = std::move(name)](const absl::StatusOr<TopicRef>& result) {
+                  if (!result.ok()) return pending->Answer(result.status());
+                  parts_.metrics.topics.Forget(name);
+                  pending->Answer(DeleteTopicReply{});
+                });
+}
+
+void LocalService::EnsureTopic(RequestContext context, EnsureTopicRequest request,
+                               Reply<EnsureTopicReply> reply) {
+  CreateTopicRequest admitted_as;
+  admitted_as.name = request.name;
+  auto pending = Admit(context, Rpc::kCreateTopic, admitted_as, std::move(reply));
+  if (!pending) return;
+  context.forward = true;
+  AskController(context, std::move(request), [pending](const absl::StatusOr<TopicRef>& topic) {
+    if (!topic.ok()) return pending->Answer(topic.status());
+    pending->Answer(EnsureTopicReply{});
+  });
 }
 
 void LocalService::GetTopic(RequestContext context, GetTopicRequest request,
@@ -215,18 +229,24 @@ void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
   GetClusterReply out{parts_.cluster, NodeId{}, parts_.self, {}};
   if (const auto controller = parts_.view.LeaderOf(kMetadataGroup))
     out.controller = controller->node;
-  const auto add = [&](NodeId node, const std::string& address) {
+  const auto add = [&](const BrokerInfo& info) {
+    const NodeId node = info.node;
     ClusterBroker& broker = out.brokers.emplace_back();
     broker.node = node;
-    broker.address = address;
+    broker.address = info.client_address;
+    broker.kafka_address = info.kafka_address;
+    broker.max_feature_level = info.max_feature_level;
     const auto leaving = parts_.view.LeavingFor(node);
     broker.leaving = leaving.has_value();
     broker.replacement = leaving.value_or(NodeId{});
     if (leaving) broker.replicas = parts_.catalogue.CountReplicas(node);
   };
-  add(parts_.self, parts_.advertised_address);
+  out.feature_level = parts_.catalogue.feature_level();
+  BrokerInfo self = parts_.describe_self();
+  self.client_address = parts_.advertised_address;
+  add(self);
   for (const BrokerInfo& broker : parts_.view.brokers())
-    if (broker.node != parts_.self) add(broker.node, broker.client_address);
+    if (broker.node != parts_.self) add(broker);
   std::sort(out.brokers.begin(), out.brokers.end(),
             [](const auto& a, const auto& b) { return a.node < b.node; });
   parts_.host.ShardOf(kMetadataGroup).Post([pending, out = std::move(out)]() mutable {

@@ -74,6 +74,9 @@ class Answers final : public PeerClient {
                  Reply<CheckLossReply> reply) override {
     Answer(std::move(reply), absl::StatusOr<CheckLossReply>(Nobody()));
   }
+  void Forward(const std::string&, ForwardRequest, Nanos, Reply<ForwardReply> reply) override {
+    Answer(std::move(reply), absl::StatusOr<ForwardReply>(Nobody()));
+  }
 
   std::map<std::string, absl::StatusOr<HelloReply>> hellos;
   std::map<std::string, absl::StatusOr<JoinReply>> joins;

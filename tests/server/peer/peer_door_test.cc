@@ -60,6 +60,11 @@ class FakePeerService final : public PeerService {
   void TakeProducerIds(ProducerIdsRequest, Reply<ProducerIdBlock> reply) override {
     executor_->Post([this, reply = std::move(reply)]() mutable { reply(producer_ids_); });
   }
+  void Forward(ForwardRequest, Reply<ForwardReply> reply) override {
+    executor_->Post([reply = std::move(reply)]() mutable {
+      reply(ForwardReply{Index(7), {}, "value"});
+    });
+  }
   // The end of group 7 is found, nothing else.
   void LookUp(LookUpRequest request, Reply<LookUpReply> reply) override {
     executor_->Post([request = std::move(request), reply = std::move(reply)]() mutable {

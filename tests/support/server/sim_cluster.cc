@@ -56,6 +56,10 @@ class SimPeerCalls::Client final : public PeerClient {
                  Reply<CheckLossReply> reply) override {
     Call(address, &PeerService::CheckLoss, request, timeout, std::move(reply));
   }
+  void Forward(const std::string& address, ForwardRequest request, Nanos timeout,
+               Reply<ForwardReply> reply) override {
+    Call(address, &PeerService::Forward, std::move(request), timeout, std::move(reply));
+  }
 
  private:
   template <class Request, class Answer>
@@ -102,6 +106,7 @@ std::unique_ptr<PeerClient> SimPeerCalls::NewClient() { return std::make_unique<
 
 std::string SimNode::PeerAddress(NodeId id) { return StrCat("node", id, ":9641"); }
 std::string SimNode::ClientAddress(NodeId id) { return StrCat("node", id, ":9640"); }
+std::string SimNode::KafkaAddress(NodeId id) { return StrCat("node", id, ":9092"); }
 
 SimNode::SimNode(SimScheduler& scheduler, sim::SimNetwork& network, SimPeerCalls& calls, NodeId id,
                  SimNodeOptions options)
@@ -111,7 +116,8 @@ SimNode::SimNode(SimScheduler& scheduler, sim::SimNetwork& network, SimPeerCalls
       id_(id),
       options_(std::move(options)),
       random_(SeededRandom(scheduler.random().Next())),
-      clock_(scheduler.clock()) {
+      clock_(scheduler.clock()),
+      max_feature_level_(options_.max_feature_level) {
   Wipe();
 }
 
@@ -148,7 +154,7 @@ void SimNode::Start() {
   client_ = calls_.NewClient();
   const auto glance = storage::GlanceAtDirectory(*disk_, "data");
   ASSERT_TRUE(glance.ok()) << glance.status();
-  self_ = {id_, {}, ClientAddress(id_), PeerAddress(id_)};
+  self_ = {id_, {}, ClientAddress(id_), PeerAddress(id_), KafkaAddress(id_), max_feature_level_};
   for (uint8_t& byte : self_.directory.bytes) byte = static_cast<uint8_t>(random_->Next());
   // One that holds files and has no identity is damaged: opening it says so.
   if (!glance->empty) return OpenBroker(nullptr);
@@ -191,6 +197,9 @@ void SimNode::OpenBroker(const Formed* formed) {
   options.last_transaction_epoch = options_.last_transaction_epoch;
   options.advertised_address = ClientAddress(id_);
   options.peer_address = PeerAddress(id_);
+  options.kafka_address = KafkaAddress(id_);
+  options.max_feature_level = max_feature_level_;
+  options.seeds = BrokersOf(options_.seeds);
   options.make_transport = [this](const storage::DataDirectory&) {
     return network_.NewTransport(id_);
   };

@@ -68,6 +68,7 @@ struct SimNodeOptions {
   std::vector<SeedNode> seeds;
   // But for path, node and scrub period.
   storage::DataDirectoryOptions directory = {};
+  uint32_t max_feature_level = kMaxFeatureLevel;
 };
 
 // One node: its disk outlives its processes.
@@ -96,6 +97,8 @@ class SimNode {
   void Thaw();
   // Its wall clock, also while it is down.
   void StepWall(int64_t ms) { clock_.Step(ms); }
+  // Upgrades or downgrades the node's program; takes effect at the next start.
+  void SetMaxFeatureLevel(uint32_t level) { max_feature_level_ = level; }
   [[nodiscard]] bool running() const { return running_; }
   [[nodiscard]] bool ready() const { return ready_; }
   [[nodiscard]] bool frozen() const { return frozen_; }
@@ -108,6 +111,7 @@ class SimNode {
   SimFileSystem& disk() { return *disk_; }
   [[nodiscard]] static std::string PeerAddress(NodeId id);
   [[nodiscard]] static std::string ClientAddress(NodeId id);
+  [[nodiscard]] static std::string KafkaAddress(NodeId id);
 
  private:
   // Asks the others for the way into the cluster.
@@ -124,6 +128,7 @@ class SimNode {
   const SimNodeOptions options_;
   std::unique_ptr<Random> random_;
   SkewedClock clock_;
+  uint32_t max_feature_level_;
   std::unique_ptr<SimFileSystem> disk_;
   std::shared_ptr<storage::MemoryStateDisk> state_disk_;
   std::vector<std::unique_ptr<Executor>> executors_;

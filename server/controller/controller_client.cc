@@ -1,0 +1,146 @@
+#include "server/controller/controller_client.h"
+
+#include <algorithm>
+#include <utility>
+#include <variant>
+
+#include "common/base/error.h"
+#include "server/controller/entity_values.h"
+
+namespace varve::server {
+namespace {
+
+constexpr Nanos kForwardRetryInterval = 20 * kMillisecond;
+// One attempt; a controller that hangs is replaced well within this time.
+constexpr Nanos kForwardTimeout = 15 * kSecond;
+constexpr Nanos kCataloguePollInterval = 2 * kMillisecond;
+// The change has taken effect, so a broker whose catalogue lags for longer answers anyway.
+constexpr Nanos kCataloguePatience = 2 * kSecond;
+
+bool IsWorthForwardingAgain(const absl::Status& status) {
+  switch (ReasonOf(status)) {
+    case Reason::NOT_LEADER:
+    case Reason::LEADER_UNKNOWN:
+    case Reason::STARTING:
+    case Reason::SHUTTING_DOWN:
+    case Reason::UNAVAILABLE:
+      return true;
+    default:
+      return IsTopicBusy(status);
+  }
+}
+
+}  // namespace
+
+void ExecuteForwarded(Controller& controller, ForwardRequest request, Reply<ForwardReply> reply) {
+  controller.Execute(std::move(request), [&controller, reply = std::move(reply)](
+                                             const absl::StatusOr<TopicRef>& topic) mutable {
+    if (!topic.ok()) return reply(topic.status());
+    // Only a controller that still exists reports success.
+    ForwardReply out{controller.fold_position().applied, {}, {}};
+    if (*topic != nullptr) {
+      out.topic = (*topic)->id;
+      out.topic_value = TopicChange(**topic).value.value_or("");
+    }
+    reply(std::move(out));
+  });
+}
+
+ControllerClient::ControllerClient(ControllerClientParts parts)
+    : parts_(std::move(parts)), self_(std::make_shared<ControllerClient*>(this)) {}
+
+ControllerClient::~ControllerClient() { *self_ = nullptr; }
+
+void ControllerClient::Submit(ForwardRequest request, MonoTime deadline,
+                              Controller::TopicDone done) {
+  if (*self_ == nullptr) return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  if (queued_.size() >= kMaxQueued)
+    return done(MakeError(Reason::OVERLOADED, kMaxQueued, " requests wait for the controller"));
+  const uint64_t id = ++last_id_;
+  if (const auto* ensure = std::get_if<EnsureTopicRequest>(&request)) {
+    const auto [at, fresh] = ensuring_.try_emplace(ensure->name, id);
+    if (!fresh) return calls_.at(at->second).waiters.push_back(std::move(done));
+  }
+  Call& call = calls_.emplace(id, Call{std::move(request), deadline, {}}).first->second;
+  call.waiters.push_back(std::move(done));
+  queued_.push_back(id);
+  StartQueued();
+}
+
+void ControllerClient::Stop() {
+  *self_ = nullptr;
+  const absl::Status unknown =
+      MakeError(Reason::OUTCOME_UNKNOWN, "the broker stopped before the controller answered");
+  for (auto& [id, call] : std::exchange(calls_, {}))
+    for (Controller::TopicDone& done : call.waiters) done(unknown);
+}
+
+void ControllerClient::StartQueued() {
+  while (!queued_.empty() && calls_.size() - queued_.size() < kMaxInFlight) {
+    const uint64_t id = queued_.front();
+    queued_.pop_front();
+    Send(id);
+  }
+}
+
+void ControllerClient::Send(uint64_t id) {
+  auto answer = [self = self_, id, &home = parts_.home](absl::StatusOr<ForwardReply> reply) {
+    home.Post([self, id, reply = std::move(reply)]() mutable {
+      if (*self != nullptr) (*self)->OnReply(id, std::move(reply));
+    });
+  };
+  const Call& call = calls_.at(id);
+  const Nanos left = call.deadline - parts_.clock.Now();
+  if (left <= 0)
+    return answer(MakeError(Reason::DEADLINE_EXCEEDED, "no controller answered in time"));
+  const auto leader = parts_.view.LeaderOf(kMetadataGroup);
+  Controller* local = parts_.controller();
+  if (local != nullptr && (parts_.client == nullptr || (leader && leader->node == parts_.self)))
+    return ExecuteForwarded(*local, call.request, std::move(answer));
+  const auto broker = leader ? parts_.view.FindBroker(leader->node) : std::nullopt;
+  if (!broker || broker->node == parts_.self || !parts_.view.IsLive(broker->node))
+    return answer(MakeError(Reason::LEADER_UNKNOWN, "no controller is known"));
+  parts_.client->Forward(broker->peer_address, call.request, std::min(left, kForwardTimeout),
+                         std::move(answer));
+}
+
+void ControllerClient::OnReply(uint64_t id, absl::StatusOr<ForwardReply> reply) {
+  const MonoTime now = parts_.clock.Now();
+  if (reply.ok()) return AwaitCatalogue(id, *std::move(reply), now + kCataloguePatience);
+  const MonoTime again = now + kForwardRetryInterval;
+  if (!IsWorthForwardingAgain(reply.status()) || again >= calls_.at(id).deadline)
+    return Finish(id, reply.status());
+  parts_.home.RunAt(again, [self = self_, id] {
+    if (*self != nullptr) (*self)->Send(id);
+  });
+}
+
+void ControllerClient::AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime until) {
+  const MonoTime now = parts_.clock.Now();
+  if (parts_.catalogue.revision() < reply.metadata && now < until) {
+    parts_.home.RunAt(now + kCataloguePollInterval,
+                      [self = self_, id, reply = std::move(reply), until]() mutable {
+                        if (*self != nullptr) (*self)->AwaitCatalogue(id, std::move(reply), until);
+                      });
+    return;
+  }
+  if (reply.topic_value.empty()) return Finish(id, TopicRef());
+  auto topic = ReadTopicValue(reply.topic, reply.topic_value);
+  if (!topic.ok()) return Finish(id, topic.status());
+  // The value has no placements.
+  if (const TopicRef known = parts_.catalogue.FindById(reply.topic))
+    std::copy_n(known->partitions.begin(),
+                std::min(known->partitions.size(), (*topic)->partitions.size()),
+                (*topic)->partitions.begin());
+  Finish(id, TopicRef(*std::move(topic)));
+}
+
+void ControllerClient::Finish(uint64_t id, const absl::StatusOr<TopicRef>& result) {
+  Call call = std::move(calls_.extract(id).mapped());
+  if (const auto* ensure = std::get_if<EnsureTopicRequest>(&call.request))
+    ensuring_.erase(ensure->name);
+  for (Controller::TopicDone& done : call.waiters) done(result);
+  StartQueued();
+}
+
+}  // namespace varve::server

@@ -1,0 +1,150 @@
+// Controller: how many replicas partitions have, and on which brokers.
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/controller/controller.h"
+
+namespace varve::server {
+namespace {
+
+// The review of promised replication reads every topic.
+constexpr Nanos kReplicationReviewInterval = kSecond;
+
+std::vector<NodeId> AssignedNodes(const PartitionPlacement& placement) {
+  std::vector<NodeId> nodes;
+  for (const PlacedReplica& placed : placement.replicas) nodes.push_back(placed.replica.node);
+  return nodes;
+}
+
+}  // namespace
+
+uint32_t Controller::DefaultReplication() const {
+  size_t brokers = BrokersForReplicas(SIZE_MAX).size();
+  for (const NodeId seed : options_.seeds)
+    if (seed != options_.self.node && !fold_.brokers().contains(seed)) ++brokers;
+  return static_cast<uint32_t>(std::min(brokers, kMostDefaultReplicas));
+}
+
+void Controller::ReviewReplication() {
+  size_t active = 0;
+  for (const auto& [node, record] : fold_.brokers())
+    active += record.duty == BrokerDuty::kActive ? 1 : 0;
+  const auto possible = static_cast<uint32_t>(std::min(active, kMostDefaultReplicas));
+  if (possible == 0) return;
+  for (const InternalTopic& internal : kInternalTopics)
+    if (const TopicRef topic = catalogue_.Find(internal.name)) SetReplication(topic, possible);
+  if (possible == 1 || clock_.Now() < next_replication_review_) return;
+  next_replication_review_ = clock_.Now() + kReplicationReviewInterval;
+  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
+    const uint32_t wanted = std::min(topic->promised_replication_factor, possible);
+    if (wanted > topic->replication_factor) SetReplication(topic, wanted);
+  }
+}
+
+// The next review tries again if the topic is busy or too few brokers are live.
+void Controller::SetReplication(const TopicRef& topic, uint32_t replicas) {
+  if (replicas == topic->replication_factor || IsBusy(topic->id) || mover_->IsChanging(topic->id))
+    return;
+  auto altered = std::make_shared<TopicEntry>(*topic);
+  std::vector<EntityChange> changes;
+  if (!ChangeReplication(replicas, altered.get(), &changes).ok()) return;
+  if (replicas >= altered->promised_replication_factor) altered->promised_replication_factor = 0;
+  changes.insert(changes.begin(), TopicChange(*altered));
+  ProposeAlteration(altered->id, std::move(changes), [](const absl::StatusOr<TopicRef>&) {});
+}
+
+// The first replicas stay; others come to the brokers that have the fewest.
+absl::Status Controller::ChangeReplication(uint32_t replicas, TopicEntry* topic,
+                                           std::vector<EntityChange>* changes) {
+  const auto has_count = [&](const PartitionPlacement& p) { return p.replicas.size() == replicas; };
+  if (std::all_of(topic->partitions.begin(), topic->partitions.end(), has_count))
+    return absl::OkStatus();
+  Brokers brokers = mover_->LookAtBrokers();
+  for (size_t i = 0; i < topic->partitions.size(); ++i) {
+    PartitionPlacement& placement = topic->partitions[i];
+    std::vector<NodeId> nodes;
+    for (const ReplicaId& replica : placement.goal())
+      if (nodes.size() < replicas) nodes.push_back(replica.node);
+    while (nodes.size() < replicas) {
+      const auto node = brokers.LeastLoaded(nodes);
+      if (!node)
+        return MakeError(Reason::INVALID_REPLICATION, "replication factor ", replicas,
+                         " needs as many live brokers");
+      ++brokers.replicas[*node];
+      nodes.push_back(*node);
+    }
+    placement = WithReplicasOn(placement, nodes, brokers);
+    changes->push_back(
+        PartitionChange(topic->id, PartitionId(static_cast<uint32_t>(i)), placement));
+  }
+  topic->replication_factor = replicas;
+  return absl::OkStatus();
+}
+
+absl::Status Controller::CheckAssignments(const std::vector<std::vector<NodeId>>& assignments,
+                                          size_t replicas) const {
+  const std::vector<NodeId> active = BrokersForReplicas(SIZE_MAX);
+  for (const std::vector<NodeId>& nodes : assignments) {
+    std::set<NodeId> named;
+    for (const NodeId node : nodes) {
+      if (!std::binary_search(active.begin(), active.end(), node))
+        return MakeError(Reason::UNKNOWN_BROKER, "node ", node,
+                         " is no active broker of the cluster");
+      if (!named.insert(node).second)
+        return MakeError(Reason::INVALID_REPLICATION, "node ", node, " is named twice");
+    }
+    if (nodes.empty())
+      return MakeError(Reason::INVALID_REPLICATION, "a partition needs at least one replica");
+    if (nodes.size() != replicas)
+      return MakeError(Reason::INVALID_REPLICATION, "the topic has ", replicas,
+                       " replicas, and the request names ", nodes.size(), " nodes");
+  }
+  return absl::OkStatus();
+}
+
+void Controller::MovePartition(MovePartitionRequest request, Done done) {
+  if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
+  const auto found = FindToChange(request.topic, std::nullopt);
+  if (!found.ok()) return done(found.status());
+  TopicEntry topic = **found;
+  if (absl::Status status = CheckPartition(topic, request.partition); !status.ok())
+    return done(std::move(status));
+  PartitionPlacement& placement = topic.partitions[request.partition.value()];
+  if (request.cancel && placement.moved_from.empty())
+    return done(MakeError(Reason::INVALID_REQUEST, "partition ", request.partition, " of topic \"",
+                          topic.name, "\" is not being moved"));
+  const std::vector<NodeId> nodes = request.cancel ? placement.moved_from : request.nodes;
+  const bool any_count = request.any_count || request.cancel;
+  absl::Status status =
+      CheckAssignments({nodes}, any_count ? nodes.size() : topic.replication_factor);
+  if (status.ok() && any_count)
+    status = CheckSettings(topic.config, static_cast<uint32_t>(nodes.size()));
+  if (!status.ok()) return done(std::move(status));
+
+  const std::vector<NodeId> before =
+      placement.moved_from.empty() ? AssignedNodes(placement) : placement.moved_from;
+  placement = WithReplicasOn(placement, nodes, mover_->LookAtBrokers());
+  const bool moves = !std::is_permutation(before.begin(), before.end(), nodes.begin(), nodes.end());
+  placement.moved_from.clear();
+  if (moves && catalogue_.feature_level() >= kKafkaFeatureLevel) placement.moved_from = before;
+  std::vector<EntityChange> changes = {PartitionChange(topic.id, request.partition, placement)};
+  // While partitions differ, the topic's replication factor is that of the largest.
+  size_t most = 0;
+  for (const PartitionPlacement& each : topic.partitions)
+    most = std::max(most, each.replicas.size());
+  if (most != topic.replication_factor) {
+    topic.replication_factor = static_cast<uint32_t>(most);
+    topic.promised_replication_factor = 0;
+    changes.insert(changes.begin(), TopicChange(topic));
+  }
+  altering_.insert(topic.id);
+  ProposeAndFold(
+      changes, [self = self_, id = topic.id, done = std::move(done)](absl::Status applied) mutable {
+        if (*self != nullptr) (*self)->altering_.erase(id);
+        done(std::move(applied));
+      });
+}
+
+}  // namespace varve::server

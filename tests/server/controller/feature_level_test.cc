@@ -1,0 +1,122 @@
+// The cluster's feature level, and the addresses that brokers register.
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "common/base/error.h"
+#include "server/api/feature_level.h"
+#include "tests/support/server/sim_cluster.h"
+
+namespace varve::server {
+namespace {
+
+class FeatureLevelTest : public testing::Test {
+ protected:
+  static SimNodeOptions OldBrokers() {
+    SimNodeOptions options;
+    options.max_feature_level = kBaseFeatureLevel;
+    return options;
+  }
+  static uint32_t LevelOn(SimCluster& cluster, size_t i) {
+    return cluster.node(i).broker().catalogue().feature_level();
+  }
+  static void RestartWith(SimCluster& cluster, size_t i, uint32_t level) {
+    cluster.node(i).Stop();
+    cluster.node(i).SetMaxFeatureLevel(level);
+    cluster.node(i).Start();
+    ASSERT_TRUE(cluster.AwaitReady());
+  }
+  static absl::Status UseLogAppendTime(SimCluster& cluster) {
+    AlterTopicRequest request;
+    request.name = "t";
+    request.set = {{"message.timestamp.type", "LogAppendTime"}};
+    return cluster.Ask(*cluster.Controller(), &BrokerService::AlterTopic, request).status();
+  }
+};
+
+TEST_F(FeatureLevelTest, ANewBrokerServesOnlyAtTheHighestLevel) {
+  for (const size_t brokers : {1u, 3u}) {
+    SimCluster cluster(1, brokers);
+    for (size_t i = 0; i < brokers; ++i) {
+      ASSERT_TRUE(
+          cluster.scheduler.RunUntil([&] { return cluster.node(i).ready(); }, 30 * kSecond));
+      EXPECT_EQ(LevelOn(cluster, i), kMaxFeatureLevel);
+    }
+  }
+}
+
+TEST_F(FeatureLevelTest, ASingleBrokerIsUpgradedBeforeItServes) {
+  SimCluster cluster(2, 1, OldBrokers());
+  ASSERT_TRUE(cluster.AwaitReady());
+  EXPECT_EQ(LevelOn(cluster, 0), kBaseFeatureLevel);
+  cluster.node(0).Stop();
+  cluster.node(0).SetMaxFeatureLevel(kMaxFeatureLevel);
+  cluster.node(0).Start();
+  ASSERT_TRUE(cluster.scheduler.RunUntil([&] { return cluster.node(0).ready(); }, 30 * kSecond));
+  EXPECT_EQ(LevelOn(cluster, 0), kMaxFeatureLevel);
+}
+
+TEST_F(FeatureLevelTest, RisesOnlyWhenTheLastBrokerIsUpgraded) {
+  SimCluster cluster(3, 3, OldBrokers());
+  ASSERT_TRUE(cluster.AwaitReady());
+  ASSERT_TRUE(cluster.CreateTopic("t", 1, 3).ok());
+  for (size_t i = 0; i < 3; ++i) {
+    for (size_t k = 0; k < 3; ++k) EXPECT_EQ(LevelOn(cluster, k), kBaseFeatureLevel);
+    EXPECT_EQ(ReasonOf(UseLogAppendTime(cluster)), Reason::UNSUPPORTED_FEATURE);
+    RestartWith(cluster, i, kMaxFeatureLevel);
+    cluster.scheduler.RunFor(5 * kSecond);
+  }
+  for (size_t k = 0; k < 3; ++k) EXPECT_EQ(LevelOn(cluster, k), kMaxFeatureLevel);
+  EXPECT_TRUE(UseLogAppendTime(cluster).ok());
+}
+
+TEST_F(FeatureLevelTest, ABrokerThatIsDownHoldsTheLevelBack) {
+  SimCluster cluster(4, 3, OldBrokers());
+  ASSERT_TRUE(cluster.AwaitReady());
+  RestartWith(cluster, 0, kMaxFeatureLevel);
+  RestartWith(cluster, 1, kMaxFeatureLevel);
+  cluster.scheduler.RunFor(3 * kSecond);
+  // Node 1 registered the new level, but its operator is about to roll it back.
+  cluster.node(0).Stop();
+  cluster.scheduler.RunFor(kSecond);
+  RestartWith(cluster, 2, kMaxFeatureLevel);
+  cluster.scheduler.RunFor(5 * kSecond);
+  EXPECT_EQ(LevelOn(cluster, 1), kBaseFeatureLevel);
+  cluster.node(0).SetMaxFeatureLevel(kBaseFeatureLevel);
+  cluster.node(0).Start();
+  ASSERT_TRUE(cluster.AwaitReady());
+  cluster.scheduler.RunFor(5 * kSecond);
+  EXPECT_EQ(LevelOn(cluster, 1), kBaseFeatureLevel);
+}
+
+TEST_F(FeatureLevelTest, AnOldBrokerNeitherStartsNorJoins) {
+  SimCluster cluster(5, 3);
+  ASSERT_TRUE(cluster.AwaitReady());
+  SimNode& old = cluster.node(2);
+  old.SetMaxFeatureLevel(kBaseFeatureLevel);
+  for (const bool wiped : {false, true}) {
+    old.Crash();
+    if (wiped) old.Wipe();
+    cluster.scheduler.RunFor(2 * kSecond);
+    old.Start();
+    ASSERT_TRUE(cluster.scheduler.RunUntil([&] { return !old.failure().ok(); }, 30 * kSecond));
+    EXPECT_EQ(ReasonOf(old.failure()), Reason::UNSUPPORTED_FEATURE);
+    EXPECT_NE(MessageOf(old.failure()).find("feature level 2"), std::string::npos);
+  }
+}
+
+TEST_F(FeatureLevelTest, GetClusterShowsLevelsAndKafkaAddresses) {
+  SimCluster cluster(6, 3);
+  ASSERT_TRUE(cluster.AwaitReady());
+  const auto reply = cluster.Ask(1, &BrokerService::GetCluster, GetClusterRequest{});
+  ASSERT_TRUE(reply.ok());
+  EXPECT_EQ(reply->feature_level, kMaxFeatureLevel);
+  ASSERT_EQ(reply->brokers.size(), 3u);
+  for (const ClusterBroker& broker : reply->brokers) {
+    EXPECT_EQ(broker.kafka_address, SimNode::KafkaAddress(broker.node));
+    EXPECT_EQ(broker.max_feature_level, kMaxFeatureLevel);
+  }
+}
+
+}  // namespace
+}  // namespace varve::server
