@@ -170,7 +170,8 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
   auto coordinator = std::make_unique<GroupCoordinator>(
       static_cast<uint32_t>(number), partition,
       GroupCoordinatorParts{*store_, clock_, *executors_.background, topic_tables_, metrics_.groups,
-                            transaction_links_.get()});
+                            transaction_links_.get(), &host_->clock_watch(),
+                            options_.offsets_retention});
   coordinator->Start();
   return coordinator;
 }

@@ -24,6 +24,7 @@
 #include "server/controller/replica_reporter.h"
 #include "server/coordinator/topic_tables.h"
 #include "server/coordinator/transaction_links.h"
+#include "server/groups/group_limits.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/room_watch.h"
 #include "server/service/group_survey.h"
@@ -64,6 +65,8 @@ struct BrokerOptions {
   int16_t last_transaction_epoch = kLastTransactionEpoch;
   // Bytes a second that are copied at most for replicas that are being filled; 0: no limit.
   uint64_t recovery_rate = 0;
+  // A group that only Kafka clients have used is deleted after being idle for this long.
+  Nanos offsets_retention = kDefaultOffsetsRetention;
   ClusterEntry entry;
   // The ways to other brokers; both or neither. Without, this broker stays alone. The transport is
   // made once the directory is open, and owned by the broker.
@@ -120,6 +123,7 @@ class Broker {
 
   [[nodiscard]] BrokerService& service() { return *service_; }
   [[nodiscard]] GroupService& groups() { return *groups_; }
+  [[nodiscard]] KafkaGroupService& kafka_groups() { return groups_->kafka(); }
   [[nodiscard]] const GroupSurvey& group_survey() const { return *group_survey_; }
   [[nodiscard]] TransactionService& transactions() { return *transactions_; }
   [[nodiscard]] BrokerMetrics& metrics() { return metrics_; }

@@ -341,7 +341,7 @@ void Admin::ListGroupsAsync(Callback<GroupSurvey> done) {
       [found](const wire::ListGroupsReply& reply, BrokerStatus*) {
         for (const wire::GroupSummary& group : reply.groups())
           (*found)[group.group()] = {group.group(), static_cast<GroupState>(group.state()),
-                                     group.members()};
+                                     group.members(), group.type()};
       },
       [found](Known known) -> Result<GroupSurvey> {
         if (Status status = CommonError(known.brokers); !status.ok()) return status;

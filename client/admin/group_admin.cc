@@ -40,6 +40,8 @@ GroupMember FromWire(const wire::GroupMember& from) {
   GroupMember to;
   to.member = from.member();
   to.client_id = from.client_id();
+  to.instance_id = from.instance_id();
+  to.client_host = from.client_host();
   to.epoch = from.epoch();
   to.joined_ms = from.joined_ms();
   to.silent_ms = from.silent_ms();
@@ -67,10 +69,11 @@ GroupPartition FromWire(const wire::GroupPartition& from) {
 GroupDescription DescriptionOf(const wire::DescribeGroupReply& reply) {
   GroupDescription out;
   out.summary = {reply.group().group(), static_cast<GroupState>(reply.group().state()),
-                 reply.group().members()};
+                 reply.group().members(), reply.group().type()};
   out.id = reply.group_id();
   out.epoch = reply.epoch();
-  out.assignor = AssignorName(reply.assignor());
+  out.assignor = out.summary.type == "classic" ? reply.protocol() : AssignorName(reply.assignor());
+  out.protocol_type = reply.protocol_type();
   for (const wire::GroupMember& member : reply.members()) out.members.push_back(FromWire(member));
   for (const wire::GroupPartition& partition : reply.partitions())
     out.partitions.push_back(FromWire(partition));

@@ -28,6 +28,7 @@ Json SummaryJson(const GroupSummary& group) {
   json["group"] = group.group;
   json["state"] = StateName(group.state);
   json["members"] = group.members;
+  json["type"] = group.type;
   return json;
 }
 
@@ -42,6 +43,8 @@ Json MemberJson(const GroupMember& member) {
   Json json;
   json["member"] = member.member;
   json["client_id"] = member.client_id;
+  json["instance_id"] = member.instance_id;
+  json["client_host"] = member.client_host;
   json["epoch"] = member.epoch;
   json["joined"] = FormatTime(member.joined_ms);
   json["silent_ms"] = member.silent_ms;
@@ -139,6 +142,7 @@ std::string RenderGroup(const GroupDescription& group, OutputFormat format, bool
     json["id"] = group.id;
     json["epoch"] = group.epoch;
     json["assignor"] = group.assignor;
+    json["protocol_type"] = group.protocol_type;
     json["members"] = Json::array();
     for (const GroupMember& member : group.members) json["members"].push_back(MemberJson(member));
     json["partitions"] = Json::array();
@@ -148,6 +152,8 @@ std::string RenderGroup(const GroupDescription& group, OutputFormat format, bool
   }
   Table facts({{"GROUP"}, {group.summary.group}});
   facts.AddRow({"state", StateName(group.summary.state)});
+  if (!group.summary.type.empty()) facts.AddRow({"type", group.summary.type});
+  if (!group.protocol_type.empty()) facts.AddRow({"protocol type", group.protocol_type});
   facts.AddRow({"epoch", std::to_string(group.epoch)});
   facts.AddRow({"assignor", group.assignor});
   std::string text = facts.Render(bold);

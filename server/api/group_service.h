@@ -94,6 +94,9 @@ struct GroupSummary {
   std::string group;
   size_t members = 0;
   bool stable = true;
+  GroupType type = GroupType::kNone;
+  ClassicHeader classic = {};  // of its last classic members, if it has had any
+  bool was_assigned = false;   // it has had members whose partitions the coordinator assigned
 };
 struct ListGroupsRequest {
   uint32_t page_size = 0;
@@ -108,6 +111,7 @@ struct ListGroupsReply {
 struct DescribeGroupRequest {
   std::string group;
   std::vector<std::string> required_features;
+  bool members_only = false;  // the reply has no partitions, and no leader is asked for their lag
 };
 struct DescribedMember {
   std::string member;
@@ -119,6 +123,11 @@ struct DescribedMember {
   std::vector<TopicPartitions> giving_up;
   std::vector<TopicPartitions> awaited;
   Nanos silent = 0;
+  ConsumerDetails kafka;  // of a member of either Kafka protocol
+  // Of a classic member, as it and the leader sent them. `subscription` and `assigned` hold what
+  // they say if the protocol type is "consumer".
+  std::string classic_metadata;
+  std::string classic_assignment;
 };
 struct DescribedPartition {
   FetchedOffset committed;
@@ -169,6 +178,8 @@ struct DeleteGroupRequest {
 };
 struct DeleteGroupReply {};
 
+class KafkaGroupService;
+
 // Threads and replies as for BrokerService. Whoever does not coordinate the group answers
 // NOT_LEADER.
 class GroupService {
@@ -190,6 +201,8 @@ class GroupService {
                             Reply<ResetOffsetsReply> reply) = 0;
   virtual void DeleteGroup(RequestContext context, DeleteGroupRequest request,
                            Reply<DeleteGroupReply> reply) = 0;
+  // The calls of Kafka clients, for the same groups.
+  virtual KafkaGroupService& kafka() = 0;
 };
 
 }  // namespace varve::server

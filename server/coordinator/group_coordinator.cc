@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_cat.h"
 #include "common/base/error.h"
 
 namespace varve::server {
@@ -55,26 +56,37 @@ void GroupCoordinator::Stop() {
 GroupCoordinator::Log::Owner GroupCoordinator::MakeOwner() {
   return {
       .load = [this](StoredFold& fold) -> absl::StatusOr<std::unique_ptr<GroupCore>> {
+        classic_.FailAccepted(TermEnded());
         auto core = std::make_unique<GroupCore>(number_);
         VARVE_RETURN_IF_ERROR(fold.ForEach([&core](std::string_view key, std::string_view value) {
           return core->Load(key, value);
         }));
+        Advance(*core, {parts_.clock.Now(), parts_.clock.Wall()});
         VARVE_RETURN_IF_ERROR(core->Begin(parts_.clock.Now(), parts_.topics.Now()));
         return core;
       },
-      .prepare = [this](
-                     GroupCore& core,
-                     const GroupTimes& times) { core.SetTopics(times.now, parts_.topics.Now()); },
+      .prepare =
+          [this](GroupCore& core, const GroupTimes& times) {
+            core.SetTopics(times.now, parts_.topics.Now());
+            Advance(core, times);
+          },
       .settled = [this](GroupCore* core) { OnSettled(core); },
       .refused =
           [this](const absl::Status& why) {
             WakeForTransactions(true);
+            classic_.FailAccepted(why);
             for (auto& [name, waiting] : std::exchange(waiting_, {})) waiting.answer(why);
           },
   };
 }
 
+void GroupCoordinator::Advance(GroupCore& core, const GroupTimes& times) const {
+  core.Advance(times, parts_.offsets_retention,
+               [watch = parts_.clock_watch] { return watch == nullptr || watch->Check().empty(); });
+}
+
 void GroupCoordinator::OnSettled(GroupCore* core) {
+  if (core == nullptr) classic_.FailAccepted(TermEnded());
   if (core != nullptr) Count(*core);
   if (core != nullptr) WakeWaiting(*core);
   WakeForTransactions(std::exchange(transaction_ended_, false));
@@ -96,7 +108,7 @@ void GroupCoordinator::Mark(const TransactionMarker& marker,
   Ask<bool>(
       kMarkBytes,
       [marker](GroupCore& core, const GroupTimes& times) -> absl::StatusOr<bool> {
-        return core.EndTransaction(times, marker.pair, marker.outcome, kMarkBytes);
+        return core.EndTransaction(times, marker.pair, marker.outcome, kMarkBytes, marker.decision);
       },
       [this, marker, done = std::move(done)](const absl::StatusOr<bool>& all) mutable {
         if (!all.ok()) return done(all.status());
@@ -121,6 +133,34 @@ void GroupCoordinator::WakeForTransactions(bool all) {
       waiting_for_transaction_.push_back(std::move(one));
     }
   }
+}
+
+// --- Kafka members
+
+void GroupCoordinator::AwaitClassic(size_t bytes, EnterBarrier enter,
+                                    ClassicWaiters::Answer answer) {
+  const ClassicTicket ticket = classic_.Add(std::move(answer));
+  AskClassic<bool>(
+      bytes,
+      [this, ticket, enter = std::move(enter)](
+          GroupCore& core, const GroupTimes& times) mutable -> absl::StatusOr<bool> {
+        VARVE_RETURN_IF_ERROR(enter(core, times, ticket));
+        classic_.MarkAccepted(ticket);
+        return true;
+      },
+      [this, ticket](const absl::StatusOr<bool>& entered) {
+        if (!entered.ok()) classic_.Deliver({ticket, entered.status()});
+      });
+}
+
+// A term has one coordinator. The time tells the id from those of other clusters.
+std::string GroupCoordinator::NewMemberId() {
+  const auto time = static_cast<uint64_t>(parts_.clock.Wall().value());
+  const uint64_t term = log_.DecidingIn().value_or(Term{}).value();
+  return absl::StrCat(
+      absl::Hex(time & 0xffff'ffff, absl::kZeroPad8), "-", absl::Hex(number_, absl::kZeroPad4), "-",
+      absl::Hex(term >> 16, absl::kZeroPad4), "-", absl::Hex(term & 0xffff, absl::kZeroPad4), "-",
+      absl::Hex(++member_ids_, absl::kZeroPad12));
 }
 
 // --- Heartbeats
@@ -196,7 +236,8 @@ void GroupCoordinator::WakeWaiting(GroupCore& core) {
 // A coordinator without members has no timer.
 void GroupCoordinator::ArmTimer() {
   const GroupCore* core = log_.core();
-  const bool waited_for = !waiting_.empty() || !waiting_for_transaction_.empty();
+  const bool waited_for =
+      !waiting_.empty() || !classic_.empty() || !waiting_for_transaction_.empty();
   if (timer_ != TimerId{} || (!waited_for && (core == nullptr || !core->has_members()))) return;
   const Nanos interval = waited_for ? kWaitingInterval : kReviewInterval;
   timer_ = partition_.shard().RunAt(parts_.clock.Now() + interval, [self = self_] {
@@ -218,7 +259,7 @@ void GroupCoordinator::Review() {
   Ask<bool>(
       0,
       [this, end_silent, over](GroupCore&, const GroupTimes&) {
-        Ask<bool>(0, end_silent, over);
+        AskClassic<bool>(0, end_silent, over);
         return true;
       },
       over);
@@ -256,11 +297,13 @@ std::vector<CoordinatedGroup> GroupCoordinator::Look() {
       gone.erase(name);
       counted_.insert(name);
       (void)parts_.counts.Of(name);
-      out.push_back({name, group.members.size(), parts_.counts.HasOwn(name), {}});
+      out.push_back({name, group.member_count(), parts_.counts.HasOwn(name), {}});
       if (!out.back().own_series) continue;
       for (const auto& [partition, offset] : group.offsets)
         out.back().positions.emplace(partition, offset.offset);
       for (const auto& [partition, holder] : group.holders)
+        out.back().positions.emplace(partition, Offset(0));
+      for (const auto& [partition, holder] : core->ClassicHolders(group))
         out.back().positions.emplace(partition, Offset(0));
     }
   }

@@ -13,8 +13,11 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "server/api/broker_metrics.h"
+#include "server/coordinator/classic_waiters.h"
 #include "server/coordinator/topic_tables.h"
 #include "server/groups/group_core.h"
+#include "server/groups/group_limits.h"
+#include "server/partition/clock_watch.h"
 #include "server/partition/coordinator.h"
 #include "server/partition/transaction_gate.h"
 #include "server/state_machine/decision_log.h"
@@ -27,7 +30,9 @@ struct GroupCoordinatorParts {
   Executor& flusher;  // may block
   TopicTables& topics;
   NamedCells<GroupMetrics>& counts;
-  Enlister* enlister = nullptr;        // as in TransactionGateParts
+  Enlister* enlister = nullptr;       // as in TransactionGateParts
+  ClockWatch* clock_watch = nullptr;  // pauses the expiry of groups; null: nothing does
+  Nanos offsets_retention = kDefaultOffsetsRetention;
   Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
 };
 
@@ -63,19 +68,49 @@ class GroupCoordinator final : public Coordinator {
   }
   // The same for what is a part of a transaction, whose coordinator has to know of it first.
   // Errors are also its: PRODUCER_FENCED, TRANSACTION_ABORTED.
+  // `verify_only` as for TransactionGate::Enter. `decide` also gets the transaction's number.
   template <class T>
-  void AskWithin(const OffsetTransaction& transaction, size_t bytes, Decide<T> decide,
-                 Answer<T> answer) {
+  using DecideWithin =
+      absl::AnyInvocable<absl::StatusOr<T>(GroupCore&, const GroupTimes&, uint64_t number)>;
+  template <class T>
+  void AskWithin(const OffsetTransaction& transaction, bool verify_only, size_t bytes,
+                 DecideWithin<T> decide, Answer<T> answer) {
     const absl::StatusOr<Term> term = log_.DecidingIn();
     if (!term.ok()) return answer(term.status());
     if (std::exchange(permitted_in_, *term) != *term) gate_.Clear(TermEnded());
-    gate_.Enter(transaction.id, transaction.pair,
-                [this, term = *term, bytes, decide = std::move(decide),
-                 answer = std::move(answer)](const absl::Status& permit) mutable {
-                  if (!permit.ok()) return answer(permit);
-                  Ask<T>(bytes, InTerm<T>(term, std::move(decide)), std::move(answer));
-                });
+    gate_.Enter(
+        transaction.id, transaction.pair,
+        [this, term = *term, pair = transaction.pair, bytes, decide = std::move(decide),
+         answer = std::move(answer)](const absl::Status& permit) mutable {
+          if (!permit.ok()) return answer(permit);
+          Ask<T>(bytes, InTerm<T>(term, gate_.TransactionNumber(pair), std::move(decide)),
+                 std::move(answer));
+        },
+        verify_only);
   }
+  // As Ask, for a request that can release the joins and syncs of other members. Those are answered
+  // when this request's result is durable.
+  template <class T>
+  void AskClassic(size_t bytes, Decide<T> decide, Answer<T> answer) {
+    using Both = std::pair<absl::StatusOr<T>, std::vector<ClassicAnswer>>;
+    Ask<Both>(
+        bytes,
+        [decide = std::move(decide)](GroupCore& core, const GroupTimes& times) mutable {
+          absl::StatusOr<T> result = decide(core, times);
+          return Both(std::move(result), core.TakeClassicAnswers());
+        },
+        [this, answer = std::move(answer)](absl::StatusOr<Both> got) mutable {
+          if (!got.ok()) return answer(got.status());
+          for (ClassicAnswer& released : got->second) classic_.Deliver(std::move(released));
+          answer(std::move(got->first));
+        });
+  }
+  // A join or a sync. If `enter` returns OK, the state machine answers its ticket, now or later.
+  using EnterBarrier =
+      absl::AnyInvocable<absl::Status(GroupCore&, const GroupTimes&, ClassicTicket)>;
+  void AwaitClassic(size_t bytes, EnterBarrier enter, ClassicWaiters::Answer answer);
+  // An id in the form of a UUID that no coordinator has given out. Call it while deciding.
+  std::string NewMemberId();
   // Runs `then` when a transaction has ended here, or nobody decides here, or after `max_wait`.
   void AfterTransaction(Nanos max_wait, Task then);
   void Mark(const TransactionMarker& marker, absl::AnyInvocable<void(absl::Status)> done) override;
@@ -106,17 +141,18 @@ class GroupCoordinator final : public Coordinator {
   // A permit holds for the term in which it was asked for: another leader may have ended the
   // transaction since.
   template <class T>
-  Decide<T> InTerm(Term term, Decide<T> decide) {
-    return [this, term, decide = std::move(decide)](
+  Decide<T> InTerm(Term term, uint64_t number, DecideWithin<T> decide) {
+    return [this, term, number, decide = std::move(decide)](
                GroupCore& core, const GroupTimes& times) mutable -> absl::StatusOr<T> {
       if (const auto now = log_.DecidingIn(); !now.ok() || *now != term) return TermEnded();
-      return decide(core, times);
+      return decide(core, times, number);
     };
   }
   static absl::Status TermEnded();
   void WakeForTransactions(bool all);
 
   Log::Owner MakeOwner();
+  void Advance(GroupCore& core, const GroupTimes& times) const;
   void OnSettled(GroupCore* core);
   [[nodiscard]] Nanos LongestWait(const std::string& group, const std::string& member) const;
   void Wait(MemberHeartbeat beat, Nanos max_wait, uint64_t call, MemberAnswer nothing_new,
@@ -132,6 +168,8 @@ class GroupCoordinator final : public Coordinator {
   const GroupCoordinatorParts parts_;
   std::map<MemberName, Waiting> waiting_;
   std::vector<WaitingForTransaction> waiting_for_transaction_;
+  ClassicWaiters classic_;
+  uint64_t member_ids_ = 0;  // given out by this object
   bool transaction_ended_ = false;
   Term permitted_in_;  // where the gate's permits are from
   TransactionGate gate_;

@@ -1,6 +1,11 @@
 #include "server/coordinator/topic_tables.h"
 
+#include "server/api/feature_level.h"
+#include "server/groups/group_limits.h"
+
 namespace varve::server {
+
+static_assert(kKafkaGroupsFeatureLevel == kKafkaFeatureLevel);
 
 std::shared_ptr<const TopicTable> TopicTables::Now() {
   std::lock_guard lock(mutex_);
@@ -9,6 +14,7 @@ std::shared_ptr<const TopicTable> TopicTables::Now() {
   if (!snapshot) return table_;
   auto next = std::make_shared<TopicTable>();
   next->revision = snapshot->revision;
+  next->feature_level = catalogue_.feature_level();
   for (const TopicRef& topic : snapshot->topics) {
     if (IsInternalTopic(topic->name)) continue;
     next->topics[topic->name] = topic->id;

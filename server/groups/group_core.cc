@@ -26,16 +26,19 @@ absl::Status CheckName(std::string_view what, std::string_view name) {
                    kMaxGroupNameBytes, " bytes, not ", name.size());
 }
 
-absl::Status CheckSubscription(const Subscription& wants) {
+// A member of Kafka's consumer protocol may subscribe to nothing, and reports no progress.
+absl::Status CheckSubscription(const Subscription& wants, bool consumer) {
   size_t bytes = wants.pattern.size();
   for (const std::string& topic : wants.topics) bytes += topic.size();
-  if (bytes == 0)
+  if (bytes == 0 && !consumer)
     return MakeError(Reason::INVALID_REQUEST, "a subscription names topics or a pattern");
   if (bytes > kMaxSubscriptionBytes)
     return MakeError(Reason::INVALID_REQUEST, "a subscription has at most ", kMaxSubscriptionBytes,
                      " bytes, not ", bytes);
   if (const RE2 pattern(wants.pattern, PatternOptions()); !pattern.ok())
-    return MakeError(Reason::INVALID_REQUEST, "the subscription's pattern: ", pattern.error());
+    return MakeError(consumer ? Reason::INVALID_PATTERN : Reason::INVALID_REQUEST,
+                     "the subscription's pattern: ", pattern.error());
+  if (consumer) return absl::OkStatus();
   if (wants.session_timeout < kMinSessionTimeout || wants.session_timeout > kMaxSessionTimeout)
     return MakeError(Reason::INVALID_REQUEST, "the session timeout is ",
                      kMinSessionTimeout / kMillisecond, " to ", kMaxSessionTimeout / kMillisecond,
@@ -74,7 +77,7 @@ bool IsOver(const GroupMember& member, MonoTime now) {
   const bool gone = member.disconnected && wants.disconnect_timeout > 0 &&
                     now - *member.disconnected >= wants.disconnect_timeout;
   return gone || now - member.heard >= wants.session_timeout ||
-         now - member.progressed >= wants.progress_timeout ||
+         (!member.consumer && now - member.progressed >= wants.progress_timeout) ||
          (member.asked && now - *member.asked >= wants.progress_timeout);
 }
 
@@ -85,17 +88,23 @@ bool IsOver(const GroupMember& member, MonoTime now) {
 
 absl::StatusOr<MemberAnswer> GroupCore::Heartbeat(const GroupTimes& times,
                                                   const MemberHeartbeat& beat) {
-  if (beat.subscription) VARVE_RETURN_IF_ERROR(CheckSubscription(*beat.subscription));
+  if (beat.subscription)
+    VARVE_RETURN_IF_ERROR(CheckSubscription(*beat.subscription, beat.consumer.has_value()));
   if (beat.epoch == GroupEpoch{}) return Join(times, beat);
   VARVE_ASSIGN_OR_RETURN(GroupMember * member, FindMember(beat.group, beat.member, beat.session));
   Group& group = groups_.at(beat.group);
   // No coordinator gave it, or to a membership that ended.
-  if (beat.epoch > member->epoch || beat.epoch < member->joined_epoch)
+  if (beat.epoch > member->epoch || beat.epoch < member->joined_epoch ||
+      beat.consumer.has_value() != member->consumer.has_value())
     return NotMember(beat.group, beat.member);
   member->Hear(times.now);
   if (std::exchange(member->progress, beat.progress) != beat.progress)
     member->progressed = times.now;
   VARVE_RETURN_IF_ERROR(CheckTopics(group));
+  if (member->consumer != beat.consumer) {
+    member->consumer = beat.consumer;
+    changed_[group.id].members.insert(beat.member);
+  }
   if (beat.subscription && member->subscription != *beat.subscription) {
     member->subscription = *beat.subscription;
     changed_[group.id].members.insert(beat.member);
@@ -113,18 +122,12 @@ absl::StatusOr<MemberAnswer> GroupCore::Join(const GroupTimes& times, const Memb
   if (beat.session == 0) return MakeError(Reason::INVALID_REQUEST, "the session is 0");
   if (!beat.subscription)
     return MakeError(Reason::INVALID_REQUEST, "a member joins with a subscription");
-  if (const Group* group = Find(beat.group); group != nullptr) {
-    VARVE_RETURN_IF_ERROR(CheckType(beat.group, *group));
-    VARVE_RETURN_IF_ERROR(CheckTopics(*group));
-    const auto at = group->members.find(beat.member);
-    if (at != group->members.end() && IsFormer(at->second, beat))
-      return Fenced(beat.group, beat.member);
-    if (at == group->members.end() && group->members.size() >= kMaxGroupMembers)
-      return MakeError(Reason::OVERLOADED, "group \"", beat.group, "\" has ", kMaxGroupMembers,
-                       " members already");
-  }
-  VARVE_ASSIGN_OR_RETURN(NamedGroup * named, FindOrCreate(beat.group, times.wall));
+  if (const Group* group = Find(beat.group); group != nullptr)
+    VARVE_RETURN_IF_ERROR(CheckJoin(*group, beat));
+  VARVE_ASSIGN_OR_RETURN(NamedGroup * named,
+                         FindOrCreate(beat.group, times.wall, beat.consumer.has_value()));
   Group& group = named->second;
+  if (!beat.replaces.empty()) RenameMember(beat.replaces, beat.member, &group);
   GroupMember& member = group.members[beat.member];
   if (member.session != beat.session) BeginSession(times, beat, &group, &member);
   member.Hear(times.now);
@@ -140,17 +143,39 @@ absl::StatusOr<MemberAnswer> GroupCore::Join(const GroupTimes& times, const Memb
   return Answer(member, GroupEpoch{});
 }
 
+absl::Status GroupCore::CheckJoin(const Group& group, const MemberHeartbeat& beat) const {
+  VARVE_RETURN_IF_ERROR(
+      CheckJoinable(beat.group, group, beat.consumer ? GroupType::kConsumer : GroupType::kNative));
+  VARVE_RETURN_IF_ERROR(CheckTopics(group));
+  if (const auto at = group.members.find(beat.member); at != group.members.end())
+    return IsFormer(at->second, beat) ? Fenced(beat.group, beat.member) : absl::OkStatus();
+  if (!beat.replaces.empty() || group.members.size() < kMaxGroupMembers) return absl::OkStatus();
+  return MakeError(beat.consumer ? Reason::GROUP_FULL : Reason::OVERLOADED, "group \"", beat.group,
+                   "\" has ", kMaxGroupMembers, " members already");
+}
+
+void GroupCore::RenameMember(const std::string& from, const std::string& to, Group* group) {
+  auto node = group->members.extract(from);
+  node.key() = to;
+  for (const auto& [partition, holding] : node.mapped().held) group->holders[partition] = to;
+  group->members.insert(std::move(node));
+  changed_[group->id].members.insert(from);
+  changed_[group->id].assignments.insert(from);
+}
+
 // What a former session of the member had goes over to this one, under another epoch: the former
 // one cannot commit it any more.
 void GroupCore::BeginSession(const GroupTimes& times, const MemberHeartbeat& beat, Group* group,
                              GroupMember* member) {
-  group->type = GroupType::kNative;
+  group->type = beat.consumer ? GroupType::kConsumer : GroupType::kNative;
+  group->classic.protocol_type.clear();
   ++group->epoch;
   if (const uint64_t former = std::exchange(member->session, beat.session); former != 0) {
     member->former_sessions.insert(member->former_sessions.begin(), former);
     if (member->former_sessions.size() > kMaxFormerSessions) member->former_sessions.pop_back();
   }
   member->client_id = beat.client_id;
+  member->consumer = beat.consumer;
   member->joined = times.wall;
   member->epoch = member->joined_epoch = group->epoch;
   member->asked.reset();
@@ -205,12 +230,20 @@ void GroupCore::RemoveMember(const std::string& name, Group* group) {
   news_.emplace_back(names_.at(group->id), name);
   changed_[group->id].members.insert(name);
   changed_[group->id].assignments.insert(name);
-  if (!group->members.empty()) return;
+  if (group->members.empty()) BecomeEmpty(group);
+}
+
+void GroupCore::BecomeEmpty(Group* group) {
   group->type = GroupType::kNone;
+  if (group->idle_since) group->idle_since = std::max(*group->idle_since, wall_);
   changed_[group->id].group = true;
 }
 
 void GroupCore::EndSilent(MonoTime now) {
+  for (auto at = classic_.begin(); at != classic_.end();) {
+    at->second.Tick(now);
+    Absorb(at++);
+  }
   for (auto& [name, group] : groups_) {
     if (!CheckTopics(group).ok()) continue;
     std::vector<std::string> over;
@@ -231,8 +264,9 @@ void GroupCore::Disconnected(MonoTime now, const std::string& group, const std::
 }
 
 bool GroupCore::has_members() const {
-  return std::any_of(groups_.begin(), groups_.end(),
-                     [](const auto& named) { return !named.second.members.empty(); });
+  return !classic_.empty() || std::any_of(groups_.begin(), groups_.end(), [](const auto& named) {
+    return !named.second.members.empty();
+  });
 }
 
 // --- Assignment
@@ -240,9 +274,10 @@ bool GroupCore::has_members() const {
 
 void GroupCore::SetTopics(MonoTime now, std::shared_ptr<const TopicTable> topics) {
   if (topics->revision <= topics_->revision && topics_->revision != Index{}) return;
-  topics_ = std::move(topics);
+  const std::shared_ptr<const TopicTable> before = std::exchange(topics_, std::move(topics));
   for (auto& [name, group] : groups_) {
     if (!CheckTopics(group).ok()) continue;
+    DropDeletedTopics(*before, &group);
     for (auto& [member, known] : group.members) Resolve(&known);
     // A coordinator that has just begun does not know by which topics the targets were made.
     if (!group.topics.empty() && SubscribedTopics(group) == group.topics) continue;
@@ -345,6 +380,7 @@ void GroupCore::Settle(MonoTime now, Group* group) {
 }
 
 bool GroupCore::IsStable(const Group& group) {
+  if (group.type == GroupType::kClassic) return group.classic.state == ClassicState::kStable;
   return std::all_of(group.members.begin(), group.members.end(), [](const auto& named) {
     const GroupMember& member = named.second;
     return member.held.size() == member.target.size() && !member.asked;

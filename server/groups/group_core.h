@@ -1,4 +1,5 @@
-// GroupCore: decides for the consumer groups of one coordinator. docs/internals/groups.md has its rules.
+// GroupCore: decides for the consumer groups of one coordinator. docs/internals/groups.md has its
+// rules.
 //
 //   core.Load(key, value) for each entity; core.Begin(now, topics)
 //   core.Heartbeat(now, ...), core.Commit(now, ...), ...   answers are kept back
@@ -15,8 +16,10 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "server/groups/classic_group.h"
 #include "server/groups/group_state.h"
 #include "storage/state_store/state_store.h"
 
@@ -27,6 +30,7 @@ struct TopicTable {
   Index revision;
   std::map<std::string, TopicId> topics;   // by name
   std::map<TopicId, uint32_t> partitions;  // of each of them
+  uint32_t feature_level = 1;              // of the cluster
 };
 
 struct GroupTimes {
@@ -43,7 +47,9 @@ struct MemberHeartbeat {
   std::optional<std::set<TopicPartition>> held;  // absent: all that it was assigned
   uint64_t progress = 0;
   std::string client_id;
-  bool rejoin = false;  // of a join: its session was the member before
+  bool rejoin = false;                           // of a join: its session was the member before
+  std::optional<ConsumerDetails> consumer = {};  // present for Kafka's consumer protocol
+  std::string replaces = {};  // of such a join: the static member whose place it takes
 };
 struct MemberAnswer {
   GroupEpoch epoch;
@@ -65,6 +71,14 @@ struct OffsetsToCommit {
   uint64_t number = 0;
   std::vector<OffsetToCommit> offsets;
   std::optional<OffsetTransaction> transaction = {};  // that decides about them; absent: at once
+};
+
+struct KafkaCommit {
+  std::string group;
+  KafkaMemberId id;
+  int32_t generation = -1;  // or member epoch
+  std::vector<OffsetToCommit> offsets;
+  std::optional<OffsetTransaction> transaction = {};
 };
 
 // What happened to a group, for the metrics.
@@ -95,9 +109,13 @@ class GroupCore {
   // Sessions of all members begin now: they live as long as they would have after a heartbeat.
   absl::Status Begin(MonoTime now, std::shared_ptr<const TopicTable> topics);
 
-  // Members of topics that are new, grew or went get another target. An older table than the one
-  // before is not looked at.
+  // Members of topics that are new, grew or went get another target, and the offsets of deleted
+  // topics go. An older table than the one before is not looked at.
   void SetTopics(MonoTime now, std::shared_ptr<const TopicTable> topics);
+  // Call before each round of requests. Now and then it deletes the Kafka groups that have been
+  // idle for `retention`, unless the wall clock is in doubt.
+  void Advance(const GroupTimes& times, Nanos retention,
+               absl::FunctionRef<bool()> clock_is_trusted);
   [[nodiscard]] Index topics_revision() const { return topics_->revision; }
   // Nobody hears the member's answer any more: unless it is heard again soon, its session ends.
   void Disconnected(MonoTime now, const std::string& group, const std::string& member,
@@ -118,9 +136,10 @@ class GroupCore {
   absl::StatusOr<std::vector<absl::Status>> Commit(const GroupTimes& times,
                                                    const OffsetsToCommit& commit);
   // The transaction's offsets count from now on, or are forgotten. Takes about `max_bytes` of them;
-  // false: there are more. It must be one that nothing can be committed in any more.
+  // false: there are more. It must be one that nothing can be committed in any more. `decision` is
+  // the marker's number: a late marker leaves the next transaction of a classic producer alone.
   bool EndTransaction(const GroupTimes& times, const ProducerPair& pair, TransactionOutcome outcome,
-                      size_t max_bytes = SIZE_MAX);
+                      size_t max_bytes = SIZE_MAX, uint64_t decision = UINT64_MAX);
   // What somebody hears who wants the committed offset now.
   [[nodiscard]] static absl::Status Undecided(const PendingOffset& pending);
   // Whether its offsets may be set. UNKNOWN_GROUP, GROUP_NOT_EMPTY, UNSTABLE_OFFSET_COMMIT.
@@ -130,6 +149,32 @@ class GroupCore {
                      const std::vector<OffsetToCommit>& offsets);
   // UNKNOWN_GROUP, GROUP_NOT_EMPTY.
   absl::Status Delete(const std::string& group);
+
+  // --- Kafka clients. consumer_protocol.h adds the members of KIP-848.
+
+  // STARTING while the cluster's feature level does not allow their formats.
+  [[nodiscard]] absl::Status CheckKafkaGroups() const;
+  // As ClassicGroup::Join; creates the group if necessary.
+  absl::Status JoinClassic(const GroupTimes& times, const ClassicJoinRequest& request,
+                           const std::string& new_id, ClassicTicket ticket);
+  // Returns what `use` returns; UNKNOWN_MEMBER if the group has no classic members.
+  absl::Status WithClassic(const std::string& group,
+                           absl::FunctionRef<absl::Status(ClassicGroup&)> use);
+  [[nodiscard]] const ClassicGroup* FindClassic(const Group& group) const;
+  // Who reads each partition, if the group is a stable classic group of consumers.
+  [[nodiscard]] std::map<TopicPartition, std::string> ClassicHolders(const Group& group) const;
+  // Answers to joins and syncs since the last call. Send them when the changes are durable.
+  std::vector<ClassicAnswer> TakeClassicAnswers() { return std::exchange(classic_answers_, {}); }
+  // Commits all of the offsets or none. UNKNOWN_MEMBER, MEMBER_FENCED, ILLEGAL_GENERATION,
+  // REBALANCE_IN_PROGRESS, STALE_COMMIT, OVERLOADED.
+  absl::Status CommitKafka(const GroupTimes& times, const KafkaCommit& commit);
+  // STARTING while the topics are older than the group's offsets. A Kafka client would otherwise
+  // hear that a partition has no offset, and skip or repeat its records.
+  [[nodiscard]] absl::Status CheckOffsetsReadable(const Group& group) const;
+  // One status for each partition: GROUP_SUBSCRIBED_TO_TOPIC. As a whole: UNKNOWN_GROUP,
+  // GROUP_NOT_EMPTY.
+  absl::StatusOr<std::vector<absl::Status>> DeleteOffsets(
+      const std::string& group, const std::vector<TopicPartition>& partitions);
 
   // Adds a change that changes nothing: when it is committed, what is read now was the newest.
   void Confirm() { coordinator_changed_ = true; }
@@ -152,13 +197,28 @@ class GroupCore {
 
  private:
   using NamedGroup = std::pair<const std::string, Group>;
+  using ClassicGroups = std::map<ConsumerGroupId, ClassicGroup>;
 
   absl::StatusOr<MemberAnswer> Join(const GroupTimes& times, const MemberHeartbeat& beat);
-  absl::StatusOr<NamedGroup*> FindOrCreate(const std::string& name, WallTime now);
+  absl::StatusOr<NamedGroup*> FindOrCreate(const std::string& name, WallTime now, bool by_kafka);
+  [[nodiscard]] static absl::Status CheckJoinable(const std::string& name, const Group& group,
+                                                  GroupType type);
+  [[nodiscard]] absl::Status CheckJoin(const Group& group, const MemberHeartbeat& beat) const;
+  void RenameMember(const std::string& from, const std::string& to, Group* group);
+  void BecomeEmpty(Group* group);
+  void Absorb(ClassicGroups::iterator at);
+  absl::Status LoadMember(const GroupKey& entity, std::string_view value, NamedGroup* named);
+  absl::Status AdmitKafkaCommit(MonoTime now, const Group* group, const KafkaCommit& commit);
+  [[nodiscard]] absl::StatusOr<std::set<TopicId>> TopicsInUse(const std::string& name,
+                                                              const Group& group) const;
+  [[nodiscard]] CommittedOffset NewOffset(const OffsetToCommit& item, WallTime now) const;
+  void StoreOffset(NamedGroup* named, const TopicPartition& partition, CommittedOffset offset,
+                   const std::optional<OffsetTransaction>& transaction);
+  void DropDeletedTopics(const TopicTable& before, Group* group);
   absl::StatusOr<GroupMember*> FindMember(const std::string& group, const std::string& member,
                                           uint64_t session);
   absl::Status CommitOne(const GroupTimes& times, const OffsetsToCommit& commit,
-                         const GroupMember* member, const OffsetToCommit& item, Group* group);
+                         const GroupMember* member, const OffsetToCommit& item, NamedGroup* named);
   [[nodiscard]] absl::Status CheckTopics(const Group& group) const;
   void BeginSession(const GroupTimes& times, const MemberHeartbeat& beat, Group* group,
                     GroupMember* member);
@@ -179,6 +239,10 @@ class GroupCore {
   std::map<ConsumerGroupId, std::string> names_;
   // Groups that have pending offsets, or had them when they were deleted.
   std::map<ProducerPair, std::set<ConsumerGroupId>> undecided_;
+  ClassicGroups classic_;  // those that are not idle
+  std::vector<ClassicAnswer> classic_answers_;
+  WallTime wall_;  // as of Advance
+  MonoTime next_expiry_;
 
   // Changed since TakeChanges; what is not there any more gets a tombstone.
   struct Changed {
@@ -190,6 +254,8 @@ class GroupCore {
   };
   void AddChanges(ConsumerGroupId id, const Changed& changed,
                   std::vector<storage::StateBatch::Change>* out) const;
+  [[nodiscard]] std::optional<std::string> StoredMember(const Group* group, GroupEntity entity,
+                                                        const std::string& member) const;
   bool coordinator_changed_ = false;
   std::map<ConsumerGroupId, Changed> changed_;
   std::vector<std::pair<std::string, std::string>> news_;

@@ -1,19 +1,21 @@
 // GroupCore: committed offsets, groups as a whole, and what is written of them.
 #include <utility>
+#include <vector>
 
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_defect.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/pending_offsets.h"
 
 namespace varve::server {
 namespace {
 
 absl::Status CheckEmpty(const std::string& name, const Group& group) {
   VARVE_RETURN_IF_ERROR(GroupCore::CheckType(name, group));
-  if (group.members.empty()) return absl::OkStatus();
-  return MakeError(Reason::GROUP_NOT_EMPTY, "group \"", name, "\" has ", group.members.size(),
+  if (group.member_count() == 0) return absl::OkStatus();
+  return MakeError(Reason::GROUP_NOT_EMPTY, "group \"", name, "\" has ", group.member_count(),
                    " members");
 }
 
@@ -28,28 +30,28 @@ absl::Status NoGroup(const std::string& name) {
 
 absl::StatusOr<std::vector<absl::Status>> GroupCore::Commit(const GroupTimes& times,
                                                             const OffsetsToCommit& commit) {
-  Group* group = nullptr;
+  NamedGroup* named = nullptr;
   GroupMember* member = nullptr;
   if (commit.member.empty()) {
     if (const Group* known = Find(commit.group); known != nullptr)
       VARVE_RETURN_IF_ERROR(CheckEmpty(commit.group, *known));
-    VARVE_ASSIGN_OR_RETURN(NamedGroup * named, FindOrCreate(commit.group, times.wall));
-    group = &named->second;
+    VARVE_ASSIGN_OR_RETURN(named, FindOrCreate(commit.group, times.wall, false));
   } else {
     VARVE_ASSIGN_OR_RETURN(member, FindMember(commit.group, commit.member, commit.session));
     member->Hear(times.now);
-    group = &groups_.at(commit.group);
+    named = &*groups_.find(commit.group);
   }
-  VARVE_RETURN_IF_ERROR(CheckTopics(*group));
+  VARVE_RETURN_IF_ERROR(CheckTopics(named->second));
   std::vector<absl::Status> results;
   for (const OffsetToCommit& item : commit.offsets)
-    results.push_back(CommitOne(times, commit, member, item, group));
+    results.push_back(CommitOne(times, commit, member, item, named));
   return results;
 }
 
 absl::Status GroupCore::CommitOne(const GroupTimes& times, const OffsetsToCommit& commit,
                                   const GroupMember* member, const OffsetToCommit& item,
-                                  Group* group) {
+                                  NamedGroup* named) {
+  const Group* group = &named->second;
   GroupEpoch holder;
   if (member != nullptr && !Planted(GroupDefect::kCommitUnchecked)) {
     const auto held = member->held.find(item.partition);
@@ -71,18 +73,54 @@ absl::Status GroupCore::CommitOne(const GroupTimes& times, const OffsetsToCommit
       commit.number < former->number && !Planted(GroupDefect::kOvertakenCommit))
     return MakeError(Reason::STALE_COMMIT, "commit ", commit.number, " of member \"", commit.member,
                      "\" came after its commit ", former->number);
-  CommittedOffset next{item.offset, item.metadata, item.leader_epoch,
-                       times.wall,  holder,        commit.number};
-  if (commit.transaction) {
-    group->pending[item.partition] = {std::move(next), *commit.transaction};
-    undecided_[commit.transaction->pair].insert(group->id);
-    changed_[group->id].pending.insert(item.partition);
-    return absl::OkStatus();
-  }
-  group->offsets[item.partition] = std::move(next);
-  changed_[group->id].offsets.insert(item.partition);
-  ++counts_[commit.group].commits;
+  CommittedOffset next = NewOffset(item, times.wall);
+  next.holder = holder;
+  next.number = commit.number;
+  StoreOffset(named, item.partition, std::move(next), commit.transaction);
   return absl::OkStatus();
+}
+
+CommittedOffset GroupCore::NewOffset(const OffsetToCommit& item, WallTime now) const {
+  CommittedOffset out{item.offset, item.metadata, item.leader_epoch, now, GroupEpoch{}, 0};
+  if (CheckKafkaGroups().ok() && topics_->partitions.contains(item.partition.topic))
+    out.metadata_index = topics_->revision;
+  return out;
+}
+
+void GroupCore::StoreOffset(NamedGroup* named, const TopicPartition& partition,
+                            CommittedOffset offset,
+                            const std::optional<OffsetTransaction>& transaction) {
+  Group& group = named->second;
+  if (transaction) {
+    PushPendingOffset(&group, partition, {std::move(offset), *transaction});
+    undecided_[transaction->pair].insert(group.id);
+    changed_[group.id].pending.insert(partition);
+    return;
+  }
+  group.offsets[partition] = std::move(offset);
+  changed_[group.id].offsets.insert(partition);
+  ++counts_[named->first].commits;
+}
+
+// A topic that this broker does not know may also be one that it has not heard of yet. An offset
+// goes only with proof that its topic existed at an earlier revision: this coordinator saw the
+// topic, the offset says so, or a member held the partition.
+void GroupCore::DropDeletedTopics(const TopicTable& before, Group* group) {
+  const auto drop = [&](const TopicPartition& partition, const CommittedOffset& offset,
+                        std::set<TopicPartition> Changed::*changed) {
+    if (topics_->partitions.contains(partition.topic)) return false;
+    const bool existed =
+        before.partitions.contains(partition.topic) || offset.holder != GroupEpoch{} ||
+        (offset.metadata_index != Index{} && offset.metadata_index < topics_->revision);
+    if (existed) (changed_[group->id].*changed).insert(partition);
+    return existed;
+  };
+  std::erase_if(group->offsets, [&](const auto& entry) {
+    return drop(entry.first, entry.second, &Changed::offsets);
+  });
+  std::erase_if(group->pending, [&](const auto& entry) {
+    return drop(entry.first, entry.second.offset, &Changed::pending);
+  });
 }
 
 absl::Status GroupCore::Undecided(const PendingOffset& pending) {
@@ -91,7 +129,7 @@ absl::Status GroupCore::Undecided(const PendingOffset& pending) {
 }
 
 bool GroupCore::EndTransaction(const GroupTimes& times, const ProducerPair& pair,
-                               TransactionOutcome outcome, size_t max_bytes) {
+                               TransactionOutcome outcome, size_t max_bytes, uint64_t decision) {
   // The answer says that nothing is pending: only who still decides may say so.
   Confirm();
   const auto at = undecided_.find(pair);
@@ -99,29 +137,29 @@ bool GroupCore::EndTransaction(const GroupTimes& times, const ProducerPair& pair
   const bool counts =
       outcome == TransactionOutcome::kCommitted || Planted(GroupDefect::kAbortedOffsetCounts);
   size_t bytes = 0;
-  for (; !at->second.empty(); at->second.erase(at->second.begin())) {
-    const ConsumerGroupId id = *at->second.begin();
+  bool later = false;  // some offsets belong to the producer's next transaction
+  for (const ConsumerGroupId id : at->second) {
     const auto name = names_.find(id);
     if (name == names_.end()) continue;  // it was deleted
-    Group& group = groups_.at(name->second);
-    for (auto pending = group.pending.begin(); pending != group.pending.end();) {
-      if (pending->second.transaction.pair != pair) {
-        ++pending;
-        continue;
-      }
+    NamedGroup& named = *groups_.find(name->second);
+    std::vector<TopicPartition> partitions;
+    for (const auto& [partition, pending] : named.second.pending) {
+      const PendingOffset* own = FindOffsetOf(pending, pair);
+      if (own == nullptr) continue;
+      const bool ends = own->transaction.number <= decision;
+      if (ends) partitions.push_back(partition);
+      later = later || !ends;
+    }
+    for (const TopicPartition& partition : partitions) {
       if (bytes >= max_bytes) return false;
-      bytes += kOffsetBytes + pending->second.offset.metadata.size();
-      changed_[id].pending.insert(pending->first);
-      if (counts) {
-        pending->second.offset.committed = times.wall;
-        group.offsets[pending->first] = std::move(pending->second.offset);
-        changed_[id].offsets.insert(pending->first);
-        ++counts_[name->second].commits;
-      }
-      pending = group.pending.erase(pending);
+      bytes += PendingOffsetBytes(named.second.pending.at(partition));
+      changed_[id].pending.insert(partition);
+      CommittedOffset offset = TakePendingOffset(&named.second, partition, pair, counts);
+      offset.committed = times.wall;
+      if (counts) StoreOffset(&named, partition, std::move(offset), std::nullopt);
     }
   }
-  undecided_.erase(at);
+  if (!later) undecided_.erase(at);
   return true;
 }
 
@@ -137,8 +175,7 @@ absl::Status GroupCore::Reset(const GroupTimes& times, const std::string& group,
   VARVE_RETURN_IF_ERROR(CheckReset(group));
   const auto at = groups_.find(group);
   for (const OffsetToCommit& item : offsets) {
-    at->second.offsets[item.partition] = {item.offset, item.metadata, item.leader_epoch,
-                                          times.wall,  GroupEpoch{},  0};
+    at->second.offsets[item.partition] = NewOffset(item, times.wall);
     changed_[at->second.id].offsets.insert(item.partition);
   }
   return absl::OkStatus();
@@ -153,14 +190,27 @@ const Group* GroupCore::Find(const std::string& name) const {
 }
 
 absl::Status GroupCore::CheckType(const std::string& name, const Group& group) {
-  if (group.type == GroupType::kNone || group.type == GroupType::kNative) return absl::OkStatus();
+  if (group.type == GroupType::kNone || !NameOf(group.type).empty()) return absl::OkStatus();
   return MakeError(Reason::UNSUPPORTED_FEATURE, "group \"", name, "\" has members of type ",
                    static_cast<int>(group.type), ", which is not known to this version");
 }
 
+absl::Status GroupCore::CheckJoinable(const std::string& name, const Group& group, GroupType type) {
+  VARVE_RETURN_IF_ERROR(CheckType(name, group));
+  if (group.type == GroupType::kNone || group.type == type) return absl::OkStatus();
+  return MakeError(Reason::INCONSISTENT_GROUP_PROTOCOL, "group \"", name, "\" has members of the ",
+                   NameOf(group.type), " protocol, and cannot also have one of the ", NameOf(type),
+                   " protocol");
+}
+
+// A group that a native client has used is kept until it is deleted.
 absl::StatusOr<GroupCore::NamedGroup*> GroupCore::FindOrCreate(const std::string& name,
-                                                               WallTime now) {
-  if (const auto at = groups_.find(name); at != groups_.end()) return &*at;
+                                                               WallTime now, bool by_kafka) {
+  if (const auto at = groups_.find(name); at != groups_.end()) {
+    if (!by_kafka && std::exchange(at->second.idle_since, std::nullopt))
+      changed_[at->second.id].group = true;
+    return &*at;
+  }
   if (name.empty() || name.size() > kMaxGroupNameBytes)
     return MakeError(Reason::INVALID_REQUEST, "the name of a group has 1 to ", kMaxGroupNameBytes,
                      " bytes, not ", name.size());
@@ -170,6 +220,7 @@ absl::StatusOr<GroupCore::NamedGroup*> GroupCore::FindOrCreate(const std::string
   Group group;
   group.id = ConsumerGroupId(next_group_++ << kCoordinatorBits | partition_);
   group.created = now;
+  if (by_kafka) group.idle_since = now;
   coordinator_changed_ = true;
   changed_[group.id].group = true;
   names_.emplace(group.id, name);
@@ -185,6 +236,7 @@ absl::Status GroupCore::Delete(const std::string& name) {
   for (const auto& [partition, offset] : at->second.pending) changed_[id].pending.insert(partition);
   changed_[id].group = true;
   counts_[name];
+  classic_.erase(id);
   names_.erase(id);
   groups_.erase(at);
   return absl::OkStatus();
@@ -207,6 +259,7 @@ absl::Status GroupCore::Load(std::string_view key, std::string_view value) {
     VARVE_RETURN_IF_ERROR(ReadGroupValue(value, &name, &group));
     if (!names_.emplace(group.id, name).second || groups_.contains(name))
       return MakeError(Reason::DATA_LOSS, "there are two groups \"", name, "\"");
+    if (group.type == GroupType::kClassic) classic_.try_emplace(group.id, group.classic);
     groups_.emplace(std::move(name), std::move(group));
     return absl::OkStatus();
   }
@@ -214,27 +267,37 @@ absl::Status GroupCore::Load(std::string_view key, std::string_view value) {
   if (name == names_.end())
     return MakeError(Reason::DATA_LOSS, "something of group ", entity.group,
                      ", which does not exist");
-  Group& group = groups_.at(name->second);
-  const bool of_members =
-      entity.type == GroupEntity::kMember || entity.type == GroupEntity::kAssignment;
-  // What they are is not known; the offsets are wanted, since transactions may decide about them.
-  if (of_members && !CheckType(name->second, group).ok()) return absl::OkStatus();
-  if (entity.type == GroupEntity::kMember)
-    return ReadMemberValue(value, &group.members[entity.member]);
+  NamedGroup& named = *groups_.find(name->second);
+  Group& group = named.second;
   if (entity.type == GroupEntity::kOffset) {
     VARVE_ASSIGN_OR_RETURN(group.offsets[entity.partition], ReadOffsetValue(value));
     return absl::OkStatus();
   }
-  if (entity.type == GroupEntity::kPendingOffset) {
-    VARVE_ASSIGN_OR_RETURN(PendingOffset pending, ReadPendingOffsetValue(value));
-    undecided_[pending.transaction.pair].insert(group.id);
-    group.pending[entity.partition] = std::move(pending);
-    return absl::OkStatus();
+  if (entity.type != GroupEntity::kPendingOffset) return LoadMember(entity, value, &named);
+  VARVE_ASSIGN_OR_RETURN(PendingOffset pending, ReadPendingOffsetValue(value));
+  undecided_[pending.transaction.pair].insert(group.id);
+  for (const PendingOffset& earlier : pending.earlier)
+    undecided_[earlier.transaction.pair].insert(group.id);
+  group.pending[entity.partition] = std::move(pending);
+  return absl::OkStatus();
+}
+
+absl::Status GroupCore::LoadMember(const GroupKey& entity, std::string_view value,
+                                   NamedGroup* named) {
+  auto& [name, group] = *named;
+  // What they are is not known; the offsets are wanted, since transactions may decide about them.
+  if (!CheckType(name, group).ok()) return absl::OkStatus();
+  const bool is_member = entity.type == GroupEntity::kMember;
+  if (group.type == GroupType::kClassic) {
+    ClassicGroup& classic = classic_.at(group.id);
+    return is_member ? classic.LoadMember(entity.member, value)
+                     : classic.LoadAssignment(entity.member, value);
   }
+  if (is_member) return ReadMemberValue(value, &group.members[entity.member]);
   const auto member = group.members.find(entity.member);
   if (member == group.members.end())
     return MakeError(Reason::DATA_LOSS, "an assignment of \"", entity.member,
-                     "\", which is no member of group \"", name->second, "\"");
+                     "\", which is no member of group \"", name, "\"");
   return ReadAssignmentValue(value, &member->second);
 }
 
@@ -250,6 +313,10 @@ absl::Status GroupCore::Begin(MonoTime now, std::shared_ptr<const TopicTable> to
         if (holding.revoked != GroupEpoch{}) known.asked = now;
       }
     }
+  }
+  for (auto at = classic_.begin(); at != classic_.end();) {
+    at->second.Begin(now);
+    Absorb(at++);
   }
   SetTopics(now, std::move(topics));
   return absl::OkStatus();
@@ -270,29 +337,42 @@ std::vector<storage::StateBatch::Change> GroupCore::TakeChanges(size_t max_bytes
   return out;
 }
 
+// The value under a member's key of type kMember or kAssignment; absent if there is none.
+std::optional<std::string> GroupCore::StoredMember(const Group* group, GroupEntity entity,
+                                                   const std::string& member) const {
+  if (group == nullptr) return std::nullopt;
+  const bool is_member = entity == GroupEntity::kMember;
+  if (const auto at = group->members.find(member); at != group->members.end())
+    return is_member ? MemberValue(at->second) : AssignmentValue(at->second);
+  const ClassicGroup* classic = FindClassic(*group);
+  if (classic == nullptr) return std::nullopt;
+  const auto at = classic->members().find(member);
+  if (at == classic->members().end()) return std::nullopt;
+  if (is_member) return ClassicMemberValue(at->second);
+  if (at->second.assignment.empty()) return std::nullopt;
+  return ClassicAssignmentValue(at->second);
+}
+
 // What is not there any more gets a tombstone.
 void GroupCore::AddChanges(ConsumerGroupId id, const Changed& changed,
                            std::vector<storage::StateBatch::Change>* out) const {
   const auto name = names_.find(id);
   const Group* group = name == names_.end() ? nullptr : &groups_.at(name->second);
-  const auto find = [group](const std::string& member) -> const GroupMember* {
-    if (group == nullptr) return nullptr;
-    const auto at = group->members.find(member);
-    return at == group->members.end() ? nullptr : &at->second;
-  };
   using Value = std::optional<std::string>;
   if (changed.group)
     out->push_back({EncodeGroupKey({GroupEntity::kGroup, id, {}, {}}),
                     group == nullptr ? Value() : GroupValue(name->second, *group)});
   for (const std::string& member : changed.members)
     out->push_back({EncodeGroupKey({GroupEntity::kMember, id, member, {}}),
-                    find(member) == nullptr ? Value() : MemberValue(*find(member))});
+                    StoredMember(group, GroupEntity::kMember, member)});
   for (const std::string& member : changed.assignments)
     out->push_back({EncodeGroupKey({GroupEntity::kAssignment, id, member, {}}),
-                    find(member) == nullptr ? Value() : AssignmentValue(*find(member))});
-  for (const TopicPartition& partition : changed.offsets)
+                    StoredMember(group, GroupEntity::kAssignment, member)});
+  for (const TopicPartition& partition : changed.offsets) {
+    const bool deleted = group == nullptr || !group->offsets.contains(partition);
     out->push_back({EncodeGroupKey({GroupEntity::kOffset, id, {}, partition}),
-                    group == nullptr ? Value() : OffsetValue(group->offsets.at(partition))});
+                    deleted ? Value() : OffsetValue(group->offsets.at(partition))});
+  }
   for (const TopicPartition& partition : changed.pending) {
     const bool decided = group == nullptr || !group->pending.contains(partition);
     out->push_back({EncodeGroupKey({GroupEntity::kPendingOffset, id, {}, partition}),

@@ -20,6 +20,9 @@ enum class GroupDefect : uint8_t {
   kHoldingUnwritten,     // what a member has given up is not written down
   kPendingOverruled,     // an offset is committed though a transaction has yet to decide about it
   kAbortedOffsetCounts,  // offsets of an aborted transaction are committed
+  kJoinBarrierSkipped,   // a classic generation begins before all members have joined
+  kAssignmentUnwritten,  // the assignment of a classic member is not written down
+  kGenerationUnchecked,  // a classic member of a former generation may sync and commit
 };
 
 inline GroupDefect& planted_group_defect = DefectSwitch<GroupDefect>::planted;

@@ -36,6 +36,29 @@ inline constexpr Nanos kMaxProgressTimeout = 86'400 * kSecond;
 // A member misses a few heartbeats before its session ends.
 inline constexpr Nanos kLongestHeartbeatInterval = 3 * kSecond;
 
+// --- Kafka groups
+
+// The feature level from which the formats of Kafka groups may be written.
+inline constexpr uint32_t kKafkaGroupsFeatureLevel = 2;
+inline constexpr size_t kMaxClassicProtocols = 32;
+// The protocol metadata of one classic member.
+inline constexpr size_t kMaxClassicMemberBytes = 1 * limits::kMiB;
+// The members of a classic group, and separately its assignments. Either goes into one batch,
+// together with the offsets that were committed at the same time.
+inline constexpr size_t kMaxClassicGroupBytes = 4 * limits::kMiB;
+// The first rebalance of an empty group waits this long after each new member for further ones.
+inline constexpr Nanos kInitialRebalanceDelay = 300 * kMillisecond;
+// A member of the consumer protocol sends heartbeats this often while partitions change hands.
+inline constexpr Nanos kRebalancingHeartbeatInterval = 250 * kMillisecond;
+// Pending offsets of one group that lie under those of later transactions.
+inline constexpr size_t kMaxStackedOffsetBytes = 256 * limits::kKiB;
+// By default, a group that only Kafka clients have used is deleted after this long without members
+// or commits.
+inline constexpr Nanos kDefaultOffsetsRetention = 7 * 86'400 * kSecond;
+// The longest such time for a group that has no offsets.
+inline constexpr Nanos kBareGroupRetention = 600 * kSecond;
+inline constexpr Nanos kExpiryInterval = 60 * kSecond;
+
 }  // namespace varve::server
 
 #endif  // VARVE_SERVER_GROUPS_GROUP_LIMITS_H_

@@ -70,6 +70,20 @@ bool ReadKeyBody(ByteReader& in, GroupKey* key) {
 
 }  // namespace
 
+std::string_view NameOf(GroupType type) {
+  switch (type) {
+    case GroupType::kNative:
+      return "native";
+    case GroupType::kClassic:
+      return "classic";
+    case GroupType::kConsumer:
+      return "consumer";
+    case GroupType::kNone:
+      break;
+  }
+  return "";
+}
+
 std::string EncodeGroupKey(const GroupKey& key) {
   std::string out = {static_cast<char>(key.type), static_cast<char>(kKeyVersion)};
   if (key.type == GroupEntity::kCoordinator) return out;
@@ -123,6 +137,16 @@ std::string GroupValue(std::string_view name, const Group& group) {
   value.set_epoch(group.epoch.value());
   value.set_created_ms(group.created.value());
   value.set_metadata_index(group.metadata_index.value());
+  // The stored 0 means that the group does not expire.
+  if (group.idle_since) value.set_idle_since_ms(std::max<int64_t>(1, group.idle_since->value()));
+  if (group.classic != ClassicHeader{}) {
+    state::ClassicGroupValue* classic = value.mutable_classic();
+    classic->set_state(static_cast<state::ClassicGroupState>(group.classic.state));
+    classic->set_generation(group.classic.generation);
+    classic->set_protocol_type(group.classic.protocol_type);
+    classic->set_protocol(group.classic.protocol);
+    classic->set_leader(group.classic.leader);
+  }
   return value.SerializeAsString();
 }
 
@@ -134,6 +158,12 @@ absl::Status ReadGroupValue(std::string_view value, std::string* name, Group* gr
   group->epoch = GroupEpoch(in.epoch());
   group->created = WallTime(in.created_ms());
   group->metadata_index = Index(in.metadata_index());
+  if (in.idle_since_ms() != 0) group->idle_since = WallTime(in.idle_since_ms());
+  const state::ClassicGroupValue& classic = in.classic();
+  if (!state::ClassicGroupState_IsValid(classic.state()) || classic.generation() < 0)
+    return BadValue("a group", value.size());
+  group->classic = {static_cast<ClassicState>(classic.state()), classic.generation(),
+                    classic.protocol_type(), classic.protocol(), classic.leader()};
   return absl::OkStatus();
 }
 
@@ -156,6 +186,13 @@ std::string MemberValue(const GroupMember& member) {
   value.set_session_timeout_ms(static_cast<uint32_t>(wants.session_timeout / kMillisecond));
   value.set_progress_timeout_ms(static_cast<uint32_t>(wants.progress_timeout / kMillisecond));
   value.set_disconnect_timeout_ms(static_cast<uint32_t>(wants.disconnect_timeout / kMillisecond));
+  if (member.consumer) {
+    state::ConsumerMemberValue* consumer = value.mutable_consumer();
+    consumer->set_instance_id(member.consumer->instance_id);
+    consumer->set_rack(member.consumer->rack);
+    consumer->set_client_host(member.consumer->client_host);
+    consumer->set_away(member.consumer->away);
+  }
   return value.SerializeAsString();
 }
 
@@ -177,6 +214,9 @@ absl::Status ReadMemberValue(std::string_view value, GroupMember* member) {
   wants.session_timeout = in.session_timeout_ms() * kMillisecond;
   wants.progress_timeout = in.progress_timeout_ms() * kMillisecond;
   wants.disconnect_timeout = in.disconnect_timeout_ms() * kMillisecond;
+  if (in.has_consumer())
+    member->consumer = {in.consumer().instance_id(), in.consumer().rack(),
+                        in.consumer().client_host(), in.consumer().away()};
   return absl::OkStatus();
 }
 
@@ -242,6 +282,7 @@ void WriteOffset(const CommittedOffset& offset, state::CommittedOffsetValue* out
   out->set_committed_ms(offset.committed.value());
   out->set_holder_epoch(offset.holder.value());
   out->set_number(offset.number);
+  out->set_metadata_index(offset.metadata_index.value());
 }
 
 CommittedOffset ReadOffset(const state::CommittedOffsetValue& in) {
@@ -252,7 +293,24 @@ CommittedOffset ReadOffset(const state::CommittedOffsetValue& in) {
   out.committed = WallTime(in.committed_ms());
   out.holder = GroupEpoch(in.holder_epoch());
   out.number = in.number();
+  out.metadata_index = Index(in.metadata_index());
   return out;
+}
+
+void WritePending(const PendingOffset& pending, state::PendingOffsetValue* out) {
+  WriteOffset(pending.offset, out->mutable_offset());
+  out->set_transactional_id(pending.transaction.id);
+  out->set_producer_id(pending.transaction.pair.producer);
+  out->set_producer_epoch(static_cast<uint32_t>(pending.transaction.pair.epoch));
+  out->set_transaction_number(pending.transaction.number);
+}
+
+bool ReadPending(const state::PendingOffsetValue& in, PendingOffset* out) {
+  out->offset = ReadOffset(in.offset());
+  out->transaction = {in.transactional_id(),
+                      {in.producer_id(), static_cast<int16_t>(in.producer_epoch())},
+                      in.transaction_number()};
+  return in.has_offset() && in.producer_epoch() <= INT16_MAX;
 }
 
 }  // namespace
@@ -271,20 +329,19 @@ absl::StatusOr<CommittedOffset> ReadOffsetValue(std::string_view value) {
 
 std::string PendingOffsetValue(const PendingOffset& pending) {
   state::PendingOffsetValue value;
-  WriteOffset(pending.offset, value.mutable_offset());
-  value.set_transactional_id(pending.transaction.id);
-  value.set_producer_id(pending.transaction.pair.producer);
-  value.set_producer_epoch(static_cast<uint32_t>(pending.transaction.pair.epoch));
+  WritePending(pending, &value);
+  for (const PendingOffset& earlier : pending.earlier) WritePending(earlier, value.add_earlier());
   return value.SerializeAsString();
 }
 
 absl::StatusOr<PendingOffset> ReadPendingOffsetValue(std::string_view value) {
   state::PendingOffsetValue in;
-  if (!Parse(value, &in) || !in.has_offset() || in.producer_epoch() > INT16_MAX)
-    return BadValue("a pending offset", value.size());
-  return PendingOffset{
-      ReadOffset(in.offset()),
-      {in.transactional_id(), {in.producer_id(), static_cast<int16_t>(in.producer_epoch())}}};
+  PendingOffset out;
+  bool valid = Parse(value, &in) && ReadPending(in, &out);
+  for (const state::PendingOffsetValue& earlier : in.earlier())
+    valid = valid && ReadPending(earlier, &out.earlier.emplace_back());
+  if (!valid) return BadValue("a pending offset", value.size());
+  return out;
 }
 
 }  // namespace varve::server

@@ -1,4 +1,5 @@
-// What a coordinator knows of a group, and how that is written: keys and values of docs/internals/groups.md.
+// What a coordinator knows of a group, and how that is written: keys and values of
+// docs/internals/groups.md.
 #ifndef VARVE_SERVER_GROUPS_GROUP_STATE_H_
 #define VARVE_SERVER_GROUPS_GROUP_STATE_H_
 
@@ -25,7 +26,31 @@ using ConsumerGroupId = StrongInt<struct ConsumerGroupIdTag, uint64_t>;
 using GroupEpoch = StrongInt<struct GroupEpochTag, uint64_t>;
 
 // Values as in varve.state.v1. Any other is a newer version's: GroupCore::CheckType.
-enum class GroupType : int32_t { kNone = 0, kNative = 1 };
+enum class GroupType : int32_t { kNone = 0, kNative = 1, kClassic = 2, kConsumer = 3 };
+// "native", "classic", "consumer"; empty for any other.
+std::string_view NameOf(GroupType type);
+
+// Values as in varve.state.v1.
+enum class ClassicState : uint8_t { kEmpty, kPreparingRebalance, kCompletingRebalance, kStable };
+
+// The part of a classic group that is stored with the group and outlives its members.
+struct ClassicHeader {
+  ClassicState state = ClassicState::kEmpty;
+  int32_t generation = 0;
+  std::string protocol_type;
+  std::string protocol;
+  std::string leader;
+  bool operator==(const ClassicHeader&) const = default;
+};
+
+// What a member of Kafka's consumer protocol (KIP-848) has in addition to a native member.
+struct ConsumerDetails {
+  std::string instance_id;  // empty: a dynamic member
+  std::string rack;
+  std::string client_host;
+  bool away = false;  // a static member that has left; its partitions wait for its successor
+  bool operator==(const ConsumerDetails&) const = default;
+};
 
 struct Subscription {
   std::set<std::string> topics;
@@ -57,6 +82,7 @@ struct GroupMember {
   WallTime joined;
   GroupEpoch joined_epoch;  // whoever names an older one speaks of a membership that ended
   Subscription subscription;
+  std::optional<ConsumerDetails> consumer;  // absent: a native member
   // What it has.
   GroupEpoch epoch;
   std::map<TopicPartition, Holding> held;
@@ -78,6 +104,7 @@ struct CommittedOffset {
   WallTime committed;
   GroupEpoch holder;  // Holding::since of who committed; 0: nobody's
   uint64_t number = 0;
+  Index metadata_index = {};  // the topic existed at this metadata entry; 0: not recorded
   bool operator==(const CommittedOffset&) const = default;
 };
 
@@ -85,6 +112,9 @@ struct CommittedOffset {
 struct OffsetTransaction {
   std::string id;
   ProducerPair pair;
+  // The lowest decision number of a marker that ends it; 0 unless its producer keeps its epoch. The
+  // coordinator sets it from the permit.
+  uint64_t number = 0;
   bool operator==(const OffsetTransaction&) const = default;
 };
 
@@ -92,19 +122,30 @@ struct OffsetTransaction {
 struct PendingOffset {
   CommittedOffset offset;
   OffsetTransaction transaction;
+  // Offsets that other open transactions committed before this one, the oldest first. Only Kafka
+  // clients commit over a pending offset.
+  std::vector<PendingOffset> earlier = {};
   bool operator==(const PendingOffset&) const = default;
 };
 
 struct Group {
+  [[nodiscard]] size_t member_count() const { return members.size() + classic_members; }
+
   ConsumerGroupId id;
   GroupType type = GroupType::kNone;
   GroupEpoch epoch;
   WallTime created;
   Index metadata_index;  // the targets were computed from the topics as of this entry
-  std::map<std::string, GroupMember> members;
+  ClassicHeader classic;
+  // Present if only Kafka clients have used the group, which then expires: when it was created, or
+  // last lost all its members.
+  std::optional<WallTime> idle_since;
+  std::map<std::string, GroupMember> members;  // not those of a classic group
   std::map<TopicPartition, CommittedOffset> offsets;
   std::map<TopicPartition, PendingOffset> pending;
 
+  // Derived: how many members its ClassicGroup has.
+  size_t classic_members = 0;
   // Derived: who has each partition that some member has.
   std::map<TopicPartition, std::string> holders;
   // Volatile: topics that some member subscribes to, and their partitions, as the targets were

@@ -110,6 +110,7 @@ void WriteOffset(const FetchedOffset& in, v1::CommittedOffset* out) {
 
 void WriteSummary(const GroupSummary& in, v1::GroupSummary* out) {
   out->set_group(in.group);
+  out->set_type(std::string(NameOf(in.type)));
   out->set_members(static_cast<uint32_t>(in.members));
   out->set_state(in.members == 0 ? v1::GROUP_STATE_EMPTY
                  : in.stable     ? v1::GROUP_STATE_STABLE
@@ -125,6 +126,8 @@ void WriteMember(const DescribedMember& in, v1::GroupMember* out) {
   WriteTopics(in.assigned, out->mutable_assigned());
   WriteTopics(in.giving_up, out->mutable_giving_up());
   WriteTopics(in.awaited, out->mutable_awaited());
+  out->set_instance_id(in.kafka.instance_id);
+  out->set_client_host(in.kafka.client_host);
   out->set_silent_ms(static_cast<uint32_t>(in.silent / kMillisecond));
 }
 
@@ -255,6 +258,11 @@ void ToProto(const DescribeGroupReply& in, v1::DescribeGroupReply* out) {
   out->set_group_id(in.id.value());
   out->set_epoch(in.epoch.value());
   out->set_assignor(AssignorToProto(in.assignor));
+  if (in.summary.type == GroupType::kClassic) {
+    out->set_assignor(v1::ASSIGNOR_UNSPECIFIED);
+    out->set_protocol_type(in.summary.classic.protocol_type);
+    out->set_protocol(in.summary.classic.protocol);
+  }
   for (const DescribedMember& member : in.members) WriteMember(member, out->add_members());
   for (const DescribedPartition& partition : in.partitions) {
     v1::GroupPartition* to = out->add_partitions();

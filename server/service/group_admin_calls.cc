@@ -3,6 +3,7 @@
 #include <mutex>
 
 #include "common/base/error.h"
+#include "server/groups/consumer_blobs.h"
 #include "server/service/local_group_service.h"
 
 namespace varve::server {
@@ -11,7 +12,8 @@ namespace {
 constexpr uint32_t kMaxGroupPage = 1'000;
 
 GroupSummary Summarise(const std::string& name, const Group& group) {
-  return {name, group.members.size(), GroupCore::IsStable(group)};
+  return {name,       group.member_count(), GroupCore::IsStable(group),
+          group.type, group.classic,        group.epoch != GroupEpoch{}};
 }
 
 // The groups of several coordinators. The status of one that should have answered is that of all.
@@ -71,6 +73,33 @@ DescribedMember DescribeMember(const Catalogue& catalogue, const std::string& na
   out.giving_up = NamePartitions(catalogue, giving_up);
   out.awaited = NamePartitions(catalogue, awaited);
   out.silent = now - member.heard;
+  out.kafka = member.consumer.value_or(ConsumerDetails{});
+  return out;
+}
+
+// An assignment counts only while the group is stable.
+DescribedMember DescribeClassicMember(const ClassicHeader& group, const std::string& id,
+                                      const ClassicMember& member, MonoTime now) {
+  DescribedMember out;
+  out.member = id;
+  out.client_id = member.client_id;
+  out.epoch = GroupEpoch(static_cast<uint64_t>(group.generation));
+  out.joined = member.joined;
+  out.subscription.session_timeout = member.session_timeout;
+  out.subscription.progress_timeout = member.rebalance_timeout;
+  out.silent = now - member.last_contact;
+  out.kafka = {member.instance, "", member.client_host};
+  const std::string* metadata = member.MetadataFor(group.protocol);
+  out.classic_metadata = metadata != nullptr ? *metadata : member.protocols.front().metadata;
+  if (group.state == ClassicState::kStable) out.classic_assignment = member.assignment;
+  if (group.protocol_type != kConsumerProtocolType) return out;
+  if (auto topics = ReadSubscribedTopics(out.classic_metadata))
+    out.subscription.topics = *std::move(topics);
+  const auto assigned = ReadAssignedPartitions(out.classic_assignment);
+  for (const auto& [topic, numbers] : assigned.value_or(PartitionsByTopic{})) {
+    out.assigned.push_back({topic, std::nullopt, {}});
+    for (const uint32_t number : numbers) out.assigned.back().partitions.emplace_back(number);
+  }
   return out;
 }
 
@@ -111,14 +140,15 @@ void LocalGroupService::DescribeGroup(RequestContext context, DescribeGroupReque
                                       Reply<DescribeGroupReply> reply) {
   auto pending = Admit(context, Rpc::kDescribeGroup, request, std::move(reply));
   if (!pending) return;
-  const auto describe = [this, name = request.group](
+  const auto describe = [this, request](
                             GroupCore& core,
                             const GroupTimes& times) -> absl::StatusOr<DescribeGroupReply> {
+    const std::string& name = request.group;
     const Group* group = core.Find(name);
     if (group == nullptr)
       return MakeError(Reason::UNKNOWN_GROUP, "group \"", name, "\" does not exist");
     VARVE_RETURN_IF_ERROR(GroupCore::CheckType(name, *group));
-    return Describe(name, *group, times.now);
+    return Describe(core, request, *group, times.now);
   };
   WithCoordinator(request.group, std::move(pending),
                   [this, describe](GroupCoordinator& coordinator,
@@ -131,25 +161,35 @@ void LocalGroupService::DescribeGroup(RequestContext context, DescribeGroupReque
                   });
 }
 
-DescribeGroupReply LocalGroupService::Describe(const std::string& name, const Group& group,
-                                               MonoTime now) const {
+DescribeGroupReply LocalGroupService::Describe(const GroupCore& core,
+                                               const DescribeGroupRequest& request,
+                                               const Group& group, MonoTime now) const {
   DescribeGroupReply out;
-  out.summary = Summarise(name, group);
+  out.summary = Summarise(request.group, group);
   out.id = group.id;
   out.epoch = group.epoch;
   out.assignor = GroupCore::AssignorOf(group);
   for (const auto& [member, known] : group.members)
     out.members.push_back(DescribeMember(parts_.catalogue, member, known, now));
+  const bool classic = group.type == GroupType::kClassic;
+  if (classic) {
+    out.epoch = GroupEpoch(static_cast<uint64_t>(group.classic.generation));
+    for (const auto& [id, member] : core.FindClassic(group)->members())
+      out.members.push_back(DescribeClassicMember(group.classic, id, member, now));
+  }
+  if (request.members_only) return out;
+  const auto holders = classic ? core.ClassicHolders(group) : group.holders;
   std::set<TopicPartition> partitions;
-  for (const auto& [partition, holder] : group.holders) partitions.insert(partition);
+  for (const auto& [partition, holder] : holders) partitions.insert(partition);
   for (const auto& [partition, offset] : group.offsets) partitions.insert(partition);
   for (const auto& [partition, offset] : group.pending) partitions.insert(partition);
   for (const TopicPartition& partition : partitions) {
+    if (!parts_.catalogue.FindById(partition.topic)) continue;  // its topic was deleted
     const auto offset = group.offsets.find(partition);
-    const auto holder = group.holders.find(partition);
+    const auto holder = holders.find(partition);
     out.partitions.push_back(
         {NameOffset(partition, offset == group.offsets.end() ? nullptr : &offset->second),
-         holder == group.holders.end() ? "" : holder->second});
+         holder == holders.end() ? "" : holder->second});
     if (const auto pending = group.pending.find(partition); pending != group.pending.end())
       out.partitions.back().pending = pending->second;
   }

@@ -83,9 +83,10 @@ void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsReque
   std::string group = request.group;
   const std::optional<OffsetTransaction> transaction = request.transaction;
   // The topics are looked up when it is decided: then the catalogue knows all that the core does.
-  GroupCoordinator::Decide<CommitOffsetsReply> decide =
-      [&catalogue = parts_.catalogue, request = std::move(request)](
-          GroupCore& core, const GroupTimes& times) mutable -> absl::StatusOr<CommitOffsetsReply> {
+  auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](
+                    GroupCore& core, const GroupTimes& times,
+                    uint64_t number = 0) mutable -> absl::StatusOr<CommitOffsetsReply> {
+    if (request.transaction) request.transaction->number = number;
     Commit commit = ToCommit(catalogue, std::move(request));
     VARVE_ASSIGN_OR_RETURN(std::vector<absl::Status> results, core.Commit(times, commit.offsets));
     for (size_t i = 0; i < results.size(); ++i)
@@ -101,7 +102,7 @@ void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsReque
           GroupCoordinator& coordinator,
           std::shared_ptr<PendingReply<CommitOffsetsReply>> answer) mutable {
         coordinator.AskWithin<CommitOffsetsReply>(
-            *transaction, bytes, std::move(decide),
+            *transaction, /*verify_only=*/false, bytes, std::move(decide),
             [answer](absl::StatusOr<CommitOffsetsReply> got) { answer->Answer(std::move(got)); });
       });
 }
@@ -175,7 +176,8 @@ FetchOffsetsReply LocalGroupService::LookUpOffsets(const Group* group,
     for (const auto& [partition, offset] : group->offsets) all.insert(partition);
     for (const auto& [partition, pending] : group->pending) all.insert(partition);
     for (const TopicPartition& partition : all)
-      out.offsets.push_back(NameOffset(partition, nullptr));
+      if (parts_.catalogue.FindById(partition.topic))  // else its topic was deleted
+        out.offsets.push_back(NameOffset(partition, nullptr));
   }
   for (FetchedOffset& one : out.offsets) {
     if (!one.status.ok()) continue;

@@ -15,6 +15,7 @@
 #include "server/partition/partition_host.h"
 #include "server/service/admission.h"
 #include "server/service/coordinator_route.h"
+#include "server/service/kafka_group_calls.h"
 #include "server/service/offset_lookup.h"
 
 namespace varve::server {
@@ -60,6 +61,7 @@ class LocalGroupService final : public GroupService {
                     Reply<ResetOffsetsReply> reply) override;
   void DeleteGroup(RequestContext context, DeleteGroupRequest request,
                    Reply<DeleteGroupReply> reply) override;
+  KafkaGroupService& kafka() override { return kafka_; }
 
  private:
   template <class T, class Request>
@@ -102,13 +104,15 @@ class LocalGroupService final : public GroupService {
                    std::shared_ptr<PendingReply<ResetOffsetsReply>> answer);
   void FinishReset(std::shared_ptr<OffsetsReset> reset,
                    std::shared_ptr<PendingReply<ResetOffsetsReply>> answer);
-  [[nodiscard]] DescribeGroupReply Describe(const std::string& name, const Group& group,
+  [[nodiscard]] DescribeGroupReply Describe(const GroupCore& core,
+                                            const DescribeGroupRequest& request, const Group& group,
                                             MonoTime now) const;
   [[nodiscard]] FetchedOffset NameOffset(const TopicPartition& partition,
                                          const CommittedOffset* committed) const;
 
   const LocalGroupServiceParts parts_;
   const CoordinatorRoute<GroupCoordinator> route_;
+  KafkaGroupCalls kafka_{parts_, route_};
   std::atomic<uint64_t> calls_{0};  // heartbeats so far
 };
 

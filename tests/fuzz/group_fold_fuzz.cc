@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "server/groups/group_core.h"
+#include "server/groups/group_limits.h"
 
 namespace varve::server {
 namespace {
@@ -16,6 +17,7 @@ void GoOn(GroupCore& core) {
   const GroupTimes times{MonoTime(1) + kSecond, WallTime(1)};
   auto topics = std::make_shared<TopicTable>();
   topics->revision = Index(UINT64_MAX);
+  topics->feature_level = kKafkaGroupsFeatureLevel;
   topics->topics["t"] = TopicId{{1}};
   topics->partitions[TopicId{{1}}] = 3;
   if (!core.Begin(times.now, topics).ok()) return;
@@ -29,6 +31,10 @@ void GoOn(GroupCore& core) {
     beat.session = 77;
     beat.subscription = Subscription{{"t"}, "", Assignor::kSticky, 10 * kSecond, 60 * kSecond};
     if (core.Heartbeat(times, beat).ok()) (void)core.Leave(times.now, name, "fuzz", 77);
+    const ClassicJoinRequest join{name,    {},      "c",        "h",
+                                  kSecond, kSecond, "consumer", {{"range", ""}}};
+    (void)core.JoinClassic(times, join, "new member", 1);
+    (void)core.DeleteOffsets(name, {});
   }
   core.EndSilent(times.now + 86'400 * kSecond);
   for (const auto& change : core.TakeChanges())

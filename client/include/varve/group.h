@@ -16,7 +16,7 @@ inline namespace v0 {
 
 enum class GroupState {
   kUnknown,      // of a newer broker
-  kEmpty,        // no members; its committed offsets stay until it is deleted
+  kEmpty,        // no members; only a group that Kafka clients alone have used expires
   kRebalancing,  // some member has yet to give up or to get partitions
   kStable,
 };
@@ -25,6 +25,9 @@ struct GroupSummary {
   std::string group;
   GroupState state = GroupState::kUnknown;
   uint32_t members = 0;
+  // The protocol of its members: "native", or Kafka's "classic" or "consumer". Empty without
+  // members.
+  std::string type = {};
 };
 
 struct GroupSurvey {
@@ -43,6 +46,8 @@ struct GroupMember {
   std::vector<TopicPartition> assigned;
   std::vector<TopicPartition> giving_up;  // taken from it, and not given up yet
   std::vector<TopicPartition> awaited;    // it gets them when others have given them up
+  std::string instance_id = {};           // group.instance.id of a static Kafka member
+  std::string client_host = {};           // of a Kafka member
 };
 
 struct GroupPartition {
@@ -65,10 +70,11 @@ struct GroupPartition {
 struct GroupDescription {
   GroupSummary summary;
   uint64_t id = 0;
-  uint64_t epoch = 0;
-  std::string assignor;  // "sticky", "uniform", "range"
+  uint64_t epoch = 0;    // of a classic group: its generation
+  std::string assignor;  // "sticky", "uniform", "range"; of a classic group: what its members chose
   std::vector<GroupMember> members;
   std::vector<GroupPartition> partitions;
+  std::string protocol_type = {};  // of a classic group: "consumer", "connect" or any other
 };
 
 struct OffsetReset {

@@ -248,7 +248,7 @@ TEST_F(GroupCoreTest, AGroupOfAnUnknownTypeIsRefusedAlone) {
   ASSERT_TRUE(host.core->Commit(host.times, commit).ok());
   host.Fold();
   Group later = *host.core->Find("later");
-  later.type = static_cast<GroupType>(2);  // CLASSIC of varve.state.v1
+  later.type = static_cast<GroupType>(99);
   host.fold[EncodeGroupKey({GroupEntity::kGroup, later.id, {}, {}})] = GroupValue("later", later);
   host.fold[EncodeGroupKey({GroupEntity::kMember, later.id, "m", {}})] = "of its own kind";
   host.Failover();

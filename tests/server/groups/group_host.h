@@ -44,6 +44,13 @@ class GroupHost {
     core->SetTopics(times.now, table);
     Fold();
   }
+  void SetFeatureLevel(uint32_t level) {
+    auto next = std::make_shared<TopicTable>(*table);
+    ++next->revision;
+    next->feature_level = level;
+    table = std::move(next);
+    core->SetTopics(times.now, table);
+  }
   // What was decided is committed.
   void Fold() {
     for (auto& [key, value] : core->TakeChanges()) {
@@ -71,6 +78,7 @@ class GroupHost {
   void Pass(Nanos time) {
     times.now = times.now + time;
     times.wall = times.wall + time / kMillisecond;
+    core->Advance(times, kDefaultOffsetsRetention, [this] { return clock_is_trusted; });
     core->EndSilent(times.now);
     Fold();
   }
@@ -79,6 +87,7 @@ class GroupHost {
   std::shared_ptr<const TopicTable> table = std::make_shared<TopicTable>();
   std::map<std::string, std::string> fold;
   GroupTimes times{MonoTime{} + kSecond, WallTime(1'000'000)};
+  bool clock_is_trusted = true;
   size_t records = 0;  // written in all
 };
 

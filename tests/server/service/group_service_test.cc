@@ -53,6 +53,26 @@ TEST_F(GroupServiceTest, AMemberReadsCommitsAndFindsItsOffsetAgain) {
   EXPECT_EQ(Commit(member.CommitOf("orders", 0, -1)), Reason::INVALID_REQUEST);
 }
 
+TEST_F(GroupServiceTest, OffsetsOfADeletedTopicAreNeitherDescribedNorFetched) {
+  for (int round = 1; round <= 3; ++round) {
+    CommitOffsetsRequest commit;
+    commit.group = "g";
+    commit.offsets.push_back({"orders", {}, PartitionId(0), Offset(round), "", 0});
+    ASSERT_EQ(Commit(commit), Reason::OK);
+    if (round == 3) break;
+    ASSERT_TRUE(broker.Ask(&BrokerService::DeleteTopic, DeleteTopicRequest{"orders"}).ok());
+    broker.CreateTopic("orders", 1);
+  }
+  const auto described = Ask(&GroupService::DescribeGroup, DescribeGroupRequest{"g", {}});
+  ASSERT_TRUE(described.ok()) << described.status();
+  ASSERT_EQ(described->partitions.size(), 1u);
+  EXPECT_EQ(described->partitions[0].committed.topic, "orders");
+  const auto fetched = Ask(&GroupService::FetchOffsets, FetchOffsetsRequest{"g", {}, {}});
+  ASSERT_TRUE(fetched.ok()) << fetched.status();
+  ASSERT_EQ(fetched->offsets.size(), 1u);
+  EXPECT_EQ(fetched->offsets[0].committed->offset, Offset(3));
+}
+
 TEST_F(GroupServiceTest, AfterARestartMembersGoOnAndOffsetsAreThere) {
   ServiceMember member("a", 1, {"orders"});
   ASSERT_TRUE(Beat(member).ok());

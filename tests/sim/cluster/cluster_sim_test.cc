@@ -112,6 +112,13 @@ TEST(ClusterSim, AGroupIsGivenEverythingAtLeastOnce) {
   EXPECT_GT(sum.delivered, wanted * 50);
 }
 
+TEST(ClusterSim, AClassicGroupIsGivenEverythingAtLeastOnce) {
+  const uint64_t wanted = Slow() ? 500 : 6;
+  const RunResult sum = RunSeeds(ClassicGroupOptions, "--classic-group ",
+                                 [&](uint64_t runs, const RunResult&) { return runs < wanted; });
+  EXPECT_GT(sum.delivered, wanted * 50);
+}
+
 // A delayed request or marker of a transaction has no effect on a later one.
 TEST(ClusterSim, TransactionsStayWholeWhateverComesLate) {
   const uint64_t wanted = Slow() ? 200'000 : 10'000;

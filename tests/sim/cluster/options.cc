@@ -90,6 +90,12 @@ ClusterOptions GroupOptions(uint64_t seed) {
   return out;
 }
 
+ClusterOptions ClassicGroupOptions(uint64_t seed) {
+  ClusterOptions out = GroupOptions(seed);
+  out.classic_group = true;
+  return out;
+}
+
 ClusterOptions SpeedOptions(uint64_t seed) {
   ClusterOptions out;
   out.seed = seed;

@@ -26,6 +26,7 @@ struct ClusterOptions {
   uint32_t idempotent_writers = 0;
   uint32_t transactional_writers = 0;  // with a topic of their own
   uint32_t group_members = 0;          // of one group, which reads all other topics
+  bool classic_group = false;          // its members use Kafka's classic protocol
   uint32_t late_one_in = 0;  // of what transactions send: it arrives once more, seconds later
   uint32_t readers = 2;
   Nanos think = 10 * kMillisecond;  // of each client, on average
@@ -49,6 +50,8 @@ ClusterOptions TransactionOptions(uint64_t seed);
 ClusterOptions DamageOptions(uint64_t seed);
 // The same faults; a consumer group reads what is written.
 ClusterOptions GroupOptions(uint64_t seed);
+// The same with a classic Kafka group.
+ClusterOptions ClassicGroupOptions(uint64_t seed);
 // Three brokers, eight partitions, 100 operations per second, no faults: what speed is told of.
 ClusterOptions SpeedOptions(uint64_t seed);
 

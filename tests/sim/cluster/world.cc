@@ -3,6 +3,7 @@
 #include <charconv>
 
 #include "common/base/error_detail.h"
+#include "tests/sim/cluster/classic_member.h"
 #include "tests/sim/cluster/committed_reader.h"
 #include "tests/sim/cluster/group_member.h"
 #include "tests/sim/cluster/idempotent_writer.h"
@@ -19,8 +20,14 @@ World::World(const ClusterOptions& drawn)
   for (uint32_t i = 0; i < options.readers; ++i) readers_.push_back(std::make_unique<Reader>());
   for (uint32_t i = 0; i < options.idempotent_writers; ++i)
     idempotent_writers_.push_back(std::make_unique<IdempotentWriter>(*this));
-  for (uint32_t i = 0; i < options.group_members; ++i)
-    group_members_.push_back(std::make_unique<GroupMember>(*this, i));
+  const auto generations = std::make_shared<GenerationBook>();
+  for (uint32_t i = 0; i < options.group_members; ++i) {
+    if (options.classic_group) {
+      classic_members_.push_back(std::make_unique<ClassicMember>(*this, i, generations));
+    } else {
+      group_members_.push_back(std::make_unique<GroupMember>(*this, i));
+    }
+  }
   for (uint32_t i = 0; i < options.transactional_writers; ++i)
     transactional_writers_.push_back(std::make_unique<TransactionalWriter>(*this, StrCat("w", i)));
   if (transactional_writers_.empty()) return;
@@ -108,6 +115,10 @@ void World::Work() {
     Arm(true, [this, member = member.get()] {
       if (working_ || !group.IsThrough(Places())) member->Act();
     });
+  for (const auto& member : classic_members_)
+    Arm(true, [this, member = member.get()] {
+      if (working_ || !group.IsThrough(Places())) member->Act();
+    });
   if (committed_reader_) Arm(false, [this] { committed_reader_->Act(); });
   Arm(true, [this] { TendTopics(); });
   if (options.compacts) Arm(true, [this] { CompactOwnLogs(); });
@@ -118,7 +129,7 @@ std::string World::Outstanding() const {
     if (std::string batch = writer->Outstanding(); !batch.empty()) return batch;
   for (const auto& writer : transactional_writers_)
     if (!writer->done()) return "a transaction has not ended";
-  return group_members_.empty() ? "" : group.Outstanding(Places());
+  return options.group_members == 0 ? "" : group.Outstanding(Places());
 }
 
 uint64_t World::repeated() const {

@@ -19,6 +19,7 @@
 
 namespace varve::clustersim {
 
+class ClassicMember;
 class CommittedReader;
 class GroupMember;
 class IdempotentWriter;
@@ -157,6 +158,7 @@ class World {
   std::vector<std::unique_ptr<TransactionalWriter>> transactional_writers_;
   std::unique_ptr<CommittedReader> committed_reader_;
   std::vector<std::unique_ptr<GroupMember>> group_members_;
+  std::vector<std::unique_ptr<ClassicMember>> classic_members_;
   std::map<Place, uint32_t> producing_;
   uint32_t topics_made_ = 0;
   bool tending_ = false;

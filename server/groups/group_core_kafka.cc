@@ -1,0 +1,251 @@
+// GroupCore: connects classic groups to the stored state, and applies Kafka's rules for offsets.
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/groups/consumer_blobs.h"
+#include "server/groups/consumer_protocol.h"
+#include "server/groups/group_core.h"
+#include "server/groups/group_limits.h"
+#include "server/groups/pending_offsets.h"
+
+namespace varve::server {
+namespace {
+
+absl::Status NoKafkaMember(const std::string& group) {
+  return MakeError(Reason::UNKNOWN_MEMBER, "group \"", group, "\" has no such member");
+}
+
+absl::Status BehindTheMetadata() {
+  return MakeError(Reason::STARTING, "the group's coordinator is reading the metadata");
+}
+
+// The coordinator raises a member's epoch without waiting for its heartbeat. An older epoch is
+// therefore good for the partitions that the member has held since then.
+absl::Status AdmitConsumerCommit(const Group& group, const KafkaCommit& commit) {
+  VARVE_ASSIGN_OR_RETURN(const GroupMember* member, FindConsumer(group, commit.id));
+  const GroupEpoch epoch(static_cast<uint64_t>(std::max(0, commit.generation)));
+  const auto held_since_then = [&](const OffsetToCommit& item) {
+    const auto held = member->held.find(item.partition);
+    return held != member->held.end() && held->second.since <= epoch;
+  };
+  if (epoch == member->epoch ||
+      (epoch < member->epoch &&
+       std::all_of(commit.offsets.begin(), commit.offsets.end(), held_since_then)))
+    return absl::OkStatus();
+  return MakeError(Reason::STALE_COMMIT, "the member's epoch is ", member->epoch, ", not ",
+                   commit.generation);
+}
+
+// Bounds what a commit rewrites beyond its own offsets.
+absl::Status CheckStacking(const Group& group, const KafkaCommit& commit) {
+  size_t bytes = 0;
+  for (const OffsetToCommit& item : commit.offsets) {
+    const auto at = group.pending.find(item.partition);
+    if (at != group.pending.end() && at->second.transaction.pair != commit.transaction->pair)
+      bytes += PendingOffsetBytes(at->second);
+  }
+  if (bytes == 0) return absl::OkStatus();
+  for (const auto& [partition, pending] : group.pending)
+    for (const PendingOffset& earlier : pending.earlier) bytes += PendingOffsetBytes(earlier);
+  if (bytes <= kMaxStackedOffsetBytes) return absl::OkStatus();
+  return MakeError(Reason::OVERLOADED, "other open transactions have over ", kMaxStackedOffsetBytes,
+                   " bytes of offsets for the same partitions");
+}
+
+bool HasExpired(const Group& group, WallTime now, Nanos retention) {
+  if (!group.idle_since || group.type != GroupType::kNone || !group.pending.empty()) return false;
+  if (group.offsets.empty()) retention = std::min(retention, kBareGroupRetention);
+  const int64_t cutoff = now.value() - retention / kMillisecond;
+  return group.idle_since->value() <= cutoff &&
+         std::all_of(group.offsets.begin(), group.offsets.end(), [cutoff](const auto& entry) {
+           return entry.second.committed.value() <= cutoff;
+         });
+}
+
+}  // namespace
+
+absl::Status GroupCore::CheckKafkaGroups() const {
+  if (topics_->feature_level >= kKafkaGroupsFeatureLevel) return absl::OkStatus();
+  return MakeError(Reason::STARTING, "Kafka groups require feature level ",
+                   kKafkaGroupsFeatureLevel, ", which the cluster reaches when every broker ",
+                   "has been upgraded");
+}
+
+// --- Classic groups
+
+absl::Status GroupCore::JoinClassic(const GroupTimes& times, const ClassicJoinRequest& request,
+                                    const std::string& new_id, ClassicTicket ticket) {
+  VARVE_RETURN_IF_ERROR(CheckClassicJoin(request));
+  VARVE_RETURN_IF_ERROR(CheckKafkaGroups());
+  if (const Group* known = Find(request.group); known != nullptr) {
+    VARVE_RETURN_IF_ERROR(CheckJoinable(request.group, *known, GroupType::kClassic));
+  } else if (!request.id.member.empty()) {
+    return NoKafkaMember(request.group);
+  }
+  VARVE_ASSIGN_OR_RETURN(NamedGroup * named, FindOrCreate(request.group, times.wall, true));
+  const Group& group = named->second;
+  const auto at = classic_.try_emplace(group.id, group.classic).first;
+  absl::Status status = at->second.Join(times.now, times.wall, request, new_id, ticket);
+  Absorb(at);
+  return status;
+}
+
+absl::Status GroupCore::WithClassic(const std::string& name,
+                                    absl::FunctionRef<absl::Status(ClassicGroup&)> use) {
+  const Group* group = Find(name);
+  const auto at = group == nullptr ? classic_.end() : classic_.find(group->id);
+  if (at == classic_.end()) return NoKafkaMember(name);
+  absl::Status status = use(at->second);
+  Absorb(at);
+  return status;
+}
+
+const ClassicGroup* GroupCore::FindClassic(const Group& group) const {
+  const auto at = classic_.find(group.id);
+  return at == classic_.end() ? nullptr : &at->second;
+}
+
+std::map<TopicPartition, std::string> GroupCore::ClassicHolders(const Group& group) const {
+  std::map<TopicPartition, std::string> out;
+  if (group.type != GroupType::kClassic || group.classic.state != ClassicState::kStable ||
+      group.classic.protocol_type != kConsumerProtocolType)
+    return out;
+  for (const auto& [id, member] : FindClassic(group)->members()) {
+    const auto assigned = ReadAssignedPartitions(member.assignment).value_or(PartitionsByTopic{});
+    for (const auto& [name, numbers] : assigned) {
+      const auto topic = topics_->topics.find(name);
+      if (topic == topics_->topics.end()) continue;
+      const uint32_t count = topics_->partitions.at(topic->second);
+      for (const uint32_t number : numbers)
+        if (number < count) out.emplace(TopicPartition{topic->second, PartitionId(number)}, id);
+    }
+  }
+  return out;
+}
+
+// Moves the effects of a classic group into the changes, and drops the group if it is idle.
+void GroupCore::Absorb(ClassicGroups::iterator at) {
+  const std::string& name = names_.at(at->first);
+  Group& group = groups_.at(name);
+  ClassicGroup::Effects effects = at->second.TakeEffects();
+  for (ClassicAnswer& answer : effects.answers) classic_answers_.push_back(std::move(answer));
+  if (!effects.members.empty()) changed_[group.id].members.merge(effects.members);
+  if (!effects.assignments.empty()) changed_[group.id].assignments.merge(effects.assignments);
+  if (effects.rebalances > 0) counts_[name].rebalances += effects.rebalances;
+  if (effects.members_expired > 0) counts_[name].members_expired += effects.members_expired;
+  if (group.classic != at->second.header()) {
+    group.classic = at->second.header();
+    changed_[group.id].group = true;
+  }
+  group.classic_members = at->second.members().size();
+  if (group.classic_members > 0 && group.type != GroupType::kClassic) {
+    group.type = GroupType::kClassic;
+    changed_[group.id].group = true;
+  }
+  if (group.classic_members == 0 && group.type == GroupType::kClassic) BecomeEmpty(&group);
+  if (at->second.idle()) classic_.erase(at);
+}
+
+// --- Offsets
+
+absl::Status GroupCore::AdmitKafkaCommit(MonoTime now, const Group* group,
+                                         const KafkaCommit& commit) {
+  const bool from_member =
+      commit.generation >= 0 || !commit.id.member.empty() || !commit.id.instance.empty();
+  if (group == nullptr && commit.generation >= 0)
+    return MakeError(Reason::ILLEGAL_GENERATION, "group \"", commit.group, "\" does not exist");
+  if (group == nullptr || (group->type == GroupType::kNone && commit.generation < 0))
+    return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(CheckType(commit.group, *group));
+  // Before version 3, TxnOffsetCommit cannot name a member.
+  if (!from_member && commit.transaction && group->type != GroupType::kNative)
+    return absl::OkStatus();
+  if (group->type == GroupType::kConsumer) return AdmitConsumerCommit(*group, commit);
+  return WithClassic(commit.group, [&](ClassicGroup& classic) {
+    return classic.AdmitCommit(now, commit.id, commit.generation, commit.transaction.has_value());
+  });
+}
+
+// The later write wins: a plain commit removes the pending offsets, which could only undo it.
+absl::Status GroupCore::CommitKafka(const GroupTimes& times, const KafkaCommit& commit) {
+  VARVE_RETURN_IF_ERROR(CheckKafkaGroups());
+  VARVE_RETURN_IF_ERROR(AdmitKafkaCommit(times.now, Find(commit.group), commit));
+  if (commit.offsets.empty()) return absl::OkStatus();
+  for (const OffsetToCommit& item : commit.offsets)
+    if (!topics_->partitions.contains(item.partition.topic)) return BehindTheMetadata();
+  VARVE_ASSIGN_OR_RETURN(NamedGroup * named, FindOrCreate(commit.group, times.wall, true));
+  Group& group = named->second;
+  if (commit.transaction) VARVE_RETURN_IF_ERROR(CheckStacking(group, commit));
+  for (const OffsetToCommit& item : commit.offsets) {
+    if (!commit.transaction && group.pending.erase(item.partition) > 0)
+      changed_[group.id].pending.insert(item.partition);
+    StoreOffset(named, item.partition, NewOffset(item, times.wall), commit.transaction);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status GroupCore::CheckOffsetsReadable(const Group& group) const {
+  for (const auto& [partition, offset] : group.offsets)
+    if (offset.metadata_index > topics_->revision) return BehindTheMetadata();
+  for (const auto& [partition, pending] : group.pending)
+    if (pending.offset.metadata_index > topics_->revision) return BehindTheMetadata();
+  return CheckTopics(group);
+}
+
+absl::StatusOr<std::set<TopicId>> GroupCore::TopicsInUse(const std::string& name,
+                                                         const Group& group) const {
+  VARVE_RETURN_IF_ERROR(CheckType(name, group));
+  std::set<TopicId> out;
+  for (const auto& [topic, partitions] : group.topics) out.insert(topic);
+  if (group.type != GroupType::kClassic) return out;
+  const auto topics = FindClassic(group)->SubscribedTopics();
+  if (!topics || group.classic.protocol_type != kConsumerProtocolType)
+    return MakeError(Reason::GROUP_NOT_EMPTY, "group \"", name,
+                     "\" has members, and their subscriptions are not known");
+  for (const std::string& topic : *topics)
+    if (const auto at = topics_->topics.find(topic); at != topics_->topics.end())
+      out.insert(at->second);
+  return out;
+}
+
+absl::StatusOr<std::vector<absl::Status>> GroupCore::DeleteOffsets(
+    const std::string& name, const std::vector<TopicPartition>& partitions) {
+  VARVE_RETURN_IF_ERROR(CheckKafkaGroups());
+  const auto at = groups_.find(name);
+  if (at == groups_.end())
+    return MakeError(Reason::UNKNOWN_GROUP, "group \"", name, "\" does not exist");
+  Group& group = at->second;
+  VARVE_RETURN_IF_ERROR(CheckOffsetsReadable(group));
+  VARVE_ASSIGN_OR_RETURN(const std::set<TopicId> in_use, TopicsInUse(name, group));
+  Confirm();
+  std::vector<absl::Status> results;
+  for (const TopicPartition& partition : partitions) {
+    if (in_use.contains(partition.topic)) {
+      results.push_back(MakeError(Reason::GROUP_SUBSCRIBED_TO_TOPIC, "a member of group \"", name,
+                                  "\" subscribes to the topic"));
+      continue;
+    }
+    if (group.offsets.erase(partition) > 0) changed_[group.id].offsets.insert(partition);
+    if (group.pending.erase(partition) > 0) changed_[group.id].pending.insert(partition);
+    results.emplace_back();
+  }
+  return results;
+}
+
+// --- Expiry
+
+void GroupCore::Advance(const GroupTimes& times, Nanos retention,
+                        absl::FunctionRef<bool()> clock_is_trusted) {
+  wall_ = times.wall;
+  if (times.now < next_expiry_) return;
+  next_expiry_ = times.now + kExpiryInterval;
+  if (!clock_is_trusted()) return;
+  std::vector<std::string> expired;
+  for (const auto& [name, group] : groups_)
+    if (!classic_.contains(group.id) && HasExpired(group, times.wall, retention))
+      expired.push_back(name);
+  for (const std::string& name : expired) Delete(name).IgnoreError();  // it is empty
+}
+
+}  // namespace varve::server

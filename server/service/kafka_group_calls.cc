@@ -1,0 +1,357 @@
+#include "server/service/kafka_group_calls.h"
+
+#include <algorithm>
+#include <initializer_list>
+#include <optional>
+#include <set>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/api/request_scope.h"
+#include "server/groups/consumer_protocol.h"
+#include "server/groups/group_limits.h"
+#include "server/service/local_group_service.h"
+
+namespace varve::server {
+
+// What admission needs to know of a request.
+struct KafkaGroupCall {
+  Rpc rpc;
+  std::string group;
+  size_t bytes = 0;         // of memory that the request holds
+  absl::Status valid = {};  // if not OK, the request is refused with it
+  std::string transactional_id = {};
+  std::vector<std::string> required_features = {};
+};
+
+// A request that is about to be refused holds nothing, and gets its own error instead of the
+// gate's.
+static RequestScope ScopeOf(const KafkaGroupCall& call) {
+  RequestScope scope;
+  if (!call.valid.ok()) return scope;
+  scope.AddGroup(call.group).AddTransactionalId(call.transactional_id);
+  scope.bytes = call.bytes;
+  return scope;
+}
+
+namespace {
+
+template <class T>
+using CoordinatorAnswer = GroupCoordinator::Answer<T>;
+
+absl::Status CheckKafkaGroupName(const std::string& name) {
+  if (!name.empty() && name.size() <= kMaxGroupNameBytes && IsUtf8(name)) return absl::OkStatus();
+  return MakeError(Reason::INVALID_GROUP_NAME, "the name of a group must be 1 to ",
+                   kMaxGroupNameBytes, " bytes of UTF-8");
+}
+
+// These strings are shown to gRPC clients, and some are stored in protobuf string fields.
+absl::Status CheckKafkaText(std::initializer_list<std::string_view> texts) {
+  if (std::all_of(texts.begin(), texts.end(), [](auto text) { return IsUtf8(text); }))
+    return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, "an id or a name in the request is not UTF-8");
+}
+
+absl::Status CheckKafkaItems(size_t items) {
+  return items <= limits::kMaxPartitionsPerBroker
+             ? absl::OkStatus()
+             : MakeError(Reason::REQUEST_TOO_LARGE, "the request has ", items, " items, more than ",
+                         limits::kMaxPartitionsPerBroker);
+}
+
+size_t CountPartitions(const std::vector<TopicPartitions>& topics) {
+  size_t count = 0;
+  for (const TopicPartitions& topic : topics) count += topic.partitions.size();
+  return count;
+}
+
+template <class T>
+ClassicWaiters::Answer AsClassicAnswer(CoordinatorAnswer<T> answer) {
+  return [answer = std::move(answer)](absl::StatusOr<ClassicReply> got) mutable {
+    if (!got.ok()) return answer(got.status());
+    answer(std::get<T>(*std::move(got)));
+  };
+}
+
+// Kafka reports a name that no topic can have as an unknown topic.
+absl::StatusOr<TopicPartition> FindKafkaPartition(const Catalogue& catalogue,
+                                                  const std::string& name, PartitionId partition) {
+  const TopicRef topic = IsInternalTopic(name) ? nullptr : catalogue.Find(name);
+  if (!topic) return MakeError(Reason::UNKNOWN_TOPIC, "the topic does not exist");
+  VARVE_RETURN_IF_ERROR(CheckPartition(*topic, partition));
+  return TopicPartition{topic->id, partition};
+}
+
+absl::Status CheckKafkaMetadata(const std::string& metadata) {
+  if (metadata.size() <= kMaxOffsetMetadataBytes) return CheckKafkaText({metadata});
+  return MakeError(Reason::OFFSET_METADATA_TOO_LARGE, "the metadata of an offset may have ",
+                   kMaxOffsetMetadataBytes, " bytes, not ", metadata.size());
+}
+
+// The topics are looked up on the shard: then the catalogue knows all that the core does.
+absl::StatusOr<CommitOffsetsReply> CommitForKafka(const Catalogue& catalogue, GroupCore& core,
+                                                  const GroupTimes& times,
+                                                  KafkaCommitRequest request) {
+  KafkaCommit commit{std::move(request.group),
+                     std::move(request.id),
+                     request.generation,
+                     {},
+                     std::move(request.transaction)};
+  CommitOffsetsReply reply;
+  for (CommitOffsetsRequest::Item& item : request.offsets) {
+    const auto partition = FindKafkaPartition(catalogue, item.topic, item.partition);
+    absl::Status status = partition.ok() ? CheckKafkaMetadata(item.metadata) : partition.status();
+    if (status.ok())
+      commit.offsets.push_back({*partition, std::max(item.offset, Offset(-1)),
+                                std::move(item.metadata), item.leader_epoch});
+    reply.results.push_back({std::move(item.topic), item.partition, std::move(status)});
+  }
+  VARVE_RETURN_IF_ERROR(core.CommitKafka(times, commit));
+  return reply;
+}
+
+void FillKafkaOffset(const Group& group, bool require_stable, FetchedOffset* out) {
+  const TopicPartition partition{out->id, out->partition};
+  const auto pending = group.pending.find(partition);
+  if (require_stable && pending != group.pending.end()) {
+    out->status = GroupCore::Undecided(pending->second);
+  } else if (const auto at = group.offsets.find(partition); at != group.offsets.end()) {
+    out->committed = at->second;
+  }
+}
+
+absl::StatusOr<FetchOffsetsReply> FetchForKafka(const Catalogue& catalogue, const GroupCore& core,
+                                                const KafkaFetchOffsetsRequest& request) {
+  FetchOffsetsReply reply;
+  const Group* group = core.Find(request.group);
+  if (group != nullptr) VARVE_RETURN_IF_ERROR(core.CheckOffsetsReadable(*group));
+  if (request.topics) {
+    std::set<std::pair<std::string_view, PartitionId>> seen;  // a repetition is answered once
+    for (const TopicPartitions& asked : *request.topics) {
+      const TopicRef topic = catalogue.Find(asked.topic);
+      for (const PartitionId partition : asked.partitions)
+        if (seen.emplace(asked.topic, partition).second)
+          reply.offsets.push_back({asked.topic, topic ? topic->id : TopicId{}, partition, {}, {}});
+    }
+  } else if (group != nullptr) {
+    for (const auto& [partition, offset] : group->offsets)
+      if (const TopicRef topic = catalogue.FindById(partition.topic))
+        reply.offsets.push_back({topic->name, topic->id, partition.partition, {}, {}});
+  }
+  if (group == nullptr) return reply;
+  for (FetchedOffset& one : reply.offsets) FillKafkaOffset(*group, request.require_stable, &one);
+  return reply;
+}
+
+absl::StatusOr<CommitOffsetsReply> DeleteForKafka(const Catalogue& catalogue, GroupCore& core,
+                                                  const DeleteOffsetsRequest& request) {
+  CommitOffsetsReply reply;
+  std::vector<TopicPartition> partitions;
+  std::vector<size_t> places;  // of the partitions in the reply
+  for (const TopicPartitions& topic : request.topics) {
+    for (const PartitionId number : topic.partitions) {
+      const auto partition = FindKafkaPartition(catalogue, topic.topic, number);
+      if (partition.ok()) {
+        partitions.push_back(*partition);
+        places.push_back(reply.results.size());
+      }
+      reply.results.push_back({topic.topic, number, partition.status()});
+    }
+  }
+  VARVE_ASSIGN_OR_RETURN(auto results, core.DeleteOffsets(request.group, partitions));
+  for (size_t i = 0; i < results.size(); ++i)
+    reply.results[places[i]].status = std::move(results[i]);
+  return reply;
+}
+
+}  // namespace
+
+template <class T, class Use>
+void KafkaGroupCalls::Route(const RequestContext& context, KafkaGroupCall call, Reply<T> reply,
+                            Use use) {
+  Executor& home = parts_.host.ShardOf(kMetadataGroup);
+  if (absl::Status named = CheckKafkaGroupName(call.group); !named.ok()) call.valid = named;
+  auto pending = Admission{parts_.gate, parts_.metrics, parts_.clock, home}.Admit(
+      context, call.rpc, call, std::move(reply));
+  if (!pending) return;
+  if (!call.valid.ok()) return home.Post([pending, why = call.valid] { pending->Answer(why); });
+  route_.With(std::move(call.group), std::move(pending),
+              [use = std::move(use)](GroupCoordinator& coordinator,
+                                     std::shared_ptr<PendingReply<T>> answer) mutable {
+                use(coordinator, CoordinatorAnswer<T>([answer](absl::StatusOr<T> got) {
+                      answer->Answer(std::move(got));
+                    }));
+              });
+}
+
+// --- Members. For the gate and the metrics, a join or a sync is a heartbeat, as in native groups.
+
+void KafkaGroupCalls::Join(RequestContext context, ClassicJoinRequest request,
+                           Reply<ClassicJoinReply> reply) {
+  request.client_id = context.client_id;
+  const size_t bytes = ClassicMemberBytes(request.protocols);
+  KafkaGroupCall call{Rpc::kHeartbeat, request.group, bytes, CheckClassicJoin(request)};
+  call.valid.Update(CheckKafkaText({request.id.instance, request.protocol_type}));
+  for (const ClassicProtocol& one : request.protocols)
+    call.valid.Update(CheckKafkaText({one.name}));
+  Route(context, std::move(call), std::move(reply),
+        [bytes, request = std::move(request)](GroupCoordinator& coordinator, auto answer) mutable {
+          coordinator.AwaitClassic(
+              bytes,
+              [&coordinator, request = std::move(request)](GroupCore& core, const GroupTimes& times,
+                                                           ClassicTicket ticket) {
+                const std::string& prefix =
+                    request.id.instance.empty() ? request.client_id : request.id.instance;
+                return core.JoinClassic(times, request,
+                                        StrCat(prefix, "-", coordinator.NewMemberId()), ticket);
+              },
+              AsClassicAnswer<ClassicJoinReply>(std::move(answer)));
+        });
+}
+
+void KafkaGroupCalls::Sync(RequestContext context, ClassicSyncRequest request,
+                           Reply<ClassicSyncReply> reply) {
+  size_t bytes = 0;
+  for (const auto& one : request.assignments) bytes += one.member.size() + one.assignment.size();
+  KafkaGroupCall call{Rpc::kHeartbeat, request.group, bytes,
+                      CheckKafkaItems(request.assignments.size())};
+  Route(context, std::move(call), std::move(reply),
+        [bytes, request = std::move(request)](GroupCoordinator& coordinator, auto answer) mutable {
+          coordinator.AwaitClassic(
+              bytes,
+              [request = std::move(request)](GroupCore& core, const GroupTimes& times,
+                                             ClassicTicket ticket) {
+                return core.WithClassic(request.group, [&](ClassicGroup& group) {
+                  return group.Sync(times.now, request, ticket);
+                });
+              },
+              AsClassicAnswer<ClassicSyncReply>(std::move(answer)));
+        });
+}
+
+void KafkaGroupCalls::Heartbeat(RequestContext context, ClassicHeartbeatRequest request,
+                                Reply<ClassicHeartbeatReply> reply) {
+  KafkaGroupCall call{Rpc::kHeartbeat, request.group};
+  GroupCoordinator::Decide<ClassicHeartbeatReply> decide =
+      [request = std::move(request)](
+          GroupCore& core, const GroupTimes& times) -> absl::StatusOr<ClassicHeartbeatReply> {
+    VARVE_RETURN_IF_ERROR(core.WithClassic(request.group, [&](ClassicGroup& group) {
+      return group.Heartbeat(times.now, request.id, request.generation);
+    }));
+    return ClassicHeartbeatReply{};
+  };
+  Route(context, std::move(call), std::move(reply),
+        [decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {
+          coordinator.Ask<ClassicHeartbeatReply>(0, std::move(decide), std::move(answer));
+        });
+}
+
+void KafkaGroupCalls::Leave(RequestContext context, ClassicLeaveRequest request,
+                            Reply<ClassicLeaveReply> reply) {
+  KafkaGroupCall call{Rpc::kLeaveGroup, request.group, 0, CheckKafkaItems(request.members.size())};
+  GroupCoordinator::Decide<ClassicLeaveReply> decide =
+      [request = std::move(request)](GroupCore& core, const GroupTimes& times) {
+        ClassicLeaveReply left;
+        const absl::Status known = core.WithClassic(request.group, [&](ClassicGroup& group) {
+          left.results = group.Leave(times.now, request.members);
+          return absl::OkStatus();
+        });
+        left.results.resize(request.members.size(), known);
+        return left;
+      };
+  Route(context, std::move(call), std::move(reply),
+        [decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {
+          coordinator.AskClassic<ClassicLeaveReply>(0, std::move(decide), std::move(answer));
+        });
+}
+
+void KafkaGroupCalls::ConsumerHeartbeat(RequestContext context, ConsumerHeartbeatRequest request,
+                                        Reply<ConsumerHeartbeatReply> reply) {
+  request.client_id = context.client_id;
+  const std::string pattern = request.pattern.value_or("");
+  KafkaGroupCall call{Rpc::kHeartbeat, request.group, ClassicMemberBytes({}) + pattern.size(),
+                      CheckKafkaText({request.id.member, request.id.instance, pattern})};
+  for (const std::string& topic : request.topics.value_or(std::set<std::string>{})) {
+    call.bytes += topic.size();
+    call.valid.Update(CheckKafkaText({topic}));
+  }
+  const size_t bytes = call.bytes;
+  Route(
+      context, std::move(call), std::move(reply),
+      [bytes, request = std::move(request)](GroupCoordinator& coordinator, auto answer) mutable {
+        coordinator.Ask<ConsumerHeartbeatReply>(
+            bytes,
+            [&coordinator, request = std::move(request)](GroupCore& core, const GroupTimes& times) {
+              return HandleConsumerHeartbeat(core, times, request, coordinator.NewMemberId());
+            },
+            std::move(answer));
+      });
+}
+
+// --- Offsets
+
+void KafkaGroupCalls::CommitOffsets(RequestContext context, KafkaCommitRequest request,
+                                    Reply<CommitOffsetsReply> reply) {
+  std::optional<OffsetTransaction> transaction = request.transaction;
+  const std::string_view id = transaction ? std::string_view(transaction->id) : "";
+  size_t bytes = 0;
+  for (const auto& item : request.offsets)
+    bytes += kOffsetBytes + id.size() + std::min(item.metadata.size(), kMaxOffsetMetadataBytes);
+  KafkaGroupCall call{Rpc::kCommitOffsets, request.group, bytes, absl::OkStatus(), std::string(id)};
+  if (bytes > limits::kMaxOffsetCommitBytes)
+    call.valid = MakeError(Reason::REQUEST_TOO_LARGE, "the commit would take ", bytes,
+                           " bytes, more than ", limits::kMaxOffsetCommitBytes);
+  const bool verify_only = !request.joins_transaction;
+  auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](
+                    GroupCore& core, const GroupTimes& times, uint64_t number = 0) mutable {
+    if (request.transaction) request.transaction->number = number;
+    return CommitForKafka(catalogue, core, times, std::move(request));
+  };
+  Route(context, std::move(call), std::move(reply),
+        [bytes, verify_only, transaction = std::move(transaction), decide = std::move(decide)](
+            GroupCoordinator& coordinator, auto answer) mutable {
+          if (!transaction)
+            return coordinator.Ask<CommitOffsetsReply>(bytes, std::move(decide), std::move(answer));
+          coordinator.AskWithin<CommitOffsetsReply>(*transaction, verify_only, bytes,
+                                                    std::move(decide), std::move(answer));
+        });
+}
+
+void KafkaGroupCalls::FetchOffsets(RequestContext context, KafkaFetchOffsetsRequest request,
+                                   Reply<FetchOffsetsReply> reply) {
+  const size_t items = request.topics ? CountPartitions(*request.topics) : 0;
+  KafkaGroupCall call{Rpc::kFetchOffsets, request.group,
+                      items * (sizeof(FetchedOffset) + limits::kMaxTopicNameBytes),
+                      CheckKafkaItems(items)};
+  GroupCoordinator::Decide<FetchOffsetsReply> decide = [&catalogue = parts_.catalogue,
+                                                        request = std::move(request)](
+                                                           GroupCore& core, const GroupTimes&) {
+    core.Confirm();
+    return FetchForKafka(catalogue, core, request);
+  };
+  Route(context, std::move(call), std::move(reply),
+        [decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {
+          coordinator.Ask<FetchOffsetsReply>(0, std::move(decide), std::move(answer));
+        });
+}
+
+void KafkaGroupCalls::DeleteOffsets(RequestContext context, DeleteOffsetsRequest request,
+                                    Reply<CommitOffsetsReply> reply) {
+  const size_t items = CountPartitions(request.topics);
+  KafkaGroupCall call{Rpc::kResetOffsets, request.group, items * kOffsetBytes,
+                      items == 0 ? absl::OkStatus() : CheckItemCount(items)};
+  const size_t bytes = call.bytes;
+  GroupCoordinator::Decide<CommitOffsetsReply> decide =
+      [&catalogue = parts_.catalogue, request = std::move(request)](
+          GroupCore& core, const GroupTimes&) { return DeleteForKafka(catalogue, core, request); };
+  Route(context, std::move(call), std::move(reply),
+        [bytes, decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {
+          coordinator.Ask<CommitOffsetsReply>(bytes, std::move(decide), std::move(answer));
+        });
+}
+
+}  // namespace varve::server
