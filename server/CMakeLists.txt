@@ -7,6 +7,11 @@ varve_library(varve_server
   FOLDERS api cluster partition state_machine controller coordinator service .
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_proto_state)
 
+# The Kafka protocol without sockets: codec, sessions and handlers.
+include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
+varve_generate_kafka_messages(kafka_messages)
+varve_library(varve_kafka FOLDERS kafka SOURCES ${kafka_messages} DEPS varve_server)
+
 # Settings of the process: table, YAML file, environment, flags.
 varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
 

@@ -10,6 +10,7 @@
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/service/local_group_service.h"
 #include "server/service/local_service.h"
+#include "server/service/local_topology.h"
 
 namespace varve::server {
 namespace {
@@ -144,6 +145,13 @@ void Broker::MakeServices() {
       .transactions = *transactions_,
       .controller_client = *controller_client_,
       .describe_self = [this] { return Self(); },
+  });
+  topology_ = std::make_unique<LocalTopology>(LocalTopologyParts{
+      .gate = gate_,
+      .catalogue = catalogue_,
+      .view = view_,
+      .cluster = directory_->identity().cluster,
+      .self = directory_->identity().node,
   });
   const OffsetLookup lookup(*host_, view_, directory_->identity().node, options_.peer_client);
   group_survey_ = std::make_unique<GroupSurvey>(clock_, catalogue_, *host_, lookup);

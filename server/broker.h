@@ -15,6 +15,7 @@
 #include "server/api/gate.h"
 #include "server/api/group_service.h"
 #include "server/api/work_pool.h"
+#include "server/api/services.h"
 #include "server/broker_peers.h"
 #include "server/cluster/broker_watch.h"
 #include "server/cluster/cluster_view.h"
@@ -122,6 +123,7 @@ class Broker {
   void CloseDown(absl::AnyInvocable<void(absl::Status)> done);
 
   [[nodiscard]] BrokerService& service() { return *service_; }
+  [[nodiscard]] Services services() { return {*service_, *groups_, *transactions_, *topology_, gate_}; }
   [[nodiscard]] GroupService& groups() { return *groups_; }
   [[nodiscard]] KafkaGroupService& kafka_groups() { return groups_->kafka(); }
   [[nodiscard]] const GroupSurvey& group_survey() const { return *group_survey_; }
@@ -188,6 +190,7 @@ class Broker {
   Gate gate_;
   std::unique_ptr<LocalTransactionService> transactions_;
   std::unique_ptr<BrokerService> service_;
+  std::unique_ptr<Topology> topology_;
   std::unique_ptr<GroupService> groups_;
   std::unique_ptr<GroupSurvey> group_survey_;
   std::atomic<bool> ready_{false};

@@ -10,6 +10,8 @@ varve_test(server_test
   DEPS varve_sim_cluster varve_storage_test_support varve_raft_test_support varve_server_config varve_server_http
   ALONE groups/assignor_test.cc partition/state_keeper_test.cc)
 
+varve_test(kafka_test FOLDERS kafka DEPS varve_kafka varve_sim_cluster)
+
 if(VARVE_PLANTED_DEFECTS)
   # Every order of the events of a few transactions, processed by the production code.
   varve_test(transaction_explorer_test PLAIN OPTIMISED WHOLE

@@ -1,0 +1,103 @@
+#include "server/kafka/call.h"
+
+#include "server/kafka/session.h"
+
+namespace varve::server::kafka {
+namespace {
+
+// The state of one ForEachItem.
+class ItemLoop : public std::enable_shared_from_this<ItemLoop> {
+ public:
+  ItemLoop(size_t count, std::function<void(size_t, Task)> start, Task finish)
+      : count_(count), start_(std::move(start)), finish_(std::move(finish)) {}
+
+  void Advance() {
+    constexpr size_t kMaxInFlight = 64;
+    if (std::exchange(advancing_, true)) return;
+    while (started_ < count_ && started_ - done_ < kMaxInFlight) {
+      start_(started_++, [self = shared_from_this()] {
+        ++self->done_;
+        self->Advance();
+      });
+    }
+    advancing_ = false;
+    if (done_ == count_) finish_();
+  }
+
+ private:
+  const size_t count_;
+  const std::function<void(size_t, Task)> start_;
+  Task finish_;
+  size_t started_ = 0;
+  size_t done_ = 0;
+  bool advancing_ = false;
+};
+
+}  // namespace
+
+Call::Call(std::shared_ptr<Session> session, uint64_t number, const ApiInfo& api,
+           RequestHeader header)
+    : session_(std::move(session)), number_(number), api_(api), header_(std::move(header)) {}
+
+Call::~Call() {
+  if (ended_) return;
+  executor()->Post([session = session_, name = api_.name] {
+    session->Close(MakeError(Reason::INTERNAL, "a ", name, " request was left unanswered"));
+  });
+}
+
+const std::string& Call::client_host() const { return session_->peer_.client_host; }
+const std::string& Call::advertised_address() const { return session_->peer_.advertised_address; }
+const Services& Call::services() const { return session_->shared_->services; }
+const HandlerOptions& Call::options() const { return session_->shared_->options; }
+const Clock& Call::clock() const { return session_->shared_->clock; }
+const std::shared_ptr<Executor>& Call::executor() const { return session_->executor_; }
+
+RequestContext Call::Context(Nanos timeout) const {
+  RequestContext context;
+  context.listener = "kafka";
+  context.client_id = header_.client_id;
+  context.client = session_->client_;
+  context.deadline = clock().Now() + timeout;
+  context.cancellation = cancellation_;
+  return context;
+}
+
+ErrorCode Call::Error(const absl::Status& status,
+                      std::initializer_list<ErrorOverride> overrides) const {
+  return ErrorFor(api_.key, header_.version, status, overrides);
+}
+
+void Call::Post(Task task) {
+  // The task may hold the last reference to this call, and may run before Post returns.
+  const std::shared_ptr<Executor> home = executor();
+  home->Post([session = session_, task = std::move(task)]() mutable {
+    if (!session->closed()) task();
+  });
+}
+
+std::shared_ptr<void>* Call::StateSlot(std::type_index type) {
+  return session_->closed() ? nullptr : &session_->handler_state_[type];
+}
+
+void Call::AllowNext() { session_->AllowNext(number_); }
+
+void Call::End(std::vector<SharedBytes> response) {
+  VARVE_CHECK(!ended_, "a ", api_.name, " request was answered twice");
+  ended_ = true;
+  if (executor()->InExecutor()) return session_->Finish(number_, std::move(response));
+  Post([session = session_, number = number_, response = std::move(response)]() mutable {
+    session->Finish(number, std::move(response));
+  });
+}
+
+void Call::CloseConnection(const absl::Status& why) {
+  ended_ = true;
+  session_->Close(why);
+}
+
+void ForEachItem(size_t count, std::function<void(size_t index, Task done)> start, Task finish) {
+  std::make_shared<ItemLoop>(count, std::move(start), std::move(finish))->Advance();
+}
+
+}  // namespace varve::server::kafka

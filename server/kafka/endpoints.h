@@ -1,0 +1,44 @@
+// Endpoints: the brokers as Kafka clients see them.
+#ifndef VARVE_SERVER_KAFKA_ENDPOINTS_H_
+#define VARVE_SERVER_KAFKA_ENDPOINTS_H_
+
+#include <cstdint>
+#include <map>
+#include <string>
+
+#include "server/api/topology.h"
+#include "server/kafka/call.h"
+
+namespace varve::server::kafka {
+
+struct Endpoint {
+  std::string host;  // An IPv6 address has no brackets.
+  int32_t port = 0;
+};
+
+// A snapshot of the cluster for one response. Not thread-safe.
+class Endpoints {
+ public:
+  explicit Endpoints(const Call& call);
+
+  // The live brokers that serve Kafka. This broker is always among them.
+  [[nodiscard]] const std::map<NodeId, Endpoint>& reachable() const { return reachable_; }
+  [[nodiscard]] bool IsLive(NodeId node) const;
+  // The controller if clients can reach it, otherwise this broker.
+  [[nodiscard]] int32_t controller_id() const;
+  // In Kafka's notation: 22 characters of URL-safe base64.
+  [[nodiscard]] std::string cluster_id() const;
+
+ private:
+  ClusterRoutes cluster_;
+  std::map<NodeId, Endpoint> reachable_;
+};
+
+// Kafka's broker id for a node; -1 for none.
+inline int32_t BrokerId(NodeId node) {
+  return node == NodeId{} ? -1 : static_cast<int32_t>(node.value());
+}
+
+}  // namespace varve::server::kafka
+
+#endif  // VARVE_SERVER_KAFKA_ENDPOINTS_H_

@@ -1,0 +1,102 @@
+#include "server/kafka/frame_reader.h"
+
+#include <algorithm>
+#include <cstring>
+#include <string_view>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/limits.h"
+
+namespace varve::server::kafka {
+
+// The memory of one frame.
+class FrameReader::Frame {
+ public:
+  Frame(std::shared_ptr<std::atomic<size_t>> used, size_t length)
+      : used_(std::move(used)), length_(length) {}
+  ~Frame() { used_->fetch_sub(filled_, std::memory_order_relaxed); }
+  Frame(const Frame&) = delete;
+  Frame& operator=(const Frame&) = delete;
+
+  std::span<char> Space() {
+    if (filled_ == capacity_) {
+      // Two steps reach the largest frame, and a default-sized batch needs only one.
+      capacity_ = std::min(length_, std::max(80 * limits::kKiB, 16 * capacity_));
+      std::unique_ptr<char[]> larger(new char[capacity_]);
+      std::copy_n(bytes_.get(), filled_, larger.get());
+      bytes_ = std::move(larger);
+    }
+    return {bytes_.get() + filled_, capacity_ - filled_};
+  }
+  void Commit(size_t bytes) {
+    filled_ += bytes;
+    used_->fetch_add(bytes, std::memory_order_relaxed);
+  }
+  [[nodiscard]] bool complete() const { return filled_ == length_; }
+  [[nodiscard]] std::string_view view() const { return {bytes_.get(), filled_}; }
+
+ private:
+  const std::shared_ptr<std::atomic<size_t>> used_;
+  const size_t length_;
+  std::unique_ptr<char[]> bytes_;
+  size_t capacity_ = 0;
+  size_t filled_ = 0;
+};
+
+FrameReader::FrameReader(std::shared_ptr<std::atomic<size_t>> used) : used_(std::move(used)) {}
+
+// The first four bytes of all these protocols read as a length far beyond the limit.
+absl::Status FrameReader::RefuseLength() {
+  const std::string_view start(buffer_.data() + begin_, 4);
+  if (first_ && start.starts_with("\x16\x03"))
+    return MakeError(Reason::INVALID_REQUEST,
+                     "the client sent TLS to the Kafka port, which is plaintext: set the client's "
+                     "security.protocol to PLAINTEXT");
+  if (first_ && start == "PRI ")
+    return MakeError(Reason::INVALID_REQUEST,
+                     "the client sent HTTP/2 or gRPC to the Kafka port: use grpc.address");
+  for (const char* method : {"GET ", "HEAD", "POST", "PUT ", "DELE", "OPTI", "PATC", "CONN"}) {
+    if (!first_ || start != method) continue;
+    saw_http_ = true;
+    return MakeError(Reason::INVALID_REQUEST,
+                     "the client sent HTTP to the Kafka port: use http.address");
+  }
+  return MakeError(Reason::REQUEST_TOO_LARGE, "the client announced a request of ",
+                   LoadBig<int32_t>(start.data()), " bytes, and the limit is ",
+                   limits::kMaxRequestBytes);
+}
+
+absl::StatusOr<std::optional<SharedBytes>> FrameReader::Next() {
+  if (frame_ == nullptr) {
+    if (end_ - begin_ < 4) return std::nullopt;
+    const size_t length = LoadBig<uint32_t>(buffer_.data() + begin_);
+    if (length > limits::kMaxRequestBytes) return RefuseLength();
+    const size_t present = std::min(length, end_ - begin_ - 4);
+    if (present < length && length <= kBufferBytes - 4) return std::nullopt;
+    first_ = false;
+    frame_ = std::make_shared<Frame>(used_, length);
+    std::copy_n(buffer_.data() + begin_ + 4, present, frame_->Space().data());
+    frame_->Commit(present);
+    begin_ += 4 + present;
+  }
+  if (!frame_->complete()) return std::nullopt;
+  const std::string_view bytes = frame_->view();
+  return SharedBytes(std::exchange(frame_, nullptr), bytes);
+}
+
+std::span<char> FrameReader::Space() {
+  if (frame_ != nullptr) return frame_->Space();
+  std::memmove(buffer_.data(), buffer_.data() + begin_, end_ - begin_);
+  end_ -= std::exchange(begin_, 0);
+  return std::span(buffer_).subspan(end_);
+}
+
+void FrameReader::Commit(size_t bytes) {
+  if (frame_ != nullptr)
+    frame_->Commit(bytes);
+  else
+    end_ += bytes;
+}
+
+}  // namespace varve::server::kafka

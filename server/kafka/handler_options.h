@@ -1,0 +1,16 @@
+// HandlerOptions: the broker's settings that Kafka handlers read.
+#ifndef VARVE_SERVER_KAFKA_HANDLER_OPTIONS_H_
+#define VARVE_SERVER_KAFKA_HANDLER_OPTIONS_H_
+
+#include <cstdint>
+
+namespace varve::server::kafka {
+
+struct HandlerOptions {
+  bool auto_create_topics = true;
+  uint32_t auto_create_partitions = 1;
+};
+
+}  // namespace varve::server::kafka
+
+#endif  // VARVE_SERVER_KAFKA_HANDLER_OPTIONS_H_

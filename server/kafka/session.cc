@@ -1,0 +1,149 @@
+#include "server/kafka/session.h"
+
+#include <utility>
+
+#include "common/base/check.h"
+#include "common/base/error.h"
+#include "server/kafka/wire/api_versions.h"
+
+namespace varve::server::kafka {
+namespace {
+
+// Fetch, JoinGroup and SyncGroup wait for other clients, possibly for minutes.
+bool IsLongPoll(int16_t api_key) { return api_key == 1 || api_key == 11 || api_key == 14; }
+
+}  // namespace
+
+SessionShared::SessionShared(const ApiTable& table, Services all_services, const Clock& time,
+                             HandlerOptions handler_options)
+    : apis(table), services(all_services), clock(time), options(handler_options) {
+  for (const auto& [key, row] : apis.rows()) metrics.apis[key].name = row.api->name;
+}
+
+Session::Session(std::shared_ptr<SessionShared> shared, std::shared_ptr<Executor> executor,
+                 SessionPeer peer, SessionOutput& output)
+    : shared_(std::move(shared)),
+      executor_(std::move(executor)),
+      peer_(std::move(peer)),
+      output_(&output) {}
+
+void Session::Receive(SharedBytes frame) {
+  VARVE_CHECK(ready());
+  absl::StatusOr<RequestHeader> header = DecodeRequestHeader(frame.view());
+  if (!header.ok()) return Close(header.status());
+  waiting_ = Waiting{*std::move(header), std::move(frame)};
+  StartWaiting();
+}
+
+bool Session::MayStart(int16_t api_key) const {
+  if (in_flight_.empty()) return true;
+  const InFlight& last = in_flight_.back();
+  return last.allows_next && last.api_key == api_key && in_flight_.size() < kMaxRequestsInFlight;
+}
+
+void Session::StartWaiting() {
+  if (!waiting_ || !MayStart(waiting_->header.api_key)) return;
+  Waiting request = *std::move(waiting_);
+  waiting_.reset();
+  if (const absl::Status started = Start(std::move(request)); !started.ok()) Close(started);
+}
+
+absl::Status Session::Start(Waiting request) {
+  const RequestHeader& header = request.header;
+  const auto found = shared_->apis.rows().find(header.api_key);
+  if (found == shared_->apis.rows().end())
+    return MakeError(Reason::UNSUPPORTED_FEATURE, "API key ", header.api_key, " is not supported");
+  const ApiTable::Row& row = found->second;
+  if (header.version < row.min_version || header.version > row.max_version) {
+    if (header.api_key != kApiVersionsKey)
+      return MakeError(Reason::UNSUPPORTED_FEATURE, row.api->name, " version ", header.version,
+                       " is not supported, only versions ", row.min_version, " to ",
+                       row.max_version);
+    RefuseApiVersions(row, header.correlation_id);
+    return absl::OkStatus();
+  }
+  Decoder decoder(*row.api, header.version,
+                  request.frame.Slice(header.bytes, request.frame.size() - header.bytes));
+  decoder.EndStruct();  // The tagged fields of the header.
+  ApiTable::Start start = row.decode(decoder);
+  if (!decoder.status().ok())
+    return AddContext(decoder.status(),
+                      StrCat("cannot decode ", row.api->name, " version ", header.version));
+  const auto call = std::make_shared<Call>(shared_from_this(), first_number_ + in_flight_.size(),
+                                           *row.api, std::move(request.header));
+  InFlight& entry = in_flight_.emplace_back();
+  entry.api_key = row.api->key;
+  entry.began = shared_->clock.Now();
+  entry.cancellation = call->cancellation_;
+  shared_->metrics.request_bytes->fetch_add(decoder.allocated_bytes());
+  entry.memory = MemoryPermit(shared_->metrics.request_bytes, nullptr, decoder.allocated_bytes());
+  if (long_polls_ended_ && IsLongPoll(entry.api_key)) entry.cancellation->Cancel();
+  start(call);
+  return absl::OkStatus();
+}
+
+// KIP-511: the answer has the layout of version 0 and tells the client which version to try next.
+void Session::RefuseApiVersions(const ApiTable::Row& row, int32_t correlation_id) {
+  wire::ApiVersionsResponse response;
+  response.error_code = ErrorCode::UNSUPPORTED_VERSION;
+  response.api_keys.push_back({kApiVersionsKey, row.min_version, row.max_version});
+  Encoder encoder = BeginResponse(*row.api, 0, correlation_id);
+  Visit(encoder, response);
+  output_->Send(std::move(encoder).Finish(), {});
+}
+
+void Session::AllowNext(uint64_t number) {
+  if (closed() || number < first_number_) return;
+  in_flight_[number - first_number_].allows_next = true;
+  if (waiting_) ScheduleProgress();
+}
+
+void Session::Finish(uint64_t number, std::vector<SharedBytes> response) {
+  if (closed()) return;
+  InFlight& entry = in_flight_[number - first_number_];
+  shared_->metrics.apis.at(entry.api_key).latency.Observe(shared_->clock.Now() - entry.began);
+  size_t bytes = 0;
+  for (const SharedBytes& piece : response) bytes += piece.size();
+  entry.memory = shared_->services.gate.Charge(client_, MemoryUse::kReplies, bytes);
+  entry.response = std::move(response);
+  entry.ended = true;
+  entry.allows_next = true;
+  while (!in_flight_.empty() && in_flight_.front().ended) {
+    InFlight first = std::move(in_flight_.front());
+    in_flight_.pop_front();
+    ++first_number_;
+    if (!first.response.empty()) output_->Send(std::move(first.response), std::move(first.memory));
+  }
+  ScheduleProgress();
+}
+
+// The next handler starts in a task of its own, so that no handler runs inside another.
+void Session::ScheduleProgress() {
+  if (std::exchange(progress_scheduled_, true)) return;
+  executor_->Post([self = shared_from_this()] {
+    self->progress_scheduled_ = false;
+    self->StartWaiting();
+    if (!self->closed()) self->output_->OnProgress();
+  });
+}
+
+void Session::EndLongPolls() {
+  long_polls_ended_ = true;
+  std::vector<std::shared_ptr<Cancellation>> polls;
+  for (const InFlight& entry : in_flight_)
+    if (IsLongPoll(entry.api_key)) polls.push_back(entry.cancellation);
+  for (const auto& poll : polls) poll->Cancel();
+}
+
+void Session::Close(const absl::Status& why) {
+  if (closed()) return;
+  const std::shared_ptr<Session> self = shared_from_this();
+  SessionOutput* output = std::exchange(output_, nullptr);
+  waiting_.reset();
+  for (const InFlight& entry : std::exchange(in_flight_, {})) entry.cancellation->Cancel();
+  // A handler may be closing the connection from inside its state, so the state dies later.
+  executor_->Post([state = std::exchange(handler_state_, {})] {});
+  output->OnClosed(why);
+}
+
+}  // namespace varve::server::kafka

@@ -1,0 +1,102 @@
+#include "server/service/local_topology.h"
+
+#include <algorithm>
+#include <cstdint>
+
+#include "common/base/error.h"
+#include "common/base/murmur2.h"
+
+namespace varve::server {
+namespace {
+
+TopicSummary SummaryOfTopic(const TopicEntry& topic) {
+  return {topic.name, topic.id, static_cast<uint32_t>(topic.partitions.size())};
+}
+
+}  // namespace
+
+absl::Status LocalTopology::Admit(const RequestContext& context) const {
+  return parts_.gate.Admit(context, Rpc::kListTopics, {}).status();
+}
+
+ClusterRoutes LocalTopology::Cluster() const {
+  ClusterRoutes cluster{parts_.cluster, parts_.self, NodeId{}, {{parts_.self, "", true}}};
+  if (const auto controller = parts_.view.LeaderOf(kMetadataGroup))
+    cluster.controller = controller->node;
+  for (const BrokerInfo& broker : parts_.view.brokers())
+    if (broker.node != parts_.self)
+      cluster.brokers.push_back({broker.node, broker.kafka_address, parts_.view.IsLive(broker.node)});
+  std::sort(cluster.brokers.begin(), cluster.brokers.end(),
+            [](const BrokerRoute& a, const BrokerRoute& b) { return a.node < b.node; });
+  return cluster;
+}
+
+uint32_t LocalTopology::FeatureLevel() const { return parts_.catalogue.feature_level(); }
+
+absl::StatusOr<TopicSummary> LocalTopology::FindTopic(std::string_view name) const {
+  const TopicRef topic = IsInternalTopic(name) ? nullptr : parts_.catalogue.Find(name);
+  if (topic) return SummaryOfTopic(*topic);
+  VARVE_RETURN_IF_ERROR(CheckTopicName(name));
+  return UnknownTopic(name);
+}
+
+std::optional<TopicSummary> LocalTopology::FindTopicById(TopicId id) const {
+  const TopicRef topic = parts_.catalogue.FindById(id);
+  if (!topic || IsInternalTopic(topic->name)) return std::nullopt;
+  return SummaryOfTopic(*topic);
+}
+
+std::vector<TopicSummary> LocalTopology::Topics() const {
+  std::vector<TopicSummary> topics;
+  for (const TopicRef& topic : parts_.catalogue.List("", SIZE_MAX))
+    if (!IsInternalTopic(topic->name)) topics.push_back(SummaryOfTopic(*topic));
+  return topics;
+}
+
+PartitionRoute LocalTopology::RouteOf(const PartitionPlacement& placement) const {
+  PartitionRoute route;
+  for (const PlacedReplica& placed : placement.replicas)
+    route.replicas.push_back(placed.replica.node);
+  // During a reassignment the departing replicas still serve, and one of them may lead.
+  for (const PlacedReplica& placed : placement.leaving)
+    if (placement.OnNode(placed.replica.node) == nullptr)
+      route.replicas.push_back(placed.replica.node);
+  if (const auto leader = parts_.view.LeaderOf(placement.group)) {
+    route.leader_epoch = leader->term;
+    if (parts_.view.IsLive(leader->node)) route.leader = leader->node;
+  }
+  return route;
+}
+
+std::vector<PartitionRoute> LocalTopology::Routes(TopicId id) const {
+  std::vector<PartitionRoute> routes;
+  const TopicRef topic = parts_.catalogue.FindById(id);
+  if (!topic || IsInternalTopic(topic->name)) return routes;
+  for (const PartitionPlacement& placement : topic->partitions)
+    routes.push_back(RouteOf(placement));
+  return routes;
+}
+
+std::optional<PartitionRoute> LocalTopology::Route(std::string_view name,
+                                                   PartitionId partition) const {
+  const TopicRef topic = IsInternalTopic(name) ? nullptr : parts_.catalogue.Find(name);
+  if (!topic || partition.value() >= topic->partitions.size()) return std::nullopt;
+  return RouteOf(topic->partitions[partition.value()]);
+}
+
+absl::StatusOr<NodeId> LocalTopology::FindCoordinator(CoordinatorType type,
+                                                      std::string_view key) const {
+  const TopicRef topic = parts_.catalogue.Find(CoordinatorTopic(type));
+  if (!topic) return MakeError(Reason::UNKNOWN_TOPIC, "the coordinators are being created");
+  const uint32_t number = PartitionForKey(key, static_cast<uint32_t>(topic->partitions.size()));
+  const NodeId leader = RouteOf(topic->partitions[number]).leader;
+  if (leader == NodeId{})
+    return MakeError(Reason::LEADER_UNKNOWN, "the coordinator is being elected");
+  return leader;
+}
+
+std::string_view LocalTopology::CoordinatorTopic(CoordinatorType type) const {
+  return type == CoordinatorType::kGroup ? kGroupsTopic : kTransactionsTopic;
+}
+
+}  // namespace varve::server

@@ -1,0 +1,49 @@
+// LocalTopology: Topology on this broker's catalogue and cluster view.
+#ifndef VARVE_SERVER_SERVICE_LOCAL_TOPOLOGY_H_
+#define VARVE_SERVER_SERVICE_LOCAL_TOPOLOGY_H_
+
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "server/api/gate.h"
+#include "server/api/topology.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/cluster_view.h"
+
+namespace varve::server {
+
+// All references outlive the service.
+struct LocalTopologyParts {
+  Gate& gate;
+  const Catalogue& catalogue;
+  const ClusterView& view;
+  ClusterId cluster;
+  NodeId self;
+};
+
+// Thread-safe. It has no state of its own.
+class LocalTopology final : public Topology {
+ public:
+  explicit LocalTopology(LocalTopologyParts parts) : parts_(parts) {}
+
+  absl::Status Admit(const RequestContext& context) const override;
+  ClusterRoutes Cluster() const override;
+  uint32_t FeatureLevel() const override;
+  absl::StatusOr<TopicSummary> FindTopic(std::string_view name) const override;
+  std::optional<TopicSummary> FindTopicById(TopicId id) const override;
+  std::vector<TopicSummary> Topics() const override;
+  std::vector<PartitionRoute> Routes(TopicId topic) const override;
+  std::optional<PartitionRoute> Route(std::string_view topic, PartitionId partition) const override;
+  absl::StatusOr<NodeId> FindCoordinator(CoordinatorType type, std::string_view key) const override;
+  std::string_view CoordinatorTopic(CoordinatorType type) const override;
+
+ private:
+  [[nodiscard]] PartitionRoute RouteOf(const PartitionPlacement& placement) const;
+
+  const LocalTopologyParts parts_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SERVICE_LOCAL_TOPOLOGY_H_
