@@ -5,7 +5,8 @@
 #
 # Data, logs and process ids are in DIRECTORY (default: ./varve-cluster). `wipe` also removes the data.
 # VARVED names the program (default: that of the tree or the prefix which this script is in, then varved of the PATH),
-# PORT the first of its ports (default: 9640, and up to 9664).
+# PORT the first of its ports (default: 9640, and up to 9664). Kafka clients connect to 9092, or to the addresses
+# that `start` prints if that port is taken or PORT is set.
 set -eu
 
 command=${1:-}
@@ -36,7 +37,10 @@ runs() {
 start_node() {
   port=$((first + 10 * ($1 - 1)))
   rm -f "$directory/$1.ready"
-  "$varved" --data_dir="$directory/data$1" --node_id="$1" --grpc.address="127.0.0.1:$port" \
+  # The first broker keeps the default Kafka address, so that it starts even if port 9092 is taken.
+  kafka=
+  [ "$1" = 1 ] && [ -z "${PORT:-}" ] || kafka=--kafka.address=127.0.0.1:$((port + 2))
+  "$varved" ${kafka:+"$kafka"} --data_dir="$directory/data$1" --node_id="$1" --grpc.address="127.0.0.1:$port" \
     --peer.address="127.0.0.1:$((port + 1))" --http.address="127.0.0.1:$((port + 4))" \
     --bootstrap.nodes="$nodes" --ready-file="$directory/$1.ready" 2>>"$directory/$1.log" &
   echo $! >"$directory/$1.pid"
@@ -58,6 +62,7 @@ start() {
     done
   done
   echo "three brokers are ready: varve --server $clients"
+  echo "Kafka clients connect to $(sed 's/.*kafka=//; s/ .*//' "$directory"/[123].ready | paste -sd ,)"
 }
 
 stop() {

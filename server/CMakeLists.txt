@@ -11,6 +11,7 @@ varve_library(varve_server
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
 varve_library(varve_kafka FOLDERS kafka SOURCES ${kafka_messages} DEPS varve_server)
+varve_library(varve_kafka_listener FOLDERS kafka/net DEPS varve_kafka varve_server_net PRIVATE_DEPS Threads::Threads)
 
 # Settings of the process: table, YAML file, environment, flags.
 varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
@@ -34,7 +35,7 @@ if(VARVE_GRPC)
   # The process varved.
   varve_library(varve_server_process COLD
     FOLDERS process
-    DEPS varve_server_config varve_server_http varve_server_rpc varve_state_store
+    DEPS varve_kafka_listener varve_server_config varve_server_http varve_server_rpc varve_state_store
     PRIVATE_DEPS nlohmann_json::nlohmann_json spdlog::spdlog Threads::Threads)
   add_executable(varved process/main.cc)
   target_compile_options(varved PRIVATE ${VARVE_COLD_OPTIONS})

@@ -160,6 +160,7 @@ Known FromWire(const wire::GetClusterReply& reply, const std::string& answered_b
     BrokerStatus& each = out.brokers.emplace_back();
     each.node = broker.node();
     each.address = broker.address();
+    each.kafka_address = broker.kafka_address();
     if (each.address.empty() && each.node == reply.answering_node()) each.address = answered_by;
   }
   return out;

@@ -3,11 +3,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <iostream>
 #include <memory>
 
 #include "client/cli/cluster_output.h"
 #include "client/cli/command_options.h"
 #include "client/cli/doctor_output.h"
+#include "client/cli/kafka_probe.h"
 #include "client/cli/terminal.h"
 
 namespace varve::cli {
@@ -133,8 +135,9 @@ CommandEnd DescribePartition(const GlobalOptions& global, const PartitionOptions
 CommandEnd Doctor(const GlobalOptions& global, size_t shown) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
-  const Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
+  Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
   if (!cluster.ok()) return cluster.status();
+  for (const std::string& note : ProbeKafkaAddresses(*cluster)) std::cerr << "note: " << note << "\n";
   const Status written =
       WriteOut(RenderDoctor(*cluster, shown, global.output, UseColour(STDOUT_FILENO)));
   if (!written.ok()) return written;

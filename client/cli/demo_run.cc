@@ -128,6 +128,7 @@ Status DemoRun::StartBrokers() {
   const auto took = std::chrono::duration_cast<milliseconds>(Clock::now() - begin);
   Say("three brokers ready after " + std::to_string(took.count()) + " ms, data in " + directory_);
   Say("  export VARVE_SERVER=" + cluster_->addresses());
+  Say("  Kafka clients connect to " + cluster_->kafka_addresses());
   return {};
 }
 

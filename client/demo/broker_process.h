@@ -47,6 +47,8 @@ class BrokerProcess {
   [[nodiscard]] pid_t pid() const { return pid_; }
   [[nodiscard]] const std::string& grpc_address() const { return grpc_address_; }
   [[nodiscard]] const std::string& http_address() const { return http_address_; }
+  // Known after the first Launch.
+  [[nodiscard]] std::string kafka_address() const { return ports_[2].address(); }
 
  private:
   [[nodiscard]] std::string ready_file() const { return options_.data_directory + ".ready"; }
@@ -58,7 +60,7 @@ class BrokerProcess {
   [[nodiscard]] std::string EndOfLog() const;
 
   const BrokerProcessOptions options_;
-  std::vector<ReservedPort> ports_;  // of gRPC, of HTTP
+  std::vector<ReservedPort> ports_;  // of gRPC, of HTTP, of Kafka
   pid_t pid_ = 0;
   std::string grpc_address_;
   std::string http_address_;

@@ -80,4 +80,10 @@ std::string DemoCluster::addresses() const {
   return out;
 }
 
+std::string DemoCluster::kafka_addresses() const {
+  std::string out;
+  for (const auto& broker : brokers_) out += (out.empty() ? "" : ",") + broker->kafka_address();
+  return out;
+}
+
 }  // namespace varve::demo

@@ -43,6 +43,7 @@ class DemoCluster {
   }
   // host:port of all, with commas.
   [[nodiscard]] std::string addresses() const;
+  [[nodiscard]] std::string kafka_addresses() const;
 
  private:
   std::string MakeBrokers();

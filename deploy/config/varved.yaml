@@ -19,6 +19,17 @@ grpc:
 http:
   # Where /metrics, /healthz, /readyz and /admin answer. (three hosts) An address that Prometheus reaches.
   address: 127.0.0.1:9644
+kafka:
+  # Where Kafka clients connect; off disables it. With the line commented out, a taken port is only a warning.
+  # For Kafka clients on other machines, use this host's address.
+  # address: 127.0.0.1:9092
+  # host:port that Kafka clients are told; empty: kafka.address.
+  advertise: ""
+  # Whether a topic is created when a Kafka client asks for it, and with how many partitions.
+  auto_create_topics: true
+  auto_create_partitions: 1
+  # A connection without requests is closed after this time.
+  idle_timeout: 10m
 peer:
   # Where the other brokers connect; empty: this broker stays alone. (three hosts) This host's address.
   address: 127.0.0.1:9641

@@ -60,6 +60,9 @@ class Config {
   [[nodiscard]] int64_t Number(std::string_view key) const;
   [[nodiscard]] bool Flag(std::string_view key) const { return Number(key) != 0; }
   [[nodiscard]] HostPort Address(std::string_view key) const;
+  [[nodiscard]] bool IsOff(std::string_view key) const { return Text(key) == "off"; }
+  // Whether nobody gave a value.
+  [[nodiscard]] bool IsDefault(std::string_view key) const { return Find(key).source == "default"; }
   // In the order of the table.
   [[nodiscard]] const std::vector<Entry>& entries() const { return entries_; }
 

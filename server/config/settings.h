@@ -36,6 +36,7 @@ struct Setting {
   std::string_view description;
   bool required = false;
   bool needs_restart = true;
+  bool may_be_off = false;  // an address that also takes "off"
 };
 
 // In the order in which they are documented.

@@ -7,6 +7,7 @@
 #include "server/api/gate.h"
 #include "server/http/metric_families.h"
 #include "server/http/metrics_page_groups.h"
+#include "server/http/metrics_page_kafka.h"
 #include "server/http/metrics_page_raft.h"
 #include "server/http/metrics_page_transactions.h"
 
@@ -237,6 +238,7 @@ std::string RenderMetrics(const MetricsInput& input) {
     AddConsumerGroups(page, *input.broker);
     AddTransactions(page, *input.broker, input.now);
   }
+  if (input.kafka != nullptr) AddKafka(page, *input.kafka);
   return page.Text();
 }
 

@@ -11,6 +11,7 @@
 #include "common/env/file_system.h"
 #include "raft/shell/peer_hub.h"
 #include "server/api/broker_metrics.h"
+#include "server/api/kafka_metrics.h"
 #include "server/http/process_stats.h"
 #include "server/net/connection_budget.h"
 #include "server/partition/partition_census.h"
@@ -82,6 +83,7 @@ struct MetricsInput {
   WallTime started, now;
   bool ready = false;
   std::optional<BrokerPart> broker;
+  const KafkaMetrics* kafka = nullptr;  // null without a Kafka listener
   std::optional<SpaceInfo> disk;
   ProcessStats process;
   std::vector<ListenerReport> listeners;

@@ -9,6 +9,7 @@
 #include "common/env/clock.h"
 #include "common/env/file_system.h"
 #include "common/env/shortage.h"
+#include "server/api/kafka_metrics.h"
 #include "server/broker.h"
 #include "server/http/http_server.h"
 #include "server/process/descriptor_budget.h"
@@ -25,6 +26,7 @@ struct AdminView {
   const ShortageWaiter* shortage = nullptr;  // of storage
   // Set when the broker is open; it then outlives the HTTP server.
   std::atomic<Broker*> broker{nullptr};
+  std::atomic<const KafkaMetrics*> kafka{nullptr};  // the same, if Kafka is served
   std::atomic<bool> draining{false};
 };
 

@@ -62,6 +62,7 @@ BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::functio
 BrokerProcess::~BrokerProcess() {
   // Pages may be looking at the broker.
   http_.reset();
+  kafka_.listener.reset();
   grpc_.reset();
   if (peer_door_ != nullptr) peer_door_->SetService(nullptr);
   broker_.reset();
@@ -135,6 +136,13 @@ absl::Status BrokerProcess::OpenHttp() {
       http_, HttpServer::Start(
                  {.host = address.host, .port = address.port, .budget = view_.connections.http},
                  AdminPages(view_)));
+  return absl::OkStatus();
+}
+
+absl::Status BrokerProcess::OpenKafka() {
+  VARVE_ASSIGN_OR_RETURN(kafka_, OpenKafkaPort(config_, broker_->services(), executors_.shards.size(), view_.connections.clients));
+  broker_->SetKafkaAddress(kafka_.advertised);
+  if (kafka_.listener) view_.kafka.store(&kafka_.listener->metrics(), std::memory_order_release);
   return absl::OkStatus();
 }
 
@@ -220,12 +228,13 @@ absl::Status BrokerProcess::Announce() {
   Log(LogLevel::kInfo, kModule, "ready",
       {{"grpc", grpc},
        {"http", http},
+       {"kafka", kafka_.listener ? kafka_.address : "off"},
        {"topics", broker_->catalogue().size()},
        {"after_ms", (RealClock().Now() - begun_) / kMillisecond}});
   if (ready_file_.empty()) return absl::OkStatus();
   const std::string text = StrCat("grpc=", grpc, " http=", http,
                                   peer_door_ == nullptr ? "" : StrCat(" peer=", PeerAddress()),
-                                  " pid=", ::getpid(), "\n");
+                                  kafka_.listener ? StrCat(" kafka=", kafka_.address) : "", " pid=", ::getpid(), "\n");
   return broker_->directory().WriteWithReserve(
       [&] { return ReplaceFile(*files_, ready_file_, text); });
 }
@@ -242,6 +251,10 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   const HostPort address = config_.Address("grpc.address");
   // The door opens after recovery; whether it can is worth knowing before.
   VARVE_RETURN_IF_ERROR(ProbeAddress(address.host, address.port));
+  if (!config_.IsDefault("kafka.address") && !config_.IsOff("kafka.address")) {
+    const HostPort kafka = config_.Address("kafka.address");
+    VARVE_RETURN_IF_ERROR(AddContext(ProbeAddress(kafka.host, kafka.port), "kafka.address"));
+  }
   VARVE_RETURN_IF_ERROR(OpenHttp());
   MakeExecutors();
   VARVE_RETURN_IF_ERROR(OpenPeerDoor());
@@ -252,6 +265,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
                                 .budget = view_.connections.clients},
                                broker_->service(), broker_->groups(), broker_->transactions(),
                                RealClock(), *timers_));
+  VARVE_RETURN_IF_ERROR(OpenKafka());
   SetAddresses();
   if (peer_door_ != nullptr) peer_door_->SetService(broker_->peers());
   return StartBroker();
@@ -319,7 +333,10 @@ absl::Status BrokerProcess::Drain() {
   view_.draining.store(true, std::memory_order_release);
   grpc_->SetServing(false);
   if (!abruptly_) HandOver();
+  const MonoTime deadline = RealClock().Now() + grace;
+  if (kafka_.listener && !abruptly_) kafka_.listener->Drain();
   grpc_->Shutdown(grace);
+  if (kafka_.listener) kafka_.listener->Shutdown(deadline - RealClock().Now());
   if (peer_door_ != nullptr) peer_door_->SetService(nullptr);
   const auto stopped = [this](absl::Status status) {
     std::lock_guard lock(mutex_);

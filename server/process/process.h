@@ -22,6 +22,7 @@
 #include "server/peer/peer_door.h"
 #include "server/process/admin_pages.h"
 #include "server/process/descriptor_budget.h"
+#include "server/process/kafka_port.h"
 #include "server/process/stall_log.h"
 
 namespace varve::server {
@@ -51,6 +52,7 @@ class BrokerProcess {
   absl::Status StartDoorsAndBroker();
   absl::Status OpenHttp();
   absl::Status OpenBroker();
+  absl::Status OpenKafka();
   // Finds or makes the directory and opens it; `formed`: it is new. `trace`: of the recovery.
   absl::Status OpenDirectory(bool* formed, storage::RecoveryTrace* trace);
   absl::Status OpenPeerDoor();
@@ -116,6 +118,7 @@ class BrokerProcess {
   std::unique_ptr<Formation> formation_;
   std::unique_ptr<Broker> broker_;
   std::unique_ptr<GrpcServer> grpc_;
+  KafkaPort kafka_;
   std::unique_ptr<HttpServer> http_;
 };
 

@@ -98,6 +98,7 @@ absl::StatusOr<Config> LocalCluster::ConfigOf(size_t member) const {
       {"node_id", StrCat(member + 1)},
       {"grpc.address", addresses_[member]},
       {"http.address", "127.0.0.1:0"},
+      {"kafka.address", "off"},
       {"drain_timeout", "1s"},
       // Little of everything: a test has little data, and other tests run beside it.
       {"shards", "1"},

@@ -1,0 +1,10 @@
+# Debian's Kafka clients against real brokers. kafka_cluster.py reads the arguments.
+function(varve_kafka_client_test name)
+  varve_script_test(kafka.${name} LABELS process TIMEOUT 300
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py
+      $<TARGET_FILE:varved> $<TARGET_FILE:varve> $<TARGET_FILE:varve-history-check>)
+endfunction()
+
+varve_kafka_client_test(examples_test)
+varve_kafka_client_test(failover_test)
+varve_kafka_client_test(listener_test)
