@@ -14,8 +14,8 @@
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
 #include "server/api/group_service.h"
-#include "server/api/work_pool.h"
 #include "server/api/services.h"
+#include "server/api/work_pool.h"
 #include "server/broker_peers.h"
 #include "server/cluster/broker_watch.h"
 #include "server/cluster/cluster_view.h"
@@ -123,7 +123,9 @@ class Broker {
   void CloseDown(absl::AnyInvocable<void(absl::Status)> done);
 
   [[nodiscard]] BrokerService& service() { return *service_; }
-  [[nodiscard]] Services services() { return {*service_, *groups_, *transactions_, *topology_, gate_}; }
+  [[nodiscard]] Services services() {
+    return {*service_, *groups_, *transactions_, *topology_, gate_};
+  }
   [[nodiscard]] GroupService& groups() { return *groups_; }
   [[nodiscard]] KafkaGroupService& kafka_groups() { return groups_->kafka(); }
   [[nodiscard]] const GroupSurvey& group_survey() const { return *group_survey_; }

@@ -137,7 +137,8 @@ CommandEnd Doctor(const GlobalOptions& global, size_t shown) {
   if (!client.ok()) return client.status();
   Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
   if (!cluster.ok()) return cluster.status();
-  for (const std::string& note : ProbeKafkaAddresses(*cluster)) std::cerr << "note: " << note << "\n";
+  for (const std::string& note : ProbeKafkaAddresses(*cluster))
+    std::cerr << "note: " << note << "\n";
   const Status written =
       WriteOut(RenderDoctor(*cluster, shown, global.output, UseColour(STDOUT_FILENO)));
   if (!written.ok()) return written;

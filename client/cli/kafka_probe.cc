@@ -89,7 +89,8 @@ std::vector<std::string> ProbeKafkaAddresses(ClusterStatus& cluster) {
     if (!broker.status.ok() || !kafka.ok()) continue;
     const auto grpc = ParseHostPort(broker.address);
     if (IsLoopback(kafka->host) && grpc.ok() && !IsLoopback(grpc->host)) {
-      notes.push_back(StrCat("node ", broker.node, " serves Kafka clients on its own machine only (",
+      notes.push_back(StrCat("node ", broker.node,
+                             " serves Kafka clients on its own machine only (",
                              broker.kafka_address, "); see the setting kafka.address"));
     } else if (const auto [owner, first] = owners.emplace(broker.kafka_address, broker.node);
                !first) {

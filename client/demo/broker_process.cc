@@ -28,7 +28,8 @@ constexpr milliseconds kPollInterval{5};
 BrokerProcess::~BrokerProcess() { Kill(); }
 
 std::vector<std::string> BrokerProcess::Flags() const {
-  std::vector<std::string> flags = {options_.program, "--data_dir=" + options_.data_directory,
+  std::vector<std::string> flags = {options_.program,
+                                    "--data_dir=" + options_.data_directory,
                                     "--grpc.address=" + ports_[0].address(),
                                     "--http.address=" + ports_[1].address(),
                                     "--kafka.address=" + ports_[2].address(),

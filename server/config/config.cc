@@ -99,10 +99,12 @@ absl::Status Config::CheckPeers() const {
     return MakeError(Reason::CONFIG_FILE_INVALID, "peer.address is ", Text("peer.address"),
                      ", which is no address for others: add the line \"peer.advertise: "
                      "HOST:PORT\" with the one under which they reach this machine");
-  if (!IsOff("kafka.address") && IsWildcard(Address("kafka.address").host) && Text("kafka.advertise").empty() && Text("advertise").empty())
-    return MakeError(Reason::CONFIG_FILE_INVALID, "kafka.address is ", Text("kafka.address"),
-                     ", which is no address for clients of other brokers: add the line "
-                     "\"kafka.advertise: HOST:PORT\" with the one under which they reach this machine");
+  if (!IsOff("kafka.address") && IsWildcard(Address("kafka.address").host) &&
+      Text("kafka.advertise").empty() && Text("advertise").empty())
+    return MakeError(
+        Reason::CONFIG_FILE_INVALID, "kafka.address is ", Text("kafka.address"),
+        ", which is no address for clients of other brokers: add the line "
+        "\"kafka.advertise: HOST:PORT\" with the one under which they reach this machine");
   if (IsWildcard(Address("grpc.address").host) && Text("advertise").empty())
     return MakeError(Reason::CONFIG_FILE_INVALID, "grpc.address is ", Text("grpc.address"),
                      ", which is no address for clients of other brokers: add the line "

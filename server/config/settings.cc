@@ -56,16 +56,21 @@ constexpr auto kSettings = std::to_array<Setting>({
     {.key = "kafka.address",
      .type = SettingType::kAddress,
      .initial = "127.0.0.1:9092",
-     .description = "Where Kafka clients connect. Port 0 takes a free one, and off disables the listener. If the default port is taken, the broker logs a warning and starts: in a cluster on a free port, alone without Kafka.",
+     .description = "Where Kafka clients connect. Port 0 takes a free one, and off disables the "
+                    "listener. If the default port is taken, the broker logs a warning and starts: "
+                    "in a cluster on a free port, alone without Kafka.",
      .may_be_off = true},
     {.key = "kafka.advertise",
      .type = SettingType::kAdvertised,
      .initial = "",
-     .description = "Address, host:port, that Kafka clients are told for this broker. Empty: kafka.address, where a wildcard host is replaced by the host of advertise or, on a lone broker, by the one that the client dialled."},
+     .description = "Address, host:port, that Kafka clients are told for this broker. Empty: "
+                    "kafka.address, where a wildcard host is replaced by the host of advertise or, "
+                    "on a lone broker, by the one that the client dialled."},
     {.key = "kafka.auto_create_topics",
      .type = SettingType::kFlag,
      .initial = "true",
-     .description = "Whether a topic is created when a Kafka client asks for it and allows that, as producers do."},
+     .description = "Whether a topic is created when a Kafka client asks for it and allows that, "
+                    "as producers do."},
     {.key = "kafka.auto_create_partitions",
      .type = SettingType::kCount,
      .initial = "1",
@@ -395,7 +400,8 @@ absl::StatusOr<SettingValue> ParseSetting(const Setting& setting, std::string_vi
   if (!number) return refuse();
   if (HasRange(setting) && (*number < setting.min || *number > setting.max)) return refuse();
   if (setting.type == SettingType::kChoice && !IsChoice(setting.choices, text)) return refuse();
-  const bool unset = (text.empty() && setting.initial.empty()) || (setting.may_be_off && text == "off");
+  const bool unset =
+      (text.empty() && setting.initial.empty()) || (setting.may_be_off && text == "off");
   if (setting.type == SettingType::kAddress && !unset && !ParseHostPort(text).ok()) return refuse();
   if (setting.required && text.empty()) return refuse();
   return SettingValue{text, *number};

@@ -65,11 +65,10 @@ std::optional<ErrorCode> CoordinatorError(Reason reason) {
   const ErrorInfo& info = InfoOf(reason);
   const auto code = static_cast<ErrorCode>(info.kafka_code);
   // These codes are retriable elsewhere, but clients do not expect them from a coordinator.
-  const bool foreign = code == ErrorCode::REQUEST_TIMED_OUT ||
-                       code == ErrorCode::KAFKA_STORAGE_ERROR ||
-                       code == ErrorCode::THROTTLING_QUOTA_EXCEEDED ||
-                       code == ErrorCode::OFFSET_NOT_AVAILABLE ||
-                       code == ErrorCode::UNKNOWN_SERVER_ERROR;
+  const bool foreign =
+      code == ErrorCode::REQUEST_TIMED_OUT || code == ErrorCode::KAFKA_STORAGE_ERROR ||
+      code == ErrorCode::THROTTLING_QUOTA_EXCEEDED || code == ErrorCode::OFFSET_NOT_AVAILABLE ||
+      code == ErrorCode::UNKNOWN_SERVER_ERROR;
   if (info.retryable && foreign) return ErrorCode::COORDINATOR_NOT_AVAILABLE;
   return std::nullopt;
 }

@@ -132,8 +132,9 @@ void HandleMetadata(const CallPtr& call, wire::MetadataRequest request) {
         (*pending)[name] = call->Error(topic.status());
       done();
     };
-    call->services().broker.EnsureTopic(call->Context(kAutoCreateWait), {names[i], call->options().auto_create_partitions},
-                                              call->Then(std::move(created)));
+    call->services().broker.EnsureTopic(call->Context(kAutoCreateWait),
+                                        {names[i], call->options().auto_create_partitions},
+                                        call->Then(std::move(created)));
   };
   ForEachItem(names.size(), create, [call, pending, request = std::move(request)] {
     RespondMetadata(*call, request, *pending);

@@ -16,7 +16,10 @@ constexpr size_t kMaxKafkaThreads = 8;
 // Returns null if the broker goes on without Kafka.
 absl::StatusOr<std::unique_ptr<Acceptor>> BindKafka(
     const Config& config, const std::shared_ptr<ConnectionBudget>& budget) {
-  AcceptorOptions options{.name = "kafka", .address = config.Text("kafka.address"), .budget = budget, .unacknowledged_timeout = std::chrono::seconds(60)};
+  AcceptorOptions options{.name = "kafka",
+                          .address = config.Text("kafka.address"),
+                          .budget = budget,
+                          .unacknowledged_timeout = std::chrono::seconds(60)};
   absl::StatusOr<std::unique_ptr<Acceptor>> acceptor = Acceptor::Listen(options);
   if (acceptor.ok()) return acceptor;
   if (!config.IsDefault("kafka.address")) return AddContext(acceptor.status(), "kafka.address");

@@ -140,7 +140,9 @@ absl::Status BrokerProcess::OpenHttp() {
 }
 
 absl::Status BrokerProcess::OpenKafka() {
-  VARVE_ASSIGN_OR_RETURN(kafka_, OpenKafkaPort(config_, broker_->services(), executors_.shards.size(), view_.connections.clients));
+  VARVE_ASSIGN_OR_RETURN(kafka_,
+                         OpenKafkaPort(config_, broker_->services(), executors_.shards.size(),
+                                       view_.connections.clients));
   broker_->SetKafkaAddress(kafka_.advertised);
   if (kafka_.listener) view_.kafka.store(&kafka_.listener->metrics(), std::memory_order_release);
   return absl::OkStatus();
@@ -232,9 +234,9 @@ absl::Status BrokerProcess::Announce() {
        {"topics", broker_->catalogue().size()},
        {"after_ms", (RealClock().Now() - begun_) / kMillisecond}});
   if (ready_file_.empty()) return absl::OkStatus();
-  const std::string text = StrCat("grpc=", grpc, " http=", http,
-                                  peer_door_ == nullptr ? "" : StrCat(" peer=", PeerAddress()),
-                                  kafka_.listener ? StrCat(" kafka=", kafka_.address) : "", " pid=", ::getpid(), "\n");
+  const std::string text = StrCat(
+      "grpc=", grpc, " http=", http, peer_door_ == nullptr ? "" : StrCat(" peer=", PeerAddress()),
+      kafka_.listener ? StrCat(" kafka=", kafka_.address) : "", " pid=", ::getpid(), "\n");
   return broker_->directory().WriteWithReserve(
       [&] { return ReplaceFile(*files_, ready_file_, text); });
 }

@@ -25,7 +25,8 @@ ClusterRoutes LocalTopology::Cluster() const {
     cluster.controller = controller->node;
   for (const BrokerInfo& broker : parts_.view.brokers())
     if (broker.node != parts_.self)
-      cluster.brokers.push_back({broker.node, broker.kafka_address, parts_.view.IsLive(broker.node)});
+      cluster.brokers.push_back(
+          {broker.node, broker.kafka_address, parts_.view.IsLive(broker.node)});
   std::sort(cluster.brokers.begin(), cluster.brokers.end(),
             [](const BrokerRoute& a, const BrokerRoute& b) { return a.node < b.node; });
   return cluster;

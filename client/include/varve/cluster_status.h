@@ -54,7 +54,8 @@ struct BrokerStatus {
   std::vector<PeerStatus> peers;
   std::vector<Condition> conditions;  // at most 1,000, the critical ones first
   uint64_t conditions_total = 0;
-  std::string kafka_address = {};  // what Kafka clients are told; empty: none, or the one they dialled
+  std::string kafka_address =
+      {};  // what Kafka clients are told; empty: none, or the one they dialled
 };
 
 struct ClusterStatus {

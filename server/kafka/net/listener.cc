@@ -25,8 +25,8 @@ constexpr Nanos kReportInterval = 10 * kSecond;
 class AsioListener final : public Listener {
  public:
   AsioListener(std::unique_ptr<Acceptor> acceptor, Services services, ListenerOptions options)
-      : shared_{options,
-                std::make_shared<SessionShared>(AllApis(), services, RealClock(), options.handlers)},
+      : shared_{options, std::make_shared<SessionShared>(AllApis(), services, RealClock(),
+                                                         options.handlers)},
         workers_(std::max<size_t>(options.threads, 1)),
         acceptor_(std::move(acceptor)) {
     for (size_t i = 0; i < workers_.size(); ++i) {
@@ -109,12 +109,12 @@ class AsioListener final : public Listener {
       ::close(descriptor);
       return NoteClosed("", MakeError(Reason::OVERLOADED, "cannot watch it: ", error.message()));
     }
-    const auto connection = std::make_shared<Connection>(
-        std::move(socket), worker.thread, shared_,
-        [this, &worker](Connection& closed, const absl::Status& why) {
-          NoteClosed(closed.client(), why);
-          worker.connections.erase(&closed);
-        });
+    const auto connection =
+        std::make_shared<Connection>(std::move(socket), worker.thread, shared_,
+                                     [this, &worker](Connection& closed, const absl::Status& why) {
+                                       NoteClosed(closed.client(), why);
+                                       worker.connections.erase(&closed);
+                                     });
     worker.connections[connection.get()] = connection;
     connection->Start();
   }
@@ -123,7 +123,8 @@ class AsioListener final : public Listener {
     KafkaMetrics& metrics = shared_.sessions->metrics;
     const std::lock_guard lock(mutex_);
     if (--metrics.connections == 0) all_closed_.notify_all();
-    if (why.ok() || ReasonOf(why) == Reason::STARTING || ReasonOf(why) == Reason::SHUTTING_DOWN) return;
+    if (why.ok() || ReasonOf(why) == Reason::STARTING || ReasonOf(why) == Reason::SHUTTING_DOWN)
+      return;
     (ReasonOf(why) == Reason::DEADLINE_EXCEEDED ? metrics.closed_stalled : metrics.closed_error)
         .Add();
     if (const MonoTime now = RealClock().Now(); now >= next_interval_) {

@@ -42,7 +42,7 @@ void ExpectSameBytesAsJava(std::string_view file_name) {
 }
 
 TEST(KafkaJavaSamples, EveryMessageIsReadAndWrittenByteForByte) {
-#define VARVE_COMPARE_WITH_JAVA(Request)                            \
+#define VARVE_COMPARE_WITH_JAVA(Request)                          \
   ExpectSameBytesAsJava<wire::Request>(wire::Request::kApi.name); \
   ExpectSameBytesAsJava<wire::Request::Response>("responses");
   VARVE_KAFKA_REQUESTS(VARVE_COMPARE_WITH_JAVA)

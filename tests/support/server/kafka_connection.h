@@ -119,8 +119,8 @@ class KafkaConnection final : private SessionOutput {
     scheduler_.RunUntil([&] { return Answered(ticket) || closed_; }, limit);
     if (Answered(ticket))
       return DecodeResponse<Response>(ticket.version, responses_.at(ticket.correlation_id));
-    ADD_FAILURE() << "no " << Response::kApi.name << " response; connection: "
-                  << (closed_ ? closed_->ToString() : "open");
+    ADD_FAILURE() << "no " << Response::kApi.name
+                  << " response; connection: " << (closed_ ? closed_->ToString() : "open");
     return {};
   }
   // Runs the scheduler until the broker closes the connection, and returns why; OK if it does not.
