@@ -30,6 +30,8 @@ kafka:
   auto_create_partitions: 1
   # A connection without requests is closed after this time.
   idle_timeout: 10m
+  # A group that only Kafka clients have used is deleted after this time without members or commits.
+  offsets_retention: 168h
 peer:
   # Where the other brokers connect; empty: this broker stays alone. (three hosts) This host's address.
   address: 127.0.0.1:9641

@@ -83,6 +83,13 @@ constexpr auto kSettings = std::to_array<Setting>({
      .min = kS,
      .max = 365 * 24 * 3600 * kS,
      .description = "A Kafka connection without requests is closed after this time."},
+    {.key = "kafka.offsets_retention",
+     .type = SettingType::kDuration,
+     .initial = "168h",
+     .min = 60 * kS,
+     .max = 3650 * 24 * 3600 * kS,
+     .description = "A group that only Kafka clients have used is deleted, with its offsets, after "
+                    "this time without members or commits. Give every broker the same value."},
     {.key = "peer.address",
      .type = SettingType::kAddress,
      .initial = "",

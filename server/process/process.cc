@@ -103,6 +103,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   BrokerOptions options;
   options.advertised_address = config_.Text("advertise");
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
+  options.offsets_retention = config_.Number("kafka.offsets_retention");
   storage::DataDirectoryOptions& directory = options.directory;
   directory.path = config_.Text("data_dir");
   directory.node = NodeId(static_cast<decltype(NodeId().value())>(config_.Number("node_id")));

@@ -7,4 +7,5 @@ endfunction()
 
 varve_kafka_client_test(examples_test)
 varve_kafka_client_test(failover_test)
+varve_kafka_client_test(groups_test)
 varve_kafka_client_test(listener_test)
