@@ -21,6 +21,11 @@ std::vector<EpochStart>::const_iterator FirstEpochAfter(const std::vector<EpochS
                           [](Term epoch, const EpochStart& start) { return epoch < start.term; });
 }
 
+bool IsBareHeader(const Entry& entry) {
+  const auto batch = RecordBatchView::Parse(entry.payload());
+  return batch.ok() && batch->record_count() == 0;
+}
+
 // Returns an abort marker at the last offset of an aborted batch. It is never stored.
 Entry MarkerInPlaceOf(const Entry& aborted) {
   const RecordBatchView batch = *RecordBatchView::Parse(aborted.payload());
@@ -210,6 +215,12 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
   }
   if (hidden != nullptr && pending.markers == Markers::kShown)
     out.entries.push_back(MarkerInPlaceOf(*hidden));
+  // Compaction can empty a whole segment, and some Kafka clients fail on a response that has
+  // batches but no record.
+  if (pending.markers == Markers::kShown && !out.entries.empty() && out.next_offset < pending.end &&
+      std::all_of(out.entries.begin(), out.entries.end(), IsBareHeader)) {
+    return Read({out.next_offset, pending.from.leader_epoch}, pending.max_bytes, pending.isolation, pending.markers, std::move(pending.done));
+  }
   pending.done(std::move(out));
 }
 

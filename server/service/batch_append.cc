@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/cluster/topic_settings.h"
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"
 
@@ -20,6 +21,7 @@ struct ValidBatch {
   PartitionId partition;
   FrameBuffer frame;
   uint32_t records = 0;
+  bool may_resume = false;
 };
 
 bool IsCheapToValidate(const ProduceItem& item) {
@@ -65,24 +67,29 @@ absl::StatusOr<ValidBatch> ValidateItem(const AppendTarget& target, ProduceItem 
       const BatchSummary summary,
       CheckBatch(*target.topic, frame->payload_view(), now, !target.transactional_id.empty()));
   VARVE_RETURN_IF_ERROR(CheckAcks(target.acks, summary.producer_id));
-  return ValidBatch{*item.partition, std::move(*frame),
-                    static_cast<uint32_t>(summary.record_count)};
+  // Timestamp lookups rely on the header, which some Kafka clients fill in wrongly.
+  if (RecordBatchView::Parse(frame->payload_view())->max_timestamp() != summary.max_timestamp)
+    StampMaxTimestamp(frame->payload(), frame->payload_bytes(), summary.max_timestamp);
+  return ValidBatch{*item.partition, std::move(*frame), static_cast<uint32_t>(summary.record_count), item.may_resume};
 }
 
 // On the partition's shard.
 void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, ValidBatch batch,
                       MonoTime began, BatchAppend append) {
   const std::shared_ptr<const AppendTarget> target = append.target;
-  AppendDone done = [&parts, began, target, number = batch.partition, records = batch.records,
+  const AppendOptions options{.any_first_sequence = batch.may_resume, .verify_only = target->verify_only, .log_append_time = UsesLogAppendTime(target->topic->config)};
+  AppendDone done = [&parts, began, target, options, log_start = partition.log().start().offset, number = batch.partition, records = batch.records,
                      bytes = batch.frame.payload_bytes(), done = std::move(append.done)](
                         const absl::StatusOr<AppendOutcome>& outcome) mutable {
     if (outcome.ok()) parts.metrics.produce_latency.Observe(parts.clock.Now() - began);
-    done(Acknowledge(outcome, number, records, bytes, *target->cells));
+    ProduceResult result = Acknowledge(outcome, number, records, bytes, *target->cells);
+    result.log_append_time = options.log_append_time;
+    result.log_start = log_start;
+    done(std::move(result));
   };
   if (target->transactional_id.empty())
-    return partition.Append(std::move(batch.frame), batch.records, std::move(done));
-  partition.AppendTransactional(target->transactional_id, std::move(batch.frame), batch.records,
-                                std::move(done));
+    return partition.Append(std::move(batch.frame), batch.records, std::move(done), std::nullopt, options);
+  partition.AppendTransactional(target->transactional_id, std::move(batch.frame), batch.records, std::move(done), options);
 }
 
 void ValidateAndSubmit(const LocalServiceParts& parts, MonoTime began, BatchAppend append) {

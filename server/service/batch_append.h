@@ -22,6 +22,7 @@ struct AppendTarget {
   std::shared_ptr<TopicMetrics> cells;
   std::string transactional_id;  // empty: the batches must not be transactional
   Acks acks = Acks::kAll;
+  bool verify_only = false;  // as in ProduceRequest
 };
 
 struct BatchAppend {

@@ -36,7 +36,8 @@ absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_vie
                                         WallTime now, bool transactional) {
   BatchLimits limits;
   limits.max_batch_bytes = MaxBatchBytes(topic);
-  limits.latest_timestamp = now + kMaxTimestampAheadMs;
+  if (!UsesLogAppendTime(topic.config)) limits.latest_timestamp = now + kMaxTimestampAheadMs;
+  limits.accept_loose_timestamps = true;
   limits.accept_producer_id = true;
   limits.accept_transactional = true;
   limits.require_utf8_header_keys = true;
@@ -88,7 +89,7 @@ ProduceResult Acknowledge(const absl::StatusOr<AppendOutcome>& outcome, Partitio
 
 uint32_t RecordsIn(const Entry& entry) {
   const auto batch = RecordBatchView::Parse(entry.payload());
-  return batch.ok() ? static_cast<uint32_t>(batch->record_count()) : 0;
+  return batch.ok() && !batch->is_control() ? static_cast<uint32_t>(batch->record_count()) : 0;
 }
 
 PartitionId ChoosePartition(const TopicEntry& topic, const std::vector<PlainRecord>& records,

@@ -9,6 +9,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/partition/partition_reader.h"
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"
 #include "server/service/plain_decoder.h"
@@ -63,11 +64,12 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   // Reads every partition once.
   void Round() {
     round_began_ = parts_.clock.Now();
-    auto permit =
-        parts_.gate.Reserve(client_, MemoryUse::kReplies,
-                            max_bytes_ * (request_.plain_records ? kPlainMemoryFactor : 1));
-    if (!permit.ok()) return WaitForMemory(permit.status());
-    memory_ = std::move(*permit);
+    // How much plain records take is known only when they are decoded.
+    if (request_.plain_records) {
+      auto permit = parts_.gate.Reserve(client_, MemoryUse::kReplies, max_bytes_ * kPlainMemoryFactor);
+      if (!permit.ok()) return WaitForMemory(permit.status());
+      memory_ = std::move(*permit);
+    }
     results_.clear();
     bytes_ = 0;
     full_ = false;
@@ -98,17 +100,35 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   void ReadOne(GroupId group, const FetchPartition& asked) {
     const size_t share = std::max<size_t>(max_bytes_ / request_.partitions.size(), 1);
     const size_t wanted = asked.max_bytes == 0 ? share : asked.max_bytes;
-    const size_t limit = full_ ? 0 : std::min(wanted, max_bytes_ - bytes_);
+    size_t limit = full_ ? 0 : std::min(wanted, max_bytes_ - bytes_);
+    if (limit > 0 && !request_.plain_records) {
+      auto permit = parts_.gate.Reserve(client_, MemoryUse::kReplies, limit);
+      if (permit.ok()) {
+        reading_ = std::move(*permit);
+      } else if (bytes_ == 0) {
+        return WaitForMemory(permit.status());
+      } else {  // The reply leaves with what it has.
+        full_ = true;
+        limit = 0;
+      }
+    }
     parts_.host.With(group,
                      [self = shared_from_this(), limit, group,
                       from = ReadPoint{asked.offset, asked.leader_epoch}](Partition* partition) {
                        const auto take = [self](absl::StatusOr<ReadOutcome> outcome) {
                          self->Take(std::move(outcome));
+ self->ChargeWhatWasRead();
                          self->ReadNext();
                        };
                        if (partition == nullptr) return take(self->parts_.host.WhyMissing(group));
-                       partition->Read(from, limit, self->request_.isolation, take);
+                       partition->reader().Read(from, limit, self->request_.isolation, self->request_.markers, take);
                      });
+  }
+
+  void ChargeWhatWasRead() {
+    if (request_.plain_records) return;
+    reading_ = MemoryPermit();
+    memory_ = parts_.gate.Charge(client_, MemoryUse::kReplies, bytes_);
   }
 
   // The result of the next partition. Only the first batch of all may exceed the limit.
@@ -260,6 +280,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   Nanos memory_pause_ = 0;
   // Of the round under way: each step of it is posted by the one before.
   MemoryPermit memory_;
+  MemoryPermit reading_;  // for the partition that is being read
   std::vector<FetchResult> results_;
   FetchReply reply_;
   std::optional<PlainDecoder> decoder_;

@@ -141,8 +141,6 @@ std::vector<DamagedBatch> DamagedBatches() {
        WithRightCrc(Patched<int32_t>(Patched<int32_t>(good, layout::kRecordCountAt, 2'000'000'000),
                                      layout::kLastOffsetDeltaAt, 1'999'999'999)),
        "BATCH_TOO_LARGE", "2000000000 records"},
-      {"maximum timestamp", WithRightCrc(Patched<int64_t>(good, layout::kMaxTimestampAt, kNow + 1)),
-       "INVALID_TIMESTAMP", "maximum timestamp"},
       {"a day ahead", Batch({"late"}, Codec::kNone, late), "INVALID_TIMESTAMP", "timestamp"},
       {"codec", WithRightCrc(Patched<int16_t>(good, layout::kAttributesAt, 7)),
        "UNSUPPORTED_COMPRESSION", "7"},
