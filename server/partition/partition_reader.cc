@@ -219,7 +219,8 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
   // batches but no record.
   if (pending.markers == Markers::kShown && !out.entries.empty() && out.next_offset < pending.end &&
       std::all_of(out.entries.begin(), out.entries.end(), IsBareHeader)) {
-    return Read({out.next_offset, pending.from.leader_epoch}, pending.max_bytes, pending.isolation, pending.markers, std::move(pending.done));
+    return Read({out.next_offset, pending.from.leader_epoch}, pending.max_bytes, pending.isolation,
+                pending.markers, std::move(pending.done));
   }
   pending.done(std::move(out));
 }

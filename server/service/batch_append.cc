@@ -70,26 +70,32 @@ absl::StatusOr<ValidBatch> ValidateItem(const AppendTarget& target, ProduceItem 
   // Timestamp lookups rely on the header, which some Kafka clients fill in wrongly.
   if (RecordBatchView::Parse(frame->payload_view())->max_timestamp() != summary.max_timestamp)
     StampMaxTimestamp(frame->payload(), frame->payload_bytes(), summary.max_timestamp);
-  return ValidBatch{*item.partition, std::move(*frame), static_cast<uint32_t>(summary.record_count), item.may_resume};
+  return ValidBatch{*item.partition, std::move(*frame), static_cast<uint32_t>(summary.record_count),
+                    item.may_resume};
 }
 
 // On the partition's shard.
 void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, ValidBatch batch,
                       MonoTime began, BatchAppend append) {
   const std::shared_ptr<const AppendTarget> target = append.target;
-  const AppendOptions options{.any_first_sequence = batch.may_resume, .verify_only = target->verify_only, .log_append_time = UsesLogAppendTime(target->topic->config)};
-  AppendDone done = [&parts, began, target, options, log_start = partition.log().start().offset, number = batch.partition, records = batch.records,
-                     bytes = batch.frame.payload_bytes(), done = std::move(append.done)](
-                        const absl::StatusOr<AppendOutcome>& outcome) mutable {
-    if (outcome.ok()) parts.metrics.produce_latency.Observe(parts.clock.Now() - began);
-    ProduceResult result = Acknowledge(outcome, number, records, bytes, *target->cells);
-    result.log_append_time = options.log_append_time;
-    result.log_start = log_start;
-    done(std::move(result));
-  };
+  const AppendOptions options{.any_first_sequence = batch.may_resume,
+                              .verify_only = target->verify_only,
+                              .log_append_time = UsesLogAppendTime(target->topic->config)};
+  AppendDone done =
+      [&parts, began, target, options, log_start = partition.log().start().offset,
+       number = batch.partition, records = batch.records, bytes = batch.frame.payload_bytes(),
+       done = std::move(append.done)](const absl::StatusOr<AppendOutcome>& outcome) mutable {
+        if (outcome.ok()) parts.metrics.produce_latency.Observe(parts.clock.Now() - began);
+        ProduceResult result = Acknowledge(outcome, number, records, bytes, *target->cells);
+        result.log_append_time = options.log_append_time;
+        result.log_start = log_start;
+        done(std::move(result));
+      };
   if (target->transactional_id.empty())
-    return partition.Append(std::move(batch.frame), batch.records, std::move(done), std::nullopt, options);
-  partition.AppendTransactional(target->transactional_id, std::move(batch.frame), batch.records, std::move(done), options);
+    return partition.Append(std::move(batch.frame), batch.records, std::move(done), std::nullopt,
+                            options);
+  partition.AppendTransactional(target->transactional_id, std::move(batch.frame), batch.records,
+                                std::move(done), options);
 }
 
 void ValidateAndSubmit(const LocalServiceParts& parts, MonoTime began, BatchAppend append) {

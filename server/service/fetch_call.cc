@@ -66,7 +66,8 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     round_began_ = parts_.clock.Now();
     // How much plain records take is known only when they are decoded.
     if (request_.plain_records) {
-      auto permit = parts_.gate.Reserve(client_, MemoryUse::kReplies, max_bytes_ * kPlainMemoryFactor);
+      auto permit =
+          parts_.gate.Reserve(client_, MemoryUse::kReplies, max_bytes_ * kPlainMemoryFactor);
       if (!permit.ok()) return WaitForMemory(permit.status());
       memory_ = std::move(*permit);
     }
@@ -112,17 +113,17 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
         limit = 0;
       }
     }
-    parts_.host.With(group,
-                     [self = shared_from_this(), limit, group,
-                      from = ReadPoint{asked.offset, asked.leader_epoch}](Partition* partition) {
-                       const auto take = [self](absl::StatusOr<ReadOutcome> outcome) {
-                         self->Take(std::move(outcome));
- self->ChargeWhatWasRead();
-                         self->ReadNext();
-                       };
-                       if (partition == nullptr) return take(self->parts_.host.WhyMissing(group));
-                       partition->reader().Read(from, limit, self->request_.isolation, self->request_.markers, take);
-                     });
+    parts_.host.With(group, [self = shared_from_this(), limit, group,
+                             from = ReadPoint{asked.offset, asked.leader_epoch}](
+                                Partition* partition) {
+      const auto take = [self](absl::StatusOr<ReadOutcome> outcome) {
+        self->Take(std::move(outcome));
+        self->ChargeWhatWasRead();
+        self->ReadNext();
+      };
+      if (partition == nullptr) return take(self->parts_.host.WhyMissing(group));
+      partition->reader().Read(from, limit, self->request_.isolation, self->request_.markers, take);
+    });
   }
 
   void ChargeWhatWasRead() {

@@ -45,8 +45,9 @@ void LocalService::Produce(RequestContext context, ProduceRequest request,
   const TopicRef topic = parts_.catalogue.Find(request.topic);
   if (!topic) return refuse(UnknownTopic(request.topic));
 
-  const auto target = std::make_shared<const AppendTarget>(AppendTarget{
-      topic, parts_.metrics.topics.Of(topic->name), request.transactional_id, request.acks, request.verify_only});
+  const auto target = std::make_shared<const AppendTarget>(
+      AppendTarget{topic, parts_.metrics.topics.Of(topic->name), request.transactional_id,
+                   request.acks, request.verify_only});
   auto gathering = std::make_shared<Gathering>();
   gathering->pending = std::move(pending);
   gathering->left = request.items.size();

@@ -1,0 +1,172 @@
+// Kafka's Fetch, without fetch sessions: every response lists all partitions of its request.
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/numbers.h"
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "common/base/limits.h"
+#include "server/kafka/record_apis.h"
+#include "server/kafka/wire/fetch.h"
+
+namespace varve::server::kafka {
+namespace {
+
+// Where the connection's next oversized request begins to read.
+struct FetchRotation {
+  size_t next = 0;
+};
+
+// The service takes 0 as its default; Kafka returns one batch.
+uint32_t FetchByteLimit(int32_t bytes) { return static_cast<uint32_t>(std::max(bytes, 1)); }
+
+// One Fetch request, on the connection's executor. The service call owns it.
+class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
+ public:
+  explicit FetchExchange(CallPtr call) : call_(std::move(call)), hints_(*call_) {}
+
+  void Start(const wire::FetchRequest& request) {
+    if (request.session_epoch != 0 && request.session_epoch != -1) {
+      response_.error_code = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
+      return Finish();
+    }
+    response_.responses.resize(request.topics.size());
+    for (size_t i = 0; i < request.topics.size(); ++i)
+      AddTopic(request.topics[i], &response_.responses[i]);
+    FetchRequest fetch;
+    fetch.max_bytes = FetchByteLimit(request.max_bytes);
+    fetch.min_bytes = static_cast<uint32_t>(std::max(request.min_bytes, 0));
+    // Like Kafka, the broker reports an error at once.
+    fetch.max_wait_ms = failed_ ? 0 : static_cast<uint32_t>(std::max(request.max_wait_ms, 0));
+    fetch.isolation = IsolationOfLevel(request.isolation_level);
+    fetch.markers = Markers::kShown;
+    if (slots_.size() > limits::kMaxRequestItems) TakeTurns(&fetch);
+    for (const Slot& slot : slots_) fetch.partitions.push_back(slot.asked);
+    if (slots_.empty()) return Finish();
+    RequestContext context = call_->Context(fetch.max_wait_ms * kMillisecond + 20 * kSecond);
+    call_->services().broker.Fetch(
+        std::move(context), std::move(fetch),
+        call_->Then([self = shared_from_this()](const absl::StatusOr<FetchReply>& reply) {
+          for (size_t i = 0; i < self->slots_.size(); ++i) {
+            if (reply.ok() && reply->results[i].status.ok())
+              self->Take(self->slots_[i], reply->results[i]);
+            else
+              self->Fail(self->slots_[i], reply.ok() ? reply->results[i].status : reply.status());
+          }
+          self->Finish();
+        }));
+  }
+
+ private:
+  using PartitionData = wire::FetchResponse::PartitionData;
+  struct Slot {
+    FetchPartition asked;
+    int32_t current_leader_epoch;
+    PartitionData* out;
+  };
+
+  void AddTopic(const wire::FetchRequest::FetchTopic& data,
+                wire::FetchResponse::FetchableTopicResponse* response) {
+    const NamedTopic topic = call_->version() >= 13 ? ResolveTopicId(*call_, data.topic_id)
+                                                    : ResolveTopicName(*call_, data.topic);
+    response->topic = data.topic;
+    response->topic_id = data.topic_id;
+    response->partitions.resize(data.partitions.size());
+    for (size_t i = 0; i < data.partitions.size(); ++i) {
+      const wire::FetchRequest::FetchPartition& asked = data.partitions[i];
+      PartitionData& out = response->partitions[i];
+      out.partition_index = asked.partition;
+      out.error_code = topic.ErrorOf(asked.partition);
+      out.high_watermark = -1;
+      // The broker leaves aborted batches out, so the client has nothing to filter.
+      out.aborted_transactions.emplace();
+      if (out.error_code != ErrorCode::NONE) {
+        failed_ = true;
+        continue;
+      }
+      slots_.push_back({{topic.summary.name, PartitionId(static_cast<uint32_t>(asked.partition)),
+                         Offset(asked.fetch_offset), FetchByteLimit(asked.partition_max_bytes),
+                         Term(static_cast<uint64_t>(std::max(asked.last_fetched_epoch, 0)))},
+                        asked.current_leader_epoch,
+                        &out});
+    }
+  }
+
+  // Reads as many partitions as one service call takes. The others stay empty until their turn.
+  void TakeTurns(FetchRequest* fetch) {
+    constexpr uint32_t kLongestTurnMs = 50;
+    size_t& next = call_->ConnectionState<FetchRotation>()->next;
+    next %= slots_.size();
+    std::rotate(slots_.begin(), slots_.begin() + static_cast<ptrdiff_t>(next), slots_.end());
+    slots_.resize(limits::kMaxRequestItems);
+    next += slots_.size();
+    fetch->max_wait_ms = std::min(fetch->max_wait_ms, kLongestTurnMs);
+  }
+
+  void Take(const Slot& slot, const FetchResult& result) {
+    if (!SetError(slot, CheckLeaderEpoch(slot.current_leader_epoch, result.leader_epoch))) return;
+    PartitionData& out = *slot.out;
+    out.high_watermark = result.bounds.high_watermark.value();
+    out.last_stable_offset = result.bounds.last_stable.value();
+    out.log_start_offset = result.bounds.log_start.value();
+    out.records.chunks.reserve(result.entries.size());
+    for (const Entry& entry : result.entries)
+      out.records.chunks.push_back(
+          entry.frame.Slice(kEntryHeaderBytes, entry.header.payload_bytes));
+  }
+
+  void Fail(const Slot& slot, const absl::Status& why) {
+    // A storage error would be retried forever; the application must learn of lost records.
+    const ErrorCode code =
+        ReasonOf(why) == Reason::DATA_LOSS
+            ? ErrorCode::CORRUPT_MESSAGE
+            : PartitionError(*call_, why, /*knows_storage_error=*/call_->version() >= 6);
+    if (code == ErrorCode::OFFSET_OUT_OF_RANGE) {
+      // The consumer would reset its position. With a stale epoch it must first validate it.
+      const auto route = call_->services().topology.Route(slot.asked.topic, slot.asked.partition);
+      if (route &&
+          !SetError(slot, CheckLeaderEpoch(slot.current_leader_epoch, route->leader_epoch)))
+        return;
+      int64_t end = 0;
+      if (absl::SimpleAtoi(ErrorDetail("divergent_offset", why), &end)) {
+        slot.out->diverging_epoch = {static_cast<int32_t>(slot.asked.leader_epoch.value()), end};
+        return;
+      }
+    }
+    SetError(slot, code);
+  }
+
+  // Returns true for NONE.
+  bool SetError(const Slot& slot, ErrorCode code) {
+    PartitionData& out = *slot.out;
+    out.error_code = code;
+    if (call_->version() >= 16)
+      hints_.Add(slot.asked.topic, out.partition_index, code, &out.current_leader);
+    return code == ErrorCode::NONE;
+  }
+
+  void Finish() {
+    hints_.AddEndpoints(&response_);
+    call_->Respond(std::move(response_));
+  }
+
+  const CallPtr call_;
+  LeaderHints hints_;
+  wire::FetchResponse response_;
+  std::vector<Slot> slots_;  // the partitions of the service call, in order
+  bool failed_ = false;
+};
+
+}  // namespace
+
+void AddFetchApi(ApiTable& table) {
+  table.Add<wire::FetchRequest>(4, 18, [](const CallPtr& call, const wire::FetchRequest& request) {
+    std::make_shared<FetchExchange>(call)->Start(request);
+  });
+}
+
+}  // namespace varve::server::kafka

@@ -1,0 +1,197 @@
+// Kafka's Produce: one call of BrokerService::Produce for each topic of the request.
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/record/record_batch.h"
+#include "common/record/record_batch_layout.h"
+#include "server/kafka/produce_pipeline.h"
+#include "server/kafka/record_apis.h"
+#include "server/kafka/wire/produce.h"
+
+namespace varve::server::kafka {
+namespace {
+
+// Checks what the protocol version adds to the broker's own validation.
+absl::StatusOr<RecordBatchView> ParseProducedBatch(const Records& records, int16_t version) {
+  if (version < 3)
+    return MakeError(Reason::UNSUPPORTED_FEATURE, "Produce requires version 3 or later");
+  if (records.chunks.empty())
+    return MakeError(Reason::INVALID_BATCH, "the partition's data holds no record batch");
+  const std::string_view bytes = records.chunks.front().view();
+  if (bytes.size() > batch_layout::kMagicAt && bytes[batch_layout::kMagicAt] != kBatchMagic)
+    return MakeError(Reason::INVALID_BATCH, "only record batches of format version 2 are accepted");
+  VARVE_ASSIGN_OR_RETURN(const RecordBatchView batch, RecordBatchView::ParsePrefix(bytes));
+  if (batch.bytes().size() != bytes.size())
+    return MakeError(Reason::INVALID_BATCH, "the partition's data must be exactly one batch");
+  if (batch.codec() == Codec::kZstd && version < 7)
+    return MakeError(Reason::UNSUPPORTED_COMPRESSION, "zstd requires Produce version 7 or later");
+  return batch;
+}
+
+ErrorCode ProduceError(const Call& call, const absl::Status& status) {
+  switch (ReasonOf(status)) {
+    // Kafka has one code for every gap. DUPLICATE_SEQUENCE_NUMBER would claim success for a batch
+    // from before the sequence at which a forgotten producer resumed.
+    case Reason::PRODUCER_STATE_LOST:
+    case Reason::DUPLICATE_SEQUENCE:
+      return ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
+    case Reason::TRANSACTION_ABORTED:  // Kafka fences the producer of a transaction that it aborts.
+      return ErrorCode::INVALID_PRODUCER_EPOCH;
+    case Reason::UNKNOWN_TRANSACTION:
+      return ErrorCode::INVALID_PRODUCER_ID_MAPPING;
+    case Reason::CONCURRENT_TRANSACTIONS:  // Older clients do not retry this code on Produce.
+      return call.version() < 12 ? ErrorCode::NOT_ENOUGH_REPLICAS
+                                 : ErrorCode::CONCURRENT_TRANSACTIONS;
+    default:
+      return PartitionError(call, status, /*knows_storage_error=*/call.version() >= 4);
+  }
+}
+
+// One Produce request, on the connection's executor. The service calls own it.
+class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
+ public:
+  ProduceExchange(CallPtr call, int16_t acks)
+      : call_(std::move(call)),
+        pipeline_(call_->ConnectionState<ProducePipeline>()),
+        acks_(acks),
+        hints_(*call_) {}
+
+  void Start(const wire::ProduceRequest& request) {
+    // Kafka applies the timeout to replication only, so clients that do not wait for it may send 0.
+    const Nanos least = acks_ == -1 ? kSecond : 30 * kSecond;
+    RequestContext context = call_->Context(std::max(request.timeout_ms * kMillisecond, least));
+    // A producer with acks=0 may disconnect as soon as it has sent its records.
+    if (acks_ == 0) context.cancellation = std::make_shared<Cancellation>();
+    response_.responses.resize(request.topic_data.size());
+    for (size_t i = 0; i < request.topic_data.size(); ++i)
+      StartTopic(context, request, request.topic_data[i], &response_.responses[i]);
+    pipeline_->BeginRequest(call_, bytes_);
+    if (calls_ == 0) Finish();
+  }
+
+ private:
+  using PartitionResponse = wire::ProduceResponse::PartitionProduceResponse;
+  struct Submitted {
+    PartitionResponse* out;
+    std::optional<ProducePipeline::SequencedBatch> sequenced;
+  };
+
+  void StartTopic(const RequestContext& context, const wire::ProduceRequest& request,
+                  const wire::ProduceRequest::TopicProduceData& data,
+                  wire::ProduceResponse::TopicProduceResponse* response) {
+    const NamedTopic topic = call_->version() >= 13 ? ResolveTopicId(*call_, data.topic_id)
+                                                    : ResolveTopicName(*call_, data.name);
+    response->name = data.name;
+    response->topic_id = data.topic_id;
+    response->partition_responses.resize(data.partition_data.size());
+    ProduceRequest produce;
+    produce.topic = topic.summary.name;
+    produce.verify_only = call_->version() < 12;
+    std::vector<Submitted> submitted;
+    for (size_t i = 0; i < data.partition_data.size(); ++i) {
+      PartitionResponse& out = response->partition_responses[i];
+      out.index = data.partition_data[i].index;
+      out.base_offset = -1;
+      const bool acks_valid = acks_ >= -1 && acks_ <= 1;
+      out.error_code = acks_valid ? topic.ErrorOf(out.index) : ErrorCode::INVALID_REQUIRED_ACKS;
+      if (out.error_code != ErrorCode::NONE) continue;
+      const auto batch = ParseProducedBatch(data.partition_data[i].records, call_->version());
+      if (!batch.ok()) {
+        Fail(produce.topic, batch.status(), &out);
+        continue;
+      }
+      if (batch->is_transactional())
+        produce.transactional_id = request.transactional_id.value_or("");
+      submitted.push_back(AddItem(topic.summary.id, *batch, &out, &produce));
+    }
+    if (!submitted.empty()) Submit(context, std::move(produce), std::move(submitted));
+  }
+
+  Submitted AddItem(TopicId topic, const RecordBatchView& batch, PartitionResponse* out,
+                    ProduceRequest* produce) {
+    const PartitionId partition(static_cast<uint32_t>(out->index));
+    ProduceItem& item = produce->items.emplace_back();
+    item.partition = partition;
+    item.data = FrameBuffer::Copy(batch.bytes());
+    bytes_ += batch.bytes().size();
+    if (batch.producer_id() == kNoProducerId || batch.base_sequence() < 0) return {out, {}};
+    const ProducePipeline::SequencedBatch sequenced{
+        topic, partition, {batch.producer_id(), batch.producer_epoch()}, batch.base_sequence()};
+    item.may_resume = pipeline_->BeginBatch(sequenced);
+    return {out, sequenced};
+  }
+
+  void Submit(const RequestContext& context, ProduceRequest produce,
+              std::vector<Submitted> submitted) {
+    ++calls_;
+    auto done = [self = shared_from_this(), topic = produce.topic,
+                 submitted = std::move(submitted)](const absl::StatusOr<ProduceReply>& reply) {
+      for (size_t i = 0; i < submitted.size(); ++i) {
+        self->Take(topic, submitted[i],
+                   reply.ok() ? reply->results[i] : ProduceResult{.status = reply.status()});
+      }
+      if (--self->calls_ == 0) self->Finish();
+    };
+    call_->services().broker.Produce(context, std::move(produce), call_->Then(std::move(done)));
+  }
+
+  void Take(const std::string& topic, const Submitted& batch, const ProduceResult& result) {
+    if (batch.sequenced) pipeline_->EndBatch(*batch.sequenced, result.status.ok());
+    if (!result.status.ok()) return Fail(topic, result.status, batch.out);
+    batch.out->base_offset = result.base_offset.value();
+    batch.out->log_start_offset = result.log_start.value();
+    if (result.log_append_time) batch.out->log_append_time_ms = result.append_time.value();
+  }
+
+  void Fail(const std::string& topic, const absl::Status& why, PartitionResponse* out) {
+    out->error_code = ProduceError(*call_, why);
+    out->error_message = ErrorMessage(why);
+    if (call_->version() >= 10)
+      hints_.Add(topic, out->index, out->error_code, &out->current_leader);
+  }
+
+  void Finish() {
+    pipeline_->EndRequest(bytes_);
+    if (acks_ != 0) {
+      hints_.AddEndpoints(&response_);
+      return call_->Respond(std::move(response_));
+    }
+    // Closing the connection is the only way to make such a producer refresh its metadata.
+    for (const auto& topic : response_.responses) {
+      for (const PartitionResponse& partition : topic.partition_responses) {
+        if (partition.error_code == ErrorCode::NONE) continue;
+        return call_->CloseConnection(
+            MakeError(Reason::INVALID_REQUEST, "a Produce request with acks=0 failed with code ",
+                      static_cast<int>(partition.error_code), ": ",
+                      partition.error_message.value_or("the topic or partition is not here")));
+      }
+    }
+    call_->FinishWithoutResponse();
+  }
+
+  const CallPtr call_;
+  const std::shared_ptr<ProducePipeline> pipeline_;
+  const int16_t acks_;
+  LeaderHints hints_;
+  wire::ProduceResponse response_;
+  size_t calls_ = 0;  // service calls in flight
+  size_t bytes_ = 0;
+};
+
+}  // namespace
+
+// Versions 0 to 2 are refused but must be advertised: librdkafka before 2.11 otherwise turns off
+// gzip, snappy and lz4.
+void AddProduceApi(ApiTable& table) {
+  table.Add<wire::ProduceRequest>(
+      0, 13, [](const CallPtr& call, const wire::ProduceRequest& request) {
+        std::make_shared<ProduceExchange>(call, request.acks)->Start(request);
+      });
+}
+
+}  // namespace varve::server::kafka
