@@ -73,6 +73,8 @@ std::string LineOf(const std::string& text, int number) {
 std::string LikelyCause(const std::string& line) {
   if (line.substr(0, line.find_first_not_of(" \t")).find('\t') != std::string::npos)
     return "; the line is indented with a tab, and YAML takes only spaces";
+  if (line.find("\u00a0") != std::string::npos) return "; the line has a no-break space";
+  if (line.starts_with("```")) return "; the line is a Markdown fence, so delete it";
   if (line.find("]:") != std::string::npos)
     return "; an IPv6 address needs quotes, as in \"[::1]:9640\"";
   if (line.find('\\') != std::string::npos)

@@ -72,11 +72,12 @@ void ConnectionBudget::DropClosed() {
       std::chrono::steady_clock::now() + kCheckPause * static_cast<int64_t>(connections_.size());
 }
 
-std::vector<ListenerReport> ConnectionBudget::Report() {
+std::vector<ListenerReport> ConnectionBudget::Report(bool count_open) {
   const std::lock_guard lock(mutex_);
-  DropClosed();
+  if (count_open || connections_.size() >= limit_) DropClosed();
   std::vector<ListenerReport> reports = listeners_;
-  for (const auto& [socket, connection] : connections_) ++reports[connection.listener].open;
+  if (count_open)
+    for (const auto& [socket, connection] : connections_) ++reports[connection.listener].open;
   for (ListenerReport& report : reports)
     report.full = connections_.size() >= limit_ && silent_.empty();
   return reports;

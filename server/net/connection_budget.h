@@ -30,8 +30,9 @@ class ConnectionBudget {
   explicit ConnectionBudget(size_t limit) : limit_(limit) {}
 
   [[nodiscard]] size_t limit() const { return limit_; }
-  // One row per listener. Takes a system call per connection.
-  [[nodiscard]] std::vector<ListenerReport> Report();
+  // One row per listener. Counting the open connections takes a system call for each; without
+  // `count_open`, `open` stays 0 and the call is cheap unless the budget seems to be used up.
+  [[nodiscard]] std::vector<ListenerReport> Report(bool count_open = true);
 
   // The rest is for Acceptor. Returns the number by which the listener is known here.
   size_t AddListener(std::string name);

@@ -47,7 +47,7 @@ std::vector<ListenerReport> ConnectionBudgets::Report() const {
 
 std::string ConnectionBudgets::WhyNotAccepting() const {
   for (ConnectionBudget* budget : {clients.get(), peers.get(), http.get()}) {
-    for (const ListenerReport& report : budget->Report()) {
+    for (const ListenerReport& report : budget->Report(/*count_open=*/false)) {
       const std::string subject = StrCat("the ", report.name, " listener accepts no connections: ");
       if (!report.failure.empty()) return subject + report.failure;
       // A health check that asks has got its HTTP connection, even if that was the last one.

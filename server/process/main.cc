@@ -9,6 +9,7 @@
 
 #include "absl/synchronization/mutex.h"
 #include "common/base/error.h"
+#include "common/base/text.h"
 #include "common/env/file_system.h"
 #include "server/api/version.h"
 #include "server/process/command_line.h"
@@ -38,14 +39,15 @@ std::map<std::string, std::string> Environment() {
 // One line on standard error; the exit code is that of the error table.
 int Fail(const absl::Status& status) {
   const ErrorInfo& info = InfoOf(ReasonOf(status));
-  std::cerr << "varved: error: " << MessageOf(status) << ". " << info.advice << std::endl;
+  std::cerr << "varved: error: " << EscapeText(MessageOf(status)) << ". " << info.advice
+            << std::endl;
   return info.exit_code;
 }
 
 // What a start refuses because of damage, and what to do next about it, to the letter.
 int FailDamaged(const absl::Status& status, const std::string& directory, bool has_peers) {
   const bool suspect = ReasonOf(status) == Reason::REPLICA_SUSPECT;
-  std::cerr << "varved: error: " << MessageOf(status) << ". What is damaged: varved "
+  std::cerr << "varved: error: " << EscapeText(MessageOf(status)) << ". What is damaged: varved "
             << (suspect ? "recover " : "inspect ") << directory << ". ";
   if (has_peers) {
     std::cerr << "Next, while most of the other brokers live: mv " << directory << ' ' << directory

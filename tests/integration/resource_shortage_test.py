@@ -178,6 +178,11 @@ def restart_on_a_full_disk(stack, mkfs):
     broker.varve("topic", "create", "t")
     broker.varve("produce", "t", "before")
     await_true("the whole reserve", lambda: reserve.stat().st_size > 96 * MIB)
+    # The disk fills up under the running broker, whose segments then take from the reserve.
+    broker.varve("topic", "create", "large")
+    fill(ballast)
+    broker.varve("produce", "large", "x" * 100_000)
+    await_true("a full disk", lambda: "varve_disk_full 1\n" in broker.get("/metrics")[1])
     for stop in ("terminate", "kill"):
         getattr(broker.process, stop)()
         broker.process.wait(WAIT)

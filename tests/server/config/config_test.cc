@@ -147,6 +147,10 @@ INSTANTIATE_TEST_SUITE_P(
         BadFile{"CurlyQuotes", "data_dir: \u201cd\u201d\n", {"varved.yaml:1", "typographic quote"}},
         BadFile{
             "NoBreakSpace", "log:\n\u00a0\u00a0level: warn\n", {"varved.yaml:2", "no-break space"}},
+        BadFile{"Fence", "```yaml\ndata_dir: d\n```\n", {"varved.yaml:1", "Markdown fence"}},
+        BadFile{"NoBreakSpaceAfterKey",
+                "shards: 1\nnode_id:\u00a02\nlog.level: warn\n",
+                {"no-break space"}},
         BadFile{"BareIpv6", "grpc.address: [::1]:9640\n", {"varved.yaml:1", "needs quotes"}},
         BadFile{"ValueOfSection", "log: debug\n", {"\"log\" is a section"}},
         BadFile{"EmptyUnknownSection", "data_dir: d\nlgo: {}\n", {"unknown key \"lgo\""}},

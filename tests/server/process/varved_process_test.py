@@ -168,6 +168,8 @@ def test_configuration_errors(data):
     file.write_text("shards: 1\ngrpc:\n  adress: x\n")
     code, error = refused(data, f"--config={file}")
     assert code == 78 and f"{file}:3" in error and '"grpc.address"' in error, (code, error)
+    code, error = refused(data, "--\x1b[2J\n=1")
+    assert code == 78 and "\\x1b[2J\\n is not a setting" in error.replace("x1B", "x1b"), (code, error)
     code, error = refused(data, "--grpc.address=0.0.0.0:0")
     assert code == 78 and "security.allow_anonymous: true" in error, (code, error)
 
