@@ -51,37 +51,39 @@ Exploration Explore(const TransactionWorld& first, size_t most) {
 
 constexpr size_t kMostStates = kSanitized ? 10'000 : 1'000'000;
 
-// Each world is explored to its end, but under a sanitizer.
-TEST(TransactionExplorer, NoOrderOfEventsTearsATransaction) {
-  struct Row {
-    const char* world;
-    TransactionWorld::Setting setting;
-    TransactionWorld::Budget budget;
-  };
+// Each world is explored to its end, but under a sanitizer. Returns the number of states.
+size_t ExploreAll(const TransactionWorld::Setting& setting,
+                  const std::vector<TransactionWorld::Budget>& budgets) {
   size_t states = 0;
-  for (const Row& row :
-       {Row{"two instances", {}, {1, 0, 0, 0, 0}}, Row{"two instances", {}, {0, 1, 0, 0, 0}},
-        Row{"two instances", {}, {0, 0, 1, 0, 1}}, Row{"two instances", {}, {0, 0, 0, 1, 0}},
-        Row{"two instances", {}, {0, 1, 1, 0, 0}},
-        Row{"two producers", {.own_ids = true}, {0, 0, 0, 0, 0}},
-        Row{"plain batches", {}, {0, 0, 0, 0, 0, 1}},
-        Row{"classic", {.classic = true}, {1, 0, 0, 0, 0}},
-        Row{"classic", {.classic = true}, {0, 1, 0, 0, 0}},
-        Row{"classic", {.classic = true}, {0, 0, 1, 0, 1}},
-        Row{"classic", {.classic = true}, {0, 0, 0, 1, 0}},
-        Row{"new producer ids", {.last_epoch = 1}, {0, 1, 0, 0, 0}}}) {
-    const Exploration run = Explore(TransactionWorld(row.setting, row.budget), kMostStates);
-    EXPECT_EQ(run.violation, "") << row.world;
+  for (const TransactionWorld::Budget& budget : budgets) {
+    const Exploration run = Explore(TransactionWorld(setting, budget), kMostStates);
+    EXPECT_EQ(run.violation, "");
     EXPECT_TRUE(run.complete || kSanitized);
     states += run.states;
-    std::printf(
-        "%s, repeated %d, lost %d, coordinators %d, leaders %d, timeouts %d: %zu states, %zu "
-        "steps\n",
-        row.world, row.budget.repeated, row.budget.lost, row.budget.new_coordinator,
-        row.budget.new_leader, row.budget.timeout, run.states, run.steps);
+    std::printf("repeated %d, lost %d, coordinators %d, leaders %d, timeouts %d: %zu states, %zu steps\n",
+        budget.repeated, budget.lost, budget.new_coordinator, budget.new_leader, budget.timeout,
+        run.states, run.steps);
   }
+  return states;
+}
+
+TEST(TransactionExplorer, NoOrderOfEventsTearsATransaction) {
+  size_t states = ExploreAll(
+      {}, {{1, 0, 0, 0, 0}, {0, 1, 0, 0, 0}, {0, 0, 1, 0, 1}, {0, 0, 0, 1, 0}, {0, 1, 1, 0, 0}});
+  states += ExploreAll({.own_ids = true}, {{0, 0, 0, 0, 0}});
+  states += ExploreAll({.last_epoch = 1}, {{0, 1, 0, 0, 0}});
   std::printf("NOTE: %zu distinct states of transactions\n", states);
   EXPECT_GE(states, kSanitized ? 10'000u : 100'000u);
+}
+
+TEST(TransactionExplorer, NoPlainBatchOfItsProducerTearsATransaction) {
+  EXPECT_GE(ExploreAll({}, {{0, 0, 0, 0, 0, /*plain=*/1}}), 10'000u);
+}
+
+TEST(TransactionExplorer, NoOrderOfEventsTearsAClassicTransaction) {
+  EXPECT_GE(ExploreAll({.classic = true},
+                       {{1, 0, 0, 0, 0}, {0, 1, 0, 0, 0}, {0, 0, 1, 0, 1}, {0, 0, 0, 1, 0}}),
+            10'000u);
 }
 
 TEST(TransactionExplorer, FindsPlantedDefects) {
