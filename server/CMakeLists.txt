@@ -10,7 +10,7 @@ varve_library(varve_server
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
-varve_library(varve_kafka FOLDERS kafka SOURCES ${kafka_messages} DEPS varve_server)
+varve_library(varve_kafka FOLDERS kafka SOURCES ${kafka_messages} DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
 varve_library(varve_kafka_listener FOLDERS kafka/net DEPS varve_kafka varve_server_net PRIVATE_DEPS Threads::Threads)
 
 # Settings of the process: table, YAML file, environment, flags.

@@ -194,6 +194,18 @@ RequestScope ScopeOf(const ListGroupsRequest& request) { return PageScope(reques
 RequestScope ScopeOf(const DescribeGroupRequest& request) { return GroupScope(request.group); }
 RequestScope ScopeOf(const DeleteGroupRequest& request) { return GroupScope(request.group); }
 
+RequestScope ScopeOf(const InitTransactionsRequest& request) {
+  return TransactionScope(request.id);
+}
+RequestScope ScopeOf(const AddToTransactionRequest& request) {
+  RequestScope scope = TransactionScope(request.id);
+  for (const TopicPartitions& named : request.topics)
+    scope.AddItems(named.topic, named.partitions.size());
+  if (request.group) scope.AddGroup(*request.group);
+  return scope;
+}
+RequestScope ScopeOf(const PartitionProducersRequest& request) { return TopicScope(request.topic); }
+RequestScope ScopeOf(const AbortInPartitionRequest& request) { return TopicScope(request.topic); }
 RequestScope ScopeOf(const EndTransactionRequest& request) { return TransactionScope(request.id); }
 RequestScope ScopeOf(const AbortTransactionRequest& request) {
   return TransactionScope(request.id);

@@ -79,9 +79,6 @@ class Appender {
   // appended nothing, or nothing for long. NOT_LEADER when another one leads meanwhile.
   using ProducerDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<ProducerState>>)>;
   void DescribeProducer(int64_t producer, ProducerDone done);
-  // Every producer that the committed log knows. NOT_LEADER as above.
-  using ProducersDone = absl::AnyInvocable<void(absl::StatusOr<std::vector<ActiveProducer>>)>;
-  void DescribeProducers(ProducersDone done);
   [[nodiscard]] const StateKeeper& state() const { return state_; }
   [[nodiscard]] StateKeeper& state() { return state_; }
 

@@ -134,14 +134,6 @@ void Appender::Mark(const TransactionMarker& marker, AppendDone done) {
       std::nullopt);
 }
 
-// No batch has the producer id kNoProducerId, so this question waits only for the state.
-void Appender::DescribeProducers(ProducersDone done) {
-  DescribeProducer(kNoProducerId, [this, done = std::move(done)](const auto& known) mutable {
-    if (!known.ok()) return done(known.status());
-    done(ActiveProducersIn(state_.items()));
-  });
-}
-
 void Appender::DescribeProducer(int64_t producer, ProducerDone done) {
   questions_.emplace(producer, std::move(done));
   parts_.shard.Post([self = self_] {

@@ -37,6 +37,14 @@ Entry MarkerInPlaceOf(const Entry& aborted) {
   return FrameBuffer::Copy(EncodeMarker(marker, header.append_time)).Seal(header);
 }
 
+// A read-committed read must neither show nor skip a transactional batch whose outcome is unknown.
+absl::Status CheckOutcomeOf(const Entry& entry, const LocalReplica& replica) {
+  const auto batch = RecordBatchView::Parse(entry.payload());
+  if (!batch.ok() || !batch->is_transactional() || batch->is_control()) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(replica.log().suspicion());
+  return CheckOutcomeKnown(replica.state().items(), entry.header.base_offset);
+}
+
 }  // namespace
 
 void PartitionReader::Stop() {
@@ -140,7 +148,7 @@ absl::Status PartitionReader::CheckServing() const {
 }
 
 // A read-committed reader requires the transaction state of the whole committed log. A suspect
-// replica cannot have that state, so it hides all transactional records instead.
+// replica cannot have that state, so its reads fail at the first transactional batch.
 absl::StatusOr<bool> PartitionReader::KnowsEnough(Isolation isolation) {
   if (isolation == Isolation::kReadUncommitted || !replica_.log().suspicion().ok() ||
       Planted(Defect::kOutcomesUnknown))
@@ -209,6 +217,11 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
     if (entry.header.kind != EntryKind::kData || entry.header.next_offset() <= pending.from.offset)
       continue;
     if (entry.header.base_offset >= pending.end + (Planted(Defect::kStableIncluded) ? 1 : 0)) break;
+    if (absl::Status unknown = committed ? CheckOutcomeOf(entry, replica_) : absl::OkStatus();
+        !unknown.ok()) {
+      if (out.next_offset == pending.from.offset) return pending.done(std::move(unknown));
+      break;
+    }
     out.next_offset = entry.header.next_offset();
     hidden = IsHidden(entry, pending.isolation, pending.markers) ? &entry : nullptr;
     if (hidden == nullptr) out.entries.push_back(std::move(entry));
@@ -235,8 +248,7 @@ bool PartitionReader::IsHidden(const Entry& entry, Isolation isolation, Markers 
   if (!batch.ok() || !batch->is_transactional()) return false;
   if (batch->is_control()) return markers == Markers::kHidden;
   if (isolation == Isolation::kReadUncommitted || Planted(Defect::kAbortedShown)) return false;
-  return !replica_.log().suspicion().ok() ||
-         entry.header.next_offset() <= replica_.log().start().offset ||
+  return entry.header.next_offset() <= replica_.log().start().offset ||
          IsAborted(replica_.state().items(), {batch->producer_id(), batch->producer_epoch()},
                    entry.header.base_offset);
 }

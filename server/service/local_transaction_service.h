@@ -44,6 +44,15 @@ class LocalTransactionService final : public TransactionService {
                         Reply<ListTransactionsReply> reply) override;
   void DescribeTransaction(RequestContext context, DescribeTransactionRequest request,
                            Reply<DescribeTransactionReply> reply) override;
+  // transaction_kafka_calls.cc
+  void InitTransactions(RequestContext context, InitTransactionsRequest request,
+                        Reply<InitProducerReply> reply) override;
+  void AddToTransaction(RequestContext context, AddToTransactionRequest request,
+                        Reply<AddToTransactionReply> reply) override;
+  void DescribePartitionProducers(RequestContext context, PartitionProducersRequest request,
+                                  Reply<PartitionProducersReply> reply) override;
+  void AbortInPartition(RequestContext context, AbortInPartitionRequest request,
+                        Reply<AbortTransactionReply> reply) override;
 
  private:
   template <class T, class Request>
@@ -52,6 +61,19 @@ class LocalTransactionService final : public TransactionService {
     return Admission{parts_.gate, parts_.metrics, parts_.clock, parts_.host.ShardOf(kMetadataGroup)}
         .Admit(context, rpc, request, std::move(reply));
   }
+  // Answers on the home shard, never within the call.
+  template <class T>
+  void AnswerLater(std::shared_ptr<PendingReply<T>> pending, absl::StatusOr<T> answer) {
+    parts_.host.ShardOf(kMetadataGroup)
+        .Post([pending = std::move(pending), answer = std::move(answer)]() mutable {
+          pending->Answer(std::move(answer));
+        });
+  }
+  [[nodiscard]] absl::Status CheckClassicAllowed() const;
+  // Runs `use(partition, producers)` on the leader's shard, or answers why it cannot.
+  template <class T, class Use>
+  void WithProducers(const std::string& topic, PartitionId number,
+                     std::shared_ptr<PendingReply<T>> pending, Use use);
   // Answers what the id's coordinator decides, once that is durable.
   template <class T>
   void DecideThere(std::string id, std::shared_ptr<PendingReply<T>> pending,

@@ -19,8 +19,13 @@ TransactionState StateOf(const TransactionalId& id) {
 }
 
 TransactionSummary SummaryOf(const std::string& name, const TransactionalId& id) {
-  return {name,       StateOf(id), id.pair,
-          id.timeout, id.begun,    id.ongoing() ? id.enlisted.size() : id.unmarked.size()};
+  TransactionSummary out{name,     StateOf(id),
+                         id.pair,  id.timeout,
+                         id.begun, id.ongoing() ? id.enlisted.size() : id.unmarked.size()};
+  if (!id.decided.empty() && id.decided.back().next == id.pair &&
+      id.decided.back().by != TransactionDecider::kSuccessor)
+    out.last_outcome = id.decided.back().outcome;
+  return out;
 }
 
 using Summaries = std::vector<TransactionSummary>;
@@ -87,11 +92,18 @@ void LocalTransactionService::EndTransaction(RequestContext context, EndTransact
   if (!pending) return;
   const auto outcome =
       request.commit ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted;
+  if (absl::Status allowed = request.keeps_epoch ? CheckClassicAllowed() : absl::OkStatus();
+      !allowed.ok())
+    return AnswerLater<EndTransactionReply>(std::move(pending), std::move(allowed));
   DecideThere<EndTransactionReply>(
       request.id, std::move(pending),
-      [id = request.id, pair = request.pair, outcome](
+      [id = request.id, pair = request.pair, outcome, classic = request.keeps_epoch](
           TransactionCore& core,
           const TransactionTimes& times) -> absl::StatusOr<EndTransactionReply> {
+        if (classic) {
+          VARVE_RETURN_IF_ERROR(core.EndClassic(times, id, pair, outcome));
+          return EndTransactionReply{pair};
+        }
         VARVE_ASSIGN_OR_RETURN(const ProducerPair next, core.End(times, id, pair, outcome));
         return EndTransactionReply{next};
       });

@@ -60,7 +60,8 @@ size_t ExploreAll(const TransactionWorld::Setting& setting,
     EXPECT_EQ(run.violation, "");
     EXPECT_TRUE(run.complete || kSanitized);
     states += run.states;
-    std::printf("repeated %d, lost %d, coordinators %d, leaders %d, timeouts %d: %zu states, %zu steps\n",
+    std::printf(
+        "repeated %d, lost %d, coordinators %d, leaders %d, timeouts %d: %zu states, %zu steps\n",
         budget.repeated, budget.lost, budget.new_coordinator, budget.new_leader, budget.timeout,
         run.states, run.steps);
   }

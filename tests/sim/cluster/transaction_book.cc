@@ -55,6 +55,7 @@ void TransactionBook::Found(const Place& place, Offset offset, std::string_view 
     if (seen->second != value) oracle_.Violate(at(), " was ", seen->second);
     return;
   }
+  if (value == kPlainValue) return;
   Number number = 0;
   size_t record = 0;
   const char* const end = value.data() + value.size();

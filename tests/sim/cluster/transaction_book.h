@@ -21,6 +21,8 @@ class TransactionBook {
  public:
   // Number of a transaction, from 1.
   using Number = uint64_t;
+  // Of records that belong to no transaction; they may be shown or not.
+  static constexpr char kPlainValue[] = "plain";
   explicit TransactionBook(Oracle& oracle) : oracle_(oracle) {}
 
   Number Begin();

@@ -1,6 +1,6 @@
 #include "tests/sim/cluster/transactional_writer.h"
 
-#include <algorithm>
+#include <utility>
 
 namespace varve::clustersim {
 
@@ -18,7 +18,10 @@ void TransactionalWriter::Act(bool more) {
   if (asking_) return;
   if (more && world_.random->OneIn(30)) world_.TransferAny(server::kTransactionsTopic);
   if (stage_ != Stage::kNew && world_.random->OneIn(200)) return BeginAnew();
+  if (more && pair_.exists() && world_.random->OneIn(40)) Misuse();
   switch (stage_) {
+    case Stage::kAdding:
+      return AddPartitions();
     case Stage::kNew:
       return more ? Open() : void();
     case Stage::kReady:
@@ -61,15 +64,71 @@ void TransactionalWriter::Open() {
   if (!world_.Serves(node)) return;
   asking_ = true;
   world_.Note("open", node);
-  world_.Call<server::InitProducerReply>(
-      node, &BrokerService::InitProducer, server::InitProducerRequest{id_, kTimeoutMs, {}},
-      [this, node](const absl::StatusOr<server::InitProducerReply>& reply) {
+  const auto opened = [this, node](const absl::StatusOr<server::InitProducerReply>& reply) {
+    asking_ = false;
+    world_.Learn(id_, node, reply.status());
+    if (!reply.ok()) return;
+    pair_ = {reply->producer_id, reply->producer_epoch};
+    sequences_.clear();
+    stage_ = Stage::kReady;
+  };
+  if (!classic_)
+    return world_.Call<server::InitProducerReply>(node, &BrokerService::InitProducer,
+                                                  server::InitProducerRequest{id_, kTimeoutMs, {}},
+                                                  opened);
+  // Half of the instances ask for the next epoch of the former one; a refusal ends that.
+  const ProducerPair current = world_.random->OneIn(2) ? pair_ : ProducerPair{};
+  world_.CallAt<server::InitProducerReply>(
+      node, &server::Broker::transactions, &TransactionService::InitTransactions,
+      server::InitTransactionsRequest{id_, kTimeoutMs * kMillisecond, current}, opened);
+}
+
+void TransactionalWriter::AddPartitions() {
+  const size_t node = world_.Route(id_);
+  if (!world_.Serves(node)) return;
+  server::AddToTransactionRequest request{id_, pair_, {}, std::nullopt};
+  for (const auto& record : records_)
+    request.topics.push_back({record->place.topic, {}, {record->place.partition}});
+  asking_ = true;
+  world_.Note("add", static_cast<uint64_t>(pair_.epoch));
+  world_.CallAt<server::AddToTransactionReply>(
+      node, &server::Broker::transactions, &TransactionService::AddToTransaction,
+      std::move(request), [this, node](const absl::StatusOr<server::AddToTransactionReply>& reply) {
         asking_ = false;
         world_.Learn(id_, node, reply.status());
-        if (!reply.ok()) return;
-        pair_ = {reply->producer_id, reply->producer_epoch};
-        stage_ = Stage::kReady;
+        const Reason reason = ReasonOf(reply.status());
+        if (reply.ok() && reply->unknown.empty()) stage_ = Stage::kSending;
+        // An attempt whose answer was lost may still arrive, so it must be fenced.
+        if (reason == Reason::PRODUCER_FENCED || reason == Reason::TRANSACTION_ABORTED ||
+            reason == Reason::OUTCOME_UNKNOWN || reason == Reason::DEADLINE_EXCEEDED)
+          BeginAnew();
       });
+}
+
+// A plain batch under the current or the next epoch, or a transactional one under an epoch that
+// the producer never had.
+void TransactionalWriter::Misuse() {
+  const std::vector<Place> places = world_.Places(/*transactional=*/true);
+  if (places.empty()) return;
+  const Place place = places[world_.random->Below(places.size())];
+  const size_t node = world_.Route(World::RouteOf(place));
+  if (!world_.Serves(node)) return;
+  server::ProduceRequest request;
+  request.topic = place.topic;
+  server::PlainRecord record;
+  record.value = TransactionBook::kPlainValue;
+  ProducerPair pair = pair_;
+  const uint64_t kind = world_.random->Below(4);
+  if (kind == 0) ++pair.epoch;
+  if (kind == 1) {
+    pair.epoch = static_cast<int16_t>(pair.epoch + 1'000);  // that the coordinator never gave
+    request.transactional_id = world_.random->OneIn(2) ? id_ : "foreign";
+    record.value = "never permitted";
+  }
+  request.items.push_back({place.partition, std::vector<server::PlainRecord>{record}, pair, 0});
+  world_.Note("misuse", kind);
+  world_.Call<server::ProduceReply>(node, &BrokerService::Produce, std::move(request),
+                                    [](const absl::StatusOr<server::ProduceReply>&) {});
 }
 
 void TransactionalWriter::Begin() {
@@ -81,12 +140,10 @@ void TransactionalWriter::Begin() {
     auto record = std::make_shared<Record>();
     record->place = places[world_.random->Below(places.size())];
     record->value = world_.transactions.Send(transaction_, record->place);
-    record->sequence = static_cast<int32_t>(
-        std::count_if(records_.begin(), records_.end(),
-                      [&](const auto& before) { return before->place == record->place; }));
+    record->sequence = sequences_[record->place]++;
     records_.push_back(std::move(record));
   }
-  stage_ = Stage::kSending;
+  stage_ = classic_ ? Stage::kAdding : Stage::kSending;
   Act(true);
 }
 
@@ -124,8 +181,10 @@ void TransactionalWriter::OnSent(const std::shared_ptr<Record>& record,
   if (stage_ != Stage::kSending) return;
   const Reason reason = ReasonOf(status);
   // Its time is over, or a request to open it arrived twice.
-  if (reason == Reason::TRANSACTION_ABORTED) stage_ = Stage::kAborting;
-  if (reason == Reason::PRODUCER_FENCED) BeginAnew();
+  if (reason == Reason::TRANSACTION_ABORTED && !classic_) stage_ = Stage::kAborting;
+  if (reason == Reason::TRANSACTION_ABORTED && classic_) return BeginAnew();
+  // One of its own plain batches has taken its sequences or its epoch.
+  if (reason == Reason::PRODUCER_FENCED || reason == Reason::INVALID_TRANSACTION_STATE) BeginAnew();
 }
 
 void TransactionalWriter::End() {
@@ -133,6 +192,7 @@ void TransactionalWriter::End() {
   if (commit) world_.transactions.AskForCommit(transaction_);
   asking_ = true;
   Twice([this, commit, pair = pair_, life = life_](bool late) {
+    if (late && classic_) return;
     const size_t node = world_.Route(id_);
     if (!world_.Serves(node)) {
       if (!late) asking_ = false;
@@ -142,7 +202,7 @@ void TransactionalWriter::End() {
                 static_cast<uint64_t>(pair.epoch) * 2 + (commit ? 1 : 0));
     world_.CallAt<server::EndTransactionReply>(
         node, &server::Broker::transactions, &TransactionService::EndTransaction,
-        server::EndTransactionRequest{id_, pair, commit, {}},
+        server::EndTransactionRequest{id_, pair, commit, {}, classic_},
         [this, commit, node, late, life](const absl::StatusOr<server::EndTransactionReply>& reply) {
           world_.Learn(id_, node, reply.status());
           if (late) return;
@@ -155,14 +215,16 @@ void TransactionalWriter::End() {
 void TransactionalWriter::OnEnded(bool commit,
                                   const absl::StatusOr<server::EndTransactionReply>& reply) {
   const Reason reason = ReasonOf(reply.status());
+  if (classic_ && (reason == Reason::OUTCOME_UNKNOWN || reason == Reason::DEADLINE_EXCEEDED))
+    end_may_arrive_ = true;
   if (reply.ok()) {
     // An abort that follows a refused commit gives the next pair alone.
     if (transaction_ != 0)
       commit ? world_.transactions.Committed(transaction_)
              : world_.transactions.Aborted(transaction_);
     transaction_ = 0;
-    pair_ = reply->next;
-    stage_ = Stage::kReady;
+    if (std::exchange(pair_, reply->next) != reply->next) sequences_.clear();
+    stage_ = std::exchange(end_may_arrive_, false) ? Stage::kNew : Stage::kReady;
   } else if (reason == Reason::TRANSACTION_ABORTED && commit) {
     world_.transactions.Aborted(transaction_);
     transaction_ = 0;

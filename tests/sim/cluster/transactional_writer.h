@@ -3,6 +3,7 @@
 #define VARVE_TESTS_SIM_CLUSTER_TRANSACTIONAL_WRITER_H_
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -11,12 +12,17 @@
 
 namespace varve::clustersim {
 
-// Sends records to several partitions and ends their transaction, as docs/internals/transactions.md asks of
-// a producer: whatever may have been lost is asked again, unchanged. Now and then it dies and goes
-// on as a newer instance.
+// Sends records to several partitions and ends their transaction, as docs/internals/transactions.md
+// asks of a producer: whatever may have been lost is asked again, unchanged. Now and then it dies
+// and goes on as a newer instance.
+//
+// A classic writer keeps its epoch and sequences, and adds its partitions itself. It does not
+// repeat those requests or its ends late, because the classic protocol has no defence against that.
+// Every writer also misuses its id and epochs now and then; no promise may suffer from that.
 class TransactionalWriter {
  public:
-  TransactionalWriter(World& world, std::string id) : world_(world), id_(std::move(id)) {}
+  TransactionalWriter(World& world, std::string id, bool classic)
+      : world_(world), id_(std::move(id)), classic_(classic) {}
 
   // Whatever is to be done next. Another transaction begins only if `more`.
   void Act(bool more);
@@ -26,7 +32,7 @@ class TransactionalWriter {
   [[nodiscard]] uint64_t late() const { return late_; }
 
  private:
-  enum class Stage : uint8_t { kNew, kReady, kSending, kCommitting, kAborting };
+  enum class Stage : uint8_t { kNew, kReady, kAdding, kSending, kCommitting, kAborting };
   struct Record {
     Place place;
     std::string value;
@@ -36,6 +42,8 @@ class TransactionalWriter {
   };
   void Open();
   void Begin();
+  void AddPartitions();
+  void Misuse();
   void Send(const std::shared_ptr<Record>& record);
   void OnSent(const std::shared_ptr<Record>& record, const absl::Status& status);
   void End();
@@ -47,9 +55,12 @@ class TransactionalWriter {
 
   World& world_;
   const std::string id_;
+  const bool classic_;
+  std::map<Place, int32_t> sequences_;  // the next ones under `pair_`
   Stage stage_ = Stage::kNew;
   uint64_t life_ = 0;  // answers to earlier ones are void
   bool asking_ = false;
+  bool end_may_arrive_ = false;  // an unanswered classic one, which a new epoch has to fence
   ProducerPair pair_;
   TransactionBook::Number transaction_ = 0;
   std::vector<std::shared_ptr<Record>> records_;

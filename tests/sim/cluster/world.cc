@@ -29,7 +29,8 @@ World::World(const ClusterOptions& drawn)
     }
   }
   for (uint32_t i = 0; i < options.transactional_writers; ++i)
-    transactional_writers_.push_back(std::make_unique<TransactionalWriter>(*this, StrCat("w", i)));
+    transactional_writers_.push_back(
+        std::make_unique<TransactionalWriter>(*this, StrCat("w", i), /*classic=*/i % 2 == 1));
   if (transactional_writers_.empty()) return;
   topics["paid"] = {{}, options.partitions + 1, /*transactional=*/true};
   committed_reader_ = std::make_unique<CommittedReader>(*this);

@@ -1,0 +1,181 @@
+// LocalTransactionService: the calls that only Kafka clients and tools make.
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/murmur2.h"
+#include "server/api/feature_level.h"
+#include "server/partition/state_keeper.h"
+#include "server/service/local_transaction_service.h"
+
+namespace varve::server {
+namespace {
+
+// What adding one partition writes to the coordinator's log.
+constexpr size_t kEnlistmentBytes = 64;
+
+absl::Status CheckComplete(const TransactionCore& core, const std::string& id) {
+  const auto at = core.ids().find(id);
+  if (at == core.ids().end() || !at->second.completing()) return absl::OkStatus();
+  return MakeError(Reason::CONCURRENT_TRANSACTIONS, "transactional id \"", id,
+                   "\": the previous transaction still lacks markers");
+}
+
+// Adds the partitions that exist to `found`, and the others to the reply.
+AddToTransactionReply ResolvePartitions(const Catalogue& catalogue,
+                                        const std::vector<TopicPartitions>& topics,
+                                        std::set<TopicPartition>* found) {
+  AddToTransactionReply reply;
+  for (const TopicPartitions& named : topics) {
+    const TopicRef topic = IsInternalTopic(named.topic) ? nullptr : catalogue.Find(named.topic);
+    for (const PartitionId partition : named.partitions) {
+      if (topic && partition.value() < topic->partitions.size()) {
+        found->insert({topic->id, partition});
+      } else {
+        reply.unknown.emplace(named.topic, partition);
+      }
+    }
+  }
+  return reply;
+}
+
+// Tools name the producer's current epoch, which a stranded transaction may not have.
+absl::StatusOr<ProducerPair> FindOpenUnder(const ProducerPair& pair,
+                                           const std::vector<ActiveProducer>& producers) {
+  const auto at = std::find_if(producers.begin(), producers.end(), [&](const ActiveProducer& one) {
+    return one.producer == pair.producer && one.open;
+  });
+  if (at == producers.end())
+    return MakeError(Reason::INVALID_TRANSACTION_STATE, "producer ", pair.producer,
+                     " has no open transaction in this partition");
+  if (at->open->pair == pair || at->state.epoch == pair.epoch) return at->open->pair;
+  return MakeError(Reason::PRODUCER_FENCED, "the open transaction of producer ", pair.producer,
+                   " has epoch ", at->open->pair.epoch, ", not ", pair.epoch);
+}
+
+}  // namespace
+
+absl::Status LocalTransactionService::CheckClassicAllowed() const {
+  return parts_.catalogue.RequireFeatureLevel(kKafkaFeatureLevel,
+                                              "a transaction of a Kafka client");
+}
+
+// A producer that resumes reads its group's offsets next, and old clients do not ask for stable
+// ones. So the answer waits for the markers of the previous transaction.
+void LocalTransactionService::InitTransactions(RequestContext context,
+                                               InitTransactionsRequest request,
+                                               Reply<InitProducerReply> reply) {
+  auto pending = Admit(context, Rpc::kInitProducer, request, std::move(reply));
+  if (!pending) return;
+  if (absl::Status allowed = CheckClassicAllowed(); !allowed.ok())
+    return AnswerLater<InitProducerReply>(std::move(pending), std::move(allowed));
+  route_.With(
+      request.id, std::move(pending),
+      [request](TransactionCoordinator& coordinator, const auto& answer) {
+        coordinator.Open(
+            request.id, request.timeout, request.current,
+            [&coordinator, id = request.id, answer](const absl::StatusOr<ProducerPair>& pair) {
+              if (!pair.ok()) return answer->Answer(pair.status());
+              coordinator.AskPatiently(
+                  id, 0,
+                  [id](TransactionCore& core, const TransactionTimes&) {
+                    return CheckComplete(core, id);
+                  },
+                  [answer, pair = *pair](const absl::StatusOr<EnlistReply>& complete) {
+                    if (!complete.ok()) return answer->Answer(complete.status());
+                    answer->Answer(InitProducerReply{pair.producer, pair.epoch});
+                  });
+            });
+      });
+}
+
+void LocalTransactionService::AddToTransaction(RequestContext context,
+                                               AddToTransactionRequest request,
+                                               Reply<AddToTransactionReply> reply) {
+  auto pending = Admit(context, Rpc::kProduce, request, std::move(reply));
+  if (!pending) return;
+  std::set<TopicPartition> partitions;
+  AddToTransactionReply resolved = ResolvePartitions(parts_.catalogue, request.topics, &partitions);
+  if (!resolved.unknown.empty())
+    return AnswerLater<AddToTransactionReply>(std::move(pending), std::move(resolved));
+  if (request.group) {
+    const TopicRef groups = parts_.catalogue.Find(kGroupsTopic);
+    if (!groups)
+      return AnswerLater<AddToTransactionReply>(std::move(pending), UnknownTopic(kGroupsTopic));
+    const auto count = static_cast<uint32_t>(groups->partitions.size());
+    partitions.insert({groups->id, PartitionId(PartitionForKey(*request.group, count))});
+  }
+  const size_t bytes = kEnlistmentBytes * (8 + partitions.size());
+  TransactionCoordinator::Step add = [id = request.id, pair = request.pair,
+                                      partitions = std::move(partitions),
+                                      metadata = parts_.catalogue.revision()](
+                                         TransactionCore& core, const TransactionTimes& times) {
+    return core.AddPartitions(times, id, pair, partitions, metadata);
+  };
+  route_.With(request.id, std::move(pending),
+              [id = request.id, bytes, add = std::move(add)](TransactionCoordinator& coordinator,
+                                                             const auto& answer) {
+                coordinator.AskPatiently(id, bytes, add,
+                                         [answer](const absl::StatusOr<EnlistReply>& added) {
+                                           if (!added.ok()) return answer->Answer(added.status());
+                                           answer->Answer(AddToTransactionReply{});
+                                         });
+              });
+}
+
+template <class T, class Use>
+void LocalTransactionService::WithProducers(const std::string& topic, PartitionId number,
+                                            std::shared_ptr<PendingReply<T>> pending, Use use) {
+  const absl::StatusOr<GroupId> group =
+      IsInternalTopic(topic) ? UnknownTopic(topic) : parts_.catalogue.FindGroup(topic, number);
+  if (!group.ok()) return AnswerLater<T>(std::move(pending), group.status());
+  parts_.host.With(
+      *group, [&host = parts_.host, group = *group, pending, use](Partition* partition) {
+        if (partition == nullptr) return pending->Answer(host.WhyMissing(group));
+        // No batch has this producer id, so the question only waits until the leader's state is
+        // current.
+        partition->DescribeProducer(
+            kNoProducerId,
+            [partition, pending, use](const absl::StatusOr<std::optional<ProducerState>>& current) {
+              if (!current.ok()) return pending->Answer(current.status());
+              use(*partition, ActiveProducersIn(partition->state().items()));
+            });
+      });
+}
+
+void LocalTransactionService::DescribePartitionProducers(RequestContext context,
+                                                         PartitionProducersRequest request,
+                                                         Reply<PartitionProducersReply> reply) {
+  auto pending = Admit(context, Rpc::kDescribeProducer, request, std::move(reply));
+  if (!pending) return;
+  WithProducers(request.topic, request.partition, pending,
+                [pending](Partition&, std::vector<ActiveProducer> producers) {
+                  pending->Answer(PartitionProducersReply{std::move(producers)});
+                });
+}
+
+void LocalTransactionService::AbortInPartition(RequestContext context,
+                                               AbortInPartitionRequest request,
+                                               Reply<AbortTransactionReply> reply) {
+  auto pending = Admit(context, Rpc::kAbortTransaction, request, std::move(reply));
+  if (!pending) return;
+  WithProducers(request.topic, request.partition, pending,
+                [pending, pair = request.pair, &host = parts_.host](
+                    Partition& partition, const std::vector<ActiveProducer>& producers) {
+                  const absl::StatusOr<ProducerPair> open = FindOpenUnder(pair, producers);
+                  if (!open.ok()) return pending->Answer(open.status());
+                  // Posted, because the partition is in the middle of answering.
+                  const GroupId group = partition.group();
+                  host.With(group, [&host, group, pending, open = *open](Partition* leader) {
+                    if (leader == nullptr) return pending->Answer(host.WhyMissing(group));
+                    leader->Mark({open, TransactionOutcome::kAborted},
+                                 [pending](const absl::StatusOr<AppendOutcome>& marked) {
+                                   if (!marked.ok()) return pending->Answer(marked.status());
+                                   pending->Answer(AbortTransactionReply{});
+                                 });
+                  });
+                });
+}
+
+}  // namespace varve::server
