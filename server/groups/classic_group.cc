@@ -57,6 +57,7 @@ void ClassicGroup::Begin(MonoTime now) {
 absl::Status ClassicGroup::Join(MonoTime now, WallTime wall, const ClassicJoinRequest& request,
                                 const std::string& new_id, ClassicTicket ticket) {
   const KafkaMemberId& id = request.id;
+  resized_ = true;
   if (id.member.empty() && instances_.contains(id.instance)) {
     const auto former = members_.find(instances_.at(id.instance));
     VARVE_RETURN_IF_ERROR(CheckFits(request, &former->second));
@@ -78,6 +79,9 @@ absl::Status ClassicGroup::Join(MonoTime now, WallTime wall, const ClassicJoinRe
 
 absl::Status ClassicGroup::CheckFits(const ClassicJoinRequest& request,
                                      const ClassicMember* replaced) const {
+  size_t bytes = ClassicMemberBytes(request.protocols);
+  VARVE_RETURN_IF_ERROR(
+      CheckGrowth(replaced == nullptr ? 0 : ClassicMemberBytes(replaced->protocols), bytes));
   if (members_.empty()) return absl::OkStatus();
   if (request.protocol_type != header_.protocol_type)
     return MakeError(Reason::INCONSISTENT_GROUP_PROTOCOL,
@@ -88,12 +92,17 @@ absl::Status ClassicGroup::CheckFits(const ClassicJoinRequest& request,
                      "none of the member's protocols is supported by all other members");
   if (replaced == nullptr && members_.size() >= kMaxGroupMembers)
     return MakeError(Reason::GROUP_FULL, "the group has ", kMaxGroupMembers, " members already");
-  size_t bytes = ClassicMemberBytes(request.protocols);
   for (const auto& [id, member] : members_)
     if (&member != replaced) bytes += ClassicMemberBytes(member.protocols);
   if (bytes <= kMaxClassicGroupBytes) return absl::OkStatus();
   return MakeError(Reason::GROUP_FULL, "the metadata of the group's members may take ",
                    kMaxClassicGroupBytes, " bytes, not ", bytes);
+}
+
+absl::Status ClassicGroup::CheckGrowth(size_t before, size_t after) const {
+  if (after <= before || after - before <= allowed_growth_) return absl::OkStatus();
+  return MakeError(Reason::OVERLOADED, "the classic groups of this coordinator would take over ",
+                   kMaxClassicCoordinatorBytes, " bytes");
 }
 
 bool ClassicGroup::OthersSupport(std::string_view protocol, const ClassicMember* except) const {
@@ -313,9 +322,9 @@ absl::Status ClassicGroup::Sync(MonoTime now, const ClassicSyncRequest& request,
     return MakeError(Reason::INCONSISTENT_GROUP_PROTOCOL, "the group has chosen another protocol");
   ClassicMember& member = at->second;
   member.last_contact = now;
-  member.must_sync = false;
   if (header_.state == ClassicState::kCompletingRebalance && at->first == header_.leader)
     VARVE_RETURN_IF_ERROR(Assign(now, request.assignments));
+  member.must_sync = false;
   if (header_.state == ClassicState::kStable) {
     effects_.answers.push_back({ticket, ClassicReply(SyncReplyFor(member))});
     return absl::OkStatus();
@@ -341,6 +350,10 @@ absl::Status ClassicGroup::Assign(MonoTime now,
     return MakeError(Reason::GROUP_FULL, "the assignments of a group may take ",
                      kMaxClassicGroupBytes, " bytes, not ", bytes);
   }
+  size_t before = 0;
+  for (const auto& [id, member] : members_) before += member.assignment.size();
+  VARVE_RETURN_IF_ERROR(CheckGrowth(before, bytes));
+  resized_ = true;
   header_.state = ClassicState::kStable;
   for (auto& [id, member] : members_) {
     if (member.assignment != given[id]) {
@@ -379,6 +392,7 @@ absl::Status ClassicGroup::AdmitCommit(MonoTime now, const KafkaMemberId& id, in
 
 std::vector<absl::Status> ClassicGroup::Leave(MonoTime now, const std::vector<KafkaMemberId>& ids) {
   const size_t before = members_.size();
+  resized_ = true;
   std::vector<absl::Status> results;
   for (KafkaMemberId id : ids) {
     if (id.member.empty() && instances_.contains(id.instance)) id.member = instances_[id.instance];
@@ -392,7 +406,8 @@ std::vector<absl::Status> ClassicGroup::Leave(MonoTime now, const std::vector<Ka
 
 // A member whose request waits at a barrier cannot send heartbeats, and does not expire.
 void ClassicGroup::Tick(MonoTime now) {
-  std::erase_if(offered_ids_, [now](const auto& offer) { return offer.second <= now; });
+  if (std::erase_if(offered_ids_, [now](const auto& offer) { return offer.second <= now; }) > 0)
+    resized_ = true;
   const size_t before = members_.size();
   for (auto next = members_.begin(); next != members_.end();) {
     const auto at = next++;
@@ -417,6 +432,7 @@ void ClassicGroup::Remove(Members::iterator at) {
     effects_.assignments.insert(at->first);
   }
   members_.erase(at);
+  resized_ = true;
 }
 
 absl::StatusOr<ClassicGroup::Members::iterator> ClassicGroup::Find(const KafkaMemberId& id) {
@@ -442,6 +458,15 @@ void ClassicGroup::Answer(std::optional<ClassicTicket>& waiting,
                           absl::StatusOr<ClassicReply> reply) {
   if (waiting) effects_.answers.push_back({*waiting, std::move(reply)});
   waiting.reset();
+}
+
+ClassicGroup::Effects ClassicGroup::TakeEffects() {
+  if (std::exchange(resized_, false)) {
+    bytes_ = offered_ids_.size() * ClassicMemberBytes({});
+    for (const auto& [id, member] : members_)
+      bytes_ += ClassicMemberBytes(member.protocols) + member.assignment.size();
+  }
+  return std::exchange(effects_, {});
 }
 
 std::optional<std::set<std::string>> ClassicGroup::SubscribedTopics() const {

@@ -66,7 +66,11 @@ class ClassicGroup {
   // Applies the timeouts.
   void Tick(MonoTime now);
 
-  Effects TakeEffects() { return std::exchange(effects_, {}); }
+  Effects TakeEffects();
+  // About the memory that it held at the last TakeEffects.
+  [[nodiscard]] size_t bytes() const { return bytes_; }
+  // A join or sync that would add more than this to bytes() is refused with OVERLOADED.
+  void AllowGrowth(size_t bytes) { allowed_growth_ = bytes; }
   [[nodiscard]] const ClassicHeader& header() const { return header_; }
   [[nodiscard]] const Members& members() const { return members_; }
   // It has nothing to remember beyond its header.
@@ -79,6 +83,7 @@ class ClassicGroup {
   absl::StatusOr<Members::iterator> FindInGeneration(const KafkaMemberId& id, int32_t generation);
   [[nodiscard]] absl::Status CheckFits(const ClassicJoinRequest& request,
                                        const ClassicMember* replaced) const;
+  [[nodiscard]] absl::Status CheckGrowth(size_t before, size_t after) const;
   [[nodiscard]] bool OthersSupport(std::string_view protocol, const ClassicMember* except) const;
 
   absl::Status OfferId(MonoTime now, const ClassicJoinRequest& request, const std::string& id,
@@ -110,6 +115,9 @@ class ClassicGroup {
   std::map<std::string, MonoTime> offered_ids_;   // given out, and until when they may join
   MonoTime phase_deadline_;                       // for joining, and then for syncing
   std::optional<MonoTime> initial_delay_until_;   // during the first rebalance of an empty group
+  size_t bytes_ = 0;
+  bool resized_ = true;  // bytes_ is out of date
+  size_t allowed_growth_ = SIZE_MAX;
   Effects effects_;
 };
 

@@ -239,7 +239,8 @@ class GroupCore {
   std::map<ConsumerGroupId, std::string> names_;
   // Groups that have pending offsets, or had them when they were deleted.
   std::map<ProducerPair, std::set<ConsumerGroupId>> undecided_;
-  ClassicGroups classic_;  // those that are not idle
+  ClassicGroups classic_;     // those that are not idle
+  size_t classic_bytes_ = 0;  // the sum of their bytes()
   std::vector<ClassicAnswer> classic_answers_;
   WallTime wall_;  // as of Advance
   MonoTime next_expiry_;

@@ -85,10 +85,10 @@ absl::Status GroupCore::JoinClassic(const GroupTimes& times, const ClassicJoinRe
   }
   VARVE_ASSIGN_OR_RETURN(NamedGroup * named, FindOrCreate(request.group, times.wall, true));
   const Group& group = named->second;
-  const auto at = classic_.try_emplace(group.id, group.classic).first;
-  absl::Status status = at->second.Join(times.now, times.wall, request, new_id, ticket);
-  Absorb(at);
-  return status;
+  classic_.try_emplace(group.id, group.classic);
+  return WithClassic(request.group, [&](ClassicGroup& classic) {
+    return classic.Join(times.now, times.wall, request, new_id, ticket);
+  });
 }
 
 absl::Status GroupCore::WithClassic(const std::string& name,
@@ -96,6 +96,8 @@ absl::Status GroupCore::WithClassic(const std::string& name,
   const Group* group = Find(name);
   const auto at = group == nullptr ? classic_.end() : classic_.find(group->id);
   if (at == classic_.end()) return NoKafkaMember(name);
+  at->second.AllowGrowth(kMaxClassicCoordinatorBytes -
+                         std::min(classic_bytes_, kMaxClassicCoordinatorBytes));
   absl::Status status = use(at->second);
   Absorb(at);
   return status;
@@ -128,7 +130,9 @@ std::map<TopicPartition, std::string> GroupCore::ClassicHolders(const Group& gro
 void GroupCore::Absorb(ClassicGroups::iterator at) {
   const std::string& name = names_.at(at->first);
   Group& group = groups_.at(name);
+  classic_bytes_ -= at->second.bytes();
   ClassicGroup::Effects effects = at->second.TakeEffects();
+  classic_bytes_ += at->second.bytes();
   for (ClassicAnswer& answer : effects.answers) classic_answers_.push_back(std::move(answer));
   if (!effects.members.empty()) changed_[group.id].members.merge(effects.members);
   if (!effects.assignments.empty()) changed_[group.id].assignments.merge(effects.assignments);

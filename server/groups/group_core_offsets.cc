@@ -236,7 +236,7 @@ absl::Status GroupCore::Delete(const std::string& name) {
   for (const auto& [partition, offset] : at->second.pending) changed_[id].pending.insert(partition);
   changed_[id].group = true;
   counts_[name];
-  classic_.erase(id);
+  if (const auto offers = classic_.extract(id)) classic_bytes_ -= offers.mapped().bytes();
   names_.erase(id);
   groups_.erase(at);
   return absl::OkStatus();

@@ -46,6 +46,8 @@ inline constexpr size_t kMaxClassicMemberBytes = 1 * limits::kMiB;
 // The members of a classic group, and separately its assignments. Either goes into one batch,
 // together with the offsets that were committed at the same time.
 inline constexpr size_t kMaxClassicGroupBytes = 4 * limits::kMiB;
+// The members, assignments and offered member ids of all classic groups of one coordinator.
+inline constexpr size_t kMaxClassicCoordinatorBytes = 32 * limits::kMiB;
 // The first rebalance of an empty group waits this long after each new member for further ones.
 inline constexpr Nanos kInitialRebalanceDelay = 300 * kMillisecond;
 // A member of the consumer protocol sends heartbeats this often while partitions change hands.

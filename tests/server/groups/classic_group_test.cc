@@ -220,6 +220,22 @@ TEST_F(ClassicGroupTest, BlobsAndTimeoutsAreBounded) {
             Reason::GROUP_FULL);
 }
 
+TEST_F(ClassicGroupTest, AllGroupsOfACoordinatorShareOneMemoryLimit) {
+  ClassicJoinRequest request = JoinOf();
+  request.protocols[0].metadata.resize(kMaxClassicMemberBytes -
+                                       ClassicMemberBytes({{"range", ""}}));
+  for (size_t i = 0; i < kMaxClassicCoordinatorBytes / kMaxClassicMemberBytes; ++i) {
+    request.group = i == 0 ? "g" : StrCat("g", i);
+    ASSERT_FALSE(answers.contains(Join(request)));
+  }
+  Wait(kSecond);
+  Failover();
+  EXPECT_EQ(ErrorOf(Join(JoinOf())), Reason::OVERLOADED);
+  EXPECT_EQ(ErrorOf(Sync(m1, 1, {{"m1", "A"}})), Reason::OVERLOADED);
+  ASSERT_EQ(Leave(m1), Reason::OK);
+  EXPECT_FALSE(answers.contains(Join(JoinOf())));
+}
+
 TEST_F(ClassicGroupTest, NothingIsWrittenBelowFeatureLevel2) {
   SetFeatureLevel(1);
   EXPECT_EQ(ErrorOf(Join(JoinOf())), Reason::STARTING);
