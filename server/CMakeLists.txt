@@ -30,7 +30,7 @@ if(VARVE_GRPC)
   varve_library(varve_server_rpc COLD
     FOLDERS grpc peer
     DEPS varve_server varve_server_net varve_proto_v1 varve_proto_internal
-    PRIVATE_DEPS gRPC::grpc++ gRPC::grpc++_reflection)
+    PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
 
   # The process varved.
   varve_library(varve_server_process COLD

@@ -1,16 +1,20 @@
-// What the gRPC doors share: contexts of calls, and unary calls on the in-process service.
+// What the calls and streams of the gRPC listener share.
 #ifndef VARVE_SERVER_GRPC_CALL_CONTEXT_H_
 #define VARVE_SERVER_GRPC_CALL_CONTEXT_H_
 
 #include <grpcpp/grpcpp.h>
 
+#include <cstddef>
 #include <memory>
 #include <mutex>
 #include <set>
-#include <utility>
+#include <string>
+#include <unordered_map>
 
 #include "common/env/executor.h"
 #include "server/api/broker_service.h"
+#include "server/api/gate.h"
+#include "server/api/work_pool.h"
 #include "server/grpc/convert.h"
 #include "server/grpc/convert_groups.h"
 #include "server/grpc/convert_transactions.h"
@@ -20,42 +24,6 @@ namespace varve::server {
 
 // A unary call without a deadline gets this one; a stream may live this long at a time without any.
 inline constexpr Nanos kDefaultDeadline = 60 * kSecond;
-
-RequestContext ContextOf(const grpc::CallbackServerContext& call, const Clock& clock);
-
-// Tells the service when the caller goes away. Deletes itself when the call is done.
-class UnaryCall final : public grpc::ServerUnaryReactor {
- public:
-  explicit UnaryCall(std::shared_ptr<Cancellation> cancellation)
-      : cancellation_(std::move(cancellation)) {}
-  void OnCancel() override { cancellation_->Cancel(); }
-  void OnDone() override { delete this; }
-
- private:
-  const std::shared_ptr<Cancellation> cancellation_;
-};
-
-// One unary call: decode, ask the service, encode.
-template <class Service, class Request, class Answer, class ProtoRequest, class ProtoReply>
-grpc::ServerUnaryReactor* CallUnary(Service& service, const Clock& clock,
-                                    grpc::CallbackServerContext* call, const ProtoRequest* request,
-                                    ProtoReply* reply,
-                                    void (Service::*method)(RequestContext, Request,
-                                                            Reply<Answer>)) {
-  RequestContext context = ContextOf(*call, clock);
-  auto* reactor = new UnaryCall(context.cancellation);
-  absl::StatusOr<Request> decoded = FromProto(*request);
-  if (!decoded.ok()) {
-    reactor->Finish(ToGrpcStatus(decoded.status()));
-    return reactor;
-  }
-  (service.*method)(std::move(context), std::move(*decoded),
-                    [reactor, reply](absl::StatusOr<Answer> answer) {
-                      if (answer.ok()) ToProto(*answer, reply);
-                      reactor->Finish(ToGrpcStatus(answer.status()));
-                    });
-  return reactor;
-}
 
 // A stream that can be asked to move its client elsewhere.
 class MovableStream {
@@ -87,13 +55,30 @@ class OpenStreams {
   std::set<MovableStream*> streams_;  // only walked at a drain
 };
 
+// The ClientShare of each connection that has something in flight. gRPC shows no connections, so
+// they are told apart by the peer's address and port. Thread-safe.
+class ClientShares {
+ public:
+  ClientRef Of(const grpc::CallbackServerContext& call);
+
+ private:
+  std::mutex mutex_;
+  std::unordered_map<std::string, std::weak_ptr<ClientShare>> shares_;
+  size_t sweep_at_ = 0;  // the size at which expired entries are removed
+};
+
 // What the doors need of their surroundings.
 struct DoorParts {
   BrokerService& service;
+  Gate& gate;
+  WorkPool& workers;
   const Clock& clock;
   Executor& timers;
   OpenStreams& streams;
+  ClientShares& clients;
 };
+
+RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts);
 
 }  // namespace varve::server
 

@@ -1,27 +1,32 @@
 #include "server/grpc/group_session_stream.h"
 
 #include <utility>
+#include <functional>
 
 #include "common/base/error.h"
 
 namespace varve::server {
 
-GroupSessionStream* GroupSessionStream::Begin(GroupService& service, const Clock& clock,
-                                              OpenStreams& streams,
+GroupSessionStream* GroupSessionStream::Begin(const DoorParts& parts, GroupService& service,
                                               grpc::CallbackServerContext* call) {
-  const auto stream = std::make_shared<GroupSessionStream>(service, clock, streams, call);
+  const auto stream =
+      std::make_shared<GroupSessionStream>(parts, service, call, parts.clients.Of(*call));
   stream->self_ = stream;
-  streams.Insert(stream.get());
-  stream->StartRead(&stream->request_);
+  parts.streams.Insert(stream.get());
+  stream->outgoing_.ReadNext();
   return stream.get();
 }
 
+GroupSessionStream::GroupSessionStream(const DoorParts& parts, GroupService& service,
+                                       grpc::CallbackServerContext* call, const ClientRef& client)
+    : parts_(parts),
+      service_(service),
+      call_(call),
+      incoming_(parts, client, std::bind_front(&GroupSessionStream::Ask, this)),
+      outgoing_(*this, parts.gate, client, incoming_.buffer()) {}
+
 void GroupSessionStream::OnReadDone(bool ok) {
-  if (ok) {
-    Ask();
-    if (outgoing_.MayRead()) StartRead(&request_);
-    return;
-  }
+  if (ok) return incoming_.Decode();
   {
     std::lock_guard lock(mutex_);
     if (!end_) end_ = grpc::Status::OK;
@@ -29,10 +34,10 @@ void GroupSessionStream::OnReadDone(bool ok) {
   EndIfOver();
 }
 
-void GroupSessionStream::Ask() {
-  absl::StatusOr<HeartbeatRequest> request = FromProto(request_);
+void GroupSessionStream::Ask(const absl::Status& decoded, const varve::v1::HeartbeatRequest& message) {
+  absl::StatusOr<HeartbeatRequest> request = decoded.ok() ? server::FromProto(message) : decoded;
   if (!request.ok()) return Stop(ToGrpcStatus(request.status()));
-  RequestContext context = ContextOf(*call_, clock_);
+  RequestContext context = ContextOf(*call_, parts_);
   uint64_t number = 0;
   {
     std::lock_guard lock(mutex_);
@@ -45,6 +50,7 @@ void GroupSessionStream::Ask() {
                      [self = shared_from_this(), number](absl::StatusOr<HeartbeatReply> answer) {
                        self->OnAnswer(number, answer);
                      });
+  outgoing_.ReadNext();
 }
 
 void GroupSessionStream::OnAnswer(uint64_t number, const absl::StatusOr<HeartbeatReply>& answer) {
@@ -90,7 +96,8 @@ void GroupSessionStream::Move() {
 }
 
 void GroupSessionStream::OnDone() {
-  streams_.Erase(this);
+  incoming_.Close();
+  parts_.streams.Erase(this);
   self_.reset();
 }
 

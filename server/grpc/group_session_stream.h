@@ -11,7 +11,8 @@
 #include "server/api/group_service.h"
 #include "server/grpc/call_context.h"
 #include "server/grpc/outgoing.h"
-#include "varve/v1/group.grpc.pb.h"
+#include "varve/v1/group.pb.h"
+#include "server/grpc/incoming.h"
 
 namespace varve::server {
 
@@ -19,36 +20,34 @@ namespace varve::server {
 // when the client has half-closed and every heartbeat is answered, with the status of the first
 // heartbeat that is refused, and on Move. It lives until the call is done and nobody answers it.
 class GroupSessionStream final
-    : public grpc::ServerBidiReactor<varve::v1::HeartbeatRequest, varve::v1::HeartbeatReply>,
+    : public grpc::ServerBidiReactor<grpc::ByteBuffer, varve::v1::HeartbeatReply>,
       public MovableStream,
       public std::enable_shared_from_this<GroupSessionStream> {
  public:
-  static GroupSessionStream* Begin(GroupService& service, const Clock& clock, OpenStreams& streams,
+  static GroupSessionStream* Begin(const DoorParts& parts, GroupService& service,
                                    grpc::CallbackServerContext* call);
-  GroupSessionStream(GroupService& service, const Clock& clock, OpenStreams& streams,
-                     grpc::CallbackServerContext* call)
-      : service_(service), clock_(clock), streams_(streams), call_(call), outgoing_(*this) {}
+  GroupSessionStream(const DoorParts& parts, GroupService& service,
+                     grpc::CallbackServerContext* call, const ClientRef& client);
 
   void OnReadDone(bool ok) override;
   void OnWriteDone(bool ok) override {
-    if (outgoing_.Written(ok)) StartRead(&request_);
+    outgoing_.Written(ok);
   }
   void OnCancel() override;
   void OnDone() override;
   void Move() override;
 
  private:
-  void Ask();
+  void Ask(const absl::Status& decoded, const varve::v1::HeartbeatRequest& message);
   void OnAnswer(uint64_t number, const absl::StatusOr<HeartbeatReply>& answer);
   // Heartbeats under way are answered at once, as to a caller that went away.
   void Stop(const grpc::Status& why);
   void EndIfOver();
 
+  const DoorParts parts_;
   GroupService& service_;
-  const Clock& clock_;
-  OpenStreams& streams_;
   grpc::CallbackServerContext* const call_;
-  varve::v1::HeartbeatRequest request_;
+  Incoming<varve::v1::HeartbeatRequest> incoming_;
   Outgoing<GroupSessionStream, varve::v1::HeartbeatReply> outgoing_;
   std::shared_ptr<GroupSessionStream> self_;
 

@@ -12,6 +12,8 @@
 #include "server/api/transaction_service.h"
 #include "server/grpc/answer_faults.h"
 #include "server/net/connection_budget.h"
+#include "server/api/gate.h"
+#include "server/api/work_pool.h"
 
 namespace varve::server {
 
@@ -22,7 +24,8 @@ struct GrpcServerOptions {
 };
 
 // Everything here is gRPC's callback API: its threads parse, copy and hand over, and never wait.
-// Limits that stand before parsing: message size, metadata size, concurrent streams per connection.
+// Limits that stand before parsing: message size, metadata size, concurrent streams per connection,
+// and those of DecodeRequest.
 class GrpcServer {
  public:
   // Listens at once; the service's gate refuses what comes before the broker is ready.
@@ -31,7 +34,7 @@ class GrpcServer {
   static absl::StatusOr<std::unique_ptr<GrpcServer>> Start(GrpcServerOptions options,
                                                            BrokerService& service,
                                                            GroupService& groups,
-                                                           TransactionService& transactions,
+                                                           TransactionService& transactions, Gate& gate, WorkPool& workers,
                                                            const Clock& clock, Executor& timers);
   virtual ~GrpcServer() = default;
   [[nodiscard]] virtual int port() const = 0;

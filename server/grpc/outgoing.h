@@ -7,28 +7,39 @@
 #include <deque>
 #include <mutex>
 #include <optional>
+#include <type_traits>
 #include <utility>
+
+#include "server/api/gate.h"
 
 namespace varve::server {
 
 // gRPC allows one write under way per stream. Thread-safe. A client that does not read, or asks
 // faster than shards answer, must not make queues grow: the stream reads no further requests while
-// MayRead says so, and takes what it sends unasked from queued_bytes(). After End nothing more is
+// too much waits, for itself or for its whole connection, and takes what it sends unasked from queued_bytes(). After End nothing more is
 // queued; the stream finishes when what was queued is written, or at once after Abort.
 template <class Reactor, class Message>
 class Outgoing {
  public:
-  explicit Outgoing(Reactor& reactor) : reactor_(reactor) {}
+  // Requests are read into `request`.
+  Outgoing(Reactor& reactor, Gate& gate, ClientRef client, grpc::ByteBuffer* request)
+      : reactor_(reactor), gate_(gate), client_(std::move(client)), request_(request) {}
 
   // A request was read that one Answer will follow.
   void Expect() {
     std::lock_guard lock(mutex_);
-    ++expected_;
+    expected_.push_back(gate_.Charge(client_, MemoryUse::kReplies, kMessageOverheadBytes));
   }
   void Answer(Message message) {
     std::lock_guard lock(mutex_);
-    --expected_;
+    expected_.pop_back();
     Queue(std::move(message));
+  }
+  // For a message that is only repeated later: it is dropped while the client does not keep up.
+  void SendUnlessBehind(Message message) {
+    std::lock_guard lock(mutex_);
+    if (queue_.size() <= kMostRepeated && !gate_.Exhausted(client_, MemoryUse::kReplies))
+      Queue(std::move(message));
   }
   void Send(Message message) {
     std::lock_guard lock(mutex_);
@@ -52,14 +63,15 @@ class Outgoing {
     finished_ = true;
     reactor_.Finish(*end_);
   }
-  // From OnReadDone: whether the next request may be read now. If not, Written says when.
-  bool MayRead() {
+  // Reads the next request, now or once enough has been written. Any thread may call this: under
+  // the lock, no read can begin after the stream has finished.
+  void ReadNext() {
     std::lock_guard lock(mutex_);
-    read_waits_ = !finished_ && queue_.size() + expected_ > kMostWaiting;
-    return !read_waits_;
+    read_waits_ = true;
+    ReadIfDue();
   }
-  // From OnWriteDone. True when a read that MayRead held back is due.
-  [[nodiscard]] bool Written(bool ok) {
+  // From OnWriteDone.
+  void Written(bool ok) {
     std::lock_guard lock(mutex_);
     queued_bytes_ -= queue_.front().bytes;
     queue_.pop_front();
@@ -71,8 +83,7 @@ class Outgoing {
       if (!end_) end_ = grpc::Status(grpc::StatusCode::CANCELLED, "the client went away");
     }
     Advance();
-    if (finished_ || queue_.size() + expected_ > kMostWaiting) return false;
-    return std::exchange(read_waits_, false);
+    ReadIfDue();
   }
   // What waits, the message being written included.
   [[nodiscard]] size_t queued_bytes() const {
@@ -93,13 +104,33 @@ class Outgoing {
   struct Queued {
     Message message;
     size_t bytes = 0;
+    MemoryPermit memory;
   };
   static constexpr size_t kMostWaiting = 8192;
+  // More than one message for each partition of a subscription.
+  static constexpr size_t kMostRepeated = 32'768;
+  // The memory of a message object, or of a request in flight, besides its bytes.
+  static constexpr size_t kMessageOverheadBytes = 512;
 
+  static size_t BytesOf(const Message& message) {
+    if constexpr (std::is_same_v<Message, grpc::ByteBuffer>)
+      return message.Length();
+    else
+      return message.ByteSizeLong();
+  }
+  // While anything waits, a later Written tries again.
+  void ReadIfDue() {
+    const size_t waiting = queue_.size() + expected_.size();
+    if (!read_waits_ || finished_ || waiting > kMostWaiting) return;
+    if (waiting > 0 && gate_.Exhausted(client_, MemoryUse::kReplies)) return;
+    read_waits_ = false;
+    reactor_.StartRead(request_);
+  }
   void Queue(Message message) {
     if (end_ || finished_) return;
-    const size_t bytes = message.ByteSizeLong();
-    queue_.push_back({std::move(message), bytes});
+    const size_t bytes = BytesOf(message);
+    queue_.push_back({std::move(message), bytes,
+                      gate_.Charge(client_, MemoryUse::kReplies, bytes + kMessageOverheadBytes)});
     queued_bytes_ += bytes;
     Advance();
   }
@@ -117,10 +148,13 @@ class Outgoing {
   }
 
   Reactor& reactor_;
+  Gate& gate_;
+  const ClientRef client_;
+  grpc::ByteBuffer* const request_;
   mutable std::mutex mutex_;
   std::deque<Queued> queue_;
   size_t queued_bytes_ = 0;
-  size_t expected_ = 0;
+  std::deque<MemoryPermit> expected_;
   bool read_waits_ = false;
   std::optional<grpc::Status> end_;
   bool writing_ = false;

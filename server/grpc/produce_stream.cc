@@ -2,23 +2,23 @@
 
 #include <cstring>
 #include <utility>
+#include <functional>
 
 #include "common/base/error.h"
 
 namespace varve::server {
 
 ProduceStream::ProduceStream(const DoorParts& parts, grpc::CallbackServerContext* call)
-    : parts_(parts), outgoing_(*this), self_(std::make_shared<ProduceStream*>(this)) {
+    : parts_(parts), context_(ContextOf(*call, parts)), incoming_(parts, context_.client, std::bind_front(&ProduceStream::OnMessage, this)), outgoing_(*this, parts.gate, context_.client, incoming_.buffer()), self_(std::make_shared<ProduceStream*>(this)) {
   parts_.streams.Insert(this);
-  RequestContext context = ContextOf(*call, parts_.clock);
-  auto session = parts_.service.OpenProduce(std::move(context), *this);
+  auto session = parts_.service.OpenProduce(std::move(context_), *this);
   if (!session.ok()) {
     outgoing_.End(ToGrpcStatus(session.status()));
     return;
   }
   session_ = std::move(*session);
   ArmWatch();
-  StartRead(&request_);
+  outgoing_.ReadNext();
 }
 
 void ProduceStream::ArmWatch() {
@@ -41,15 +41,30 @@ void ProduceStream::Watch() {
 
 void ProduceStream::OnReadDone(bool ok) {
   if (!ok) return Release();
-  Handle();
-  if (outgoing_.MayRead()) StartRead(&request_);
+  incoming_.Decode();
 }
 
-void ProduceStream::Handle() {
+void ProduceStream::OnMessage(const absl::Status& decoded,
+                              const varve::v1::ProduceStreamRequest& request) {
+  if (!decoded.ok()) return Fail(decoded);
+  if (request.message_case() == varve::v1::ProduceStreamRequest::MESSAGE_NOT_SET)
+    return Fail(MakeError(Reason::INVALID_REQUEST, "a message holds neither open nor batch"));
+  Handle(request);
+  outgoing_.ReadNext();
+}
+
+// The refusal is about one message, and says nothing of the batches before it: the stream reads no
+// more, and ends when they are acknowledged.
+void ProduceStream::Fail(const absl::Status& why) {
+  end_ = ToGrpcStatus(why);
+  Release();
+}
+
+void ProduceStream::Handle(const varve::v1::ProduceStreamRequest& request) {
   using varve::v1::ProduceStreamRequest;
-  switch (request_.message_case()) {
+  switch (request.message_case()) {
     case ProduceStreamRequest::kOpen: {
-      const auto& open = request_.open();
+      const auto& open = request.open();
       const auto acks = FromProto(open.acks());
       opened_.store(true);
       under_way_.fetch_add(1);
@@ -59,7 +74,7 @@ void ProduceStream::Handle() {
                             {open.required_features().begin(), open.required_features().end()});
     }
     case ProduceStreamRequest::kBatch: {
-      const auto& batch = request_.batch();
+      const auto& batch = request.batch();
       FrameBuffer frame(batch.batch().size());
       std::memcpy(frame.payload(), batch.batch().data(), batch.batch().size());
       under_way_.fetch_add(1);
@@ -68,13 +83,12 @@ void ProduceStream::Handle() {
                               std::move(frame));
     }
     case ProduceStreamRequest::MESSAGE_NOT_SET:
-      return outgoing_.End(ToGrpcStatus(
-          MakeError(Reason::INVALID_REQUEST, "a message holds neither open nor batch")));
+      return;
   }
 }
 
 void ProduceStream::Release() {
-  if (under_way_.fetch_sub(1) == 1) outgoing_.End(grpc::Status::OK);
+  if (under_way_.fetch_sub(1) == 1) outgoing_.End(end_);
 }
 
 void ProduceStream::OnCancel() {
@@ -82,6 +96,7 @@ void ProduceStream::OnCancel() {
 }
 
 void ProduceStream::OnDone() {
+  incoming_.Close();
   parts_.streams.Erase(this);
   if (session_) session_->Close();
   // On the timers' executor, where the watch runs: nothing else touches this object any more.

@@ -3,17 +3,19 @@
 #define VARVE_SERVER_GRPC_PRODUCE_STREAM_H_
 
 #include <memory>
+#include <atomic>
 
 #include "server/grpc/call_context.h"
 #include "server/grpc/outgoing.h"
-#include "varve/v1/log.grpc.pb.h"
+#include "varve/v1/log.pb.h"
+#include "server/grpc/incoming.h"
 
 namespace varve::server {
 
 // Reads on gRPC's threads, answers from the partitions' shards. Deletes itself when the call is
 // done. The call ends when the client has half-closed and every batch is answered (on Move after
 // the same), when it opens nothing in time, or when it leaves a message unread for a minute.
-class ProduceStream final : public grpc::ServerBidiReactor<varve::v1::ProduceStreamRequest,
+class ProduceStream final : public grpc::ServerBidiReactor<grpc::ByteBuffer,
                                                            varve::v1::ProduceStreamReply>,
                             public ProduceEvents,
                             public MovableStream {
@@ -25,7 +27,7 @@ class ProduceStream final : public grpc::ServerBidiReactor<varve::v1::ProduceStr
 
   void OnReadDone(bool ok) override;
   void OnWriteDone(bool ok) override {
-    if (outgoing_.Written(ok)) StartRead(&request_);
+    outgoing_.Written(ok);
   }
   void OnCancel() override;
   void OnDone() override;
@@ -37,17 +39,21 @@ class ProduceStream final : public grpc::ServerBidiReactor<varve::v1::ProduceStr
   void Move() override { OnMoved("the broker is stopping"); }
 
  private:
-  void Handle();
+  void OnMessage(const absl::Status& decoded, const varve::v1::ProduceStreamRequest& request);
+  void Handle(const varve::v1::ProduceStreamRequest& request);
+  void Fail(const absl::Status& why);
   void ArmWatch();
   void Watch();
   // One of: the client's half, or a batch or topic under way. The call ends when none is left.
   void Release();
 
   const DoorParts parts_;
+  RequestContext context_;
   std::unique_ptr<ProduceSession> session_;
-  varve::v1::ProduceStreamRequest request_;
+  Incoming<varve::v1::ProduceStreamRequest> incoming_;
   Outgoing<ProduceStream, varve::v1::ProduceStreamReply> outgoing_;
   std::atomic<uint64_t> under_way_{1};
+  grpc::Status end_;  // set before the client's half is released
   std::atomic<bool> opened_{false};
   SessionCredit untold_;                  // events of a session come one at a time
   std::shared_ptr<ProduceStream*> self_;  // for the watch

@@ -2,28 +2,34 @@
 
 #include <algorithm>
 #include <utility>
+#include <functional>
 
 #include "common/base/error.h"
+#include "common/base/limits.h"
 
 namespace varve::server {
 
 SubscribeStream::SubscribeStream(const DoorParts& parts, grpc::CallbackServerContext* call)
     : parts_(parts),
-      context_(ContextOf(*call, parts.clock)),
-      outgoing_(*this),
+      context_(ContextOf(*call, parts)), incoming_(parts, context_.client, std::bind_front(&SubscribeStream::OnMessage, this)), outgoing_(*this, parts.gate, context_.client, incoming_.buffer()),
       self_(std::make_shared<SubscribeStream*>(this)) {
   parts_.streams.Insert(this);
   ArmWatch();
-  StartRead(&request_);
+  outgoing_.ReadNext();
 }
 
 void SubscribeStream::OnReadDone(bool ok) {
   if (!ok) return outgoing_.End(grpc::Status::OK);
-  if (Handle() && outgoing_.MayRead()) StartRead(&request_);
+  incoming_.Decode();
+}
+
+void SubscribeStream::OnMessage(const absl::Status& decoded,
+                                const varve::v1::SubscribeRequest& request) {
+  if (decoded.ok() ? Handle(request) : Fail(decoded)) outgoing_.ReadNext();
 }
 
 void SubscribeStream::OnWriteDone(bool ok) {
-  if (outgoing_.Written(ok)) StartRead(&request_);
+  outgoing_.Written(ok);
   if (ok && opened_.load()) PassCredit({});
 }
 
@@ -49,16 +55,16 @@ bool SubscribeStream::Fail(const absl::Status& status) {
   return false;
 }
 
-bool SubscribeStream::Handle() {
+bool SubscribeStream::Handle(const varve::v1::SubscribeRequest& request) {
   using varve::v1::SubscribeRequest;
-  if (request_.message_case() == SubscribeRequest::kOpen) return HandleOpen(request_.open());
+  if (request.message_case() == SubscribeRequest::kOpen) return HandleOpen(request.open());
   if (!session_) return Fail(MakeError(Reason::INVALID_REQUEST, "the first message must be open"));
-  switch (request_.message_case()) {
+  switch (request.message_case()) {
     case SubscribeRequest::kCredit:
-      PassCredit({request_.credit().bytes(), request_.credit().records()});
+      PassCredit({request.credit().bytes(), request.credit().records()});
       return true;
     case SubscribeRequest::kSeek: {
-      const varve::v1::SubscribeSeek& seek = request_.seek();
+      const varve::v1::SubscribeSeek& seek = request.seek();
       auto to = FromProto(seek.to());
       if (!to.ok()) return Fail(to.status());
       session_->Seek(seek.handle(), seek.generation(), std::move(*to),
@@ -66,9 +72,9 @@ bool SubscribeStream::Handle() {
       return true;
     }
     case SubscribeRequest::kAdd:
-      return AddPartition(request_.add().partition());
+      return AddPartition(request.add().partition());
     case SubscribeRequest::kRemove:
-      session_->Remove(request_.remove().handle());
+      session_->Remove(request.remove().handle());
       return true;
     case SubscribeRequest::kOpen:
     case SubscribeRequest::MESSAGE_NOT_SET:
@@ -79,6 +85,11 @@ bool SubscribeStream::Handle() {
 
 bool SubscribeStream::HandleOpen(const varve::v1::SubscribeOpen& open) {
   if (session_) return Fail(MakeError(Reason::INVALID_REQUEST, "the stream is open already"));
+  // Each partition beyond the session's limit is answered by an error of its own.
+  if (constexpr size_t kMost = 2 * size_t{limits::kMaxRequestItems};
+      static_cast<size_t>(open.partitions_size()) > kMost)
+    return Fail(MakeError(Reason::REQUEST_TOO_LARGE, "the open names ", open.partitions_size(),
+                          " partitions, more than ", kMost));
   const auto isolation = FromProto(open.isolation());
   if (!isolation.ok()) return Fail(isolation.status());
   SubscribeOptions options{open.max_message_bytes(),
@@ -107,6 +118,7 @@ void SubscribeStream::OnCancel() {
 }
 
 void SubscribeStream::OnDone() {
+  incoming_.Close();
   parts_.streams.Erase(this);
   if (session_) session_->Close();
   // On the timers' executor, where the watch runs: nothing else touches this object any more.
@@ -180,7 +192,7 @@ void SubscribeStream::OnProgress(uint32_t handle, uint64_t generation, const Rea
   out->set_high_watermark(bounds.high_watermark.value());
   out->set_log_start(bounds.log_start.value());
   out->set_leader_epoch(static_cast<uint32_t>(next.leader_epoch.value()));
-  outgoing_.Send(std::move(reply));
+  outgoing_.SendUnlessBehind(std::move(reply));
 }
 
 void SubscribeStream::OnRefused(Request request, uint32_t handle, uint64_t generation,

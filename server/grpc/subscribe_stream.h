@@ -4,17 +4,19 @@
 
 #include <memory>
 #include <mutex>
+#include <atomic>
 
 #include "server/grpc/call_context.h"
 #include "server/grpc/outgoing.h"
-#include "varve/v1/log.grpc.pb.h"
+#include "varve/v1/log.pb.h"
+#include "server/grpc/incoming.h"
 
 namespace varve::server {
 
 // Deletes itself when the call is done. The call ends when the client half-closes, when it opens
 // nothing in time, or when it leaves a message unread for a minute.
 class SubscribeStream final
-    : public grpc::ServerBidiReactor<varve::v1::SubscribeRequest, varve::v1::SubscribeReply>,
+    : public grpc::ServerBidiReactor<grpc::ByteBuffer, varve::v1::SubscribeReply>,
       public SubscribeEvents,
       public MovableStream {
  public:
@@ -42,8 +44,9 @@ class SubscribeStream final
   void Move() override;
 
  private:
+  void OnMessage(const absl::Status& decoded, const varve::v1::SubscribeRequest& request);
   // False: the stream has been ended.
-  bool Handle();
+  bool Handle(const varve::v1::SubscribeRequest& request);
   bool HandleOpen(const varve::v1::SubscribeOpen& open);
   bool AddPartition(const varve::v1::SubscribePartition& partition);
   bool Fail(const absl::Status& status);
@@ -55,7 +58,7 @@ class SubscribeStream final
   const DoorParts parts_;
   RequestContext context_;
   std::unique_ptr<SubscribeSession> session_;  // after open
-  varve::v1::SubscribeRequest request_;
+  Incoming<varve::v1::SubscribeRequest> incoming_;
   Outgoing<SubscribeStream, varve::v1::SubscribeReply> outgoing_;
   std::mutex credit_mutex_;
   int64_t granted_bytes_ = 0;    // by the client, and not yet passed on to the session

@@ -4,7 +4,20 @@
 #include <array>
 #include <cstring>
 
+#include "absl/strings/match.h"
+
 namespace varve::server {
+namespace {
+
+// The library copies a page once for each range that is asked for, and compresses with brotli at
+// its slowest level. A server may ignore both wishes (RFC 9110, sections 14.2 and 12.5.3).
+std::string WithoutCostlyHeaders(std::string line) {
+  if (absl::StartsWithIgnoreCase(line, "range:")) return {};
+  if (!absl::StartsWithIgnoreCase(line, "accept-encoding:")) return line;
+  return absl::StrContains(line, "gzip") ? "Accept-Encoding: gzip\r\n" : "";
+}
+
+}  // namespace
 
 bool BoundedStream::Arm(int option) const {
   const auto left = std::chrono::duration_cast<std::chrono::microseconds>(
@@ -14,19 +27,27 @@ bool BoundedStream::Arm(int option) const {
   return ::setsockopt(socket_, SOL_SOCKET, option, &wait, sizeof(wait)) == 0;
 }
 
-ssize_t BoundedStream::read(char* to, size_t size) {
-  if (taken_ == buffer_.size()) {
-    // The library asks for single bytes; the socket is asked for blocks.
+bool BoundedStream::ReceiveLine() {
+  size_t end = 0;
+  while ((end = received_.find('\n')) == std::string::npos) {
     std::array<char, 1024> block;
-    if (left_ == 0 || !Arm(SO_RCVTIMEO)) return -1;
+    if (left_ == 0 || !Arm(SO_RCVTIMEO)) return false;
     const ssize_t got = ::recv(socket_, block.data(), std::min(block.size(), left_), 0);
-    if (got <= 0) return got;
+    if (got <= 0) return false;
     left_ -= static_cast<size_t>(got);
-    buffer_.assign(block.data(), static_cast<size_t>(got));
-    taken_ = 0;
+    received_.append(block.data(), static_cast<size_t>(got));
   }
-  const size_t n = std::min(size, buffer_.size() - taken_);
-  std::memcpy(to, buffer_.data() + taken_, n);
+  line_ = WithoutCostlyHeaders(received_.substr(0, end + 1));
+  received_.erase(0, end + 1);
+  taken_ = 0;
+  return true;
+}
+
+ssize_t BoundedStream::read(char* to, size_t size) {
+  while (taken_ == line_.size())
+    if (!ReceiveLine()) return -1;
+  const size_t n = std::min(size, line_.size() - taken_);
+  std::memcpy(to, line_.data() + taken_, n);
   taken_ += n;
   return static_cast<ssize_t>(n);
 }

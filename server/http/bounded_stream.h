@@ -11,7 +11,8 @@
 namespace varve::server {
 
 // The library bounds single lines and single waits, not their number; a client that sends one byte
-// a second would hold a thread for hours. Does not own the socket.
+// a second would hold a thread for hours. The library gets the request line by line,
+// without the headers that would multiply the cost of a response. Does not own the socket.
 class BoundedStream final : public httplib::Stream {
  public:
   BoundedStream(socket_t socket, size_t max_read_bytes, std::chrono::milliseconds deadline)
@@ -30,12 +31,15 @@ class BoundedStream final : public httplib::Stream {
  private:
   // Lets the next receive or send (`option`) wait until the deadline; false when it has passed.
   [[nodiscard]] bool Arm(int option) const;
+  // Makes the next line of the request the current one; false when there is none.
+  bool ReceiveLine();
 
   const socket_t socket_;
   size_t left_;
   const std::chrono::steady_clock::time_point deadline_;
-  std::string buffer_;  // read from the socket, not yet asked for
-  size_t taken_ = 0;
+  std::string received_;  // behind the current line
+  std::string line_;
+  size_t taken_ = 0;  // of line_
 };
 
 }  // namespace varve::server

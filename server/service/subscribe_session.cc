@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <optional>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
@@ -9,6 +10,12 @@
 
 namespace varve::server {
 namespace {
+
+// The memory of a handle with its waiter, and of a position that is being looked up.
+constexpr size_t kHandleBytes = 400;
+constexpr size_t kLookUpBytes = 200;
+// A session that finds no memory for its next read tries again after so long.
+constexpr Nanos kReadMemoryPause = 50 * kMillisecond;
 
 // What a reader that gets no further is told to go on with: what it named, or else `before`.
 ReadPoint NamedPoint(const Position& position, Term leader_epoch, const ReadPoint& before = {}) {
@@ -21,9 +28,10 @@ ReadPoint NamedPoint(const Position& position, Term leader_epoch, const ReadPoin
 // Lives as long as reads are under way; speaks to the door only until Close.
 class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared> {
  public:
-  Shared(const LocalServiceParts& parts, size_t message_bytes, Isolation isolation,
+  Shared(const LocalServiceParts& parts, RequestContext context, size_t message_bytes, Isolation isolation,
          MemoryPermit permit, SubscribeEvents& events)
       : parts_(parts),
+        context_(std::move(context)),
         message_bytes_(message_bytes),
         isolation_(isolation),
         permit_(std::move(permit)),
@@ -47,6 +55,8 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
     Phase phase = Phase::kResolving;
     ReadPoint next;
     LogBounds bounds;
+    std::optional<Partition::WaiterId> waiter;  // while the phase is kWaiting
+    MemoryPermit memory;
   };
   // Names one use of a handle: stale after a seek or removal, also when the client gives the number
   // to another partition, whose generations begin anew.
@@ -69,9 +79,14 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   void OnRead(Ticket ticket, absl::StatusOr<ReadOutcome> outcome);
   void Deliver(Ticket ticket, Handle& handle, ReadOutcome outcome);
   void AwaitMore(Ticket ticket, const Handle& handle);
+  void StopWaiting(Handle& handle);  // mutex_ held
+  absl::StatusOr<Handle> NewHandle(const SubscribePartition& partition);  // mutex_ held
+  // False when there is none; Pump then runs again later. mutex_ held.
+  bool ReserveForRead(size_t bytes);
   void OnProgressTimer();
 
   const LocalServiceParts& parts_;
+  const RequestContext context_;
   const size_t message_bytes_;
   const Isolation isolation_;
   std::mutex mutex_;  // guards all below; held while calling events
@@ -81,7 +96,9 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   std::map<uint32_t, Handle> handles_;
   uint64_t last_use_ = 0;
   std::deque<Ticket> ready_;  // stale ones among them
-  bool reading_ = false;
+  bool reading_ = false;  // or waiting for memory to read
+  MemoryPermit read_memory_;
+  size_t read_bytes_ = message_bytes_;  // to reserve; more while a larger batch waits for memory
   TimerId progress_timer_;
 };
 
@@ -115,39 +132,46 @@ void LocalSubscribeSession::Shared::AddCredit(SessionCredit more) {
   Pump();
 }
 
+absl::StatusOr<LocalSubscribeSession::Shared::Handle> LocalSubscribeSession::Shared::NewHandle(
+    const SubscribePartition& partition) {
+  VARVE_RETURN_IF_ERROR(parts_.gate.AdmitResource(context_, Rpc::kSubscribe,
+                                                  {Resource::Kind::kTopic, partition.topic}));
+  if (handles_.size() >= kMaxPartitions)
+    return MakeError(Reason::OVERLOADED, "the stream has ", kMaxPartitions, " partitions already");
+  Handle handle;
+  handle.topic = parts_.catalogue.Find(partition.topic);
+  if (!handle.topic) return UnknownTopic(partition.topic);
+  VARVE_RETURN_IF_ERROR(CheckPartition(*handle.topic, partition.partition));
+  VARVE_ASSIGN_OR_RETURN(handle.memory,
+                         parts_.gate.Reserve(context_.client, MemoryUse::kStreams, kHandleBytes));
+  handle.group = handle.topic->partitions[partition.partition.value()].group;
+  handle.cells = parts_.metrics.topics.Of(handle.topic->name);
+  return handle;
+}
+
 void LocalSubscribeSession::Shared::Add(SubscribePartition partition) {
-  const TopicRef topic = parts_.catalogue.Find(partition.topic);
   std::unique_lock lock(mutex_);
   const Ticket ticket{partition.handle, 0, ++last_use_};
   const ReadPoint named = NamedPoint(partition.from, partition.leader_epoch);
-  absl::Status status;
   if (handles_.contains(partition.handle)) {
     lock.unlock();
     return RefusePosted(
         SubscribeEvents::Request::kAdd, partition.handle, 0,
         MakeError(Reason::INVALID_REQUEST, "handle ", partition.handle, " is in use"));
   }
-  if (handles_.size() >= kMaxPartitions)
-    status =
-        MakeError(Reason::OVERLOADED, "the stream has ", kMaxPartitions, " partitions already");
-  else
-    status = topic ? CheckPartition(*topic, partition.partition) : UnknownTopic(partition.topic);
-  if (!status.ok()) {
+  absl::StatusOr<Handle> handle = NewHandle(partition);
+  if (!handle.ok()) {
     lock.unlock();
-    return home().Post([self = shared_from_this(), ticket, named, status = std::move(status)] {
+    return home().Post([self = shared_from_this(), ticket, named, status = handle.status()] {
       std::lock_guard relock(self->mutex_);
       if (self->events_ != nullptr)
         self->events_->OnEnd(ticket.id, ticket.generation, named, status);
     });
   }
-  Handle handle;
-  handle.use = ticket.use;
-  handle.group = topic->partitions[partition.partition.value()].group;
-  handle.topic = topic;
-  handle.cells = parts_.metrics.topics.Of(topic->name);
-  handle.next = named;
-  const GroupId group = handle.group;
-  handles_.emplace(partition.handle, std::move(handle));
+  handle->use = ticket.use;
+  handle->next = named;
+  const GroupId group = handle->group;
+  handles_.emplace(partition.handle, *std::move(handle));
   lock.unlock();
   Resolve(ticket, group, partition.from, partition.leader_epoch);
 }
@@ -166,6 +190,7 @@ void LocalSubscribeSession::Shared::Seek(uint32_t id, uint64_t generation, Posit
     lock.unlock();
     return RefusePosted(SubscribeEvents::Request::kSeek, id, generation, std::move(status));
   }
+  StopWaiting(at->second);
   at->second.generation = generation;
   at->second.use = ++last_use_;
   at->second.phase = Phase::kResolving;
@@ -189,6 +214,7 @@ void LocalSubscribeSession::Shared::Close() {
   std::lock_guard lock(mutex_);
   if (events_ == nullptr) return;
   events_ = nullptr;
+  for (auto& [id, handle] : handles_) StopWaiting(handle);
   handles_.clear();
   ready_.clear();
   permit_ = MemoryPermit();
@@ -200,11 +226,19 @@ void LocalSubscribeSession::Shared::Close() {
 
 void LocalSubscribeSession::Shared::Resolve(Ticket ticket, GroupId group, Position position,
                                             Term leader_epoch) {
+  // A client may seek faster than positions are found.
+  auto reserved = parts_.gate.Reserve(context_.client, MemoryUse::kStreams, kLookUpBytes);
+  if (!reserved.ok())
+    return home().Post([self = shared_from_this(), ticket, why = reserved.status()] {
+      self->EndPosted(ticket, why);
+    });
   parts_.host.With(group, [self = shared_from_this(), ticket, group, leader_epoch,
+                           memory = std::make_shared<MemoryPermit>(*std::move(reserved)),
                            position = std::move(position)](Partition* partition) {
+    if (const std::lock_guard lock(self->mutex_); self->Find(ticket) == nullptr) return;
     if (partition == nullptr) return self->EndPosted(ticket, self->parts_.host.WhyMissing(group));
     // It is found while this leader leads, or not at all.
-    const auto open = [self, ticket,
+    const auto open = [self, ticket, memory,
                        now = partition->leader_epoch()](absl::StatusOr<ResolvedOffset> found) {
       self->OnResolved(ticket, std::move(found), now);
     };
@@ -254,8 +288,28 @@ void LocalSubscribeSession::Shared::RefusePosted(SubscribeEvents::Request reques
 
 void LocalSubscribeSession::Shared::End(Ticket ticket, absl::Status why) {
   const auto node = handles_.extract(ticket.id);
+  StopWaiting(node.mapped());
   if (!why.ok()) parts_.metrics.CountError(Rpc::kSubscribe, ReasonOf(why));
   events_->OnEnd(ticket.id, ticket.generation, node.mapped().next, std::move(why));
+}
+
+bool LocalSubscribeSession::Shared::ReserveForRead(size_t bytes) {
+  read_memory_ = MemoryPermit();
+  auto reserved = parts_.gate.Reserve(context_.client, MemoryUse::kReplies, bytes);
+  if (reserved.ok()) {
+    read_memory_ = *std::move(reserved);
+    return true;
+  }
+  reading_ = true;
+  home().RunAt(parts_.clock.Now() + kReadMemoryPause, [weak = weak_from_this()] {
+    const auto self = weak.lock();
+    if (!self) return;
+    std::unique_lock lock(self->mutex_);
+    self->reading_ = false;
+    lock.unlock();
+    self->Pump();
+  });
+  return false;
 }
 
 // Begins the next read if credit, data and the turn are there. Any thread; mutex_ not held.
@@ -266,6 +320,7 @@ void LocalSubscribeSession::Shared::Pump() {
     ready_.pop_front();
     Handle* handle = Find(ticket);
     if (handle == nullptr || handle->phase != Phase::kReady) continue;
+    if (!ReserveForRead(read_bytes_)) return ready_.push_front(ticket);
     handle->phase = Phase::kReading;
     reading_ = true;
     parts_.host.With(handle->group, [self = shared_from_this(), ticket, group = handle->group,
@@ -289,11 +344,21 @@ void LocalSubscribeSession::Shared::OnRead(Ticket ticket, absl::StatusOr<ReadOut
       else
         Deliver(ticket, *handle, std::move(*outcome));
     }
+    read_memory_ = MemoryPermit();  // the listener counts the message from here on
   }
   Pump();
 }
 
 void LocalSubscribeSession::Shared::Deliver(Ticket ticket, Handle& handle, ReadOutcome outcome) {
+  size_t bytes = 0;
+  for (const Entry& entry : outcome.entries) bytes += entry.header.payload_bytes;
+  // A batch is sent whole, however large. Without memory for it, it is read again later.
+  if (bytes > read_bytes_ && !ReserveForRead(bytes)) {
+    read_bytes_ = bytes;
+    handle.phase = Phase::kReady;
+    return PushReady(ticket);
+  }
+  read_bytes_ = message_bytes_;
   handle.bounds = outcome.bounds;
   const bool moved = outcome.next_offset > handle.next.offset;
   handle.next = {outcome.next_offset, outcome.leader_epoch};
@@ -307,14 +372,10 @@ void LocalSubscribeSession::Shared::Deliver(Ticket ticket, Handle& handle, ReadO
     return AwaitMore(ticket, handle);
   }
   SubscribeEvents::Data data;
-  int64_t bytes = 0;
-  for (const Entry& entry : outcome.entries) {
-    bytes += entry.header.payload_bytes;
-    data.records += RecordsIn(entry);
-  }
-  credit_.bytes -= bytes;
+  for (const Entry& entry : outcome.entries) data.records += RecordsIn(entry);
+  credit_.bytes -= static_cast<int64_t>(bytes);
   credit_.records -= data.records;
-  handle.cells->bytes_out.Add(static_cast<uint64_t>(bytes));
+  handle.cells->bytes_out.Add(bytes);
   handle.cells->records_out.Add(data.records);
   handle.phase = Phase::kReady;
   PushReady(ticket);
@@ -337,13 +398,27 @@ void LocalSubscribeSession::Shared::AwaitMore(Ticket ticket, const Handle& handl
         Handle* waiting = self->Find(ticket);
         if (waiting == nullptr || waiting->phase != Phase::kWaiting) return;
         waiting->phase = Phase::kReady;
+        waiting->waiter.reset();
         self->PushReady(ticket);
       }
       self->Pump();
     };
     if (partition == nullptr) return wake();
-    partition->AwaitAbove(beyond, isolation, wake);
+    const auto self = weak.lock();
+    if (!self) return;
+    const std::lock_guard lock(self->mutex_);
+    if (Handle* waiting = self->Find(ticket))
+      waiting->waiter = partition->AwaitAbove(beyond, isolation, wake);
   });
+}
+
+// An idle partition would keep the waiter of every reader that has come and gone.
+void LocalSubscribeSession::Shared::StopWaiting(Handle& handle) {
+  if (!handle.waiter) return;
+  parts_.host.With(handle.group, [waiter = *handle.waiter](Partition* partition) {
+    if (partition != nullptr) partition->CancelWait(waiter);
+  });
+  handle.waiter.reset();
 }
 
 void LocalSubscribeSession::Shared::ArmProgress() {
@@ -369,12 +444,12 @@ void LocalSubscribeSession::Shared::OnProgressTimer() {
 // --- Session
 // --------------------------------------------------------------------------------------
 
-LocalSubscribeSession::LocalSubscribeSession(const LocalServiceParts& parts,
+LocalSubscribeSession::LocalSubscribeSession(const LocalServiceParts& parts, RequestContext context,
                                              SubscribeOptions options, MemoryPermit permit,
                                              SubscribeEvents& events) {
   const size_t asked = options.max_message_bytes == 0 ? limits::kMaxSubscribeMessageBytes
                                                       : options.max_message_bytes;
-  shared_ = std::make_shared<Shared>(parts, std::min<size_t>(asked, limits::kMaxFetchBytes),
+  shared_ = std::make_shared<Shared>(parts, std::move(context), std::min<size_t>(asked, limits::kMaxFetchBytes),
                                      options.isolation, std::move(permit), events);
   shared_->ArmProgress();
 }
@@ -399,7 +474,7 @@ absl::StatusOr<std::unique_ptr<SubscribeSession>> LocalService::OpenSubscribe(
     return status;
   }
   parts_.metrics.rpc(Rpc::kSubscribe).requests.Add(1);
-  return std::make_unique<LocalSubscribeSession>(parts_, std::move(options), std::move(*permit),
+  return std::make_unique<LocalSubscribeSession>(parts_, std::move(context), std::move(options), std::move(*permit),
                                                  events);
 }
 

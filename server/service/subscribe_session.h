@@ -17,7 +17,7 @@ namespace varve::server {
 // watermark waits for the next commit and costs nothing meanwhile.
 class LocalSubscribeSession final : public SubscribeSession {
  public:
-  LocalSubscribeSession(const LocalServiceParts& parts, SubscribeOptions options,
+  LocalSubscribeSession(const LocalServiceParts& parts, RequestContext context, SubscribeOptions options,
                         MemoryPermit permit, SubscribeEvents& events);
   ~LocalSubscribeSession() override { Close(); }
 

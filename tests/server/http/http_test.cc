@@ -92,6 +92,25 @@ TEST_F(Http, LargeAnswersArriveWhole) {
   EXPECT_EQ(answer.size() - answer.find("\r\n\r\n") - 4, size_t{1} << 20);
 }
 
+TEST_F(Http, RangesAreIgnored) {
+  Start();
+  std::string ranges = "0-";
+  while (ranges.size() < 7000) ranges += ",0-";
+  for (const std::string& wanted : {ranges, std::string("5-2"), std::string("9999999-")}) {
+    const std::string answer = Ask("GET /large HTTP/1.1\r\nrAnGe: bytes=" + wanted + "\r\n\r\n");
+    EXPECT_THAT(answer.substr(0, 12), "HTTP/1.1 200");
+    EXPECT_EQ(answer.size() - answer.find("\r\n\r\n") - 4, size_t{1} << 20);
+  }
+}
+
+TEST_F(Http, GzipIsTheOnlyCompression) {
+  Start();
+  EXPECT_THAT(Ask("GET /large HTTP/1.1\r\nAccept-Encoding: br, gzip\r\n\r\n").substr(0, 300),
+              testing::Not(HasSubstr("Content-Encoding: br")));
+  EXPECT_THAT(Ask("GET /large HTTP/1.1\r\nAccept-Encoding: br\r\n\r\n").substr(0, 300),
+              testing::Not(HasSubstr("Content-Encoding")));
+}
+
 TEST_F(Http, OnlyGetWithoutBody) {
   Start();
   for (const char* method : {"POST", "PUT", "DELETE", "PATCH", "OPTIONS"})

@@ -30,6 +30,31 @@ struct Log final : SubscribeEvents {
   std::vector<std::tuple<Request, uint32_t, uint64_t>> refused;
 };
 
+TEST(SubscribeSessionTest, ReadsWaitForMemoryAndAClosedSessionKeepsNone) {
+  SimBroker broker(1);
+  Gate& gate = broker.broker().gate();
+  broker.CreateTopic("t", 1);
+  broker.Append("t", 0, std::string(900'000, 'x'));
+  // Enough for an ordinary message, and not for this batch.
+  MemoryPermit held = gate.Charge(nullptr, MemoryUse::kReplies, limits::kReplyMemoryBytes - 500'000);
+  Log log;
+  auto session = broker.service().OpenSubscribe(broker.Context(), {}, log).value();
+  session->AddCredit({1 << 30, 1 << 30});
+  session->Add({1, "t", PartitionId(0), StartPosition{}});
+  session->Add({2, std::string(1 << 20, 'n'), PartitionId(0), StartPosition{}});
+  EXPECT_FALSE(broker.scheduler.RunUntil([&] { return !log.read.empty(); }, kSecond));
+  EXPECT_EQ(log.ends, 1);
+  held = MemoryPermit();
+  EXPECT_TRUE(broker.scheduler.RunUntil([&] { return log.read.size() > 900'000; }, kSecond));
+  EXPECT_GT(gate.memory_used(MemoryUse::kStreams), 0u);
+  session->Close();
+  EXPECT_TRUE(broker.scheduler.RunUntil(
+      [&] {
+        return gate.memory_used(MemoryUse::kStreams) + gate.memory_used(MemoryUse::kReplies) == 0;
+      },
+      kSecond));
+}
+
 // The read of the partition that had the handle before may still be under way.
 TEST(SubscribeSessionTest, AHandleGivenToAnotherPartitionShowsThatPartitionOnly) {
   for (uint64_t seed = 1; seed <= 60; ++seed) {

@@ -1,0 +1,56 @@
+#include "server/grpc/call_context.h"
+
+#include <algorithm>
+#include <chrono>
+#include <string_view>
+
+#include "common/base/limits.h"
+#include "common/base/text.h"
+
+namespace varve::server {
+namespace {
+
+// Version 00 has 55 characters; later versions may append fields.
+constexpr size_t kMaxTraceparentBytes = 256;
+
+std::string_view MetadataValue(const grpc::CallbackServerContext& call, const char* name) {
+  const auto at = call.client_metadata().find(name);
+  if (at == call.client_metadata().end()) return {};
+  return {at->second.data(), at->second.size()};
+}
+
+}  // namespace
+
+ClientRef ClientShares::Of(const grpc::CallbackServerContext& call) {
+  const std::string peer = call.peer();
+  const std::lock_guard lock(mutex_);
+  if (shares_.size() >= sweep_at_) {
+    std::erase_if(shares_, [](const auto& entry) { return entry.second.expired(); });
+    sweep_at_ = 2 * shares_.size() + 64;
+  }
+  std::weak_ptr<ClientShare>& known = shares_[peer];
+  ClientRef share = known.lock();
+  if (!share) known = share = std::make_shared<ClientShare>();
+  return share;
+}
+
+RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts) {
+  RequestContext context;
+  context.listener = "grpc";
+  context.cancellation = std::make_shared<Cancellation>();
+  context.client = parts.clients.Of(call);
+  const auto left = call.deadline() - std::chrono::system_clock::now();
+  const auto nanos = std::chrono::duration_cast<std::chrono::nanoseconds>(left).count();
+  // No deadline is one of centuries.
+  context.deadline = parts.clock.Now() + std::min<Nanos>(nanos, kDefaultDeadline);
+  // HTTP/2 lets any bytes through in metadata. The gate refuses an id that is too long.
+  const std::string_view id = MetadataValue(call, "varve-client-id");
+  context.client_id = id.size() > limits::kMaxClientIdBytes
+                          ? std::string(id)
+                          : ToValidUtf8(id, limits::kMaxClientIdBytes);
+  const std::string_view trace = MetadataValue(call, "traceparent");
+  if (trace.size() <= kMaxTraceparentBytes && EscapeText(trace) == trace) context.trace = trace;
+  return context;
+}
+
+}  // namespace varve::server

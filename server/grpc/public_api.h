@@ -1,0 +1,21 @@
+// The methods of varve.v1, each bound to the in-process service.
+#ifndef VARVE_SERVER_GRPC_PUBLIC_API_H_
+#define VARVE_SERVER_GRPC_PUBLIC_API_H_
+
+#include <grpcpp/grpcpp.h>
+
+#include <memory>
+
+#include "server/api/group_service.h"
+#include "server/api/transaction_service.h"
+#include "server/grpc/call_context.h"
+
+namespace varve::server {
+
+// All arguments must outlive the result.
+std::unique_ptr<grpc::Service> NewPublicApi(const DoorParts& parts, GroupService& groups,
+                                            TransactionService& transactions);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_GRPC_PUBLIC_API_H_

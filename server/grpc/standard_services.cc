@@ -1,0 +1,137 @@
+#include "server/grpc/standard_services.h"
+
+#include <string>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "server/grpc/incoming.h"
+#include "server/grpc/outgoing.h"
+#include "server/grpc/raw_service.h"
+#include "server/grpc/reflection.h"
+#include "varve/internal/v1/health.pb.h"
+
+namespace varve::server {
+namespace {
+
+using varve::internal::health::HealthCheckRequest;
+using varve::internal::health::HealthCheckResponse;
+
+// The requests of both services hold a name or two.
+constexpr DecodeLimits kStandardRequestLimits{.bytes = 16 * limits::kKiB};
+
+// What the calls of both services share. A call deletes itself when it is done.
+template <class Request>
+class StandardCall : public grpc::ServerGenericBidiReactor, public MovableStream {
+ public:
+  StandardCall(const DoorParts& parts, const ClientRef& client)
+      : streams_(parts.streams),
+        incoming_(parts, client,
+                  [this](const absl::Status& decoded, const Request& request) {
+                    if (!decoded.ok()) return outgoing_.End(ToGrpcStatus(decoded));
+                    Handle(request);
+                  },
+                  kStandardRequestLimits),
+        outgoing_(*this, parts.gate, client, incoming_.buffer()) {}
+
+  StandardCall* Start() {
+    streams_.Insert(this);
+    outgoing_.ReadNext();
+    return this;
+  }
+  void OnReadDone(bool ok) final {
+    if (!ok) return outgoing_.End(grpc::Status::OK);
+    incoming_.Decode();
+  }
+  void OnWriteDone(bool ok) final { outgoing_.Written(ok); }
+  void OnCancel() final { outgoing_.Abort(grpc::Status::CANCELLED); }
+  void OnDone() final {
+    incoming_.Close();
+    streams_.Erase(this);
+    delete this;
+  }
+  void Move() final {
+    outgoing_.End(ToGrpcStatus(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping")));
+  }
+
+ protected:
+  virtual void Handle(const Request& request) = 0;
+  Outgoing<StandardCall, grpc::ByteBuffer>& outgoing() { return outgoing_; }
+
+ private:
+  OpenStreams& streams_;
+  Incoming<Request> incoming_;
+  Outgoing<StandardCall, grpc::ByteBuffer> outgoing_;
+};
+
+class ReflectionCall final : public StandardCall<internal::reflection::ServerReflectionRequest> {
+ public:
+  using StandardCall::StandardCall;
+
+ private:
+  void Handle(const internal::reflection::ServerReflectionRequest& request) override {
+    outgoing().Send(EncodeReply(AnswerReflection(request)));
+    outgoing().ReadNext();
+  }
+};
+
+}  // namespace
+
+// Check answers once. Watch answers at once and then at every change.
+class StandardServices::HealthCall final : public StandardCall<HealthCheckRequest> {
+ public:
+  HealthCall(StandardServices& owner, const ClientRef& client, bool watch)
+      : StandardCall(owner.parts_, client), owner_(owner), watch_(watch) {}
+  ~HealthCall() override {
+    const std::lock_guard lock(owner_.mutex_);
+    owner_.watchers_.erase(this);
+  }
+
+  void ReportServing(bool serving) {
+    Report(serving ? HealthCheckResponse::SERVING : HealthCheckResponse::NOT_SERVING);
+  }
+
+ private:
+  void Report(HealthCheckResponse::ServingStatus status) {
+    HealthCheckResponse response;
+    response.set_status(status);
+    outgoing().Send(EncodeReply(response));
+  }
+  void Handle(const HealthCheckRequest& request) override {
+    const std::lock_guard lock(owner_.mutex_);
+    if (request.service() == "ready" || request.service() == "varve.v1.LogService") {
+      ReportServing(owner_.serving_);
+      if (watch_) owner_.watchers_.insert(this);
+    } else if (request.service().empty()) {
+      ReportServing(true);
+    } else if (watch_) {
+      Report(HealthCheckResponse::SERVICE_UNKNOWN);
+    } else {
+      outgoing().End({grpc::StatusCode::NOT_FOUND, "the broker has no service of that name"});
+    }
+    if (!watch_) outgoing().End(grpc::Status::OK);
+  }
+
+  StandardServices& owner_;
+  const bool watch_;
+};
+
+void StandardServices::SetServing(bool serving) {
+  const std::lock_guard lock(mutex_);
+  if (std::exchange(serving_, serving) == serving) return;
+  for (HealthCall* watcher : watchers_) watcher->ReportServing(serving);
+}
+
+grpc::ServerGenericBidiReactor* StandardServices::CreateReactor(
+    grpc::GenericCallbackServerContext* call) {
+  const std::string& method = call->method();
+  const bool watch = method == "/grpc.health.v1.Health/Watch";
+  if (watch || method == "/grpc.health.v1.Health/Check")
+    return (new HealthCall(*this, parts_.clients.Of(*call), watch))->Start();
+  if (method == "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo" ||
+      method == "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo")
+    return (new ReflectionCall(parts_, parts_.clients.Of(*call)))->Start();
+  return CallbackGenericService::CreateReactor(call);
+}
+
+}  // namespace varve::server
