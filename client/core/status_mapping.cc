@@ -138,7 +138,11 @@ Status FromRpc(const RpcStatus& status, std::string_view address) {
   if (!status.details.empty() && details.ParseFromString(status.details) && details.code() != 0) {
     return FromWire(details);
   }
-  return ErrorText(ReasonOfCode(status.code),
+  // A broker that is short of memory resets streams, whatever they have done so far. gRPC gives
+  // that the code of a message that is too large.
+  const bool reset = status.code == static_cast<int>(absl::StatusCode::kResourceExhausted) &&
+                     status.message.find("RST_STREAM") != std::string::npos;
+  return ErrorText(reset ? Reason::UNAVAILABLE : ReasonOfCode(status.code),
                    StrCat("broker ", address, ": ", std::string_view(status.message)));
 }
 

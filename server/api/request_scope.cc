@@ -18,6 +18,8 @@ constexpr size_t kBytesPerItem = 400;
 constexpr size_t kNameCopiesPerItem = 3;
 // An element of a std::set or std::vector of names or partitions, with its allocation.
 constexpr size_t kBytesPerElement = 80;
+// A page of a listing while it is collected from the shards.
+constexpr size_t kPageBytes = 256 * limits::kKiB;
 
 void AddResource(Resource resource, RequestScope* scope) {
   // Items of one topic usually follow each other.
@@ -32,7 +34,9 @@ RequestScope TransactionScope(std::string_view id) { return RequestScope().AddTr
 
 // A token is a name, at most with a partition number.
 RequestScope PageScope(std::string_view token) {
-  return {.texts = {{"the page token", token, 2 * limits::kMaxTopicNameBytes}}};
+  return {.texts = {{"the page token", token, 2 * limits::kMaxTopicNameBytes}},
+          .bytes = kPageBytes,
+          .use = MemoryUse::kStreams};
 }
 
 RequestScope MemberScope(std::string_view group, std::string_view member) {

@@ -9,6 +9,7 @@
 #include "common/base/error.h"
 #include "server/groups/group_defect.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/pattern_cost.h"
 
 namespace varve::server {
 namespace {
@@ -35,6 +36,9 @@ absl::Status CheckSubscription(const Subscription& wants, bool consumer) {
   if (bytes > kMaxSubscriptionBytes)
     return MakeError(Reason::INVALID_REQUEST, "a subscription has at most ", kMaxSubscriptionBytes,
                      " bytes, not ", bytes);
+  if (PatternCost(wants.pattern) > kMaxPatternCost)
+    return MakeError(consumer ? Reason::INVALID_PATTERN : Reason::INVALID_REQUEST,
+                     "the subscription's pattern has too many repetitions or Unicode classes");
   if (const RE2 pattern(wants.pattern, PatternOptions()); !pattern.ok())
     return MakeError(consumer ? Reason::INVALID_PATTERN : Reason::INVALID_REQUEST,
                      "the subscription's pattern: ", pattern.error());

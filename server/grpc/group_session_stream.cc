@@ -1,7 +1,7 @@
 #include "server/grpc/group_session_stream.h"
 
-#include <utility>
 #include <functional>
+#include <utility>
 
 #include "common/base/error.h"
 
@@ -34,7 +34,8 @@ void GroupSessionStream::OnReadDone(bool ok) {
   EndIfOver();
 }
 
-void GroupSessionStream::Ask(const absl::Status& decoded, const varve::v1::HeartbeatRequest& message) {
+void GroupSessionStream::Ask(const absl::Status& decoded,
+                             const varve::v1::HeartbeatRequest& message) {
   absl::StatusOr<HeartbeatRequest> request = decoded.ok() ? server::FromProto(message) : decoded;
   if (!request.ok()) return Stop(ToGrpcStatus(request.status()));
   RequestContext context = ContextOf(*call_, parts_);

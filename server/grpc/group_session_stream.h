@@ -10,9 +10,9 @@
 
 #include "server/api/group_service.h"
 #include "server/grpc/call_context.h"
+#include "server/grpc/incoming.h"
 #include "server/grpc/outgoing.h"
 #include "varve/v1/group.pb.h"
-#include "server/grpc/incoming.h"
 
 namespace varve::server {
 
@@ -30,9 +30,7 @@ class GroupSessionStream final
                      grpc::CallbackServerContext* call, const ClientRef& client);
 
   void OnReadDone(bool ok) override;
-  void OnWriteDone(bool ok) override {
-    outgoing_.Written(ok);
-  }
+  void OnWriteDone(bool ok) override { outgoing_.Written(ok); }
   void OnCancel() override;
   void OnDone() override;
   void Move() override;

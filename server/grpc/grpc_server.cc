@@ -28,9 +28,7 @@ class GrpcServerImpl final : public GrpcServer {
 
   absl::Status Listen(const GrpcServerOptions& options);
   [[nodiscard]] int port() const override { return port_.number(); }
-  void SetServing(bool serving) override {
-    standard_.SetServing(serving);
-  }
+  void SetServing(bool serving) override { standard_.SetServing(serving); }
   void Shutdown(Nanos grace) override {
     if (!server_ || std::exchange(down_, true)) return;
     SetServing(false);
@@ -92,8 +90,10 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
 
 absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
     GrpcServerOptions options, BrokerService& service, GroupService& groups,
-    TransactionService& transactions, Gate& gate, WorkPool& workers, const Clock& clock, Executor& timers) {
-  auto server = std::make_unique<GrpcServerImpl>(service, groups, transactions, gate, workers, clock, timers);
+    TransactionService& transactions, Gate& gate, WorkPool& workers, const Clock& clock,
+    Executor& timers) {
+  auto server =
+      std::make_unique<GrpcServerImpl>(service, groups, transactions, gate, workers, clock, timers);
   VARVE_RETURN_IF_ERROR(server->Listen(options));
   return std::unique_ptr<GrpcServer>(std::move(server));
 }

@@ -8,12 +8,12 @@
 #include "absl/status/statusor.h"
 #include "common/env/executor.h"
 #include "server/api/broker_service.h"
+#include "server/api/gate.h"
 #include "server/api/group_service.h"
 #include "server/api/transaction_service.h"
+#include "server/api/work_pool.h"
 #include "server/grpc/answer_faults.h"
 #include "server/net/connection_budget.h"
-#include "server/api/gate.h"
-#include "server/api/work_pool.h"
 
 namespace varve::server {
 
@@ -34,7 +34,8 @@ class GrpcServer {
   static absl::StatusOr<std::unique_ptr<GrpcServer>> Start(GrpcServerOptions options,
                                                            BrokerService& service,
                                                            GroupService& groups,
-                                                           TransactionService& transactions, Gate& gate, WorkPool& workers,
+                                                           TransactionService& transactions,
+                                                           Gate& gate, WorkPool& workers,
                                                            const Clock& clock, Executor& timers);
   virtual ~GrpcServer() = default;
   [[nodiscard]] virtual int port() const = 0;

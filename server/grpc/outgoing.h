@@ -16,8 +16,9 @@ namespace varve::server {
 
 // gRPC allows one write under way per stream. Thread-safe. A client that does not read, or asks
 // faster than shards answer, must not make queues grow: the stream reads no further requests while
-// too much waits, for itself or for its whole connection, and takes what it sends unasked from queued_bytes(). After End nothing more is
-// queued; the stream finishes when what was queued is written, or at once after Abort.
+// too much waits, for itself or for its whole connection, and takes what it sends unasked from
+// queued_bytes(). After End nothing more is queued; the stream finishes when what was queued is
+// written, or at once after Abort.
 template <class Reactor, class Message>
 class Outgoing {
  public:

@@ -1,15 +1,19 @@
 #include "server/grpc/produce_stream.h"
 
 #include <cstring>
-#include <utility>
 #include <functional>
+#include <utility>
 
 #include "common/base/error.h"
 
 namespace varve::server {
 
 ProduceStream::ProduceStream(const DoorParts& parts, grpc::CallbackServerContext* call)
-    : parts_(parts), context_(ContextOf(*call, parts)), incoming_(parts, context_.client, std::bind_front(&ProduceStream::OnMessage, this)), outgoing_(*this, parts.gate, context_.client, incoming_.buffer()), self_(std::make_shared<ProduceStream*>(this)) {
+    : parts_(parts),
+      context_(ContextOf(*call, parts)),
+      incoming_(parts, context_.client, std::bind_front(&ProduceStream::OnMessage, this)),
+      outgoing_(*this, parts.gate, context_.client, incoming_.buffer()),
+      self_(std::make_shared<ProduceStream*>(this)) {
   parts_.streams.Insert(this);
   auto session = parts_.service.OpenProduce(std::move(context_), *this);
   if (!session.ok()) {

@@ -2,23 +2,23 @@
 #ifndef VARVE_SERVER_GRPC_PRODUCE_STREAM_H_
 #define VARVE_SERVER_GRPC_PRODUCE_STREAM_H_
 
-#include <memory>
 #include <atomic>
+#include <memory>
 
 #include "server/grpc/call_context.h"
+#include "server/grpc/incoming.h"
 #include "server/grpc/outgoing.h"
 #include "varve/v1/log.pb.h"
-#include "server/grpc/incoming.h"
 
 namespace varve::server {
 
 // Reads on gRPC's threads, answers from the partitions' shards. Deletes itself when the call is
 // done. The call ends when the client has half-closed and every batch is answered (on Move after
 // the same), when it opens nothing in time, or when it leaves a message unread for a minute.
-class ProduceStream final : public grpc::ServerBidiReactor<grpc::ByteBuffer,
-                                                           varve::v1::ProduceStreamReply>,
-                            public ProduceEvents,
-                            public MovableStream {
+class ProduceStream final
+    : public grpc::ServerBidiReactor<grpc::ByteBuffer, varve::v1::ProduceStreamReply>,
+      public ProduceEvents,
+      public MovableStream {
  public:
   ProduceStream(const DoorParts& parts, grpc::CallbackServerContext* call);
 
@@ -26,9 +26,7 @@ class ProduceStream final : public grpc::ServerBidiReactor<grpc::ByteBuffer,
   static constexpr Nanos kWatchInterval = 30 * kSecond;
 
   void OnReadDone(bool ok) override;
-  void OnWriteDone(bool ok) override {
-    outgoing_.Written(ok);
-  }
+  void OnWriteDone(bool ok) override { outgoing_.Written(ok); }
   void OnCancel() override;
   void OnDone() override;
 

@@ -3,6 +3,7 @@
 #define VARVE_SERVER_GRPC_PUBLIC_API_H_
 
 #include <grpcpp/grpcpp.h>
+#include <grpcpp/impl/service_type.h>
 
 #include <memory>
 

@@ -67,7 +67,7 @@ class WireScanner {
         return Malformed(type);
       return ScanDelimited(type, field, static_cast<int>(value));
     }
-    const bool whole = wire_type == kVarint   ? in_.ReadVarint64(&value)
+    const bool whole = wire_type == kVarint    ? in_.ReadVarint64(&value)
                        : wire_type == kFixed64 ? in_.Skip(8)
                                                : wire_type == kFixed32 && in_.Skip(4);
     return whole ? Count(field == nullptr) : Malformed(type);

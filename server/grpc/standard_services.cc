@@ -26,12 +26,13 @@ class StandardCall : public grpc::ServerGenericBidiReactor, public MovableStream
  public:
   StandardCall(const DoorParts& parts, const ClientRef& client)
       : streams_(parts.streams),
-        incoming_(parts, client,
-                  [this](const absl::Status& decoded, const Request& request) {
-                    if (!decoded.ok()) return outgoing_.End(ToGrpcStatus(decoded));
-                    Handle(request);
-                  },
-                  kStandardRequestLimits),
+        incoming_(
+            parts, client,
+            [this](const absl::Status& decoded, const Request& request) {
+              if (!decoded.ok()) return outgoing_.End(ToGrpcStatus(decoded));
+              Handle(request);
+            },
+            kStandardRequestLimits),
         outgoing_(*this, parts.gate, client, incoming_.buffer()) {}
 
   StandardCall* Start() {

@@ -37,7 +37,8 @@ void EncodeStatus(const absl::Status& status, varve::v1::Status* out) {
   metadata["outcome"] = std::string(NameOf(info.outcome));
   metadata["retryable"] = info.retryable ? "true" : "false";
   metadata["advice"] = std::string(info.advice);
-  for (const auto& [name, value] : ErrorDetails(status)) metadata[name] = EscapeText(value, kMaxErrorTextBytes);
+  for (const auto& [name, value] : ErrorDetails(status))
+    metadata[name] = EscapeText(value, kMaxErrorTextBytes);
   // The type URL of the standard message, which has the same fields: any gRPC tool decodes it.
   auto* any = out->add_details();
   any->set_type_url("type.googleapis.com/google.rpc.ErrorInfo");

@@ -1,8 +1,8 @@
 #include "server/grpc/subscribe_stream.h"
 
 #include <algorithm>
-#include <utility>
 #include <functional>
+#include <utility>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
@@ -11,7 +11,9 @@ namespace varve::server {
 
 SubscribeStream::SubscribeStream(const DoorParts& parts, grpc::CallbackServerContext* call)
     : parts_(parts),
-      context_(ContextOf(*call, parts)), incoming_(parts, context_.client, std::bind_front(&SubscribeStream::OnMessage, this)), outgoing_(*this, parts.gate, context_.client, incoming_.buffer()),
+      context_(ContextOf(*call, parts)),
+      incoming_(parts, context_.client, std::bind_front(&SubscribeStream::OnMessage, this)),
+      outgoing_(*this, parts.gate, context_.client, incoming_.buffer()),
       self_(std::make_shared<SubscribeStream*>(this)) {
   parts_.streams.Insert(this);
   ArmWatch();

@@ -2,14 +2,14 @@
 #ifndef VARVE_SERVER_GRPC_SUBSCRIBE_STREAM_H_
 #define VARVE_SERVER_GRPC_SUBSCRIBE_STREAM_H_
 
+#include <atomic>
 #include <memory>
 #include <mutex>
-#include <atomic>
 
 #include "server/grpc/call_context.h"
+#include "server/grpc/incoming.h"
 #include "server/grpc/outgoing.h"
 #include "varve/v1/log.pb.h"
-#include "server/grpc/incoming.h"
 
 namespace varve::server {
 

@@ -41,9 +41,11 @@ std::unique_ptr<google::protobuf::Message> UnaryCall::NewRequest() const {
 void UnaryCall::Decode(grpc::ByteBuffer* request) {
   if (parts_.gate.Exhausted(client_, MemoryUse::kReplies)) {
     request->Clear();
-    return Refuse(MakeError(Reason::OVERLOADED, "this connection has not read its earlier replies"));
+    return Refuse(
+        MakeError(Reason::OVERLOADED, "this connection has not read its earlier replies"));
   }
-  if (const auto message = NewRequest(); DecodeRequest(*request, kCheapDecode, message.get()).ok()) {
+  if (const auto message = NewRequest();
+      DecodeRequest(*request, kCheapDecode, message.get()).ok()) {
     request->Clear();
     return method_.invoke(std::move(context_), *message, *this);
   }

@@ -7,14 +7,17 @@
 #include <chrono>
 #include <mutex>
 #include <shared_mutex>
+#include <string_view>
 #include <utility>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/grpc/grpc_port.h"
+#include "server/grpc/raw_service.h"
+#include "server/grpc/request_decoder.h"
 #include "server/peer/packet_stream.h"
 #include "server/peer/peer_codec.h"
-#include "varve/internal/v1/peer.grpc.pb.h"
+#include "varve/internal/v1/peer.pb.h"
 
 namespace varve::server {
 namespace {
@@ -27,6 +30,11 @@ constexpr int kMaxStreamsPerConnection = 16;
 constexpr int kMaxCalls = 64;
 // A sender may have so much under way before this side has read it.
 constexpr int kStreamWindowBytes = 4 << 20;
+// Above the largest request, a forwarded creation of a topic with the replicas of each partition.
+constexpr DecodeLimits kPeerRequestLimits{.bytes = limits::kMiB,
+                                          .fields = 400'000,
+                                          .objects = 4 * size_t{limits::kMaxRequestItems},
+                                          .allow_compression = false};
 
 // A call that is answered once: by the service, or by its caller's going away. Deletes itself.
 class PeerCall final : public grpc::ServerUnaryReactor {
@@ -63,63 +71,36 @@ class PeerCall final : public grpc::ServerUnaryReactor {
   const std::shared_ptr<State> state_;
 };
 
-class PeerCalls final : public pb::PeerService::CallbackService {
+class PeerCalls final : public RawService {
  public:
+  PeerCalls() {
+    Add<pb::HelloRequest, pb::HelloReply>("Hello", &PeerService::Hello);
+    Add<pb::JoinRequest, pb::JoinReply>("Join", &PeerService::Join);
+    Add<pb::ReportRequest, pb::ReportReply>("Report", &PeerService::Report);
+    Add<pb::TransferRequest, pb::TransferReply>("Transfer", &PeerService::Transfer);
+    Add<pb::ProducerIdsRequest, pb::ProducerIdsReply>("TakeProducerIds",
+                                                      &PeerService::TakeProducerIds);
+    Add<pb::LookUpRequest, pb::LookUpReply>("LookUp", &PeerService::LookUp);
+    Add<pb::EnlistRequest, pb::EnlistReply>("Enlist", &PeerService::Enlist);
+    Add<pb::MarkRequest, pb::MarkReply>("Mark", &PeerService::Mark);
+    Add<pb::CheckLossRequest, pb::CheckLossReply>("CheckLoss", &PeerService::CheckLoss);
+    Add<pb::ForwardRequest, pb::ForwardReply>("Forward", &PeerService::Forward);
+  }
   void SetService(PeerService* service) {
     std::unique_lock lock(mutex_);
     service_ = service;
   }
-  grpc::ServerUnaryReactor* Hello(grpc::CallbackServerContext* /*context*/,
-                                  const pb::HelloRequest* request, pb::HelloReply* reply) override {
-    return Call(*request, reply, &PeerService::Hello);
-  }
-  grpc::ServerUnaryReactor* Join(grpc::CallbackServerContext* /*context*/,
-                                 const pb::JoinRequest* request, pb::JoinReply* reply) override {
-    return Call(*request, reply, &PeerService::Join);
-  }
-  grpc::ServerUnaryReactor* Report(grpc::CallbackServerContext* /*context*/,
-                                   const pb::ReportRequest* request,
-                                   pb::ReportReply* reply) override {
-    return Call(*request, reply, &PeerService::Report);
-  }
-  grpc::ServerUnaryReactor* Transfer(grpc::CallbackServerContext* /*context*/,
-                                     const pb::TransferRequest* request,
-                                     pb::TransferReply* reply) override {
-    return Call(*request, reply, &PeerService::Transfer);
-  }
-  grpc::ServerUnaryReactor* TakeProducerIds(grpc::CallbackServerContext* /*context*/,
-                                            const pb::ProducerIdsRequest* request,
-                                            pb::ProducerIdsReply* reply) override {
-    return Call(*request, reply, &PeerService::TakeProducerIds);
-  }
-  grpc::ServerUnaryReactor* LookUp(grpc::CallbackServerContext* /*context*/,
-                                   const pb::LookUpRequest* request,
-                                   pb::LookUpReply* reply) override {
-    return Call(*request, reply, &PeerService::LookUp);
-  }
-  grpc::ServerUnaryReactor* Enlist(grpc::CallbackServerContext* /*context*/,
-                                   const pb::EnlistRequest* request,
-                                   pb::EnlistReply* reply) override {
-    return Call(*request, reply, &PeerService::Enlist);
-  }
-  grpc::ServerUnaryReactor* Mark(grpc::CallbackServerContext* /*context*/,
-                                 const pb::MarkRequest* request, pb::MarkReply* reply) override {
-    return Call(*request, reply, &PeerService::Mark);
-  }
-  grpc::ServerUnaryReactor* CheckLoss(grpc::CallbackServerContext* /*context*/,
-                                      const pb::CheckLossRequest* request,
-                                      pb::CheckLossReply* reply) override {
-    return Call(*request, reply, &PeerService::CheckLoss);
-  }
-  grpc::ServerUnaryReactor* Forward(grpc::CallbackServerContext* /*context*/,
-                                    const pb::ForwardRequest* request,
-                                    pb::ForwardReply* reply) override {
-    return Call(*request, reply, &PeerService::Forward);
-  }
 
  private:
   template <class ProtoRequest, class ProtoReply, class Request, class Answer>
-  grpc::ServerUnaryReactor* Call(const ProtoRequest& request, ProtoReply* reply,
+  void Add(std::string_view name, void (PeerService::*method)(Request, Reply<Answer>)) {
+    AddUnary(StrCat("varve.internal.v1.PeerService/", name),
+             [this, method](auto* /*context*/, const grpc::ByteBuffer* request, auto* reply) {
+               return Call<ProtoRequest, ProtoReply>(*request, reply, method);
+             });
+  }
+  template <class ProtoRequest, class ProtoReply, class Request, class Answer>
+  grpc::ServerUnaryReactor* Call(const grpc::ByteBuffer& bytes, grpc::ByteBuffer* reply,
                                  void (PeerService::*method)(Request, Reply<Answer>)) {
     const bool admitted = calls_.fetch_add(1) < kMaxCalls;
     auto* call = new PeerCall(calls_);
@@ -130,12 +111,20 @@ class PeerCalls final : public pb::PeerService::CallbackService {
     };
     if (!admitted)
       return refuse(MakeError(Reason::OVERLOADED, "more than ", kMaxCalls, " calls at once"));
+    ProtoRequest request;
+    if (const absl::Status parsed = DecodeRequest(bytes, kPeerRequestLimits, &request);
+        !parsed.ok())
+      return refuse(parsed);
     auto decoded = FromProto(request);
     if (!decoded.ok()) return refuse(decoded.status());
     std::shared_lock lock(mutex_);
     if (service_ == nullptr) return refuse(MakeError(Reason::STARTING, "this broker is starting"));
     (service_->*method)(*std::move(decoded), [state, reply](absl::StatusOr<Answer> answer) {
-      PeerCall::Answer(*state, answer.status(), [&] { ToProto(*answer, reply); });
+      PeerCall::Answer(*state, answer.status(), [&] {
+        ProtoReply out;
+        ToProto(*answer, &out);
+        *reply = EncodeReply(out);
+      });
     });
     return call;
   }
@@ -209,6 +198,8 @@ absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
   builder.SetCompressionAlgorithmSupportStatus(GRPC_COMPRESS_DEFLATE, false);
   builder.SetCompressionAlgorithmSupportStatus(GRPC_COMPRESS_GZIP, false);
   builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);
+  // The library checks the size of a message only when it holds all of it.
+  builder.SetResourceQuota(grpc::ResourceQuota().Resize(limits::kTransportMemoryBytes));
   builder.AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE,
                              static_cast<int>(limits::kMaxMetadataBytes));
   builder.AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, kMaxStreamsPerConnection);

@@ -266,7 +266,8 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
       grpc_, GrpcServer::Start({.address = FormatHostPort(address.host, address.port),
                                 .faults = faults_,
                                 .budget = view_.connections.clients},
-broker_->service(), broker_->groups(), broker_->transactions(), broker_->gate(), broker_->workers(), RealClock(), *timers_));
+                               broker_->service(), broker_->groups(), broker_->transactions(),
+                               broker_->gate(), broker_->workers(), RealClock(), *timers_));
   VARVE_RETURN_IF_ERROR(OpenKafka());
   SetAddresses();
   if (peer_door_ != nullptr) peer_door_->SetService(broker_->peers());

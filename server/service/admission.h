@@ -25,7 +25,8 @@ struct Admission {
     auto permit = gate.Admit(context, rpc, ScopeOf(request));
     absl::Status status = permit.ok() ? CheckFeatures(request.required_features) : permit.status();
     auto pending = std::make_shared<PendingReply<T>>(
-        metrics, clock, rpc, permit.ok() ? std::move(*permit) : MemoryPermit(), std::move(reply));
+        gate, context.client, metrics, clock, rpc,
+        permit.ok() ? std::move(*permit) : MemoryPermit(), std::move(reply));
     if (!status.ok()) {
       home.Post([pending, status = std::move(status)] { pending->Answer(status); });
       return nullptr;

@@ -103,6 +103,22 @@ DescribedMember DescribeClassicMember(const ClassicHeader& group, const std::str
   return out;
 }
 
+size_t DescribedMembersBytes(const GroupCore& core, const Group& group) {
+  constexpr size_t kBytesPerName = 80;
+  size_t bytes = group.holders.size() * sizeof(DescribedPartition);
+  for (const auto& [name, member] : group.members) {
+    bytes += sizeof(DescribedMember) + member.subscription.pattern.size();
+    for (const std::string& topic : member.subscription.topics)
+      bytes += kBytesPerName + topic.size();
+  }
+  if (group.type != GroupType::kClassic) return bytes;
+  for (const auto& [id, member] : core.FindClassic(group)->members()) {
+    bytes += sizeof(DescribedMember) + member.assignment.size();
+    for (const ClassicProtocol& protocol : member.protocols) bytes += protocol.metadata.size();
+  }
+  return bytes;
+}
+
 }  // namespace
 
 void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest request,
@@ -140,7 +156,7 @@ void LocalGroupService::DescribeGroup(RequestContext context, DescribeGroupReque
                                       Reply<DescribeGroupReply> reply) {
   auto pending = Admit(context, Rpc::kDescribeGroup, request, std::move(reply));
   if (!pending) return;
-  const auto describe = [this, request](
+  const auto describe = [this, request, pending](
                             GroupCore& core,
                             const GroupTimes& times) -> absl::StatusOr<DescribeGroupReply> {
     const std::string& name = request.group;
@@ -148,6 +164,8 @@ void LocalGroupService::DescribeGroup(RequestContext context, DescribeGroupReque
     if (group == nullptr)
       return MakeError(Reason::UNKNOWN_GROUP, "group \"", name, "\" does not exist");
     VARVE_RETURN_IF_ERROR(GroupCore::CheckType(name, *group));
+    const size_t offsets = request.members_only ? 0 : DescribedOffsetsBytes(*group);
+    VARVE_RETURN_IF_ERROR(pending->ReserveReply(offsets + DescribedMembersBytes(core, *group)));
     return Describe(core, request, *group, times.now);
   };
   WithCoordinator(request.group, std::move(pending),

@@ -67,7 +67,24 @@ struct OffsetsFetch {
   bool all = false;
   FetchOffsetsReply asked;  // without offsets
   MonoTime until;
+
+  // A request may name the same partition many times.
+  [[nodiscard]] size_t ReplyBytes(const Group& of) const {
+    if (all) return DescribedOffsetsBytes(of);
+    size_t bytes = 0;
+    for (const FetchedOffset& one : asked.offsets)
+      if (const auto at = of.offsets.find({one.id, one.partition}); at != of.offsets.end())
+        bytes += at->second.metadata.size();
+    return bytes;
+  }
 };
+
+size_t DescribedOffsetsBytes(const Group& group) {
+  size_t bytes = (group.offsets.size() + group.pending.size()) * sizeof(DescribedPartition);
+  for (const auto& [partition, offset] : group.offsets) bytes += offset.metadata.size();
+  for (const auto& [partition, pending] : group.pending) bytes += pending.offset.metadata.size();
+  return bytes;
+}
 
 void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsRequest request,
                                       Reply<CommitOffsetsReply> reply) {
@@ -153,9 +170,13 @@ void LocalGroupService::FetchWhenDecided(std::shared_ptr<OffsetsFetch> fetch,
                                        std::shared_ptr<PendingReply<FetchOffsetsReply>> answer) {
         coordinator.Ask<FetchOffsetsReply>(
             0,
-            [this, fetch](GroupCore& core, const GroupTimes&) -> absl::StatusOr<FetchOffsetsReply> {
+            [this, fetch, answer](GroupCore& core,
+                                  const GroupTimes&) -> absl::StatusOr<FetchOffsetsReply> {
+              const Group* group = core.Find(fetch->group);
+              if (group != nullptr)
+                VARVE_RETURN_IF_ERROR(answer->ReserveReply(fetch->ReplyBytes(*group)));
               core.Confirm();
-              return LookUpOffsets(core.Find(fetch->group), *fetch);
+              return LookUpOffsets(group, *fetch);
             },
             [this, &coordinator, fetch, answer](absl::StatusOr<FetchOffsetsReply> got) {
               const Nanos left = fetch->until - parts_.clock.Now();

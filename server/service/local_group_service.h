@@ -120,6 +120,8 @@ class LocalGroupService final : public GroupService {
 // internal one.
 absl::StatusOr<TopicRef> ResolveTopic(const Catalogue& catalogue, const std::string& name,
                                       const std::optional<TopicId>& id);
+// About the memory of a reply that holds all offsets of the group.
+size_t DescribedOffsetsBytes(const Group& group);
 // In order of topic id and partition; a topic that is gone has no name.
 std::vector<TopicPartitions> NamePartitions(const Catalogue& catalogue,
                                             const std::vector<TopicPartition>& partitions);

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/limits.h"
 #include "common/env/executor.h"
 #include "server/api/broker_metrics.h"
 #include "server/api/broker_service.h"
@@ -22,9 +23,11 @@ namespace varve::server {
 template <class T>
 class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
  public:
-  PendingReply(BrokerMetrics& metrics, const Clock& clock, Rpc rpc, MemoryPermit permit,
-               Reply<T> reply)
-      : metrics_(metrics),
+  PendingReply(Gate& gate, ClientRef client, BrokerMetrics& metrics, const Clock& clock, Rpc rpc,
+               MemoryPermit permit, Reply<T> reply)
+      : gate_(gate),
+        client_(std::move(client)),
+        metrics_(metrics),
         clock_(clock),
         rpc_(rpc),
         began_(clock.Now()),
@@ -69,6 +72,16 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
     task();
   }
 
+  // Call it before building a reply whose size depends on the broker's state, since a small request
+  // may ask for much. A later call replaces the earlier one. OVERLOADED as Gate::Reserve.
+  absl::Status ReserveReply(size_t bytes) {
+    if (bytes <= limits::kUncountedCallBytes) return absl::OkStatus();
+    std::lock_guard lock(mutex_);
+    reply_memory_ = MemoryPermit();
+    VARVE_ASSIGN_OR_RETURN(reply_memory_, gate_.Reserve(client_, MemoryUse::kReplies, bytes));
+    return absl::OkStatus();
+  }
+
   [[nodiscard]] bool answered() const {
     std::lock_guard lock(mutex_);
     return !reply_;
@@ -82,6 +95,7 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
       if (!reply_) return;
       reply = std::exchange(reply_, {});
       when_answered = std::exchange(when_answered_, {});
+      if (result.ok()) reply_memory_ = MemoryPermit();  // the listener counts the reply
     }
     if (executor_ != nullptr) executor_->Cancel(timer_);
     auto& cells = metrics_.rpc(rpc_);
@@ -94,12 +108,15 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
   }
 
  private:
+  Gate& gate_;
+  const ClientRef client_;
   BrokerMetrics& metrics_;
   const Clock& clock_;
   const Rpc rpc_;
   const MonoTime began_;
   const MemoryPermit permit_;
-  mutable std::mutex mutex_;  // guards the next two; never held while calling out
+  mutable std::mutex mutex_;  // guards the next three; never held while calling out
+  MemoryPermit reply_memory_;
   Reply<T> reply_;
   Task when_answered_;
   Executor* executor_ = nullptr;  // set before the work begins

@@ -1,8 +1,8 @@
 #include "server/service/subscribe_session.h"
 
 #include <algorithm>
-#include <utility>
 #include <optional>
+#include <utility>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
@@ -28,8 +28,8 @@ ReadPoint NamedPoint(const Position& position, Term leader_epoch, const ReadPoin
 // Lives as long as reads are under way; speaks to the door only until Close.
 class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared> {
  public:
-  Shared(const LocalServiceParts& parts, RequestContext context, size_t message_bytes, Isolation isolation,
-         MemoryPermit permit, SubscribeEvents& events)
+  Shared(const LocalServiceParts& parts, RequestContext context, size_t message_bytes,
+         Isolation isolation, MemoryPermit permit, SubscribeEvents& events)
       : parts_(parts),
         context_(std::move(context)),
         message_bytes_(message_bytes),
@@ -79,7 +79,7 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   void OnRead(Ticket ticket, absl::StatusOr<ReadOutcome> outcome);
   void Deliver(Ticket ticket, Handle& handle, ReadOutcome outcome);
   void AwaitMore(Ticket ticket, const Handle& handle);
-  void StopWaiting(Handle& handle);  // mutex_ held
+  void StopWaiting(Handle& handle);                                       // mutex_ held
   absl::StatusOr<Handle> NewHandle(const SubscribePartition& partition);  // mutex_ held
   // False when there is none; Pump then runs again later. mutex_ held.
   bool ReserveForRead(size_t bytes);
@@ -96,7 +96,7 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   std::map<uint32_t, Handle> handles_;
   uint64_t last_use_ = 0;
   std::deque<Ticket> ready_;  // stale ones among them
-  bool reading_ = false;  // or waiting for memory to read
+  bool reading_ = false;      // or waiting for memory to read
   MemoryPermit read_memory_;
   size_t read_bytes_ = message_bytes_;  // to reserve; more while a larger batch waits for memory
   TimerId progress_timer_;
@@ -449,7 +449,8 @@ LocalSubscribeSession::LocalSubscribeSession(const LocalServiceParts& parts, Req
                                              SubscribeEvents& events) {
   const size_t asked = options.max_message_bytes == 0 ? limits::kMaxSubscribeMessageBytes
                                                       : options.max_message_bytes;
-  shared_ = std::make_shared<Shared>(parts, std::move(context), std::min<size_t>(asked, limits::kMaxFetchBytes),
+  shared_ = std::make_shared<Shared>(parts, std::move(context),
+                                     std::min<size_t>(asked, limits::kMaxFetchBytes),
                                      options.isolation, std::move(permit), events);
   shared_->ArmProgress();
 }
@@ -474,8 +475,8 @@ absl::StatusOr<std::unique_ptr<SubscribeSession>> LocalService::OpenSubscribe(
     return status;
   }
   parts_.metrics.rpc(Rpc::kSubscribe).requests.Add(1);
-  return std::make_unique<LocalSubscribeSession>(parts_, std::move(context), std::move(options), std::move(*permit),
-                                                 events);
+  return std::make_unique<LocalSubscribeSession>(parts_, std::move(context), std::move(options),
+                                                 std::move(*permit), events);
 }
 
 }  // namespace varve::server

@@ -17,8 +17,8 @@ namespace varve::server {
 // watermark waits for the next commit and costs nothing meanwhile.
 class LocalSubscribeSession final : public SubscribeSession {
  public:
-  LocalSubscribeSession(const LocalServiceParts& parts, RequestContext context, SubscribeOptions options,
-                        MemoryPermit permit, SubscribeEvents& events);
+  LocalSubscribeSession(const LocalServiceParts& parts, RequestContext context,
+                        SubscribeOptions options, MemoryPermit permit, SubscribeEvents& events);
   ~LocalSubscribeSession() override { Close(); }
 
   void AddCredit(SessionCredit more) override;

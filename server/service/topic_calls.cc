@@ -11,6 +11,8 @@ namespace varve::server {
 namespace {
 
 constexpr uint32_t kMaxPage = 1000;
+// The description of a partition, and the task that fetches it from its shard.
+constexpr size_t kDescribedPartitionBytes = 256;
 
 TopicInfo Summarise(const TopicEntry& topic) {
   TopicInfo info;
@@ -167,11 +169,11 @@ void LocalService::GetTopic(RequestContext context, GetTopicRequest request,
   auto pending = Admit(context, Rpc::kGetTopic, request, std::move(reply));
   if (!pending) return;
   const TopicRef topic = parts_.catalogue.Find(request.name);
-  if (!topic) {
-    return parts_.host.ShardOf(kMetadataGroup).Post([pending, name = request.name] {
-      pending->Answer(UnknownTopic(name));
-    });
-  }
+  const absl::Status status =
+      topic ? pending->ReserveReply(topic->partitions.size() * kDescribedPartitionBytes)
+            : UnknownTopic(request.name);
+  if (!status.ok())
+    return parts_.host.ShardOf(kMetadataGroup).Post([pending, status] { pending->Answer(status); });
   DescribeTopic(topic, [pending](TopicInfo info) { pending->Answer(std::move(info)); });
 }
 
@@ -193,6 +195,10 @@ void LocalService::ListTopics(RequestContext context, ListTopicsRequest request,
       pending->Answer(std::move(*out));
     });
   }
+  size_t bytes = 0;
+  for (const TopicRef& topic : topics) bytes += topic->partitions.size() * kDescribedPartitionBytes;
+  if (const absl::Status status = pending->ReserveReply(bytes); !status.ok())
+    return parts_.host.ShardOf(kMetadataGroup).Post([pending, status] { pending->Answer(status); });
   struct Gathered {
     std::mutex mutex;
     size_t left;

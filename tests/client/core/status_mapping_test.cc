@@ -60,6 +60,8 @@ TEST(StatusMappingTest, ErrorsWithoutReasonAreNamedByTheirCode) {
     EXPECT_EQ(status.reason(), reason);
     EXPECT_EQ(status.message(), "broker b:1: text");
   }
+  EXPECT_EQ(FromRpc({8, "Received RST_STREAM with error code 11", ""}, "b:1").reason(),
+            "UNAVAILABLE");
   EXPECT_TRUE(FromRpc({0, "", ""}, "b:1").ok());
 }
 

@@ -58,9 +58,12 @@ class RpcLimitsTest : public RpcFixture {
   // A stream with one request looks like a unary call on the wire.
   grpc::Status CallRaw(std::string_view method, const std::string& request,
                        grpc_compression_algorithm compression = GRPC_COMPRESS_NONE) {
+    return CallRaw(method, BufferOf(request), compression);
+  }
+  grpc::Status CallRaw(std::string_view method, const grpc::ByteBuffer& bytes,
+                       grpc_compression_algorithm compression) {
     grpc::ClientContext context;
     context.set_compression_algorithm(compression);
-    const grpc::ByteBuffer bytes = BufferOf(request);
     grpc::ByteBuffer reply;
     std::promise<grpc::Status> done;
     grpc::GenericStub stub(channel_);
@@ -136,13 +139,22 @@ TEST_F(RpcLimitsTest, ErrorsFitTheTrailersOfAStockClient) {
 TEST_F(RpcLimitsTest, CompressedRequestsWorkUpToTheLimitOfAnyRequest) {
   const std::string padding = WireField(99, std::string(10'000, 'x'));
   for (const auto compression : {GRPC_COMPRESS_GZIP, GRPC_COMPRESS_DEFLATE}) {
-    EXPECT_TRUE(CallRaw(RowOf(Rpc::kGetTopic).method, WireField(1, "t") + padding, compression).ok());
+    EXPECT_TRUE(
+        CallRaw(RowOf(Rpc::kGetTopic).method, WireField(1, "t") + padding, compression).ok());
     EXPECT_TRUE(CallRaw("grpc.health.v1.Health/Check", padding, compression).ok());
   }
   const std::string bomb = WireField(99, std::string(limits::kMaxRequestBytes, 'x'));
   for (const Rpc rpc : {Rpc::kGetTopic, Rpc::kProduceStream})
     EXPECT_THAT(CallRaw(RowOf(rpc).method, bomb, GRPC_COMPRESS_GZIP).error_message(),
                 HasSubstr("decompresses to more than"));
+}
+
+TEST_F(RpcLimitsTest, AHugeMessageIsCutOffBeforeAllOfItHasArrived) {
+  const std::vector<grpc::Slice> gibibyte(1024, grpc::Slice(std::string(limits::kMiB, 'x')));
+  const grpc::Status status =
+      CallRaw(RowOf(Rpc::kProduce).method, {gibibyte.data(), gibibyte.size()}, GRPC_COMPRESS_NONE);
+  EXPECT_THAT(status.error_message(), HasSubstr("RST_STREAM"));
+  ProduceBatch(Batch("the connection goes on"));
 }
 
 TEST_F(RpcLimitsTest, MessagesThatWorkersDecodeKeepTheirOrderAndMayBeAbandoned) {
@@ -200,7 +212,8 @@ TEST_F(RpcLimitsTest, StreamsThatAreNotReadShareOneBoundAndStopNobodyElse) {
 // gRPC's own clients refuse to send such metadata, so the call is written as HTTP/2 frames.
 TEST_F(RpcLimitsTest, AClientIdInLatin1IsRepaired) {
   const auto frame = [](char type, char flags, char stream, const std::string& payload) {
-    return std::string{0, 0, static_cast<char>(payload.size()), type, flags, 0, 0, 0, stream} + payload;
+    return std::string{0, 0, static_cast<char>(payload.size()), type, flags, 0, 0, 0, stream} +
+           payload;
   };
   std::string headers;
   for (const std::string text :
@@ -212,9 +225,9 @@ TEST_F(RpcLimitsTest, AClientIdInLatin1IsRepaired) {
   }
   const std::string join =
       WireField(1, "g") + WireField(2, "m") + "\x18\x07" + WireField(5, WireField(1, "t"));
-  const std::string call = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, "") +
-                           frame(1, 4, 1, headers) +
-                           frame(0, 1, 1, std::string{0, 0, 0, 0, static_cast<char>(join.size())} + join);
+  const std::string call =
+      "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, "") + frame(1, 4, 1, headers) +
+      frame(0, 1, 1, std::string{0, 0, 0, 0, static_cast<char>(join.size())} + join);
   const int fd = ::socket(AF_INET, SOCK_STREAM, 0);
   sockaddr_in to{};
   to.sin_family = AF_INET;
@@ -259,7 +272,8 @@ TEST_F(RpcLimitsTest, ReflectionDescribesEveryServiceAndTheDetailsOfErrors) {
   for (const char* path : {"/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
                            "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo"}) {
     grpc::ClientContext context;
-    const auto stream = OpenStream<ServerReflectionRequest, ServerReflectionResponse>(path, &context);
+    const auto stream =
+        OpenStream<ServerReflectionRequest, ServerReflectionResponse>(path, &context);
     ServerReflectionRequest request;
     ServerReflectionResponse response;
     request.set_list_services("");

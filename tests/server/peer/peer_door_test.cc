@@ -352,6 +352,15 @@ TEST_F(PeerDoorTest, PositionsAreLookedUpOneByOne) {
   EXPECT_EQ(ReasonOf(LookUp({}).status()), Reason::INVALID_REQUEST);
 }
 
+TEST_F(PeerDoorTest, ARequestWithTooManyItemsIsNotParsed) {
+  door_->SetService(&service_);
+  LookUpRequest request;
+  request.items.resize(50'000, {GroupId(7), EndPosition{}});
+  EXPECT_EQ(ReasonOf(LookUp(request).status()), Reason::REQUEST_TOO_LARGE);
+  request.items.resize(10'000, request.items.front());
+  EXPECT_TRUE(LookUp(request).ok());
+}
+
 TEST_F(PeerDoorTest, AnErrorKeepsItsReasonAndText) {
   door_->SetService(&service_);
   const absl::Status refused = Join({.broker = BrokerOf(7)}).status();

@@ -115,6 +115,49 @@ TEST_F(RequestLimitsTest, LongNamesAndManyItemsAreRefusedBeforeTheyAreMultiplied
   EXPECT_EQ(ReasonOf(AskGroups(&GroupService::FetchOffsets, fetch)), Reason::REQUEST_TOO_LARGE);
 }
 
+TEST_F(RequestLimitsTest, APatternThatWouldStallItsShardIsRefusedUnparsed) {
+  const auto join = [&](const std::string& part, int times) {
+    HeartbeatRequest request;
+    request.group = "g";
+    request.member = "m";
+    request.session = 1;
+    Subscription& wants = request.subscription.emplace();
+    wants.session_timeout = wants.progress_timeout = 45 * kSecond;
+    for (int i = 0; i < times; ++i) wants.pattern += part;
+    return AskGroups(&GroupService::Heartbeat, request).ToString();
+  };
+  EXPECT_THAT(join("\\pL", 20'000), HasSubstr("too many repetitions or Unicode classes"));
+  EXPECT_THAT(join("x{2,1000}", 7'000), HasSubstr("too many repetitions or Unicode classes"));
+  EXPECT_EQ(join("orders-eu-.*|", 1'000), "OK");
+  EXPECT_EQ(join("\\pL[a-z]{1,248}", 1), "OK");
+}
+
+TEST_F(RequestLimitsTest, ASmallRequestForALargeReplyNeedsTheMemoryFirst) {
+  broker_.CreateTopic("wide", 70);
+  CommitOffsetsRequest commit;
+  commit.group = "g";
+  for (uint32_t p = 0; p < 6; ++p)
+    commit.offsets.push_back({"t", {}, PartitionId(p), Offset(0), std::string(4'096, 'm'), 0});
+  ASSERT_TRUE(AskGroups(&GroupService::CommitOffsets, commit).ok());
+  const auto reasons = [&] {
+    FetchOffsetsRequest all, repeated;
+    all.group = repeated.group = "g";
+    repeated.topics.push_back({"t", {}, std::vector<PartitionId>(100)});
+    DescribeGroupRequest describe;
+    describe.group = "g";
+    GetTopicRequest topic;
+    topic.name = "wide";
+    return std::vector{ReasonOf(AskGroups(&GroupService::FetchOffsets, all)),
+                       ReasonOf(AskGroups(&GroupService::FetchOffsets, repeated)),
+                       ReasonOf(AskGroups(&GroupService::DescribeGroup, describe)),
+                       ReasonOf(broker_.Ask(&BrokerService::GetTopic, topic).status())};
+  };
+  EXPECT_THAT(reasons(), ::testing::Each(Reason::OK));
+  const MemoryPermit all = gate().Charge(nullptr, MemoryUse::kReplies, limits::kReplyMemoryBytes);
+  EXPECT_THAT(reasons(), ::testing::Each(Reason::OVERLOADED));
+  EXPECT_TRUE(AskGroups(&GroupService::CommitOffsets, commit).ok());
+}
+
 TEST_F(RequestLimitsTest, OneConnectionGetsHalfOfABudget) {
   const auto greedy = std::make_shared<ClientShare>(), other = std::make_shared<ClientShare>();
   const size_t half = gate().memory_limit() / 2;

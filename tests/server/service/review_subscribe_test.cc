@@ -36,7 +36,8 @@ TEST(SubscribeSessionTest, ReadsWaitForMemoryAndAClosedSessionKeepsNone) {
   broker.CreateTopic("t", 1);
   broker.Append("t", 0, std::string(900'000, 'x'));
   // Enough for an ordinary message, and not for this batch.
-  MemoryPermit held = gate.Charge(nullptr, MemoryUse::kReplies, limits::kReplyMemoryBytes - 500'000);
+  MemoryPermit held =
+      gate.Charge(nullptr, MemoryUse::kReplies, limits::kReplyMemoryBytes - 500'000);
   Log log;
   auto session = broker.service().OpenSubscribe(broker.Context(), {}, log).value();
   session->AddCredit({1 << 30, 1 << 30});
