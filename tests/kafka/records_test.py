@@ -77,6 +77,26 @@ def test_a_producer_without_acks_may_exit_at_once():
         assert read_with_kcat(cluster, "t", "-c", "3000") == lines
 
 
+def test_readers_pass_aborted_transactions_of_a_kafka_producer():
+    with Cluster() as cluster:
+        cluster.varve("topic", "create", "t")
+        producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "id"})
+        producer.init_transactions(PATIENCE)
+        for value in ("lost", "kept", "lost"):
+            producer.begin_transaction()
+            for _ in range(2):
+                producer.produce("t", value)
+                assert producer.flush(PATIENCE) == 0
+            (producer.commit_transaction if value == "kept" else producer.abort_transaction)(PATIENCE)
+        wait_for(lambda: cluster.kcat("-Q", "-t", "t:0:-1") == "t [0] offset 9\n", "the last marker")
+        assert cluster.varve("consume", "t", "-e").split() == ["kept"] * 2
+        # With the smallest limit, most responses hold nothing but a synthetic marker.
+        for limit in (1, 1 << 20):
+            small = ["-e", "-X", f"max.partition.fetch.bytes={limit}"]
+            assert read_with_kcat(cluster, "t", *small, "-X", "isolation.level=read_committed") == ["kept"] * 2
+            assert len(read_with_kcat(cluster, "t", *small, "-X", "isolation.level=read_uncommitted")) == 6
+
+
 def test_consumers_read_a_compacted_log_to_its_end():
     with Cluster() as cluster:
         cluster.varve("topic", "create", "t", "--set", "cleanup.policy=compact,delete", "--set", "segment.bytes=64KiB")
