@@ -105,7 +105,7 @@ def test_kcat_goes_on_where_its_group_stopped():
         assert read() == list(range(8, 12))
         cluster.varve("group", "reset", "g", "--topic", "t", "--to", "start")
         assert read() == list(range(12))
-        cluster.varve("group", "delete", "g")
+        cluster.varve("group", "delete", "g", "--yes")
         assert json.loads(cluster.varve("group", "list", "-o", "json")) == []
 
 
