@@ -1,13 +1,14 @@
 """The Kafka port of varved: its settings, bad input, limits and shutdown."""
 import contextlib
 import json
+import re
 import resource
 import socket
 import struct
 import urllib.request
 
-from kafka_cluster import Cluster, Skip, main, reserved_ports, wait_for
-from raw_protocol import connect, correlation_id, request
+from kafka_cluster import SOURCE, Cluster, Skip, main, reserved_ports, wait_for
+from raw_protocol import connect, correlation_id, receive, request
 
 
 def read_to_end(connection):
@@ -37,6 +38,19 @@ def default_port_taken():
         raise Skip("another program has port 9092") from error
     with holder:
         yield
+
+
+def test_the_guide_lists_exactly_the_advertised_versions():
+    names = {int(key): name for path in (SOURCE / "server/kafka/protocol").glob("*.txt")
+             for name, key in re.findall(r"^api (\w+) key:(\d+)", path.read_text(), re.M)}
+    with Cluster() as cluster, connect(cluster.bootstrap) as connection:
+        connection.sendall(request(18, 0, 1))
+        (count,) = struct.unpack(">i", receive(connection, 14)[10:])
+        advertised = {f"{names[key]} {low}-{high}"
+                      for key, low, high in struct.iter_unpack(">hhh", receive(connection, 6 * count))}
+    guide = (SOURCE / "docs/guides/coming-from-kafka.md").read_text()
+    documented = set(re.findall(r"\b[A-Z]\w+ \d+-\d+\b", guide))
+    assert documented == advertised, documented ^ advertised
 
 
 def test_bad_input_closes_only_its_connection_and_is_named():
