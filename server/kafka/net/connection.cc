@@ -154,7 +154,8 @@ void Connection::CheckTimeouts(MonoTime now) {
     return Close(MakeError(Reason::DEADLINE_EXCEEDED, "the client did not finish a request within ",
                            options.stall_timeout / kMillisecond, " ms"));
   if (!unsent_.empty()) {
-    const bool pressure = shared_.sessions->services.gate.Exhausted(nullptr, MemoryUse::kReplies);
+    const Gate& gate = shared_.sessions->services.gate;
+    const bool pressure = gate.memory_used(MemoryUse::kReplies) > gate.memory_limit(MemoryUse::kReplies);
     const Nanos limit = pressure ? std::min(options.stall_timeout, kStallTimeoutUnderPressure)
                                  : options.stall_timeout;
     if (now - last_written_ > limit)
