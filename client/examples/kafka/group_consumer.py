@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Reads the topic "orders" in the group "kitchen" until it has been quiet for five seconds.
+"""Reads the topic "orders" in the group "kitchen" until it has caught up.
 
-The next run continues where this one ended, and instances that run together share the partitions.
+The next run continues where this one ended.
 
 Usage: group_consumer.py [HOST:PORT]    Needs kafka-python.
 """
@@ -12,11 +12,17 @@ from kafka import KafkaConsumer
 server = sys.argv[1] if len(sys.argv) > 1 else "localhost:9092"
 consumer = KafkaConsumer("orders", bootstrap_servers=server, group_id="kitchen",
                          auto_offset_reset="earliest", enable_auto_commit=False)
-# Joining the group can take a few seconds, which do not count as quiet.
-while (batches := consumer.poll(timeout_ms=5000)) or not consumer.assignment():
-    for records in batches.values():
+
+
+def caught_up() -> bool:
+    ends = consumer.end_offsets(list(consumer.assignment())) if consumer.assignment() else {}
+    return bool(ends) and all(consumer.position(partition) >= end for partition, end in ends.items())
+
+
+while not caught_up():
+    for records in consumer.poll(timeout_ms=1000).values():
         for record in records:
             print(f"offset {record.offset}: {record.key!r} ordered {record.value!r}")
-    if batches:
+    if consumer.assignment():
         consumer.commit()  # After the work, so that a crash repeats records and loses none.
 consumer.close()

@@ -155,7 +155,8 @@ void Connection::CheckTimeouts(MonoTime now) {
                            options.stall_timeout / kMillisecond, " ms"));
   if (!unsent_.empty()) {
     const Gate& gate = shared_.sessions->services.gate;
-    const bool pressure = gate.memory_used(MemoryUse::kReplies) > gate.memory_limit(MemoryUse::kReplies);
+    const bool pressure =
+        gate.memory_used(MemoryUse::kReplies) > gate.memory_limit(MemoryUse::kReplies);
     const Nanos limit = pressure ? std::min(options.stall_timeout, kStallTimeoutUnderPressure)
                                  : options.stall_timeout;
     if (now - last_written_ > limit)
