@@ -40,7 +40,8 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
         max_bytes_(
             std::min<size_t>(request_.max_bytes == 0 ? kDefaultFetchBytes : request_.max_bytes,
                              limits::kMaxFetchBytes)),
-        pending_(std::move(pending)) {}
+        pending_(std::move(pending)),
+        needed_(request_.plain_records ? max_bytes_ * kPlainMemoryFactor : 0) {}
 
   void Begin(MonoTime deadline) {
     answer_by_ = deadline - kAnswerMargin;
@@ -64,20 +65,43 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   // Reads every partition once.
   void Round() {
     round_began_ = parts_.clock.Now();
-    // How much plain records take is known only when they are decoded.
-    if (request_.plain_records) {
-      auto permit =
-          parts_.gate.Reserve(client_, MemoryUse::kReplies, max_bytes_ * kPlainMemoryFactor);
-      if (!permit.ok()) return WaitForMemory(permit.status());
-      memory_ = std::move(*permit);
-    }
+    if (const absl::Status held = HoldAtLeast(needed_); !held.ok()) return WaitForMemory(held);
     results_.clear();
     bytes_ = 0;
     full_ = false;
     ReadNext();
   }
 
+  void Hold(size_t bytes) {
+    memory_ = MemoryPermit();
+    memory_ = parts_.gate.Charge(client_, MemoryUse::kReplies, bytes);
+    held_ = bytes;
+  }
+
+  absl::Status HoldAtLeast(size_t bytes) {
+    if (bytes <= held_) return absl::OkStatus();
+    const auto more = parts_.gate.Reserve(client_, MemoryUse::kReplies, bytes - held_);
+    if (more.ok()) Hold(bytes);
+    return more.status();
+  }
+
+  // The first batch or record may be far larger than what was reserved. Without memory for it, the
+  // round is dropped (false), and the next one reserves enough before it reads.
+  bool KeepWhatWasRead(size_t bytes) {
+    const absl::Status held = HoldAtLeast(bytes);
+    if (held.ok()) {
+      Hold(std::max(bytes, needed_));
+      return true;
+    }
+    needed_ = bytes;
+    WaitForMemory(held);
+    return false;
+  }
+
   void WaitForMemory(const absl::Status& refusal) {
+    results_.clear();
+    reply_ = {};
+    Hold(0);
     memory_pause_ = std::clamp(2 * memory_pause_, kMillisecond, kLongestMemoryPause);
     const MonoTime next = parts_.clock.Now() + memory_pause_;
     if (next >= answer_by_) return pending_->Answer(refusal);
@@ -103,13 +127,9 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     const size_t wanted = asked.max_bytes == 0 ? share : asked.max_bytes;
     size_t limit = full_ ? 0 : std::min(wanted, max_bytes_ - bytes_);
     if (limit > 0 && !request_.plain_records) {
-      auto permit = parts_.gate.Reserve(client_, MemoryUse::kReplies, limit);
-      if (permit.ok()) {
-        reading_ = std::move(*permit);
-      } else if (bytes_ == 0) {
-        return WaitForMemory(permit.status());
-      } else {  // The reply leaves with what it has.
-        full_ = true;
+      if (const absl::Status held = HoldAtLeast(bytes_ + limit); !held.ok()) {
+        if (bytes_ == 0) return WaitForMemory(held);
+        full_ = true;  // The reply leaves with what it has.
         limit = 0;
       }
     }
@@ -118,18 +138,11 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
                                 Partition* partition) {
       const auto take = [self](absl::StatusOr<ReadOutcome> outcome) {
         self->Take(std::move(outcome));
-        self->ChargeWhatWasRead();
-        self->ReadNext();
+        if (self->KeepWhatWasRead(self->bytes_)) self->ReadNext();
       };
       if (partition == nullptr) return take(self->parts_.host.WhyMissing(group));
       partition->reader().Read(from, limit, self->request_.isolation, self->request_.markers, take);
     });
-  }
-
-  void ChargeWhatWasRead() {
-    if (request_.plain_records) return;
-    reading_ = MemoryPermit();
-    memory_ = parts_.gate.Charge(client_, MemoryUse::kReplies, bytes_);
   }
 
   // The result of the next partition. Only the first batch of all may exceed the limit.
@@ -184,7 +197,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
         places.push_back({topic->partitions[result.partition.value()].group, result.next_offset});
     // Read again when there is enough: a fetch that waits holds nothing.
     results_.clear();
-    memory_ = MemoryPermit();
+    Hold(0);
     {
       std::lock_guard lock(mutex_);
       if (over_) return;
@@ -236,6 +249,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
 
   void Finish() {
     reply_.results = std::move(results_);
+    decoder_.reset();
     if (!request_.plain_records || bytes_ == 0) return Answer();
     decoder_.emplace(request_, max_bytes_, reply_);
     // One task for each partition, so that other clients get their turns in between.
@@ -254,9 +268,10 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   // The listener counts the reply's memory from here on.
   void Answer() {
     if (pending_->answered()) return;
+    if (decoder_ && !KeepWhatWasRead(decoder_->bytes())) return;
     Count(reply_);
     pending_->Answer(std::move(reply_));
-    memory_ = MemoryPermit();
+    Hold(0);
   }
 
   void Count(const FetchReply& reply) {
@@ -276,12 +291,13 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   const FetchRequest request_;
   const size_t max_bytes_;
   const std::shared_ptr<PendingReply<FetchReply>> pending_;
+  size_t needed_;  // the memory that a round reserves before it reads
   MonoTime give_up_;
   MonoTime answer_by_;
   Nanos memory_pause_ = 0;
   // Of the round under way: each step of it is posted by the one before.
   MemoryPermit memory_;
-  MemoryPermit reading_;  // for the partition that is being read
+  size_t held_ = 0;  // by memory_
   std::vector<FetchResult> results_;
   FetchReply reply_;
   std::optional<PlainDecoder> decoder_;

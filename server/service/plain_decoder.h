@@ -22,6 +22,8 @@ class PlainDecoder {
 
   // Replaces the result's entries by records from `asked.offset` on, and sets its next_offset.
   void Decode(const FetchPartition& asked, FetchResult* result);
+  // The size of the records so far.
+  [[nodiscard]] size_t bytes() const { return bytes_; }
 
  private:
   // False when the partition's result is complete.

@@ -185,6 +185,34 @@ TEST_F(RequestLimitsTest, AFetchWaitsForMemory) {
   EXPECT_EQ(reply->value().results.at(0).entries.size(), 1u);
 }
 
+TEST_F(RequestLimitsTest, FirstRecordsBeyondMaxBytesStayWithinTheConnectionsShare) {
+  ASSERT_TRUE(Produce(0, Batch({std::string(900'000, 'x')}, Codec::kNone)).ok());
+  ASSERT_TRUE(Produce(1, Batch({std::string(900'000, 'x')}, Codec::kZstd)).ok());
+  for (const bool plain : {false, true}) {
+    RequestContext context = broker_.Context();
+    context.client = std::make_shared<ClientShare>();
+    // Unread replies leave room for three more.
+    std::vector<MemoryPermit> unread;
+    unread.push_back(gate().Charge(context.client, MemoryUse::kReplies,
+                                   limits::kReplyMemoryBytes / 2 - 3'000'000));
+    FetchRequest request;
+    request.max_bytes = 1;
+    request.plain_records = plain;
+    request.partitions.push_back({"t", PartitionId(plain ? 1 : 0), Offset(0)});
+    int answered = 0;
+    for (int i = 0; i < 6; ++i) {
+      broker_.service().Fetch(context, request, [&](const absl::StatusOr<FetchReply>& reply) {
+        const FetchResult& result = reply.value().results.at(0);
+        answered += static_cast<int>(result.entries.size() + result.records.size());
+        unread.push_back(gate().Charge(context.client, MemoryUse::kReplies, 900'000));
+      });
+    }
+    EXPECT_FALSE(broker_.scheduler.RunUntil([&] { return answered > 3; }, kSecond));
+    unread.clear();
+    ASSERT_TRUE(broker_.scheduler.RunUntil([&] { return answered == 6; }, kSecond));
+  }
+}
+
 TEST_F(RequestLimitsTest, ClientsTakeTurnsOnTheWorkers) {
   const std::unique_ptr<Executor> worker = broker_.scheduler.NewExecutor("worker");
   WorkPool pool({worker.get()});
