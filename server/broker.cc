@@ -235,6 +235,7 @@ void Broker::MakePeers() {
       .controller = [this] { return controller_.get(); },
       .self = Self(),
       .known = options_.entry.known,
+      .seeds = options_.seeds,
       .report_image = options_.report_image,
       .report_stall = options_.report_stall,
       .on_left = [this] { OnLeft(); },

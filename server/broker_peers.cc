@@ -1,13 +1,13 @@
 #include "server/broker_peers.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "server/cluster/mark_note.h"
 #include "server/controller/controller_client.h"
-#include "server/controller/formation.h"
 
 namespace varve::server {
 namespace {
@@ -18,6 +18,8 @@ constexpr Nanos kJoinTimeout = 5 * kSecond;
 constexpr Nanos kTransferTimeout = 2 * kSecond;
 // How often it is looked whether anybody is heard.
 constexpr Nanos kSilenceInterval = 2 * kSecond;
+// How long one of a peer's possible addresses is tried.
+constexpr Nanos kAddressInterval = 1500 * kMillisecond;
 // Until a broker that was taken out of the cluster asks again.
 constexpr Nanos kLeftInterval = 5 * kSecond;
 
@@ -39,7 +41,10 @@ BrokerPeers::~BrokerPeers() {
 void BrokerPeers::Start() {
   parts_.view.SetLive(parts_.self.node, true);
   hub_.Start();
+  addresses_.SetSeeds(parts_.seeds);
+  addresses_.SetIntroduced(parts_.known);
   UpdatePeers();
+  ArmAddressReview();
   ArmRegistration(0);
 }
 
@@ -52,11 +57,44 @@ void BrokerPeers::Stop(Task done) {
 }
 
 void BrokerPeers::UpdatePeers() {
-  std::map<NodeId, std::string> addresses;
-  for (const BrokerInfo& broker : parts_.known) addresses[broker.node] = broker.peer_address;
-  for (const BrokerInfo& broker : parts_.view.brokers())
-    if (!moved_.contains(broker.node)) addresses[broker.node] = broker.peer_address;
-  hub_.SetPeers(std::move(addresses));
+  addresses_.SetMetadata(parts_.view.brokers());
+  hub_.SetPeers(addresses_.Addresses());
+}
+
+void BrokerPeers::OnMetadataShard(absl::AnyInvocable<void(BrokerPeers&)> use) {
+  parts_.host.ShardOf(kMetadataGroup).Post([self = self_, use = std::move(use)]() mutable {
+    if (*self != nullptr) use(**self);
+  });
+}
+
+void BrokerPeers::NoteAddress(NodeId node, const std::string& address) {
+  if (address.empty() || announced_[node] == address) return;
+  announced_[node] = address;
+  OnMetadataShard([node, address](BrokerPeers& me) {
+    me.addresses_.NoteAnnounced(node, address);
+    me.UpdatePeers();
+  });
+}
+
+// Only the outgoing connection shows whether an address is right: a node's heartbeats arrive on a
+// connection that the node opened.
+void BrokerPeers::ArmAddressReview() {
+  const auto review = [this](const std::vector<raft::PeerState>& peers, const raft::PeerHubStats&) {
+    std::vector<NodeId> unreachable;
+    for (const raft::PeerState& peer : peers)
+      if (!peer.lanes_up[static_cast<size_t>(raft::Lane::kControl)])
+        unreachable.push_back(peer.node);
+    OnMetadataShard([unreachable = std::move(unreachable)](BrokerPeers& me) {
+      const auto before = me.addresses_.Addresses();
+      me.addresses_.RetryUnreachable(unreachable);
+      if (me.addresses_.Addresses() != before) me.UpdatePeers();
+      me.ArmAddressReview();
+    });
+  };
+  parts_.host.ShardOf(kMetadataGroup)
+      .RunAt(parts_.clock.Now() + kAddressInterval, [self = self_, review] {
+        if (*self != nullptr) (*self)->hub_.Describe(review);
+      });
 }
 
 // --- News of others
@@ -69,6 +107,7 @@ void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat)
   const auto note = DecodeMarkNote(heartbeat.note, from, parts_.self.node);
   if (!note.ok()) return;
   parts_.view.NoteRunningLevel(from, note->max_feature_level);
+  NoteAddress(from, note->peer_address);
   directories_[from] = note->said.now.directory;
   if (heartbeat.recovery_number > parts_.directory.recovery_number())
     return StopForGood(
@@ -116,6 +155,7 @@ void BrokerPeers::StopForGood(const std::string& why, const storage::PeerMark& e
 std::string BrokerPeers::NoteFor(NodeId node) {
   MarkNote note;
   note.max_feature_level = parts_.self.max_feature_level;
+  note.peer_address = parts_.self.peer_address;
   note.said = parts_.directory.own_marks();
   if (const auto at = directories_.find(node); at != directories_.end())
     note.remembered = parts_.directory.MarkOf(node, at->second);
@@ -129,7 +169,9 @@ void BrokerPeers::OnLed(NodeId node, const raft::LedView::Changes& changes) {
 
 void BrokerPeers::OnLiveness(NodeId node, bool live) {
   parts_.view.SetLive(node, live, parts_.clock.Now());
-  if (!live) parts_.host.clock_watch().Forget(node);
+  if (live) return;
+  parts_.host.clock_watch().Forget(node);
+  announced_.erase(node);
 }
 
 // --- Questions of others
@@ -274,7 +316,6 @@ void BrokerPeers::ArmRegistration(Nanos wait) {
 // all others are silent it may be that they do not know this broker any more; and a controller that
 // entered while this one was away cannot be answered before its address is known.
 void BrokerPeers::Register() {
-  TryOtherAddresses();
   const bool lost = HearsNobody() || !KnowsController();
   if (parts_.view.FindBroker(parts_.self.node) == parts_.self && !lost)
     return ArmRegistration(kSilenceInterval);
@@ -287,22 +328,6 @@ void BrokerPeers::Register() {
           if (*self != nullptr) (*self)->OnRegistered(reply);
         });
       });
-}
-
-// When all brokers move at once, none is left to tell the metadata: who is silent is looked for at
-// both addresses in turn.
-void BrokerPeers::TryOtherAddresses() {
-  if (parts_.clock.Now() < next_try_) return;
-  next_try_ = parts_.clock.Now() + kSilenceInterval;
-  bool changed = false;
-  for (const BrokerInfo& known : parts_.known) {
-    const auto named = parts_.view.FindBroker(known.node);
-    if (!named || named->peer_address == known.peer_address || parts_.view.IsLive(known.node))
-      continue;
-    if (moved_.erase(known.node) == 0) moved_.insert(known.node);
-    changed = true;
-  }
-  if (changed) UpdatePeers();
 }
 
 bool BrokerPeers::HearsNobody() const {
@@ -324,30 +349,31 @@ bool BrokerPeers::KnowsController() const {
 // The controller's; of one broker after the other while it is not known, and of whom they name.
 std::string BrokerPeers::RegistrarAddress(bool lost) {
   if (!redirect_.empty()) return std::exchange(redirect_, {});
-  if (lost) {
-    const std::vector<BrokerInfo> brokers = MergedBrokers(parts_.known, parts_.view.brokers());
-    if (brokers.empty()) return {};
-    const BrokerInfo& next = brokers[asked_++ % brokers.size()];
-    return next.node == parts_.self.node ? std::string() : next.peer_address;
+  const std::map<NodeId, std::string> addresses = addresses_.Addresses();
+  auto at = addresses.end();
+  if (lost && !addresses.empty()) {
+    at = std::next(addresses.begin(), static_cast<ptrdiff_t>(asked_++ % addresses.size()));
+  } else if (const auto leader = parts_.view.LeaderOf(kMetadataGroup)) {
+    at = addresses.find(leader->node);
   }
-  const auto leader = parts_.view.LeaderOf(kMetadataGroup);
-  const auto controller = leader ? parts_.view.FindBroker(leader->node) : std::nullopt;
-  if (!controller || controller->node == parts_.self.node) return {};
-  return controller->peer_address;
+  return at == addresses.end() || at->first == parts_.self.node ? std::string() : at->second;
 }
 
 // Those that the controller names are connected to until the metadata comes.
 void BrokerPeers::OnRegistered(const absl::StatusOr<JoinReply>& reply) {
   const absl::Status& status = reply.status();
   if (reply.ok()) {
-    parts_.known = reply->brokers;
+    addresses_.SetIntroduced(reply->brokers);
     UpdatePeers();
   }
   const bool left = !status.ok() && ReasonOf(status) == Reason::BROKER_LEFT;
   if (left && parts_.on_left) parts_.on_left();
   if (!status.ok() && ReasonOf(status) == Reason::NOT_LEADER)
     redirect_ = ErrorDetail("leader_address", status);
-  ArmRegistration(left ? kLeftInterval : kRegistrationInterval);
+  // An older controller drops the fields that it does not know, so the registration never matches.
+  const bool incomplete = reply.ok() && std::find(reply->brokers.begin(), reply->brokers.end(),
+                                                  parts_.self) == reply->brokers.end();
+  ArmRegistration(left ? kLeftInterval : incomplete ? kSilenceInterval : kRegistrationInterval);
 }
 
 }  // namespace varve::server

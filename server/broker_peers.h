@@ -15,6 +15,7 @@
 #include "raft/transport.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/cluster_view.h"
+#include "server/cluster/peer_address_book.h"
 #include "server/controller/controller.h"
 #include "server/coordinator/transaction_links.h"
 #include "server/partition/partition_host.h"
@@ -36,9 +37,9 @@ struct BrokerPeersParts {
   // The controller, on the metadata partition's shard; null before the broker is ready.
   std::function<Controller*()> controller;
   BrokerInfo self;
-  // Brokers to begin with, until the metadata names them. From Start on of the metadata
-  // partition's shard.
+  // Brokers to begin with, until the metadata names them.
   std::vector<BrokerInfo> known;
+  std::vector<BrokerInfo> seeds;
   // For the log: why this directory, or another node's, is found to be a restored image.
   std::function<void(NodeId node, const std::string& why)> report_image;
   // For the log: a shard, or `home`, stood still, and runs again.
@@ -103,7 +104,10 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   void TakeLead(Partition& partition, const TransferRequest& request, Reply<TransferReply> reply);
   void ArmRegistration(Nanos wait);
   void Register();
-  void TryOtherAddresses();
+  void ArmAddressReview();
+  void NoteAddress(NodeId node, const std::string& address);
+  // Runs `use` on the metadata partition's shard, unless this has stopped by then.
+  void OnMetadataShard(absl::AnyInvocable<void(BrokerPeers&)> use);
   [[nodiscard]] bool HearsNobody() const;
   [[nodiscard]] bool KnowsController() const;
   [[nodiscard]] std::string RegistrarAddress(bool lost);
@@ -112,15 +116,14 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   BrokerPeersParts parts_;
   raft::PeerHub hub_;
   std::map<NodeId, DirectoryId> directories_;  // as the nodes name them; on `home`
+  std::map<NodeId, std::string> announced_;    // addresses of the live nodes; on `home`
   std::set<NodeId> accused_;                   // said less than is remembered of them; on `home`
   MonoTime next_hand_over_;                    // while the clock is off; on `home`
   bool suspect_ = false;
   // On the metadata partition's shard: whom to ask for this broker's place.
   size_t asked_ = 0;
   std::string redirect_;
-  // Nodes that are looked for where the settings say they are, not where the metadata does.
-  std::set<NodeId> moved_;
-  MonoTime next_try_;  // of other addresses
+  PeerAddressBook addresses_;
   bool stopped_ = false;
   // Tasks of the metadata partition's shard hold it; null from Stop on.
   std::shared_ptr<BrokerPeers*> self_;

@@ -9,6 +9,7 @@ namespace varve::server {
 namespace {
 
 constexpr uint8_t kVersion = 1;
+constexpr size_t kMaxNoteAddressBytes = 300;
 
 void PutMark(const storage::PeerMark& mark, ByteWriter* out) {
   out->PutBytes(
@@ -40,7 +41,13 @@ std::string EncodeMarkNote(const MarkNote& note) {
   PutMark(note.said.recovered.value_or(storage::PeerMark{}), &out);
   out.Put(note.said.settled_epoch);
   PutMark(note.remembered, &out);
-  if (note.max_feature_level > kBaseFeatureLevel) out.Put(note.max_feature_level);
+  // The first release's note ends here, and its readers ignore the rest.
+  if (note.max_feature_level == kBaseFeatureLevel && note.peer_address.empty()) return bytes;
+  out.Put(note.max_feature_level);
+  const std::string_view address =
+      note.peer_address.size() <= kMaxNoteAddressBytes ? note.peer_address : std::string_view();
+  out.Put(static_cast<uint16_t>(address.size()));
+  out.PutBytes(address);
   return bytes;
 }
 
@@ -54,7 +61,11 @@ absl::StatusOr<MarkNote> DecodeMarkNote(std::string_view bytes, NodeId from, Nod
   if (recovered == 1) note.said.recovered = began;
   note.said.settled_epoch = in.Get<uint64_t>();
   note.remembered = GetMark(to, &in);
-  if (in.ok() && in.remaining() >= sizeof(uint32_t)) note.max_feature_level = in.Get<uint32_t>();
+  if (in.ok() && in.remaining() >= sizeof(uint32_t) + sizeof(uint16_t)) {
+    note.max_feature_level = in.Get<uint32_t>();
+    const auto size = in.Get<uint16_t>();
+    if (size <= std::min(kMaxNoteAddressBytes, in.remaining())) note.peer_address = in.GetBytes(size);
+  }
   if (!in.ok() || version != kVersion || recovered > 1)
     return MakeError(Reason::DATA_LOSS, "a note of ", bytes.size(), " bytes and version ",
                      static_cast<int>(version), " holds no marks of directories");

@@ -113,6 +113,15 @@ std::optional<ReplicaId> FormerVoter(const Replicas& voters, const Replicas& goa
   return former;
 }
 
+// Whether a member has a later epoch than the goal gives its node, which proves a newer goal.
+bool IsSuperseded(const Replicas& goal, const Replicas& members) {
+  return std::any_of(members.begin(), members.end(), [&](const ReplicaId& member) {
+    return std::any_of(goal.begin(), goal.end(), [&](const ReplicaId& wanted) {
+      return wanted.node == member.node && wanted.epoch < member.epoch;
+    });
+  });
+}
+
 std::optional<Configuration> PromoteOne(const Configuration& now,
                                         const std::set<ReplicaId>& ready) {
   for (const ReplicaId& learner : now.learners) {
@@ -159,6 +168,7 @@ std::optional<Configuration> NextReplicas(const Configuration& now,
                                           const std::vector<ReplicaId>& goal,
                                           const std::set<ReplicaId>& ready) {
   if (!now.outgoing.empty() || now.voters.empty() || goal.empty()) return std::nullopt;
+  if (IsSuperseded(goal, now.voters) || IsSuperseded(goal, now.learners)) return std::nullopt;
   Configuration next = Begin(now);
   const std::optional<ReplicaId> former = FormerVoter(now.voters, goal, ready);
   if (former && (!ready.contains(*former) || now.voters.size() >= goal.size()))

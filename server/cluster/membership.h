@@ -33,6 +33,7 @@ std::optional<Configuration> NextMetadataMembers(const Configuration& now,
 // they take over in one joint step, or in a single one. A former replica of a node that is to have
 // a new one goes first: they cannot be members side by side. One that still keeps up goes only
 // while no voter is missing, so such replicas are replaced one after the other. `ready` as above.
+// No step follows from a goal that would take a node's former replica back.
 std::optional<Configuration> NextReplicas(const Configuration& now,
                                           const std::vector<ReplicaId>& goal,
                                           const std::set<ReplicaId>& ready);

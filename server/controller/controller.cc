@@ -116,12 +116,29 @@ void Controller::OnApplied() {
 bool Controller::survives_a_loss() const {
   const Configuration& now = metadata_.core().log().configuration();
   const bool formed = now.outgoing.empty() && now.voters.size() >= 3;
-  return formed || fold_.brokers().size() < 3 || clock_.Now() >= patience_ends_;
+  const size_t joined = fold_.brokers().size();
+  if (clock_.Now() >= patience_ends_) return true;
+  return joined >= DefaultReplication() && (formed || joined < 3);
+}
+
+// The partition fetches damaged entries from another replica, and the log is then read again. That
+// takes as long as the other brokers are down.
+bool Controller::AwaitsRepair() {
+  const Reason reason = ReasonOf(log_.failure());
+  if (reason != Reason::DATA_LOSS && reason != Reason::OFFSET_NOT_AVAILABLE) return false;
+  const Configuration& members = metadata_.core().log().configuration();
+  const auto is_other = [this](NodeId node) { return node != options_.self.node; };
+  const bool knows_others = view_.brokers().size() > 1 ||
+                            std::any_of(options_.seeds.begin(), options_.seeds.end(), is_other);
+  if (!options_.transfer || !knows_others || members.voters.size() + members.learners.size() < 2)
+    return false;
+  if (!metadata_.log().damaged_ranges().empty()) found_damage_ = true;
+  return found_damage_;
 }
 
 void Controller::OnCurrent() {
   if (!log_.failure().ok()) {
-    if (ready_) std::exchange(ready_, {})(log_.failure());
+    if (ready_ && !AwaitsRepair()) std::exchange(ready_, {})(log_.failure());
     return;
   }
   if (ready_ && caught_up_ && placed_ && registered() && up_to_date() && survives_a_loss() &&

@@ -121,6 +121,8 @@ class Controller final : private KeyedState {
   [[nodiscard]] bool registered() const;
   [[nodiscard]] bool up_to_date() const;
   [[nodiscard]] bool survives_a_loss() const;
+  // Whether a starting broker waits for the failure of the log to pass.
+  [[nodiscard]] bool AwaitsRepair();
   void AnswerWhenLed(TopicRef topic, Index decided, size_t led, int attempts, TopicDone done);
   // controller_loss.cc
   [[nodiscard]] absl::Status CheckReturn(const CheckLossRequest& request) const;
@@ -201,6 +203,7 @@ class Controller final : private KeyedState {
   bool placed_ = false;     // what the fold had at start is open
   MonoTime patience_ends_;  // then it is ready without a controller
   bool stopped_ = false;
+  bool found_damage_ = false;  // in the metadata log, while starting
   Task brokers_listener_;
   std::unique_ptr<ReplicaMover> mover_;
   LeaderBalancer balancer_;

@@ -165,7 +165,11 @@ void Formation::Judge() {
     }
     const HelloReply& known = *at->second;
     if (known.cluster.empty()) {
-      if (!known.directory_empty)
+      // Another node at that address says nothing about this seed's directory.
+      if (known.node != seed.node)
+        silent += StrCat(silent.empty() ? "" : ", ", seed.address, " (it is node ", known.node,
+                         ", not node ", seed.node, ")");
+      else if (!known.directory_empty)
         silent += StrCat(silent.empty() ? "" : ", ", seed.address, " (its directory is not empty)");
       continue;
     }

@@ -119,8 +119,18 @@ void PartitionHost::BeginSuccessorIfCalled(Shard& shard, GroupId group,
                                            const std::vector<raft::Message>& messages) {
   const auto at = shard.successors.find(group);
   if (at == shard.successors.end() || shard.changing.contains(group) || stopping_.load()) return;
-  const auto calls = [&](const raft::Message& m) { return m.to == at->second.options.self; };
-  if (std::none_of(messages.begin(), messages.end(), calls)) return;
+  const ReplicaId successor = at->second.options.self;
+  const auto call = std::find_if(messages.rbegin(), messages.rend(), [&](const raft::Message& m) {
+    return m.to == successor && raft::IsFromLeader(raft::TypeOf(m));
+  });
+  if (call == messages.rend()) return;
+  // A later leader may have taken the former replica back, so a message of an earlier term proves
+  // nothing. As everywhere in Raft, its sender learns the newer term and steps down.
+  if (const Partition* former = Find(group); former != nullptr && call->term < former->core().term()) {
+    if (peers_ != nullptr)
+      peers_->Send({{group, successor, call->from, former->core().term(), raft::HeartbeatReply{}}});
+    return;
+  }
   ClosePartition(shard, group);
   shard.changing.insert(group);
   RemoveData(shard, group, [this, &shard, group](const absl::Status& removed) {

@@ -29,6 +29,7 @@ class InboundStreams {
  public:
   InboundStreams(ClusterId cluster, NodeId self, std::shared_ptr<ListenerCalls> calls)
       : cluster_(cluster), self_(self), calls_(std::move(calls)) {}
+  [[nodiscard]] ClusterId cluster() const { return cluster_; }
 
   [[nodiscard]] NodeId self() const { return self_; }
   // Makes `stream` the one of its node and lane; the one before is closed. Refuses with

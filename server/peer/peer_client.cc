@@ -10,6 +10,7 @@
 #include "common/base/error.h"
 #include "server/peer/peer_channel.h"
 #include "server/peer/peer_codec.h"
+#include "server/peer/peer_handshake.h"
 #include "varve/internal/v1/peer.grpc.pb.h"
 
 namespace varve::server {
@@ -57,10 +58,26 @@ struct OneCall {
   std::unique_ptr<Stub> stub;
 };
 
-class GrpcPeerClient final : public PeerClient {
+// Whether the connection may be dead, or lead to another broker because the name has moved. A new
+// channel resolves the name again; gRPC's own attempts would come too late for a caller that retries.
+bool MayBeMisdirected(const grpc::Status& status) {
+  if (status.ok()) return false;
+  const Reason reason = ReasonOf(FromPeerGrpcStatus(status));
+  return reason == Reason::UNAVAILABLE || reason == Reason::DEADLINE_EXCEEDED ||
+         reason == Reason::NOT_LEADER || reason == Reason::LEADER_UNKNOWN ||
+         reason == Reason::FOREIGN_CLUSTER || reason == Reason::STARTING ||
+         reason == Reason::SHUTTING_DOWN;
+}
+
+class GrpcPeerClient final : public RemotePeerClient {
  public:
   explicit GrpcPeerClient(Executor& loop) : loop_(loop) {}
   ~GrpcPeerClient() override { calls_->CancelAll(); }
+
+  void SetCluster(ClusterId cluster) override {
+    std::lock_guard lock(mutex_);
+    cluster_ = cluster;
+  }
 
   void Hello(const std::string& address, HelloRequest request, Nanos timeout,
              Reply<HelloReply> reply) override {
@@ -136,6 +153,7 @@ class GrpcPeerClient final : public PeerClient {
     call->done = std::move(done);
     call->context.set_deadline(std::chrono::system_clock::now() +
                                std::chrono::nanoseconds(timeout));
+    WriteCallerCluster(cluster(), &call->context);
     const bool open = calls_->Insert(&call->context);
     loop_.Post([call = std::move(call), open, method, calls = calls_, kept = std::move(kept),
                 &loop = loop_]() mutable {
@@ -150,9 +168,7 @@ class GrpcPeerClient final : public PeerClient {
                                                &loop](const grpc::Status& status) mutable {
         loop.Post(
             [call = std::move(call), calls = std::move(calls), kept = std::move(kept), status] {
-              // Its own attempts to connect would come too late for who tries again.
-              if (kept != nullptr && status.error_code() == grpc::StatusCode::UNAVAILABLE)
-                kept->erase(call->address);
+              if (kept != nullptr && MayBeMisdirected(status)) kept->erase(call->address);
               Finish(*call, status);
               call->stub.reset();
               call->channel.reset();
@@ -168,7 +184,14 @@ class GrpcPeerClient final : public PeerClient {
     call.done(FromProto(call.reply));
   }
 
+  ClusterId cluster() const {
+    std::lock_guard lock(mutex_);
+    return cluster_;
+  }
+
   Executor& loop_;
+  mutable std::mutex mutex_;  // guards cluster_
+  ClusterId cluster_;
   // Touched on the loop alone, and when every call is done.
   const std::shared_ptr<Channels> kept_ = std::make_shared<Channels>();
   const std::shared_ptr<OpenCalls> calls_ = std::make_shared<OpenCalls>();
@@ -176,7 +199,7 @@ class GrpcPeerClient final : public PeerClient {
 
 }  // namespace
 
-std::unique_ptr<PeerClient> NewPeerClient(Executor& loop) {
+std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop) {
   return std::make_unique<GrpcPeerClient>(loop);
 }
 

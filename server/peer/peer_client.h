@@ -9,12 +9,18 @@
 
 namespace varve::server {
 
+class RemotePeerClient : public PeerClient {
+ public:
+  // From now on, brokers of other clusters refuse this client's calls. Thread-safe.
+  virtual void SetCluster(ClusterId cluster) = 0;
+};
+
 // Each call has a connection of its own, and fails at once where nobody listens; but those of
 // transactions, of which there are many, share one until it fails. Answers
 // come on `loop`, which makes and destroys connections; it must outlive the client and must not be
 // the thread that destroys it. The destructor cancels what is under way and returns when every
 // answer was given.
-std::unique_ptr<PeerClient> NewPeerClient(Executor& loop);
+std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop);
 
 }  // namespace varve::server
 

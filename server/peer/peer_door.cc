@@ -17,6 +17,7 @@
 #include "server/grpc/request_decoder.h"
 #include "server/peer/packet_stream.h"
 #include "server/peer/peer_codec.h"
+#include "server/peer/peer_handshake.h"
 #include "varve/internal/v1/peer.pb.h"
 
 namespace varve::server {
@@ -90,17 +91,21 @@ class PeerCalls final : public RawService {
     std::unique_lock lock(mutex_);
     service_ = service;
   }
+  void SetCluster(ClusterId cluster) {
+    std::unique_lock lock(mutex_);
+    cluster_ = cluster;
+  }
 
  private:
   template <class ProtoRequest, class ProtoReply, class Request, class Answer>
   void Add(std::string_view name, void (PeerService::*method)(Request, Reply<Answer>)) {
     AddUnary(StrCat("varve.internal.v1.PeerService/", name),
-             [this, method](auto* /*context*/, const grpc::ByteBuffer* request, auto* reply) {
-               return Call<ProtoRequest, ProtoReply>(*request, reply, method);
+             [this, method](auto* context, const grpc::ByteBuffer* request, auto* reply) {
+               return Call<ProtoRequest, ProtoReply>(*context, *request, reply, method);
              });
   }
   template <class ProtoRequest, class ProtoReply, class Request, class Answer>
-  grpc::ServerUnaryReactor* Call(const grpc::ByteBuffer& bytes, grpc::ByteBuffer* reply,
+  grpc::ServerUnaryReactor* Call(const grpc::CallbackServerContext& context, const grpc::ByteBuffer& bytes, grpc::ByteBuffer* reply,
                                  void (PeerService::*method)(Request, Reply<Answer>)) {
     const bool admitted = calls_.fetch_add(1) < kMaxCalls;
     auto* call = new PeerCall(calls_);
@@ -119,6 +124,8 @@ class PeerCalls final : public RawService {
     if (!decoded.ok()) return refuse(decoded.status());
     std::shared_lock lock(mutex_);
     if (service_ == nullptr) return refuse(MakeError(Reason::STARTING, "this broker is starting"));
+    if (absl::Status foreign = CheckCallerCluster(context.client_metadata(), cluster_); !foreign.ok())
+      return refuse(foreign);
     (service_->*method)(*std::move(decoded), [state, reply](absl::StatusOr<Answer> answer) {
       PeerCall::Answer(*state, answer.status(), [&] {
         ProtoReply out;
@@ -131,6 +138,7 @@ class PeerCalls final : public RawService {
 
   std::shared_mutex mutex_;  // shared while a call is made
   PeerService* service_ = nullptr;
+  ClusterId cluster_;  // empty until the data directory is open
   std::atomic<int> calls_ = 0;
 };
 
@@ -164,6 +172,7 @@ class PeerDoorImpl final : public PeerDoor {
   [[nodiscard]] int port() const override { return port_.number(); }
   void SetService(PeerService* service) override { calls_.SetService(service); }
   void SetInbound(std::shared_ptr<InboundStreams> inbound) override {
+    if (inbound != nullptr) calls_.SetCluster(inbound->cluster());
     streams_.SetInbound(std::move(inbound));
   }
   void Shutdown() override {

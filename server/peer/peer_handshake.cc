@@ -78,6 +78,20 @@ absl::StatusOr<PeerHandshake> ReadHandshake(const Metadata& metadata) {
   return out;
 }
 
+void WriteCallerCluster(ClusterId cluster, grpc::ClientContext* context) {
+  if (!cluster.empty()) context->AddMetadata(kClusterKey, cluster.ToString());
+}
+
+absl::Status CheckCallerCluster(const Metadata& metadata, ClusterId ours) {
+  if (ours.empty() || metadata.count(kClusterKey) == 0) return absl::OkStatus();
+  const auto named = Find(metadata, kClusterKey);
+  ClusterId theirs;
+  if (!named || !ClusterId::Parse(*named, &theirs)) return Missing(kClusterKey);
+  if (theirs == ours) return absl::OkStatus();
+  return MakeError(Reason::FOREIGN_CLUSTER, "the caller belongs to cluster ", theirs.ToString(),
+                   ", and this broker to ", ours.ToString());
+}
+
 void WriteAccepted(NodeId node, grpc::CallbackServerContext* context) {
   context->AddInitialMetadata(kAcceptedKey, std::to_string(node.value()));
 }

@@ -35,6 +35,13 @@ absl::StatusOr<PeerHandshake> ReadHandshake(
     const std::multimap<grpc::string_ref, grpc::string_ref>& metadata);
 
 // The answer of the side that accepts, in its initial metadata. Without it the stream is not up.
+// A unary call names the caller's cluster, once it has one: an address may have passed to a broker
+// of another cluster, whose partitions and producer ids have the same numbers.
+void WriteCallerCluster(ClusterId cluster, grpc::ClientContext* context);
+// FOREIGN_CLUSTER if both sides name a cluster and they differ.
+absl::Status CheckCallerCluster(const std::multimap<grpc::string_ref, grpc::string_ref>& metadata,
+                                ClusterId ours);
+
 void WriteAccepted(NodeId node, grpc::CallbackServerContext* context);
 bool ReadAccepted(NodeId node, const std::multimap<grpc::string_ref, grpc::string_ref>& metadata);
 

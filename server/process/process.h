@@ -19,6 +19,7 @@
 #include "server/controller/formation.h"
 #include "server/grpc/grpc_server.h"
 #include "server/http/http_server.h"
+#include "server/peer/peer_client.h"
 #include "server/peer/peer_door.h"
 #include "server/process/admin_pages.h"
 #include "server/process/descriptor_budget.h"
@@ -114,7 +115,7 @@ class BrokerProcess {
   AdminView view_;
   Executor* peer_loop_ = nullptr;
   std::unique_ptr<PeerDoor> peer_door_;
-  std::unique_ptr<PeerClient> peer_client_;
+  std::unique_ptr<RemotePeerClient> peer_client_;
   std::unique_ptr<Formation> formation_;
   std::unique_ptr<Broker> broker_;
   std::unique_ptr<GrpcServer> grpc_;

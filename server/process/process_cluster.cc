@@ -56,6 +56,7 @@ std::unique_ptr<raft::Transport> BrokerProcess::MakeTransport(
   options.process_epoch = directory.process_epoch();
   options.report = LogPeer;
   auto transport = std::make_unique<PeerTransport>(std::move(options), RealClock(), *peer_loop_);
+  peer_client_->SetCluster(directory.identity().cluster);
   peer_door_->SetInbound(transport->inbound());
   return transport;
 }

@@ -70,7 +70,9 @@ absl::Status KeyedLog::Open() {
 }
 
 absl::Status KeyedLog::OpenFold() {
-  VARVE_RETURN_IF_ERROR(state_.Load());
+  // The stored state is only a cache, so a damaged one is rebuilt from the log.
+  const absl::Status loaded = state_.Load();
+  if (!loaded.ok()) return ReasonOf(loaded) == Reason::DATA_LOSS ? state_.Restart() : loaded;
   const storage::FoldPosition at = state_.position();
   const LogEnd end = partition_.log().end();
   if (at.applied > end.last_index)

@@ -43,6 +43,9 @@ varve_script_test(cluster_process_test LABELS process TIMEOUT 300 COMMAND python
 varve_script_test(monitoring_test LABELS process TIMEOUT 120 COMMAND /usr/bin/python3
   ${CMAKE_CURRENT_SOURCE_DIR}/monitoring_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve> ${CMAKE_SOURCE_DIR}
   ${CMAKE_BINARY_DIR}/tmp/monitoring)
+varve_script_test(broker_addresses_process_test LABELS process TIMEOUT 300 COMMAND python3 -B
+  ${CMAKE_CURRENT_SOURCE_DIR}/broker_addresses_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
+  ${CMAKE_BINARY_DIR}/tmp/broker_addresses)
 varve_script_test(cluster_status_test LABELS process TIMEOUT 120 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/cluster_status_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   ${CMAKE_BINARY_DIR}/tmp/cluster_status)

@@ -50,6 +50,22 @@ TEST(MarkNoteTest, AnotherVersionAndAFlagThatIsNoneAreRefused) {
   EXPECT_FALSE(DecodeMarkNote(bytes, NodeId{1}, NodeId{2}).ok());
 }
 
+TEST(MarkNoteTest, LevelAndAddressFollowTheFirstReleasesNote) {
+  const std::string old_note = EncodeMarkNote({});
+  EXPECT_EQ(DecodeMarkNote(old_note, NodeId{1}, NodeId{2})->max_feature_level, kBaseFeatureLevel);
+  MarkNote note;
+  note.max_feature_level = 7;
+  note.peer_address = std::string(295, 'h') + ":9641";
+  const std::string bytes = EncodeMarkNote(note);
+  EXPECT_TRUE(bytes.starts_with(old_note));
+  EXPECT_LE(bytes.size(), raft::kMaxNoteBytes);
+  const auto read = DecodeMarkNote(bytes, NodeId{1}, NodeId{2});
+  ASSERT_TRUE(read.ok()) << read.status();
+  EXPECT_EQ(read->max_feature_level, 7u);
+  EXPECT_EQ(read->peer_address, note.peer_address);
+  EXPECT_EQ(DecodeMarkNote(bytes.substr(0, bytes.size() - 1), NodeId{1}, NodeId{2})->peer_address, "");
+}
+
 TEST(MarkNoteTest, NothingRememberedIsIncomplete) {
   const auto read = DecodeMarkNote(EncodeMarkNote({}), NodeId{1}, NodeId{2});
   ASSERT_TRUE(read.ok());

@@ -163,6 +163,15 @@ TEST_F(FormationTest, TheFirstWaitsForADirectoryThatIsNotEmpty) {
   EXPECT_FALSE(result.has_value());
 }
 
+// The real node 3 may hold a cluster's data.
+TEST_F(FormationTest, TheFirstDoesNotTakeAnotherNodesAnswerForASeed) {
+  answers.hellos = {{"host2:1", Empty(2)}, {"host3:1", Empty(2)}};
+  Begin(1);
+  EXPECT_FALSE(result.has_value());
+  ASSERT_EQ(waits.size(), 1u);
+  EXPECT_NE(waits[0].find("it is node 2, not node 3"), std::string::npos) << waits[0];
+}
+
 TEST_F(FormationTest, TheOthersNeverFound) {
   answers.hellos = {{"host1:1", Empty(1)}, {"host3:1", Empty(3)}};
   Begin(2);

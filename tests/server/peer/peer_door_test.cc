@@ -12,6 +12,7 @@
 #include "common/base/error_detail.h"
 #include "common/env/executor.h"
 #include "server/peer/peer_client.h"
+#include "server/peer/peer_codec.h"
 
 namespace varve::server {
 namespace {
@@ -205,7 +206,7 @@ class PeerDoorTest : public ::testing::Test {
   std::unique_ptr<Executor> loop_ = ThreadExecutor("links");
   FakePeerService service_;
   std::unique_ptr<PeerDoor> door_;
-  std::unique_ptr<PeerClient> client_ = NewPeerClient(*loop_);
+  std::unique_ptr<RemotePeerClient> client_ = NewPeerClient(*loop_);
   std::string address_;
 };
 
@@ -237,6 +238,45 @@ TEST_F(PeerDoorTest, EveryFieldArrives) {
   EXPECT_EQ(join->cluster, request.cluster);
   EXPECT_EQ(join->metadata_epoch, ReplicaEpoch(6));
   EXPECT_EQ(join->brokers, std::vector<BrokerInfo>{BrokerOf(1)});
+}
+
+TEST_F(PeerDoorTest, ABrokerOfAnotherClusterIsRefused) {
+  ClusterId ours, theirs;
+  ours.bytes.fill(4);
+  theirs.bytes.fill(5);
+  door_->SetService(&service_);
+  door_->SetInbound(std::make_shared<InboundStreams>(ours, NodeId(2), std::make_shared<ListenerCalls>()));
+  EXPECT_TRUE(TakeProducerIds().ok()) << "the first release names no cluster";
+  client_->SetCluster(theirs);
+  EXPECT_EQ(ReasonOf(TakeProducerIds().status()), Reason::FOREIGN_CLUSTER);
+  EXPECT_EQ(ReasonOf(Join({.broker = BrokerOf(1)}).status()), Reason::FOREIGN_CLUSTER);
+  client_->SetCluster(ours);
+  EXPECT_TRUE(TakeProducerIds().ok());
+}
+
+TEST(PeerForwardCodecTest, EveryFieldOfEveryOperationSurvives) {
+  TopicId id;
+  id.bytes.fill(9);
+  const std::vector<NodeId> nodes = {NodeId(3), NodeId(1)};
+  const std::vector<std::pair<ForwardRequest, size_t>> requests_and_fields = {
+      {CreateTopicRequest{"t", 2, 3, {}, true, {{"a", "b"}}, {}, true, {nodes}}, 8},
+      {AlterTopicRequest{"t", id, {{"a", "b"}}, {"c"}, 2, true, {}, true, true, {{"d", "e"}}, {{"f", "g"}}}, 11},
+      {AddPartitionsRequest{"t", id, 4, true, {}, {nodes, nodes}}, 6},
+      {DeleteTopicRequest{"t", id, {}}, 3},
+      {MovePartitionRequest{"t", PartitionId(5), nodes, {}, true, true}, 6},
+      {EnsureTopicRequest{"t", 7}, 3}};
+  for (const auto& [request, field_count] : requests_and_fields) {
+    internal::v1::ForwardRequest sent, again;
+    ToProto(request, &sent);
+    std::vector<const google::protobuf::FieldDescriptor*> fields;
+    internal::v1::ForwardRequest::GetReflection()->ListFields(sent, &fields);
+    EXPECT_EQ(fields.size(), field_count) << sent.ShortDebugString();
+    const auto read = FromProto(sent);
+    ASSERT_TRUE(read.ok()) << read.status();
+    ToProto(*read, &again);
+    EXPECT_EQ(again.ShortDebugString(), sent.ShortDebugString());
+  }
+  EXPECT_EQ(ReasonOf(FromProto(internal::v1::ForwardRequest()).status()), Reason::UNSUPPORTED_FEATURE);
 }
 
 TEST_F(PeerDoorTest, ReportsArriveWhole) {
