@@ -55,6 +55,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   VARVE_CHECK(!executors.shards.empty() && executors.background != nullptr);
   std::unique_ptr<Broker> broker(
       new Broker(clock, random, std::move(options), std::move(executors)));
+  broker->files_ = &files;
   VARVE_ASSIGN_OR_RETURN(broker->directory_, storage::DataDirectory::Open(
                                                  files, clock, random, broker->options_.directory,
                                                  broker->executors_.storage));
@@ -152,6 +153,7 @@ void Broker::MakeServices() {
       .view = view_,
       .cluster = directory_->identity().cluster,
       .self = directory_->identity().node,
+      .storage = [this] { return DescribeStorage(); },
   });
   const OffsetLookup lookup(*host_, view_, directory_->identity().node, options_.peer_client);
   group_survey_ = std::make_unique<GroupSurvey>(clock_, catalogue_, *host_, lookup);
@@ -197,6 +199,15 @@ std::unique_ptr<Coordinator> Broker::MakeTransactionCoordinator(Partition& parti
                                   std::move(take_producer_id), options_.last_transaction_epoch});
   coordinator->Start();
   return coordinator;
+}
+
+StorageSummary Broker::DescribeStorage() const {
+  StorageSummary storage{options_.directory.path, !health().ok()};
+  if (const auto space = files_->Space(storage.path); space.ok()) {
+    storage.total_bytes = static_cast<int64_t>(std::min<uint64_t>(space->total_bytes, INT64_MAX));
+    storage.usable_bytes = static_cast<int64_t>(std::min<uint64_t>(space->free_bytes, INT64_MAX));
+  }
+  return storage;
 }
 
 BrokerInfo Broker::Self() const {

@@ -14,6 +14,7 @@
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
 #include "server/api/group_service.h"
+#include "server/api/topology.h"
 #include "server/api/services.h"
 #include "server/api/work_pool.h"
 #include "server/broker_peers.h"
@@ -160,6 +161,7 @@ class Broker {
   void OnLeft();
   std::function<void(TransferRequest, Reply<TransferReply>)> AskToLead();
   [[nodiscard]] BrokerInfo Self() const;
+  [[nodiscard]] StorageSummary DescribeStorage() const;
   // `use` runs on the metadata partition's shard.
   void Look(absl::AnyInvocable<void(BrokerSight)> use);
   [[nodiscard]] std::string WhyNotJoined(const Partition* metadata) const;
@@ -170,6 +172,7 @@ class Broker {
 
   const Clock& clock_;
   Random& random_;
+  FileSystem* files_ = nullptr;
   BrokerOptions options_;
   const BrokerExecutors executors_;
   BrokerMetrics metrics_;

@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
+#include "server/api/messages.h"
 #include "server/api/request_context.h"
 
 namespace varve::server {
@@ -25,6 +26,9 @@ struct PartitionRoute {
   NodeId leader;                 // 0 while no live leader is known.
   Term leader_epoch;             // The term of `leader`.
   std::vector<NodeId> replicas;  // The first is the preferred leader.
+  // Those of `replicas` that a pending reassignment adds and removes.
+  std::vector<NodeId> adding = {};
+  std::vector<NodeId> removing = {};
 };
 
 struct BrokerRoute {
@@ -38,6 +42,14 @@ struct ClusterRoutes {
   NodeId self;
   NodeId controller;                 // 0 while none is known.
   std::vector<BrokerRoute> brokers;  // In order of node, this broker included.
+};
+
+// This broker's data directory.
+struct StorageSummary {
+  std::string path;
+  bool failed = false;
+  int64_t total_bytes = -1;  // Of its file system; -1 while unknown.
+  int64_t usable_bytes = -1;
 };
 
 enum class CoordinatorType : uint8_t { kGroup = 0, kTransaction = 1 };  // As in Kafka.
@@ -54,11 +66,14 @@ class Topology {
   [[nodiscard]] virtual absl::Status Admit(const RequestContext& context) const = 0;
 
   [[nodiscard]] virtual ClusterRoutes Cluster() const = 0;
+  [[nodiscard]] virtual StorageSummary Storage() const = 0;
   // The cluster's feature level, which never decreases.
   [[nodiscard]] virtual uint32_t FeatureLevel() const = 0;
   // Fails with UNKNOWN_TOPIC, or with INVALID_TOPIC_NAME for a name that no topic can have.
   [[nodiscard]] virtual absl::StatusOr<TopicSummary> FindTopic(std::string_view name) const = 0;
   [[nodiscard]] virtual std::optional<TopicSummary> FindTopicById(TopicId id) const = 0;
+  // Fails like FindTopic.
+  [[nodiscard]] virtual absl::StatusOr<TopicConfig> FindTopicConfig(std::string_view name) const = 0;
   // In order of name.
   [[nodiscard]] virtual std::vector<TopicSummary> Topics() const = 0;
   // In order of partition; empty when the topic does not exist.

@@ -14,6 +14,8 @@
 
 namespace varve::server {
 
+// The default replication factor, in a cluster with at least as many brokers.
+inline constexpr size_t kMaxDefaultReplicas = 3;
 // "No limit", where a setting allows it.
 inline constexpr int64_t kUnlimited = -1;
 

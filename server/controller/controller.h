@@ -181,8 +181,6 @@ class Controller final : private KeyedState {
   EntityChange ClusterChange(GroupId next_group) const;
   void ResolveDeletes();
 
-  // Replicas of a topic that does not say how many, where there are as many brokers.
-  static constexpr size_t kMostDefaultReplicas = 3;
   // How long a new topic is waited for until it has leaders: so many times.
   static constexpr Nanos kLedInterval = 5 * kMillisecond;
   static constexpr int kLedAttempts = 1'000;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
 
 namespace varve::server {
@@ -24,14 +25,14 @@ uint32_t Controller::DefaultReplication() const {
   size_t brokers = BrokersForReplicas(SIZE_MAX).size();
   for (const NodeId seed : options_.seeds)
     if (seed != options_.self.node && !fold_.brokers().contains(seed)) ++brokers;
-  return static_cast<uint32_t>(std::min(brokers, kMostDefaultReplicas));
+  return static_cast<uint32_t>(std::min(brokers, kMaxDefaultReplicas));
 }
 
 void Controller::ReviewReplication() {
   size_t active = 0;
   for (const auto& [node, record] : fold_.brokers())
     active += record.duty == BrokerDuty::kActive ? 1 : 0;
-  const auto possible = static_cast<uint32_t>(std::min(active, kMostDefaultReplicas));
+  const auto possible = static_cast<uint32_t>(std::min(active, kMaxDefaultReplicas));
   if (possible == 0) return;
   for (const InternalTopic& internal : kInternalTopics)
     if (const TopicRef topic = catalogue_.Find(internal.name)) SetReplication(topic, possible);

@@ -60,7 +60,7 @@ absl::Status Controller::CheckCreate(CreateTopicRequest* request, uint32_t* prom
   if (request->partitions == 0) request->partitions = 1;
   const size_t brokers = BrokersForReplicas(SIZE_MAX).size();
   if (request->replication_factor == 0) {
-    request->replication_factor = static_cast<uint32_t>(std::min(brokers, kMostDefaultReplicas));
+    request->replication_factor = static_cast<uint32_t>(std::min(brokers, kMaxDefaultReplicas));
     if (request->replication_factor < DefaultReplication() &&
         catalogue_.feature_level() >= kKafkaFeatureLevel)
       *promised = DefaultReplication();
@@ -174,7 +174,7 @@ void Controller::OpenInternalTopic(const InternalTopic& internal, TopicDone done
   request.name = std::string(internal.name);
   request.partitions = internal.partitions;
   request.replication_factor =
-      static_cast<uint32_t>(std::min(BrokersForReplicas(SIZE_MAX).size(), kMostDefaultReplicas));
+      static_cast<uint32_t>(std::min(BrokersForReplicas(SIZE_MAX).size(), kMaxDefaultReplicas));
   request.config = InternalConfig();
   ProposeTopic(request, /*promised=*/0,
                [this, name = internal.name](const absl::StatusOr<TopicRef>& topic) {

@@ -47,6 +47,12 @@ std::optional<TopicSummary> LocalTopology::FindTopicById(TopicId id) const {
   return SummaryOfTopic(*topic);
 }
 
+absl::StatusOr<TopicConfig> LocalTopology::FindTopicConfig(std::string_view name) const {
+  VARVE_RETURN_IF_ERROR(CheckTopicName(name));
+  if (const TopicRef topic = parts_.catalogue.Find(name)) return topic->config;
+  return UnknownTopic(name);
+}
+
 std::vector<TopicSummary> LocalTopology::Topics() const {
   std::vector<TopicSummary> topics;
   for (const TopicRef& topic : parts_.catalogue.List("", SIZE_MAX))
@@ -60,8 +66,14 @@ PartitionRoute LocalTopology::RouteOf(const PartitionPlacement& placement) const
     route.replicas.push_back(placed.replica.node);
   // During a reassignment the departing replicas still serve, and one of them may lead.
   for (const PlacedReplica& placed : placement.leaving)
-    if (placement.OnNode(placed.replica.node) == nullptr)
+    if (std::count(route.replicas.begin(), route.replicas.end(), placed.replica.node) == 0) {
       route.replicas.push_back(placed.replica.node);
+      route.removing.push_back(placed.replica.node);
+    }
+  const std::vector<NodeId>& before = placement.moved_from;
+  for (const PlacedReplica& placed : placement.replicas)
+    if (!before.empty() && std::count(before.begin(), before.end(), placed.replica.node) == 0)
+      route.adding.push_back(placed.replica.node);
   if (const auto leader = parts_.view.LeaderOf(placement.group)) {
     route.leader_epoch = leader->term;
     if (parts_.view.IsLive(leader->node)) route.leader = leader->node;

@@ -2,8 +2,10 @@
 #ifndef VARVE_SERVER_SERVICE_LOCAL_TOPOLOGY_H_
 #define VARVE_SERVER_SERVICE_LOCAL_TOPOLOGY_H_
 
+#include <functional>
 #include <optional>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "server/api/gate.h"
@@ -20,18 +22,21 @@ struct LocalTopologyParts {
   const ClusterView& view;
   ClusterId cluster;
   NodeId self;
+  std::function<StorageSummary()> storage;
 };
 
 // Thread-safe. It has no state of its own.
 class LocalTopology final : public Topology {
  public:
-  explicit LocalTopology(LocalTopologyParts parts) : parts_(parts) {}
+  explicit LocalTopology(LocalTopologyParts parts) : parts_(std::move(parts)) {}
 
   absl::Status Admit(const RequestContext& context) const override;
   ClusterRoutes Cluster() const override;
+  StorageSummary Storage() const override { return parts_.storage(); }
   uint32_t FeatureLevel() const override;
   absl::StatusOr<TopicSummary> FindTopic(std::string_view name) const override;
   std::optional<TopicSummary> FindTopicById(TopicId id) const override;
+  absl::StatusOr<TopicConfig> FindTopicConfig(std::string_view name) const override;
   std::vector<TopicSummary> Topics() const override;
   std::vector<PartitionRoute> Routes(TopicId topic) const override;
   std::optional<PartitionRoute> Route(std::string_view topic, PartitionId partition) const override;

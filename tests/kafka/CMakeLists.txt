@@ -5,6 +5,7 @@ function(varve_kafka_client_test name)
       $<TARGET_FILE:varved> $<TARGET_FILE:varve> $<TARGET_FILE:varve-history-check>)
 endfunction()
 
+varve_kafka_client_test(admin_test)
 varve_kafka_client_test(examples_test)
 varve_kafka_client_test(failover_test)
 varve_kafka_client_test(groups_test)
