@@ -18,6 +18,7 @@ namespace {
 
 using Type = TopicSettingType;
 
+constexpr size_t kMaxScalarSettingBytes = 64;
 constexpr std::string_view kLongMax = "9223372036854775807";
 
 // The defaults are Kafka's, except where that would misstate what varve does.
@@ -112,9 +113,10 @@ const InertSetting* FindInertSetting(std::string_view name) {
 }
 
 absl::Status CheckInertSetting(const InertSetting& setting, std::string_view value) {
-  if (value.size() > kMaxTopicSettingBytes)
+  const size_t most = setting.type == Type::kList ? kMaxTopicSettingBytes : kMaxScalarSettingBytes;
+  if (value.size() > most)
     return MakeError(Reason::INVALID_CONFIG, "the value of ", setting.name, " has ", value.size(),
-                     " bytes, more than ", kMaxTopicSettingBytes);
+                     " bytes, more than ", most);
   if (const std::string expected = ExpectedValue(setting, value); !expected.empty())
     return MakeError(Reason::INVALID_CONFIG, setting.name, " ", QuotedSetting(value), " is not ",
                      expected);

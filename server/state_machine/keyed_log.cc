@@ -70,9 +70,12 @@ absl::Status KeyedLog::Open() {
 }
 
 absl::Status KeyedLog::OpenFold() {
-  // The stored state is only a cache, so a damaged one is rebuilt from the log.
+  // The stored state is only a cache, so a damaged one is rebuilt from the log. That happens
+  // only at the start: later, the state's owner would act on old entries a second time.
   const absl::Status loaded = state_.Load();
-  if (!loaded.ok()) return ReasonOf(loaded) == Reason::DATA_LOSS ? state_.Restart() : loaded;
+  if (!loaded.ok() && ReasonOf(loaded) == Reason::DATA_LOSS && !was_current_)
+    return state_.Restart();
+  VARVE_RETURN_IF_ERROR(loaded);
   const storage::FoldPosition at = state_.position();
   const LogEnd end = partition_.log().end();
   if (at.applied > end.last_index)

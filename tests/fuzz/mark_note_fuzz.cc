@@ -17,7 +17,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const auto again = server::DecodeMarkNote(server::EncodeMarkNote(*note), NodeId{1}, NodeId{2});
   VARVE_CHECK(again.ok() && again->said.now == note->said.now &&
               again->said.recovered == note->said.recovered &&
-              again->remembered == note->remembered);
+              again->remembered == note->remembered &&
+              again->max_feature_level == note->max_feature_level &&
+              again->peer_address == note->peer_address);
   // The rule takes any marks.
   (void)storage::JudgeMark(note->said, note->remembered);
   (void)storage::JudgePeer(note->said, note->remembered);

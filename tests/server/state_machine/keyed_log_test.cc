@@ -6,6 +6,8 @@
 #include <map>
 
 #include "common/base/error.h"
+#include "server/cluster/cluster_view.h"
+#include "server/partition/clock_watch.h"
 #include "server/partition/partition_census.h"
 #include "server/state_machine/decision_log.h"
 #include "server/state_machine/stored_fold.h"
@@ -24,7 +26,7 @@ constexpr Index kLastClosed{11};
 class FoldedValues final : public KeyedState {
  public:
   explicit FoldedValues(storage::StateStore& store) : fold_(store, kFolded) {}
-  absl::Status Load() override { return fold_.Load(); }
+  absl::Status Load() override { return unloadable.ok() ? fold_.Load() : unloadable; }
   absl::Status Restart() override {
     ++restarts;
     return fold_.Restart();
@@ -55,6 +57,7 @@ class FoldedValues final : public KeyedState {
   int attempts = 0;  // to apply an entry
   absl::Status broken;
   absl::Status unstorable;
+  absl::Status unloadable;
 
  private:
   StoredFold fold_;
@@ -213,6 +216,17 @@ TEST_F(KeyedLogTest, AFoldThatCannotReadSaysSoAndTriesAgain) {
   EXPECT_TRUE(partition->WouldLead().ok()) << partition->WouldLead();
   EXPECT_TRUE(Conditions().empty());
   EXPECT_EQ(values.Values().size(), 1u);
+}
+
+TEST_F(KeyedLogTest, ADamagedStoredStateIsRebuiltFromTheLog) {
+  StoreThrough(Index{5});
+  values.unloadable = MakeError(Reason::DATA_LOSS, "a stored value does not parse");
+  Lead();
+  Fold();
+  host.scheduler.RunFor(100 * kMillisecond);
+  EXPECT_EQ(values.restarts, 1);
+  EXPECT_TRUE(keyed->CheckDeciding().ok()) << keyed->CheckDeciding();
+  EXPECT_EQ(values.position().applied, partition->commit_index());
 }
 
 TEST_F(KeyedLogTest, WhatWasDecidedInAnotherTermIsNotAppended) {
