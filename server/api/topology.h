@@ -73,7 +73,8 @@ class Topology {
   [[nodiscard]] virtual absl::StatusOr<TopicSummary> FindTopic(std::string_view name) const = 0;
   [[nodiscard]] virtual std::optional<TopicSummary> FindTopicById(TopicId id) const = 0;
   // Fails like FindTopic.
-  [[nodiscard]] virtual absl::StatusOr<TopicConfig> FindTopicConfig(std::string_view name) const = 0;
+  [[nodiscard]] virtual absl::StatusOr<TopicConfig> FindTopicConfig(
+      std::string_view name) const = 0;
   // In order of name.
   [[nodiscard]] virtual std::vector<TopicSummary> Topics() const = 0;
   // In order of partition; empty when the topic does not exist.

@@ -64,7 +64,8 @@ absl::StatusOr<MarkNote> DecodeMarkNote(std::string_view bytes, NodeId from, Nod
   if (in.ok() && in.remaining() >= sizeof(uint32_t) + sizeof(uint16_t)) {
     note.max_feature_level = in.Get<uint32_t>();
     const auto size = in.Get<uint16_t>();
-    if (size <= std::min(kMaxNoteAddressBytes, in.remaining())) note.peer_address = in.GetBytes(size);
+    if (size <= std::min(kMaxNoteAddressBytes, in.remaining()))
+      note.peer_address = in.GetBytes(size);
   }
   if (!in.ok() || version != kVersion || recovered > 1)
     return MakeError(Reason::DATA_LOSS, "a note of ", bytes.size(), " bytes and version ",

@@ -17,7 +17,7 @@ struct MarkNote {
   storage::NodeMarks said;                         // of the sender's directory
   storage::PeerMark remembered;                    // of the receiver's; incomplete: nothing
   uint32_t max_feature_level = kBaseFeatureLevel;  // of the sender
-  std::string peer_address = {};  // of the sender; empty: it does not say
+  std::string peer_address = {};                   // of the sender; empty: it does not say
 };
 
 std::string EncodeMarkNote(const MarkNote& note);

@@ -34,7 +34,9 @@ void PeerAddressBook::Replace(std::string Peer::*source, const std::vector<Broke
   }
 }
 
-void PeerAddressBook::SetSeeds(const std::vector<BrokerInfo>& seeds) { Replace(&Peer::seed, seeds); }
+void PeerAddressBook::SetSeeds(const std::vector<BrokerInfo>& seeds) {
+  Replace(&Peer::seed, seeds);
+}
 
 void PeerAddressBook::SetIntroduced(const std::vector<BrokerInfo>& brokers) {
   Replace(&Peer::introduced, brokers);

@@ -8,7 +8,9 @@ namespace varve::server::kafka {
 
 RequestContext ControllerContext(const Call& call, int32_t timeout_ms) {
   constexpr Nanos kLongestTimeout = 300 * kSecond;
-  RequestContext context = timeout_ms > 0 ? call.Context(std::min(timeout_ms * kMillisecond, kLongestTimeout)) : call.Context();
+  RequestContext context = timeout_ms > 0
+                               ? call.Context(std::min(timeout_ms * kMillisecond, kLongestTimeout))
+                               : call.Context();
   context.forward = true;
   return context;
 }

@@ -68,12 +68,13 @@ auto RemoveRepeated(std::vector<Item>* items, KeyOf key_of) {
   return repeated;
 }
 
-// Calls `run(item, &result, done)` for each item, as ForEachItem does, and responds with the results
-// in `field`, in the order of the items. Item and result stay valid until `done` is called.
+// Calls `run(item, &result, done)` for each item, as ForEachItem does, and responds with the
+// results in `field`, in the order of the items. Item and result stay valid until `done` is called.
 template <class Response, class Item, class Result, class Run>
 void RespondPerItem(const CallPtr& call, std::vector<Item> items,
                     std::vector<Result> Response::*field, Run run) {
-  const auto state = std::make_shared<std::pair<std::vector<Item>, Response>>(std::move(items), Response{});
+  const auto state =
+      std::make_shared<std::pair<std::vector<Item>, Response>>(std::move(items), Response{});
   (state->second.*field).resize(state->first.size());
   ForEachItem(
       state->first.size(),

@@ -29,20 +29,21 @@ constexpr int8_t kBrokerResource = 4;
 enum class ConfigOperation : int8_t { kSet = 0, kDelete = 1, kAppend = 2, kSubtract = 3 };
 
 // The broker settings under which Kafka shows the defaults of topic settings.
-constexpr auto kBrokerNamesOfDefaults = std::to_array<std::pair<std::string_view, std::string_view>>({
-    {"cleanup.policy", "log.cleanup.policy"},
-    {"compression.type", "compression.type"},
-    {"delete.retention.ms", "log.cleaner.delete.retention.ms"},
-    {"max.message.bytes", "message.max.bytes"},
-    {"message.timestamp.type", "log.message.timestamp.type"},
-    {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms"},
-    {"min.insync.replicas", "min.insync.replicas"},
-    {"retention.bytes", "log.retention.bytes"},
-    {"retention.ms", "log.retention.ms"},
-    {"segment.bytes", "log.segment.bytes"},
-    {"segment.ms", "log.roll.ms"},
-    {"unclean.leader.election.enable", "unclean.leader.election.enable"},
-});
+constexpr auto kBrokerNamesOfDefaults =
+    std::to_array<std::pair<std::string_view, std::string_view>>({
+        {"cleanup.policy", "log.cleanup.policy"},
+        {"compression.type", "compression.type"},
+        {"delete.retention.ms", "log.cleaner.delete.retention.ms"},
+        {"max.message.bytes", "message.max.bytes"},
+        {"message.timestamp.type", "log.message.timestamp.type"},
+        {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms"},
+        {"min.insync.replicas", "min.insync.replicas"},
+        {"retention.bytes", "log.retention.bytes"},
+        {"retention.ms", "log.retention.ms"},
+        {"segment.bytes", "log.segment.bytes"},
+        {"segment.ms", "log.roll.ms"},
+        {"unclean.leader.election.enable", "unclean.leader.election.enable"},
+    });
 
 // The broker setting that holds the default of this topic setting, if there is one.
 std::optional<TopicSetting> BrokerDefaultOf(std::string_view topic_setting) {
@@ -63,7 +64,8 @@ std::vector<DescribedConfig> DescribeTopicConfigs(const TopicConfig& config) {
     described.value = setting.value;
     described.config_source = ConfigSourceOf(setting);
     described.config_type = static_cast<int8_t>(TypeOfTopicSetting(setting.name));
-    if (!setting.is_default) described.synonyms.push_back({setting.name, setting.value, kTopicConfigSource});
+    if (!setting.is_default)
+      described.synonyms.push_back({setting.name, setting.value, kTopicConfigSource});
     if (const auto fallback = BrokerDefaultOf(setting.name))
       described.synonyms.push_back({fallback->name, fallback->value, kDefaultConfigSource});
   }
@@ -76,8 +78,13 @@ std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const Clust
   std::vector<DescribedConfig> out;
   const auto add = [&out](const std::string& name, const std::string& value, Type type,
                           int8_t source = kStaticBrokerConfigSource) {
-    out.push_back({name, value, /*read_only=*/true, source, /*is_sensitive=*/false,
-                   {{name, value, source}}, static_cast<int8_t>(type)});
+    out.push_back({name,
+                   value,
+                   /*read_only=*/true,
+                   source,
+                   /*is_sensitive=*/false,
+                   {{name, value, source}},
+                   static_cast<int8_t>(type)});
   };
   const std::string replicas = StrCat(std::min(cluster.brokers.size(), kMaxDefaultReplicas));
   add("advertised.listeners", StrCat("PLAINTEXT://", call.advertised_address()), Type::kList);
@@ -107,13 +114,16 @@ void DescribeResource(const Call& call, DescribedResource* result) {
     return;
   }
   if (result->resource_type != kBrokerResource)
-    return SetAdminError(ErrorCode::INVALID_REQUEST, "only topics and brokers have settings", result);
+    return SetAdminError(ErrorCode::INVALID_REQUEST, "only topics and brokers have settings",
+                         result);
   // The empty name asks for the dynamic defaults of all brokers, of which there are none.
   if (result->resource_name.empty()) return;
   const ClusterRoutes cluster = topology.Cluster();
   if (result->resource_name != StrCat(cluster.self))
-    return SetAdminError(ErrorCode::INVALID_REQUEST,
-                         StrCat("this is broker ", cluster.self, ", not ", QuotedSetting(result->resource_name)), result);
+    return SetAdminError(
+        ErrorCode::INVALID_REQUEST,
+        StrCat("this is broker ", cluster.self, ", not ", QuotedSetting(result->resource_name)),
+        result);
   result->configs = DescribeBrokerConfigs(call, cluster);
 }
 
@@ -132,8 +142,10 @@ void HandleDescribeConfigs(const CallPtr& call, wire::DescribeConfigsRequest req
     result.resource_name = resource.resource_name;
     DescribeResource(*call, &result);
     if (resource.configuration_keys && !resource.configuration_keys->empty()) {
-      const std::set<std::string> keys(resource.configuration_keys->begin(), resource.configuration_keys->end());
-      std::erase_if(result.configs, [&](const DescribedConfig& config) { return !keys.contains(config.name); });
+      const std::set<std::string> keys(resource.configuration_keys->begin(),
+                                       resource.configuration_keys->end());
+      std::erase_if(result.configs,
+                    [&](const DescribedConfig& config) { return !keys.contains(config.name); });
     }
     if (!request.include_synonyms)
       for (DescribedConfig& config : result.configs) config.synonyms.clear();
@@ -142,12 +154,14 @@ void HandleDescribeConfigs(const CallPtr& call, wire::DescribeConfigsRequest req
 }
 
 // AlterConfigs replaces all settings, so a null value means the default.
-absl::Status ReadConfigChange(const wire::AlterConfigsRequest::AlterableConfig& config, AlterTopicRequest* out) {
+absl::Status ReadConfigChange(const wire::AlterConfigsRequest::AlterableConfig& config,
+                              AlterTopicRequest* out) {
   if (config.value) out->set.push_back({config.name, *config.value});
   return absl::OkStatus();
 }
 
-absl::Status ReadConfigChange(const wire::IncrementalAlterConfigsRequest::AlterableConfig& config, AlterTopicRequest* out) {
+absl::Status ReadConfigChange(const wire::IncrementalAlterConfigsRequest::AlterableConfig& config,
+                              AlterTopicRequest* out) {
   const auto operation = static_cast<ConfigOperation>(config.config_operation);
   if (operation == ConfigOperation::kDelete) {
     out->unset.push_back(config.name);
@@ -158,9 +172,11 @@ absl::Status ReadConfigChange(const wire::IncrementalAlterConfigsRequest::Altera
                                     : operation == ConfigOperation::kSubtract ? &out->subtract
                                                                               : nullptr;
   if (list == nullptr)
-    return MakeError(Reason::INVALID_REQUEST, "there is no config operation ", +config.config_operation);
+    return MakeError(Reason::INVALID_REQUEST, "there is no config operation ",
+                     +config.config_operation);
   if (!config.value)
-    return MakeError(Reason::INVALID_REQUEST, "the setting ", QuotedSetting(config.name), " has no value");
+    return MakeError(Reason::INVALID_REQUEST, "the setting ", QuotedSetting(config.name),
+                     " has no value");
   list->push_back({config.name, *config.value});
   return absl::OkStatus();
 }
@@ -169,19 +185,22 @@ absl::Status ReadConfigChange(const wire::IncrementalAlterConfigsRequest::Altera
 bool OnlyClearsThrottles(const AlterTopicRequest& change) {
   return change.set.empty() && change.append.empty() && change.subtract.empty() &&
          std::all_of(change.unset.begin(), change.unset.end(), [](const std::string& name) {
-           return name == "leader.replication.throttled.rate" || name == "follower.replication.throttled.rate" ||
+           return name == "leader.replication.throttled.rate" ||
+                  name == "follower.replication.throttled.rate" ||
                   name == "replica.alter.log.dirs.io.max.bytes.per.second";
          });
 }
 
 // Returns whether the controller has anything to do for the resource.
 template <class Resource>
-absl::StatusOr<bool> ReadAlterableResource(const Call& call, const Resource& resource, AlterTopicRequest* out) {
+absl::StatusOr<bool> ReadAlterableResource(const Call& call, const Resource& resource,
+                                           AlterTopicRequest* out) {
   for (const auto& config : resource.configs) VARVE_RETURN_IF_ERROR(ReadConfigChange(config, out));
   if (resource.resource_type == kBrokerResource && OnlyClearsThrottles(*out)) return false;
   if (resource.resource_type != kTopicResource)
-    return MakeError(Reason::INVALID_REQUEST,
-                     "only topic settings can be changed; a broker reads its settings when it starts");
+    return MakeError(
+        Reason::INVALID_REQUEST,
+        "only topic settings can be changed; a broker reads its settings when it starts");
   if (out->replace_settings || !resource.configs.empty()) return true;
   VARVE_RETURN_IF_ERROR(call.services().topology.FindTopic(resource.resource_name).status());
   return false;
@@ -192,7 +211,8 @@ void HandleAlterConfigs(const CallPtr& call, Request request) {
   using Response = typename Request::Response;
   auto repeated = RemoveRepeated(&request.resources, kResourceKey);
   const auto run = [call, repeated = std::move(repeated), validate_only = request.validate_only,
-                    context = ControllerContext(*call)](const auto& resource, auto* result, Task done) {
+                    context = ControllerContext(*call)](const auto& resource, auto* result,
+                                                        Task done) {
     result->resource_type = resource.resource_type;
     result->resource_name = resource.resource_name;
     AlterTopicRequest alter;
@@ -202,13 +222,16 @@ void HandleAlterConfigs(const CallPtr& call, Request request) {
     alter.replace_settings = std::is_same_v<Request, wire::AlterConfigsRequest>;
     absl::StatusOr<bool> changes = ReadAlterableResource(*call, resource, &alter);
     if (repeated.contains(kResourceKey(resource)))
-      changes = MakeError(Reason::INVALID_REQUEST, "the request names this resource more than once");
+      changes =
+          MakeError(Reason::INVALID_REQUEST, "the request names this resource more than once");
     if (!changes.value_or(false)) {
       SetAdminStatus(*call, changes.status(), result);
       return done();
     }
-    auto altered = [call, result, done = std::move(done)](const absl::StatusOr<TopicInfo>& info) mutable {
-      SetAdminStatus(*call, info.status(), result, {{Reason::UNSUPPORTED_FEATURE, ErrorCode::POLICY_VIOLATION}});
+    auto altered = [call, result,
+                    done = std::move(done)](const absl::StatusOr<TopicInfo>& info) mutable {
+      SetAdminStatus(*call, info.status(), result,
+                     {{Reason::UNSUPPORTED_FEATURE, ErrorCode::POLICY_VIOLATION}});
       done();
     };
     call->services().broker.AlterTopic(context, std::move(alter), call->Then(std::move(altered)));
@@ -221,7 +244,8 @@ void HandleAlterConfigs(const CallPtr& call, Request request) {
 void AddConfigApis(ApiTable& table) {
   table.Add<wire::DescribeConfigsRequest>(1, 4, HandleDescribeConfigs);
   table.Add<wire::AlterConfigsRequest>(0, 2, HandleAlterConfigs<wire::AlterConfigsRequest>);
-  table.Add<wire::IncrementalAlterConfigsRequest>(0, 1, HandleAlterConfigs<wire::IncrementalAlterConfigsRequest>);
+  table.Add<wire::IncrementalAlterConfigsRequest>(
+      0, 1, HandleAlterConfigs<wire::IncrementalAlterConfigsRequest>);
 }
 
 }  // namespace varve::server::kafka

@@ -32,42 +32,51 @@ constexpr Nanos kElectionPollInterval = 100 * kMillisecond;
 // A replica that has not taken over by then lags behind, or its broker declines to lead.
 constexpr Nanos kElectionPatience = 5 * kSecond;
 
-PartitionId PartitionOfIndex(int32_t index) { return PartitionId(static_cast<uint32_t>(index)); }
+PartitionId AdminPartitionId(int32_t index) { return PartitionId(static_cast<uint32_t>(index)); }
 
 // The partitions that a request lists; for a null list, all that exist.
 template <class Topic>
-PartitionSelection SelectPartitions(const Topology& topology, const std::optional<std::vector<Topic>>& topics,
-                                    std::string Topic::*name, std::vector<int32_t> Topic::*partitions) {
+PartitionSelection SelectPartitions(const Topology& topology,
+                                    const std::optional<std::vector<Topic>>& topics,
+                                    std::string Topic::*name,
+                                    std::vector<int32_t> Topic::*partitions) {
   PartitionSelection selected;
   if (topics) {
-    for (const Topic& topic : *topics) selected[topic.*name].insert((topic.*partitions).begin(), (topic.*partitions).end());
+    for (const Topic& topic : *topics)
+      selected[topic.*name].insert((topic.*partitions).begin(), (topic.*partitions).end());
     return selected;
   }
   for (const TopicSummary& topic : topology.Topics())
-    for (uint32_t i = 0; i < topic.partitions; ++i) selected[topic.name].insert(static_cast<int32_t>(i));
+    for (uint32_t i = 0; i < topic.partitions; ++i)
+      selected[topic.name].insert(static_cast<int32_t>(i));
   return selected;
 }
 
-void ReassignPartition(const CallPtr& call, const RequestContext& context, MovePartitionRequest move,
+void ReassignPartition(const CallPtr& call, const RequestContext& context,
+                       MovePartitionRequest move,
                        ReassignResponse::ReassignablePartitionResponse* result, Task done) {
   const auto route = call->services().topology.Route(move.topic, move.partition);
   if (!route) {
     SetAdminError(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "the partition does not exist", result);
     return done();
   }
-  const bool forbidden_count = !move.any_count && move.nodes.size() + route->removing.size() != route->replicas.size();
-  auto moved = [call, result, forbidden_count, done = std::move(done)](const absl::StatusOr<MovePartitionReply>& reply) mutable {
-    SetAdminStatus(*call, reply.status(), result,
-                   {{Reason::INVALID_REQUEST, ErrorCode::NO_REASSIGNMENT_IN_PROGRESS},
-                    {Reason::UNKNOWN_BROKER, ErrorCode::INVALID_REPLICA_ASSIGNMENT},
-                    {Reason::INVALID_REPLICATION, forbidden_count ? ErrorCode::INVALID_REPLICATION_FACTOR
-                                                                  : ErrorCode::INVALID_REPLICA_ASSIGNMENT}});
+  const bool forbidden_count =
+      !move.any_count && move.nodes.size() + route->removing.size() != route->replicas.size();
+  auto moved = [call, result, forbidden_count,
+                done = std::move(done)](const absl::StatusOr<MovePartitionReply>& reply) mutable {
+    SetAdminStatus(
+        *call, reply.status(), result,
+        {{Reason::INVALID_REQUEST, ErrorCode::NO_REASSIGNMENT_IN_PROGRESS},
+         {Reason::UNKNOWN_BROKER, ErrorCode::INVALID_REPLICA_ASSIGNMENT},
+         {Reason::INVALID_REPLICATION, forbidden_count ? ErrorCode::INVALID_REPLICATION_FACTOR
+                                                       : ErrorCode::INVALID_REPLICA_ASSIGNMENT}});
     done();
   };
   call->services().broker.MovePartition(context, std::move(move), call->Then(std::move(moved)));
 }
 
-void HandleAlterReassignments(const CallPtr& call, const wire::AlterPartitionReassignmentsRequest& request) {
+void HandleAlterReassignments(const CallPtr& call,
+                              const wire::AlterPartitionReassignmentsRequest& request) {
   struct Move {
     MovePartitionRequest request;
     size_t topic, partition;  // positions in the response
@@ -83,17 +92,20 @@ void HandleAlterReassignments(const CallPtr& call, const wire::AlterPartitionRea
     for (const auto& partition : topic.partitions) {
       MovePartitionRequest move;
       move.topic = name;
-      move.partition = PartitionOfIndex(partition.partition_index);
+      move.partition = AdminPartitionId(partition.partition_index);
       if (partition.replicas) move.nodes = NodesOfBrokerIds(*partition.replicas);
       move.cancel = !partition.replicas;
       move.any_count = request.allow_replication_factor_change || move.cancel;
-      moves->push_back({std::move(move), response->responses.size() - 1, results.partitions.size()});
+      moves->push_back(
+          {std::move(move), response->responses.size() - 1, results.partitions.size()});
       results.partitions.push_back({.partition_index = partition.partition_index});
     }
   }
-  const auto start = [call, response, moves, context = ControllerContext(*call, request.timeout_ms)](size_t i, Task done) {
+  const auto start = [call, response, moves,
+                      context = ControllerContext(*call, request.timeout_ms)](size_t i, Task done) {
     Move& move = (*moves)[i];
-    ReassignPartition(call, context, std::move(move.request), &response->responses[move.topic].partitions[move.partition],
+    ReassignPartition(call, context, std::move(move.request),
+                      &response->responses[move.topic].partitions[move.partition],
                       [response, done = std::move(done)]() mutable { done(); });
   };
   ForEachItem(moves->size(), start, [call, response] { call->Respond(std::move(*response)); });
@@ -106,17 +118,21 @@ std::vector<int32_t> BrokerIdsOfNodes(const std::vector<NodeId>& nodes) {
   return ids;
 }
 
-void HandleListReassignments(const CallPtr& call, const wire::ListPartitionReassignmentsRequest& request) {
+void HandleListReassignments(const CallPtr& call,
+                             const wire::ListPartitionReassignmentsRequest& request) {
   if (!AdmitLookUp(*call)) return;
   using Topic = wire::ListPartitionReassignmentsRequest::ListPartitionReassignmentsTopics;
   const Topology& topology = call->services().topology;
   wire::ListPartitionReassignmentsResponse response;
-  for (const auto& [name, partitions] : SelectPartitions(topology, request.topics, &Topic::name, &Topic::partition_indexes)) {
+  for (const auto& [name, partitions] :
+       SelectPartitions(topology, request.topics, &Topic::name, &Topic::partition_indexes)) {
     wire::ListPartitionReassignmentsResponse::OngoingTopicReassignment topic{.name = name};
     for (const int32_t index : partitions) {
-      const auto route = topology.Route(name, PartitionOfIndex(index));
+      const auto route = topology.Route(name, AdminPartitionId(index));
       if (route && (!route->adding.empty() || !route->removing.empty()))
-        topic.partitions.push_back({index, BrokerIdsOfNodes(route->replicas), BrokerIdsOfNodes(route->adding), BrokerIdsOfNodes(route->removing)});
+        topic.partitions.push_back({index, BrokerIdsOfNodes(route->replicas),
+                                    BrokerIdsOfNodes(route->adding),
+                                    BrokerIdsOfNodes(route->removing)});
     }
     if (!topic.partitions.empty()) response.topics.push_back(std::move(topic));
   }
@@ -141,15 +157,19 @@ void AwaitPreferredLeader(PreferredElection election, const absl::Status& last) 
   if (route && route->leader == transfer.to) return election.done();
   if (!route || call->clock().Now() >= context.deadline) {
     SetAdminError(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE,
-                  StrCat("broker ", transfer.to, " has not taken over", last.ok() ? "" : ": ", MessageOf(last)), election.result);
+                  StrCat("broker ", transfer.to, " has not taken over", last.ok() ? "" : ": ",
+                         MessageOf(last)),
+                  election.result);
     return election.done();
   }
-  auto asked = [call, election = std::move(election)](const absl::StatusOr<TransferLeaderReply>& reply) mutable {
+  auto asked = [call, election = std::move(election)](
+                   const absl::StatusOr<TransferLeaderReply>& reply) mutable {
     auto again = call->Then([election = std::move(election)](const absl::Status& status) mutable {
       AwaitPreferredLeader(std::move(election), status);
     });
-    call->executor()->RunAt(call->clock().Now() + kElectionPollInterval,
-                            [again = std::move(again), status = reply.status()]() mutable { again(status); });
+    call->executor()->RunAt(
+        call->clock().Now() + kElectionPollInterval,
+        [again = std::move(again), status = reply.status()]() mutable { again(status); });
   };
   call->services().broker.TransferLeader(context, transfer, call->Then(std::move(asked)));
 }
@@ -157,19 +177,25 @@ void AwaitPreferredLeader(PreferredElection election, const absl::Status& last) 
 void ElectLeader(PreferredElection election, int8_t type) {
   const Call& call = *election.call;
   ElectionResult* result = election.result;
-  const auto route = call.services().topology.Route(election.transfer.topic, election.transfer.partition);
+  const auto route =
+      call.services().topology.Route(election.transfer.topic, election.transfer.partition);
   if (!route || route->replicas.empty()) {
     SetAdminError(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "the partition does not exist", result);
-  } else if (type == kUncleanElection ? route->leader != NodeId{} : route->leader == route->replicas.front()) {
+  } else if (type == kUncleanElection ? route->leader != NodeId{}
+                                      : route->leader == route->replicas.front()) {
     SetAdminError(ErrorCode::ELECTION_NOT_NEEDED, "the partition needs no election", result);
   } else if (type == kUncleanElection) {
-    SetAdminError(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
-                  "only a majority of the replicas can elect a leader; if it is lost, see 'varved recover'", result);
+    SetAdminError(
+        ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
+        "only a majority of the replicas can elect a leader; if it is lost, see 'varved recover'",
+        result);
   } else if (!Endpoints(call).IsLive(route->replicas.front())) {
-    SetAdminError(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, "the preferred leader is down", result);
+    SetAdminError(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, "the preferred leader is down",
+                  result);
   } else {
     election.transfer.to = route->replicas.front();
-    election.context.deadline = std::min(election.context.deadline, call.clock().Now() + kElectionPatience);
+    election.context.deadline =
+        std::min(election.context.deadline, call.clock().Now() + kElectionPatience);
     return AwaitPreferredLeader(std::move(election), absl::OkStatus());
   }
   election.done();
@@ -185,7 +211,9 @@ void HandleElectLeaders(const CallPtr& call, const wire::ElectLeadersRequest& re
   using Topic = wire::ElectLeadersRequest::TopicPartitions;
   auto& topics = response->replica_election_results;
   std::vector<std::pair<size_t, size_t>> positions;  // of each partition in the response
-  for (const auto& [name, partitions] : SelectPartitions(call->services().topology, request.topic_partitions, &Topic::topic, &Topic::partitions)) {
+  for (const auto& [name, partitions] :
+       SelectPartitions(call->services().topology, request.topic_partitions, &Topic::topic,
+                        &Topic::partitions)) {
     topics.push_back({.topic = name});
     for (const int32_t index : partitions) {
       positions.emplace_back(topics.size() - 1, topics.back().partition_result.size());
@@ -193,24 +221,32 @@ void HandleElectLeaders(const CallPtr& call, const wire::ElectLeadersRequest& re
     }
   }
   const size_t count = positions.size();
-  const auto start = [call, response, positions = std::move(positions), type = request.election_type,
+  const auto start = [call, response, positions = std::move(positions),
+                      type = request.election_type,
                       context = ControllerContext(*call, request.timeout_ms)](size_t i, Task done) {
     auto& topic = response->replica_election_results[positions[i].first];
     ElectionResult* result = &topic.partition_result[positions[i].second];
-    ElectLeader({call, context, {topic.topic, PartitionOfIndex(result->partition_id), {}, {}}, result,
-                 [response, done = std::move(done)]() mutable { done(); }}, type);
+    ElectLeader({call,
+                 context,
+                 {topic.topic, AdminPartitionId(result->partition_id), {}, {}},
+                 result,
+                 [response, done = std::move(done)]() mutable { done(); }},
+                type);
   };
   ForEachItem(count, start, [call, response, all = !request.topic_partitions] {
     // Of all partitions, Kafka reports only those that needed an election.
     if (all)
       for (auto& topic : response->replica_election_results)
-        std::erase_if(topic.partition_result, [](const ElectionResult& result) { return result.error_code == ErrorCode::ELECTION_NOT_NEEDED; });
+        std::erase_if(topic.partition_result, [](const ElectionResult& result) {
+          return result.error_code == ErrorCode::ELECTION_NOT_NEEDED;
+        });
     call->Respond(std::move(*response));
   });
 }
 
 // Pages through this broker's replicas and adds the selected ones to its only log directory.
-void CollectLogDir(const CallPtr& call, PartitionSelection selected, wire::DescribeLogDirsResponse response, std::string page_token) {
+void CollectLogDir(const CallPtr& call, PartitionSelection selected,
+                   wire::DescribeLogDirsResponse response, std::string page_token) {
   auto collect = [call, selected = std::move(selected), response = std::move(response)](
                      const absl::StatusOr<DescribePartitionsReply>& page) mutable {
     if (!page.ok()) return call->CloseConnection(page.status());
@@ -218,17 +254,22 @@ void CollectLogDir(const CallPtr& call, PartitionSelection selected, wire::Descr
     for (const PartitionStatus& replica : page->partitions) {
       const auto index = static_cast<int32_t>(replica.partition.value());
       const auto wanted = selected.find(replica.topic);
-      if (wanted == selected.end() || !wanted->second.contains(index) || IsInternalTopic(replica.topic)) continue;
-      if (topics.empty() || topics.back().name != replica.topic) topics.push_back({.name = replica.topic});
-      topics.back().partitions.push_back({index, static_cast<int64_t>(replica.size_bytes),
-                                          std::max<int64_t>(replica.high_watermark - replica.log_end, 0)});
+      if (wanted == selected.end() || !wanted->second.contains(index) ||
+          IsInternalTopic(replica.topic))
+        continue;
+      if (topics.empty() || topics.back().name != replica.topic)
+        topics.push_back({.name = replica.topic});
+      topics.back().partitions.push_back(
+          {index, static_cast<int64_t>(replica.size_bytes),
+           std::max<int64_t>(replica.high_watermark - replica.log_end, 0)});
     }
     if (page->next_page_token.empty()) return call->Respond(std::move(response));
     CollectLogDir(call, std::move(selected), std::move(response), page->next_page_token);
   };
   DescribePartitionsRequest request;
   request.page_token = std::move(page_token);
-  call->services().broker.DescribePartitions(call->Context(), std::move(request), call->Then(std::move(collect)));
+  call->services().broker.DescribePartitions(call->Context(), std::move(request),
+                                             call->Then(std::move(collect)));
 }
 
 void HandleDescribeLogDirs(const CallPtr& call, const wire::DescribeLogDirsRequest& request) {
@@ -237,9 +278,13 @@ void HandleDescribeLogDirs(const CallPtr& call, const wire::DescribeLogDirsReque
   const Topology& topology = call->services().topology;
   const StorageSummary storage = topology.Storage();
   wire::DescribeLogDirsResponse response;
-  response.results.push_back({.error_code = storage.failed ? ErrorCode::KAFKA_STORAGE_ERROR : ErrorCode::NONE,
-                              .log_dir = storage.path, .total_bytes = storage.total_bytes, .usable_bytes = storage.usable_bytes});
-  CollectLogDir(call, SelectPartitions(topology, request.topics, &Topic::topic, &Topic::partitions), std::move(response), "");
+  response.results.push_back(
+      {.error_code = storage.failed ? ErrorCode::KAFKA_STORAGE_ERROR : ErrorCode::NONE,
+       .log_dir = storage.path,
+       .total_bytes = storage.total_bytes,
+       .usable_bytes = storage.usable_bytes});
+  CollectLogDir(call, SelectPartitions(topology, request.topics, &Topic::topic, &Topic::partitions),
+                std::move(response), "");
 }
 
 }  // namespace

@@ -24,10 +24,12 @@ using GrownTopic = wire::CreatePartitionsResponse::CreatePartitionsTopicResult;
 constexpr char kRepeatedTopic[] = "the request names this topic more than once";
 
 // Each of these returns false after it has put the refusal into `result`.
-bool ReadManualAssignments(const CreatableTopic& topic, CreateTopicRequest* out, CreatedTopic* result) {
+bool ReadManualAssignments(const CreatableTopic& topic, CreateTopicRequest* out,
+                           CreatedTopic* result) {
   if (topic.num_partitions != -1 || topic.replication_factor != -1) {
     SetAdminError(ErrorCode::INVALID_REQUEST,
-                  "with replica assignments, the partition count and replication factor must be -1", result);
+                  "with replica assignments, the partition count and replication factor must be -1",
+                  result);
     return false;
   }
   out->assignments.resize(topic.assignments.size());
@@ -43,10 +45,12 @@ bool ReadManualAssignments(const CreatableTopic& topic, CreateTopicRequest* out,
   return true;
 }
 
-bool ReadCreatableTopic(const CreatableTopic& topic, CreateTopicRequest* out, CreatedTopic* result) {
+bool ReadCreatableTopic(const CreatableTopic& topic, CreateTopicRequest* out,
+                        CreatedTopic* result) {
   for (const auto& config : topic.configs) {
     if (!config.value) {
-      SetAdminError(ErrorCode::INVALID_CONFIG, StrCat("the setting ", QuotedSetting(config.name), " has no value"), result);
+      SetAdminError(ErrorCode::INVALID_CONFIG,
+                    StrCat("the setting ", QuotedSetting(config.name), " has no value"), result);
       return false;
     }
     out->settings.push_back({config.name, *config.value});
@@ -63,7 +67,8 @@ bool ReadCreatableTopic(const CreatableTopic& topic, CreateTopicRequest* out, Cr
     return false;
   }
   if (topic.num_partitions > 0) out->partitions = static_cast<uint32_t>(topic.num_partitions);
-  if (topic.replication_factor > 0) out->replication_factor = static_cast<uint32_t>(topic.replication_factor);
+  if (topic.replication_factor > 0)
+    out->replication_factor = static_cast<uint32_t>(topic.replication_factor);
   return true;
 }
 
@@ -73,7 +78,8 @@ void DescribeCreatedTopic(const TopicInfo& topic, CreatedTopic* result) {
   result->replication_factor = static_cast<int16_t>(topic.replication_factor);
   auto& configs = result->configs.emplace();
   for (const TopicSetting& setting : DescribeKafkaTopicConfig(topic.config))
-    configs.push_back({.name = setting.name, .value = setting.value, .config_source = ConfigSourceOf(setting)});
+    configs.push_back(
+        {.name = setting.name, .value = setting.value, .config_source = ConfigSourceOf(setting)});
 }
 
 void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) {
@@ -87,11 +93,15 @@ void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) 
     create.partitions = call->options().auto_create_partitions;
     create.validate_only = validate_only;
     create.kafka_ranges = true;
-    if (repeated.contains(topic.name)) SetAdminError(ErrorCode::INVALID_REQUEST, kRepeatedTopic, result);
-    if (result->error_code != ErrorCode::NONE || !ReadCreatableTopic(topic, &create, result)) return done();
-    const ErrorCode bad_replicas = topic.assignments.empty() ? ErrorCode::INVALID_REPLICATION_FACTOR
-                                                             : ErrorCode::INVALID_REPLICA_ASSIGNMENT;
-    auto created = [call, result, bad_replicas, done = std::move(done)](const absl::StatusOr<TopicInfo>& info) mutable {
+    if (repeated.contains(topic.name))
+      SetAdminError(ErrorCode::INVALID_REQUEST, kRepeatedTopic, result);
+    if (result->error_code != ErrorCode::NONE || !ReadCreatableTopic(topic, &create, result))
+      return done();
+    const ErrorCode bad_replicas = topic.assignments.empty()
+                                       ? ErrorCode::INVALID_REPLICATION_FACTOR
+                                       : ErrorCode::INVALID_REPLICA_ASSIGNMENT;
+    auto created = [call, result, bad_replicas,
+                    done = std::move(done)](const absl::StatusOr<TopicInfo>& info) mutable {
       SetAdminStatus(*call, info.status(), result,
                      {{Reason::INVALID_REPLICATION, bad_replicas},
                       {Reason::UNKNOWN_BROKER, bad_replicas},
@@ -105,11 +115,14 @@ void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) 
 }
 
 // Fills in the name or the id that the request left out.
-bool ResolveDeletableTopic(const Topology& topology, const DeletableTopic& topic, DeletedTopic* result) {
+bool ResolveDeletableTopic(const Topology& topology, const DeletableTopic& topic,
+                           DeletedTopic* result) {
   if (topic.name.has_value() == !topic.topic_id.empty()) {
-    SetAdminError(ErrorCode::INVALID_REQUEST, "a topic must be given either by name or by id", result);
+    SetAdminError(ErrorCode::INVALID_REQUEST, "a topic must be given either by name or by id",
+                  result);
   } else if (topic.name) {
-    if (const auto found = topology.FindTopic(*topic.name); found.ok()) result->topic_id = found->id;
+    if (const auto found = topology.FindTopic(*topic.name); found.ok())
+      result->topic_id = found->id;
   } else if (const auto found = topology.FindTopicById(topic.topic_id)) {
     result->name = found->name;
   } else {
@@ -120,20 +133,27 @@ bool ResolveDeletableTopic(const Topology& topology, const DeletableTopic& topic
 
 void HandleDeleteTopics(const CallPtr& call, wire::DeleteTopicsRequest request) {
   for (std::string& name : request.topic_names) request.topics.push_back({std::move(name), {}});
-  const auto key_of = [](const DeletableTopic& topic) { return std::pair(topic.name, topic.topic_id); };
+  const auto key_of = [](const DeletableTopic& topic) {
+    return std::pair(topic.name, topic.topic_id);
+  };
   auto repeated = RemoveRepeated(&request.topics, key_of);
-  const auto run = [call, key_of, repeated = std::move(repeated), context = ControllerContext(*call, request.timeout_ms)](
+  const auto run = [call, key_of, repeated = std::move(repeated),
+                    context = ControllerContext(*call, request.timeout_ms)](
                        const DeletableTopic& topic, DeletedTopic* result, Task done) {
     result->name = topic.name;
     result->topic_id = topic.topic_id;
-    if (repeated.contains(key_of(topic))) SetAdminError(ErrorCode::INVALID_REQUEST, kRepeatedTopic, result);
+    if (repeated.contains(key_of(topic)))
+      SetAdminError(ErrorCode::INVALID_REQUEST, kRepeatedTopic, result);
     if (!ResolveDeletableTopic(call->services().topology, topic, result)) return done();
     DeleteTopicRequest remove;
     remove.name = result->name.value_or("");
     if (!topic.name) remove.id = topic.topic_id;
-    const ErrorCode unknown = topic.name ? ErrorCode::UNKNOWN_TOPIC_OR_PARTITION : ErrorCode::UNKNOWN_TOPIC_ID;
-    auto deleted = [call, result, unknown, done = std::move(done)](const absl::StatusOr<DeleteTopicReply>& reply) mutable {
-      SetAdminStatus(*call, reply.status(), result, {{Reason::UNKNOWN_TOPIC, unknown}, {Reason::INVALID_TOPIC_NAME, unknown}});
+    const ErrorCode unknown =
+        topic.name ? ErrorCode::UNKNOWN_TOPIC_OR_PARTITION : ErrorCode::UNKNOWN_TOPIC_ID;
+    auto deleted = [call, result, unknown,
+                    done = std::move(done)](const absl::StatusOr<DeleteTopicReply>& reply) mutable {
+      SetAdminStatus(*call, reply.status(), result,
+                     {{Reason::UNKNOWN_TOPIC, unknown}, {Reason::INVALID_TOPIC_NAME, unknown}});
       done();
     };
     call->services().broker.DeleteTopic(context, std::move(remove), call->Then(std::move(deleted)));
@@ -156,8 +176,10 @@ void HandleCreatePartitions(const CallPtr& call, wire::CreatePartitionsRequest r
     add.partitions = topic.count > 0 ? static_cast<uint32_t>(topic.count) : 0;
     add.validate_only = validate_only;
     if (topic.assignments)
-      for (const auto& assignment : *topic.assignments) add.assignments.push_back(NodesOfBrokerIds(assignment.broker_ids));
-    auto added = [call, result, done = std::move(done)](const absl::StatusOr<TopicInfo>& info) mutable {
+      for (const auto& assignment : *topic.assignments)
+        add.assignments.push_back(NodesOfBrokerIds(assignment.broker_ids));
+    auto added = [call, result,
+                  done = std::move(done)](const absl::StatusOr<TopicInfo>& info) mutable {
       SetAdminStatus(*call, info.status(), result,
                      {{Reason::INVALID_REPLICATION, ErrorCode::INVALID_REPLICA_ASSIGNMENT},
                       {Reason::UNKNOWN_BROKER, ErrorCode::INVALID_REPLICA_ASSIGNMENT}});

@@ -126,7 +126,8 @@ void PartitionHost::BeginSuccessorIfCalled(Shard& shard, GroupId group,
   if (call == messages.rend()) return;
   // A later leader may have taken the former replica back, so a message of an earlier term proves
   // nothing. As everywhere in Raft, its sender learns the newer term and steps down.
-  if (const Partition* former = Find(group); former != nullptr && call->term < former->core().term()) {
+  if (const Partition* former = Find(group);
+      former != nullptr && call->term < former->core().term()) {
     if (peers_ != nullptr)
       peers_->Send({{group, successor, call->from, former->core().term(), raft::HeartbeatReply{}}});
     return;

@@ -59,7 +59,8 @@ struct OneCall {
 };
 
 // Whether the connection may be dead, or lead to another broker because the name has moved. A new
-// channel resolves the name again; gRPC's own attempts would come too late for a caller that retries.
+// channel resolves the name again; gRPC's own attempts would come too late for a caller that
+// retries.
 bool MayBeMisdirected(const grpc::Status& status) {
   if (status.ok()) return false;
   const Reason reason = ReasonOf(FromPeerGrpcStatus(status));

@@ -101,11 +101,12 @@ class PeerCalls final : public RawService {
   void Add(std::string_view name, void (PeerService::*method)(Request, Reply<Answer>)) {
     AddUnary(StrCat("varve.internal.v1.PeerService/", name),
              [this, method](auto* context, const grpc::ByteBuffer* request, auto* reply) {
-               return Call<ProtoRequest, ProtoReply>(*context, *request, reply, method);
+               return this->Call<ProtoRequest, ProtoReply>(*context, *request, reply, method);
              });
   }
   template <class ProtoRequest, class ProtoReply, class Request, class Answer>
-  grpc::ServerUnaryReactor* Call(const grpc::CallbackServerContext& context, const grpc::ByteBuffer& bytes, grpc::ByteBuffer* reply,
+  grpc::ServerUnaryReactor* Call(const grpc::CallbackServerContext& context,
+                                 const grpc::ByteBuffer& bytes, grpc::ByteBuffer* reply,
                                  void (PeerService::*method)(Request, Reply<Answer>)) {
     const bool admitted = calls_.fetch_add(1) < kMaxCalls;
     auto* call = new PeerCall(calls_);
@@ -124,7 +125,8 @@ class PeerCalls final : public RawService {
     if (!decoded.ok()) return refuse(decoded.status());
     std::shared_lock lock(mutex_);
     if (service_ == nullptr) return refuse(MakeError(Reason::STARTING, "this broker is starting"));
-    if (absl::Status foreign = CheckCallerCluster(context.client_metadata(), cluster_); !foreign.ok())
+    if (absl::Status foreign = CheckCallerCluster(context.client_metadata(), cluster_);
+        !foreign.ok())
       return refuse(foreign);
     (service_->*method)(*std::move(decoded), [state, reply](absl::StatusOr<Answer> answer) {
       PeerCall::Answer(*state, answer.status(), [&] {

@@ -63,7 +63,8 @@ TEST(MarkNoteTest, LevelAndAddressFollowTheFirstReleasesNote) {
   ASSERT_TRUE(read.ok()) << read.status();
   EXPECT_EQ(read->max_feature_level, 7u);
   EXPECT_EQ(read->peer_address, note.peer_address);
-  EXPECT_EQ(DecodeMarkNote(bytes.substr(0, bytes.size() - 1), NodeId{1}, NodeId{2})->peer_address, "");
+  EXPECT_EQ(DecodeMarkNote(bytes.substr(0, bytes.size() - 1), NodeId{1}, NodeId{2})->peer_address,
+            "");
 }
 
 TEST(MarkNoteTest, NothingRememberedIsIncomplete) {

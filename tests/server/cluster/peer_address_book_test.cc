@@ -11,7 +11,9 @@ namespace {
 class PeerAddressBookTest : public testing::Test {
  protected:
   static constexpr NodeId kPeer{2};
-  static std::vector<BrokerInfo> At(const std::string& address) { return {{kPeer, {}, "", address}}; }
+  static std::vector<BrokerInfo> At(const std::string& address) {
+    return {{kPeer, {}, "", address}};
+  }
   std::string AfterRetry(bool reachable) {
     book_.RetryUnreachable(reachable ? std::vector<NodeId>{} : std::vector{kPeer});
     return book_.Addresses().at(kPeer);

@@ -49,7 +49,8 @@ TEST(KafkaTopicSettingsTest, EveryDescribedDefaultCanBeSetAndIsStored) {
   TopicEntry topic;
   for (const TopicSetting& setting : DescribeKafkaTopicConfig({})) {
     EXPECT_TRUE(setting.is_default);
-    EXPECT_TRUE(SetTopicSetting(setting.name, setting.value, &topic.config, true).ok()) << setting.name;
+    EXPECT_TRUE(SetTopicSetting(setting.name, setting.value, &topic.config, true).ok())
+        << setting.name;
   }
   for (const TopicSetting& setting : DescribeKafkaTopicConfig(topic.config))
     EXPECT_FALSE(setting.is_default) << setting.name;
@@ -60,11 +61,17 @@ TEST(KafkaTopicSettingsTest, EveryDescribedDefaultCanBeSetAndIsStored) {
 
 TEST(KafkaTopicSettingsTest, BadValuesAndUnkeptPromisesAreRefusedByName) {
   const std::vector<TopicSetting> refused = {
-      {"compression.type", "brotli"}, {"flush.messages", "0"}, {"index.interval.bytes", "4294967296"},
-      {"min.cleanable.dirty.ratio", "nan"}, {"preallocate", "yes"}, {"remote.storage.enable", "TRUE"},
-      {"leader.replication.throttled.replicas", "0:1,x"}, {"message.timestamp.type", "\x1b[2J"},
+      {"compression.type", "brotli"},
+      {"flush.messages", "0"},
+      {"index.interval.bytes", "4294967296"},
+      {"min.cleanable.dirty.ratio", "nan"},
+      {"preallocate", "yes"},
+      {"remote.storage.enable", "TRUE"},
+      {"leader.replication.throttled.replicas", "0:1,x"},
+      {"message.timestamp.type", "\x1b[2J"},
       {"message.format.version", std::string(kMaxTopicSettingBytes + 1, '3')},
-      {"min.insync.replicas", "0"}, {"retention.days", "7"}};
+      {"min.insync.replicas", "0"},
+      {"retention.days", "7"}};
   for (const TopicSetting& setting : refused) {
     TopicConfig config;
     const absl::Status status = SetTopicSetting(setting.name, setting.value, &config, true);

@@ -16,7 +16,8 @@ class ClusterDurabilityTest : public testing::Test {
  protected:
   // The other two seeds answer the founder and die before they join.
   void FoundAlone() {
-    ASSERT_TRUE(cluster_.scheduler.RunUntil([&] { return cluster_.node(0).has_broker(); }, 10 * kSecond));
+    ASSERT_TRUE(
+        cluster_.scheduler.RunUntil([&] { return cluster_.node(0).has_broker(); }, 10 * kSecond));
     cluster_.node(1).Crash();
     cluster_.node(2).Crash();
     ASSERT_TRUE(cluster_.AwaitReady());
@@ -27,12 +28,16 @@ class ClusterDurabilityTest : public testing::Test {
     ASSERT_TRUE(cluster_.AwaitReady());
     cluster_.scheduler.RunFor(10 * kSecond);
   }
-  TopicRef Topic(const std::string& name) { return cluster_.node(0).broker().catalogue().Find(name); }
+  TopicRef Topic(const std::string& name) {
+    return cluster_.node(0).broker().catalogue().Find(name);
+  }
   std::vector<std::string> ReportedTopics() {
-    const auto broker = cluster_.Ask(*cluster_.Controller(), &BrokerService::DescribeBroker, DescribeBrokerRequest{});
+    const auto broker = cluster_.Ask(*cluster_.Controller(), &BrokerService::DescribeBroker,
+                                     DescribeBrokerRequest{});
     std::vector<std::string> topics;
     for (const Condition& condition : broker.value().conditions)
-      if (condition.code == ConditionCode::kBelowDefaultReplication) topics.push_back(condition.topic);
+      if (condition.code == ConditionCode::kBelowDefaultReplication)
+        topics.push_back(condition.topic);
     return topics;
   }
   SimCluster cluster_{1, 3};
@@ -45,7 +50,8 @@ TEST_F(ClusterDurabilityTest, TheFounderWaitsForTheOtherSeeds) {
 
 TEST_F(ClusterDurabilityTest, ADefaultTopicGrowsWhenLateSeedsJoinAndIsReportedUntilThen) {
   FoundAlone();
-  for (const char* name : {"default", "accepted"}) ASSERT_TRUE(cluster_.CreateTopic(name, 2, 0).ok());
+  for (const char* name : {"default", "accepted"})
+    ASSERT_TRUE(cluster_.CreateTopic(name, 2, 0).ok());
   ASSERT_TRUE(cluster_.CreateTopic("single", 1, 1).ok());
   ASSERT_TRUE(cluster_.Append("default", 0, "early").ok());
   EXPECT_EQ(ReportedTopics(), (std::vector<std::string>{"default", "accepted"}));
@@ -70,7 +76,8 @@ TEST_F(ClusterDurabilityTest, ALateMessageForASuccessorDoesNotRemoveAReplica) {
   ASSERT_TRUE(cluster_.CreateTopic("t", 1, 3).ok());
   ASSERT_TRUE(cluster_.Append("t", 0, "kept").ok());
   const GroupId group = Topic("t")->partitions[0].group;
-  const size_t first = *cluster_.LeaderOf("t", 0), second = (first + 1) % 3, holder = (first + 2) % 3;
+  const size_t first = *cluster_.LeaderOf("t", 0), second = (first + 1) % 3,
+               holder = (first + 2) % 3;
   raft::Message late{group, {}, {}, {}, raft::Heartbeat{}};
   cluster_.OnReplica(first, group, [&](Partition* leader) {
     late.from = leader->self();

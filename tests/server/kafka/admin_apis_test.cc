@@ -33,13 +33,17 @@ class KafkaAdminTest : public testing::Test {
     ASSERT_EQ(cluster_.Controller(), 0u);
     kafka_.emplace(cluster_.scheduler, cluster_.node(1).broker().services());
   }
-  wire::CreateTopicsResponse::CreatableTopicResult Create(NewTopic topic, bool validate_only = false) {
-    return kafka_->Ask(7, wire::CreateTopicsRequest{{std::move(topic)}, 0, validate_only}).topics.at(0);
+  wire::CreateTopicsResponse::CreatableTopicResult Create(NewTopic topic,
+                                                          bool validate_only = false) {
+    return kafka_->Ask(7, wire::CreateTopicsRequest{{std::move(topic)}, 0, validate_only})
+        .topics.at(0);
   }
   void CreateOn(const Ids& brokers) {
     ASSERT_EQ(Create({"t", -1, -1, {{0, brokers}}}).error_code, ErrorCode::NONE);
   }
-  TopicRef Topic(const std::string& name) { return cluster_.node(1).broker().catalogue().Find(name); }
+  TopicRef Topic(const std::string& name) {
+    return cluster_.node(1).broker().catalogue().Find(name);
+  }
   Ids ReplicasOf(size_t partition) {
     Ids ids;
     for (const ReplicaId& replica : Topic("t")->partitions.at(partition).goal())
@@ -54,12 +58,15 @@ class KafkaAdminTest : public testing::Test {
       out[config.name] = StrCat(config.value.value_or("null"), " from ", +config.config_source);
     return out;
   }
-  ErrorCode Change(int8_t operation, const std::string& name, std::optional<std::string> value, int8_t type = 2) {
-    const wire::IncrementalAlterConfigsRequest request{{{type, "t", {{name, operation, std::move(value)}}}}};
+  ErrorCode Change(int8_t operation, const std::string& name, std::optional<std::string> value,
+                   int8_t type = 2) {
+    const wire::IncrementalAlterConfigsRequest request{
+        {{type, "t", {{name, operation, std::move(value)}}}}};
     return kafka_->Ask(1, request).responses.at(0).error_code;
   }
   ErrorCode Reassign(std::optional<Ids> replicas, bool any_count = true) {
-    const wire::AlterPartitionReassignmentsRequest request{10'000, any_count, {{"t", {{0, std::move(replicas)}}}}};
+    const wire::AlterPartitionReassignmentsRequest request{
+        10'000, any_count, {{"t", {{0, std::move(replicas)}}}}};
     return kafka_->Ask(1, request).responses.at(0).partitions.at(0).error_code;
   }
   wire::ListPartitionReassignmentsResponse Reassignments() {
@@ -99,7 +106,8 @@ TEST_F(KafkaAdminTest, CreatesGrowsAndDeletesThroughAnyBroker) {
   EXPECT_EQ(Topic("t"), nullptr);
   EXPECT_EQ(kafka_->Ask(6, by_id).responses.at(0).error_code, ErrorCode::UNKNOWN_TOPIC_ID);
   const auto by_name = kafka_->Ask(3, wire::DeleteTopicsRequest{.topic_names = {"t", "@groups"}});
-  for (const auto& result : by_name.responses) EXPECT_EQ(result.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+  for (const auto& result : by_name.responses)
+    EXPECT_EQ(result.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }
 
 TEST_F(KafkaAdminTest, EachBadTopicGetsKafkasErrorAndTheOthersAreCreated) {
@@ -133,7 +141,8 @@ TEST_F(KafkaAdminTest, ARequestWaitsForTheNextController) {
 }
 
 TEST_F(KafkaAdminTest, SettingsAreDescribedWithSourcesAndAltered) {
-  ASSERT_EQ(Create({"t", 1, 3, {}, {{"segment.ms", "100"}, {"flush.ms", "5"}}}).error_code, ErrorCode::NONE);
+  ASSERT_EQ(Create({"t", 1, 3, {}, {{"segment.ms", "100"}, {"flush.ms", "5"}}}).error_code,
+            ErrorCode::NONE);
   auto settings = Describe(2, "t");
   EXPECT_EQ(settings["segment.ms"], "100 from 1");
   EXPECT_EQ(settings["flush.ms"], "5 from 1");

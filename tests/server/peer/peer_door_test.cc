@@ -245,7 +245,8 @@ TEST_F(PeerDoorTest, ABrokerOfAnotherClusterIsRefused) {
   ours.bytes.fill(4);
   theirs.bytes.fill(5);
   door_->SetService(&service_);
-  door_->SetInbound(std::make_shared<InboundStreams>(ours, NodeId(2), std::make_shared<ListenerCalls>()));
+  door_->SetInbound(
+      std::make_shared<InboundStreams>(ours, NodeId(2), std::make_shared<ListenerCalls>()));
   EXPECT_TRUE(TakeProducerIds().ok()) << "the first release names no cluster";
   client_->SetCluster(theirs);
   EXPECT_EQ(ReasonOf(TakeProducerIds().status()), Reason::FOREIGN_CLUSTER);
@@ -260,7 +261,9 @@ TEST(PeerForwardCodecTest, EveryFieldOfEveryOperationSurvives) {
   const std::vector<NodeId> nodes = {NodeId(3), NodeId(1)};
   const std::vector<std::pair<ForwardRequest, size_t>> requests_and_fields = {
       {CreateTopicRequest{"t", 2, 3, {}, true, {{"a", "b"}}, {}, true, {nodes}}, 8},
-      {AlterTopicRequest{"t", id, {{"a", "b"}}, {"c"}, 2, true, {}, true, true, {{"d", "e"}}, {{"f", "g"}}}, 11},
+      {AlterTopicRequest{
+           "t", id, {{"a", "b"}}, {"c"}, 2, true, {}, true, true, {{"d", "e"}}, {{"f", "g"}}},
+       11},
       {AddPartitionsRequest{"t", id, 4, true, {}, {nodes, nodes}}, 6},
       {DeleteTopicRequest{"t", id, {}}, 3},
       {MovePartitionRequest{"t", PartitionId(5), nodes, {}, true, true}, 6},
@@ -276,7 +279,8 @@ TEST(PeerForwardCodecTest, EveryFieldOfEveryOperationSurvives) {
     ToProto(*read, &again);
     EXPECT_EQ(again.ShortDebugString(), sent.ShortDebugString());
   }
-  EXPECT_EQ(ReasonOf(FromProto(internal::v1::ForwardRequest()).status()), Reason::UNSUPPORTED_FEATURE);
+  EXPECT_EQ(ReasonOf(FromProto(internal::v1::ForwardRequest()).status()),
+            Reason::UNSUPPORTED_FEATURE);
 }
 
 TEST_F(PeerDoorTest, ReportsArriveWhole) {
