@@ -115,5 +115,40 @@ TEST(TransactionMarkerTest, ComesBackFromItsBytesOrIsRefused) {
   }
 }
 
+// The sample of the stored format: version, coordinator epoch, decision number, flags.
+TEST(TransactionMarkerFormat, OnlyAClassicMarkerHasAByteOfFlags) {
+  const std::string native("\0\0" "\0\0\0\0" "\0\0\0\0\0\0\1\2", 14);
+  for (const bool keeps_epoch : {false, true}) {
+    const TransactionMarker marker{{7, 3}, TransactionOutcome::kCommitted, 0x102, keeps_epoch};
+    const std::string bytes = EncodeMarker(marker, WallTime{5});
+    const RecordBatchView batch = *RecordBatchView::Parse(bytes);
+    RecordBatchReader reader(batch);
+    EXPECT_EQ(*reader.Next()->value, keeps_epoch ? native + '\1' : native);
+    EXPECT_EQ(*DecodeMarker(batch), marker);
+  }
+}
+
+TEST_F(TransactionFoldTest, UnknownOutcomesStopReadersAndCompaction) {
+  Send({1, 0});
+  End({1, 0}, TransactionOutcome::kAborted);
+  StateItems items = state.items();
+  AddUnknownOutcomes(Offset{4}, Offset{6}, &items);
+  AddUnknownOutcomes(Offset{6}, Offset{8}, &items);
+  AddUnknownOutcomes(Offset{12}, Offset{13}, &items);
+  const std::string key = std::string(10, '\xff') + std::string(7, '\0') + '\7';
+  const std::string* stored = items.Find(StateSection::kAbortedRanges, key);
+  ASSERT_NE(stored, nullptr);
+  EXPECT_EQ(*stored, '\4' + std::string(7, '\0'));
+  for (int64_t offset = 0; offset < 15; ++offset) {
+    const bool unknown = (offset >= 4 && offset < 8) || offset == 12;
+    EXPECT_NE(CheckOutcomeKnown(items, Offset{offset}).ok(), unknown) << offset;
+  }
+  EXPECT_EQ(VerdictsIn(items).undecided_from, Offset{4});
+  EXPECT_EQ(AbortedIn(items, Offset{0}, Offset{15}).size(), 1u);
+  state.ResumeAt(state.position(), items);
+  Trim(13);
+  EXPECT_EQ(VerdictsIn(state.items()).undecided_from, TransactionVerdicts().undecided_from);
+}
+
 }  // namespace
 }  // namespace varve
