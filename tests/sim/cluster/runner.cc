@@ -56,6 +56,8 @@ void Simulation::Finish() {
   if (world_.damaged) world_.cluster.scheduler.RunFor(kScrubbing);
   if (!judge_.AwaitSettled(kPatience)) return;
   world_.damaged.reset();
+  // Late requests arrive for some seconds more. A coordinator confirms its leadership for each.
+  if (world_.options.late_one_in > 0) world_.cluster.scheduler.RunFor(7 * kSecond);
   judge_.CheckCalm();
   if (world_.options.fills_disks && !world_.oracle.broken()) {
     judge_.CheckFullDisks();
