@@ -1,4 +1,5 @@
-// What a log says of transactions, entry by entry (docs/internals/transactions.md, "What the log says").
+// What a log says of transactions, entry by entry (docs/internals/transactions.md, "What the log
+// says").
 #include "common/log/transaction_state.h"
 
 #include <gtest/gtest.h>
@@ -117,7 +118,11 @@ TEST(TransactionMarkerTest, ComesBackFromItsBytesOrIsRefused) {
 
 // The sample of the stored format: version, coordinator epoch, decision number, flags.
 TEST(TransactionMarkerFormat, OnlyAClassicMarkerHasAByteOfFlags) {
-  const std::string native("\0\0" "\0\0\0\0" "\0\0\0\0\0\0\1\2", 14);
+  const std::string native(
+      "\0\0"
+      "\0\0\0\0"
+      "\0\0\0\0\0\0\1\2",
+      14);
   for (const bool keeps_epoch : {false, true}) {
     const TransactionMarker marker{{7, 3}, TransactionOutcome::kCommitted, 0x102, keeps_epoch};
     const std::string bytes = EncodeMarker(marker, WallTime{5});

@@ -1,4 +1,4 @@
-// The table "What the coordinator decides" of docs/internals/transactions.md, row by row.
+// The table "The coordinator" of docs/internals/transactions.md, row by row.
 #include "server/transactions/transaction_core.h"
 
 #include <gtest/gtest.h>
@@ -268,10 +268,10 @@ TEST_F(TransactionCoreTest, AProducerRaisesItsOwnEpochUntilAnotherInstanceTakesO
 // The sample of the stored format at feature level 2.
 TEST(TransactionalIdFormat, AClassicIdIsReadAndWrittenUnchanged) {
   const std::string stored =
-      "\x08\x07\x10\x02\x18\xe8\x07"                          // producer 7, epoch 2, 1,000 ms
+      "\x08\x07\x10\x02\x18\xe8\x07"                              // producer 7, epoch 2, 1,000 ms
       "\x3a\x0c\x08\x07\x10\x02\x18\x01\x28\x07\x30\x02\x40\x05"  // decision 5 kept them
-      "\x40\x01"                                              // the classic protocol
-      "\x50\x07\x58\x01";                                     // before: producer 7, epoch 1
+      "\x40\x01"                                                  // the classic protocol
+      "\x50\x07\x58\x01";                                         // before: producer 7, epoch 1
   const auto read = ReadTransactionalIdValue(stored);
   ASSERT_TRUE(read.ok()) << read.status();
   EXPECT_EQ(read->current_number(), 6u);

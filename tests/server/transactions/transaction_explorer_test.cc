@@ -1,5 +1,5 @@
 // Transactions in every order of events: nothing is torn, nothing hangs, nothing late does harm;
-// and planted defects are found (docs/internals/transactions.md, "How it is shown").
+// and planted defects are found (docs/internals/transactions.md, "Tests").
 #include <gtest/gtest.h>
 
 #include <cstdio>
