@@ -20,7 +20,7 @@ foreach(name error log topic cluster group transaction)
 endforeach()
 
 set(common_dir ${CMAKE_SOURCE_DIR}/common)
-set(common_sources base/bytes base/check base/condition base/crc32c base/error base/murmur2 base/types
+set(common_sources base/bytes base/check base/condition base/crc32c base/error base/murmur2 base/text base/types
   env/random env/real_clock env/thread_executor record/compression record/decompressor record/record_batch
   record/record_batch_builder record/record_batch_reader record/record_batch_validate)
 list(TRANSFORM common_sources PREPEND ${common_dir}/)

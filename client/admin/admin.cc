@@ -96,7 +96,7 @@ struct Deletion {
 void OnReply(const std::shared_ptr<Deletion>& deletion, const Status& status) {
   if (!status.ok()) return deletion->tell(status);
   if (deletion->reply->results_size() != 1) {
-    return deletion->tell(client::Error(Reason::INTERNAL, "the broker left out an answer"));
+    return deletion->tell(client::Error(Reason::INTERNAL, "the broker's reply is missing a result"));
   }
   const wire::DeleteRecordsResult& result = deletion->reply->results(0);
   const Status outcome = client::FromWire(result.error());
@@ -237,6 +237,8 @@ void Admin::DeleteRecordsAsync(const TopicPartition& partition, int64_t before,
   } else {
     item->set_offset(before);
   }
+  if (Status status = client::CheckNames(*request); !status.ok())
+    return client::FailCall(*core_, status, std::move(done));
   const auto deletion =
       std::make_shared<Deletion>(Deletion{*core_, std::move(request), client::CallDeadline(*core_),
                                           client::TellOnce(*core_, std::move(done))});

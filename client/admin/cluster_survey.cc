@@ -209,7 +209,7 @@ class Survey : public std::enable_shared_from_this<Survey<Request, Reply>> {
       return OnAnswer(i, client::Error(Reason::UNAVAILABLE, "its address is not known yet"),
                       Reply());
     if (left <= 0)
-      return OnAnswer(i, client::Error(Reason::DEADLINE_EXCEEDED, "not all was said in time"),
+      return OnAnswer(i, client::Error(Reason::DEADLINE_EXCEEDED, "the listing was not complete before the deadline"),
                       Reply());
     if constexpr (kPaged) request_.set_page_token(page);
     auto reply = std::make_shared<Reply>();
@@ -220,13 +220,27 @@ class Survey : public std::enable_shared_from_this<Survey<Request, Reply>> {
         });
   }
   void OnAnswer(size_t i, const Status& status, const Reply& reply) {
-    known_.brokers[i].status = status;
-    if (!status.ok()) return EndOne();
+    known_.brokers[i].status = status.ok() ? CheckIdentity(known_.brokers[i], reply) : status;
+    if (!known_.brokers[i].status.ok()) return EndOne();
     take_(reply, &known_.brokers[i]);
     if constexpr (kPaged) {
       if (!reply.next_page_token().empty()) return Ask(i, reply.next_page_token());
     }
     EndOne();
+  }
+  // The address of a broker that is down may have passed to another one.
+  Status CheckIdentity(const BrokerStatus& asked, const Reply& reply) const {
+    if constexpr (requires { reply.cluster_id(); }) {
+      const std::string cluster = absl::BytesToHexString(reply.cluster_id());
+      const auto known = [](const std::string& id) {
+        return id.find_first_not_of('0') != std::string::npos;
+      };
+      if (reply.node() != asked.node ||
+          (known(cluster) && known(known_.cluster_id) && cluster != known_.cluster_id))
+        return client::Error(Reason::UNAVAILABLE, "its address now belongs to node ", reply.node(),
+                             " of cluster ", cluster);
+    }
+    return {};
   }
   void EndOne() {
     if (--awaited_ == 0) end_(std::move(known_));
@@ -246,6 +260,8 @@ class Survey : public std::enable_shared_from_this<Survey<Request, Reply>> {
 template <class Reply, class Request, class R, class Take, class Conclude>
 void AskBrokers(ClientCore& core, const std::string& method, Request request, Take take,
                 Conclude conclude, std::function<void(R)> done) {
+  if (Status status = client::CheckNames(request); !status.ok())
+    return client::FailCall(core, status, std::move(done));
   const auto end = [conclude, tell = client::TellOnce(core, std::move(done))](Result<Known> known) {
     tell(known.ok() ? R(conclude(*std::move(known))) : R(known.status()));
   };

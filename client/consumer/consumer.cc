@@ -4,6 +4,7 @@
 
 #include "client/consumer/consumer_core.h"
 #include "client/core/status_mapping.h"
+#include "common/base/text.h"
 
 namespace varve {
 inline namespace v0 {
@@ -15,20 +16,25 @@ Status ConsumerOptions::Validate() const {
   const auto bad = [](const char* field, const char* what) {
     return Error(Reason::INVALID_CONFIG, field, ": ", what);
   };
-  if (group.empty() || group.size() > 249) return bad("group", "needs 1 to 249 bytes");
-  if (member.size() > 249) return bad("member", "at most 249 bytes");
-  if (topics.empty() && pattern.empty()) return bad("topics", "name some, or give a pattern");
+  if (group.empty() || group.size() > 249) return bad("group", "must have 1 to 249 bytes");
+  if (member.size() > 249) return bad("member", "must have at most 249 bytes");
+  if (!IsUtf8(group)) return bad("group", "the name is not UTF-8");
+  if (!IsUtf8(member)) return bad("member", "the name is not UTF-8");
+  if (!IsUtf8(pattern)) return bad("pattern", "is not UTF-8");
+  for (const std::string& topic : topics)
+    if (!IsUtf8(topic)) return bad("topics", "a name is not UTF-8");
+  if (topics.empty() && pattern.empty()) return bad("topics", "at least one topic or a pattern is required");
   if (start.kind == StartPosition::Kind::kOffset)
-    return bad("start", "partitions begin at the start, the end or a time");
+    return bad("start", "must be the start, the end or a time");
   if (auto_commit && auto_commit_interval.count() <= 0)
     return bad("auto_commit_interval", "must be positive");
   if (session_timeout.count() < 1'000 || session_timeout.count() > 1'800'000)
-    return bad("session_timeout", "1 s to 30 min");
+    return bad("session_timeout", "must be between 1 s and 30 min");
   if (disconnect_timeout.count() <= 0) return bad("disconnect_timeout", "must be positive");
   if (progress_timeout < session_timeout || progress_timeout.count() > 86'400'000)
-    return bad("progress_timeout", "at least the session timeout, at most a day");
+    return bad("progress_timeout", "must be between the session timeout and one day");
   if (!(redelivery.probability >= 0 && redelivery.probability <= 1))
-    return bad("redelivery.probability", "0 to 1");
+    return bad("redelivery.probability", "must be between 0 and 1");
   return reader.Validate();
 }
 

@@ -24,7 +24,7 @@ uint64_t NewSession() { return std::max<uint64_t>(SystemRandom()->Next(), 1); }
 Status AwaitCommit(Answer<Status>& answer, std::chrono::milliseconds timeout) {
   auto status = answer.Wait(timeout.count() * kMillisecond);
   if (status) return *std::move(status);
-  return Error(Reason::DEADLINE_EXCEEDED, "the commit is not through within ", timeout.count(),
+  return Error(Reason::DEADLINE_EXCEEDED, "the offset commit did not complete within ", timeout.count(),
                " ms");
 }
 
@@ -109,7 +109,8 @@ void ConsumerCore::SyncReader() {
   }
   for (const auto& [partition, reading] : wanted) {
     if (reading_.emplace(partition, reading.stay).second)
-      reader_->Add(partition, StartPosition::Offset(reading.from, reading.leader_epoch));
+      reader_->Add(partition, StartPosition::Offset(reading.from, reading.leader_epoch),
+                   member_.TopicId(partition));
   }
 }
 
@@ -283,12 +284,18 @@ void ConsumerCore::Deliver() {
 Status ConsumerCore::NotHeld(const TopicPartition& partition) {
   return WithDetails(
       Error(Reason::PARTITION_NOT_HELD, "partition ", partition.partition, " of topic \"",
-            std::string_view(partition.topic), "\" is not this member's"),
+            std::string_view(partition.topic), "\" is not assigned to this member"),
       {{"topic", partition.topic}, {"partition", std::to_string(partition.partition)}});
 }
 
 void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
                           CommitQueue::Done done) {
+  for (size_t i = 0; named && i < named->size(); ++i) {
+    const Status invalid = CheckUtf8("the metadata of an offset", (*named)[i].metadata);
+    if (invalid.ok()) continue;
+    if (done) Post([done = std::move(done), invalid](ConsumerCore&) { done(invalid); });
+    return;
+  }
   std::lock_guard lock(mutex_);
   const bool all = !named;
   std::vector<PartitionOffset> offsets = all ? member_.DeliveredOffsets() : *std::move(named);
@@ -315,7 +322,7 @@ void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
 Status ConsumerCore::CommitAndWait(std::optional<std::vector<PartitionOffset>> offsets,
                                    std::chrono::milliseconds timeout) {
   if (core_->executor().InExecutor())
-    return Error(Reason::INVALID_REQUEST, "Commit waits; use CommitAsync in a callback");
+    return Error(Reason::INVALID_REQUEST, "Commit blocks; use CommitAsync in a callback");
   auto answer = std::make_shared<Answer<Status>>();
   Commit(std::move(offsets), [answer](const Status& status) { answer->Set(status); });
   return AwaitCommit(*answer, timeout);
@@ -330,7 +337,7 @@ Status ConsumerCore::CommitWithin(OffsetTransaction transaction,
     if (!fatal_.ok()) return fatal_;
     if (member_.HasLostRecords())
       return Error(Reason::PARTITION_NOT_HELD,
-                   "another member has got partitions whose records are in this transaction");
+                   "partitions whose records are in this transaction were assigned to another member");
     member_.CommitWithin(std::move(transaction),
                          [answer](const Status& status) { answer->Set(status); });
     Changed();
@@ -348,7 +355,7 @@ Status ConsumerCore::Seek(const TopicPartition& partition, StartPosition to) {
   std::lock_guard lock(mutex_);
   if (!member_.Seek(partition, to))
     return Error(Reason::INVALID_REQUEST, "partition ", partition.partition, " of topic \"",
-                 std::string_view(partition.topic), "\" is not this member's");
+                 std::string_view(partition.topic), "\" is not assigned to this member");
   Changed();
   return {};
 }
@@ -359,7 +366,7 @@ Status ConsumerCore::Pause(const Partitions& partitions, bool paused) {
   for (const TopicPartition& partition : partitions) {
     if (!member_.Pause(partition, paused) && status.ok())
       status = Error(Reason::INVALID_REQUEST, "partition ", partition.partition, " of topic \"",
-                     std::string_view(partition.topic), "\" is not this member's");
+                     std::string_view(partition.topic), "\" is not assigned to this member");
   }
   Changed();
   return status;

@@ -102,6 +102,11 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void OnFetched(const std::vector<Search>& searches, const Status& status,
                  const wire::FetchOffsetsReply& reply);
   using Found = std::function<void(ConsumerCore&, const StartPosition& offset)>;
+  // For partitions without a committed offset, when the group begins at the end. Calls `done` once
+  // the commits of all their positions are queued.
+  void FindEnds(const std::vector<Search>& searches, std::function<void(ConsumerCore&)> done);
+  // Finds the end that the partition had at that time.
+  void FindEndAt(const Search& search, std::optional<int64_t> time_ms, const Found& found);
   void Find(const Search& search, const StartPosition& to, Found found);
   void AskLeader(const Search& search, const StartPosition& to, Found found,
                  const std::string& leader);

@@ -151,7 +151,7 @@ void ConsumerCore::OnRefused(uint64_t membership, const Status& status) {
   }
   if (over && fatal_.ok()) {
     fatal_ = status;
-    core_->Log(LogLevel::kError, StrCat("the consumer is over: ", status.message()));
+    core_->Log(LogLevel::kError, StrCat("the consumer has stopped: ", status.message()));
   }
   Changed();
 }
@@ -213,7 +213,7 @@ void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& req
   std::vector<Status> results(request.offsets.size(), status);
   for (size_t i = 0; status.ok() && i < results.size(); ++i) {
     if (static_cast<int>(i) >= reply.results_size()) {
-      results[i] = Error(Reason::INTERNAL, "the broker left out an answer");
+      results[i] = Error(Reason::INTERNAL, "the broker's reply is missing a result");
     } else if (reply.results(static_cast<int>(i)).has_error()) {
       const TopicPartition& partition = request.offsets[i].partition;
       results[i] = WithDetails(

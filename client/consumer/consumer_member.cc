@@ -164,7 +164,7 @@ void ConsumerMember::Look(const TopicPartition& partition, Partition* at,
                           std::optional<StartPosition> to) {
   at->stay = next_stay_++;
   at->position = at->rewind_to = at->known = -1;
-  at->search = Search{partition, at->stay, to};
+  at->search = Search{partition, at->stay, to, at->topic_id};
 }
 
 std::vector<ConsumerMember::Search> ConsumerMember::TakeSearches() {

@@ -80,6 +80,7 @@ class ConsumerMember {
     TopicPartition partition;
     uint64_t id = 0;
     std::optional<StartPosition> to;  // absent: what the group has committed
+    std::string topic_id = {};
   };
   // Each once; whoever takes them answers in the end.
   std::vector<Search> TakeSearches();

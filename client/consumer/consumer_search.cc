@@ -1,4 +1,5 @@
 // ConsumerCore: where its partitions begin: what the group has committed, else as the options say.
+#include <algorithm>
 #include <utility>
 
 #include "client/consumer/consumer_core.h"
@@ -12,6 +13,27 @@ namespace varve::client {
 namespace {
 
 constexpr Nanos kPatience = 3 * kSecond;
+// DescribeGroup waits for the leaders of the group's partitions.
+constexpr Nanos kDescribeTimeout = 15 * kSecond;
+
+// The earliest time at which the group is known to have subscribed to the topic: the oldest of its
+// commits in that topic, or the join of a member that subscribes to it.
+std::optional<int64_t> SubscribedSince(const wire::DescribeGroupReply& group,
+                                       const std::string& topic, const std::string& pattern) {
+  std::optional<int64_t> since;
+  const auto note = [&](int64_t time_ms) { since = std::min(since.value_or(time_ms), time_ms); };
+  for (const wire::GroupPartition& partition : group.partitions()) {
+    const wire::CommittedOffset& committed = partition.committed();
+    if (committed.topic() == topic && committed.offset() >= 0) note(committed.committed_ms());
+  }
+  for (const wire::GroupMember& member : group.members()) {
+    const auto& topics = member.subscription().topics();
+    if (std::find(topics.begin(), topics.end(), topic) != topics.end() ||
+        (!pattern.empty() && member.subscription().pattern() == pattern))
+      note(member.joined_ms());
+  }
+  return since;
+}
 
 }  // namespace
 
@@ -36,6 +58,7 @@ void ConsumerCore::FindCommitted(const std::vector<Search>& searches) {
     asked.push_back(search);
     wire::TopicPartitions* topic = request->add_topics();
     topic->set_topic(search.partition.topic);
+    topic->set_topic_id(search.topic_id);
     topic->add_partitions(search.partition.partition);
   }
   if (asked.empty()) return;
@@ -49,7 +72,10 @@ void ConsumerCore::FindCommitted(const std::vector<Search>& searches) {
 
 void ConsumerCore::OnFetched(const std::vector<Search>& searches, const Status& status,
                              const wire::FetchOffsetsReply& reply) {
+  const bool from_end = options_.start.kind == StartPosition::Kind::kEnd;
   std::vector<Search> again;
+  std::vector<Search> at_end;
+  const auto committed = std::make_shared<std::vector<std::pair<Search, StartPosition>>>();
   for (size_t i = 0; i < searches.size(); ++i) {
     const Search& search = searches[i];
     const bool answered = status.ok() && static_cast<int>(i) < reply.offsets_size() &&
@@ -58,12 +84,26 @@ void ConsumerCore::OnFetched(const std::vector<Search>& searches, const Status& 
       again.push_back(search);
     } else if (const wire::CommittedOffset& at = reply.offsets(static_cast<int>(i));
                at.offset() >= 0) {
-      OnFound(search, StartPosition::Offset(at.offset(), at.leader_epoch()), true);
+      committed->emplace_back(search, StartPosition::Offset(at.offset(), at.leader_epoch()));
+    } else if (from_end) {
+      at_end.push_back(search);
     } else {
       Find(search, options_.start, [search](ConsumerCore& self, const StartPosition& found) {
         self.OnFound(search, found, false);
       });
     }
+  }
+  const auto release = [committed](ConsumerCore& self) {
+    for (const auto& [search, offset] : std::exchange(*committed, {}))
+      self.OnFound(search, offset, true);
+  };
+  if (at_end.empty()) {
+    release(*this);
+  } else {
+    // FindEnds depends on the times of the existing commits, which processing would overwrite. A
+    // partition without a leader delays the others for a bounded time only.
+    After(kPatience, release);
+    FindEnds(at_end, release);
   }
   if (again.empty()) return;
   // A topic that this coordinator does not know yet, or no more.
@@ -78,6 +118,46 @@ void ConsumerCore::OnFetched(const std::vector<Search>& searches, const Status& 
   });
 }
 
+// "The end" is the end at the time when the group subscribed. A partition or topic that is newer
+// than the subscription is therefore read from its start.
+void ConsumerCore::FindEnds(const std::vector<Search>& searches,
+                            std::function<void(ConsumerCore&)> done) {
+  auto request = std::make_shared<wire::DescribeGroupRequest>();
+  request->set_group(options_.group);
+  auto reply = std::make_shared<wire::DescribeGroupReply>();
+  link_->Call(
+      "/varve.v1.GroupService/DescribeGroup", request, reply, kDescribeTimeout,
+      [weak = weak_from_this(), searches, reply, done = std::move(done)](const Status& status) {
+        const std::shared_ptr<ConsumerCore> self = weak.lock();
+        if (self == nullptr) return;
+        if (!status.ok()) reply->Clear();  // the present end is all that can be known
+        const auto pending = std::make_shared<size_t>(searches.size());
+        std::map<std::string, std::optional<int64_t>> since;
+        for (const Search& search : searches) {
+          const auto [at, fresh] = since.try_emplace(search.partition.topic);
+          if (fresh) at->second = SubscribedSince(*reply, at->first, self->options_.pattern);
+          self->FindEndAt(search, at->second,
+                          [search, pending, done](ConsumerCore& core, const StartPosition& found) {
+                            core.OnFound(search, found, false);
+                            if (--*pending == 0) done(core);
+                          });
+        }
+      });
+}
+
+void ConsumerCore::FindEndAt(const Search& search, std::optional<int64_t> time_ms,
+                             const Found& found) {
+  Find(search, StartPosition::End(),
+       [search, time_ms, found](ConsumerCore& self, const StartPosition& end) {
+         if (!time_ms) return found(self, end);
+         // The end comes first if a transaction is open, or if the brokers' clocks differ.
+         self.Find(search, StartPosition::Time(*time_ms + 1),
+                   [end, found](ConsumerCore& core, const StartPosition& then) {
+                     found(core, then.value < end.value ? then : end);
+                   });
+       });
+}
+
 void ConsumerCore::Find(const Search& search, const StartPosition& to, Found found) {
   if (to.kind == StartPosition::Kind::kOffset) return found(*this, to);
   core_->metadata().Refresh(
@@ -89,6 +169,8 @@ void ConsumerCore::Find(const Search& search, const StartPosition& to, Found fou
         const uint32_t number = search.partition.partition;
         if (!status.ok() || number >= topic->leaders.size() || topic->leaders[number].empty())
           return self->FindAgain(search, to, found, status);
+        if (!search.topic_id.empty() && search.topic_id != topic->id)
+          return self->FindAgain(search, to, found, TopicReplaced(topic->name));
         self->AskLeader(search, to, found, topic->leaders[number]);
       });
 }
@@ -123,7 +205,7 @@ void ConsumerCore::FindAgain(const Search& search, const StartPosition& to, Foun
                              const Status& why) {
   if (search_failures_ == 0 && !why.ok())
     core_->Log(LogLevel::kWarning,
-               StrCat("no start of a partition of topic \"",
+               StrCat("cannot find the start offset of a partition of topic \"",
                       std::string_view(search.partition.topic), "\" yet: ", why.message()));
   if (++search_failures_ % kFailuresPerBroker == 0) core_->AskSomebodyElse("");
   After(core_->BackoffFor(search_failures_),
@@ -153,6 +235,7 @@ void ConsumerCore::FindLogStart(const TopicPartition& partition) {
     const auto at = readings.find(partition);
     if (at == readings.end()) return;
     search.id = at->second.stay;
+    search.topic_id = member_.TopicId(partition);
     position = at->second.from;
   }
   Find(search, StartPosition::Start(),

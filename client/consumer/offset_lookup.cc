@@ -141,7 +141,7 @@ void OffsetLookup::TakeAnswers(const std::vector<size_t>& queries, const Status&
     answer.status = status;
     if (!status.ok()) continue;
     if (static_cast<int>(k) >= reply.results_size()) {
-      answer.status = Error(Reason::INTERNAL, "the broker left out an answer");
+      answer.status = Error(Reason::INTERNAL, "the broker's reply is missing a result");
       continue;
     }
     const wire::ListOffsetsResult& result = reply.results(static_cast<int>(k));

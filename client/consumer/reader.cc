@@ -18,8 +18,8 @@ Status ReaderOptions::Validate() const {
   const auto bad = [](const char* field, const char* what) {
     return Error(Reason::INVALID_CONFIG, field, ": ", what);
   };
-  if (window_bytes < 64 * 1024) return bad("window_bytes", "at least 64 KiB");
-  if (window_bytes > size_t{1} << 40) return bad("window_bytes", "at most 1 TiB");
+  if (window_bytes < 64 * 1024) return bad("window_bytes", "must be at least 64 KiB");
+  if (window_bytes > size_t{1} << 40) return bad("window_bytes", "must be at most 1 TiB");
   if (window_records == 0) return bad("window_records", "must be positive");
   if (poll_bytes == 0) return bad("poll_bytes", "must be positive");
   return {};
@@ -64,13 +64,15 @@ Status Reader::AssignTopic(std::string_view topic, StartPosition from,
                            std::chrono::milliseconds timeout) {
   const std::shared_ptr<client::ClientCore>& core = core_->client();
   if (core->executor().InExecutor()) {
-    return Error(Reason::INVALID_REQUEST, "AssignTopic waits; it cannot be called from a callback");
+    return Error(Reason::INVALID_REQUEST, "AssignTopic blocks, so it cannot be called from a callback");
   }
-  using Found = std::pair<Status, size_t>;
+  if (from.kind == StartPosition::Kind::kOffset && from.value < 0)
+    return Error(Reason::INVALID_REQUEST, "cannot begin at the negative offset ", from.value);
+  using Found = std::pair<Status, std::shared_ptr<const client::TopicInfo>>;
   auto answer = std::make_shared<client::Answer<Found>>();
   core->executor().Post([core, name = std::string(topic), answer] {
     core->metadata().Refresh(name, [answer](const Status& status, auto info) {
-      answer->Set({status, info ? info->leaders.size() : 0});
+      answer->Set({status, std::move(info)});
     });
   });
   const auto found = answer->Wait(timeout.count() * kMillisecond);
@@ -79,11 +81,8 @@ Status Reader::AssignTopic(std::string_view topic, StartPosition from,
                  timeout.count(), " ms");
   }
   if (!found->first.ok()) return found->first;
-  std::vector<Assignment> assignments;
-  for (uint32_t i = 0; i < found->second; ++i) {
-    assignments.push_back({{std::string(topic), i}, from});
-  }
-  return Assign(std::move(assignments));
+  core_->AssignTopic(*found->second, from);
+  return {};
 }
 
 Status Reader::Seek(const TopicPartition& partition, StartPosition to) {
@@ -108,6 +107,7 @@ Result<Records> Reader::Poll(std::chrono::milliseconds timeout) {
 void Reader::SetCallback(RecordsCallback callback) { core_->SetCallback(std::move(callback)); }
 
 Status Reader::StopAtEnd(std::chrono::milliseconds timeout) {
+  core_->StopFollowing();
   std::vector<OffsetQuery> queries;
   for (const ReaderPosition& position : positions()) {
     queries.push_back({position.partition, StartPosition::End()});

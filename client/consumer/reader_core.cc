@@ -70,17 +70,57 @@ Subscription* ReaderCore::Find(ReadEpoch epoch) {
 
 void ReaderCore::Assign(std::vector<Assignment> assignments) {
   const std::lock_guard change(change_mutex_);
+  followed_ = nullptr;
+  AssignLocked(std::move(assignments));
+}
+
+void ReaderCore::AssignLocked(std::vector<Assignment> assignments) {
   std::vector<ReadEpoch> epochs = inbox_->Assign(assignments);
   Post([assignments = std::move(assignments), epochs = std::move(epochs)](ReaderCore& self) {
     self.Replace(assignments, epochs);
   });
 }
 
-void ReaderCore::Add(const TopicPartition& partition, StartPosition from) {
+void ReaderCore::AssignTopic(const TopicInfo& topic, StartPosition from) {
   const std::lock_guard change(change_mutex_);
-  const ReadEpoch epoch = inbox_->Add(partition, from);
-  Post([assignment = Assignment{partition, from}, epoch](ReaderCore& self) {
-    if (!self.closed_) self.Begin(assignment, epoch);
+  followed_ = std::make_shared<FollowedTopic>(topic, from);
+  AssignLocked(followed_->TakeNewPartitions(topic));
+  WatchPartitions(followed_);
+}
+
+void ReaderCore::StopFollowing() {
+  const std::lock_guard change(change_mutex_);
+  followed_ = nullptr;
+}
+
+void ReaderCore::WatchPartitions(std::weak_ptr<FollowedTopic> topic) {
+  After(FollowedTopic::kInterval, [topic = std::move(topic)](ReaderCore& self) {
+    const std::shared_ptr<FollowedTopic> followed = topic.lock();
+    if (followed == nullptr || self.closed_) return;
+    self.core_->metadata().Refresh(
+        followed->name(), [weak = self.weak_from_this(), followed](
+                              const Status& status, const std::shared_ptr<const TopicInfo>& info) {
+          const std::shared_ptr<ReaderCore> alive = weak.lock();
+          if (alive == nullptr) return;
+          const std::lock_guard change(alive->change_mutex_);
+          if (alive->followed_ != followed) return;
+          alive->WatchPartitions(followed);
+          if (!status.ok()) return;  // the partitions that are being read report it
+          for (const Assignment& added : followed->TakeNewPartitions(*info))
+            alive->AddLocked(added, info->id);
+        });
+  });
+}
+
+void ReaderCore::Add(const TopicPartition& partition, StartPosition from, std::string topic_id) {
+  const std::lock_guard change(change_mutex_);
+  AddLocked({partition, from}, std::move(topic_id));
+}
+
+void ReaderCore::AddLocked(const Assignment& assignment, std::string topic_id) {
+  const ReadEpoch epoch = inbox_->Add(assignment.partition, assignment.from);
+  Post([assignment, epoch, topic_id = std::move(topic_id)](ReaderCore& self) {
+    if (!self.closed_) self.Begin(assignment, epoch, topic_id);
   });
 }
 

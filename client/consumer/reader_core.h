@@ -12,14 +12,13 @@
 #include <string_view>
 #include <vector>
 
+#include "client/consumer/followed_topic.h"
 #include "client/consumer/reader_inbox.h"
 #include "client/consumer/subscribe_link.h"
 #include "client/core/client_core.h"
 #include "varve/reader.h"
 
 namespace varve::client {
-
-struct TopicInfo;
 
 // Pollers meet the executor in the inbox. Methods in the first part are thread-safe, all others run
 // on the executor. Each subscription is at any time on a link, waiting, or ended.
@@ -32,8 +31,12 @@ class ReaderCore : public SubscribeLinkOwner, public std::enable_shared_from_thi
   ReaderInbox& inbox() { return *inbox_; }
   const std::shared_ptr<ClientCore>& client() { return core_; }
   void Assign(std::vector<Assignment> assignments);
-  // One partition more, or less, while the others are read on.
-  void Add(const TopicPartition& partition, StartPosition from);
+  // Assigns all partitions of the topic, and those that it gets until Assign or StopFollowing.
+  void AssignTopic(const TopicInfo& topic, StartPosition from);
+  void StopFollowing();
+  // One partition more, or less, while the others are read on. `from` refers to the topic with
+  // this id.
+  void Add(const TopicPartition& partition, StartPosition from, std::string topic_id);
   void Remove(const TopicPartition& partition);
   Status Seek(const TopicPartition& partition, StartPosition to);
   Status Pause(const std::vector<TopicPartition>& partitions, bool paused);
@@ -67,7 +70,12 @@ class ReaderCore : public SubscribeLinkOwner, public std::enable_shared_from_thi
   void AfterFor(Nanos delay, ReadEpoch epoch, std::function<void(ReaderCore&, Subscription&)> task);
   Subscription* Find(ReadEpoch epoch);
 
-  void Begin(const Assignment& assignment, ReadEpoch epoch);
+  // Both require change_mutex_.
+  void AssignLocked(std::vector<Assignment> assignments);
+  void AddLocked(const Assignment& assignment, std::string topic_id);
+  void WatchPartitions(std::weak_ptr<FollowedTopic> topic);
+
+  void Begin(const Assignment& assignment, ReadEpoch epoch, std::string topic_id);
   void Replace(const std::vector<Assignment>& assignments, const std::vector<ReadEpoch>& epochs);
   void Restart(const NextStay& stay);
   // Nothing of it is read until a Restart.
@@ -75,6 +83,9 @@ class ReaderCore : public SubscribeLinkOwner, public std::enable_shared_from_thi
   // Puts a subscription on a link, or waits for what that needs.
   void Attach(Subscription& subscription);
   void SeekLeader(Subscription& subscription);
+  // Refreshes the topic's metadata, then fails the subscription if the topic is gone or `refusal`
+  // is an error, and attaches it otherwise.
+  void LookUpTopic(Subscription& subscription, const Status& refusal);
   void Fail(Subscription& subscription, const Status& status);
   void TakeBack(const std::string& address, int64_t bytes, int64_t records);
   void DropLinks();
@@ -88,6 +99,7 @@ class ReaderCore : public SubscribeLinkOwner, public std::enable_shared_from_thi
   const std::shared_ptr<ClientCore> core_;
   const ReaderOptions options_;
   std::mutex change_mutex_;  // so that the executor hears of changes in the order of the inbox
+  std::shared_ptr<FollowedTopic> followed_;  // under change_mutex_; null without AssignTopic
   std::unique_ptr<ReaderInbox> inbox_;
   std::function<void()> ready_;
   std::atomic<bool> closed_{false};

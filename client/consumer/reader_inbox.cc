@@ -60,6 +60,7 @@ std::optional<NextStay> ReaderInbox::Seek(const TopicPartition& partition,
   at->second.MoveTo(to);
   NextStay stay = BeginNextStay(lock, at->first);
   stay.from = to;
+  stay.seek = true;
   return stay;
 }
 
@@ -116,10 +117,13 @@ void ReaderInbox::StopAt(const TopicPartition& partition, int64_t offset) {
 }
 
 bool ReaderInbox::AtStopLocked() const {
-  return stopping_ && std::all_of(places_.begin(), places_.end(), [](const auto& item) {
-           const Place& place = item.second;
-           return place.stop_at >= 0 && place.next_offset >= place.stop_at;
-         });
+  if (!stopping_ || !deferred_.ok()) return false;
+  return std::all_of(places_.begin(), places_.end(), [](const auto& item) {
+    const Place& place = item.second;
+    if (place.stop_at < 0 || place.next_offset < place.stop_at) return false;
+    // An offset beyond the stop may be outside the log, which only the broker can tell.
+    return place.next_offset == place.stop_at || place.answered || place.paused;
+  });
 }
 
 bool ReaderInbox::AtStop() const {
@@ -195,6 +199,7 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
   const auto at = places_.find(item.epoch);
   if (at == places_.end()) return {};
   Place& place = at->second;
+  place.answered = true;
   if (!item.error.ok()) return WithPartition(item.error, *place.partition);
   moved_.insert(item.epoch);
   const int64_t until = place.stop_at >= 0 ? place.stop_at : std::numeric_limits<int64_t>::max();

@@ -30,6 +30,7 @@ struct NextStay {
   ReadEpoch new_epoch = 0;            // the old one: nothing has changed
   std::optional<StartPosition> from;  // the first record that was not returned, if that is known
   bool paused = false;
+  bool seek = false;  // the application chose `from`
 };
 
 // Something received for one partition, in the order of its stream.
@@ -95,9 +96,11 @@ class ReaderInbox {
     int64_t log_start = -1;
     bool paused = false;
     bool failed = false;  // at a batch that does not decode: nothing behind it counts in this stay
+    bool answered = false;  // the broker has accepted or refused the position
     // An offset that is asked for is the position, whether its broker has answered or not.
     void MoveTo(const StartPosition& from) {
       const bool known = from.kind == StartPosition::Kind::kOffset;
+      answered = false;
       next_offset = known ? from.value : -1;
       leader_epoch = known ? from.leader_epoch : 0;
     }

@@ -14,12 +14,13 @@ void ReaderCore::Replace(const std::vector<Assignment>& assignments,
   if (closed_) return;
   DropLinks();
   subscriptions_.clear();
-  for (size_t i = 0; i < assignments.size(); ++i) Begin(assignments[i], epochs[i]);
+  for (size_t i = 0; i < assignments.size(); ++i) Begin(assignments[i], epochs[i], "");
 }
 
-void ReaderCore::Begin(const Assignment& assignment, ReadEpoch epoch) {
+void ReaderCore::Begin(const Assignment& assignment, ReadEpoch epoch, std::string topic_id) {
   auto subscription = std::make_unique<Subscription>();
   subscription->partition = assignment.partition;
+  subscription->topic_id = std::move(topic_id);
   subscription->from = assignment.from;
   subscription->epoch = epoch;
   Subscription& added = *subscription;
@@ -36,6 +37,10 @@ void ReaderCore::Restart(const NextStay& stay) {
   subscriptions_[stay.new_epoch] = std::move(moved);
   subscription.epoch = stay.new_epoch;
   if (stay.from) subscription.from = *stay.from;
+  // An offset refers to the topic that was read so far, unless the application knows it is gone.
+  if (stay.seek && (std::exchange(subscription.topic_deleted, false) ||
+                    subscription.from.kind != StartPosition::Kind::kOffset))
+    subscription.topic_id.clear();
   subscription.next_offset = -1;
   subscription.ended = false;
   subscription.waiting = false;  // what it waited for was for the old epoch
@@ -91,28 +96,39 @@ void ReaderCore::SeekLeader(Subscription& subscription) {
   if (subscription.failures % kFailuresPerBroker == kFailuresPerBroker - 1)
     core_->AskSomebodyElse("");
   ++subscription.failures;
-  AfterFor(delay, subscription.epoch, [](ReaderCore& self, Subscription& again) {
-    self.core_->metadata().Refresh(
-        again.partition.topic, [weak = self.weak_from_this(), epoch = again.epoch](
-                                   const Status& status, std::shared_ptr<const TopicInfo> info) {
-          const std::shared_ptr<ReaderCore> alive = weak.lock();
-          Subscription* found = alive ? alive->Find(epoch) : nullptr;
-          if (found == nullptr) return;
-          found->waiting = false;
-          alive->inbox_->SetTrouble(status);
-          if (!status.ok() && !status.retryable()) return alive->Fail(*found, status);
-          if (info && found->partition.partition >= info->leaders.size() &&
-              !info->leaders.empty()) {
-            return alive->Fail(*found, Error(Reason::UNKNOWN_PARTITION, "the topic has ",
-                                             info->leaders.size(), " partitions"));
-          }
-          alive->Attach(*found);
-        });
-  });
+  AfterFor(delay, subscription.epoch,
+           [](ReaderCore& self, Subscription& again) { self.LookUpTopic(again, Status()); });
+}
+
+void ReaderCore::LookUpTopic(Subscription& subscription, const Status& refusal) {
+  subscription.waiting = true;
+  core_->metadata().Refresh(
+      subscription.partition.topic,
+      [weak = weak_from_this(), epoch = subscription.epoch, refusal](
+          const Status& status, const std::shared_ptr<const TopicInfo>& info) {
+        const std::shared_ptr<ReaderCore> self = weak.lock();
+        Subscription* found = self ? self->Find(epoch) : nullptr;
+        if (found == nullptr) return;
+        found->waiting = false;
+        self->inbox_->SetTrouble(status);
+        if (!status.ok())
+          return status.retryable() ? self->SeekLeader(*found) : self->Fail(*found, status);
+        if (!found->topic_id.empty() && found->topic_id != info->id)
+          return self->Fail(*found, TopicReplaced(info->name));
+        if (!refusal.ok()) return self->Fail(*found, refusal);
+        if (found->partition.partition >= info->leaders.size() && !info->leaders.empty()) {
+          return self->Fail(*found, Error(Reason::UNKNOWN_PARTITION, "topic \"", info->name,
+                                          "\" has ", info->leaders.size(),
+                                          " partitions, and no partition ",
+                                          found->partition.partition));
+        }
+        self->Attach(*found);
+      });
 }
 
 void ReaderCore::Fail(Subscription& subscription, const Status& status) {
   subscription.ended = true;
+  subscription.topic_deleted = status.reason() == "UNKNOWN_TOPIC";
   InboxItem item;
   item.epoch = subscription.epoch;
   item.error = status;
@@ -157,6 +173,13 @@ void ReaderCore::TakeBack(const std::string& address, int64_t bytes, int64_t rec
 }
 
 void ReaderCore::OnEnded(Subscription& subscription, const Status& status) {
+  // The offset may have been refused because it belongs to an earlier topic with this name.
+  if (!subscription.topic_id.empty() &&
+      (status.reason() == "OFFSET_OUT_OF_RANGE" || status.reason() == "LOG_DIVERGED"))
+    return LookUpTopic(subscription, status);
+  // A broker can lag behind the metadata that named a new partition.
+  if (status.reason() == "UNKNOWN_PARTITION" && subscription.failures < kFailuresPerBroker * 2)
+    return SeekLeader(subscription);
   if (!status.ok() && !status.retryable()) return Fail(subscription, status);
   const std::string leader(status.Detail("leader_address"));
   core_->metadata().NoteLeader(subscription.partition.topic, subscription.partition.partition,

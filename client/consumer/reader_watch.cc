@@ -67,7 +67,7 @@ void ReaderCore::OnLeaders(SubscribeLink& link, const TopicInfo& topic) {
   });
   if (!moved) return;
   link.GiveUp(Error(Reason::UNAVAILABLE, "broker ", std::string_view(link.address()),
-                    " is silent, and does not lead any more"));
+                    " is unresponsive and is no longer the leader"));
 }
 
 }  // namespace varve::client

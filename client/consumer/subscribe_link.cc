@@ -142,7 +142,7 @@ void SubscribeLink::OnMessage(wire::SubscribeReply& reply) {
   questions = 0;
   switch (reply.message_case()) {
     case wire::SubscribeReply::kOpened:
-      return OnNews(reply.opened());
+      return OnOpened(reply.opened());
     case wire::SubscribeReply::kData:
       return OnData(reply);
     case wire::SubscribeReply::kProgress:
@@ -166,6 +166,18 @@ void SubscribeLink::OnNews(const News& news) {
                      {subscription->epoch, nullptr, 0, news.next_offset(), Status(), address_,
                       news.leader_epoch()},
                      news.high_watermark(), news.log_start());
+}
+
+// Requests name topics, so the broker may have opened another topic with the same name. The owner
+// then looks the topic up again: either it was replaced, or this is the wrong broker.
+void SubscribeLink::OnOpened(const wire::SubscribeOpened& opened) {
+  Subscription* subscription = Find(opened.handle());
+  if (subscription == nullptr || opened.generation() != subscription->generation) return;
+  if (subscription->topic_id.empty()) subscription->topic_id = opened.topic_id();
+  if (opened.topic_id().empty() || opened.topic_id() == subscription->topic_id)
+    return OnNews(opened);
+  Remove(*subscription);
+  owner_->OnEnded(*subscription, Status());
 }
 
 void SubscribeLink::OnData(wire::SubscribeReply& reply) {

@@ -14,6 +14,7 @@
 
 namespace varve::client::wire {
 class Position;
+class SubscribeOpened;
 class SubscribePartition;
 class SubscribeReply;
 }  // namespace varve::client::wire
@@ -25,6 +26,10 @@ class SubscribeLink;
 // A partition that is read. Belongs to the executor.
 struct Subscription {
   TopicPartition partition;
+  // The topic that the offsets belong to. Empty until a broker opens the partition, unless the
+  // caller supplied it.
+  std::string topic_id;
+  bool topic_deleted = false;  // the failure was queued for the application
   ReadEpoch epoch = 0;
   StartPosition from;         // where to begin, until next_offset is known
   int64_t next_offset = -1;   // of the stream: ahead of what was polled
@@ -90,6 +95,7 @@ class SubscribeLink : public std::enable_shared_from_this<SubscribeLink> {
  private:
   void Enter(Subscription& subscription, wire::SubscribePartition* message);
   Subscription* Find(uint32_t handle);
+  void OnOpened(const wire::SubscribeOpened& opened);
   void OnData(wire::SubscribeReply& reply);
   void OnEnd(const wire::SubscribeReply& reply);
   // SubscribeOpened or SubscribeProgress: where the stream is.

@@ -40,7 +40,7 @@ class LastWord {
   LastWord& operator=(LastWord&&) = delete;
   ~LastWord() {
     if (asker_ != nullptr)
-      asker_->Tell(Error(Reason::CANCELLED, "the client went away before the answer came"));
+      asker_->Tell(Error(Reason::CANCELLED, "the client was destroyed before the reply arrived"));
   }
   void operator()() { std::exchange(asker_, nullptr)->Tell(late_()); }
 
@@ -74,10 +74,37 @@ std::function<void(R)> TellOnce(ClientCore& core, std::function<void(R)> done) {
   return TellOnce<R>(core, CallDeadline(core) + kSecond, late, std::move(done));
 }
 
+// Checks the names that the request carries, if it has any.
+template <class Request>
+Status CheckNames(const Request& request) {
+  Status status;
+  const auto check = [&](std::string_view what, std::string_view text) {
+    if (status.ok()) status = CheckUtf8(what, text);
+  };
+  if constexpr (requires { request.name(); }) check("the topic name", request.name());
+  if constexpr (requires { request.topic(); }) check("the topic name", request.topic());
+  if constexpr (requires { request.group(); }) check("the group name", request.group());
+  if constexpr (requires { request.transactional_id(); })
+    check("the transactional id", request.transactional_id());
+  if constexpr (requires { request.items(); })
+    for (const auto& item : request.items()) check("the topic name", item.topic());
+  if constexpr (requires { request.resets(); })
+    for (const auto& item : request.resets()) check("the topic name", item.topic());
+  return status;
+}
+
+// Passes `error` to `done`, which may be empty, on the executor.
+template <class R>
+void FailCall(ClientCore& core, const Status& error, std::function<void(R)> done) {
+  core.executor().Post([error, tell = TellOnce(core, std::move(done))] { tell(R(error)); });
+}
+
 // One request to the cluster. `read` makes the answer of its reply.
 template <class Reply, class Request, class R, class Read>
 void Ask(ClientCore& core, CallKind kind, const std::string& method, Request request,
          std::function<void(R)> done, Read read) {
+  if (Status status = CheckNames(request); !status.ok())
+    return FailCall(core, status, std::move(done));
   auto reply = std::make_shared<Reply>();
   core.Call(kind, method, std::make_shared<Request>(std::move(request)), reply, CallDeadline(core),
             [reply, read, tell = TellOnce(core, std::move(done))](const Status& status,

@@ -46,7 +46,7 @@ template <class R, class Start>
 R Await(ClientCore& core, std::chrono::milliseconds timeout, const Start& start) {
   if (core.executor().InExecutor()) {
     return Error(Reason::INVALID_REQUEST,
-                 "this call waits; a callback can only make calls that do not, such as Async ones");
+                 "this call blocks, so it cannot be made from a callback; use its Async form");
   }
   const auto answer = std::make_shared<Answer<R>>();
   start([answer](R result) { answer->Set(std::move(result)); });

@@ -166,19 +166,19 @@ inline namespace v0 {
 
 Status ClientOptions::Validate() const {
   using client::Error;
-  if (bootstrap.empty()) return Error(Reason::INVALID_CONFIG, "bootstrap: no address");
+  if (bootstrap.empty()) return Error(Reason::INVALID_CONFIG, "bootstrap: at least one address is required");
   for (const std::string& address : bootstrap) {
     if (address.find(':') == std::string::npos) {
       return Error(Reason::INVALID_CONFIG, "bootstrap: \"", address, "\" is not host:port");
     }
   }
   if (client_id.empty() || client_id.size() > limits::kMaxClientIdBytes) {
-    return Error(Reason::INVALID_CONFIG, "client_id: needs 1 to ", limits::kMaxClientIdBytes,
+    return Error(Reason::INVALID_CONFIG, "client_id: must have 1 to ", limits::kMaxClientIdBytes,
                  " bytes");
   }
   for (const char c : client_id) {
     if (c < 0x20 || c > 0x7e) {
-      return Error(Reason::INVALID_CONFIG, "client_id: printable ASCII only");
+      return Error(Reason::INVALID_CONFIG, "client_id: must be printable ASCII");
     }
   }
   if (request_timeout.count() <= 0) {

@@ -27,6 +27,8 @@ using grpc::ByteBuffer;
 constexpr int kKeepaliveMs = 20'000;
 constexpr int kKeepaliveTimeoutMs = 10'000;
 constexpr int kConnectTimeoutMs = 2'000;
+// gRPC resolves a name again after a connection fails, by default at most every 30 s.
+constexpr int kMinResolutionIntervalMs = 250;
 constexpr std::chrono::seconds kCloseTimeout{5};
 
 RpcStatus FromGrpc(const grpc::Status& status) {
@@ -213,7 +215,7 @@ struct UnaryCall {
   void Finish(const grpc::Status& status) {
     RpcStatus out = FromGrpc(status);
     if (status.ok() && !Parse(&reply_bytes, reply.get())) {
-      out = {static_cast<int>(grpc::StatusCode::INTERNAL), "the broker's reply does not parse", ""};
+      out = {static_cast<int>(grpc::StatusCode::INTERNAL), "the broker's reply cannot be parsed", ""};
     }
     done(std::move(out));
   }
@@ -234,6 +236,7 @@ class Connector : public RpcConnector {
     arguments_.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kConnectTimeoutMs);
     arguments_.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS,
                       static_cast<int>(most_backoff / kMillisecond));
+    arguments_.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, kMinResolutionIntervalMs);
     arguments_.SetInt(GRPC_ARG_ENABLE_CHANNELZ, 0);
     // Retries are this library's own: a blind one could append a batch twice.
     arguments_.SetInt(GRPC_ARG_ENABLE_RETRIES, 0);

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/strings/escaping.h"
 #include "client/core/client_core.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/cluster.pb.h"
@@ -16,12 +17,19 @@ struct Metadata::Question {
   std::vector<Done> done;
   int answers_missing = 2;
   Status status;
-  std::string answered_by;
+  std::string answered_by;  // the address that answered GetCluster
   std::shared_ptr<wire::GetTopicReply> topic_reply = std::make_shared<wire::GetTopicReply>();
   std::shared_ptr<wire::GetClusterReply> cluster_reply = std::make_shared<wire::GetClusterReply>();
 };
 
+Status TopicReplaced(const std::string& topic) {
+  return Error(Reason::UNKNOWN_TOPIC, "topic \"", topic,
+               "\" was deleted, and a new topic was created with the same name");
+}
+
 void Metadata::Refresh(const std::string& topic, Done done) {
+  if (Status status = CheckUtf8("the topic name", topic); !status.ok())
+    return core_.executor().Post([status, done = std::move(done)] { done(status, nullptr); });
   std::shared_ptr<Question>& question = under_way_[topic];
   if (question != nullptr) {
     question->done.push_back(std::move(done));
@@ -35,25 +43,44 @@ void Metadata::Refresh(const std::string& topic, Done done) {
   const MonoTime deadline = core_.Now() + core_.options().request_timeout.count() * kMillisecond;
   auto request = std::make_shared<wire::GetTopicRequest>();
   request->set_name(topic);
-  const auto answer = [this, question](const Status& status, const std::string& address) {
+  const auto answer = [this, question](const Status& status, const std::string&) {
     if (!status.ok() && question->status.ok()) question->status = status;
-    question->answered_by = address;
     if (--question->answers_missing == 0) Merge(question);
   };
   const std::shared_ptr<Question> keep = question;
   core_.Call(CallKind::kRead, "/varve.v1.TopicService/GetTopic", request, keep->topic_reply,
              deadline, answer);
   core_.Call(CallKind::kRead, "/varve.v1.ClusterService/GetCluster",
-             std::make_shared<wire::GetClusterRequest>(), keep->cluster_reply, deadline, answer);
+             std::make_shared<wire::GetClusterRequest>(), keep->cluster_reply, deadline,
+             [keep, answer](const Status& status, const std::string& address) {
+               keep->answered_by = address;
+               answer(status, address);
+             });
+}
+
+// An address can pass to a broker of another cluster, where this client's offsets and producer ids
+// mean something else.
+Status Metadata::CheckCluster(const Question& question) {
+  const std::string& id = question.cluster_reply->cluster_id();
+  if (id.find_first_not_of('\0') == std::string::npos) return {};  // still bootstrapping
+  if (cluster_id_.empty() && question.status.ok()) cluster_id_ = id;
+  if (cluster_id_.empty() || id == cluster_id_) return {};
+  core_.AskSomebodyElse(question.answered_by);
+  return WithOutcome(
+      Error(Reason::UNAVAILABLE, "the broker at ", question.answered_by, " belongs to cluster ",
+            absl::BytesToHexString(id), ", but this client was connected to cluster ",
+            absl::BytesToHexString(cluster_id_), "; restart the client to use the new cluster"),
+      RequestOutcome::kNotApplied);
 }
 
 void Metadata::Merge(const std::shared_ptr<Question>& question) {
   under_way_.erase(question->topic);
+  if (Status foreign = CheckCluster(*question); !foreign.ok()) question->status = foreign;
   std::shared_ptr<const TopicInfo> info;
   const wire::Topic& topic = question->topic_reply->topic();
   if (question->status.ok() &&
       static_cast<uint32_t>(topic.partitions_size()) > limits::kMaxPartitionsPerTopic) {
-    question->status = Error(Reason::INTERNAL, "the broker names ", topic.partitions_size(),
+    question->status = Error(Reason::INTERNAL, "the broker reported ", topic.partitions_size(),
                              " partitions of topic \"", question->topic, "\"");
   }
   if (question->status.ok()) {
@@ -63,7 +90,12 @@ void Metadata::Merge(const std::shared_ptr<Question>& question) {
     }
     auto fresh = std::make_shared<TopicInfo>();
     fresh->name = question->topic;
+    fresh->id = topic.id();
     fresh->max_batch_bytes = topic.config().max_batch_bytes();
+    for (const wire::TopicSetting& setting : topic.settings()) {
+      if (setting.name() == "cleanup.policy")
+        fresh->compacted = setting.value().find("compact") != std::string::npos;
+    }
     for (const wire::Partition& partition : topic.partitions()) {
       std::string leader;
       if (partition.leader_node() != 0) {

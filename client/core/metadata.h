@@ -18,10 +18,15 @@ class ClientCore;
 
 struct TopicInfo {
   std::string name;
+  std::string id;  // differs from that of an earlier or later topic with the same name
   uint32_t max_batch_bytes = 0;
+  bool compacted = false;
   // host:port of each partition's leader; empty while there is none.
   std::vector<std::string> leaders;
 };
+
+// The error for a client that finds another topic under the name of the one it was using.
+Status TopicReplaced(const std::string& topic);
 
 // Belongs to the executor of the ClientCore, which owns it.
 class Metadata {
@@ -42,7 +47,11 @@ class Metadata {
   struct Question;
   void Merge(const std::shared_ptr<Question>& question);
 
+  // Fails if the reply comes from another cluster than the first one that this client reached.
+  Status CheckCluster(const Question& question);
+
   ClientCore& core_;
+  std::string cluster_id_;  // empty until the first topic is found
   bool doubted_ = false;  // a leader that the metadata named does not lead, or is not there
   std::map<std::string, std::shared_ptr<const TopicInfo>> topics_;
   std::map<std::string, std::shared_ptr<Question>> under_way_;

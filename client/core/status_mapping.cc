@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "client_wire/error.pb.h"
+#include "common/base/text.h"
 
 namespace varve::client {
 namespace {
@@ -109,6 +110,17 @@ Status WithDetails(const Status& status, std::vector<std::pair<std::string, std:
   return Status(std::move(parts));
 }
 
+Status WithAdvice(const Status& status, std::string advice) {
+  StatusParts parts = Copy(status);
+  parts.advice = std::move(advice);
+  return Status(std::move(parts));
+}
+
+Status CheckUtf8(std::string_view what, std::string_view text) {
+  if (IsUtf8(text)) return {};
+  return WithAdvice(Error(Reason::INVALID_REQUEST, what, " is not UTF-8"), "Convert it to UTF-8.");
+}
+
 Status FromAbsl(const absl::Status& status) {
   if (status.ok()) return {};
   return ErrorText(ReasonOf(status), std::string(MessageOf(status)));
@@ -142,8 +154,24 @@ Status FromRpc(const RpcStatus& status, std::string_view address) {
   // that the code of a message that is too large.
   const bool reset = status.code == static_cast<int>(absl::StatusCode::kResourceExhausted) &&
                      status.message.find("RST_STREAM") != std::string::npos;
-  return ErrorText(reset ? Reason::UNAVAILABLE : ReasonOfCode(status.code),
-                   StrCat("broker ", address, ": ", std::string_view(status.message)));
+  const Reason reason = reset ? Reason::UNAVAILABLE : ReasonOfCode(status.code);
+  const auto says = [&](std::string_view words) {
+    return status.message.find(words) != std::string::npos;
+  };
+  constexpr char kUseClientPort[] = "Use the broker's grpc.address (port 9640 by default).";
+  if (reason == Reason::UNSUPPORTED_FEATURE && status.message.empty()) {
+    return WithAdvice(Error(reason, address,
+                            " is not a client port of a varve broker (it may be the peer port), "
+                            "or the broker is too old for this request"),
+                      kUseClientPort);
+  }
+  if (says("http1.x")) {
+    return WithAdvice(Error(reason, address, " is an HTTP port, not a client port"),
+                      kUseClientPort);
+  }
+  if (says("failed to connect") || says("DNS resolution failed"))
+    return Error(reason, "cannot connect to broker ", address, ": ", status.message);
+  return Error(reason, "broker ", address, ": ", status.message);
 }
 
 }  // namespace varve::client

@@ -28,6 +28,10 @@ Status Error(Reason reason, const Pieces&... pieces) {
 Status WithOutcome(const Status& status, RequestOutcome outcome);
 Status WithDetails(const Status& status, std::vector<std::pair<std::string, std::string>> more);
 
+// INVALID_REQUEST unless `text` is UTF-8, which Protobuf requires of every string field.
+Status CheckUtf8(std::string_view what, std::string_view text);
+Status WithAdvice(const Status& status, std::string advice);
+
 Status FromAbsl(const absl::Status& status);
 // An error inside of a reply. OK for code 0. A reason that this library does not know is kept, with
 // what the broker says about it.

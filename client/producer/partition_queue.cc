@@ -1,6 +1,9 @@
 #include "client/producer/partition_queue.h"
 
+#include <algorithm>
+
 #include "client/core/status_mapping.h"
+#include "common/record/record_batch.h"
 
 namespace varve::client {
 namespace {
@@ -10,6 +13,12 @@ std::vector<RecordHeaderView> ToCommon(std::span<const HeaderView> headers) {
   out.reserve(headers.size());
   for (const HeaderView& header : headers) out.push_back({header.key, header.value});
   return out;
+}
+
+Status MissingKey(std::string_view topic) {
+  return WithAdvice(Error(Reason::INVALID_BATCH, "the record has no key, but topic \"", topic,
+                          "\" is compacted (cleanup.policy)"),
+                    "Give every record a key.");
 }
 
 }  // namespace
@@ -31,14 +40,40 @@ Status ProducerBatch::Build() {
   return {};
 }
 
+std::vector<std::unique_ptr<ProducerBatch>> ProducerBatch::Split(size_t max_bytes) {
+  const auto view = RecordBatchView::Parse(*bytes);
+  if (records < 2 || !view.ok()) return {};
+  std::vector<std::unique_ptr<ProducerBatch>> parts;
+  RecordBatchReader reader(*view);
+  std::vector<RecordHeaderView> headers;
+  while (const RecordView* record = reader.Next()) {
+    headers.clear();
+    for (const RecordHeaderView& header : record->headers) headers.push_back(header);
+    const size_t bound = RecordBatchBuilder::RecordBound(record->key, record->value, headers);
+    if (parts.empty() || parts.back()->records == records / 2 ||
+        parts.back()->builder.uncompressed_bytes() + bound > max_bytes)
+      parts.push_back(std::make_unique<ProducerBatch>(options));
+    if (!parts.back()->builder.Add(record->timestamp, record->key, record->value, headers).ok())
+      return {};
+    ++parts.back()->records;
+  }
+  if (!reader.status().ok()) return {};
+  size_t first = 0;
+  for (const auto& part : parts) {
+    for (size_t i = first; i < std::min(first + part->records, callbacks.size()); ++i)
+      part->callbacks.push_back(std::move(callbacks[i]));
+    part->charged = charged * (first + part->records) / records - charged * first / records;
+    part->created = created;
+    part->deadline = deadline;
+    part->failures = failures;
+    first += part->records;
+  }
+  return parts;
+}
+
 PartitionQueue::Appended PartitionQueue::Append(const ProducerRecord& record, MonoTime now,
                                                 size_t charged, DeliveryCallback& callback) {
   const size_t bound = RecordBound(record);
-  if (bound + kBatchHeaderBytes > limits_.batch_max_bytes) {
-    return {Error(Reason::BATCH_TOO_LARGE, "a record of about ", bound,
-                  " bytes; a batch takes at most ", limits_.batch_max_bytes),
-            false};
-  }
   const WallTime timestamp =
       record.timestamp_ms == kTimestampNow ? RealClock().Wall() : WallTime{record.timestamp_ms};
   std::vector<RecordHeaderView> headers;
@@ -46,6 +81,7 @@ PartitionQueue::Appended PartitionQueue::Append(const ProducerRecord& record, Mo
 
   std::lock_guard lock(mutex_);
   if (closed_) return {Error(Reason::SHUTTING_DOWN, "the producer is closed"), false};
+  if (limits_.requires_key && !record.key) return {MissingKey(record.topic), false};
   const auto fits = [&] {
     return !batches_.empty() && batches_.back()->records < limits::kMaxBatchRecords &&
            batches_.back()->builder.uncompressed_bytes() + bound <= limits_.batch_max_bytes;
@@ -63,6 +99,13 @@ PartitionQueue::Appended PartitionQueue::Append(const ProducerRecord& record, Mo
     if (fresh) batches_.pop_back();
     return {FromAbsl(status), false};
   }
+  const size_t size = batch.builder.uncompressed_bytes();
+  if (const size_t limit = std::max(limits_.topic_max_bytes, limits_.batch_max_bytes); size > limit) {
+    batches_.pop_back();  // the record is alone in it: no other batch had room
+    return {Error(Reason::BATCH_TOO_LARGE, "the record needs a batch of ", size,
+                  " bytes, but max.batch.bytes of topic \"", record.topic, "\" is ", limit),
+            false};
+  }
   if (callback) {
     batch.callbacks.resize(batch.records);  // records before it that have none
     batch.callbacks.push_back(std::move(callback));
@@ -72,6 +115,16 @@ PartitionQueue::Appended PartitionQueue::Append(const ProducerRecord& record, Mo
   const bool wake = asleep_ || (lingering_ && FullLocked());
   if (wake) asleep_ = lingering_ = false;
   return {Status(), wake};
+}
+
+void PartitionQueue::SetLimits(const Limits& limits) {
+  std::lock_guard lock(mutex_);
+  limits_ = limits;
+}
+
+size_t PartitionQueue::batch_max_bytes() {
+  std::lock_guard lock(mutex_);
+  return limits_.batch_max_bytes;
 }
 
 bool PartitionQueue::FullLocked() const {

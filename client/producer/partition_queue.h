@@ -23,11 +23,17 @@ namespace varve::client {
 // A batch and whom to tell about its records. Filled under the lock of its queue, then owned by the
 // sending side alone.
 struct ProducerBatch {
-  explicit ProducerBatch(const BatchOptions& options) : builder(options) {}
+  explicit ProducerBatch(const BatchOptions& format) : options(format), builder(format) {}
 
   // Builds on first use; the bytes are kept for further attempts.
   Status Build();
 
+  // Divides a built batch of two or more records into unbuilt batches of at most half its records
+  // and at most `max_bytes`, except where a single record is larger. They take over its callbacks and
+  // memory charge. Returns nothing, and changes nothing, if the batch cannot be divided.
+  std::vector<std::unique_ptr<ProducerBatch>> Split(size_t max_bytes);
+
+  const BatchOptions options;
   RecordBatchBuilder builder;
   std::shared_ptr<const std::string> bytes;  // once built
   // Empty when no record has one; otherwise one for each record up to the last that has.
@@ -50,6 +56,9 @@ class PartitionQueue {
     size_t batch_max_bytes = 0;  // what an unbuilt batch may grow to
     Nanos delivery_timeout = 0;
     BatchOptions batch;
+    // The topic's limit. A record above batch_max_bytes gets a batch of its own up to this size.
+    size_t topic_max_bytes = 0;
+    bool requires_key = false;  // the topic is compacted
   };
   struct Appended {
     Status status;
@@ -69,6 +78,9 @@ class PartitionQueue {
   // success only. `charged` bytes go into ProducerBatch::charged.
   Appended Append(const ProducerRecord& record, MonoTime now, size_t charged,
                   DeliveryCallback& callback);
+  // Applies to records that are appended from now on.
+  void SetLimits(const Limits& limits);
+  [[nodiscard]] size_t batch_max_bytes();
   // Looks at what waits; when nothing does, the sender falls asleep.
   Waiting Look();
   // From now on a full batch wakes the sender. False when there is one already.
@@ -84,8 +96,8 @@ class PartitionQueue {
   [[nodiscard]] bool FullLocked() const;
   std::unique_ptr<ProducerBatch> TakeLocked();
 
-  const Limits limits_;
   std::mutex mutex_;
+  Limits limits_;
   std::deque<std::unique_ptr<ProducerBatch>> batches_;  // the last one takes records
   bool asleep_ = true;
   bool lingering_ = false;

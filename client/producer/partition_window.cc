@@ -1,10 +1,12 @@
 #include "client/producer/partition_window.h"
 
 #include <algorithm>
+#include <iterator>
 #include <string>
 #include <utility>
 
 #include "client/core/status_mapping.h"
+#include "common/base/check.h"
 
 namespace varve::client {
 namespace {
@@ -47,6 +49,8 @@ void PartitionWindow::Renumber(int32_t first) {
 size_t PartitionWindow::NextToSend() const {
   const size_t end = failed_ ? 0 : gap_ ? gap_->at : entries_.size();
   for (size_t i = 0; i < end; ++i) {
+    // Splitting can leave more batches here than may be in flight.
+    if (entries_[i].place - entries_.front().place >= options_.most) break;
     if (entries_[i].attempt == 0) return i;
   }
   return entries_.size();
@@ -89,7 +93,7 @@ void PartitionWindow::Land(Entry& entry) {
   bytes_under_way_ -= entry.batch->bytes->size();
 }
 
-PartitionWindow::Endings PartitionWindow::OnAnswer(uint64_t attempt, const Status& status) {
+PartitionWindow::Endings PartitionWindow::OnAnswer(uint64_t attempt, const Status& status, size_t split_bytes) {
   Endings endings;
   const auto entry = std::find_if(entries_.begin(), entries_.end(),
                                   [&](const Entry& each) { return each.attempt == attempt; });
@@ -103,7 +107,7 @@ PartitionWindow::Endings PartitionWindow::OnAnswer(uint64_t attempt, const Statu
     if (gap_ && at < gap_->at) --gap_->at;
   } else {
     failed_ = true;
-    Fail(at, status, &endings);
+    if (status.reason() != "BATCH_TOO_LARGE" || !Split(at, split_bytes)) Fail(at, status, &endings);
   }
   Settle(&endings);
   return endings;
@@ -137,6 +141,31 @@ bool PartitionWindow::Fail(size_t at, const Status& status, Endings* endings) {
   }
   batch.maybe_applied |= unknown;
   return false;
+}
+
+bool PartitionWindow::Split(size_t at, size_t max_bytes) {
+  Entry& whole = entries_[at];
+  if (whole.batch->maybe_applied) return false;
+  std::vector<std::unique_ptr<ProducerBatch>> batches = whole.batch->Split(max_bytes);
+  if (batches.empty()) return false;
+  Land(whole);
+  std::vector<Entry> parts;
+  int32_t sequence = whole.first_sequence;
+  for (std::unique_ptr<ProducerBatch>& batch : batches) {
+    if (options_.numbered) batch->builder.SetProducer(pair_.id, pair_.epoch, sequence);
+    const bool built = batch->Build().ok();
+    VARVE_CHECK(built);  // the same records were built before, with the same codec
+    ++batch->failures;
+    const int32_t first = std::exchange(sequence, SequencePlus(sequence, batch->records));
+    parts.push_back({std::move(batch), whole.place + parts.size(), first, 0});
+  }
+  const size_t added = parts.size() - 1;
+  for (size_t i = at + 1; i < entries_.size(); ++i) entries_[i].place += added;
+  next_place_ += added;
+  if (gap_ && gap_->at > at) gap_->at += added;
+  const auto behind = entries_.erase(entries_.begin() + static_cast<ptrdiff_t>(at));
+  entries_.insert(behind, std::move_iterator(parts.begin()), std::move_iterator(parts.end()));
+  return true;
 }
 
 Status PartitionWindow::Late(const ProducerBatch& batch) const {
@@ -216,7 +245,7 @@ void PartitionWindow::Settle(Endings* endings) {
   if (!gap_ || gap_->at > 0) return;
   const Gap gap = *std::exchange(gap_, std::nullopt);
   bool spent = std::exchange(pair_is_spent_, false);
-  const Status behind = Error(Reason::OUTCOME_UNKNOWN, "sent behind a batch of unknown fate");
+  const Status behind = Error(Reason::OUTCOME_UNKNOWN, "the batch was sent after one whose outcome is unknown");
   for (auto entry = entries_.begin(); entry != entries_.end();) {
     if (entry->batch->maybe_applied && gap.maybe_there) {
       const Status fate = Unknown(*entry, behind);

@@ -70,7 +70,8 @@ class PartitionWindow {
   Attempt Send();
 
   // What the broker says about an attempt; nothing happens if it is not wanted any more.
-  Endings OnAnswer(uint64_t attempt, const Status& status);
+  // A batch that is refused as too large is split, into parts of at most `split_bytes`.
+  Endings OnAnswer(uint64_t attempt, const Status& status, size_t split_bytes = SIZE_MAX);
   // The connection is gone, and with it all answers.
   Endings OnLost(const Status& why);
   // Ends the batches whose deadline has come. Answers to them are not wanted any more.
@@ -103,6 +104,9 @@ class PartitionWindow {
   void Land(Entry& entry);
   // The attempt under way failed. Whether that was the batch's end.
   bool Fail(size_t at, const Status& status, Endings* endings);
+  // Replaces a refused batch by smaller ones with the same sequence numbers. False if it has one
+  // record, or an earlier attempt may have appended it.
+  bool Split(size_t at, size_t max_bytes);
   // What its deadline makes of the batch.
   [[nodiscard]] Status Late(const ProducerBatch& batch) const;
   // Removes the entry and reports it. `status` says what is known of its last attempt.

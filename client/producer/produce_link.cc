@@ -79,14 +79,14 @@ void ProduceLink::Start() {
                                    std::make_shared<Listener>(core_, weak_from_this(), address_));
 }
 
-ProduceLink::Topic& ProduceLink::TopicOf(const std::string& name) {
-  Topic& topic = topics_[name];
+ProduceLink::Topic& ProduceLink::TopicOf(const ProducerTopic& target) {
+  Topic& topic = topics_[&target];
   if (topic.handle == 0) {
     topic.handle = next_handle_++;
     wire::ProduceStreamRequest request;
     wire::ProduceOpen* open = request.mutable_open();
     open->set_handle(topic.handle);
-    open->set_topic(name);
+    open->set_topic(target.name());
     open->set_acks(wire::ACKS_ALL);
     open->set_transactional_id(transactional_id_);
     stream_->Write({request.SerializeAsString(), nullptr});
@@ -97,7 +97,7 @@ ProduceLink::Topic& ProduceLink::TopicOf(const std::string& name) {
 const ProducerPartition* ProduceLink::Longest() const {
   if (!in_flight_.empty()) return in_flight_.begin()->second.partition;
   if (!ready_.empty()) return ready_.front();
-  for (const auto& [name, topic] : topics_) {
+  for (const auto& [target, topic] : topics_) {
     if (!topic.waiting.empty()) return topic.waiting.front();
   }
   return nullptr;
@@ -109,7 +109,7 @@ void ProduceLink::BeginWaiting() { waits_since_ = core_.Now(); }
 
 void ProduceLink::Enqueue(ProducerPartition& partition) {
   if (Longest() == nullptr) BeginWaiting();
-  Topic& topic = TopicOf(partition.topic.name());
+  Topic& topic = TopicOf(partition.topic);
   if (!topic.opened) {
     topic.waiting.push_back(&partition);
     return;
@@ -136,7 +136,7 @@ void ProduceLink::Send(ProducerPartition& partition) {
   if (batch == nullptr) return;
   wire::ProduceBatch head;
   head.set_request_id(next_request_);
-  head.set_handle(topics_[partition.topic.name()].handle);
+  head.set_handle(topics_[&partition.topic].handle);
   head.set_partition(partition.number);
   in_flight_[next_request_++] = {&partition, attempt};
   credit_bytes_ -= static_cast<int64_t>(batch->bytes->size());
@@ -180,12 +180,17 @@ void ProduceLink::OnMessage(const wire::ProduceStreamReply& reply) {
 void ProduceLink::OnOpened(const wire::ProduceOpened& opened) {
   credit_bytes_ += opened.credit().bytes();
   credit_records_ += opened.credit().records();
-  for (auto& [name, topic] : topics_) {
+  for (auto& [target, topic] : topics_) {
     if (topic.handle != opened.handle()) continue;
     const std::vector<ProducerPartition*> waiting = std::move(topic.waiting);
     topic.waiting.clear();
-    if (const Status status = FromWire(opened.error()); !status.ok()) {
-      topics_.erase(name);  // the next batch asks again, under another handle
+    Status status = FromWire(opened.error());
+    // Retryable: fresh metadata shows whether the topic was replaced or this is the wrong broker.
+    if (status.ok() && !opened.topic_id().empty() && opened.topic_id() != target->id())
+      status = Error(Reason::UNAVAILABLE, "broker ", address_, " has another topic named \"",
+                     target->name(), "\"");
+    if (!status.ok()) {
+      topics_.erase(topics_.find(target));  // the next batch asks again, under another handle
       for (ProducerPartition* partition : waiting) owner_->OnRefused(*partition, status);
       return Pump();
     }
@@ -209,7 +214,7 @@ void ProduceLink::OnAck(const wire::ProduceAck& ack) {
 std::vector<ProducerPartition*> ProduceLink::TakeUnsent() {
   std::vector<ProducerPartition*> unsent(ready_.begin(), ready_.end());
   ready_.clear();
-  for (auto& [name, topic] : topics_) {
+  for (auto& [target, topic] : topics_) {
     unsent.insert(unsent.end(), topic.waiting.begin(), topic.waiting.end());
     topic.waiting.clear();
   }

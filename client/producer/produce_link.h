@@ -93,7 +93,7 @@ class ProduceLink : public std::enable_shared_from_this<ProduceLink> {
   void BeginWaiting();
   void Pump();
   void Send(ProducerPartition& partition);
-  Topic& TopicOf(const std::string& name);
+  Topic& TopicOf(const ProducerTopic& target);
   std::vector<ProducerPartition*> TakeUnsent();
 
   ClientCore& core_;
@@ -101,7 +101,7 @@ class ProduceLink : public std::enable_shared_from_this<ProduceLink> {
   const std::string transactional_id_;
   ProduceLinkOwner* owner_;  // null once abandoned or closed
   std::shared_ptr<RpcStream> stream_;
-  std::map<std::string, Topic> topics_;
+  std::map<const ProducerTopic*, Topic> topics_;
   std::deque<ProducerPartition*> ready_;
   std::map<uint64_t, InFlight> in_flight_;  // by request id
   uint64_t next_request_ = 1;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/core/admin_call.h"
+#include "client/core/blocking.h"
 #include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
 
@@ -12,15 +13,17 @@ namespace {
 
 // What a record costs in memory besides its encoded bytes.
 constexpr size_t kRecordOverhead = sizeof(DeliveryCallback);
+// How long Send waits for fresh metadata before it decides on what is known.
+constexpr Nanos kMetadataWait = 2 * kSecond;
 
 // Incompressible records grow a little under a codec; the batch must still fit.
 size_t UncompressedLimit(size_t batch_max_bytes, Compression compression) {
   if (compression == Compression::kNone) return batch_max_bytes;
-  return batch_max_bytes - batch_max_bytes / 64 - 1024;
+  return batch_max_bytes - std::min(batch_max_bytes / 64 + 1024, batch_max_bytes / 2);
 }
 
 Status StillOnTheirWay(uint64_t records, std::chrono::milliseconds timeout) {
-  return Error(Reason::DEADLINE_EXCEEDED, records, " records are still on their way after ",
+  return Error(Reason::DEADLINE_EXCEEDED, records, " records are still pending after ",
                timeout.count(), " ms");
 }
 
@@ -32,7 +35,8 @@ ProducerCore::ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions opt
       options_(std::move(options)),
       transactional_id_(std::move(transactional_id)),
       delivery_timeout_(options_.delivery_timeout.count() * kMillisecond),
-      budget_(options_.buffer_bytes) {}
+      budget_(options_.buffer_bytes),
+      topics_(options_) {}
 
 void ProducerCore::Post(std::function<void(ProducerCore&)> task) {
   core_->executor().Post([weak = weak_from_this(), task = std::move(task)] {
@@ -46,63 +50,75 @@ void ProducerCore::After(Nanos delay, std::function<void(ProducerCore&)> task) {
   });
 }
 
+bool ProducerCore::MayBlock() const {
+  return options_.when_full == WhenFull::kBlock && !InExecutor();
+}
+
 Status ProducerCore::Reserve(size_t bytes) {
   if (budget_.TryTake(bytes)) return {};
-  const bool may_block = options_.when_full == WhenFull::kBlock && !InExecutor();
-  if (may_block && budget_.Take(bytes, options_.delivery_timeout)) return {};
+  if (MayBlock() && budget_.Take(bytes, options_.delivery_timeout)) return {};
   if (closed_) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
   return Error(Reason::OVERLOADED, "the producer's ", options_.buffer_bytes,
                " bytes of buffer are full");
 }
 
-ProducerTopic* ProducerCore::TopicNamed(std::string_view name) {
-  {
-    std::shared_lock lock(topics_mutex_);
-    if (const auto at = topics_.find(name); at != topics_.end()) return at->second.get();
-  }
-  std::unique_lock lock(topics_mutex_);
-  if (closed_) return nullptr;
-  std::unique_ptr<ProducerTopic>& topic = topics_[std::string(name)];
-  if (topic == nullptr) {
-    PartitionWindow::Options window;
-    window.numbered = options_.idempotent;
-    window.most = options_.idempotent ? static_cast<size_t>(options_.max_in_flight) : 1;
-    window.retry_unknown = options_.retry_unknown;
-    topic = std::make_unique<ProducerTopic>(
-        std::string(name), static_cast<uint32_t>(SystemRandom()->Below(1 << 20)), window);
-  }
-  return topic.get();
-}
-
 Status ProducerCore::Send(const ProducerRecord& record, DeliveryCallback callback) {
   if (closed_) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
   if (record.topic.empty() || record.topic.size() > limits::kMaxTopicNameBytes) {
-    return Error(Reason::INVALID_REQUEST, "topic: needs 1 to ", limits::kMaxTopicNameBytes,
+    return Error(Reason::INVALID_REQUEST, "topic: must have 1 to ", limits::kMaxTopicNameBytes,
                  " bytes");
   }
   const size_t bytes = RecordBound(record) + kRecordOverhead;
-  if (bytes > options_.batch_max_bytes) {
-    return Error(Reason::BATCH_TOO_LARGE, "a record of about ", bytes,
-                 " bytes; a batch takes at most ", options_.batch_max_bytes);
+  if (bytes > options_.buffer_bytes) {
+    return Error(Reason::BATCH_TOO_LARGE, "the record needs about ", bytes,
+                 " bytes, but the producer's buffer_bytes is ", options_.buffer_bytes);
   }
-  ProducerTopic* topic = TopicNamed(record.topic);
-  if (topic == nullptr) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
   if (Status status = Reserve(bytes); !status.ok()) return status;
-  const MonoTime now = core_->Now();
   ++outstanding_;  // before the sender may report it
-  ProducerTopic::Added added =
-      topic->Add(record, now, now + delivery_timeout_, bytes, callback, options_.batch_bytes);
-  if (added.resolve) Post([topic](ProducerCore& self) { self.ResolveTopic(*topic, 0); });
-  if (!added.status.ok()) {
+  Status status = Enqueue(record, bytes, callback);
+  if (status.ok()) {
+    ++accepted_;
+  } else {
     budget_.Release(bytes);
     Finished(1, 0, false);
-    return added.status;
   }
-  ++accepted_;
-  if (added.wake != nullptr) {
-    Post([partition = added.wake](ProducerCore& self) { self.Dispatch(*partition); });
+  return status;
+}
+
+// A record is refused on fresh metadata where Send may wait for it: the topic may have gained
+// partitions or changed its settings since the last refresh.
+Status ProducerCore::Enqueue(const ProducerRecord& record, size_t bytes,
+                             DeliveryCallback& callback) {
+  bool refreshed = false;
+  while (true) {
+    ProducerTopic* topic = topics_.Get(record.topic);
+    if (topic == nullptr) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
+    const bool doubtful = bytes > options_.batch_max_bytes && !topic->resolved();
+    if (!doubtful || refreshed || !MayBlock()) {
+      const MonoTime now = core_->Now();
+      ProducerTopic::Added added =
+          topic->Add(record, now, now + delivery_timeout_, bytes, callback, options_.batch_bytes);
+      if (added.resolve) Post([topic](ProducerCore& self) { self.ResolveTopic(*topic, 0); });
+      if (added.wake != nullptr)
+        Post([partition = added.wake](ProducerCore& self) { self.Dispatch(*partition); });
+      if (added.status.ok()) return {};
+      if (topic->retired()) continue;
+      if (refreshed || closed_ || !MayBlock()) return added.status;
+    }
+    AwaitMetadata(*topic);
+    refreshed = true;
   }
-  return {};
+}
+
+void ProducerCore::AwaitMetadata(ProducerTopic& topic) {
+  const auto answered = std::make_shared<Answer<bool>>();
+  Post([&topic, answered](ProducerCore& self) {
+    self.ResolveTopic(topic, 0);
+    // Joins the request that ResolveTopic made, and is called after it.
+    self.core_->metadata().Refresh(topic.name(),
+                                   [answered](const Status&, const auto&) { answered->Set(true); });
+  });
+  answered->Wait(std::min(kMetadataWait, delivery_timeout_));
 }
 
 void ProducerCore::Finished(size_t records, size_t bytes, bool delivered) {
@@ -119,7 +135,7 @@ void ProducerCore::Finished(size_t records, size_t bytes, bool delivered) {
 
 Status ProducerCore::Flush(std::chrono::milliseconds timeout) {
   if (InExecutor()) {
-    return Error(Reason::INVALID_REQUEST, "Flush waits; it cannot be called from a callback");
+    return Error(Reason::INVALID_REQUEST, "Flush blocks, so it cannot be called from a callback");
   }
   ++flushing_;
   Post([](ProducerCore& self) { self.FlushLingering(); });
@@ -160,10 +176,8 @@ void ProducerCore::TellFlushed() {
 }
 
 Status ProducerCore::Close(std::chrono::milliseconds timeout) {
-  {
-    std::unique_lock lock(topics_mutex_);
-    if (closed_.exchange(true)) return {};
-  }
+  if (closed_.exchange(true)) return {};
+  topics_.Seal();
   budget_.Close();
   const Status why = Error(Reason::DEADLINE_EXCEEDED, "the producer was closed");
   if (InExecutor()) {
@@ -185,10 +199,7 @@ Status ProducerCore::Close(std::chrono::milliseconds timeout) {
 }
 
 void ProducerCore::Shutdown(const Status& why, std::shared_ptr<ProducerCore> self) {
-  {
-    std::shared_lock lock(topics_mutex_);
-    for (const auto& [name, topic] : topics_) topic->Close();
-  }
+  for (ProducerTopic* topic : topics_.Current()) topic->Close();
   FailEverything(why);
   for (auto& [address, route] : routes_) {
     if (route.link) route.link->Abandon();
@@ -226,13 +237,16 @@ void ProducerCore::ResolveTopic(ProducerTopic& topic, uint32_t failures) {
                         const Status& status, std::shared_ptr<const TopicInfo> info) {
         const std::shared_ptr<ProducerCore> self = weak.lock();
         if (self == nullptr) return;
-        const auto partitions = info ? static_cast<uint32_t>(info->leaders.size()) : 0;
-        self->OnTopicAnswer(topic, failures, status, partitions, info ? info->max_batch_bytes : 0);
+        self->OnTopicAnswer(topic, failures, status, info.get());
       });
 }
 
 void ProducerCore::OnTopicAnswer(ProducerTopic& topic, uint32_t failures, const Status& status,
-                                 uint32_t partitions, size_t max_batch_bytes) {
+                                 const TopicInfo* info) {
+  const bool replaced = info != nullptr && info->id != topic.id();
+  if (DropIfDeleted(topic, replaced ? TopicReplaced(topic.name()) : status)) return;
+  topic.lookup_error = status;
+  const auto partitions = info != nullptr ? static_cast<uint32_t>(info->leaders.size()) : 0;
   if (!status.ok() && !status.retryable()) {
     for (WaitingRecord& record : topic.TakeWaiting()) FailWaiting(topic, record, status);
     return;
@@ -244,11 +258,15 @@ void ProducerCore::OnTopicAnswer(ProducerTopic& topic, uint32_t failures, const 
       self.ResolveTopic(topic, failures + 1);
     });
   }
-  if (max_batch_bytes == 0) max_batch_bytes = limits::kDefaultBatchBytes;
+  topic.set_id(info->id);
+  const size_t max_batch_bytes =
+      info->max_batch_bytes == 0 ? limits::kDefaultBatchBytes : info->max_batch_bytes;
   PartitionQueue::Limits limits;
   limits.batch_bytes = options_.batch_bytes;
   limits.batch_max_bytes =
       UncompressedLimit(std::min(options_.batch_max_bytes, max_batch_bytes), options_.compression);
+  limits.topic_max_bytes = max_batch_bytes;
+  limits.requires_key = info->compacted;
   limits.delivery_timeout = delivery_timeout_;
   limits.batch.codec = static_cast<Codec>(options_.compression);
   limits.batch.transactional = transactional();
@@ -259,11 +277,28 @@ void ProducerCore::OnTopicAnswer(ProducerTopic& topic, uint32_t failures, const 
   for (ProducerPartition* partition : wake) Dispatch(*partition);
 }
 
+bool ProducerCore::DropIfDeleted(ProducerTopic& topic, const Status& why) {
+  if (topic.retired()) return true;
+  if (!topic.resolved() || why.reason() != "UNKNOWN_TOPIC") return false;
+  topics_.Retire(topic);
+  // The next object numbers its records from 0 again. If a lagging broker was wrong about the
+  // deletion, the same producer id would make them look like duplicates.
+  for (const auto& partition : topic.partitions())
+    if (partition->window.pair() == pair_) NoteFailure(why);
+  if (!transactional()) pair_ = {};
+  // Later, so that a batch whose refusal is being processed is reported with its own outcome.
+  Post([&topic, why](ProducerCore& self) {
+    for (const auto& partition : topic.partitions()) self.FailAll(*partition, why);
+  });
+  return true;
+}
+
 void ProducerCore::ExpireWaiting(ProducerTopic& topic) {
-  const Status why =
-      WithOutcome(Error(Reason::DEADLINE_EXCEEDED, "topic \"", std::string_view(topic.name()),
-                        "\" was not found out about within the delivery timeout"),
-                  RequestOutcome::kNotApplied);
+  const Status why = WithOutcome(
+      Error(Reason::DEADLINE_EXCEEDED, "no metadata for topic \"", std::string_view(topic.name()),
+            "\" arrived within the delivery timeout", topic.lookup_error.ok() ? "" : ": ",
+            topic.lookup_error.message()),
+      RequestOutcome::kNotApplied);
   const MonoTime now = core_->Now();
   for (WaitingRecord& record : topic.TakeExpired(now)) FailWaiting(topic, record, why);
   const auto oldest = topic.OldestDeadline();

@@ -9,7 +9,6 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <shared_mutex>
 #include <string>
 #include <vector>
 
@@ -17,6 +16,7 @@
 #include "client/producer/memory_budget.h"
 #include "client/producer/produce_link.h"
 #include "client/producer/producer_topic.h"
+#include "client/producer/topic_table.h"
 #include "varve/producer.h"
 
 namespace varve::client {
@@ -73,11 +73,18 @@ class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_thi
   void After(Nanos delay, std::function<void(ProducerCore&)> task);
 
   Status Reserve(size_t bytes);
-  ProducerTopic* TopicNamed(std::string_view name);
+  [[nodiscard]] bool MayBlock() const;
+  // Queues the record, whose `bytes` are reserved. Consumes the callback on success only.
+  Status Enqueue(const ProducerRecord& record, size_t bytes, DeliveryCallback& callback);
+  // Refreshes the topic's metadata and waits for the reply, briefly. Not on the executor.
+  void AwaitMetadata(ProducerTopic& topic);
 
   void ResolveTopic(ProducerTopic& topic, uint32_t failures);
   void OnTopicAnswer(ProducerTopic& topic, uint32_t failures, const Status& status,
-                     uint32_t partitions, size_t max_batch_bytes);
+                     const TopicInfo* info);
+  // Retires the topic if it was resolved and `why` says that it is gone. Records accepted so far
+  // fail; later ones go to the next topic with this name.
+  bool DropIfDeleted(ProducerTopic& topic, const Status& why);
   void ExpireWaiting(ProducerTopic& topic);
   void FailWaiting(ProducerTopic& topic, WaitingRecord& record, const Status& status);
 
@@ -126,8 +133,7 @@ class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_thi
   const Nanos delivery_timeout_;
   MemoryBudget budget_;
 
-  std::shared_mutex topics_mutex_;
-  std::map<std::string, std::unique_ptr<ProducerTopic>, std::less<>> topics_;  // never erased
+  TopicTable topics_;
 
   mutable std::mutex done_mutex_;
   std::condition_variable all_done_;

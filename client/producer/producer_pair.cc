@@ -50,7 +50,7 @@ void ProducerCore::OnPair(const Status& status, const ProducerPair& pair, uint32
   const std::vector<ProducerPartition*> waiting = std::exchange(without_pair_, {});
   const Status unknown_to_brokers = Error(
       Reason::UNSUPPORTED_FEATURE,
-      "the cluster has no idempotent producers: update its brokers, or set idempotent = false");
+      "the cluster does not support idempotent producers: upgrade its brokers, or set idempotent = false");
   for (ProducerPartition* partition : waiting) {
     const bool idle = partition->window.empty() && !partition->queue.Look().any;  // all expired
     if (!status.ok() && status.retryable() && !idle) {
@@ -78,8 +78,7 @@ void ProducerCore::OnPair(const Status& status, const ProducerPair& pair, uint32
 void ProducerCore::AdoptPair(const ProducerPair& pair) {
   pair_ = pair;
   ++producer_ids_;
-  std::shared_lock topics_lock(topics_mutex_);
-  for (const auto& [name, topic] : topics_) {
+  for (const ProducerTopic* topic : topics_.Current()) {
     for (const auto& partition : topic->partitions()) partition->window.Retire();
   }
   std::lock_guard lock(done_mutex_);

@@ -29,7 +29,7 @@ bool ProducerCore::SendNow(const ProducerPartition& partition,
 }
 
 void ProducerCore::Dispatch(ProducerPartition& partition) {
-  if (partition.waiting) return;
+  if (partition.waiting || partition.topic.retired()) return;
   if (partition.trouble) return Recover(partition);
   if (!partition.window.HasRepeat()) {
     if (!partition.window.HasRoom()) return;  // an answer leads back here
@@ -42,6 +42,10 @@ void ProducerCore::Dispatch(ProducerPartition& partition) {
   }
   if (partition.window.NeedsPair() && !HasPair(partition)) return;
   const auto info = core_->metadata().Find(partition.topic.name());
+  if (info != nullptr && info->id != partition.topic.id()) {
+    DropIfDeleted(partition.topic, TopicReplaced(info->name));
+    return;
+  }
   if (info == nullptr || partition.number >= info->leaders.size() ||
       info->leaders[partition.number].empty()) {
     return SeekLeader(partition);
@@ -105,6 +109,7 @@ void ProducerCore::SeekLeader(ProducerPartition& partition) {
           const std::shared_ptr<ProducerCore> alive = weak.lock();
           if (alive == nullptr) return;
           partition.waiting = false;
+          if (alive->DropIfDeleted(partition.topic, status)) return;
           if (!status.ok() && !status.retryable()) {
             return alive->FailAll(partition, WithOutcome(status, RequestOutcome::kNotApplied));
           }
@@ -173,7 +178,9 @@ void ProducerCore::OnAck(ProduceLink& link, ProducerPartition& partition, uint64
   } else if (!partition.trouble) {
     partition.trouble = ack.status;
   }
-  Report(partition, partition.window.OnAnswer(attempt, ack.status), ack);
+  DropIfDeleted(partition.topic, ack.status);
+  const size_t split_bytes = ack.status.ok() ? 0 : partition.queue.batch_max_bytes();
+  Report(partition, partition.window.OnAnswer(attempt, ack.status, split_bytes), ack);
   Dispatch(partition);
   WakeLingering();
 }
@@ -194,6 +201,9 @@ void ProducerCore::Recover(ProducerPartition& partition) {
       return Pause(partition, core_->SeekPauseFor(partition.failures++));
     return SeekLeader(partition);
   }
+  // The topic's settings may have changed.
+  if (why.reason() == "BATCH_TOO_LARGE" || why.reason() == "INVALID_BATCH")
+    ResolveTopic(partition.topic, 0);
   // A batch that was refused for good says nothing about the next.
   if (!why.retryable() && !partition.window.NeedsPair()) return Dispatch(partition);
   Pause(partition, core_->BackoffFor(++partition.failures));
@@ -201,6 +211,7 @@ void ProducerCore::Recover(ProducerPartition& partition) {
 
 void ProducerCore::OnRefused(ProducerPartition& partition, const Status& status) {
   partition.waiting = false;
+  if (DropIfDeleted(partition.topic, status)) return;
   if (!status.retryable()) {
     return FailAll(partition, WithOutcome(status, RequestOutcome::kNotApplied));
   }
@@ -311,12 +322,7 @@ void ProducerCore::FailAll(ProducerPartition& partition, const Status& status) {
 }
 
 void ProducerCore::FailEverything(const Status& status) {
-  std::vector<ProducerTopic*> topics;
-  {
-    std::shared_lock lock(topics_mutex_);
-    for (const auto& [name, topic] : topics_) topics.push_back(topic.get());
-  }
-  for (ProducerTopic* topic : topics) {
+  for (ProducerTopic* topic : topics_.Current()) {
     for (WaitingRecord& record : topic->TakeWaiting()) FailWaiting(*topic, record, status);
     for (const auto& partition : topic->partitions()) FailAll(*partition, status);
   }

@@ -6,6 +6,12 @@
 #include "common/base/murmur2.h"
 
 namespace varve::client {
+namespace {
+
+// Refused records refresh the topic's metadata at most this often.
+constexpr Nanos kRefusalInterval = 100 * kMillisecond;
+
+}  // namespace
 
 WaitingRecord WaitingRecord::Copy(const ProducerRecord& record) {
   WaitingRecord out;
@@ -61,11 +67,16 @@ ProducerTopic::Added ProducerTopic::Add(const ProducerRecord& record, MonoTime n
   Added added;
   ProducerPartition* partition = Choose(record.partition, record.key, &added.status);
   // Who names a partition that is not known here may know better.
-  const Nanos interval = partition == nullptr ? 100 * kMillisecond : kResolveInterval;
+  const Nanos interval = partition == nullptr ? kRefusalInterval : kResolveInterval;
   added.resolve = now - resolved_at_.load() >= interval;
   if (added.resolve) resolved_at_ = now;
   if (partition == nullptr) return added;
   auto [status, wake] = partition->queue.Append(record, now, charged, callback);
+  // The topic's settings may have changed since they refused the record.
+  if (!status.ok() && now - resolved_at_.load() >= kRefusalInterval) {
+    added.resolve = true;
+    resolved_at_ = now;
+  }
   if (status.ok() && !record.partition && !record.key) CountSticky(charged, batch_bytes);
   return {std::move(status), wake ? partition : nullptr, added.resolve};
 }
@@ -83,6 +94,7 @@ std::vector<ProducerPartition*> ProducerTopic::Resolve(uint32_t partitions,
   std::vector<ProducerPartition*> wake;
   if (closed_) return wake;
   resolved_at_ = now;
+  for (const auto& partition : partitions_) partition->queue.SetLimits(limits);
   for (auto i = static_cast<uint32_t>(partitions_.size()); i < partitions; ++i) {
     std::lock_guard growing(partitions_mutex_);
     partitions_.push_back(std::make_unique<ProducerPartition>(*this, i, limits, window_));
@@ -139,6 +151,11 @@ std::optional<MonoTime> ProducerTopic::OldestDeadline() {
   std::lock_guard lock(mutex_);
   if (waiting_.empty()) return std::nullopt;
   return waiting_.front().deadline;
+}
+
+void ProducerTopic::Retire() {
+  retired_ = true;
+  Close();
 }
 
 void ProducerTopic::Close() {

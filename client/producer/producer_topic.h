@@ -67,13 +67,21 @@ class ProducerTopic {
     bool resolve = false;               // the sender must resolve this topic, perhaps again
   };
 
-  // While records come, the number of partitions is asked for so often.
+  // While records come, the partitions and settings are refreshed at this interval.
   static constexpr Nanos kResolveInterval = 10 * kSecond;
 
   ProducerTopic(std::string name, uint32_t first_sticky, const PartitionWindow::Options& window)
       : name_(std::move(name)), window_(window), sticky_(first_sticky) {}
 
   [[nodiscard]] const std::string& name() const { return name_; }
+  // Executor: the id of the topic, set before the first Resolve. The object serves this topic only;
+  // a later topic with the same name gets a new object.
+  [[nodiscard]] const std::string& id() const { return id_; }
+  void set_id(std::string id) { id_ = std::move(id); }
+  [[nodiscard]] bool resolved() const { return resolved_; }
+  // Closes the object because its topic was deleted.
+  void Retire();
+  [[nodiscard]] bool retired() const { return retired_; }
   Added Add(const ProducerRecord& record, MonoTime now, MonoTime deadline, size_t charged,
             DeliveryCallback& callback, size_t batch_bytes);
   // Executor: the partitions, once known. Resolve may add some; none goes or moves.
@@ -95,6 +103,8 @@ class ProducerTopic {
   bool GiveUpIfIdle();
   // Executor only: an expiry timer runs.
   bool expiry_armed = false;
+  // Executor only: why the last metadata request failed.
+  Status lookup_error;
   // The earliest deadline of a waiting record; nullopt without any.
   std::optional<MonoTime> OldestDeadline();
   void Close();
@@ -107,6 +117,8 @@ class ProducerTopic {
 
   const std::string name_;
   const PartitionWindow::Options window_;
+  std::string id_;
+  std::atomic<bool> retired_{false};
   std::atomic<bool> resolved_{false};
   std::atomic<MonoTime> resolved_at_;  // or asked to be
   std::shared_mutex

@@ -60,7 +60,7 @@ void ProducerCore::OnLeaders(ProduceLink& link, const TopicInfo& topic) {
   const std::string& leader = topic.leaders[partition->number];
   if (leader.empty() || leader == link.address()) return;
   link.GiveUp(Error(Reason::UNAVAILABLE, "broker ", std::string_view(link.address()),
-                    " does not answer, and ", std::string_view(leader), " leads by now"));
+                    " is unresponsive, and ", std::string_view(leader), " is now the leader"));
 }
 
 }  // namespace varve::client

@@ -32,11 +32,11 @@ Nanos TransactionSession::Left(MonoTime deadline) const {
 
 Status TransactionSession::TakeTurn(std::string_view call) {
   if (producer_->InExecutor())
-    return Error(Reason::INVALID_REQUEST, call, " waits; it cannot be called from a callback");
+    return Error(Reason::INVALID_REQUEST, call, " blocks, so it cannot be called from a callback");
   std::lock_guard lock(mutex_);
   if (closed_) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
   if (turn_taken_)
-    return Error(Reason::INVALID_REQUEST, call, ": another thread begins or ends a transaction");
+    return Error(Reason::INVALID_REQUEST, call, ": another thread is beginning or ending a transaction");
   if (state_ == State::kOver) return why_over_;
   turn_taken_ = true;
   return {};
@@ -65,7 +65,7 @@ Status TransactionSession::Send(const ProducerRecord& record, DeliveryCallback c
     if (closed_) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
     if (state_ == State::kOver) return why_over_;
     if (state_ != State::kOpen || turn_taken_)
-      return Error(Reason::INVALID_REQUEST, "no transaction is open: Begin comes before Send");
+      return Error(Reason::INVALID_REQUEST, "no transaction is open: call Begin before Send");
     if (Status failure = producer_->transaction_failure(); !failure.ok()) return failure;
     ++sending_;
   }
@@ -141,10 +141,10 @@ Status TransactionSession::Begin(std::shared_ptr<ConsumerCore> input,
   if (Status status = TakeTurn("Begin"); !status.ok()) return status;
   if (state_ != State::kNone)
     return EndTurn(state_, Error(Reason::INVALID_REQUEST,
-                                 "the transaction before has not ended: Commit or Abort it"));
+                                 "the previous transaction has not ended: call Commit or Abort"));
   if (input != nullptr && input->commits_by_itself())
     return EndTurn(state_, Error(Reason::INVALID_REQUEST,
-                                 "the input commits by itself: set auto_commit to false"));
+                                 "the consumer commits automatically: set auto_commit to false"));
   if (pair_ == ProducerPair{}) {
     auto request = std::make_shared<wire::InitProducerRequest>();
     request->set_transactional_id(options_.transactional_id);
@@ -191,7 +191,7 @@ void TransactionSession::EndInput(bool committed) {
 
 Status TransactionSession::FinishOpen(MonoTime deadline) {
   if (!AwaitSenders(deadline))
-    return Error(Reason::DEADLINE_EXCEEDED, "some thread is still within Send");
+    return Error(Reason::DEADLINE_EXCEEDED, "another thread is still in Send");
   return producer_->Flush(std::chrono::milliseconds(Left(deadline) / kMillisecond));
 }
 
@@ -204,12 +204,12 @@ Status TransactionSession::Abort(std::chrono::milliseconds timeout) {
 }
 
 Status TransactionSession::AbortOpen(MonoTime deadline) {
-  const Status why = WithOutcome(Error(Reason::TRANSACTION_ABORTED, "its producer aborted it"),
+  const Status why = WithOutcome(Error(Reason::TRANSACTION_ABORTED, "the producer aborted the transaction"),
                                  RequestOutcome::kNotApplied);
   producer_->GiveUp(why);  // a thread within Send may wait for the memory
   if (!AwaitSenders(deadline))
     return EndTurn(State::kFailed,
-                   Error(Reason::DEADLINE_EXCEEDED, "some thread is still within Send"));
+                   Error(Reason::DEADLINE_EXCEEDED, "another thread is still in Send"));
   producer_->GiveUp(why);
   const std::chrono::milliseconds left(Left(deadline) / kMillisecond);
   if (Status status = producer_->Flush(left); !status.ok()) return EndTurn(State::kFailed, status);

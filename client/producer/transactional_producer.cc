@@ -2,6 +2,7 @@
 
 #include "client/consumer/consumer_core.h"
 #include "client/core/status_mapping.h"
+#include "common/base/text.h"
 #include "client/producer/transaction_session.h"
 #include "varve/transaction.h"
 
@@ -16,10 +17,11 @@ Status TransactionOptions::Validate() const {
     return Error(Reason::INVALID_CONFIG, field, ": ", what);
   };
   if (transactional_id.empty() || transactional_id.size() > 249)
-    return bad("transactional_id", "needs 1 to 249 bytes");
+    return bad("transactional_id", "must have 1 to 249 bytes");
   if (transaction_timeout.count() < 1'000 || transaction_timeout.count() > 900'000)
-    return bad("transaction_timeout", "1 s to 15 min");
-  if (!producer.idempotent) return bad("producer.idempotent", "a transaction needs it");
+    return bad("transaction_timeout", "must be between 1 s and 15 min");
+  if (!IsUtf8(transactional_id)) return bad("transactional_id", "is not UTF-8");
+  if (!producer.idempotent) return bad("producer.idempotent", "must be true for transactions");
   return producer.Validate();
 }
 

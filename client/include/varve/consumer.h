@@ -68,7 +68,8 @@ struct VARVE_API ConsumerOptions {
   // Of a static member: the same at each start of this instance, and no other's. It does not leave
   // when it closes, and finds its partitions again when it is back within the session timeout.
   std::string member = {};
-  // For partitions of which the group has no offset yet.
+  // For partitions of which the group has no offset yet. End() is the end at the time when the
+  // group subscribed, so a partition that is added later is read from its start.
   StartPosition start = StartPosition::Start();
   // Records count as processed when the application asks for the next ones, and are committed once
   // in this interval, and before a partition is released. Without it: Commit.

@@ -27,6 +27,7 @@ struct VARVE_API ProducerOptions {
   // A batch of this size is sent without lingering.
   size_t batch_bytes = 128 * 1024;
   // What a batch may grow to while the one before it is under way. Also bounded by the topic.
+  // A larger record travels in a batch of its own, up to the topic's max.batch.bytes.
   size_t batch_max_bytes = 1024 * 1024;
   // How long a batch waits for more records while the producer is busy. An idle one sends at once.
   std::chrono::microseconds linger{2'000};
@@ -101,7 +102,7 @@ class VARVE_API Producer {
 
   // Accepts a record for sending; `callback` reports it later. On failure the record was not
   // accepted and the callback is never called: INVALID_REQUEST, BATCH_TOO_LARGE, UNKNOWN_PARTITION,
-  // OVERLOADED (memory full) or SHUTTING_DOWN (closed).
+  // INVALID_BATCH (no key for a compacted topic), OVERLOADED (memory full) or SHUTTING_DOWN (closed).
   Status Send(const ProducerRecord& record, DeliveryCallback callback = {});
   // Send, and wait for the report. Never from a callback.
   Result<Delivery> SendSync(const ProducerRecord& record);

@@ -95,7 +95,8 @@ class VARVE_API Reader {
 
   // Replaces what is read.
   Status Assign(std::vector<Assignment> assignments);
-  // Assigns every partition of a topic.
+  // Assigns every partition of a topic. Partitions that are added later are read too, from their
+  // start, until Assign or StopAtEnd is called.
   Status AssignTopic(std::string_view topic, StartPosition from, std::chrono::milliseconds timeout);
   // Moves one assigned partition; nothing from before the seek is returned after it. Also takes up
   // a partition again that has failed.
@@ -112,6 +113,7 @@ class VARVE_API Reader {
   // CORRUPT_BATCH, ...) is reported once, in its turn, with "topic" and "partition" as details; the
   // others go on. UNAVAILABLE and its like say that nothing came because of the connection, which
   // is being retried.
+  // UNKNOWN_TOPIC also reports a topic that was deleted and created again; Seek reads the new one.
   // LOG_DIVERGED: records that were read are gone, after a loss of most brokers. Others have their
   // offsets, from "divergent_offset" of the details on, if it is there: Seek to it.
   Result<Records> Poll(std::chrono::milliseconds timeout);

@@ -84,6 +84,17 @@ TEST_F(ProducerTest, WhatQueuesWhileABatchIsUnderWayGoesOutTogether) {
   EXPECT_EQ(broker_.RecordsPerBatch("t", 0), (std::vector<size_t>{1, 500}));
 }
 
+TEST_F(ProducerTest, NothingIsSentToAnotherClusterAtTheSameAddress) {
+  const Client client = MakeClient();
+  ASSERT_TRUE(Producer::Create(client)->SendSync({.topic = "t", .value = "v"}).ok());
+  broker_.JoinAnotherCluster();
+  const Status status = Producer::Create(client, {.delivery_timeout = seconds(1)})
+                            ->SendSync({.topic = "t", .value = "v"})
+                            .status();
+  EXPECT_NE(status.message().find("belongs to cluster"), std::string::npos) << status.ToString();
+  EXPECT_EQ(broker_.counters().batches_received, 1u);
+}
+
 TEST_F(ProducerTest, BatchesKeepToTheTopicsLimitAndTooLargeRecordsAreRefused) {
   broker_.AddTopic("small", 1, 20'000);
   Producer producer = Make();

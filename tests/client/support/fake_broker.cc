@@ -184,6 +184,11 @@ void FakeBroker::Advertise(const std::string& address) {
   advertised_ = address;
 }
 
+void FakeBroker::JoinAnotherCluster() {
+  std::lock_guard lock(mutex_);
+  ++cluster_id_byte_;
+}
+
 void FakeBroker::KnowNoLeader() {
   std::lock_guard lock(mutex_);
   leader_known_ = false;
@@ -373,7 +378,7 @@ grpc::Status FakeBroker::ClusterService::GetCluster(grpc::ServerContext*,
                                                     const v1::GetClusterRequest*,
                                                     v1::GetClusterReply* reply) {
   std::lock_guard lock(broker_.mutex_);
-  reply->set_cluster_id(std::string(16, '\x21'));
+  reply->set_cluster_id(std::string(16, broker_.cluster_id_byte_));
   reply->set_answering_node(1);
   v1::Broker* broker = reply->add_brokers();
   broker->set_node(1);

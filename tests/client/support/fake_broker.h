@@ -69,6 +69,8 @@ class FakeBroker {
   void SetProduceCredit(int64_t bytes, int64_t records);
   // The address that GetCluster tells.
   void Advertise(const std::string& address);
+  // As if the address had passed to a broker of another cluster.
+  void JoinAnotherCluster();
   // As a broker that is cut off from the others: it answers, and knows of no leader.
   void KnowNoLeader();
   // GetTopic and the topic's other calls fail with this until OK is set.
@@ -167,6 +169,7 @@ class FakeBroker {
   ProduceFault fault_;
   bool hold_acks_ = false;
   bool leader_known_ = true;
+  char cluster_id_byte_ = '\x21';
   bool stopping_ = false;
   bool stale_after_seek_ = false;
   int64_t produce_credit_bytes_ = 64 << 20;
