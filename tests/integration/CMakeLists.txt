@@ -46,6 +46,9 @@ varve_script_test(monitoring_test LABELS process TIMEOUT 120 COMMAND /usr/bin/py
 varve_script_test(broker_addresses_process_test LABELS process TIMEOUT 300 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/broker_addresses_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   ${CMAKE_BINARY_DIR}/tmp/broker_addresses)
+varve_script_test(python_examples_test LABELS process TIMEOUT 300 COMMAND python3 -B
+  ${CMAKE_CURRENT_SOURCE_DIR}/python_examples_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve> ${CMAKE_SOURCE_DIR}
+  ${CMAKE_BINARY_DIR}/tmp/python_examples)
 varve_script_test(cluster_status_test LABELS process TIMEOUT 120 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/cluster_status_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   ${CMAKE_BINARY_DIR}/tmp/cluster_status)
