@@ -96,7 +96,8 @@ struct Deletion {
 void OnReply(const std::shared_ptr<Deletion>& deletion, const Status& status) {
   if (!status.ok()) return deletion->tell(status);
   if (deletion->reply->results_size() != 1) {
-    return deletion->tell(client::Error(Reason::INTERNAL, "the broker's reply is missing a result"));
+    return deletion->tell(
+        client::Error(Reason::INTERNAL, "the broker's reply is missing a result"));
   }
   const wire::DeleteRecordsResult& result = deletion->reply->results(0);
   const Status outcome = client::FromWire(result.error());

@@ -209,7 +209,9 @@ class Survey : public std::enable_shared_from_this<Survey<Request, Reply>> {
       return OnAnswer(i, client::Error(Reason::UNAVAILABLE, "its address is not known yet"),
                       Reply());
     if (left <= 0)
-      return OnAnswer(i, client::Error(Reason::DEADLINE_EXCEEDED, "the listing was not complete before the deadline"),
+      return OnAnswer(i,
+                      client::Error(Reason::DEADLINE_EXCEEDED,
+                                    "the listing was not complete before the deadline"),
                       Reply());
     if constexpr (kPaged) request_.set_page_token(page);
     auto reply = std::make_shared<Reply>();

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/text.h"
 
 namespace varve::cli {
 namespace {
@@ -67,11 +68,11 @@ int ExitCodeOf(const Status& status) {
 }
 
 std::string ErrorText(const Status& status) {
-  std::string text = "error: " + std::string(status.message());
+  std::string text = "error: " + EscapeText(status.message());
   const std::string_view advice = AdviceOf(status);
   if (advice.empty()) return text;
   text += EndsSentence(text) ? " " : ". ";
-  text += advice;
+  text += EscapeText(advice);
   return text;
 }
 
@@ -90,8 +91,32 @@ std::string ErrorJson(const Status& status) {
   error["details"] = std::move(details);
   nlohmann::ordered_json out;
   out["error"] = std::move(error);
-  // A message may quote bytes that somebody sent: replaced rather than thrown over.
-  return out.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
+  // A message may quote bytes that are not UTF-8, which would make dump throw.
+  return EscapeJson(out.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace));
+}
+
+std::string EscapeJson(std::string_view json) {
+  std::string out;
+  while (true) {
+    const size_t end = json.find_first_of("\n\x7f");
+    out += EscapeText(json.substr(0, end));  // only \uNNNN, since dump has escaped the rest
+    if (end == std::string_view::npos) return out;
+    out += json[end] == '\n' ? "\n" : "\\u007f";
+    json.remove_prefix(end + 1);
+  }
+}
+
+Status InContext(const std::string& context, const Status& status) {
+  StatusParts parts{.reason = std::string(status.reason()),
+                    .message = context + ": " + std::string(status.message()),
+                    .advice = std::string(status.advice()),
+                    .retryable = status.retryable(),
+                    .outcome = status.outcome()};
+  for (const char* name : kDetailNames) {
+    if (const std::string_view value = status.Detail(name); !value.empty())
+      parts.details.emplace_back(name, value);
+  }
+  return Status(std::move(parts));
 }
 
 }  // namespace varve::cli

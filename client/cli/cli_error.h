@@ -1,8 +1,8 @@
 // What a command reports when it fails, and the exit code that goes with it.
 //
 // Every failure is a varve::Status: those of the library as they are, those of the command line
-// made here. The reasons are those of docs/reference/errors.md, and LOCAL_ERROR for files and the terminal of
-// this machine.
+// made here. The reasons are those of docs/reference/errors.md, and LOCAL_ERROR for files and the
+// terminal of this machine.
 #ifndef VARVE_CLIENT_CLI_CLI_ERROR_H_
 #define VARVE_CLIENT_CLI_CLI_ERROR_H_
 
@@ -34,6 +34,10 @@ std::string ErrorText(const Status& status);
 // The same as a JSON object: {"error":{"reason":...,"message":...,"advice":...,"retryable":...,
 // "outcome":...,"details":{...}}}.
 std::string ErrorJson(const Status& status);
+// The same JSON text with the control and direction characters that JSON allows raw as \uNNNN.
+std::string EscapeJson(std::string_view json);
+// The error with "context: " before its message.
+Status InContext(const std::string& context, const Status& status);
 
 }  // namespace varve::cli
 

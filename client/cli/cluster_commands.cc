@@ -22,14 +22,6 @@ struct PartitionOptions {
   bool leaderless = false;
 };
 
-// Those who did not answer are shown as such, and are no failure.
-void TellUnanswered(const GlobalOptions& global, const std::vector<BrokerStatus>& brokers) {
-  if (global.quiet) return;
-  for (const BrokerStatus& broker : brokers)
-    WriteErr("warning: node " + std::to_string(broker.node) + " at " + broker.address +
-             " did not answer: " + std::string(broker.status.message()) + "\n");
-}
-
 // Each address is asked by itself: they may lead to different clusters.
 CommandEnd ListClusters(const GlobalOptions& global) {
   std::vector<ReachedCluster> reached;
@@ -103,7 +95,7 @@ Result<std::vector<PartitionView>> LookAtPartitions(const GlobalOptions& global,
   }
   const Result<PartitionSurvey> survey = admin.DescribePartitions(topic);
   if (!survey.ok()) return survey.status();
-  TellUnanswered(global, survey->unanswered);
+  WarnUnanswered(global, survey->unanswered);
   return JoinPartitions(*topics, *survey);
 }
 
@@ -148,13 +140,13 @@ CommandEnd Doctor(const GlobalOptions& global, size_t shown) {
 void AddPartitionList(CLI::App& partition, CommandContext& context) {
   auto options = std::make_shared<PartitionOptions>();
   CLI::App* command =
-      AddCommand(partition, "list", "List partitions with leader, replicas and what is wrong",
+      AddCommand(partition, "list", "List partitions with their leader, replicas and problems",
                  {"varve partition list", "varve partition list --under-replicated",
                   "varve partition list --topic orders -o jsonl"});
-  command->add_option("--topic", options->topic, "Of this topic alone")->type_name("NAME");
+  command->add_option("--topic", options->topic, "Only this topic")->type_name("NAME");
   command->add_flag("--under-replicated", options->under_replicated,
-                    "Only those with fewer replicas in sync than wanted");
-  command->add_flag("--leaderless", options->leaderless, "Only those without a leader");
+                    "Only partitions with fewer in-sync replicas than their replication factor");
+  command->add_flag("--leaderless", options->leaderless, "Only partitions without a leader");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
   command->callback([&context, options] {
     context.action = [&context, options] { return ListPartitions(context.options, *options); };
@@ -177,15 +169,16 @@ void AddPartitionDescribe(CLI::App& partition, CommandContext& context) {
 }  // namespace
 
 void AddBrokerViews(CLI::App& broker, CommandContext& context) {
-  CLI::App* list = AddCommand(broker, "list", "List the brokers, what they hold and how they are",
-                              {"varve broker list", "varve broker list -o jsonl | jq .leaders"});
+  CLI::App* list =
+      AddCommand(broker, "list", "List the brokers with their state and replica counts",
+                 {"varve broker list", "varve broker list -o jsonl | jq .leaders"});
   AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
   list->callback([&context] { context.action = [&] { return ListBrokers(context.options); }; });
   auto node = std::make_shared<uint32_t>(0);
   CLI::App* describe =
-      AddCommand(broker, "describe", "Show one broker, and how it sees the others",
+      AddCommand(broker, "describe", "Show one broker and its view of its peers",
                  {"varve broker describe 2", "varve broker describe 2 -o json | jq .peers"});
-  describe->add_option("NODE", *node, "Its node id")->required();
+  describe->add_option("NODE", *node, "Node id of the broker")->required();
   AddCommonOptions(*describe, context.options, {"table", "json"});
   describe->callback([&context, node] {
     context.action = [&context, node] { return DescribeBroker(context.options, *node); };
@@ -193,10 +186,10 @@ void AddBrokerViews(CLI::App& broker, CommandContext& context) {
 }
 
 void AddClusterCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* cluster = root.add_subcommand("cluster", "Look at the cluster as a whole");
+  CLI::App* cluster = root.add_subcommand("cluster", "Inspect the cluster");
   cluster->require_subcommand(1);
   CLI::App* list = AddCommand(
-      *cluster, "list", "Show which cluster each address of --server leads to, and its health",
+      *cluster, "list", "Show the cluster behind each --server address, and its health",
       {"varve cluster list", "varve cluster list -s db1:9640,db2:9640 -o jsonl | jq .cluster_id"});
   AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
   list->callback([&context] { context.action = [&] { return ListClusters(context.options); }; });
@@ -206,7 +199,7 @@ void AddClusterCommands(CLI::App& root, CommandContext& context) {
   AddCommonOptions(*describe, context.options, {"table", "json"});
   describe->callback(
       [&context] { context.action = [&] { return DescribeCluster(context.options); }; });
-  CLI::App* partition = root.add_subcommand("partition", "Look at partitions, and move them");
+  CLI::App* partition = root.add_subcommand("partition", "Inspect and move partitions");
   partition->require_subcommand(1);
   AddPartitionList(*partition, context);
   AddPartitionDescribe(*partition, context);
@@ -216,9 +209,9 @@ void AddClusterCommands(CLI::App& root, CommandContext& context) {
 void AddDoctorCommand(CLI::App& root, CommandContext& context) {
   auto shown = std::make_shared<size_t>(50);
   CLI::App* command = AddCommand(
-      root, "doctor", "Say what is wrong in the cluster, since when, and what to do",
+      root, "doctor", "Report the cluster's problems, their age and what to do about them",
       {"varve doctor", "varve doctor -o json | jq '.conditions[] | select(.age_ms > 60000)'"});
-  command->add_option("--limit", *shown, "Conditions to show in the table")
+  command->add_option("--limit", *shown, "Maximum number of conditions in the table")
       ->type_name("N")
       ->capture_default_str();
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});

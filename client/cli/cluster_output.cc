@@ -17,7 +17,7 @@ std::string SyncText(const ReplicaStatus& replica) {
   std::string text = replica.state == "leader" ? "leader"
                      : replica.in_sync         ? "in sync"
                      : replica.live            ? "behind"
-                                               : "silent";
+                                               : "unresponsive";
   if (replica.membership != "voter") text += " " + replica.membership;
   return text;
 }
@@ -159,7 +159,7 @@ std::string ReplicasText(const PartitionView& partition) {
           std::find_if(partition.report.replicas.begin(), partition.report.replicas.end(),
                        [&](const PartitionStatus& p) { return p.node == node; });
       text += (text.empty() ? "" : ", ") + std::to_string(node) + " " +
-              (own == partition.report.replicas.end() ? "silent" : own->role);
+              (own == partition.report.replicas.end() ? "unresponsive" : own->role);
     }
     return text;
   }
@@ -238,7 +238,7 @@ std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& m
   }
   Table facts({{"CLUSTER"}, {cluster.cluster_id}});
   facts.AddRow({"controller", cluster.controller_node == 0
-                                  ? "none known"
+                                  ? "unknown"
                                   : "node " + std::to_string(cluster.controller_node)});
   facts.AddRow({"partitions", std::to_string(partitions.size())});
   facts.AddRow({"leaderless", std::to_string(leaderless)});
@@ -288,7 +288,7 @@ std::string RenderBroker(const ClusterStatus& cluster, const BrokerStatus& broke
                {"CLOCK AHEAD", Align::kRight}});
   for (const PeerStatus& peer : broker.peers)
     peers.AddRow({std::to_string(peer.node), peer.address, peer.live ? "yes" : "no",
-                  peer.heard ? AgeText(peer.silent_ms) : "never heard",
+                  peer.heard ? AgeText(peer.silent_ms) : "no contact yet",
                   peer.heard ? std::to_string(peer.clock_ahead_ms) + " ms" : "-"});
   return facts.Render(bold) + "\n" + peers.Render(bold);
 }

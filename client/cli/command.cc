@@ -1,6 +1,12 @@
 #include "client/cli/command.h"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <iostream>
+
+#include "client/cli/terminal.h"
+#include "common/base/text.h"
 
 namespace varve::cli {
 
@@ -12,7 +18,17 @@ Result<Client> Connect(const GlobalOptions& options) {
   std::string_view rest = options.server;
   while (true) {
     const size_t comma = rest.find(',');
-    client.bootstrap.emplace_back(rest.substr(0, comma));
+    std::string_view address = rest.substr(0, comma);
+    while (address.starts_with(' ')) address.remove_prefix(1);
+    while (address.ends_with(' ') || address.ends_with('\r')) address.remove_suffix(1);
+    // gRPC's own forms, such as dns:///host:port, are passed on.
+    if (const size_t scheme = address.find("://"); scheme != std::string_view::npos &&
+                                                   !address.starts_with("dns:") &&
+                                                   !address.starts_with("unix:")) {
+      return UsageError("the server address " + QuoteText(address) + " is a URL",
+                        "Write host:port, without " + std::string(address.substr(0, scheme + 3)));
+    }
+    client.bootstrap.emplace_back(address);
     if (comma == std::string_view::npos) break;
     rest.remove_prefix(comma + 1);
   }
@@ -25,6 +41,27 @@ Result<Client> Connect(const GlobalOptions& options) {
 std::chrono::milliseconds TimeoutOf(const GlobalOptions& options) {
   return std::max(std::chrono::milliseconds(1),
                   std::chrono::duration_cast<std::chrono::milliseconds>(options.timeout));
+}
+
+void Note(const GlobalOptions& options, std::string_view text) {
+  if (!options.quiet) WriteErrLine(text);
+}
+
+void WarnUnanswered(const GlobalOptions& options, const std::vector<BrokerStatus>& brokers) {
+  for (const BrokerStatus& broker : brokers)
+    Note(options, "warning: node " + std::to_string(broker.node) + " at " + broker.address +
+                      " did not answer: " + std::string(broker.status.message()));
+}
+
+Status ConfirmDeletion(const std::string& question, const std::string& consequence) {
+  if (!IsTerminal(STDIN_FILENO))
+    return UsageError(consequence + ", and there is no terminal to ask for confirmation",
+                      "Add --yes, or preview the deletion with --dry-run.");
+  WriteErr(EscapeText(question) + " Type yes: ");
+  std::string answer;
+  if (!std::getline(std::cin, answer) || answer != "yes")
+    return LocalError("nothing was deleted: the answer was not yes", 0, "Type yes, or add --yes.");
+  return Status();
 }
 
 std::string ShellQuote(std::string_view argument) {

@@ -11,6 +11,7 @@
 
 #include "client/cli/cli_error.h"
 #include "varve/client.h"
+#include "varve/cluster_status.h"
 #include "varve/status.h"
 
 namespace varve::cli {
@@ -20,6 +21,7 @@ enum class OutputFormat { kTable, kJson, kJsonLines };
 struct GlobalOptions {
   std::string server = "localhost:9640";  // host:port, several with commas
   std::chrono::nanoseconds timeout = std::chrono::seconds(10);
+  bool timeout_given = false;
   OutputFormat output = OutputFormat::kTable;
   bool output_given = false;
   bool quiet = false;
@@ -47,6 +49,14 @@ struct CommandContext {
 // yet.
 Result<Client> Connect(const GlobalOptions& options);
 std::chrono::milliseconds TimeoutOf(const GlobalOptions& options);
+
+// A line of progress or a summary on standard error, unless --quiet.
+void Note(const GlobalOptions& options, std::string_view text);
+// One warning for each broker that did not answer, unless --quiet.
+void WarnUnanswered(const GlobalOptions& options, const std::vector<BrokerStatus>& brokers);
+// Asks `question` on the terminal and requires "yes". Without a terminal it fails with a usage
+// error that names the `consequence`.
+Status ConfirmDeletion(const std::string& question, const std::string& consequence);
 
 // Quotes an argument for a shell where needed.
 std::string ShellQuote(std::string_view argument);

@@ -5,6 +5,7 @@
 
 #include <sstream>
 
+#include "client/cli/arguments.h"
 #include "client/cli/command_options.h"
 #include "client/cli/terminal.h"
 
@@ -12,8 +13,8 @@ namespace varve::cli {
 namespace {
 
 constexpr const char* kDescription =
-    "varve: the command line of the varve log.\n"
-    "Data goes to standard output, everything else to standard error.";
+    "varve: the command-line client for varve clusters.\nData goes to standard output; progress "
+    "and errors go to standard error.";
 constexpr const char* kFooter =
     "Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 exists already, 5 not allowed,\n"
     "6 unreachable, 7 deadline, 8 partial success, 9 unhealthy (doctor).\n"
@@ -69,6 +70,7 @@ CommandLine::CommandLine() : app_(std::make_unique<CLI::App>(kDescription, "varv
   AddGroupCommands(*app_, context_);
   AddTransactionCommands(*app_, context_);
   AddPerfCommands(*app_, context_);
+  ApplyArgumentRules(*app_);
 }
 
 CommandLine::~CommandLine() = default;
@@ -76,8 +78,20 @@ CommandLine::~CommandLine() = default;
 CommandLine::Parsed CommandLine::Parse(int argc, const char* const* argv) {
   context_.command_text = "varve";
   for (int i = 1; i < argc; ++i) context_.command_text += " " + ShellQuote(argv[i]);
+  const Result<std::vector<std::string>> words = PrepareArguments(*app_, {argv + 1, argv + argc});
+  if (!words.ok()) return {.run = false, .exit_code = kExitUsage, .error = words.status()};
+  // A repeatable option takes one word, so that names may follow it. If that leaves words over, as
+  // in "--partition 1 2", it takes all of them.
+  Parsed parsed = ParseWords(*words, false);
+  if (parsed.error.ok()) return parsed;
+  Parsed greedy = ParseWords(*words, true);
+  return greedy.run ? greedy : parsed;
+}
+
+CommandLine::Parsed CommandLine::ParseWords(const std::vector<std::string>& words, bool greedy) {
+  SetListsGreedy(*app_, greedy);
   try {
-    app_->parse(argc, argv);
+    app_->parse(std::vector<std::string>(words.rbegin(), words.rend()));  // CLI11's order
     return {.run = true};
   } catch (const CLI::Success& help) {  // --help, --version
     std::ostringstream out, err;

@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "client/cli/command.h"
 
@@ -36,6 +37,8 @@ class CommandLine {
   [[nodiscard]] const CommandContext& context() const { return context_; }
 
  private:
+  Parsed ParseWords(const std::vector<std::string>& words, bool greedy);
+
   std::unique_ptr<CLI::App> app_;
   CommandContext context_;
 };

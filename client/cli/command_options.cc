@@ -52,13 +52,14 @@ void AddCommonOptions(CLI::App& command, GlobalOptions& options,
                       std::initializer_list<const char*> formats) {
   command
       .add_option("-s,--server", options.server,
-                  "Broker, host:port; several with commas; or VARVE_SERVER")
+                  "Broker addresses as host:port, separated by commas; also read from VARVE_SERVER")
       ->type_name("ADDRESS")
       ->default_str(options.server)
       ->group(kCommonGroup);
-  AddDuration(command, "--timeout", options.timeout, "How long one request may take")
+  AddDuration(command, "--timeout", options.timeout, "Time limit for one request")
+      ->each([&options](const std::string&) { options.timeout_given = true; })
       ->group(kCommonGroup);
-  command.add_flag("-q,--quiet", options.quiet, "No progress and no summaries")
+  command.add_flag("-q,--quiet", options.quiet, "Do not print progress or summaries")
       ->group(kCommonGroup);
   if (formats.size() == 0) return;
   const std::vector<std::string> names(formats.begin(), formats.end());
@@ -69,7 +70,7 @@ void AddCommonOptions(CLI::App& command, GlobalOptions& options,
             options.output = FormatNamed(name);
             options.output_given = true;
           },
-          "Form of the output")
+          "Output format")
       ->type_name("FORMAT")
       ->check(CLI::IsMember(names))
       ->group(kCommonGroup);
@@ -116,7 +117,7 @@ CLI::Option* AddCompression(CLI::App& command, Compression& target) {
               if (name == choice.name) target = choice.value;
             }
           },
-          "Compression of the batches")
+          "Compression codec for batches")
       ->type_name("CODEC")
       ->default_str("none")
       ->check(CLI::IsMember(names));

@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 
 #include "client/cli/command_options.h"
 #include "client/cli/position.h"
@@ -37,21 +38,6 @@ struct ConsumeOptions {
   bool format_given = false;
 };
 
-Result<std::vector<uint32_t>> ParsePartitions(Admin& admin, const ConsumeOptions& options) {
-  if (options.partition != "all") {
-    const Result<uint64_t> number = ParseCount(options.partition);
-    if (!number.ok() || *number > UINT32_MAX)
-      return UsageError("\"" + options.partition + "\" is not a partition",
-                        "Write a number, or all.");
-    return std::vector<uint32_t>{static_cast<uint32_t>(*number)};
-  }
-  const Result<TopicDescription> topic = admin.GetTopic(options.topic);
-  if (!topic.ok()) return topic.status();
-  std::vector<uint32_t> all(topic->partition_count);
-  for (uint32_t i = 0; i < all.size(); ++i) all[i] = i;
-  return all;
-}
-
 // Where records come from: a reader, or a member of a group.
 struct Source {
   std::function<Result<Records>()> poll;
@@ -59,6 +45,8 @@ struct Source {
   std::function<size_t()> partitions;
   // Hears of each record that was written; may be empty.
   std::function<void(const ReadRecord&)> printed;
+  // Handles the error of one partition, and returns whether reading it continues elsewhere.
+  std::function<bool(const TopicPartition&, const Status&)> recover;
 };
 
 // Prints records until the count, the end or an interrupt.
@@ -70,20 +58,22 @@ class Printer {
 
   // The first error of a partition does not stop the others; the last one is how the command ends.
   CommandEnd Run(const Source& source) {
-    while (!Done() && !Interrupted()) {
+    while (!Done() && !Interrupted() && !OutputClosed()) {
       Result<Records> records = source.poll();
       if (!records.ok()) {
         if (!GoOnAfter(records.status(), source)) break;
         continue;
       }
       if (!records->empty()) silent_since_ = {};
-      if (records->empty() && options_.exit_at_end && source.at_stop()) break;
+      reached_end_ = records->empty() && options_.exit_at_end && source.at_stop();
+      if (reached_end_) break;
       if (Status status = Print(*records, source); !status.ok()) return status;
     }
     if (failure_.ok()) return Status();
     return printed_ > 0 ? CommandEnd(kExitPartial, failure_) : CommandEnd(failure_);
   }
 
+  [[nodiscard]] bool reached_end() const { return reached_end_; }
   [[nodiscard]] std::string Summary() const {
     return "consumed " + std::to_string(printed_) + (printed_ == 1 ? " record, " : " records, ") +
            HumanSize(bytes_) + ", from " + options_.topic;
@@ -99,14 +89,24 @@ class Printer {
       const auto now = std::chrono::steady_clock::now();
       if (silent_since_ == std::chrono::steady_clock::time_point()) {
         silent_since_ = now;
-        if (!global_.quiet) WriteErr("warning: " + std::string(status.message()) + "; retrying\n");
+        Note(global_, "warning: " + std::string(status.message()) + "; retrying");
       }
       if (!options_.exit_at_end || now - silent_since_ < global_.timeout) return true;
       failure_ = status;
       return false;
     }
+    const Result<uint64_t> number = ParseCount(status.Detail("partition"));
     if (failure_.ok()) failure_ = status;
-    return !status.Detail("partition").empty() && ++failed_partitions_ < source.partitions();
+    if (!number.ok()) return false;
+    const TopicPartition partition{options_.topic, static_cast<uint32_t>(*number)};
+    const bool continues = source.recover(partition, status);
+    if (!continues) failed_partitions_.insert(partition.partition);
+    if (failed_partitions_.size() >= source.partitions()) return false;
+    // Printed at once and even with --quiet: a command that follows a topic may never end.
+    WriteErrLine(
+        "warning: partition " + std::to_string(*number) + ": " + std::string(status.message()) +
+        (continues ? "; continuing after the gap" : "; continuing with the other partitions"));
+    return true;
   }
 
   Status Print(const Records& records, const Source& source) {
@@ -136,7 +136,8 @@ class Printer {
   std::string out_;
   uint64_t printed_ = 0;
   uint64_t bytes_ = 0;
-  size_t failed_partitions_ = 0;
+  std::set<uint32_t> failed_partitions_;
+  bool reached_end_ = false;
   Status failure_;
   std::chrono::steady_clock::time_point silent_since_;  // the epoch: not silent
 };
@@ -161,6 +162,20 @@ bool AtEnds(Admin& admin, const Consumer& consumer, ReadIsolation isolation,
            const auto end = ends->find(position.partition);
            return end != ends->end() && position.offset >= end->second;
          });
+}
+
+// Whether the consumer continues the partition by itself after this error: at the log start if
+// retention overtook the group, or where the log diverged.
+bool ConsumerRecovers(Admin& admin, const Consumer& consumer, const TopicPartition& partition,
+                      const Status& status) {
+  if (!status.Detail("divergent_offset").empty()) return true;
+  if (status.reason() != "OFFSET_OUT_OF_RANGE") return false;
+  for (const PartitionOffset& position : consumer.assignment()) {
+    if (position.partition != partition) continue;
+    const auto start = admin.ListOffsets({{partition, StartPosition::Start()}});
+    return start.ok() && start->front().status.ok() && position.offset <= start->front().offset;
+  }
+  return true;  // another member has it now
 }
 
 ConsumerOptions MemberOptions(const ConsumeOptions& options, const StartPosition& start) {
@@ -188,12 +203,14 @@ Status CommitEnd(Consumer& consumer, std::chrono::milliseconds timeout) {
 CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& options,
                            const Client& client, const FromPosition& from, Printer& printer) {
   if (options.partition != "all")
-    return UsageError("--partition and --group exclude each other",
+    return UsageError("--partition and --group cannot be combined",
                       "The group assigns partitions.");
   if (from.kind != FromPosition::Kind::kAbsolute ||
       from.position.kind == StartPosition::Kind::kOffset)
-    return UsageError("a group begins at the start, the end or a time, and goes on where it was",
-                      "To move it: varve group reset");
+    return UsageError(
+        "with --group, --from must be start, end or a time; the group resumes at its committed "
+        "offsets",
+        "Use 'varve group reset' to change them.");
   Admin admin(client);
   // A member waits for its topic to be made, but not for the end of one that is not there.
   if (options.exit_at_end) {
@@ -221,8 +238,14 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
                    .printed =
                        [&](const ReadRecord& record) {
                          printed[{std::string(record.topic), record.partition}] = record.offset + 1;
+                       },
+                   .recover =
+                       [&](const TopicPartition& partition, const Status& status) {
+                         if (ConsumerRecovers(admin, *consumer, partition, status)) return true;
+                         ends[partition] = 0;  // --exit does not wait for it
+                         return false;
                        }});
-  const bool whole = end.error.ok() && printed.empty();
+  const bool whole = printer.reached_end() || (end.error.ok() && printed.empty());
   const Status committed = whole ? CommitEnd(*consumer, TimeoutOf(global)) : Status();
   commit();
   const Status closed = consumer->Close(TimeoutOf(global));
@@ -230,24 +253,57 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
   return CommandEnd(committed.ok() ? closed : committed);
 }
 
+// Without --partition, the reader also gets the partitions that are added later.
+Status AssignPartitions(const GlobalOptions& global, const ConsumeOptions& options,
+                        const Client& client, const FromPosition& from, Reader& reader) {
+  std::vector<uint32_t> partitions;
+  const bool all = options.partition == "all";
+  if (all) {
+    const bool absolute = from.kind == FromPosition::Kind::kAbsolute;
+    const Result<TopicDescription> topic = Admin(client).GetTopic(options.topic);
+    if (!topic.ok()) return topic.status();  // names the cause, where AssignTopic would time out
+    const Status status = reader.AssignTopic(
+        options.topic, absolute ? from.position : StartPosition::End(), TimeoutOf(global));
+    if (!status.ok() || absolute) return status;
+    for (const ReaderPosition& at : reader.positions())
+      partitions.push_back(at.partition.partition);
+  } else {
+    const Result<uint64_t> number = ParseCount(options.partition);
+    if (!number.ok() || *number > UINT32_MAX)
+      return UsageError("\"" + options.partition + "\" is not a partition",
+                        "Write a number, or all.");
+    partitions.push_back(static_cast<uint32_t>(*number));
+  }
+  Result<std::vector<Assignment>> start = ResolvePositions(client, options.topic, partitions, from,
+                                                           options.isolation, TimeoutOf(global));
+  if (!start.ok()) return start.status();
+  if (!all) return reader.Assign(std::move(*start));
+  for (const Assignment& each : *start)
+    if (Status status = reader.Seek(each.partition, each.from); !status.ok()) return status;
+  return Status();
+}
+
 CommandEnd ConsumeAlone(const GlobalOptions& global, const ConsumeOptions& options,
                         const Client& client, const FromPosition& from, Printer& printer) {
-  Admin admin(client);
-  const Result<std::vector<uint32_t>> partitions = ParsePartitions(admin, options);
-  if (!partitions.ok()) return partitions.status();
-  Result<std::vector<Assignment>> start = ResolvePositions(admin, options.topic, *partitions, from);
-  if (!start.ok()) return start.status();
   Result<Reader> reader = Reader::Create(client, {.isolation = options.isolation});
   if (!reader.ok()) return reader.status();
+  if (Status status = AssignPartitions(global, options, client, from, *reader); !status.ok())
+    return status;
   CatchInterrupts();
-  if (Status status = reader->Assign(std::move(*start)); !status.ok()) return status;
+  // Parks a failed partition beyond any end, so that --exit does not wait for it.
+  const auto park = [&](const TopicPartition& partition, const Status&) {
+    (void)reader->Pause({partition});
+    (void)reader->Seek(partition, StartPosition::Offset(INT64_MAX));
+    return false;
+  };
   if (options.exit_at_end) {
     if (Status status = reader->StopAtEnd(TimeoutOf(global)); !status.ok()) return status;
   }
   CommandEnd end = printer.Run({.poll = [&] { return reader->Poll(kPollTime); },
                                 .at_stop = [&] { return reader->AtStop(); },
                                 .partitions = [&] { return reader->positions().size(); },
-                                .printed = nullptr});
+                                .printed = nullptr,
+                                .recover = park});
   reader->Close();
   return end;
 }
@@ -255,10 +311,12 @@ CommandEnd ConsumeAlone(const GlobalOptions& global, const ConsumeOptions& optio
 CommandEnd Consume(const GlobalOptions& global, const ConsumeOptions& options) {
   const bool json = global.output == OutputFormat::kJsonLines;
   if (json && options.format_given)
-    return UsageError("--format and -o jsonl exclude each other", "Give one of them.");
+    return UsageError("--format and -o jsonl cannot be combined", "Give one of them.");
   if (options.group.empty() && options.redelivery.probability > 0)
     return UsageError("--redeliver needs --group",
-                      "Without one nothing is committed to go back to.");
+                      "Only a group has committed offsets to return to.");
+  if (options.group.empty() && !options.member.empty())
+    return UsageError("--member needs --group", "Name the group that the member belongs to.");
   const Result<RecordFormat> format = RecordFormat::Parse(options.format);
   if (!format.ok()) return format.status();
   const auto now = std::chrono::system_clock::now().time_since_epoch();
@@ -272,7 +330,7 @@ CommandEnd Consume(const GlobalOptions& global, const ConsumeOptions& options) {
   const CommandEnd end = options.group.empty()
                              ? ConsumeAlone(global, options, *client, *from, printer)
                              : ConsumeAsMember(global, options, *client, *from, printer);
-  if (!global.quiet && (Interrupted() || IsTerminal(2))) WriteErr(printer.Summary() + "\n");
+  if (Interrupted() || (IsTerminal(2) && !OutputClosed())) Note(global, printer.Summary());
   return end;
 }
 
@@ -285,7 +343,7 @@ void AddPrintOptions(CLI::App& command, const std::shared_ptr<ConsumeOptions>& o
             options->isolation =
                 isolation == "committed" ? ReadIsolation::kCommitted : ReadIsolation::kUncommitted;
           },
-          "committed: no records of transactions that are open or aborted")
+          "committed hides the records of open and aborted transactions")
       ->check(CLI::IsMember({"committed", "uncommitted"}))
       ->type_name("committed|uncommitted")
       ->default_str("committed");
@@ -317,24 +375,24 @@ void AddConsumeCommand(CLI::App& root, CommandContext& context) {
       ->capture_default_str();
   command
       ->add_option("--from", options->from,
-                   "start, end, an offset, -N (the last N of each partition), @2h (since two hours "
-                   "ago) or a time (RFC 3339)")
+                   "Where to start: start, end, an offset, -N (the last N records of each "
+                   "partition), @2h (two hours ago) or an RFC 3339 time")
       ->type_name("POSITION")
       ->capture_default_str();
   command
       ->add_option("-g,--group", options->group,
-                   "Share the records with the members of this group; what is printed is committed")
+                   "Consume as a member of this group, and commit the records that are printed")
       ->type_name("NAME");
   command
       ->add_option("--member", options->member,
-                   "With --group: a name that keeps its partitions over a restart")
+                   "With --group: a static member name, which keeps its partitions across restarts")
       ->type_name("NAME");
   AddDuration(*command, "--session-timeout", options->session_timeout,
-              "With --group: how long the others wait for a member that fell silent");
+              "With --group: how long the group waits for an unresponsive member");
   command
       ->add_option("--redeliver", options->redelivery.probability,
-                   "With --group, for tests: after so many of the records go back to what was "
-                   "committed, as if this member had died")
+                   "With --group, for tests: after this share of the records, return to the "
+                   "committed offset as if the member had crashed")
       ->type_name("PROBABILITY")
       ->check(CLI::Range(0.0, 1.0));
   command
@@ -342,8 +400,11 @@ void AddConsumeCommand(CLI::App& root, CommandContext& context) {
                    "With --redeliver: the same seed chooses the same records")
       ->type_name("N")
       ->capture_default_str();
-  command->add_option("-n,--count", options->count, "Stop after so many records")->type_name("N");
-  command->add_flag("-e,--exit", options->exit_at_end, "Stop at the end instead of following");
+  command
+      ->add_option("-n,--count", options->count, "Stop after this many records; 0 means no limit")
+      ->type_name("N");
+  command->add_flag("-e,--exit", options->exit_at_end,
+                    "Exit at the end of the topic instead of waiting for new records");
   AddPrintOptions(*command, options);
   AddCommonOptions(*command, context.options, {"table", "jsonl"});
   command->callback([&context, options] {

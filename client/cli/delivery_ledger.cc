@@ -15,13 +15,17 @@ std::string Plural(uint64_t count, const char* noun) {
   return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
 }
 
+Status AtLine(uint64_t line, const Status& status) {
+  return line == 0 ? status : InContext("line " + std::to_string(line), status);
+}
+
 }  // namespace
 
-void DeliveryLedger::Add(const DeliveryReport& report, uint64_t bytes) {
+void DeliveryLedger::Add(const DeliveryReport& report, uint64_t bytes, uint64_t line) {
   std::lock_guard lock(mutex_);
   if (!report.status.ok()) {
     ++failed_;
-    if (first_error_.ok()) first_error_ = report.status;
+    if (first_error_.ok()) first_error_ = AtLine(line, report.status);
     return;
   }
   ++records_;
@@ -32,10 +36,10 @@ void DeliveryLedger::Add(const DeliveryReport& report, uint64_t bytes) {
   ++row.records;
 }
 
-void DeliveryLedger::AddRefused(const Status& status) {
+void DeliveryLedger::AddRefused(const Status& status, uint64_t line) {
   std::lock_guard lock(mutex_);
   ++failed_;
-  if (first_error_.ok()) first_error_ = status;
+  if (first_error_.ok()) first_error_ = AtLine(line, status);
 }
 
 uint64_t DeliveryLedger::failed() const {
@@ -87,7 +91,7 @@ std::string DeliveryLedger::Json() const {
                                   {"first_offset", row.first_offset},
                                   {"last_offset", row.last_offset}});
   }
-  return json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
+  return EscapeJson(json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace));
 }
 
 }  // namespace varve::cli

@@ -19,9 +19,10 @@ class DeliveryLedger {
   explicit DeliveryLedger(std::string topic) : topic_(std::move(topic)) {}
 
   // A record that was accepted for sending has been reported. `bytes`: of key and value.
-  void Add(const DeliveryReport& report, uint64_t bytes);
+  // An error names `line` of the input, unless that is 0.
+  void Add(const DeliveryReport& report, uint64_t bytes, uint64_t line = 0);
   // A record that was not even accepted, or input that could not be read.
-  void AddRefused(const Status& status);
+  void AddRefused(const Status& status, uint64_t line = 0);
 
   [[nodiscard]] uint64_t failed() const;
   // Nothing was said of any record.

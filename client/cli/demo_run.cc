@@ -116,15 +116,16 @@ CommandEnd DemoRun::Run() {
 Status DemoRun::StartBrokers() {
   const std::string varved = options_.varved.empty() ? demo::FindVarved() : options_.varved;
   if (varved.empty())
-    return UsageError("varved is neither beside this program nor on PATH",
+    return UsageError("varved is neither next to this program nor on PATH",
                       "Name it with --varved PROGRAM.");
   directory_ = MakeDirectory();
   if (directory_.empty())
-    return LocalError("cannot make a directory for the brokers", errno, "Set TMPDIR.");
+    return LocalError("cannot create a directory for the brokers", errno, "Set TMPDIR.");
   cluster_ = std::make_unique<demo::DemoCluster>(varved, directory_);
   const auto begin = Clock::now();
   if (const std::string wrong = cluster_->Start(); !wrong.empty())
-    return LocalError("the brokers do not start: " + wrong, 0, "Look at the log above.");
+    return LocalError("the brokers did not start: " + wrong, 0,
+                      "See the log excerpt in this message.");
   const auto took = std::chrono::duration_cast<milliseconds>(Clock::now() - begin);
   Say("three brokers ready after " + std::to_string(took.count()) + " ms, data in " + directory_);
   Say("  export VARVE_SERVER=" + cluster_->addresses());
@@ -194,7 +195,7 @@ void DemoRun::Show() {
 std::vector<std::string> DemoRun::Frame(const std::vector<size_t>& leaders, double rate) const {
   const auto longest = load_->ledger().LongestGapSince(shown_ - kShowInterval);
   std::string load = Fixed(Seconds(), 0) + " s  " + HumanCount(rate) + " acknowledged/s, " +
-                     std::to_string(acknowledged_shown_) + " in all";
+                     std::to_string(acknowledged_shown_) + " in total";
   if (longest.count() > 0) load += ", longest gap " + std::to_string(longest.count()) + " ms";
   std::vector<std::string> lines;
   std::string all;
@@ -249,7 +250,7 @@ Status DemoRun::KillOne(uint32_t number) {
   const bool settled = WatchUntil([this] { return Settled(); }, kPatience);
   if (Interrupted()) return {};
   if (!settled)
-    return LocalError("the brokers do not catch up with each other", 0,
+    return LocalError("the replicas did not catch up in time", 0,
                       "Look at 'varve doctor' and at the logs (--keep).");
   size_t partitions = 0;
   const uint32_t node = BusiestLeader(&partitions);
@@ -261,14 +262,14 @@ Status DemoRun::KillOne(uint32_t number) {
       WatchUntil([&] { return load_->ledger().AllAcknowledgedSince(killed + kLook); }, kPatience);
   if (Interrupted()) return {};
   if (!all)
-    return LocalError("a partition takes no writes after its leader died", 0,
+    return LocalError("a partition accepted no writes after its leader was killed", 0,
                       "Look at the logs (--keep).");
   Say("kill -9 of node " + std::to_string(node) + " (" + std::to_string(number) + " of " +
       std::to_string(options_.kills) + "), leader of " + std::to_string(partitions) +
       " partitions: longest gap " +
       std::to_string(load_->ledger().LongestGapSince(killed).count()) + " ms");
   if (std::string wrong = cluster_->Restart(node - 1); !wrong.empty())
-    return LocalError("node " + std::to_string(node) + " does not come back: " + wrong, 0,
+    return LocalError("node " + std::to_string(node) + " did not restart: " + wrong, 0,
                       "Look at its log (--keep).");
   return {};
 }

@@ -68,7 +68,7 @@ std::string RenderDoctor(const ClusterStatus& cluster, size_t shown, OutputForma
   if (format != OutputFormat::kTable) return RenderJson(cluster, format);
   const std::string brokers = std::to_string(Answered(cluster)) + " of " +
                               std::to_string(cluster.brokers.size()) + " brokers answered";
-  if (cluster.conditions.empty()) return "healthy: " + brokers + ", nothing is wrong\n";
+  if (cluster.conditions.empty()) return "healthy: " + brokers + ", no problems found\n";
   Table table({{"SEVERITY"}, {"CODE"}, {"AGE", Align::kRight}, {"WHAT"}, {"CAUSE"}, {"SAYS"}});
   std::vector<const Condition*> advised;
   for (size_t i = 0; i < std::min(shown, cluster.conditions.size()); ++i) {
@@ -82,7 +82,7 @@ std::string RenderDoctor(const ClusterStatus& cluster, size_t shown, OutputForma
   std::string text = table.Render(colour);
   if (cluster.conditions.size() > shown)
     text +=
-        "and " + std::to_string(cluster.conditions.size() - shown) + " more (-o json has all)\n";
+        "and " + std::to_string(cluster.conditions.size() - shown) + " more (-o json shows all)\n";
   text += "\nWhat to do\n";
   Table advice({{"CODE"}, {"ADVICE"}});
   for (const Condition* condition : advised) advice.AddRow({condition->code, condition->advice});

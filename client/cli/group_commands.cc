@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <chrono>
-#include <iostream>
 #include <memory>
 
 #include "client/cli/command_options.h"
@@ -27,18 +26,12 @@ struct GroupOptions {
   bool yes = false;
 };
 
-void Note(const GlobalOptions& global, const std::string& text) {
-  if (!global.quiet) WriteErr(text + "\n");
-}
-
-CommandEnd List(const GlobalOptions& global) {
+CommandEnd ListGroups(const GlobalOptions& global) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   const Result<GroupSurvey> survey = Admin(*client).ListGroups();
   if (!survey.ok()) return survey.status();
-  for (const BrokerStatus& silent : survey->unanswered)
-    Note(global, "warning: node " + std::to_string(silent.node) + " at " + silent.address +
-                     " did not answer: " + std::string(silent.status.message()));
+  WarnUnanswered(global, survey->unanswered);
   return WriteOut(RenderGroupList(survey->groups, global.output, UseColour(STDOUT_FILENO)));
 }
 
@@ -66,9 +59,28 @@ CommandEnd Lag(const GlobalOptions& global, const GroupOptions& options) {
   }
 }
 
+// The broker moves an offset that is outside the log to the nearest one inside. That is printed
+// even with --quiet, because the group then skips or repeats records.
+void WarnIfMoved(const OffsetReset& reset, const OffsetResetResult& result) {
+  if (!result.status.ok()) return;
+  if (reset.shift
+          ? result.offset - result.former_offset == *reset.shift
+          : reset.to.kind != StartPosition::Kind::kOffset || result.offset == reset.to.value)
+    return;
+  const std::string asked = reset.shift ? "the offset shifted by " + std::to_string(*reset.shift)
+                                        : "offset " + std::to_string(reset.to.value);
+  constexpr int64_t kLooksLikeTime = 1'000'000'000;
+  WriteErrLine("warning: " + asked + " is outside the log of partition " +
+               std::to_string(result.partition.partition) + " and was moved to " +
+               std::to_string(result.offset) +
+               (!reset.shift && reset.to.value >= kLooksLikeTime
+                    ? "; for a time, write @ and the milliseconds since the epoch"
+                    : ""));
+}
+
 CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
   if (options.to.empty() == !options.shift)
-    return UsageError("say where the group goes on", "Give --to or --shift.");
+    return UsageError("exactly one new position is required", "Give --to or --shift.");
   OffsetReset reset{.topic = options.topic, .partitions = options.partitions, .to = {}};
   reset.shift = options.shift;
   if (!options.to.empty()) {
@@ -77,8 +89,8 @@ CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
         options.to, std::chrono::duration_cast<std::chrono::milliseconds>(now).count());
     if (!to.ok()) return to.status();
     if (to->kind == FromPosition::Kind::kBeforeEnd)
-      return UsageError("\"" + options.to + "\" is no place of its own",
-                        "To go back from where the group is: --shift " + options.to);
+      return UsageError("\"" + options.to + "\" is not an absolute position",
+                        "To move back from the committed offset, use --shift " + options.to);
     reset.to = to->position;
   }
   const Result<Client> client = Connect(global);
@@ -89,6 +101,7 @@ CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
   if (Status status = WriteOut(RenderResets(*results, global.output, UseColour(STDOUT_FILENO)));
       !status.ok())
     return status;
+  for (const OffsetResetResult& result : *results) WarnIfMoved(reset, result);
   if (options.dry_run) Note(global, "nothing was changed");
   for (const OffsetResetResult& result : *results)
     if (!result.status.ok()) return {kExitPartial, result.status};
@@ -98,16 +111,10 @@ CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
 // Deletion needs a yes: typed, or --yes where nobody can type.
 Status Confirm(const GroupOptions& options) {
   if (options.yes || options.dry_run) return Status();
-  if (!IsTerminal(STDIN_FILENO))
-    return UsageError("deleting a group forgets how far it was, and nobody is here to confirm it",
-                      "Add --yes, or look first with --dry-run.");
   std::string question = "Delete";
   for (const std::string& name : options.names) question += " " + ShellQuote(name);
-  WriteErr(question + " with all committed offsets? Type yes: ");
-  std::string answer;
-  if (!std::getline(std::cin, answer) || answer != "yes")
-    return LocalError("not deleted: the answer was not yes", 0, "Type yes, or add --yes.");
-  return Status();
+  return ConfirmDeletion(question + " with all committed offsets?",
+                         "deleting a group deletes its committed offsets");
 }
 
 CommandEnd Delete(const GlobalOptions& global, const GroupOptions& options) {
@@ -137,70 +144,73 @@ void Finish(CLI::App& command, CommandContext& context, std::shared_ptr<GroupOpt
 }
 
 void AddViews(CLI::App& group, CommandContext& context) {
-  CLI::App* list = AddCommand(group, "list", "List the groups in order of name",
+  CLI::App* list = AddCommand(group, "list", "List the consumer groups by name",
                               {"varve group list", "varve group list -o jsonl | jq -r .group"});
   AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
-  list->callback([&context] { context.action = [&] { return List(context.options); }; });
+  list->callback([&context] { context.action = [&] { return ListGroups(context.options); }; });
 
   auto described = std::make_shared<GroupOptions>();
   CLI::App* describe =
-      AddCommand(group, "describe", "Show members, who reads what, and how far a group is",
+      AddCommand(group, "describe", "Show a group's members, assignments and committed offsets",
                  {"varve group describe billing",
                   "varve group describe billing -o json | jq '.members[].member'"});
   describe->add_option("NAME", described->name, "Name of the group")->required();
   Finish(*describe, context, described, Describe);
 
   auto lagging = std::make_shared<GroupOptions>();
-  CLI::App* lag = AddCommand(group, "lag", "Show how far a group is behind, by partition",
+  CLI::App* lag = AddCommand(group, "lag", "Show a group's lag for each partition",
                              {"varve group lag billing --watch",
                               "varve group lag billing -o json | jq 'map(.lag_records) | add'"});
   lag->add_option("NAME", lagging->name, "Name of the group")->required();
-  lag->add_flag("-w,--watch", lagging->watch, "Again each second, until interrupted");
+  lag->add_flag("-w,--watch", lagging->watch, "Refresh every second until interrupted");
   Finish(*lag, context, lagging, Lag);
 }
 
 void AddReset(CLI::App& group, CommandContext& context) {
   auto options = std::make_shared<GroupOptions>();
   CLI::App* reset =
-      AddCommand(group, "reset", "Say where a group without members goes on",
+      AddCommand(group, "reset", "Reset the committed offsets of an empty group",
                  {"varve group reset billing --topic orders --to @2h --dry-run",
                   "varve group reset billing --topic orders --partition 3 --shift -100"});
   reset->add_option("NAME", options->name, "Name of the group")->required();
-  reset->add_option("--topic", options->topic, "Topic")->type_name("NAME")->required();
-  reset->add_option("-p,--partition", options->partitions, "Partitions; default: all")
+  reset->add_option("--topic", options->topic, "Topic whose offsets are reset")
+      ->type_name("NAME")
+      ->required();
+  reset
+      ->add_option("-p,--partition", options->partitions,
+                   "Partition to reset; repeatable; default: all")
       ->type_name("N");
   reset
       ->add_option("--to", options->to,
-                   "start, end, an offset, @2h (what was appended since two hours ago) or a time "
-                   "(RFC 3339)")
+                   "New position: start, end, an offset, @2h (two hours ago) or an RFC 3339 time")
       ->type_name("POSITION");
   reset
       ->add_option("--shift", options->shift,
-                   "So many records on from the committed offset, or back")
+                   "Move the committed offset by this many offsets; negative moves back")
       ->type_name("N");
-  reset->add_flag("--dry-run", options->dry_run, "Say what would be, change nothing");
+  reset->add_flag("--dry-run", options->dry_run, "Show the new offsets; change nothing");
   Finish(*reset, context, options, Reset);
 }
 
-void AddDelete(CLI::App& group, CommandContext& context) {
+void AddGroupDelete(CLI::App& group, CommandContext& context) {
   auto options = std::make_shared<GroupOptions>();
   CLI::App* command = AddCommand(
-      group, "delete", "Delete groups without members, and their committed offsets",
+      group, "delete", "Delete empty groups and their committed offsets",
       {"varve group delete billing --dry-run", "varve group delete billing audit --yes"});
   command->add_option("NAME", options->names, "Names of the groups")->required();
-  command->add_flag("-y,--yes", options->yes, "Do not ask; needed when nobody can answer");
-  command->add_flag("--dry-run", options->dry_run, "Say what would be deleted, delete nothing");
+  command->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
+  command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
   Finish(*command, context, options, Delete);
 }
 
 }  // namespace
 
 void AddGroupCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* group = root.add_subcommand("group", "Look at consumer groups, reset and delete them");
+  CLI::App* group = root.add_subcommand("group", "Inspect, reset and delete consumer groups");
   group->require_subcommand(1);
   AddViews(*group, context);
   AddReset(*group, context);
-  AddDelete(*group, context);
+  AddGroupDelete(*group, context);
 }
 
 }  // namespace varve::cli

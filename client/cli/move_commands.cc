@@ -15,7 +15,7 @@ using std::chrono::steady_clock;
 // So often in a row a broker that is to leave may be said to stay.
 constexpr int kMostKept = 20;
 
-struct PartitionOptions {
+struct MoveOptions {
   std::string topic;
   uint32_t partition = 0;
   std::vector<uint32_t> nodes;
@@ -39,17 +39,17 @@ CommandEnd AddPartitions(const GlobalOptions& global, const std::string& name, u
       RenderTopicDescriptions({*topic}, nullptr, global.output, UseColour(STDOUT_FILENO)));
 }
 
-CommandEnd Move(const GlobalOptions& global, const PartitionOptions& options) {
+CommandEnd Move(const GlobalOptions& global, const MoveOptions& options) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   Status status = Admin(*client).MovePartition({options.topic, options.partition}, options.nodes);
-  if (status.ok() && !global.quiet)
-    WriteErr("recorded; 'varve partition describe " + ShellQuote(options.topic) + " " +
-             std::to_string(options.partition) + "' shows how far it is\n");
+  if (status.ok())
+    Note(global, "the move has started; 'varve partition describe " + ShellQuote(options.topic) +
+                     " " + std::to_string(options.partition) + "' shows its progress");
   return status;
 }
 
-CommandEnd Transfer(const GlobalOptions& global, const PartitionOptions& options) {
+CommandEnd Transfer(const GlobalOptions& global, const MoveOptions& options) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   return Admin(*client).TransferLeader({options.topic, options.partition}, options.nodes.front());
@@ -72,15 +72,15 @@ Status AwaitLeft(const GlobalOptions& global, Admin& admin, const LeaveOptions& 
     // A broker that was just started may tell of an earlier state for a moment.
     kept = found != nullptr && !found->leaving ? kept + 1 : 0;
     if (kept > kMostKept)
-      return LocalError("the broker is to stay after all: somebody called it off", 0,
+      return LocalError("the decommissioning was cancelled, so the broker stays", 0,
                         "See 'varve broker list'.");
     if (found != nullptr && found->leaving && found->replicas != shown && !global.quiet)
-      WriteErr(std::to_string(found->replicas) + " partitions are still to move\n");
+      WriteErr(std::to_string(found->replicas) + " partitions remain to be moved\n");
     if (found != nullptr && found->leaving) shown = found->replicas;
     std::this_thread::sleep_for(std::chrono::milliseconds(500));
   }
   if (!last.ok()) return last;
-  return LocalError("the broker has not left in time; it goes on leaving", 0,
+  return LocalError("the broker has not left yet; the decommissioning continues", 0,
                     "Look for the cause with 'varve doctor', and wait again.");
 }
 
@@ -93,7 +93,9 @@ CommandEnd Leave(const GlobalOptions& global, const LeaveOptions& options) {
     return status;
   if (!options.wait) {
     if (!global.quiet)
-      WriteErr("recorded; the broker is needed until it is gone from 'varve broker list'\n");
+      WriteErr(
+          "decommissioning has started; keep the broker running until it is gone from 'varve "
+          "broker list'\n");
     return Status();
   }
   if (Status status = AwaitLeft(global, admin, options); !status.ok()) return status;
@@ -103,8 +105,8 @@ CommandEnd Leave(const GlobalOptions& global, const LeaveOptions& options) {
 }
 
 void AddWait(CLI::App& command, LeaveOptions& options) {
-  command.add_flag("--wait", options.wait, "Return when the broker has left");
-  AddDuration(command, "--for", options.patience, "How long to wait");
+  command.add_flag("--wait", options.wait, "Wait until the broker has left the cluster");
+  AddDuration(command, "--for", options.patience, "Time limit for --wait");
 }
 
 }  // namespace
@@ -120,10 +122,10 @@ void AddTopicAddPartitions(CLI::App& topic, CommandContext& context) {
                                  {"varve topic add-partitions orders --partitions 12",
                                   "varve topic add-partitions orders --partitions 12 --dry-run"});
   command->add_option("NAME", options->name, "Name of the topic")->required();
-  command->add_option("--partitions", options->partitions, "How many it is to have in all")
+  command->add_option("--partitions", options->partitions, "New total number of partitions")
       ->type_name("N")
       ->required();
-  command->add_flag("--dry-run", options->dry_run, "Let the broker check, change nothing");
+  command->add_flag("--dry-run", options->dry_run, "Validate the request; change nothing");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
   command->callback([&context, options] {
     context.action = [&context, options] {
@@ -133,13 +135,14 @@ void AddTopicAddPartitions(CLI::App& topic, CommandContext& context) {
 }
 
 void AddPartitionMoves(CLI::App& partition, CommandContext& context) {
-  auto move = std::make_shared<PartitionOptions>();
+  auto move = std::make_shared<MoveOptions>();
   CLI::App* command = AddCommand(
       partition, "move", "Move the replicas of a partition",
       {"varve partition move orders 3 --to 4,1,2", "varve partition move orders 3 --to 2,3"});
   command->add_option("TOPIC", move->topic, "Name of the topic")->required();
   command->add_option("PARTITION", move->partition, "Number of the partition")->required();
-  command->add_option("--to", move->nodes, "Nodes of all its replicas, the preferred leader first")
+  command
+      ->add_option("--to", move->nodes, "Node ids of all replicas, with the preferred leader first")
       ->delimiter(',')
       ->type_name("NODE,...")
       ->required();
@@ -147,14 +150,14 @@ void AddPartitionMoves(CLI::App& partition, CommandContext& context) {
   command->callback([&context, move] {
     context.action = [&context, move] { return Move(context.options, *move); };
   });
-  auto transfer = std::make_shared<PartitionOptions>();
+  auto transfer = std::make_shared<MoveOptions>();
   transfer->nodes.resize(1);
-  command = AddCommand(partition, "transfer", "Hand the leadership of a partition over",
+  command = AddCommand(partition, "transfer", "Transfer the leadership of a partition",
                        {"varve partition transfer orders 3 --to 2",
                         "varve partition transfer orders 0 --to 1 --server db2:9640"});
   command->add_option("TOPIC", transfer->topic, "Name of the topic")->required();
   command->add_option("PARTITION", transfer->partition, "Number of the partition")->required();
-  command->add_option("--to", transfer->nodes.front(), "Node of the replica that is to lead")
+  command->add_option("--to", transfer->nodes.front(), "Node id of the new leader")
       ->type_name("NODE")
       ->required();
   AddCommonOptions(*command, context.options, {});
@@ -165,11 +168,11 @@ void AddPartitionMoves(CLI::App& partition, CommandContext& context) {
 
 void AddBrokerMoves(CLI::App& broker, CommandContext& context) {
   auto leave = std::make_shared<LeaveOptions>();
-  CLI::App* command =
-      AddCommand(broker, "decommission", "Move a broker's replicas to others, then take it out",
-                 {"varve broker decommission 3 --wait", "varve broker decommission 3 --cancel"});
+  CLI::App* command = AddCommand(
+      broker, "decommission", "Move a broker's replicas to other brokers, then remove it",
+      {"varve broker decommission 3 --wait", "varve broker decommission 3 --cancel"});
   command->add_option("NODE", leave->node, "Node id of the broker")->required();
-  command->add_flag("--cancel", leave->cancel, "The broker is to stay after all");
+  command->add_flag("--cancel", leave->cancel, "Cancel the decommissioning");
   AddWait(*command, *leave);
   AddCommonOptions(*command, context.options, {});
   command->callback([&context, leave] {
@@ -177,10 +180,10 @@ void AddBrokerMoves(CLI::App& broker, CommandContext& context) {
   });
   auto replace = std::make_shared<LeaveOptions>();
   command =
-      AddCommand(broker, "replace", "Move a broker's replicas to another one, then take it out",
+      AddCommand(broker, "replace", "Move a broker's replicas to one other broker, then remove it",
                  {"varve broker replace 3 --with 4", "varve broker replace 3 --with 4 --wait"});
-  command->add_option("NODE", replace->node, "Node id of the broker that goes")->required();
-  command->add_option("--with", replace->replacement, "Node id of the broker that takes its place")
+  command->add_option("NODE", replace->node, "Node id of the broker to remove")->required();
+  command->add_option("--with", replace->replacement, "Node id of its replacement")
       ->type_name("NODE")
       ->required();
   AddWait(*command, *replace);

@@ -2,6 +2,7 @@
 #ifndef VARVE_CLIENT_CLI_POSITION_H_
 #define VARVE_CLIENT_CLI_POSITION_H_
 
+#include <chrono>
 #include <cstdint>
 #include <string_view>
 #include <vector>
@@ -24,10 +25,13 @@ struct FromPosition {
 // since two hours before `now_ms`), "@1714564800000" (milliseconds) or an RFC 3339 time.
 Result<FromPosition> ParsePosition(std::string_view text, int64_t now_ms);
 
-// What each partition starts from. Asks the broker only for kBeforeEnd.
-Result<std::vector<Assignment>> ResolvePositions(Admin& admin, std::string_view topic,
+// Where each partition starts. Only kBeforeEnd contacts the brokers. It reads the last records to
+// count them, because transaction markers, aborted records and compaction leave offsets without a
+// record. Fails if nothing arrives for `timeout`.
+Result<std::vector<Assignment>> ResolvePositions(const Client& client, std::string_view topic,
                                                  const std::vector<uint32_t>& partitions,
-                                                 const FromPosition& from);
+                                                 const FromPosition& from, ReadIsolation isolation,
+                                                 std::chrono::milliseconds timeout);
 
 }  // namespace varve::cli
 

@@ -1,13 +1,19 @@
 // varve produce TOPIC [VALUE...]
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <optional>
 
 #include "client/cli/command_options.h"
 #include "client/cli/delivery_ledger.h"
+#include "client/cli/json_record.h"
 #include "client/cli/record_format.h"
 #include "client/cli/record_source.h"
 #include "client/cli/terminal.h"
+#include "varve/admin.h"
 #include "varve/producer.h"
 #include "varve/transaction.h"
 
@@ -24,11 +30,13 @@ struct ProduceOptions {
   std::vector<std::string> headers;
   int64_t partition = -1;
   std::string records = "lines";
+  bool keep_partitions = false;
   bool tombstones = false;
   Compression compression = Compression::kNone;
   uint64_t batch_bytes = 128 * 1024;
   std::chrono::nanoseconds linger = std::chrono::milliseconds(2);
   std::chrono::nanoseconds delivery_timeout = std::chrono::seconds(30);
+  bool delivery_timeout_given = false;
   std::string transactional_id;
   bool abort = false;
 
@@ -64,23 +72,19 @@ class Sender {
         send_(std::move(send)),
         ledger_(ledger) {}
 
-  // False: stop.
-  bool Send(std::string_view text) {
+  // Sends one record of the input, or the value of one argument with `line` 0. False: stop.
+  bool Send(std::string_view text, uint64_t line) {
+    const bool json = options_.records == "jsonl";
+    // Where lines have a structure, a blank one is not a record.
+    if (line > 0 && (json || !separator_.empty()) &&
+        text.find_first_not_of(" \t") == std::string_view::npos &&
+        (json || text.find(separator_) == std::string_view::npos))
+      return true;
+    if (json) return SendJson(text, line);
     const KeyedValue split = SplitKey(text, separator_);
-    ProducerRecord record{.topic = options_.topic, .value = split.value, .headers = headers_};
-    if (split.key) {
-      record.key = split.key;
-    } else if (options_.key_given) {
-      record.key = options_.key;
-    }
-    if (options_.tombstones && split.value.empty()) record.value = std::nullopt;
-    if (options_.partition >= 0) record.partition = static_cast<uint32_t>(options_.partition);
-    const uint64_t bytes = split.value.size() + (record.key ? record.key->size() : 0);
-    const Status status = send_(record, [ledger = &ledger_, bytes](const DeliveryReport& report) {
-      ledger->Add(report, bytes);
-    });
-    if (!status.ok()) ledger_.AddRefused(status);
-    return status.ok() && ledger_.failed() == 0;
+    ProducerRecord record{.key = split.key, .value = split.value, .headers = headers_};
+    if (options_.key_given) record.key = options_.key;
+    return Submit(record, line);
   }
 
   void SendAll(RecordSource& source) {
@@ -89,11 +93,44 @@ class Sender {
       // The input may have been cut within a record by the interrupt.
       if (Interrupted()) return;
       if (!record.ok()) return ledger_.AddRefused(record.status());
-      if (!record->has_value() || !Send(**record)) return;
+      if (!record->has_value() || !Send(**record, source.line())) return;
     }
   }
 
  private:
+  bool SendJson(std::string_view text, uint64_t line) {
+    const Result<JsonRecord> parsed = ParseJsonRecord(text);
+    if (!parsed.ok()) {
+      ledger_.AddRefused(parsed.status(), line);
+      return false;
+    }
+    std::vector<HeaderView> headers;
+    for (const JsonRecord::Header& header : parsed->headers)
+      headers.push_back({header.key, header.value});
+    headers.insert(headers.end(), headers_.begin(), headers_.end());
+    return Submit({.partition = options_.keep_partitions ? parsed->partition : std::nullopt,
+                   .key = parsed->key,
+                   .value = parsed->value,
+                   .headers = headers,
+                   .timestamp_ms = parsed->timestamp_ms},
+                  line);
+  }
+
+  bool Submit(ProducerRecord record, uint64_t line) {
+    record.topic = options_.topic;
+    if (options_.tombstones && record.value == "") record.value = std::nullopt;
+    if (options_.partition >= 0) record.partition = static_cast<uint32_t>(options_.partition);
+    const uint64_t bytes = record.key.value_or("").size() + record.value.value_or("").size();
+    // Two words, so that the callback needs no allocation. No record has 2^27 bytes.
+    constexpr int kSizeBits = 27;
+    const uint64_t packed = line << kSizeBits | bytes;
+    const Status status = send_(record, [ledger = &ledger_, packed](const DeliveryReport& report) {
+      ledger->Add(report, packed % (uint64_t{1} << kSizeBits), packed >> kSizeBits);
+    });
+    if (!status.ok()) ledger_.AddRefused(status, line);
+    return status.ok() && ledger_.failed() == 0;
+  }
+
   const ProduceOptions& options_;
   const std::string separator_;
   const std::vector<HeaderView> headers_;
@@ -104,7 +141,7 @@ class Sender {
 Status SendInput(const ProduceOptions& options, Sender& sender) {
   if (!options.values.empty()) {
     for (const std::string& value : options.values) {
-      if (!sender.Send(value)) break;
+      if (!sender.Send(value, 0)) break;
     }
     return Status();
   }
@@ -156,9 +193,51 @@ Status SendInTransaction(const Client& client, const ProduceOptions& options, bo
   const Status aborted = producer->Abort(options.patience());
   if (!status.ok() || !aborted.ok()) return status.ok() ? aborted : status;
   if (ledger.failed() == 0 && !options.abort)
-    return LocalError("interrupted: the transaction was aborted", 0, "Send all of it again.");
+    return LocalError("interrupted: the transaction was aborted", 0, "Send the whole input again.");
   if (!quiet) WriteErr("the transaction was aborted\n");
   return Status();
+}
+
+Status CheckProduceOptions(const ProduceOptions& options) {
+  if (const Result<RecordCut> cut = ParseRecordCut(options.records); !cut.ok()) return cut.status();
+  const bool json = options.records == "jsonl";
+  if (options.key_given && !options.key_separator.empty())
+    return UsageError("--key and --key-separator cannot be combined", "Give one of them.");
+  if (json && (options.key_given || !options.key_separator.empty()))
+    return UsageError("with --records jsonl each line has its own key",
+                      "Remove --key and --key-separator.");
+  if (options.keep_partitions && (!json || options.partition >= 0))
+    return UsageError("--keep-partitions needs --records jsonl, and no --partition",
+                      "Only JSON lines name their partition.");
+  if (!options.values.empty() && options.file != "-")
+    return UsageError("values and --file cannot be combined", "Give one of them.");
+  if (options.abort && options.transactional_id.empty())
+    return UsageError("--abort needs a transaction", "Give --transactional-id as well.");
+  return Status();
+}
+
+// Fails if no broker answers within --timeout, before any input is consumed. A delivery timeout
+// that was given explicitly takes its place.
+Status AwaitBroker(const GlobalOptions& global, const ProduceOptions& options,
+                   const Client& client) {
+  using std::chrono::steady_clock;
+  auto limit = global.timeout;
+  if (options.delivery_timeout_given)
+    limit = global.timeout_given ? std::min(global.timeout, options.delivery_timeout)
+                                 : options.delivery_timeout;
+  const auto deadline = steady_clock::now() + limit;
+  while (true) {
+    const Status status = Admin(client).GetFeatures().status();
+    if (status.ok() || (!status.retryable() && status.reason() != "DEADLINE_EXCEEDED"))
+      return status;
+    if (steady_clock::now() >= deadline)
+      return Status({.reason = std::string(status.reason()),
+                     .message = std::string(status.message()),
+                     .advice = std::string(status.advice()),
+                     .retryable = true,
+                     .outcome = RequestOutcome::kNotApplied});
+    poll(nullptr, 0, 50);
+  }
 }
 
 CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
@@ -166,12 +245,12 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
   if (!headers.ok()) return headers.status();
   const Result<std::string> separator = Unescape(options.key_separator);
   if (!separator.ok()) return separator.status();
-  if (options.key_given && !separator->empty())
-    return UsageError("--key and --key-separator exclude each other", "Give one of them.");
-  if (options.abort && options.transactional_id.empty())
-    return UsageError("--abort without a transaction", "Give --transactional-id as well.");
+  if (Status status = CheckProduceOptions(options); !status.ok()) return status;
+  if (options.file != "-" && access(options.file.c_str(), R_OK) != 0)
+    return InputFile::Open(options.file).status();
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
+  if (Status status = AwaitBroker(global, options, *client); !status.ok()) return status;
   DeliveryLedger ledger(options.topic);
   CatchInterrupts();
   const Input input = [&](SendRecord send) {
@@ -185,7 +264,7 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
   if (global.output == OutputFormat::kJson) {
     if (Status status = WriteOut(ledger.Json() + "\n"); !status.ok()) return status;
   } else if (!global.quiet) {
-    WriteErr(ledger.Text() + "\n");
+    WriteErrLine(ledger.Text());
   }
   const CommandEnd end = ledger.End();
   return sent.ok() || !end.error.ok() ? end : sent;
@@ -194,16 +273,19 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
 void AddInputOptions(CLI::App& command, ProduceOptions& options) {
   command.add_option("TOPIC", options.topic, "Topic to produce to")->required();
   command.add_option("VALUE", options.values,
-                     "Values of the records; without any, the input is read");
-  command.add_option("--file", options.file, "Input; - is standard input")
+                     "Record values; without any, records are read from --file");
+  command.add_option("--file", options.file, "Input file; - is standard input")
       ->type_name("FILE")
       ->capture_default_str();
   command
-      .add_option("--records", options.records,
-                  "How the input is cut: lines, length-prefixed (4 bytes, big endian) or "
-                  "whole-file-chunks:SIZE")
-      ->type_name("CUT")
+      .add_option(
+          "--records", options.records,
+          "Input format: lines, raw-lines (bytes unchanged), jsonl (from consume -o jsonl), "
+          "length-prefixed (4 bytes, big endian) or whole-file-chunks:SIZE")
+      ->type_name("FORMAT")
       ->capture_default_str();
+  command.add_flag("--keep-partitions", options.keep_partitions,
+                   "With --records jsonl: send each record to the partition that it names");
   command
       .add_option_function<std::string>(
           "-k,--key",
@@ -215,33 +297,34 @@ void AddInputOptions(CLI::App& command, ProduceOptions& options) {
       ->type_name("KEY");
   command
       .add_option("--key-separator", options.key_separator,
-                  "What separates key and value within a record; \\t and \\xHH are understood")
+                  "Separator between key and value; \\t and \\xHH escapes are allowed")
       ->type_name("SEP");
   command.add_option("-H,--header", options.headers, "Header of every record; repeatable")
       ->type_name("NAME=VALUE")
       ->expected(1)
       ->take_all();
   command.add_flag("--tombstones", options.tombstones,
-                   "An empty value is sent as none: it deletes its key");
+                   "Send empty values as tombstones, which delete their key in a compacted topic");
 }
 
 void AddSendOptions(CLI::App& command, ProduceOptions& options) {
   command
       .add_option("-p,--partition", options.partition,
-                  "Partition; default: by key, or one after another")
+                  "Partition; default: chosen by key, or in rotation for records without a key")
       ->type_name("N")
       ->check(CLI::Range(int64_t{0}, int64_t{UINT32_MAX}));
   AddCompression(command, options.compression);
   AddSize(command, "--batch-bytes", options.batch_bytes, "Size at which a batch is sent at once");
   AddDuration(command, "--linger", options.linger, "How long a batch waits for more records");
   AddDuration(command, "--delivery-timeout", options.delivery_timeout,
-              "How long a record may take, retries included");
+              "Time limit for each record, including retries")
+      ->each([&options](const std::string&) { options.delivery_timeout_given = true; });
   command
       .add_option("--transactional-id", options.transactional_id,
-                  "Send all as one transaction of this producer: readers see all or nothing")
+                  "Send all records in one transaction under this id")
       ->type_name("ID");
   command.add_flag("--abort", options.abort,
-                   "With --transactional-id: abort it in the end, as a test of readers");
+                   "With --transactional-id: abort the transaction at the end, to test readers");
 }
 
 }  // namespace
@@ -252,6 +335,7 @@ void AddProduceCommand(CLI::App& root, CommandContext& context) {
       AddCommand(root, "produce", "Send records and wait until they are durable",
                  {"varve produce orders 'first order' 'second order'",
                   "varve produce orders --key-separator : -H source=till < orders.txt",
+                  "varve produce orders --records jsonl --keep-partitions --file orders.jsonl",
                   "varve produce images --file photo.tar --records whole-file-chunks:64KiB"});
   AddInputOptions(*command, *options);
   AddSendOptions(*command, *options);

@@ -5,6 +5,7 @@
 
 #include "client/cli/cli_error.h"
 #include "client/cli/quantity.h"
+#include "common/base/text.h"
 
 namespace varve::cli {
 namespace {
@@ -41,7 +42,7 @@ Result<char> TakeEscape(std::string_view text, size_t& at) {
     default:
       break;
   }
-  return UsageError("\"" + std::string(text) + "\" holds an unknown escape",
+  return UsageError("\"" + std::string(text) + "\" contains an unknown escape",
                     "Write \\n, \\t, \\r, \\0, \\\\ or \\xHH.");
 }
 
@@ -183,7 +184,7 @@ Result<RecordFormat> RecordFormat::Parse(std::string_view format) {
       end_text();
       out.pieces_.push_back({format[at++], {}});
     } else {
-      return UsageError("\"" + std::string(format) + "\" holds an unknown field",
+      return UsageError("\"" + std::string(format) + "\" contains an unknown field",
                         "Fields are %k %v %h %t %p %o %T %D %K %V, and %% for a percent sign.");
     }
   }
@@ -225,28 +226,6 @@ void AppendJson(const ReadRecord& record, std::string& out) {
     out += '}';
   }
   out += "]}";
-}
-
-bool IsUtf8(std::string_view bytes) {
-  const auto at = [&](size_t i) { return static_cast<unsigned char>(bytes[i]); };
-  for (size_t i = 0; i < bytes.size();) {
-    const unsigned char lead = at(i);
-    if (lead < 0x80) {
-      ++i;
-      continue;
-    }
-    const size_t length = lead >= 0xf0 ? 4 : lead >= 0xe0 ? 3 : 2;
-    if (lead < 0xc2 || lead > 0xf4 || i + length > bytes.size()) return false;
-    for (size_t j = 1; j < length; ++j) {
-      if ((at(i + j) & 0xc0) != 0x80) return false;
-    }
-    const unsigned char second = at(i + 1);
-    if ((lead == 0xe0 && second < 0xa0) || (lead == 0xed && second > 0x9f) ||
-        (lead == 0xf0 && second < 0x90) || (lead == 0xf4 && second > 0x8f))
-      return false;
-    i += length;
-  }
-  return true;
 }
 
 void AppendBase64(std::string_view bytes, std::string& out) {

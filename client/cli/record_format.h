@@ -37,8 +37,6 @@ class RecordFormat {
 // instead of "key" or "value", in records and headers alike.
 void AppendJson(const ReadRecord& record, std::string& out);
 
-// Whether the bytes are UTF-8: no overlong forms, no surrogates, at most U+10FFFF.
-bool IsUtf8(std::string_view bytes);
 // RFC 4648 with padding.
 void AppendBase64(std::string_view bytes, std::string& out);
 

@@ -12,28 +12,60 @@ namespace {
 constexpr size_t kReadBytes = 256 * 1024;
 constexpr size_t kPrefixBytes = 4;
 constexpr std::string_view kChunksName = "whole-file-chunks:";
+constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
 
 Status TooLong(uint64_t position) {
   return UsageError("the record at byte " + std::to_string(position) +
                         " of the input is longer than " + HumanSize(kMaxSourceRecordBytes),
-                    "Check that --records says how the input is cut.");
+                    "Check that --records matches the format of the input.");
+}
+
+// Whether NUL bytes alternate with printable ASCII, beginning at index `first_nul`.
+bool IsWideAscii(std::string_view line, size_t first_nul) {
+  for (size_t i = 0; i < line.size(); ++i) {
+    const char c = line[i];
+    const bool printable = (c >= ' ' && c <= '~') || c == '\t' || c == '\r';
+    if (i % 2 == first_nul ? c != '\0' : !printable) return false;
+  }
+  return line.size() >= 6;
+}
+
+Status CheckEncoding(std::string_view first_line) {
+  using std::string_view_literals::operator""sv;
+  const std::string raw = ", or send its bytes unchanged with --records raw-lines.";
+  if (first_line.starts_with("\x1f\x8b\x08"))
+    return UsageError("the input is compressed with gzip", "Decompress it with zcat" + raw);
+  std::string encoding;
+  if (first_line.starts_with("\xff\xfe\0\0"sv) || first_line.starts_with("\0\0\xfe\xff"sv)) {
+    encoding = "UTF-32";
+  } else if (first_line.starts_with("\xff\xfe") || first_line.starts_with("\xfe\xff")) {
+    encoding = "UTF-16";
+  } else if (IsWideAscii(first_line, 0) || IsWideAscii(first_line, 1)) {
+    encoding = first_line.front() == '\0' ? "UTF-16BE" : "UTF-16LE";
+  }
+  if (encoding.empty()) return Status();
+  return UsageError("the input is " + encoding + " text",
+                    "Convert it with 'iconv -f " + encoding + " -t UTF-8'" + raw);
 }
 
 }  // namespace
 
 Result<RecordCut> ParseRecordCut(std::string_view text) {
   if (text == "lines") return RecordCut{.kind = RecordCut::Kind::kLines};
+  if (text == "raw-lines") return RecordCut{.kind = RecordCut::Kind::kRawLines};
+  if (text == "jsonl") return RecordCut{.kind = RecordCut::Kind::kJsonLines};
   if (text == "length-prefixed") return RecordCut{.kind = RecordCut::Kind::kLengthPrefixed};
   if (text.starts_with(kChunksName)) {
     const Result<uint64_t> size = ParseSize(text.substr(kChunksName.size()));
     if (!size.ok()) return size.status();
     if (*size == 0 || *size > kMaxSourceRecordBytes)
-      return UsageError("a chunk has 1 byte to " + HumanSize(kMaxSourceRecordBytes),
-                        "Choose a size within that.");
+      return UsageError(
+          "the chunk size must be between 1 byte and " + HumanSize(kMaxSourceRecordBytes),
+          "Choose a size in that range.");
     return RecordCut{.kind = RecordCut::Kind::kChunks, .chunk_bytes = static_cast<size_t>(*size)};
   }
-  return UsageError("\"" + std::string(text) + "\" is no way to cut records",
-                    "Write lines, length-prefixed or whole-file-chunks:SIZE.");
+  return UsageError("\"" + std::string(text) + "\" is not an input format",
+                    "Write lines, raw-lines, jsonl, length-prefixed or whole-file-chunks:SIZE.");
 }
 
 RecordSource::RecordSource(RecordCut cut, ByteReader read) : cut_(cut), read_(std::move(read)) {}
@@ -41,6 +73,9 @@ RecordSource::RecordSource(RecordCut cut, ByteReader read) : cut_(cut), read_(st
 Result<std::optional<std::string_view>> RecordSource::Next() {
   switch (cut_.kind) {
     case RecordCut::Kind::kLines:
+    case RecordCut::Kind::kJsonLines:
+      return NextTextLine();
+    case RecordCut::Kind::kRawLines:
       return NextLine();
     case RecordCut::Kind::kLengthPrefixed:
       return NextPrefixed();
@@ -71,15 +106,39 @@ Status RecordSource::Want(size_t wanted) {
 Result<std::optional<std::string_view>> RecordSource::NextLine() {
   size_t looked = 0;
   while (true) {
-    const size_t end = buffer_.find('\n', begin_ + looked);
-    if (end != std::string::npos) return std::optional(Take(end - begin_, 1));
+    const size_t end = buffer_.find(line_end_, begin_ + looked);
+    if (end != std::string::npos) {
+      ++line_;
+      return std::optional(Take(end - begin_, 1));
+    }
     looked = available();
     if (looked > kMaxSourceRecordBytes) return TooLong(position_);
     if (ended_) break;
     if (Status status = Want(looked + 1); !status.ok()) return status;
   }
   if (looked == 0) return std::optional<std::string_view>();
+  // Text without a single LF may have CR line ends.
+  if (cut_.kind != RecordCut::Kind::kRawLines && position_ == 0 && line_end_ == '\n') {
+    line_end_ = '\r';
+    return NextLine();
+  }
+  ++line_;
   return std::optional(Take(looked, 0));
+}
+
+Result<std::optional<std::string_view>> RecordSource::NextTextLine() {
+  Result<std::optional<std::string_view>> next = NextLine();
+  if (!next.ok() || !next->has_value()) return next;
+  std::string_view text = **next;
+  if (line_ == 1) {
+    if (Status status = CheckEncoding(text); !status.ok()) return status;
+  }
+  // On any line, because files are often concatenated.
+  if (text.starts_with(kByteOrderMark)) text.remove_prefix(kByteOrderMark.size());
+  if (text.empty() && position_ == kByteOrderMark.size() && line_ == 1)
+    return std::optional<std::string_view>();  // an empty file
+  while (text.ends_with('\r')) text.remove_suffix(1);
+  return std::optional(text);
 }
 
 Result<std::optional<std::string_view>> RecordSource::NextPrefixed() {
@@ -95,7 +154,7 @@ Result<std::optional<std::string_view>> RecordSource::NextPrefixed() {
   }
   if (!whole_prefix || available() < kPrefixBytes + length)
     return UsageError("the input ends within the record at its byte " + std::to_string(position_),
-                      "Check that --records says how the input is cut.");
+                      "Check that --records matches the format of the input.");
   Take(kPrefixBytes, 0);
   return std::optional(Take(length, 0));
 }

@@ -17,12 +17,14 @@ inline constexpr size_t kMaxSourceRecordBytes = 64 * 1024 * 1024;
 
 // How the input is cut.
 struct RecordCut {
-  enum class Kind { kLines, kLengthPrefixed, kChunks };
+  enum class Kind { kLines, kRawLines, kJsonLines, kLengthPrefixed, kChunks };
   Kind kind = Kind::kLines;
   size_t chunk_bytes = 0;  // kChunks
 };
 
-// "lines", "length-prefixed" (4 bytes, big endian, before each record) or "whole-file-chunks:SIZE".
+// "lines" (text: LF or CRLF, without byte order marks), "raw-lines" (split at LF, bytes unchanged),
+// "jsonl" (cut as text), "length-prefixed" (4 bytes, big endian, before each record) or
+// "whole-file-chunks:SIZE".
 Result<RecordCut> ParseRecordCut(std::string_view text);
 
 // Returns how many bytes it put into the buffer; 0 at the end.
@@ -34,12 +36,16 @@ class RecordSource {
 
   // The next record; absent at the end. Valid until the next call. LOCAL_ERROR from the reader;
   // INVALID_REQUEST for a record that is too long, or ends within its length or its bytes.
+  // Text that is UTF-16, UTF-32 or gzip data is INVALID_REQUEST before any record is returned.
   Result<std::optional<std::string_view>> Next();
+  // The line of the last record, from 1; 0 if the input is not cut into lines.
+  [[nodiscard]] uint64_t line() const { return line_; }
 
  private:
   // Reads until `wanted` bytes are there, or the input ends.
   Status Want(size_t wanted);
   Result<std::optional<std::string_view>> NextLine();
+  Result<std::optional<std::string_view>> NextTextLine();
   Result<std::optional<std::string_view>> NextPrefixed();
   std::string_view Take(size_t bytes, size_t skip_after);
   [[nodiscard]] size_t available() const { return buffer_.size() - begin_; }
@@ -49,6 +55,8 @@ class RecordSource {
   std::string buffer_;
   size_t begin_ = 0;  // of what is not yet taken
   bool ended_ = false;
+  char line_end_ = '\n';
+  uint64_t line_ = 0;
   uint64_t position_ = 0;  // in the input, of begin_
 };
 

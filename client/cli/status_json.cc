@@ -3,7 +3,7 @@
 namespace varve::cli {
 
 std::string DumpJson(const Json& json, int indent) {
-  return json.dump(indent, ' ', false, Json::error_handler_t::replace) + "\n";
+  return EscapeJson(json.dump(indent, ' ', false, Json::error_handler_t::replace)) + "\n";
 }
 
 std::string DumpJson(const std::vector<Json>& objects, OutputFormat format) {

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "client/cli/cli_error.h"
+#include "common/base/text.h"
 
 namespace varve::cli {
 namespace {
@@ -48,7 +49,7 @@ Status WriteFd(int fd, std::string_view bytes) {
       pollfd ready{.fd = fd, .events = POLLOUT, .revents = 0};
       poll(&ready, 1, -1);
     } else if (errno != EINTR) {
-      return LocalError("cannot write the output", errno, "Check where the output goes to.");
+      return LocalError("cannot write the output", errno, "Check the destination of the output.");
     }
   }
   return Status();
@@ -56,6 +57,13 @@ Status WriteFd(int fd, std::string_view bytes) {
 
 Status WriteOut(std::string_view bytes) { return WriteFd(STDOUT_FILENO, bytes); }
 void WriteErr(std::string_view bytes) { (void)WriteFd(STDERR_FILENO, bytes); }
+
+void WriteErrLine(std::string_view text) { WriteErr(EscapeText(text) + "\n"); }
+
+bool OutputClosed() {
+  pollfd output{.fd = STDOUT_FILENO, .events = 0, .revents = 0};
+  return poll(&output, 1, 0) > 0 && (output.revents & (POLLERR | POLLHUP)) != 0;
+}
 
 void CatchInterrupts() {
   if (interrupt_pipe[0] >= 0) return;
@@ -83,7 +91,8 @@ InputFile::~InputFile() {
 Result<InputFile> InputFile::Open(const std::string& path) {
   if (path == "-") return InputFile(STDIN_FILENO, false, "standard input");
   const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) return LocalError("cannot open " + path, errno, "Check the file's name and rights.");
+  if (fd < 0)
+    return LocalError("cannot open " + path, errno, "Check the file's name and permissions.");
   return InputFile(fd, true, path);
 }
 
@@ -92,13 +101,14 @@ Result<size_t> InputFile::Read(char* buffer, size_t size) {
     pollfd ready[2] = {{.fd = fd_, .events = POLLIN, .revents = 0},
                        {.fd = InterruptFd(), .events = POLLIN, .revents = 0}};
     if (poll(ready, 2, -1) < 0 && errno != EINTR)
-      return LocalError("cannot wait for " + name_, errno, "Check the file's name and rights.");
+      return LocalError("cannot wait for " + name_, errno,
+                        "Check the file's name and permissions.");
     if (Interrupted()) return size_t{0};
     if (ready[0].revents == 0) continue;
     const ssize_t got = read(fd_, buffer, size);
     if (got >= 0) return static_cast<size_t>(got);
     if (errno != EINTR && errno != EAGAIN)
-      return LocalError("cannot read " + name_, errno, "Check the file's name and rights.");
+      return LocalError("cannot read " + name_, errno, "Check the file's name and permissions.");
   }
 }
 

@@ -21,6 +21,10 @@ Status WriteFd(int fd, std::string_view bytes);
 // use.
 Status WriteOut(std::string_view bytes);
 void WriteErr(std::string_view bytes);
+// Writes one line to standard error, with control and direction characters escaped.
+void WriteErrLine(std::string_view text);
+// Whether standard output is a pipe, socket or terminal whose other end has been closed.
+[[nodiscard]] bool OutputClosed();
 
 // SIGINT and SIGTERM ask a streaming command to end; a second one ends the process with 130.
 // Idempotent; from the main thread.

@@ -1,7 +1,7 @@
 // varve topic create | list | describe | delete
 #include <unistd.h>
 
-#include <iostream>
+#include <algorithm>
 #include <memory>
 
 #include "client/cli/command_options.h"
@@ -25,13 +25,21 @@ struct TopicOptions {
   bool yes = false;
 };
 
-void Note(const GlobalOptions& global, const std::string& text) {
-  if (!global.quiet) WriteErr(text + "\n");
+// No topic name has an equals sign, so in "--set a=1 b=2" the second word is a setting too.
+void MoveSettingsFromNames(TopicOptions& options) {
+  if (options.set.empty()) return;
+  const auto settings = std::stable_partition(
+      options.names.begin(), options.names.end(),
+      [](const std::string& name) { return name.find('=') == std::string::npos; });
+  options.set.insert(options.set.end(), settings, options.names.end());
+  options.names.erase(settings, options.names.end());
 }
 
-CommandEnd Create(const GlobalOptions& global, const TopicOptions& options) {
+CommandEnd Create(const GlobalOptions& global, TopicOptions options) {
+  MoveSettingsFromNames(options);
+  if (options.names.empty()) return UsageError("no topic is named", "Give the topic's name.");
   if (options.max_batch_bytes > UINT32_MAX)
-    return UsageError("--max-batch-bytes is beyond 4 GiB", "Choose a smaller size.");
+    return UsageError("--max-batch-bytes is larger than 4 GiB", "Choose a smaller size.");
   const Result<std::vector<TopicSetting>> settings = ParseTopicSettings(options.set);
   if (!settings.ok()) return settings.status();
   const Result<Client> client = Connect(global);
@@ -48,7 +56,7 @@ CommandEnd Create(const GlobalOptions& global, const TopicOptions& options) {
         .named_settings = *settings};
     Result<TopicDescription> result = admin.CreateTopic(topic);
     if (!result.ok() && options.if_not_exists && result.status().reason() == "TOPIC_EXISTS") {
-      Note(global, "topic \"" + name + "\" exists already");
+      Note(global, "topic \"" + name + "\" already exists");
       result = admin.GetTopic(name);
     }
     if (!result.ok()) return result.status();
@@ -86,9 +94,7 @@ CommandEnd Describe(const GlobalOptions& global, const TopicOptions& options) {
   for (const std::string& name : options.names) {
     Result<PartitionSurvey> survey = admin.DescribePartitions(name);
     if (!survey.ok()) return survey.status();
-    for (const BrokerStatus& silent : survey->unanswered)
-      Note(global, "warning: node " + std::to_string(silent.node) + " at " + silent.address +
-                       " did not answer: " + std::string(silent.status.message()));
+    WarnUnanswered(global, survey->unanswered);
     std::move(survey->partitions.begin(), survey->partitions.end(),
               std::back_inserter(all.partitions));
   }
@@ -98,16 +104,9 @@ CommandEnd Describe(const GlobalOptions& global, const TopicOptions& options) {
 // Deletion needs a yes: typed, or --yes where nobody can type.
 Status Confirm(const TopicOptions& options) {
   if (options.yes || options.dry_run) return Status();
-  if (!IsTerminal(STDIN_FILENO))
-    return UsageError("deleting a topic deletes its records, and nobody is here to confirm it",
-                      "Add --yes, or look first with --dry-run.");
   std::string question = "Delete";
   for (const std::string& name : options.names) question += " " + ShellQuote(name);
-  WriteErr(question + " with all records? Type yes: ");
-  std::string answer;
-  if (!std::getline(std::cin, answer) || answer != "yes")
-    return LocalError("not deleted: the answer was not yes", 0, "Type yes, or add --yes.");
-  return Status();
+  return ConfirmDeletion(question + " with all records?", "deleting a topic deletes its records");
 }
 
 CommandEnd Delete(const GlobalOptions& global, const TopicOptions& options) {
@@ -149,8 +148,9 @@ void AddCreate(CLI::App& topic, CommandContext& context) {
       ->add_option("--config,--set", options->set,
                    "A setting, such as retention.ms=7d; may be repeated")
       ->type_name("NAME=VALUE");
-  command->add_flag("--if-not-exists", options->if_not_exists, "An existing topic is no error");
-  command->add_flag("--dry-run", options->dry_run, "Let the broker check, create nothing");
+  command->add_flag("--if-not-exists", options->if_not_exists,
+                    "Succeed if the topic already exists");
+  command->add_flag("--dry-run", options->dry_run, "Validate the request; create nothing");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
   command->callback([&context, options] {
     context.action = [&context, options] { return Create(context.options, *options); };
@@ -158,7 +158,7 @@ void AddCreate(CLI::App& topic, CommandContext& context) {
 }
 
 void AddList(CLI::App& topic, CommandContext& context) {
-  CLI::App* command = AddCommand(topic, "list", "List the topics in order of name",
+  CLI::App* command = AddCommand(topic, "list", "List the topics by name",
                                  {"varve topic list", "varve topic list -o jsonl | jq -r .name"});
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
   command->callback([&context] { context.action = [&] { return List(context.options); }; });
@@ -183,9 +183,9 @@ void AddDelete(CLI::App& topic, CommandContext& context) {
       AddCommand(topic, "delete", "Delete topics with all their records",
                  {"varve topic delete orders --dry-run", "varve topic delete orders audit --yes"});
   command->add_option("NAME", options->names, "Names of the topics")->required();
-  command->add_flag("-y,--yes", options->yes, "Do not ask; needed when nobody can answer");
-  command->add_flag("--dry-run", options->dry_run, "Say what would be deleted, delete nothing");
-  command->add_flag("--if-exists", options->if_exists, "A missing topic is no error");
+  command->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
+  command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
+  command->add_flag("--if-exists", options->if_exists, "Succeed if the topic does not exist");
   AddCommonOptions(*command, context.options, {"table", "json"});
   command->callback([&context, options] {
     context.action = [&context, options] { return Delete(context.options, *options); };

@@ -22,13 +22,6 @@ int64_t NowMs() {
   return std::chrono::duration_cast<std::chrono::milliseconds>(now).count();
 }
 
-void TellUnanswered(const GlobalOptions& global, const std::vector<BrokerStatus>& brokers) {
-  if (global.quiet) return;
-  for (const BrokerStatus& silent : brokers)
-    WriteErr("warning: node " + std::to_string(silent.node) + " at " + silent.address +
-             " did not answer: " + std::string(silent.status.message()) + "\n");
-}
-
 // All topics of these partitions at once, so that a silent broker is waited for once.
 Result<PartitionSurvey> AskAbout(Admin& admin, const std::vector<TopicPartition>& partitions) {
   using Survey = Result<PartitionSurvey>;
@@ -66,7 +59,7 @@ CommandEnd ListAll(const GlobalOptions& global) {
   const Result<PartitionSurvey> partitions =
       some_open ? admin.DescribePartitions("") : PartitionSurvey();
   if (!partitions.ok()) return partitions.status();
-  TellUnanswered(global, survey->unanswered);
+  WarnUnanswered(global, survey->unanswered);
   return WriteOut(RenderTransactionList(survey->transactions, *partitions, NowMs(), global.output,
                                         UseColour(STDOUT_FILENO)));
 }
@@ -79,7 +72,7 @@ CommandEnd DescribeOne(const GlobalOptions& global, const std::string& id) {
   if (!transaction.ok()) return transaction.status();
   const Result<PartitionSurvey> partitions = AskAbout(admin, transaction->partitions);
   if (!partitions.ok()) return partitions.status();
-  TellUnanswered(global, partitions->unanswered);
+  WarnUnanswered(global, partitions->unanswered);
   return WriteOut(RenderTransaction(*transaction, *partitions, NowMs(), global.output,
                                     UseColour(STDOUT_FILENO)));
 }
@@ -88,7 +81,7 @@ CommandEnd AbortOne(const GlobalOptions& global, const std::string& id) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   if (Status status = Admin(*client).AbortTransaction(id); !status.ok()) return status;
-  if (!global.quiet) WriteErr("the open transaction of \"" + id + "\" is aborted\n");
+  Note(global, "the open transaction of \"" + id + "\" is aborted");
   return Status();
 }
 
@@ -104,22 +97,22 @@ void AddOne(CLI::App& command, CommandContext& context,
 }  // namespace
 
 void AddTransactionCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* txn = root.add_subcommand("txn", "Look at transactions, and abort what was left open");
+  CLI::App* txn = root.add_subcommand("txn", "Inspect and abort transactions");
   txn->require_subcommand(1);
   CLI::App* list =
-      AddCommand(*txn, "list", "List the transactional ids, and whom they hold back",
+      AddCommand(*txn, "list", "List the transactional ids and the partitions that they block",
                  {"varve txn list", "varve txn list -o jsonl | jq 'select(.holds_back != [])'"});
   AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
   list->callback([&context] { context.action = [&] { return ListAll(context.options); }; });
 
   CLI::App* describe = AddCommand(
-      *txn, "describe", "Show partitions, what is held back there and the newest outcomes",
+      *txn, "describe", "Show a transaction's partitions, blocked records and recent outcomes",
       {"varve txn describe till-7", "varve txn describe till-7 -o json | jq '.ended[-1].outcome'"});
   AddOne(*describe, context, DescribeOne);
   AddCommonOptions(*describe, context.options, {"table", "json", "jsonl"});
 
   CLI::App* abort =
-      AddCommand(*txn, "abort", "Abort the open transaction: readers do not wait for it any more",
+      AddCommand(*txn, "abort", "Abort an open transaction, which unblocks read-committed readers",
                  {"varve txn abort till-7", "varve txn abort till-7 --quiet"});
   AddOne(*abort, context, AbortOne);
   AddCommonOptions(*abort, context.options, {});

@@ -23,7 +23,8 @@ Status ConsumerOptions::Validate() const {
   if (!IsUtf8(pattern)) return bad("pattern", "is not UTF-8");
   for (const std::string& topic : topics)
     if (!IsUtf8(topic)) return bad("topics", "a name is not UTF-8");
-  if (topics.empty() && pattern.empty()) return bad("topics", "at least one topic or a pattern is required");
+  if (topics.empty() && pattern.empty())
+    return bad("topics", "at least one topic or a pattern is required");
   if (start.kind == StartPosition::Kind::kOffset)
     return bad("start", "must be the start, the end or a time");
   if (auto_commit && auto_commit_interval.count() <= 0)

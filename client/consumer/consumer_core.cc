@@ -24,8 +24,8 @@ uint64_t NewSession() { return std::max<uint64_t>(SystemRandom()->Next(), 1); }
 Status AwaitCommit(Answer<Status>& answer, std::chrono::milliseconds timeout) {
   auto status = answer.Wait(timeout.count() * kMillisecond);
   if (status) return *std::move(status);
-  return Error(Reason::DEADLINE_EXCEEDED, "the offset commit did not complete within ", timeout.count(),
-               " ms");
+  return Error(Reason::DEADLINE_EXCEEDED, "the offset commit did not complete within ",
+               timeout.count(), " ms");
 }
 
 TopicPartition PartitionOf(const Status& status) {
@@ -336,8 +336,9 @@ Status ConsumerCore::CommitWithin(OffsetTransaction transaction,
     if (closing_) return Error(Reason::SHUTTING_DOWN, "the consumer is closed");
     if (!fatal_.ok()) return fatal_;
     if (member_.HasLostRecords())
-      return Error(Reason::PARTITION_NOT_HELD,
-                   "partitions whose records are in this transaction were assigned to another member");
+      return Error(
+          Reason::PARTITION_NOT_HELD,
+          "partitions whose records are in this transaction were assigned to another member");
     member_.CommitWithin(std::move(transaction),
                          [answer](const Status& status) { answer->Set(status); });
     Changed();

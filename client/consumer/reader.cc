@@ -64,7 +64,8 @@ Status Reader::AssignTopic(std::string_view topic, StartPosition from,
                            std::chrono::milliseconds timeout) {
   const std::shared_ptr<client::ClientCore>& core = core_->client();
   if (core->executor().InExecutor()) {
-    return Error(Reason::INVALID_REQUEST, "AssignTopic blocks, so it cannot be called from a callback");
+    return Error(Reason::INVALID_REQUEST,
+                 "AssignTopic blocks, so it cannot be called from a callback");
   }
   if (from.kind == StartPosition::Kind::kOffset && from.value < 0)
     return Error(Reason::INVALID_REQUEST, "cannot begin at the negative offset ", from.value);

@@ -117,10 +117,10 @@ void ReaderCore::LookUpTopic(Subscription& subscription, const Status& refusal) 
           return self->Fail(*found, TopicReplaced(info->name));
         if (!refusal.ok()) return self->Fail(*found, refusal);
         if (found->partition.partition >= info->leaders.size() && !info->leaders.empty()) {
-          return self->Fail(*found, Error(Reason::UNKNOWN_PARTITION, "topic \"", info->name,
-                                          "\" has ", info->leaders.size(),
-                                          " partitions, and no partition ",
-                                          found->partition.partition));
+          return self->Fail(*found,
+                            Error(Reason::UNKNOWN_PARTITION, "topic \"", info->name, "\" has ",
+                                  info->leaders.size(), " partitions, and no partition ",
+                                  found->partition.partition));
         }
         self->Attach(*found);
       });

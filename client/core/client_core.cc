@@ -166,7 +166,8 @@ inline namespace v0 {
 
 Status ClientOptions::Validate() const {
   using client::Error;
-  if (bootstrap.empty()) return Error(Reason::INVALID_CONFIG, "bootstrap: at least one address is required");
+  if (bootstrap.empty())
+    return Error(Reason::INVALID_CONFIG, "bootstrap: at least one address is required");
   for (const std::string& address : bootstrap) {
     if (address.find(':') == std::string::npos) {
       return Error(Reason::INVALID_CONFIG, "bootstrap: \"", address, "\" is not host:port");

@@ -215,7 +215,8 @@ struct UnaryCall {
   void Finish(const grpc::Status& status) {
     RpcStatus out = FromGrpc(status);
     if (status.ok() && !Parse(&reply_bytes, reply.get())) {
-      out = {static_cast<int>(grpc::StatusCode::INTERNAL), "the broker's reply cannot be parsed", ""};
+      out = {static_cast<int>(grpc::StatusCode::INTERNAL), "the broker's reply cannot be parsed",
+             ""};
     }
     done(std::move(out));
   }

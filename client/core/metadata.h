@@ -52,7 +52,7 @@ class Metadata {
 
   ClientCore& core_;
   std::string cluster_id_;  // empty until the first topic is found
-  bool doubted_ = false;  // a leader that the metadata named does not lead, or is not there
+  bool doubted_ = false;    // a leader that the metadata named does not lead, or is not there
   std::map<std::string, std::shared_ptr<const TopicInfo>> topics_;
   std::map<std::string, std::shared_ptr<Question>> under_way_;
 };

@@ -250,12 +250,12 @@ bool LoadAndKill(BrokerProcess& broker, const Client& client, const InputFile& f
       return;
     broker.Kill();
     killed = true;
-    std::printf("  kill -9 of the broker: %lu chunks acknowledged, %lu batches under way\n",
+    std::printf("  kill -9 of the broker: %lu chunks acknowledged, %lu batches in flight\n",
                 static_cast<unsigned long>(now.acknowledged),
                 static_cast<unsigned long>(now.sent - now.acknowledged));
   });
   if (!killed) Fail("the broker was never killed: the file is too small for this demonstration");
-  std::printf("  batches whose fate the loader does not know: %lu\n",
+  std::printf("  batches with an unknown outcome: %lu\n",
               static_cast<unsigned long>(counts.unknown));
   return counts.unknown >= kUnacknowledgedAtKill;
 }

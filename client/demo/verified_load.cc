@@ -93,7 +93,7 @@ Status VerifiedLoad::Verify(milliseconds timeout) {
       const auto number = LoadLedger::ParseValue(record.value.value_or(""));
       if (!number || !ledger_->Read(record.partition, *number))
         return Wrong("offset " + std::to_string(record.offset) + " of partition " +
-                     std::to_string(record.partition) + " holds what was never sent");
+                     std::to_string(record.partition) + " holds a record that was never sent");
     }
     if (records->empty() && steady_clock::now() > give_up)
       return Wrong("the topic could not be read to its end in time");

@@ -9,16 +9,16 @@ namespace varve::cli {
 void AddBrokerViewOptions(CLI::App& command, BrokerViewOptions& options) {
   command
       .add_option("--broker-pid", options.cpu.pid,
-                  "Broker's process on this machine: its CPU time goes into the report")
+                  "Process id of a local broker, to report its CPU time")
       ->type_name("PID")
       ->check(CLI::PositiveNumber);
   command
       .add_option("--metrics", options.cpu.metrics_url,
-                  "Broker's metrics page: its process_cpu_seconds_total goes into the report")
+                  "URL of the broker's metrics, to report its process_cpu_seconds_total")
       ->type_name("URL");
   command
       .add_option("--broker-dir", options.directory,
-                  "Broker's data directory on this machine: its file system goes into the report")
+                  "Data directory of a local broker, to report its file system")
       ->type_name("DIR");
 }
 
@@ -28,7 +28,7 @@ PerfLimits PerfLimits::OrDefault() const {
 }
 
 void AddPerfLimits(CLI::App& command, PerfLimits& limits, const std::string& what) {
-  command.add_option("--records", limits.records, "Stop after so many " + what)->type_name("N");
+  command.add_option("--records", limits.records, "Stop after this many " + what)->type_name("N");
   AddDuration(command, "--duration", limits.duration,
               "Stop after this time; 10s when no limit is given");
 }

@@ -131,7 +131,7 @@ void DeleteGroups(Admin& admin, const std::string& topic, uint32_t groups) {
   for (uint32_t i = 0; i < groups; ++i) {
     const std::string name = topic + "-" + std::to_string(i);
     if (const Status status = admin.DeleteGroup(name); !status.ok())
-      return WriteErr("warning: the group " + name + " is left behind: " + status.ToString() +
+      return WriteErr("warning: the group " + name + " could not be deleted: " + status.ToString() +
                       "\n");
   }
 }
@@ -148,7 +148,7 @@ CommandEnd PerfCommits(const CommandContext& context, const PerfCommitsOptions& 
   report.unit = "commits";
   report.command = context.command_text;
   report.context = ReadRunContext(options.broker.directory);
-  report.latency_meaning = "of a commit of one offset, from the call to its answer";
+  report.latency_meaning = "time to commit one offset, from the call to the reply";
   if (Status status = DescribeTarget(admin, global, topic.name(), report.settings); !status.ok())
     return status;
   report.settings["groups"] = options.groups;
@@ -176,10 +176,11 @@ void AddPerfCommits(CLI::App& perf, CommandContext& context) {
         ->check(CLI::Range(1u, most))
         ->capture_default_str();
   };
-  number("-p,--partitions", options->partitions, "Partitions of the topic made for the run", 1'000);
-  number("--groups", options->groups, "Groups of one member, which commits without a pause", 500);
-  AddDuration(*command, "--duration", options->duration, "Time of the measurement");
-  AddDuration(*command, "--warmup", options->warmup, "Time before the measurement");
+  number("-p,--partitions", options->partitions, "Partitions of the temporary topic", 1'000);
+  number("--groups", options->groups,
+         "Number of groups, each with one member that commits continuously", 500);
+  AddDuration(*command, "--duration", options->duration, "Duration of the measurement");
+  AddDuration(*command, "--warmup", options->warmup, "Warm-up time before the measurement");
   AddBrokerViewOptions(*command, options->broker);
   AddCommonOptions(*command, context.options, {"table", "json"});
   command->callback([&context, options] {

@@ -70,11 +70,13 @@ Result<double> ReadThrough(const GlobalOptions& global, const PerfConsumeOptions
   return std::chrono::duration<double>(last - begin).count();
 }
 
-Status AssignAll(Admin& admin, const PerfConsumeOptions& options, uint32_t partition_count,
+Status AssignAll(const Client& client, const GlobalOptions& global,
+                 const PerfConsumeOptions& options, uint32_t partition_count,
                  const FromPosition& from, Reader& reader) {
   std::vector<uint32_t> partitions(partition_count);
   std::iota(partitions.begin(), partitions.end(), 0);
-  Result<std::vector<Assignment>> start = ResolvePositions(admin, options.topic, partitions, from);
+  Result<std::vector<Assignment>> start = ResolvePositions(
+      client, options.topic, partitions, from, ReadIsolation::kCommitted, TimeoutOf(global));
   if (!start.ok()) return start.status();
   return reader.Assign(std::move(*start));
 }
@@ -104,8 +106,8 @@ CommandEnd PerfConsume(const CommandContext& context, const PerfConsumeOptions& 
   CatchInterrupts();
   CpuMeter cpu(options.broker.cpu);
   if (Status status = cpu.Start(); !status.ok()) return status;
-  if (Status status =
-          AssignAll(admin, options, report.settings["partitions"].get<uint32_t>(), *from, *reader);
+  if (Status status = AssignAll(*client, global, options,
+                                report.settings["partitions"].get<uint32_t>(), *from, *reader);
       !status.ok())
     return status;
   ReadCounts counts;
@@ -138,10 +140,10 @@ void AddPerfConsume(CLI::App& perf, CommandContext& context) {
   command->add_option("--from", options->from, "Where to begin, as in varve consume")
       ->type_name("POSITION")
       ->capture_default_str();
-  command->add_option("--records", options->limits.records, "Stop after about so many records")
+  command->add_option("--records", options->limits.records, "Stop after about this many records")
       ->type_name("N");
   AddDuration(*command, "--duration", options->limits.duration, "Stop after this time");
-  AddSize(*command, "--window-bytes", options->window_bytes, "What may be received ahead");
+  AddSize(*command, "--window-bytes", options->window_bytes, "Maximum bytes to prefetch");
   AddBrokerViewOptions(*command, options->broker);
   AddCommonOptions(*command, context.options, {"table", "json"});
   command->callback([&context, options] {

@@ -65,7 +65,7 @@ class ScratchFile {
   }
   Status Sync() {
     if (fdatasync(fd_) == 0) return Status();
-    return LocalError("fdatasync failed", errno, "Check the disk: its log says why.");
+    return LocalError("fdatasync failed", errno, "Check the kernel log for disk errors.");
   }
 
  private:
@@ -117,7 +117,7 @@ CommandEnd PerfFsync(const CommandContext& context, PerfFsyncOptions options) {
   const GlobalOptions& global = context.options;
   if (options.size == 0) options.size = options.loop ? kLoopBytes : kProbeBytes;
   if (options.size > kMaxWriteBytes)
-    return UsageError("a write has at most 64 MiB", "Choose a smaller --size.");
+    return UsageError("a write may have at most 64 MiB", "Choose a smaller --size.");
   Result<PerfPayload> payload = PerfPayload::Make(options.size, 0, "");
   if (!payload.ok()) return payload.status();
   PerfReport report;
@@ -153,7 +153,7 @@ CommandEnd PerfFsync(const CommandContext& context, PerfFsyncOptions options) {
   report.records = counts.writes;
   report.bytes = report.records * options.size;
   report.latency = counts.latency.Snapshot();
-  report.latency_meaning = "of one write and its fdatasync";
+  report.latency_meaning = "time for one write and its fdatasync";
   return FinishPerf(global, report);
 }
 
@@ -169,12 +169,10 @@ void AddPerfFsync(CLI::App& perf, CommandContext& context) {
       ->type_name("DIR")
       ->capture_default_str();
   command->add_flag("--loop", options->loop,
-                    "The bare loop that figures are compared with: append 128 KiB to one growing "
-                    "file and sync, again and again (8 GiB at most)");
+                    "Run the baseline loop: append 128 KiB to one growing file and sync it, "
+                    "repeatedly (8 GiB at most)");
   AddSize(*command, "--size", options->size, "Size of a write; default 4KiB, with --loop 128KiB");
-  command
-      ->add_option("--rate", options->rate,
-                   "Writes per second, as a paced producer causes them; default: one after another")
+  command->add_option("--rate", options->rate, "Writes per second; default: as fast as possible")
       ->type_name("N")
       ->check(CLI::PositiveNumber);
   AddPerfLimits(*command, options->limits, "writes");

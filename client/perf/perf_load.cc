@@ -40,8 +40,8 @@ Status Fill(std::string& pool, const std::string& file) {
 Result<PerfPayload> PerfPayload::Make(uint64_t record_bytes, uint32_t keys,
                                       const std::string& file) {
   if (record_bytes == 0 || record_bytes > kMaxRecordBytes)
-    return UsageError("a record has 1 byte to " + HumanSize(kMaxRecordBytes),
-                      "Choose a --size within that.");
+    return UsageError("the record size must be between 1 byte and " + HumanSize(kMaxRecordBytes),
+                      "Choose a --size in that range.");
   PerfPayload payload;
   payload.record_bytes_ = static_cast<size_t>(record_bytes);
   payload.keys_ = keys;

@@ -259,10 +259,10 @@ CommandEnd PerfProduce(const CommandContext& context, const PerfProduceOptions& 
 
 void AddLoadOptions(CLI::App& command, PerfProduceOptions& options) {
   command
-      .add_option("--topic", options.topic, "Topic; default: one made for the run, deleted after")
+      .add_option("--topic", options.topic,
+                  "Topic; default: a temporary topic that is deleted afterwards")
       ->type_name("NAME");
-  command
-      .add_option("-p,--partitions", options.partitions, "Partitions of the topic made for the run")
+  command.add_option("-p,--partitions", options.partitions, "Partitions of the temporary topic")
       ->type_name("N")
       ->capture_default_str();
   AddPerfLimits(command, options.limits, "records");
@@ -270,21 +270,22 @@ void AddLoadOptions(CLI::App& command, PerfProduceOptions& options) {
   command
       .add_option(
           "--rate", options.rate,
-          "Records per second, whatever the answers do (open loop); default: as fast as possible")
+          "Records per second, regardless of replies (open loop); default: as fast as possible")
       ->type_name("N")
       ->check(CLI::PositiveNumber);
-  command.add_option("--keys", options.keys, "Different keys; 0: records without key")
+  command
+      .add_option("--keys", options.keys, "Number of distinct keys; 0 sends records without a key")
       ->type_name("N")
       ->capture_default_str();
   command
-      .add_option("--payload", options.payload, "Cut values from this file; default: random bytes")
+      .add_option("--payload", options.payload, "Take values from this file; default: random bytes")
       ->type_name("FILE");
   command
       .add_option("--producers-before", options.producers_before,
                   "Other producers that send a record each before the measurement")
       ->type_name("N")
       ->capture_default_str();
-  AddDuration(command, "--warmup", options.warmup, "Time before the measurement");
+  AddDuration(command, "--warmup", options.warmup, "Warm-up time before the measurement");
 }
 
 }  // namespace
@@ -298,15 +299,18 @@ void AddPerfProduce(CLI::App& perf, CommandContext& context) {
   AddLoadOptions(*command, *options);
   AddSize(*command, "--batch-bytes", options->batch_bytes, "Size at which a batch is sent at once");
   AddSize(*command, "--batch-max-bytes", options->batch_max_bytes,
-          "What a batch may grow to while no further one may be under way");
-  command->add_option("--max-in-flight", options->max_in_flight, "Batches of a partition under way")
+          "Size to which a batch may grow while the in-flight limit is reached");
+  command
+      ->add_option("--max-in-flight", options->max_in_flight,
+                   "Maximum batches in flight for each partition")
       ->type_name("N")
       ->check(CLI::Range(1, 5))
       ->capture_default_str();
-  command->add_flag("--no-idempotence", options->no_idempotence,
-                    "Measure without: one batch of a partition under way, duplicates possible");
+  command->add_flag(
+      "--no-idempotence", options->no_idempotence,
+      "Disable idempotence: one batch in flight for each partition, and duplicates are possible");
   AddSize(*command, "--buffer-bytes", options->buffer_bytes,
-          "Memory for records under way; without --rate it sets the latency");
+          "Memory for pending records; without --rate it determines the latency");
   AddDuration(*command, "--linger", options->linger, "How long a batch waits for more records");
   AddCompression(*command, options->compression);
   AddBrokerViewOptions(*command, options->broker);

@@ -179,7 +179,7 @@ Status RebalanceRun::Join() {
   consumer.topics = {topic_};
   if (member == kSilentMember) {
     // Static members do not leave when they close: the group has to find out, as when one dies.
-    consumer.member = "silent";
+    consumer.member = "unresponsive";
     consumer.session_timeout =
         std::chrono::duration_cast<std::chrono::milliseconds>(options_.session_timeout);
   }
@@ -217,7 +217,7 @@ Status RebalanceRun::Await(Clock::time_point end) const {
     const Clock::time_point now = Clock::now();
     if (now >= end && watch_->Settled(present_, now)) return Status();
     if (now >= end + kSettlePatience + options_.session_timeout)
-      return LocalError("the group does not settle", ETIMEDOUT,
+      return LocalError("the group did not become stable", ETIMEDOUT,
                         "Give a lower --rate, or look at 'varve group describe' meanwhile.");
     std::this_thread::sleep_for(std::chrono::milliseconds(20));
   }
@@ -266,8 +266,8 @@ Status RebalanceRun::Measure(PerfReport& report) {
   report.settings["needless_revocations"] = needless_;
   if (!report.latencies.empty())
     report.latency_meaning =
-        "of each partition the longest time without a record in the period; handover: from when "
-        "its member gave it up to the first record at the next one";
+        "each partition's longest time without a record in the period; handover: from its "
+        "revocation to the first record at the next member";
   return status;
 }
 
@@ -318,7 +318,8 @@ CommandEnd PerfRebalance(const CommandContext& context, const PerfRebalanceOptio
   const Status measured = MeasureRebalance(global, options, *client, topic.name(), report);
   if (const Status status = admin.DeleteGroup(topic.name());
       !status.ok() && status.reason() != "UNKNOWN_GROUP")
-    WriteErr("warning: the group " + topic.name() + " is left behind: " + status.ToString() + "\n");
+    WriteErr("warning: the group " + topic.name() + " could not be deleted: " + status.ToString() +
+             "\n");
   if (!measured.ok()) return measured;
   return FinishPerf(global, report);
 }
@@ -328,7 +329,7 @@ CommandEnd PerfRebalance(const CommandContext& context, const PerfRebalanceOptio
 void AddPerfRebalance(CLI::App& perf, CommandContext& context) {
   auto options = std::make_shared<PerfRebalanceOptions>();
   CLI::App* command = AddCommand(
-      perf, "rebalance", "How long partitions stand still when members of a group come and go",
+      perf, "rebalance", "Measure how long partitions stall when members join and leave a group",
       {"varve perf rebalance", "varve perf rebalance --members 10 --partitions 100 -o json"});
   const auto number = [&](const char* name, uint32_t& to, const char* help, uint32_t least,
                           uint32_t most) {
@@ -337,21 +338,21 @@ void AddPerfRebalance(CLI::App& perf, CommandContext& context) {
         ->check(CLI::Range(least, most))
         ->capture_default_str();
   };
-  number("-p,--partitions", options->partitions, "Partitions of the topic made for the run", 1,
-         10'000);
+  number("-p,--partitions", options->partitions, "Partitions of the temporary topic", 1, 10'000);
   number("--members", options->members, "Members of the group before one more joins", 2,
          kMostMembers);
   command
-      ->add_option("--rate", options->rate,
-                   "Records per second, to all partitions in turn: what a gap is measured with")
+      ->add_option(
+          "--rate", options->rate,
+          "Records per second, spread over all partitions; sets the resolution of the measurement")
       ->type_name("N")
       ->check(CLI::PositiveNumber)
       ->capture_default_str();
   AddSize(*command, "--size", options->size, "Size of a record's value");
   AddDuration(*command, "--period", options->period,
-              "Time of the calm before, and at least of each change");
+              "Length of the initial steady period, and minimum length of each change");
   AddDuration(*command, "--session-timeout", options->session_timeout,
-              "How long the group waits for the member that falls silent");
+              "How long the group waits for the unresponsive member");
   AddBrokerViewOptions(*command, options->broker);
   AddCommonOptions(*command, context.options, {"table", "json"});
   command->callback([&context, options] {

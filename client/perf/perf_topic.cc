@@ -13,7 +13,7 @@ namespace varve::cli {
 PerfTopic::~PerfTopic() {
   if (!created_) return;
   if (const Status status = admin_.DeleteTopic(name_); !status.ok())
-    WriteErr("warning: the topic " + name_ + " is left behind: " + status.ToString() + "\n");
+    WriteErr("warning: the topic " + name_ + " could not be deleted: " + status.ToString() + "\n");
 }
 
 Status PerfTopic::Prepare(std::string name, uint32_t partitions) {

@@ -171,7 +171,7 @@ CommandEnd PerfTransactions(const CommandContext& context, const PerfTransaction
   report.unit = "transactions";
   report.command = context.command_text;
   report.context = ReadRunContext(options.broker.directory);
-  report.latency_meaning = "of a transaction, from Begin to the answer of Commit or Abort";
+  report.latency_meaning = "time for one transaction, from Begin to the reply to Commit or Abort";
   if (Status status = DescribeTarget(admin, global, topic.name(), report.settings); !status.ok())
     return status;
   PerfTransactionsOptions actual = options;
@@ -194,7 +194,8 @@ void AddPerfTransactions(CLI::App& perf, CommandContext& context) {
                  {"varve perf transactions --duration 30s",
                   "varve perf transactions --producers 100 --records 10 --abort 10 -o json"});
   command
-      ->add_option("--topic", options->topic, "Topic; default: one made for the run, deleted after")
+      ->add_option("--topic", options->topic,
+                   "Topic; default: a temporary topic that is deleted afterwards")
       ->type_name("NAME");
   const auto number = [&](const char* name, uint32_t& to, const char* help, uint32_t least,
                           uint32_t most) {
@@ -203,15 +204,14 @@ void AddPerfTransactions(CLI::App& perf, CommandContext& context) {
         ->check(CLI::Range(least, most))
         ->capture_default_str();
   };
-  number("-p,--partitions", options->partitions, "Partitions of the topic made for the run", 1,
-         10'000);
-  number("--producers", options->producers, "Producers, each with transactions of its own", 1,
-         1'000);
-  number("--records", options->records, "Records of each, over the partitions in turn", 1, 100'000);
-  number("--abort", options->abort_percent, "Percent of them that are aborted", 0, 100);
+  number("-p,--partitions", options->partitions, "Partitions of the temporary topic", 1, 10'000);
+  number("--producers", options->producers, "Number of transactional producers", 1, 1'000);
+  number("--records", options->records, "Records in each transaction, spread over the partitions",
+         1, 100'000);
+  number("--abort", options->abort_percent, "Percentage of transactions to abort", 0, 100);
   AddSize(*command, "--size", options->size, "Size of a record's value");
-  AddDuration(*command, "--duration", options->duration, "Time of the measurement");
-  AddDuration(*command, "--warmup", options->warmup, "Time before the measurement");
+  AddDuration(*command, "--duration", options->duration, "Duration of the measurement");
+  AddDuration(*command, "--warmup", options->warmup, "Warm-up time before the measurement");
   AddBrokerViewOptions(*command, options->broker);
   AddCommonOptions(*command, context.options, {"table", "json"});
   command->callback([&context, options] {

@@ -100,7 +100,8 @@ PartitionQueue::Appended PartitionQueue::Append(const ProducerRecord& record, Mo
     return {FromAbsl(status), false};
   }
   const size_t size = batch.builder.uncompressed_bytes();
-  if (const size_t limit = std::max(limits_.topic_max_bytes, limits_.batch_max_bytes); size > limit) {
+  if (const size_t limit = std::max(limits_.topic_max_bytes, limits_.batch_max_bytes);
+      size > limit) {
     batches_.pop_back();  // the record is alone in it: no other batch had room
     return {Error(Reason::BATCH_TOO_LARGE, "the record needs a batch of ", size,
                   " bytes, but max.batch.bytes of topic \"", record.topic, "\" is ", limit),

@@ -29,8 +29,8 @@ struct ProducerBatch {
   Status Build();
 
   // Divides a built batch of two or more records into unbuilt batches of at most half its records
-  // and at most `max_bytes`, except where a single record is larger. They take over its callbacks and
-  // memory charge. Returns nothing, and changes nothing, if the batch cannot be divided.
+  // and at most `max_bytes`, except where a single record is larger. They take over its callbacks
+  // and memory charge. Returns nothing, and changes nothing, if the batch cannot be divided.
   std::vector<std::unique_ptr<ProducerBatch>> Split(size_t max_bytes);
 
   const BatchOptions options;

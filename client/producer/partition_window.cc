@@ -93,7 +93,8 @@ void PartitionWindow::Land(Entry& entry) {
   bytes_under_way_ -= entry.batch->bytes->size();
 }
 
-PartitionWindow::Endings PartitionWindow::OnAnswer(uint64_t attempt, const Status& status, size_t split_bytes) {
+PartitionWindow::Endings PartitionWindow::OnAnswer(uint64_t attempt, const Status& status,
+                                                   size_t split_bytes) {
   Endings endings;
   const auto entry = std::find_if(entries_.begin(), entries_.end(),
                                   [&](const Entry& each) { return each.attempt == attempt; });
@@ -245,7 +246,8 @@ void PartitionWindow::Settle(Endings* endings) {
   if (!gap_ || gap_->at > 0) return;
   const Gap gap = *std::exchange(gap_, std::nullopt);
   bool spent = std::exchange(pair_is_spent_, false);
-  const Status behind = Error(Reason::OUTCOME_UNKNOWN, "the batch was sent after one whose outcome is unknown");
+  const Status behind =
+      Error(Reason::OUTCOME_UNKNOWN, "the batch was sent after one whose outcome is unknown");
   for (auto entry = entries_.begin(); entry != entries_.end();) {
     if (entry->batch->maybe_applied && gap.maybe_there) {
       const Status fate = Unknown(*entry, behind);

@@ -24,8 +24,9 @@ struct ProducerPair {
 };
 
 // Says which batch goes out next, under which sequence, and what a failure means for the batches
-// behind it (docs/internals/idempotence.md, "What the client does"). Pure: time comes in, endings go out. All
-// attempts that are under way at a time must be on one connection, which keeps their order.
+// behind it (docs/internals/idempotence.md, "What the client does"). Pure: time comes in, endings
+// go out. All attempts that are under way at a time must be on one connection, which keeps their
+// order.
 //
 // Batches are sent in order. When one fails, nothing is sent until the others under way have been
 // answered; then what is left goes out again, in order and unchanged. A batch that is given up

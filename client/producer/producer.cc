@@ -13,7 +13,8 @@ namespace client {
 Result<Delivery> SendAndWait(const ProducerCore& core,
                              const std::function<Status(DeliveryCallback)>& send) {
   if (core.InExecutor()) {
-    return Error(Reason::INVALID_REQUEST, "SendSync blocks, so it cannot be called from a callback");
+    return Error(Reason::INVALID_REQUEST,
+                 "SendSync blocks, so it cannot be called from a callback");
   }
   const auto answer = std::make_shared<Answer<Result<Delivery>>>();
   const Status accepted = send([answer](const DeliveryReport& report) {
@@ -43,15 +44,18 @@ Status ProducerOptions::Validate() const {
   };
   if (batch_bytes < 1024) return bad("batch_bytes", "must be at least 1024");
   if (batch_max_bytes < batch_bytes) return bad("batch_max_bytes", "must be at least batch_bytes");
-  if (batch_max_bytes > limits::kMaxBatchBytes) return bad("batch_max_bytes", "must be at most 8 MiB");
+  if (batch_max_bytes > limits::kMaxBatchBytes)
+    return bad("batch_max_bytes", "must be at most 8 MiB");
   if (linger.count() < 0) return bad("linger", "must not be negative");
-  if (buffer_bytes < batch_max_bytes) return bad("buffer_bytes", "must be at least batch_max_bytes");
+  if (buffer_bytes < batch_max_bytes)
+    return bad("buffer_bytes", "must be at least batch_max_bytes");
   if (delivery_timeout.count() <= 0) return bad("delivery_timeout", "must be positive");
   if (delivery_timeout < linger) return bad("delivery_timeout", "must be at least linger");
   if (static_cast<int>(compression) < 0 || static_cast<int>(compression) >= kCodecCount) {
     return bad("compression", "is not a known codec");
   }
-  if (max_in_flight < 1 || max_in_flight > 5) return bad("max_in_flight", "must be between 1 and 5");
+  if (max_in_flight < 1 || max_in_flight > 5)
+    return bad("max_in_flight", "must be between 1 and 5");
   return {};
 }
 

@@ -232,13 +232,13 @@ ProducerStats ProducerCore::stats() const {
 void ProducerCore::ResolveTopic(ProducerTopic& topic, uint32_t failures) {
   ExpireWaiting(topic);
   if (options_.idempotent && pair_ == ProducerPair{}) AskForPair(0);  // both take a while
-  core_->metadata().Refresh(
-      topic.name(), [weak = weak_from_this(), &topic, failures](
-                        const Status& status, std::shared_ptr<const TopicInfo> info) {
-        const std::shared_ptr<ProducerCore> self = weak.lock();
-        if (self == nullptr) return;
-        self->OnTopicAnswer(topic, failures, status, info.get());
-      });
+  core_->metadata().Refresh(topic.name(),
+                            [weak = weak_from_this(), &topic, failures](
+                                const Status& status, std::shared_ptr<const TopicInfo> info) {
+                              const std::shared_ptr<ProducerCore> self = weak.lock();
+                              if (self == nullptr) return;
+                              self->OnTopicAnswer(topic, failures, status, info.get());
+                            });
 }
 
 void ProducerCore::OnTopicAnswer(ProducerTopic& topic, uint32_t failures, const Status& status,
@@ -294,11 +294,11 @@ bool ProducerCore::DropIfDeleted(ProducerTopic& topic, const Status& why) {
 }
 
 void ProducerCore::ExpireWaiting(ProducerTopic& topic) {
-  const Status why = WithOutcome(
-      Error(Reason::DEADLINE_EXCEEDED, "no metadata for topic \"", std::string_view(topic.name()),
-            "\" arrived within the delivery timeout", topic.lookup_error.ok() ? "" : ": ",
-            topic.lookup_error.message()),
-      RequestOutcome::kNotApplied);
+  const Status why =
+      WithOutcome(Error(Reason::DEADLINE_EXCEEDED, "no metadata for topic \"",
+                        std::string_view(topic.name()), "\" arrived within the delivery timeout",
+                        topic.lookup_error.ok() ? "" : ": ", topic.lookup_error.message()),
+                  RequestOutcome::kNotApplied);
   const MonoTime now = core_->Now();
   for (WaitingRecord& record : topic.TakeExpired(now)) FailWaiting(topic, record, why);
   const auto oldest = topic.OldestDeadline();

@@ -48,9 +48,9 @@ void ProducerCore::OnPair(const Status& status, const ProducerPair& pair, uint32
     ++producer_ids_;
   }
   const std::vector<ProducerPartition*> waiting = std::exchange(without_pair_, {});
-  const Status unknown_to_brokers = Error(
-      Reason::UNSUPPORTED_FEATURE,
-      "the cluster does not support idempotent producers: upgrade its brokers, or set idempotent = false");
+  const Status unknown_to_brokers = Error(Reason::UNSUPPORTED_FEATURE,
+                                          "the cluster does not support idempotent producers: "
+                                          "upgrade its brokers, or set idempotent = false");
   for (ProducerPartition* partition : waiting) {
     const bool idle = partition->window.empty() && !partition->queue.Look().any;  // all expired
     if (!status.ok() && status.retryable() && !idle) {

@@ -36,7 +36,8 @@ Status TransactionSession::TakeTurn(std::string_view call) {
   std::lock_guard lock(mutex_);
   if (closed_) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
   if (turn_taken_)
-    return Error(Reason::INVALID_REQUEST, call, ": another thread is beginning or ending a transaction");
+    return Error(Reason::INVALID_REQUEST, call,
+                 ": another thread is beginning or ending a transaction");
   if (state_ == State::kOver) return why_over_;
   turn_taken_ = true;
   return {};
@@ -204,8 +205,9 @@ Status TransactionSession::Abort(std::chrono::milliseconds timeout) {
 }
 
 Status TransactionSession::AbortOpen(MonoTime deadline) {
-  const Status why = WithOutcome(Error(Reason::TRANSACTION_ABORTED, "the producer aborted the transaction"),
-                                 RequestOutcome::kNotApplied);
+  const Status why =
+      WithOutcome(Error(Reason::TRANSACTION_ABORTED, "the producer aborted the transaction"),
+                  RequestOutcome::kNotApplied);
   producer_->GiveUp(why);  // a thread within Send may wait for the memory
   if (!AwaitSenders(deadline))
     return EndTurn(State::kFailed,

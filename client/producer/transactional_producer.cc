@@ -2,8 +2,8 @@
 
 #include "client/consumer/consumer_core.h"
 #include "client/core/status_mapping.h"
-#include "common/base/text.h"
 #include "client/producer/transaction_session.h"
+#include "common/base/text.h"
 #include "varve/transaction.h"
 
 namespace varve {

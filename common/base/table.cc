@@ -1,6 +1,9 @@
 #include "common/base/table.h"
 
 #include <algorithm>
+#include <utility>
+
+#include "common/base/text.h"
 
 namespace varve {
 namespace {
@@ -14,13 +17,13 @@ size_t WidthOf(const std::string& text) {
 
 }  // namespace
 
+Table::Table(std::vector<Column> columns) : columns_(std::move(columns)) {
+  for (Column& column : columns_) column.heading = EscapeText(column.heading);
+}
+
 void Table::AddRow(std::vector<std::string> cells) {
   cells.resize(columns_.size());
-  for (std::string& cell : cells) {
-    for (char& c : cell) {
-      if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f) c = '?';
-    }
-  }
+  for (std::string& cell : cells) cell = EscapeText(cell);
   rows_.push_back(std::move(cells));
 }
 

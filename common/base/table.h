@@ -17,9 +17,9 @@ class Table {
     std::string heading;
     Align align = Align::kLeft;
   };
-  explicit Table(std::vector<Column> columns) : columns_(std::move(columns)) {}
+  explicit Table(std::vector<Column> columns);
 
-  // As many cells as there are columns. Control characters are shown as '?': a name that came from
+  // As many cells as there are columns. Cells and headings go through EscapeText: a name from
   // elsewhere must not steer the terminal.
   void AddRow(std::vector<std::string> cells);
   // With a line end after every row; no blanks at the end of a line. `bold`: the headings.

@@ -264,5 +264,115 @@ TEST_F(Cli, ListsTopicsAtOnce) {
   EXPECT_LT(times[10], 150.0);
 }
 
+TEST_F(Cli, JsonLinesAreReadBackAsTheyWereWritten) {
+  Create("copy", 2);
+  const std::string lines =
+      R"({"topic":"copy","partition":1,"offset":0,"timestamp_ms":5,"key_base64":"/wA=","value":"a\n",)"
+      R"("headers":[{"key":"h","value_base64":"/g=="},{"key":"h","value":null}]})"
+      "\n"
+      R"({"topic":"copy","partition":1,"offset":1,"timestamp_ms":0,"key":"","value":null,"headers":[]})"
+      "\n";
+  const RunResult sent =
+      Varve({"produce", "copy", "--records", "jsonl", "--keep-partitions"}, lines);
+  ASSERT_EQ(sent.exit_code, 0) << sent;
+  EXPECT_EQ(Varve({"consume", "copy", "-e", "-o", "jsonl"}).out, lines);
+  const RunResult bad = Varve({"produce", "copy", "--records", "jsonl"}, "\n{\n");
+  EXPECT_EQ(bad.exit_code, 2) << bad;
+  EXPECT_THAT(bad.err, HasSubstr("line 2: "));
+}
+
+TEST_F(Cli, AWindowsFileDeletesItsKeysAndALineWithoutAKeyIsNamed) {
+  ASSERT_EQ(Varve({"topic", "create", "keyed", "--set", "cleanup.policy=compact"}).exit_code, 0);
+  const std::vector<std::string> produce = {"produce", "keyed", "--key-separator", ":",
+                                            "--tombstones"};
+  EXPECT_EQ(Varve(produce, "\ufeffanna:1\r\nanna:\r\n\r\n").exit_code, 0);
+  const RunResult keyless = Varve(produce, "berta:22\nnobody\n");
+  EXPECT_EQ(keyless.exit_code, 8) << keyless;
+  EXPECT_THAT(keyless.err, HasSubstr("line 2: the record has no key"));
+  EXPECT_EQ(Varve({"consume", "keyed", "-e", "-f", "%k %V,"}).out, "anna 1,anna -1,berta 2,");
+}
+
+TEST_F(Cli, TheLastRecordsAreCountedWithoutMarkersAndAbortedRecords) {
+  Create("tail", 1);
+  ASSERT_EQ(Varve({"produce", "tail", "a", "b", "c", "--transactional-id", "tail"}).exit_code, 0);
+  ASSERT_EQ(Varve({"produce", "tail", "x", "--transactional-id", "tail", "--abort"}).exit_code, 0);
+  EXPECT_EQ(Varve({"consume", "tail", "-e", "--from", "-2"}).out, "b\nc\n");
+  EXPECT_EQ(Varve({"consume", "tail", "-e", "--from", "-2", "--isolation", "uncommitted"}).out,
+            "c\nx\n");
+  for (int run = 0; run < 5; ++run) {
+    const RunResult outside = Varve({"consume", "tail", "-e", "--from", "99"});
+    EXPECT_EQ(outside.exit_code, 1) << outside;
+    EXPECT_THAT(outside.err, HasSubstr("offset 99 is outside the log"));
+  }
+}
+
+TEST_F(Cli, AGroupBehindTheLogStartReportsItOnceAndContinues) {
+  Create("trimmed", 1);
+  const std::vector<std::string> member = {"consume", "trimmed", "-e", "-g", "behind"};
+  ASSERT_EQ(Varve(member).exit_code, 0);
+  ASSERT_EQ(Varve({"produce", "trimmed", "a", "b", "c"}).exit_code, 0);
+  ASSERT_EQ(Varve({"topic", "trim", "trimmed", "--before", "2", "--yes"}).exit_code, 0);
+  const RunResult first = Varve(member);
+  EXPECT_EQ(first.out, "c\n");
+  EXPECT_EQ(first.exit_code, 8) << first;
+  ASSERT_EQ(Varve({"produce", "trimmed", "d"}).exit_code, 0);
+  ASSERT_EQ(Varve({"topic", "trim", "trimmed", "--all", "--yes"}).exit_code, 0);
+  EXPECT_EQ(Varve(member).exit_code, 1) << "nothing is left to print";
+  EXPECT_EQ(Varve(member).exit_code, 0);
+  const RunResult reset =
+      Varve({"group", "reset", "behind", "--topic", "trimmed", "--to", "1714564800000"});
+  EXPECT_THAT(reset.err, HasSubstr("was moved to 4; for a time, write @"));
+}
+
+TEST_F(Cli, TrimNamesItsPartitionsAndHasADryRun) {
+  Create("cut", 3);
+  for (const char* partition : {"0", "1"})
+    ASSERT_EQ(Varve({"produce", "cut", "a", "b", "-p", partition}).exit_code, 0);
+  const RunResult dry = Varve({"topic", "trim", "cut", "--all", "--all-partitions", "--dry-run"});
+  EXPECT_THAT(dry.err, HasSubstr("partition 1: offsets 0 to 1 would be deleted"));
+  const RunResult one = Varve({"topic", "trim", "cut", "--all", "--yes"});
+  EXPECT_EQ(one.out, "log start 2\n");
+  EXPECT_THAT(one.err, HasSubstr("partition 0 of topic \"cut\" was trimmed; the other 2"));
+  EXPECT_EQ(Varve({"consume", "cut", "-e"}).out, "a\nb\n");
+  EXPECT_EQ(Varve({"topic", "trim", "cut", "--all", "--all-partitions", "--yes"}).out, dry.out);
+  EXPECT_EQ(Varve({"consume", "cut", "-e"}).out, "");
+}
+
+TEST_F(Cli, ConsumeEndsWhenItsPipeIsClosed) {
+  Create("piped", 1);
+  ASSERT_EQ(Varve({"produce", "piped", "a"}).exit_code, 0);
+  const RunResult piped = RunProgram({"/bin/sh", "-c", R"("$0" consume piped -s "$1" | head -1)",
+                                      VARVE_CLI_PATH, broker_->address()});
+  EXPECT_EQ(piped.exit_code, 0) << piped;
+  EXPECT_EQ(piped.out, "a\n");
+}
+
+TEST_F(Cli, NamesArePrintedAsText) {
+  Create("named", 1);
+  const std::string name = "a\x1b[31m\nb\u202e";
+  ASSERT_EQ(Varve({"consume", "named", "-e", "-g", name}).exit_code, 0);
+  ASSERT_EQ(Varve({"produce", "named", "v", "--transactional-id", name}).exit_code, 0);
+  for (const std::vector<std::string>& command :
+       std::vector<std::vector<std::string>>{{"group", "list"},
+                                             {"group", "list", "-o", "json"},
+                                             {"group", "describe", name},
+                                             {"group", "describe", name + "x"},
+                                             {"group", "delete", name, "--dry-run"},
+                                             {"txn", "list"},
+                                             {"txn", "describe", name}}) {
+    const RunResult run = Varve(command);
+    EXPECT_THAT(run.out + run.err, HasSubstr(R"([31m\nb\u202e)")) << command[1];
+    EXPECT_THAT(run.out + run.err, Not(HasSubstr("\x1b")));
+  }
+}
+
+TEST_F(Cli, ProduceSaysThatItCannotConnect) {
+  const auto port = ReservedPort::Take();
+  ASSERT_TRUE(port.ok());
+  const RunResult run = Varve({"produce", "t", "x", "--timeout", "300ms", "-s", port->address()});
+  EXPECT_EQ(run.exit_code, 6) << run;
+  EXPECT_THAT(run.err, HasSubstr("cannot connect to broker " + port->address()));
+}
+
 }  // namespace
 }  // namespace varve::testing

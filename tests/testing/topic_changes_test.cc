@@ -100,8 +100,8 @@ TEST_F(TopicChanges, AGroupThatBeganAtTheEndReadsAddedPartitionsFromTheirStart) 
   SendTo(0, "before");
   const ConsumerOptions options{.group = "g", .topics = {"t"}, .start = StartPosition::End()};
   Consumer first = *Consumer::Create(client_, options);
-  ASSERT_TRUE(WaitUntil(
-      [&] { return first.Poll({}).ok() && first.assignment().size() == 1; }, kPatience));
+  ASSERT_TRUE(
+      WaitUntil([&] { return first.Poll({}).ok() && first.assignment().size() == 1; }, kPatience));
   ExpectOk(admin_.AddPartitions("t", 2).status());
   SendTo(1, "while running");
   EXPECT_THAT(Take(first, 1), ElementsAre("while running"));
@@ -129,9 +129,8 @@ TEST_F(TopicChanges, AProducerGoesOnWithARecreatedTopicThatHasFewerPartitions) {
 
 TEST_F(TopicChanges, BatchesAboveALoweredLimitAreSplitAndKeepTheirOrder) {
   Create(1);
-  for (const ProducerOptions& options :
-       {ProducerOptions{}, ProducerOptions{.idempotent = false},
-        ProducerOptions{.compression = Compression::kSnappy}}) {
+  for (const ProducerOptions& options : {ProducerOptions{}, ProducerOptions{.idempotent = false},
+                                         ProducerOptions{.compression = Compression::kSnappy}}) {
     Recreate(1);
     Producer producer = *Producer::Create(ClientOf(cluster_), options);
     std::vector<std::string> sent = {"first"};
@@ -140,8 +139,9 @@ TEST_F(TopicChanges, BatchesAboveALoweredLimitAreSplitAndKeepTheirOrder) {
     std::atomic<int64_t> in_place = 0;
     for (int64_t i = 1; i <= 3'000; ++i) {
       sent.push_back(std::to_string(i * 7'919 * 104'729 * 1'299'709) + std::string(100, 'x'));
-      ExpectOk(producer.Send({.topic = "t", .value = sent.back()},
-                             [&, i](const DeliveryReport& report) { in_place += report.offset == i; }));
+      ExpectOk(
+          producer.Send({.topic = "t", .value = sent.back()},
+                        [&, i](const DeliveryReport& report) { in_place += report.offset == i; }));
     }
     ExpectOk(producer.Flush(kPatience));
     EXPECT_EQ(in_place, 3'000);

@@ -102,7 +102,8 @@ class VARVE_API Producer {
 
   // Accepts a record for sending; `callback` reports it later. On failure the record was not
   // accepted and the callback is never called: INVALID_REQUEST, BATCH_TOO_LARGE, UNKNOWN_PARTITION,
-  // INVALID_BATCH (no key for a compacted topic), OVERLOADED (memory full) or SHUTTING_DOWN (closed).
+  // INVALID_BATCH (no key for a compacted topic), OVERLOADED (memory full) or SHUTTING_DOWN
+  // (closed).
   Status Send(const ProducerRecord& record, DeliveryCallback callback = {});
   // Send, and wait for the report. Never from a callback.
   Result<Delivery> SendSync(const ProducerRecord& record);

@@ -12,6 +12,7 @@
 #include "client/perf/perf_report.h"
 #include "common/base/error.h"
 #include "common/base/table.h"
+#include "common/base/text.h"
 
 namespace varve::cli {
 namespace {
@@ -108,9 +109,10 @@ TEST(TableTest, AlignsAndKeepsControlCharactersOut) {
   table.AddRow({"a", "1", ""});
   table.AddRow({"long\033[31m", "1000", "x"});
   EXPECT_EQ(table.Render(false),
-            "NAME          N  END\n"
-            "a             1\n"
-            "long?[31m  1000  x\n");
+            "NAME             N  END\n"
+            "a                1\n"
+            "long\\x1b[31m  1000  x\n");
+  EXPECT_EQ(Table({{"a\n\u202e"}}).Render(false), "a\\n\\u202e\n");
   EXPECT_THAT(table.Render(true), HasSubstr("\033[1mNAME"));
 }
 

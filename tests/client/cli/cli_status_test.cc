@@ -80,7 +80,7 @@ TEST(StatusOutputTest, ATopicIsDescribedByItsLeaders) {
   EXPECT_THAT(table,
               HasSubstr("PARTITION  LEADER  EPOCH  START  END  RECORDS      SIZE  REPLICAS"));
   EXPECT_THAT(table, HasSubstr("        0       1      7      0   90       90  2.00 KiB  "
-                               "1 leader, 2 silent -40 probe, 3 behind -12 install  "
+                               "1 leader, 2 unresponsive -40 probe, 3 behind -12 install  "
                                "under-replicated"));
   const json array =
       json::parse(RenderTopicDescriptions({Topic()}, &survey, OutputFormat::kJson, false));
@@ -100,7 +100,7 @@ TEST(StatusOutputTest, WithoutAnyAnswerAPartitionIsLeaderless) {
   const auto views = JoinPartitions({Topic()}, {});
   ASSERT_EQ(views.size(), 1u);
   EXPECT_TRUE(views[0].leaderless());
-  EXPECT_EQ(ReplicasText(views[0]), "1 silent, 2 silent, 3 silent");
+  EXPECT_EQ(ReplicasText(views[0]), "1 unresponsive, 2 unresponsive, 3 unresponsive");
   const std::string table = RenderPartitionList(views, OutputFormat::kTable, false);
   EXPECT_THAT(table, HasSubstr("leaderless"));
   const json row = json::parse(RenderPartitionList(views, OutputFormat::kJson, false))[0];
@@ -116,8 +116,8 @@ TEST(StatusOutputTest, APartitionShowsEveryReplicaTwice) {
   const std::string text = RenderPartition(view, OutputFormat::kTable, false);
   EXPECT_THAT(text, HasSubstr("last stable offset    80, held by producer 4; see varve txn list"));
   EXPECT_THAT(text, HasSubstr("PARTITION             orders/0"));
-  EXPECT_THAT(text, HasSubstr("NODE  EPOCH  MEMBER  STATE    SYNC    MATCH"));
-  EXPECT_THAT(text, HasSubstr("   2      1  voter   probe    silent     60"));
+  EXPECT_THAT(text, HasSubstr("NODE  EPOCH  MEMBER  STATE    SYNC          MATCH"));
+  EXPECT_THAT(text, HasSubstr("   2      1  voter   probe    unresponsive     60"));
   EXPECT_THAT(text, HasSubstr("ANSWERED BY  ROLE"));
   EXPECT_EQ(
       json::parse(RenderPartition(view, OutputFormat::kJson, false))["reported_by"][1]["term"], 6);
@@ -155,7 +155,7 @@ TEST(StatusOutputTest, BrokersThatDoNotAnswerAreShown) {
   EXPECT_EQ(array[1]["error"]["reason"], "UNAVAILABLE");
   const ClusterStatus cluster = Cluster();
   const std::string one = RenderBroker(cluster, cluster.brokers[0], OutputFormat::kTable, false);
-  EXPECT_THAT(one, HasSubstr("never heard"));
+  EXPECT_THAT(one, HasSubstr("no contact yet"));
   EXPECT_THAT(one, HasSubstr("up              2 min"));
 }
 
@@ -204,7 +204,7 @@ TEST(DoctorTest, AHealthyClusterIsExitCodeZero) {
   ClusterStatus cluster = Cluster();
   EXPECT_EQ(DoctorExitCode(cluster), 0);
   EXPECT_EQ(RenderDoctor(cluster, 50, OutputFormat::kTable, false),
-            "healthy: 1 of 2 brokers answered, nothing is wrong\n");
+            "healthy: 1 of 2 brokers answered, no problems found\n");
   EXPECT_EQ(json::parse(RenderDoctor(cluster, 50, OutputFormat::kJson, false))["healthy"], true);
 }
 

@@ -132,9 +132,10 @@ TEST(GrpcConnector, AServerWithoutTheClientApiIsNamedAsSuch) {
   const std::string address = "127.0.0.1:" + std::to_string(server.port());
   std::promise<std::string> text;
   const auto connector = GrpcConnector("test", kSecond, kSecond);
-  connector->Call(address, "/varve.v1.TopicService/GetTopic", wire::GetTopicRequest(),
-                  std::make_shared<wire::GetTopicReply>(), 10 * kSecond,
-                  [&](const RpcStatus& status) { text.set_value(FromRpc(status, address).ToString()); });
+  connector->Call(
+      address, "/varve.v1.TopicService/GetTopic", wire::GetTopicRequest(),
+      std::make_shared<wire::GetTopicReply>(), 10 * kSecond,
+      [&](const RpcStatus& status) { text.set_value(FromRpc(status, address).ToString()); });
   EXPECT_NE(text.get_future().get().find(address + " is not a client port"), std::string::npos);
 }
 
