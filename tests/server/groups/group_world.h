@@ -108,10 +108,8 @@ class GroupWorld {
     switch (Below(16)) {
       case 0:
         return Join();
-      case 1: {
-        const auto topic = static_cast<uint8_t>(1 + Below(kTopics));
-        return host_.SetTopic(topic, Below(8));
-      }
+      case 1:
+        return ChangeTopic();
       case 2:
         return host_.Pass(static_cast<Nanos>(Below(6)) * kSecond);
       case 3:
@@ -176,6 +174,15 @@ class GroupWorld {
     const auto at = group->members.find(client.beat.member);
     return at != group->members.end() && at->second.session == client.beat.session;
   }
+  // The offsets of a deleted topic go with it.
+  void ChangeTopic() {
+    const auto topic = static_cast<uint8_t>(1 + Below(kTopics));
+    host_.SetTopic(topic, Below(8));
+    const auto is_gone = [this](const auto& entry) { return !Exists(entry.first.topic); };
+    std::erase_if(committed_, is_gone);
+    std::erase_if(pending_, is_gone);
+  }
+  bool Exists(const TopicId& topic) const { return host_.table->partitions.contains(topic); }
   void Join() {
     std::set<std::string> topics;
     for (int t = 1; t <= kTopics; ++t)
@@ -236,6 +243,7 @@ class GroupWorld {
     GroupClient* client = Any();
     if (client == nullptr) return;
     const TopicPartition partition = AnyPartition(*client);
+    if (!Exists(partition.topic)) return;  // the service refuses that
     const uint64_t session = client->beat.session;
     std::optional<OffsetTransaction> transaction;
     if (Below(3) == 0)
