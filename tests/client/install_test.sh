@@ -34,11 +34,11 @@ c++ -std=c++20 "$source/client/examples/admin.cc" -o "$work/admin" $flags -Wl,-r
 "$work/admin" 127.0.0.1:1 t 2>"$work/admin.err" && fail "the example succeeded without a broker"
 grep -q '^UNAVAILABLE: ' "$work/admin.err" || { cat "$work/admin.err"; fail "expected UNAVAILABLE"; }
 
-# The guide shows the examples as they are.
-python3 - "$source" <<'END' || fail "docs/reference/client.md shows an example that has changed since"
+# The manual shows the examples as they are.
+python3 - "$source" <<'END' || fail "the manual shows an example that has changed since"
 import pathlib, sys
 source = pathlib.Path(sys.argv[1])
-guide = (source / "docs/reference/client.md").read_text()
+guide = "".join(page.read_text() for page in (source / "docs").rglob("*.md"))
 examples = [path for path in (source / "client/examples").iterdir() if path.is_file()]
 stale = [path.name for path in examples if path.read_text().strip() not in guide]
 sys.exit(", ".join(stale) if stale or not examples else 0)
