@@ -110,6 +110,9 @@ absl::StatusOr<YAML::Node> LoadYamlDocument(const std::string& name, const std::
     // An error at the end of the text belongs to the file's last line, not to the added comment.
     const auto added = static_cast<int>(std::count(text.begin(), text.end(), '\n'));
     const int line = std::clamp(error.mark.line, 0, std::max(added - 1, 0));
+    // With a no-break space after its colon, a line runs on and the error shows in the next one.
+    if (line > 0 && LineOf(text, line - 1).find(":\u00a0") != std::string::npos)
+      return refuse(line - 1, "a no-break space follows the colon");
     return refuse(line, error.msg + LikelyCause(LineOf(text, line)));
   }
 }

@@ -150,7 +150,7 @@ INSTANTIATE_TEST_SUITE_P(
         BadFile{"Fence", "```yaml\ndata_dir: d\n```\n", {"varved.yaml:1", "Markdown fence"}},
         BadFile{"NoBreakSpaceAfterKey",
                 "shards: 1\nnode_id:\u00a02\nlog.level: warn\n",
-                {"no-break space"}},
+                {"varved.yaml:2", "no-break space"}},
         BadFile{"BareIpv6", "grpc.address: [::1]:9640\n", {"varved.yaml:1", "needs quotes"}},
         BadFile{"ValueOfSection", "log: debug\n", {"\"log\" is a section"}},
         BadFile{"EmptyUnknownSection", "data_dir: d\nlgo: {}\n", {"unknown key \"lgo\""}},
@@ -248,8 +248,11 @@ TEST(Config, AnnotatedExampleIsValidAndNamesEverySetting) {
   text << file.rdbuf();
   const auto config = Resolve(text.str());
   ASSERT_TRUE(config.ok()) << config.status();
-  for (const Config::Entry& entry : config->entries())
+  for (const Config::Entry& entry : config->entries()) {
+    // The example shows this one as a comment, because setting it makes a taken port an error.
+    if (entry.setting->key == "kafka.address") continue;
     EXPECT_NE(entry.source, "default") << entry.setting->key;
+  }
 }
 
 }  // namespace
