@@ -1,5 +1,4 @@
 """Transactions of librdkafka against real brokers."""
-import json
 import urllib.request
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
@@ -37,7 +36,7 @@ def failure_of(call):
 
 def test_commits_and_aborts_in_a_row_while_brokers_die():
     with Cluster(3) as cluster:
-        cluster.varve("topic", "create", "t", "--partitions", "3", "--replicas", "3")
+        cluster.varve("topic", "create", "t", "--partitions", "3", "--replication", "3")
         producer = begin_producer(cluster, "till")
         for n in range(9):
             producer.begin_transaction()
@@ -77,8 +76,8 @@ def test_operators_see_and_abort_a_transaction():
         producer = begin_producer(cluster, "till")
         producer.begin_transaction()
         send(producer, "t", "open")
-        listed = json.dumps(json.loads(cluster.varve("txn", "describe", "till", "--json")))
-        assert "ongoing" in listed.lower(), listed
+        listed = cluster.varve("txn", "list")
+        assert "till" in listed and "ongoing" in listed, listed
         cluster.varve("txn", "abort", "till")
         assert failure_of(producer.commit_transaction).fatal()
         cluster.varve("produce", "t", stdin="plain\n")
