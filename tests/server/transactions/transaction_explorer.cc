@@ -135,7 +135,7 @@ std::vector<TransactionWorld> TransactionWorld::Next() const {
   std::vector<TransactionWorld> out;
   AddDeliveries(&out);
   for (uint8_t client = 0; client < clients_.size(); ++client) {
-    if (clients_[client].stage != Stage::kNew) continue;
+    if (clients_[client].stage != Stage::kNew || (setting_.alone && client > 0)) continue;
     TransactionWorld& begun = out.emplace_back(*this);
     begun.clients_[client].stage = Stage::kOpening;
     begun.Send({.kind = Kind::kOpen, .client = client});

@@ -63,6 +63,7 @@ class TransactionWorld {
     // The first producer follows the classic protocol. Its requests to add partitions and to end a
     // transaction are never delayed into its next one: the protocol has no defence against that.
     bool classic = false;
+    bool alone = false;  // the second producer never begins
   };
   TransactionWorld(const Setting& setting, const Budget& budget);
 

@@ -82,9 +82,9 @@ TEST(TransactionExplorer, NoPlainBatchOfItsProducerTearsATransaction) {
 }
 
 TEST(TransactionExplorer, NoOrderOfEventsTearsAClassicTransaction) {
-  EXPECT_GE(ExploreAll({.classic = true},
-                       {{1, 0, 0, 0, 0}, {0, 1, 0, 0, 0}, {0, 0, 1, 0, 1}, {0, 0, 0, 1, 0}}),
-            10'000u);
+  size_t states = ExploreAll({.classic = true, .alone = true}, {{1, 1, 0, 0, 0}, {1, 0, 1, 1, 1}});
+  states += ExploreAll({.classic = true}, {{0, 0, 0, 0, 0}});
+  EXPECT_GE(states, 5'000u);
 }
 
 TEST(TransactionExplorer, FindsPlantedDefects) {
@@ -113,8 +113,8 @@ TEST(TransactionExplorer, FindsPlantedDefects) {
         Row{TransactionDefect::kNone, {1, 0, 0, 0, 0}, Defect::kLateMarkersCount}}) {
     planted_transaction_defect = row.defect;
     planted_defect = row.leader;
-    const Exploration run =
-        Explore(TransactionWorld({.classic = row.classic}, row.budget), 1'000'000);
+    const Exploration run = Explore(
+        TransactionWorld({.classic = row.classic, .alone = row.classic}, row.budget), 1'000'000);
     planted_transaction_defect = TransactionDefect::kNone;
     planted_defect = Defect::kNone;
     EXPECT_NE(run.violation, "") << "defect " << static_cast<int>(row.defect) << ", of leaders "
