@@ -155,8 +155,7 @@ absl::Status TransactionCore::Enlist(const TransactionTimes& times, const Enlist
       return why;
   }
   const bool verifies = request.verify_only || known.shares_pair();
-  if (!verifies || Planted(TransactionDefect::kLateWriteEnlists) ||
-      Planted(TransactionDefect::kPairUsedTwice))
+  if (!verifies || Planted(TransactionDefect::kPairUsedTwice))
     return Add(times, *at, {request.partition}, request.metadata);
   if (known.enlisted.contains(request.partition)) return absl::OkStatus();
   return MakeError(Reason::INVALID_TRANSACTION_STATE, "transactional id \"", request.id,

@@ -19,7 +19,6 @@ enum class TransactionDefect : uint8_t {
   kLateEndCounts,         // one of an earlier transaction ends that of now
   kFormerLeftOpen,        // nobody ends what a former instance began
   kPartitionLeftOut,      // one that is enlisted gets no marker
-  kLateWriteEnlists,      // a late batch of a classic producer opens a transaction
   kLateMarkedCounts,      // the acknowledgement of an earlier marker counts for the current one
   // The leader of a partition.
   kMarkerOvertaken,        // a plain batch of the next epoch makes the marker look like a duplicate

@@ -107,7 +107,6 @@ TEST(TransactionExplorer, FindsPlantedDefects) {
         Row{TransactionDefect::kUnasked, {1, 0, 0, 0, 0}},
         Row{TransactionDefect::kAbortedRemembered, {0, 0, 0, 0, 0}},
         Row{TransactionDefect::kMarkerOvertaken, {0, 0, 0, 0, 0, 1}},
-        Row{TransactionDefect::kLateWriteEnlists, {1, 0, 0, 0, 0}, Defect::kNone, true},
         Row{TransactionDefect::kLateMarkedCounts, {1, 0, 0, 0, 0}, Defect::kNone, true},
         Row{TransactionDefect::kDecisionNumberIgnored, {1, 0, 0, 0, 0}, Defect::kNone, true},
         Row{TransactionDefect::kNone, {1, 0, 0, 0, 0}, Defect::kLateMarkersCount}}) {
