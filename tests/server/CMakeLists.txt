@@ -8,6 +8,7 @@ varve_test(server_test
   FOLDERS groups transactions cluster partition state_machine controller coordinator service . net http config
   EXCEPT ${explorer} ${needs_defects}
   DEPS varve_sim_cluster varve_storage_test_support varve_raft_test_support varve_server_config varve_server_http
+    varve_inspect
   ALONE groups/assignor_test.cc partition/state_keeper_test.cc)
 
 varve_test(kafka_test FOLDERS kafka DEPS varve_kafka varve_sim_cluster)
