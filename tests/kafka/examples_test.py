@@ -24,6 +24,15 @@ def test_producer_and_group_consumer_share_a_log_with_grpc():
         assert example(cluster, "group_consumer.py") == []
 
 
+def test_nothing_needs_configuring():
+    with Cluster(settings={"kafka.address": None}) as cluster:
+        if cluster.brokers[1].await_ready().get("kafka") != "127.0.0.1:9092":
+            assert "does not serve Kafka" in cluster.brokers[1].log()
+            raise Skip("another program has port 9092")
+        run([PYTHON, SOURCE / "client/examples/kafka/producer.py"])
+        assert cluster.varve("consume", "orders", "-e", "-f", "%v ") == "tea coffee cake "
+
+
 def test_transactional_producer_aborts():
     if run([PYTHON, "-c", "import kafka; print(hasattr(kafka.KafkaProducer, 'init_transactions'))"]) != "True\n":
         raise Skip("needs kafka-python 2.2 or later; set KAFKA_EXAMPLES_PYTHON")
