@@ -20,9 +20,8 @@ http:
   # Where /metrics, /healthz, /readyz and /admin answer. (three hosts) An address that Prometheus reaches.
   address: 127.0.0.1:9644
 kafka:
-  # Where Kafka clients connect; off disables it. With the line commented out, a taken port is only a warning.
-  # For Kafka clients on other machines, use this host's address.
-  # address: 127.0.0.1:9092
+  # Where Kafka clients connect; off disables the listener. (three hosts) This host's address.
+  address: 127.0.0.1:9092
   # host:port that Kafka clients are told; empty: kafka.address.
   advertise: ""
   # Whether a topic is created when a Kafka client asks for it, and with how many partitions.

@@ -149,17 +149,30 @@ def test_idle_connections_are_cheap():
         assert grown < 64
 
 
-def test_idle_connections_are_closed_and_shutdown_does_not_wait_for_them():
+def test_idle_connections_are_closed_and_shutdown_waits_for_no_client():
     with Cluster(settings={"kafka.idle_timeout": "1s", "drain_timeout": "1h"}) as cluster:
         broker = cluster.brokers[1]
         with connect(broker.kafka) as idle:
             idle.sendall(request(18, 0, 1))
             assert correlation_id(idle) == 1 and read_to_end(idle) == b""
-        with connect(broker.kafka) as unfinished:
+        cluster.varve("topic", "create", "t")
+        with connect(broker.kafka) as unfinished, connect(broker.kafka) as polling:
+            # A Fetch of version 4 that waits up to an hour for the first record of t/0.
+            fetch = struct.pack(">iiiibih1siiqi", -1, 3_600_000, 1, 1000, 0, 1, 1, b"t", 1, 0, 0, 1000)
+            polling.sendall(request(18, 0, 8) + request(1, 4, 9, fetch))
+            assert correlation_id(polling) == 8
             unfinished.sendall(request(18, 0, 1) + request(18, 0, 2)[:7])
             assert correlation_id(unfinished) == 1
             broker.process.terminate()
+            assert correlation_id(polling) == 9
             assert broker.process.wait(60) == 0
+
+
+def test_writes_without_acknowledgement_outlive_their_connection():
+    lines = "".join(f"{i}\n" for i in range(300))
+    with Cluster() as cluster:
+        cluster.kcat("-P", "-t", "t", "-m", "60", "-X", "acks=0", "-X", "batch.num.messages=1", stdin=lines)
+        assert cluster.kcat("-C", "-t", "t", "-c", "300", "-m", "60") == lines
 
 
 def test_a_taken_port_is_an_error_only_if_it_was_configured():

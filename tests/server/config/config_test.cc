@@ -83,6 +83,20 @@ TEST(Config, FlagWinsOverEnvironmentOverFileOverDefault) {
   EXPECT_THAT(shown, HasSubstr("# default\n"));
 }
 
+TEST(Config, TheKafkaAddressFollowsTheRulesOfOtherPorts) {
+  EXPECT_TRUE(Resolve("data_dir: /d\n")->IsDefault("kafka.address"));
+  EXPECT_TRUE(Resolve("data_dir: /d\nkafka.address: off\n")->IsOff("kafka.address"));
+  EXPECT_FALSE(Resolve("data_dir: /d\ngrpc.address: off\n").ok());
+  std::string yaml = "data_dir: /d\nkafka.address: 0.0.0.0:9092\n";
+  EXPECT_THAT(Message(Resolve(yaml).status()), HasSubstr("security.allow_anonymous"));
+  yaml += "security.allow_anonymous: true\n";
+  EXPECT_TRUE(Resolve(yaml).ok());
+  yaml += "peer.address: 127.0.0.1:9641\n";
+  EXPECT_THAT(Message(Resolve(yaml).status()), HasSubstr("kafka.advertise"));
+  EXPECT_TRUE(Resolve(yaml + "kafka.advertise: db1:9092\n").ok());
+  EXPECT_FALSE(Resolve(yaml + "kafka.advertise: PLAINTEXT://db1:9092\n").ok());
+}
+
 TEST(Config, PrintedConfigIsAFileThatReadsBackTheSame) {
   const auto config =
       Resolve("data_dir: /f\n", {},

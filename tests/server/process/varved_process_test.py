@@ -217,5 +217,6 @@ def main():
 if __name__ == "__main__":
     for name in [name for name in os.environ if name.startswith("VARVE_")]:
         del os.environ[name]
-    os.environ["VARVE_KAFKA_ADDRESS"] = "127.0.0.1:0"
+    # The metadata records the Kafka address, and the tests compare it across starts.
+    os.environ["VARVE_KAFKA_ADDRESS"] = "off"
     sys.exit(main())
