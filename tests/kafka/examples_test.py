@@ -1,4 +1,4 @@
-"""The programs in client/examples/kafka, and one log for Kafka and gRPC clients."""
+"""The programs in client/examples/kafka-python, and one log for Kafka and gRPC clients."""
 import os
 import sys
 
@@ -9,7 +9,7 @@ PYTHON = os.environ.get("KAFKA_EXAMPLES_PYTHON", sys.executable)
 
 
 def example(cluster, name):
-    return run([PYTHON, SOURCE / "client/examples/kafka" / name, cluster.bootstrap]).splitlines()
+    return run([PYTHON, SOURCE / "client/examples/kafka-python" / name, cluster.bootstrap]).splitlines()
 
 
 def test_producer_and_group_consumer_share_a_log_with_grpc():
@@ -29,7 +29,7 @@ def test_nothing_needs_configuring():
         if cluster.brokers[1].await_ready().get("kafka") != "127.0.0.1:9092":
             assert "does not serve Kafka" in cluster.brokers[1].log()
             raise Skip("another program has port 9092")
-        run([PYTHON, SOURCE / "client/examples/kafka/producer.py"])
+        run([PYTHON, SOURCE / "client/examples/kafka-python/producer.py"])
         assert cluster.varve("consume", "orders", "-e", "-f", "%v ") == "tea coffee cake "
 
 
