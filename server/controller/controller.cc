@@ -18,6 +18,8 @@ namespace state = varve::state::v1;
 
 // How long a starting broker waits for the controller before it serves without.
 constexpr Nanos kReadyPatience = 5 * kSecond;
+// Storage confirms damage in the background, some time after the read that met it has failed.
+constexpr Nanos kDamagePatience = 25 * kSecond;
 
 // The replica that the node has or is to have; else the last one that leaves it.
 const PlacedReplica* MineOf(const PartitionPlacement& placement, NodeId node) {
@@ -133,7 +135,7 @@ bool Controller::AwaitsRepair() {
   if (!options_.transfer || !knows_others || members.voters.size() + members.learners.size() < 2)
     return false;
   if (!metadata_.log().damaged_ranges().empty()) found_damage_ = true;
-  return found_damage_;
+  return found_damage_ || clock_.Now() < patience_ends_ + kDamagePatience;
 }
 
 void Controller::OnCurrent() {
