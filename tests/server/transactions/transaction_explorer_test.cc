@@ -82,7 +82,7 @@ TEST(TransactionExplorer, NoPlainBatchOfItsProducerTearsATransaction) {
 }
 
 TEST(TransactionExplorer, NoOrderOfEventsTearsAClassicTransaction) {
-  size_t states = ExploreAll({.classic = true, .alone = true}, {{1, 1, 0, 0, 0}, {1, 0, 1, 1, 1}});
+  size_t states = ExploreAll({.classic = true, .alone = true}, {{1, 1, 0, 0, 0}, {0, 0, 1, 1, 1}});
   states += ExploreAll({.classic = true}, {{0, 0, 0, 0, 0}});
   EXPECT_GE(states, 5'000u);
 }
