@@ -147,6 +147,7 @@ void Add(const wire::DescribePartitionsReply& reply, Found* found) {
 struct Known {
   std::string cluster_id;
   uint32_t controller_node = 0;
+  uint32_t feature_level = 1;
   std::vector<BrokerStatus> brokers;
 };
 
@@ -156,6 +157,7 @@ Known FromWire(const wire::GetClusterReply& reply, const std::string& answered_b
   Known out;
   out.cluster_id = absl::BytesToHexString(reply.cluster_id());
   out.controller_node = reply.controller_node();
+  if (reply.feature_level() != 0) out.feature_level = reply.feature_level();
   for (const wire::Broker& broker : reply.brokers()) {
     BrokerStatus& each = out.brokers.emplace_back();
     each.node = broker.node();
@@ -315,6 +317,7 @@ void Admin::DescribeClusterAsync(Callback<ClusterStatus> done) {
       [](const wire::DescribeBrokerReply& reply, BrokerStatus* broker) { FromWire(reply, broker); },
       [](Known known) {
         ClusterStatus out{known.cluster_id, known.controller_node, std::move(known.brokers), {}};
+        out.feature_level = known.feature_level;
         out.conditions = Merge(out.brokers);
         return out;
       },

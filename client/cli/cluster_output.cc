@@ -220,6 +220,7 @@ std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& m
     Json json;
     json["cluster_id"] = cluster.cluster_id;
     json["controller_node"] = NodeJson(cluster.controller_node);
+    json["feature_level"] = cluster.feature_level;
     json["brokers"] = Json::array();
     for (const BrokerStatus& broker : cluster.brokers)
       json["brokers"].push_back(BrokerJson(broker, false));
@@ -240,6 +241,7 @@ std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& m
   facts.AddRow({"controller", cluster.controller_node == 0
                                   ? "unknown"
                                   : "node " + std::to_string(cluster.controller_node)});
+  facts.AddRow({"feature level", std::to_string(cluster.feature_level)});
   facts.AddRow({"partitions", std::to_string(partitions.size())});
   facts.AddRow({"leaderless", std::to_string(leaderless)});
   facts.AddRow({"under-replicated", std::to_string(under)});

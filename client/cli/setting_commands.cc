@@ -21,7 +21,7 @@ struct AlterOptions {
 // Plain integers go as they are: the broker knows what it takes.
 Result<std::string> ValueOf(const std::string& name, const std::string& text) {
   if (text == "unlimited") return std::string("-1");
-  if (text == "-1" || ParseCount(text).ok()) return text;
+  if (text == "-1" || text == "-2" || ParseCount(text).ok()) return text;
   if (name.ends_with(".bytes")) {
     const Result<uint64_t> bytes = ParseSize(text);
     if (!bytes.ok()) return bytes.status();

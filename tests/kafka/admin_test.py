@@ -38,7 +38,8 @@ def with_kafka_python(cluster, servers):
     assert altered.resources[0][0] == 0, altered
     eventually(lambda: settings("topic", "py")["retention.ms"] == (str(2**63 - 1), 1))
     eventually(lambda: settings("topic", "py")["compression.type"] == ("producer", 5))
-    cluster.varve("topic", "alter", "py", "--set", "message.timestamp.type=LogAppendTime")
+    cluster.varve("topic", "alter", "py", "--set", "message.timestamp.type=LogAppendTime",
+                  "--set", "local.retention.ms=-2")
     eventually(lambda: settings("topic", "py")["message.timestamp.type"] == ("LogAppendTime", 1))
     admin.create_partitions({"py": kp.NewPartitions(5)})
     eventually(lambda: len(admin.describe_topics(["py"])[0]["partitions"]) == 5)
@@ -82,6 +83,7 @@ def with_confluent_kafka(cluster, servers):
 
 def test_admin_clients():
     with Cluster(3) as cluster:
+        assert json.loads(cluster.varve("cluster", "describe", "-o", "json"))["feature_level"] == 2
         with_kafka_python(cluster, cluster.brokers[2].kafka)
         with_confluent_kafka(cluster, cluster.brokers[3].kafka)
 

@@ -64,6 +64,7 @@ struct ClusterStatus {
   std::vector<BrokerStatus> brokers;  // in order of node
   // Of all brokers, each once, the critical ones first, of those the oldest.
   std::vector<Condition> conditions;
+  uint32_t feature_level = 1;  // rises once every broker has been upgraded
 };
 
 // One member of a partition's group as its leader knows it.
