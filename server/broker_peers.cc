@@ -112,7 +112,7 @@ void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat)
   if (heartbeat.recovery_number > parts_.directory.recovery_number())
     return StopForGood(
         StrCat("node ", from,
-               " says that the cluster went on without this broker (recovery number ",
+               " reports that the cluster recovered without this broker (recovery number ",
                heartbeat.recovery_number, ", here ", parts_.directory.recovery_number(), ")"),
         {});
   if (note->remembered.complete()) JudgeSelf(from, note->remembered);

@@ -43,7 +43,7 @@ std::string_view PhraseOf(MarkRow row) {
     case MarkRow::kUnknownLife:
       return "the directory knows no process of that epoch";
     case MarkRow::kBeyondRecovered:
-      return "the present start found less";
+      return "this start recovered less";
     default:
       return "";
   }

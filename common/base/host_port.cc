@@ -75,8 +75,8 @@ absl::Status CheckAdvertisedAddress(std::string_view text) {
   if (!address.ok())
     return refuse(text.find(':') == std::string_view::npos ? "it has no port"
                                                            : "it is not of the form host:port");
-  if (IsWildcard(address->host)) return refuse("it is a wildcard, which nobody can dial");
-  if (address->port == 0) return refuse("nobody can dial port 0");
+  if (IsWildcard(address->host)) return refuse("it is a wildcard, which clients cannot connect to");
+  if (address->port == 0) return refuse("clients cannot connect to port 0");
   if (address->host.find_first_not_of("0123456789.") == std::string::npos &&
       !IsDottedQuad(address->host))
     return refuse("it is not a valid IPv4 address");

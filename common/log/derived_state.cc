@@ -96,7 +96,7 @@ class StateReader {
     StateItems found;
     for (uint32_t i = 0; i < sections_; ++i) VARVE_RETURN_IF_ERROR(ReadSection(&found));
     if (in_.remaining() != 0) {
-      return Wrong(in_.remaining(), " bytes behind the last section, at byte ", in_.position());
+      return Wrong(in_.remaining(), " bytes after the last section, at byte ", in_.position());
     }
     if (found.digest() != out_.digest) {
       return Wrong("the digest of the ", found.digest().items, " items is not the one stated");

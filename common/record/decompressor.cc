@@ -22,7 +22,7 @@ absl::Status Damaged(Codec codec, std::string_view why) {
   return MakeError(Reason::INVALID_BATCH, "records are not valid ", CodecName(codec), ": ", why);
 }
 constexpr std::string_view kCutShort = "input ends too early";
-constexpr std::string_view kLeftOver = "bytes behind the end";
+constexpr std::string_view kLeftOver = "bytes after the end";
 
 // Bounds the output and makes errors stick.
 class BoundedDecompressor : public Decompressor {
@@ -314,7 +314,7 @@ absl::StatusOr<std::unique_ptr<Decompressor>> MakeDecompressor(Codec codec, std:
       return std::make_unique<ZstdDecompressor>(input, max_output);
   }
   return MakeError(Reason::UNSUPPORTED_COMPRESSION, "codec number ", static_cast<int>(codec),
-                   " is none of none, gzip, snappy, lz4, zstd");
+                   " is not one of none, gzip, snappy, lz4, zstd");
 }
 
 }  // namespace varve

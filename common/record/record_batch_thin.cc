@@ -89,7 +89,7 @@ absl::StatusOr<ThinnedBatch> ThinRecordBatch(const RecordBatchView& batch, WallT
   if (out.bytes.size() > limits::kMaxEntryPayloadBytes)
     return MakeError(Reason::BATCH_TOO_LARGE, "a batch of ", batch.bytes().size(), " bytes takes ",
                      out.bytes.size(), " without ", out.removed,
-                     " of its records, compressed anew");
+                     " of its records, compressed again");
   SealBatch(&out.bytes);
   return out;
 }

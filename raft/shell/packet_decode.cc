@@ -1,4 +1,5 @@
-// Bytes of packets: reading what may be hostile. The layout is in docs/internals/peer_protocol.md, "Packets".
+// Bytes of packets: reading what may be hostile. The layout is in docs/internals/peer_protocol.md,
+// "Packets".
 #include <utility>
 
 #include "common/base/crc32c.h"
@@ -26,7 +27,7 @@ Room GetRoom(ByteReader* in, absl::Status* status) {
   const auto code = in->Get<uint8_t>();
   for (const Room room : {Room::kFree, Room::kShort, Room::kNone})
     if (wire::CodeOf(room) == code) return room;
-  status->Update(Bad("the room of a replica is ", static_cast<int>(code)));
+  status->Update(Bad("the disk state of a replica is ", static_cast<int>(code)));
   return Room::kNone;
 }
 
@@ -256,13 +257,13 @@ absl::Status GetLedGroups(ByteReader* in, NodeHeartbeat* out) {
     const Term term{in->Get<uint64_t>()};
     out->led.push_back({group, term, GetFlag(in, &status)});
     if (i > 0 && out->led[i - 1].group >= group)
-      return Bad("the groups of a heartbeat have no order");
+      return Bad("the groups of a heartbeat are not sorted");
   }
   out->not_led.reserve(not_led);
   for (uint32_t i = 0; i < not_led; ++i) {
     out->not_led.push_back(GroupId{in->Get<uint64_t>()});
     if (i > 0 && out->not_led[i - 1] >= out->not_led[i])
-      return Bad("the groups of a heartbeat have no order");
+      return Bad("the groups of a heartbeat are not sorted");
   }
   return status;
 }

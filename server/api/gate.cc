@@ -139,7 +139,7 @@ absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
   if (phase == Phase::kClosed && !row.before_ready)
     return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   if (phase == Phase::kLeft && rpc != Rpc::kDescribeBroker && rpc != Rpc::kGetFeatures)
-    return MakeError(Reason::BROKER_LEFT, "the broker was taken out of the cluster");
+    return MakeError(Reason::BROKER_LEFT, "the broker was removed from the cluster");
   VARVE_RETURN_IF_ERROR(CheckText({"the client id", context.client_id, limits::kMaxClientIdBytes}));
   if (context.name_space != "default")
     return MakeError(Reason::UNSUPPORTED_FEATURE, "namespace \"", context.name_space,

@@ -221,7 +221,7 @@ struct TopicConfig {
   std::map<std::string, std::string, std::less<>> texts;
   bool operator==(const TopicConfig&) const = default;
 };
-// A setting as text: name and value as in docs/operations.md, "Topic settings".
+// A setting as text: name and value as in docs/reference/topic-settings.md.
 struct TopicSetting {
   std::string name;
   std::string value;

@@ -43,11 +43,12 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
     if (peer.live) continue;
     const Nanos silent = now - std::max(started_, peer.last_heard.value_or(started_));
     if (silent <= kSilencePatience) continue;
-    out.push_back(
-        {ConditionCode::kBrokerUnreachable, silent,
-         StrCat("node ", self_,
-                peer.last_heard ? " hears nothing of node " : " has never heard node ", peer.node),
-         peer.node, GroupId{}});
+    out.push_back({ConditionCode::kBrokerUnreachable, silent,
+                   StrCat("node ", self_,
+                          peer.last_heard ? " gets no heartbeats from node "
+                                          : " has never had a heartbeat from node ",
+                          peer.node),
+                   peer.node, GroupId{}});
   }
   return out;
 }

@@ -113,7 +113,7 @@ absl::StatusOr<int64_t> ValueOf(const TopicSettingRow& row, std::string_view tex
     std::string known;
     for (const std::string_view each : row.words)
       known += StrCat(known.empty() ? "\"" : "\", \"", each);
-    return MakeError(Reason::INVALID_CONFIG, row.name, " ", QuotedSetting(text), " is none of ",
+    return MakeError(Reason::INVALID_CONFIG, row.name, " ", QuotedSetting(text), " is not one of ",
                      known, "\"");
   }
   int64_t number = 0;

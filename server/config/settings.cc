@@ -39,7 +39,7 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kText,
      .initial = "",
      .description = "Cluster to which the data directory must belong, as 'varve cluster' shows it. "
-                    "Empty: whatever the directory says; drawn at random for a new one."},
+                    "If empty, any cluster is accepted, and a new cluster gets a random id."},
     {.key = "grpc.address",
      .type = SettingType::kAddress,
      .initial = "127.0.0.1:9640",
@@ -52,7 +52,8 @@ constexpr auto kSettings = std::to_array<Setting>({
     {.key = "advertise",
      .type = SettingType::kAdvertised,
      .initial = "",
-     .description = "Address that clients are told for this broker. Empty: the one they dialled."},
+     .description = "Address that this broker advertises to gRPC clients. If empty, it is the one "
+                    "they connected to."},
     {.key = "kafka.address",
      .type = SettingType::kAddress,
      .initial = "127.0.0.1:9092",
@@ -93,28 +94,25 @@ constexpr auto kSettings = std::to_array<Setting>({
     {.key = "peer.address",
      .type = SettingType::kAddress,
      .initial = "",
-     .description =
-         "Where other brokers connect, such as 127.0.0.1:9641. Port 0 takes a free one and "
-         "logs it. Empty: this broker stays alone."},
+     .description = "Where other brokers connect, such as 127.0.0.1:9641. Port 0 takes a free one "
+                    "and logs it. If empty, this broker runs alone."},
     {.key = "peer.advertise",
      .type = SettingType::kAdvertised,
      .initial = "",
-     .description = "Address, host:port, that other brokers are told for this one. Empty: "
-                    "peer.address, which then must not be a wildcard such as 0.0.0.0."},
+     .description = "Address, host:port, that this broker advertises to other brokers. If empty, "
+                    "it is peer.address, which then must not be a wildcard such as 0.0.0.0."},
     {.key = "bootstrap.nodes",
      .type = SettingType::kNodes,
      .initial = "",
-     .description =
-         "The brokers that a cluster begins with, as node@host:port of peer.address, the "
-         "same on each: 1@db1:9641, 2@db2:9641, 3@db3:9641. A new data directory founds a "
-         "cluster if it is the first of them and the others are empty, else joins the one "
-         "they know. Empty: a new directory founds a cluster by itself."},
+     .description = "The initial brokers of the cluster, as node@host:port of their peer.address. "
+                    "Use the same list on each: 1@db1:9641, 2@db2:9641, 3@db3:9641. If all are "
+                    "empty, the first creates the cluster; otherwise a new broker joins theirs. "
+                    "Without a list, a new broker creates a cluster of one."},
     {.key = "security.allow_anonymous",
      .type = SettingType::kFlag,
      .initial = "false",
-     .description =
-         "Allows addresses beyond loopback although nobody is authenticated yet: whoever "
-         "reaches the port may read, write and delete everything."},
+     .description = "Allows addresses beyond loopback although there is no authentication yet: "
+                    "anyone who reaches a port can read, write and delete everything."},
     {.key = "shards",
      .type = SettingType::kCount,
      .initial = "0",
@@ -141,10 +139,9 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "8",
      .min = 2,
      .max = 1024,
-     .description = "Journal files at which appends wait until segments are synced. Times "
-                    "journal.file_bytes, this bounds the journal's disk space and what a restart "
-                    "replays; up to three spare files come on top, one of them the reserve that "
-                    "carries the journal over a full disk."},
+     .description = "Number of journal files at which appends wait until segments are synced. "
+                    "Multiplied by journal.file_bytes, it bounds what a restart replays. The "
+                    "journal also keeps up to three spare files."},
     {.key = "storage.dirty_budget_bytes",
      .type = SettingType::kBytes,
      .initial = "64MiB",
@@ -157,10 +154,9 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "32MiB",
      .min = kMiB,
      .max = 64 * kGiB,
-     .description = "Disk space held back, besides storage.dirty_budget_bytes and 4 KiB for each "
-                    "replica, in the file reserve of the data directory. On a full disk appends of "
-                    "users are refused, and internal partitions, elections and trims go on in it; "
-                    "its last quarter is for hard state, voters and trims alone."},
+     .description = "Disk space that the file reserve holds, in addition to "
+                    "storage.dirty_budget_bytes and 4 KiB per replica. On a full disk, new records "
+                    "are refused while elections, trims and internal partitions use this space."},
     {.key = "storage.cache_bytes",
      .type = SettingType::kBytes,
      .initial = "32MiB",
@@ -179,30 +175,29 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "5s",
      .min = 10 * kMs,
      .max = 3600 * kS,
-     .description = "Age at which bytes written to segments are synced. What is acknowledged is "
-                    "durable in the journal before; this bounds what a restart replays."},
+     .description = "Time after which writes to segments are synced. Acknowledged records are "
+                    "already durable in the journal, so this only bounds what a restart replays."},
     {.key = "storage.stall_after",
      .type = SettingType::kDuration,
      .initial = "3s",
      .min = 100 * kMs,
      .max = 3600 * kS,
-     .description = "A write or sync of the journal that takes so long is a stall of the disk: the "
-                    "broker gives its leaderships away until the disk answers."},
+     .description = "If a journal write or sync takes this long, the broker gives up its "
+                    "leaderships until the disk responds."},
     {.key = "storage.scrub_period",
      .type = SettingType::kDuration,
      .initial = "7d",
      .min = 0,
      .max = 365 * 24 * 3600 * kS,
-     .description =
-         "Time in which every segment is read and verified once, so that damage is found "
-         "while other replicas are whole. 0s: never."},
+     .description = "Time in which every segment is read and verified once, so that damage is "
+                    "found while other replicas are still intact. 0s: never."},
     {.key = "storage.replace_damaged",
      .type = SettingType::kFlag,
      .initial = "true",
-     .description = "Whether a broker of a cluster whose data directory is too damaged to open is "
-                    "filled anew when the others hold everything in it: its content then goes to "
-                    "DIR/damaged, which only you delete. false: the broker ends with code 10 "
-                    "instead, as it does where the others cannot replace it."},
+     .description =
+         "Whether a broker replaces a data directory that is too damaged to open, if the other "
+         "brokers hold all its data. It moves the old contents to DIR/damaged, which you must "
+         "delete. If false, the broker exits with code 10 instead."},
     {.key = "log.format",
      .type = SettingType::kChoice,
      .initial = "text",
@@ -212,24 +207,22 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kChoice,
      .initial = "info",
      .choices = "debug|info|warn|error",
-     .description = "The least important messages written."},
+     .description = "The lowest level that is logged."},
     {.key = "recovery_rate",
      .type = SettingType::kBytes,
      .initial = "100MiB",
      .min = 0,
      .max = 64 * kGiB,
-     .description =
-         "Bytes a second that this broker copies at most for replicas that are being "
-         "filled: those that move, and those that lost their data. It counts what it "
-         "fetches, and what it reads for new replicas elsewhere. Below the rate at which "
-         "these partitions are written a replica never catches up. 0: no limit."},
+     .description = "Maximum bytes per second that this broker fetches or serves for replicas that "
+                    "are moving or have lost their data. It must exceed the write rate of those "
+                    "partitions, or they never catch up. 0: no limit."},
     {.key = "drain_timeout",
      .type = SettingType::kDuration,
      .initial = "30s",
      .min = 0,
      .max = 3600 * kS,
-     .description = "How long a broker that was told to stop (SIGTERM) lets requests under way "
-                    "finish before it cancels them."},
+     .description = "How long the broker lets requests in flight finish after SIGTERM before it "
+                    "cancels them."},
 });
 
 // Levenshtein distance; keys are short.

@@ -191,7 +191,7 @@ void Controller::Act(const MetadataChanges& changes) {
                                       std::move(node.mapped()));
       // The decision stands: the topic is there at the next start, whatever became of its logs.
       node.mapped()(MakeError(Reason::OUTCOME_UNKNOWN, "the creation of topic \"", topic->name,
-                              "\" was decided, but not carried out: ", MessageOf(status)));
+                              "\" was committed, but not carried out: ", MessageOf(status)));
     });
   }
   if (changes.brokers || !changes.put_topics.empty()) mover_->LookAgain();
@@ -359,9 +359,8 @@ void Controller::Stop() {
   stopped_ = true;
   metadata_.shard().Cancel(membership_timer_);
   // Proposed already: the next start may find them committed.
-  const absl::Status unknown =
-      MakeError(Reason::OUTCOME_UNKNOWN,
-                "the broker stopped before the decision was known to be carried out");
+  const absl::Status unknown = MakeError(
+      Reason::OUTCOME_UNKNOWN, "the broker stopped before the update was known to be applied");
   for (auto& [id, done] : std::exchange(creates_, {})) done(unknown);
   for (auto& [id, done] : std::exchange(deletes_, {})) done(unknown);
   log_.Stop();

@@ -83,7 +83,7 @@ void Controller::Join(BrokerInfo broker, JoinDone done) {
     return done(MakeError(Reason::BROKER_LEFT, "node ", broker.node, " left the cluster"));
   if (known && !same && (view_.IsLive(broker.node) || broker.node == options_.self.node))
     return done(MakeError(Reason::FOREIGN_DIRECTORY, "node ", broker.node,
-                          " is a broker that lives, with another data directory"));
+                          " is a running broker with another data directory"));
   if (same && record.info == broker) return done(record.metadata_epoch);
   if (!same) {
     record.metadata_epoch = known ? record.metadata_epoch + 1 : ReplicaEpoch(1);
@@ -187,8 +187,9 @@ void Controller::SetBrokerDuty(SetBrokerDutyRequest request, Done done) {
     Brokers brokers = mover_->LookAtBrokers();
     brokers.records[request.node] = record;
     if (record.replacement != NodeId{} && !brokers.IsActive(record.replacement))
-      return done(MakeError(Reason::UNKNOWN_BROKER, "node ", record.replacement,
-                            " cannot take the replicas: it is no active broker of the cluster"));
+      return done(
+          MakeError(Reason::UNKNOWN_BROKER, "node ", record.replacement,
+                    " cannot take the replicas: it is not an active broker of the cluster"));
     if (absl::Status status = CheckEnoughStay(brokers); !status.ok())
       return done(std::move(status));
   }

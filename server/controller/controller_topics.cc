@@ -191,7 +191,7 @@ absl::StatusOr<TopicRef> Controller::FindToChange(const std::string& name,
   // The next change must begin from this one.
   if (altering_.contains(topic->id) || mover_->IsChanging(topic->id))
     return MarkedBusy(
-        MakeError(Reason::OVERLOADED, "another change of topic \"", name, "\" is under way"));
+        MakeError(Reason::OVERLOADED, "another change of topic \"", name, "\" is in progress"));
   return topic;
 }
 
@@ -231,7 +231,7 @@ void Controller::ProposeAlteration(TopicId id, std::vector<EntityChange> changes
     (*self)->PlaceTopic(topic, [self, topic, done = std::move(done)](absl::Status placed) mutable {
       if (!placed.ok() || *self == nullptr)
         return done(MakeError(Reason::OUTCOME_UNKNOWN, "the change of topic \"", topic->name,
-                              "\" was decided, but not carried out: ", MessageOf(placed)));
+                              "\" was committed, but not carried out: ", MessageOf(placed)));
       (*self)->AnswerWhenLed(topic, (*self)->fold_.position().applied, 0, kLedAttempts,
                              std::move(done));
     });

@@ -183,7 +183,7 @@ void Formation::Judge() {
   const bool first = options_.seeds.front().node == options_.self.node;
   if (first && silent.empty()) return std::exchange(done_, nullptr)(Formed{.founds = true});
   if (!silent.empty()) return Again(StrCat("no answer yet from ", silent));
-  Again(StrCat("node ", options_.seeds.front().node, " has not founded the cluster yet"));
+  Again(StrCat("node ", options_.seeds.front().node, " has not created the cluster yet"));
 }
 
 bool Formation::RefuseIfForeign(const ClusterId& cluster) {

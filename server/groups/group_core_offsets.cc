@@ -125,7 +125,7 @@ void GroupCore::DropDeletedTopics(const TopicTable& before, Group* group) {
 
 absl::Status GroupCore::Undecided(const PendingOffset& pending) {
   return MakeError(Reason::UNSTABLE_OFFSET_COMMIT, "the open transaction of \"",
-                   pending.transaction.id, "\" has yet to decide about the offset");
+                   pending.transaction.id, "\" has a pending commit of the offset");
 }
 
 bool GroupCore::EndTransaction(const GroupTimes& times, const ProducerPair& pair,

@@ -74,11 +74,11 @@ void AddRequests(Page& page, const MetricsInput::BrokerPart& broker) {
 }
 
 void AddDisk(Page& page, const MetricsInput::BrokerPart& broker) {
-  page.Gauge("varve_reserve_bytes", "Room held back for a full disk.",
+  page.Gauge("varve_reserve_bytes", "Space reserved for a full disk.",
              static_cast<double>(broker.space.reserve));
   page.Gauge("varve_reserve_target_bytes", "Below it, user data is refused as NO_SPACE.",
              static_cast<double>(broker.space.reserve_target));
-  page.Counter("varve_reserve_draws_total", "Segment writes that took room from the reserve.",
+  page.Counter("varve_reserve_draws_total", "Segment writes that took space from the reserve.",
                broker.space.draws);
   page.Gauge("varve_disk_full", "1 while user data is refused as NO_SPACE.",
              broker.space.is_short ? 1 : 0);
@@ -107,7 +107,7 @@ void AddLogs(Page& page, const MetricsInput::BrokerPart& broker) {
   };
   add("varve_log_start_offset", "First offset of the partition.",
       [](const MetricsInput::LogRow& row) { return row.start.value(); });
-  add("varve_log_end_offset", "Offset behind the partition's last record.",
+  add("varve_log_end_offset", "Offset after the partition's last record.",
       [](const MetricsInput::LogRow& row) { return row.next_offset.value(); });
   MetricFamily& bytes = add("varve_log_size_bytes", "Bytes of the partition's segments here.",
                             [](const MetricsInput::LogRow& row) { return row.bytes; });
@@ -157,11 +157,11 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
   AddScrub(page, broker.scrub);
   page.Gauge("varve_dirty_bytes", "Entries in the journal and not yet in segments.",
              static_cast<double>(broker.dirty_bytes));
-  page.Gauge("varve_dirty_budget_bytes", "Where appends begin to wait.",
+  page.Gauge("varve_dirty_budget_bytes", "Dirty bytes at which appends start to wait.",
              static_cast<double>(broker.dirty_budget_bytes));
   page.Gauge("varve_requests_in_flight", "Requests that are not answered yet, but for streams.",
              static_cast<double>(broker.metrics->requests_in_flight));
-  page.Gauge("varve_request_memory_bytes", "Memory that requests under way hold.",
+  page.Gauge("varve_request_memory_bytes", "Memory held by requests in flight.",
              static_cast<double>(broker.request_memory_bytes));
   page.Gauge("varve_request_memory_limit_bytes", "Where requests are refused as OVERLOADED.",
              static_cast<double>(broker.request_memory_limit_bytes));

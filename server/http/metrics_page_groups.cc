@@ -20,8 +20,7 @@ void AddCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
       &GroupMetrics::rebalances);
   add("varve_group_commits_total", "Offsets committed, one for each partition.",
       &GroupMetrics::commits);
-  add("varve_group_members_expired_total",
-      "Members that were silent, or made no progress, for too long.",
+  add("varve_group_members_expired_total", "Members removed after a session or progress timeout.",
       &GroupMetrics::members_expired);
 }
 
@@ -51,7 +50,7 @@ void AddConsumerGroups(MetricFamilies& page, const MetricsInput::BrokerPart& bro
     for (const GroupSight& group : broker.groups)
       if (group.lag) MetricFamilies::AddGauge(family, value(*group.lag), {{"group", group.name}});
   };
-  add("varve_group_lag_records", "Records behind the committed offsets of the group.",
+  add("varve_group_lag_records", "Records after the group's committed offsets.",
       [](const Lag& lag) { return static_cast<double>(lag.records); });
   add("varve_group_lag_seconds", "Since the oldest of these records was appended.",
       [](const Lag& lag) { return static_cast<double>(lag.time) / kNanosPerSecond; });

@@ -16,9 +16,9 @@ void AddCluster(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
              {{"cluster", cluster.cluster.ToString()}, {"node", StrCat(cluster.node)}});
   page.Gauge("varve_cluster_brokers", "Brokers that the metadata names, as known here.",
              static_cast<double>(cluster.brokers));
-  page.Gauge("varve_cluster_brokers_live", "Of these the ones whose heartbeats arrive here.",
+  page.Gauge("varve_cluster_brokers_live", "Brokers whose heartbeats arrive here.",
              static_cast<double>(cluster.brokers_live));
-  page.Gauge("varve_controller_is_leader", "1 while this broker takes the cluster's decisions.",
+  page.Gauge("varve_controller_is_leader", "1 while this broker is the controller.",
              cluster.is_controller ? 1 : 0);
   page.Gauge("varve_metadata_applied_index",
              "Newest entry of the metadata log that is applied here.",
@@ -26,15 +26,15 @@ void AddCluster(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
   page.Gauge("varve_clock_off_seconds",
              "How far this clock is ahead of the median of at least three live brokers.",
              static_cast<double>(cluster.clock_off_ms) / 1e3);
-  page.Gauge("varve_leaderless_partitions", "Partitions of topics that nobody leads, as seen here.",
+  page.Gauge("varve_leaderless_partitions", "Partitions without a leader, as seen by this broker.",
              static_cast<double>(cluster.leaderless_partitions));
   page.Gauge("varve_under_replicated_partitions",
-             "Partitions led here of which fewer replicas are in sync than vote.",
+             "Partitions led here that have a voter out of sync.",
              static_cast<double>(broker.census.under_replicated));
   page.Gauge("varve_partitions_without_spare",
              "Partitions led here that stop when one more replica fails.",
              static_cast<double>(broker.census.without_spare));
-  page.Gauge("varve_suspect_replicas", "Replicas here that lost what they had acknowledged.",
+  page.Gauge("varve_suspect_replicas", "Replicas here that may have lost acknowledged data.",
              static_cast<double>(broker.census.suspect));
   page.Gauge("varve_damaged_replicas", "Replicas here with entries that do not verify.",
              static_cast<double>(broker.census.damaged));
@@ -49,7 +49,7 @@ void AddCluster(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
 
 void AddGroups(MetricFamilies& page, const PartitionCensus& census) {
   MetricFamily& groups = page.Add("varve_raft_groups", MetricType::Gauge,
-                                  "Replicas here, by what they are; metadata included.");
+                                  "Replicas here by role, including the metadata's.");
   MetricFamilies::AddGauge(groups, static_cast<double>(census.leaders), {{"role", "leader"}});
   MetricFamilies::AddGauge(groups, static_cast<double>(census.followers), {{"role", "follower"}});
   MetricFamilies::AddGauge(groups, static_cast<double>(census.learners), {{"role", "learner"}});
@@ -77,14 +77,12 @@ void AddGroups(MetricFamilies& page, const PartitionCensus& census) {
         census.producers);
   gauge("varve_raft_installs_under_way", "Followers of partitions led here that get a whole log.",
         census.installs_under_way);
-  gauge("varve_compaction_waiting_bytes",
-        "Closed segments of compacted logs that no pass has looked at.",
+  gauge("varve_compaction_waiting_bytes", "Bytes in closed segments that wait for compaction.",
         census.compaction_waiting_bytes);
-  gauge("varve_compactions_due",
-        "Compacted logs here of which as much waits for a pass as does not.",
+  gauge("varve_compactions_due", "Compacted logs here that are at least half uncompacted.",
         census.compactions_due);
   gauge("varve_raft_configuration_changes",
-        "Partitions led here whose change of members is under way.", census.configuration_changes);
+        "Partitions led here with a membership change in progress.", census.configuration_changes);
 }
 
 void AddCounts(MetricFamilies& page, const PartitionTotals& totals) {
@@ -98,7 +96,7 @@ void AddCounts(MetricFamilies& page, const PartitionTotals& totals) {
     MetricFamilies::AddCounter(steps, static_cast<double>(totals.step_downs[i]),
                                {{"cause", std::string(raft::kStepDownNames[i])}});
   MetricFamily& proposals = page.Add("varve_raft_proposals_total", MetricType::Counter,
-                                     "Proposals to partitions led here, by what became of them.");
+                                     "Proposals to partitions led here, by result.");
   const auto add = [&](uint64_t count, const char* result) {
     MetricFamilies::AddCounter(proposals, static_cast<double>(count), {{"result", result}});
   };
@@ -107,16 +105,15 @@ void AddCounts(MetricFamilies& page, const PartitionTotals& totals) {
   add(totals.proposals_lost, "lost");
   add(totals.proposals_unknown, "unknown");
   page.Counter("varve_raft_rejected_appends_total",
-               "Appends to followers whose logs differ there or end before.",
+               "Appends that a follower rejected because its log differs or is shorter.",
                totals.rejected_appends);
   page.Counter("varve_raft_group_heartbeats_total",
-               "Heartbeats that groups sent themselves, to followers that are silent, late or new; "
-               "else the node's stand in.",
+               "Heartbeats that single Raft groups sent to unresponsive, late or new followers.",
                totals.group_heartbeats);
   page.Counter("varve_raft_refused_messages_total", "Messages that no correct replica sends.",
                totals.refused_messages);
-  page.Counter("varve_raft_deaf_messages_total",
-               "Messages of processes that were gone, not listened to.", totals.deaf_messages);
+  page.Counter("varve_raft_deaf_messages_total", "Ignored messages from processes that had ended.",
+               totals.deaf_messages);
   page.Counter("varve_raft_installs_offered_total", "Whole logs offered to followers.",
                totals.installs_offered);
   page.Counter("varve_raft_installs_begun_total", "Whole logs that replicas here began to fetch.",
@@ -128,8 +125,7 @@ void AddCounts(MetricFamilies& page, const PartitionTotals& totals) {
   page.Counter("varve_segments_repaired_total", "Damaged segments fetched from another replica.",
                totals.segments_repaired);
   page.Counter("varve_recovery_bytes_total",
-               "Bytes copied for replicas that are being filled: fetched, and read for others.",
-               totals.recovery_bytes);
+               "Bytes fetched or served for replicas that are catching up.", totals.recovery_bytes);
 }
 
 void AddCompaction(MetricFamilies& page, const PartitionTotals& totals) {
@@ -139,14 +135,14 @@ void AddCompaction(MetricFamilies& page, const PartitionTotals& totals) {
   page.Counter("varve_compacted_records_total", "Records removed by compaction.",
                totals.records_compacted);
   page.Counter("varve_compaction_read_bytes_total",
-               "Bytes read by compaction, passes under way included.",
+               "Bytes read by compaction, including passes in progress.",
                totals.compaction_bytes_read);
 }
 
 void AddLinkCounts(MetricFamilies& page, const raft::PeerHubStats& links) {
   page.Counter("varve_peer_heartbeats_out_total", "Heartbeats sent to other brokers.",
                links.heartbeats_out);
-  page.Counter("varve_peer_heartbeats_in_total", "Heartbeats of other brokers.",
+  page.Counter("varve_peer_heartbeats_in_total", "Heartbeats received from other brokers.",
                links.heartbeats_in);
   page.Counter("varve_peer_packets_out_total", "Packets sent to other brokers.", links.packets_out);
   page.Counter("varve_peer_packets_in_total", "Packets of other brokers.", links.packets_in);
@@ -155,7 +151,8 @@ void AddLinkCounts(MetricFamilies& page, const raft::PeerHubStats& links) {
   page.Counter("varve_peer_messages_out_total", "Messages in packets to other brokers.",
                links.messages_out);
   page.Counter("varve_peer_messages_dropped_total",
-               "Messages to brokers that are away or take no more.", links.messages_dropped);
+               "Messages dropped because a broker was unreachable or its queue was full.",
+               links.messages_dropped);
   page.Counter("varve_peer_connections_lost_total", "Connections to other brokers that broke.",
                links.connections_lost);
   page.Counter("varve_peer_packets_refused_total", "Packets that could not be read.",
@@ -190,8 +187,9 @@ void AddPeers(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
       [](const Row& peer) { return static_cast<double>(peer.clock_ahead_ms) / 1e3; });
   add("varve_peer_waiting_bytes", "Bytes of entries that wait for the broker.",
       [](const Row& peer) { return static_cast<double>(peer.waiting_bytes); });
-  MetricFamily& silence = page.Add("varve_peer_silence_seconds", MetricType::Gauge,
-                                   "Since the broker's last heartbeat; absent before the first.");
+  MetricFamily& silence =
+      page.Add("varve_peer_silence_seconds", MetricType::Gauge,
+               "Time since the broker's last heartbeat; absent before the first.");
   for (const Row& peer : broker.peers)
     if (peer.silence)
       MetricFamilies::AddGauge(silence, static_cast<double>(*peer.silence) / kNanosPerSecond,

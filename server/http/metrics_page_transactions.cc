@@ -15,7 +15,7 @@ constexpr std::array<const char*, 4> kDeciders{"producer", "timeout", "successor
 
 void AddEnded(MetricFamilies& page, const TransactionMetrics& metrics) {
   MetricFamily& family = page.Add("varve_transactions_total", MetricType::Counter,
-                                  "Transactions that this broker decided, by who asked for it.");
+                                  "Transactions that this broker ended, by outcome and cause.");
   const auto add = [&](const Counter& count, const char* outcome, const char* by) {
     MetricFamilies::AddCounter(family, static_cast<double>(count.value()),
                                {{"outcome", outcome}, {"by", by}});
@@ -33,11 +33,11 @@ void AddTransactions(MetricFamilies& page, const MetricsInput::BrokerPart& broke
   page.Gauge("varve_transactions_open", "Open transactions that this broker coordinates.",
              static_cast<double>(census.transactions_open));
   page.Gauge("varve_transaction_markers_missing",
-             "Partitions that this broker has yet to tell how a transaction ended.",
+             "Transaction markers that this coordinator still has to write.",
              static_cast<double>(census.markers_missing));
   page.Gauge("varve_held_back_records",
-             "Records of partitions led here that wait for the end of a transaction before readers "
-             "of committed records get them.",
+             "Records in partitions led here that an open transaction hides from read-committed "
+             "consumers.",
              static_cast<double>(census.held_back_records));
   const int64_t held_ms = census.held_back_since ? now - *census.held_back_since : 0;
   page.Gauge("varve_held_back_seconds",

@@ -31,10 +31,11 @@ Appender::Admission Appender::AdmitProducer(Waiting* next) {
     if (doubt.empty()) {
       if (!std::exchange(expiry_refused_, false) && ExpireOldest()) return Admission::kWait;
     } else if (next->produced.first_sequence == 0 || next->options.any_first_sequence) {
-      return Act(MakeError(Reason::OVERLOADED, "the partition remembers ",
-                           limits::kMaxProducersPerPartition, " producers and forgets none, as ",
-                           doubt, "; if the clock is right: varve broker confirm-clock"),
-                 next);
+      return Act(
+          MakeError(Reason::OVERLOADED, "the partition remembers ",
+                    limits::kMaxProducersPerPartition, " producers and can expire none, because ",
+                    doubt, "; if the clock is right: varve broker confirm-clock"),
+          next);
     }
   }
   if (!next->options.any_first_sequence) return Act(ledger_.Judge(next->produced), next);

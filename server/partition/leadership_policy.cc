@@ -19,7 +19,7 @@ absl::Status LeadershipPolicy::TransferTo(NodeId node) {
     if (id.node != node || !votes) continue;
     if (!replica_.KeepsUp(follower) || !replica_.view().IsLive(node))
       return MakeError(Reason::OVERLOADED, "the replica of group ", replica_.group(), " on node ",
-                       node, " lags behind and cannot take over at once");
+                       node, " lags and cannot take over yet");
     replica_.raft().Give(raft::Transfer{id});
     return absl::OkStatus();
   }
@@ -48,7 +48,7 @@ absl::Status LeadershipPolicy::WouldLead() const {
   const absl::Status& unfolded = fold_failure_.ok() ? replica_.state().failure() : fold_failure_;
   if (!unfolded.ok())
     return MakeError(Reason::OVERLOADED, "the log of group ", replica_.group(),
-                     " cannot be folded here: ", MessageOf(unfolded));
+                     " cannot be applied here: ", MessageOf(unfolded));
   VARVE_RETURN_IF_ERROR(clock_watch_.AdmitData());
   return directory_.Admit(storage::SpaceClass::kData);
 }

@@ -136,7 +136,7 @@ void PartitionReader::ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation 
     done(MakeError(Reason::LOG_DIVERGED, "records up to offset ", from.offset,
                    " were read under leader epoch ", from.leader_epoch,
                    ", and this log has not got beyond ", replica_.leader_epoch(),
-                   ": the cluster was set back, or the topic was created anew"));
+                   ": the cluster lost records, or the topic was created again"));
   });
 }
 

@@ -58,7 +58,7 @@ ProducerLedger::Verdict ProducerLedger::JudgeNext(const Items* items) {
       std::count_if(items->begin(), items->end(), [](const Item& i) { return !i.committed; });
   if (open >= static_cast<ptrdiff_t>(kRememberedBatches))
     return MakeError(Reason::OVERLOADED, "producer ", items->back().batch.producer, " has ", open,
-                     " batches of this partition under way");
+                     " batches in flight to this partition");
   return Append{};
 }
 

@@ -54,7 +54,7 @@ bool Holds(const std::vector<ReplicaId>& replicas, ReplicaId replica) {
 
 std::string WhyNotInSync(const ReplicaStatus& replica) {
   if (replica.membership == Membership::kMissing) return "is no member";
-  if (!replica.live) return "its broker is not heard";
+  if (!replica.live) return "its broker is unresponsive";
   if (replica.state == ReplicaState::kInstall) return "gets the log as files";
   return StrCat(replica.lag_entries, " entries behind");
 }
@@ -241,8 +241,8 @@ std::string ReplicaHealth::WhyLeaderless() const {
                   " and has committed nothing in it: no majority acknowledges");
   if (!core.leader().empty())
     return StrCat("the leader that node ", replica_.self().node, " knows, node ",
-                  core.leader().node, ", is not heard, and nobody has taken over");
-  return StrCat("node ", replica_.self().node, " hears no leader in term ", replica_.leader_epoch(),
+                  core.leader().node, ", is unresponsive, and no replica has taken over");
+  return StrCat("node ", replica_.self().node, " knows no leader in term ", replica_.leader_epoch(),
                 ": no majority of its voters is reachable from here");
 }
 
@@ -267,7 +267,7 @@ void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
   if (fold_failed_since_)
     add(ConditionCode::kFoldFailed, *fold_failed_since_,
         StrCat("node ", replica_.self().node,
-               " lacks a part of what the log says: ", MessageOf(fold_failure_)),
+               " lacks part of its producer and transaction state: ", MessageOf(fold_failure_)),
         replica_.self().node);
   if (replica_.stopped()) return;
   if (const auto since = LeaderlessSince(); since && now - *since > kLeaderlessPatience)

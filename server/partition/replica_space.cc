@@ -64,7 +64,7 @@ absl::Status ReplicaSpace::CheckRoom() {
   // Wake a quiescent group, so that heartbeat replies report when space is free again.
   if (replica_.raft().asleep()) replica_.raft().Give(raft::HeartbeatNow{});
   return MakeError(Reason::NO_SPACE, "too few replicas of partition group ", replica_.group(),
-                   " have room for records on their disks");
+                   " have disk space for records");
 }
 
 }  // namespace varve::server

@@ -134,7 +134,7 @@ void StateKeeper::BeginAtLogStart() {
   const std::optional<LogStart> whole = FirstWholeSegment();
   if (!whole)
     return Fail(MakeError(Reason::DATA_LOSS, "group ", group_, ": its log was compacted up to ",
-                          log_.consistent_from(), ", and no state is saved behind that"));
+                          log_.consistent_from(), ", and no later state is saved"));
   BeginAt(*whole);
 }
 

@@ -181,7 +181,7 @@ absl::StatusOr<ReportRequest> FromProto(const pb::ReportRequest& in) {
     if (report.kind() < pb::ReplicaReport::KIND_GOAL_REACHED ||
         report.kind() > pb::ReplicaReport::KIND_REMOVED)
       return MakeError(Reason::INVALID_REQUEST, "reports.kind is ", static_cast<int>(report.kind()),
-                       ", which is none that this broker knows");
+                       ", which this broker does not know");
     if (report.replicas_size() < 1 || report.replicas_size() > kMaxReportedReplicas)
       return MakeError(Reason::INVALID_REQUEST, "reports.replicas has ", report.replicas_size(),
                        " items; it must have 1 to ", kMaxReportedReplicas);

@@ -39,7 +39,7 @@ HttpResponse Ready(AdminView& view) {
   if (const std::string why = DescribeShortage(view); !why.empty() && response.status == 200)
     response = Unavailable(why);
   if (const std::string why = broker->partitions().clock_watch().Off(); !why.empty())
-    response.body += StrCat("no records are taken: ", why, "\n");
+    response.body += StrCat("records are refused: ", why, "\n");
   if (const std::string why = broker->partitions().clock_watch().Check(); !why.empty())
     response.body += StrCat("deletion by age is paused: ", why, "\n");
   return response;
@@ -62,7 +62,7 @@ absl::StatusOr<std::optional<FoldView>> LookAtFold(storage::StateStore& store, G
     if (after && after->position == before->position && after->generation == before->generation)
       return FoldView{before->position, hash};
   }
-  return MakeError(Reason::OVERLOADED, "the fold changes faster than it can be hashed");
+  return MakeError(Reason::OVERLOADED, "the state machine changes faster than it can be hashed");
 }
 
 HttpResponse Fold(AdminView& view, const HttpQuery& query) {

@@ -30,7 +30,8 @@ absl::StatusOr<std::unique_ptr<storage::StateStore>> OpenFoldStore(FileSystem& f
   const Reason reason = ReasonOf(store.status());
   if (reason == Reason::NO_SPACE || reason == Reason::OVERLOADED) return store;
   // Whatever else is wrong with it, nothing in it is worth keeping.
-  Log(LogLevel::kWarn, "storage", "the fold cannot be opened and is rebuilt from the logs",
+  Log(LogLevel::kWarn, "storage",
+      "the state machine cache (fold) cannot be opened and is rebuilt from the logs",
       {{"path", path}, {"why", MessageOf(store.status())}});
   if (absl::Status removed = RemoveTree(files, path); !removed.ok())
     return AddContext(removed,

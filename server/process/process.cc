@@ -29,8 +29,8 @@ std::string ShardName(size_t i) { return StrCat("shard-", i); }
 
 void LogDamage(const storage::ScrubFinding& finding) {
   Log(LogLevel::kError, "storage",
-      "a segment is damaged: reads of what does not verify are refused; all else goes on. See "
-      "'varved inspect', and docs/operations/alerts.md",
+      "a segment is damaged: reads of the damaged entries are refused, and everything else "
+      "continues. See 'varved inspect', and docs/operations/alerts.md",
       {{"path", finding.path},
        {"group", finding.group.value()},
        {"first_index", finding.range.first.value()},
@@ -208,8 +208,8 @@ void BrokerProcess::LogRecovery() const {
   const std::string aside = JoinPath(view_.data_dir, storage::kAsideName);
   if (RealFileSystem().Stat(aside).ok())
     Log(LogLevel::kWarn, "storage",
-        "the content of a damaged data directory takes room here: delete it when 'varve doctor' "
-        "finds nothing wrong",
+        "a quarantined data directory uses disk space: delete it once 'varve doctor' finds no "
+        "problem",
         {{"path", aside}});
 }
 
@@ -295,7 +295,7 @@ void BrokerProcess::WatchUntilStop() {
     if (std::string why = broker_->partitions().clock_watch().Check(); why != paused) {
       paused = std::move(why);
       Log(paused.empty() ? LogLevel::kInfo : LogLevel::kWarn, "retention",
-          paused.empty() ? "deletion by age goes on"
+          paused.empty() ? "deletion by age resumes"
                          : StrCat("deletion by age is paused: ", paused,
                                   "; when the clock is right: varve broker confirm-clock"));
     }
@@ -303,15 +303,15 @@ void BrokerProcess::WatchUntilStop() {
     const std::string why_off = broker_->partitions().clock_watch().Off();
     if (std::exchange(off, !why_off.empty()) != off)
       Log(off ? LogLevel::kError : LogLevel::kInfo, "clock",
-          off ? StrCat(why_off,
-                       ": no records are taken and leaderships are given away; "
-                       "correct the clock")
-              : "the wall clock agrees with the other brokers again: records are taken");
+          off ? StrCat(
+                    why_off,
+                    ": the broker refuses records and gives up its leaderships; correct the clock")
+              : "the wall clock agrees with the other brokers again: records are accepted");
     const absl::Status space = broker_->directory().AdmitData();
     if (std::exchange(full, !space.ok()) != full)
       Log(full ? LogLevel::kWarn : LogLevel::kInfo, "storage",
           full ? StrCat(MessageOf(space), "; delete topics or grow the file system")
-               : "the disk has room again: appends are taken");
+               : "the disk has space again: records are accepted");
     WatchShortage(&shortage);
     const absl::Status health = broker_->health();
     // It stays up: what is stored can still be read, and an operator decides about the disk.

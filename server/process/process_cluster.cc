@@ -90,14 +90,15 @@ absl::StatusOr<bool> BrokerProcess::EnterCluster(BrokerOptions* options) {
   };
   options->report_image = [this](NodeId node, const std::string& why) {
     Log(LogLevel::kError, "storage",
-        "a data directory is behind what others know: its replicas neither vote nor acknowledge",
+        "a data directory is older than other brokers remember: its replicas neither vote nor "
+        "acknowledge",
         {{"node", node.value()}, {"because", why}});
     if (NodeId(static_cast<uint32_t>(config_.Number("node_id"))) == node) GiveUpStarting(why);
   };
   options->report_stall = [this](const raft::ExecutorStall& stall) { stall_log_.OnThread(stall); };
   options->report_left = [] {
     Log(LogLevel::kError, "cluster",
-        "this broker was taken out of the cluster: stop it, or start it with an empty directory",
+        "this broker was removed from the cluster: stop it, or start it with an empty directory",
         {});
   };
   absl::StatusOr<storage::DirectoryGlance> glance =
@@ -146,9 +147,8 @@ absl::Status BrokerProcess::GiveUpDirectory(const absl::Status& damage) {
     return MakeError(ReasonOf(damage), MessageOf(damage),
                      "; it is not replaced by itself: ", MessageOf(aside.status()));
   Log(LogLevel::kWarn, "storage",
-      "the other brokers hold everything in the data directory: its content was put aside, and "
-      "this "
-      "broker begins anew",
+      "the other brokers hold everything in the data directory: its contents were quarantined, and "
+      "this broker starts empty",
       {{"path", *aside}});
   return absl::OkStatus();
 }
@@ -179,14 +179,14 @@ absl::StatusOr<Formed> BrokerProcess::FormCluster(const storage::DirectoryGlance
   executors_.peers->Post([&] {
     formation_->Run(
         [](const std::string& waiting_for) {
-          Log(LogLevel::kInfo, "cluster", "waiting to join or to found the cluster",
+          Log(LogLevel::kInfo, "cluster", "waiting to join or create the cluster",
               {{"because", waiting_for}});
         },
         [&](absl::StatusOr<Formed> formed) { promise.set_value(std::move(formed)); });
   });
   absl::StatusOr<Formed> formed = promise.get_future().get();
   if (!formed.ok()) return formed;
-  Log(LogLevel::kInfo, "cluster", formed->founds ? "this broker founds the cluster" : "joined",
+  Log(LogLevel::kInfo, "cluster", formed->founds ? "this broker creates the cluster" : "joined",
       {{"cluster", formed->founds ? "" : formed->cluster.ToString()},
        {"metadata_epoch", formed->metadata_epoch.value()}});
   return formed;

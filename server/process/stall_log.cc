@@ -12,8 +12,8 @@ void StallLog::OnDisk(const storage::DiskEvent& event) {
   switch (event.kind) {
     case storage::DiskEvent::Kind::kSlow:
       return Log(LogLevel::kWarn, "storage",
-                 "the disk does not answer: nothing is acknowledged until it does; look at the "
-                 "kernel's log and at what else uses the disk",
+                 "the disk does not respond: nothing is acknowledged until it does; check the "
+                 "kernel log and what else uses the disk",
                  {directory, {"waiting_ms", ms}});
     case storage::DiskEvent::Kind::kOk:
       return Log(LogLevel::kInfo, "storage", "the disk answers again",

@@ -25,7 +25,7 @@ absl::StatusOr<TopicRef> FindCompacted(const Catalogue& catalogue, const std::st
   if (!topic) return UnknownTopic(name);
   if (!IsCompacted(topic->config))
     return MakeError(Reason::INVALID_CONFIG, "cleanup.policy of topic \"", name,
-                     "\" does not say compact");
+                     "\" does not include compact");
   return topic;
 }
 

@@ -131,8 +131,8 @@ void LocalProduceSession::Append(uint64_t request_id, uint32_t handle, Partition
   const Slot slot =
       shared_->Take(request_id, {handle, partition}, batch.payload_bytes(), &overdrawn);
   if (overdrawn)
-    return Refuse(slot,
-                  MakeError(Reason::OVERLOADED, "the stream has more under way than its credit"));
+    return Refuse(slot, MakeError(Reason::OVERLOADED,
+                                  "the stream has more in flight than its credit allows"));
   const auto at = topics_.find(handle);
   if (at == topics_.end())
     return Refuse(slot, MakeError(Reason::INVALID_REQUEST, "handle ", handle, " was not opened"));

@@ -46,7 +46,7 @@ void AddAbandoned(const LocalServiceParts& parts, MonoTime now, std::vector<Cond
         last_lost = std::max(last_lost, parts.view.LostSince(replica.node).value_or(last_lost));
       }
       if (heard || now - last_lost <= BrokerWatch::kSilencePatience) continue;
-      std::string cause = "no broker that holds a replica is heard:";
+      std::string cause = "no broker that holds a replica responds:";
       for (const ReplicaId replica : placement.goal()) cause += StrCat(" node ", replica.node);
       out->push_back({ConditionCode::kLeaderless, now - last_lost, std::move(cause), NodeId{},
                       placement.group, topic->name, PartitionId(static_cast<uint32_t>(i))});

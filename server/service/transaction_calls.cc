@@ -163,7 +163,7 @@ void LocalTransactionService::DescribeTransaction(RequestContext context,
         core.Confirm(id);
         const auto at = core.ids().find(id);
         if (at == core.ids().end())
-          return MakeError(Reason::UNKNOWN_TRANSACTION, "nobody uses transactional id \"", id,
+          return MakeError(Reason::UNKNOWN_TRANSACTION, "no producer uses transactional id \"", id,
                            "\"");
         const auto& partitions = at->second.ongoing() ? at->second.enlisted : at->second.unmarked;
         std::vector<TopicPartition> names;

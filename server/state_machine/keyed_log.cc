@@ -336,7 +336,7 @@ void KeyedLog::Stop() {
   // Proposed already: the next start may find them committed.
   for (auto& [index, done] : std::exchange(folded_, {}))
     done(MakeError(Reason::OUTCOME_UNKNOWN,
-                   "the broker stopped before the decision was known to be carried out"));
+                   "the broker stopped before the update was known to be applied"));
 }
 
 }  // namespace varve::server

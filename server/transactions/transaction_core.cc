@@ -16,11 +16,11 @@ absl::Status Fenced(const std::string& id, const ProducerPair& pair) {
 
 absl::Status Unfinished(const std::string& id) {
   return MakeError(Reason::CONCURRENT_TRANSACTIONS, "transactional id \"", id,
-                   "\": partitions of the transaction before are still being told how it ended");
+                   "\": the markers of the previous transaction are still being written");
 }
 
 absl::Status UnknownId(const std::string& id) {
-  return MakeError(Reason::UNKNOWN_TRANSACTION, "nobody uses transactional id \"", id, "\"");
+  return MakeError(Reason::UNKNOWN_TRANSACTION, "no producer uses transactional id \"", id, "\"");
 }
 
 absl::Status Ended(const std::string& id, const DecidedTransaction& decided) {
@@ -108,7 +108,7 @@ absl::StatusOr<ProducerPair> TransactionCore::Create(const TransactionTimes& tim
                                                      const std::string& id, Nanos timeout) {
   if (ids_.size() >= kMaxTransactionalIds)
     return MakeError(Reason::OVERLOADED, "the coordinator has ", ids_.size(),
-                     " transactional ids; those that nobody uses are forgotten after a week");
+                     " transactional ids; unused ones expire after a week");
   VARVE_ASSIGN_OR_RETURN(const ProducerPair pair, NextPair({}));
   TransactionalId made;
   made.pair = pair;

@@ -379,7 +379,7 @@ absl::Status LocalDirectory::Admit(SpaceClass wanted) const {
   }
   if (status.ok()) return status;
   return AddContext(status, StrCat("data directory \"", paths_.root,
-                                   "\", whose writes resume by themselves when there is room"));
+                                   "\", whose writes resume by themselves when there is space"));
 }
 
 // The parts double, because the reserve takes back half of what is free from time to time.

@@ -95,7 +95,7 @@ absl::Status CheckSpaceForCopy(FileSystem& files, const std::string& path) {
   return MakeError(
       Reason::NO_SPACE, "a new copy beside it may need ", needed, " bytes, and the disk has ",
       space.free_bytes,
-      ": make room, or move the directory to another disk and begin with an empty one");
+      ": free space, or move the directory to another disk and start with an empty one");
 }
 
 absl::Status MoveDurably(FileSystem& files, std::string_view name, const std::string& from,
@@ -140,7 +140,7 @@ absl::StatusOr<DirectoryIdentity> FindOwner(FileSystem& files, const std::string
   }
   VARVE_ASSIGN_OR_RETURN(owner, OwnerOfSegments(files, paths.groups));
   if (owner) return *owner;
-  return MakeError(Reason::DATA_LOSS, "no file in \"", path, "\" says whose it is");
+  return MakeError(Reason::DATA_LOSS, "no file in \"", path, "\" identifies its owner");
 }
 
 absl::Status CheckRoomAside(FileSystem& files, const std::string& path) {
@@ -151,7 +151,7 @@ absl::Status CheckRoomAside(FileSystem& files, const std::string& path) {
     VARVE_ASSIGN_OR_RETURN(const bool there, Exists(files, JoinPath(aside, name)));
     if (there)
       return MakeError(Reason::ALREADY_EXISTS, "\"", aside,
-                       "\" holds what was damaged before: delete it when no copy of it is needed");
+                       "\" holds an earlier damaged directory: delete it if you no longer need it");
   }
   return CheckSpaceForCopy(files, path);
 }

@@ -189,7 +189,8 @@ void JournalRecovery::SkipLost(const JournalSource& source, const LostCommit& lo
   for (const auto& [group, frame] : lost.groups) {
     if (group == kNoGroup) {
       contents_.notes.push_back(
-          StrCat("commit ", sequence, " held marks of peers; they are heard of again"));
+          StrCat("commit ", sequence,
+                 " held only durable positions of peers, which their heartbeats restore"));
       continue;
     }
     skipped.groups.push_back(group);

@@ -226,7 +226,7 @@ absl::Status ReplicaRecovery::Cut(Segment& segment, uint64_t end) {
   VARVE_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
   VARVE_RETURN_IF_ERROR(file->Truncate(end));
   VARVE_RETURN_IF_ERROR(segment.Touch());
-  report_->notes.push_back(StrCat("cut ", size - end, " bytes behind the end of ", segment.path()));
+  report_->notes.push_back(StrCat("cut ", size - end, " bytes after the end of ", segment.path()));
   return absl::OkStatus();
 }
 

@@ -208,7 +208,7 @@ absl::Status RocksDbStateStore::BeginStore() {
   VARVE_RETURN_IF_ERROR(Mapped(rows->status(), "read"));
   if (rows->Valid()) {
     return MakeError(Reason::DATA_LOSS, "state store ", path_,
-                     ": a database of something else lies here; choose another directory");
+                     ": the directory holds another program's database; choose another directory");
   }
   return Mapped(
       db_->Put(write_options_, RangePrefix(GroupId{}, kFormatRange), EncodeNumber(kFormatVersion)),

@@ -34,7 +34,9 @@ int RunInspect(FileSystem& files, std::span<const std::string> arguments, std::o
                                                         {"--entries", &entries},
                                                         {"--no-verify", &no_verify}});
   if (parsed.error.empty() && entries && (json || no_verify))
-    parsed.error = "--entries stands alone: it reads every payload and prints nothing else";
+    parsed.error =
+        "--entries cannot be combined with other options: it reads every payload and prints "
+        "nothing else";
   if (!parsed.error.empty()) {
     err << "varved inspect: " << parsed.error << '\n' << kInspectHelp;
     return kInspectUsage;

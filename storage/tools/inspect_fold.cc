@@ -9,7 +9,7 @@ namespace varve::storage {
 void InspectFolds(const InspectOptions& options, const std::string& path, bool in_use,
                   const ReplicaTable& replicas, InspectedFolds* out) {
   out->finding.path = "fold";
-  const std::string anew = "removes it and derives it anew from the logs";
+  const std::string anew = "removes it and rebuilds it from the logs";
   auto folds = options.look_at_folds(path);
   if (!folds.ok()) {
     // Files may go while a broker works with them.
@@ -24,7 +24,7 @@ void InspectFolds(const InspectOptions& options, const std::string& path, bool i
     if (in_use || record == nullptr || fold.fold.position.applied <= record->scalars.end.last_index)
       continue;
     Blame(&out->finding, Verdict::kCorrupt, 0,
-          StrCat("group ", fold.group, " is folded up to index ", fold.fold.position.applied,
+          StrCat("group ", fold.group, " is applied up to index ", fold.fold.position.applied,
                  ", and its log ends at ", record->scalars.end.last_index));
   }
 }

@@ -27,7 +27,7 @@ void InspectState(FileSystem& files, const std::string& directory,
     Blame(&finding, newer ? Verdict::kUnknown : Verdict::kCorrupt, 0, MessageOf(read.status()));
   }
   if (finding.verdict == Verdict::kCorrupt)
-    finding.recovery = "removes it and goes on from an older one";
+    finding.recovery = "removes it and continues from an older one";
 }
 
 }  // namespace varve::storage

@@ -46,14 +46,14 @@ void PrintEnd(const ReplicaLoss& loss, std::ostream& out) {
         << ", offsets " << after.next_offset << " to " << loss.end.next_offset - 1
         << "; these offsets will be given to other records\n";
   }
-  out << "  may be lost besides: a vote, and entries that were acknowledged behind entry "
-      << loss.end.last_index << '\n';
+  out << "  may also be lost: a vote, and acknowledged entries after entry " << loss.end.last_index
+      << '\n';
 }
 
 void Print(const ReplicaLoss& loss, std::ostream& out) {
   out << "group " << loss.group
       << (loss.suspect()          ? ": suspect\n"
-          : !loss.damaged.empty() ? ": damaged, and goes on\n"
+          : !loss.damaged.empty() ? ": damaged, but keeps serving\n"
                                   : ": sound\n");
   if (loss.suspect()) out << "  " << loss.why << '\n';
   for (const DamagedRange& range : loss.damaged) {
@@ -120,9 +120,9 @@ int RunRecover(FileSystem& files, std::span<const std::string> arguments, std::o
     left += (loss.suspect() || loss.survives()) && !loss.acceptable() ? 1 : 0;
   if (survivors > 0)
     out << "accepted: " << acceptable << " of " << acceptable + left
-        << " replicas go on, with this broker alone\n";
+        << " replicas resume, with this broker alone\n";
   else
-    out << "accepted: " << acceptable << " of " << suspect << " suspect replicas go on\n";
+    out << "accepted: " << acceptable << " of " << suspect << " suspect replicas resume\n";
   return left == 0 ? kClean : kLossRemains;
 }
 

@@ -84,7 +84,7 @@ def restored_image(cluster):
         broker.start()
         code = broker.await_ready()
         if code is None:  # it was ready before the first of the others was heard
-            await_true("the image is found out", lambda: "is behind what others know" in broker.log())
+            await_true("the image is found out", lambda: "is older than other brokers remember" in broker.log())
             broker.kill()
         else:
             assert code == 10, broker.log()[-2000:]
@@ -205,7 +205,7 @@ def majority_lost(cluster):
     assert cluster.read("majority", servers=alone)[0] == "kept"
     lost.forget_log()
     lost.start()
-    await_true("the lost one is stopped", lambda: "went on without this broker" in lost.log())
+    await_true("the lost one is stopped", lambda: "recovered without this broker" in lost.log())
     if lost.await_ready() is None:
         lost.kill()
     lost.wipe()

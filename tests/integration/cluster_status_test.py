@@ -142,7 +142,7 @@ def await_stated(code, cause, begin):
 def check_conditions():
     begin = time.monotonic()
     kill(3)
-    await_stated("under_replicated", "2 of 3 replicas in sync; not: node 3 (its broker is not heard)", begin)
+    await_stated("under_replicated", "2 of 3 replicas in sync; not: node 3 (its broker is unresponsive)", begin)
     wait_until(lambda: all(c["stated_by"] for c in doctor()[1]["broker_unreachable"]),
                "the brokers miss it too")
     code, found = doctor()
@@ -150,7 +150,7 @@ def check_conditions():
     assert code == UNHEALTHY, code
     assert [c["node"] for c in found["broker_unreachable"]] == [3], found
     assert 1000 < found["broker_unreachable"][0]["age_ms"] <= elapsed_ms + 500, (elapsed_ms, found)
-    assert "hears nothing of node 3" in found["broker_unreachable"][0]["cause"], found
+    assert "gets no heartbeats from node 3" in found["broker_unreachable"][0]["cause"], found
     text = run("doctor")
     assert text.returncode == UNHEALTHY and "What to do" in text.stdout, text
     begin = time.monotonic()

@@ -143,7 +143,7 @@ TEST_F(ConditionsTest, ADeadBrokerIsUnreachableAndItsPartitionsUnderReplicated) 
   ASSERT_EQ(under.size(), 1u) << Causes(Describe(leader));
   EXPECT_EQ(under[0].topic, "t");
   EXPECT_NE(under[0].cause.find(StrCat("2 of 3 replicas in sync; not: node ",
-                                       cluster.node(dead).id(), " (its broker is not heard)")),
+                                       cluster.node(dead).id(), " (its broker is unresponsive)")),
             std::string::npos)
       << under[0].cause;
   const auto unreachable = Find(leader, ConditionCode::kBrokerUnreachable);
@@ -230,7 +230,7 @@ TEST_F(ConditionsTest, APartitionWhoseOnlyBrokerDiedIsLeaderlessForEverybody) {
   ASSERT_EQ(leaderless.size(), 1u) << Causes(Describe((only + 1) % 3));
   EXPECT_EQ(leaderless[0].topic, "t");
   EXPECT_GT(leaderless[0].age, 7 * kSecond);
-  EXPECT_NE(leaderless[0].cause.find("no broker that holds a replica is heard"), std::string::npos);
+  EXPECT_NE(leaderless[0].cause.find("no broker that holds a replica responds"), std::string::npos);
 }
 
 TEST_F(ConditionsTest, AFollowerThatGetsNoEntriesIsCatchingUp) {

@@ -106,7 +106,8 @@ TEST_F(BrokerWatchTest, UnreachableSinceItWasHeardOf) {
   const auto never = watch.Look(sight);
   ASSERT_EQ(never.size(), 1u);
   EXPECT_EQ(never[0].age, 13 * kSecond) << "since this broker listens";
-  EXPECT_NE(never[0].cause.find("never heard node 2"), std::string::npos) << never[0].cause;
+  EXPECT_NE(never[0].cause.find("never had a heartbeat from node 2"), std::string::npos)
+      << never[0].cause;
 }
 
 }  // namespace

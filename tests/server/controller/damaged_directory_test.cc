@@ -170,7 +170,7 @@ TEST_F(DamagedDirectoryTest, WithoutItsJournalTheBrokerComesBackUnderANewEpochAn
   ExpectReplaced();
   cluster.node(hurt).Stop();
   DamageJournal();
-  ExpectRefused("holds what was damaged before");
+  ExpectRefused("holds an earlier damaged directory");
 }
 
 // Two of three are down: what is damaged may be the only copy of what was acknowledged last. It is

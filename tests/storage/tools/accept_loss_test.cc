@@ -132,7 +132,7 @@ TEST_F(AcceptLossTest, AnAcceptedLogEndsWhereItVerifiesAndGoesOn) {
   Close();
   CutTail();
   EXPECT_EQ(Run({"data", "--accept-loss"}), 0) << err.str();
-  EXPECT_THAT(out.str(), HasSubstr("accepted: 1 of 1 suspect replicas go on"));
+  EXPECT_THAT(out.str(), HasSubstr("accepted: 1 of 1 suspect replicas resume"));
   ExpectGoesOn(script.image().end().last_index - 1);
   EXPECT_EQ(Run({"data"}), 4) << "a broker runs";
 }

@@ -270,7 +270,7 @@ std::string CampaignRun::JudgeSyncPoint(const LogScript& script, const ReplicaRe
       return StrCat("is synced up to ", point.index, ", but ", path, " holds something else");
     if (last) return "";
   }
-  return StrCat("is synced in file ", point.file, ", which is none of its own");
+  return StrCat("is synced in file ", point.file, ", which is not one of its own");
 }
 
 std::string CampaignRun::MustBeWhole(const std::string& kind, bool told_before) {

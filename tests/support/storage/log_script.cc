@@ -135,8 +135,8 @@ void LogScript::Check() {
     differences += StrCat("\n  write ", at, ": ", difference);
   }
   FAIL() << "seed " << host_->seed << ", group " << group_ << ": the log, which ends at "
-         << found->end().last_index << ", is none of those asked for since write " << acknowledged_
-         << differences;
+         << found->end().last_index << ", is not one of those asked for since write "
+         << acknowledged_ << differences;
 }
 
 }  // namespace varve::storage
