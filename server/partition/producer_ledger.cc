@@ -1,6 +1,7 @@
 #include "server/partition/producer_ledger.h"
 
 #include <algorithm>
+#include <limits>
 #include <utility>
 
 #include "common/base/check.h"
@@ -95,7 +96,8 @@ ProducerLedger::Standing ProducerLedger::StandingOf(int64_t producer,
     out.last_sequence = batch.last_sequence;
     if (!batch.transactional || out.open_epoch) continue;
     out.open_epoch = batch.epoch;
-    out.open_from = item.base_offset;
+    // A batch that has no offset yet will lie behind everything in the log.
+    out.open_from = item.index ? item.base_offset : Offset{std::numeric_limits<int64_t>::max()};
   }
   return out;
 }

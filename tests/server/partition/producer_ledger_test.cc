@@ -119,6 +119,9 @@ TEST_F(ProducerLedgerTest, AMarkerIsAppendedAlsoWhereABatchOvertookIt) {
 TEST_F(ProducerLedgerTest, APlainBatchIsNotTheOriginalOfATransactionalOne) {
   Log(Batch(0, 0, false));
   EXPECT_EQ(Judge(Parsed(Batch(0, 0, true))), "INVALID_TRANSACTION_STATE");
+  ledger.Proposed(raft::ProposalId{1}, Parsed(Batch(0, 1, true)));
+  EXPECT_EQ(Judge(Parsed(Batch(0, 0, true))), "INVALID_TRANSACTION_STATE") << "no offset yet";
+  ledger.Clear();
   Log(Batch(0, 1, true));
   EXPECT_EQ(Judge(Parsed(Batch(0, 0, true))), "INVALID_TRANSACTION_STATE");
   EXPECT_EQ(Judge(Parsed(Batch(0, 1, true))), "at 1");

@@ -24,7 +24,7 @@ constexpr ClusterDefect kClusterDefects[] = {
     {"open-shown", Defect::kOpenShown, 4, TransactionOptions},
     {"stable-included", Defect::kStableIncluded, 4, TransactionOptions},
     {"outcomes-unknown", Defect::kOutcomesUnknown, 11, TransactionOptions},
-    {"undecided-counts", Defect::kUndecidedCounts, 6, TransactionOptions},
+    {"undecided-counts", Defect::kUndecidedCounts, 3, TransactionOptions},
     {"markers-sent-once", Defect::kMarkersSentOnce, 9, TransactionOptions},
     {"writes-overtake", Defect::kWritesOvertake, 4},
     {"room-unnoticed", Defect::kRoomUnnoticed, 2},
