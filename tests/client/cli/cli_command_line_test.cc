@@ -125,7 +125,7 @@ TEST(UsageTest, MistakesExitWithTwoAndNameTheHelp) {
       {{"varve", "topic"}, "See varve topic --help"},
       {{"varve", "topic", "create"}, "See varve topic create --help"},
       {{"varve", "topic", "create", "a", "--partitions", "many"}, "See varve topic create --help"},
-      {{"varve", "topic", "create", "a", "--segment-bytes", "64Mi"}, "64MiB"},
+      {{"varve", "topic", "create", "a", "--segment-bytes", "64Qi"}, "64MiB"},
       {{"varve", "consume", "a", "-o", "yaml"}, "See varve consume --help"},
       {{"varve", "consume", "a", "--timeout", "10"}, "10s"},
       {{"varve", "consume", "a", "-g", "g", "--redeliver", "2"}, "See varve consume --help"},
