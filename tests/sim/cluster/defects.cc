@@ -23,7 +23,7 @@ constexpr ClusterDefect kClusterDefects[] = {
     {"aborted-shown", Defect::kAbortedShown, 4, TransactionOptions},
     {"open-shown", Defect::kOpenShown, 4, TransactionOptions},
     {"stable-included", Defect::kStableIncluded, 4, TransactionOptions},
-    {"outcomes-unknown", Defect::kOutcomesUnknown, 11, TransactionOptions},
+    {"outcomes-unknown", Defect::kOutcomesUnknown, 9, TransactionOptions},
     {"undecided-counts", Defect::kUndecidedCounts, 3, TransactionOptions},
     {"markers-sent-once", Defect::kMarkersSentOnce, 9, TransactionOptions},
     {"writes-overtake", Defect::kWritesOvertake, 4},
