@@ -12,7 +12,6 @@
 #include "varve/internal/v1/health.pb.h"
 
 namespace varve::server {
-namespace {
 
 using varve::internal::health::HealthCheckRequest;
 using varve::internal::health::HealthCheckResponse;
@@ -75,8 +74,6 @@ class ReflectionCall final : public StandardCall<internal::reflection::ServerRef
     outgoing().ReadNext();
   }
 };
-
-}  // namespace
 
 // Check answers once. Watch answers at once and then at every change.
 class StandardServices::HealthCall final : public StandardCall<HealthCheckRequest> {

@@ -163,9 +163,9 @@ void LocalGroupService::FetchOffsets(RequestContext context, FetchOffsetsRequest
 // Another coordinator may have taken over meanwhile, so each attempt finds its own.
 void LocalGroupService::FetchWhenDecided(std::shared_ptr<OffsetsFetch> fetch,
                                          std::shared_ptr<PendingReply<FetchOffsetsReply>> pending) {
-  std::string group = fetch->group;
+  std::string name = fetch->group;
   WithCoordinator(
-      std::move(group), std::move(pending),
+      std::move(name), std::move(pending),
       [this, fetch = std::move(fetch)](GroupCoordinator& coordinator,
                                        std::shared_ptr<PendingReply<FetchOffsetsReply>> answer) {
         coordinator.Ask<FetchOffsetsReply>(
