@@ -19,7 +19,7 @@ done
 for file in bin/varved bin/varve lib/systemd/system/varved.service lib/sysusers.d/varve.conf lib/tmpfiles.d/varve.conf \
   share/varve/varved.yaml share/varve/local_cluster.sh share/varve/prometheus/prometheus.yml \
   share/varve/prometheus/alerts.yml share/varve/prometheus/targets.yml share/varve/grafana/varve.json \
-  share/doc/varve/operations/deploy.md share/doc/varve/metrics.md; do
+  share/doc/varve/operations/deploy.md share/doc/varve/reference/metrics.md; do
   [ -f "$prefix/$file" ] || fail "$file is not installed"
 done
 if find "$prefix" -path '*etc*' -type f | grep -q /etc/; then fail "an update would overwrite what is in etc"; fi
