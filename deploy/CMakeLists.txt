@@ -1,5 +1,5 @@
-# What an operator deploys, in the component server: the program comes from server/, the rest from here. The
-# configuration is installed as an example only: an update must not touch the one in /etc.
+# Installs the operator's files in the component "server"; server/ installs the program itself. The configuration
+# is installed only as an example, because an upgrade must not overwrite the one in /etc.
 include(GNUInstallDirs)
 set(varve_share ${CMAKE_INSTALL_DATADIR}/varve)
 install(FILES config/varved.yaml DESTINATION ${varve_share} COMPONENT server)
@@ -9,7 +9,7 @@ install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs/ DESTINATION ${CMAKE_INSTALL_DOCDIR} 
   FILES_MATCHING PATTERN "*.md")
 install(FILES systemd/varve.sysusers DESTINATION lib/sysusers.d RENAME varve.conf COMPONENT server)
 install(FILES systemd/varve.tmpfiles DESTINATION lib/tmpfiles.d RENAME varve.conf COMPONENT server)
-# The unit names the program's path, which is known when it is installed: --prefix may differ from the configured one.
+# The unit is generated at install time, because --prefix may differ from the configured prefix.
 install(CODE "
   set(bin \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_BINDIR}\")
   set(docs \"\${CMAKE_INSTALL_PREFIX}/${CMAKE_INSTALL_DOCDIR}\")

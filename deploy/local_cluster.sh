@@ -1,12 +1,12 @@
 #!/bin/sh
-# A lasting cluster of three brokers on this machine, for development.
+# Runs three brokers on this machine, for development. Their data survives `stop`.
 #
 #   deploy/local_cluster.sh start|stop|status|wipe [DIRECTORY]
 #
 # Data, logs and process ids are in DIRECTORY (default: ./varve-cluster). `wipe` also removes the data.
-# VARVED names the program (default: that of the tree or the prefix which this script is in, then varved of the PATH),
-# PORT the first of its ports (default: 9640, and up to 9664). Kafka clients connect to 9092, or to the addresses
-# that `start` prints if that port is taken or PORT is set.
+# VARVED names the broker program. By default the script looks in its own source tree or install prefix, then in PATH.
+# PORT is the first of the 25 ports that the brokers may use (default: 9640). Kafka clients connect to 9092, or to the
+# addresses that `start` prints if that port is taken or PORT is set.
 set -eu
 
 command=${1:-}
@@ -28,7 +28,7 @@ fail() {
   exit 1
 }
 
-# Its number may be another process's by now; one that ended and was not waited for has no command line.
+# Checks the command line, because the process id may have been reused. A zombie has no command line.
 runs() {
   [ -f "$directory/$1.pid" ] &&
     grep -qsaF -e "--data_dir=$directory/data$1" "/proc/$(cat "$directory/$1.pid")/cmdline"
@@ -55,7 +55,7 @@ start() {
   for node in 1 2 3; do
     tries=0
     while [ ! -f "$directory/$node.ready" ]; do
-      runs $node || fail "broker $node ended; see $directory/$node.log"
+      runs $node || fail "broker $node exited; see $directory/$node.log"
       tries=$((tries + 1))
       [ $tries -lt 300 ] || fail "broker $node is not ready after 30 s; see $directory/$node.log"
       sleep 0.1
@@ -73,7 +73,7 @@ stop() {
     tries=0
     while runs $node; do
       tries=$((tries + 1))
-      [ $tries -lt 600 ] || fail "broker $node does not end within 60 s; see $directory/$node.log"
+      [ $tries -lt 600 ] || fail "broker $node did not stop within 60 s; see $directory/$node.log"
       sleep 0.1
     done
     rm -f "$directory/$node.pid" "$directory/$node.ready"
@@ -99,5 +99,5 @@ case "$command" in
     for node in 1 2 3; do rm -rf "$directory/data$node" "$directory/$node.log"; done
     rmdir "$directory" 2>/dev/null || true
     ;;
-  *) fail "say start, stop, status or wipe" ;;
+  *) fail "usage: local_cluster.sh start|stop|status|wipe [DIRECTORY]" ;;
 esac

@@ -1,90 +1,91 @@
-# Configuration of one varve broker: every setting with its default. Start it with
-#   varved --config=/etc/varve/varved.yaml
-# docs/reference/configuration.md says more. Unknown and repeated keys are errors; 'varved --check-config' checks.
+# Configuration of one varve broker. It lists every setting; docs/reference/configuration.md has the details.
+#   varved --config=/etc/varve/varved.yaml                  starts the broker
+#   varved --config=/etc/varve/varved.yaml --check-config   checks this file; unknown and repeated keys are errors
 #
-# As it stands, one broker for this machine alone. For a cluster of three hosts change, on each of them, the lines that
-# are marked (three hosts), and nothing else; docs/operations/deploy.md shows how.
+# All values are the defaults, except data_dir and peer.address. They give a single broker that only this machine can
+# reach. For a cluster, change the settings marked "Cluster:" on each host, as docs/operations/deploy.md shows.
 
-# Directory that holds everything this broker stores; the only setting without a default.
+# The directory for all data of this broker. It has no default.
 data_dir: /var/lib/varve
 
-# Number of this node in its cluster; kept in the data directory. (three hosts) 1, 2 and 3.
+# This broker's id, which is recorded in the data directory. Cluster: 1, 2 and 3.
 node_id: 1
-# Cluster to which the data directory must belong; empty accepts what the directory says.
+# If set, the broker refuses a data directory of any other cluster.
 cluster_id: ""
 
 grpc:
-  # Where clients connect. (three hosts) This host's address instead of 127.0.0.1.
+  # The listener for gRPC clients, including the varve command. Cluster: use this host's address.
   address: 127.0.0.1:9640
 http:
-  # Where /metrics, /healthz, /readyz and /admin answer. (three hosts) An address that Prometheus reaches.
+  # The listener for /metrics, /healthz, /readyz and /admin. Cluster: use an address that Prometheus can reach.
   address: 127.0.0.1:9644
 kafka:
-  # Where Kafka clients connect; off disables the listener. (three hosts) This host's address.
+  # The listener for Kafka clients; "off" disables it. Cluster: use this host's address.
   address: 127.0.0.1:9092
-  # host:port that Kafka clients are told; empty: kafka.address.
+  # The host:port advertised to Kafka clients. If empty, it is kafka.address.
   advertise: ""
-  # Whether a topic is created when a Kafka client asks for it, and with how many partitions.
+  # Whether a Kafka client's request for a missing topic creates it, and with how many partitions.
   auto_create_topics: true
   auto_create_partitions: 1
-  # A connection without requests is closed after this time.
+  # The broker closes a connection that has sent no request for this long.
   idle_timeout: 10m
-  # A group that only Kafka clients have used is deleted after this time without members or commits.
+  # The broker deletes a group that only Kafka clients have used after this long without members or commits.
   offsets_retention: 168h
 peer:
-  # Where the other brokers connect; empty: this broker stays alone. (three hosts) This host's address.
+  # The listener for other brokers. If empty (the default), this broker runs alone. Cluster: use this host's address.
   address: 127.0.0.1:9641
-  # host:port that other brokers are told; empty: peer.address, then not a wildcard.
+  # The host:port advertised to other brokers. If empty, it is peer.address, which then must not be a wildcard.
   advertise: ""
 bootstrap:
-  # The brokers that a cluster begins with, the same on each, as node@host:port of peer.address:
-  # 1@10.0.0.1:9641, 2@10.0.0.2:9641, 3@10.0.0.3:9641. Empty: a new directory founds a cluster by itself.
-  # (three hosts) That line, with your addresses; only the first start waits for them.
+  # The initial brokers, each as its node id and peer address: 1@10.0.0.1:9641, 2@10.0.0.2:9641, 3@10.0.0.3:9641
+  # Only the first start waits for them. If empty, a broker with a new data directory creates a cluster of one.
+  # Cluster: use the same list on every host.
   nodes: ""
-# Address that clients are told; empty: the one they dialled.
+# The host:port advertised to gRPC clients. If empty, it is the address that the client connected to.
 advertise: ""
 
 security:
-  # Nobody is authenticated yet: addresses beyond loopback are refused unless this is true, and then
-  # whoever reaches the port may read, write and delete everything. (three hosts) true, behind a firewall.
+  # varve has no authentication yet: anyone who reaches a port can read, write and delete everything. The broker
+  # therefore listens beyond loopback only if this is true. Cluster: true, behind a firewall.
   allow_anonymous: false
 
-# Threads that run partitions; 0: one for each processor that the broker may use.
+# The number of threads that run partitions. 0 means one for each CPU that the broker may use.
 shards: 0
-# Client connections at a time; fewer if the limit of open files is too low for so many.
+# The maximum number of client connections. The broker accepts fewer if its limit of open files is too low.
 max_connections: 50000
 
 journal:
-  # Their product bounds the journal's disk space and what a restart replays.
+  # A restart replays at most file_bytes times max_live_files. The journal also keeps up to three spare files.
   file_bytes: 64MiB
   max_live_files: 8
 
 storage:
-  # Memory for entries not yet in segments; appends wait when it is used up.
+  # Memory for entries that are in the journal but not yet in segments. Appends wait when it is used up.
   dirty_budget_bytes: 64MiB
-  # Disk space held back for a full disk, besides the dirty budget; user data is refused then.
+  # Disk space reserved in addition to the dirty budget, so that elections and deletions work on a full disk.
   reserve_bytes: 32MiB
-  # Memory for recently written entries, for consumers that keep up.
+  # Memory for recent entries, from which the broker serves consumers that keep up.
   cache_bytes: 32MiB
-  # Segment files kept open.
+  # The number of segment files that the broker keeps open.
   max_open_files: 512
-  # Age at which bytes written to segments are synced (the journal made them durable before).
+  # The time after which writes to segments are synced. Acknowledged records are already durable in the journal.
   sync_interval: 5s
-  # A write or sync of the journal that takes so long is a stall of the disk.
+  # If a journal write or sync takes this long, the broker gives up its leaderships until the disk responds.
   stall_after: 3s
-  # Time in which every segment is read and verified once; 0s: never.
+  # The broker reads and verifies every segment once in this period. 0s disables that.
   scrub_period: 7d
-  # A directory too damaged to open goes to DIR/damaged when the other brokers hold everything in it.
+  # If the data directory is too damaged to open and the other brokers hold all its data, the broker moves its
+  # contents to the subdirectory "damaged" and copies the data again. If false, the broker exits instead.
   replace_damaged: true
 
 log:
-  # text or json, on standard error.
+  # text or json. The log goes to standard error.
   format: text
   # debug, info, warn or error.
   level: info
 
-# Bytes a second copied at most for replicas that move or lost their data; 0: no limit.
+# The maximum bytes per second copied for replicas that are moving or have lost their data. 0 means no limit.
 recovery_rate: 100MiB
 
-# How long requests under way may finish after SIGTERM.
+# How long requests in flight may take to finish after SIGTERM.
 drain_timeout: 30s

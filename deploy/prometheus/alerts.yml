@@ -1,4 +1,4 @@
-# Alerts for varve. What to do about each: docs/operations/alerts.md; every metric: docs/reference/metrics.md.
+# Alert rules for varve. docs/operations/alerts.md says what to do about each.
 groups:
   - name: varve
     rules:
@@ -224,7 +224,7 @@ groups:
         annotations:
           summary: "producers leave transactions open until their {{ $labels.by }} aborts them"
           runbook: "docs/operations/alerts.md#varvetransactionstimeout"
-      # Some are always missing where transactions end all the time: but not as many as end in a second.
+      # Under load some markers are always pending, so the threshold is one second's worth of transactions.
       - alert: VarveMarkersMissing
         expr: >-
           sum by (instance) (varve_transaction_markers_missing)

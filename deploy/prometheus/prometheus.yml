@@ -1,4 +1,4 @@
-# Scrapes the brokers that targets.yml names; Prometheus notices when that changes.
+# Scrapes the brokers listed in targets.yml. Prometheus reloads that file when it changes.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
