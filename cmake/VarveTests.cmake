@@ -7,6 +7,7 @@ if(NOT VARVE_SANITIZE STREQUAL "thread")
 endif()
 varve_pch(varve_test_pch executable HEADERS ${VARVE_PCH} ${VARVE_GRPC_PCH} <gtest/gtest.h> <gmock/gmock.h>
   OPTIONS ${VARVE_TEST_OPTIONS})
+target_link_libraries(varve_test_pch PRIVATE GTest::gmock)
 add_library(varve_test_main STATIC EXCLUDE_FROM_ALL ${CMAKE_SOURCE_DIR}/tests/support/test_main.cc)
 target_link_libraries(varve_test_main PUBLIC GTest::gmock GTest::gtest)
 target_compile_options(varve_test_main PRIVATE ${VARVE_COLD_OPTIONS})
