@@ -15,10 +15,11 @@ ROOT = Path(__file__).resolve().parent.parent
 BUILD = ROOT / "build"
 
 # Rows of the time table, in minutes on 2 cores from a clean checkout without a compiler cache.
-BUDGETS = {"install": 2, "build": 12, "processes": 6, "check": 5, "unit": 4, "simulator": 3, "fuzz": 1}
+BUDGETS = {"install": 2, "build": 12, "processes": 6, "check": 5, "unit": 4, "simulator": 3, "fuzz": 1,
+           "clients": 8}
 # Where the sources of each label live: a label without a test is an error once there are any.
 SOURCES = {"unit": "tests/*/*/*_test.cc", "sim": "tests/sim/*.cc", "process": "tests/integration/*",
-           "fuzz": "tests/fuzz/*_fuzz.cc"}
+           "fuzz": "tests/fuzz/*_fuzz.cc", "clients": "tests/kafka/clients/*_test.py"}
 FUZZ_SECONDS_IN_TOTAL = 30
 FUZZ_SECONDS_IN_TOTAL_SLOW = 1800
 
@@ -183,6 +184,10 @@ class Run:
             self.begin_in_background("asan")
         self.expect_some(self.ctest("ci", ["process"], jobs=1 if self.options.slow else 2), "process")
 
+    def clients(self):
+        """Kafka clients from the language registries, one test at a time because Java needs both cores."""
+        self.expect_some(self.ctest("ci", ["clients"], jobs=1), "clients")
+
     def fuzz(self):
         ran = self.ctest("ci", ["fuzz"])
         self.expect_some(ran, "fuzz")
@@ -230,6 +235,7 @@ STAGES = {
     "unit": ("unit", Run.unit),
     "sim": ("simulator", Run.simulator),
     "fuzz": ("fuzz", Run.fuzz),
+    "clients": ("clients", Run.clients),
 }
 
 
@@ -246,6 +252,8 @@ def parse_options(arguments):
         epilog="stages, in order: " + ", ".join(STAGES) + "\n'build' stands for all builds.\n"
         "Exit code 0: nothing failed, something ran, and no skip that this machine refutes.")
     parser.add_argument("--slow", action="store_true", help="the long tests too")
+    parser.add_argument("--clients", action="store_true",
+                        help="test Kafka clients from the language registries instead of the default tests")
     parser.add_argument("--stage", nargs="+", default=[], metavar="NAME", action="extend",
                         choices=[*STAGES, "build"], help="only these stages")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="N",
@@ -253,7 +261,10 @@ def parse_options(arguments):
     options = parser.parse_args(arguments)
     if options.jobs < 1:
         parser.error("--jobs must be at least 1")
-    chosen = options.stage or list(STAGES)
+    if options.clients:
+        chosen = [*(options.stage or ["install", "build-ci"]), "clients"]
+    else:
+        chosen = options.stage or [name for name in STAGES if name != "clients"]
     options.stages = [name for name in STAGES
                       if name in chosen or ("build" in chosen and name.startswith("build-"))]
     return options
@@ -266,7 +277,7 @@ def print_times(minutes, slow):
             # The slow tests have no line in the table.
             overrun = "  OVERRUN" if minutes[row] > budget and not slow else ""
             print(f"{row:<22}{minutes[row]:>8.1f}{budget:>8}{overrun}")
-    total = f"{sum(minutes.values()):>8.1f}{sum(BUDGETS.values()):>8}"
+    total = f"{sum(minutes.values()):>8.1f}{sum(BUDGETS[row] for row in minutes):>8}"
     print(f"{'total':<22}{total}", flush=True)
 
 

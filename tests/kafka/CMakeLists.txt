@@ -14,3 +14,5 @@ varve_kafka_client_test(listener_test)
 set_tests_properties(kafka.examples_test kafka.listener_test PROPERTIES RESOURCE_LOCK port_9092)
 varve_kafka_client_test(transactions_test)
 varve_kafka_client_test(records_test)
+
+add_subdirectory(clients)

@@ -1,0 +1,76 @@
+"""One scenario for the client libraries of Python, JavaScript and Go, on three brokers.
+
+Each library has a program that takes `BOOTSTRAP STEP ARGUMENT...` and uses the topic "events":
+
+    produce VALUE...     writes compressed records, each with its value as its key and the header origin=kafka
+    transact VALUE...    writes each value in its own transaction, and aborts those that start with "aborted"
+    consume COUNT        prints COUNT committed values as a member of the group "readers", and commits
+"""
+import os
+import subprocess
+import tempfile
+
+from registry_clients import HERE, go_modules, node_modules, python
+from kafka_cluster import Cluster, main, run, wait_for
+
+
+def scenario(*program):
+    with Cluster(3) as cluster:
+        def client(*arguments):
+            return sorted(run([*program, cluster.bootstrap, *arguments]).split())
+
+        def stored(*options):
+            return sorted(cluster.varve("consume", "events", "-e", *options).splitlines())
+
+        cluster.varve("topic", "create", "events", "--partitions", "3")
+        plain = sorted(f"plain-{number}" for number in range(30))
+        client("produce", *plain)
+        assert stored("-f", "%v %k %h\n") == [f"{value} {value} origin=kafka" for value in plain]
+
+        client("transact", "committed-1", "aborted-2", "committed-3", "aborted-4")
+        visible = ["committed-1", "committed-3", *plain]
+        wait_for(lambda: stored() == visible, "the committed records")
+        assert stored("--isolation", "uncommitted") == ["aborted-2", "aborted-4", *visible]
+        assert client("consume", str(len(visible))) == visible
+
+        # The next member starts at the committed offsets, and has to pass aborted records in every partition.
+        later = [f"grpc-{partition}" for partition in range(3)]
+        for partition, value in enumerate(later):
+            cluster.varve("produce", "events", "aborted", "-p", str(partition), "--transactional-id", "g", "--abort")
+            cluster.varve("produce", "events", value, "-p", str(partition))
+        assert client("consume", str(len(later))) == later
+
+
+def go_scenario(package):
+    go_modules()
+    with tempfile.TemporaryDirectory() as directory:
+        subprocess.run(["go", "build", "-o", directory, f"./{package}"], cwd=HERE / "go", check=True)
+        scenario(f"{directory}/{package}")
+
+
+def test_kafka_python():
+    scenario(python(), HERE / "python/with_kafka_python.py")
+
+
+def test_confluent_kafka():
+    scenario(python(), HERE / "python/with_confluent_kafka.py")
+
+
+def test_aiokafka():
+    scenario(python(), HERE / "python/with_aiokafka.py")
+
+
+def test_kafkajs():
+    os.environ["NODE_PATH"] = str(node_modules())
+    scenario("node", HERE / "node/with_kafkajs.js")
+
+
+def test_franz_go():
+    go_scenario("franz")
+
+
+def test_sarama():
+    go_scenario("sarama")
+
+
+main(globals())

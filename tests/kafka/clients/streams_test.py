@@ -1,0 +1,63 @@
+"""A Kafka Streams application with exactly_once_v2, a repartition topic and a state store."""
+import json
+
+from java_programs import service
+from kafka_cluster import Cluster, main
+from registry_clients import HERE, need
+
+WORDS = [f"word-{number}" for number in range(10)]
+REPEATS = 20
+
+
+def test_counts_are_exact_across_kills():
+    need("javac")
+    with Cluster(3) as cluster:
+        written = 0
+
+        def write():
+            nonlocal written
+            cluster.varve("produce", "words", "--timeout", "60s", stdin="\n".join(WORDS * REPEATS) + "\n")
+            written += REPEATS
+
+        def counts():
+            found = {word: [] for word in WORDS}
+            for line in cluster.varve("consume", "counts", "-e", "--timeout", "60s", "-f", "%k %v\n").splitlines():
+                word, count = line.split()
+                found[word].append(int(count))
+            return found
+
+        def await_exact_counts(application):
+            application.until(lambda: all(len(seen) >= written for seen in counts().values()), "the counts")
+            assert counts() == {word: list(range(1, written + 1)) for word in WORDS}
+
+        def start(name):
+            return service(cluster.directory / f"{name}.log", HERE / "java/WordCount.java", cluster.bootstrap,
+                           cluster.directory / name)
+
+        def write_until_a_transaction_is_open(application):
+            def is_open():
+                write()
+                return any(row["state"] == "ongoing" for row in json.loads(cluster.varve("txn", "list", "-o", "json")))
+
+            application.until(is_open, "an open transaction")
+
+        for topic in ("words", "counts"):
+            cluster.varve("topic", "create", topic, "--partitions", "3")
+        with start("first") as application:
+            write()
+            await_exact_counts(application)
+            # Each broker dies once, so every leader and both coordinators do.
+            for broker in cluster.brokers.values():
+                write_until_a_transaction_is_open(application)
+                broker.kill()
+                write()
+                await_exact_counts(application)
+                broker.start()
+            write_until_a_transaction_is_open(application)
+        # The first instance was killed. The second has no local state and restores it from the changelog.
+        with start("second") as application:
+            write()
+            await_exact_counts(application)
+
+
+main(globals())
