@@ -5,7 +5,7 @@ set(VARVE_GENERATED ${CMAKE_BINARY_DIR}/generated)
 file(MAKE_DIRECTORY ${VARVE_GENERATED})
 # For this directory alone.
 set(CMAKE_UNITY_BUILD OFF)
-add_compile_options(${VARVE_COLD_OPTIONS})
+add_compile_options(${VARVE_LIBRARY_OPTIONS} ${VARVE_COLD_OPTIONS})
 
 foreach(package state internal)
   file(GLOB ${package}_protos CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} varve/${package}/v1/*.proto)
