@@ -61,7 +61,8 @@ std::string RenderTrimmed(const std::vector<Trimmed>& trimmed, const TrimOptions
     rows.push_back({{"log_start", each.log_start}, {"partition", each.partition}});
   }
   if (format == OutputFormat::kTable) return text;
-  Json json = options.all_partitions ? Json{{"partitions", rows}} : rows.front();
+  Json json = options.all_partitions ? Json{{"partitions", rows}}
+                                     : Json{{"log_start", trimmed.front().log_start}};
   if (options.dry_run) json["dry_run"] = true;
   return DumpJson(json, -1);
 }
