@@ -85,7 +85,8 @@ def mirror_maker(cluster, kafka):
         "replication.policy.class": "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
         "replication.factor": 3, "offset-syncs.topic.location": "target", "emit.heartbeats.enabled": "false",
         "offset.lag.max": 0, "sync.group.offsets.enabled": "true", "sync.group.offsets.interval.seconds": 1,
-        "emit.checkpoints.interval.seconds": 1, "refresh.groups.interval.seconds": 1})
+        "emit.checkpoints.interval.seconds": 1, "refresh.groups.interval.seconds": 1,
+        "varve.offset.flush.interval.ms": 1000})
     return service(cluster.directory / "mirror.log", "org.apache.kafka.connect.mirror.MirrorMaker", settings,
                    "--clusters", "varve")
 
