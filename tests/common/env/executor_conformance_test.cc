@@ -44,7 +44,7 @@ class ThreadHost final : public Host {
   std::unique_ptr<Executor> executor_ = ThreadExecutor("tested");
 };
 
-class SimHost final : public Host {
+class SimExecutorHost final : public Host {
  public:
   std::unique_ptr<Executor>& executor() override { return executor_; }
   const Clock& clock() override { return scheduler_.clock(); }
@@ -83,7 +83,7 @@ INSTANTIATE_TEST_SUITE_P(
     All, ExecutorConformance,
     testing::Values(ExecutorImplementation{"Thread", [] { return std::make_unique<ThreadHost>(); }},
                     ExecutorImplementation{"Simulated",
-                                           [] { return std::make_unique<SimHost>(); }}),
+                                           [] { return std::make_unique<SimExecutorHost>(); }}),
     [](const auto& tested) { return tested.param.name; });
 
 TEST_P(ExecutorConformance, RunsTasksInTheOrderOfPosting) {

@@ -370,7 +370,7 @@ TEST_F(LostProducersTest, TwoReplicasBeginAnewOneAfterTheOther) {
 // --- On a stream
 // ----------------------------------------------------------------------------------
 
-class Acks final : public ProduceEvents {
+class AckLog final : public ProduceEvents {
  public:
   void OnOpened(uint32_t, absl::StatusOr<Opened> got) override { opened = got.ok(); }
   void OnAck(uint64_t id, const ProduceResult& result) override {
@@ -384,7 +384,7 @@ class Acks final : public ProduceEvents {
 
 TEST_F(IdempotenceTest, WhatFollowsAFailedBatchFailsUntilThatOneComesAgain) {
   const int64_t producer = NewProducer();
-  Acks acks;
+  AckLog acks;
   auto session = broker.service().OpenProduce(broker.Context(), acks);
   ASSERT_TRUE(session.ok()) << session.status();
   (*session)->Open(1, "t", "", server::Acks::kAll, {});
@@ -415,7 +415,7 @@ TEST_F(IdempotenceTest, WhatFollowsAFailedBatchFailsUntilThatOneComesAgain) {
 
 TEST_F(IdempotenceTest, WhatHasAProducerIdNeedsAStreamWithAcksOfAll) {
   const int64_t producer = NewProducer();
-  Acks acks;
+  AckLog acks;
   auto session = broker.service().OpenProduce(broker.Context(), acks);
   ASSERT_TRUE(session.ok()) << session.status();
   (*session)->Open(1, "t", "", server::Acks::kLeader, {});

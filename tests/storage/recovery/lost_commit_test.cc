@@ -15,13 +15,13 @@
 namespace varve::storage {
 namespace {
 
-constexpr GroupId kSecondGroup{200};
+constexpr GroupId kNeighbourGroup{200};
 
 class LostCommitTest : public testing::Test {
  protected:
   void SetUp() override { stage.Fill(); }
   void CreateOther() {
-    ASSERT_TRUE(stage.host.Create(kSecondGroup).ok());
+    ASSERT_TRUE(stage.host.Create(kNeighbourGroup).ok());
     other.Begin();
     other.NewTerm();
   }
@@ -52,7 +52,7 @@ class LostCommitTest : public testing::Test {
   PartitionLog& log() { return stage.host.log(RecoveryStage::kGroup); }
 
   RecoveryStage stage;
-  LogScript other{&stage.host, kSecondGroup};
+  LogScript other{&stage.host, kNeighbourGroup};
 };
 
 TEST_F(LostCommitTest, ConcernsTheGroupsOfItsListAlone) {
@@ -101,7 +101,7 @@ TEST_F(LostCommitTest, MarksInItConcernNobody) {
   EXPECT_EQ(ReasonOf(log().suspicion()), Reason::REPLICA_SUSPECT);
   ASSERT_NO_FATAL_FAILURE(other.Check());
   EXPECT_THAT(stage.host.directory->groups(),
-              testing::ElementsAre(RecoveryStage::kGroup, kSecondGroup));
+              testing::ElementsAre(RecoveryStage::kGroup, kNeighbourGroup));
   EXPECT_EQ(epoch(), 0u);
   note(3);  // the peer tells again
   stage.host.scheduler.RunFor(2 * kSecond);
@@ -124,20 +124,20 @@ TEST_F(LostCommitTest, ALostVoteRaisesTheTermAllTheSame) {
 
 // Else the next start of the broker would create it, empty and without its vote.
 TEST_F(LostCommitTest, ALostCreationLeavesASuspectReplica) {
-  ASSERT_TRUE(stage.host.Create(kSecondGroup).ok());
-  Lose(kSecondGroup, 0);
+  ASSERT_TRUE(stage.host.Create(kNeighbourGroup).ok());
+  Lose(kNeighbourGroup, 0);
   for (int start = 0; start < 2; ++start) {
     const absl::Status opened = stage.Open();
     ASSERT_TRUE(opened.ok()) << opened;
     stage.script.Check();
-    EXPECT_THAT(stage.host.directory->groups(), testing::Contains(kSecondGroup));
-    EXPECT_EQ(ReasonOf(stage.host.log(kSecondGroup).suspicion()), Reason::REPLICA_SUSPECT);
-    EXPECT_EQ(ReasonOf(stage.host.Create(kSecondGroup)), Reason::ALREADY_EXISTS);
+    EXPECT_THAT(stage.host.directory->groups(), testing::Contains(kNeighbourGroup));
+    EXPECT_EQ(ReasonOf(stage.host.log(kNeighbourGroup).suspicion()), Reason::REPLICA_SUSPECT);
+    EXPECT_EQ(ReasonOf(stage.host.Create(kNeighbourGroup)), Reason::ALREADY_EXISTS);
     stage.Close();
   }
   ASSERT_TRUE(stage.Open().ok());
-  ASSERT_TRUE(stage.host.Remove(kSecondGroup).ok());
-  ASSERT_TRUE(stage.host.Create(kSecondGroup, ReplicaEpoch{2}).ok());
+  ASSERT_TRUE(stage.host.Remove(kNeighbourGroup).ok());
+  ASSERT_TRUE(stage.host.Create(kNeighbourGroup, ReplicaEpoch{2}).ok());
 }
 
 // Found now, it keeps the directory from opening, as often as it is tried; once recorded, it does
@@ -161,9 +161,9 @@ TEST_F(LostCommitTest, ARemovalBehindItIsARemoval) {
   CreateOther();
   other.Append(2, 300);
   SettleOther();
-  stage.host.logs.erase(kSecondGroup);
-  ASSERT_TRUE(stage.host.Remove(kSecondGroup).ok());
-  Lose(kSecondGroup, 1);
+  stage.host.logs.erase(kNeighbourGroup);
+  ASSERT_TRUE(stage.host.Remove(kNeighbourGroup).ok());
+  Lose(kNeighbourGroup, 1);
   ASSERT_TRUE(stage.Open().ok());
   stage.script.Check();
   EXPECT_THAT(stage.host.directory->groups(), testing::ElementsAre(RecoveryStage::kGroup));
@@ -183,7 +183,7 @@ TEST_F(LostCommitTest, AtTheJournalsEndConcernsEveryReplica) {
   ASSERT_TRUE(opened.ok()) << opened;
   EXPECT_GT(stage.trace.count(RecoveryRow::kSegmentContinued), 0u);
   EXPECT_EQ(log().end().last_index, before);
-  for (const GroupId group : {RecoveryStage::kGroup, kSecondGroup})
+  for (const GroupId group : {RecoveryStage::kGroup, kNeighbourGroup})
     EXPECT_EQ(ReasonOf(stage.host.log(group).suspicion()), Reason::REPLICA_SUSPECT) << group;
 }
 

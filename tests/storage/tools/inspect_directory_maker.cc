@@ -17,7 +17,7 @@ namespace {
 
 constexpr Term kTerm{3};
 
-Configuration OneVoter() {
+Configuration SoleVoter() {
   Configuration configuration;
   configuration.voters = {{NodeId(1), ReplicaEpoch(1)}};
   return configuration;
@@ -33,7 +33,7 @@ Entry SegmentStartEntry(const LogEnd& before) {
   header.last_offset = before.next_offset - 1;
   header.append_time = std::max(before.append_time, WallTime(1000));
   SegmentStart start;
-  start.config = OneVoter();
+  start.config = SoleVoter();
   return FrameBuffer::Copy(EncodeMeta(start)).Seal(header);
 }
 
@@ -111,7 +111,7 @@ ReplicaRecord MakeRecord(const std::vector<MadeSegment>& segments) {
   record.scalars.hard_state = {kTerm, {NodeId(1), ReplicaEpoch(1)}};
   record.scalars.end = segments.back().end;
   record.scalars.commit_index = segments.back().end.last_index;
-  record.configurations.committed = {Index(1), OneVoter()};
+  record.configurations.committed = {Index(1), SoleVoter()};
   record.last_frame = FrameSequence(9);
   for (const MadeSegment& made : segments) {
     record.segments.push_back(made.ref);
