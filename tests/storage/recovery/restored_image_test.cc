@@ -11,7 +11,7 @@
 namespace varve::storage {
 namespace {
 
-constexpr GroupId kGroup{100}, kOther{200};
+constexpr GroupId kGroup{100}, kOtherImageGroup{200};
 
 DataDirectoryOptions OptionsOf(uint32_t node) {
   DataDirectoryOptions options = SmallOptions();
@@ -25,7 +25,7 @@ class RestoredImage : public testing::Test {
     ASSERT_TRUE(node.Open().ok());
     ASSERT_TRUE(peer.Open().ok());
     ASSERT_TRUE(node.Create(kGroup).ok());
-    ASSERT_TRUE(node.Create(kOther).ok());
+    ASSERT_TRUE(node.Create(kOtherImageGroup).ok());
     script.Begin();
     Work();
   }
@@ -179,7 +179,7 @@ TEST_F(RestoredImage, MakesAllReplicasSuspectForGood) {
     node.Crash(true);
     ASSERT_TRUE(node.Open().ok());
     EXPECT_EQ(node.directory->recovery().suspect, 2u);
-    for (const GroupId group : {kGroup, kOther}) {
+    for (const GroupId group : {kGroup, kOtherImageGroup}) {
       const absl::Status suspicion = node.log(group).suspicion();
       EXPECT_EQ(ReasonOf(suspicion), Reason::REPLICA_SUSPECT);
       EXPECT_NE(MessageOf(suspicion).find(finding.why), std::string_view::npos) << suspicion;
@@ -218,7 +218,7 @@ TEST_F(RestoredImage, SuspicionIsDurableWhenItIsAnswered) {
     node.Crash(true);
     ASSERT_TRUE(node.Open().ok());
     const bool suspect = !node.log(kGroup).suspicion().ok();
-    EXPECT_EQ(suspect, !node.log(kOther).suspicion().ok());
+    EXPECT_EQ(suspect, !node.log(kOtherImageGroup).suspicion().ok());
     EXPECT_TRUE(suspect || !answer->ok());
     if (HasFailure() || !died) break;
   }
