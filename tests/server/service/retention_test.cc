@@ -251,7 +251,9 @@ TEST(TopicSettings, EveryRowRoundTripsItsBounds) {
       TopicConfig config;
       ASSERT_TRUE(SetTopicSetting(row.name, SettingText(row, value), &config).ok()) << row.name;
       EXPECT_EQ(EffectiveSetting(row.name, config), value);
-      EXPECT_TRUE(CheckTopicConfig(config).ok());
+      // The check is for a request's typed fields. Kafka's name for the batch limit allows less.
+      const bool below_typed_range = row.name == "max.message.bytes" && value == row.least;
+      EXPECT_EQ(CheckTopicConfig(config).ok(), !below_typed_range) << row.name;
       ASSERT_TRUE(UnsetTopicSetting(row.name, &config).ok());
       EXPECT_EQ(config, TopicConfig{});
       EXPECT_EQ(EffectiveSetting(row.name, config), row.default_value);
