@@ -66,7 +66,7 @@ struct RecordLookup {
   Term term;
 };
 
-// What a pass of compaction may do. docs/internals/compaction.md, "The limit" and "Time".
+// What a pass of compaction may do. docs/internals/compaction.md, "The limit" and "Tombstones".
 struct CompactionOptions {
   Index through;                     // entries beyond stay
   WallTime newest;                   // so do segments with younger entries

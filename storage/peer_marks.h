@@ -1,6 +1,6 @@
 // PeerMarks: the highest mark that this node saw of each other one, by which a node that came back
-// from a restored image is found out (storage/restored_image.h; docs/internals/recovery.md, "Restored
-// images").
+// from a restored image is found out (storage/restored_image.h; docs/internals/recovery.md,
+// "Restored images").
 #ifndef VARVE_STORAGE_PEER_MARKS_H_
 #define VARVE_STORAGE_PEER_MARKS_H_
 

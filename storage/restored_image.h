@@ -1,6 +1,6 @@
 // Whether a node came back with less than it had: from a restored image of its data directory, or
-// on a disk that lost what it had reported as durable. docs/internals/recovery.md, "Restored images", says
-// what follows and what cannot be found out.
+// on a disk that lost what it had reported as durable. docs/internals/recovery.md, "Restored
+// images", says what follows and what cannot be found out.
 //
 // Pure. The same rule serves both sides: a node judges itself by what a peer remembers of it, and a
 // peer what a node says of itself by the mark that it holds.

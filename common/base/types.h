@@ -2,7 +2,7 @@
 //
 // All types are trivially copyable values, explicit both ways: construct with Offset{5}, read with
 // .value(). There is no silent conversion to or from integers, nor between types. Thread-safe as
-// values. Vocabulary: docs/internals/architecture.md, "Words".
+// values. Vocabulary: docs/reference/glossary.md.
 #ifndef VARVE_COMMON_BASE_TYPES_H_
 #define VARVE_COMMON_BASE_TYPES_H_
 

@@ -2,8 +2,8 @@
 // log.
 //
 // On disk, between brokers and in memory an entry is one contiguous *frame*: a header of
-// kEntryHeaderBytes, then the payload. docs/internals/formats.md, "Entry frame", gives the layout. One entry
-// = one record batch (or one zero-width entry) = one index, except for compacted frames.
+// kEntryHeaderBytes, then the payload. docs/internals/formats.md, "Entry frame", gives the layout.
+// One entry = one record batch (or one zero-width entry) = one index, except for compacted frames.
 #ifndef VARVE_COMMON_LOG_ENTRY_H_
 #define VARVE_COMMON_LOG_ENTRY_H_
 

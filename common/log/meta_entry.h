@@ -1,4 +1,5 @@
-// Bodies of Meta entries: zero-width facts about the log itself. docs/internals/formats.md, "Meta bodies".
+// Bodies of Meta entries: zero-width facts about the log itself. docs/internals/formats.md, "Meta
+// bodies".
 #ifndef VARVE_COMMON_LOG_META_ENTRY_H_
 #define VARVE_COMMON_LOG_META_ENTRY_H_
 

@@ -42,7 +42,7 @@ struct TransactionMarker {
   bool keeps_epoch = false;
   bool operator==(const TransactionMarker&) const = default;
 };
-// A control batch of one record (docs/internals/transactions.md, "Markers").
+// A control batch of one record (docs/internals/formats.md, "Derived state").
 std::string EncodeMarker(const TransactionMarker& marker, WallTime now);
 // DATA_LOSS when the control batch holds no marker that makes sense.
 absl::StatusOr<TransactionMarker> DecodeMarker(const RecordBatchView& batch);

@@ -1,5 +1,5 @@
 // What compaction makes of a record batch: fewer records, a later end, a time for its tombstones.
-// docs/internals/record_batch.md, "What compaction leaves". Pure.
+// docs/internals/record_batch.md, "Compacted batches". Pure.
 #ifndef VARVE_COMMON_RECORD_RECORD_BATCH_THIN_H_
 #define VARVE_COMMON_RECORD_RECORD_BATCH_THIN_H_
 

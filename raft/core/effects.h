@@ -1,4 +1,5 @@
-// Effects of the Raft core: what its owner has to do. docs/internals/raft.md, "Effects", says in which order.
+// Effects of the Raft core: what its owner has to do. docs/internals/raft.md, "Effects", says in
+// which order.
 #ifndef VARVE_RAFT_CORE_EFFECTS_H_
 #define VARVE_RAFT_CORE_EFFECTS_H_
 

@@ -1,5 +1,5 @@
-// Progress: what a leader knows of one follower, and what it has under way to it. docs/internals/raft.md,
-// "Progress".
+// Progress: what a leader knows of one follower, and what it has under way to it.
+// docs/internals/raft.md, "Progress".
 #ifndef VARVE_RAFT_CORE_PROGRESS_H_
 #define VARVE_RAFT_CORE_PROGRESS_H_
 

@@ -1,5 +1,5 @@
 // LedTable and LedView: which groups a node leads, kept by it and mirrored by the others with as
-// few bytes as what changed. docs/internals/peer_protocol.md, "Led groups".
+// few bytes as what changed. docs/internals/peer_protocol.md, "Leader tables".
 #ifndef VARVE_RAFT_SHELL_LED_TABLE_H_
 #define VARVE_RAFT_SHELL_LED_TABLE_H_
 

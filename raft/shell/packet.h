@@ -1,4 +1,5 @@
-// Packets: what travels between two nodes, and their bytes. docs/internals/peer_protocol.md, "Packets".
+// Packets: what travels between two nodes, and their bytes. docs/internals/peer_protocol.md,
+// "Packets".
 #ifndef VARVE_RAFT_SHELL_PACKET_H_
 #define VARVE_RAFT_SHELL_PACKET_H_
 
@@ -83,14 +84,14 @@ struct Piece {
   uint64_t token = 0;
   Index from;
   // Changes when files that hold the entries asked for are replaced: pieces of two editions do not
-  // fit together (docs/internals/compaction.md, "Copies").
+  // fit together (docs/internals/compaction.md, "Copying a compacted log").
   uint64_t edition = 0;
   Index consistent_from;  // of the log that it is from
   std::vector<Entry> entries;
 };
 
-// Asks for the newest saved state (docs/internals/formats.md, "Derived state") up to entry `from`, from this
-// byte on.
+// Asks for the newest saved state (docs/internals/formats.md, "Derived state") up to entry `from`,
+// from this byte on.
 struct StateRequest {
   GroupId group;
   ReplicaId from_replica;

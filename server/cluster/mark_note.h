@@ -1,6 +1,6 @@
 // MarkNote: what brokers tell each other of their data directories with every heartbeat, so that a
 // restored image is found out (docs/internals/recovery.md, "Restored images";
-// docs/internals/peer_protocol.md, "Marks").
+// docs/internals/peer_protocol.md, "Durable positions").
 #ifndef VARVE_SERVER_CLUSTER_MARK_NOTE_H_
 #define VARVE_SERVER_CLUSTER_MARK_NOTE_H_
 

@@ -1,4 +1,5 @@
-// PeerTransport: packets between brokers on gRPC streams. docs/internals/peer_protocol.md, "Connections".
+// PeerTransport: packets between brokers on gRPC streams. docs/internals/peer_protocol.md,
+// "Connections".
 #ifndef VARVE_SERVER_PEER_PEER_TRANSPORT_H_
 #define VARVE_SERVER_PEER_PEER_TRANSPORT_H_
 

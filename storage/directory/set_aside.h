@@ -1,5 +1,5 @@
 // What a start does with a data directory that damage keeps from opening, once other brokers are
-// known to hold everything in it (docs/internals/recovery.md, "A directory that is put aside").
+// known to hold everything in it (docs/internals/recovery.md, "Quarantining a directory").
 //
 // All calls block, and are for the one thread of a start. Errors are those of FileSystem unless
 // others are named.

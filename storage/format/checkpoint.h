@@ -1,5 +1,5 @@
-// Bytes of a checkpoint: from block 1 of a journal file to its first commit. docs/internals/formats.md,
-// "Checkpoint".
+// Bytes of a checkpoint: from block 1 of a journal file to its first commit.
+// docs/internals/formats.md, "Checkpoint".
 #ifndef VARVE_STORAGE_FORMAT_CHECKPOINT_H_
 #define VARVE_STORAGE_FORMAT_CHECKPOINT_H_
 

@@ -1,5 +1,5 @@
-// The journal's mark: which journal file is the newest, said outside of it. docs/internals/formats.md,
-// "Journal mark".
+// The journal's mark: which journal file is the newest, said outside of it.
+// docs/internals/formats.md, "Journal mark".
 #ifndef VARVE_STORAGE_FORMAT_JOURNAL_MARK_H_
 #define VARVE_STORAGE_FORMAT_JOURNAL_MARK_H_
 

@@ -1,4 +1,5 @@
-// LogCompaction: one pass over the closed segments of a log. docs/internals/compaction.md, "A pass".
+// LogCompaction: one pass over the closed segments of a log. docs/internals/compaction.md, "A
+// pass".
 #ifndef VARVE_STORAGE_LOG_LOG_COMPACTION_H_
 #define VARVE_STORAGE_LOG_LOG_COMPACTION_H_
 

@@ -1,6 +1,6 @@
 // What recovery does with a journal that was read: it makes that durable, and then goes through the
-// frames of the listed files once more, for their bytes. docs/internals/formats.md, "What a crash leaves",
-// steps 4 and 5.
+// frames of the listed files once more, for their bytes. docs/internals/formats.md, "What a crash
+// leaves", steps 4 and 5.
 #include <algorithm>
 
 #include "common/base/error.h"

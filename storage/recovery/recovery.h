@@ -1,5 +1,5 @@
-// Recovery: from what a crash left to a directory that may acknowledge again. docs/internals/formats.md,
-// "What a crash leaves, and what recovery does".
+// Recovery: from what a crash left to a directory that may acknowledge again.
+// docs/internals/formats.md, "What a crash leaves, and what recovery does".
 #ifndef VARVE_STORAGE_RECOVERY_RECOVERY_H_
 #define VARVE_STORAGE_RECOVERY_RECOVERY_H_
 

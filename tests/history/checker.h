@@ -1,4 +1,5 @@
-// Checker: what a history proves wrong about the log (docs/development/history.md has the definitions).
+// Checker: what a history proves wrong about the log (docs/development/history.md has the
+// definitions).
 #ifndef VARVE_TESTS_HISTORY_CHECKER_H_
 #define VARVE_TESTS_HISTORY_CHECKER_H_
 

@@ -1,4 +1,5 @@
-// History: what clients of a run asked of the log and what they were answered (docs/development/history.md).
+// History: what clients of a run asked of the log and what they were answered
+// (docs/development/history.md).
 #ifndef VARVE_TESTS_HISTORY_HISTORY_H_
 #define VARVE_TESTS_HISTORY_HISTORY_H_
 

@@ -1,5 +1,5 @@
-// Prints docs/reference/errors.md from the error table. With a path as argument: compares instead, and says
-// how to write the file anew when it differs.
+// Prints docs/reference/errors.md from the error table. With a path as argument: compares instead,
+// and says how to write the file anew when it differs.
 #include <fstream>
 #include <iostream>
 #include <sstream>
@@ -62,7 +62,8 @@ int Compare(const std::string& path) {
   there << in.rdbuf();
   if (there.str() == ErrorDocs()) return 0;
   std::cout << "FAIL: error_docs_test: " << path
-            << " is not what the error table says; write it with: error_docs > docs/reference/errors.md\n";
+            << " is not what the error table says; write it with: error_docs > "
+               "docs/reference/errors.md\n";
   return 1;
 }
 

@@ -1,5 +1,5 @@
-// main() of the GoogleTest programs. `--only_file=PATH` runs the cases that one source file defines,
-// so that a program of many files can have one ctest entry per file.
+// main() of the GoogleTest programs. `--only_file=PATH` runs the cases that one source file
+// defines, so that a program of many files can have one ctest entry per file.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

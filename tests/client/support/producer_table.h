@@ -1,5 +1,5 @@
-// What brokers do about producers' sequences, as docs/internals/idempotence.md has it: a model, small and
-// apart from the broker's own code, for tests of the client.
+// What brokers do about producers' sequences, as docs/internals/idempotence.md has it: a model,
+// small and apart from the broker's own code, for tests of the client.
 #ifndef VARVE_TESTS_CLIENT_SUPPORT_PRODUCER_TABLE_H_
 #define VARVE_TESTS_CLIENT_SUPPORT_PRODUCER_TABLE_H_
 

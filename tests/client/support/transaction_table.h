@@ -1,5 +1,5 @@
-// What coordinators of transactions decide, as docs/internals/transactions.md has it: a model, small and
-// apart from the broker's own code, for tests of the client.
+// What coordinators of transactions decide, as docs/internals/transactions.md has it: a model,
+// small and apart from the broker's own code, for tests of the client.
 #ifndef VARVE_TESTS_CLIENT_SUPPORT_TRANSACTION_TABLE_H_
 #define VARVE_TESTS_CLIENT_SUPPORT_TRANSACTION_TABLE_H_
 

@@ -1,5 +1,6 @@
-// Two of three brokers are lost: an operator lets the third go on alone (docs/internals/recovery.md,
-// "varved recover"), and the lost ones are let in again only with empty directories.
+// Two of three brokers are lost: an operator lets the third go on alone
+// (docs/internals/recovery.md, "varved recover"), and the lost ones are let in again only with
+// empty directories.
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"

@@ -309,8 +309,8 @@ TEST_F(SegmentTest, AnotherSegmentsHeaderIsRefused) {
   ExpectDataLoss(Segment(context_, "g", kGroup + 1, kRef).Load(end), "another segment");
 }
 
-// docs/internals/formats.md, "Index file": rows tell record timestamps and append times apart, whether they
-// were noted while appending or rebuilt from the frames.
+// docs/internals/formats.md, "Index file": rows tell record timestamps and append times apart,
+// whether they were noted while appending or rebuilt from the frames.
 TEST_F(SegmentTest, RowsHoldTheLargestRecordTimestamp) {
   const auto check = [&](Segment& in) {
     const UnsavedRows rows = in.TakeUnsavedRows(end);

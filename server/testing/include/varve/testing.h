@@ -71,11 +71,11 @@ class VARVE_API TestCluster {
   // Faults of the next `count` answers to a method of varve.v1, whichever broker gives them and
   // whoever gets them. What was asked for has been done all the same: answers that are errors
   // anyway do not count. "Produce" acknowledges records; members of groups ask for "Heartbeat" and
-  // "CommitOffsets"; docs/reference/wire_api.md has the others. Takes the place of the method's fault before,
-  // which a count of 0 ends. INVALID_REQUEST when there is no such method or reason.
+  // "CommitOffsets"; docs/reference/wire_api.md has the others. Takes the place of the method's
+  // fault before, which a count of 0 ends. INVALID_REQUEST when there is no such method or reason.
   //
-  // The client gets an error of docs/reference/errors.md instead. UNAVAILABLE is what it sees of an answer
-  // that is lost with its connection. MEMBER_FENCED or UNKNOWN_MEMBER to a "Heartbeat" end a
+  // The client gets an error of docs/reference/errors.md instead. UNAVAILABLE is what it sees of an
+  // answer that is lost with its connection. MEMBER_FENCED or UNKNOWN_MEMBER to a "Heartbeat" end a
   // membership.
   Status FailAnswers(const std::string& method, uint32_t count,
                      const std::string& reason = "UNAVAILABLE");
