@@ -7,7 +7,7 @@ from reserved_ports import reserved_ports
 
 def fresh_addresses(nodes):
     ports = reserved_ports(len(nodes))
-    return {node: "127.0.0.1:%d" % ports.pop() for node in nodes}
+    return {node: f"127.0.0.1:{ports.pop()}" for node in nodes}
 
 
 def move(cluster, addresses):

@@ -113,7 +113,8 @@ def test_consumers_read_a_compacted_log_to_its_end():
         wanted = ["34 b", "36 a", "37 c"]
         wait_for(lambda: cluster.varve("consume", "t", "-e", "-f", "%o %k\\n").splitlines() == wanted, "compaction")
         for limit in (1, 1 << 20):
-            assert read_with_kcat(cluster, "t", "-e", "-X", f"max.partition.fetch.bytes={limit}", "-f", "%o %k\\n") == wanted
+            options = ("-e", "-X", f"max.partition.fetch.bytes={limit}", "-f", "%o %k\n")
+            assert read_with_kcat(cluster, "t", *options) == wanted
             records = read_with_kafka_python(cluster, "t", max_partition_fetch_bytes=limit)
             assert [f"{record.offset} {record.key.decode()}" for record in records] == wanted
 
