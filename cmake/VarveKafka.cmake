@@ -22,5 +22,7 @@ function(varve_generate_kafka_messages out)
     COMMAND ${VARVE_PYTHON} ${protocol}/generate.py ${wire} ${descriptions}
     DEPENDS ${protocol}/generate.py ${descriptions}
     COMMENT "Generating Kafka messages")
+  # Without a target of its own, the command would wait for the libraries that its consumer links.
+  add_custom_target(varve_kafka_messages DEPENDS ${sources} ${headers})
   set(${out} ${sources} PARENT_SCOPE)
 endfunction()
