@@ -295,6 +295,7 @@ int64_t EffectiveSetting(std::string_view name, const TopicConfig& config) {
 
 std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config) {
   std::vector<TopicSetting> out;
+  out.reserve(kRows.size() + config.texts.size());
   for (const TopicSettingRow& row : kRows) out.push_back(DescribeRow(row, config));
   for (const auto& [name, text] : config.texts)
     if (FindRow(name) == nullptr) out.push_back({name, text});

@@ -15,6 +15,7 @@ constexpr Nanos kReplicationReviewInterval = kSecond;
 
 std::vector<NodeId> AssignedNodes(const PartitionPlacement& placement) {
   std::vector<NodeId> nodes;
+  nodes.reserve(placement.replicas.size());
   for (const PlacedReplica& placed : placement.replicas) nodes.push_back(placed.replica.node);
   return nodes;
 }

@@ -43,6 +43,7 @@ absl::StatusOr<std::vector<absl::Status>> GroupCore::Commit(const GroupTimes& ti
   }
   VARVE_RETURN_IF_ERROR(CheckTopics(named->second));
   std::vector<absl::Status> results;
+  results.reserve(commit.offsets.size());
   for (const OffsetToCommit& item : commit.offsets)
     results.push_back(CommitOne(times, commit, member, item, named));
   return results;

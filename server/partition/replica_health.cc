@@ -175,6 +175,7 @@ std::vector<ReplicaStatus> ReplicaHealth::DescribeMembers(
     const std::vector<ReplicaId>& placed) const {
   const Configuration& now = replica_.core().log().configuration();
   std::vector<ReplicaStatus> out;
+  out.reserve(now.voters.size() + now.learners.size());
   for (const ReplicaId member : now.voters)
     out.push_back(DescribeMember(member, Membership::kVoter));
   for (const ReplicaId member : now.learners)

@@ -167,6 +167,7 @@ void LocalTransactionService::DescribeTransaction(RequestContext context,
                            "\"");
         const auto& partitions = at->second.ongoing() ? at->second.enlisted : at->second.unmarked;
         std::vector<TopicPartition> names;
+        names.reserve(partitions.size());
         for (const auto& [partition, since] : partitions) names.push_back(partition);
         return DescribeTransactionReply{
             SummaryOf(id, at->second), NamePartitions(parts_.catalogue, names), at->second.decided};

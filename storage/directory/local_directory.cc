@@ -273,6 +273,7 @@ std::vector<std::shared_ptr<ReplicaFiles>> LocalDirectory::Replicas() const {
 std::vector<GroupId> LocalDirectory::groups() const {
   std::lock_guard lock(mutex_);
   std::vector<GroupId> out;
+  out.reserve(replicas_.size());
   for (const auto& [group, replica] : replicas_) out.push_back(group);
   return out;
 }

@@ -159,7 +159,7 @@ absl::Status CheckRoomAside(FileSystem& files, const std::string& path) {
 absl::StatusOr<std::string> SetAside(FileSystem& files, const std::string& path) {
   VARVE_ASSIGN_OR_RETURN(const auto lock, files.Lock(DirectoryPaths(path).lock));
   VARVE_RETURN_IF_ERROR(CheckRoomAside(files, path));
-  const std::string aside = JoinPath(path, kAsideName);
+  std::string aside = JoinPath(path, kAsideName);
   VARVE_RETURN_IF_ERROR(files.CreateDirectory(aside));
   VARVE_RETURN_IF_ERROR(files.SyncDirectory(path));
   for (const std::string_view name : kContents) {

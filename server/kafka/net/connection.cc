@@ -173,10 +173,10 @@ void Connection::OnClosed(const absl::Status& why) {
     constexpr std::string_view kPage =
         "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"
         "This is varve's Kafka port. It does not serve HTTP; use http.address.\n";
-    socket_.non_blocking(true, ignored);
+    std::ignore = socket_.non_blocking(true, ignored);
     socket_.write_some(asio::buffer(kPage), ignored);
   }
-  socket_.close(ignored);
+  std::ignore = socket_.close(ignored);
   ReturnOverdraft();
   // The owner drops its reference, while the session or a handler may still be on the stack.
   executor_->Post([self = shared_from_this()] {});

@@ -103,8 +103,9 @@ class AsioListener final : public Listener {
     ::getsockname(descriptor, reinterpret_cast<sockaddr*>(&address), &length);
     asio::ip::tcp::socket socket(worker.thread->context());
     asio::error_code error;
-    socket.assign(address.ss_family == AF_INET6 ? asio::ip::tcp::v6() : asio::ip::tcp::v4(),
-                  descriptor, error);
+    std::ignore =
+        socket.assign(address.ss_family == AF_INET6 ? asio::ip::tcp::v6() : asio::ip::tcp::v4(),
+                      descriptor, error);
     if (error) {
       ::close(descriptor);
       return NoteClosed("", MakeError(Reason::OVERLOADED, "cannot watch it: ", error.message()));

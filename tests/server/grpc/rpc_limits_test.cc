@@ -228,6 +228,16 @@ TEST_F(RpcLimitsTest, AClientIdInLatin1IsRepaired) {
   const std::string call =
       "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, "") + frame(1, 4, 1, headers) +
       frame(0, 1, 1, std::string{0, 0, 0, 0, static_cast<char>(join.size())} + join);
+  // The raw call is not retried, so another member first waits until the coordinator is ready.
+  const auto groups = v1::GroupService::NewStub(channel_);
+  v1::HeartbeatRequest other;
+  ASSERT_TRUE(other.ParseFromString(join));
+  other.set_member("other");
+  ASSERT_TRUE(Eventually([&] {
+    grpc::ClientContext context;
+    v1::HeartbeatReply reply;
+    return groups->Heartbeat(&context, other, &reply).ok();
+  }));
   const int fd = ::socket(AF_INET, SOCK_STREAM, 0);
   sockaddr_in to{};
   to.sin_family = AF_INET;
@@ -239,12 +249,12 @@ TEST_F(RpcLimitsTest, AClientIdInLatin1IsRepaired) {
   v1::DescribeGroupRequest request;
   request.set_group("g");
   v1::DescribeGroupReply group;
-  const auto groups = v1::GroupService::NewStub(channel_);
   ASSERT_TRUE(Eventually([&] {
     grpc::ClientContext context;
-    return groups->DescribeGroup(&context, request, &group).ok();
+    return groups->DescribeGroup(&context, request, &group).ok() && group.members().size() == 2;
   }));
-  EXPECT_EQ(group.members().at(0).client_id(), "m\xef\xbf\xbdller");
+  const auto& joined = group.members().at(group.members().at(0).member() == "m" ? 0 : 1);
+  EXPECT_EQ(joined.client_id(), "m\xef\xbf\xbdller");
   ::close(fd);
 }
 
