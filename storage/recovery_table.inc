@@ -33,7 +33,7 @@ VARVE_RECOVERY_ROW(DirectoryObservation, IdentityLost, kRefuse, DATA_LOSS,
     "",
     LockSeen::kTaken, IdentitySeen::kMissing, ContentsSeen::kNone, ContentsSeen::kSome)
 VARVE_RECOVERY_ROW(DirectoryObservation, IdentityLostBesideJournal, kRefuse, DATA_LOSS,
-    "The same, and a journal shows it.",
+    "The journal shows that the identity was lost.",
     "",
     LockSeen::kTaken, IdentitySeen::kMissing, ContentsSeen::kSome, kAny)
 VARVE_RECOVERY_ROW(DirectoryObservation, CreationCutShort, kBegin, OK,
@@ -45,7 +45,7 @@ VARVE_RECOVERY_ROW(DirectoryObservation, JournalLost, kRefuse, DATA_LOSS,
     "",
     LockSeen::kTaken, IdentitySeen::kValid, ContentsSeen::kNone, ContentsSeen::kSome)
 VARVE_RECOVERY_ROW(DirectoryObservation, JournalFound, kUse, OK,
-    "The journal says what is here.",
+    "The journal describes the contents.",
     "",
     LockSeen::kTaken, IdentitySeen::kValid, ContentsSeen::kSome, kAny)
 
@@ -55,7 +55,7 @@ VARVE_RECOVERY_ROW(JournalFileObservation, NewerJournalFile, kRefuse, NEWER_FORM
     "",
     HeaderSeen::kNewerFormat, kAny, kAny, kAny)
 VARVE_RECOVERY_ROW(JournalFileObservation, ForeignJournalFile, kRefuse, FOREIGN_DIRECTORY,
-    "A journal of another directory says nothing of this one.",
+    "The file belongs to another directory.",
     "",
     HeaderSeen::kForeign, kAny, kAny, kAny)
 VARVE_RECOVERY_ROW(JournalFileObservation, ListedFileMissing, kRefuse, DATA_LOSS,
@@ -107,7 +107,7 @@ VARVE_RECOVERY_ROW(JournalFileObservation, FileBreaks, kRefuse, DATA_LOSS,
     "",
     HeaderSeen::kValid, AnyOf(FileRole::kNewest, FileRole::kListed), CheckpointSeen::kBreaks, kAny)
 VARVE_RECOVERY_ROW(JournalFileObservation, ListedCheckpointDamaged, kRefuse, DATA_LOSS,
-    "Without it nobody knows which commit comes first in the file.",
+    "Without it the first commit of the file is unknown.",
     "",
     HeaderSeen::kValid, FileRole::kListed, CheckpointSeen::kDamaged, kAny)
 VARVE_RECOVERY_ROW(JournalFileObservation, NewestCheckpointDamaged, kRefuse, DATA_LOSS,
@@ -129,7 +129,7 @@ VARVE_RECOVERY_ROW(JournalObservation, MarkedFileCut, kRefuse, DATA_LOSS,
     "",
     NewestSeen::kFound, MarkSeen::kThatFileCut)
 VARVE_RECOVERY_ROW(JournalObservation, MarkSilent, kIgnore, OK,
-    "Directories had no mark once, and a torn slot leaves the one before it: it accuses nobody.",
+    "Older directories have no head pointer, and a torn slot leaves the previous one valid.",
     "",
     NewestSeen::kFound, AnyOf(MarkSeen::kMissing, MarkSeen::kDamaged))
 VARVE_RECOVERY_ROW(JournalObservation, MarkAgrees, kUse, OK,
@@ -183,7 +183,7 @@ VARVE_RECOVERY_ROW(CommitObservation, DurableCommitDamaged, kSuspect, DATA_LOSS,
     "",
     kNoCommit, kAny, AnyOf(CommitProof::kDurableThrough, CommitProof::kMark), kAny, CommitList::kKnown)
 VARVE_RECOVERY_ROW(CommitObservation, DurableCommitUnknown, kRefuse, DATA_LOSS,
-    "The same, and no list says which replicas it concerns: it may be any.",
+    "The commit was durable, and no list says which replicas it affects.",
     "",
     kNoCommit, kAny, CommitProof::kDurableThrough, kAny, CommitList::kLost)
 VARVE_RECOVERY_ROW(CommitObservation, DurableEndLost, kSuspect, DATA_LOSS,
@@ -191,19 +191,19 @@ VARVE_RECOVERY_ROW(CommitObservation, DurableEndLost, kSuspect, DATA_LOSS,
     "",
     kNoCommit, kAny, CommitProof::kMark, kAny, CommitList::kLost)
 VARVE_RECOVERY_ROW(CommitObservation, CommitDamagedBeforeLater, kSuspect, DATA_LOSS,
-    "One commit is under way at a time: the one behind it was begun after its sync.",
+    "Only one commit is in flight at a time, so a later commit proves that this one was synced.",
     "",
     kNoCommit, CommitFile::kLastListed, CommitProof::kLaterCommit, kAny, CommitList::kKnown)
 VARVE_RECOVERY_ROW(CommitObservation, CommitUnknownBeforeLater, kRefuse, DATA_LOSS,
-    "The same, and no list says which replicas it concerns: it may be any.",
+    "The commit was durable, and no list says which replicas it affects.",
     "",
     kNoCommit, CommitFile::kLastListed, CommitProof::kLaterCommit, kAny, CommitList::kLost)
 VARVE_RECOVERY_ROW(CommitObservation, DurableMarksDamaged, kIgnore, OK,
-    "It was synced, and held marks of peers alone: no replica lost anything, and peers tell them again.",
+    "It held only durable positions of peers, which their heartbeats restore.",
     "",
     kNoCommit, kAny, AnyOf(CommitProof::kDurableThrough, CommitProof::kMark), kAny, CommitList::kMarksAlone)
 VARVE_RECOVERY_ROW(CommitObservation, MarksDamagedBeforeLater, kIgnore, OK,
-    "The same, as the commit behind it shows.",
+    "A later commit shows that it was durable, but it held only durable positions of peers.",
     "",
     kNoCommit, CommitFile::kLastListed, CommitProof::kLaterCommit, kAny, CommitList::kMarksAlone)
 VARVE_RECOVERY_ROW(CommitObservation, TornCommit, kCut, OK,
@@ -215,7 +215,7 @@ VARVE_RECOVERY_ROW(CommitObservation, TornCommitHead, kCut, OK,
     "",
     CommitSeen::kHeadless, CommitFile::kLastListed, CommitProof::kNone, kAny, kAny)
 VARVE_RECOVERY_ROW(CommitObservation, StaleCommit, kEnd, OK,
-    "The generation enters every checksum: frames of the former life are nothing.",
+    "Every checksum includes the generation, so frames from the previous use of the file are invalid.",
     "",
     CommitSeen::kStale, CommitFile::kLastListed, CommitProof::kNone, kAny, kAny)
 VARVE_RECOVERY_ROW(CommitObservation, GarbageBehindEnd, kCut, OK,
@@ -257,7 +257,7 @@ VARVE_RECOVERY_ROW(RedoObservation, RedoBeginsSegment, kRedo, OK,
     "",
     ReplicaSeen::kPresent, StepSeen::kAppendAtStart, SetSeen::kInSet, FileSeen::kPresent)
 VARVE_RECOVERY_ROW(RedoObservation, RedoAppends, kRedo, OK,
-    "Written twice is written once: the frame carries file and position.",
+    "Redo is idempotent, because the frame names file and position.",
     "",
     ReplicaSeen::kPresent, StepSeen::kAppend, SetSeen::kInSet, FileSeen::kPresent)
 VARVE_RECOVERY_ROW(RedoObservation, RedoIntoMissingSegment, kIgnore, OK,
@@ -275,15 +275,15 @@ VARVE_RECOVERY_ROW(RedoObservation, RedoTruncatesMissing, kIgnore, OK,
 
 // One segment of a set, after the redo. (segment, place, replica)
 VARVE_RECOVERY_ROW(SegmentObservation, SegmentWhole, kUse, OK,
-    "Header and frames are what checkpoint and journal vouch for.",
+    "Header and frames match the checkpoint and the journal.",
     "",
     SegmentSeen::kWhole, kAny, kAny)
 VARVE_RECOVERY_ROW(SegmentObservation, SegmentLonger, kCut, OK,
-    "A segment has no opinion about its end: bytes behind it were never acknowledged.",
+    "The journal defines the end of the log; later bytes were never acknowledged.",
     "",
     SegmentSeen::kLonger, kAny, ReplicaGrade::kSound)
 VARVE_RECOVERY_ROW(SegmentObservation, SegmentContinued, kSuspect, DATA_LOSS,
-    "An entry reaches its segment behind the sync of its commit alone: the journal lost its end, and every replica may have lost a frame.",
+    "An entry reaches its segment only after its commit is synced: the journal lost its end, and every replica may have lost a frame.",
     "",
     SegmentSeen::kContinued, kAny, ReplicaGrade::kSound)
 VARVE_RECOVERY_ROW(SegmentObservation, SuspectSegmentLonger, kIgnore, OK,
@@ -303,7 +303,7 @@ VARVE_RECOVERY_ROW(SegmentObservation, SyncedSegmentShorter, kDamaged, DATA_LOSS
     "",
     SegmentSeen::kShorter, SegmentPlace::kSynced, kAny)
 VARVE_RECOVERY_ROW(SegmentObservation, SyncedSegmentMismatch, kDamaged, DATA_LOSS,
-    "Below the vouched end a mismatch is always corruption.",
+    "Before the durable end, a mismatch is always corruption.",
     "",
     SegmentSeen::kMismatch, SegmentPlace::kSynced, kAny)
 VARVE_RECOVERY_ROW(SegmentObservation, SyncedSegmentForeign, kDamaged, DATA_LOSS,
@@ -357,7 +357,7 @@ VARVE_RECOVERY_ROW(NameObservation, StrayIndex, kRemove, OK,
     "",
     NameSeen::kIndex, NameOwner::kUnknown, ReplicaGrade::kSound)
 VARVE_RECOVERY_ROW(NameObservation, StrayFile, kTrash, OK,
-    "No file of this format; nothing is deleted that nobody knows.",
+    "The file is not part of this format, so it goes to the trash first.",
     "",
     NameSeen::kOther, NameOwner::kUnknown, ReplicaGrade::kSound)
 VARVE_RECOVERY_ROW(NameObservation, StrayOfSuspect, kIgnore, OK,
@@ -398,11 +398,11 @@ VARVE_RECOVERY_ROW(IndexObservation, IndexMissing, kRebuild, OK,
 
 // The newest saved state of a replica, then the one before it, until one is intact. (state)
 VARVE_RECOVERY_ROW(StateObservation, StateIntact, kUse, OK,
-    "Folding goes on behind it.",
+    "The state is rebuilt from this entry onwards.",
     "",
     StateSeen::kIntact)
 VARVE_RECOVERY_ROW(StateObservation, StateDamaged, kRemove, OK,
-    "Derived: an older one serves, and the log behind that.",
+    "It can be rebuilt from an older state and the log.",
     "",
     StateSeen::kDamaged)
 VARVE_RECOVERY_ROW(StateObservation, StateForeign, kRemove, OK,
