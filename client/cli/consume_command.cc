@@ -223,6 +223,7 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
   std::map<TopicPartition, int64_t> printed;
   const auto commit = [&] {
     std::vector<PartitionOffset> offsets;
+    offsets.reserve(printed.size());
     for (const auto& [partition, offset] : printed) offsets.push_back({partition, offset, {}});
     printed.clear();
     if (!offsets.empty()) consumer->CommitAsync(std::move(offsets), nullptr);

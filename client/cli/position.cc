@@ -125,11 +125,13 @@ Result<std::vector<Assignment>> ResolvePositions(const Client& client, std::stri
                                                  const FromPosition& from, ReadIsolation isolation,
                                                  std::chrono::milliseconds timeout) {
   std::vector<Assignment> assignments;
+  assignments.reserve(partitions.size());
   for (uint32_t partition : partitions)
     assignments.push_back({{std::string(topic), partition}, from.position});
   if (from.kind == FromPosition::Kind::kAbsolute) return assignments;
 
   std::vector<OffsetQuery> queries;
+  queries.reserve(assignments.size());
   for (const Assignment& a : assignments) queries.push_back({a.partition, StartPosition::Start()});
   for (const Assignment& a : assignments) queries.push_back({a.partition, StartPosition::End()});
   const Result<std::vector<OffsetAnswer>> answers = Admin(client).ListOffsets(queries, isolation);

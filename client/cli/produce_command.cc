@@ -227,7 +227,7 @@ Status AwaitBroker(const GlobalOptions& global, const ProduceOptions& options,
                                  : options.delivery_timeout;
   const auto deadline = steady_clock::now() + limit;
   while (true) {
-    const Status status = Admin(client).GetFeatures().status();
+    Status status = Admin(client).GetFeatures().status();
     if (status.ok() || (!status.retryable() && status.reason() != "DEADLINE_EXCEEDED"))
       return status;
     if (steady_clock::now() >= deadline)

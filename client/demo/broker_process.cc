@@ -41,6 +41,7 @@ std::vector<std::string> BrokerProcess::Flags() const {
 void BrokerProcess::Spawn() {
   const std::vector<std::string> flags = Flags();
   std::vector<char*> arguments;
+  arguments.reserve(flags.size());
   for (const std::string& flag : flags) arguments.push_back(const_cast<char*>(flag.c_str()));
   arguments.push_back(nullptr);
   const int log = open(options_.log_file.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);

@@ -118,6 +118,7 @@ class Loader {
       Check(producer.status(), "creating a producer");
       producers_.push_back(std::make_unique<Producer>(std::move(*producer)));
     }
+    senders.reserve(std::size(kCodecs));
     for (uint32_t codec = 0; codec < std::size(kCodecs); ++codec)
       senders.emplace_back([this, codec] { SendCodec(codec); });
     while (left_.load() > 0 && !stop_.load()) {

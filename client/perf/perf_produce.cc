@@ -179,6 +179,7 @@ Status SendFromOthers(const Client& client, const PerfProduceOptions& options,
   std::atomic<uint32_t> next = 0;
   PhaseCounts counts;
   std::vector<std::thread> threads;
+  threads.reserve(16);
   for (int i = 0; i < 16; ++i) {
     threads.emplace_back([&] {
       while (next.fetch_add(1) < options.producers_before && counts.failed == 0 && !Interrupted()) {
@@ -251,7 +252,7 @@ CommandEnd PerfProduce(const CommandContext& context, const PerfProduceOptions& 
       options.rate > 0
           ? "from the time a record was due (open loop) to its delivery report"
           : "from the call of Send to the delivery report, waiting for memory included";
-  const CommandEnd end = FinishPerf(global, report);
+  CommandEnd end = FinishPerf(global, report);
   if (!end.error.ok() || report.failed == 0) return end;
   return report.records > 0 ? CommandEnd(kExitPartial, counts->first_error)
                             : CommandEnd(counts->first_error);

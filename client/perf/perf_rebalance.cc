@@ -127,6 +127,7 @@ class RebalanceRun {
   ~RebalanceRun() {
     load_.reset();
     std::vector<std::thread> threads;
+    threads.reserve(members_.size());
     for (Consumer& member : members_)
       threads.emplace_back([&member] { (void)member.Close(kFarewellTime); });
     for (std::thread& thread : threads) thread.join();

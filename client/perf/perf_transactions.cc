@@ -103,6 +103,7 @@ double RunAll(std::vector<std::unique_ptr<TransactionLoop>>& loops, std::chrono:
               TransactionCounts& counts) {
   const Clock::time_point begin = Clock::now();
   std::vector<std::thread> threads;
+  threads.reserve(loops.size());
   for (auto& loop : loops)
     threads.emplace_back([&, loop = loop.get()] { loop->Run(begin + time, counts); });
   for (std::thread& thread : threads) thread.join();

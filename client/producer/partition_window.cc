@@ -215,7 +215,7 @@ std::optional<MonoTime> PartitionWindow::deadline() const {
 // --- What is missing
 
 Status PartitionWindow::Unknown(const Entry& entry, const Status& status) const {
-  const Status unknown = WithOutcome(status, RequestOutcome::kUnknown);
+  Status unknown = WithOutcome(status, RequestOutcome::kUnknown);
   if (!options_.numbered) return unknown;
   const int32_t last = SequencePlus(entry.first_sequence, entry.batch->records - 1);
   return WithDetails(unknown, {{"producer_id", std::to_string(pair_.id)},

@@ -233,6 +233,7 @@ void ProduceLink::OnClosed(const Status& status) {
   const std::shared_ptr<ProduceLink> self = shared_from_this();
   ProduceLinkOwner* owner = std::exchange(owner_, nullptr);
   std::vector<ProducerPartition*> in_flight;
+  in_flight.reserve(in_flight_.size());
   for (const auto& [id, sent] : in_flight_) in_flight.push_back(sent.partition);
   in_flight_.clear();
   owner->OnClosed(*this, status, in_flight, TakeUnsent());

@@ -102,6 +102,7 @@ std::vector<ProducerPartition*> ProducerTopic::Resolve(uint32_t partitions,
   for (WaitingRecord& waiting : waiting_) {
     Status status;
     std::vector<HeaderView> headers;
+    headers.reserve(waiting.headers.size());
     for (const auto& [key, value] : waiting.headers) headers.push_back({key, value});
     const ProducerRecord view{name_,         waiting.partition, waiting.key,
                               waiting.value, headers,           waiting.timestamp_ms};

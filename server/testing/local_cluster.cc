@@ -19,6 +19,7 @@ constexpr std::string_view kSource = "the test cluster";
 
 absl::StatusOr<Config> ResolveSettings(const std::map<std::string, std::string>& settings) {
   std::vector<GivenValue> values;
+  values.reserve(settings.size());
   for (const auto& [key, text] : settings)
     values.push_back({FindSetting(key), text, std::string(kSource)});
   return Config::Resolve({std::move(values)});

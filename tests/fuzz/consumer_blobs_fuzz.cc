@@ -8,7 +8,7 @@
 #include "server/groups/consumer_blobs.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  using namespace varve::server;
+  using namespace varve::server;  // NOLINT(google-build-using-namespace)
   const std::string_view blob(reinterpret_cast<const char*>(data), size);
   if (const auto topics = ReadSubscribedTopics(blob))
     VARVE_CHECK(ReadSubscribedTopics(WriteSubscribedTopics(*topics)) == topics);

@@ -9,8 +9,8 @@
 #include "server/peer/peer_codec.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  using namespace varve;
-  using namespace varve::server;
+  using namespace varve;          // NOLINT(google-build-using-namespace)
+  using namespace varve::server;  // NOLINT(google-build-using-namespace)
   varve::internal::v1::ForwardRequest message;
   if (!message.ParseFromArray(data, static_cast<int>(size))) return 0;
   const auto request = FromProto(message);

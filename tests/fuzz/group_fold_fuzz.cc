@@ -45,7 +45,7 @@ void GoOn(GroupCore& core) {
 }  // namespace varve::server
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  using namespace varve;
+  using namespace varve;  // NOLINT(google-build-using-namespace)
   ByteReader in(std::string_view(reinterpret_cast<const char*>(data), size));
   server::GroupCore core(1);
   while (in.ok() && in.remaining() > 0) {

@@ -7,7 +7,7 @@
 #include "server/cluster/mark_note.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  using namespace varve;
+  using namespace varve;  // NOLINT(google-build-using-namespace)
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   const auto note = server::DecodeMarkNote(bytes, NodeId{1}, NodeId{2});
   if (!note.ok()) {

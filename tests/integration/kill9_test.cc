@@ -114,6 +114,7 @@ class Kill9 : public ::testing::Test {
     const auto known = ledger_.Known();
     auto reader = Reader::Create(*client_);
     std::vector<Assignment> assignments;
+    assignments.reserve(kPartitions);
     for (uint32_t p = 0; p < kPartitions; ++p)
       assignments.push_back({{kTopic, p}, StartPosition::Offset(ledger_.next_offset(p))});
     if (Status status = reader->Assign(assignments); !status.ok()) return status.ToString();

@@ -292,6 +292,7 @@ TEST(ThreadExecutorTest, KeepsTheOrderOfEachPostingThread) {
   std::promise<void> done;
   int ran = 0;
   std::vector<std::thread> threads;
+  threads.reserve(kThreads);
   for (int t = 0; t < kThreads; ++t) {
     threads.emplace_back([&, t] {
       for (int i = 0; i < kTasks; ++i) {
@@ -312,6 +313,7 @@ TEST(ThreadExecutorTest, TimersAreSetAndCancelledFromManyThreads) {
   std::atomic<int> ran = 0;
   std::atomic<int> cancelled = 0;
   std::vector<std::thread> threads;
+  threads.reserve(4);
   for (int t = 0; t < 4; ++t) {
     threads.emplace_back([&] {
       for (int i = 0; i < 500; ++i) {

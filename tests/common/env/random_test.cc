@@ -20,6 +20,7 @@ using ::testing::ElementsAre;
 template <class Generator>
 std::vector<uint64_t> Draw(Generator& generator, int count) {
   std::vector<uint64_t> drawn;
+  drawn.reserve(count);
   for (int i = 0; i < count; ++i) drawn.push_back(generator.Next());
   return drawn;
 }

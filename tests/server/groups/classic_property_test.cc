@@ -87,6 +87,7 @@ class ClassicWorld : private ClassicHost {
     Require(reply.generation >= client.generation, "a generation went back");
     client.generation = reply.generation;
     std::vector<ClassicSyncRequest::Assignment> assignments;
+    assignments.reserve(reply.members.size());
     for (const auto& member : reply.members)
       assignments.push_back({member.id.member, AssignmentOf(member.id, reply.generation)});
     client.ticket = Sync(client.id, client.generation, std::move(assignments));

@@ -158,6 +158,7 @@ TEST_F(KafkaRecordsTest, PipelinedRequestsKeepTheirOrderAndAreNotRefused) {
   Create();
   const std::string large = BatchAtTimes({1}, {}, std::string(1'000'000, 'x'));
   std::vector<KafkaConnection::Ticket<wire::ProduceResponse>> tickets;
+  tickets.reserve(80);
   for (int i = 0; i < 80; ++i)
     tickets.push_back(kafka->Send(9, ProduceOf("t", i % 2 == 0 ? large : BatchAtTimes({1}))));
   for (size_t i = 0; i < tickets.size(); ++i)
@@ -275,6 +276,7 @@ TEST_F(KafkaRecordsTest, ListOffsetsFindsTheExactRecordInAnyOrderOfTimestamps) {
   const auto random = SeededRandom(1);
   for (int64_t i = 0; i < 90; ++i) {
     std::vector<int64_t> batch;
+    batch.reserve(3);
     for (int j = 0; j < 3; ++j)
       batch.push_back(100 * i + static_cast<int64_t>(random->Below(2000)));
     if (i == 30) batch[1] = 50'000;

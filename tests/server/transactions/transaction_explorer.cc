@@ -126,7 +126,7 @@ absl::Status TransactionWorld::Enlist(TransactionCore* core, const Message& mess
     return core->Enlist(Times(), {id, message.pair, NameOfPartition(message.partition), Index{1},
                                   IsClassic(message.client)});
   std::set<TopicPartition> partitions;
-  for (uint8_t i = 0; i < partitions_.size(); ++i)
+  for (uint8_t i = 0; i < static_cast<uint8_t>(partitions_.size()); ++i)
     if ((message.partition & (1 << i)) != 0) partitions.insert(NameOfPartition(i));
   return core->AddPartitions(Times(), id, message.pair, partitions, Index{1});
 }
@@ -134,7 +134,7 @@ absl::Status TransactionWorld::Enlist(TransactionCore* core, const Message& mess
 std::vector<TransactionWorld> TransactionWorld::Next() const {
   std::vector<TransactionWorld> out;
   AddDeliveries(&out);
-  for (uint8_t client = 0; client < clients_.size(); ++client) {
+  for (uint8_t client = 0; client < static_cast<uint8_t>(clients_.size()); ++client) {
     if (clients_[client].stage != Stage::kNew || (setting_.alone && client > 0)) continue;
     TransactionWorld& begun = out.emplace_back(*this);
     begun.clients_[client].stage = Stage::kOpening;
@@ -473,7 +473,7 @@ void TransactionWorld::BeginTransaction(uint8_t client, const ProducerPair& pair
 void TransactionWorld::SendBatches(uint8_t client) {
   Client& self = clients_[client];
   self.stage = Stage::kSending;
-  for (uint8_t i = 0; i < partitions_.size(); ++i)
+  for (uint8_t i = 0; i < static_cast<uint8_t>(partitions_.size()); ++i)
     if ((PlanOf(setting_, client)[self.transaction].partitions & (1 << i)) != 0)
       Send({.kind = Kind::kProduce,
             .client = client,

@@ -58,7 +58,7 @@ std::string TransactionWorld::ViolationIn(uint8_t partition) const {
 }
 
 std::string TransactionWorld::Violation() const {
-  for (uint8_t i = 0; i < partitions_.size(); ++i)
+  for (uint8_t i = 0; i < static_cast<uint8_t>(partitions_.size()); ++i)
     if (std::string why = ViolationIn(i); !why.empty()) return why;
   const std::map<Name, uint8_t> visible = Visible();
   for (const auto& [name, batches] : visible) {

@@ -110,7 +110,7 @@ void TransactionalWriter::AddPartitions() {
 void TransactionalWriter::Misuse() {
   const std::vector<Place> places = world_.Places(/*transactional=*/true);
   if (places.empty()) return;
-  const Place place = places[world_.random->Below(places.size())];
+  const Place& place = places[world_.random->Below(places.size())];
   const size_t node = world_.Route(World::RouteOf(place));
   if (!world_.Serves(node)) return;
   server::ProduceRequest request;

@@ -1,4 +1,6 @@
 // What only a StateStore that lives in a directory can show.
+#include <gmock/gmock.h>
+
 #include <sys/mount.h>
 #include <sys/resource.h>
 
