@@ -35,6 +35,7 @@ CLEAN = {
     "tests/storage/log_test.cc": '#include <thread>\n\n#include "storage/log.h"\n',
     "docs/a.md": "[b](b.md), see the last stable offset\n",
     "docs/b.md": "the log end offset\n",
+    "docs/internals/architecture.md": "cited by the table of layers\n",
     "tests/CMakeLists.txt": "varve_test(log_test)\nvarve_test(raft_test SOURCES raft/core_test.cc)\n",
     "tests/raft/core_test.cc": "TEST(CoreTest, Holds) {}\n",
     "tests/raft/scenarios/story.raft": "nodes 1\n",
