@@ -21,7 +21,7 @@ namespace varve {
 inline namespace v0 {
 
 struct TopicSettings {
-  uint32_t max_batch_bytes = 0;  // 0: the default, 1 MiB
+  uint32_t max_batch_bytes = 0;  // 0: the default, 1,048,588
   uint64_t segment_bytes = 0;    // 0: the default, 128 MiB
 };
 

@@ -10,12 +10,14 @@
 #include <vector>
 
 #include "varve/api.h"
+#include "varve/security_options.h"
 #include "varve/status.h"
 
 namespace varve {
 namespace client {
 class ClientCore;
-}
+struct ClientAccess;
+}  // namespace client
 inline namespace v0 {
 
 enum class LogLevel { kInfo, kWarning, kError };
@@ -27,13 +29,13 @@ struct VARVE_API ClientOptions {
   std::vector<std::string> bootstrap = {"localhost:9640"};
   // Shown in the broker's logs and metrics; at most 255 bytes.
   std::string client_id = "varve-client";
-  // Of one request that is not a stream.
+  // The time limit of one request that is not a stream.
   std::chrono::milliseconds request_timeout{30'000};
-  // Pause before a retry: grows from the first to the second, with jitter. Who looks for a new
-  // leader looks three times more in the first 30 ms.
+  // The pause before a retry grows from the first to the second, with jitter. The search for a new
+  // leader makes three extra attempts in the first 30 ms.
   std::chrono::milliseconds retry_backoff{50};
   std::chrono::milliseconds retry_backoff_max{1'000};
-  // Where connection trouble is told. Default: nowhere.
+  // Receives messages about connection problems. By default they are dropped.
   LogSink log;
 
   // INVALID_CONFIG naming the field, or success.
@@ -47,6 +49,8 @@ class VARVE_API Client {
  public:
   // INVALID_CONFIG when the options do not validate.
   static Result<Client> Create(ClientOptions options = {});
+  // The same with TLS or a login. INVALID_CONFIG also for a file that cannot be read or used.
+  static Result<Client> Create(ClientOptions options, const SecurityOptions& security);
 
   Client(const Client&);
   Client& operator=(const Client&);
@@ -54,7 +58,12 @@ class VARVE_API Client {
   Client& operator=(Client&&) noexcept;
   ~Client();
 
+  // Later calls and streams log in with this password. Streams that are open switch to it when the
+  // cluster ends them because the old one was removed. INVALID_CONFIG if the client has no user.
+  Status SetPassword(std::string_view password);
+
  private:
+  friend struct client::ClientAccess;
   friend class Admin;
   friend class Consumer;
   friend class Producer;
