@@ -1,0 +1,31 @@
+// The tls.* settings, as the listeners see them.
+#ifndef VARVE_SERVER_TLS_TLS_OPTIONS_H_
+#define VARVE_SERVER_TLS_TLS_OPTIONS_H_
+
+#include <cstdint>
+#include <string>
+
+namespace varve::server {
+
+// The first two are the steps of a rolling change from plaintext to TLS.
+enum class TlsMode : uint8_t {
+  kAllowed,    // ports accept TLS and plaintext; this broker dials others in plaintext
+  kPreferred,  // ports accept both; this broker dials others with TLS
+  kRequired,   // TLS only
+};
+
+enum class ClientCertificates : uint8_t { kNone, kOptional, kRequired };
+
+struct TlsOptions {
+  std::string cert_file;  // the broker's certificate, followed by any intermediate ones
+  std::string key_file;
+  std::string ca_file;  // empty: no certificate of a client or broker can be verified
+  TlsMode mode = TlsMode::kRequired;
+  ClientCertificates client_certificates = ClientCertificates::kOptional;
+  // The organizational unit (OU) in the subject that marks a certificate as a broker's.
+  std::string broker_unit = "varve-broker";
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_TLS_TLS_OPTIONS_H_
