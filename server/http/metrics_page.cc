@@ -30,7 +30,7 @@ void AddTopics(Page& page, const BrokerMetrics& metrics) {
        &TopicMetrics::bytes_in},
       {"varve_batches_in_total", "Batches acknowledged to producers.", &TopicMetrics::batches_in},
       {"varve_batches_repeated_total",
-       "Batches that came again and were not appended again: idempotent producers sent them twice.",
+       "Duplicate batches from idempotent producers that were not appended again.",
        &TopicMetrics::batches_repeated},
       {"varve_records_out_total", "Records sent to consumers.", &TopicMetrics::records_out},
       {"varve_bytes_out_total", "Bytes of batches sent to consumers.", &TopicMetrics::bytes_out},
@@ -52,11 +52,12 @@ void AddRequests(Page& page, const MetricsInput::BrokerPart& broker) {
     Page::AddCounter(requests, static_cast<double>(metrics.rpc(row.rpc).requests.value()),
                      {{"api", "varve"}, {"method", std::string(row.method)}});
   MetricFamily& latency = page.Add("varve_request_seconds", MetricType::Histogram,
-                                   "From the arrival of a request to its reply.");
+                                   "Time from the arrival of a request to its reply.");
   for (const RpcRow& row : RpcRows())
     Page::AddHistogram(latency, metrics.rpc(row.rpc).latency.Read(), kNanosPerSecond,
                        {{"api", "varve"}, {"method", std::string(row.method)}});
-  page.Histogram("varve_produce_seconds", "From the arrival of a batch to its acknowledgement.",
+  page.Histogram("varve_produce_seconds",
+                 "Time from the arrival of a batch to its acknowledgement.",
                  metrics.produce_latency.Read(), kNanosPerSecond);
   MetricFamily& errors = page.Add("varve_request_errors_total", MetricType::Counter,
                                   "Requests refused or failed, by reason.");
@@ -65,7 +66,7 @@ void AddRequests(Page& page, const MetricsInput::BrokerPart& broker) {
                      {{"api", "varve"},
                       {"method", std::string(RowOf(what.first).method)},
                       {"reason", std::string(InfoOf(what.second).name)}});
-  page.Counter("varve_batches_refused_total", "Batches that did not validate.",
+  page.Counter("varve_batches_refused_total", "Batches that failed validation.",
                metrics.batches_refused.value());
   page.Gauge("varve_produce_streams", "Open produce streams.",
              static_cast<double>(metrics.produce_sessions.load(std::memory_order_relaxed)));
@@ -76,23 +77,24 @@ void AddRequests(Page& page, const MetricsInput::BrokerPart& broker) {
 void AddDisk(Page& page, const MetricsInput::BrokerPart& broker) {
   page.Gauge("varve_reserve_bytes", "Space reserved for a full disk.",
              static_cast<double>(broker.space.reserve));
-  page.Gauge("varve_reserve_target_bytes", "Below it, user data is refused as NO_SPACE.",
+  page.Gauge("varve_reserve_target_bytes",
+             "Target size of the reserve; below it, writes fail with NO_SPACE.",
              static_cast<double>(broker.space.reserve_target));
   page.Counter("varve_reserve_draws_total", "Segment writes that took space from the reserve.",
                broker.space.draws);
-  page.Gauge("varve_disk_full", "1 while user data is refused as NO_SPACE.",
+  page.Gauge("varve_disk_full", "1 while writes fail with NO_SPACE.",
              broker.space.is_short ? 1 : 0);
   page.Gauge("varve_disk_slow", "1 while a write or sync of the journal takes too long.",
              broker.disk_watch.slow ? 1 : 0);
   page.Counter("varve_disk_stalls_total",
                "Writes and syncs of the journal that took storage.stall_after or longer.",
                broker.disk_watch.stalls);
-  Page::AddCounter(
-      page.Add("varve_disk_stalled_seconds_total", MetricType::Counter, "Time that those took."),
-      static_cast<double>(broker.disk_watch.stalled) / kNanosPerSecond, {});
+  Page::AddCounter(page.Add("varve_disk_stalled_seconds_total", MetricType::Counter,
+                            "Total duration of stalled journal writes and syncs."),
+                   static_cast<double>(broker.disk_watch.stalled) / kNanosPerSecond, {});
   MetricFamily& stalls =
       page.Add("varve_stalls_total", MetricType::Counter,
-               "Times that the journal's disk or a thread stood still for over half a second.");
+               "Stalls of the journal's disk or of a thread that lasted over half a second.");
   Page::AddCounter(stalls, static_cast<double>(broker.disk_watch.notable), {{"cause", "disk"}});
   Page::AddCounter(stalls, static_cast<double>(broker.links.stalls), {{"cause", "thread"}});
 }
@@ -112,66 +114,67 @@ void AddLogs(Page& page, const MetricsInput::BrokerPart& broker) {
   MetricFamily& bytes = add("varve_log_size_bytes", "Bytes of the partition's segments here.",
                             [](const MetricsInput::LogRow& row) { return row.bytes; });
   Page::AddGauge(bytes, static_cast<double>(broker.other_log_bytes), {{"topic", "_other"}});
-  MetricFamily& segments = add("varve_log_segments", "The partition's segments here.",
+  MetricFamily& segments = add("varve_log_segments", "Segment files of the partition here.",
                                [](const MetricsInput::LogRow& row) { return row.segments; });
   Page::AddGauge(segments, static_cast<double>(broker.other_log_segments), {{"topic", "_other"}});
 }
 
 void AddScrub(Page& page, const storage::ScrubStats& scrub) {
-  page.Counter("varve_scrubbed_bytes_total", "Bytes of segments read again and verified.",
+  page.Counter("varve_scrubbed_bytes_total", "Bytes of segments verified by scrubbing.",
                scrub.bytes);
-  page.Counter("varve_scrub_passes_total", "Passes over all segments.", scrub.passes);
-  page.Gauge("varve_scrub_last_pass_seconds", "Time that the newest whole pass took.",
+  page.Counter("varve_scrub_passes_total", "Completed scrub passes over all segments.",
+               scrub.passes);
+  page.Gauge("varve_scrub_last_pass_seconds", "Duration of the last complete scrub pass.",
              static_cast<double>(scrub.last_pass) / kNanosPerSecond);
   page.Counter("varve_scrub_damaged_total", "Damaged ranges that scrubbing found.", scrub.damaged);
-  page.Counter("varve_scrub_errors_total", "Reads of a scrub that the disk refused.", scrub.errors);
+  page.Counter("varve_scrub_errors_total", "Read errors during scrubbing.", scrub.errors);
 }
 
 void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
   const storage::JournalStats& journal = broker.journal;
   page.Counter("varve_journal_commits_total", "Group commits: one write and one sync each.",
                journal.commits);
-  page.Counter("varve_journal_frames_total", "Frames made durable; per commit, how well it groups.",
-               journal.frames);
+  page.Counter("varve_journal_frames_total", "Journal frames made durable.", journal.frames);
   page.Counter("varve_journal_bytes_total", "Bytes written to the journal.", journal.bytes);
-  page.Counter("varve_journal_seals_total", "Seals written when idle.", journal.seals);
-  page.Counter("varve_journal_recycled_files_total", "Journal files used again.", journal.recycled);
+  page.Counter("varve_journal_seals_total", "Empty commits written when the journal became idle.",
+               journal.seals);
+  page.Counter("varve_journal_recycled_files_total", "Journal files reused.", journal.recycled);
   page.Counter("varve_journal_checkpoints_total", "Checkpoints written.", journal.checkpoints);
-  page.Histogram("varve_journal_sync_seconds", "Syncs of the journal; each makes a commit durable.",
-                 journal.sync_latency, kNanosPerSecond);
-  page.Histogram("varve_journal_commit_frames", "Frames of a group commit.", journal.commit_frames,
+  page.Histogram("varve_journal_sync_seconds", "Duration of journal syncs.", journal.sync_latency,
+                 kNanosPerSecond);
+  page.Histogram("varve_journal_commit_frames", "Frames per group commit.", journal.commit_frames,
                  1);
-  page.Histogram("varve_journal_commit_bytes", "Bytes of a group commit.", journal.commit_bytes, 1);
+  page.Histogram("varve_journal_commit_bytes", "Bytes per group commit.", journal.commit_bytes, 1);
   page.Gauge("varve_journal_queue_frames", "Frames that wait for a commit.",
              static_cast<double>(journal.waiting_frames));
   page.Gauge("varve_journal_queue_bytes", "Bytes of the frames that wait for a commit.",
              static_cast<double>(journal.waiting_bytes));
   page.Gauge("varve_journal_live_files", "Journal files that a restart would read.",
              static_cast<double>(journal.live_files));
-  page.Gauge("varve_journal_spare_files", "Journal files to be used again.",
+  page.Gauge("varve_journal_spare_files", "Journal files that are ready for reuse.",
              static_cast<double>(journal.spare_files));
   page.Counter("varve_trimmed_segments_total",
-               "Segment files that left their log: trimmed, compacted or repaired.",
-               broker.trimmed_segments);
+               "Segment files removed by trimming, compaction or repair.", broker.trimmed_segments);
   AddDisk(page, broker);
   AddScrub(page, broker.scrub);
-  page.Gauge("varve_dirty_bytes", "Entries in the journal and not yet in segments.",
+  page.Gauge("varve_dirty_bytes", "Bytes in the journal that are not yet in segments.",
              static_cast<double>(broker.dirty_bytes));
   page.Gauge("varve_dirty_budget_bytes", "Dirty bytes at which appends start to wait.",
              static_cast<double>(broker.dirty_budget_bytes));
-  page.Gauge("varve_requests_in_flight", "Requests that are not answered yet, but for streams.",
+  page.Gauge("varve_requests_in_flight", "Requests in flight, excluding streams.",
              static_cast<double>(broker.metrics->requests_in_flight));
   page.Gauge("varve_request_memory_bytes", "Memory held by requests in flight.",
              static_cast<double>(broker.request_memory_bytes));
-  page.Gauge("varve_request_memory_limit_bytes", "Where requests are refused as OVERLOADED.",
+  page.Gauge("varve_request_memory_limit_bytes",
+             "Request memory above which requests fail with OVERLOADED.",
              static_cast<double>(broker.request_memory_limit_bytes));
-  page.Gauge("varve_topics", "Topics.", static_cast<double>(broker.topics));
+  page.Gauge("varve_topics", "Topics in the cluster.", static_cast<double>(broker.topics));
   page.Gauge("varve_partitions", "Partitions of all topics.",
              static_cast<double>(broker.partitions));
-  page.Gauge("varve_disk_failed", "1 after the disk reported an error: no more writes are taken.",
+  page.Gauge("varve_disk_failed", "1 after a disk error; the broker then accepts no more writes.",
              broker.disk_failed ? 1 : 0);
   page.Gauge("varve_retention_paused",
-             "1 while deletion by age waits because the clock cannot be trusted.",
+             "1 while time-based retention is paused because the clock cannot be trusted.",
              broker.retention_paused ? 1 : 0);
 }
 
@@ -209,7 +212,7 @@ void AddListeners(Page& page, const std::vector<ListenerReport>& listeners) {
   for (const ListenerReport& row : listeners)
     Page::AddGauge(open, static_cast<double>(row.open), {{"listener", row.name}});
   MetricFamily& limit = page.Add("varve_connections_limit", MetricType::Gauge,
-                                 "Connections allowed; client listeners share theirs.");
+                                 "Maximum open connections; the client listeners share one limit.");
   for (const ListenerReport& row : listeners)
     Page::AddGauge(limit, static_cast<double>(row.limit), {{"listener", row.name}});
   MetricFamily& accepted =

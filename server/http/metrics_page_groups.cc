@@ -16,8 +16,7 @@ void AddCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
       MetricFamilies::AddCounter(family, static_cast<double>(((*cells).*cell).value()),
                                  {{"group", group}});
   };
-  add("varve_group_rebalances_total", "Times that partitions were meant for other members.",
-      &GroupMetrics::rebalances);
+  add("varve_group_rebalances_total", "Rebalances of the group.", &GroupMetrics::rebalances);
   add("varve_group_commits_total", "Offsets committed, one for each partition.",
       &GroupMetrics::commits);
   add("varve_group_members_expired_total", "Members removed after a session or progress timeout.",
@@ -52,7 +51,8 @@ void AddConsumerGroups(MetricFamilies& page, const MetricsInput::BrokerPart& bro
   };
   add("varve_group_lag_records", "Records after the group's committed offsets.",
       [](const Lag& lag) { return static_cast<double>(lag.records); });
-  add("varve_group_lag_seconds", "Since the oldest of these records was appended.",
+  add("varve_group_lag_seconds",
+      "Age of the oldest record after the committed offsets of the group.",
       [](const Lag& lag) { return static_cast<double>(lag.time) / kNanosPerSecond; });
   AddCounts(page, *broker.metrics);
 }

@@ -18,7 +18,7 @@ void AddKafka(MetricFamilies& page, const KafkaMetrics& metrics) {
   MetricFamilies::AddCounter(closed, static_cast<double>(metrics.closed_stalled.value()),
                              {{"cause", "stalled"}});
   auto& latency = page.Add("varve_kafka_request_seconds", prometheus::MetricType::Histogram,
-                           "From the start of a Kafka request's handler to its response.");
+                           "Time from the start of a Kafka request's handler to its response.");
   for (const auto& [key, api] : metrics.apis) {
     // A histogram has 21 series, so APIs that nobody has called are left out.
     const LatencyCounts counts = api.latency.Read();

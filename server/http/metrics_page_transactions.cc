@@ -41,7 +41,7 @@ void AddTransactions(MetricFamilies& page, const MetricsInput::BrokerPart& broke
              static_cast<double>(census.held_back_records));
   const int64_t held_ms = census.held_back_since ? now - *census.held_back_since : 0;
   page.Gauge("varve_held_back_seconds",
-             "Since the first record of the oldest open transaction in a partition led here.",
+             "Age of the oldest open transaction in a partition led here, from its first record.",
              static_cast<double>(std::max<int64_t>(held_ms, 0)) / 1e3);
 }
 
