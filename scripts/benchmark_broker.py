@@ -33,7 +33,8 @@ class Broker:
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
                 [bench.varved, f"--data_dir={directory}", f"--ready-file={self.ready}",
-                 "--http.address=127.0.0.1:0", *(settings or ["--grpc.address=127.0.0.1:0"])],
+                 "--http.address=127.0.0.1:0", "--kafka.address=127.0.0.1:0",
+                 *(settings or ["--grpc.address=127.0.0.1:0"])],
                 stdout=log, stderr=subprocess.STDOUT)
         if not settings:
             self.await_ready()
@@ -45,7 +46,7 @@ class Broker:
             time.sleep(0.005)
         self.ready_seconds = time.monotonic() - self.started
         fields = dict(word.split("=", 1) for word in self.ready.read_text().split())
-        self.address, self.http = fields["grpc"], fields["http"]
+        self.address, self.http, self.kafka = fields["grpc"], fields["http"], fields.get("kafka")
 
     def stop(self):
         self.process.terminate()
