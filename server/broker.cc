@@ -349,6 +349,7 @@ void Broker::Look(absl::AnyInvocable<void(BrokerSight)> use) {
           return !view_.FindBroker(peer.node).has_value();
         });
       sight.peers = std::move(peers);
+      if (options_.complete_sight) options_.complete_sight(sight);
       use(std::move(sight));
     });
   };

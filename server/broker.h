@@ -80,6 +80,8 @@ struct BrokerOptions {
   std::function<void(const raft::ExecutorStall& stall)> report_stall;
   // For the log: this broker was taken out of the cluster; it serves nobody from now on.
   std::function<void()> report_left;
+  // Adds what only the process knows, such as the state of its certificates. Called on a shard.
+  std::function<void(BrokerSight&)> complete_sight;
 };
 
 // The composition root: owns everything below the doors, in the order in which it is built, and

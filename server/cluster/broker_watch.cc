@@ -39,6 +39,10 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
   if (!sight.not_joined.empty()) add(ConditionCode::kNotJoined, sight.not_joined);
   if (!sight.clock_off.empty()) add(ConditionCode::kClockOff, sight.clock_off);
   if (!sight.deletion_pause.empty()) add(ConditionCode::kDeletionPaused, sight.deletion_pause);
+  if (!sight.certificate_expiring.empty())
+    add(ConditionCode::kCertificateExpiring, sight.certificate_expiring);
+  if (!sight.certificate_not_reloaded.empty())
+    add(ConditionCode::kCertificateNotReloaded, sight.certificate_not_reloaded);
   for (const raft::PeerState& peer : sight.peers) {
     if (peer.live) continue;
     const Nanos silent = now - std::max(started_, peer.last_heard.value_or(started_));

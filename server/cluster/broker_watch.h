@@ -25,6 +25,9 @@ struct BrokerSight {
   std::string deletion_pause;  // why deletion by age is paused; empty: it is not
   std::string not_joined;      // why it is no member of the metadata group; empty: it is
   std::vector<raft::PeerState> peers;
+  // The causes of the conditions of these names; empty if they do not hold.
+  std::string certificate_expiring;
+  std::string certificate_not_reloaded;
 };
 
 // Thread-safe. Remembers when each condition was first seen: whoever wants exact ages looks often
