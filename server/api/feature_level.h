@@ -10,8 +10,12 @@ namespace varve::server {
 inline constexpr uint32_t kBaseFeatureLevel = 1;
 // Adds classic groups, classic transactions and Kafka's topic settings.
 inline constexpr uint32_t kKafkaFeatureLevel = 2;
+// Adds users, ACLs and quotas to the metadata.
+inline constexpr uint32_t kSecurityFeatureLevel = 3;
+// Adds queues, exchanges and bindings.
+inline constexpr uint32_t kQueueFeatureLevel = 4;
 // The highest level that this build supports.
-inline constexpr uint32_t kMaxFeatureLevel = kKafkaFeatureLevel;
+inline constexpr uint32_t kMaxFeatureLevel = kQueueFeatureLevel;
 
 }  // namespace varve::server
 

@@ -4,62 +4,14 @@
 #include <array>
 #include <utility>
 
+#include "absl/strings/cord.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/security.h"
 
 namespace varve::server {
 namespace {
-
-constexpr auto kRows = std::to_array<RpcRow>({
-    {Rpc::kProduce, "varve.v1.LogService/Produce", Right::kWrite, false},
-    {Rpc::kProduceStream, "varve.v1.LogService/ProduceStream", Right::kWrite, false},
-    {Rpc::kFetch, "varve.v1.LogService/Fetch", Right::kRead, false},
-    {Rpc::kSubscribe, "varve.v1.LogService/Subscribe", Right::kRead, false},
-    {Rpc::kListOffsets, "varve.v1.LogService/ListOffsets", Right::kDescribe, false},
-    {Rpc::kDeleteRecords, "varve.v1.LogService/DeleteRecords", Right::kDelete, false},
-    {Rpc::kCreateTopic, "varve.v1.TopicService/CreateTopic", Right::kCreate, false},
-    {Rpc::kGetTopic, "varve.v1.TopicService/GetTopic", Right::kDescribe, false},
-    {Rpc::kListTopics, "varve.v1.TopicService/ListTopics", Right::kDescribe, false},
-    {Rpc::kAlterTopic, "varve.v1.TopicService/AlterTopic", Right::kAlter, false},
-    {Rpc::kDeleteTopic, "varve.v1.TopicService/DeleteTopic", Right::kDelete, false},
-    {Rpc::kGetFeatures, "varve.v1.ClusterService/GetFeatures", Right::kNone, true},
-    {Rpc::kGetCluster, "varve.v1.ClusterService/GetCluster", Right::kNone, true},
-    {Rpc::kConfirmClock, "varve.v1.ClusterService/ConfirmClock", Right::kAlter, false},
-    {Rpc::kDescribeBroker, "varve.v1.ClusterService/DescribeBroker", Right::kDescribe, true},
-    {Rpc::kDescribePartitions, "varve.v1.ClusterService/DescribePartitions", Right::kDescribe,
-     false},
-    {Rpc::kAddPartitions, "varve.v1.TopicService/AddPartitions", Right::kAlter, false},
-    {Rpc::kMovePartition, "varve.v1.TopicService/MovePartition", Right::kAlter, false},
-    {Rpc::kTransferLeader, "varve.v1.TopicService/TransferLeader", Right::kAlter, false},
-    {Rpc::kSetBrokerDuty, "varve.v1.ClusterService/SetBrokerDuty", Right::kAlter, false},
-    {Rpc::kHeartbeat, "varve.v1.GroupService/Heartbeat", Right::kRead, false},
-    {Rpc::kLeaveGroup, "varve.v1.GroupService/LeaveGroup", Right::kRead, false},
-    {Rpc::kCommitOffsets, "varve.v1.GroupService/CommitOffsets", Right::kRead, false},
-    {Rpc::kFetchOffsets, "varve.v1.GroupService/FetchOffsets", Right::kDescribe, false},
-    {Rpc::kListGroups, "varve.v1.GroupService/ListGroups", Right::kDescribe, false},
-    {Rpc::kDescribeGroup, "varve.v1.GroupService/DescribeGroup", Right::kDescribe, false},
-    {Rpc::kDeleteGroup, "varve.v1.GroupService/DeleteGroup", Right::kDelete, false},
-    {Rpc::kInitProducer, "varve.v1.LogService/InitProducer", Right::kWrite, false},
-    {Rpc::kDescribeProducer, "varve.v1.LogService/DescribeProducer", Right::kDescribe, false},
-    {Rpc::kResetOffsets, "varve.v1.GroupService/ResetOffsets", Right::kAlter, false},
-    {Rpc::kEndTransaction, "varve.v1.TransactionService/EndTransaction", Right::kWrite, false},
-    {Rpc::kAbortTransaction, "varve.v1.TransactionService/AbortTransaction", Right::kAlter, false},
-    {Rpc::kListTransactions, "varve.v1.TransactionService/ListTransactions", Right::kDescribe,
-     false},
-    {Rpc::kDescribeTransaction, "varve.v1.TransactionService/DescribeTransaction", Right::kDescribe,
-     false},
-    {Rpc::kSession, "varve.v1.GroupService/Session", Right::kRead, false},
-    {Rpc::kCompactTopic, "varve.v1.TopicService/CompactTopic", Right::kAlter, false},
-});
-
-constexpr bool RowsAreInOrder() {
-  for (size_t i = 0; i < kRows.size(); ++i)
-    if (kRows[i].rpc != static_cast<Rpc>(i)) return false;
-  return true;
-}
-static_assert(kRows.size() == kRpcCount, "kRows has a row for each Rpc");
-static_assert(RowsAreInOrder(), "kRows is indexed by Rpc");
 
 constexpr auto kFeatures = std::to_array<std::string_view>(
     {"produce_stream", "subscribe", "plain_records", "append_time_lookup", "idempotence", "groups",
@@ -81,10 +33,15 @@ absl::Status CheckText(const RequestScope::Text& text, Reason reason = Reason::I
   return absl::OkStatus();
 }
 
-}  // namespace
+constexpr size_t kAmqpShortStringBytes = 255;
+constexpr char kDeniedKindPayload[] = "varve/denied-kind";
 
-std::span<const RpcRow> RpcRows() { return kRows; }
-const RpcRow& RowOf(Rpc rpc) { return kRows[static_cast<size_t>(rpc)]; }
+std::string DescribeResource(const Resource& resource) {
+  if (resource.kind == Resource::Kind::kCluster) return "the cluster";
+  return StrCat(NameOf(resource.kind), " ", QuoteText(resource.name));
+}
+
+}  // namespace
 
 absl::Status CheckItemCount(size_t items) {
   if (items == 0) return MakeError(Reason::INVALID_REQUEST, "the request has no items");
@@ -97,9 +54,13 @@ absl::Status CheckResource(const Resource& resource) {
   if (resource.kind == Resource::Kind::kTopic)
     return CheckText({"the topic name", resource.name, limits::kMaxTopicNameBytes},
                      Reason::INVALID_TOPIC_NAME);
-  const bool group = resource.kind == Resource::Kind::kGroup;
-  return CheckText({group ? "the group name" : "the transactional id", resource.name,
-                    limits::kMaxResourceNameBytes});
+  static constexpr std::array<std::string_view, kResourceKindCount> kWhat = {
+      "the topic name",   "the group name", "the transactional id",
+      "the cluster name", "the queue name", "the exchange name"};
+  const bool amqp =
+      resource.kind == Resource::Kind::kQueue || resource.kind == Resource::Kind::kExchange;
+  return CheckText({kWhat[static_cast<size_t>(resource.kind)], resource.name,
+                    amqp ? kAmqpShortStringBytes : limits::kMaxResourceNameBytes});
 }
 
 MemoryPermit::MemoryPermit(Counter used, Counter used_by_client, size_t bytes)
@@ -144,22 +105,55 @@ absl::StatusOr<MemoryPermit> Gate::Admit(const RequestContext& context, Rpc rpc,
   if (context.name_space != "default")
     return MakeError(Reason::UNSUPPORTED_FEATURE, "namespace \"", context.name_space,
                      "\": only \"default\" exists");
-  if (context.principal.empty())
-    return MakeError(Reason::UNAUTHENTICATED, "the request names no principal");
   if (clock_.Now() >= context.deadline)
     return MakeError(Reason::DEADLINE_EXCEEDED, "the deadline had passed when the request arrived");
   if (scope.items > 0) VARVE_RETURN_IF_ERROR(CheckItemCount(scope.items));
-  for (const Resource& resource : scope.resources)
-    VARVE_RETURN_IF_ERROR(AdmitResource(context, rpc, resource));
+  const Rights& rights = scope.rights != nullptr ? *scope.rights : row.rights;
+  VARVE_RETURN_IF_ERROR(Authorize(context, rights.cluster, kClusterResource));
+  for (const Resource& resource : scope.resources) {
+    VARVE_RETURN_IF_ERROR(CheckResource(resource));
+    VARVE_RETURN_IF_ERROR(Authorize(context, rights.On(resource.kind), resource));
+  }
   for (const RequestScope::Text& text : scope.texts) VARVE_RETURN_IF_ERROR(CheckText(text));
   if (scope.bytes <= limits::kUncountedCallBytes) return MemoryPermit();
   return Reserve(context.client, scope.use, scope.bytes);
 }
 
-// Every principal has every right, so only the name can be refused.
-absl::Status Gate::AdmitResource(const RequestContext& /*context*/, Rpc /*rpc*/,
+absl::Status Gate::AdmitResource(const RequestContext& context, Rpc rpc,
                                  const Resource& resource) const {
-  return CheckResource(resource);
+  VARVE_RETURN_IF_ERROR(CheckResource(resource));
+  return Authorize(context, RowOf(rpc).rights.On(resource.kind), resource);
+}
+
+bool Gate::Allows(const RequestContext& context, Operation operation,
+                  const Resource& resource) const {
+  return security_ == nullptr || security_->Allows(context, operation, resource);
+}
+
+absl::Status Gate::Authorize(const RequestContext& context, Operation operation,
+                             const Resource& resource) const {
+  if (Allows(context, operation, resource)) return absl::OkStatus();
+  if (absl::Status invalid = security_->CheckIdentity(context.identity); !invalid.ok()) {
+    if (ReasonOf(invalid) == Reason::UNAUTHENTICATED)
+      security_->Audit(AuditKind::kLoginFailed, context, NameOf(context.identity.method),
+                       MessageOf(invalid));
+    return invalid;
+  }
+  const std::string what = DescribeResource(resource);
+  security_->Audit(AuditKind::kDenied, context, NameOf(operation), what);
+  absl::Status denied =
+      MakeError(Reason::PERMISSION_DENIED, "user ", QuoteText(context.identity.user),
+                " lacks the right ", NameOf(operation), " on ", what);
+  denied.SetPayload(kDeniedKindPayload, absl::Cord(ToAbsl(NameOf(resource.kind))));
+  return denied;
+}
+
+std::optional<Resource::Kind> DeniedKind(const absl::Status& status) {
+  const auto name = status.GetPayload(kDeniedKindPayload);
+  for (size_t i = 0; name && i < kResourceKindCount; ++i)
+    if (const auto kind = static_cast<Resource::Kind>(i); std::string(*name) == NameOf(kind))
+      return kind;
+  return std::nullopt;
 }
 
 MemoryPermit Gate::Charge(const ClientRef& client, MemoryUse use, size_t bytes) {

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -19,6 +20,8 @@
 #include "server/api/request_scope.h"
 
 namespace varve::server {
+
+class Security;
 
 // Every request there is. A test fails when an RPC of varve.v1 has no value here, or a value no
 // row.
@@ -58,20 +61,58 @@ enum class Rpc : uint8_t {
   kListTransactions,
   kDescribeTransaction,
   kSession,
-  kCompactTopic,  // the last one
+  kCompactTopic,
+  kCreateUser,
+  kAlterUser,
+  kDeleteUser,
+  kListUsers,
+  kCreateAcls,
+  kDeleteAcls,
+  kListAcls,
+  kAlterQuota,
+  kListQuotas,
+  kWhoAmI,
+  kCreateQueue,
+  kListQueues,
+  kDescribeQueue,
+  kDeleteQueue,
+  kPurgeQueue,
+  kPeekQueue,
+  kRedriveQueue,
+  kSendMessages,
+  kReceiveMessages,
+  kSettleMessages,
+  kConsumeQueue,  // the last one
 };
-inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kCompactTopic) + 1;
+inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kConsumeQueue) + 1;
 
-// What a principal must be allowed on the resources of a request. Until there is authentication,
-// every client is "anonymous", and listeners open on loopback only unless configured otherwise.
-enum class Right : uint8_t { kNone, kRead, kWrite, kDescribe, kCreate, kAlter, kDelete };
+// The operation that a caller must be allowed on each resource that a request names, by its kind.
+// `cluster` is needed whatever the request names.
+struct Rights {
+  Operation topic = Operation::kNone;
+  Operation group = Operation::kNone;
+  Operation transactional_id = Operation::kNone;
+  Operation cluster = Operation::kNone;
+  Operation queue = Operation::kNone;
+  Operation exchange = Operation::kNone;
+
+  [[nodiscard]] Operation On(Resource::Kind kind) const;
+};
+
+enum class RpcKind : uint8_t {
+  kData,
+  kLookUp,  // only reads metadata
+  kChange,  // an administrative change, which is audited
+};
 
 struct RpcRow {
   Rpc rpc;
   std::string_view method;  // "varve.v1.LogService/Produce"
-  Right right;
-  bool before_ready;  // answered also while the broker starts or drains
+  Rights rights;
+  RpcKind kind = RpcKind::kData;
+  bool before_ready = false;  // answered also while the broker starts or drains
 };
+// The table of rights, in rpc_table.cc.
 std::span<const RpcRow> RpcRows();
 const RpcRow& RowOf(Rpc rpc);
 
@@ -82,6 +123,10 @@ absl::Status CheckItemCount(size_t items);
 // INVALID_TOPIC_NAME or INVALID_REQUEST for a name that no such resource can have, because it is
 // too long or not UTF-8. The error does not repeat the name in full.
 absl::Status CheckResource(const Resource& resource);
+
+// The kind of resource for which the Gate returned this PERMISSION_DENIED. Kafka has an error code
+// for each kind.
+std::optional<Resource::Kind> DeniedKind(const absl::Status& status);
 
 // Memory that a request holds; given back when destroyed. Movable.
 class MemoryPermit {
@@ -106,7 +151,7 @@ class Gate {
   explicit Gate(const Clock& clock, size_t memory_bytes = limits::kRequestMemoryBytes);
 
   // Refusals: STARTING before Open, SHUTTING_DOWN after Close, BROKER_LEFT after Leave,
-  // PERMISSION_DENIED, DEADLINE_EXCEEDED for a deadline that has passed, INVALID_REQUEST for a
+  // those of Authorize, DEADLINE_EXCEEDED for a deadline that has passed, INVALID_REQUEST for a
   // context or text beyond the limits, those of CheckResource, REQUEST_TOO_LARGE for too many
   // items, OVERLOADED as Reserve. The permit must live as long as the request's bytes.
   absl::StatusOr<MemoryPermit> Admit(const RequestContext& context, Rpc rpc,
@@ -114,6 +159,20 @@ class Gate {
   // The checks of Admit for a resource that an admitted stream names later.
   [[nodiscard]] absl::Status AdmitResource(const RequestContext& context, Rpc rpc,
                                            const Resource& resource) const;
+
+  // Checks one right, for requests without an Rpc and for items that fail on their own. Returns
+  // UNAUTHENTICATED as Security::CheckIdentity, or PERMISSION_DENIED, and audits both. With
+  // Operation::kNone it checks only the identity. Create on the cluster implies Create on every
+  // topic. Takes no lock that a writer holds for long.
+  [[nodiscard]] absl::Status Authorize(const RequestContext& context, Operation operation,
+                                       const Resource& resource) const;
+  // The same decision without an audit event, for filtering a listing.
+  [[nodiscard]] bool Allows(const RequestContext& context, Operation operation,
+                            const Resource& resource) const;
+
+  // Call it before any request. Without a Security, every request is allowed.
+  void SetSecurity(Security* security) { security_ = security; }
+  [[nodiscard]] Security* security() const { return security_; }
 
   // Memory that an admitted request needs later. OVERLOADED when `bytes` more would exceed the
   // broker's budget for that use, or when the client (may be null) holds something already and
@@ -142,6 +201,7 @@ class Gate {
  private:
   enum class Phase : uint8_t { kStarting, kOpen, kLeft, kClosed };
   const Clock& clock_;
+  Security* security_ = nullptr;
   const std::array<size_t, kMemoryUseCount> budgets_;
   std::atomic<Phase> phase_{Phase::kStarting};
   const std::shared_ptr<MemoryCounters> used_ = std::make_shared<MemoryCounters>();

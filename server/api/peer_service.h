@@ -142,13 +142,20 @@ struct CheckLossReply {
   std::vector<BrokerInfo> brokers;
 };
 
+// A change of users, ACLs or quotas. It holds verifiers, never a password.
+struct ChangeSecurityRequest {
+  std::string change;  // a serialized varve.state.v1.SecurityChange
+};
+
 // A client's request that only the controller can carry out.
-using ForwardRequest = std::variant<CreateTopicRequest, AlterTopicRequest, AddPartitionsRequest,
-                                    DeleteTopicRequest, MovePartitionRequest, EnsureTopicRequest>;
+using ForwardRequest =
+    std::variant<CreateTopicRequest, AlterTopicRequest, AddPartitionsRequest, DeleteTopicRequest,
+                 MovePartitionRequest, EnsureTopicRequest, ChangeSecurityRequest>;
 struct ForwardReply {
   Index metadata;           // the change is applied as of this entry of the metadata log
   TopicId topic;            // empty when the request was only validated, or returns no topic
   std::string topic_value;  // a serialized TopicValue; empty: the request returns no topic
+  std::string security_result = {};  // a serialized varve.state.v1.SecurityResult
 };
 
 // Thread-safe. Answers come on any executor, never from within the call.

@@ -11,6 +11,7 @@
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "server/api/access.h"
 #include "server/api/client_share.h"
 
 namespace varve::server {
@@ -45,7 +46,8 @@ class Cancellation {
 };
 
 struct RequestContext {
-  std::string principal = "anonymous";
+  Identity identity = {};
+  ClientOrigin origin = {};
   std::string listener;   // "grpc", "sim", later "kafka", "amqp"
   std::string client_id;  // UTF-8 of at most limits::kMaxClientIdBytes: see ToValidUtf8
   std::string name_space = "default";
@@ -55,6 +57,8 @@ struct RequestContext {
   ClientRef client = {};  // of the connection; null: the request shares nothing with others
   // This broker passes requests for the controller on to it, instead of answering NOT_LEADER.
   bool forward = false;
+  // The listener charges byte quotas and pauses the connection itself, so the services do not.
+  bool listener_throttles = false;
 };
 
 }  // namespace varve::server

@@ -84,6 +84,16 @@ RequestScope& RequestScope::AddTransactionalId(std::string_view name) {
   return *this;
 }
 
+RequestScope& RequestScope::AddQueue(std::string_view name) {
+  AddResource({Resource::Kind::kQueue, name}, this);
+  return *this;
+}
+
+RequestScope& RequestScope::AddExchange(std::string_view name) {
+  AddResource({Resource::Kind::kExchange, name}, this);
+  return *this;
+}
+
 RequestScope& RequestScope::AddItems(std::string_view topic, size_t count) {
   items += count;
   bytes += count * (kBytesPerItem + kNameCopiesPerItem * topic.size());

@@ -7,17 +7,12 @@
 #include <string_view>
 #include <vector>
 
+#include "server/api/access.h"
 #include "server/api/client_share.h"
 
 namespace varve::server {
 
-// A thing that access control grants rights on.
-struct Resource {
-  enum class Kind : uint8_t { kTopic, kGroup, kTransactionalId };
-  Kind kind;
-  std::string_view name;
-  bool operator==(const Resource&) const = default;
-};
+struct Rights;
 
 // The views point into the request, and are valid during Gate::Admit only.
 struct RequestScope {
@@ -32,6 +27,8 @@ struct RequestScope {
   RequestScope& AddTopic(std::string_view name);
   RequestScope& AddGroup(std::string_view name);
   RequestScope& AddTransactionalId(std::string_view name);
+  RequestScope& AddQueue(std::string_view name);
+  RequestScope& AddExchange(std::string_view name);
   // `count` partitions of a topic, each of which gets a result of its own.
   RequestScope& AddItems(std::string_view topic, size_t count = 1);
 
@@ -40,6 +37,8 @@ struct RequestScope {
   size_t items = 0;  // at most limits::kMaxRequestItems are admitted
   size_t bytes = 0;  // the memory that the request holds while it is in flight
   MemoryUse use = MemoryUse::kRequests;
+  // Replaces the rights of the Rpc's row, for a request that is counted as that Rpc but differs.
+  const Rights* rights = nullptr;
 };
 
 // Every request type has an overload; a handler does not compile without it.

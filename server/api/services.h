@@ -7,6 +7,9 @@ namespace varve::server {
 class BrokerService;
 class Gate;
 class GroupService;
+class QueueService;
+class Security;
+class SecurityService;
 class Topology;
 class TransactionService;
 
@@ -17,6 +20,10 @@ struct Services {
   TransactionService& transactions;
   Topology& topology;
   Gate& gate;
+  // A Broker sets all of these.
+  Security* security = nullptr;
+  SecurityService* security_service = nullptr;
+  QueueService* queues = nullptr;
 };
 
 }  // namespace varve::server

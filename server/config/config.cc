@@ -113,14 +113,16 @@ absl::Status Config::CheckPeers() const {
 }
 
 absl::Status Config::CheckAddresses() const {
-  if (Flag("security.allow_anonymous")) return absl::OkStatus();
+  if (Flag("security.allow_anonymous") || Text("security.authentication") == "required")
+    return absl::OkStatus();
   for (const Entry& entry : entries_) {
     if (entry.setting->type != SettingType::kAddress || entry.value.text.empty()) continue;
     if (IsOff(entry.setting->key) || IsLoopback(Address(entry.setting->key).host)) continue;
     return MakeError(Reason::CONFIG_FILE_INVALID, entry.source, ": ", entry.setting->key, " is ",
                      entry.value.text,
-                     ", which other machines can reach, and this version has no authentication; "
-                     "bind to 127.0.0.1, or accept that anyone who reaches the port can read, "
+                     ", which other machines can reach, and authentication is not required; "
+                     "bind to 127.0.0.1, set security.authentication to required, or accept that "
+                     "anyone who reaches the port can read, "
                      "write and delete everything by adding the line \"security.allow_anonymous: "
                      "true\" to the configuration file");
   }

@@ -71,7 +71,7 @@ void UnaryCall::DecodeOnWorker(grpc::ByteBuffer* request) {
 
 // The reply to a request that changed something must be sent, whatever memory is left.
 absl::Status UnaryCall::HoldReply(size_t bytes) {
-  if (RowOf(method_.rpc).right == Right::kDescribe) {
+  if (RowOf(method_.rpc).kind == RpcKind::kLookUp) {
     VARVE_ASSIGN_OR_RETURN(memory_, parts_.gate.Reserve(client_, MemoryUse::kReplies, bytes));
   } else {
     memory_ = parts_.gate.Charge(client_, MemoryUse::kReplies, bytes);

@@ -117,6 +117,11 @@ void WriteOperation(const EnsureTopicRequest& in, ForwardMessage* out) {
   out->set_partitions(in.partitions);
 }
 
+void WriteOperation(const ChangeSecurityRequest& in, ForwardMessage* out) {
+  out->set_operation(ForwardMessage::OPERATION_CHANGE_SECURITY);
+  out->set_security_change(in.change);
+}
+
 CreateTopicRequest ReadForwardedCreate(const ForwardMessage& in) {
   CreateTopicRequest out;
   out.name = in.name();
@@ -170,6 +175,8 @@ absl::StatusOr<ForwardRequest> FromProto(const internal::v1::ForwardRequest& in)
           in.cancel()};
     case ForwardMessage::OPERATION_ENSURE_TOPIC:
       return EnsureTopicRequest{in.name(), in.partitions()};
+    case ForwardMessage::OPERATION_CHANGE_SECURITY:
+      return ChangeSecurityRequest{in.security_change()};
     default:
       return MakeError(Reason::UNSUPPORTED_FEATURE, "this broker does not know operation ",
                        static_cast<int>(in.operation()));
@@ -180,11 +187,13 @@ void ToProto(const ForwardReply& in, internal::v1::ForwardReply* out) {
   out->set_metadata_index(in.metadata.value());
   if (!in.topic.empty()) out->set_topic_id(ForwardedTopicId(in.topic));
   out->set_topic_value(in.topic_value);
+  out->set_security_result(in.security_result);
 }
 
 absl::StatusOr<ForwardReply> FromProto(const internal::v1::ForwardReply& in) {
   VARVE_ASSIGN_OR_RETURN(const std::optional<TopicId> id, ReadForwardedTopicId(in.topic_id()));
-  return ForwardReply{Index(in.metadata_index()), id.value_or(TopicId{}), in.topic_value()};
+  return ForwardReply{Index(in.metadata_index()), id.value_or(TopicId{}), in.topic_value(),
+                      in.security_result()};
 }
 
 }  // namespace varve::server

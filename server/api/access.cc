@@ -1,0 +1,28 @@
+#include "server/api/access.h"
+
+#include <array>
+
+namespace varve::server {
+
+std::string_view NameOf(Operation operation) {
+  static constexpr auto kNames = std::to_array<std::string_view>(
+      {"none", "unknown", "all", "read", "write", "create", "delete", "alter", "describe",
+       "cluster_action", "describe_configs", "alter_configs", "idempotent_write"});
+  const auto index = static_cast<size_t>(operation);
+  return index < kNames.size() ? kNames[index] : "unknown";
+}
+
+std::string_view NameOf(Resource::Kind kind) {
+  static constexpr std::array<std::string_view, kResourceKindCount> kNames = {
+      "topic", "group", "transactional_id", "cluster", "queue", "exchange"};
+  const auto index = static_cast<size_t>(kind);
+  return index < kNames.size() ? kNames[index] : "unknown";
+}
+
+std::string_view NameOf(LoginMethod method) {
+  static constexpr auto kNames = std::to_array<std::string_view>(
+      {"anonymous", "password", "scram-sha-256", "scram-sha-512", "certificate", "internal"});
+  return kNames[static_cast<size_t>(method)];
+}
+
+}  // namespace varve::server

@@ -1,0 +1,76 @@
+// The terms of access control: who a client is, what it does, and to what.
+#ifndef VARVE_SERVER_API_ACCESS_H_
+#define VARVE_SERVER_API_ACCESS_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace varve::server {
+
+inline constexpr std::string_view kAnonymousUser = "anonymous";
+
+enum class LoginMethod : uint8_t {
+  kAnonymous,
+  kPassword,  // SASL PLAIN, or HTTP Basic
+  kScramSha256,
+  kScramSha512,
+  kCertificate,
+  kInternal,  // The broker acts for itself and has every right. No listener may set this.
+};
+
+// The result of a login. Only the Authenticator makes one for a user.
+struct Identity {
+  std::string user = std::string(kAnonymousUser);
+  LoginMethod method = LoginMethod::kAnonymous;
+  // The id of the credential that the client proved; for a certificate, the id of the user.
+  uint64_t credential = 0;
+  bool operator==(const Identity&) const = default;
+};
+
+// Where a connection comes from. The listener takes this from the socket, never from the client.
+struct ClientOrigin {
+  // The IP address as inet_ntop writes it, without port or brackets. An IPv4-mapped IPv6 address
+  // is written as IPv4.
+  std::string address = {};
+  bool tls = false;
+  bool loopback = false;
+};
+
+// Kafka's operations, with Kafka's numbers. The numbers are stored.
+enum class Operation : uint8_t {
+  kNone = 0,  // No right is needed. In a filter: any operation.
+  kAll = 2,   // Only in an ACL.
+  kRead = 3,
+  kWrite = 4,
+  kCreate = 5,
+  kDelete = 6,
+  kAlter = 7,
+  kDescribe = 8,
+  kClusterAction = 9,
+  kDescribeConfigs = 10,
+  kAlterConfigs = 11,
+  kIdempotentWrite = 12,
+};
+
+// A thing that access control grants rights on.
+struct Resource {
+  // The numbers are stored.
+  enum class Kind : uint8_t { kTopic, kGroup, kTransactionalId, kCluster, kQueue, kExchange };
+  Kind kind;
+  std::string_view name;
+  bool operator==(const Resource&) const = default;
+};
+inline constexpr size_t kResourceKindCount = 6;
+// The one cluster resource has the name that Kafka's tools send.
+inline constexpr Resource kClusterResource = {Resource::Kind::kCluster, "kafka-cluster"};
+
+// For messages and the audit log: "describe_configs", "transactional_id", "scram-sha-256".
+std::string_view NameOf(Operation operation);
+std::string_view NameOf(Resource::Kind kind);
+std::string_view NameOf(LoginMethod method);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_ACCESS_H_

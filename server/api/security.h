@@ -1,0 +1,150 @@
+// Security: logins, rights, quotas and the audit log, as every listener uses them.
+// docs/internals/security.md describes the model.
+#ifndef VARVE_SERVER_API_SECURITY_H_
+#define VARVE_SERVER_API_SECURITY_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
+#include "common/env/clock.h"
+#include "common/env/executor.h"
+#include "common/env/metric_cells.h"
+#include "server/api/access.h"
+#include "server/api/request_context.h"
+
+namespace varve::server {
+
+// The setting security.authentication.
+enum class AuthenticationMode : uint8_t {
+  kOff,       // Every client is anonymous and has every right. Listeners ignore credentials.
+  kOptional,  // A client may log in and is then held to its ACLs. Anonymous has every right.
+  kRequired,  // Anonymous clients are refused.
+};
+
+enum class ScramMechanism : uint8_t { kSha256 = 1, kSha512 = 2 };  // Kafka's numbers
+
+inline constexpr size_t kMaxUserNameBytes = 128;
+inline constexpr size_t kMaxPasswordBytes = 1024;
+// Of one SASL message or `authorization` header.
+inline constexpr size_t kMaxLoginMessageBytes = 4096;
+
+struct PasswordLogin {
+  std::string user;
+  std::string password;
+};
+// RFC 4616. UNAUTHENTICATED if it is malformed, or if its authorization id names another user.
+absl::StatusOr<PasswordLogin> ParseSaslPlain(std::string_view message);
+// The value of an `authorization` header: "Basic " and base64 of "user:password". UNAUTHENTICATED.
+absl::StatusOr<PasswordLogin> ParseBasicAuthorization(std::string_view header);
+
+// The server's side of one SCRAM login (RFC 5802). Thread-compatible. Its steps are cheap.
+class ScramExchange {
+ public:
+  virtual ~ScramExchange() = default;
+  // Takes the client's first or final message and returns the server's. An error ends the exchange.
+  virtual absl::StatusOr<std::string> Step(std::string_view message) = 0;
+  // Set once the second Step has succeeded.
+  [[nodiscard]] virtual const std::optional<Identity>& identity() const = 0;
+};
+
+// Turns credentials into an Identity. Of `connection` it reads only `listener` and `origin`. It
+// counts, rate-limits and audits failures itself. The text of an error may be sent to the client:
+//   UNAUTHENTICATED   the same text for a wrong password and an unknown user
+//   LOGIN_THROTTLED   too many failures from this address; the credential was not looked at
+//   TLS_REQUIRED      a password on a connection that is neither TLS nor loopback
+//   STARTING          the broker has not read its users yet; OVERLOADED: too many checks wait
+// Thread-safe.
+class Authenticator {
+ public:
+  using Done = absl::AnyInvocable<void(absl::StatusOr<Identity>)>;
+  virtual ~Authenticator() = default;
+
+  // The outcome, if it is known without key derivation: after the first use of a password it is.
+  // Takes a few microseconds. Otherwise call CheckPassword.
+  virtual std::optional<absl::StatusOr<Identity>> TryPassword(const RequestContext& connection,
+                                                              const PasswordLogin& login) = 0;
+  // Derives the key on a worker thread, and never blocks. `done` runs once, on a worker or within
+  // the call; it is dropped if the broker is destroyed first. It calls TryPassword itself.
+  virtual void CheckPassword(const RequestContext& connection, PasswordLogin login, Done done) = 0;
+  // Allowed on any transport. The exchange must not outlive the broker.
+  virtual std::unique_ptr<ScramExchange> StartScram(const RequestContext& connection,
+                                                    ScramMechanism mechanism) = 0;
+  // `name` is the common name of a client certificate that TLS has verified. The user must exist.
+  virtual absl::StatusOr<Identity> CheckCertificate(const RequestContext& connection,
+                                                    std::string_view name) = 0;
+};
+
+// Undoes a registration when it is destroyed. It must not outlive the broker.
+class Registration {
+ public:
+  virtual ~Registration() = default;
+};
+
+enum class Traffic : uint8_t { kProduce, kConsume };
+
+// Quotas apply to each user on each broker. Anonymous clients have none. Thread-safe.
+class Quotas {
+ public:
+  virtual ~Quotas() = default;
+  // Counts the bytes, and returns how long the listener must pause this connection's traffic in
+  // that direction: 0 within the quota, at most kMaxThrottle.
+  virtual Nanos Charge(const Identity& identity, Traffic traffic, size_t bytes) = 0;
+  // Call it after a login, and keep the result (which may be null) while the connection is open.
+  // QUOTA_EXCEEDED, which is audited.
+  virtual absl::StatusOr<std::unique_ptr<Registration>> OpenConnection(
+      const RequestContext& connection) = 0;
+};
+inline constexpr Nanos kMaxThrottle = 10 * kSecond;
+
+enum class AuditKind : uint8_t { kLoginFailed, kDenied, kChange };
+
+struct SecurityMetrics {
+  Counter logins;  // Password checks that derived a key, SCRAM exchanges and certificates.
+  Counter failed_logins, throttled_logins, denials;
+  Counter throttled_requests, throttle_milliseconds, refused_connections;
+  Counter audit_events, audit_events_dropped;
+};
+
+// Thread-safe. Listeners authorise requests through the Gate, which calls this.
+class Security {
+ public:
+  virtual ~Security() = default;
+
+  [[nodiscard]] virtual AuthenticationMode mode() const = 0;
+  virtual Authenticator& authenticator() = 0;
+  virtual Quotas& quotas() = 0;
+  virtual SecurityMetrics& metrics() = 0;
+
+  // UNAUTHENTICATED if the user or its credential has been removed, or if the identity is anonymous
+  // and authentication is required. Audits nothing.
+  [[nodiscard]] virtual absl::Status CheckIdentity(const Identity& identity) const = 0;
+  // Whether the identity is valid and the ACLs allow the operation. Audits nothing.
+  [[nodiscard]] virtual bool Allows(const RequestContext& context, Operation operation,
+                                    const Resource& resource) const = 0;
+  // Whether they allow the operation on at least one resource of the kind.
+  [[nodiscard]] virtual bool AllowsAny(const RequestContext& context, Operation operation,
+                                       Resource::Kind kind) const = 0;
+
+  // Grows whenever users, ACLs or quotas change on this broker. One atomic load.
+  [[nodiscard]] virtual uint64_t revision() const = 0;
+  // Runs `changed` after each such change, on a shard. It must be quick and must not call Watch or
+  // destroy a Registration: post to your own thread, and there call CheckIdentity and
+  // Gate::Authorize for what is open. The Registration's destructor waits for a running call.
+  [[nodiscard]] virtual std::unique_ptr<Registration> Watch(Task changed) = 0;
+
+  // Writes an event with the context's user, address and listener, unless too many were written
+  // lately. The Authenticator, the Gate and the services audit what they see, so a listener needs
+  // this only for a failure of its own, such as a TLS handshake. The texts are escaped here.
+  virtual void Audit(AuditKind kind, const RequestContext& context, std::string_view action,
+                     std::string_view detail) = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_SECURITY_H_
