@@ -11,13 +11,16 @@ varve_library(varve_server
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
 varve_library(varve_kafka FOLDERS kafka SOURCES ${kafka_messages} DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
-varve_library(varve_kafka_listener FOLDERS kafka/net DEPS varve_kafka varve_server_net PRIVATE_DEPS Threads::Threads)
+varve_library(varve_kafka_listener FOLDERS kafka/net DEPS varve_kafka varve_server_asio)
 
 # Settings of the process: table, YAML file, environment, flags.
 varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
 
 # Listening sockets and connection budgets, for every port.
 varve_library(varve_server_net COLD FOLDERS net DEPS varve_common)
+
+# Threads, sockets and TLS streams for the Kafka and AMQP listeners.
+varve_library(varve_server_asio FOLDERS asio DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads)
 
 # The HTTP listener: metrics, health, admin.
 varve_library(varve_server_http COLD

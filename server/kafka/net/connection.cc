@@ -1,47 +1,31 @@
 #include "server/kafka/net/connection.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/base/host_port.h"
 
 namespace varve::server::kafka {
 namespace {
 
 // A client with more unsent responses than this is not read from.
 constexpr size_t kMaxUnsentBytes = limits::kMiB;
-// The most buffers that Asio passes to one system call.
-constexpr size_t kMaxPiecesPerWrite = 64;
 constexpr Nanos kMemoryRetry = 5 * kMillisecond;
 // The stall timeout while the broker's memory for responses is used up.
 constexpr Nanos kStallTimeoutUnderPressure = 5 * kSecond;
 
-std::string HostOf(const asio::ip::tcp::endpoint& endpoint) {
-  const asio::ip::address address = endpoint.address();
-  if (address.is_v6() && address.to_v6().is_v4_mapped())
-    return asio::ip::make_address_v4(asio::ip::v4_mapped, address.to_v6()).to_string();
-  return address.to_string();
-}
-
 }  // namespace
 
-Connection::Connection(asio::ip::tcp::socket socket, std::shared_ptr<Executor> executor,
-                       ConnectionShared& shared, OnClosedHandler on_closed)
-    : socket_(std::move(socket)),
-      executor_(std::move(executor)),
+Connection::Connection(AcceptedStream accepted, ConnectionShared& shared)
+    : accepted_(std::move(accepted)),
       shared_(shared),
-      on_closed_(std::move(on_closed)),
       reader_(shared.sessions->metrics.request_bytes),
       last_active_(RealClock().Now()) {
-  asio::error_code ignored;  // If the client has gone already, the first read says so.
-  const asio::ip::tcp::endpoint remote = socket_.remote_endpoint(ignored);
-  const asio::ip::tcp::endpoint local = socket_.local_endpoint(ignored);
-  client_ = FormatHostPort(HostOf(remote), remote.port());
-  SessionPeer peer{HostOf(remote), shared.options.advertised_address};
-  if (peer.advertised_address.empty())
-    peer.advertised_address = FormatHostPort(HostOf(local), local.port());
-  session_ = std::make_shared<Session>(shared.sessions, executor_, std::move(peer),
+  const StreamPeer& client = accepted_.stream->peer();
+  SessionPeer peer{client.host, shared.options.advertised_address};
+  if (peer.advertised_address.empty()) peer.advertised_address = client.local_address;
+  session_ = std::make_shared<Session>(shared.sessions, accepted_.executor, std::move(peer),
                                        static_cast<SessionOutput&>(*this));
 }
 
@@ -80,24 +64,23 @@ void Connection::Read() {
   if (!HasMemoryToRead()) {
     awaiting_rest_.reset();  // The delay is not the client's fault.
     last_active_ = RealClock().Now();
-    executor_->RunAt(last_active_ + kMemoryRetry, [self = shared_from_this()] {
+    accepted_.executor->RunAt(last_active_ + kMemoryRetry, [self = shared_from_this()] {
       self->reading_ = false;
       self->Pump();
     });
     return;
   }
   if (reader_.has_partial_frame() && !awaiting_rest_) awaiting_rest_ = RealClock().Now();
-  const std::span<char> space = reader_.Space();
-  socket_.async_read_some(asio::buffer(space.data(), space.size()),
-                          [self = shared_from_this()](const asio::error_code& error, size_t bytes) {
-                            self->reading_ = false;
-                            if (self->session_->closed()) return;
-                            // Requests that need no response must still take effect.
-                            if (error) return self->Drain();
-                            self->shared_.sessions->metrics.bytes_received.Add(bytes);
-                            self->reader_.Commit(bytes);
-                            self->Pump();
-                          });
+  accepted_.stream->Read(reader_.Space(),
+                         [self = shared_from_this()](absl::StatusOr<size_t> bytes) {
+                           self->reading_ = false;
+                           if (!bytes.ok()) return self->Close(bytes.status());
+                           // Requests that need no response must still take effect.
+                           if (*bytes == 0) return self->Drain();
+                           self->shared_.sessions->metrics.bytes_received.Add(*bytes);
+                           self->reader_.Commit(*bytes);
+                           self->Pump();
+                         });
 }
 
 void Connection::Drain() {
@@ -120,16 +103,15 @@ void Connection::Send(std::vector<SharedBytes> frame, MemoryPermit memory) {
 
 void Connection::Write() {
   if (unsent_.empty() || std::exchange(writing_, true)) return;
-  std::vector<asio::const_buffer> buffers;
-  for (size_t i = 0; i < std::min(unsent_.size(), kMaxPiecesPerWrite); ++i)
-    buffers.emplace_back(unsent_[i].bytes.view().data(), unsent_[i].bytes.size());
-  socket_.async_write_some(
-      buffers, [self = shared_from_this()](const asio::error_code& error, size_t bytes) {
-        self->writing_ = false;
-        if (self->session_->closed()) return;
-        if (error) return self->Close(absl::OkStatus());
-        self->OnWritten(bytes);
-      });
+  std::array<std::string_view, Stream::kMaxPiecesPerWrite> pieces;
+  const size_t count = std::min(unsent_.size(), pieces.size());
+  for (size_t i = 0; i < count; ++i) pieces[i] = unsent_[i].bytes.view();
+  accepted_.stream->Write({pieces.data(), count},
+                          [self = shared_from_this()](absl::StatusOr<size_t> bytes) {
+                            self->writing_ = false;
+                            if (!bytes.ok() || *bytes == 0) return self->Close(bytes.status());
+                            self->OnWritten(*bytes);
+                          });
 }
 
 void Connection::OnWritten(size_t bytes) {
@@ -148,7 +130,7 @@ void Connection::OnWritten(size_t bytes) {
   Pump();
 }
 
-void Connection::CheckTimeouts(MonoTime now) {
+void Connection::OnTick(MonoTime now) {
   const ListenerOptions& options = shared_.options;
   if (awaiting_rest_ && now - *awaiting_rest_ > options.stall_timeout)
     return Close(MakeError(Reason::DEADLINE_EXCEEDED, "the client did not finish a request within ",
@@ -168,19 +150,12 @@ void Connection::CheckTimeouts(MonoTime now) {
 }
 
 void Connection::OnClosed(const absl::Status& why) {
-  asio::error_code ignored;
-  if (reader_.saw_http()) {
-    constexpr std::string_view kPage =
-        "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"
-        "This is varve's Kafka port. It does not serve HTTP; use http.address.\n";
-    std::ignore = socket_.non_blocking(true, ignored);
-    socket_.write_some(asio::buffer(kPage), ignored);
-  }
-  std::ignore = socket_.close(ignored);
+  constexpr std::string_view kPage =
+      "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"
+      "This is varve's Kafka port. It does not serve HTTP; use http.address.\n";
+  accepted_.stream->Close(reader_.saw_http() ? kPage : "");
   ReturnOverdraft();
-  // The owner drops its reference, while the session or a handler may still be on the stack.
-  executor_->Post([self = shared_from_this()] {});
-  on_closed_(*this, why);
+  accepted_.on_closed(why);
 }
 
 }  // namespace varve::server::kafka

@@ -3,13 +3,10 @@
 #ifndef VARVE_SERVER_KAFKA_NET_CONNECTION_H_
 #define VARVE_SERVER_KAFKA_NET_CONNECTION_H_
 
-#include <asio/ip/tcp.hpp>
 #include <atomic>
 #include <deque>
-#include <functional>
 #include <memory>
 #include <optional>
-#include <string>
 #include <vector>
 
 #include "server/kafka/frame_reader.h"
@@ -29,20 +26,18 @@ struct ConnectionShared {
 
 // It reads only while the session takes requests and the client reads its responses, so TCP slows
 // a client down that gets ahead. It must be owned by a shared_ptr and used on its executor only.
-class Connection final : public std::enable_shared_from_this<Connection>, private SessionOutput {
+class Connection final : public StreamConnection,
+                         public std::enable_shared_from_this<Connection>,
+                         private SessionOutput {
  public:
-  // `on_closed` is called once, with OK if the client closed the connection.
-  using OnClosedHandler = std::function<void(Connection&, const absl::Status& why)>;
-  Connection(asio::ip::tcp::socket socket, std::shared_ptr<Executor> executor,
-             ConnectionShared& shared, OnClosedHandler on_closed);
+  Connection(AcceptedStream accepted, ConnectionShared& shared);
 
-  void Start() { Pump(); }
+  void Start() override { Pump(); }
   // Closes the connection if it has been idle or stalled for too long.
-  void CheckTimeouts(MonoTime now);
+  void OnTick(MonoTime now) override;
   // Takes no more requests, and closes the connection when the others are answered.
-  void Drain();
-  void Close(const absl::Status& why) { session_->Close(why); }
-  [[nodiscard]] const std::string& client() const { return client_; }
+  void Drain() override;
+  void Close(const absl::Status& why) override { session_->Close(why); }
 
  private:
   struct Unsent {
@@ -62,11 +57,8 @@ class Connection final : public std::enable_shared_from_this<Connection>, privat
   void Write();
   void OnWritten(size_t bytes);
 
-  asio::ip::tcp::socket socket_;
-  const std::shared_ptr<Executor> executor_;
+  const AcceptedStream accepted_;
   ConnectionShared& shared_;
-  const OnClosedHandler on_closed_;
-  std::string client_;  // host:port
   std::shared_ptr<Session> session_;
   FrameReader reader_;
   std::deque<Unsent> unsent_;

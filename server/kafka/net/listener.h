@@ -3,15 +3,14 @@
 #define VARVE_SERVER_KAFKA_NET_LISTENER_H_
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <string>
-#include <string_view>
 
 #include "common/base/limits.h"
 #include "common/env/clock.h"
 #include "server/api/kafka_metrics.h"
 #include "server/api/services.h"
+#include "server/asio/stream_server.h"
 #include "server/kafka/handler_options.h"
 #include "server/net/acceptor.h"
 
@@ -21,15 +20,13 @@ struct ListenerOptions {
   // The host:port that clients are told. If empty, it is the address that each client dialled.
   std::string advertised_address;
   HandlerOptions handlers;
-  size_t threads = 1;
+  StreamServerOptions server;
   // A connection without requests is closed after this time.
   Nanos idle_timeout = 600 * kSecond;
   // A client must send a whole request within this time, and must not stop reading for longer.
   Nanos stall_timeout = 60 * kSecond;
   // While requests hold more memory than this, only one connection reads a large request.
   size_t request_memory_bytes = limits::kRequestMemoryBytes;
-  // Reports why the broker closed a connection. Called from any thread, at a limited rate.
-  std::function<void(std::string_view client, std::string_view why)> report;
 };
 
 // Each connection belongs to one of the listener's threads, which reads, decodes, runs the

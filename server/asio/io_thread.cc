@@ -1,11 +1,11 @@
-#include "server/kafka/net/io_thread.h"
+#include "server/asio/io_thread.h"
 
 #include <pthread.h>
 
 #include <asio/post.hpp>
 #include <chrono>
 
-namespace varve::server::kafka {
+namespace varve::server {
 
 IoThread::IoThread(std::string name)
     : thread_([this, name = std::move(name)] {
@@ -83,4 +83,4 @@ void IoThread::RunTimers() {
 
 bool IoThread::InExecutor() const { return context_.get_executor().running_in_this_thread(); }
 
-}  // namespace varve::server::kafka
+}  // namespace varve::server

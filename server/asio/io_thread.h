@@ -1,6 +1,6 @@
 // IoThread: an Executor whose thread also serves sockets. Only this folder may include it.
-#ifndef VARVE_SERVER_KAFKA_NET_IO_THREAD_H_
-#define VARVE_SERVER_KAFKA_NET_IO_THREAD_H_
+#ifndef VARVE_SERVER_ASIO_IO_THREAD_H_
+#define VARVE_SERVER_ASIO_IO_THREAD_H_
 
 #include <asio/executor_work_guard.hpp>
 #include <asio/io_context.hpp>
@@ -15,7 +15,7 @@
 
 #include "common/env/executor.h"
 
-namespace varve::server::kafka {
+namespace varve::server {
 
 // Replies of services may arrive after the listener has gone. They keep this object alive, and it
 // drops their tasks once it is stopped. Thread-safe.
@@ -49,6 +49,6 @@ class IoThread final : public Executor {
   std::thread thread_;
 };
 
-}  // namespace varve::server::kafka
+}  // namespace varve::server
 
-#endif  // VARVE_SERVER_KAFKA_NET_IO_THREAD_H_
+#endif  // VARVE_SERVER_ASIO_IO_THREAD_H_

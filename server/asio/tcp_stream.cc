@@ -1,0 +1,98 @@
+#include "server/asio/tcp_stream.h"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <asio/post.hpp>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/base/host_port.h"
+
+namespace varve::server {
+namespace {
+
+asio::ip::address WithoutV4Mapping(const asio::ip::address& address) {
+  if (address.is_v6() && address.to_v6().is_v4_mapped())
+    return asio::ip::make_address_v4(asio::ip::v4_mapped, address.to_v6());
+  return address;
+}
+
+}  // namespace
+
+absl::StatusOr<std::shared_ptr<TcpStream>> TcpStream::Adopt(asio::io_context& context,
+                                                            int descriptor) {
+  sockaddr_storage address{};
+  socklen_t length = sizeof address;
+  ::getsockname(descriptor, reinterpret_cast<sockaddr*>(&address), &length);
+  asio::ip::tcp::socket socket(context);
+  asio::error_code error;
+  std::ignore = socket.assign(
+      address.ss_family == AF_INET6 ? asio::ip::tcp::v6() : asio::ip::tcp::v4(), descriptor, error);
+  if (!error) return std::make_shared<TcpStream>(std::move(socket));
+  ::close(descriptor);
+  return MakeError(Reason::OVERLOADED, "cannot watch the socket: ", error.message());
+}
+
+TcpStream::TcpStream(asio::ip::tcp::socket socket) : socket_(std::move(socket)) {
+  asio::error_code ignored;  // If the client has gone already, the first read says so.
+  const asio::ip::tcp::endpoint remote = socket_.remote_endpoint(ignored);
+  const asio::ip::tcp::endpoint local = socket_.local_endpoint(ignored);
+  const asio::ip::address client = WithoutV4Mapping(remote.address());
+  peer_.host = client.to_string();
+  peer_.address = FormatHostPort(peer_.host, remote.port());
+  peer_.local_address = FormatHostPort(WithoutV4Mapping(local.address()).to_string(), local.port());
+  peer_.loopback = client.is_loopback();
+}
+
+void TcpStream::Read(std::span<char> space, Done done) {
+  socket_.async_read_some(asio::buffer(space.data(), space.size()),
+                          [self = shared_from_this(), done = std::move(done)](
+                              const asio::error_code& error, size_t bytes) mutable {
+                            if (!self->closed()) done(error ? size_t{0} : bytes);
+                          });
+}
+
+void TcpStream::Write(std::span<const std::string_view> pieces, Done done) {
+  pieces = pieces.first(std::min(pieces.size(), kMaxPiecesPerWrite));
+  std::vector<asio::const_buffer> buffers;
+  buffers.reserve(pieces.size());
+  for (const std::string_view piece : pieces) buffers.emplace_back(piece.data(), piece.size());
+  writing_ = true;
+  socket_.async_write_some(buffers, [self = shared_from_this(), done = std::move(done)](
+                                        const asio::error_code& error, size_t bytes) mutable {
+    self->writing_ = false;
+    if (!self->closed()) done(error ? size_t{0} : bytes);
+  });
+}
+
+void TcpStream::Close(std::string_view last_bytes) {
+  if (closed()) return;
+  if (!last_bytes.empty() && !writing_)
+    ::send(descriptor(), last_bytes.data(), last_bytes.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
+  // Closing a socket with unread input resets it, which can cost the client our last bytes.
+  std::array<char, 16384> unread;
+  ::recv(descriptor(), unread.data(), unread.size(), MSG_DONTWAIT);
+  asio::error_code ignored;
+  std::ignore = socket_.close(ignored);
+}
+
+void TcpStream::WhenReadable(absl::AnyInvocable<void()> then) {
+  socket_.async_wait(
+      asio::socket_base::wait_read,
+      [self = shared_from_this(), then = std::move(then)](const asio::error_code&) mutable {
+        if (!self->closed()) then();
+      });
+}
+
+void TcpStream::Defer(absl::AnyInvocable<void()> then) {
+  asio::post(socket_.get_executor(), [self = shared_from_this(), then = std::move(then)]() mutable {
+    if (!self->closed()) then();
+  });
+}
+
+}  // namespace varve::server

@@ -1,0 +1,40 @@
+// TcpStream: a Stream without encryption. Only this folder may include it.
+#ifndef VARVE_SERVER_ASIO_TCP_STREAM_H_
+#define VARVE_SERVER_ASIO_TCP_STREAM_H_
+
+#include <asio/io_context.hpp>
+#include <asio/ip/tcp.hpp>
+#include <memory>
+
+#include "server/asio/stream.h"
+
+namespace varve::server {
+
+class TcpStream final : public Stream, public std::enable_shared_from_this<TcpStream> {
+ public:
+  // Takes over a connected, non-blocking socket, and closes it on failure.
+  static absl::StatusOr<std::shared_ptr<TcpStream>> Adopt(asio::io_context& context,
+                                                          int descriptor);
+  explicit TcpStream(asio::ip::tcp::socket socket);
+
+  const StreamPeer& peer() const override { return peer_; }
+  void Read(std::span<char> space, Done done) override;
+  void Write(std::span<const std::string_view> pieces, Done done) override;
+  void Close(std::string_view last_bytes) override;
+
+  [[nodiscard]] bool closed() const { return !socket_.is_open(); }
+  [[nodiscard]] int descriptor() { return socket_.native_handle(); }
+  // Calls `then` when a read would not block, unless the stream is closed by then.
+  void WhenReadable(absl::AnyInvocable<void()> then);
+  // Calls `then` in a task of its own, unless the stream is closed by then.
+  void Defer(absl::AnyInvocable<void()> then);
+
+ private:
+  asio::ip::tcp::socket socket_;
+  StreamPeer peer_;
+  bool writing_ = false;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_ASIO_TCP_STREAM_H_
