@@ -17,13 +17,13 @@ enum class Overflow : uint8_t { kDropHead, kRejectPublish, kRejectPublishDlx };
 // x-dead-letter-strategy are checked and have no effect. Other arguments are kept and ignored,
 // except that an unknown name that begins with x-varve- is refused.
 struct QueueSettings {
-  std::optional<int64_t> message_ttl_ms;    // x-message-ttl
-  std::optional<int64_t> expires_ms;        // x-expires
-  std::optional<int64_t> max_length;        // x-max-length
-  std::optional<int64_t> max_length_bytes;  // x-max-length-bytes
-  Overflow overflow = Overflow::kDropHead;  // x-overflow: drop-head, reject-publish[-dlx]
-  uint32_t max_priority = 0;                // x-max-priority, up to 255
-  std::optional<std::string> dead_letter_exchange;     // x-dead-letter-exchange
+  std::optional<int64_t> message_ttl_ms;            // x-message-ttl
+  std::optional<int64_t> expires_ms;                // x-expires
+  std::optional<int64_t> max_length;                // x-max-length
+  std::optional<int64_t> max_length_bytes;          // x-max-length-bytes
+  Overflow overflow = Overflow::kDropHead;          // x-overflow: drop-head, reject-publish[-dlx]
+  uint32_t max_priority = 0;                        // x-max-priority, up to 255
+  std::optional<std::string> dead_letter_exchange;  // x-dead-letter-exchange
   std::optional<std::string> dead_letter_routing_key;  // x-dead-letter-routing-key
   std::optional<int64_t> delivery_limit;  // x-delivery-limit: redeliveries of one message
   bool single_active_consumer = false;    // x-single-active-consumer, a boolean field
