@@ -132,17 +132,27 @@ inline constexpr GroupId kFirstGroupsPartition{256};
 inline constexpr std::string_view kTransactionsTopic = "@transactions";
 inline constexpr uint32_t kTransactionsPartitions = 16;
 inline constexpr GroupId kFirstTransactionsPartition{512};
+inline constexpr std::string_view kQueuesTopic = "@queues";
+inline constexpr uint32_t kQueuesPartitions = 16;
+inline constexpr GroupId kFirstQueuesPartition{768};
+inline constexpr std::string_view kRoutesTopic = "@routes";
+inline constexpr GroupId kRoutesPartition{1024};
 struct InternalTopic {
   std::string_view name;
   uint32_t partitions = 0;
-  GroupId first;  // partition n is Raft group `first` + n
+  GroupId first;                               // partition n is Raft group `first` + n
+  uint32_t feature_level = kBaseFeatureLevel;  // below it, the topic cannot be created
 };
 inline constexpr InternalTopic kInternalTopics[] = {
     {kGroupsTopic, kGroupsPartitions, kFirstGroupsPartition},
     {kTransactionsTopic, kTransactionsPartitions, kFirstTransactionsPartition},
+    {kQueuesTopic, kQueuesPartitions, kFirstQueuesPartition, kQueueFeatureLevel},
+    {kRoutesTopic, 1, kRoutesPartition, kQueueFeatureLevel},
 };
 static_assert(kFirstGroupsPartition + kGroupsPartitions <= kFirstTransactionsPartition);
-static_assert(kFirstTransactionsPartition + kTransactionsPartitions <= kFirstTopicGroup);
+static_assert(kFirstTransactionsPartition + kTransactionsPartitions <= kFirstQueuesPartition);
+static_assert(kFirstQueuesPartition + kQueuesPartitions <= kRoutesPartition);
+static_assert(kRoutesPartition < kFirstTopicGroup);
 // The internal topic of that name, which must be one.
 const InternalTopic& InternalTopicNamed(std::string_view name);
 [[nodiscard]] inline bool IsInternalTopic(std::string_view name) { return name.starts_with('@'); }

@@ -167,6 +167,9 @@ void Controller::ProposeTopic(const CreateTopicRequest& request, uint32_t promis
 void Controller::OpenInternalTopic(const InternalTopic& internal, TopicDone done) {
   if (absl::Status status = CheckDeciding(); !status.ok()) return done(std::move(status));
   if (TopicRef topic = catalogue_.Find(internal.name)) return done(std::move(topic));
+  if (absl::Status level = catalogue_.RequireFeatureLevel(internal.feature_level, internal.name);
+      !level.ok())
+    return done(std::move(level));
   std::vector<TopicDone>& opening = opening_[internal.name];
   opening.push_back(std::move(done));
   if (opening.size() > 1) return;

@@ -1,0 +1,170 @@
+// Requests, replies and limits of the QueueService.
+#ifndef VARVE_SERVER_API_QUEUE_REQUESTS_H_
+#define VARVE_SERVER_API_QUEUE_REQUESTS_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "varve/state/v1/queue.pb.h"
+
+namespace varve::server {
+
+// Consuming from this name without acknowledgements gives the channel a private reply queue, whose
+// name replaces it in the reply_to of the channel's publishes.
+inline constexpr std::string_view kDirectReplyTo = "amq.rabbitmq.reply-to";
+// The exchange kTopicExchangePrefix + NAME appends to the topic NAME.
+inline constexpr std::string_view kTopicExchangePrefix = "varve.topic.";
+
+// The publishes and settlements that one transaction may buffer.
+inline constexpr size_t kMaxTransactionOperations = 10'000;
+inline constexpr size_t kMaxTransactionBytes = size_t{4} << 20;
+inline constexpr size_t kMaxConsumersPerChannel = 1'000;
+
+struct ChannelOptions {
+  // AMQP's rule: after an operation has failed, later ones fail with CANCELLED and have no effect,
+  // except Close. A publish that a queue refuses (PublishOutcome::kRefused) is not such a failure.
+  bool stop_after_error = false;
+};
+
+struct DeclareQueueRequest {
+  state::v1::QueueDefinition definition;  // Without a name, the service generates one.
+  bool passive = false;                   // Only checks that the queue exists.
+};
+struct DeclareQueueReply {
+  std::string name;
+  uint64_t messages = 0;  // ready
+  uint32_t consumers = 0;
+  bool created = false;
+};
+
+struct DeleteQueueRequest {
+  std::string queue;
+  bool if_unused = false;
+  bool if_empty = false;
+  bool must_exist = false;
+};
+
+struct ListQueuesRequest {
+  std::string prefix;
+  std::string after;      // The page starts behind this name.
+  uint32_t limit = 1000;  // 1 to 1,000
+};
+struct ListQueuesReply {
+  std::vector<state::v1::QueueInfo> queues;  // in order of name
+  bool more = false;
+};
+
+struct BindingSpec {
+  std::string source;       // an exchange
+  std::string destination;  // a queue, or an exchange
+  bool to_exchange = false;
+  std::string routing_key;
+  state::v1::FieldTable arguments;
+};
+
+struct DescribeQueueReply {
+  state::v1::QueueInfo info;
+  std::vector<BindingSpec> bindings;  // those whose source the user may describe
+  uint32_t partition = 0;             // of @queues
+  uint32_t leader_node = 0;
+};
+
+struct PeekRequest {
+  std::string queue;
+  uint32_t max_messages = 1;  // The reply also ends at 1,000 messages and at about 1 MiB.
+};
+
+// Moves the messages that are ready in `queue` at the start, at least once each. A message that has
+// no target, or that its target refuses, stays in `queue`.
+struct RedriveRequest {
+  std::string queue;
+  std::string target;         // empty: the queue in which each message died last
+  uint64_t max_messages = 0;  // 0: all
+};
+struct RedriveReply {
+  uint64_t moved = 0;
+  uint64_t skipped = 0;
+  absl::Status first_skip;  // why the first skipped message stayed
+};
+
+struct DeclareExchangeRequest {
+  std::string name;
+  std::string type;  // direct, fanout, topic or headers
+  bool passive = false;
+  bool durable = false;
+  bool auto_delete = false;
+  bool internal = false;
+  state::v1::FieldTable arguments;
+};
+struct DeleteExchangeRequest {
+  std::string name;
+  bool if_unused = false;
+};
+
+// The message's exchange and routing key address it. The service checks user_id against a user
+// who has logged in, follows the headers CC and BCC, and removes BCC.
+struct PublishRequest {
+  state::v1::QueueMessage message;
+  bool mandatory = false;
+};
+struct PublishOutcome {
+  enum class Kind : uint8_t {
+    kStored,      // Every target has committed it. AMQP: basic.ack.
+    kUnroutable,  // It has no target. AMQP: basic.return if `returned` is set, then basic.ack.
+    kRefused,     // A target did not take it, for example with QUEUE_FULL. AMQP: basic.nack.
+    kFailed,      // It is invalid or forbidden, or its exchange is missing. AMQP: a channel error.
+  };
+  Kind kind = Kind::kStored;
+  absl::Status error;                                 // with kRefused and kFailed
+  std::unique_ptr<state::v1::QueueMessage> returned;  // an unroutable, mandatory message
+};
+
+struct ConsumeRequest {
+  std::string queue;
+  std::string tag;  // Without one, the service generates one.
+  bool no_ack = false;
+  bool exclusive = false;
+  int32_t priority = 0;  // the argument x-priority
+};
+
+enum class PrefetchScope : uint8_t {
+  kNewConsumers,  // each consumer that starts afterwards has this limit
+  kChannel,       // all consumers share the limit, and a change applies at once
+};
+
+struct ChannelDelivery {
+  uint64_t tag = 0;
+  std::string consumer;  // the consumer's tag; empty for Get and Peek
+  // Above 0 the message is redelivered, and the service has set its header x-delivery-count.
+  uint32_t earlier_deliveries = 0;
+  int64_t enqueued_ms = 0;
+  state::v1::QueueMessage message;
+};
+
+struct GetRequest {
+  std::string queue;
+  bool no_ack = false;
+  uint32_t max_messages = 1;  // at most 1,000
+};
+struct GetReply {
+  std::vector<ChannelDelivery> deliveries;  // empty only if no message is ready
+  uint64_t remaining = 0;
+};
+
+struct Settlement {
+  enum class Kind : uint8_t { kAcknowledge, kRequeue, kReject };
+  Kind kind = Kind::kAcknowledge;
+  uint64_t tag = 0;
+  bool multiple = false;  // also every unsettled lower tag; with tag 0, all of them
+  std::optional<int64_t> delay_ms = std::nullopt;  // for kRequeue; replaces the queue's back-off
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_QUEUE_REQUESTS_H_

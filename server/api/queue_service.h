@@ -1,0 +1,151 @@
+// QueueService: work queues, exchanges and bindings, as the AMQP and gRPC listeners see them.
+// docs/internals/queue_routing.md describes what happens behind it.
+#ifndef VARVE_SERVER_API_QUEUE_SERVICE_H_
+#define VARVE_SERVER_API_QUEUE_SERVICE_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
+#include "server/api/queue_requests.h"
+#include "server/api/request_context.h"
+
+namespace varve::server {
+
+// Is called exactly once, as QueueConnection describes.
+template <class T>
+using QueueReply = absl::AnyInvocable<void(absl::StatusOr<T>)>;
+using QueueDone = absl::AnyInvocable<void(absl::Status)>;
+
+// What a channel reports without being asked.
+class QueueChannelEvents {
+ public:
+  virtual ~QueueChannelEvents() = default;
+  // Delivery tags count from 1 on each channel, in the order of this call and the replies of Get.
+  virtual void OnDeliveries(std::vector<ChannelDelivery> deliveries) = 0;
+  // The outcomes of the next publishes, in the order of Publish and without gaps, so a listener can
+  // confirm cumulatively. A returned message must be sent to the client before its confirm.
+  virtual void OnPublished(std::vector<PublishOutcome> outcomes) = 0;
+  // The consumer's queue was deleted, or the user lost the right to read it.
+  virtual void OnConsumerCancelled(const std::string& tag, const absl::Status& why) = 0;
+  // Settle or Recover failed, for example with UNKNOWN_DELIVERY.
+  virtual void OnChannelError(const absl::Status& why) = 0;
+};
+
+class QueueConnectionEvents {
+ public:
+  virtual ~QueueConnectionEvents() = default;
+  // Publish returned false, and the listener may read from its client again.
+  virtual void OnResume() = 0;
+  // A publish of this connection waits because disks are full, or no longer does.
+  virtual void OnBlocked(const std::string& reason) = 0;
+  virtual void OnUnblocked() = 0;
+  // The service has closed the connection and its channels; the listener must disconnect the
+  // client. QUEUE_SESSION_ENDED: this broker was cut off for so long that the connection's
+  // deliveries and exclusive queues were released. SHUTTING_DOWN: the broker stops.
+  virtual void OnLost(const absl::Status& why) = 0;
+};
+
+// An ordered sequence of operations. Each takes effect after all earlier ones of the channel, so a
+// listener need not wait for a reply before it makes the next call. The service authorises every
+// operation, and applies byte quotas to publishes and deliveries.
+//
+// Errors and their AMQP codes: UNKNOWN_QUEUE, UNKNOWN_EXCHANGE, UNKNOWN_TOPIC (404); QUEUE_LOCKED
+// (405); PERMISSION_DENIED, UNAUTHENTICATED, RESERVED_NAME, INTERNAL_EXCHANGE, EXCLUSIVE_CONSUMER
+// (403); CONSUMER_TAG_IN_USE (530); INVALID_EXCHANGE_TYPE (503); OVERLOADED, NO_SPACE, QUEUE_LIMIT
+// (506); UNSUPPORTED_FEATURE (540) below feature level 4; every other refusal (406). The service
+// retries across leader changes. An operation other than a publish or a settlement fails with
+// DEADLINE_EXCEEDED if its partition has no leader for 30 seconds.
+class QueueChannel {
+ public:
+  virtual ~QueueChannel() = default;  // as Close
+
+  virtual void DeclareQueue(DeclareQueueRequest request, QueueReply<DeclareQueueReply> reply) = 0;
+  // The replies are the numbers of messages removed. Deleting a missing queue succeeds with 0,
+  // unless `must_exist` is set.
+  virtual void DeleteQueue(DeleteQueueRequest request, QueueReply<uint64_t> reply) = 0;
+  virtual void PurgeQueue(std::string queue, QueueReply<uint64_t> reply) = 0;
+  // Covers the whole cluster, and leaves out the queues that the user may not describe.
+  virtual void ListQueues(ListQueuesRequest request, QueueReply<ListQueuesReply> reply) = 0;
+  virtual void DescribeQueue(std::string queue, QueueReply<DescribeQueueReply> reply) = 0;
+  // The first ready messages, which stay in the queue. Their delivery tags are 0.
+  virtual void Peek(PeekRequest request, QueueReply<std::vector<ChannelDelivery>> reply) = 0;
+  virtual void Redrive(RedriveRequest request, QueueReply<RedriveReply> reply) = 0;
+
+  // A change that was answered holds for every later publish on every broker. Deleting a missing
+  // exchange or binding succeeds.
+  virtual void DeclareExchange(DeclareExchangeRequest request, QueueDone done) = 0;
+  virtual void DeleteExchange(DeleteExchangeRequest request, QueueDone done) = 0;
+  virtual void Bind(BindingSpec binding, QueueDone done) = 0;
+  virtual void Unbind(BindingSpec binding, QueueDone done) = 0;
+
+  // Takes all the messages; pass as many as have arrived. False: the connection has too much in
+  // flight, and the listener must stop reading from its client until OnResume.
+  [[nodiscard]] virtual bool Publish(std::vector<PublishRequest> messages) = 0;
+
+  // The reply is the consumer tag, and comes before the consumer's first delivery.
+  virtual void Consume(ConsumeRequest request, QueueReply<std::string> reply) = 0;
+  // No delivery follows the reply. Unsettled deliveries stay with the channel. An unknown tag
+  // succeeds.
+  virtual void Cancel(std::string tag, QueueDone done) = 0;
+  // Limits the unsettled deliveries; 0 is no limit. Deliveries without acknowledgement and those of
+  // Get do not count.
+  virtual void SetPrefetch(PrefetchScope scope, uint32_t count) = 0;
+  // Stops and restarts deliveries, for channel.flow and for a client that does not read. Deliveries
+  // that are in flight from other brokers still arrive.
+  virtual void SetPaused(bool paused) = 0;
+  virtual void Get(GetRequest request, QueueReply<GetReply> reply) = 0;
+
+  // `done` may be null: an error then goes to OnChannelError. Otherwise it runs when all the
+  // settlements are committed, or with the first error.
+  virtual void Settle(std::vector<Settlement> settlements, QueueDone done) = 0;
+  // Requeues every unsettled delivery of the channel.
+  virtual void Recover(QueueDone done) = 0;
+
+  // From now on publishes and settlements are buffered until Commit or Rollback. OnPublished
+  // reports committed publishes before the reply to Commit, and never those that were rolled back.
+  // A commit is atomic within each partition. It fails if any publish is refused. Without
+  // SelectTransactions, Commit and Rollback fail with QUEUE_PRECONDITION_FAILED.
+  virtual void SelectTransactions() = 0;
+  virtual void Commit(QueueDone done) = 0;
+  virtual void Rollback(QueueDone done) = 0;
+
+  // Completes the earlier operations, cancels the consumers and requeues the unsettled deliveries.
+  // `done` may be null. No event follows it, and later operations fail with CANCELLED.
+  virtual void Close(QueueDone done) = 0;
+};
+
+// One client connection, which owns its exclusive queues. It keeps nothing durable.
+//
+// Threads: the methods of a connection and of its channels may be called from any thread, but one
+// at a time. They never block. All replies and events of a connection and its channels come in one
+// order, from the service's thread and never from within a call. They must not block; a listener
+// posts them to its own thread in that order. The service holds the event objects until the channel
+// or connection has closed. Handles may be destroyed in any order, but before the broker.
+class QueueConnection {
+ public:
+  virtual ~QueueConnection() = default;  // as Close
+  virtual std::unique_ptr<QueueChannel> OpenChannel(ChannelOptions options,
+                                                    std::shared_ptr<QueueChannelEvents> events) = 0;
+  // Closes the channels and deletes the exclusive queues. `done` may be null.
+  virtual void Close(QueueDone done) = 0;
+};
+
+// Thread-safe.
+class QueueService {
+ public:
+  virtual ~QueueService() = default;
+  // Cheap, so a unary gRPC call may use a connection of its own. The deadline and cancellation of
+  // `context` are ignored. STARTING and SHUTTING_DOWN as the Gate.
+  virtual absl::StatusOr<std::unique_ptr<QueueConnection>> Connect(
+      RequestContext context, std::shared_ptr<QueueConnectionEvents> events) = 0;
+  // The queues whose partitions this broker leads, at most two seconds old, for metrics.
+  [[nodiscard]] virtual std::vector<state::v1::QueueInfo> LedQueues() const = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_QUEUE_SERVICE_H_
