@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <map>
 #include <mutex>
+#include <string_view>
 #include <vector>
 
 #include "common/base/error.h"
@@ -40,6 +41,12 @@ struct TransactionMetrics {
   std::array<Counter, 4> aborted;  // by the numbers of TransactionDecider
 };
 
+// The values of the label `api`.
+enum class MetricsApi : uint8_t { kVarve, kKafka };
+inline MetricsApi MetricsApiOf(std::string_view listener) {
+  return listener == "kafka" ? MetricsApi::kKafka : MetricsApi::kVarve;
+}
+
 class BrokerMetrics {
  public:
   static constexpr size_t kRpcs = kRpcCount;
@@ -47,26 +54,33 @@ class BrokerMetrics {
     Counter requests;
     LatencyHistogram latency;
   };
-  [[nodiscard]] RpcMetrics& rpc(Rpc which) { return rpcs_[static_cast<size_t>(which)]; }
+  [[nodiscard]] RpcMetrics& rpc(Rpc which, MetricsApi api = MetricsApi::kVarve) {
+    return rpcs_[static_cast<size_t>(api)][static_cast<size_t>(which)];
+  }
   // From the arrival of a batch to its acknowledgement.
   LatencyHistogram produce_latency;
   Counter batches_refused;
   std::atomic<int64_t> produce_sessions{0}, subscribe_sessions{0};
 
-  void CountError(Rpc which, Reason reason);
+  void CountError(Rpc which, Reason reason, MetricsApi api = MetricsApi::kVarve);
   // (rpc, reason) with their counts, in order.
-  [[nodiscard]] std::vector<std::pair<std::pair<Rpc, Reason>, uint64_t>> Errors() const;
+  [[nodiscard]] std::vector<std::pair<std::pair<Rpc, Reason>, uint64_t>> Errors(
+      MetricsApi api = MetricsApi::kVarve) const;
 
   NamedCells<TopicMetrics> topics{kMaxTopicSeries};
+  NamedCells<TopicMetrics> kafka_topics{kMaxTopicSeries};
+  [[nodiscard]] NamedCells<TopicMetrics>& TopicsOf(MetricsApi api) {
+    return api == MetricsApi::kKafka ? kafka_topics : topics;
+  }
   // Of the groups that this broker coordinates.
   NamedCells<GroupMetrics> groups{kMaxGroupSeries};
   TransactionMetrics transactions;
   std::atomic<int64_t> requests_in_flight{0};
 
  private:
-  std::array<RpcMetrics, kRpcs> rpcs_;
+  std::array<std::array<RpcMetrics, kRpcs>, 2> rpcs_;  // By MetricsApi, as is errors_.
   mutable std::mutex mutex_;
-  std::map<std::pair<Rpc, Reason>, uint64_t> errors_;
+  std::array<std::map<std::pair<Rpc, Reason>, uint64_t>, 2> errors_;
 };
 
 }  // namespace varve::server

@@ -36,36 +36,57 @@ void AddTopics(Page& page, const BrokerMetrics& metrics) {
       {"varve_bytes_out_total", "Bytes of batches sent to consumers.", &TopicMetrics::bytes_out},
   };
   const auto rows = metrics.topics.Rows();
+  const auto kafka_rows = metrics.kafka_topics.Rows();
   for (const Column& column : kColumns) {
     MetricFamily& family = page.Add(column.name, MetricType::Counter, column.help);
     for (const auto& [name, cells] : rows)
       Page::AddCounter(family, static_cast<double>(((*cells).*column.cell).value()),
                        {{"topic", name}, {"api", "varve"}});
+    for (const auto& [name, cells] : kafka_rows)
+      Page::AddCounter(family, static_cast<double>(((*cells).*column.cell).value()),
+                       {{"topic", name}, {"api", "kafka"}});
   }
+}
+
+// A Kafka request is counted as the RPC that serves it. Most RPCs serve none and get no series.
+std::vector<RpcRow> RpcsUsedByKafka(BrokerMetrics& metrics) {
+  std::vector<RpcRow> used;
+  for (const RpcRow& row : RpcRows())
+    if (metrics.rpc(row.rpc, MetricsApi::kKafka).requests.value() > 0) used.push_back(row);
+  return used;
 }
 
 void AddRequests(Page& page, const MetricsInput::BrokerPart& broker) {
   BrokerMetrics& metrics = *broker.metrics;
+  const std::vector<RpcRow> kafka_rpcs = RpcsUsedByKafka(metrics);
   MetricFamily& requests =
       page.Add("varve_requests_total", MetricType::Counter, "Requests received.");
   for (const RpcRow& row : RpcRows())
     Page::AddCounter(requests, static_cast<double>(metrics.rpc(row.rpc).requests.value()),
                      {{"api", "varve"}, {"method", std::string(row.method)}});
+  for (const RpcRow& row : kafka_rpcs)
+    Page::AddCounter(requests,
+                     static_cast<double>(metrics.rpc(row.rpc, MetricsApi::kKafka).requests.value()),
+                     {{"api", "kafka"}, {"method", std::string(row.method)}});
   MetricFamily& latency = page.Add("varve_request_seconds", MetricType::Histogram,
                                    "Time from the arrival of a request to its reply.");
   for (const RpcRow& row : RpcRows())
     Page::AddHistogram(latency, metrics.rpc(row.rpc).latency.Read(), kNanosPerSecond,
                        {{"api", "varve"}, {"method", std::string(row.method)}});
+  for (const RpcRow& row : kafka_rpcs)
+    Page::AddHistogram(latency, metrics.rpc(row.rpc, MetricsApi::kKafka).latency.Read(),
+                       kNanosPerSecond, {{"api", "kafka"}, {"method", std::string(row.method)}});
   page.Histogram("varve_produce_seconds",
                  "Time from the arrival of a batch to its acknowledgement.",
                  metrics.produce_latency.Read(), kNanosPerSecond);
   MetricFamily& errors = page.Add("varve_request_errors_total", MetricType::Counter,
                                   "Requests refused or failed, by reason.");
-  for (const auto& [what, count] : metrics.Errors())
-    Page::AddCounter(errors, static_cast<double>(count),
-                     {{"api", "varve"},
-                      {"method", std::string(RowOf(what.first).method)},
-                      {"reason", std::string(InfoOf(what.second).name)}});
+  for (const MetricsApi api : {MetricsApi::kVarve, MetricsApi::kKafka})
+    for (const auto& [what, count] : metrics.Errors(api))
+      Page::AddCounter(errors, static_cast<double>(count),
+                       {{"api", api == MetricsApi::kKafka ? "kafka" : "varve"},
+                        {"method", std::string(RowOf(what.first).method)},
+                        {"reason", std::string(InfoOf(what.second).name)}});
   page.Counter("varve_batches_refused_total", "Batches that failed validation.",
                metrics.batches_refused.value());
   page.Gauge("varve_produce_streams", "Open produce streams.",

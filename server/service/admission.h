@@ -24,9 +24,10 @@ struct Admission {
                                          const Request& request, Reply<T> reply) const {
     auto permit = gate.Admit(context, rpc, ScopeOf(request));
     absl::Status status = permit.ok() ? CheckFeatures(request.required_features) : permit.status();
-    auto pending = std::make_shared<PendingReply<T>>(
-        gate, context.client, metrics, clock, rpc,
-        permit.ok() ? std::move(*permit) : MemoryPermit(), std::move(reply));
+    auto pending =
+        std::make_shared<PendingReply<T>>(gate, context.client, metrics, clock, rpc,
+                                          permit.ok() ? std::move(*permit) : MemoryPermit(),
+                                          std::move(reply), MetricsApiOf(context.listener));
     if (!status.ok()) {
       home.Post([pending, status = std::move(status)] { pending->Answer(status); });
       return nullptr;

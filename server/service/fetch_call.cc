@@ -277,7 +277,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   void Count(const FetchReply& reply) {
     for (const FetchResult& result : reply.results) {
       if (result.entries.empty() && result.records.empty()) continue;
-      auto cells = parts_.metrics.topics.Of(result.topic);
+      auto cells = parts_.metrics.TopicsOf(pending_->api()).Of(result.topic);
       for (const Entry& entry : result.entries) {
         cells->bytes_out.Add(entry.header.payload_bytes);
         cells->records_out.Add(RecordsIn(entry));

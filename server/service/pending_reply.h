@@ -24,12 +24,13 @@ template <class T>
 class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
  public:
   PendingReply(Gate& gate, ClientRef client, BrokerMetrics& metrics, const Clock& clock, Rpc rpc,
-               MemoryPermit permit, Reply<T> reply)
+               MemoryPermit permit, Reply<T> reply, MetricsApi api = MetricsApi::kVarve)
       : gate_(gate),
         client_(std::move(client)),
         metrics_(metrics),
         clock_(clock),
         rpc_(rpc),
+        api_(api),
         began_(clock.Now()),
         permit_(std::move(permit)),
         reply_(std::move(reply)) {
@@ -82,6 +83,7 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
     return absl::OkStatus();
   }
 
+  [[nodiscard]] MetricsApi api() const { return api_; }
   [[nodiscard]] bool answered() const {
     std::lock_guard lock(mutex_);
     return !reply_;
@@ -98,11 +100,11 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
       if (result.ok()) reply_memory_ = MemoryPermit();  // the listener counts the reply
     }
     if (executor_ != nullptr) executor_->Cancel(timer_);
-    auto& cells = metrics_.rpc(rpc_);
+    auto& cells = metrics_.rpc(rpc_, api_);
     --metrics_.requests_in_flight;
     cells.requests.Add(1);
     cells.latency.Observe(clock_.Now() - began_);
-    if (!result.ok()) metrics_.CountError(rpc_, ReasonOf(result.status()));
+    if (!result.ok()) metrics_.CountError(rpc_, ReasonOf(result.status()), api_);
     reply(std::move(result));
     if (when_answered) when_answered();
   }
@@ -113,6 +115,7 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
   BrokerMetrics& metrics_;
   const Clock& clock_;
   const Rpc rpc_;
+  const MetricsApi api_;
   const MonoTime began_;
   const MemoryPermit permit_;
   mutable std::mutex mutex_;  // guards the next three; never held while calling out

@@ -46,8 +46,8 @@ void LocalService::Produce(RequestContext context, ProduceRequest request,
   if (!topic) return refuse(UnknownTopic(request.topic));
 
   const auto target = std::make_shared<const AppendTarget>(
-      AppendTarget{topic, parts_.metrics.topics.Of(topic->name), request.transactional_id,
-                   request.acks, request.verify_only});
+      AppendTarget{topic, parts_.metrics.TopicsOf(pending->api()).Of(topic->name),
+                   request.transactional_id, request.acks, request.verify_only});
   auto gathering = std::make_shared<Gathering>();
   gathering->pending = std::move(pending);
   gathering->left = request.items.size();

@@ -147,6 +147,7 @@ void LocalService::DeleteTopic(RequestContext context, DeleteTopicRequest reques
                 [this, pending, name = std::move(name)](const absl::StatusOr<TopicRef>& result) {
                   if (!result.ok()) return pending->Answer(result.status());
                   parts_.metrics.topics.Forget(name);
+                  parts_.metrics.kafka_topics.Forget(name);
                   pending->Answer(DeleteTopicReply{});
                 });
 }
