@@ -17,6 +17,8 @@ const pb::FieldValue* FindField(const pb::FieldTable& table, std::string_view na
 // The cleared value of the entry with this name, which is added if the table lacks it.
 pb::FieldValue* SetField(pb::FieldTable* table, std::string_view name);
 void EraseField(pb::FieldTable* table, std::string_view name);
+// Whether the table nests at most kMaxFieldDepth tables or arrays.
+bool IsWithinFieldDepth(const pb::FieldTable& table);
 
 enum class PublishOrigin {
   kClient,

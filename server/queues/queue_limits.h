@@ -11,6 +11,7 @@
 namespace varve::server::queues {
 
 inline constexpr size_t kMaxQueueNameBytes = 255;
+inline constexpr size_t kMaxMessageIdBytes = 255;
 // The arguments of one queue, serialized.
 inline constexpr size_t kMaxQueueArgumentBytes = 4 * limits::kKiB;
 // Nested tables and arrays. A table takes three of the 100 levels that protobuf parses.
