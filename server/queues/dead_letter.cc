@@ -57,7 +57,8 @@ pb::FieldArray HistoryWith(const Death& death, const pb::QueueMessage& message) 
       const int64_t before = count == nullptr ? 1 : count->integer();
       *newest = entry;
       SetField(newest->mutable_table(), "count")
-          ->set_integer(std::clamp<int64_t>(before, 0, std::numeric_limits<int64_t>::max() - 1) + 1);
+          ->set_integer(std::clamp<int64_t>(before, 0, std::numeric_limits<int64_t>::max() - 1) +
+                        1);
     } else if (history.values_size() < kMaxDeathEntries) {
       *history.add_values() = entry;
     }

@@ -16,11 +16,22 @@ constexpr int64_t kDefaultBackoffMaxMs = 3'600'000;
 constexpr int64_t kAnyCount = std::numeric_limits<int64_t>::max();
 
 // The arguments that have an effect, which a redeclaration must repeat.
-constexpr std::string_view kEffectiveArguments[] = {
-    "x-message-ttl", "x-expires", "x-max-length", "x-max-length-bytes", "x-overflow",
-    "x-max-priority", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-delivery-limit",
-    "x-single-active-consumer", "x-varve-dedup-ms", "x-varve-backoff-ms", "x-varve-backoff-max-ms",
-    "x-varve-topic", "x-varve-topic-start", "x-varve-content-type"};
+constexpr std::string_view kEffectiveArguments[] = {"x-message-ttl",
+                                                    "x-expires",
+                                                    "x-max-length",
+                                                    "x-max-length-bytes",
+                                                    "x-overflow",
+                                                    "x-max-priority",
+                                                    "x-dead-letter-exchange",
+                                                    "x-dead-letter-routing-key",
+                                                    "x-delivery-limit",
+                                                    "x-single-active-consumer",
+                                                    "x-varve-dedup-ms",
+                                                    "x-varve-backoff-ms",
+                                                    "x-varve-backoff-max-ms",
+                                                    "x-varve-topic",
+                                                    "x-varve-topic-start",
+                                                    "x-varve-content-type"};
 
 // Reads typed arguments and remembers the first error. A void value counts as absent.
 class ArgumentReader {
@@ -99,8 +110,9 @@ void ReadRabbitArguments(ArgumentReader& reader, QueueSettings* out) {
 void ReadVarveArguments(ArgumentReader& reader, QueueSettings* out) {
   out->deduplication_ms = reader.Number("x-varve-dedup-ms", 0, kMaxQueueDurationMs).value_or(0);
   out->backoff_ms = reader.Number("x-varve-backoff-ms", 0, kMaxQueueDurationMs).value_or(0);
-  out->backoff_max_ms = reader.Number("x-varve-backoff-max-ms", out->backoff_ms, kMaxQueueDurationMs)
-                            .value_or(std::max(out->backoff_ms, kDefaultBackoffMaxMs));
+  out->backoff_max_ms =
+      reader.Number("x-varve-backoff-max-ms", out->backoff_ms, kMaxQueueDurationMs)
+          .value_or(std::max(out->backoff_ms, kDefaultBackoffMaxMs));
   reader.Require("x-varve-backoff-max-ms", "x-varve-backoff-ms");
   const std::optional<std::string> topic = reader.Text("x-varve-topic");
   if (topic && (topic->empty() || topic->starts_with('@')))
