@@ -57,6 +57,10 @@ if(VARVE_MOLD)
   else()
     add_link_options(--ld-path=${VARVE_MOLD})
   endif()
+  # The linker keeps the first copy of a template function. Libraries come first, which mold allows, so that
+  # optimised libraries do not end up with the copies of an unoptimised test.
+  set(CMAKE_CXX_LINK_EXECUTABLE
+    "<CMAKE_CXX_COMPILER> <FLAGS> <CMAKE_CXX_LINK_FLAGS> <LINK_FLAGS> <LINK_LIBRARIES> <OBJECTS> -o <TARGET>")
 endif()
 add_link_options(-Wl,--as-needed)
 
