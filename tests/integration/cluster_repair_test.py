@@ -1,5 +1,5 @@
 """Three real brokers; files of one of them are damaged while it is stopped. ROUNDS names kinds of
-files, what happens to each, and what is demanded of the next start."""
+files, what happens to each, and what is demanded of the next start. VARVE_SLOW=1 runs all rounds."""
 import glob
 import os
 import shutil
@@ -185,6 +185,8 @@ ROUNDS = [
     (STOP, [("identity", named("identity"), cut, REPLACED)]),
     (STOP, [("identity", named("identity"), delete, REPLACED)]),
 ]
+# By default: each kind of damage, each outcome, and most kinds of files once.
+CHOSEN_ROUNDS = ROUNDS if os.environ.get("VARVE_SLOW") else [ROUNDS[n] for n in (0, 2, 3, 7, 9, 10, 11, 12, 17)]
 
 
 def check_rounds():
@@ -315,7 +317,7 @@ class RepairTest:
 
     def run(self):
         self.prepare()
-        for end, damaged in ROUNDS:
+        for end, damaged in CHOSEN_ROUNDS:
             begin = time.monotonic()
             what = ", ".join("%s (%s): %s" % (kind, how.__name__, outcome)
                              for kind, _, how, outcome, *_ in damaged)

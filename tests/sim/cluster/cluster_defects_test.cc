@@ -5,9 +5,11 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "tests/sim/cluster/defects.h"
 #include "tests/sim/cluster/runner.h"
@@ -67,8 +69,17 @@ TEST_P(ClusterDefects, IsCaught) {
               static_cast<unsigned long long>(seed), noticed.c_str());
 }
 
-INSTANTIATE_TEST_SUITE_P(All, ClusterDefects,
-                         ::testing::ValuesIn(varve::clustersim::ClusterDefects()),
+// Every change of the broker's timing sends most defects on a new search for a seed, which takes
+// minutes in all. The default run plants one easy defect each of the log, of transactions and of
+// groups.
+std::vector<ClusterDefect> DefectsToPlant() {
+  const auto all = varve::clustersim::ClusterDefects();
+  if (std::getenv("VARVE_SLOW") != nullptr) return {all.begin(), all.end()};
+  return {*DefectNamed("acknowledged-when-accepted"), *DefectNamed("aborted-shown"),
+          *DefectNamed("commit-unchecked")};
+}
+
+INSTANTIATE_TEST_SUITE_P(All, ClusterDefects, ::testing::ValuesIn(DefectsToPlant()),
                          [](const auto& row) {
                            std::string out;
                            bool upper = true;
