@@ -7,6 +7,7 @@ import shutil
 import statistics
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -53,6 +54,16 @@ def kafka_settings(directory: Path, node: int, ports: list[int]) -> Path:
         "log.initial.task.delay.ms": 5000, "log.segment.delete.delay.ms": 1000})
 
 
+def await_brokers(bootstrap: str) -> None:
+    for _ in range(120):
+        listing = subprocess.run(["kcat", "-L", "-m", "1", "-b", bootstrap], capture_output=True, text=True,
+                                 check=False)
+        if " 3 brokers:" in listing.stdout:
+            return
+        time.sleep(0.5)
+    raise BenchmarkError("the three Kafka brokers did not start")
+
+
 @contextlib.contextmanager
 def kafka_cluster(directory: Path) -> Iterator[System]:
     try:
@@ -72,8 +83,9 @@ def kafka_cluster(directory: Path) -> Iterator[System]:
                     ["java", "-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
                      "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, "kafka.Kafka", settings],
                     stdout=log, stderr=log))
-        yield System("Kafka", ",".join(f"127.0.0.1:{port}" for port in ports[:3]),
-                     lambda: sum(process_cpu_seconds(process.pid) for process in processes))
+        bootstrap = ",".join(f"127.0.0.1:{port}" for port in ports[:3])
+        await_brokers(bootstrap)
+        yield System("Kafka", bootstrap, lambda: sum(process_cpu_seconds(process.pid) for process in processes))
     finally:
         for process in processes:
             process.kill()
