@@ -4,10 +4,12 @@
 
 #include <functional>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/env/file_system.h"
 #include "server/partition/coordinator.h"
 #include "storage/state_store/state_store.h"
 #include "varve/state/v1/queue_session.pb.h"
@@ -24,6 +26,9 @@ struct QueueCoordinatorParts {
   // must not call the coordinator from within.
   std::function<void(NodeId node, state::v1::QueueSessionEvents events)> send;
   Nanos flush_interval = 5 * kSecond;  // of the stored state, when it has changed
+  // Publishes are refused while the disk of `directory` is nearly full. Null: they never are.
+  FileSystem* files = nullptr;
+  std::string directory = {};
 };
 
 // Confined to the partition's shard. Every replica applies the log to the state store, and the

@@ -25,6 +25,11 @@ constexpr Nanos kShortestCompactionWait = kSecond;
 constexpr Nanos kLongestCompactionWait = 600 * kSecond;
 // Leaves most of any disk's bandwidth to producers and readers.
 constexpr uint64_t kCompactionBytesPerSecond = 32 * limits::kMiB;
+// In a log of queues nearly every byte becomes garbage, so compaction has to outrun the writes.
+constexpr uint64_t kGarbageBytesPerSecond = 1024 * limits::kMiB;
+// Garbage that is not worth a pass.
+constexpr uint64_t kToleratedGarbageBytes = 4 * limits::kMiB;
+constexpr Nanos kGarbageReviewInterval = 5 * kSecond;
 
 }  // namespace
 
@@ -36,7 +41,8 @@ LogCleaner::LogCleaner(const LocalReplica& replica, Appender& appender, ClockWat
       metrics_(metrics),
       policy_(policy),
       review_timer_(replica.shard(), replica.clock()),
-      compaction_timer_(replica.shard(), replica.clock()) {
+      compaction_timer_(replica.shard(), replica.clock()),
+      garbage_timer_(replica.shard(), replica.clock()) {
   appender_.SetSegmentBytes(policy_.segment_bytes);
 }
 
@@ -52,6 +58,7 @@ void LogCleaner::SetPolicy(const LogPolicy& policy) {
 void LogCleaner::Stop() {
   review_timer_.Cancel();
   compaction_timer_.Cancel();
+  garbage_timer_.Cancel();
   const absl::Status unknown = MakeError(
       Reason::OUTCOME_UNKNOWN, "the broker stopped before the trim was known to be committed");
   for (auto& [id, done] : std::exchange(trims_, {})) ReplyTrim(std::move(done), unknown);
@@ -254,6 +261,34 @@ uint64_t LogCleaner::CompactNow() {
   return compaction_backlog().waiting + replica_.log().active_segment_bytes();
 }
 
+void LogCleaner::NoteLiveBytes(uint64_t bytes) {
+  live_bytes_ = bytes;
+  ArmGarbageReview();
+}
+
+bool LogCleaner::IsMostlyGarbage() const {
+  return live_bytes_ && replica_.log().size_bytes() > 2 * *live_bytes_ + kToleratedGarbageBytes;
+}
+
+void LogCleaner::ArmGarbageReview() {
+  if (!garbage_timer_.armed() && !replica_.stopped() && policy_.compacts && IsMostlyGarbage())
+    garbage_timer_.Arm(kGarbageReviewInterval, [this] { ReviewGarbage(); });
+}
+
+// Tombstones take effect only from a closed segment, and they are too small to fill one. The leader
+// therefore closes the active segment when no closed one waits for a pass.
+void LogCleaner::ReviewGarbage() {
+  if (!IsMostlyGarbage()) return;
+  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  const bool has_records =
+      !segments.empty() && replica_.log().end().next_offset > segments.back().base_offset;
+  if (has_records && compaction_backlog().waiting == 0 && replica_.serving() &&
+      !appender_.segment_under_way())
+    appender_.WantSegment();
+  ReviewCompaction();
+  ArmGarbageReview();
+}
+
 // The timer runs only while closed segments wait. It backs off until another segment is closed.
 void LogCleaner::ArmCompaction() {
   compaction_timer_.Cancel();
@@ -270,6 +305,7 @@ CompactionBacklog LogCleaner::compaction_backlog() const {
   const Index done = replica_.log().compacted_through();
   for (size_t i = 0; i + 1 < segments.size(); ++i)
     (segments[i + 1].first_index > done + 1 ? out.waiting : out.compacted) += segments[i].bytes;
+  if (live_bytes_) out.mostly_garbage = IsMostlyGarbage();
   return out;
 }
 
@@ -278,7 +314,8 @@ void LogCleaner::ReviewCompaction() {
     return;
   const CompactionBacklog backlog = compaction_backlog();
   const bool asked = backlog.waiting > 0 && replica_.log().compacted_through() < asked_through_;
-  if (!asked && !IsDue(backlog)) return;
+  const bool again = tombstones_wait_ && backlog.waiting == 0 && IsMostlyGarbage();
+  if (!asked && !again && !IsDue(backlog)) return;
   // Followers report their applied index once, and that message may have been lost.
   if (replica_.serving()) replica_.raft().Give(raft::HeartbeatNow{});
   StateKeeper& state = replica_.state();
@@ -287,9 +324,11 @@ void LogCleaner::ReviewCompaction() {
   options.through =
       std::min({replica_.core().compaction_floor(), dispensable_index(), state.folded()});
   // Tombstones expire by time, so compaction pauses while the clock is not trusted.
-  if (options.through <= replica_.log().compacted_through() || !clock_watch_.Check().empty() ||
-      !state.current())
+  if ((options.through <= replica_.log().compacted_through() && !again) ||
+      !clock_watch_.Check().empty() || !state.current())
     return ArmCompaction();
+  options.again = again;
+  tombstones_wait_ = !again;
   options.transactions = VerdictsIn(state.items());
   const WallTime newest = replica_.log().ends().front().append_time;
   options.now = std::min(newest, replica_.clock().Wall());  // docs/internals/design-notes.md
@@ -298,7 +337,7 @@ void LogCleaner::ReviewCompaction() {
   options.delete_retention_ms = policy_.delete_retention_ms;
   // Retention requires equal segment boundaries on all replicas, which rules out merging.
   options.segment_bytes = policy_.retains_all ? policy_.segment_bytes : 0;
-  options.bytes_per_second = kCompactionBytesPerSecond;
+  options.bytes_per_second = live_bytes_ ? kGarbageBytesPerSecond : kCompactionBytesPerSecond;
   if (metrics_ != nullptr) options.bytes_read = metrics_->compaction_bytes_read;
   compacting_ = true;
   replica_.log().Compact(

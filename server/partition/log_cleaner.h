@@ -51,6 +51,7 @@ class LogCleaner {
   void NoteClosedSegments();
   void NoteFolded(Index durable);
   void NoteApplied(Index applied) { applied_ = applied; }
+  void NoteLiveBytes(uint64_t bytes);
   [[nodiscard]] uint64_t apply_lag() const;
 
  private:
@@ -61,6 +62,9 @@ class LogCleaner {
   [[nodiscard]] Offset RetainedFrom(WallTime now) const;
   [[nodiscard]] std::optional<WallTime> NextReview() const;
   [[nodiscard]] Index dispensable_index() const;
+  [[nodiscard]] bool IsMostlyGarbage() const;
+  void ArmGarbageReview();
+  void ReviewGarbage();
   void ArmCompaction();
   void ReviewCompaction();
   void FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report, bool rewrote);
@@ -83,6 +87,11 @@ class LogCleaner {
   bool compacting_ = false;
   Nanos compaction_wait_ = 0;
   ShardTimer compaction_timer_;
+
+  std::optional<uint64_t> live_bytes_;
+  bool tombstones_wait_ = false;  // The last pass has marked them, and another one removes them.
+
+  ShardTimer garbage_timer_;
 };
 
 }  // namespace varve::server

@@ -316,6 +316,7 @@ uint64_t Partition::CompactNow() { return cleaner_->CompactNow(); }
 CompactionBacklog Partition::compaction_backlog() const { return cleaner_->compaction_backlog(); }
 void Partition::NoteFolded(Index durable) { cleaner_->NoteFolded(durable); }
 void Partition::NoteApplied(Index applied) { cleaner_->NoteApplied(applied); }
+void Partition::NoteLiveBytes(uint64_t bytes) { cleaner_->NoteLiveBytes(bytes); }
 uint64_t Partition::apply_lag() const { return cleaner_->apply_lag(); }
 
 void Partition::ReceivePiece(raft::PieceMessage piece) { repair_->ReceivePiece(std::move(piece)); }

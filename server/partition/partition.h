@@ -202,6 +202,9 @@ class Partition final : private raft::GroupListener {
   void NoteFolded(Index durable);
   // It has so much, durable or not.
   void NoteApplied(Index applied);
+  // The log's owner estimates what a complete compaction would leave. From then on, the log is
+  // compacted whenever most of it is garbage.
+  void NoteLiveBytes(uint64_t bytes);
   // Committed entries that the fold lacks; 0 for a log without one.
   [[nodiscard]] uint64_t apply_lag() const;
   // Why the log's owner cannot fold it here; OK when it has everything again. Until then another

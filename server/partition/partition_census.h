@@ -12,7 +12,8 @@ namespace varve::server {
 
 // A pass of compaction reads everything: it is worth it when as much is new as is not.
 inline bool IsDue(const CompactionBacklog& backlog) {
-  return backlog.waiting > 0 && backlog.waiting >= backlog.compacted;
+  return backlog.waiting > 0 &&
+         backlog.mostly_garbage.value_or(backlog.waiting >= backlog.compacted);
 }
 
 struct PartitionCensus {

@@ -3,6 +3,7 @@
 #define VARVE_SERVER_PARTITION_PARTITION_TYPES_H_
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "common/base/types.h"
@@ -32,6 +33,8 @@ struct LogPolicy {
 struct CompactionBacklog {
   uint64_t waiting = 0;    // for their first pass
   uint64_t compacted = 0;  // the others
+  // Whether most of the log is garbage, if its owner says how much of it is live.
+  std::optional<bool> mostly_garbage = std::nullopt;
 };
 
 // Where the replicas of a partition are to be, as the metadata says. Its leader brings the group

@@ -28,6 +28,8 @@ class StoredFold {
   // Throws the present one away and begins an empty one at index 0.
   absl::Status Restart();
   [[nodiscard]] storage::FoldPosition position() const { return position_; }
+  // For reading the store directly, after Store.
+  [[nodiscard]] uint64_t generation() const { return generation_; }
   // `records` are those of `entry`, the next one. Stores first when much was applied since the last
   // time; with the store's error nothing changed.
   absl::Status Apply(const Entry& entry, std::vector<KeyedChange> records);

@@ -69,6 +69,10 @@ class StateStore {
   virtual absl::Status Scan(
       GroupId group, uint64_t generation, std::string_view prefix,
       absl::FunctionRef<bool(std::string_view key, std::string_view value)> visit) = 0;
+  // The same for the keys from `from` up to, but without, `to`.
+  virtual absl::Status ScanRange(
+      GroupId group, uint64_t generation, std::string_view from, std::string_view to,
+      absl::FunctionRef<bool(std::string_view key, std::string_view value)> visit) = 0;
   virtual absl::Status Flush() = 0;
   // Hash over all keys and values of the group's current fold, and its position; equal folds have
   // equal hashes in every implementation. For tests and operators. kContent leaves the position

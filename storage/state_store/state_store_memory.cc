@@ -111,7 +111,17 @@ class MemoryStateStore final : public StateStore {
   absl::Status Scan(GroupId group, uint64_t generation, std::string_view prefix,
                     absl::FunctionRef<bool(std::string_view, std::string_view)> visit) override {
     // Copied first: `visit` may call the store, and sees one moment whatever it changes.
-    for (const auto& [key, value] : CopyRange(group, generation, prefix))
+    const auto in_range = [&](const std::string& key) { return key.starts_with(prefix); };
+    for (const auto& [key, value] : CopyRange(group, generation, prefix, in_range))
+      if (!visit(key, value)) break;
+    return absl::OkStatus();
+  }
+
+  absl::Status ScanRange(
+      GroupId group, uint64_t generation, std::string_view from, std::string_view to,
+      absl::FunctionRef<bool(std::string_view, std::string_view)> visit) override {
+    const auto in_range = [&](const std::string& key) { return key < to; };
+    for (const auto& [key, value] : CopyRange(group, generation, from, in_range))
       if (!visit(key, value)) break;
     return absl::OkStatus();
   }
@@ -132,15 +142,16 @@ class MemoryStateStore final : public StateStore {
   }
 
  private:
-  std::vector<std::pair<std::string, std::string>> CopyRange(GroupId group, uint64_t generation,
-                                                             std::string_view prefix) {
+  std::vector<std::pair<std::string, std::string>> CopyRange(
+      GroupId group, uint64_t generation, std::string_view from,
+      absl::FunctionRef<bool(const std::string&)> in_range) {
     std::vector<std::pair<std::string, std::string>> range;
     const absl::MutexLock lock(&mutex_);
     const auto found = folds_.find(group);
     if (found == folds_.end() || found->second.generation != generation) return range;
     const auto& values = found->second.values;
-    for (auto at = values.lower_bound(prefix); at != values.end(); ++at) {
-      if (!at->first.starts_with(prefix)) break;
+    for (auto at = values.lower_bound(from); at != values.end(); ++at) {
+      if (!in_range(at->first)) break;
       range.emplace_back(at->first, at->second);
     }
     return range;

@@ -158,6 +158,11 @@ class RocksDbStateStore final : public StateStore {
                                                  std::string_view key) override;
   absl::Status Scan(GroupId group, uint64_t generation, std::string_view prefix,
                     absl::FunctionRef<bool(std::string_view, std::string_view)> visit) override;
+  absl::Status ScanRange(
+      GroupId group, uint64_t generation, std::string_view from, std::string_view to,
+      absl::FunctionRef<bool(std::string_view, std::string_view)> visit) override {
+    return ScanKeys(ValueKey(group, generation, from), ValueKey(group, generation, to), visit);
+  }
   absl::Status Flush() override;
   [[nodiscard]] std::map<GroupId, Fold> folds() const {
     const absl::MutexLock lock(&mutex_);
@@ -168,6 +173,9 @@ class RocksDbStateStore final : public StateStore {
   [[nodiscard]] absl::Status Mapped(const rocksdb::Status& status, std::string_view what) const {
     return FromRocksDb(status, path_, what);
   }
+  // An empty `end` is no bound.
+  absl::Status ScanKeys(const std::string& begin, const std::string& end,
+                        absl::FunctionRef<bool(std::string_view, std::string_view)> visit);
   absl::Status BeginStore();
   absl::Status LoadFolds();
   void DeleteFold(GroupId group, const Fold& fold, rocksdb::WriteBatch* batch);
@@ -312,7 +320,12 @@ absl::Status RocksDbStateStore::Scan(
     GroupId group, uint64_t generation, std::string_view prefix,
     absl::FunctionRef<bool(std::string_view, std::string_view)> visit) {
   const std::string begin = ValueKey(group, generation, prefix);
-  const std::string end = PrefixEnd(begin);
+  return ScanKeys(begin, PrefixEnd(begin), visit);
+}
+
+absl::Status RocksDbStateStore::ScanKeys(
+    const std::string& begin, const std::string& end,
+    absl::FunctionRef<bool(std::string_view, std::string_view)> visit) {
   const rocksdb::Slice upper_bound = ToSlice(end);
   rocksdb::ReadOptions options;
   if (!end.empty()) options.iterate_upper_bound = &upper_bound;

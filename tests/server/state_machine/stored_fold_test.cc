@@ -36,6 +36,11 @@ class CountingStore final : public storage::StateStore {
                     absl::FunctionRef<bool(std::string_view, std::string_view)> visit) override {
     return inner_->Scan(group, generation, prefix, visit);
   }
+  absl::Status ScanRange(
+      GroupId group, uint64_t generation, std::string_view from, std::string_view to,
+      absl::FunctionRef<bool(std::string_view, std::string_view)> visit) override {
+    return inner_->ScanRange(group, generation, from, to, visit);
+  }
   absl::Status Flush() override { return inner_->Flush(); }
 
   bool is_full = false;
