@@ -20,20 +20,23 @@ varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_
 # Listening sockets and connection budgets, for every port.
 varve_library(varve_server_net COLD FOLDERS net DEPS varve_common)
 
+# Certificates, TLS sessions, and the relay that ends TLS for gRPC and HTTP.
+varve_library(varve_server_tls COLD FOLDERS tls DEPS varve_server_net OpenSSL::SSL PRIVATE_DEPS Threads::Threads)
+
 # Threads, sockets and TLS streams for the Kafka and AMQP listeners.
 varve_library(varve_server_asio FOLDERS asio DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads)
 
 # The HTTP listener: metrics, health, admin.
 varve_library(varve_server_http COLD
   FOLDERS http
-  DEPS varve_server varve_server_net
+  DEPS varve_server varve_server_tls
   PRIVATE_DEPS PkgConfig::HTTPLIB prometheus-cpp::core)
 
 if(VARVE_GRPC)
   # The gRPC listeners for clients and for other brokers; no other server code includes generated gRPC code.
   varve_library(varve_server_rpc COLD
     FOLDERS grpc peer
-    DEPS varve_server varve_server_net varve_proto_v1 varve_proto_internal
+    DEPS varve_server varve_server_tls varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
 
   # The process varved.

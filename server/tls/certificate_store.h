@@ -32,7 +32,7 @@ struct TlsPem {
 
 struct TlsReport {
   int64_t certificate_expiry = 0;  // Unix seconds; the earliest in the chain
-  int64_t ca_expiry = 0;           // the latest in tls.ca; 0 without a CA
+  int64_t ca_expiry = 0;           // of the CA that signed it, else the latest in tls.ca; or 0
   std::string reload_error;        // why the files on disk are not in use; empty if they are
   uint64_t reloads = 0;
   uint64_t refused_connections = 0;
@@ -65,8 +65,9 @@ class CertificateStore {
   virtual void NoteRefusal(std::string_view listener, std::string_view client,
                            std::string_view cause) = 0;
 
-  // Reads the files, and uses them if they have changed and are valid. Otherwise the old ones stay
-  // in use. The owner calls it every second, from one thread at a time.
+  // Reads the files. Changed ones are used once two calls in a row have seen the same valid
+  // contents; until then the old ones stay in use. The owner calls it every second, from one thread
+  // at a time.
   virtual void Reload() = 0;
   [[nodiscard]] virtual TlsReport Report() const = 0;
 };

@@ -24,6 +24,7 @@ inline constexpr std::string_view kTlsOnPlaintextPort =
 // block; an Acceptor hands a socket over only when that byte has arrived. No request of Kafka
 // (within its size limit), AMQP or HTTP begins with the same byte.
 bool BeginsWithTls(int socket);
+bool BeginsWithTls(std::string_view first_bytes);
 
 // The user that the client's verified certificate names: the common name (CN) of its subject.
 // Empty if there is no certificate, if it has no or several common names, or if it is a broker's.

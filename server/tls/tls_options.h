@@ -24,6 +24,9 @@ struct TlsOptions {
   ClientCertificates client_certificates = ClientCertificates::kOptional;
   // The organizational unit (OU) in the subject that marks a certificate as a broker's.
   std::string broker_unit = "varve-broker";
+  // The host under which other brokers reach this one; empty if it runs alone. With it, the files
+  // are valid only if other brokers would accept the certificate.
+  std::string peer_host;
 };
 
 }  // namespace varve::server

@@ -1,0 +1,206 @@
+#include "server/tls/tls_contexts.h"
+
+#include <openssl/err.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/base/error.h"
+#include "server/tls/certificates.h"
+
+namespace varve::server {
+namespace {
+
+// A client's chain is held before it is verified. OpenSSL's default is 100 KiB.
+constexpr int kMaxClientChainBytes = 32 << 10;
+
+struct ParsedFiles {
+  std::vector<Certificate> chain;
+  PrivateKey key;
+  std::vector<Certificate> authorities;
+  std::shared_ptr<X509_STORE> trusted;
+};
+
+absl::Status InvalidFile(std::string_view setting, const std::string& path, std::string_view what) {
+  return MakeError(Reason::CONFIG_FILE_INVALID, setting, " ", path, " ", what);
+}
+
+// A context may outlive its store, so it owns a copy of the broker unit.
+int BrokerUnitIndex() {
+  static const int index = SSL_CTX_get_ex_new_index(
+      0, nullptr, nullptr, nullptr,
+      [](void*, void* unit, auto...) { delete static_cast<std::string*>(unit); });
+  return index;
+}
+
+int VerifyBroker(int verified, X509_STORE_CTX* check) {
+  if (verified != 1 || X509_STORE_CTX_get_error_depth(check) != 0) return verified;
+  const auto* session =
+      static_cast<SSL*>(X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx()));
+  if (HasUnit(*X509_STORE_CTX_get0_cert(check), BrokerUnitOf(session))) return 1;
+  X509_STORE_CTX_set_error(check, X509_V_ERR_APPLICATION_VERIFICATION);
+  return 0;
+}
+
+int SelectHttp2(SSL* /*session*/, const unsigned char** chosen, unsigned char* chosen_size,
+                const unsigned char* offered, unsigned offered_size, void* /*argument*/) {
+  for (unsigned at = 0; at + 2 < offered_size; at += 1U + offered[at]) {
+    if (offered[at] != 2 || offered[at + 1] != 'h' || offered[at + 2] != '2') continue;
+    *chosen = offered + at + 1;
+    *chosen_size = 2;
+    return SSL_TLSEXT_ERR_OK;
+  }
+  return SSL_TLSEXT_ERR_ALERT_FATAL;
+}
+
+absl::StatusOr<ParsedFiles> ParseFiles(const TlsOptions& options, const TlsPem& files) {
+  auto chain = ParseCertificates(files.certificate_chain);
+  if (!chain.ok()) return InvalidFile("tls.cert", options.cert_file, MessageOf(chain.status()));
+  auto key = ParsePrivateKey(files.private_key);
+  if (!key.ok()) return InvalidFile("tls.key", options.key_file, MessageOf(key.status()));
+  ParsedFiles parsed{*std::move(chain), *std::move(key), {}, {X509_STORE_new(), X509_STORE_free}};
+  if (X509_check_private_key(parsed.chain.front().get(), parsed.key.get()) != 1) {
+    ERR_clear_error();
+    return InvalidFile("tls.key", options.key_file,
+                       StrCat("is not the key of the first certificate in ", options.cert_file));
+  }
+  if (options.ca_file.empty()) return parsed;
+  auto authorities = ParseCertificates(files.ca);
+  if (!authorities.ok())
+    return InvalidFile("tls.ca", options.ca_file, MessageOf(authorities.status()));
+  parsed.authorities = *std::move(authorities);
+  for (const Certificate& authority : parsed.authorities)
+    X509_STORE_add_cert(parsed.trusted.get(), authority.get());
+  return parsed;
+}
+
+// Verifies the broker's own certificate, whatever its dates. Returns the expiry of its root CA.
+absl::StatusOr<int64_t> VerifyOwnChain(const ParsedFiles& files, int purpose) {
+  const std::shared_ptr<STACK_OF(X509)> sent(sk_X509_new_null(),
+                                             [](STACK_OF(X509) * stack) { sk_X509_free(stack); });
+  for (const Certificate& certificate : files.chain) sk_X509_push(sent.get(), certificate.get());
+  const std::shared_ptr<X509_STORE_CTX> check(X509_STORE_CTX_new(), X509_STORE_CTX_free);
+  X509_STORE_CTX_init(check.get(), files.trusted.get(), files.chain.front().get(), sent.get());
+  X509_STORE_CTX_set_flags(check.get(), X509_V_FLAG_NO_CHECK_TIME);
+  X509_STORE_CTX_set_purpose(check.get(), purpose);
+  if (X509_verify_cert(check.get()) == 1) {
+    const STACK_OF(X509)* built = X509_STORE_CTX_get0_chain(check.get());
+    return ExpiryOf(*sk_X509_value(built, sk_X509_num(built) - 1));
+  }
+  ERR_clear_error();
+  const int error = X509_STORE_CTX_get_error(check.get());
+  if (error == X509_V_ERR_INVALID_PURPOSE)
+    return MakeError(Reason::CONFIG_FILE_INVALID,
+                     "needs the extended key usages serverAuth and clientAuth, because brokers "
+                     "connect to each other");
+  return MakeError(Reason::CONFIG_FILE_INVALID, "is not signed by a CA in tls.ca (",
+                   X509_verify_cert_error_string(error), "), so other brokers would refuse it");
+}
+
+absl::Status CheckForPeers(const TlsOptions& options, const ParsedFiles& files) {
+  absl::Status status =
+      CheckBrokerCertificate(*files.chain.front(), options.broker_unit, options.peer_host);
+  for (const int purpose : {X509_PURPOSE_SSL_SERVER, X509_PURPOSE_SSL_CLIENT})
+    status.Update(VerifyOwnChain(files, purpose).status());
+  return status.ok() ? status : InvalidFile("tls.cert", options.cert_file, MessageOf(status));
+}
+
+absl::Status CheckDates(const TlsOptions& options, const std::vector<Certificate>& chain) {
+  for (const Certificate& certificate : chain) {
+    if (X509_cmp_current_time(X509_get0_notAfter(certificate.get())) < 0)
+      return InvalidFile("tls.cert", options.cert_file,
+                         StrCat("expired on ", FormatUnixTime(ExpiryOf(*certificate))));
+    if (X509_cmp_current_time(X509_get0_notBefore(certificate.get())) > 0)
+      return InvalidFile("tls.cert", options.cert_file, "is not valid yet");
+  }
+  return absl::OkStatus();
+}
+
+int VerifyModeOf(const TlsOptions& options, TlsPort port) {
+  constexpr int kDemand = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
+  if (port == TlsPort::kPeer) return kDemand;
+  if (options.client_certificates == ClientCertificates::kRequired)
+    return port == TlsPort::kHttp ? SSL_VERIFY_PEER : kDemand;
+  if (options.client_certificates == ClientCertificates::kNone || options.ca_file.empty())
+    return SSL_VERIFY_NONE;
+  return SSL_VERIFY_PEER;
+}
+
+void SetProtocolRules(SSL_CTX* context) {
+  // Debian's default, whatever openssl.cnf says: RSA keys have 2048 bits or more, and no SHA-1.
+  SSL_CTX_set_security_level(context, std::max(2, SSL_CTX_get_security_level(context)));
+  SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
+  SSL_CTX_set_cipher_list(context, "ECDHE+AES128+AESGCM:ECDHE+AESGCM:ECDHE+CHACHA20");
+  SSL_CTX_set_ciphersuites(
+      context, "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256");
+  SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION | SSL_OP_NO_TICKET |
+                                   SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
+  // A resumed session would skip the check of a certificate that has expired since.
+  SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+  SSL_CTX_set_num_tickets(context, 0);
+  SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
+  SSL_CTX_set_max_cert_list(context, kMaxClientChainBytes);
+}
+
+absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeContext(const TlsOptions& options,
+                                                     const ParsedFiles& files, TlsPort port) {
+  std::shared_ptr<SSL_CTX> owner(SSL_CTX_new(TLS_server_method()), SSL_CTX_free);
+  SSL_CTX* context = owner.get();
+  if (context == nullptr)
+    return MakeError(Reason::CONFIG_FILE_INVALID, "OpenSSL cannot start: ", TakeOpenSslError());
+  SetProtocolRules(context);
+  bool ok = SSL_CTX_use_certificate(context, files.chain.front().get()) == 1 &&
+            SSL_CTX_use_PrivateKey(context, files.key.get()) == 1;
+  for (size_t i = 1; ok && i < files.chain.size(); ++i)
+    ok = SSL_CTX_add1_chain_cert(context, files.chain[i].get()) == 1;
+  if (!ok)
+    return InvalidFile("tls.cert", options.cert_file,
+                       StrCat("cannot be used: ", TakeOpenSslError()));
+  SSL_CTX_set1_cert_store(context, files.trusted.get());
+  SSL_CTX_set_ex_data(context, BrokerUnitIndex(), new std::string(options.broker_unit));
+  SSL_CTX_set_verify(context, VerifyModeOf(options, port),
+                     port == TlsPort::kPeer ? VerifyBroker : nullptr);
+  if (port == TlsPort::kGrpc || port == TlsPort::kPeer)
+    SSL_CTX_set_alpn_select_cb(context, SelectHttp2, nullptr);
+  return owner;
+}
+
+int64_t AuthorityExpiry(const ParsedFiles& files) {
+  if (const auto own = VerifyOwnChain(files, X509_PURPOSE_SSL_SERVER); own.ok()) return *own;
+  int64_t latest = 0;
+  for (const Certificate& authority : files.authorities)
+    latest = std::max(latest, ExpiryOf(*authority));
+  return latest;
+}
+
+}  // namespace
+
+absl::StatusOr<TlsContexts> MakeTlsContexts(const TlsOptions& options, const TlsPem& files) {
+  VARVE_ASSIGN_OR_RETURN(const ParsedFiles parsed, ParseFiles(options, files));
+  if (!options.peer_host.empty()) VARVE_RETURN_IF_ERROR(CheckForPeers(options, parsed));
+  TlsContexts contexts;
+  for (size_t port = 0; port < contexts.by_port.size(); ++port) {
+    VARVE_ASSIGN_OR_RETURN(contexts.by_port[port],
+                           MakeContext(options, parsed, static_cast<TlsPort>(port)));
+  }
+  contexts.pem = std::make_shared<const TlsPem>(
+      TlsPem{ToPem(parsed.chain), ToPem(parsed.key), ToPem(parsed.authorities)});
+  contexts.certificate_expiry = INT64_MAX;
+  for (const Certificate& certificate : parsed.chain)
+    contexts.certificate_expiry = std::min(contexts.certificate_expiry, ExpiryOf(*certificate));
+  contexts.ca_expiry = AuthorityExpiry(parsed);
+  contexts.validity = CheckDates(options, parsed.chain);
+  return contexts;
+}
+
+std::string_view BrokerUnitOf(const SSL* session) {
+  const auto* unit =
+      static_cast<std::string*>(SSL_CTX_get_ex_data(SSL_get_SSL_CTX(session), BrokerUnitIndex()));
+  return unit != nullptr ? std::string_view(*unit) : std::string_view();
+}
+
+}  // namespace varve::server

@@ -1,0 +1,31 @@
+// TlsContexts: what one valid set of certificate, key and CA gives the listeners.
+#ifndef VARVE_SERVER_TLS_TLS_CONTEXTS_H_
+#define VARVE_SERVER_TLS_TLS_CONTEXTS_H_
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <string_view>
+
+#include "absl/status/statusor.h"
+#include "server/tls/certificate_store.h"
+
+namespace varve::server {
+
+struct TlsContexts {
+  std::array<std::shared_ptr<SSL_CTX>, 4> by_port;  // indexed by TlsPort
+  std::shared_ptr<const TlsPem> pem;                // written anew, without the files' other text
+  int64_t certificate_expiry = 0;
+  int64_t ca_expiry = 0;
+  absl::Status validity;  // an error if the certificate has expired or is not valid yet
+};
+
+// `files` holds the contents of the files that `options` names. Fails with CONFIG_FILE_INVALID.
+absl::StatusOr<TlsContexts> MakeTlsContexts(const TlsOptions& options, const TlsPem& files);
+
+// The tls.broker_unit with which the context of `session` was made.
+std::string_view BrokerUnitOf(const SSL* session);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_TLS_TLS_CONTEXTS_H_
