@@ -6,7 +6,9 @@
 #include <thread>
 #include <utility>
 
+#include "client/core/credentials.h"
 #include "client/core/metadata.h"
+#include "client/core/secure_connector.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/cluster.pb.h"
 #include "common/base/limits.h"
@@ -40,12 +42,15 @@ struct ClientCore::CallState {
   size_t asked = 0;  // in this round
   uint32_t rounds = 0;
   uint32_t redirects = 0;
+  Status tls_failure = {};  // of a broker in this round
 };
 
-ClientCore::ClientCore(ClientOptions options)
+ClientCore::ClientCore(ClientOptions options, std::shared_ptr<Credentials> credentials)
     : options_(std::move(options)),
-      connector_(GrpcConnector(options_.client_id, ToNanos(options_.retry_backoff),
-                               ToNanos(options_.retry_backoff_max))),
+      credentials_(credentials ? std::move(credentials) : std::make_shared<Credentials>()),
+      connector_(SecureConnector(GrpcConnector(options_.client_id, ToNanos(options_.retry_backoff),
+                                               ToNanos(options_.retry_backoff_max), credentials_),
+                                 credentials_)),
       random_(SystemRandom()),
       metadata_(std::make_unique<Metadata>(*this)),
       brokers_(options_.bootstrap.size()),
@@ -131,7 +136,9 @@ void ClientCore::Attempt(std::shared_ptr<CallState> call) {
 void ClientCore::AfterAttempt(std::shared_ptr<CallState> call, const Status& status,
                               size_t broker) {
   const std::string& address = options_.bootstrap[broker];
-  const bool silent = status.reason() == "UNAVAILABLE" || status.reason() == "DEADLINE_EXCEEDED";
+  if (status.reason() == "TLS_FAILED") call->tls_failure = status;
+  const bool silent = status.reason() == "UNAVAILABLE" || status.reason() == "DEADLINE_EXCEEDED" ||
+                      status.reason() == "TLS_FAILED";
   somebody_answered_ = !silent;
   silent ? brokers_.OnSilence(broker) : brokers_.OnAnswer(broker);
   // Decisions are the controller's, and whoever is asked says where that is.
@@ -144,6 +151,12 @@ void ClientCore::AfterAttempt(std::shared_ptr<CallState> call, const Status& sta
                     AfterAttempt(call, redirected, broker);
                   });
   }
+  // One broker's bad certificate does not stop a read. If no other broker answers, it is the cause.
+  if (silent && call->kind == CallKind::kRead && !call->tls_failure.ok()) {
+    if (++call->asked < options_.bootstrap.size() && Now() < call->deadline)
+      return Attempt(std::move(call));
+    return call->done(call->tls_failure, address);
+  }
   // While a controller is being elected nothing was done, so that a write may be asked again too.
   const bool no_controller = status.reason() == "LEADER_UNKNOWN" ||
                              status.reason() == "NOT_LEADER" || status.reason() == "STARTING" ||
@@ -153,6 +166,7 @@ void ClientCore::AfterAttempt(std::shared_ptr<CallState> call, const Status& sta
   if (!again || Now() >= call->deadline) return call->done(status, address);
   if (++call->asked < options_.bootstrap.size()) return Attempt(std::move(call));
   call->asked = 0;
+  call->tls_failure = {};
   const Nanos pause = BackoffFor(++call->rounds);
   if (call->rounds >= kReadRounds || Now() + pause >= call->deadline) {
     return call->done(status, address);
@@ -192,16 +206,24 @@ Status ClientOptions::Validate() const {
   return {};
 }
 
-Result<Client> Client::Create(ClientOptions options) {
+Result<Client> Client::Create(ClientOptions options) { return Create(std::move(options), {}); }
+
+Result<Client> Client::Create(ClientOptions options, const SecurityOptions& security) {
   if (Status status = options.Validate(); !status.ok()) return status;
+  const Result<std::shared_ptr<client::Credentials>> credentials =
+      client::Credentials::Create(security);
+  if (!credentials.ok()) return credentials.status();
+  for (const std::string& address : options.bootstrap) {
+    if (Status status = (*credentials)->CheckDestination(address); !status.ok()) return status;
+  }
   // The last reference may go in a callback, and a thread cannot wait for itself: another one takes
   // the core down then, when what runs on it has returned.
   const auto take_down = [](client::ClientCore* core) {
     if (!core->executor().InExecutor()) return delete core;
     std::thread([core] { delete core; }).detach();
   };
-  return Client(
-      std::shared_ptr<client::ClientCore>(new client::ClientCore(std::move(options)), take_down));
+  return Client(std::shared_ptr<client::ClientCore>(
+      new client::ClientCore(std::move(options), *credentials), take_down));
 }
 
 Client::Client(std::shared_ptr<client::ClientCore> core) : core_(std::move(core)) {}
@@ -210,6 +232,10 @@ Client& Client::operator=(const Client&) = default;
 Client::Client(Client&&) noexcept = default;
 Client& Client::operator=(Client&&) noexcept = default;
 Client::~Client() = default;
+
+Status Client::SetPassword(std::string_view password) {
+  return core_->credentials().SetPassword(password);
+}
 
 }  // namespace v0
 }  // namespace varve

@@ -51,10 +51,12 @@ enum class CallKind { kRead, kWrite };
 // executor included.
 class ClientCore {
  public:
-  explicit ClientCore(ClientOptions options);
+  // Without `credentials` it uses plaintext and does not log in.
+  explicit ClientCore(ClientOptions options, std::shared_ptr<Credentials> credentials = nullptr);
   ~ClientCore();
 
   [[nodiscard]] const ClientOptions& options() const { return options_; }
+  Credentials& credentials() { return *credentials_; }
   Executor& executor() { return *executor_; }
   // For threads that may outlive this object.
   const std::shared_ptr<Mailbox>& mailbox() { return mailbox_; }
@@ -91,6 +93,7 @@ class ClientCore {
   void AfterAttempt(std::shared_ptr<CallState> call, const Status& status, size_t broker);
 
   const ClientOptions options_;
+  const std::shared_ptr<Credentials> credentials_;
   std::unique_ptr<RpcConnector> connector_;
   std::unique_ptr<Random> random_;  // executor only
   std::unique_ptr<Metadata> metadata_;

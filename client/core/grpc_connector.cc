@@ -13,6 +13,7 @@
 #include <thread>
 #include <utility>
 
+#include "client/core/credentials.h"
 #include "client/core/rpc.h"
 #include "common/base/limits.h"
 #include "common/base/strings.h"
@@ -117,11 +118,10 @@ using Destinations = std::map<std::string, Destination>;
 
 class GrpcStream : public RpcStream, public grpc::ClientBidiReactor<ByteBuffer, ByteBuffer> {
  public:
-  GrpcStream(std::shared_ptr<CallsUnderWay> calls, const std::string& client_id,
-             std::shared_ptr<RpcStreamListener> listener)
-      : context_(std::move(calls)), listener_(std::move(listener)) {
-    context_->AddMetadata("varve-client-id", client_id);
-  }
+  GrpcStream(std::shared_ptr<CallsUnderWay> calls, std::shared_ptr<RpcStreamListener> listener)
+      : context_(std::move(calls)), listener_(std::move(listener)) {}
+
+  grpc::ClientContext& context() { return *context_; }
 
   // Keeps `self` until the stream is over.
   void Start(grpc::GenericStub& stub, const std::string& method, std::shared_ptr<GrpcStream> self) {
@@ -224,8 +224,9 @@ struct UnaryCall {
 
 class Connector : public RpcConnector {
  public:
-  Connector(std::string client_id, Nanos first_backoff, Nanos most_backoff)
-      : client_id_(std::move(client_id)) {
+  Connector(std::string client_id, Nanos first_backoff, Nanos most_backoff,
+            std::shared_ptr<const Credentials> credentials)
+      : client_id_(std::move(client_id)), credentials_(std::move(credentials)) {
     arguments_.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxRequestBytes));
     arguments_.SetMaxSendMessageSize(static_cast<int>(limits::kMaxRequestBytes));
     arguments_.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, kKeepaliveMs);
@@ -276,7 +277,7 @@ class Connector : public RpcConnector {
             std::shared_ptr<MessageLite> reply, Nanos timeout,
             std::function<void(RpcStatus)> done) override {
     auto call = std::make_shared<UnaryCall>(calls_);
-    call->context->AddMetadata("varve-client-id", client_id_);
+    Identify(*call->context);
     call->context->set_deadline(std::chrono::system_clock::now() +
                                 std::chrono::nanoseconds(timeout));
     call->request = ToBuffer({request.SerializeAsString(), nullptr});
@@ -289,20 +290,40 @@ class Connector : public RpcConnector {
 
   std::shared_ptr<RpcStream> OpenStream(const std::string& address, const std::string& method,
                                         std::shared_ptr<RpcStreamListener> listener) override {
-    auto stream = std::make_shared<GrpcStream>(calls_, client_id_, std::move(listener));
+    auto stream = std::make_shared<GrpcStream>(calls_, std::move(listener));
+    Identify(stream->context());
     stream->Start(*StubOf(address), method, stream);
     return stream;
   }
 
  private:
+  void Identify(grpc::ClientContext& context) const {
+    context.AddMetadata("varve-client-id", client_id_);
+    if (const std::string login = credentials_->Authorization(); !login.empty())
+      context.AddMetadata("authorization", login);
+  }
+
+  [[nodiscard]] std::shared_ptr<grpc::Channel> NewChannel(const std::string& address) const {
+    grpc::ChannelArguments arguments = arguments_;
+    const ClientTls* tls = credentials_->tls();
+    if (tls == nullptr) {
+      // A proxy named in the environment would carry a password off this machine.
+      if (IsLocalAddress(address)) arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
+      return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
+    }
+    if (!tls->server_name.empty()) arguments.SetSslTargetNameOverride(tls->server_name);
+    return grpc::CreateCustomChannel(
+        address, grpc::SslCredentials({tls->ca_pem, tls->key_pem, tls->certificate_pem}),
+        arguments);
+  }
+
   // The client paces its attempts itself, and knows from others when a broker is back: gRPC's own
   // pause, which grows while one is away, must not come on top.
   std::shared_ptr<grpc::GenericStub> StubOf(const std::string& address) {
     std::lock_guard lock(mutex_);
     Destination& to = destinations_[address];
     if (to.stub == nullptr) {
-      to.channel =
-          grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments_);
+      to.channel = NewChannel(address);
       to.stub = std::make_shared<grpc::GenericStub>(to.channel);
     } else if (to.channel->GetState(false) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
       grpc::experimental::ChannelResetConnectionBackoff(to.channel.get());
@@ -311,6 +332,7 @@ class Connector : public RpcConnector {
   }
 
   const std::string client_id_;
+  const std::shared_ptr<const Credentials> credentials_;
   grpc::ChannelArguments arguments_;
   std::mutex mutex_;
   Destinations destinations_;
@@ -320,8 +342,11 @@ class Connector : public RpcConnector {
 }  // namespace
 
 std::unique_ptr<RpcConnector> GrpcConnector(std::string client_id, Nanos first_backoff,
-                                            Nanos most_backoff) {
-  return std::make_unique<Connector>(std::move(client_id), first_backoff, most_backoff);
+                                            Nanos most_backoff,
+                                            std::shared_ptr<const Credentials> credentials) {
+  if (credentials == nullptr) credentials = std::make_shared<Credentials>();
+  return std::make_unique<Connector>(std::move(client_id), first_backoff, most_backoff,
+                                     std::move(credentials));
 }
 
 }  // namespace varve::client

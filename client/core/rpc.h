@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "common/env/clock.h"
+#include "varve/status.h"
 
 namespace google::protobuf {
 class MessageLite;
@@ -15,11 +16,14 @@ class MessageLite;
 
 namespace varve::client {
 
+class Credentials;
+
 // How a call ended: a gRPC code, its text and its binary details (a serialised Status).
 struct RpcStatus {
   int code = 0;
   std::string message;
   std::string details;
+  Status cause = {};  // set if the client has found the cause by itself
 };
 
 // One message to write: `head`, then the bytes of `tail`, which are not copied.
@@ -67,8 +71,10 @@ class RpcConnector {
 
 // `client_id` travels with every call. `backoff` bounds the pauses between attempts to connect that
 // nobody asks for; a call or stream to an address that cannot be reached begins one at once.
-std::unique_ptr<RpcConnector> GrpcConnector(std::string client_id, Nanos first_backoff,
-                                            Nanos most_backoff);
+// Without `credentials` it uses plaintext and does not log in.
+std::unique_ptr<RpcConnector> GrpcConnector(
+    std::string client_id, Nanos first_backoff, Nanos most_backoff,
+    std::shared_ptr<const Credentials> credentials = nullptr);
 
 }  // namespace varve::client
 

@@ -146,6 +146,7 @@ Status FromWire(const wire::Status& status) {
 
 Status FromRpc(const RpcStatus& status, std::string_view address) {
   if (status.code == 0) return {};
+  if (!status.cause.ok()) return status.cause;
   wire::Status details;
   if (!status.details.empty() && details.ParseFromString(status.details) && details.code() != 0) {
     return FromWire(details);

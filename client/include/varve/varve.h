@@ -10,6 +10,8 @@
 #include "varve/producer.h"            // IWYU pragma: export
 #include "varve/reader.h"              // IWYU pragma: export
 #include "varve/record.h"              // IWYU pragma: export
+#include "varve/security_admin.h"      // IWYU pragma: export
+#include "varve/security_options.h"    // IWYU pragma: export
 #include "varve/status.h"              // IWYU pragma: export
 #include "varve/transaction.h"         // IWYU pragma: export
 #include "varve/transaction_status.h"  // IWYU pragma: export

@@ -1,0 +1,235 @@
+#include "varve/security_admin.h"
+
+#include <initializer_list>
+#include <type_traits>
+#include <utility>
+
+#include "client/core/admin_call.h"
+#include "client/core/blocking.h"
+#include "client/core/client_access.h"
+#include "client/core/credentials.h"
+#include "client_wire/security.pb.h"
+#include "common/base/text.h"
+
+namespace varve {
+namespace client::security_wire {
+namespace {
+
+template <class Reply, class Request, class Read>
+auto Perform(ClientCore& core, CallKind kind, std::string_view method, Request request, Read read) {
+  using Value = std::invoke_result_t<Read, const Reply&>;
+  using R = std::conditional_t<std::is_same_v<Value, Status>, Status, Result<Value>>;
+  if (core.executor().InExecutor())
+    return R(Error(Reason::INVALID_REQUEST, "this call blocks, so a callback cannot make it"));
+  return Await<R>(core, core.options().request_timeout, [&](std::function<void(R)> done) {
+    Ask<Reply>(core, kind, StrCat("/varve.v1.SecurityService/", method), std::move(request),
+               std::move(done), read);
+  });
+}
+
+Status CheckTexts(std::string_view what, std::initializer_list<std::optional<std::string>> texts) {
+  for (const std::optional<std::string>& text : texts)
+    if (text && !IsUtf8(*text)) return CheckUtf8(what, *text);
+  return {};
+}
+
+// A request with a new password is held to the same rule as a login, also if the client has none.
+Status CheckNewPassword(ClientCore& core, const std::optional<std::string>& password) {
+  if (!password) return {};
+  for (const std::string& address : core.options().bootstrap) {
+    if (Status status = core.credentials().CheckPasswordRoute(address); !status.ok()) return status;
+  }
+  return CheckUtf8("the password", *password);
+}
+
+UserDescription UserOf(const wire::User& from) {
+  UserDescription to{from.name(), from.super_user(), from.created_ms()};
+  to.credentials.reserve(static_cast<size_t>(from.credentials_size()));
+  for (const wire::Credential& each : from.credentials()) {
+    to.credentials.push_back(
+        {each.id(), each.created_ms(), {each.mechanisms().begin(), each.mechanisms().end()}});
+  }
+  return to;
+}
+
+AclEntry AclOf(const wire::Acl& from) {
+  return {.user = from.user(),
+          .resource = static_cast<AclResource>(from.resource()),
+          .name = from.name(),
+          .prefixed = from.prefixed(),
+          .operation = static_cast<AclOperation>(from.operation()),
+          .deny = from.deny(),
+          .host = from.host()};
+}
+
+UserQuota QuotaOf(const wire::Quota& from) {
+  return {from.user(), from.produce_bytes_per_second(), from.consume_bytes_per_second(),
+          from.connections()};
+}
+
+template <class Messages, class Message, class Value>
+std::vector<Value> Each(const Messages& messages, Value (*convert)(const Message&)) {
+  std::vector<Value> values;
+  values.reserve(static_cast<size_t>(messages.size()));
+  for (const Message& message : messages) values.push_back(convert(message));
+  return values;
+}
+
+Status Fill(const AclSelector& from, wire::AclFilter* to) {
+  if (from.user) to->set_user(*from.user);
+  if (from.resource) to->set_resource(static_cast<wire::AclResource>(*from.resource));
+  if (from.name) to->set_name(*from.name);
+  if (from.prefixed) to->set_prefixed(*from.prefixed);
+  if (from.operation) to->set_operation(static_cast<wire::AclOperation>(*from.operation));
+  if (from.deny) to->set_deny(*from.deny);
+  if (from.host) to->set_host(*from.host);
+  to->set_match(from.match);
+  return CheckTexts("a name in an ACL", {from.user, from.name, from.host});
+}
+
+Result<std::vector<UserDescription>> Users(ClientCore& core, wire::ListUsersRequest request) {
+  return Perform<wire::ListUsersReply>(
+      core, CallKind::kRead, "ListUsers", std::move(request),
+      [](const wire::ListUsersReply& reply) { return Each(reply.users(), UserOf); });
+}
+
+}  // namespace
+}  // namespace client::security_wire
+
+inline namespace v0 {
+
+using client::CallKind;
+using client::security_wire::Perform;
+namespace security_wire = client::security_wire;
+namespace wire = client::wire;
+
+SecurityAdmin::SecurityAdmin(const Client& client) : core_(client::ClientAccess::CoreOf(client)) {}
+
+Result<UserDescription> SecurityAdmin::CreateUser(const NewUser& user) {
+  for (const Status& status : {client::CheckUtf8("the user name", user.name),
+                               security_wire::CheckNewPassword(*core_, user.password)})
+    if (!status.ok()) return status;
+  wire::CreateUserRequest request;
+  request.set_user(user.name);
+  if (user.password) request.set_password(*user.password);
+  request.set_super_user(user.super_user);
+  return Perform<wire::CreateUserReply>(
+      *core_, CallKind::kWrite, "CreateUser", std::move(request),
+      [](const wire::CreateUserReply& reply) { return security_wire::UserOf(reply.user()); });
+}
+
+Result<UserDescription> SecurityAdmin::AlterUser(std::string_view name, const UserChange& change) {
+  for (const Status& status : {client::CheckUtf8("the user name", name),
+                               security_wire::CheckNewPassword(*core_, change.set_password),
+                               security_wire::CheckNewPassword(*core_, change.add_password)})
+    if (!status.ok()) return status;
+  wire::AlterUserRequest request;
+  request.set_user(std::string(name));
+  if (change.set_password) request.set_set_password(*change.set_password);
+  if (change.add_password) request.set_add_password(*change.add_password);
+  if (change.remove_credential) request.set_remove_credential(*change.remove_credential);
+  request.set_remove_old_credentials(change.remove_old_credentials);
+  if (change.super_user) request.set_super_user(*change.super_user);
+  return Perform<wire::AlterUserReply>(
+      *core_, CallKind::kWrite, "AlterUser", std::move(request),
+      [](const wire::AlterUserReply& reply) { return security_wire::UserOf(reply.user()); });
+}
+
+Status SecurityAdmin::DeleteUser(std::string_view name) {
+  if (Status status = client::CheckUtf8("the user name", name); !status.ok()) return status;
+  wire::DeleteUserRequest request;
+  request.set_user(std::string(name));
+  return Perform<wire::DeleteUserReply>(*core_, CallKind::kWrite, "DeleteUser", std::move(request),
+                                        [](const wire::DeleteUserReply&) { return Status(); });
+}
+
+Result<UserDescription> SecurityAdmin::GetUser(std::string_view name) {
+  if (Status status = client::CheckUtf8("the user name", name); !status.ok()) return status;
+  wire::ListUsersRequest request;
+  request.add_users(std::string(name));
+  Result<std::vector<UserDescription>> users = security_wire::Users(*core_, std::move(request));
+  if (!users.ok()) return users.status();
+  if (users->empty())
+    return client::Error(Reason::UNKNOWN_USER, "user ", QuoteText(name), " does not exist");
+  return std::move(users->front());
+}
+
+Result<std::vector<UserDescription>> SecurityAdmin::ListUsers() {
+  return security_wire::Users(*core_, {});
+}
+
+Status SecurityAdmin::CreateAcls(const std::vector<AclEntry>& acls) {
+  wire::CreateAclsRequest request;
+  for (const AclEntry& acl : acls) {
+    Status status = security_wire::CheckTexts("a name in an ACL", {acl.user, acl.name, acl.host});
+    if (!status.ok()) return status;
+    wire::Acl* added = request.add_acls();
+    added->set_user(acl.user);
+    added->set_resource(static_cast<wire::AclResource>(acl.resource));
+    added->set_name(acl.name);
+    added->set_prefixed(acl.prefixed);
+    added->set_operation(static_cast<wire::AclOperation>(acl.operation));
+    added->set_deny(acl.deny);
+    added->set_host(acl.host);
+  }
+  return Perform<wire::CreateAclsReply>(*core_, CallKind::kWrite, "CreateAcls", std::move(request),
+                                        [](const wire::CreateAclsReply&) { return Status(); });
+}
+
+Result<std::vector<AclEntry>> SecurityAdmin::DeleteAcls(const std::vector<AclSelector>& selectors) {
+  wire::DeleteAclsRequest request;
+  for (const AclSelector& selector : selectors) {
+    if (Status status = security_wire::Fill(selector, request.add_filters()); !status.ok())
+      return status;
+  }
+  return Perform<wire::DeleteAclsReply>(*core_, CallKind::kWrite, "DeleteAcls", std::move(request),
+                                        [](const wire::DeleteAclsReply& reply) {
+                                          return security_wire::Each(reply.deleted(),
+                                                                     security_wire::AclOf);
+                                        });
+}
+
+Result<std::vector<AclEntry>> SecurityAdmin::ListAcls(const AclSelector& selector) {
+  wire::ListAclsRequest request;
+  if (Status status = security_wire::Fill(selector, request.mutable_filter()); !status.ok())
+    return status;
+  return Perform<wire::ListAclsReply>(*core_, CallKind::kRead, "ListAcls", std::move(request),
+                                      [](const wire::ListAclsReply& reply) {
+                                        return security_wire::Each(reply.acls(),
+                                                                   security_wire::AclOf);
+                                      });
+}
+
+Result<UserQuota> SecurityAdmin::AlterQuota(std::string_view user, const QuotaChange& change) {
+  if (Status status = client::CheckUtf8("the user name", user); !status.ok()) return status;
+  wire::AlterQuotaRequest request;
+  request.set_user(std::string(user));
+  if (change.produce_bytes_per_second)
+    request.set_produce_bytes_per_second(*change.produce_bytes_per_second);
+  if (change.consume_bytes_per_second)
+    request.set_consume_bytes_per_second(*change.consume_bytes_per_second);
+  if (change.connections) request.set_connections(*change.connections);
+  request.set_validate_only(change.validate_only);
+  return Perform<wire::AlterQuotaReply>(
+      *core_, CallKind::kWrite, "AlterQuota", std::move(request),
+      [](const wire::AlterQuotaReply& reply) { return security_wire::QuotaOf(reply.quota()); });
+}
+
+Result<std::vector<UserQuota>> SecurityAdmin::ListQuotas() {
+  return Perform<wire::ListQuotasReply>(
+      *core_, CallKind::kRead, "ListQuotas", wire::ListQuotasRequest(),
+      [](const wire::ListQuotasReply& reply) {
+        return security_wire::Each(reply.quotas(), security_wire::QuotaOf);
+      });
+}
+
+Result<LoginDescription> SecurityAdmin::WhoAmI() {
+  return Perform<wire::WhoAmIReply>(
+      *core_, CallKind::kRead, "WhoAmI", wire::WhoAmIRequest(), [](const wire::WhoAmIReply& reply) {
+        return LoginDescription{reply.user(), reply.method(), reply.credential_id(),
+                                reply.super_user(), reply.authentication()};
+      });
+}
+
+}  // namespace v0
+}  // namespace varve

@@ -1,0 +1,83 @@
+#include "client/core/credentials.h"
+
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "client/core/status_mapping.h"
+#include "client/net/blocking_connection.h"
+#include "common/base/host_port.h"
+#include "common/base/text.h"
+
+namespace varve::client {
+namespace {
+
+// The broker's limits.
+constexpr size_t kMaxLoginNameBytes = 128;
+constexpr size_t kMaxLoginPasswordBytes = 1024;
+
+Status BadSecurityOption(std::string text) {
+  return WithAdvice(ErrorText(Reason::INVALID_CONFIG, std::move(text)),
+                    "Correct the client's TLS or login options.");
+}
+
+}  // namespace
+
+bool IsLocalAddress(const std::string& address) {
+  if (address.starts_with("unix:")) return true;
+  const absl::StatusOr<HostPort> parsed = ParseHostPort(WithoutResolver(address));
+  return parsed.ok() && IsLoopbackHost(parsed->host);
+}
+
+Result<std::shared_ptr<Credentials>> Credentials::Create(const SecurityOptions& options) {
+  absl::StatusOr<std::shared_ptr<const ClientTls>> tls = ClientTls::Load(options);
+  if (!tls.ok()) return BadSecurityOption(std::string(MessageOf(tls.status())));
+  // The header separates the name from the password with a colon, and the rest may be a password.
+  if (options.user.find(':') != std::string::npos)
+    return BadSecurityOption("the user name contains a colon; give the password separately");
+  if (options.user.size() > kMaxLoginNameBytes)
+    return BadSecurityOption(StrCat("the user name has more than ", kMaxLoginNameBytes, " bytes"));
+  auto credentials = std::make_shared<Credentials>();
+  credentials->tls_ = *std::move(tls);
+  credentials->user_ = options.user;
+  if (options.user.empty() && options.password.empty()) return credentials;
+  if (Status status = credentials->SetPassword(options.password); !status.ok()) return status;
+  return credentials;
+}
+
+Status Credentials::SetPassword(std::string_view password) {
+  if (user_.empty()) return BadSecurityOption("a password requires a user name");
+  if (password.empty())
+    return BadSecurityOption(StrCat("the password of user ", QuoteText(user_), " is empty"));
+  if (password.size() > kMaxLoginPasswordBytes) {
+    return BadSecurityOption(
+        StrCat("the password has more than ", kMaxLoginPasswordBytes, " bytes"));
+  }
+  std::string header = "Basic " + absl::Base64Escape(user_ + ":" + std::string(password));
+  std::lock_guard lock(mutex_);
+  if (header != authorization_) ++generation_;
+  authorization_ = std::move(header);
+  return {};
+}
+
+uint64_t Credentials::generation() const {
+  std::lock_guard lock(mutex_);
+  return generation_;
+}
+
+std::string Credentials::Authorization() const {
+  std::lock_guard lock(mutex_);
+  return authorization_;
+}
+
+Status Credentials::CheckDestination(const std::string& address) const {
+  return user_.empty() ? Status() : CheckPasswordRoute(address);
+}
+
+Status Credentials::CheckPasswordRoute(const std::string& address) const {
+  if (tls_ != nullptr || IsLocalAddress(address)) return {};
+  return WithAdvice(Error(Reason::TLS_REQUIRED, "the password is not sent to ", EscapeText(address),
+                          " in plaintext, because that is not a loopback address"),
+                    "Turn TLS on in the client (--tls-ca, or SecurityOptions::tls_ca).");
+}
+
+}  // namespace varve::client

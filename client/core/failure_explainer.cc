@@ -1,0 +1,100 @@
+#include "client/core/failure_explainer.h"
+
+#include <thread>
+
+#include "client/core/status_mapping.h"
+#include "client/net/grpc_diagnosis.h"
+#include "client/net/handshake_failure.h"
+
+namespace varve::client {
+namespace {
+
+constexpr std::chrono::seconds kDiagnosisLifetime{1};
+
+// Whether a server accepted the connection and the attempt then failed at once. A broker that is
+// down or frozen must not cost a diagnosis, because the client is waiting to try another one.
+bool MayBeTlsFailure(const RpcStatus& status, const std::string& address) {
+  const auto says = [&](std::string_view words) {
+    return status.message.find(words) != std::string::npos;
+  };
+  if (status.code != static_cast<int>(absl::StatusCode::kUnavailable) || !status.details.empty())
+    return false;
+  // A name may have several addresses, and gRPC reports the error of only one.
+  const bool numeric =
+      address.starts_with('[') || address.find_first_not_of("0123456789.:") == std::string::npos;
+  if (numeric && says("Connection refused")) return false;
+  return says("failed to connect") && !says("timed out") && !says("imeout") &&
+         !says("No route to host") && !says("is unreachable");
+}
+
+Status TlsFailed(const std::string& address, const std::string& cause) {
+  const Status failure =
+      Error(Reason::TLS_FAILED, "cannot connect to broker ", address, ": ", cause);
+  if (cause == kPortRequiresTls)
+    return WithAdvice(failure, "Name the cluster's CA with --tls-ca or SecurityOptions::tls_ca.");
+  if (cause == kPortWithoutTls)
+    return WithAdvice(failure, "Drop the client's TLS options, or set tls.cert on the broker.");
+  return failure;
+}
+
+}  // namespace
+
+RpcStatus FailedLocally(Status cause) {
+  return {static_cast<int>(absl::StatusCode::kUnavailable), std::string(cause.message()), "",
+          cause};
+}
+
+FailureExplainer::Done FailureExplainer::Wrap(const std::string& address, Done done) {
+  return [self = shared_from_this(), address, done = std::move(done),
+          generation = credentials_->generation()](RpcStatus status) mutable {
+    if (MayBeTlsFailure(status, address))
+      return self->Explain(address, std::move(status), std::move(done));
+    if (status.code == static_cast<int>(absl::StatusCode::kUnauthenticated) &&
+        generation != self->credentials_->generation()) {
+      status = FailedLocally(Error(Reason::UNAVAILABLE, "broker ", address,
+                                   " no longer accepts the client's previous password"));
+    }
+    done(std::move(status));
+  };
+}
+
+void FailureExplainer::Explain(const std::string& address, RpcStatus status, Done done) {
+  const absl::StatusOr<HostPort> port = ParseHostPort(WithoutResolver(address));
+  std::unique_lock lock(mutex_);
+  Diagnosis& diagnosis = diagnoses_[address];
+  if (closed_ || !port.ok() || std::chrono::steady_clock::now() < diagnosis.valid_until) {
+    if (!diagnosis.cause.ok()) status = FailedLocally(diagnosis.cause);
+    lock.unlock();
+    return done(std::move(status));
+  }
+  diagnosis.waiting.emplace_back(std::move(status), std::move(done));
+  if (std::exchange(diagnosis.running, true)) return;
+  ++running_;
+  // Detached, because a callback that it runs may drop the last reference to the client.
+  std::thread(&FailureExplainer::Diagnose, shared_from_this(), address, *port).detach();
+}
+
+void FailureExplainer::Diagnose(const std::string& address, const HostPort& port) {
+  const std::string found = DiagnoseGrpcPort(port, credentials_->tls());
+  const Status cause = found.empty() ? Status() : TlsFailed(address, found);
+  std::vector<std::pair<RpcStatus, Done>> waiting;
+  {
+    std::lock_guard lock(mutex_);
+    Diagnosis& diagnosis = diagnoses_[address];
+    diagnosis.running = false;
+    diagnosis.valid_until = std::chrono::steady_clock::now() + kDiagnosisLifetime;
+    diagnosis.cause = cause;
+    waiting.swap(diagnosis.waiting);
+    --running_;
+    idle_.notify_all();
+  }
+  for (auto& [status, done] : waiting) done(cause.ok() ? std::move(status) : FailedLocally(cause));
+}
+
+void FailureExplainer::Close() {
+  std::unique_lock lock(mutex_);
+  closed_ = true;
+  idle_.wait_for(lock, 2 * kDiagnosisTimeout, [&] { return running_ == 0; });
+}
+
+}  // namespace varve::client

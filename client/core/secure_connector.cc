@@ -1,0 +1,91 @@
+#include "client/core/secure_connector.h"
+
+#include <google/protobuf/message_lite.h>
+
+#include <thread>
+#include <utility>
+
+#include "client/core/credentials.h"
+#include "client/core/failure_explainer.h"
+
+namespace varve::client {
+namespace {
+
+class ExplainedListener final : public RpcStreamListener {
+ public:
+  ExplainedListener(std::shared_ptr<RpcStreamListener> listener, FailureExplainer::Done closed)
+      : listener_(std::move(listener)), closed_(std::move(closed)) {}
+
+  std::unique_ptr<google::protobuf::MessageLite> NewMessage() override {
+    return listener_->NewMessage();
+  }
+  void OnMessage(std::unique_ptr<google::protobuf::MessageLite> message) override {
+    listener_->OnMessage(std::move(message));
+  }
+  void OnClosed(RpcStatus status) override { closed_(std::move(status)); }
+
+ private:
+  const std::shared_ptr<RpcStreamListener> listener_;
+  const FailureExplainer::Done closed_;
+};
+
+// A stream that ended before it began.
+class RefusedStream final : public RpcStream {
+ public:
+  void Write(OutgoingMessage) override {}
+  void FinishWrites() override {}
+  void Cancel() override {}
+};
+
+class SecuredConnector final : public RpcConnector {
+ public:
+  SecuredConnector(std::unique_ptr<RpcConnector> transport,
+                   std::shared_ptr<const Credentials> credentials)
+      : transport_(std::move(transport)),
+        credentials_(std::move(credentials)),
+        explainer_(std::make_shared<FailureExplainer>(credentials_)) {}
+  ~SecuredConnector() override { explainer_->Close(); }
+
+  void Call(const std::string& address, const std::string& method,
+            const google::protobuf::MessageLite& request,
+            std::shared_ptr<google::protobuf::MessageLite> reply, Nanos timeout,
+            std::function<void(RpcStatus)> done) override {
+    if (Refuse(address, done)) return;
+    transport_->Call(address, method, request, std::move(reply), timeout,
+                     explainer_->Wrap(address, std::move(done)));
+  }
+
+  std::shared_ptr<RpcStream> OpenStream(const std::string& address, const std::string& method,
+                                        std::shared_ptr<RpcStreamListener> listener) override {
+    FailureExplainer::Done closed = [listener](RpcStatus status) {
+      listener->OnClosed(std::move(status));
+    };
+    if (Refuse(address, closed)) return std::make_shared<RefusedStream>();
+    return transport_->OpenStream(
+        address, method,
+        std::make_shared<ExplainedListener>(std::move(listener),
+                                            explainer_->Wrap(address, std::move(closed))));
+  }
+
+ private:
+  // Callers expect `done` on another thread. The error is final, so there are few such threads.
+  bool Refuse(const std::string& address, const FailureExplainer::Done& done) const {
+    Status refusal = credentials_->CheckDestination(address);
+    if (refusal.ok()) return false;
+    std::thread(done, FailedLocally(std::move(refusal))).detach();
+    return true;
+  }
+
+  const std::unique_ptr<RpcConnector> transport_;
+  const std::shared_ptr<const Credentials> credentials_;
+  const std::shared_ptr<FailureExplainer> explainer_;
+};
+
+}  // namespace
+
+std::unique_ptr<RpcConnector> SecureConnector(std::unique_ptr<RpcConnector> transport,
+                                              std::shared_ptr<const Credentials> credentials) {
+  return std::make_unique<SecuredConnector>(std::move(transport), std::move(credentials));
+}
+
+}  // namespace varve::client

@@ -1,0 +1,154 @@
+// SecurityAdmin: users, their passwords, ACLs and quotas.
+#ifndef VARVE_SECURITY_ADMIN_H_
+#define VARVE_SECURITY_ADMIN_H_
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "varve/api.h"
+#include "varve/client.h"
+#include "varve/status.h"
+
+namespace varve {
+inline namespace v0 {
+
+struct NewUser {
+  std::string name;
+  std::optional<std::string> password = {};  // absent: the user logs in with a certificate
+  bool super_user = false;                   // has every right, whatever the ACLs say
+};
+
+// All parts take effect together or not at all; removals come first.
+struct UserChange {
+  std::optional<std::string> set_password = {};    // replaces every credential
+  std::optional<std::string> add_password = {};    // adds a credential; a user can have two
+  std::optional<uint64_t> remove_credential = {};  // the id of a credential
+  bool remove_old_credentials = false;             // keeps only the newest
+  std::optional<bool> super_user = {};
+};
+
+struct UserDescription {
+  // One password. The cluster stores only salted verifiers of it.
+  struct Credential {
+    uint64_t id = 0;
+    int64_t created_ms = 0;
+    std::vector<std::string> mechanisms = {};  // "SCRAM-SHA-256", "SCRAM-SHA-512"
+  };
+  std::string name;
+  bool super_user = false;
+  int64_t created_ms = 0;
+  std::vector<Credential> credentials = {};  // oldest first
+};
+
+enum class AclResource { kTopic = 1, kGroup, kTransactionalId, kCluster, kQueue, kExchange };
+
+// Kafka's operations, with Kafka's numbers.
+enum class AclOperation {
+  kAll = 2,
+  kRead,
+  kWrite,
+  kCreate,
+  kDelete,
+  kAlter,
+  kDescribe,
+  kClusterAction,
+  kDescribeConfigs,
+  kAlterConfigs,
+  kIdempotentWrite,
+};
+
+// An operation is permitted if an ACL allows it and none denies it.
+struct AclEntry {
+  std::string user;  // "*" for every user; the user need not exist
+  AclResource resource = AclResource::kTopic;
+  std::string name = {};  // "*" for every resource of the kind; may be empty for the cluster
+  bool prefixed = false;  // applies to every name that begins with `name`
+  AclOperation operation = AclOperation::kDescribe;
+  bool deny = false;
+  std::string host = "*";  // the client's IP address
+  bool operator==(const AclEntry&) const = default;
+};
+
+// An absent field matches every ACL.
+struct AclSelector {
+  std::optional<std::string> user = {};
+  std::optional<AclResource> resource = {};
+  std::optional<std::string> name = {};
+  std::optional<bool> prefixed = {};
+  std::optional<AclOperation> operation = {};
+  std::optional<bool> deny = {};
+  std::optional<std::string> host = {};
+  bool match = false;  // selects the ACLs that apply to `name`, including prefixes and "*"
+};
+
+// Limits of a user on each broker. For a value of 0, that of the user "*" applies, or no limit.
+struct UserQuota {
+  std::string user;
+  uint64_t produce_bytes_per_second = 0;
+  uint64_t consume_bytes_per_second = 0;
+  uint64_t connections = 0;
+};
+
+// An absent value stays as it is, and 0 removes it.
+struct QuotaChange {
+  std::optional<uint64_t> produce_bytes_per_second = {};
+  std::optional<uint64_t> consume_bytes_per_second = {};
+  std::optional<uint64_t> connections = {};
+  bool validate_only = false;
+};
+
+struct LoginDescription {
+  std::string user;            // "anonymous" without a login
+  std::string method;          // "anonymous", "password" or "certificate"
+  uint64_t credential_id = 0;  // of the password; otherwise 0
+  bool super_user = false;
+  std::string authentication;  // the answering broker's mode: "off", "optional" or "required"
+};
+
+// Thread-safe. Each call blocks for at most ClientOptions::request_timeout, and fails with
+// INVALID_REQUEST in a callback of its Client. A change is not repeated when its outcome is
+// unknown. It returns when the answering broker has applied it; the others follow within moments.
+//
+// Changing users and ACLs requires kAlter on the cluster, and listing them kDescribe. Quotas
+// require kAlterConfigs and kDescribeConfigs. Only a super user may create, change or delete a
+// super user. Every user may change its own passwords.
+class VARVE_API SecurityAdmin {
+ public:
+  explicit SecurityAdmin(const Client& client);
+
+  // USER_EXISTS, INVALID_CREDENTIAL.
+  Result<UserDescription> CreateUser(const NewUser& user);
+  // UNKNOWN_USER, UNKNOWN_CREDENTIAL, INVALID_CREDENTIAL, LAST_SUPER_USER.
+  Result<UserDescription> AlterUser(std::string_view name, const UserChange& change);
+  // Also deletes the user's ACLs and quota. UNKNOWN_USER, LAST_SUPER_USER.
+  Status DeleteUser(std::string_view name);
+  // UNKNOWN_USER.
+  Result<UserDescription> GetUser(std::string_view name);
+  // In order of name.
+  Result<std::vector<UserDescription>> ListUsers();
+
+  // Creates all or none. An ACL that exists already is no error.
+  Status CreateAcls(const std::vector<AclEntry>& acls);
+  // Returns the ACLs that were deleted.
+  Result<std::vector<AclEntry>> DeleteAcls(const std::vector<AclSelector>& selectors);
+  Result<std::vector<AclEntry>> ListAcls(const AclSelector& selector = {});
+
+  // Returns the quota after the change.
+  Result<UserQuota> AlterQuota(std::string_view user, const QuotaChange& change);
+  Result<std::vector<UserQuota>> ListQuotas();
+
+  // How the cluster sees this client. It requires no right.
+  Result<LoginDescription> WhoAmI();
+
+ private:
+  std::shared_ptr<client::ClientCore> core_;
+};
+
+}  // namespace v0
+}  // namespace varve
+
+#endif  // VARVE_SECURITY_ADMIN_H_

@@ -1,0 +1,55 @@
+#include "client/net/grpc_diagnosis.h"
+
+#include "client/net/blocking_connection.h"
+#include "client/net/handshake_failure.h"
+#include "common/base/error.h"
+
+namespace varve::client {
+namespace {
+
+// What became of one attempt to begin HTTP/2.
+struct Greeting {
+  bool answered = false;  // with HTTP/2
+  bool dropped = false;   // the server accepted the connection, and closed it without HTTP/2
+  bool speaks_tls = false;
+  std::string cause;  // of a TLS failure that a retry cannot fix
+};
+
+Greeting Greet(const HostPort& address, const ClientTls* tls,
+               BlockingConnection::Deadline deadline) {
+  // The client's preface with an empty SETTINGS frame. A server answers with its own SETTINGS.
+  constexpr std::string_view kPreface("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0", 33);
+  Greeting greeting;
+  BlockingConnection connection(deadline);
+  if (!connection.Connect(address).ok()) return greeting;
+  absl::Status status = tls != nullptr ? connection.StartTls(*tls, true) : absl::OkStatus();
+  if (status.ok() && tls != nullptr && !connection.negotiated_http2())
+    status = MakeError(Reason::TLS_FAILED, "this port speaks TLS, but not gRPC");
+  if (status.ok()) status = connection.Write(kPreface);
+  if (status.ok()) {
+    const absl::StatusOr<std::string> frame = connection.Read(4);
+    status = frame.status();
+    greeting.answered = frame.ok() && frame->size() == 4 && frame->back() == '\4';
+  }
+  greeting.dropped = !greeting.answered && ReasonOf(status) != Reason::DEADLINE_EXCEEDED;
+  greeting.speaks_tls = connection.answered_with_tls();
+  if (ReasonOf(status) == Reason::TLS_FAILED) greeting.cause = MessageOf(status);
+  return greeting;
+}
+
+}  // namespace
+
+std::string DiagnoseGrpcPort(const HostPort& address, const ClientTls* tls) {
+  const auto deadline = std::chrono::steady_clock::now() + kDiagnosisTimeout;
+  const Greeting first = Greet(address, tls, deadline);
+  if (!first.cause.empty()) return first.cause;
+  if (!first.dropped || (tls != nullptr && first.speaks_tls)) return "";
+  const bool other_works = tls != nullptr
+                               ? Greet(address, nullptr, deadline).answered
+                               : Greet(address, ClientTls::Unverified().get(), deadline).speaks_tls;
+  // A broker that was restarting or out of connections a moment ago serves this attempt.
+  if (!other_works || !Greet(address, tls, deadline).dropped) return "";
+  return std::string(tls != nullptr ? kPortWithoutTls : kPortRequiresTls);
+}
+
+}  // namespace varve::client
