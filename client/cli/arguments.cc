@@ -119,6 +119,11 @@ Result<const CLI::App*> FindCommand(const CLI::App& root, std::vector<std::strin
   return at;
 }
 
+bool IsPasswordOption(const std::string& word) {
+  return word == "--password" || word.starts_with("--password=") ||
+         word.starts_with("--password-stdin=");
+}
+
 bool LooksLikeHeader(const std::string& word) {
   const size_t end =
       word.find_first_not_of("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-");
@@ -149,6 +154,12 @@ void SetListsGreedy(CLI::App& root, bool greedy) {
 
 Result<std::vector<std::string>> PrepareArguments(const CLI::App& root,
                                                   std::vector<std::string> words) {
+  // CLI11 would repeat the password in its complaint about an unknown option.
+  if (std::any_of(words.begin(), std::find(words.begin(), words.end(), "--"), IsPasswordOption)) {
+    return UsageError(
+        "a password cannot be an argument, because other users can see those",
+        "Log in with VARVE_PASSWORD or --password-file; give a new one with --password-stdin.");
+  }
   const Result<const CLI::App*> command = FindCommand(root, words);
   if (!command.ok()) return command.status();
   for (size_t i = 0; i < words.size() && words[i] != "--"; ++i) {

@@ -129,7 +129,7 @@ CommandEnd Doctor(const GlobalOptions& global, size_t shown) {
   if (!client.ok()) return client.status();
   Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
   if (!cluster.ok()) return cluster.status();
-  for (const std::string& note : ProbeKafkaAddresses(*cluster))
+  for (const std::string& note : ProbeKafkaAddresses(*cluster, global.security))
     std::cerr << "note: " << note << "\n";
   const Status written =
       WriteOut(RenderDoctor(*cluster, shown, global.output, UseColour(STDOUT_FILENO)));

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <iostream>
 
 #include "client/cli/terminal.h"
@@ -32,7 +33,9 @@ Result<Client> Connect(const GlobalOptions& options) {
     if (comma == std::string_view::npos) break;
     rest.remove_prefix(comma + 1);
   }
-  Result<Client> created = Client::Create(std::move(client));
+  // gRPC would log each failed handshake beside the error that names its cause.
+  if (options.security.UsesTls()) setenv("GRPC_VERBOSITY", "NONE", 0);
+  Result<Client> created = Client::Create(std::move(client), options.security);
   // Kept until the process ends: closing connections in order takes longer than listing topics.
   if (created.ok()) new Client(*created);
   return created;

@@ -25,6 +25,11 @@ struct GlobalOptions {
   OutputFormat output = OutputFormat::kTable;
   bool output_given = false;
   bool quiet = false;
+  // As the flags give them, until ResolveConnection completes `server` and `security`.
+  bool server_given = false;
+  SecurityOptions security;
+  std::string password_file;
+  std::string profile;
 };
 
 // How a command ended: an exit code, and an error to report unless it is OK.
@@ -41,6 +46,7 @@ struct CommandEnd {
 struct CommandContext {
   GlobalOptions options;
   std::function<CommandEnd()> action;  // of the command that was named
+  bool uses_cluster = true;            // false: the command needs no server, login or profile
   // The arguments as given, quoted for a shell: reports repeat them.
   std::string command_text;
 };

@@ -7,6 +7,8 @@
 
 #include "client/cli/arguments.h"
 #include "client/cli/command_options.h"
+#include "client/cli/connection_settings.h"
+#include "client/cli/security_commands.h"
 #include "client/cli/terminal.h"
 
 namespace varve::cli {
@@ -70,6 +72,11 @@ CommandLine::CommandLine() : app_(std::make_unique<CLI::App>(kDescription, "varv
   AddGroupCommands(*app_, context_);
   AddTransactionCommands(*app_, context_);
   AddPerfCommands(*app_, context_);
+  AddUserCommands(*app_, context_);
+  AddAclCommands(*app_, context_);
+  AddQuotaCommands(*app_, context_);
+  AddTlsCommands(*app_, context_);
+  AddProfileCommands(*app_, context_);
   ApplyArgumentRules(*app_);
 }
 
@@ -104,7 +111,12 @@ CommandLine::Parsed CommandLine::ParseWords(const std::vector<std::string>& word
   }
 }
 
-CommandEnd CommandLine::Run() { return context_.action(); }
+CommandEnd CommandLine::Run() {
+  if (context_.uses_cluster) {
+    if (Status status = ResolveConnection(context_.options); !status.ok()) return status;
+  }
+  return context_.action();
+}
 
 int VarveMain(int argc, const char* const* argv) {
   // A reader that goes away ends us silently, whatever our parent chose for its own pipes.

@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <iterator>
 
+#include "client/cli/connection_settings.h"
 #include "client/cli/quantity.h"
 
 namespace varve::cli {
@@ -55,10 +56,17 @@ void AddCommonOptions(CLI::App& command, GlobalOptions& options,
                   "Broker addresses as host:port, separated by commas; also read from VARVE_SERVER")
       ->type_name("ADDRESS")
       ->default_str(options.server)
+      ->each([&options](const std::string&) { options.server_given = true; })
       ->group(kCommonGroup);
   AddDuration(command, "--timeout", options.timeout, "Time limit for one request")
       ->each([&options](const std::string&) { options.timeout_given = true; })
       ->group(kCommonGroup);
+  AddOutputOptions(command, options, formats);
+  AddSecurityOptions(command, options);
+}
+
+void AddOutputOptions(CLI::App& command, GlobalOptions& options,
+                      std::initializer_list<const char*> formats) {
   command.add_flag("-q,--quiet", options.quiet, "Do not print progress or summaries")
       ->group(kCommonGroup);
   if (formats.size() == 0) return;

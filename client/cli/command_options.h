@@ -19,8 +19,11 @@ namespace varve::cli {
 // stands.
 CLI::App* AddCommand(CLI::App& parent, const std::string& name, const std::string& description,
                      std::initializer_list<const char*> examples);
-// --server, --timeout, --quiet. Without `formats` there is no --output; else they are what it
-// takes: table, json, jsonl.
+// --quiet and --output. Without `formats` there is no --output; else they are what it takes: table,
+// json, jsonl.
+void AddOutputOptions(CLI::App& command, GlobalOptions& options,
+                      std::initializer_list<const char*> formats);
+// The same with --server, --timeout and the security options.
 void AddCommonOptions(CLI::App& command, GlobalOptions& options,
                       std::initializer_list<const char*> formats);
 

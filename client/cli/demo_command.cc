@@ -48,6 +48,7 @@ void AddDemoCommand(CLI::App& root, CommandContext& context) {
   command->add_flag("--keep", options->keep, "Keep the brokers' data and logs");
   AddCommonOptions(*command, context.options, {"table", "json"});
   command->callback([&context, options, kill] {
+    context.uses_cluster = false;
     context.action = [&context, options, kill] { return Demo(context.options, *options, *kill); };
   });
 }

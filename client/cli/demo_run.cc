@@ -136,6 +136,7 @@ Status DemoRun::StartBrokers() {
 Status DemoRun::StartLoad() {
   GlobalOptions reach = global_;
   reach.server = cluster_->addresses();
+  reach.security = {};
   Result<Client> client = Connect(reach);
   if (!client.ok()) return client.status();
   client_ = std::move(*client);

@@ -12,8 +12,9 @@ namespace varve::cli {
 // Adds the condition kafka_unreachable for each broker that answered over gRPC and whose Kafka
 // address does not answer ApiVersions, or is another broker's too. Blocks for up to 3 s, plus name
 // look-ups. A loopback address of a broker on another machine cannot be checked and is the
-// default, so it gives one of the returned notes instead.
-std::vector<std::string> ProbeKafkaAddresses(ClusterStatus& cluster);
+// default, so it gives one of the returned notes instead. The probe uses TLS if `security` does.
+std::vector<std::string> ProbeKafkaAddresses(ClusterStatus& cluster,
+                                             const SecurityOptions& security);
 
 }  // namespace varve::cli
 

@@ -31,12 +31,14 @@ void AddPerfLimits(CLI::App& command, PerfLimits& limits, const std::string& wha
 // CPU seconds used from Start to Finish, on both sides.
 class CpuMeter {
  public:
-  explicit CpuMeter(BrokerCpuSource source) : source_(std::move(source)) {}
+  CpuMeter(BrokerCpuSource source, SecurityOptions security)
+      : source_(std::move(source)), security_(std::move(security)) {}
   Status Start();
   Status Finish(PerfReport& report);
 
  private:
   BrokerCpuSource source_;
+  SecurityOptions security_;
   double own_ = 0;
   std::optional<double> broker_;
 };

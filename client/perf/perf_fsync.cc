@@ -138,7 +138,7 @@ CommandEnd PerfFsync(const CommandContext& context, PerfFsyncOptions options) {
   }
   CatchInterrupts();
   SyncCounts counts;
-  CpuMeter cpu({});
+  CpuMeter cpu({}, {});
   if (Status status = cpu.Start(); !status.ok()) return status;
   const Clock::time_point begin = Clock::now();
   {
@@ -178,6 +178,7 @@ void AddPerfFsync(CLI::App& perf, CommandContext& context) {
   AddPerfLimits(*command, options->limits, "writes");
   AddCommonOptions(*command, context.options, {"table", "json"});
   command->callback([&context, options] {
+    context.uses_cluster = false;
     context.action = [&context, options] { return PerfFsync(context, *options); };
   });
 }

@@ -1,77 +1,68 @@
 #include "client/perf/process_cpu.h"
 
-#include <netdb.h>
 #include <sys/resource.h>
-#include <sys/socket.h>
 #include <sys/time.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <charconv>
 #include <fstream>
 #include <memory>
 #include <sstream>
 
+#include "absl/strings/escaping.h"
 #include "client/cli/cli_error.h"
+#include "client/net/blocking_connection.h"
+#include "common/base/error.h"
 
 namespace varve::cli {
 namespace {
 
 constexpr size_t kMaxPageBytes = 16 * 1024 * 1024;
-constexpr timeval kSocketTimeout{.tv_sec = 2, .tv_usec = 0};
+constexpr std::chrono::seconds kPageTimeout{5};
 
 double Seconds(const timeval& time) {
   return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
 }
 
-Status NoPage(const std::string& url, int error_number) {
-  return LocalError("cannot read the metrics at " + url, error_number,
-                    "Check the URL: the broker's configuration names its HTTP address.");
+absl::StatusOr<std::string> Download(const HttpAddress& address, SecurityOptions security) {
+  security.tls = true;
+  std::shared_ptr<const client::ClientTls> tls;
+  if (address.tls) {
+    VARVE_ASSIGN_OR_RETURN(tls, client::ClientTls::Load(security));
+  }
+  VARVE_ASSIGN_OR_RETURN(const HostPort server,
+                         ParseHostPort("[" + address.host + "]:" + address.port));
+  client::BlockingConnection connection(std::chrono::steady_clock::now() + kPageTimeout);
+  VARVE_RETURN_IF_ERROR(connection.Connect(server));
+  if (tls != nullptr) VARVE_RETURN_IF_ERROR(connection.StartTls(*tls, false));
+  std::string request = "GET " + address.path + " HTTP/1.0\r\nHost: " + address.host + "\r\n";
+  if (!security.user.empty() && (address.tls || client::IsLoopbackHost(address.host)))
+    request += "Authorization: Basic " +
+               absl::Base64Escape(security.user + ":" + security.password) + "\r\n";
+  VARVE_RETURN_IF_ERROR(connection.Write(request + "Connection: close\r\n\r\n"));
+  return connection.Read(kMaxPageBytes);
 }
 
-// A connected socket, or -1 with errno.
-int ConnectTo(const HttpAddress& address) {
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* found = nullptr;
-  if (getaddrinfo(address.host.c_str(), address.port.c_str(), &hints, &found) != 0) {
-    errno = EHOSTUNREACH;
-    return -1;
-  }
-  const std::unique_ptr<addrinfo, decltype(&freeaddrinfo)> owner(found, &freeaddrinfo);
-  for (const addrinfo* at = found; at != nullptr; at = at->ai_next) {
-    const int fd = socket(at->ai_family, at->ai_socktype | SOCK_CLOEXEC, at->ai_protocol);
-    if (fd < 0) continue;
-    setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &kSocketTimeout, sizeof kSocketTimeout);
-    setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &kSocketTimeout, sizeof kSocketTimeout);
-    if (connect(fd, at->ai_addr, at->ai_addrlen) == 0) return fd;
-    const int saved = errno;
-    close(fd);
-    errno = saved;
-  }
-  return -1;
-}
-
-Result<std::string> GetPage(const std::string& url) {
+Result<std::string> GetPage(const std::string& url, const SecurityOptions& security) {
   const std::optional<HttpAddress> address = ParseHttpUrl(url);
-  if (!address)
-    return UsageError("\"" + url + "\" is not an HTTP URL",
-                      "Write --metrics http://host:port/metrics.");
-  const int fd = ConnectTo(*address);
-  if (fd < 0) return NoPage(url, errno);
-  const std::string request = "GET " + address->path + " HTTP/1.0\r\nHost: " + address->host +
-                              "\r\nConnection: close\r\n\r\n";
-  std::string page;
-  ssize_t got = send(fd, request.data(), request.size(), MSG_NOSIGNAL);
-  char buffer[16 * 1024];
-  while (got > 0 && page.size() < kMaxPageBytes) {
-    got = recv(fd, buffer, sizeof buffer, 0);
-    if (got > 0) page.append(buffer, static_cast<size_t>(got));
+  if (!address) {
+    return UsageError("the value of --metrics is not an HTTP URL without a login",
+                      "Write --metrics http://host:port/metrics, or the same with https.");
   }
-  const int saved = errno;
-  close(fd);
-  if (got < 0) return NoPage(url, saved);
-  return page;
+  const auto failure = [&](std::string_view problem, const char* advice) {
+    return LocalError("cannot read the metrics at " + url + ": " + std::string(problem), 0, advice);
+  };
+  absl::StatusOr<std::string> page = Download(*address, security);
+  if (!page.ok())
+    return failure(MessageOf(page.status()),
+                   "Check the URL: the broker's configuration names its HTTP address.");
+  const std::string status_line = page->substr(0, std::min<size_t>(page->find('\r'), 80));
+  if (status_line.find(" 401") != std::string::npos ||
+      status_line.find(" 403") != std::string::npos)
+    return failure(status_line, "Use https, and a user who may describe the cluster.");
+  return *std::move(page);
 }
 
 }  // namespace
@@ -108,12 +99,14 @@ std::optional<uint64_t> CpuTicksIn(std::string_view stat) {
 }
 
 std::optional<HttpAddress> ParseHttpUrl(std::string_view url) {
-  constexpr std::string_view kScheme = "http://";
-  if (!url.starts_with(kScheme)) return std::nullopt;
-  url.remove_prefix(kScheme.size());
+  const bool tls = url.starts_with("https://");
+  if (!tls && !url.starts_with("http://")) return std::nullopt;
+  url.remove_prefix(url.find("//") + 2);
   const size_t slash = url.find('/');
   HttpAddress address{
-      .port = "80", .path = slash == std::string_view::npos ? "/" : std::string(url.substr(slash))};
+      .port = tls ? "443" : "80",
+      .path = slash == std::string_view::npos ? "/" : std::string(url.substr(slash)),
+      .tls = tls};
   std::string_view authority = url.substr(0, slash);
   const size_t bracket = authority.starts_with('[') ? authority.find(']') : 0;
   if (bracket == std::string_view::npos) return std::nullopt;
@@ -121,13 +114,14 @@ std::optional<HttpAddress> ParseHttpUrl(std::string_view url) {
   if (colon != std::string_view::npos) address.port = authority.substr(colon + 1);
   address.host = authority.substr(0, colon);
   if (bracket > 0) address.host = authority.substr(1, bracket - 1);
-  if (address.host.empty() || address.port.empty() ||
-      address.path.find_first_of(" \r\n") != std::string::npos)
+  if (address.host.empty() || authority.find('@') != std::string_view::npos ||
+      address.port.empty() || address.path.find_first_of(" \r\n") != std::string::npos)
     return std::nullopt;
   return address;
 }
 
-Result<std::optional<double>> BrokerCpuSeconds(const BrokerCpuSource& source) {
+Result<std::optional<double>> BrokerCpuSeconds(const BrokerCpuSource& source,
+                                               const SecurityOptions& security) {
   if (source.pid > 0) {
     const std::string path = "/proc/" + std::to_string(source.pid) + "/stat";
     std::ostringstream text;
@@ -138,7 +132,7 @@ Result<std::optional<double>> BrokerCpuSeconds(const BrokerCpuSource& source) {
     return std::optional(static_cast<double>(*ticks) / static_cast<double>(sysconf(_SC_CLK_TCK)));
   }
   if (source.metrics_url.empty()) return std::optional<double>();
-  const Result<std::string> page = GetPage(source.metrics_url);
+  const Result<std::string> page = GetPage(source.metrics_url, security);
   if (!page.ok()) return page.status();
   const std::optional<double> seconds = MetricIn(*page, "process_cpu_seconds_total");
   if (!seconds)

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "varve/security_options.h"
 #include "varve/status.h"
 
 namespace varve::cli {
@@ -17,11 +18,12 @@ double OwnCpuSeconds();
 // Where the broker's CPU time is read: its process on this machine, or its metrics page.
 struct BrokerCpuSource {
   int64_t pid = 0;          // 0: none
-  std::string metrics_url;  // "http://host:port/metrics"; empty: none
+  std::string metrics_url;  // "http[s]://host:port/metrics"; empty: none
 };
 // Absent when there is no source. LOCAL_ERROR when the process or page cannot be read. Takes at
-// most a few seconds.
-Result<std::optional<double>> BrokerCpuSeconds(const BrokerCpuSource& source);
+// most a few seconds. The password is sent only over https or loopback.
+Result<std::optional<double>> BrokerCpuSeconds(const BrokerCpuSource& source,
+                                               const SecurityOptions& security = {});
 
 // The value of a metric without labels in a Prometheus text page.
 std::optional<double> MetricIn(std::string_view page, std::string_view name);
@@ -32,8 +34,9 @@ struct HttpAddress {
   std::string host;
   std::string port;
   std::string path;
+  bool tls = false;
 };
-// "http://host[:port][/path]"; IPv6 in brackets. Nothing for other schemes.
+// "http[s]://host[:port][/path]"; IPv6 in brackets. Nothing for other schemes.
 std::optional<HttpAddress> ParseHttpUrl(std::string_view url);
 
 }  // namespace varve::cli

@@ -74,7 +74,7 @@ CommandLine::Parsed Parse(CommandLine& command_line, const std::vector<std::stri
 
 TEST(HelpTest, EveryCommandHasADescriptionAndTwoExamples) {
   const std::vector<Leaf> leaves = Leaves();
-  EXPECT_EQ(leaves.size(), 37u);
+  EXPECT_EQ(leaves.size(), 60u);
   for (const Leaf& leaf : leaves) {
     EXPECT_FALSE(leaf.description.empty()) << leaf.path;
     EXPECT_GE(leaf.examples.size(), 2u) << leaf.path;
@@ -102,7 +102,9 @@ TEST(HelpTest, EveryOptionIsDescribedAndHelpAsksNobody) {
     EXPECT_FALSE(parsed.run);
     EXPECT_EQ(parsed.exit_code, 0) << leaf.path;
     EXPECT_THAT(parsed.out, HasSubstr(leaf.path + " "));
-    EXPECT_THAT(parsed.out, HasSubstr("--server"));
+    const bool local =
+        leaf.path.starts_with("varve tls ") || leaf.path.starts_with("varve profile ");
+    EXPECT_THAT(parsed.out, HasSubstr(local ? "--quiet" : "--server"));
     EXPECT_THAT(parsed.out, HasSubstr("Examples:"));
     const CLI::App* app = &command_line.app();
     while (!app->get_subcommands().empty()) app = app->get_subcommands().front();

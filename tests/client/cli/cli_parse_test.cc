@@ -262,7 +262,8 @@ TEST(HttpUrlTest, TakesHostPortAndPath) {
   const auto v6 = ParseHttpUrl("http://[::1]:80");
   ASSERT_TRUE(v6);
   EXPECT_EQ(v6->host + "|" + v6->port + "|" + v6->path, "::1|80|/");
-  for (const char* url : {"", "https://a/", "http://", "http://[::1", "http://a:/", "http://a/ b"})
+  for (const char* url :
+       {"", "ftp://a/", "http://u:p@a/", "http://", "http://[::1", "http://a:/", "http://a/ b"})
     EXPECT_FALSE(ParseHttpUrl(url)) << url;
 }
 
