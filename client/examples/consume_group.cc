@@ -1,4 +1,4 @@
-// Shares the records of a topic with others of its group, until nothing comes for so many seconds:
+// Reads a topic as a member of a consumer group, until no record arrives for SECONDS:
 //   consume_group HOST:PORT GROUP TOPIC SECONDS
 #include <varve/varve.h>
 
@@ -28,7 +28,7 @@ int main(int argc, char** argv) {
   }
   varve::ConsumerOptions options{.group = argv[2], .topics = {argv[3]}};
   options.listener.assigned = [](const auto& partitions) { Say("reading", partitions); };
-  options.listener.revoked = [](const auto& partitions) { Say("handing over", partitions); };
+  options.listener.revoked = [](const auto& partitions) { Say("revoked", partitions); };
   options.listener.lost = [](const auto& partitions) { Say("lost", partitions); };
   auto consumer = varve::Consumer::Create(*client, options);
   if (!consumer.ok()) {
@@ -37,7 +37,7 @@ int main(int argc, char** argv) {
   }
   uint64_t count = 0;
   while (true) {
-    // Asking for the next records says that the last ones are processed.
+    // Each Poll marks the records of the previous one as processed.
     auto records = consumer->Poll(std::chrono::seconds(std::stoi(argv[4])));
     if (!records.ok()) {
       std::cerr << records.status().ToString() << "\n";

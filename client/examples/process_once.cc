@@ -1,7 +1,7 @@
-// Copies the lines of a topic to a file, each once though some are delivered several times:
+// Copies the lines of a topic to a file, each once, although some are delivered several times:
 //   process_once HOST:PORT GROUP TOPIC FILE
-// A line of the file is the partition, the offset and the value: what was done and how far it went
-// are written together, so that one cannot be there without the other.
+// Each line of the file holds the partition, the offset and the value. The output thus records its
+// own progress, and the program can skip duplicates.
 #include <varve/varve.h>
 
 #include <chrono>
@@ -16,20 +16,20 @@ int main(int argc, char** argv) {
     std::cerr << "usage: process_once HOST:PORT GROUP TOPIC FILE\n";
     return 2;
   }
-  std::map<uint32_t, int64_t> next;  // of each partition, the first offset that is not in the file
+  std::map<uint32_t, int64_t> next;  // by partition: the first offset that is not in the file
   uintmax_t whole = 0;
   std::ifstream former(argv[4]);
   for (std::string line; std::getline(former, line) && !former.eof(); whole += line.size() + 1) {
     const size_t space = line.find(' ');
     next[std::stoul(line)] = std::stoll(line.substr(space)) + 1;
   }
-  // A line without an end is one that the program died in.
+  // A crash may have left an incomplete last line.
   if (std::filesystem::exists(argv[4])) std::filesystem::resize_file(argv[4], whole);
   std::ofstream file(argv[4], std::ios::app);
 
   auto client = varve::Client::Create({.bootstrap = {argv[1]}, .client_id = "example-once"});
   if (!client.ok()) return std::cerr << client.status().ToString() << "\n", 2;
-  // Goes back after one record of a hundred, as if it had died: leave that to tests.
+  // For tests only: rewinds after one record in a hundred, as if the program had crashed.
   varve::ConsumerOptions options{.group = argv[2], .topics = {argv[3]}, .auto_commit = false};
   options.redelivery = {.probability = 0.01, .seed = 1};
   auto consumer = varve::Consumer::Create(*client, options);
@@ -50,7 +50,7 @@ int main(int argc, char** argv) {
       ++once;
     }
     if (!file.flush()) return std::cerr << "cannot write " << argv[4] << "\n", 1;
-    (void)consumer->Commit(std::chrono::seconds(10));  // else it comes again
+    (void)consumer->Commit(std::chrono::seconds(10));  // a failure only causes duplicates
   }
   const varve::Status closed = consumer->Close(std::chrono::seconds(10));
   std::cout << once << " records, " << again << " delivered again\n";

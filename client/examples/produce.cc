@@ -39,7 +39,7 @@ int main(int argc, char** argv) {
       record.key = std::string_view(line).substr(0, equals);
       record.value = std::string_view(line).substr(equals + 1);
     }
-    // The bytes are copied; Send waits when 32 MiB are on their way.
+    // The bytes are copied; Send blocks while 32 MiB are unacknowledged.
     if (varve::Status status = producer->Send(record, on_delivery); !status.ok()) {
       std::cerr << status.ToString() << "\n";
       return 1;

@@ -1,5 +1,5 @@
 // Prints the records that a topic has now: read HOST:PORT TOPIC [uncommitted]
-// With "uncommitted", also those of transactions that were aborted or are still open.
+// With "uncommitted", it also prints the records of aborted and open transactions.
 #include <varve/varve.h>
 
 #include <chrono>

@@ -1,4 +1,4 @@
-// A test of a function that uses varve, against a broker within the test's own process.
+// Tests a function that uses varve, against a broker in the test's own process.
 #include <varve/testing.h>
 #include <varve/varve.h>
 
@@ -9,7 +9,7 @@
 
 constexpr std::chrono::seconds kPatience{30};
 
-// What is tested: the sum of the amounts in a topic.
+// The function under test: it sums the amounts in a topic.
 varve::Result<int> Balance(const varve::Client& client, const std::string& topic) {
   varve::Reader reader = *varve::Reader::Create(client);
   varve::Status status = reader.AssignTopic(topic, varve::StartPosition::Start(), kPatience);

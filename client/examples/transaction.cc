@@ -1,4 +1,4 @@
-// Records in two partitions that become visible together, or not at all.
+// Writes records to two partitions, so that they become visible together or not at all.
 //   varve_example_transaction [host:port [topic]]       The topic must not exist yet.
 #include <chrono>
 #include <cstdio>
@@ -22,7 +22,7 @@ varve::Status Pay(varve::TransactionalProducer& producer, const std::string& top
   }
   if (status.ok()) status = producer.Send({.topic = topic, .partition = 1, .value = "+" + text});
   if (status.ok()) status = producer.Commit(kPatience);
-  return status;  // on failure, state() says what is next
+  return status;  // on failure, producer.state() says what to do
 }
 
 int Fail(const varve::Status& status) {

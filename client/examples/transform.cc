@@ -1,6 +1,7 @@
-// Writes the records of a topic to another one in capitals, each exactly once, whoever dies:
+// Copies a topic to another one in upper case, each record exactly once, even across crashes:
 //   transform HOST:PORT FROM TO ID
-// Any number of instances share the work. ID names one of them, the same at each of its starts.
+// Instances share the work. Each has its own ID, and keeps it across restarts. The topic TO needs
+// at least as many partitions as FROM.
 #include <varve/varve.h>
 
 #include <algorithm>
@@ -37,7 +38,7 @@ int main(int argc, char** argv) {
 
   uint64_t done = 0;
   while (true) {
-    // Before Poll: the first one ends what this instance left open when it died.
+    // Begin comes before Poll, because the first Begin aborts a transaction left by a crash.
     varve::Status status = producer->Begin(*consumer, kPatience);
     if (!status.ok()) return Fail(status);
     const auto records = consumer->Poll(std::chrono::seconds(5));
@@ -50,7 +51,7 @@ int main(int argc, char** argv) {
     }
     if (status.ok()) status = producer->Commit(kPatience);
     if (status.ok()) done += records->size();
-    // What is aborted comes again.
+    // Abort rewinds the consumer, so the next Poll returns the same records.
     if (!status.ok()) status = producer->Abort(kPatience);
     if (!status.ok() && status.reason() != "TRANSACTION_COMMITTED") return Fail(status);
   }
