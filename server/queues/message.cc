@@ -101,9 +101,9 @@ absl::StatusOr<pb::QueuePublish> MakePublish(const pb::QueueMessage& message,
   if (message.has_expiration()) {
     const std::optional<int64_t> ttl = ParseMilliseconds(message.expiration());
     if (!ttl || *ttl < 0 || *ttl > kMaxQueueDurationMs)
-      return MakeError(Reason::INVALID_MESSAGE, "invalid expiration ",
-                       QuoteText(message.expiration()),
-                       ": it must be a number of milliseconds from 0 to ", kMaxQueueDurationMs);
+      return MakeError(Reason::INVALID_MESSAGE, "invalid expiration '",
+                       EscapeText(message.expiration(), kMaxQueueNameBytes),
+                       "': it must be a number of milliseconds from 0 to ", kMaxQueueDurationMs);
     out.set_ttl_ms(*ttl);
   }
   if (origin == PublishOrigin::kClient) {

@@ -74,8 +74,9 @@ class ArgumentReader {
     if (Find(name) != nullptr && Find(needed) == nullptr) Refuse(name, StrCat("needs ", needed));
   }
   void Refuse(std::string_view name, std::string_view why) {
-    status_.Update(MakeError(Reason::INVALID_QUEUE_ARGUMENT, "invalid arg ", QuoteText(name),
-                             " for queue ", QuoteText(definition_.name()), ": it ", why));
+    status_.Update(MakeError(Reason::INVALID_QUEUE_ARGUMENT, "invalid arg '",
+                             EscapeText(name, kMaxQueueNameBytes), "' for queue ",
+                             NameInMessage(definition_.name()), ": it ", why));
   }
   [[nodiscard]] const pb::FieldValue* Find(std::string_view name) const {
     const pb::FieldValue* const value = FindField(definition_.arguments(), name);
@@ -134,6 +135,10 @@ std::string ShowArgument(const pb::FieldValue* value) {
 
 }  // namespace
 
+std::string NameInMessage(std::string_view name) {
+  return StrCat("'", EscapeText(name, kMaxQueueNameBytes), "' in vhost '/'");
+}
+
 absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& definition) {
   const pb::FieldTable& arguments = definition.arguments();
   if (!IsWithinFieldDepth(arguments) || arguments.ByteSizeLong() > kMaxQueueArgumentBytes)
@@ -158,7 +163,7 @@ absl::Status CheckEquivalent(const pb::QueueDefinition& current,
   const auto compare = [&](std::string_view name, const std::string& has, const std::string& got) {
     if (has == got) return absl::OkStatus();
     return MakeError(Reason::QUEUE_MISMATCH, "inequivalent arg '", name, "' for queue ",
-                     QuoteText(current.name()), ": received ", got, " but current is ", has);
+                     NameInMessage(current.name()), ": received ", got, " but current is ", has);
   };
   VARVE_RETURN_IF_ERROR(compare("durable", StrCat(current.durable()), StrCat(received.durable())));
   VARVE_RETURN_IF_ERROR(

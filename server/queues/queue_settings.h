@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "absl/status/statusor.h"
 #include "server/queues/message.h"
@@ -35,6 +36,9 @@ struct QueueSettings {
   bool topic_from_latest = false;  // x-varve-topic-start: earliest (the default) or latest
   std::string content_type;        // x-varve-content-type, for records of the topic without one
 };
+
+// A queue's name as RabbitMQ writes it in errors, which programs match: 'jobs' in vhost '/'.
+std::string NameInMessage(std::string_view name);
 
 // INVALID_QUEUE_ARGUMENT names the argument that is wrong.
 absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& definition);

@@ -1,0 +1,43 @@
+// DiskHeadroom: refuses new messages before the disk is full.
+#ifndef VARVE_SERVER_COORDINATOR_DISK_HEADROOM_H_
+#define VARVE_SERVER_COORDINATOR_DISK_HEADROOM_H_
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "absl/status/status.h"
+#include "common/env/clock.h"
+#include "common/env/executor.h"
+#include "common/env/file_system.h"
+
+namespace varve::server {
+
+// Space returns only after acknowledgements are written, the state store is flushed and segments
+// are rewritten. Each of these needs free space, so publishes stop while there still is some.
+// Confined to the shard; the file system is asked on `reader`.
+class DiskHeadroom {
+ public:
+  // Without `files`, there is always room. All must outlive the executors.
+  DiskHeadroom(FileSystem* files, std::string directory, Executor& shard, Executor& reader);
+
+  // NO_SPACE if the disk was nearly full when it was last asked. Asks again if that is long ago.
+  const absl::Status& Check(MonoTime now);
+
+ private:
+  struct State {
+    absl::Status room;
+    bool asking = false;
+  };
+
+  FileSystem* const files_;
+  const std::string directory_;
+  Executor& shard_;
+  Executor& reader_;
+  const std::shared_ptr<State> state_ = std::make_shared<State>();
+  std::optional<MonoTime> asked_at_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_COORDINATOR_DISK_HEADROOM_H_
