@@ -14,6 +14,10 @@ varve_generate_kafka_messages(kafka_messages)
 varve_library(varve_kafka FOLDERS kafka SOURCES ${kafka_messages} DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
 varve_library(varve_kafka_listener FOLDERS kafka/net DEPS varve_kafka varve_server_asio)
 
+# AMQP 0-9-1 without sockets: codec, sessions and channels.
+varve_library(varve_amqp FOLDERS amqp DEPS varve_server)
+varve_library(varve_amqp_listener FOLDERS amqp/net DEPS varve_amqp varve_server_asio)
+
 # Settings of the process: table, YAML file, environment, flags.
 varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
 

@@ -1,0 +1,59 @@
+// Handshake: negotiates a connection, from connection.start to connection.open.
+#ifndef VARVE_SERVER_AMQP_HANDSHAKE_H_
+#define VARVE_SERVER_AMQP_HANDSHAKE_H_
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "server/amqp/frame_writer.h"
+#include "server/amqp/login.h"
+#include "server/amqp/protocol.h"
+
+namespace varve::server::amqp {
+
+// What the client has said about itself, and what the two sides have agreed on.
+struct Negotiated {
+  std::string client_name;  // Its connection_name or its product, as UTF-8.
+  bool takes_cancel = false;
+  bool takes_blocked = false;
+  // py-amqp, which Celery uses, sends basic.qos with global=false to brokers other than RabbitMQ 3
+  // and expects one limit for the channel that also applies to running consumers.
+  bool shares_prefetch = false;
+  uint16_t max_channel = kMaxChannels;
+  uint32_t max_frame_bytes = kMaxFrameBytes;
+  Nanos heartbeat = 0;  // 0: no heartbeats
+};
+
+// It checks the order and the values of the client's methods. The session checks the credentials
+// and answers connection.open. Not thread-safe.
+class Handshake {
+ public:
+  // What the handshake waits for. In kLogin it waits for AcceptLogin.
+  enum class Step : uint8_t { kProtocolHeader, kStartOk, kLogin, kTuneOk, kOpen, kDone };
+
+  explicit Handshake(FrameWriter& writer) : writer_(writer) {}
+
+  [[nodiscard]] Step step() const { return step_; }
+  [[nodiscard]] const Negotiated& negotiated() const { return negotiated_; }
+
+  void Start(bool offer_external);
+  [[nodiscard]] MaybeFailure OnMethod(std::string_view payload);
+  SaslResponse TakeSaslResponse() { return std::exchange(sasl_, {}); }
+  void AcceptLogin();
+
+ private:
+  MaybeFailure OnStartOk(std::string_view payload);
+  MaybeFailure OnTuneOk(std::string_view payload);
+  MaybeFailure OnOpen(std::string_view payload);
+
+  FrameWriter& writer_;
+  Step step_ = Step::kProtocolHeader;
+  Negotiated negotiated_;
+  SaslResponse sasl_;
+};
+
+}  // namespace varve::server::amqp
+
+#endif  // VARVE_SERVER_AMQP_HANDSHAKE_H_

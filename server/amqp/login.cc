@@ -1,0 +1,62 @@
+#include "server/amqp/login.h"
+
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/amqp/codec.h"
+#include "server/queues/message.h"
+
+namespace varve::server::amqp {
+namespace {
+
+AuthenticationMode ModeOf(const Security* security) {
+  return security == nullptr ? AuthenticationMode::kOff : security->mode();
+}
+
+absl::StatusOr<PasswordLogin> ParsePassword(const SaslResponse& response) {
+  if (response.bytes.size() > kMaxLoginMessageBytes)
+    return MakeError(Reason::UNAUTHENTICATED, "the SASL response is longer than ",
+                     kMaxLoginMessageBytes, " bytes");
+  if (response.mechanism == "PLAIN") return ParseSaslPlain(response.bytes);
+  if (response.mechanism != "AMQPLAIN")
+    return MakeError(Reason::UNAUTHENTICATED, "the broker did not offer the mechanism ",
+                     QuoteText(response.mechanism));
+  pb::FieldTable table;
+  const bool malformed = DecodeTable({response.bytes}, table).has_value();
+  const pb::FieldValue* user = queues::FindField(table, "LOGIN");
+  const pb::FieldValue* password = queues::FindField(table, "PASSWORD");
+  if (malformed || user == nullptr || password == nullptr)
+    return MakeError(Reason::UNAUTHENTICATED,
+                     "an AMQPLAIN response must be a table with LOGIN and PASSWORD");
+  return PasswordLogin{user->text(), password->text()};
+}
+
+}  // namespace
+
+bool AcceptsCertificate(const Security* security, std::string_view certificate_name) {
+  return ModeOf(security) != AuthenticationMode::kOff && !certificate_name.empty();
+}
+
+void CheckLogin(Security* security, const RequestContext& connection,
+                std::string_view certificate_name, const SaslResponse& response,
+                Authenticator::Done done) {
+  if (response.mechanism == "EXTERNAL" && AcceptsCertificate(security, certificate_name))
+    return done(security->authenticator().CheckCertificate(connection, certificate_name));
+  const AuthenticationMode mode = ModeOf(security);
+  absl::StatusOr<PasswordLogin> login = ParsePassword(response);
+  if (!login.ok()) {
+    if (mode != AuthenticationMode::kOff)
+      security->Audit(AuditKind::kLoginFailed, connection, "login", MessageOf(login.status()));
+    return done(login.status());
+  }
+  if (mode != AuthenticationMode::kRequired && login->user == kGuest && login->password == kGuest)
+    return done(Identity{});
+  if (mode == AuthenticationMode::kOff)
+    return done(MakeError(Reason::UNAUTHENTICATED,
+                          "this broker has no users (security.authentication is off), and accepts "
+                          "only the default login"));
+  security->authenticator().CheckPassword(connection, *std::move(login), std::move(done));
+}
+
+}  // namespace varve::server::amqp

@@ -1,0 +1,56 @@
+#include "server/amqp/message_assembler.h"
+
+#include <string>
+#include <utility>
+
+#include "common/base/strings.h"
+#include "server/amqp/content.h"
+#include "server/queues/queue_limits.h"
+
+namespace varve::server::amqp {
+
+void MessageAssembler::Begin(const BasicPublish& publish) {
+  expected_ = FrameType::kHeader;
+  request_.mandatory = publish.mandatory;
+  if (!publish.exchange.empty()) request_.message.mutable_exchange()->assign(publish.exchange);
+  request_.message.mutable_routing_key()->assign(publish.routing_key);
+}
+
+MaybeFailure MessageAssembler::Add(const Frame& frame) {
+  if (frame.type != expected_)
+    return Failure{ReplyCode::kUnexpectedFrame,
+                   StrCat("expected content ", expected_ == FrameType::kHeader ? "header" : "body",
+                          ", got a frame of type ", static_cast<int>(frame.type), " instead")};
+  if (frame.type == FrameType::kHeader) return AddHeader(frame.payload);
+  std::string& body = *request_.message.mutable_body();
+  if (frame.payload.size() > body_bytes_ - body.size())
+    return Failure{ReplyCode::kFrameError, StrCat("the body is longer than the ", body_bytes_,
+                                                  " bytes that its header announced")};
+  if (body.empty()) body.reserve(body_bytes_);
+  body.append(frame.payload);
+  return std::nullopt;
+}
+
+MaybeFailure MessageAssembler::AddHeader(std::string_view header) {
+  if (MaybeFailure failure = DecodeContentHeader(header, request_.message)) return failure;
+  const uint64_t bytes = BodySizeOf(header);
+  if (bytes > queues::kMaxMessageBodyBytes)
+    return Failure{
+        ReplyCode::kPreconditionFailed,
+        StrCat("message size ", bytes, " is larger than max size ", queues::kMaxMessageBodyBytes)};
+  if (!flow_.BeginBody(bytes))
+    return Failure{ReplyCode::kResourceError,
+                   StrCat("the unfinished messages of this connection exceed ",
+                          kMaxArrivingBytesPerConnection, " bytes")};
+  body_bytes_ = bytes;
+  expected_ = FrameType::kBody;
+  return std::nullopt;
+}
+
+PublishRequest MessageAssembler::Take() {
+  flow_.EndBody(std::exchange(body_bytes_, 0));
+  expected_ = FrameType::kMethod;
+  return std::exchange(request_, {});
+}
+
+}  // namespace varve::server::amqp

@@ -1,0 +1,46 @@
+// MessageAssembler: joins basic.publish, its content header and its body frames.
+#ifndef VARVE_SERVER_AMQP_MESSAGE_ASSEMBLER_H_
+#define VARVE_SERVER_AMQP_MESSAGE_ASSEMBLER_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <string_view>
+
+#include "server/amqp/flow_control.h"
+#include "server/amqp/frame_reader.h"
+#include "server/amqp/methods.h"
+#include "server/api/queue_requests.h"
+
+namespace varve::server::amqp {
+
+// Each channel has one, because the frames of channels interleave. It counts the body in `flow`,
+// which must outlive it. Not thread-safe.
+class MessageAssembler {
+ public:
+  explicit MessageAssembler(FlowControl& flow) : flow_(flow) {}
+  ~MessageAssembler() { flow_.EndBody(body_bytes_); }
+  MessageAssembler(const MessageAssembler&) = delete;
+  MessageAssembler& operator=(const MessageAssembler&) = delete;
+
+  [[nodiscard]] bool active() const { return expected_ != FrameType::kMethod; }
+  void Begin(const BasicPublish& publish);
+  // Takes the next frame of an active message.
+  [[nodiscard]] MaybeFailure Add(const Frame& frame);
+  [[nodiscard]] bool complete() const {
+    return expected_ == FrameType::kBody && request_.message.body().size() == body_bytes_;
+  }
+  // Returns the message, complete or not, and becomes inactive.
+  PublishRequest Take();
+
+ private:
+  MaybeFailure AddHeader(std::string_view header);
+
+  FlowControl& flow_;
+  FrameType expected_ = FrameType::kMethod;
+  size_t body_bytes_ = 0;  // As announced.
+  PublishRequest request_;
+};
+
+}  // namespace varve::server::amqp
+
+#endif  // VARVE_SERVER_AMQP_MESSAGE_ASSEMBLER_H_
