@@ -50,15 +50,15 @@ def install(registry, manifests, *commands):
     return directory
 
 
-def python():
+def python(requirements=HERE / "requirements.txt"):
     """Returns a Python interpreter that has the clients of requirements.txt."""
-    return install("PyPI", [HERE / "requirements.txt"], [sys.executable, "-m", "venv", "."],
+    return install("PyPI", [requirements], [sys.executable, "-m", "venv", "."],
                    ["bin/pip", "install", "--retries=1", "-r", "requirements.txt"]) / "bin/python"
 
 
-def java_classpath():
+def java_classpath(pom=HERE / "java/pom.xml"):
     need("java", "mvn")
-    return install("Maven Central", [HERE / "java/pom.xml"],
+    return install("Maven Central", [pom],
                    ["mvn", "--batch-mode", "--quiet", COPY_DEPENDENCIES, "-DoutputDirectory=lib"]) / "lib/*"
 
 
