@@ -5,8 +5,9 @@ varve_library(varve_queues FOLDERS queues DEPS varve_common varve_proto_state)
 
 # The broker without its listeners; the simulator links this.
 varve_library(varve_server
-  FOLDERS api cluster partition state_machine controller coordinator service .
-  DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state)
+  FOLDERS api security cluster partition state_machine controller coordinator service .
+  DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
+  PRIVATE_DEPS OpenSSL::Crypto)
 
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)

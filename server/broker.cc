@@ -8,7 +8,10 @@
 #include "common/base/limits.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/coordinator/transaction_coordinator.h"
+#include "server/security/broker_security.h"
+#include "server/service/first_admin.h"
 #include "server/service/local_group_service.h"
+#include "server/service/local_security_service.h"
 #include "server/service/local_service.h"
 #include "server/service/local_topology.h"
 
@@ -29,7 +32,10 @@ Broker::Broker(const Clock& clock, Random& random, BrokerOptions options, Broker
       random_(random),
       options_(std::move(options)),
       executors_(std::move(executors)),
-      gate_(clock) {}
+      gate_(clock) {
+  security_ = std::make_unique<BrokerSecurity>(options_.security, clock, workers_);
+  gate_.SetSecurity(security_.get());
+}
 
 Broker::~Broker() {
   if (transport_ != nullptr) transport_->SetListener(nullptr);
@@ -76,6 +82,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   broker->host_->recovery_pace().SetLimit(broker->options_.recovery_rate);
   if (broker->options_.make_transport) broker->MakePeers();
   broker->MakeServices();
+  VARVE_RETURN_IF_ERROR(broker->MakeSecurityServices());
   return broker;
 }
 
@@ -167,6 +174,17 @@ void Broker::MakeServices() {
       .controller = controller,
   });
   host_->SetCoordinators([this](Partition& partition) { return MakeCoordinator(partition); });
+}
+
+absl::Status Broker::MakeSecurityServices() {
+  Executor& home = host_->ShardOf(kMetadataGroup);
+  security_service_ = std::make_unique<LocalSecurityService>(LocalSecurityServiceParts{
+      clock_, gate_, workers_, metrics_, *security_, catalogue_, home, *controller_client_});
+  const std::string password = std::exchange(options_.security.admin_password, {});
+  if (password.empty()) return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(first_admin_,
+                         FirstAdmin::Make(password, clock_, home, *security_, *controller_client_));
+  return absl::OkStatus();
 }
 
 std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
@@ -310,9 +328,9 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
       peers_->AskToLead({group, to}, [](const absl::StatusOr<TransferReply>&) {});
     };
   view_.SetLive(identity.node, true);
-  controller_ =
-      std::make_unique<Controller>(std::move(options), *host_, *metadata, *store_, catalogue_,
-                                   view_, random_, clock_, *executors_.background);
+  controller_ = std::make_unique<Controller>(std::move(options), *host_, *metadata, *store_,
+                                             catalogue_, view_, security_->store(), random_, clock_,
+                                             *executors_.background);
   reporter_->Start(host_->ShardOf(kMetadataGroup));
   room_watch_ = std::make_unique<RoomWatch>(*host_, *directory_, metadata->shard(), clock_);
   if (peers_ != nullptr) {
@@ -320,12 +338,20 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
     peers_->Start();
   }
   controller_->Start([this, ready = std::move(ready)](absl::Status status) mutable {
-    if (status.ok()) {
-      gate_.Open();
-      ready_.store(true, std::memory_order_release);
-    }
-    ready(std::move(status));
+    if (!status.ok()) return ready(std::move(status));
+    if (first_admin_ == nullptr) return BeginServing(std::move(ready));
+    // The administrator can log in as soon as the broker is ready.
+    first_admin_->Start(
+        [this, then = std::move(ready)]() mutable { BeginServing(std::move(then)); });
   });
+}
+
+void Broker::BeginServing(absl::AnyInvocable<void(absl::Status)> ready) {
+  if (gate_.closed()) return ready(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+  security_->store().Open();
+  gate_.Open();
+  ready_.store(true, std::memory_order_release);
+  ready(absl::OkStatus());
 }
 
 // --- What is wrong
@@ -409,6 +435,7 @@ void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
     reporter_->Stop();
     room_watch_.reset();
     producer_ids_->Stop();
+    if (first_admin_) first_admin_->Stop();
     controller_client_->Stop();
     if (controller_) controller_->Stop();
     auto close = [this, done = std::move(done)]() mutable {

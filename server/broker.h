@@ -14,6 +14,7 @@
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
 #include "server/api/group_service.h"
+#include "server/api/security_service.h"
 #include "server/api/services.h"
 #include "server/api/topology.h"
 #include "server/api/work_pool.h"
@@ -29,12 +30,16 @@
 #include "server/groups/group_limits.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/room_watch.h"
+#include "server/security/security_options.h"
 #include "server/service/group_survey.h"
 #include "server/service/local_transaction_service.h"
 #include "storage/data_directory.h"
 #include "storage/state_store/state_store.h"
 
 namespace varve::server {
+
+class BrokerSecurity;
+class FirstAdmin;
 
 // Where the broker runs. In the simulator all of them are turns of one thread.
 struct BrokerExecutors {
@@ -69,6 +74,7 @@ struct BrokerOptions {
   uint64_t recovery_rate = 0;
   // A group that only Kafka clients have used is deleted after being idle for this long.
   Nanos offsets_retention = kDefaultOffsetsRetention;
+  SecurityOptions security;
   ClusterEntry entry;
   // The ways to other brokers; both or neither. Without, this broker stays alone. The transport is
   // made once the directory is open, and owned by the broker.
@@ -127,7 +133,8 @@ class Broker {
 
   [[nodiscard]] BrokerService& service() { return *service_; }
   [[nodiscard]] Services services() {
-    return {*service_, *groups_, *transactions_, *topology_, gate_};
+    return {*service_, *groups_,         *transactions_,         *topology_,
+            gate_,     gate_.security(), security_service_.get()};
   }
   [[nodiscard]] GroupService& groups() { return *groups_; }
   [[nodiscard]] KafkaGroupService& kafka_groups() { return groups_->kafka(); }
@@ -158,9 +165,11 @@ class Broker {
   void WatchDisk();
   void MakePeers();
   void MakeServices();
+  absl::Status MakeSecurityServices();
   std::unique_ptr<Coordinator> MakeCoordinator(Partition& partition);
   std::unique_ptr<Coordinator> MakeTransactionCoordinator(Partition& partition);
   void OnLeft();
+  void BeginServing(absl::AnyInvocable<void(absl::Status)> ready);
   std::function<void(TransferRequest, Reply<TransferReply>)> AskToLead();
   [[nodiscard]] BrokerInfo Self() const;
   [[nodiscard]] StorageSummary DescribeStorage() const;
@@ -180,6 +189,7 @@ class Broker {
   BrokerMetrics metrics_;
   Catalogue catalogue_;
   ClusterView view_;
+  std::unique_ptr<BrokerSecurity> security_;
   std::unique_ptr<storage::StateStore> store_;
   std::unique_ptr<storage::DataDirectory> directory_;
   std::unique_ptr<raft::Transport> transport_;
@@ -197,6 +207,8 @@ class Broker {
   Gate gate_;
   std::unique_ptr<LocalTransactionService> transactions_;
   std::unique_ptr<BrokerService> service_;
+  std::unique_ptr<SecurityService> security_service_;
+  std::unique_ptr<FirstAdmin> first_admin_;  // null without an admin password
   std::unique_ptr<Topology> topology_;
   std::unique_ptr<GroupService> groups_;
   std::unique_ptr<GroupSurvey> group_survey_;

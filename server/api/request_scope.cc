@@ -4,6 +4,7 @@
 #include <variant>
 
 #include "common/base/limits.h"
+#include "server/api/gate.h"
 #include "server/api/group_service.h"
 #include "server/api/messages.h"
 #include "server/api/status_messages.h"
@@ -52,14 +53,6 @@ RequestScope ItemsScope(const Items& items) {
   return scope;
 }
 
-size_t MemoryOf(const PlainRecord& record) {
-  size_t bytes = sizeof record + (record.key ? record.key->size() : 0) +
-                 (record.value ? record.value->size() : 0);
-  for (const auto& [key, value] : record.headers)
-    bytes += sizeof record.headers.front() + key.size() + (value ? value->size() : 0);
-  return bytes;
-}
-
 size_t MemoryOf(const std::vector<TopicSetting>& settings) {
   size_t bytes = 0;
   for (const TopicSetting& setting : settings)
@@ -68,6 +61,14 @@ size_t MemoryOf(const std::vector<TopicSetting>& settings) {
 }
 
 }  // namespace
+
+size_t MemoryOf(const PlainRecord& record) {
+  size_t bytes = sizeof record + (record.key ? record.key->size() : 0) +
+                 (record.value ? record.value->size() : 0);
+  for (const auto& [key, value] : record.headers)
+    bytes += sizeof record.headers.front() + key.size() + (value ? value->size() : 0);
+  return bytes;
+}
 
 RequestScope& RequestScope::AddTopic(std::string_view name) {
   AddResource({Resource::Kind::kTopic, name}, this);
@@ -155,7 +156,10 @@ RequestScope ScopeOf(const SetBrokerDutyRequest&) { return {}; }
 RequestScope ScopeOf(const ConfirmClockRequest&) { return {}; }
 RequestScope ScopeOf(const DescribeBrokerRequest&) { return {}; }
 RequestScope ScopeOf(const DescribePartitionsRequest& request) {
-  return PageScope(request.page_token).AddTopic(request.topic);
+  static constexpr Rights kOfMetadata = {.cluster = Operation::kDescribe};
+  RequestScope scope = PageScope(request.page_token).AddTopic(request.topic);
+  if (request.metadata) scope.rights = &kOfMetadata;
+  return scope;
 }
 
 RequestScope ScopeOf(const HeartbeatRequest& request) {
@@ -212,14 +216,23 @@ RequestScope ScopeOf(const InitTransactionsRequest& request) {
   return TransactionScope(request.id);
 }
 RequestScope ScopeOf(const AddToTransactionRequest& request) {
+  static constexpr Rights kRights = {
+      .topic = Operation::kWrite, .group = Operation::kRead, .transactional_id = Operation::kWrite};
   RequestScope scope = TransactionScope(request.id);
+  scope.rights = &kRights;
   for (const TopicPartitions& named : request.topics)
     scope.AddItems(named.topic, named.partitions.size());
   if (request.group) scope.AddGroup(*request.group);
   return scope;
 }
 RequestScope ScopeOf(const PartitionProducersRequest& request) { return TopicScope(request.topic); }
-RequestScope ScopeOf(const AbortInPartitionRequest& request) { return TopicScope(request.topic); }
+// It names no transactional id, and may abort anybody's transaction.
+RequestScope ScopeOf(const AbortInPartitionRequest& request) {
+  static constexpr Rights kRights = {.cluster = Operation::kAlter};
+  RequestScope scope = TopicScope(request.topic);
+  scope.rights = &kRights;
+  return scope;
+}
 RequestScope ScopeOf(const EndTransactionRequest& request) { return TransactionScope(request.id); }
 RequestScope ScopeOf(const AbortTransactionRequest& request) {
   return TransactionScope(request.id);

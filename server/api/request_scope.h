@@ -41,6 +41,9 @@ struct RequestScope {
   const Rights* rights = nullptr;
 };
 
+// The bytes that a record holds in memory.
+size_t MemoryOf(const struct PlainRecord& record);
+
 // Every request type has an overload; a handler does not compile without it.
 RequestScope ScopeOf(const struct ProduceRequest& request);
 RequestScope ScopeOf(const struct InitProducerRequest& request);

@@ -92,8 +92,11 @@ enum class Traffic : uint8_t { kProduce, kConsume };
 class Quotas {
  public:
   virtual ~Quotas() = default;
+  // The quota in bytes per second; 0: none.
+  [[nodiscard]] virtual uint64_t Rate(const Identity& identity, Traffic traffic) const = 0;
   // Counts the bytes, and returns how long the listener must pause this connection's traffic in
-  // that direction: 0 within the quota, at most kMaxThrottle.
+  // that direction: 0 within the quota, at most kMaxThrottle. Zero bytes ask for the pause
+  // that is left.
   virtual Nanos Charge(const Identity& identity, Traffic traffic, size_t bytes) = 0;
   // Call it after a login, and keep the result (which may be null) while the connection is open.
   // QUOTA_EXCEEDED, which is audited.

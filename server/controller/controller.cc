@@ -55,7 +55,8 @@ LogPolicy MetadataLogPolicy() {
 
 Controller::Controller(ControllerOptions options, PartitionHost& host, Partition& metadata,
                        storage::StateStore& store, Catalogue& catalogue, ClusterView& view,
-                       Random& random, const Clock& clock, Executor& flusher)
+                       SecurityStore& security, Random& random, const Clock& clock,
+                       Executor& flusher)
     : options_(std::move(options)),
       host_(host),
       metadata_(metadata),
@@ -64,8 +65,9 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
       view_(view),
       random_(random),
       clock_(clock),
-      fold_(store, catalogue, view, options_.addresses.max_feature_level),
+      fold_(store, catalogue, view, security, options_.addresses.max_feature_level),
       log_("the metadata", metadata, store, *this, clock, flusher, options_.flush_interval),
+      security_writer_(log_, security, catalogue),
       mover_(std::make_unique<ReplicaMover>(
           fold_, catalogue, view, clock,
           [this](const std::vector<EntityChange>& changes, Done done) {
@@ -364,6 +366,7 @@ void Controller::Stop() {
   for (auto& [id, done] : std::exchange(creates_, {})) done(unknown);
   for (auto& [id, done] : std::exchange(deletes_, {})) done(unknown);
   log_.Stop();
+  security_writer_.Stop();
   for (auto& [node, join] : std::exchange(joins_, {})) join.second(unknown);
   if (ready_) std::exchange(ready_, {})(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
   store_.Flush().IgnoreError();

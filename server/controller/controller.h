@@ -15,6 +15,7 @@
 #include "server/controller/leader_balance.h"
 #include "server/controller/metadata_fold.h"
 #include "server/controller/replica_mover.h"
+#include "server/controller/security_writer.h"
 #include "server/partition/partition_host.h"
 #include "server/state_machine/keyed_log.h"
 
@@ -49,8 +50,8 @@ class Controller final : private KeyedState {
 
   // All must outlive the controller; `flusher` may block.
   Controller(ControllerOptions options, PartitionHost& host, Partition& metadata,
-             storage::StateStore& store, Catalogue& catalogue, ClusterView& view, Random& random,
-             const Clock& clock, Executor& flusher);
+             storage::StateStore& store, Catalogue& catalogue, ClusterView& view,
+             SecurityStore& security, Random& random, const Clock& clock, Executor& flusher);
   ~Controller() override;
 
   // Catches the fold up, opens what this broker hosts, founds the cluster if the log has none; then
@@ -102,6 +103,11 @@ class Controller final : private KeyedState {
 
   // Carries out any of the requests above. The topic is null where the request returns none.
   void Execute(ForwardRequest request, TopicDone done);
+
+  // Changes users, ACLs or quotas, as SecurityWriter::Change.
+  void ChangeSecurity(ChangeSecurityRequest request, Reply<std::string> reply) {
+    security_writer_.Change(std::move(request), std::move(reply));
+  }
 
   // Writes the fold to disk and stops; nothing may be asked afterwards.
   void Stop();
@@ -196,6 +202,7 @@ class Controller final : private KeyedState {
   const Clock& clock_;
   MetadataFold fold_;
   KeyedLog log_;
+  SecurityWriter security_writer_;
 
   bool caught_up_ = false;
   bool placed_ = false;     // what the fold had at start is open

@@ -33,6 +33,13 @@ bool IsWorthForwardingAgain(const absl::Status& status) {
 }  // namespace
 
 void ExecuteForwarded(Controller& controller, ForwardRequest request, Reply<ForwardReply> reply) {
+  if (auto* change = std::get_if<ChangeSecurityRequest>(&request))
+    return controller.ChangeSecurity(
+        std::move(*change),
+        [&controller, reply = std::move(reply)](absl::StatusOr<std::string> result) mutable {
+          if (!result.ok()) return reply(result.status());
+          reply(ForwardReply{controller.fold_position().applied, {}, {}, *std::move(result)});
+        });
   controller.Execute(std::move(request), [&controller, reply = std::move(reply)](
                                              const absl::StatusOr<TopicRef>& topic) mutable {
     if (!topic.ok()) return reply(topic.status());
@@ -51,11 +58,23 @@ ControllerClient::ControllerClient(ControllerClientParts parts)
 
 ControllerClient::~ControllerClient() { *self_ = nullptr; }
 
+absl::Status ControllerClient::CheckRoom() const {
+  if (*self_ == nullptr) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  if (queued_.size() < kMaxQueued) return absl::OkStatus();
+  return MakeError(Reason::OVERLOADED, kMaxQueued, " requests wait for the controller");
+}
+
+void ControllerClient::ChangeSecurity(ChangeSecurityRequest request, MonoTime deadline,
+                                      Reply<std::string> reply) {
+  if (absl::Status room = CheckRoom(); !room.ok()) return reply(std::move(room));
+  calls_.emplace(++last_id_, Call{std::move(request), deadline, {}, std::move(reply)});
+  queued_.push_back(last_id_);
+  StartQueued();
+}
+
 void ControllerClient::Submit(ForwardRequest request, MonoTime deadline,
                               Controller::TopicDone done) {
-  if (*self_ == nullptr) return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-  if (queued_.size() >= kMaxQueued)
-    return done(MakeError(Reason::OVERLOADED, kMaxQueued, " requests wait for the controller"));
+  if (absl::Status room = CheckRoom(); !room.ok()) return done(std::move(room));
   const uint64_t id = ++last_id_;
   if (const auto* ensure = std::get_if<EnsureTopicRequest>(&request)) {
     const auto [at, fresh] = ensuring_.try_emplace(ensure->name, id);
@@ -71,8 +90,10 @@ void ControllerClient::Stop() {
   *self_ = nullptr;
   const absl::Status unknown =
       MakeError(Reason::OUTCOME_UNKNOWN, "the broker stopped before the controller answered");
-  for (auto& [id, call] : std::exchange(calls_, {}))
+  for (auto& [id, call] : std::exchange(calls_, {})) {
     for (Controller::TopicDone& done : call.waiters) done(unknown);
+    if (call.security_waiter) call.security_waiter(unknown);
+  }
 }
 
 void ControllerClient::StartQueued() {
@@ -124,7 +145,7 @@ void ControllerClient::AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime 
                       });
     return;
   }
-  if (reply.topic_value.empty()) return Finish(id, TopicRef());
+  if (reply.topic_value.empty()) return Finish(id, TopicRef(), std::move(reply.security_result));
   auto topic = ReadTopicValue(reply.topic, reply.topic_value);
   if (!topic.ok()) return Finish(id, topic.status());
   // The value has no placements.
@@ -135,11 +156,15 @@ void ControllerClient::AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime 
   Finish(id, TopicRef(*std::move(topic)));
 }
 
-void ControllerClient::Finish(uint64_t id, const absl::StatusOr<TopicRef>& result) {
+void ControllerClient::Finish(uint64_t id, const absl::StatusOr<TopicRef>& result,
+                              std::string security_result) {
   Call call = std::move(calls_.extract(id).mapped());
   if (const auto* ensure = std::get_if<EnsureTopicRequest>(&call.request))
     ensuring_.erase(ensure->name);
   for (Controller::TopicDone& done : call.waiters) done(result);
+  if (call.security_waiter)
+    call.security_waiter(result.ok() ? absl::StatusOr<std::string>(std::move(security_result))
+                                     : result.status());
   StartQueued();
 }
 

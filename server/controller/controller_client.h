@@ -44,6 +44,8 @@ class ControllerClient {
   // The topic is null where the request returns none. Concurrent EnsureTopicRequests for one name
   // share a call. OVERLOADED when kMaxQueued requests wait already.
   void Submit(ForwardRequest request, MonoTime deadline, Controller::TopicDone done);
+  // The same for a change of security. Answers with a serialized SecurityResult.
+  void ChangeSecurity(ChangeSecurityRequest request, MonoTime deadline, Reply<std::string> reply);
   // Fails every request; nothing may be submitted afterwards.
   void Stop();
 
@@ -56,12 +58,15 @@ class ControllerClient {
     ForwardRequest request;
     MonoTime deadline;
     std::vector<Controller::TopicDone> waiters;
+    Reply<std::string> security_waiter = {};
   };
+  [[nodiscard]] absl::Status CheckRoom() const;
   void StartQueued();
   void Send(uint64_t id);
   void OnReply(uint64_t id, absl::StatusOr<ForwardReply> reply);
   void AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime until);
-  void Finish(uint64_t id, const absl::StatusOr<TopicRef>& result);
+  void Finish(uint64_t id, const absl::StatusOr<TopicRef>& result,
+              std::string security_result = {});
 
   const ControllerClientParts parts_;
   uint64_t last_id_ = 0;

@@ -60,6 +60,9 @@ EntityKey RemovedGroupKey(GroupId group) {
 
 EntityKey BrokerKey(NodeId node) { return {.type = EntityType::kBroker, .node = node}; }
 EntityKey FeatureLevelKey() { return {.type = EntityType::kFeatureLevel}; }
+EntityKey SecurityKey(std::string key) {
+  return {.type = EntityType::kSecurity, .security = std::move(key)};
+}
 
 std::string EntityTypePrefix(EntityType type) {
   return {static_cast<char>(type), static_cast<char>(kKeyVersion)};
@@ -93,6 +96,9 @@ std::string EncodeEntityKey(const EntityKey& key) {
     case EntityType::kBroker:
       PutBig32(&out, key.node.value());
       break;
+    case EntityType::kSecurity:
+      out += key.security;
+      break;
   }
   return out;
 }
@@ -102,7 +108,7 @@ absl::StatusOr<EntityKey> DecodeEntityKey(std::string_view bytes) {
   EntityKey key;
   const auto type = in.Get<uint8_t>();
   const auto version = in.Get<uint8_t>();
-  if (type < 1 || type > static_cast<uint8_t>(EntityType::kFeatureLevel) || version != kKeyVersion)
+  if (type < 1 || type > static_cast<uint8_t>(EntityType::kSecurity) || version != kKeyVersion)
     return MakeError(Reason::UNSUPPORTED_FEATURE, "metadata key of type ", +type, " version ",
                      +version, " is not known to this version");
   key.type = static_cast<EntityType>(type);
@@ -126,6 +132,9 @@ absl::StatusOr<EntityKey> DecodeEntityKey(std::string_view bytes) {
     case EntityType::kBroker:
       if (const std::string_view n = in.GetBytes(4); in.ok())
         key.node = NodeId(LoadBig<uint32_t>(n.data()));
+      break;
+    case EntityType::kSecurity:
+      key.security = in.GetBytes(in.remaining());
       break;
   }
   if (!ok || !in.ok() || in.remaining() != 0)

@@ -18,6 +18,7 @@ enum class EntityType : uint8_t {
   kRemovedGroup = 4,  // RemovedGroupValue
   kBroker = 5,        // BrokerValue
   kFeatureLevel = 6,  // FeatureLevelValue
+  kSecurity = 7,      // a SecurityRecord
 };
 
 // Only the fields that belong to the type are set; the others stay at their defaults.
@@ -28,6 +29,7 @@ struct EntityKey {
   PartitionId partition;
   GroupId group;
   NodeId node;
+  std::string security;  // SecurityRecord::key
   bool operator==(const EntityKey&) const = default;
 };
 
@@ -37,6 +39,7 @@ EntityKey PartitionKey(std::string name_space, TopicId topic, PartitionId partit
 EntityKey RemovedGroupKey(GroupId group);
 EntityKey BrokerKey(NodeId node);
 EntityKey FeatureLevelKey();
+EntityKey SecurityKey(std::string key);
 
 // A cluster's, directory's or topic's id as values hold it: its 16 bytes.
 template <class Id>

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/security/security_store.h"
 #include "varve/state/v1/metadata.pb.h"
 
 namespace varve::server {
@@ -19,6 +20,15 @@ bool ReadId(const std::string& bytes, Id* out) {
   return true;
 }
 
+std::vector<SecurityRecord> SecurityRecordsIn(const std::vector<KeyedChange>& records) {
+  const std::string prefix = EntityTypePrefix(EntityType::kSecurity);
+  std::vector<SecurityRecord> out;
+  for (const KeyedChange& record : records)
+    if (record.key.starts_with(prefix))
+      out.push_back({record.key.substr(prefix.size()), record.value});
+  return out;
+}
+
 }  // namespace
 
 std::vector<KeyedChange> KeyedChanges(const std::vector<EntityChange>& changes) {
@@ -30,10 +40,11 @@ std::vector<KeyedChange> KeyedChanges(const std::vector<EntityChange>& changes) 
 }
 
 MetadataFold::MetadataFold(storage::StateStore& store, Catalogue& catalogue, ClusterView& view,
-                           uint32_t max_feature_level)
+                           SecurityStore& security, uint32_t max_feature_level)
     : stored_(store, kMetadataGroup),
       catalogue_(catalogue),
       view_(view),
+      security_(security),
       max_feature_level_(max_feature_level) {}
 
 absl::Status MetadataFold::Load(Index complete_from) {
@@ -54,12 +65,16 @@ absl::StatusOr<MetadataChanges> MetadataFold::ShowAll() {
   std::map<TopicId, Draft> drafts;
   MetadataChanges changes;
   changes.brokers = true;
+  std::vector<SecurityRecord> security;
   catalogue_.BeginChange();
   VARVE_RETURN_IF_ERROR(
       stored_.ForEach([&](std::string_view key, std::string_view value) -> absl::Status {
         VARVE_ASSIGN_OR_RETURN(const EntityKey entity, DecodeEntityKey(key));
+        if (entity.type == EntityType::kSecurity)
+          security.push_back({entity.security, std::string(value)});
         return ReadEntity(entity, value, &drafts, &changes);
       }));
+  VARVE_RETURN_IF_ERROR(security_.Replace(position().applied, security));
   for (const auto& [node, record] : brokers)
     if (!brokers_.contains(node)) view_.RemoveBroker(node);
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX))
@@ -81,6 +96,7 @@ absl::StatusOr<MetadataChanges> MetadataFold::Apply(const Entry& entry, Index co
   catalogue_.BeginChange();
   for (const KeyedChange& record : records)
     VARVE_RETURN_IF_ERROR(ReadRecord(record, &drafts, &changes));
+  VARVE_RETURN_IF_ERROR(security_.Apply(entry.header.last_index, SecurityRecordsIn(records)));
   VARVE_RETURN_IF_ERROR(stored_.Apply(entry, std::move(records)));
   // Changes are rare: whoever looks at the store sees the newest. Without room it is done later.
   if (absl::Status stored = stored_.Store(); !stored.ok() && ReasonOf(stored) != Reason::NO_SPACE)
@@ -136,6 +152,8 @@ absl::Status MetadataFold::ReadEntity(const EntityKey& key, std::string_view val
       VARVE_ASSIGN_OR_RETURN(const uint32_t level, ReadFeatureLevelValue(value));
       return AdoptFeatureLevel(level);
     }
+    case EntityType::kSecurity:  // The SecurityStore takes those of an entry together.
+      return absl::OkStatus();
   }
   return MakeError(Reason::DATA_LOSS, "unknown entity type");
 }

@@ -19,6 +19,8 @@
 
 namespace varve::server {
 
+class SecurityStore;
+
 // As records of the metadata partition, in the same order.
 std::vector<KeyedChange> KeyedChanges(const std::vector<EntityChange>& changes);
 
@@ -30,7 +32,8 @@ struct MetadataChanges {
   bool brokers = false;  // some broker is new or has other addresses
 };
 
-// Confined to the metadata partition's shard; writes the Catalogue, which others read.
+// Confined to the metadata partition's shard; writes the Catalogue and the SecurityStore, which
+// others read.
 //
 // Every entry that is committed and durable here is applied in order of index, exactly once per
 // fold: the position moves in the same write as the values. A fold that does not decode is
@@ -44,7 +47,7 @@ class MetadataFold {
  public:
   // A log at a feature level above `max_feature_level` is UNSUPPORTED_FEATURE.
   MetadataFold(storage::StateStore& store, Catalogue& catalogue, ClusterView& view,
-               uint32_t max_feature_level = kMaxFeatureLevel);
+               SecurityStore& security, uint32_t max_feature_level = kMaxFeatureLevel);
 
   // Opens the fold (or begins an empty one) and fills the catalogue from it.
   absl::Status Load(Index complete_from);
@@ -90,6 +93,7 @@ class MetadataFold {
   StoredFold stored_;
   Catalogue& catalogue_;
   ClusterView& view_;
+  SecurityStore& security_;
   const uint32_t max_feature_level_;
   GroupId next_group_ = kFirstTopicGroup;
   int64_t next_producer_ = 0;

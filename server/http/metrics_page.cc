@@ -9,6 +9,7 @@
 #include "server/http/metrics_page_groups.h"
 #include "server/http/metrics_page_kafka.h"
 #include "server/http/metrics_page_raft.h"
+#include "server/http/metrics_page_security.h"
 #include "server/http/metrics_page_transactions.h"
 
 namespace varve::server {
@@ -262,6 +263,7 @@ std::string RenderMetrics(const MetricsInput& input) {
     AddConsumerGroups(page, *input.broker);
     AddTransactions(page, *input.broker, input.now);
   }
+  if (input.security != nullptr) AddSecurity(page, *input.security);
   if (input.kafka != nullptr) AddKafka(page, *input.kafka);
   return page.Text();
 }

@@ -12,6 +12,7 @@
 #include "raft/shell/peer_hub.h"
 #include "server/api/broker_metrics.h"
 #include "server/api/kafka_metrics.h"
+#include "server/api/security.h"
 #include "server/http/process_stats.h"
 #include "server/net/connection_budget.h"
 #include "server/partition/partition_census.h"
@@ -83,7 +84,8 @@ struct MetricsInput {
   WallTime started, now;
   bool ready = false;
   std::optional<BrokerPart> broker;
-  const KafkaMetrics* kafka = nullptr;  // null without a Kafka listener
+  const KafkaMetrics* kafka = nullptr;        // null without a Kafka listener
+  const SecurityMetrics* security = nullptr;  // null without a broker
   std::optional<SpaceInfo> disk;
   ProcessStats process;
   std::vector<ListenerReport> listeners;

@@ -154,6 +154,7 @@ MetricsInput MetricsSource::Collect() {
   if (auto space = view_.files.Space(view_.data_dir); space.ok()) input.disk = *space;
   if (Broker* broker = view_.broker.load(std::memory_order_acquire)) {
     input.ready = broker->ready();
+    input.security = &broker->gate().security()->metrics();
     input.broker = CollectBroker(*broker);
   }
   return input;

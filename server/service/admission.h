@@ -8,6 +8,7 @@
 
 #include "server/api/gate.h"
 #include "server/api/request_context.h"
+#include "server/service/change_audit.h"
 #include "server/service/pending_reply.h"
 
 namespace varve::server {
@@ -16,13 +17,17 @@ struct Admission {
   Gate& gate;
   BrokerMetrics& metrics;
   const Clock& clock;
-  Executor& home;  // runs deadlines
+  Executor& home;      // runs deadlines
+  bool audits = true;  // false: the caller audits a change itself
 
   // Null when the request was refused (and answered, posted).
   template <class T, class Request>
   std::shared_ptr<PendingReply<T>> Admit(const RequestContext& context, Rpc rpc,
                                          const Request& request, Reply<T> reply) const {
-    auto permit = gate.Admit(context, rpc, ScopeOf(request));
+    const RequestScope scope = ScopeOf(request);
+    auto permit = gate.Admit(context, rpc, scope);
+    if (permit.ok() && audits && RowOf(rpc).kind == RpcKind::kChange && AuditsChanges(gate))
+      reply = Audited(gate, context, rpc, DescribeScope(scope), std::move(reply));
     absl::Status status = permit.ok() ? CheckFeatures(request.required_features) : permit.status();
     auto pending =
         std::make_shared<PendingReply<T>>(gate, context.client, metrics, clock, rpc,

@@ -13,6 +13,7 @@
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"
 #include "server/service/plain_decoder.h"
+#include "server/service/throttle.h"
 
 namespace varve::server {
 namespace {
@@ -316,14 +317,49 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
 
 }  // namespace
 
+// A fetch may wait for long, so the caller's right is checked again before it gets the records.
+static Reply<FetchReply> GuardedFetchReply(const Gate& gate, const RequestContext& context,
+                                           Reply<FetchReply> reply) {
+  if (context.identity.method == LoginMethod::kAnonymous) return reply;
+  RequestContext caller = context;
+  caller.cancellation = nullptr;
+  return [&gate, caller = std::move(caller),
+          reply = std::move(reply)](absl::StatusOr<FetchReply> answer) mutable {
+    if (!answer.ok()) return reply(std::move(answer));
+    size_t bytes = 0;
+    for (FetchResult& result : answer->results) {
+      if (result.entries.empty() && result.records.empty()) continue;
+      const Resource topic{Resource::Kind::kTopic, result.topic};
+      if (absl::Status allowed = gate.Authorize(caller, Operation::kRead, topic); !allowed.ok()) {
+        result.status = std::move(allowed);
+        result.entries.clear();
+        result.records.clear();
+      }
+      for (const Entry& entry : result.entries) bytes += entry.header.payload_bytes;
+      for (const PlainRecord& record : result.records) bytes += MemoryOf(record);
+    }
+    Throttle(gate, caller, Traffic::kConsume).Charge(bytes);
+    reply(std::move(answer));
+  };
+}
+
 void LocalService::Fetch(RequestContext context, FetchRequest request, Reply<FetchReply> reply) {
-  auto pending = Admit(context, Rpc::kFetch, request, std::move(reply));
+  auto pending = Admit(context, Rpc::kFetch, request,
+                       GuardedFetchReply(parts_.gate, context, std::move(reply)));
   if (!pending) return;
-  if (absl::Status status = CheckItemCount(request.partitions.size()); !status.ok()) {
-    return parts_.host.ShardOf(kMetadataGroup).Post([pending, status] { pending->Answer(status); });
-  }
-  std::make_shared<FetchCall>(parts_, context.client, std::move(request), std::move(pending))
-      ->Begin(context.deadline);
+  Executor& home = parts_.host.ShardOf(kMetadataGroup);
+  const Throttle throttle(parts_.gate, context, Traffic::kConsume);
+  const Nanos pause = throttle.Pause();
+  const MonoTime start = parts_.clock.Now() + pause;
+  absl::Status status = CheckItemCount(request.partitions.size());
+  if (pause >= kMaxThrottle || (pause > 0 && start + kAnswerMargin >= context.deadline))
+    status.Update(throttle.Refusal());
+  if (!status.ok()) return home.Post([pending, status] { pending->Answer(status); });
+  auto call = std::make_shared<FetchCall>(parts_, context.client, std::move(request), pending);
+  if (pause == 0) return call->Begin(context.deadline);
+  home.RunAt(start, [call, pending, deadline = context.deadline] {
+    if (!pending->answered()) call->Begin(deadline);
+  });
 }
 
 }  // namespace varve::server

@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "server/groups/consumer_blobs.h"
 #include "server/service/local_group_service.h"
+#include "server/service/visibility.h"
 
 namespace varve::server {
 namespace {
@@ -48,11 +49,12 @@ struct GroupsGathering {
 };
 
 std::vector<GroupSummary> GroupsAfter(const GroupCore& core, const std::string& after,
-                                      size_t limit) {
+                                      const Visibility& visible, size_t limit) {
   std::vector<GroupSummary> out;
   for (auto at = core.groups().upper_bound(after); at != core.groups().end() && out.size() < limit;
        ++at)
-    out.push_back(Summarise(at->first, at->second));
+    if (visible.Shows({Resource::Kind::kGroup, at->first}))
+      out.push_back(Summarise(at->first, at->second));
   return out;
 }
 
@@ -119,6 +121,18 @@ size_t DescribedMembersBytes(const GroupCore& core, const Group& group) {
   return bytes;
 }
 
+// The opaque bytes of classic members stay, as in Kafka.
+void HideTopicsOfGroup(const Visibility& visible, DescribeGroupReply* group) {
+  std::erase_if(group->partitions,
+                [&](const DescribedPartition& one) { return !visible.Topic(one.committed.topic); });
+  for (DescribedMember& member : group->members) {
+    std::erase_if(member.subscription.topics,
+                  [&](const std::string& topic) { return !visible.Topic(topic); });
+    for (auto* topics : {&member.assigned, &member.giving_up, &member.awaited})
+      visible.KeepTopics(topics);
+  }
+}
+
 }  // namespace
 
 void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest request,
@@ -135,15 +149,16 @@ void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest req
     gathering->Add(std::vector<GroupSummary>{});
   });
   if (!topic) return;
+  const Visibility visible(parts_.gate, context);
   for (const PartitionPlacement& placement : topic->partitions) {
     const GroupId at = placement.group;
-    parts_.host.With(at, [this, at, gathering, after = request.page_token](Partition*) {
+    parts_.host.With(at, [this, at, gathering, visible, after = request.page_token](Partition*) {
       auto* coordinator = static_cast<GroupCoordinator*>(parts_.host.FindCoordinator(at));
       if (coordinator == nullptr) return gathering->Add(std::vector<GroupSummary>{});
       coordinator->Ask<std::vector<GroupSummary>>(
           0,
-          [after, limit = gathering->page + 1](GroupCore& core, const GroupTimes&) {
-            return GroupsAfter(core, after, limit);
+          [after, visible, limit = gathering->page + 1](GroupCore& core, const GroupTimes&) {
+            return GroupsAfter(core, after, visible, limit);
           },
           [gathering](absl::StatusOr<std::vector<GroupSummary>> got) {
             gathering->Add(std::move(got));
@@ -154,6 +169,7 @@ void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest req
 
 void LocalGroupService::DescribeGroup(RequestContext context, DescribeGroupRequest request,
                                       Reply<DescribeGroupReply> reply) {
+  reply = Filtered(parts_.gate, context, std::move(reply), HideTopicsOfGroup);
   auto pending = Admit(context, Rpc::kDescribeGroup, request, std::move(reply));
   if (!pending) return;
   const auto describe = [this, request, pending](

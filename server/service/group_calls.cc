@@ -3,6 +3,7 @@
 
 #include "common/base/error.h"
 #include "server/service/local_group_service.h"
+#include "server/service/visibility.h"
 
 namespace varve::server {
 
@@ -49,6 +50,11 @@ std::set<TopicPartition> HeldOf(const Catalogue& catalogue,
 
 void LocalGroupService::Heartbeat(RequestContext context, HeartbeatRequest request,
                                   Reply<HeartbeatReply> reply) {
+  // A pattern may match topics that the member must not learn of.
+  reply = Filtered(parts_.gate, context, std::move(reply),
+                   [](const Visibility& visible, HeartbeatReply* answer) {
+                     if (answer->assignment) visible.KeepTopics(&*answer->assignment);
+                   });
   auto pending = Admit(context, Rpc::kHeartbeat, request, std::move(reply));
   if (!pending) return;
   MemberHeartbeat beat;

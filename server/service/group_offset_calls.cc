@@ -4,6 +4,7 @@
 #include "common/base/error.h"
 #include "server/groups/group_limits.h"
 #include "server/service/local_group_service.h"
+#include "server/service/visibility.h"
 
 namespace varve::server {
 namespace {
@@ -136,6 +137,11 @@ FetchedOffset LocalGroupService::NameOffset(const TopicPartition& partition,
 
 void LocalGroupService::FetchOffsets(RequestContext context, FetchOffsetsRequest request,
                                      Reply<FetchOffsetsReply> reply) {
+  if (request.topics.empty())
+    reply = Filtered(parts_.gate, context, std::move(reply),
+                     [](const Visibility& visible, FetchOffsetsReply* answer) {
+                       visible.KeepTopics(&answer->offsets);
+                     });
   auto pending = Admit(context, Rpc::kFetchOffsets, request, std::move(reply));
   if (!pending) return;
   FetchOffsetsReply asked;

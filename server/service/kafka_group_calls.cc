@@ -15,6 +15,7 @@
 #include "server/groups/consumer_protocol.h"
 #include "server/groups/group_limits.h"
 #include "server/service/local_group_service.h"
+#include "server/service/visibility.h"
 
 namespace varve::server {
 
@@ -26,6 +27,7 @@ struct KafkaGroupCall {
   absl::Status valid = {};  // if not OK, the request is refused with it
   std::string transactional_id = {};
   std::vector<std::string> required_features = {};
+  std::set<std::string> topics = {};
 };
 
 // A request that is about to be refused holds nothing, and gets its own error instead of the
@@ -34,7 +36,12 @@ static RequestScope ScopeOf(const KafkaGroupCall& call) {
   RequestScope scope;
   if (!call.valid.ok()) return scope;
   scope.AddGroup(call.group).AddTransactionalId(call.transactional_id);
+  for (const std::string& topic : call.topics)
+    if (CheckTopicName(topic).ok()) scope.AddTopic(topic);  // No topic has any other name.
   scope.bytes = call.bytes;
+  static constexpr Rights kToDeleteOffsets = {.topic = Operation::kRead,
+                                              .group = Operation::kDelete};
+  if (call.rpc == Rpc::kResetOffsets) scope.rights = &kToDeleteOffsets;
   return scope;
 }
 
@@ -278,7 +285,17 @@ void KafkaGroupCalls::ConsumerHeartbeat(RequestContext context, ConsumerHeartbea
   for (const std::string& topic : request.topics.value_or(std::set<std::string>{})) {
     call.bytes += topic.size();
     call.valid.Update(CheckKafkaText({topic}));
+    call.topics.insert(topic);
   }
+  // A pattern may match topics that the member must not learn of.
+  reply = Filtered(parts_.gate, context, std::move(reply),
+                   [this](const Visibility& visible, ConsumerHeartbeatReply* answer) {
+                     if (!answer->assignment) return;
+                     std::erase_if(*answer->assignment, [&](const TopicPartition& partition) {
+                       const TopicRef known = parts_.catalogue.FindById(partition.topic);
+                       return known && !visible.Topic(known->name);
+                     });
+                   });
   const size_t bytes = call.bytes;
   Route(
       context, std::move(call), std::move(reply),
@@ -305,6 +322,7 @@ void KafkaGroupCalls::CommitOffsets(RequestContext context, KafkaCommitRequest r
   if (bytes > limits::kMaxOffsetCommitBytes)
     call.valid = MakeError(Reason::REQUEST_TOO_LARGE, "the commit would take ", bytes,
                            " bytes, more than ", limits::kMaxOffsetCommitBytes);
+  for (const auto& item : request.offsets) call.topics.insert(item.topic);
   const bool verify_only = !request.joins_transaction;
   auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](
                     GroupCore& core, const GroupTimes& times, uint64_t number = 0) mutable {
@@ -327,6 +345,14 @@ void KafkaGroupCalls::FetchOffsets(RequestContext context, KafkaFetchOffsetsRequ
   KafkaGroupCall call{Rpc::kFetchOffsets, request.group,
                       items * (sizeof(FetchedOffset) + limits::kMaxTopicNameBytes),
                       CheckKafkaItems(items)};
+  if (request.topics) {
+    for (const TopicPartitions& named : *request.topics) call.topics.insert(named.topic);
+  } else {
+    reply = Filtered(parts_.gate, context, std::move(reply),
+                     [](const Visibility& visible, FetchOffsetsReply* answer) {
+                       visible.KeepTopics(&answer->offsets);
+                     });
+  }
   GroupCoordinator::Decide<FetchOffsetsReply> decide = [&catalogue = parts_.catalogue,
                                                         request = std::move(request)](
                                                            GroupCore& core, const GroupTimes&) {
@@ -344,6 +370,7 @@ void KafkaGroupCalls::DeleteOffsets(RequestContext context, DeleteOffsetsRequest
   const size_t items = CountPartitions(request.topics);
   KafkaGroupCall call{Rpc::kResetOffsets, request.group, items * kOffsetBytes,
                       items == 0 ? absl::OkStatus() : CheckItemCount(items)};
+  for (const TopicPartitions& named : request.topics) call.topics.insert(named.topic);
   const size_t bytes = call.bytes;
   GroupCoordinator::Decide<CommitOffsetsReply> decide =
       [&catalogue = parts_.catalogue, request = std::move(request)](

@@ -84,6 +84,12 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
   }
 
   [[nodiscard]] MetricsApi api() const { return api_; }
+  // For a request whose bytes are gone, and whose answer is only being held back.
+  void ReleaseMemory() {
+    std::lock_guard lock(mutex_);
+    permit_ = MemoryPermit();
+  }
+
   [[nodiscard]] bool answered() const {
     std::lock_guard lock(mutex_);
     return !reply_;
@@ -117,8 +123,8 @@ class PendingReply : public std::enable_shared_from_this<PendingReply<T>> {
   const Rpc rpc_;
   const MetricsApi api_;
   const MonoTime began_;
-  const MemoryPermit permit_;
-  mutable std::mutex mutex_;  // guards the next three; never held while calling out
+  mutable std::mutex mutex_;  // guards the next four; never held while calling out
+  MemoryPermit permit_;
   MemoryPermit reply_memory_;
   Reply<T> reply_;
   Task when_answered_;

@@ -1,4 +1,5 @@
 // LocalService::Produce: append each item, and answer when all are decided.
+#include <algorithm>
 #include <memory>
 #include <mutex>
 #include <utility>
@@ -6,6 +7,7 @@
 #include "common/base/error.h"
 #include "server/service/batch_append.h"
 #include "server/service/local_service.h"
+#include "server/service/throttle.h"
 
 namespace varve::server {
 namespace {
@@ -16,6 +18,8 @@ struct Gathering {
   ProduceReply reply;
   size_t left = 0;
   std::shared_ptr<PendingReply<ProduceReply>> pending;
+  Executor* delaying = nullptr;  // set if the caller is over its quota
+  MonoTime not_before;
 
   void Set(size_t item, ProduceResult result) {
     std::unique_lock lock(mutex);
@@ -23,7 +27,11 @@ struct Gathering {
     if (--left > 0) return;
     ProduceReply out = std::move(reply);
     lock.unlock();
-    pending->Answer(std::move(out));
+    if (delaying == nullptr) return pending->Answer(std::move(out));
+    pending->ReleaseMemory();
+    delaying->RunAt(not_before, [held = pending, late = std::move(out)]() mutable {
+      held->Answer(std::move(late));
+    });
   }
 };
 
@@ -44,12 +52,21 @@ void LocalService::Produce(RequestContext context, ProduceRequest request,
     return refuse(std::move(status));
   const TopicRef topic = parts_.catalogue.Find(request.topic);
   if (!topic) return refuse(UnknownTopic(request.topic));
+  const Throttle throttle(parts_.gate, context, Traffic::kProduce);
+  if (throttle.Pause() >= kMaxThrottle) return refuse(throttle.Refusal());
+  const Nanos pause = throttle.rate() == 0 ? 0 : throttle.Charge(ScopeOf(request).bytes);
 
   const auto target = std::make_shared<const AppendTarget>(
       AppendTarget{topic, parts_.metrics.TopicsOf(pending->api()).Of(topic->name),
                    request.transactional_id, request.acks, request.verify_only});
   auto gathering = std::make_shared<Gathering>();
   gathering->pending = std::move(pending);
+  if (pause > 0) {
+    // The acknowledgement must still arrive in time.
+    const MonoTime now = parts_.clock.Now();
+    gathering->not_before = now + std::min(pause, (context.deadline - now) / 2);
+    gathering->delaying = &parts_.host.ShardOf(kMetadataGroup);
+  }
   gathering->left = request.items.size();
   gathering->reply.results.resize(request.items.size());
   const ClientRef client = context.client ? context.client : std::make_shared<ClientShare>();

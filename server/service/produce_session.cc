@@ -1,5 +1,6 @@
 #include "server/service/produce_session.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/base/error.h"
@@ -14,15 +15,30 @@ constexpr size_t kFailedLaneBytes = 256;
 // The memory of a batch in flight, besides its bytes.
 constexpr size_t kQueuedBatchBytes = 512;
 
+SessionCredit InitialCreditAt(uint64_t bytes_per_second) {
+  SessionCredit credit = LocalProduceSession::kInitialCredit;
+  if (bytes_per_second != 0 && bytes_per_second < static_cast<uint64_t>(credit.bytes))
+    credit.bytes = static_cast<int64_t>(bytes_per_second);
+  return credit;
+}
+
 }  // namespace
+
+LocalProduceSession::Shared::Shared(const LocalServiceParts& parts, const RequestContext& context,
+                                    ProduceEvents& e)
+    : gate(parts.gate),
+      clock(parts.clock),
+      home(parts.host.ShardOf(kMetadataGroup)),
+      client(context.client ? context.client : std::make_shared<ClientShare>()),
+      throttle(parts.gate, context, Traffic::kProduce),
+      initial_credit(InitialCreditAt(throttle.rate())),
+      events(&e) {}
 
 LocalProduceSession::LocalProduceSession(const LocalServiceParts& parts, RequestContext context,
                                          MemoryPermit permit, ProduceEvents& events)
     : parts_(parts),
       context_(std::move(context)),
-      shared_(std::make_shared<Shared>(
-          parts.gate, context_.client ? context_.client : std::make_shared<ClientShare>(),
-          events)) {
+      shared_(std::make_shared<Shared>(parts, context_, events)) {
   shared_->permit = std::move(permit);
   parts_.metrics.produce_sessions.fetch_add(1, std::memory_order_relaxed);
 }
@@ -54,11 +70,10 @@ void LocalProduceSession::Shared::Ack(const Slot& slot, ProduceResult result) {
   slot->memory = MemoryPermit();
   const auto lane = lanes.find(slot->lane);
   auto& [queue, failed, memory] = lane->second;
-  SessionCredit back;
   while (!queue.empty() && queue.front()->result) {
     Waiting& next = *queue.front();
-    back.bytes += static_cast<int64_t>(next.bytes);
-    back.records += 1;
+    withheld.bytes += static_cast<int64_t>(next.bytes);
+    withheld.records += 1;
     // A gap that this stream explains is no fault of the producer's.
     const Reason reason = ReasonOf(next.result->status);
     if (failed &&
@@ -78,9 +93,36 @@ void LocalProduceSession::Shared::Ack(const Slot& slot, ProduceResult result) {
     else
       lanes.erase(lane);
   }
+  if (!pausing) ReturnCredit();
+}
+
+void LocalProduceSession::Shared::ReturnCredit() {
+  if (events == nullptr || withheld.records == 0) return;
+  const Nanos pause = throttle.Pause();
+  pausing = pause > 0;
+  if (pausing) {
+    home.RunAt(clock.Now() + pause, [weak = weak_from_this()] {
+      const auto self = weak.lock();
+      if (!self) return;
+      const std::lock_guard lock(self->mutex);
+      self->ReturnCredit();
+    });
+    return;
+  }
+  const SessionCredit back = std::exchange(withheld, {});
   credit.bytes += back.bytes;
   credit.records += back.records;
-  if (events != nullptr && back.records > 0) events->OnCredit(back);
+  events->OnCredit(back);
+}
+
+// Each batch is checked, because a right may be removed while the stream is open.
+absl::Status LocalProduceSession::Authorize(const AppendTarget& target) const {
+  const Rights& rights = RowOf(Rpc::kProduceStream).rights;
+  VARVE_RETURN_IF_ERROR(
+      parts_.gate.Authorize(context_, rights.topic, {Resource::Kind::kTopic, target.topic->name}));
+  if (target.transactional_id.empty()) return absl::OkStatus();
+  return parts_.gate.Authorize(context_, rights.transactional_id,
+                               {Resource::Kind::kTransactionalId, target.transactional_id});
 }
 
 absl::StatusOr<TopicRef> LocalProduceSession::OpenTopic(uint32_t handle, const std::string& name,
@@ -113,7 +155,7 @@ void LocalProduceSession::Open(uint32_t handle, std::string name, std::string tr
   parts_.host.ShardOf(kMetadataGroup).Post([shared = shared_, handle, opened, first] {
     std::lock_guard lock(shared->mutex);
     if (shared->events == nullptr) return;
-    if (first) shared->events->OnCredit(kInitialCredit);
+    if (first) shared->events->OnCredit(shared->initial_credit);
     if (!opened.ok()) return shared->events->OnOpened(handle, opened.status());
     const TopicRef& topic = *opened;
     const uint32_t max_batch = topic->config.max_batch_bytes;
@@ -142,6 +184,10 @@ void LocalProduceSession::Append(uint64_t request_id, uint32_t handle, Partition
       now && now != target->topic && now->id == target->topic->id)
     target = std::make_shared<const AppendTarget>(
         AppendTarget{std::move(now), target->cells, target->transactional_id, target->acks});
+  if (absl::Status allowed = Authorize(*target); !allowed.ok())
+    return Refuse(slot, std::move(allowed));
+  if (shared_->throttle.Pause() >= kMaxThrottle) return Refuse(slot, shared_->throttle.Refusal());
+  shared_->throttle.Charge(slot->bytes);
   auto memory =
       parts_.gate.Reserve(context_.client, MemoryUse::kRequests, slot->bytes + kQueuedBatchBytes);
   if (!memory.ok()) return Refuse(slot, memory.status());

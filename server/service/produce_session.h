@@ -13,6 +13,7 @@
 
 #include "server/service/batch_append.h"
 #include "server/service/local_service.h"
+#include "server/service/throttle.h"
 
 namespace varve::server {
 
@@ -52,17 +53,25 @@ class LocalProduceSession final : public ProduceSession {
   };
   using Slot = std::shared_ptr<Waiting>;
   // Outlives the session while batches are under way; speaks to the door only until Close.
-  struct Shared {
-    Shared(Gate& g, ClientRef c, ProduceEvents& e) : gate(g), client(std::move(c)), events(&e) {}
+  struct Shared : std::enable_shared_from_this<Shared> {
+    Shared(const LocalServiceParts& parts, const RequestContext& context, ProduceEvents& e);
     Slot Take(uint64_t request_id, Lane lane, size_t bytes, bool* overdrawn);
     void Ack(const Slot& slot, ProduceResult result);
+    // Returns the withheld credit, or tries again when the quota allows it. `mutex` is held.
+    void ReturnCredit();
 
     Gate& gate;
+    const Clock& clock;
+    Executor& home;
     const ClientRef client;
+    const Throttle throttle;
+    const SessionCredit initial_credit;  // smaller under a quota, which keeps the stream smooth
     std::atomic<bool> closed{false};
     std::mutex mutex;  // also held while calling events: one call at a time, none after Close
     ProduceEvents* events;
-    SessionCredit credit = kInitialCredit;
+    SessionCredit credit = initial_credit;
+    SessionCredit withheld;
+    bool pausing = false;  // a timer will call ReturnCredit
     struct LaneState {
       std::list<Slot> waiting;
       // Whether the last batch that was answered failed; idempotent ones that need it fail, too.
@@ -72,6 +81,7 @@ class LocalProduceSession final : public ProduceSession {
     std::map<Lane, LaneState> lanes;
     MemoryPermit permit;
   };
+  [[nodiscard]] absl::Status Authorize(const AppendTarget& target) const;
   void Refuse(const Slot& slot, absl::Status status);
   absl::StatusOr<TopicRef> OpenTopic(uint32_t handle, const std::string& name,
                                      std::string transactional_id, Acks acks);

@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "server/api/version.h"
 #include "server/service/local_service.h"
+#include "server/service/visibility.h"
 
 namespace varve::server {
 namespace {
@@ -121,7 +122,7 @@ struct Wanted {
 // The replicas on `self` that the request asks for, as many as fit, and where to go on.
 absl::StatusOr<std::vector<Wanted>> TakePage(const Catalogue& catalogue, NodeId self,
                                              const DescribePartitionsRequest& request,
-                                             std::string* next_token) {
+                                             const Visibility& visible, std::string* next_token) {
   std::string first_topic = request.topic;
   uint32_t first_partition = 0;
   if (!request.page_token.empty())
@@ -132,6 +133,7 @@ absl::StatusOr<std::vector<Wanted>> TakePage(const Catalogue& catalogue, NodeId 
   std::vector<Wanted> out;
   const auto take = [&](const TopicRef& topic) {
     if (!request.topic.empty() && topic->name != request.topic) return false;
+    if (!visible.Topic(topic->name)) return true;
     uint32_t i = topic->name == first_topic ? first_partition : 0;
     for (; i < topic->partitions.size(); ++i) {
       if (!topic->partitions[i].MayBeOn(self)) continue;
@@ -260,7 +262,8 @@ void LocalService::DescribePartitions(RequestContext context, DescribePartitions
     });
   }
   absl::StatusOr<std::vector<Wanted>> wanted =
-      TakePage(parts_.catalogue, parts_.self, request, &page->reply.next_page_token);
+      TakePage(parts_.catalogue, parts_.self, request, Visibility(parts_.gate, context),
+               &page->reply.next_page_token);
   if (!wanted.ok() || wanted->empty()) {
     return home.Post([page, why = wanted.status()] {
       if (!why.ok()) return page->pending->Answer(why);

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/service/batch_intake.h"
+#include "server/service/throttle.h"
 
 namespace varve::server {
 namespace {
@@ -32,6 +33,7 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
          Isolation isolation, MemoryPermit permit, SubscribeEvents& events)
       : parts_(parts),
         context_(std::move(context)),
+        throttle_(parts.gate, context_, Traffic::kConsume),
         message_bytes_(message_bytes),
         isolation_(isolation),
         permit_(std::move(permit)),
@@ -43,6 +45,8 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   void Remove(uint32_t id);
   void Close();
   void ArmProgress();
+  // Ends each handle when its topic may no longer be read.
+  void WatchRights();
 
  private:
   enum class Phase : uint8_t { kResolving, kReady, kReading, kWaiting };
@@ -83,10 +87,13 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   absl::StatusOr<Handle> NewHandle(const SubscribePartition& partition);  // mutex_ held
   // False when there is none; Pump then runs again later. mutex_ held.
   bool ReserveForRead(size_t bytes);
+  void PauseReading(Nanos pause);  // mutex_ held
+  void ReviewRights();
   void OnProgressTimer();
 
   const LocalServiceParts& parts_;
   const RequestContext context_;
+  const Throttle throttle_;
   const size_t message_bytes_;
   const Isolation isolation_;
   std::mutex mutex_;  // guards all below; held while calling events
@@ -100,6 +107,7 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   MemoryPermit read_memory_;
   size_t read_bytes_ = message_bytes_;  // to reserve; more while a larger batch waits for memory
   TimerId progress_timer_;
+  std::unique_ptr<Registration> rights_watch_;
 };
 
 LocalSubscribeSession::Shared::Handle* LocalSubscribeSession::Shared::Find(Ticket ticket) {
@@ -218,6 +226,7 @@ void LocalSubscribeSession::Shared::Close() {
   handles_.clear();
   ready_.clear();
   permit_ = MemoryPermit();
+  rights_watch_.reset();
   home().Cancel(progress_timer_);
 }
 
@@ -300,8 +309,13 @@ bool LocalSubscribeSession::Shared::ReserveForRead(size_t bytes) {
     read_memory_ = *std::move(reserved);
     return true;
   }
+  PauseReading(kReadMemoryPause);
+  return false;
+}
+
+void LocalSubscribeSession::Shared::PauseReading(Nanos pause) {
   reading_ = true;
-  home().RunAt(parts_.clock.Now() + kReadMemoryPause, [weak = weak_from_this()] {
+  home().RunAt(parts_.clock.Now() + pause, [weak = weak_from_this()] {
     const auto self = weak.lock();
     if (!self) return;
     std::unique_lock lock(self->mutex_);
@@ -309,13 +323,33 @@ bool LocalSubscribeSession::Shared::ReserveForRead(size_t bytes) {
     lock.unlock();
     self->Pump();
   });
-  return false;
+}
+
+void LocalSubscribeSession::Shared::WatchRights() {
+  Security* security = parts_.gate.security();
+  if (security == nullptr || context_.identity.method == LoginMethod::kAnonymous) return;
+  rights_watch_ = security->Watch([weak = weak_from_this(), &executor = home()] {
+    executor.Post([weak] {
+      if (const auto self = weak.lock()) self->ReviewRights();
+    });
+  });
+}
+
+void LocalSubscribeSession::Shared::ReviewRights() {
+  const std::lock_guard lock(mutex_);
+  for (auto at = handles_.begin(); at != handles_.end();) {
+    const auto& [id, handle] = *at++;
+    absl::Status allowed = parts_.gate.AdmitResource(context_, Rpc::kSubscribe,
+                                                     {Resource::Kind::kTopic, handle.topic->name});
+    if (!allowed.ok()) End({id, handle.generation, handle.use}, std::move(allowed));
+  }
 }
 
 // Begins the next read if credit, data and the turn are there. Any thread; mutex_ not held.
 void LocalSubscribeSession::Shared::Pump() {
   std::unique_lock lock(mutex_);
   while (!reading_ && credit_.bytes > 0 && credit_.records > 0 && !ready_.empty()) {
+    if (const Nanos pause = throttle_.Pause(); pause > 0) return PauseReading(pause);
     const Ticket ticket = ready_.front();
     ready_.pop_front();
     Handle* handle = Find(ticket);
@@ -375,6 +409,7 @@ void LocalSubscribeSession::Shared::Deliver(Ticket ticket, Handle& handle, ReadO
   for (const Entry& entry : outcome.entries) data.records += RecordsIn(entry);
   credit_.bytes -= static_cast<int64_t>(bytes);
   credit_.records -= data.records;
+  throttle_.Charge(bytes);
   handle.cells->bytes_out.Add(bytes);
   handle.cells->records_out.Add(data.records);
   handle.phase = Phase::kReady;
@@ -453,6 +488,7 @@ LocalSubscribeSession::LocalSubscribeSession(const LocalServiceParts& parts, Req
                                      std::min<size_t>(asked, limits::kMaxFetchBytes),
                                      options.isolation, std::move(permit), events);
   shared_->ArmProgress();
+  shared_->WatchRights();
 }
 
 void LocalSubscribeSession::AddCredit(SessionCredit more) { shared_->AddCredit(more); }

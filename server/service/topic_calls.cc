@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "server/api/version.h"
 #include "server/service/local_service.h"
+#include "server/service/visibility.h"
 
 namespace varve::server {
 namespace {
@@ -25,17 +26,17 @@ TopicInfo Summarise(const TopicEntry& topic) {
   return info;
 }
 
-// Internal topics are neighbours in order of name.
 std::vector<TopicRef> ListPage(const Catalogue& catalogue, const ListTopicsRequest& request,
-                               size_t limit) {
-  if (request.with_internal) return catalogue.List(request.page_token, limit);
+                               const Visibility& visible, size_t limit) {
   std::vector<TopicRef> out;
   for (std::string after = request.page_token; out.size() < limit;) {
-    const auto more = catalogue.List(after, limit - out.size());
+    const auto more = catalogue.List(after, kMaxPage);
     if (more.empty()) break;
     after = more.back()->name;
     for (const TopicRef& topic : more)
-      if (!IsInternalTopic(topic->name)) out.push_back(topic);
+      if (out.size() < limit && (request.with_internal || !IsInternalTopic(topic->name)) &&
+          visible.Topic(topic->name))
+        out.push_back(topic);
   }
   return out;
 }
@@ -156,7 +157,13 @@ void LocalService::EnsureTopic(RequestContext context, EnsureTopicRequest reques
                                Reply<EnsureTopicReply> reply) {
   CreateTopicRequest admitted_as;
   admitted_as.name = request.name;
-  auto pending = Admit(context, Rpc::kCreateTopic, admitted_as, std::move(reply));
+  // An internal topic is created for whichever client first needs it.
+  const bool internal = IsInternalTopic(request.name);
+  if (internal && parts_.gate.Allows(context, Operation::kNone, kClusterResource))
+    context.identity.method = LoginMethod::kInternal;
+  const Admission admission{parts_.gate, parts_.metrics, parts_.clock,
+                            parts_.host.ShardOf(kMetadataGroup), !internal};
+  auto pending = admission.Admit(context, Rpc::kCreateTopic, admitted_as, std::move(reply));
   if (!pending) return;
   context.forward = true;
   AskController(context, std::move(request), [pending](const absl::StatusOr<TopicRef>& topic) {
@@ -183,7 +190,7 @@ void LocalService::ListTopics(RequestContext context, ListTopicsRequest request,
   auto pending = Admit(context, Rpc::kListTopics, request, std::move(reply));
   if (!pending) return;
   const uint32_t page = request.page_size == 0 ? kMaxPage : std::min(request.page_size, kMaxPage);
-  auto topics = ListPage(parts_.catalogue, request, page + 1);
+  auto topics = ListPage(parts_.catalogue, request, Visibility(parts_.gate, context), page + 1);
   auto out = std::make_shared<ListTopicsReply>();
   if (topics.size() > page) {
     topics.pop_back();

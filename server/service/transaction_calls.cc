@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "server/service/local_group_service.h"
 #include "server/service/local_transaction_service.h"
+#include "server/service/visibility.h"
 
 namespace varve::server {
 namespace {
@@ -60,10 +61,12 @@ struct TransactionsGathering {
   }
 };
 
-Summaries TransactionsAfter(const TransactionCore& core, const std::string& after, size_t limit) {
+Summaries TransactionsAfter(const TransactionCore& core, const std::string& after,
+                            const Visibility& visible, size_t limit) {
   Summaries out;
   for (auto at = core.ids().upper_bound(after); at != core.ids().end() && out.size() < limit; ++at)
-    out.push_back(SummaryOf(at->first, at->second));
+    if (visible.Shows({Resource::Kind::kTransactionalId, at->first}))
+      out.push_back(SummaryOf(at->first, at->second));
   return out;
 }
 
@@ -136,15 +139,17 @@ void LocalTransactionService::ListTransactions(RequestContext context,
                                            : std::min(request.page_size, kMaxTransactionPage);
   parts_.host.ShardOf(kMetadataGroup).Post([gathering] { gathering->Add(Summaries{}); });
   if (!topic) return;
+  const Visibility visible(parts_.gate, context);
   for (const PartitionPlacement& placement : topic->partitions) {
     const GroupId at = placement.group;
-    parts_.host.With(at, [this, at, gathering, after = request.page_token](Partition*) {
+    parts_.host.With(at, [this, at, gathering, visible, after = request.page_token](Partition*) {
       auto* coordinator = static_cast<TransactionCoordinator*>(parts_.host.FindCoordinator(at));
       if (coordinator == nullptr) return gathering->Add(Summaries{});
       coordinator->Ask<Summaries>(
           0,
-          [after, limit = gathering->page + 1](TransactionCore& core, const TransactionTimes&) {
-            return TransactionsAfter(core, after, limit);
+          [after, visible, limit = gathering->page + 1](TransactionCore& core,
+                                                        const TransactionTimes&) {
+            return TransactionsAfter(core, after, visible, limit);
           },
           [gathering](absl::StatusOr<Summaries> got) { gathering->Add(std::move(got)); });
     });
@@ -154,6 +159,10 @@ void LocalTransactionService::ListTransactions(RequestContext context,
 void LocalTransactionService::DescribeTransaction(RequestContext context,
                                                   DescribeTransactionRequest request,
                                                   Reply<DescribeTransactionReply> reply) {
+  reply = Filtered(parts_.gate, context, std::move(reply),
+                   [](const Visibility& visible, DescribeTransactionReply* answer) {
+                     visible.KeepTopics(&answer->topics);
+                   });
   auto pending = Admit(context, Rpc::kDescribeTransaction, request, std::move(reply));
   if (!pending) return;
   DecideThere<DescribeTransactionReply>(

@@ -11,6 +11,8 @@ varve_test(server_test
     varve_inspect
   ALONE groups/assignor_test.cc partition/state_keeper_test.cc)
 
+varve_test(security_test FOLDERS security DEPS varve_sim_cluster)
+
 varve_test(kafka_test FOLDERS kafka DEPS varve_kafka varve_sim_cluster)
 
 if(VARVE_PLANTED_DEFECTS)

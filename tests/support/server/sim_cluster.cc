@@ -199,6 +199,7 @@ void SimNode::OpenBroker(const Formed* formed) {
   options.peer_address = PeerAddress(id_);
   options.kafka_address = KafkaAddress(id_);
   options.max_feature_level = max_feature_level_;
+  options.security = options_.security;
   options.seeds = BrokersOf(options_.seeds);
   options.make_transport = [this](const storage::DataDirectory&) {
     return network_.NewTransport(id_);

@@ -1,0 +1,150 @@
+#include "server/security/acl_set.h"
+
+#include <algorithm>
+#include <string>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/security/crypto.h"
+#include "server/security/security_data.h"
+
+namespace varve::server {
+namespace {
+
+// An IPv6 address has several spellings.
+bool HostMatches(std::string_view host, std::string_view address) {
+  if (host == kWildcard || host == address) return true;
+  return host.find(':') != std::string_view::npos &&
+         IpAddressBytes(host) == IpAddressBytes(address);
+}
+
+// As in Kafka, only an ACL that allows implies other operations.
+bool CoversOperation(const Acl& acl, Operation wanted) {
+  using enum Operation;
+  const Operation held = acl.operation;
+  if (held == kAll || held == wanted) return true;
+  if (!acl.allow) return false;
+  if (wanted == kDescribeConfigs) return held == kAlterConfigs;
+  return wanted == kDescribe &&
+         (held == kRead || held == kWrite || held == kDelete || held == kAlter);
+}
+
+bool FilterSelectsName(const AclFilter& filter, const Acl& acl) {
+  if (!filter.name || acl.name == *filter.name) return true;
+  if (acl.kind == Resource::Kind::kCluster && filter.kind && filter.name->empty()) return true;
+  if (!filter.match) return false;
+  return acl.pattern == PatternType::kPrefixed ? filter.name->starts_with(acl.name)
+                                               : acl.name == kWildcard;
+}
+
+bool FilterSelects(const AclFilter& filter, const Acl& acl) {
+  const auto is = [](const auto& wanted, const auto& value) { return !wanted || *wanted == value; };
+  return is(filter.kind, acl.kind) && is(filter.pattern, acl.pattern) &&
+         is(filter.user, acl.user) && is(filter.host, acl.host) &&
+         is(filter.operation, acl.operation) && is(filter.allow, acl.allow) &&
+         FilterSelectsName(filter, acl);
+}
+
+absl::Status CheckAclName(const Acl& acl) {
+  if (acl.kind == Resource::Kind::kCluster) {
+    const bool named =
+        acl.name.empty() || acl.name == kClusterResource.name || acl.name == kWildcard;
+    if (named && acl.pattern == PatternType::kLiteral) return absl::OkStatus();
+    return MakeError(Reason::INVALID_REQUEST, "an ACL of the cluster must have the literal name ",
+                     kClusterResource.name);
+  }
+  if (acl.name.empty() || acl.name.size() > kMaxAclNameBytes || !IsUtf8(acl.name))
+    return MakeError(Reason::INVALID_REQUEST, "the resource name of an ACL must be 1 to ",
+                     kMaxAclNameBytes, " bytes of UTF-8");
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::Status CheckAcl(const Acl& acl) {
+  if (static_cast<size_t>(acl.kind) >= kResourceKindCount)
+    return MakeError(Reason::INVALID_REQUEST, "the resource type of an ACL is unknown");
+  if (acl.pattern != PatternType::kLiteral && acl.pattern != PatternType::kPrefixed)
+    return MakeError(Reason::INVALID_REQUEST, "the pattern of an ACL must be literal or prefixed");
+  if (acl.operation < Operation::kAll || acl.operation > Operation::kIdempotentWrite)
+    return MakeError(Reason::INVALID_REQUEST, "an ACL must name an operation");
+  VARVE_RETURN_IF_ERROR(CheckAclName(acl));
+  VARVE_RETURN_IF_ERROR(CheckUserOrWildcard(acl.user));
+  if (acl.host != kWildcard && IpAddressBytes(acl.host).empty())
+    return MakeError(Reason::INVALID_REQUEST, "the host of an ACL must be * or an IP address, not ",
+                     QuoteText(acl.host));
+  return absl::OkStatus();
+}
+
+AclVerdict AclSet::DecideAt(const Key& key, const AccessRequest& request) const {
+  AclVerdict verdict = AclVerdict::kNone;
+  for (auto at = acls_.lower_bound(key); at != acls_.end() && KeyOf(*at) == key; ++at)
+    if (CoversOperation(*at, request.operation) && HostMatches(at->host, request.address))
+      verdict = std::max(verdict, at->allow ? AclVerdict::kAllow : AclVerdict::kDeny);
+  return verdict;
+}
+
+// The last pattern that sorts at or before a name is either its longest prefix in the set, or
+// shares with it all that a shorter prefix can have. Each round shortens the name.
+AclVerdict AclSet::DecideByPrefix(std::string_view user, const AccessRequest& request) const {
+  const Resource::Kind kind = request.resource.kind;
+  AclVerdict verdict = AclVerdict::kNone;
+  for (std::string_view name = request.resource.name; !name.empty();) {
+    auto at = acls_.upper_bound(Key(user, kind, PatternType::kPrefixed, name));
+    if (at == acls_.begin()) break;
+    --at;
+    if (at->user != user || at->kind != kind || at->pattern != PatternType::kPrefixed) break;
+    const auto differs = std::mismatch(name.begin(), name.end(), at->name.begin(), at->name.end());
+    const auto shared = static_cast<size_t>(differs.first - name.begin());
+    const bool is_prefix = shared == at->name.size();
+    if (is_prefix) verdict = std::max(verdict, DecideAt(KeyOf(*at), request));
+    name = name.substr(0, is_prefix && shared > 0 ? shared - 1 : shared);
+  }
+  return verdict;
+}
+
+AclVerdict AclSet::Decide(const AccessRequest& request) const {
+  const auto& [kind, name] = request.resource;
+  AclVerdict verdict = AclVerdict::kNone;
+  for (const std::string_view user : {request.user, kWildcard})
+    verdict = std::max({verdict, DecideAt(Key(user, kind, PatternType::kLiteral, name), request),
+                        DecideAt(Key(user, kind, PatternType::kLiteral, kWildcard), request),
+                        DecideByPrefix(user, request)});
+  return verdict;
+}
+
+// No ACL has the byte 0xff in its name. A name that ends with it therefore stands for all names
+// that a pattern covers and that no narrower ACL mentions.
+bool AclSet::AllowsAny(AccessRequest request) const {
+  const Resource::Kind kind = request.resource.kind;
+  std::string name;
+  for (const std::string_view user : {request.user, kWildcard}) {
+    for (auto at = acls_.lower_bound(Key(user, kind, PatternType::kLiteral, ""));
+         at != acls_.end() && at->user == user && at->kind == kind; ++at) {
+      if (!at->allow || !CoversOperation(*at, request.operation)) continue;
+      name = at->name;
+      if (at->pattern == PatternType::kPrefixed) {
+        name += '\xff';
+      } else if (name == kWildcard) {
+        name.assign(1, '\xff');
+      }
+      request.resource.name = name;
+      if (Decide(request) == AclVerdict::kAllow) return true;
+    }
+  }
+  return false;
+}
+
+std::vector<Acl> AclSet::Find(const AclFilter& filter) const {
+  std::vector<Acl> found;
+  auto at =
+      filter.user
+          ? acls_.lower_bound(Key(*filter.user, Resource::Kind::kTopic, PatternType::kLiteral, ""))
+          : acls_.begin();
+  for (; at != acls_.end() && (!filter.user || at->user == *filter.user); ++at)
+    if (FilterSelects(filter, *at)) found.push_back(*at);
+  std::sort(found.begin(), found.end());
+  return found;
+}
+
+}  // namespace varve::server

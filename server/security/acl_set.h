@@ -1,0 +1,62 @@
+// AclSet: all ACLs of a cluster, ordered so that a decision visits only those that can apply.
+#ifndef VARVE_SERVER_SECURITY_ACL_SET_H_
+#define VARVE_SERVER_SECURITY_ACL_SET_H_
+
+#include <cstdint>
+#include <set>
+#include <string_view>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "server/api/security_service.h"
+
+namespace varve::server {
+
+struct AccessRequest {
+  std::string_view user;
+  std::string_view address;
+  Operation operation = Operation::kNone;
+  Resource resource;
+};
+
+// Ordered by strength: the verdict of several ACLs is their maximum.
+enum class AclVerdict : uint8_t { kNone, kAllow, kDeny };
+
+// A plain value; thread-compatible.
+class AclSet {
+ public:
+  void Insert(Acl acl) { acls_.insert(std::move(acl)); }
+  void Erase(const Acl& acl) { acls_.erase(acl); }
+  [[nodiscard]] bool Contains(const Acl& acl) const { return acls_.contains(acl); }
+  [[nodiscard]] size_t size() const { return acls_.size(); }
+
+  // Takes a few look-ups of logarithmic time, and one more for each prefix that it passes.
+  [[nodiscard]] AclVerdict Decide(const AccessRequest& request) const;
+  // Whether Decide allows the operation on some resource of the request's kind.
+  [[nodiscard]] bool AllowsAny(AccessRequest request) const;
+  // Sorted. A filter without a user visits every ACL.
+  [[nodiscard]] std::vector<Acl> Find(const AclFilter& filter) const;
+
+ private:
+  using Key = std::tuple<std::string_view, Resource::Kind, PatternType, std::string_view>;
+  static Key KeyOf(const Acl& acl) { return {acl.user, acl.kind, acl.pattern, acl.name}; }
+  struct Order {
+    using is_transparent = void;
+    bool operator()(const Acl& a, const Acl& b) const {
+      return a.user != b.user ? a.user < b.user : a < b;
+    }
+    bool operator()(const Acl& a, const Key& b) const { return KeyOf(a) < b; }
+    bool operator()(const Key& a, const Acl& b) const { return a < KeyOf(b); }
+  };
+
+  [[nodiscard]] AclVerdict DecideAt(const Key& key, const AccessRequest& request) const;
+  [[nodiscard]] AclVerdict DecideByPrefix(std::string_view user,
+                                          const AccessRequest& request) const;
+
+  std::set<Acl, Order> acls_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SECURITY_ACL_SET_H_

@@ -1,0 +1,217 @@
+#include "server/security/authenticator.h"
+
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/security/crypto.h"
+#include "server/security/scram.h"
+
+namespace varve::server {
+namespace {
+
+constexpr size_t kServerNonceBytes = 24;
+
+absl::Status WrongPassword() {
+  return MakeError(Reason::UNAUTHENTICATED, "the user name or the password is wrong");
+}
+
+absl::Status LoginThrottled() {
+  return MakeError(Reason::LOGIN_THROTTLED, "too many logins from this address have failed");
+}
+
+// What a login keeps of its connection: enough for the limiter and the audit log.
+RequestContext OriginOnly(const RequestContext& connection) {
+  RequestContext kept;
+  kept.origin = connection.origin;
+  kept.listener = connection.listener;
+  return kept;
+}
+
+}  // namespace
+
+class StoreAuthenticator::Exchange final : public ScramExchange {
+ public:
+  Exchange(StoreAuthenticator& owner, const RequestContext& connection, ScramMechanism mechanism)
+      : owner_(owner), connection_(OriginOnly(connection)), mechanism_(mechanism) {}
+
+  absl::StatusOr<std::string> Step(std::string_view message) override {
+    if (ended_) return MakeError(Reason::UNAUTHENTICATED, "the SCRAM exchange has ended");
+    absl::StatusOr<std::string> answer = conversation_ ? Finish(message) : Begin(message);
+    ended_ = !answer.ok() || identity_.has_value();
+    return answer;
+  }
+  [[nodiscard]] const std::optional<Identity>& identity() const override { return identity_; }
+
+ private:
+  [[nodiscard]] Identity Attempt(uint64_t credential) const {
+    const bool sha256 = mechanism_ == ScramMechanism::kSha256;
+    return {conversation_ ? conversation_->user : "",
+            sha256 ? LoginMethod::kScramSha256 : LoginMethod::kScramSha512, credential};
+  }
+  [[nodiscard]] std::vector<ScramVerifier> Verifiers() const {
+    return owner_.store_.Read([this](const SecurityData& data) {
+      return VerifiersToTry(data, conversation_->user, mechanism_);
+    });
+  }
+
+  absl::StatusOr<std::string> Begin(std::string_view message) {
+    VARVE_RETURN_IF_ERROR(owner_.CheckOpen());
+    absl::StatusOr<ScramConversation> first = ReadClientFirst(message);
+    if (!first.ok()) return owner_.Fail(connection_, Attempt(0), first.status());
+    conversation_ = *std::move(first);
+    WriteServerFirst(Verifiers().front(), ToBase64(SecretRandomBytes(kServerNonceBytes)),
+                     &*conversation_);
+    return conversation_->server_first;
+  }
+
+  // The verifiers are read again, because a credential may have been removed meanwhile.
+  absl::StatusOr<std::string> Finish(std::string_view message) {
+    absl::StatusOr<ScramOutcome> outcome = CheckClientFinal(*conversation_, Verifiers(), message);
+    if (!outcome.ok()) return owner_.Fail(connection_, Attempt(0), outcome.status());
+    VARVE_ASSIGN_OR_RETURN(identity_, owner_.Conclude(connection_, Attempt(outcome->credential)));
+    owner_.metrics_.logins.Add();
+    return std::move(outcome->server_final);
+  }
+
+  StoreAuthenticator& owner_;
+  const RequestContext connection_;
+  const ScramMechanism mechanism_;
+  std::optional<ScramConversation> conversation_;
+  std::optional<Identity> identity_;
+  bool ended_ = false;
+};
+
+StoreAuthenticator::StoreAuthenticator(const Clock& clock, const SecurityStore& store,
+                                       WorkPool& workers, AuditLog& audit, SecurityMetrics& metrics)
+    : store_(store),
+      workers_(workers),
+      audit_(audit),
+      metrics_(metrics),
+      limiter_(clock),
+      cache_key_(SecretRandomBytes(16)) {}
+
+absl::Status StoreAuthenticator::CheckOpen() const {
+  if (store_.open()) return absl::OkStatus();
+  return MakeError(Reason::STARTING, "the broker is starting and does not know its users yet");
+}
+
+std::string StoreAuthenticator::CacheKey(const PasswordLogin& login) const {
+  return Digest(ScramMechanism::kSha256,
+                StrCat(cache_key_, login.user.size(), ":", login.user, login.password));
+}
+
+absl::Status StoreAuthenticator::Fail(const RequestContext& connection, const Identity& attempt,
+                                      absl::Status why) {
+  if (ReasonOf(why) == Reason::LOGIN_THROTTLED) metrics_.throttled_logins.Add();
+  audit_.Write(AuditKind::kLoginFailed, connection, attempt.user, NameOf(attempt.method),
+               MessageOf(why));
+  return why;
+}
+
+absl::StatusOr<Identity> StoreAuthenticator::Conclude(const RequestContext& connection,
+                                                      Identity attempt) {
+  const LoginLimiter::Verdict verdict = limiter_.Judge(
+      limiter_.SourceOf(connection.origin.address, attempt.user), attempt.credential != 0);
+  if (verdict == LoginLimiter::Verdict::kAccepted) return attempt;
+  return Fail(connection, attempt,
+              verdict == LoginLimiter::Verdict::kWrong ? WrongPassword() : LoginThrottled());
+}
+
+std::optional<absl::StatusOr<Identity>> StoreAuthenticator::TryPassword(
+    const RequestContext& connection, const PasswordLogin& login) {
+  using Outcome = absl::StatusOr<Identity>;
+  Identity attempt{login.user, LoginMethod::kPassword, 0};
+  if (!connection.origin.tls && !connection.origin.loopback)
+    return Outcome(
+        Fail(connection, attempt,
+             MakeError(Reason::TLS_REQUIRED, "a password is accepted only over TLS or loopback")));
+  if (absl::Status open = CheckOpen(); !open.ok()) return Outcome(std::move(open));
+  // HMAC pads its key with NUL, so a password that ends with NUL would match one that does not.
+  if (login.password.size() > kMaxPasswordBytes || login.password.find('\0') != std::string::npos)
+    return Conclude(connection, std::move(attempt));
+
+  const std::string key = CacheKey(login);
+  bool rejected_before = false;
+  {
+    const std::lock_guard lock(mutex_);
+    if (const auto at = accepted_.find(key); at != accepted_.end()) attempt.credential = at->second;
+    const auto at = rejected_.find(key);
+    rejected_before = at != rejected_.end() && at->second == store_.revision();
+  }
+  const auto is_current = [&](const SecurityData& data) {
+    return data.FindLogin(attempt) != nullptr;
+  };
+  if (attempt.credential != 0 && store_.Read(is_current))
+    return Conclude(connection, std::move(attempt));
+  attempt.credential = 0;
+  // A repeated wrong password is no new guess. If it counted, one client with an old password would
+  // lock out the other clients of that user on its host.
+  if (rejected_before) return Outcome(Fail(connection, attempt, WrongPassword()));
+  if (!limiter_.Throttled(limiter_.SourceOf(connection.origin.address, login.user)))
+    return std::nullopt;
+  Conclude(connection, attempt).IgnoreError();
+  return Outcome(LoginThrottled());
+}
+
+// A failure always derives a key for each mechanism, whether the user exists or not.
+absl::StatusOr<Identity> StoreAuthenticator::Derive(const RequestContext& connection,
+                                                    const PasswordLogin& login) {
+  const uint64_t revision = store_.revision();
+  Identity attempt{login.user, LoginMethod::kPassword, 0};
+  for (const ScramMechanism mechanism : kScramMechanisms) {
+    const std::vector<ScramVerifier> verifiers = store_.Read(
+        [&](const SecurityData& data) { return VerifiersToTry(data, login.user, mechanism); });
+    attempt.credential = MatchPassword(verifiers, login.password);
+    if (attempt.credential != 0) break;
+  }
+  const bool correct = attempt.credential != 0;
+  {
+    const std::lock_guard lock(mutex_);
+    auto& cache = correct ? accepted_ : rejected_;
+    if (cache.size() >= kMaxCachedPasswords) cache.clear();
+    cache[CacheKey(login)] = correct ? attempt.credential : revision;
+  }
+  if (correct) metrics_.logins.Add();
+  return Conclude(connection, std::move(attempt));
+}
+
+void StoreAuthenticator::CheckPassword(const RequestContext& connection, PasswordLogin login,
+                                       Done done) {
+  if (auto known = TryPassword(connection, login)) return done(*std::move(known));
+  if (waiting_.fetch_add(1) >= kMaxWaitingChecks) {
+    waiting_.fetch_sub(1);
+    return done(MakeError(Reason::OVERLOADED, kMaxWaitingChecks, " password checks are waiting"));
+  }
+  workers_.Post(work_queue_, [this, kept = OriginOnly(connection), login = std::move(login),
+                              done = std::move(done)]() mutable {
+    waiting_.fetch_sub(1);
+    // The checks before this one may have filled the cache or reached the limit.
+    auto cached = TryPassword(kept, login);
+    done(cached ? *std::move(cached) : Derive(kept, login));
+  });
+}
+
+std::unique_ptr<ScramExchange> StoreAuthenticator::StartScram(const RequestContext& connection,
+                                                              ScramMechanism mechanism) {
+  return std::make_unique<Exchange>(*this, connection, mechanism);
+}
+
+// The CA has vouched for this name, so the error may say that no such user exists.
+absl::StatusOr<Identity> StoreAuthenticator::CheckCertificate(const RequestContext& connection,
+                                                              std::string_view name) {
+  VARVE_RETURN_IF_ERROR(CheckOpen());
+  const uint64_t id = store_.Read([name](const SecurityData& data) {
+    const UserValue* user = data.FindUser(name);
+    return user == nullptr ? 0 : user->id();
+  });
+  Identity identity{std::string(name), LoginMethod::kCertificate, id};
+  if (id == 0)
+    return Fail(connection, identity,
+                MakeError(Reason::UNAUTHENTICATED, "the client certificate names ", QuoteText(name),
+                          ", which is not a user of this cluster"));
+  metrics_.logins.Add();
+  return identity;
+}
+
+}  // namespace varve::server

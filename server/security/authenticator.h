@@ -1,0 +1,67 @@
+// StoreAuthenticator: checks logins against the users in a SecurityStore.
+#ifndef VARVE_SERVER_SECURITY_AUTHENTICATOR_H_
+#define VARVE_SERVER_SECURITY_AUTHENTICATOR_H_
+
+#include <atomic>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+
+#include "server/api/security.h"
+#include "server/api/work_pool.h"
+#include "server/security/audit_log.h"
+#include "server/security/login_limiter.h"
+#include "server/security/security_store.h"
+
+namespace varve::server {
+
+// gRPC and HTTP send the password with every request, so the outcome of each key derivation is
+// cached under a keyed hash of name and password. Derivations run one at a time, in turn with the
+// work of clients. Thread-safe; all references must outlive it, and it must outlive the tasks of
+// the WorkPool.
+class StoreAuthenticator final : public Authenticator {
+ public:
+  static constexpr size_t kMaxWaitingChecks = 4'096;
+  static constexpr size_t kMaxCachedPasswords = 50'000;
+
+  StoreAuthenticator(const Clock& clock, const SecurityStore& store, WorkPool& workers,
+                     AuditLog& audit, SecurityMetrics& metrics);
+
+  std::optional<absl::StatusOr<Identity>> TryPassword(const RequestContext& connection,
+                                                      const PasswordLogin& login) override;
+  void CheckPassword(const RequestContext& connection, PasswordLogin login, Done done) override;
+  std::unique_ptr<ScramExchange> StartScram(const RequestContext& connection,
+                                            ScramMechanism mechanism) override;
+  absl::StatusOr<Identity> CheckCertificate(const RequestContext& connection,
+                                            std::string_view name) override;
+
+ private:
+  class Exchange;
+
+  [[nodiscard]] absl::Status CheckOpen() const;
+  [[nodiscard]] std::string CacheKey(const PasswordLogin& login) const;
+  absl::StatusOr<Identity> Derive(const RequestContext& connection, const PasswordLogin& login);
+  // Passes an attempt through the limiter. Credential 0 means that the password was wrong.
+  absl::StatusOr<Identity> Conclude(const RequestContext& connection, Identity attempt);
+  // Audits the failure and returns it.
+  absl::Status Fail(const RequestContext& connection, const Identity& attempt, absl::Status why);
+
+  const SecurityStore& store_;
+  WorkPool& workers_;
+  AuditLog& audit_;
+  SecurityMetrics& metrics_;
+  LoginLimiter limiter_;
+  const std::string cache_key_;
+  const ClientRef work_queue_ = std::make_shared<ClientShare>();
+  std::atomic<size_t> waiting_{0};
+
+  std::mutex mutex_;                          // guards the caches
+  std::map<std::string, uint64_t> accepted_;  // to the credential
+  std::map<std::string, uint64_t> rejected_;  // to the revision of the store at that time
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SECURITY_AUTHENTICATOR_H_

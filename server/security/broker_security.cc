@@ -1,0 +1,57 @@
+#include "server/security/broker_security.h"
+
+#include <algorithm>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+
+namespace varve::server {
+
+template <class ByAcls>
+bool BrokerSecurity::Decide(const Identity& identity, ByAcls by_acls) const {
+  if (mode_ == AuthenticationMode::kOff || identity.method == LoginMethod::kInternal) return true;
+  if (identity.method == LoginMethod::kAnonymous) return mode_ == AuthenticationMode::kOptional;
+  return store_.Read([&](const SecurityData& data) {
+    const UserValue* user = data.FindLogin(identity);
+    return user != nullptr && (user->super_user() || by_acls(data.acls));
+  });
+}
+
+absl::Status BrokerSecurity::CheckIdentity(const Identity& identity) const {
+  if (Decide(identity, [](const AclSet&) { return true; })) return absl::OkStatus();
+  if (identity.method == LoginMethod::kAnonymous)
+    return MakeError(Reason::UNAUTHENTICATED,
+                     "the broker requires authentication, and the client sent no credentials");
+  return MakeError(Reason::UNAUTHENTICATED, "user ", QuoteText(identity.user),
+                   " or the credential that it logged in with has been removed");
+}
+
+bool BrokerSecurity::IsUnrestricted(const Identity& identity) const {
+  return Decide(identity, [](const AclSet&) { return false; });
+}
+
+bool BrokerSecurity::Allows(const RequestContext& context, Operation operation,
+                            const Resource& resource) const {
+  return Decide(context.identity, [&](const AclSet& acls) {
+    if (operation == Operation::kNone) return true;
+    const bool topic = resource.kind == Resource::Kind::kTopic;
+    // An internal topic holds the state of every user, so no ACL opens it. Clients describe it to
+    // find their coordinators.
+    if (topic && resource.name.starts_with('@')) return operation == Operation::kDescribe;
+    AccessRequest request{context.identity.user, context.origin.address, operation, resource};
+    const AclVerdict verdict = acls.Decide(request);
+    if (verdict != AclVerdict::kNone || !topic || operation != Operation::kCreate)
+      return verdict == AclVerdict::kAllow;
+    request.resource = kClusterResource;
+    return acls.Decide(request) == AclVerdict::kAllow;
+  });
+}
+
+bool BrokerSecurity::AllowsAny(const RequestContext& context, Operation operation,
+                               Resource::Kind kind) const {
+  return Decide(context.identity, [&](const AclSet& acls) {
+    return acls.AllowsAny({context.identity.user, context.origin.address, operation, {kind, ""}});
+  });
+}
+
+}  // namespace varve::server

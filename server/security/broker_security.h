@@ -1,0 +1,66 @@
+// BrokerSecurity: the Security of one broker.
+#ifndef VARVE_SERVER_SECURITY_BROKER_SECURITY_H_
+#define VARVE_SERVER_SECURITY_BROKER_SECURITY_H_
+
+#include <memory>
+#include <string_view>
+#include <utility>
+
+#include "server/api/security.h"
+#include "server/security/audit_log.h"
+#include "server/security/authenticator.h"
+#include "server/security/security_options.h"
+#include "server/security/security_store.h"
+#include "server/security/user_quotas.h"
+
+namespace varve::server {
+
+// Thread-safe. The clock must outlive it. The pool must be destroyed first, since its tasks use the
+// authenticator.
+class BrokerSecurity final : public Security {
+ public:
+  BrokerSecurity(const SecurityOptions& options, const Clock& clock, WorkPool& workers)
+      : mode_(options.mode),
+        audit_(clock, metrics_, options.audit),
+        authenticator_(clock, store_, workers, audit_, metrics_),
+        quotas_(clock, store_, audit_, metrics_) {}
+
+  [[nodiscard]] AuthenticationMode mode() const override { return mode_; }
+  Authenticator& authenticator() override { return authenticator_; }
+  Quotas& quotas() override { return quotas_; }
+  SecurityMetrics& metrics() override { return metrics_; }
+  SecurityStore& store() { return store_; }
+
+  [[nodiscard]] absl::Status CheckIdentity(const Identity& identity) const override;
+  [[nodiscard]] bool Allows(const RequestContext& context, Operation operation,
+                            const Resource& resource) const override;
+  [[nodiscard]] bool AllowsAny(const RequestContext& context, Operation operation,
+                               Resource::Kind kind) const override;
+  // Whether the identity has every right: a super user, or an anonymous client that is admitted.
+  [[nodiscard]] bool IsUnrestricted(const Identity& identity) const;
+
+  [[nodiscard]] uint64_t revision() const override { return store_.revision(); }
+  [[nodiscard]] std::unique_ptr<Registration> Watch(Task changed) override {
+    return store_.Watch(std::move(changed));
+  }
+  void Audit(AuditKind kind, const RequestContext& context, std::string_view action,
+             std::string_view detail) override {
+    audit_.Write(kind, context, context.identity.user, action, detail);
+  }
+
+ private:
+  // Decides for identities without ACLs, and asks `by_acls(acls)` for an ordinary user.
+  template <class ByAcls>
+  bool Decide(const Identity& identity, ByAcls by_acls) const;
+
+  const AuthenticationMode mode_;
+  SecurityMetrics metrics_;
+  SecurityStore store_;
+  AuditLog audit_;
+  StoreAuthenticator authenticator_;
+  UserQuotas quotas_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SECURITY_BROKER_SECURITY_H_

@@ -1,0 +1,252 @@
+#include "server/security/security_changes.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/bytes.h"
+#include "common/base/error.h"
+#include "server/security/crypto.h"
+#include "server/security/scram.h"
+
+namespace varve::server {
+namespace {
+
+using VerifierList = google::protobuf::RepeatedPtrField<ScramVerifier>;
+
+// Random, so that the controller recognises a change that it gets twice. 48 bits survive JSON.
+uint64_t NewSecurityId() {
+  return std::max<uint64_t>(LoadBig<uint64_t>(SecretRandomBytes(8).data()) >> 16, 1);
+}
+
+SecurityChange NewUserChange(WallTime now) {
+  SecurityChange change;
+  change.set_time_ms(now.value());
+  change.set_secret(SecretRandomBytes(32));
+  return change;
+}
+
+// A SCRAM server sends the salt before it sees the proof, so two credentials must share it.
+absl::Status AddPassword(std::string_view password, const UserValue& beside, WallTime now,
+                         VerifierList* out) {
+  VARVE_RETURN_IF_ERROR(CheckNewPassword(password));
+  const uint64_t credential = NewSecurityId();
+  for (const ScramMechanism mechanism : kScramMechanisms) {
+    std::string salt = SecretRandomBytes(kScramSaltBytes);
+    uint32_t iterations = kScramIterations;
+    for (const ScramVerifier& other : beside.verifiers()) {
+      if (other.mechanism() != static_cast<uint32_t>(mechanism)) continue;
+      salt = other.salt();
+      iterations = other.iterations();
+    }
+    ScramVerifier& verifier = *out->Add();
+    verifier = MakeVerifier(mechanism, password, std::move(salt), iterations);
+    verifier.set_credential(credential);
+    verifier.set_created_ms(now.value());
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckSaltedPassword(const SaltedPassword& salted) {
+  if (salted.iterations < kMinScramIterations || salted.iterations > kMaxScramIterations)
+    return MakeError(Reason::INVALID_CREDENTIAL, "the iteration count must be ",
+                     kMinScramIterations, " to ", kMaxScramIterations, ", not ", salted.iterations);
+  if (salted.salt.empty() || salted.salt.size() > kMaxScramSaltBytes)
+    return MakeError(Reason::INVALID_CREDENTIAL, "the salt must have 1 to ", kMaxScramSaltBytes,
+                     " bytes, not ", salted.salt.size());
+  if (salted.salted_password.size() != DigestBytes(salted.mechanism))
+    return MakeError(Reason::INVALID_CREDENTIAL, "the salted password must have ",
+                     DigestBytes(salted.mechanism), " bytes, not ", salted.salted_password.size());
+  return absl::OkStatus();
+}
+
+absl::Status CheckAlteration(const AlterUserRequest& request) {
+  VARVE_RETURN_IF_ERROR(CheckUserName(request.name));
+  const int ways = (request.set_password ? 1 : 0) + (request.add_password ? 1 : 0) +
+                   (request.set_scram.empty() ? 0 : 1);
+  if (ways > 1)
+    return MakeError(Reason::INVALID_REQUEST, "a request may give a new password in one way only");
+  std::vector<ScramMechanism> named = request.remove_scram;
+  for (const SaltedPassword& salted : request.set_scram) {
+    VARVE_RETURN_IF_ERROR(CheckSaltedPassword(salted));
+    named.push_back(salted.mechanism);
+  }
+  size_t distinct = 0;
+  for (const ScramMechanism mechanism : kScramMechanisms)
+    distinct += std::find(named.begin(), named.end(), mechanism) != named.end() ? 1 : 0;
+  if (distinct != named.size())
+    return MakeError(Reason::INVALID_REQUEST, "a SCRAM mechanism is unknown or named twice");
+  if (ways == 0 && named.empty() && !request.remove_credential && !request.remove_old_credentials &&
+      !request.super_user)
+    return MakeError(Reason::INVALID_REQUEST, "the request changes nothing");
+  return absl::OkStatus();
+}
+
+absl::Status CheckAclCount(size_t count, std::string_view what) {
+  if (count == 0) return MakeError(Reason::INVALID_REQUEST, "the request has no ", what);
+  if (count <= kMaxAclsPerRequest) return absl::OkStatus();
+  return MakeError(Reason::REQUEST_TOO_LARGE, "the request has ", count, " ", what, ", more than ",
+                   kMaxAclsPerRequest);
+}
+
+}  // namespace
+
+absl::Status CheckNewPassword(std::string_view password) {
+  if (!password.empty() && password.size() <= kMaxPasswordBytes &&
+      password.find('\0') == std::string_view::npos)
+    return absl::OkStatus();
+  return MakeError(Reason::INVALID_CREDENTIAL, "a password must have 1 to ", kMaxPasswordBytes,
+                   " bytes and no NUL");
+}
+
+absl::StatusOr<SecurityChange> ChangeOf(const CreateUserRequest& request, WallTime now) {
+  VARVE_RETURN_IF_ERROR(CheckUserName(request.name));
+  SecurityChange change = NewUserChange(now);
+  change.mutable_create_user()->set_name(request.name);
+  UserValue* user = change.mutable_create_user()->mutable_user();
+  user->set_id(NewSecurityId());
+  user->set_super_user(request.super_user);
+  user->set_created_ms(now.value());
+  if (request.password)
+    VARVE_RETURN_IF_ERROR(AddPassword(*request.password, {}, now, user->mutable_verifiers()));
+  return change;
+}
+
+absl::StatusOr<SecurityChange> ChangeOf(const AlterUserRequest& request, WallTime now,
+                                        const SecurityStore& store) {
+  VARVE_RETURN_IF_ERROR(CheckAlteration(request));
+  SecurityChange change = NewUserChange(now);
+  auto* alter = change.mutable_alter_user();
+  alter->set_name(request.name);
+  alter->set_remove_old(request.remove_old_credentials);
+  if (request.remove_credential) alter->set_remove_credential(*request.remove_credential);
+  if (request.super_user) alter->set_super_user(*request.super_user);
+  for (const ScramMechanism mechanism : request.remove_scram)
+    alter->add_remove_mechanisms(static_cast<uint32_t>(mechanism));
+  for (const SaltedPassword& salted : request.set_scram) {
+    alter->set_new_user_id(NewSecurityId());
+    ScramVerifier& verifier = *alter->add_replace();
+    verifier = MakeVerifier(salted);
+    verifier.set_credential(NewSecurityId());
+    verifier.set_created_ms(now.value());
+  }
+  if (request.set_password) {
+    alter->set_remove_all(true);
+    VARVE_RETURN_IF_ERROR(AddPassword(*request.set_password, {}, now, alter->mutable_add()));
+  }
+  if (request.add_password) {
+    const UserValue current = store.Read([&](const SecurityData& data) {
+      const UserValue* user = data.FindUser(request.name);
+      return user == nullptr ? UserValue() : *user;
+    });
+    VARVE_RETURN_IF_ERROR(AddPassword(*request.add_password, current, now, alter->mutable_add()));
+  }
+  return change;
+}
+
+absl::StatusOr<SecurityChange> ChangeOf(const DeleteUserRequest& request) {
+  VARVE_RETURN_IF_ERROR(CheckUserName(request.name));
+  SecurityChange change;
+  change.set_delete_user(request.name);
+  return change;
+}
+
+absl::StatusOr<SecurityChange> ChangeOf(const CreateAclsRequest& request, WallTime now) {
+  VARVE_RETURN_IF_ERROR(CheckAclCount(request.acls.size(), "ACLs"));
+  SecurityChange change;
+  change.set_time_ms(now.value());
+  for (Acl acl : request.acls) {
+    VARVE_RETURN_IF_ERROR(CheckAcl(acl));
+    if (acl.name.empty()) acl.name = kClusterResource.name;
+    *change.mutable_create_acls()->add_acls() = FieldsOf(acl);
+  }
+  return change;
+}
+
+absl::StatusOr<SecurityChange> ChangeOf(const DeleteAclsRequest& request) {
+  VARVE_RETURN_IF_ERROR(CheckAclCount(request.filters.size(), "filters"));
+  SecurityChange change;
+  for (const AclFilter& filter : request.filters) {
+    for (const auto* text : {&filter.name, &filter.user, &filter.host})
+      if (*text && (*text)->size() > kMaxAclNameBytes)
+        return MakeError(Reason::INVALID_REQUEST, "a name in a filter has more than ",
+                         kMaxAclNameBytes, " bytes");
+    AclFields* fields = change.mutable_delete_acls()->add_acls();
+    if (filter.kind) fields->set_kind(static_cast<uint32_t>(*filter.kind));
+    if (filter.pattern) fields->set_pattern(static_cast<uint32_t>(*filter.pattern));
+    if (filter.name) fields->set_name(*filter.name);
+    if (filter.user) fields->set_user(*filter.user);
+    if (filter.host) fields->set_host(*filter.host);
+    if (filter.operation) fields->set_operation(static_cast<uint32_t>(*filter.operation));
+    if (filter.allow) fields->set_allow(*filter.allow);
+    fields->set_match(filter.match);
+  }
+  return change;
+}
+
+absl::StatusOr<SecurityChange> ChangeOf(const AlterQuotaRequest& request) {
+  VARVE_RETURN_IF_ERROR(CheckUserOrWildcard(request.user));
+  SecurityChange change;
+  auto* alter = change.mutable_alter_quota();
+  alter->set_user(request.user);
+  alter->set_validate_only(request.validate_only);
+  if (request.produce_bytes_per_second)
+    alter->set_produce_bytes_per_second(*request.produce_bytes_per_second);
+  if (request.consume_bytes_per_second)
+    alter->set_consume_bytes_per_second(*request.consume_bytes_per_second);
+  if (request.connections) alter->set_connections(*request.connections);
+  return change;
+}
+
+AclFields FieldsOf(const Acl& acl) {
+  AclFields fields;
+  fields.set_kind(static_cast<uint32_t>(acl.kind));
+  fields.set_pattern(static_cast<uint32_t>(acl.pattern));
+  fields.set_name(acl.name);
+  fields.set_user(acl.user);
+  fields.set_host(acl.host);
+  fields.set_operation(static_cast<uint32_t>(acl.operation));
+  fields.set_allow(acl.allow);
+  return fields;
+}
+
+Acl AclOf(const AclFields& fields) {
+  return {static_cast<Resource::Kind>(fields.kind()),
+          static_cast<PatternType>(fields.pattern()),
+          fields.name(),
+          fields.user(),
+          fields.host(),
+          static_cast<Operation>(fields.operation()),
+          fields.allow()};
+}
+
+AclFilter FilterOf(const AclFields& fields) {
+  AclFilter filter;
+  if (fields.has_kind()) filter.kind = static_cast<Resource::Kind>(fields.kind());
+  if (fields.has_pattern()) filter.pattern = static_cast<PatternType>(fields.pattern());
+  if (fields.has_name()) filter.name = fields.name();
+  if (fields.has_user()) filter.user = fields.user();
+  if (fields.has_host()) filter.host = fields.host();
+  if (fields.operation() != 0) filter.operation = static_cast<Operation>(fields.operation());
+  if (fields.has_allow()) filter.allow = fields.allow();
+  filter.match = fields.match();
+  return filter;
+}
+
+// The verifiers of one credential are neighbours.
+UserInfo DescribeUser(std::string name, const UserValue& user) {
+  UserInfo info{std::move(name), user.super_user(), WallTime(user.created_ms()), {}};
+  for (const ScramVerifier& verifier : user.verifiers()) {
+    if (info.credentials.empty() || info.credentials.back().id != verifier.credential())
+      info.credentials.push_back({verifier.credential(), WallTime(verifier.created_ms()), {}});
+    info.credentials.back().mechanisms.push_back(
+        {static_cast<ScramMechanism>(verifier.mechanism()), verifier.iterations()});
+  }
+  return info;
+}
+
+Quota DescribeQuota(std::string user, const QuotaValue& value) {
+  return {std::move(user), value.produce_bytes_per_second(), value.consume_bytes_per_second(),
+          value.connections()};
+}
+
+}  // namespace varve::server

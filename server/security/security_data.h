@@ -1,0 +1,56 @@
+// SecurityData: the users, ACLs and quotas of a cluster, and the records that store them.
+#ifndef VARVE_SERVER_SECURITY_SECURITY_DATA_H_
+#define VARVE_SERVER_SECURITY_SECURITY_DATA_H_
+
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "absl/status/status.h"
+#include "server/security/acl_set.h"
+#include "varve/state/v1/security.pb.h"
+
+namespace varve::server {
+
+using ScramVerifier = ::varve::state::v1::ScramVerifier;
+using UserValue = ::varve::state::v1::UserValue;
+using QuotaValue = ::varve::state::v1::QuotaValue;
+
+// A record of the metadata log. The key lacks the prefix that marks it as one of security.
+struct SecurityRecord {
+  std::string key;
+  std::optional<std::string> value;  // absent: a tombstone
+};
+
+std::string UserRecordKey(std::string_view name);
+std::string AclRecordKey(const Acl& acl);
+std::string QuotaRecordKey(std::string_view user);
+std::string SecretRecordKey();
+
+// INVALID_CREDENTIAL for a name that no user can have.
+absl::Status CheckUserName(std::string_view name);
+// The same for the user of an ACL or a quota, with INVALID_REQUEST.
+absl::Status CheckUserOrWildcard(std::string_view name);
+
+// A plain value; thread-compatible.
+struct SecurityData {
+  // DATA_LOSS if the record is malformed, UNSUPPORTED_FEATURE if a newer version wrote its key.
+  absl::Status Apply(const SecurityRecord& record);
+
+  [[nodiscard]] const UserValue* FindUser(std::string_view name) const;
+  // The user of the identity, or null if that user or its credential is gone.
+  [[nodiscard]] const UserValue* FindLogin(const Identity& identity) const;
+  [[nodiscard]] size_t CountSuperUsers() const;
+  // The user's own values and, if `with_default`, the default quota's where it has none.
+  [[nodiscard]] Quota EffectiveQuota(std::string_view user, bool with_default) const;
+
+  std::map<std::string, UserValue, std::less<>> users;
+  AclSet acls;
+  std::map<std::string, QuotaValue, std::less<>> quotas;
+  std::string secret;  // empty until the first user exists
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SECURITY_SECURITY_DATA_H_

@@ -1,0 +1,34 @@
+// SecurityOptions: what the process tells a broker about security.
+#ifndef VARVE_SERVER_SECURITY_SECURITY_OPTIONS_H_
+#define VARVE_SERVER_SECURITY_SECURITY_OPTIONS_H_
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "server/api/security.h"
+
+namespace varve::server {
+
+// The texts are escaped and bounded.
+struct AuditEvent {
+  AuditKind kind = AuditKind::kChange;
+  std::string user;
+  std::string address;
+  std::string listener;
+  std::string action;
+  std::string detail;
+  uint64_t dropped = 0;  // events of this kind that the rate limit left out since the last one
+};
+using AuditSink = std::function<void(const AuditEvent&)>;
+
+struct SecurityOptions {
+  AuthenticationMode mode = AuthenticationMode::kOff;
+  // Not empty: the broker creates the super user "admin" while the cluster has no super user.
+  std::string admin_password = {};
+  AuditSink audit = {};  // called from any thread
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SECURITY_SECURITY_OPTIONS_H_

@@ -1,0 +1,67 @@
+#include "server/security/security_store.h"
+
+#include <list>
+#include <utility>
+
+#include "common/base/error.h"
+
+namespace varve::server {
+
+struct SecurityStore::Watchers {
+  std::mutex mutex;  // also held while the tasks run
+  std::list<Task> tasks;
+};
+
+class SecurityStore::Watcher final : public Registration {
+ public:
+  Watcher(std::shared_ptr<Watchers> watchers, Task task) : watchers_(std::move(watchers)) {
+    const std::lock_guard lock(watchers_->mutex);
+    at_ = watchers_->tasks.insert(watchers_->tasks.end(), std::move(task));
+  }
+  ~Watcher() override {
+    std::list<Task> removed;  // destroyed after the lock is released
+    const std::lock_guard lock(watchers_->mutex);
+    removed.splice(removed.end(), watchers_->tasks, at_);
+  }
+
+ private:
+  const std::shared_ptr<Watchers> watchers_;
+  std::list<Task>::iterator at_;
+};
+
+SecurityStore::SecurityStore() : watchers_(std::make_shared<Watchers>()) {}
+
+absl::Status SecurityStore::Apply(Index index, const std::vector<SecurityRecord>& records) {
+  if (records.empty() || (open() && index <= shown_)) return absl::OkStatus();
+  {
+    const std::unique_lock lock(mutex_);
+    for (const SecurityRecord& record : records) VARVE_RETURN_IF_ERROR(data_.Apply(record));
+  }
+  Publish(index);
+  return absl::OkStatus();
+}
+
+absl::Status SecurityStore::Replace(Index index, const std::vector<SecurityRecord>& records) {
+  if (open() && index < shown_) return absl::OkStatus();
+  SecurityData fresh;
+  for (const SecurityRecord& record : records) VARVE_RETURN_IF_ERROR(fresh.Apply(record));
+  {
+    const std::unique_lock lock(mutex_);
+    std::swap(data_, fresh);
+  }
+  Publish(index);
+  return absl::OkStatus();
+}
+
+void SecurityStore::Publish(Index index) {
+  shown_ = index;
+  revision_.fetch_add(1, std::memory_order_acq_rel);
+  const std::lock_guard lock(watchers_->mutex);
+  for (Task& task : watchers_->tasks) task();
+}
+
+std::unique_ptr<Registration> SecurityStore::Watch(Task changed) {
+  return std::make_unique<Watcher>(watchers_, std::move(changed));
+}
+
+}  // namespace varve::server

@@ -1,0 +1,60 @@
+// SecurityStore: this broker's copy of the users, ACLs and quotas.
+#ifndef VARVE_SERVER_SECURITY_SECURITY_STORE_H_
+#define VARVE_SERVER_SECURITY_SECURITY_STORE_H_
+
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <shared_mutex>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "common/base/types.h"
+#include "server/api/security.h"
+#include "server/security/security_data.h"
+
+namespace varve::server {
+
+// Thread-safe. Only the metadata fold writes, on its shard. A reader sees all records of a log
+// entry or none. Nothing here is durable.
+class SecurityStore {
+ public:
+  SecurityStore();
+
+  // Returns `read(data)`, which runs under a shared lock and must not call the store.
+  template <class Reader>
+  auto Read(Reader read) const {
+    const std::shared_lock lock(mutex_);
+    return read(data_);
+  }
+
+  // Applies the records of the log entry `index`. Errors as SecurityData::Apply.
+  absl::Status Apply(Index index, const std::vector<SecurityRecord>& records);
+  // Replaces everything by the state as of the entry `index`.
+  absl::Status Replace(Index index, const std::vector<SecurityRecord>& records);
+
+  // The broker has caught up and serves. From now on the store never goes back to an older entry,
+  // so a fold that is rebuilt does not revive removed users on its way.
+  void Open() { open_.store(true, std::memory_order_release); }
+  [[nodiscard]] bool open() const { return open_.load(std::memory_order_acquire); }
+
+  // As Security::revision and Security::Watch.
+  [[nodiscard]] uint64_t revision() const { return revision_.load(std::memory_order_acquire); }
+  [[nodiscard]] std::unique_ptr<Registration> Watch(Task changed);
+
+ private:
+  struct Watchers;
+  class Watcher;
+  void Publish(Index index);
+
+  mutable std::shared_mutex mutex_;
+  SecurityData data_;
+  Index shown_;  // the entry that data_ stands for; used by the writer alone
+  std::atomic<bool> open_{false};
+  std::atomic<uint64_t> revision_{1};
+  const std::shared_ptr<Watchers> watchers_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SECURITY_SECURITY_STORE_H_

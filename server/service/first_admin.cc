@@ -1,0 +1,66 @@
+#include "server/service/first_admin.h"
+
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/security/broker_security.h"
+#include "server/security/security_changes.h"
+
+namespace varve::server {
+namespace {
+
+constexpr Nanos kFirstAdminTimeout = 3 * kSecond;
+constexpr Nanos kFirstAdminRetry = 500 * kMillisecond;
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<FirstAdmin>> FirstAdmin::Make(const std::string& password,
+                                                             const Clock& clock, Executor& home,
+                                                             BrokerSecurity& security,
+                                                             ControllerClient& controller) {
+  VARVE_ASSIGN_OR_RETURN(SecurityChange change,
+                         ChangeOf(CreateUserRequest{"admin", password, true}, clock.Wall()));
+  change.set_by_super_user(true);
+  change.mutable_create_user()->set_bootstrap(true);
+  return std::unique_ptr<FirstAdmin>(
+      new FirstAdmin(change.SerializeAsString(), clock, home, security, controller));
+}
+
+FirstAdmin::FirstAdmin(std::string change, const Clock& clock, Executor& home,
+                       BrokerSecurity& security, ControllerClient& controller)
+    : change_(std::move(change)),
+      clock_(clock),
+      home_(home),
+      security_(security),
+      controller_(controller),
+      self_(std::make_shared<FirstAdmin*>(this)) {}
+
+void FirstAdmin::Start(Task tried) {
+  const size_t super_users =
+      security_.store().Read([](const SecurityData& data) { return data.CountSuperUsers(); });
+  if (super_users > 0 || stopped_) return tried();
+  controller_.ChangeSecurity(
+      {change_}, clock_.Now() + kFirstAdminTimeout,
+      [self = self_, tried = std::move(tried)](const absl::StatusOr<std::string>& answer) mutable {
+        if (*self == nullptr) return;
+        (*self)->OnAnswer(answer);
+        tried();
+      });
+}
+
+void FirstAdmin::OnAnswer(const absl::StatusOr<std::string>& answer) {
+  if (!answer.ok()) {
+    home_.RunAt(clock_.Now() + kFirstAdminRetry, [self = self_] {
+      if (*self != nullptr) (*self)->Start([] {});
+    });
+    return;
+  }
+  if (answer->empty()) return;  // Another broker came first.
+  RequestContext broker;
+  broker.identity = {"", LoginMethod::kInternal, 0};
+  broker.listener = "broker";
+  security_.Audit(AuditKind::kChange, broker, "CreateUser",
+                  "OK: user \"admin\", super, from security.admin_password_file");
+}
+
+}  // namespace varve::server

@@ -1,0 +1,294 @@
+#include "server/service/local_security_service.h"
+
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+
+namespace varve::server {
+
+// What admission and the audit log need to know of a request.
+struct LocalSecurityService::Call {
+  Rpc rpc;
+  std::vector<std::string> required_features;
+  std::vector<std::string> audited = {};  // one event for each
+  size_t bytes = 0;
+  bool has_secret = false;
+  bool own_password = false;  // needs no right
+
+  friend RequestScope ScopeOf(const Call& call) {
+    static constexpr Rights kLoginOnly;
+    // More than an uncounted call, because these requests queue for a worker.
+    return {.bytes = 2 * limits::kUncountedCallBytes + call.bytes,
+            .rights = call.own_password ? &kLoginOnly : nullptr};
+  }
+};
+
+namespace {
+
+size_t TextBytes(const std::optional<std::string>& text) { return text ? text->size() : 0; }
+
+size_t BytesOf(const AclFilter& filter) {
+  return sizeof filter + TextBytes(filter.name) + TextBytes(filter.user) + TextBytes(filter.host);
+}
+size_t BytesOf(const Acl& acl) {
+  return sizeof acl + acl.name.size() + acl.user.size() + acl.host.size();
+}
+
+// A name that no user can have may be a mistyped "name:password".
+std::string AuditedUser(const std::string& name) {
+  return CheckUserOrWildcard(name).ok() ? StrCat("user ", QuoteText(name)) : "an invalid user name";
+}
+
+std::string AuditedAcl(const Acl& acl) {
+  return StrCat(acl.allow ? "allow " : "deny ", AuditedUser(acl.user), " from ",
+                EscapeText(acl.host, 64), " to ", NameOf(acl.operation), " ", NameOf(acl.kind),
+                acl.pattern == PatternType::kPrefixed ? " prefix " : " ", QuoteText(acl.name));
+}
+
+std::string AuditedAlteration(const AlterUserRequest& request) {
+  std::string text = AuditedUser(request.name);
+  if (request.set_password) text += ", set password";
+  if (request.add_password) text += ", add password";
+  if (request.remove_credential) text += StrCat(", remove credential ", *request.remove_credential);
+  if (request.remove_old_credentials) text += ", remove old credentials";
+  if (request.super_user) text += StrCat(", super_user=", *request.super_user);
+  if (!request.set_scram.empty()) text += ", set SCRAM credential";
+  if (!request.remove_scram.empty()) text += ", remove SCRAM credential";
+  return text;
+}
+
+std::string AuditedQuota(const AlterQuotaRequest& request) {
+  std::string text = AuditedUser(request.user);
+  if (request.produce_bytes_per_second)
+    text += StrCat(", produce_bytes_per_second=", *request.produce_bytes_per_second);
+  if (request.consume_bytes_per_second)
+    text += StrCat(", consume_bytes_per_second=", *request.consume_bytes_per_second);
+  if (request.connections) text += StrCat(", connections=", *request.connections);
+  return request.validate_only ? text + ", validate only" : text;
+}
+
+// A certificate does not qualify: its holder could otherwise keep access after it has expired.
+bool ChangesOwnPassword(const Identity& caller, const AlterUserRequest& request) {
+  const bool by_password = caller.method == LoginMethod::kPassword ||
+                           caller.method == LoginMethod::kScramSha256 ||
+                           caller.method == LoginMethod::kScramSha512;
+  return by_password && caller.user == request.name && !request.super_user &&
+         request.remove_scram.empty();
+}
+
+size_t ReplyBytesOf(const ListUsersReply& reply) { return reply.users.size() * 512; }
+size_t ReplyBytesOf(const ListQuotasReply& reply) { return reply.quotas.size() * 256; }
+size_t ReplyBytesOf(const WhoAmIReply& /*reply*/) { return 0; }
+size_t ReplyBytesOf(const ListAclsReply& reply) {
+  size_t bytes = 0;
+  for (const Acl& acl : reply.acls) bytes += BytesOf(acl);
+  return bytes;
+}
+
+}  // namespace
+
+template <class T>
+LocalSecurityService::Pending<T> LocalSecurityService::Admit(const RequestContext& context,
+                                                             const Call& call, Done<T> reply) {
+  const Admission admission{parts_.gate, parts_.metrics, parts_.clock, parts_.home, false};
+  return admission.Admit(context, call.rpc, call, std::move(reply));
+}
+
+// The detour over the shard keeps a pool without threads from answering within the call.
+template <class T>
+void LocalSecurityService::OnWorker(const RequestContext& context, const Pending<T>& pending,
+                                    Task work) {
+  ClientRef client = context.client ? context.client : std::make_shared<ClientShare>();
+  parts_.home.Post([this, client = std::move(client), pending, work = std::move(work)]() mutable {
+    if (parts_.gate.closed())
+      return pending->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    parts_.workers.Post(client, [pending, task = std::move(work)]() mutable {
+      if (!pending->answered()) task();
+    });
+  });
+}
+
+template <class T, class Prepare, class Convert>
+void LocalSecurityService::Change(const RequestContext& context, const Call& call, Done<T> reply,
+                                  Prepare prepare, Convert convert) {
+  const Pending<T> pending = Admit(context, call, std::move(reply));
+  if (!pending) return;
+  absl::Status allowed =
+      parts_.catalogue.RequireFeatureLevel(kSecurityFeatureLevel, "a user, ACL or quota");
+  if (call.has_secret && !context.origin.tls && !context.origin.loopback)
+    allowed = MakeError(Reason::TLS_REQUIRED, "a password is accepted only over TLS or loopback");
+  auto finish = [this, context, call, pending, convert](const absl::StatusOr<std::string>& bytes) {
+    SecurityResult result;
+    absl::Status status = bytes.status();
+    if (bytes.ok() && !result.ParseFromString(*bytes))
+      status = MakeError(Reason::INTERNAL, "the controller's answer does not parse");
+    for (const std::string& what : call.audited)
+      AuditChange(parts_.gate, context, call.rpc, what, status);
+    for (const auto& list : result.deleted())
+      for (const AclFields& acl : list.acls())
+        AuditChange(parts_.gate, context, call.rpc, AuditedAcl(AclOf(acl)), status);
+    if (!status.ok()) return pending->Answer(status);
+    pending->Answer(convert(result));
+  };
+  OnWorker(context, pending,
+           [this, allowed, deadline = context.deadline, prepare = std::move(prepare), finish,
+            unrestricted = parts_.security.IsUnrestricted(context.identity)] {
+             if (!allowed.ok()) return finish(allowed);
+             absl::StatusOr<SecurityChange> change = prepare();
+             if (!change.ok()) return finish(change.status());
+             change->set_by_super_user(unrestricted);
+             parts_.home.Post([this, deadline, finish, bytes = change->SerializeAsString()] {
+               parts_.controller_client.ChangeSecurity({bytes}, deadline, finish);
+             });
+           });
+}
+
+template <class T, class Read>
+void LocalSecurityService::List(const RequestContext& context, const Call& call, Done<T> reply,
+                                Read read) {
+  const Pending<T> pending = Admit(context, call, std::move(reply));
+  if (!pending) return;
+  OnWorker(context, pending, [this, pending, read = std::move(read)] {
+    T out = parts_.security.store().Read(read);
+    if (absl::Status room = pending->ReserveReply(ReplyBytesOf(out)); !room.ok())
+      return pending->Answer(std::move(room));
+    pending->Answer(std::move(out));
+  });
+}
+
+void LocalSecurityService::CreateUser(RequestContext context, CreateUserRequest request,
+                                      Done<UserInfo> reply) {
+  const Call call{.rpc = Rpc::kCreateUser,
+                  .required_features = request.required_features,
+                  .audited = {AuditedUser(request.name) + (request.super_user ? ", super" : "")},
+                  .bytes = request.name.size() + TextBytes(request.password),
+                  .has_secret = request.password.has_value()};
+  const std::string name = request.name;
+  Change(
+      context, call, std::move(reply),
+      [this, request = std::move(request)] { return ChangeOf(request, parts_.clock.Wall()); },
+      [name](const SecurityResult& result) { return DescribeUser(name, result.user()); });
+}
+
+void LocalSecurityService::AlterUser(RequestContext context, AlterUserRequest request,
+                                     Done<UserInfo> reply) {
+  Call call{
+      .rpc = Rpc::kAlterUser,
+      .required_features = request.required_features,
+      .audited = {AuditedAlteration(request)},
+      .bytes =
+          request.name.size() + TextBytes(request.set_password) + TextBytes(request.add_password),
+      .has_secret = request.set_password || request.add_password || !request.set_scram.empty(),
+      .own_password = ChangesOwnPassword(context.identity, request)};
+  for (const SaltedPassword& salted : request.set_scram)
+    call.bytes += sizeof salted + salted.salt.size() + salted.salted_password.size();
+  const std::string name = request.name;
+  Change(
+      context, call, std::move(reply),
+      [this, request = std::move(request)] {
+        return ChangeOf(request, parts_.clock.Wall(), parts_.security.store());
+      },
+      [name](const SecurityResult& result) { return DescribeUser(name, result.user()); });
+}
+
+void LocalSecurityService::DeleteUser(RequestContext context, DeleteUserRequest request,
+                                      Done<DeleteUserReply> reply) {
+  const Call call{Rpc::kDeleteUser,
+                  request.required_features,
+                  {AuditedUser(request.name)},
+                  request.name.size()};
+  Change(
+      context, call, std::move(reply), [request = std::move(request)] { return ChangeOf(request); },
+      [](const SecurityResult&) { return DeleteUserReply{}; });
+}
+
+void LocalSecurityService::CreateAcls(RequestContext context, CreateAclsRequest request,
+                                      Done<CreateAclsReply> reply) {
+  Call call{Rpc::kCreateAcls, request.required_features};
+  for (const Acl& acl : request.acls) {
+    call.bytes += BytesOf(acl);
+    if (request.acls.size() <= kMaxAclsPerRequest) call.audited.push_back(AuditedAcl(acl));
+  }
+  Change(
+      context, call, std::move(reply),
+      [this, request = std::move(request)] { return ChangeOf(request, parts_.clock.Wall()); },
+      [](const SecurityResult&) { return CreateAclsReply{}; });
+}
+
+void LocalSecurityService::DeleteAcls(RequestContext context, DeleteAclsRequest request,
+                                      Done<DeleteAclsReply> reply) {
+  Call call{
+      Rpc::kDeleteAcls, request.required_features, {StrCat("filters=", request.filters.size())}};
+  for (const AclFilter& filter : request.filters) call.bytes += BytesOf(filter);
+  Change(
+      context, call, std::move(reply), [request = std::move(request)] { return ChangeOf(request); },
+      [](const SecurityResult& result) {
+        DeleteAclsReply out;
+        for (const auto& list : result.deleted()) {
+          std::vector<Acl>& acls = out.deleted.emplace_back();
+          for (const AclFields& acl : list.acls()) acls.push_back(AclOf(acl));
+        }
+        return out;
+      });
+}
+
+void LocalSecurityService::AlterQuota(RequestContext context, AlterQuotaRequest request,
+                                      Done<Quota> reply) {
+  const Call call{
+      Rpc::kAlterQuota, request.required_features, {AuditedQuota(request)}, request.user.size()};
+  const std::string user = request.user;
+  Change(
+      context, call, std::move(reply), [request = std::move(request)] { return ChangeOf(request); },
+      [user](const SecurityResult& result) { return DescribeQuota(user, result.quota()); });
+}
+
+void LocalSecurityService::ListUsers(RequestContext context, ListUsersRequest request,
+                                     Done<ListUsersReply> reply) {
+  Call call{Rpc::kListUsers, request.required_features};
+  for (const std::string& name : request.names) call.bytes += 2 * sizeof name + name.size();
+  List(context, call, std::move(reply),
+       [names = std::move(request.names)](const SecurityData& data) {
+         const std::set<std::string_view> wanted(names.begin(), names.end());
+         ListUsersReply out;
+         for (const auto& [name, user] : data.users)
+           if (wanted.empty() || wanted.contains(name))
+             out.users.push_back(DescribeUser(name, user));
+         return out;
+       });
+}
+
+void LocalSecurityService::ListAcls(RequestContext context, ListAclsRequest request,
+                                    Done<ListAclsReply> reply) {
+  const Call call{Rpc::kListAcls, request.required_features, {}, BytesOf(request.filter)};
+  if (request.filter.operation == Operation::kNone) request.filter.operation.reset();
+  List(context, call, std::move(reply),
+       [filter = std::move(request.filter)](const SecurityData& data) {
+         return ListAclsReply{data.acls.Find(filter)};
+       });
+}
+
+void LocalSecurityService::ListQuotas(RequestContext context, ListQuotasRequest request,
+                                      Done<ListQuotasReply> reply) {
+  const Call call{Rpc::kListQuotas, std::move(request.required_features)};
+  List(context, call, std::move(reply), [](const SecurityData& data) {
+    ListQuotasReply out;
+    out.quotas.reserve(data.quotas.size());
+    for (const auto& [user, value] : data.quotas) out.quotas.push_back(DescribeQuota(user, value));
+    return out;
+  });
+}
+
+void LocalSecurityService::WhoAmI(RequestContext context, WhoAmIRequest request,
+                                  Done<WhoAmIReply> reply) {
+  const Call call{Rpc::kWhoAmI, std::move(request.required_features)};
+  List(context, call, std::move(reply),
+       [identity = context.identity, mode = parts_.security.mode()](const SecurityData& data) {
+         const UserValue* user = data.FindLogin(identity);
+         return WhoAmIReply{identity, user != nullptr && user->super_user(), mode};
+       });
+}
+
+}  // namespace varve::server

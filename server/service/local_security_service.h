@@ -1,0 +1,75 @@
+// LocalSecurityService: SecurityService on this broker.
+#ifndef VARVE_SERVER_SERVICE_LOCAL_SECURITY_SERVICE_H_
+#define VARVE_SERVER_SERVICE_LOCAL_SECURITY_SERVICE_H_
+
+#include <memory>
+#include <string>
+
+#include "server/api/security_service.h"
+#include "server/api/work_pool.h"
+#include "server/controller/controller_client.h"
+#include "server/security/broker_security.h"
+#include "server/security/security_changes.h"
+#include "server/service/admission.h"
+
+namespace varve::server {
+
+// All references outlive the service.
+struct LocalSecurityServiceParts {
+  const Clock& clock;
+  Gate& gate;
+  WorkPool& workers;
+  BrokerMetrics& metrics;
+  BrokerSecurity& security;
+  const Catalogue& catalogue;
+  Executor& home;  // the metadata partition's shard
+  ControllerClient& controller_client;
+};
+
+// Key derivation and listings run on a worker, and changes then go to the controller.
+class LocalSecurityService final : public SecurityService {
+ public:
+  explicit LocalSecurityService(LocalSecurityServiceParts parts) : parts_(parts) {}
+
+  void CreateUser(RequestContext context, CreateUserRequest request, Done<UserInfo> reply) override;
+  void AlterUser(RequestContext context, AlterUserRequest request, Done<UserInfo> reply) override;
+  void DeleteUser(RequestContext context, DeleteUserRequest request,
+                  Done<DeleteUserReply> reply) override;
+  void ListUsers(RequestContext context, ListUsersRequest request,
+                 Done<ListUsersReply> reply) override;
+  void CreateAcls(RequestContext context, CreateAclsRequest request,
+                  Done<CreateAclsReply> reply) override;
+  void DeleteAcls(RequestContext context, DeleteAclsRequest request,
+                  Done<DeleteAclsReply> reply) override;
+  void ListAcls(RequestContext context, ListAclsRequest request,
+                Done<ListAclsReply> reply) override;
+  void AlterQuota(RequestContext context, AlterQuotaRequest request, Done<Quota> reply) override;
+  void ListQuotas(RequestContext context, ListQuotasRequest request,
+                  Done<ListQuotasReply> reply) override;
+  void WhoAmI(RequestContext context, WhoAmIRequest request, Done<WhoAmIReply> reply) override;
+
+ private:
+  struct Call;
+  template <class T>
+  using Pending = std::shared_ptr<PendingReply<T>>;
+
+  // Null if the request was refused.
+  template <class T>
+  Pending<T> Admit(const RequestContext& context, const Call& call, Done<T> reply);
+  // Runs `work` on a worker, unless the request has been answered by then.
+  template <class T>
+  void OnWorker(const RequestContext& context, const Pending<T>& pending, Task work);
+  // Sends `prepare()` to the controller, and answers with `convert(result)`.
+  template <class T, class Prepare, class Convert>
+  void Change(const RequestContext& context, const Call& call, Done<T> reply, Prepare prepare,
+              Convert convert);
+  // Answers with `read(data)`.
+  template <class T, class Read>
+  void List(const RequestContext& context, const Call& call, Done<T> reply, Read read);
+
+  const LocalSecurityServiceParts parts_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SERVICE_LOCAL_SECURITY_SERVICE_H_

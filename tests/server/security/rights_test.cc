@@ -1,0 +1,173 @@
+#include <gtest/gtest.h>
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "tests/server/security/security_fixture.h"
+
+namespace varve::server {
+namespace {
+
+using RightsTest = SecurityFixture;
+
+// What each RPC needs, written down apart from the table. A new RPC fails the test until it is
+// here.
+const std::map<std::string, std::string>& ExpectedRights() {
+  static const std::map<std::string, std::string> kRights = {
+      {"Produce", "topic:write transactional_id:write"},
+      {"ProduceStream", "topic:write transactional_id:write"},
+      {"Fetch", "topic:read"},
+      {"Subscribe", "topic:read"},
+      {"ListOffsets", "topic:describe"},
+      {"GetTopic", "topic:describe"},
+      {"DescribePartitions", "topic:describe"},
+      {"DescribeProducer", "topic:describe"},
+      {"DeleteRecords", "topic:delete"},
+      {"DeleteTopic", "topic:delete"},
+      {"CreateTopic", "topic:create"},
+      {"AlterTopic", "topic:alter_configs"},
+      {"AddPartitions", "topic:alter"},
+      {"CompactTopic", "topic:alter"},
+      {"ListTopics", ""},
+      {"GetFeatures", ""},
+      {"GetCluster", ""},
+      {"ListGroups", ""},
+      {"ListTransactions", ""},
+      {"WhoAmI", ""},
+      {"ListQueues", ""},
+      {"ConfirmClock", "cluster:alter"},
+      {"MovePartition", "cluster:alter"},
+      {"TransferLeader", "cluster:alter"},
+      {"SetBrokerDuty", "cluster:alter"},
+      {"CreateUser", "cluster:alter"},
+      {"AlterUser", "cluster:alter"},
+      {"DeleteUser", "cluster:alter"},
+      {"CreateAcls", "cluster:alter"},
+      {"DeleteAcls", "cluster:alter"},
+      {"DescribeBroker", "cluster:describe"},
+      {"ListUsers", "cluster:describe"},
+      {"ListAcls", "cluster:describe"},
+      {"AlterQuota", "cluster:alter_configs"},
+      {"ListQuotas", "cluster:describe_configs"},
+      {"Heartbeat", "topic:describe group:read"},
+      {"Session", "topic:describe group:read"},
+      {"LeaveGroup", "group:read"},
+      {"CommitOffsets", "topic:read group:read transactional_id:write"},
+      {"FetchOffsets", "topic:describe group:describe"},
+      {"DescribeGroup", "group:describe"},
+      {"DeleteGroup", "group:delete"},
+      {"ResetOffsets", "topic:read group:read"},
+      {"InitProducer", "transactional_id:write"},
+      {"EndTransaction", "transactional_id:write"},
+      {"AbortTransaction", "transactional_id:write"},
+      {"DescribeTransaction", "transactional_id:describe"},
+      {"CreateQueue", "queue:create"},
+      {"DescribeQueue", "queue:describe"},
+      {"DeleteQueue", "queue:delete"},
+      {"PurgeQueue", "queue:read"},
+      {"Peek", "queue:read"},
+      {"Redrive", "queue:read"},
+      {"Receive", "queue:read"},
+      {"Settle", "queue:read"},
+      {"Consume", "queue:read"},
+      {"Send", "queue:write exchange:write"},
+  };
+  return kRights;
+}
+
+TEST_F(RightsTest, EveryRowRefusesAUserWhoLacksOneOfItsRights) {
+  RequestScope scope;
+  scope.AddTopic("x").AddGroup("x").AddTransactionalId("x").AddQueue("x").AddExchange("x");
+  int users = 0;
+  for (const RpcRow& row : RpcRows()) {
+    const std::string method(row.method.substr(row.method.find('/') + 1));
+    SCOPED_TRACE(method);
+    const auto admit_with = [&](std::vector<Acl> acls) {
+      const RequestContext user = NewUser(StrCat("user", ++users));
+      for (Acl& acl : acls) acl.user = user.identity.user;
+      if (!acls.empty()) Grant(acls);
+      return gate_.Admit(user, row.rpc, scope).status();
+    };
+    std::vector<Acl> needed;
+    std::string text;
+    for (size_t i = 0; i < kResourceKindCount; ++i) {
+      const auto kind = static_cast<Resource::Kind>(i);
+      if (row.rights.On(kind) == Operation::kNone) continue;
+      needed.push_back(
+          AclFor("", row.rights.On(kind), kind, kind == kClusterResource.kind ? "" : "x"));
+      text += StrCat(text.empty() ? "" : " ", NameOf(kind), ":", NameOf(row.rights.On(kind)));
+    }
+    ASSERT_TRUE(ExpectedRights().contains(method));
+    EXPECT_EQ(text, ExpectedRights().at(method));
+    EXPECT_EQ(ReasonOf(gate_.Admit(From(), row.rpc, scope).status()), Reason::UNAUTHENTICATED);
+    EXPECT_TRUE(admit_with(needed).ok());
+    for (size_t i = 0; i < needed.size(); ++i) {
+      std::vector<Acl> lacking = needed;
+      lacking[i].operation = Operation::kClusterAction;
+      const absl::Status refused = admit_with(lacking);
+      EXPECT_EQ(ReasonOf(refused), Reason::PERMISSION_DENIED);
+      EXPECT_EQ(DeniedKind(refused), needed[i].kind);
+      EXPECT_EQ(audited_.back().action, NameOf(needed[i].operation));
+    }
+  }
+}
+
+TEST_F(RightsTest, NoAclOpensAnInternalTopic) {
+  const RequestContext ann = NewUser("ann");
+  Grant({AclFor("ann", Operation::kAll, Resource::Kind::kTopic, "*")});
+  EXPECT_TRUE(gate_.Allows(ann, Operation::kRead, {Resource::Kind::kTopic, "t"}));
+  EXPECT_FALSE(gate_.Allows(ann, Operation::kRead, {Resource::Kind::kTopic, "@groups"}));
+  ASSERT_EQ(Alter({.name = "ann", .super_user = true}), Reason::OK);
+  EXPECT_TRUE(gate_.Allows(ann, Operation::kRead, {Resource::Kind::kTopic, "@groups"}));
+}
+
+TEST_F(RightsTest, CreateOnTheClusterCoversTopicsThatAreNotDenied) {
+  const RequestContext ann = NewUser("ann");
+  Grant({AclFor("ann", Operation::kCreate, Resource::Kind::kCluster, ""),
+         AclFor("*", Operation::kCreate, Resource::Kind::kTopic, "no", false)});
+  EXPECT_TRUE(gate_.Allows(ann, Operation::kCreate, {Resource::Kind::kTopic, "yes"}));
+  EXPECT_FALSE(gate_.Allows(ann, Operation::kCreate, {Resource::Kind::kTopic, "no"}));
+  EXPECT_FALSE(gate_.Allows(ann, Operation::kCreate, {Resource::Kind::kQueue, "yes"}));
+}
+
+TEST_F(RightsTest, QuotasBindEachUserAlone) {
+  const RequestContext ann = NewUser("ann"), bob = NewUser("bob");
+  ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{.user = "*", .connections = 1})), Reason::OK);
+  ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{"ann", 1000})), Reason::OK);
+  Quotas& quotas = security_.quotas();
+  EXPECT_EQ(quotas.Charge(ann.identity, Traffic::kProduce, 1000), 0);
+  EXPECT_EQ(quotas.Charge(ann.identity, Traffic::kProduce, 2000), 2 * kSecond);
+  EXPECT_EQ(quotas.Charge(ann.identity, Traffic::kConsume, 9000), 0);
+  EXPECT_EQ(quotas.Charge(bob.identity, Traffic::kProduce, 9000), 0);
+  scheduler_.RunFor(kSecond);
+  EXPECT_EQ(quotas.Charge(ann.identity, Traffic::kProduce, 0), kSecond);
+  EXPECT_EQ(quotas.Charge(ann.identity, Traffic::kProduce, SIZE_MAX), kMaxThrottle);
+
+  auto connection = quotas.OpenConnection(ann);
+  ASSERT_TRUE(connection.ok());
+  EXPECT_EQ(ReasonOf(quotas.OpenConnection(ann).status()), Reason::QUOTA_EXCEEDED);
+  EXPECT_TRUE(quotas.OpenConnection(bob).ok());
+  connection->reset();
+  EXPECT_TRUE(quotas.OpenConnection(ann).ok());
+}
+
+TEST_F(RightsTest, AFloodOfDenialsIsCountedAndHidesNoChange) {
+  const RequestContext ann = NewUser("ann");
+  const auto burst = static_cast<size_t>(AuditLog::kRefusalLimit.burst);
+  const auto deny = [&] {
+    EXPECT_FALSE(gate_.Authorize(ann, Operation::kRead, {Resource::Kind::kGroup, "a\nb"}).ok());
+  };
+  for (size_t i = 0; i < burst + 5; ++i) deny();
+  ASSERT_EQ(audited_.size(), burst);
+  EXPECT_EQ(audited_.back().detail, "group \"a\\nb\"");
+  EXPECT_EQ(audited_.back().address, "10.0.0.1");
+  security_.Audit(AuditKind::kChange, ann, "DeleteTopic", "");
+  EXPECT_EQ(audited_.back().kind, AuditKind::kChange);
+  scheduler_.RunFor(kSecond);
+  deny();
+  EXPECT_EQ(audited_.back().dropped, 5u);
+}
+
+}  // namespace
+}  // namespace varve::server
