@@ -30,7 +30,7 @@
 #include "server/groups/group_limits.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/room_watch.h"
-#include "server/security/security_options.h"
+#include "server/security/security_settings.h"
 #include "server/service/group_survey.h"
 #include "server/service/local_transaction_service.h"
 #include "storage/data_directory.h"
@@ -74,7 +74,7 @@ struct BrokerOptions {
   uint64_t recovery_rate = 0;
   // A group that only Kafka clients have used is deleted after being idle for this long.
   Nanos offsets_retention = kDefaultOffsetsRetention;
-  SecurityOptions security;
+  SecuritySettings security;
   ClusterEntry entry;
   // The ways to other brokers; both or neither. Without, this broker stays alone. The transport is
   // made once the directory is open, and owned by the broker.

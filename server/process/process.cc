@@ -152,7 +152,7 @@ absl::Status BrokerProcess::OpenKafka() {
 
 absl::Status BrokerProcess::OpenDirectory(bool* formed, storage::RecoveryTrace* trace) {
   BrokerOptions options = MakeOptions();
-  VARVE_ASSIGN_OR_RETURN(options.security, ReadSecurityOptions(config_, RealFileSystem()));
+  VARVE_ASSIGN_OR_RETURN(options.security, ReadSecuritySettings(config_, RealFileSystem()));
   options.directory.recovery_trace = trace;
   // Config::Check has refused a malformed id; an empty one expects no cluster.
   (void)ClusterId::Parse(config_.Text("cluster_id"), &options.directory.expected_cluster);

@@ -42,8 +42,8 @@ absl::StatusOr<std::string> ReadAdminPassword(const std::string& path, FileSyste
 
 }  // namespace
 
-absl::StatusOr<SecurityOptions> ReadSecurityOptions(const Config& config, FileSystem& files) {
-  SecurityOptions options;
+absl::StatusOr<SecuritySettings> ReadSecuritySettings(const Config& config, FileSystem& files) {
+  SecuritySettings options;
   const std::string& mode = config.Text("security.authentication");
   if (mode == "optional") options.mode = AuthenticationMode::kOptional;
   if (mode == "required") options.mode = AuthenticationMode::kRequired;

@@ -5,12 +5,12 @@
 #include "absl/status/statusor.h"
 #include "common/env/file_system.h"
 #include "server/config/config.h"
-#include "server/security/security_options.h"
+#include "server/security/security_settings.h"
 
 namespace varve::server {
 
 // CONFIG_FILE_INVALID if security.admin_password_file cannot be read or holds no password.
-absl::StatusOr<SecurityOptions> ReadSecurityOptions(const Config& config, FileSystem& files);
+absl::StatusOr<SecuritySettings> ReadSecuritySettings(const Config& config, FileSystem& files);
 
 }  // namespace varve::server
 

@@ -8,7 +8,7 @@
 
 #include "server/api/security.h"
 #include "server/security/rate_limit.h"
-#include "server/security/security_options.h"
+#include "server/security/security_settings.h"
 
 namespace varve::server {
 

@@ -9,7 +9,7 @@
 #include "server/api/security.h"
 #include "server/security/audit_log.h"
 #include "server/security/authenticator.h"
-#include "server/security/security_options.h"
+#include "server/security/security_settings.h"
 #include "server/security/security_store.h"
 #include "server/security/user_quotas.h"
 
@@ -19,7 +19,7 @@ namespace varve::server {
 // authenticator.
 class BrokerSecurity final : public Security {
  public:
-  BrokerSecurity(const SecurityOptions& options, const Clock& clock, WorkPool& workers)
+  BrokerSecurity(const SecuritySettings& options, const Clock& clock, WorkPool& workers)
       : mode_(options.mode),
         audit_(clock, metrics_, options.audit),
         authenticator_(clock, store_, workers, audit_, metrics_),

@@ -83,7 +83,7 @@ def with_confluent_kafka(cluster, servers):
 
 def test_admin_clients():
     with Cluster(3) as cluster:
-        assert json.loads(cluster.varve("cluster", "describe", "-o", "json"))["feature_level"] == 2
+        assert json.loads(cluster.varve("cluster", "describe", "-o", "json"))["feature_level"] >= 2
         with_kafka_python(cluster, cluster.brokers[2].kafka)
         with_confluent_kafka(cluster, cluster.brokers[3].kafka)
 

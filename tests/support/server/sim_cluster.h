@@ -69,7 +69,7 @@ struct SimNodeOptions {
   // But for path, node and scrub period.
   storage::DataDirectoryOptions directory = {};
   uint32_t max_feature_level = kMaxFeatureLevel;
-  SecurityOptions security = {};
+  SecuritySettings security = {};
 };
 
 // One node: its disk outlives its processes.

@@ -1,6 +1,6 @@
-// SecurityOptions: what the process tells a broker about security.
-#ifndef VARVE_SERVER_SECURITY_SECURITY_OPTIONS_H_
-#define VARVE_SERVER_SECURITY_SECURITY_OPTIONS_H_
+// SecuritySettings: what the process tells a broker about security.
+#ifndef VARVE_SERVER_SECURITY_SECURITY_SETTINGS_H_
+#define VARVE_SERVER_SECURITY_SECURITY_SETTINGS_H_
 
 #include <cstdint>
 #include <functional>
@@ -22,7 +22,7 @@ struct AuditEvent {
 };
 using AuditSink = std::function<void(const AuditEvent&)>;
 
-struct SecurityOptions {
+struct SecuritySettings {
   AuthenticationMode mode = AuthenticationMode::kOff;
   // Not empty: the broker creates the super user "admin" while the cluster has no super user.
   std::string admin_password = {};
@@ -31,4 +31,4 @@ struct SecurityOptions {
 
 }  // namespace varve::server
 
-#endif  // VARVE_SERVER_SECURITY_SECURITY_OPTIONS_H_
+#endif  // VARVE_SERVER_SECURITY_SECURITY_SETTINGS_H_
