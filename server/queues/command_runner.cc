@@ -109,16 +109,6 @@ CommandRunner::Result CommandRunner::Dispatch(Session& session, const pb::QueueC
       lifecycle_.RemoveConsumer({session.id, command.cancel().consumer()});
       Commit(session, command, pb::QueueReply());
       break;
-    case pb::QueueCommand::kGet:
-    case pb::QueueCommand::kPeek:
-      Get(session, command);
-      break;
-    case pb::QueueCommand::kDescribe:
-      Answer(session, command, Describe(command));
-      break;
-    case pb::QueueCommand::kList:
-      Answer(session, command, List(command.list()));
-      break;
     case pb::QueueCommand::kFeed:
       Commit(session, command, Feed(command));
       break;
@@ -134,10 +124,27 @@ CommandRunner::Result CommandRunner::Dispatch(Session& session, const pb::QueueC
     case pb::QueueCommand::kEndSession:
       return Result::kEndsSession;
     default:
+      Inspect(session, command);
+  }
+  return Result::kDone;
+}
+
+void CommandRunner::Inspect(Session& session, const pb::QueueCommand& command) {
+  switch (command.kind_case()) {
+    case pb::QueueCommand::kGet:
+    case pb::QueueCommand::kPeek:
+      Get(session, command);
+      break;
+    case pb::QueueCommand::kDescribe:
+      Answer(session, command, Describe(command));
+      break;
+    case pb::QueueCommand::kList:
+      Answer(session, command, List(command.list()));
+      break;
+    default:
       Answer(session, command,
              MakeError(Reason::UNSUPPORTED_FEATURE, "the queue leader does not know this command"));
   }
-  return Result::kDone;
 }
 
 void CommandRunner::Answer(Session& session, const pb::QueueCommand& command,

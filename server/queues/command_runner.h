@@ -48,6 +48,8 @@ class CommandRunner {
 
   bool Replay(Session& session, const pb::QueueCommand& command);
   Result Dispatch(Session& session, const pb::QueueCommand& command);
+  // The commands that run again when they are resent.
+  void Inspect(Session& session, const pb::QueueCommand& command);
   // Finds the queue, checks that the connection may use it, and brings it up to date.
   absl::StatusOr<Queue*> Open(const Session& session, const pb::QueueCommand& command);
   // Sends the reply to a command that has changed something, and stores it for a resend.

@@ -137,6 +137,18 @@ TEST_P(StateStoreTest, ScansAreBytewiseOrderedAndKeepToThePrefix) {
   }
 }
 
+TEST_P(StateStoreTest, ARangeScanIncludesItsStartButNotItsEnd) {
+  const uint64_t generation = Begin();
+  ASSERT_TRUE(Put(generation, {{"a", "1"}, {"b", "2"}, {"b\xff", "3"}, {"c", "4"}}, 1).ok());
+  std::vector<std::string> seen;
+  const auto note = [&](std::string_view key, std::string_view) {
+    seen.emplace_back(key);
+    return true;
+  };
+  ASSERT_TRUE(store_->ScanRange(kGroup, generation, "b", "c", note).ok());
+  EXPECT_EQ(seen, (std::vector<std::string>{"b", "b\xff"}));
+}
+
 TEST_P(StateStoreTest, ScansEndWhenTheVisitorSaysSo) {
   const uint64_t generation = Begin();
   ASSERT_TRUE(Put(generation, {{"a", "1"}, {"b", "2"}, {"c", "3"}}, 1).ok());
