@@ -85,6 +85,8 @@ absl::Status Config::Check() const {
     return MakeError(Reason::CONFIG_FILE_INVALID, "cluster_id is \"", Text("cluster_id"),
                      "\", which is not the id of a cluster");
   VARVE_RETURN_IF_ERROR(CheckAddresses());
+  VARVE_RETURN_IF_ERROR(CheckTls());
+  VARVE_RETURN_IF_ERROR(CheckPeerProtection());
   return CheckPeers();
 }
 
@@ -127,6 +129,42 @@ absl::Status Config::CheckAddresses() const {
                      "true\" to the configuration file");
   }
   return absl::OkStatus();
+}
+
+absl::Status Config::CheckTls() const {
+  const bool on = !Text("tls.cert").empty();
+  if (on == Text("tls.key").empty())
+    return MakeError(Reason::CONFIG_FILE_INVALID, on ? "tls.cert" : "tls.key", " is set, and ",
+                     on ? "tls.key" : "tls.cert", " is not; TLS needs both");
+  const bool has_ca = !Text("tls.ca").empty();
+  // The command line reads VARVE_TLS_CA too, so a shell may have it for that.
+  if (!on && has_ca && Find("tls.ca").source != "VARVE_TLS_CA")
+    return MakeError(Reason::CONFIG_FILE_INVALID,
+                     "tls.ca is set, and tls.cert and tls.key, which turn TLS on, are not");
+  if (Text("tls.client_certificates") == "required" && !(on && has_ca))
+    return MakeError(Reason::CONFIG_FILE_INVALID,
+                     "tls.client_certificates is required, which needs tls.cert, tls.key and "
+                     "tls.ca");
+  if (on && !has_ca && !Text("peer.address").empty())
+    return MakeError(Reason::CONFIG_FILE_INVALID,
+                     "tls.cert and peer.address are set, and tls.ca, with which brokers verify "
+                     "each other, is not");
+  if (on && Text("tls.broker_unit").empty())
+    return MakeError(Reason::CONFIG_FILE_INVALID, "tls.broker_unit is empty");
+  return absl::OkStatus();
+}
+
+absl::Status Config::CheckPeerProtection() const {
+  if (Text("security.authentication") != "required" || Text("peer.address").empty() ||
+      IsLoopback(Address("peer.address").host))
+    return absl::OkStatus();
+  const bool on = !Text("tls.cert").empty();
+  if (on && Text("tls.mode") == "required") return absl::OkStatus();
+  return MakeError(Reason::CONFIG_FILE_INVALID, "authentication is required, and peer.address ",
+                   Text("peer.address"),
+                   " would let anyone who reaches it read and change everything as a broker; ",
+                   on ? "set tls.mode to required"
+                      : "set tls.cert, tls.key and tls.ca ('varve tls init' makes them)");
 }
 
 const Config::Entry& Config::Find(std::string_view key) const {

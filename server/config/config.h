@@ -70,6 +70,8 @@ class Config {
   [[nodiscard]] const Entry& Find(std::string_view key) const;
   [[nodiscard]] absl::Status CheckAddresses() const;
   [[nodiscard]] absl::Status CheckPeers() const;
+  [[nodiscard]] absl::Status CheckTls() const;
+  [[nodiscard]] absl::Status CheckPeerProtection() const;
   std::vector<Entry> entries_;
 };
 

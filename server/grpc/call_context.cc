@@ -4,8 +4,11 @@
 #include <chrono>
 #include <string_view>
 
+#include "absl/strings/str_replace.h"
+#include "common/base/host_port.h"
 #include "common/base/limits.h"
 #include "common/base/text.h"
+#include "server/grpc/call_logins.h"
 
 namespace varve::server {
 namespace {
@@ -17,6 +20,16 @@ std::string_view MetadataValue(const grpc::CallbackServerContext& call, const ch
   const auto at = call.client_metadata().find(name);
   if (at == call.client_metadata().end()) return {};
   return {at->second.data(), at->second.size()};
+}
+
+// gRPC writes the peer of a TCP connection as "ipv4:10.0.0.1:4711" or "ipv6:%5B::1%5D:4711".
+ClientOrigin OriginOfPeer(const std::string& peer) {
+  const size_t begin = peer.find(':') + 1;
+  std::string host = peer.substr(begin, peer.rfind(':') - begin);
+  if (peer.starts_with("ipv6:"))
+    host = absl::StrReplaceAll(host, {{"%5B", ""}, {"%5D", ""}, {"[", ""}, {"]", ""}});
+  const bool loopback = IsLoopback(host);
+  return {.address = std::move(host), .loopback = loopback};
 }
 
 }  // namespace
@@ -37,6 +50,10 @@ ClientRef ClientShares::Of(const grpc::CallbackServerContext& call) {
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts) {
   RequestContext context;
   context.listener = "grpc";
+  if (parts.logins != nullptr)
+    parts.logins->Fill(call, &context);
+  else
+    context.origin = OriginOfPeer(call.peer());
   context.cancellation = std::make_shared<Cancellation>();
   context.client = parts.clients.Of(call);
   const auto left = call.deadline() - std::chrono::system_clock::now();

@@ -22,6 +22,8 @@
 
 namespace varve::server {
 
+class CallLogins;
+
 // A unary call without a deadline gets this one; a stream may live this long at a time without any.
 inline constexpr Nanos kDefaultDeadline = 60 * kSecond;
 
@@ -76,6 +78,7 @@ struct DoorParts {
   Executor& timers;
   OpenStreams& streams;
   ClientShares& clients;
+  const CallLogins* logins = nullptr;  // null without TLS and authentication
 };
 
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts);

@@ -1,43 +1,102 @@
-// GrpcPort: feeds a gRPC server with the connections of an Acceptor.
+// GrpcPort: feeds a gRPC server with the connections of an Acceptor, through TLS if it is on.
 #ifndef VARVE_SERVER_GRPC_GRPC_PORT_H_
 #define VARVE_SERVER_GRPC_GRPC_PORT_H_
 
-#include <grpcpp/security/server_credentials.h>
+#include <grpcpp/server.h>
 #include <grpcpp/server_builder.h>
 
+#include <functional>
 #include <memory>
+#include <mutex>
+#include <string>
+#include <unordered_map>
 #include <utility>
 
-#include "common/base/error.h"
+#include "server/grpc/login_allowance.h"
+#include "server/grpc/raw_service.h"
 #include "server/net/acceptor.h"
+#include "server/tls/relay.h"
 
 namespace varve::server {
 
-// gRPC's own listener has no connection limit, binds 0.0.0.0 to IPv6 as well, and stops for good at
-// the first accept that fails. Call Open before the server is built, Start after it has started,
-// and Stop before it shuts down, from one thread at a time.
-class GrpcPort {
+class GrpcPort;
+
+// A connection that reaches gRPC through the relay.
+class GrpcConnection final : public RelayedConnection {
  public:
-  // Fails as Acceptor::Listen does.
-  absl::Status Open(AcceptorOptions options, grpc::ServerBuilder& builder) {
-    VARVE_ASSIGN_OR_RETURN(acceptor_, Acceptor::Listen(std::move(options)));
-    server_ = builder.experimental().AddExternalConnectionAcceptor(
-        grpc::ServerBuilder::experimental_type::ExternalConnectionType::FROM_FD,
-        grpc::InsecureServerCredentials());
-    return absl::OkStatus();
-  }
-  void Start() {
-    acceptor_->Start([this](int socket) {
-      grpc::experimental::ExternalConnectionAcceptor::NewConnectionParameters connection;
-      connection.fd = socket;
-      server_->HandleNewConnection(&connection);
-    });
-  }
-  void Stop() { acceptor_->Stop(); }
-  [[nodiscard]] int number() const { return acceptor_->port(); }
+  GrpcConnection(GrpcPort& port, RelayClient client, std::function<void()> wake)
+      : RelayedConnection(std::move(client), std::move(wake)), port_(port) {}
+
+  // Call it for every call, from any thread. Before the login it makes room for another one.
+  void NoteCallEnded();
+
+  [[nodiscard]] size_t Allowance() const override { return allowance_.Next(); }
+  void Count(std::string_view bytes) override { allowance_.Count(bytes); }
+  [[nodiscard]] bool Spent() const override { return allowance_.Spent(); }
+  void Serve(UniqueFd socket) override;
+  void OnEnd() override;
 
  private:
-  std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> server_;
+  GrpcPort& port_;
+  LoginAllowance allowance_;
+};
+
+struct GrpcPortOptions {
+  AcceptorOptions acceptor;
+  CertificateStore* tls = nullptr;  // null: plaintext only
+  TlsPort kind = TlsPort::kGrpc;
+  size_t relay_threads = 1;
+  // Relays plaintext as well, so that Find knows every connection.
+  bool relay_all = false;
+  // A connection is held to its LoginAllowance until somebody admits it.
+  bool needs_login = false;
+  // Called on a thread of the relay, after Find has forgotten the connection.
+  std::function<void(const GrpcConnection&)> on_end = {};
+};
+
+// gRPC's own listener has no connection limit, binds 0.0.0.0 to IPv6 as well, and stops for good at
+// the first accept that fails. Call Open before the server is built, Start after it has started,
+// Stop before it shuts down and Close afterwards, from one thread at a time.
+//
+// Plaintext on a port that requires TLS never reaches that server. A second one, which has no
+// method, answers each call with TLS_REQUIRED.
+class GrpcPort {
+ public:
+  GrpcPort();
+  ~GrpcPort();
+
+  // Fails as Acceptor::Listen does.
+  absl::Status Open(GrpcPortOptions options, grpc::ServerBuilder& builder);
+  void Start();
+  void Stop();
+  // Gives clients up to `patience` to take the server's last bytes, and closes their connections.
+  void Close(std::chrono::nanoseconds patience);
+  [[nodiscard]] int number() const { return acceptor_->port(); }
+
+  // The relayed connection of a call; null if it has ended or is not relayed. Thread-safe.
+  [[nodiscard]] std::shared_ptr<GrpcConnection> Find(const grpc::ServerContextBase& call) const;
+  // For a generic service: ends the call with `status`. Thread-safe.
+  [[nodiscard]] RefusedStream* Refuse(const grpc::ServerContextBase& call,
+                                      grpc::Status status) const;
+
+ private:
+  friend class GrpcConnection;
+  class PlaintextRefuser;
+  using Inlet = grpc::experimental::ExternalConnectionAcceptor;
+
+  std::shared_ptr<RelayedConnection> Connect(RelayClient client, std::function<void()> wake);
+  [[nodiscard]] bool Refuses(const RelayClient& client) const;
+  void HandOver(Inlet& inlet, UniqueFd socket);
+  void Forget(const GrpcConnection& connection);
+
+  GrpcPortOptions options_;
+  std::unique_ptr<Inlet> inlet_;
+  std::mutex inlet_mutex_;  // held while a socket is handed over
+  bool stopped_ = false;    // guarded by inlet_mutex_
+  mutable std::mutex connections_mutex_;
+  std::unordered_map<std::string, std::shared_ptr<GrpcConnection>> connections_;  // by gRPC's peer
+  std::unique_ptr<PlaintextRefuser> refuser_;
+  std::unique_ptr<Relay> relay_;
   std::unique_ptr<Acceptor> acceptor_;
 };
 

@@ -1,7 +1,9 @@
 #include "server/grpc/grpc_server.h"
 
+#include <grpcpp/generic/async_generic_service.h>
 #include <grpcpp/grpcpp.h>
 
+#include <algorithm>
 #include <chrono>
 #include <utility>
 #include <vector>
@@ -10,12 +12,25 @@
 #include "common/base/limits.h"
 #include "server/grpc/call_context.h"
 #include "server/grpc/grpc_port.h"
+#include "server/grpc/login_handler.h"
 #include "server/grpc/public_api.h"
 #include "server/grpc/standard_services.h"
 
 namespace varve::server {
 
 namespace {
+
+// Takes the calls that no method takes.
+class UnknownMethods final : public grpc::CallbackGenericService {
+ public:
+  explicit UnknownMethods(const GrpcPort& port) : port_(port) {}
+  grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* call) override {
+    return port_.Refuse(*call, {grpc::StatusCode::UNIMPLEMENTED, ""});
+  }
+
+ private:
+  const GrpcPort& port_;
+};
 
 class GrpcServerImpl final : public GrpcServer {
  public:
@@ -36,28 +51,54 @@ class GrpcServerImpl final : public GrpcServer {
     if (grace > 0) streams_.MoveAll();
     server_->Shutdown(std::chrono::system_clock::now() + std::chrono::nanoseconds(grace));
     server_->Wait();
+    port_.Close(std::chrono::nanoseconds(std::min(grace, kSecond)));
   }
 
  private:
+  absl::Status OpenPort(const GrpcServerOptions& options, grpc::ServerBuilder& builder);
+  void Register(grpc::ServerBuilder& builder, RawService& service) {
+    if (logins_ != nullptr) RequireLogins(service, *logins_);
+    builder.RegisterService(&service);
+  }
+
   OpenStreams streams_;
   ClientShares clients_;
-  const DoorParts parts_;
-  const std::unique_ptr<grpc::Service> api_;
+  DoorParts parts_;
+  const std::unique_ptr<RawService> api_;
   StandardServices standard_;
+  std::unique_ptr<CallLogins> logins_;  // null without TLS and authentication
+  UnknownMethods unknown_{port_};
   std::unique_ptr<grpc::Server> server_;
   GrpcPort port_;
   bool down_ = false;
 };
 
+absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
+                                      grpc::ServerBuilder& builder) {
+  Security* security = parts_.gate.security();
+  if (security != nullptr && security->mode() == AuthenticationMode::kOff) security = nullptr;
+  if (security != nullptr || options.tls != nullptr)
+    logins_ = std::make_unique<CallLogins>(port_, security, parts_.clock, parts_.timers);
+  parts_.logins = logins_.get();
+  return port_.Open(
+      {.acceptor = {.name = "grpc",
+                    .address = options.address,
+                    .budget = options.budget,
+                    .unacknowledged_timeout = std::chrono::seconds(20)},
+       .tls = options.tls,
+       .relay_threads = options.relay_threads,
+       .relay_all = logins_ != nullptr,
+       .needs_login = security != nullptr && security->mode() == AuthenticationMode::kRequired,
+       .on_end = [this](const GrpcConnection& ended) { logins_->OnConnectionEnd(ended); }},
+      builder);
+}
+
 absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   grpc::ServerBuilder builder;
-  VARVE_RETURN_IF_ERROR(port_.Open({.name = "grpc",
-                                    .address = options.address,
-                                    .budget = options.budget,
-                                    .unacknowledged_timeout = std::chrono::seconds(20)},
-                                   builder));
-  builder.RegisterService(api_.get());
-  builder.RegisterCallbackGenericService(&standard_);
+  VARVE_RETURN_IF_ERROR(OpenPort(options, builder));
+  Register(builder, *api_);
+  Register(builder, standard_);
+  builder.RegisterCallbackGenericService(&unknown_);
   // The library checks the size of a message only when it holds all of it, decompressed. So
   // DecodeRequest decompresses, and the quota cancels calls when received bytes pile up.
   builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);

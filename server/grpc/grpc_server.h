@@ -17,10 +17,14 @@
 
 namespace varve::server {
 
+class CertificateStore;
+
 struct GrpcServerOptions {
   std::string address;                       // "127.0.0.1:9640"; port 0 takes a free one
   AnswerFaults* faults = nullptr;            // of a test
   std::shared_ptr<ConnectionBudget> budget;  // null: one of its own
+  CertificateStore* tls = nullptr;           // null: plaintext
+  size_t relay_threads = 1;                  // used with TLS or authentication
 };
 
 // Everything here is gRPC's callback API: its threads parse, copy and hand over, and never wait.

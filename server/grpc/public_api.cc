@@ -143,8 +143,8 @@ void PublicApi::AddTransactions(TransactionService& transactions) {
 
 }  // namespace
 
-std::unique_ptr<grpc::Service> NewPublicApi(const DoorParts& parts, GroupService& groups,
-                                            TransactionService& transactions) {
+std::unique_ptr<RawService> NewPublicApi(const DoorParts& parts, GroupService& groups,
+                                         TransactionService& transactions) {
   auto api = std::make_unique<PublicApi>(parts);
   api->AddLog(parts.service);
   api->AddTopics(parts.service);

@@ -10,12 +10,13 @@
 #include "server/api/group_service.h"
 #include "server/api/transaction_service.h"
 #include "server/grpc/call_context.h"
+#include "server/grpc/raw_service.h"
 
 namespace varve::server {
 
 // All arguments must outlive the result.
-std::unique_ptr<grpc::Service> NewPublicApi(const DoorParts& parts, GroupService& groups,
-                                            TransactionService& transactions);
+std::unique_ptr<RawService> NewPublicApi(const DoorParts& parts, GroupService& groups,
+                                         TransactionService& transactions);
 
 }  // namespace varve::server
 

@@ -9,6 +9,7 @@
 
 #include <deque>
 #include <functional>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -25,27 +26,70 @@ class RawService : public grpc::Service {
   template <class Reply>
   using Stream = grpc::ServerBidiReactor<grpc::ByteBuffer, Reply>;
 
+  struct Method {
+    std::string path;  // "/varve.v1.LogService/Produce"
+    bool unary = false;
+    std::shared_ptr<grpc::internal::MethodHandler> handler;
+  };
+
   void AddUnary(std::string_view method, UnaryHandler handler) {
-    Add(method, grpc::internal::RpcMethod::NORMAL_RPC,
-        new grpc::internal::CallbackUnaryHandler<grpc::ByteBuffer, grpc::ByteBuffer>(
-            std::move(handler)));
+    Add(method, /*unary=*/true, [handler = std::move(handler)] {
+      return new grpc::internal::CallbackUnaryHandler<grpc::ByteBuffer, grpc::ByteBuffer>(handler);
+    });
   }
   template <class Reply>
   void AddStream(std::string_view method,
                  std::function<Stream<Reply>*(grpc::CallbackServerContext*)> handler) {
-    Add(method, grpc::internal::RpcMethod::BIDI_STREAMING,
-        new grpc::internal::CallbackBidiHandler<grpc::ByteBuffer, Reply>(std::move(handler)));
+    Add(method, /*unary=*/false, [handler = std::move(handler)] {
+      return new grpc::internal::CallbackBidiHandler<grpc::ByteBuffer, Reply>(handler);
+    });
+  }
+
+  // Replaces the handler of each method by the one that `wrap` makes of it. gRPC runs the new one
+  // when a call's headers have arrived, and reads no message for it.
+  void Intercept(const std::function<grpc::internal::MethodHandler*(Method)>& wrap) {
+    for (const Entry& entry : entries_) {
+      entry.method->SetMethodType(grpc::internal::RpcMethod::BIDI_STREAMING);
+      entry.method->SetHandler(wrap(
+          {entry.path, entry.unary, std::shared_ptr<grpc::internal::MethodHandler>(entry.make())}));
+    }
   }
 
  private:
-  void Add(std::string_view method, grpc::internal::RpcMethod::RpcType type,
-           grpc::internal::MethodHandler* handler) {
-    const std::string& path = paths_.emplace_back("/" + std::string(method));
-    AddMethod(new grpc::internal::RpcServiceMethod(path.c_str(), type, nullptr));
-    MarkMethodCallback(static_cast<int>(paths_.size()) - 1, handler);
+  using HandlerFactory = std::function<grpc::internal::MethodHandler*()>;
+  struct Entry {
+    std::string path;
+    bool unary = false;
+    HandlerFactory make;
+    grpc::internal::RpcServiceMethod* method = nullptr;  // the base class owns it
+  };
+
+  void Add(std::string_view method, bool unary, HandlerFactory make) {
+    using grpc::internal::RpcMethod;
+    Entry& entry = entries_.emplace_back(Entry{"/" + std::string(method), unary, std::move(make)});
+    entry.method = new grpc::internal::RpcServiceMethod(
+        entry.path.c_str(), unary ? RpcMethod::NORMAL_RPC : RpcMethod::BIDI_STREAMING, nullptr);
+    AddMethod(entry.method);
+    MarkMethodCallback(static_cast<int>(entries_.size()) - 1, entry.make());
   }
 
-  std::deque<std::string> paths_;  // the library keeps pointers to them
+  std::deque<Entry> entries_;  // the library keeps pointers to their paths
+};
+
+// Ends a call with `status`, and reads none of its messages. It deletes itself.
+class RefusedStream final : public RawService::Stream<grpc::ByteBuffer> {
+ public:
+  explicit RefusedStream(grpc::Status status, std::function<void()> on_done = {})
+      : on_done_(std::move(on_done)) {
+    Finish(std::move(status));
+  }
+  void OnDone() override {
+    if (on_done_) on_done_();
+    delete this;
+  }
+
+ private:
+  const std::function<void()> on_done_;
 };
 
 inline grpc::ByteBuffer EncodeReply(const google::protobuf::MessageLite& message) {

@@ -7,7 +7,6 @@
 #include "common/base/limits.h"
 #include "server/grpc/incoming.h"
 #include "server/grpc/outgoing.h"
-#include "server/grpc/raw_service.h"
 #include "server/grpc/reflection.h"
 #include "varve/internal/v1/health.pb.h"
 
@@ -19,9 +18,25 @@ using varve::internal::health::HealthCheckResponse;
 // The requests of both services hold a name or two.
 constexpr DecodeLimits kStandardRequestLimits{.bytes = 16 * limits::kKiB};
 
+// The table of rights for these services. They name no resource, so a login is all they can need.
+struct StandardMethodRow {
+  enum class Kind : uint8_t { kCheck, kWatch, kReflection };
+  std::string_view method;
+  Kind kind;
+  bool needs_login;
+};
+constexpr StandardMethodRow kStandardMethods[] = {
+    {"grpc.health.v1.Health/Check", StandardMethodRow::Kind::kCheck, false},
+    {"grpc.health.v1.Health/Watch", StandardMethodRow::Kind::kWatch, false},
+    {"grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+     StandardMethodRow::Kind::kReflection, true},
+    {"grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
+     StandardMethodRow::Kind::kReflection, true},
+};
+
 // What the calls of both services share. A call deletes itself when it is done.
 template <class Request>
-class StandardCall : public grpc::ServerGenericBidiReactor, public MovableStream {
+class StandardCall : public RawService::Stream<grpc::ByteBuffer>, public MovableStream {
  public:
   StandardCall(const DoorParts& parts, const ClientRef& client)
       : streams_(parts.streams),
@@ -120,16 +135,23 @@ void StandardServices::SetServing(bool serving) {
   for (HealthCall* watcher : watchers_) watcher->ReportServing(serving);
 }
 
-grpc::ServerGenericBidiReactor* StandardServices::CreateReactor(
-    grpc::GenericCallbackServerContext* call) {
-  const std::string& method = call->method();
-  const bool watch = method == "/grpc.health.v1.Health/Watch";
-  if (watch || method == "/grpc.health.v1.Health/Check")
-    return (new HealthCall(*this, parts_.clients.Of(*call), watch))->Start();
-  if (method == "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo" ||
-      method == "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo")
-    return (new ReflectionCall(parts_, parts_.clients.Of(*call)))->Start();
-  return CallbackGenericService::CreateReactor(call);
+StandardServices::StandardServices(const DoorParts& parts) : parts_(parts) {
+  using Kind = StandardMethodRow::Kind;
+  for (const StandardMethodRow& row : kStandardMethods) {
+    AddStream<grpc::ByteBuffer>(
+        row.method,
+        [this, kind = row.kind](grpc::CallbackServerContext* call) -> Stream<grpc::ByteBuffer>* {
+          const ClientRef client = parts_.clients.Of(*call);
+          if (kind == Kind::kReflection) return (new ReflectionCall(parts_, client))->Start();
+          return (new HealthCall(*this, client, kind == Kind::kWatch))->Start();
+        });
+  }
+}
+
+bool NeedsLogin(std::string_view path) {
+  for (const StandardMethodRow& row : kStandardMethods)
+    if (row.method == path.substr(1)) return row.needs_login;
+  return true;
 }
 
 }  // namespace varve::server

@@ -2,27 +2,23 @@
 #ifndef VARVE_SERVER_GRPC_STANDARD_SERVICES_H_
 #define VARVE_SERVER_GRPC_STANDARD_SERVICES_H_
 
-#include <grpcpp/generic/async_generic_service.h>
-
 #include <mutex>
 #include <set>
+#include <string_view>
 
 #include "server/grpc/call_context.h"
+#include "server/grpc/raw_service.h"
 
 namespace varve::server {
 
 // The library's own versions parse requests without a bound, take a thread for each reflection
-// stream, and cannot describe the health service. This one gets every call that no registered
-// method takes, and answers UNIMPLEMENTED to those of other services. Thread-safe; it must outlive
-// the server.
-class StandardServices final : public grpc::CallbackGenericService {
+// stream, and cannot describe the health service. Thread-safe; it must outlive the server.
+class StandardServices final : public RawService {
  public:
-  explicit StandardServices(const DoorParts& parts) : parts_(parts) {}
+  explicit StandardServices(const DoorParts& parts);
 
   // The health of "varve.v1.LogService" and "ready", at first false. The service "" always serves.
   void SetServing(bool serving);
-
-  grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* call) override;
 
  private:
   class HealthCall;
@@ -32,6 +28,9 @@ class StandardServices final : public grpc::CallbackGenericService {
   bool serving_ = false;
   std::set<HealthCall*> watchers_;
 };
+
+// Whether the method at `path` is only for clients that have logged in. All but health checks are.
+bool NeedsLogin(std::string_view path);
 
 }  // namespace varve::server
 

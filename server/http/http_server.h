@@ -6,12 +6,15 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
 #include "server/net/connection_budget.h"
 
 namespace varve::server {
+
+class CertificateStore;
 
 struct HttpResponse {
   int status = 200;
@@ -23,6 +26,18 @@ using HttpQuery = std::map<std::string, std::string>;
 // Runs on a thread of the server, any number of them at once.
 using HttpHandler = std::function<HttpResponse(const HttpQuery&)>;
 
+// Who sent a request.
+struct HttpCaller {
+  std::string address;  // the IP address of the connection
+  bool tls = false;
+  bool has_certificate = false;  // which TLS has verified
+  std::string certificate_user = {};
+  std::optional<std::string> authorization = {};  // the header
+};
+// Returns the refusal, or nothing if the caller may have the page. Runs as an HttpHandler does.
+using HttpAccessCheck =
+    std::function<std::optional<HttpResponse>(const std::string& path, const HttpCaller&)>;
+
 struct HttpServerOptions {
   std::string host;
   int port = 0;     // 0 takes a free one
@@ -30,6 +45,8 @@ struct HttpServerOptions {
   // For the head to arrive, and again from then to the last byte of the answer.
   std::chrono::milliseconds deadline{5000};
   std::shared_ptr<ConnectionBudget> budget;  // null: one of its own
+  CertificateStore* tls = nullptr;           // null: plaintext
+  HttpAccessCheck check_access = {};         // null: every page is open
 };
 
 // Limits against hostile clients: heads of at most 8 KiB in all, one request per connection, a

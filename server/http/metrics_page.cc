@@ -10,6 +10,7 @@
 #include "server/http/metrics_page_kafka.h"
 #include "server/http/metrics_page_raft.h"
 #include "server/http/metrics_page_security.h"
+#include "server/http/metrics_page_tls.h"
 #include "server/http/metrics_page_transactions.h"
 
 namespace varve::server {
@@ -253,6 +254,7 @@ std::string RenderMetrics(const MetricsInput& input) {
   Page page;
   AddProcess(page, input);
   AddListeners(page, input.listeners);
+  AddTls(page, input.tls);
   if (input.broker) {
     AddTopics(page, *input.broker->metrics);
     AddRequests(page, *input.broker);

@@ -18,6 +18,7 @@
 #include "server/partition/partition_census.h"
 #include "server/partition/partition_metrics.h"
 #include "server/service/group_survey.h"
+#include "server/tls/certificate_store.h"
 #include "storage/disk/disk_watch.h"
 #include "storage/disk/space_class.h"
 #include "storage/journal.h"
@@ -86,6 +87,7 @@ struct MetricsInput {
   std::optional<BrokerPart> broker;
   const KafkaMetrics* kafka = nullptr;        // null without a Kafka listener
   const SecurityMetrics* security = nullptr;  // null without a broker
+  TlsReport tls;                              // all zero without TLS
   std::optional<SpaceInfo> disk;
   ProcessStats process;
   std::vector<ListenerReport> listeners;

@@ -11,6 +11,8 @@
 
 namespace varve::server {
 
+class CertificateStore;
+
 // Reconnecting: the first attempt after a connection broke follows at once, the next ones double
 // from here up to there, each with 20 % of jitter.
 inline constexpr Nanos kFirstBackoff = 50 * kMillisecond;
@@ -25,10 +27,12 @@ struct PeerKeepalive {
 };
 
 // A connection of its own, never shared with another channel of the process. It must be destroyed
-// on a thread that is none of gRPC's.
+// on a thread that is none of gRPC's. It uses TLS unless `tls` is null or in the mode kAllowed,
+// and keeps the certificates with which it was opened.
 std::shared_ptr<grpc::Channel> OpenPeerChannel(const std::string& address,
                                                const std::string& purpose,
-                                               const PeerKeepalive& keepalive);
+                                               const PeerKeepalive& keepalive,
+                                               const CertificateStore* tls);
 
 // Whether a call on a fresh channel failed because nothing listens there (ECONNREFUSED). gRPC says
 // so only in words.

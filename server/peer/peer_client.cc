@@ -11,6 +11,7 @@
 #include "server/peer/peer_channel.h"
 #include "server/peer/peer_codec.h"
 #include "server/peer/peer_handshake.h"
+#include "server/tls/certificate_store.h"
 #include "varve/internal/v1/peer.grpc.pb.h"
 
 namespace varve::server {
@@ -18,7 +19,24 @@ namespace {
 
 namespace pb = varve::internal::v1;
 using Stub = pb::PeerService::Stub;
-using Channels = std::map<std::string, std::shared_ptr<grpc::Channel>>;  // by address
+
+// Channels that calls share, by address.
+class Channels {
+ public:
+  std::shared_ptr<grpc::Channel> To(const std::string& address, const CertificateStore* tls) {
+    // A channel would reconnect with the certificates that it began with.
+    if (tls != nullptr)
+      if (const auto pem = tls->Pem(); std::exchange(pem_, pem) != pem) channels_.clear();
+    std::shared_ptr<grpc::Channel>& channel = channels_[address];
+    if (channel == nullptr) channel = OpenPeerChannel(address, "call", {}, tls);
+    return channel;
+  }
+  void Drop(const std::string& address) { channels_.erase(address); }
+
+ private:
+  std::shared_ptr<const TlsPem> pem_;
+  std::map<std::string, std::shared_ptr<grpc::Channel>> channels_;
+};
 
 // The calls under way. Thread-safe.
 class OpenCalls {
@@ -72,7 +90,7 @@ bool MayBeMisdirected(const grpc::Status& status) {
 
 class GrpcPeerClient final : public RemotePeerClient {
  public:
-  explicit GrpcPeerClient(Executor& loop) : loop_(loop) {}
+  GrpcPeerClient(Executor& loop, const CertificateStore* tls) : loop_(loop), tls_(tls) {}
   ~GrpcPeerClient() override { calls_->CancelAll(); }
 
   void SetCluster(ClusterId cluster) override {
@@ -157,11 +175,10 @@ class GrpcPeerClient final : public RemotePeerClient {
     WriteCallerCluster(cluster(), &call->context);
     const bool open = calls_->Insert(&call->context);
     loop_.Post([call = std::move(call), open, method, calls = calls_, kept = std::move(kept),
-                &loop = loop_]() mutable {
+                &loop = loop_, tls = tls_]() mutable {
       if (!open) return call->done(MakeError(Reason::SHUTTING_DOWN, "this broker is stopping"));
-      if (kept != nullptr) call->channel = (*kept)[call->address];
-      if (call->channel == nullptr) call->channel = OpenPeerChannel(call->address, "call", {});
-      if (kept != nullptr) (*kept)[call->address] = call->channel;
+      call->channel = kept != nullptr ? kept->To(call->address, tls)
+                                      : OpenPeerChannel(call->address, "call", {}, tls);
       call->stub = pb::PeerService::NewStub(call->channel);
       Call& begun = *call;
       std::function<void(grpc::Status)> end = [call = std::move(call), calls = std::move(calls),
@@ -169,7 +186,7 @@ class GrpcPeerClient final : public RemotePeerClient {
                                                &loop](const grpc::Status& status) mutable {
         loop.Post(
             [call = std::move(call), calls = std::move(calls), kept = std::move(kept), status] {
-              if (kept != nullptr && MayBeMisdirected(status)) kept->erase(call->address);
+              if (kept != nullptr && MayBeMisdirected(status)) kept->Drop(call->address);
               Finish(*call, status);
               call->stub.reset();
               call->channel.reset();
@@ -191,6 +208,7 @@ class GrpcPeerClient final : public RemotePeerClient {
   }
 
   Executor& loop_;
+  const CertificateStore* const tls_;
   mutable std::mutex mutex_;  // guards cluster_
   ClusterId cluster_;
   // Touched on the loop alone, and when every call is done.
@@ -200,8 +218,8 @@ class GrpcPeerClient final : public RemotePeerClient {
 
 }  // namespace
 
-std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop) {
-  return std::make_unique<GrpcPeerClient>(loop);
+std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop, const CertificateStore* tls) {
+  return std::make_unique<GrpcPeerClient>(loop, tls);
 }
 
 }  // namespace varve::server

@@ -9,6 +9,8 @@
 
 namespace varve::server {
 
+class CertificateStore;
+
 class RemotePeerClient : public PeerClient {
  public:
   // From now on, brokers of other clusters refuse this client's calls. Thread-safe.
@@ -20,7 +22,8 @@ class RemotePeerClient : public PeerClient {
 // come on `loop`, which makes and destroys connections; it must outlive the client and must not be
 // the thread that destroys it. The destructor cancels what is under way and returns when every
 // answer was given.
-std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop);
+std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop,
+                                                const CertificateStore* tls = nullptr);
 
 }  // namespace varve::server
 

@@ -183,6 +183,7 @@ class PeerDoorImpl final : public PeerDoor {
     port_.Stop();
     server_->Shutdown(std::chrono::system_clock::now());
     server_->Wait();
+    port_.Close({});
   }
 
  private:
@@ -196,11 +197,14 @@ class PeerDoorImpl final : public PeerDoor {
 
 absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
   grpc::ServerBuilder builder;
-  VARVE_RETURN_IF_ERROR(port_.Open({.name = "peer",
-                                    .address = options.address,
-                                    .budget = options.budget,
-                                    .unacknowledged_timeout = std::chrono::milliseconds(
-                                        options.keepalive.timeout / kMillisecond)},
+  const std::chrono::milliseconds timeout(options.keepalive.timeout / kMillisecond);
+  VARVE_RETURN_IF_ERROR(port_.Open({.acceptor = {.name = "peer",
+                                                 .address = options.address,
+                                                 .budget = options.budget,
+                                                 .unacknowledged_timeout = timeout},
+                                    .tls = options.tls,
+                                    .kind = TlsPort::kPeer,
+                                    .relay_threads = options.relay_threads},
                                    builder));
   builder.RegisterService(&calls_);
   builder.RegisterCallbackGenericService(&streams_);

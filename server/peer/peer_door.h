@@ -18,6 +18,9 @@ struct PeerDoorOptions {
   // Pings that come twice as often are taken for an attack: all brokers have the same here.
   PeerKeepalive keepalive;
   std::shared_ptr<ConnectionBudget> budget;  // null: one of its own
+  // With TLS, only a caller with a broker's certificate completes the handshake.
+  CertificateStore* tls = nullptr;
+  size_t relay_threads = 1;
 };
 
 // Listens before the broker has recovered, so that others learn that its process lives: calls and

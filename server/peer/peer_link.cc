@@ -25,7 +25,7 @@ class PacketCall final : public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::
   explicit PacketCall(std::shared_ptr<PeerLink> link)
       : link_(std::move(link)),
         channel_(OpenPeerChannel(link_->address_, std::string(NameOf(link_->handshake_.lane)),
-                                 link_->parts_.keepalive)),
+                                 link_->parts_.keepalive, link_->parts_.tls)),
         stub_(channel_) {
     WriteHandshake(link_->handshake_, &context_);
   }

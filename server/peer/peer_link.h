@@ -53,6 +53,7 @@ struct LinkParts {
   std::shared_ptr<Random> random;  // on the loop only
   // On the loop, when a lane came up (OK) or fails for another reason than the last time.
   std::shared_ptr<absl::AnyInvocable<void(NodeId, raft::Lane, const absl::Status&)>> report;
+  const CertificateStore* tls = nullptr;
 };
 
 // Makes one attempt after the other, each on a channel of its own: so a failed call is news of this

@@ -17,7 +17,8 @@ PeerTransport::PeerTransport(PeerTransportOptions options, const Clock& clock, E
              .calls = std::make_shared<ListenerCalls>(),
              .live = std::make_shared<LiveCalls>(),
              .random = SystemRandom(),
-             .report = std::make_shared<decltype(options.report)>(std::move(options.report))},
+             .report = std::make_shared<decltype(options.report)>(std::move(options.report)),
+             .tls = options.tls},
       inbound_(std::make_shared<InboundStreams>(options.cluster, options.node, parts_.calls)) {}
 
 PeerTransport::~PeerTransport() {

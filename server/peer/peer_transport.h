@@ -22,6 +22,7 @@ struct PeerTransportOptions {
   NodeId node;
   uint64_t process_epoch = 0;
   PeerKeepalive keepalive;
+  const CertificateStore* tls = nullptr;  // null: plaintext
   // For the log: a lane to a node came up (OK), or fails for another reason than before, such as
   // FOREIGN_CLUSTER, PEER_REFUSED, UNAVAILABLE. Called on `loop`.
   absl::AnyInvocable<void(NodeId to, raft::Lane lane, const absl::Status& status)> report;

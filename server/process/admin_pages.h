@@ -24,6 +24,7 @@ struct AdminView {
   size_t dirty_budget_bytes = 0;
   ConnectionBudgets connections{DescriptorPlan{}};
   const ShortageWaiter* shortage = nullptr;  // of storage
+  const CertificateStore* tls = nullptr;     // null without TLS
   // Set when the broker is open; it then outlives the HTTP server.
   std::atomic<Broker*> broker{nullptr};
   std::atomic<const KafkaMetrics*> kafka{nullptr};  // the same, if Kafka is served

@@ -18,18 +18,20 @@ uint64_t RaiseOpenFiles() {
   return limit.rlim_cur;
 }
 
-DescriptorPlan PlanDescriptors(uint64_t limit, uint32_t open_segments, uint32_t clients) {
+DescriptorPlan PlanDescriptors(uint64_t limit, uint32_t open_segments, uint32_t clients,
+                               uint32_t per_connection) {
   const auto total = static_cast<uint32_t>(std::clamp<uint64_t>(limit, kMinOpenFiles, 1U << 22));
   // Listeners, the journal, RocksDB (up to 64), and files that are open for one operation.
   const uint32_t fixed = std::clamp(total / 4, 48U, 256U);
   const uint32_t files = (total - fixed) / 3;
-  const uint32_t sockets = total - fixed - files;
+  const uint32_t sockets = (total - fixed - files) / per_connection;
   DescriptorPlan plan{.limit = limit};
   plan.open_segments = std::min(open_segments, files / 2);
   plan.unsynced_segments = files - plan.open_segments;
   plan.http = std::clamp(sockets / 16, 4U, 256U);
   plan.peers = std::clamp(sockets / 8, 8U, 2048U);
-  plan.clients = std::min(clients, sockets - plan.http - 2 * plan.peers);
+  const uint32_t set_aside = plan.http + 2 * plan.peers;
+  plan.clients = std::min(clients, std::max(sockets, set_aside + 4) - set_aside);
   return plan;
 }
 

@@ -29,7 +29,9 @@ struct DescriptorPlan {
 // Raises the soft limit of open files to the hard one, and returns it.
 uint64_t RaiseOpenFiles();
 // `open_segments` and `clients` are the settings; the plan lowers them where `limit` requires it.
-DescriptorPlan PlanDescriptors(uint64_t limit, uint32_t open_segments, uint32_t clients);
+// `per_connection` is how many descriptors an accepted connection may take.
+DescriptorPlan PlanDescriptors(uint64_t limit, uint32_t open_segments, uint32_t clients,
+                               uint32_t per_connection = 1);
 
 // The budgets of the broker's ports. Thread-safe.
 struct ConnectionBudgets {

@@ -116,7 +116,10 @@ int Main(const std::vector<std::string>& arguments) {
     return 0;
   }
   if (const absl::Status checked = config->Check(); !checked.ok()) return Fail(checked);
-  if (command->action != Action::kRun) return 0;
+  if (command->action != Action::kRun) {
+    const absl::Status files = BrokerTls::CheckFiles(*config);
+    return files.ok() ? 0 : Fail(files);
+  }
   return RunProcess(*std::move(config), command->ready_file);
 }
 

@@ -11,9 +11,11 @@
 #include "server/api/version.h"
 #include "server/net/listening_socket.h"
 #include "server/process/fold_store.h"
+#include "server/process/http_access.h"
 #include "server/process/logging.h"
 #include "server/process/processors.h"
 #include "server/process/security_setup.h"
+#include "server/tls/relay.h"
 #include "storage/directory/set_aside.h"
 
 namespace varve::server {
@@ -27,6 +29,14 @@ constexpr std::chrono::milliseconds kShortageRetry{20};
 
 // The thread's name has at most 15 bytes.
 std::string ShardName(size_t i) { return StrCat("shard-", i); }
+
+constexpr size_t kMaxRelayThreads = 8;
+
+uint32_t DescriptorsPerConnection(const Config& config) {
+  const bool relayed =
+      !config.Text("tls.cert").empty() || config.Text("security.authentication") != "off";
+  return relayed ? kDescriptorsPerRelayedConnection : 1;
+}
 
 void LogDamage(const storage::ScrubFinding& finding) {
   Log(LogLevel::kError, "storage",
@@ -50,7 +60,8 @@ BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::functio
       random_(SystemRandom()),
       descriptors_(PlanDescriptors(RaiseOpenFiles(),
                                    static_cast<uint32_t>(config_.Number("storage.max_open_files")),
-                                   static_cast<uint32_t>(config_.Number("max_connections")))),
+                                   static_cast<uint32_t>(config_.Number("max_connections")),
+                                   DescriptorsPerConnection(config_))),
       shortage_([] { std::this_thread::sleep_for(kShortageRetry); }),
       files_(WaitingOutShortages(RealFileSystem(), shortage_)),
       view_{.files = RealFileSystem(),
@@ -100,8 +111,13 @@ void BrokerProcess::MakeExecutors() {
   executors_.storage.watch = timers_;
 }
 
+size_t BrokerProcess::RelayThreads() const {
+  return std::min(executors_.shards.size(), kMaxRelayThreads);
+}
+
 BrokerOptions BrokerProcess::MakeOptions() const {
   BrokerOptions options;
+  options.complete_sight = [this](BrokerSight& sight) { tls_.Describe(sight); };
   options.advertised_address = config_.Text("advertise");
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
   options.offsets_retention = config_.Number("kafka.offsets_retention");
@@ -134,10 +150,13 @@ absl::Status BrokerProcess::AsOperatorsError(const absl::Status& status) {
 
 absl::Status BrokerProcess::OpenHttp() {
   const HostPort address = config_.Address("http.address");
-  VARVE_ASSIGN_OR_RETURN(
-      http_, HttpServer::Start(
-                 {.host = address.host, .port = address.port, .budget = view_.connections.http},
-                 AdminPages(view_)));
+  VARVE_ASSIGN_OR_RETURN(http_,
+                         HttpServer::Start({.host = address.host,
+                                            .port = address.port,
+                                            .budget = view_.connections.http,
+                                            .tls = tls_.get(),
+                                            .check_access = MakeHttpAccessCheck(config_, view_)},
+                                           AdminPages(view_)));
   return absl::OkStatus();
 }
 
@@ -260,6 +279,8 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
     const HostPort kafka = config_.Address("kafka.address");
     VARVE_RETURN_IF_ERROR(AddContext(ProbeAddress(kafka.host, kafka.port), "kafka.address"));
   }
+  VARVE_RETURN_IF_ERROR(tls_.Open(config_));
+  view_.tls = tls_.get();
   VARVE_RETURN_IF_ERROR(OpenHttp());
   MakeExecutors();
   VARVE_RETURN_IF_ERROR(OpenPeerDoor());
@@ -267,7 +288,9 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   VARVE_ASSIGN_OR_RETURN(
       grpc_, GrpcServer::Start({.address = FormatHostPort(address.host, address.port),
                                 .faults = faults_,
-                                .budget = view_.connections.clients},
+                                .budget = view_.connections.clients,
+                                .tls = tls_.get(),
+                                .relay_threads = RelayThreads()},
                                broker_->service(), broker_->groups(), broker_->transactions(),
                                broker_->gate(), broker_->workers(), RealClock(), *timers_));
   VARVE_RETURN_IF_ERROR(OpenKafka());

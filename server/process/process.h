@@ -22,6 +22,7 @@
 #include "server/peer/peer_client.h"
 #include "server/peer/peer_door.h"
 #include "server/process/admin_pages.h"
+#include "server/process/broker_tls.h"
 #include "server/process/descriptor_budget.h"
 #include "server/process/kafka_port.h"
 #include "server/process/stall_log.h"
@@ -86,6 +87,7 @@ class BrokerProcess {
   absl::Status Drain();
   void HandOver();
   void MakeExecutors();
+  [[nodiscard]] size_t RelayThreads() const;
   [[nodiscard]] BrokerOptions MakeOptions() const;
   Executor* AddExecutor(std::string name);
 
@@ -107,6 +109,7 @@ class BrokerProcess {
   std::optional<absl::Status> started_;
   std::optional<absl::Status> stopped_;
 
+  BrokerTls tls_;
   StallLog stall_log_;  // threads write to it until they end
   // Destroyed in reverse: doors, broker, threads.
   std::vector<std::unique_ptr<Executor>> threads_;

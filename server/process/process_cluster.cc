@@ -27,10 +27,12 @@ void LogPeer(NodeId to, raft::Lane lane, const absl::Status& status) {
 absl::Status BrokerProcess::OpenPeerDoor() {
   if (config_.Text("peer.address").empty()) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(peer_door_, PeerDoor::Start({.address = config_.Text("peer.address"),
-                                                      .budget = view_.connections.peers}));
+                                                      .budget = view_.connections.peers,
+                                                      .tls = tls_.get(),
+                                                      .relay_threads = RelayThreads()}));
   peer_loop_ = AddExecutor("peer-loop");
   executors_.peers = AddExecutor("peers");
-  peer_client_ = NewPeerClient(*peer_loop_);
+  peer_client_ = NewPeerClient(*peer_loop_, tls_.get());
   return absl::OkStatus();
 }
 
@@ -54,6 +56,7 @@ std::unique_ptr<raft::Transport> BrokerProcess::MakeTransport(
   options.cluster = directory.identity().cluster;
   options.node = directory.identity().node;
   options.process_epoch = directory.process_epoch();
+  options.tls = tls_.get();
   options.report = LogPeer;
   auto transport = std::make_unique<PeerTransport>(std::move(options), RealClock(), *peer_loop_);
   peer_client_->SetCluster(directory.identity().cluster);

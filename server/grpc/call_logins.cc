@@ -1,0 +1,173 @@
+#include "server/grpc/call_logins.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+
+namespace varve::server {
+namespace {
+
+constexpr size_t kMaxLoginsPerConnection = 256;
+// Short calls finish in this time, and a service ends its streams with an error that names the
+// cause.
+constexpr Nanos kRevocationDelay = kSecond;
+
+RequestContext ClientOf(const GrpcConnection& connection) {
+  const RelayClient& client = connection.client();
+  RequestContext context;
+  context.listener = "grpc";
+  context.origin = {client.address.host, client.tls, IsLoopback(client.address.host)};
+  return context;
+}
+
+absl::Status ConnectionGone() {
+  return MakeError(Reason::UNAVAILABLE, "the connection has been closed");
+}
+
+}  // namespace
+
+CallLogins::CallLogins(const GrpcPort& port, Security* security, const Clock& clock,
+                       Executor& timers)
+    : port_(port), security_(security) {
+  if (security_ == nullptr) return;
+  liveness_->logins = this;
+  watch_ = security_->Watch([&clock, &timers, liveness = liveness_] {
+    if (liveness->posted.exchange(true)) return;
+    timers.RunAt(clock.Now() + kRevocationDelay, [liveness] {
+      const std::lock_guard lock(liveness->mutex);
+      liveness->posted.store(false);
+      if (liveness->logins != nullptr) liveness->logins->EndRevoked();
+    });
+  });
+}
+
+CallLogins::~CallLogins() {
+  watch_.reset();
+  const std::lock_guard lock(liveness_->mutex);
+  liveness_->logins = nullptr;
+}
+
+void CallLogins::Begin(grpc::ServerContextBase& call, bool needs_login,
+                       std::function<void(absl::Status)> done) {
+  const std::shared_ptr<GrpcConnection> connection = port_.Find(call);
+  if (connection == nullptr) return done(ConnectionGone());
+  {
+    const std::lock_guard lock(mutex_);
+    calls_[&call] = {&call, connection, {}};
+  }
+  if (security_ == nullptr || !needs_login) return done(absl::OkStatus());
+  const RequestContext client = ClientOf(*connection);
+  const auto [first, last] = call.client_metadata().equal_range("authorization");
+  if (first == last) return done(LogInWithoutPassword(call, client, *connection));
+  if (std::next(first) != last)
+    return done(MakeError(Reason::UNAUTHENTICATED, "the call has several authorization headers"));
+  CheckPassword(call, client, {first->second.data(), first->second.size()}, std::move(done));
+}
+
+void CallLogins::CheckPassword(grpc::ServerContextBase& call, const RequestContext& client,
+                               std::string_view header, std::function<void(absl::Status)> done) {
+  absl::StatusOr<PasswordLogin> login = ParseBasicAuthorization(header);
+  if (!login.ok()) {
+    security_->Audit(AuditKind::kLoginFailed, client, "login", MessageOf(login.status()));
+    return done(login.status());
+  }
+  security_->authenticator().CheckPassword(
+      client, *std::move(login),
+      [this, &call, done = std::move(done)](const absl::StatusOr<Identity>& identity) {
+        done(Accept(call, identity));
+      });
+}
+
+absl::Status CallLogins::LogInWithoutPassword(grpc::ServerContextBase& call,
+                                              const RequestContext& client,
+                                              const GrpcConnection& connection) {
+  const std::string& user = connection.client().certificate_user;
+  if (user.empty()) {
+    absl::Status anonymous = security_->CheckIdentity({});
+    if (!anonymous.ok())
+      security_->Audit(AuditKind::kLoginFailed, client, "login", MessageOf(anonymous));
+    return anonymous;
+  }
+  std::optional<Identity> known;
+  {
+    const std::lock_guard lock(mutex_);
+    if (const auto found = connections_.find(&connection); found != connections_.end())
+      for (const Identity& identity : found->second.identities)
+        if (identity.method == LoginMethod::kCertificate) known = identity;
+  }
+  if (known) return Accept(call, *known);
+  return Accept(call, security_->authenticator().CheckCertificate(client, user));
+}
+
+absl::Status CallLogins::Accept(grpc::ServerContextBase& call,
+                                const absl::StatusOr<Identity>& identity) {
+  if (!identity.ok()) return identity.status();
+  const std::lock_guard lock(mutex_);
+  // Under the lock, so that a removal is seen either here or by EndRevoked.
+  VARVE_RETURN_IF_ERROR(security_->CheckIdentity(*identity));
+  Call& entry = calls_.at(&call);
+  VARVE_RETURN_IF_ERROR(AddToConnection(entry.connection, *identity));
+  entry.identity = *identity;
+  return absl::OkStatus();
+}
+
+absl::Status CallLogins::AddToConnection(const std::shared_ptr<GrpcConnection>& connection,
+                                         const Identity& identity) {
+  // It is closed before OnConnectionEnd, so no entry is made afterwards.
+  if (connection->closed()) return ConnectionGone();
+  ConnectionLogins& logins = connections_[connection.get()];
+  if (std::ranges::find(logins.identities, identity) != logins.identities.end())
+    return absl::OkStatus();
+  if (logins.identities.size() >= kMaxLoginsPerConnection)
+    return MakeError(Reason::OVERLOADED, "a connection may carry the calls of at most ",
+                     kMaxLoginsPerConnection, " credentials");
+  if (!logins.quota_slots.contains(identity.user)) {
+    RequestContext client = ClientOf(*connection);
+    client.identity = identity;
+    VARVE_ASSIGN_OR_RETURN(auto slot, security_->quotas().OpenConnection(client));
+    logins.quota_slots[identity.user] = std::move(slot);
+  }
+  logins.connection = connection;
+  logins.identities.push_back(identity);
+  connection->Admit();
+  return absl::OkStatus();
+}
+
+void CallLogins::End(grpc::ServerContextBase& call) {
+  std::unique_lock lock(mutex_);
+  const auto ended = calls_.extract(&call);
+  lock.unlock();
+  if (!ended.empty()) ended.mapped().connection->NoteCallEnded();
+}
+
+void CallLogins::Fill(const grpc::ServerContextBase& call, RequestContext* context) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = calls_.find(&call);
+  if (found == calls_.end()) return;
+  context->identity = found->second.identity;
+  context->origin = ClientOf(*found->second.connection).origin;
+}
+
+void CallLogins::OnConnectionEnd(const GrpcConnection& connection) {
+  const std::lock_guard lock(mutex_);
+  connections_.erase(&connection);
+}
+
+void CallLogins::EndRevoked() {
+  const auto revoked = [this](const Identity& identity) {
+    return !security_->CheckIdentity(identity).ok();
+  };
+  const std::lock_guard lock(mutex_);
+  for (auto& [key, logins] : connections_) {
+    if (std::erase_if(logins.identities, revoked) > 0 && logins.identities.empty())
+      logins.connection->Close();
+  }
+  for (const auto& [key, call] : calls_) {
+    // The calls of a closed connection end with it, and their client tries again.
+    if (call.identity.method == LoginMethod::kAnonymous || call.connection->closed()) continue;
+    if (revoked(call.identity)) call.context->TryCancel();
+  }
+}
+
+}  // namespace varve::server

@@ -1,0 +1,82 @@
+// CallLogins: who makes each call of the gRPC listener.
+#ifndef VARVE_SERVER_GRPC_CALL_LOGINS_H_
+#define VARVE_SERVER_GRPC_CALL_LOGINS_H_
+
+#include <grpcpp/server_context.h>
+
+#include <atomic>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "common/env/executor.h"
+#include "server/api/security.h"
+#include "server/grpc/grpc_port.h"
+
+namespace varve::server {
+
+// Each call logs in by its `authorization` header or by its connection's certificate, so a proxy
+// may carry several users on one connection. The first login admits the connection, which then
+// counts against that user's quota. When a user or credential is removed, its calls are cancelled,
+// and a connection without a valid login is closed.
+//
+// Thread-safe. The port must relay every connection, and report their ends to OnConnectionEnd.
+class CallLogins {
+ public:
+  // `security` is null if authentication is off. All arguments must outlive this object.
+  CallLogins(const GrpcPort& port, Security* security, const Clock& clock, Executor& timers);
+  ~CallLogins();
+
+  // Runs `done` once, within the call or on a worker. Without `needs_login` the call stays
+  // anonymous. Whatever the outcome, End must follow before the call is destroyed.
+  void Begin(grpc::ServerContextBase& call, bool needs_login,
+             std::function<void(absl::Status)> done);
+  void End(grpc::ServerContextBase& call);
+  // Sets the identity and the origin of a call that has begun.
+  void Fill(const grpc::ServerContextBase& call, RequestContext* context) const;
+  void OnConnectionEnd(const GrpcConnection& connection);
+
+ private:
+  struct Call {
+    grpc::ServerContextBase* context = nullptr;
+    std::shared_ptr<GrpcConnection> connection;
+    Identity identity;
+  };
+  struct ConnectionLogins {
+    std::shared_ptr<GrpcConnection> connection;
+    std::vector<Identity> identities;
+    std::map<std::string, std::unique_ptr<Registration>> quota_slots;  // by user
+  };
+  // Lets a task that was posted to the timers find out that this object is gone.
+  struct Liveness {
+    std::mutex mutex;
+    CallLogins* logins = nullptr;
+    std::atomic<bool> posted{false};
+  };
+
+  void CheckPassword(grpc::ServerContextBase& call, const RequestContext& client,
+                     std::string_view header, std::function<void(absl::Status)> done);
+  absl::Status LogInWithoutPassword(grpc::ServerContextBase& call, const RequestContext& client,
+                                    const GrpcConnection& connection);
+  absl::Status Accept(grpc::ServerContextBase& call, const absl::StatusOr<Identity>& identity);
+  // Requires mutex_.
+  absl::Status AddToConnection(const std::shared_ptr<GrpcConnection>& connection,
+                               const Identity& identity);
+  void EndRevoked();
+
+  const GrpcPort& port_;
+  Security* const security_;
+  mutable std::mutex mutex_;  // guards both maps
+  std::unordered_map<const grpc::ServerContextBase*, Call> calls_;
+  std::unordered_map<const GrpcConnection*, ConnectionLogins> connections_;
+  const std::shared_ptr<Liveness> liveness_ = std::make_shared<Liveness>();
+  std::unique_ptr<Registration> watch_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_GRPC_CALL_LOGINS_H_

@@ -1,0 +1,119 @@
+#include "server/process/broker_tls.h"
+
+#include <pthread.h>
+
+#include <chrono>
+#include <condition_variable>
+#include <mutex>
+#include <string>
+
+#include "common/base/error.h"
+#include "common/env/clock.h"
+#include "server/process/logging.h"
+#include "server/tls/certificates.h"
+
+namespace varve::server {
+namespace {
+
+constexpr std::chrono::seconds kTlsReloadInterval{1};
+// The alert VarveCertificateExpiring has the same threshold.
+constexpr int64_t kExpiryWarningSeconds = int64_t{14} * 24 * 3600;
+
+TlsOptions TlsOptionsOf(const Config& config) {
+  TlsOptions options;
+  options.cert_file = config.Text("tls.cert");
+  options.key_file = config.Text("tls.key");
+  options.ca_file = config.Text("tls.ca");
+  options.broker_unit = config.Text("tls.broker_unit");
+  if (config.Text("tls.mode") == "allowed") options.mode = TlsMode::kAllowed;
+  if (config.Text("tls.mode") == "preferred") options.mode = TlsMode::kPreferred;
+  const std::string& certificates = config.Text("tls.client_certificates");
+  if (certificates == "none") options.client_certificates = ClientCertificates::kNone;
+  if (certificates == "required") options.client_certificates = ClientCertificates::kRequired;
+  if (!config.Text("peer.address").empty()) {
+    const bool advertised = !config.Text("peer.advertise").empty();
+    options.peer_host = config.Address(advertised ? "peer.advertise" : "peer.address").host;
+  }
+  return options;
+}
+
+void LogTls(bool warning, std::string_view message) {
+  Log(warning ? LogLevel::kWarn : LogLevel::kInfo, "tls", message);
+}
+
+// Clients that are sent to an advertised address check the certificate against its host.
+void WarnOfUncoveredHosts(const Config& config, const CertificateStore& store) {
+  const auto chain = ParseCertificates(store.Pem()->certificate_chain);
+  for (const Config::Entry& entry : config.entries()) {
+    if (entry.setting->type != SettingType::kAdvertised || entry.value.text.empty()) continue;
+    const std::string host = config.Address(entry.setting->key).host;
+    if (chain.ok() && !CoversHost(*chain->front(), host))
+      Log(LogLevel::kWarn, "tls",
+          StrCat("tls.cert is not valid for ", host, ", the host of ", entry.setting->key,
+                 ", so clients that check host names will refuse it"));
+  }
+}
+
+void WarnOfPlaintextLogins(const Config& config) {
+  if (config.Text("security.authentication") == "off") return;
+  for (const Config::Entry& entry : config.entries()) {
+    if (entry.setting->type != SettingType::kAddress || entry.value.text.empty()) continue;
+    if (config.IsOff(entry.setting->key) || IsLoopback(config.Address(entry.setting->key).host))
+      continue;
+    return Log(LogLevel::kWarn, "tls",
+               StrCat("other machines can reach ", entry.setting->key,
+                      ", and tls.cert is not set: nothing is encrypted, and only Kafka clients "
+                      "that use SCRAM can log in from there"));
+  }
+}
+
+// Empty while `expiry` is far away.
+std::string DescribeExpiry(std::string_view what, int64_t expiry) {
+  const int64_t now = RealClock().Wall().value() / 1000;
+  if (expiry == 0 || expiry - now >= kExpiryWarningSeconds) return "";
+  return StrCat(what, expiry <= now ? " expired on " : " expires on ", FormatUnixTime(expiry));
+}
+
+}  // namespace
+
+absl::Status BrokerTls::CheckFiles(const Config& config) {
+  if (config.Text("tls.cert").empty()) return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(const auto store, CertificateStore::Open(TlsOptionsOf(config), LogTls));
+  WarnOfUncoveredHosts(config, *store);
+  return absl::OkStatus();
+}
+
+absl::Status BrokerTls::Open(const Config& config) {
+  if (config.Text("tls.cert").empty()) {
+    WarnOfPlaintextLogins(config);
+    return absl::OkStatus();
+  }
+  VARVE_ASSIGN_OR_RETURN(store_, CertificateStore::Open(TlsOptionsOf(config), LogTls));
+  Log(LogLevel::kInfo, "tls", "TLS is on",
+      {{"mode", config.Text("tls.mode")},
+       {"expires", FormatUnixTime(store_->Report().certificate_expiry)}});
+  WarnOfUncoveredHosts(config, *store_);
+  reloader_ = std::jthread([store = store_.get()](const std::stop_token& stop) {
+    ::pthread_setname_np(::pthread_self(), "tls-reload");
+    std::mutex mutex;
+    std::condition_variable_any stopped;
+    std::unique_lock lock(mutex);
+    while (!stopped.wait_for(lock, stop, kTlsReloadInterval, [&] { return stop.stop_requested(); }))
+      store->Reload();
+  });
+  return absl::OkStatus();
+}
+
+void BrokerTls::Describe(BrokerSight& sight) const {
+  if (store_ == nullptr) return;
+  const TlsReport report = store_->Report();
+  const TlsOptions& options = store_->options();
+  sight.certificate_not_reloaded = report.reload_error;
+  sight.certificate_expiring =
+      DescribeExpiry(StrCat("tls.cert ", options.cert_file), report.certificate_expiry);
+  if (sight.certificate_expiring.empty())
+    sight.certificate_expiring =
+        DescribeExpiry(StrCat("tls.ca ", options.ca_file), report.ca_expiry);
+}
+
+}  // namespace varve::server
