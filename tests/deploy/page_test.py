@@ -186,7 +186,7 @@ def make_builder():
 
 
 def why_not():
-    programs = ("ip", "unshare", "setpriv", "prlimit", "hostname", "cmake", "c++", "prometheus", "promtool",
+    programs = ("ip", "unshare", "setpriv", "prlimit", "hostname", "cmake", "c++", "kcat", "prometheus", "promtool",
                 "systemd-sysusers", "systemd-tmpfiles")
     missing = [program for program in programs if shutil.which(program) is None]
     if missing:
