@@ -49,6 +49,21 @@ security:
   # therefore listens beyond loopback only if this is true. Cluster: true, behind a firewall.
   allow_anonymous: false
 
+tls:
+  # PEM files with this broker's certificate and key. They turn on TLS for every port, and the broker picks up changes
+  # within seconds. Cluster: make them with 'varve tls init'.
+  cert: ""
+  key: ""
+  # The authorities that sign the certificates of brokers and clients. Cluster: needed with TLS.
+  ca: ""
+  # none, optional or required. The common name of a client's certificate is its user.
+  client_certificates: optional
+  # With required, the ports accept only TLS. The modes allowed and preferred also accept plaintext, as
+  # docs/operations/secure-a-running-cluster.md needs.
+  mode: required
+  # The organizational unit (OU) that marks a certificate as a broker's.
+  broker_unit: varve-broker
+
 # The number of threads that run partitions. 0 means one for each CPU that the broker may use.
 shards: 0
 # The maximum number of client connections. The broker accepts fewer if its limit of open files is too low.

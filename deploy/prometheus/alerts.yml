@@ -254,3 +254,17 @@ groups:
         annotations:
           summary: "{{ $value }} logs on {{ $labels.instance }} have been due for compaction for 2 hours"
           runbook: "docs/operations/alerts.md#varvecompactionbehind"
+      - alert: VarveCertificateExpiring
+        expr: (varve_tls_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "tls.{{ $labels.file }} of {{ $labels.instance }} expires within 14 days, or has expired"
+          runbook: "docs/operations/alerts.md#varvecertificateexpiring"
+      - alert: VarveCertificateNotReloaded
+        expr: varve_tls_reload_failed == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the TLS files of {{ $labels.instance }} are not valid, and it would not restart with them"
+          runbook: "docs/operations/alerts.md#varvecertificatenotreloaded"

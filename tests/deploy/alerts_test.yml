@@ -777,3 +777,44 @@ tests:
       - eval_time: 121m
         alertname: VarveCompactionBehind
         exp_alerts: []
+  - name: VarveCertificateExpiring fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_tls_expiry_timestamp_seconds{job="varve", instance="b1:9644", file="cert"}', values: '1123200x15'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: VarveCertificateExpiring
+        exp_alerts:
+          - exp_labels: {file: cert, instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'tls.cert of b1:9644 expires within 14 days, or has expired'
+              runbook: docs/operations/alerts.md#varvecertificateexpiring
+  - name: VarveCertificateExpiring is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_tls_expiry_timestamp_seconds{job="varve", instance="b1:9644", file="cert"}', values: '1296000x15'}
+      - {series: 'varve_tls_expiry_timestamp_seconds{job="varve", instance="b2:9644", file="cert"}', values: '0x15'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: VarveCertificateExpiring
+        exp_alerts: []
+  - name: VarveCertificateNotReloaded fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_tls_reload_failed{job="varve", instance="b1:9644"}', values: '1x15'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: VarveCertificateNotReloaded
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'the TLS files of b1:9644 are not valid, and it would not restart with them'
+              runbook: docs/operations/alerts.md#varvecertificatenotreloaded
+  - name: VarveCertificateNotReloaded is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_tls_reload_failed{job="varve", instance="b1:9644"}', values: '0x7 1x7'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: VarveCertificateNotReloaded
+        exp_alerts: []
