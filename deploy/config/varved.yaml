@@ -45,8 +45,12 @@ bootstrap:
 advertise: ""
 
 security:
-  # varve has no authentication yet: anyone who reaches a port can read, write and delete everything. The broker
-  # therefore listens beyond loopback only if this is true. Cluster: true, behind a firewall.
+  # off, optional or required. With required, every client logs in and may do only what ACLs allow. Cluster: required.
+  authentication: "off"
+  # A file with the password of the super user admin, which the broker creates while the cluster has no super user.
+  admin_password_file: ""
+  # Unless authentication is required, anyone who reaches a port can read, write and delete everything. The broker
+  # then listens beyond loopback only if this is true.
   allow_anonymous: false
 
 tls:
