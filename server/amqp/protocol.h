@@ -32,6 +32,8 @@ inline constexpr size_t kMaxHandshakeBytes = 64 * 1024;
 inline constexpr Nanos kHandshakeTimeout = 10 * kSecond;
 // How long the broker waits for connection.close-ok.
 inline constexpr Nanos kCloseTimeout = 3 * kSecond;
+// How long the frames of a client that has gone may wait, and keep its deliveries from others.
+inline constexpr Nanos kLingerTimeout = 10 * kSecond;
 
 enum class ReplyCode : uint16_t {
   kSuccess = 200,

@@ -70,9 +70,15 @@ void Session::OnInput(size_t bytes) {
   shared_.metrics.bytes_received.Add(bytes);
   if (bytes == 0) {
     input_ended_ = true;
+    OnClientGone();
     Finish();
   }
   Advance();
+}
+
+void Session::OnClientGone() {
+  if (!gone_since_) gone_since_ = shared_.clock.Now();
+  flow_.StopDeliveries();
 }
 
 void Session::OnSent(size_t bytes) {
@@ -105,6 +111,10 @@ void Session::OnTick(MonoTime now) {
     return Abort(MakeError(Reason::DEADLINE_EXCEEDED,
                            "the client did not open its connection within ",
                            kHandshakeTimeout / kSecond, " s"));
+  if (gone_since_ && now - *gone_since_ > kLingerTimeout)
+    return Abort(MakeError(
+        Reason::DEADLINE_EXCEEDED,
+        "the client has gone, and the broker dropped the unconfirmed frames that still waited"));
   const Nanos heartbeat = handshake_.negotiated().heartbeat;
   const TrafficSample sample{received_bytes_,
                              writer_.total_bytes(),

@@ -7,6 +7,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -48,8 +49,8 @@ class Session : public std::enable_shared_from_this<Session> {
   void OnInput(size_t bytes);
   std::vector<SharedBytes> TakeOutput() { return writer_.Take(); }
   void OnSent(size_t bytes);
-  // A write has failed. Deliveries stop, because nobody would receive them.
-  void OnClientGone() { flow_.StopDeliveries(); }
+  // The socket is closed or broken. Deliveries stop, because nobody would receive them.
+  void OnClientGone();
   void OnTick(MonoTime now);
 
   // Completes the work received so far, then closes the connection with CONNECTION_FORCED.
@@ -110,6 +111,7 @@ class Session : public std::enable_shared_from_this<Session> {
 
   State state_ = State::kHandshake;
   MonoTime close_deadline_;  // Of kAwaitingOk and kEnded.
+  std::optional<MonoTime> gone_since_;
   absl::Status why_;
   uint64_t received_bytes_ = 0;
   uint64_t sent_bytes_ = 0;

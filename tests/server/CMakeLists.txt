@@ -15,6 +15,7 @@ varve_test(security_test FOLDERS security DEPS varve_sim_cluster)
 varve_test(queues_test FOLDERS queues DEPS varve_queues)
 
 varve_test(kafka_test FOLDERS kafka DEPS varve_kafka varve_sim_cluster)
+varve_test(amqp_test FOLDERS amqp DEPS varve_amqp varve_common_sim)
 
 if(VARVE_PLANTED_DEFECTS)
   # Every order of the events of a few transactions, processed by the production code.
