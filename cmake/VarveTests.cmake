@@ -15,10 +15,11 @@ target_compile_options(varve_test_main PRIVATE ${VARVE_COLD_OPTIONS})
 # Rules for every ctest entry. Labels: unit, sim, process, fuzz. In addition, slow keeps an entry out of the
 # default run, and serial keeps other tests off the machine while it runs. Temporary files stay inside the build
 # directory. A script that cannot run here exits with 77 and prints "SKIP: reason".
-# Brokers take a free Kafka port, so that tests do not compete for 9092.
+# Brokers take free Kafka and AMQP ports, so that tests do not compete for 9092 and 5672.
 function(varve_set_test_rules name timeout)
+  set(free_ports "VARVE_KAFKA_ADDRESS=127.0.0.1:0;VARVE_AMQP_ADDRESS=127.0.0.1:0")
   set_tests_properties(${name} PROPERTIES LABELS "${ARGN}" TIMEOUT ${timeout} SKIP_RETURN_CODE 77
-    ENVIRONMENT "TMPDIR=${CMAKE_BINARY_DIR}/tmp;TEST_TMPDIR=${CMAKE_BINARY_DIR}/tmp;VARVE_KAFKA_ADDRESS=127.0.0.1:0")
+    ENVIRONMENT "TMPDIR=${CMAKE_BINARY_DIR}/tmp;TEST_TMPDIR=${CMAKE_BINARY_DIR}/tmp;${free_ports}")
   if("serial" IN_LIST ARGN)
     set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE)
   endif()

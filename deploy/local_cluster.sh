@@ -5,8 +5,8 @@
 #
 # Data, logs and process ids are in DIRECTORY (default: ./varve-cluster). `wipe` also removes the data.
 # VARVED names the broker program. By default the script looks in its own source tree or install prefix, then in PATH.
-# PORT is the first of the 25 ports that the brokers may use (default: 9640). Kafka clients connect to 9092, or to the
-# addresses that `start` prints if that port is taken or PORT is set.
+# PORT is the first of the 25 ports that the brokers may use (default: 9640). Kafka clients connect to 9092 and AMQP
+# clients to 5672, or to the addresses that `start` prints if such a port is taken or PORT is set.
 set -eu
 
 command=${1:-}
@@ -37,10 +37,12 @@ runs() {
 start_node() {
   port=$((first + 10 * ($1 - 1)))
   rm -f "$directory/$1.ready"
-  # The first broker keeps the default Kafka address, so that it starts even if port 9092 is taken.
-  kafka=
-  [ "$1" = 1 ] && [ -z "${PORT:-}" ] || kafka=--kafka.address=127.0.0.1:$((port + 2))
-  "$varved" ${kafka:+"$kafka"} --data_dir="$directory/data$1" --node_id="$1" --grpc.address="127.0.0.1:$port" \
+  # The first broker keeps the default Kafka and AMQP addresses, so that it starts even if those ports are taken.
+  kafka=--kafka.address=127.0.0.1:$((port + 2))
+  amqp=--amqp.address=127.0.0.1:$((port + 3))
+  if [ "$1" = 1 ] && [ -z "${PORT:-}" ]; then kafka='' amqp=''; fi
+  "$varved" ${kafka:+"$kafka"} ${amqp:+"$amqp"} \
+    --data_dir="$directory/data$1" --node_id="$1" --grpc.address="127.0.0.1:$port" \
     --peer.address="127.0.0.1:$((port + 1))" --http.address="127.0.0.1:$((port + 4))" \
     --bootstrap.nodes="$nodes" --ready-file="$directory/$1.ready" 2>>"$directory/$1.log" &
   echo $! >"$directory/$1.pid"
@@ -63,6 +65,7 @@ start() {
   done
   echo "three brokers are ready: varve --server $clients"
   echo "Kafka clients connect to $(sed 's/.*kafka=//; s/ .*//' "$directory"/[123].ready | paste -sd ,)"
+  echo "AMQP clients connect to $(sed 's/.*amqp=//; s/ .*//' "$directory"/[123].ready | paste -sd ,)"
 }
 
 stop() {

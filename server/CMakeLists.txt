@@ -47,7 +47,7 @@ if(VARVE_GRPC)
   # The process varved.
   varve_library(varve_server_process COLD
     FOLDERS process
-    DEPS varve_kafka_listener varve_server_config varve_server_http varve_server_rpc varve_state_store
+    DEPS varve_kafka_listener varve_amqp_listener varve_server_config varve_server_http varve_server_rpc varve_state_store
     PRIVATE_DEPS nlohmann_json::nlohmann_json spdlog::spdlog Threads::Threads)
   add_executable(varved process/main.cc)
   target_compile_options(varved PRIVATE ${VARVE_COLD_OPTIONS})

@@ -130,6 +130,7 @@ Status DemoRun::StartBrokers() {
   Say("three brokers ready after " + std::to_string(took.count()) + " ms, data in " + directory_);
   Say("  export VARVE_SERVER=" + cluster_->addresses());
   Say("  Kafka clients connect to " + cluster_->kafka_addresses());
+  Say("  AMQP clients connect to " + cluster_->amqp_addresses());
   return {};
 }
 

@@ -33,6 +33,7 @@ std::vector<std::string> BrokerProcess::Flags() const {
                                     "--grpc.address=" + ports_[0].address(),
                                     "--http.address=" + ports_[1].address(),
                                     "--kafka.address=" + ports_[2].address(),
+                                    "--amqp.address=" + ports_[3].address(),
                                     "--ready-file=" + ready_file()};
   flags.insert(flags.end(), options_.extra_flags.begin(), options_.extra_flags.end());
   return flags;
@@ -65,7 +66,7 @@ std::string BrokerProcess::Start(milliseconds timeout) {
 }
 
 std::string BrokerProcess::Launch() {
-  while (ports_.size() < 3) {
+  while (ports_.size() < 4) {
     absl::StatusOr<ReservedPort> port = ReservedPort::Take();
     if (!port.ok()) return std::string(MessageOf(port.status()));
     ports_.push_back(*std::move(port));

@@ -49,6 +49,7 @@ class BrokerProcess {
   [[nodiscard]] const std::string& http_address() const { return http_address_; }
   // Known after the first Launch.
   [[nodiscard]] std::string kafka_address() const { return ports_[2].address(); }
+  [[nodiscard]] std::string amqp_address() const { return ports_[3].address(); }
 
  private:
   [[nodiscard]] std::string ready_file() const { return options_.data_directory + ".ready"; }
@@ -60,7 +61,7 @@ class BrokerProcess {
   [[nodiscard]] std::string EndOfLog() const;
 
   const BrokerProcessOptions options_;
-  std::vector<ReservedPort> ports_;  // of gRPC, of HTTP, of Kafka
+  std::vector<ReservedPort> ports_;  // of gRPC, of HTTP, of Kafka, of AMQP
   pid_t pid_ = 0;
   std::string grpc_address_;
   std::string http_address_;

@@ -80,6 +80,12 @@ std::string DemoCluster::addresses() const {
   return out;
 }
 
+std::string DemoCluster::amqp_addresses() const {
+  std::string out;
+  for (const auto& broker : brokers_) out += (out.empty() ? "" : ",") + broker->amqp_address();
+  return out;
+}
+
 std::string DemoCluster::kafka_addresses() const {
   std::string out;
   for (const auto& broker : brokers_) out += (out.empty() ? "" : ",") + broker->kafka_address();

@@ -44,6 +44,7 @@ class DemoCluster {
   // host:port of all, with commas.
   [[nodiscard]] std::string addresses() const;
   [[nodiscard]] std::string kafka_addresses() const;
+  [[nodiscard]] std::string amqp_addresses() const;
 
  private:
   std::string MakeBrokers();

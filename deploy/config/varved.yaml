@@ -31,6 +31,9 @@ kafka:
   idle_timeout: 10m
   # The broker deletes a group that only Kafka clients have used after this long without members or commits.
   offsets_retention: 168h
+amqp:
+  # The listener for AMQP 0-9-1 clients; "off" disables it. Cluster: use this host's address.
+  address: 127.0.0.1:5672
 peer:
   # The listener for other brokers. If empty (the default), this broker runs alone. Cluster: use this host's address.
   address: 127.0.0.1:9641

@@ -91,6 +91,13 @@ constexpr auto kSettings = std::to_array<Setting>({
      .max = 3650 * 24 * 3600 * kS,
      .description = "A group that only Kafka clients have used is deleted, with its offsets, after "
                     "this time without members or commits. Give every broker the same value."},
+    {.key = "amqp.address",
+     .type = SettingType::kAddress,
+     .initial = "127.0.0.1:5672",
+     .description = "Where AMQP 0-9-1 clients connect. Port 0 takes a free one, and off disables "
+                    "the listener. If the default port is taken, the broker logs a warning and "
+                    "starts: in a cluster on a free port, alone without AMQP.",
+     .may_be_off = true},
     {.key = "peer.address",
      .type = SettingType::kAddress,
      .initial = "",

@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "server/api/gate.h"
 #include "server/http/metric_families.h"
+#include "server/http/metrics_page_amqp.h"
 #include "server/http/metrics_page_groups.h"
 #include "server/http/metrics_page_kafka.h"
 #include "server/http/metrics_page_raft.h"
@@ -267,6 +268,7 @@ std::string RenderMetrics(const MetricsInput& input) {
   }
   if (input.security != nullptr) AddSecurity(page, *input.security);
   if (input.kafka != nullptr) AddKafka(page, *input.kafka);
+  if (input.amqp != nullptr) AddAmqp(page, *input.amqp);
   return page.Text();
 }
 

@@ -10,6 +10,7 @@
 
 #include "common/env/file_system.h"
 #include "raft/shell/peer_hub.h"
+#include "server/api/amqp_metrics.h"
 #include "server/api/broker_metrics.h"
 #include "server/api/kafka_metrics.h"
 #include "server/api/security.h"
@@ -86,6 +87,7 @@ struct MetricsInput {
   bool ready = false;
   std::optional<BrokerPart> broker;
   const KafkaMetrics* kafka = nullptr;        // null without a Kafka listener
+  const AmqpMetrics* amqp = nullptr;          // null without an AMQP listener
   const SecurityMetrics* security = nullptr;  // null without a broker
   TlsReport tls;                              // all zero without TLS
   std::optional<SpaceInfo> disk;

@@ -9,6 +9,7 @@
 #include "common/env/clock.h"
 #include "common/env/file_system.h"
 #include "common/env/shortage.h"
+#include "server/api/amqp_metrics.h"
 #include "server/api/kafka_metrics.h"
 #include "server/broker.h"
 #include "server/http/http_server.h"
@@ -28,6 +29,7 @@ struct AdminView {
   // Set when the broker is open; it then outlives the HTTP server.
   std::atomic<Broker*> broker{nullptr};
   std::atomic<const KafkaMetrics*> kafka{nullptr};  // the same, if Kafka is served
+  std::atomic<const AmqpMetrics*> amqp{nullptr};    // the same, if AMQP is served
   std::atomic<bool> draining{false};
 };
 

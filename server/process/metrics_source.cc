@@ -152,6 +152,7 @@ MetricsInput MetricsSource::Collect() {
   input.messages = CountMessages();
   if (view_.tls != nullptr) input.tls = view_.tls->Report();
   input.kafka = view_.kafka.load(std::memory_order_acquire);
+  input.amqp = view_.amqp.load(std::memory_order_acquire);
   if (auto space = view_.files.Space(view_.data_dir); space.ok()) input.disk = *space;
   if (Broker* broker = view_.broker.load(std::memory_order_acquire)) {
     input.ready = broker->ready();

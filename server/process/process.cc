@@ -75,6 +75,7 @@ BrokerProcess::~BrokerProcess() {
   // Pages may be looking at the broker.
   http_.reset();
   kafka_.listener.reset();
+  amqp_.listener.reset();
   grpc_.reset();
   if (peer_door_ != nullptr) peer_door_->SetService(nullptr);
   broker_.reset();
@@ -169,6 +170,13 @@ absl::Status BrokerProcess::OpenKafka() {
   return absl::OkStatus();
 }
 
+absl::Status BrokerProcess::OpenAmqp() {
+  VARVE_ASSIGN_OR_RETURN(amqp_, OpenAmqpPort(config_, broker_->services(), executors_.shards.size(),
+                                             view_.connections.clients, tls_.get()));
+  if (amqp_.listener) view_.amqp.store(&amqp_.listener->metrics(), std::memory_order_release);
+  return absl::OkStatus();
+}
+
 absl::Status BrokerProcess::OpenDirectory(bool* formed, storage::RecoveryTrace* trace) {
   BrokerOptions options = MakeOptions();
   VARVE_ASSIGN_OR_RETURN(options.security, ReadSecuritySettings(config_, RealFileSystem()));
@@ -253,12 +261,14 @@ absl::Status BrokerProcess::Announce() {
       {{"grpc", grpc},
        {"http", http},
        {"kafka", kafka_.listener ? kafka_.address : "off"},
+       {"amqp", amqp_.listener ? amqp_.address : "off"},
        {"topics", broker_->catalogue().size()},
        {"after_ms", (RealClock().Now() - begun_) / kMillisecond}});
   if (ready_file_.empty()) return absl::OkStatus();
   const std::string text = StrCat(
       "grpc=", grpc, " http=", http, peer_door_ == nullptr ? "" : StrCat(" peer=", PeerAddress()),
-      kafka_.listener ? StrCat(" kafka=", kafka_.address) : "", " pid=", ::getpid(), "\n");
+      kafka_.listener ? StrCat(" kafka=", kafka_.address) : "",
+      amqp_.listener ? StrCat(" amqp=", amqp_.address) : "", " pid=", ::getpid(), "\n");
   return broker_->directory().WriteWithReserve(
       [&] { return ReplaceFile(*files_, ready_file_, text); });
 }
@@ -275,9 +285,10 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   const HostPort address = config_.Address("grpc.address");
   // The door opens after recovery; whether it can is worth knowing before.
   VARVE_RETURN_IF_ERROR(ProbeAddress(address.host, address.port));
-  if (!config_.IsDefault("kafka.address") && !config_.IsOff("kafka.address")) {
-    const HostPort kafka = config_.Address("kafka.address");
-    VARVE_RETURN_IF_ERROR(AddContext(ProbeAddress(kafka.host, kafka.port), "kafka.address"));
+  for (const char* setting : {"kafka.address", "amqp.address"}) {
+    if (config_.IsDefault(setting) || config_.IsOff(setting)) continue;
+    const HostPort given = config_.Address(setting);
+    VARVE_RETURN_IF_ERROR(AddContext(ProbeAddress(given.host, given.port), setting));
   }
   VARVE_RETURN_IF_ERROR(tls_.Open(config_));
   view_.tls = tls_.get();
@@ -294,6 +305,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
                                broker_->service(), broker_->groups(), broker_->transactions(),
                                broker_->gate(), broker_->workers(), RealClock(), *timers_));
   VARVE_RETURN_IF_ERROR(OpenKafka());
+  VARVE_RETURN_IF_ERROR(OpenAmqp());
   SetAddresses();
   if (peer_door_ != nullptr) peer_door_->SetService(broker_->peers());
   return StartBroker();
@@ -363,8 +375,10 @@ absl::Status BrokerProcess::Drain() {
   if (!abruptly_) HandOver();
   const MonoTime deadline = RealClock().Now() + grace;
   if (kafka_.listener && !abruptly_) kafka_.listener->Drain();
+  if (amqp_.listener && !abruptly_) amqp_.listener->Drain();
   grpc_->Shutdown(grace);
   if (kafka_.listener) kafka_.listener->Shutdown(deadline - RealClock().Now());
+  if (amqp_.listener) amqp_.listener->Shutdown(deadline - RealClock().Now());
   if (peer_door_ != nullptr) peer_door_->SetService(nullptr);
   const auto stopped = [this](absl::Status status) {
     std::lock_guard lock(mutex_);

@@ -22,6 +22,7 @@
 #include "server/peer/peer_client.h"
 #include "server/peer/peer_door.h"
 #include "server/process/admin_pages.h"
+#include "server/process/amqp_port.h"
 #include "server/process/broker_tls.h"
 #include "server/process/descriptor_budget.h"
 #include "server/process/kafka_port.h"
@@ -55,6 +56,7 @@ class BrokerProcess {
   absl::Status OpenHttp();
   absl::Status OpenBroker();
   absl::Status OpenKafka();
+  absl::Status OpenAmqp();
   // Finds or makes the directory and opens it; `formed`: it is new. `trace`: of the recovery.
   absl::Status OpenDirectory(bool* formed, storage::RecoveryTrace* trace);
   absl::Status OpenPeerDoor();
@@ -123,6 +125,7 @@ class BrokerProcess {
   std::unique_ptr<Broker> broker_;
   std::unique_ptr<GrpcServer> grpc_;
   KafkaPort kafka_;
+  AmqpPort amqp_;
   std::unique_ptr<HttpServer> http_;
 };
 

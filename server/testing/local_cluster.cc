@@ -100,6 +100,7 @@ absl::StatusOr<Config> LocalCluster::ConfigOf(size_t member) const {
       {"grpc.address", addresses_[member]},
       {"http.address", "127.0.0.1:0"},
       {"kafka.address", "off"},
+      {"amqp.address", "off"},
       {"drain_timeout", "1s"},
       // Little of everything: a test has little data, and other tests run beside it.
       {"shards", "1"},

@@ -39,7 +39,7 @@ class Broker:
         self.kafka, self.grpc, self.http, self.peer = (f"127.0.0.1:{p}" for p in reserved_ports(4))
         self.settings = {
             "data_dir": directory / f"data{node}", "node_id": node, "kafka.address": self.kafka,
-            "grpc.address": self.grpc, "http.address": self.http, "shards": 2,
+            "grpc.address": self.grpc, "http.address": self.http, "amqp.address": "off", "shards": 2,
             "journal.file_bytes": "8MiB", "storage.reserve_bytes": "1MiB"}
         self.ready_file = directory / f"ready{node}"
         self.log_file = directory / f"log{node}"

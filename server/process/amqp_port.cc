@@ -1,0 +1,26 @@
+#include "server/process/amqp_port.h"
+
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/process/protocol_port.h"
+
+namespace varve::server {
+
+absl::StatusOr<AmqpPort> OpenAmqpPort(const Config& config, Services services, size_t shards,
+                                      const std::shared_ptr<ConnectionBudget>& budget,
+                                      CertificateStore* tls) {
+  AmqpPort port;
+  if (services.queues == nullptr) return port;
+  const bool in_cluster = !config.Text("peer.address").empty();
+  VARVE_ASSIGN_OR_RETURN(ProtocolPort bound,
+                         BindProtocolPort(config, {"amqp", "AMQP", in_cluster}, shards, budget));
+  if (bound.acceptor == nullptr) return port;
+  port.address = bound.address;
+  bound.server.tls = tls;
+  port.listener =
+      amqp::Listener::Start(std::move(bound.acceptor), services, std::move(bound.server));
+  return port;
+}
+
+}  // namespace varve::server
