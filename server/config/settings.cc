@@ -131,6 +131,39 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "false",
      .description = "Allows addresses beyond loopback although authentication is not required: "
                     "anyone who reaches a port can read, write and delete everything."},
+    {.key = "tls.cert",
+     .type = SettingType::kPath,
+     .initial = "",
+     .description = "PEM file with this broker's certificate, followed by any intermediate ones. "
+                    "It turns on TLS for every port. The broker picks up changes to this file, "
+                    "tls.key and tls.ca within seconds."},
+    {.key = "tls.key",
+     .type = SettingType::kPath,
+     .initial = "",
+     .description = "PEM file with the private key of tls.cert, without a passphrase."},
+    {.key = "tls.ca",
+     .type = SettingType::kPath,
+     .initial = "",
+     .description = "PEM file with the certificate authorities that sign the certificates of "
+                    "brokers and clients. A broker with tls.cert and peer.address needs it."},
+    {.key = "tls.client_certificates",
+     .type = SettingType::kChoice,
+     .initial = "optional",
+     .choices = "none|optional|required",
+     .description = "Whether clients present a certificate that tls.ca has signed. Its common name "
+                    "(CN) is the user. /healthz and /readyz never need one."},
+    {.key = "tls.mode",
+     .type = SettingType::kChoice,
+     .initial = "required",
+     .choices = "allowed|preferred|required",
+     .description = "With required, every port accepts only TLS. The other two accept plaintext as "
+                    "well and are the steps of a rolling change: this broker dials other brokers "
+                    "in plaintext with allowed, and with TLS with preferred."},
+    {.key = "tls.broker_unit",
+     .type = SettingType::kText,
+     .initial = "varve-broker",
+     .description = "The organizational unit (OU) that marks a certificate as a broker's. Only "
+                    "such a certificate opens the peer port, so no client may have one."},
     {.key = "shards",
      .type = SettingType::kCount,
      .initial = "0",
