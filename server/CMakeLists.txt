@@ -5,7 +5,7 @@ varve_library(varve_queues FOLDERS queues DEPS varve_common varve_proto_state)
 
 # The broker without its listeners; the simulator links this.
 varve_library(varve_server
-  FOLDERS api security cluster partition state_machine controller coordinator service .
+  FOLDERS api security cluster partition state_machine controller coordinator service routes queue_service .
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
   PRIVATE_DEPS OpenSSL::Crypto)
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/bytes.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
@@ -122,6 +123,29 @@ void Broker::WatchDisk() {
   });
 }
 
+void Broker::MakeQueues() {
+  const storage::DirectoryIdentity& identity = directory_->identity();
+  // A directory's id is random. The time tells a restored image from the original.
+  const uint64_t seed = LoadLittle<uint64_t>(reinterpret_cast<const char*>(&identity.directory)) ^
+                        directory_->process_epoch() << 44 ^
+                        static_cast<uint64_t>(clock_.Wall().value());
+  queues_ = QueueHost::Make({.clock = clock_,
+                             .gate = gate_,
+                             .catalogue = catalogue_,
+                             .view = view_,
+                             .partitions = *host_,
+                             .broker = *service_,
+                             .store = *store_,
+                             .flusher = *executors_.background,
+                             .reader = *executors_.storage.reader,
+                             .files = *files_,
+                             .data_directory = options_.directory.path,
+                             .self = identity.node,
+                             .seed = seed,
+                             .link = options_.queue_link,
+                             .peer_client = options_.peer_client});
+}
+
 void Broker::MakeServices() {
   const auto controller = [this] { return controller_.get(); };
   watch_ = std::make_unique<BrokerWatch>(directory_->identity().node, clock_);
@@ -173,6 +197,7 @@ void Broker::MakeServices() {
       .lookup = lookup,
       .controller = controller,
   });
+  MakeQueues();
   host_->SetCoordinators([this](Partition& partition) { return MakeCoordinator(partition); });
 }
 
@@ -193,7 +218,7 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
     return group >= topic.first && group < topic.first + topic.partitions;
   };
   if (is_of(kTransactionsTopic)) return MakeTransactionCoordinator(partition);
-  if (!is_of(kGroupsTopic)) return nullptr;
+  if (!is_of(kGroupsTopic)) return queues_->MakeCoordinator(partition);
   const uint64_t number = partition.group() - kFirstGroupsPartition;
   auto coordinator = std::make_unique<GroupCoordinator>(
       static_cast<uint32_t>(number), partition,
@@ -427,7 +452,9 @@ void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
   ready_.store(false, std::memory_order_release);
   gate_.Close();
   // Queued work sees the closed gate and ends at once.
-  workers_.WhenIdle([this, done = std::move(done)]() mutable { StopParts(std::move(done)); });
+  queues_->Stop([this, done = std::move(done)]() mutable {
+    workers_.WhenIdle([this, done = std::move(done)]() mutable { StopParts(std::move(done)); });
+  });
 }
 
 void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {

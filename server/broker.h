@@ -30,6 +30,7 @@
 #include "server/groups/group_limits.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/room_watch.h"
+#include "server/queue_service/queue_host.h"
 #include "server/security/security_settings.h"
 #include "server/service/group_survey.h"
 #include "server/service/local_transaction_service.h"
@@ -80,6 +81,7 @@ struct BrokerOptions {
   // made once the directory is open, and owned by the broker.
   std::function<std::unique_ptr<raft::Transport>(const storage::DataDirectory&)> make_transport;
   PeerClient* peer_client = nullptr;
+  QueueLink* queue_link = nullptr;  // null: clients reach only the queues that this broker leads
   // For the log: a directory, this one or another node's, is found to be a restored image.
   std::function<void(NodeId node, const std::string& why)> report_image;
   // For the log: a shard, or the executor `peers`, stood still, and runs again.
@@ -133,8 +135,8 @@ class Broker {
 
   [[nodiscard]] BrokerService& service() { return *service_; }
   [[nodiscard]] Services services() {
-    return {*service_, *groups_,         *transactions_,         *topology_,
-            gate_,     gate_.security(), security_service_.get()};
+    return {*service_, *groups_,         *transactions_,          *topology_,
+            gate_,     gate_.security(), security_service_.get(), &queues_->service()};
   }
   [[nodiscard]] GroupService& groups() { return *groups_; }
   [[nodiscard]] KafkaGroupService& kafka_groups() { return groups_->kafka(); }
@@ -164,6 +166,7 @@ class Broker {
   void MakeControllerClients();
   void WatchDisk();
   void MakePeers();
+  void MakeQueues();
   void MakeServices();
   absl::Status MakeSecurityServices();
   std::unique_ptr<Coordinator> MakeCoordinator(Partition& partition);
@@ -212,6 +215,7 @@ class Broker {
   std::unique_ptr<Topology> topology_;
   std::unique_ptr<GroupService> groups_;
   std::unique_ptr<GroupSurvey> group_survey_;
+  std::unique_ptr<QueueHost> queues_;
   std::atomic<bool> ready_{false};
   WorkPool workers_{executors_.workers};  // last: its tasks use the services
 };

@@ -179,6 +179,8 @@ void Controller::OpenInternalTopic(const InternalTopic& internal, TopicDone done
   request.replication_factor =
       static_cast<uint32_t>(std::min(BrokersForReplicas(SIZE_MAX).size(), kMaxDefaultReplicas));
   request.config = InternalConfig();
+  // Message bodies pass through these logs.
+  if (internal.name == kQueuesTopic) request.config.segment_bytes = 32 * limits::kMiB;
   ProposeTopic(request, /*promised=*/0,
                [this, name = internal.name](const absl::StatusOr<TopicRef>& topic) {
                  for (TopicDone& waiting : std::exchange(opening_[name], {})) waiting(topic);

@@ -49,6 +49,12 @@ Nanos SimNetwork::Delay() {
   return options_.min_delay + static_cast<Nanos>(scheduler_.random().Below(spread));
 }
 
+uint64_t SimNetwork::ConnectionOf(NodeId from, NodeId to) const {
+  const LinkKey key{{from, to}, Lane::kBulk};
+  const auto link = links_.find(key);
+  return link == links_.end() || !link->second.up || IsCut(key) ? 0 : link->second.connection;
+}
+
 void SimNetwork::Join(NodeTransport& transport) { nodes_[transport.node()] = &transport; }
 
 // The process ends: what it sent may arrive, what others send to it does not.

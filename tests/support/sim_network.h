@@ -46,6 +46,10 @@ class SimNetwork {
   // Nodes in different sets do not hear each other.
   void Isolate(NodeId node, const std::vector<NodeId>& others);
 
+  // Identifies the working connection of the bulk lane; 0 if there is none.
+  [[nodiscard]] uint64_t ConnectionOf(NodeId from, NodeId to) const;
+  [[nodiscard]] Nanos Delay();
+
   struct Stats {
     uint64_t packets = 0, bytes = 0, swallowed = 0, connections = 0, refused = 0;
     // Against the rules of Transport: sent while the lane did not ask for a packet.
@@ -76,7 +80,6 @@ class SimNetwork {
   void Break(const LinkKey& key);
   void Retry(const LinkKey& key, bool refused);
   [[nodiscard]] bool IsCut(const LinkKey& key) const { return cut_.contains(key); }
-  [[nodiscard]] Nanos Delay();
   raft::TransportListener* ListenerOf(NodeId node) const;
 
   SimScheduler& scheduler_;

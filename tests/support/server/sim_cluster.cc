@@ -152,6 +152,7 @@ void SimNode::Start() {
   waits_for_.clear();
   home_ = Make("home");
   client_ = calls_.NewClient();
+  queue_link_ = calls_.NewQueueLink(id_, network_);
   const auto glance = storage::GlanceAtDirectory(*disk_, "data");
   ASSERT_TRUE(glance.ok()) << glance.status();
   self_ = {id_, {}, ClientAddress(id_), PeerAddress(id_), KafkaAddress(id_), max_feature_level_};
@@ -205,6 +206,7 @@ void SimNode::OpenBroker(const Formed* formed) {
     return network_.NewTransport(id_);
   };
   options.peer_client = client_.get();
+  options.queue_link = queue_link_.get();
   options.entry.known = BrokersOf(options_.seeds);
   storage::RecoveryTrace trace;
   options.directory.recovery_trace = &trace;
@@ -264,6 +266,7 @@ void SimNode::StartBroker() {
 
 void SimNode::Crash(bool power_loss) {
   if (!running_) return;
+  for (const auto& task : std::exchange(at_exit_, {})) task();
   calls_.Leave(PeerAddress(id_));
   broker_.reset();
   formation_.reset();

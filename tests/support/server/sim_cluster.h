@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "common/env/random.h"
+#include "server/api/queue_link.h"
 #include "server/broker.h"
 #include "server/controller/damaged_directory.h"
 #include "server/controller/formation.h"
@@ -35,9 +36,13 @@ class SimPeerCalls {
   void DeliverAgain(uint32_t one_in) { again_one_in_ = one_in; }
   [[nodiscard]] uint64_t delivered_again() const { return delivered_again_; }
   std::unique_ptr<PeerClient> NewClient();
+  // Its packets share the delays, cuts and breaks of the network's bulk lane.
+  std::unique_ptr<QueueLink> NewQueueLink(NodeId node, sim::SimNetwork& network);
 
  private:
   class Client;
+  class Link;
+  std::map<NodeId, QueueLink::Receiver> queue_receivers_;
   SimScheduler& scheduler_;
   std::unique_ptr<Executor> executor_;
   std::map<std::string, PeerService*> services_;
@@ -86,6 +91,8 @@ class SimNode {
   // The same, and how it ended; the process is gone in any case. DEADLINE_EXCEEDED when it does not
   // end.
   absl::Status TryStop();
+  // Runs once when the process ends, while its broker still exists.
+  void AtExit(std::function<void()> task) { at_exit_.push_back(std::move(task)); }
   // Another, empty disk.
   void Wipe();
   // While no process runs: its folds, a cache, are deleted.
@@ -135,6 +142,8 @@ class SimNode {
   std::vector<std::unique_ptr<Executor>> executors_;
   Executor* home_ = nullptr;
   std::unique_ptr<PeerClient> client_;
+  std::unique_ptr<QueueLink> queue_link_;
+  std::vector<std::function<void()>> at_exit_;
   std::unique_ptr<Formation> formation_;
   std::unique_ptr<DamagedDirectory> damaged_;
   std::unique_ptr<Broker> broker_;

@@ -1,0 +1,209 @@
+// The queue service on three simulated brokers. tests/amqp covers what one client can see.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "common/base/error.h"
+#include "tests/server/queue_service/queue_client.h"
+
+namespace varve::server {
+namespace {
+
+using ::testing::ElementsAre;
+using PublishKind = PublishOutcome::Kind;
+
+class QueueServiceTest : public ::testing::Test {
+ protected:
+  void SetUp() override {
+    ASSERT_TRUE(cluster_.AwaitReady());
+    cluster_.scheduler.RunFor(3 * kSecond);
+  }
+  // Declares the queue, and returns the node that leads it once the leaders have settled.
+  size_t DeclareAndLocate(const std::string& queue,
+                          const std::vector<std::pair<std::string, std::string>>& arguments = {}) {
+    SimQueueClient client(cluster_, 0);
+    client.Declare(queue, arguments);
+    cluster_.scheduler.RunFor(2 * kSecond);
+    return client.Call(&QueueChannel::DescribeQueue, queue).value().leader_node - 1;
+  }
+  static std::vector<std::string> Numbers(size_t count) {
+    std::vector<std::string> numbers(count);
+    for (size_t i = 0; i < count; ++i) numbers[i] = StrCat(i);
+    return numbers;
+  }
+
+  SimCluster cluster_{7, 3};
+};
+
+TEST_F(QueueServiceTest, ListingCreatesNoInternalTopic) {
+  SimQueueClient client(cluster_, 0);
+  EXPECT_TRUE(client.Call(&QueueChannel::ListQueues, {}).value().queues.empty());
+  EXPECT_EQ(ReasonOf(client.Call(&QueueChannel::DescribeQueue, "q").status()),
+            Reason::UNKNOWN_QUEUE);
+  EXPECT_EQ(cluster_.node(0).broker().catalogue().size(), 0U);
+}
+
+TEST(QueueFeatureLevelTest, AnOlderClusterRefusesQueues) {
+  SimNodeOptions options;
+  options.max_feature_level = kQueueFeatureLevel - 1;
+  SimCluster cluster(1, 1, options);
+  ASSERT_TRUE(cluster.AwaitReady());
+  SimQueueClient client(cluster, 0);
+  EXPECT_EQ(ReasonOf(client.Call(&QueueChannel::DeclareQueue, {}).status()),
+            Reason::UNSUPPORTED_FEATURE);
+  EXPECT_EQ(cluster.node(0).broker().catalogue().size(), 0U);
+}
+
+TEST_F(QueueServiceTest, ListsInPagesByPrefix) {
+  SimQueueClient client(cluster_, 1);
+  for (const char* name : {"a", "b", "b1", "b2", "c"}) client.Declare(name);
+  const ListQueuesReply first = client.Call(&QueueChannel::ListQueues, {"b", "", 2}).value();
+  ASSERT_EQ(first.queues.size(), 2U);
+  EXPECT_EQ(first.queues[0].definition().name(), "b");
+  EXPECT_TRUE(first.more);
+  const ListQueuesReply last = client.Call(&QueueChannel::ListQueues, {"b", "b1", 2}).value();
+  ASSERT_EQ(last.queues.size(), 1U);
+  EXPECT_EQ(last.queues[0].definition().name(), "b2");
+  EXPECT_FALSE(last.more);
+}
+
+TEST_F(QueueServiceTest, AnAnsweredBindingHoldsOnEveryBroker) {
+  SimQueueClient admin(cluster_, 0);
+  SimQueueClient second(cluster_, 1);
+  SimQueueClient third(cluster_, 2);
+  admin.Declare("q");
+  const BindingSpec binding{"amq.fanout", "q", false, "", {}};
+  for (int round = 0; round < 20; ++round) {
+    const bool binds = round % 2 == 0;
+    ASSERT_TRUE(admin.Call(binds ? &QueueChannel::Bind : &QueueChannel::Unbind, binding).ok());
+    for (SimQueueClient* client : {&second, &third, &admin})
+      EXPECT_EQ(client->Publish("amq.fanout", ""),
+                binds ? PublishKind::kStored : PublishKind::kUnroutable);
+  }
+}
+
+TEST_F(QueueServiceTest, ABrokerThatMissedARevocationDoesNotUseItsOldRoutes) {
+  DeclareAndLocate("q");
+  const size_t leader = cluster_.LeaderOf(std::string(kRoutesTopic), 0).value();
+  SimQueueClient admin(cluster_, leader);
+  SimQueueClient publisher(cluster_, (leader + 1) % 3);
+  ASSERT_EQ(publisher.Publish("amq.fanout", ""), PublishKind::kUnroutable);
+  cluster_.network.Cut(cluster_.node(leader).id(), cluster_.node((leader + 1) % 3).id());
+  ASSERT_TRUE(admin.Call(&QueueChannel::Bind, {"amq.fanout", "q", false, "", {}}).ok());
+  cluster_.network.Heal();
+  EXPECT_EQ(publisher.Publish("amq.fanout", ""), PublishKind::kStored);
+}
+
+TEST_F(QueueServiceTest, AFailoverKeepsOrderAndRedeliversNothing) {
+  const size_t leader = DeclareAndLocate("q");
+  SimQueueClient consumer(cluster_, (leader + 1) % 3);
+  SimQueueClient publisher(cluster_, (leader + 2) % 3);
+  consumer.Consume("q");
+  for (const std::string& body : Numbers(200)) {
+    publisher.Send("", "q", body);
+    cluster_.scheduler.RunFor(200 * kMicrosecond);
+    if (body == "150") cluster_.node(leader).Crash();
+  }
+  EXPECT_EQ(consumer.Received(200), Numbers(200));
+  cluster_.scheduler.RunFor(15 * kSecond);
+  EXPECT_TRUE(consumer.Call(&QueueChannel::Settle, {{.multiple = true}}).ok());
+  EXPECT_EQ(consumer.Received(200), Numbers(200));
+  EXPECT_TRUE(consumer.seen->error.ok());
+}
+
+TEST_F(QueueServiceTest, ACutOffConsumerIsToldBeforeItsMessageMovesOn) {
+  const size_t leader = DeclareAndLocate("q");
+  SimQueueClient cut_off(cluster_, (leader + 1) % 3);
+  SimQueueClient other(cluster_, leader);
+  cut_off.Consume("q");
+  other.Publish("", "q", "task");
+  ASSERT_THAT(cut_off.Received(1), ElementsAre("task"));
+  other.Consume("q");
+  cluster_.Isolate((leader + 1) % 3);
+  ASSERT_TRUE(cut_off.Await([&] { return !cut_off.seen->error.ok(); }));
+  EXPECT_EQ(ReasonOf(cut_off.seen->error), Reason::QUEUE_SESSION_ENDED);
+  EXPECT_TRUE(other.seen->deliveries.empty());
+  ASSERT_THAT(other.Received(1), ElementsAre("task"));
+  EXPECT_EQ(other.seen->deliveries[0].earlier_deliveries, 1U);
+}
+
+TEST_F(QueueServiceTest, AnEmptyQueueDoesNotKeepASharedPrefetch) {
+  SimQueueClient client(cluster_, 0);
+  client.channel().SetPrefetch(PrefetchScope::kChannel, 1);
+  for (const char* queue : {"empty", "busy"}) {
+    client.Declare(queue);
+    client.Consume(queue);
+  }
+  for (const std::string& body : Numbers(5)) client.Publish("", "busy", body);
+  EXPECT_EQ(client.Received(1), Numbers(1));
+  client.channel().SetPrefetch(PrefetchScope::kChannel, 3);
+  EXPECT_EQ(client.Received(3), Numbers(3));
+  client.channel().SetPrefetch(PrefetchScope::kChannel, 1);
+  client.channel().Settle({{.tag = 2, .multiple = true}}, nullptr);
+  EXPECT_EQ(client.Received(3), Numbers(3));
+  client.channel().Settle({{.tag = 3}}, nullptr);
+  EXPECT_EQ(client.Received(4), Numbers(4));
+}
+
+TEST_F(QueueServiceTest, APublisherThatIsTooFarAheadPausesAndResumes) {
+  SimQueueClient client(cluster_, 0);
+  client.Declare("q");
+  int sent = 1;
+  while (client.Send("", "q", std::string(1 << 20, 'x'))) ASSERT_LT(++sent, 10);
+  EXPECT_EQ(client.seen->resumes, 0);
+  ASSERT_TRUE(client.AwaitOutcomes());
+  EXPECT_EQ(client.seen->resumes, 1);
+}
+
+TEST_F(QueueServiceTest, RedriveReturnsDeadLettersAndLeavesTheRest) {
+  SimQueueClient client(cluster_, 0);
+  client.Declare("dead");
+  client.Declare("q", {{"x-dead-letter-exchange", ""}, {"x-dead-letter-routing-key", "dead"}});
+  client.Publish("", "dead", "no history");
+  client.Publish("", "q", "task");
+  client.Consume("q");
+  client.Received(1);
+  client.channel().Settle({{Settlement::Kind::kReject, 1}}, nullptr);
+  cluster_.scheduler.RunFor(kSecond);
+  const RedriveReply redriven = client.Call(&QueueChannel::Redrive, {"dead", "", 0}).value();
+  EXPECT_EQ(redriven.moved, 1U);
+  EXPECT_EQ(redriven.skipped, 1U);
+  EXPECT_THAT(client.Received(2), ElementsAre("task", "task"));
+  const auto left = client.Call(&QueueChannel::Peek, {"dead", 10}).value();
+  ASSERT_EQ(left.size(), 1U);
+  EXPECT_EQ(left[0].earlier_deliveries, 0U);
+}
+
+TEST_F(QueueServiceTest, MessagesPassThroughATopicOnceWhileEachBrokerFailsInTurn) {
+  ASSERT_TRUE(cluster_.CreateTopic("events", 1, 3).ok());
+  DeclareAndLocate("q", {{"x-varve-topic", "events"}});
+  size_t next = 0;
+  for (size_t victim = 0; victim < 3; ++victim) {
+    SimQueueClient publisher(cluster_, (victim + 1) % 3);
+    for (int i = 0; i < 40; ++i) {
+      publisher.Send("varve.topic.events", "key", StrCat(next++));
+      cluster_.scheduler.RunFor(kMillisecond);
+      if (i == 30) cluster_.node(victim).Crash();
+    }
+    ASSERT_TRUE(publisher.AwaitOutcomes());
+    cluster_.node(victim).Start();
+    cluster_.scheduler.RunFor(5 * kSecond);
+  }
+  EXPECT_EQ(cluster_.ReadAll("events", 0).value(), Numbers(next));
+  SimQueueClient consumer(cluster_, 0);
+  consumer.Consume("q");
+  EXPECT_EQ(consumer.Received(next), Numbers(next));
+}
+
+TEST_F(QueueServiceTest, AQueueFromTheLatestRecordSkipsOlderOnes) {
+  ASSERT_TRUE(cluster_.CreateTopic("events", 2, 3).ok());
+  ASSERT_TRUE(cluster_.Append("events", 1, "old").ok());
+  cluster_.scheduler.RunFor(kSecond);
+  SimQueueClient client(cluster_, 0);
+  client.Declare("q", {{"x-varve-topic", "events"}, {"x-varve-topic-start", "latest"}});
+  ASSERT_TRUE(cluster_.Append("events", 1, "new").ok());
+  client.Consume("q");
+  EXPECT_THAT(client.Received(1), ElementsAre("new"));
+}
+
+}  // namespace
+}  // namespace varve::server
