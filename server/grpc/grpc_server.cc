@@ -14,6 +14,7 @@
 #include "server/grpc/grpc_port.h"
 #include "server/grpc/login_handler.h"
 #include "server/grpc/public_api.h"
+#include "server/grpc/security_api.h"
 #include "server/grpc/standard_services.h"
 
 namespace varve::server {
@@ -66,6 +67,7 @@ class GrpcServerImpl final : public GrpcServer {
   DoorParts parts_;
   const std::unique_ptr<RawService> api_;
   StandardServices standard_;
+  std::unique_ptr<RawService> security_api_;
   std::unique_ptr<CallLogins> logins_;  // null without TLS and authentication
   UnknownMethods unknown_{port_};
   std::unique_ptr<grpc::Server> server_;
@@ -98,6 +100,10 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   VARVE_RETURN_IF_ERROR(OpenPort(options, builder));
   Register(builder, *api_);
   Register(builder, standard_);
+  if (options.security != nullptr) {
+    security_api_ = NewSecurityApi(parts_, *options.security);
+    Register(builder, *security_api_);
+  }
   builder.RegisterCallbackGenericService(&unknown_);
   // The library checks the size of a message only when it holds all of it, decompressed. So
   // DecodeRequest decompresses, and the quota cancels calls when received bytes pile up.

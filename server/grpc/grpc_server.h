@@ -18,6 +18,7 @@
 namespace varve::server {
 
 class CertificateStore;
+class SecurityService;
 
 struct GrpcServerOptions {
   std::string address;                       // "127.0.0.1:9640"; port 0 takes a free one
@@ -25,6 +26,7 @@ struct GrpcServerOptions {
   std::shared_ptr<ConnectionBudget> budget;  // null: one of its own
   CertificateStore* tls = nullptr;           // null: plaintext
   size_t relay_threads = 1;                  // used with TLS or authentication
+  SecurityService* security = nullptr;       // null: varve.v1.SecurityService is not served
 };
 
 // Everything here is gRPC's callback API: its threads parse, copy and hand over, and never wait.

@@ -301,7 +301,8 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
                                 .faults = faults_,
                                 .budget = view_.connections.clients,
                                 .tls = tls_.get(),
-                                .relay_threads = RelayThreads()},
+                                .relay_threads = RelayThreads(),
+                                .security = broker_->services().security_service},
                                broker_->service(), broker_->groups(), broker_->transactions(),
                                broker_->gate(), broker_->workers(), RealClock(), *timers_));
   VARVE_RETURN_IF_ERROR(OpenKafka());
