@@ -14,6 +14,7 @@
 #include "server/grpc/grpc_port.h"
 #include "server/grpc/login_handler.h"
 #include "server/grpc/public_api.h"
+#include "server/grpc/queue_api.h"
 #include "server/grpc/security_api.h"
 #include "server/grpc/standard_services.h"
 
@@ -66,6 +67,7 @@ class GrpcServerImpl final : public GrpcServer {
   ClientShares clients_;
   DoorParts parts_;
   const std::unique_ptr<RawService> api_;
+  std::unique_ptr<RawService> queue_api_;
   StandardServices standard_;
   std::unique_ptr<RawService> security_api_;
   std::unique_ptr<CallLogins> logins_;  // null without TLS and authentication
@@ -99,6 +101,10 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   grpc::ServerBuilder builder;
   VARVE_RETURN_IF_ERROR(OpenPort(options, builder));
   Register(builder, *api_);
+  if (options.queues != nullptr) {
+    queue_api_ = NewQueueApi(parts_, *options.queues);
+    Register(builder, *queue_api_);
+  }
   Register(builder, standard_);
   if (options.security != nullptr) {
     security_api_ = NewSecurityApi(parts_, *options.security);

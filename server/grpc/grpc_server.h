@@ -19,6 +19,7 @@ namespace varve::server {
 
 class CertificateStore;
 class SecurityService;
+class QueueService;
 
 struct GrpcServerOptions {
   std::string address;                       // "127.0.0.1:9640"; port 0 takes a free one
@@ -27,6 +28,7 @@ struct GrpcServerOptions {
   CertificateStore* tls = nullptr;           // null: plaintext
   size_t relay_threads = 1;                  // used with TLS or authentication
   SecurityService* security = nullptr;       // null: varve.v1.SecurityService is not served
+  QueueService* queues = nullptr;            // null: varve.v1.QueueService is not served
 };
 
 // Everything here is gRPC's callback API: its threads parse, copy and hand over, and never wait.

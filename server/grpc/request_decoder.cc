@@ -30,16 +30,21 @@ class WireScanner {
   WireScanner(ZeroCopyInputStream* bytes, const DecodeLimits& limits)
       : in_(bytes), limits_(limits) {}
 
-  // The recursion is as deep as the descriptors nest; no request type contains itself.
+  // The values of queue headers contain themselves, so the recursion needs a bound.
   absl::Status ScanMessage(const Descriptor& type, int size) {
+    if (++depth_ > kMaxDepth)
+      return MakeError(Reason::REQUEST_TOO_LARGE, "the request nests more than ", kMaxDepth,
+                       " messages deep");
     const auto outer = in_.PushLimit(size);
     while (in_.BytesUntilLimit() > 0) VARVE_RETURN_IF_ERROR(ScanField(type));
     in_.PopLimit(outer);
+    --depth_;
     return absl::OkStatus();
   }
 
  private:
   enum WireType : uint8_t { kVarint = 0, kFixed64 = 1, kLengthDelimited = 2, kFixed32 = 5 };
+  static constexpr int kMaxDepth = 64;
 
   static absl::Status Malformed(const Descriptor& type) {
     return MakeError(Reason::INVALID_REQUEST, "the request is not a valid ", type.name(),
@@ -111,6 +116,7 @@ class WireScanner {
 
   google::protobuf::io::CodedInputStream in_;
   const DecodeLimits& limits_;
+  int depth_ = 0;
   size_t fields_ = 0;
   size_t objects_ = 0;
   std::string text_;

@@ -302,7 +302,8 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
                                 .budget = view_.connections.clients,
                                 .tls = tls_.get(),
                                 .relay_threads = RelayThreads(),
-                                .security = broker_->services().security_service},
+                                .security = broker_->services().security_service,
+                                .queues = broker_->services().queues},
                                broker_->service(), broker_->groups(), broker_->transactions(),
                                broker_->gate(), broker_->workers(), RealClock(), *timers_));
   VARVE_RETURN_IF_ERROR(OpenKafka());

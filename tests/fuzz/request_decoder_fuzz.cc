@@ -13,6 +13,8 @@
 #include "server/api/gate.h"
 #include "server/grpc/request_decoder.h"
 #include "varve/v1/cluster.pb.h"
+#include "varve/v1/queue.pb.h"
+#include "varve/v1/security.pb.h"
 #include "varve/v1/topic.pb.h"
 #include "varve/v1/transaction.pb.h"
 
@@ -22,6 +24,7 @@ std::unique_ptr<google::protobuf::Message> NewRequestOf(uint8_t choice) {
   // Links the files of all services; transaction.proto imports the other two.
   VARVE_CHECK(varve::v1::GetClusterRequest::descriptor() && varve::v1::Topic::descriptor() &&
               varve::v1::EndTransactionRequest::descriptor());
+  VARVE_CHECK(varve::v1::Queue::descriptor() && varve::v1::WhoAmIRequest::descriptor());
   const auto rows = varve::server::RpcRows();
   std::string name(rows[choice % rows.size()].method);
   std::replace(name.begin(), name.end(), '/', '.');

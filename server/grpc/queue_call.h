@@ -1,0 +1,61 @@
+// QueueCall: one unary call of varve.v1.QueueService while the queue service works on it.
+#ifndef VARVE_SERVER_GRPC_QUEUE_CALL_H_
+#define VARVE_SERVER_GRPC_QUEUE_CALL_H_
+
+#include <memory>
+#include <utility>
+
+#include "server/grpc/queue_holder.h"
+#include "server/grpc/unary_call.h"
+
+namespace varve::server {
+
+// Lives on the QueueThread, and owns itself through the timer of its deadline. The first of Answer,
+// Refuse, the deadline and a cancellation ends the call; later ones do nothing.
+class QueueCall : public std::enable_shared_from_this<QueueCall> {
+ public:
+  QueueCall(QueueHolders& holders, RequestContext context, MemoryPermit memory, UnaryCall& call)
+      : holders_(holders), context_(std::move(context)), memory_(std::move(memory)), call_(&call) {}
+
+  // Opens the call's holder. False: the call has ended.
+  [[nodiscard]] bool Start();
+  void Answer(const google::protobuf::MessageLite& reply);
+  void Refuse(const absl::Status& status);
+
+  // A reply for the channel that answers the call. `encode(answer, &proto)` fills the ProtoReply.
+  template <class ProtoReply, class Encode>
+  auto AnswerWith(Encode encode) {
+    return holder_->OnThread([self = weak_from_this(), encode](auto result) {
+      const auto call = self.lock();
+      if (!call) return;
+      if (!result.ok()) return call->Refuse(result.status());
+      ProtoReply reply;
+      encode(*result, &reply);
+      call->Answer(reply);
+    });
+  }
+
+  [[nodiscard]] bool ended() const { return call_ == nullptr; }
+  [[nodiscard]] const RequestContext& context() const { return context_; }
+  QueueHolders& holders() { return holders_; }
+  // These require !ended().
+  QueueHolder& holder() { return *holder_; }
+  QueueChannel& channel() { return holder_->channel(); }
+  // Replaces the holder's handlers. The loss of the holder still ends the call.
+  void SetHandlers(QueueHolder::Handlers handlers);
+
+ private:
+  // Returns the gRPC call to finish, or null if it has ended already.
+  UnaryCall* End();
+
+  QueueHolders& holders_;
+  const RequestContext context_;
+  MemoryPermit memory_;  // until the holder takes it
+  UnaryCall* call_;
+  std::shared_ptr<QueueHolder> holder_;
+  TimerId deadline_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_GRPC_QUEUE_CALL_H_
