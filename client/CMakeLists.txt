@@ -3,7 +3,7 @@
 set(wire_dir ${CMAKE_CURRENT_BINARY_DIR}/generated)
 file(MAKE_DIRECTORY ${wire_dir}/client_wire)
 set(wire_sources)
-foreach(name error log topic cluster group transaction security)
+foreach(name error log topic cluster group transaction security queue)
   set(input ${CMAKE_SOURCE_DIR}/proto/varve/v1/${name}.proto)
   set(lite ${wire_dir}/client_wire/${name}.proto)
   add_custom_command(OUTPUT ${lite}
@@ -11,7 +11,7 @@ foreach(name error log topic cluster group transaction security)
     DEPENDS ${input} wire/make_lite_proto.cmake VERBATIM)
   list(APPEND wire_protos ${lite})
 endforeach()
-foreach(name error log topic cluster group transaction security)
+foreach(name error log topic cluster group transaction security queue)
   set(outputs ${wire_dir}/client_wire/${name}.pb.cc ${wire_dir}/client_wire/${name}.pb.h)
   add_custom_command(OUTPUT ${outputs}
     COMMAND protobuf::protoc -I ${wire_dir} --cpp_out=${wire_dir} client_wire/${name}.proto
@@ -45,7 +45,7 @@ target_include_directories(varve_client_net PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/i
 varve_hidden_objects(varve_client_wire COLD SOURCES ${wire_sources})
 varve_hidden_objects(varve_client_rpc COLD SOURCES core/grpc_connector.cc)
 target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++)
-varve_hidden_objects(varve_client_core COLD FOLDERS core consumer producer admin EXCEPT core/grpc_connector.cc)
+varve_hidden_objects(varve_client_core COLD FOLDERS core consumer producer admin queue EXCEPT core/grpc_connector.cc)
 add_dependencies(varve_client_core varve_client_wire)
 target_link_libraries(varve_client_core PUBLIC varve_client_net)
 target_precompile_headers(varve_client_core PRIVATE ${VARVE_PCH})
@@ -80,7 +80,7 @@ install(FILES ${CMAKE_CURRENT_BINARY_DIR}/varve-client.pc
   DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT client)
 
 add_compile_options(${VARVE_COLD_OPTIONS})  # for the programs below
-foreach(name produce read admin consume_group process_once secure transaction transform)
+foreach(name produce read admin consume_group process_once queue_worker secure transaction transform)
   add_executable(varve_example_${name} examples/${name}.cc)
   target_link_libraries(varve_example_${name} PRIVATE varve::client)
 endforeach()

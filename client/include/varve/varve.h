@@ -8,6 +8,7 @@
 #include "varve/consumer.h"            // IWYU pragma: export
 #include "varve/group.h"               // IWYU pragma: export
 #include "varve/producer.h"            // IWYU pragma: export
+#include "varve/queue.h"               // IWYU pragma: export
 #include "varve/reader.h"              // IWYU pragma: export
 #include "varve/record.h"              // IWYU pragma: export
 #include "varve/security_admin.h"      // IWYU pragma: export

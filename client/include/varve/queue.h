@@ -1,0 +1,150 @@
+// Work queues: QueueClient manages them and sends messages, and QueueConsumer works them off.
+// They are the queues that AMQP clients use, and any broker serves any queue.
+#ifndef VARVE_QUEUE_H_
+#define VARVE_QUEUE_H_
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "varve/api.h"
+#include "varve/client.h"
+#include "varve/queue_types.h"
+#include "varve/status.h"
+
+namespace varve {
+namespace client {
+class QueueConsumerCore;
+}
+inline namespace v0 {
+
+// Where messages go: a queue, or an exchange that routes each by its routing_key.
+struct QueueTarget {
+  static QueueTarget Exchange(std::string name) {
+    return {.queue = {}, .exchange = std::move(name)};
+  }
+  std::string queue;
+  std::string exchange = {};
+};
+
+struct DeleteQueueOptions {
+  bool if_unused = false;  // QUEUE_IN_USE if it has consumers
+  bool if_empty = false;   // QUEUE_NOT_EMPTY if it has messages
+};
+
+struct RedriveOptions {
+  std::string target = {};    // empty: the queue in which each message died last
+  uint64_t max_messages = 0;  // 0: all that are ready at the start
+};
+struct RedriveResult {
+  uint64_t moved = 0;
+  uint64_t skipped = 0;  // They stay, because they have no target or their target refused them.
+  Status first_skip;
+};
+
+struct ReceiveOptions {
+  uint32_t max_messages = 1;                // at most 1,000
+  std::chrono::milliseconds wait{0};        // for the first message
+  std::chrono::milliseconds lease{30'000};  // from 100 ms to 12 h
+};
+
+// Thread-safe. A call blocks for at most request_timeout for each request that it makes, and cannot
+// be made from a callback; SendAsync can.
+class VARVE_API QueueClient {
+ public:
+  explicit QueueClient(const Client& client);
+
+  // False if an equivalent queue exists. QUEUE_MISMATCH if its settings differ.
+  Result<bool> Create(const NewQueue& queue);
+  // The queues of the whole cluster in order of name, without their bindings.
+  Result<std::vector<QueueDescription>> List(const std::string& prefix = {});
+  Result<QueueDescription> Describe(const std::string& queue);
+  // Both return the number of messages removed. Purge leaves unacknowledged messages.
+  Result<uint64_t> Delete(const std::string& queue, DeleteQueueOptions options = {});
+  Result<uint64_t> Purge(const std::string& queue);
+  // The first ready messages, up to 1,000 and about 1 MiB. They stay in the queue.
+  Result<std::vector<QueueDelivery>> Peek(const std::string& queue, uint32_t max_messages = 1);
+  // Moves dead letters from `queue` back, each at least once. After an error some may have moved.
+  Result<RedriveResult> Redrive(const std::string& queue, const RedriveOptions& options = {});
+
+  // Success means that the message is on the disks of a majority. When a broker fails, the message
+  // is sent again through another one and may be enqueued twice, unless it has a message_id and the
+  // queue deduplicates.
+  Status Send(const std::string& queue, QueueMessage message);
+  // Sends up to 10,000 messages and 16 MiB in one request, in order, and returns a status for each.
+  Result<std::vector<Status>> Send(const QueueTarget& target, std::vector<QueueMessage> messages);
+  // `done` runs once, on the client's thread. Calls that overlap may be enqueued in any order.
+  void SendAsync(const QueueTarget& target, std::vector<QueueMessage> messages,
+                 std::function<void(Result<std::vector<Status>>)> done);
+
+  // Leases ready messages; none if the wait is over. Settle each before its lease ends, or it is
+  // delivered again. A QueueConsumer is faster and renews its leases by itself.
+  Result<std::vector<QueueDelivery>> Receive(const std::string& queue,
+                                             const ReceiveOptions& options = {});
+  // Settles deliveries of Receive, and returns the first error. UNKNOWN_DELIVERY: a lease has
+  // ended.
+  Status Settle(const std::vector<QueueDelivery>& deliveries, const QueueSettlement& settlement);
+
+ private:
+  std::shared_ptr<client::ClientCore> core_;
+};
+
+struct VARVE_API QueueConsumerOptions {
+  std::string queue;
+  uint32_t prefetch = 10;  // the most unsettled deliveries; 1 to 10,000
+  // The client renews the leases of unsettled deliveries, so a task may take any time. This is how
+  // long its messages stay held if the process freezes or its network fails. From 1 s to 12 h.
+  std::chrono::milliseconds lease{30'000};
+  bool exclusive = false;  // The queue may have no other consumer.
+  int32_t priority = 0;    // Consumers with a lower one get messages only while this one is full.
+
+  [[nodiscard]] Status Validate() const;
+};
+
+// Delivers each message of a queue at least once, shared with the queue's other consumers. When its
+// broker fails, it continues at another one. The deliveries that it held then return to the queue,
+// and settling them fails with UNKNOWN_DELIVERY.
+//
+// Thread-safe: several threads may take and settle deliveries. No method may be called from a
+// callback of the client.
+class VARVE_API QueueConsumer {
+ public:
+  // Returns when the consumer is registered, or with an error such as UNKNOWN_QUEUE.
+  static Result<QueueConsumer> Create(const Client& client, QueueConsumerOptions options);
+  QueueConsumer(QueueConsumer&&) noexcept;
+  QueueConsumer& operator=(QueueConsumer&&) noexcept;
+  ~QueueConsumer();  // as Close
+
+  // Up to `max_messages` deliveries as soon as there is one, or none when the time is over. A
+  // retryable error says that nothing came while the consumer was reconnecting. Any other error is
+  // final, such as UNKNOWN_QUEUE after the queue was deleted.
+  Result<std::vector<QueueDelivery>> Poll(std::chrono::milliseconds timeout,
+                                          size_t max_messages = 1);
+
+  // These return when the settlement is durable, or after request_timeout.
+  Status Acknowledge(const QueueDelivery& delivery);
+  // The message is delivered again after `delay`, or else after the queue's back-off.
+  Status Release(const QueueDelivery& delivery,
+                 std::optional<std::chrono::milliseconds> delay = std::nullopt);
+  // The message becomes a dead letter, or is dropped if the queue has no dead-letter exchange.
+  Status Reject(const QueueDelivery& delivery);
+  // Settles many in one round trip, and returns the first error.
+  Status Settle(const std::vector<QueueDelivery>& deliveries, const QueueSettlement& settlement);
+
+  // Unsettled deliveries return to the queue. Poll fails with CANCELLED afterwards.
+  void Close();
+
+ private:
+  explicit QueueConsumer(std::shared_ptr<client::QueueConsumerCore> core);
+  std::shared_ptr<client::QueueConsumerCore> core_;
+};
+
+}  // namespace v0
+}  // namespace varve
+
+#endif  // VARVE_QUEUE_H_

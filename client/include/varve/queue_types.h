@@ -1,0 +1,158 @@
+// The values that varve/queue.h takes and returns: messages, settings and descriptions of queues.
+#ifndef VARVE_QUEUE_TYPES_H_
+#define VARVE_QUEUE_TYPES_H_
+
+#include <chrono>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+namespace varve {
+inline namespace v0 {
+
+struct QueueField;
+struct QueueValue;
+using QueueTable = std::vector<QueueField>;  // The library returns it in order of name.
+using QueueArray = std::vector<QueueValue>;
+
+// A value of a header or of a queue argument. A string holds text or any other bytes. AMQP's
+// timestamps arrive as integers, in seconds, and its decimals as doubles.
+struct QueueValue
+    : std::variant<std::monostate, std::string, int64_t, bool, double, QueueTable, QueueArray> {
+  using variant::variant;
+};
+struct QueueField {
+  std::string name;
+  QueueValue value;
+};
+
+// An empty string is an absent property. Each property and header name is UTF-8 of up to 255 bytes.
+struct QueueMessage {
+  std::string body = {};  // any bytes, at most 7 MiB
+  QueueTable headers = {};
+  std::string message_id = {};  // the key of deduplication
+  std::string content_type = {};
+  std::string content_encoding = {};
+  std::string correlation_id = {};
+  std::string reply_to = {};
+  std::string type = {};
+  std::string app_id = {};
+  std::string user_id = {};      // If set, it must be the sender's user.
+  std::string routing_key = {};  // ignored when the message is sent to a queue
+  uint32_t priority = 0;         // up to 255; higher comes first in a queue with max_priority
+  uint64_t timestamp = 0;        // the sender's, in seconds since the Unix epoch
+  std::optional<std::chrono::milliseconds> ttl = {};
+  std::chrono::milliseconds delay{0};  // when sending: the message becomes ready this much later
+};
+
+struct QueueDelivery {
+  QueueMessage message;
+  std::string exchange = {};        // where it was published; empty if it was sent to a queue
+  uint32_t earlier_deliveries = 0;  // above 0: redelivered
+  int64_t enqueued_ms = 0;
+  // The lease, and the broker that keeps it. Both are empty from Peek.
+  std::string receipt = {};
+  std::string broker = {};
+};
+
+// What to do with a delivery.
+struct QueueSettlement {
+  enum class Action {
+    kAcknowledge,  // The message is done and is removed.
+    kRelease,      // It returns to the queue after `time`, by default after the queue's back-off.
+    kReject,       // It becomes a dead letter, or is dropped without a dead-letter exchange.
+    kRenew,        // Its lease ends `time` from now, by default after as long as the first lease.
+  };
+  Action action = Action::kAcknowledge;
+  std::optional<std::chrono::milliseconds> time = {};
+};
+
+enum class QueueOverflow {
+  kDropHead,          // The oldest message is dead-lettered or dropped.
+  kRejectPublish,     // The new message is refused with QUEUE_FULL.
+  kRejectPublishDlx,  // It is refused and also dead-lettered.
+};
+
+// What is absent has its default. docs/guides/queues.md describes each setting and its AMQP name.
+struct QueueSettings {
+  using Duration = std::optional<std::chrono::milliseconds>;
+
+  Duration message_ttl = {};
+  Duration expires = {};  // The queue is deleted when nobody has used it for so long.
+  std::optional<int64_t> max_length = {};
+  std::optional<int64_t> max_length_bytes = {};
+  std::optional<QueueOverflow> overflow = {};
+  std::optional<int64_t> max_priority = {};
+  // The empty exchange routes dead letters to the queue that the routing key names.
+  std::optional<std::string> dead_letter_exchange = {};
+  std::optional<std::string> dead_letter_routing_key = {};
+  std::optional<int64_t> delivery_limit = {};  // redeliveries before a message is dead-lettered
+  // The wait before the first redelivery, which doubles with each further one up to the maximum.
+  Duration backoff = {};
+  Duration backoff_max = {};
+  Duration deduplication_window = {};
+  bool single_active_consumer = false;
+  std::optional<std::string> topic = {};  // The queue works off its committed records.
+  bool topic_from_latest = false;
+  std::optional<std::string> content_type = {};  // for records of the topic that have none
+};
+
+struct NewQueue {
+  std::string name;
+  QueueSettings settings = {};
+  QueueTable arguments = {};   // further AMQP arguments
+  bool transient = false;      // for AMQP clients that declare the queue with durable=false
+  bool auto_delete = false;    // The queue is deleted when its last consumer has gone.
+  bool validate_only = false;  // The result is the same, but nothing is created.
+};
+
+struct QueueStatistics {
+  uint64_t ready = 0;        // the queue's depth
+  uint64_t ready_bytes = 0;  // of bodies
+  uint64_t unacknowledged = 0;
+  uint64_t delayed = 0;
+  uint64_t consumers = 0;
+  uint64_t oldest_age_ms = 0;  // of the oldest ready message
+  // How long messages have been ready without a delivery or an acknowledgement. It is 0 for
+  // temporary queues, and for queues with both a message TTL and a dead-letter exchange.
+  uint64_t stalled_ms = 0;
+  // The rest are counts since the queue was created.
+  uint64_t published = 0;
+  uint64_t delivered = 0;  // includes redeliveries
+  uint64_t redelivered = 0;
+  uint64_t acknowledged = 0;
+  uint64_t dead_lettered = 0;
+  uint64_t dropped = 0;             // for lack of a dead-letter exchange
+  uint64_t expired = 0;             // also counted in one of the two above
+  uint64_t duplicates = 0;          // dropped by deduplication
+  uint64_t refused = 0;             // by a length limit
+  uint64_t topic_records_lost = 0;  // deleted from the topic before the queue copied them
+};
+
+struct QueueBinding {
+  std::string exchange;
+  std::string routing_key;
+  QueueTable arguments;
+};
+
+struct QueueDescription {
+  std::string name;
+  int64_t created_ms = 0;
+  bool durable = false;  // AMQP's flag. Every queue is stored durably.
+  bool exclusive = false;
+  bool auto_delete = false;
+  QueueTable arguments = {};  // the settings, under their AMQP names
+  QueueStatistics statistics = {};
+  // The rest is set only by Describe.
+  std::vector<QueueBinding> bindings = {};  // the first 1,000
+  uint64_t binding_count = 0;
+  uint32_t partition = 0;  // of the internal topic @queues
+  uint32_t leader_node = 0;
+};
+
+}  // namespace v0
+}  // namespace varve
+
+#endif  // VARVE_QUEUE_TYPES_H_

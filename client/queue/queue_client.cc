@@ -1,0 +1,319 @@
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "client/core/admin_call.h"
+#include "client/core/blocking.h"
+#include "client/core/client_access.h"
+#include "client/queue/queue_wire.h"
+#include "common/base/limits.h"
+#include "varve/queue.h"
+
+namespace varve {
+namespace client {
+namespace {
+
+// With several brokers, one that does not answer for so long is passed over.
+constexpr Nanos kQueueAttemptTimeout = 5 * kSecond;
+// A Receive waits this long in one request, and a redrive moves so many messages in one.
+constexpr std::chrono::milliseconds kReceiveWaitStep{2'000};
+constexpr uint64_t kRedriveStep = 5'000;
+
+enum class Repeat { kNever, kAtAnotherBroker };
+
+// One unary request. It owns itself through its callbacks, which run on the executor.
+class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
+ public:
+  using Message = google::protobuf::MessageLite;
+  struct Parts {
+    std::string method;
+    std::shared_ptr<const Message> request;
+    std::shared_ptr<Message> reply;
+    Repeat repeat;
+    MonoTime deadline;
+    ClientCore::Done done;
+  };
+  QueueRequest(ClientCore& core, Parts parts) : core_(core), parts_(std::move(parts)) {}
+
+  // kWrite sends the request once, and after a silence first finds a broker that answers.
+  void Attempt() {
+    const bool alone = parts_.repeat == Repeat::kNever || core_.options().bootstrap.size() == 1;
+    const MonoTime until =
+        alone ? parts_.deadline : std::min(parts_.deadline, core_.Now() + kQueueAttemptTimeout);
+    core_.Call(CallKind::kWrite, parts_.method, parts_.request, parts_.reply, until,
+               [self = shared_from_this(), until](const Status& status, const std::string& broker) {
+                 self->AfterAttempt(status, broker, until);
+               });
+  }
+
+ private:
+  void AfterAttempt(const Status& status, const std::string& broker, MonoTime until) {
+    // A broker that reports the deadline before it has passed still has the request.
+    const bool timed_out =
+        status.reason() == "DEADLINE_EXCEEDED" && core_.Now() >= until - 10 * kMillisecond;
+    const bool broker_failed = timed_out || status.reason() == "UNAVAILABLE" ||
+                               status.reason() == "SHUTTING_DOWN" ||
+                               status.reason() == "QUEUE_SESSION_ENDED";
+    const Nanos pause = core_.BackoffFor(++failures_);
+    // A cluster that was never reached has had all its addresses tried several times already.
+    const bool unreached = !sent_ && status.reason() != "SHUTTING_DOWN" &&
+                           status.outcome() == RequestOutcome::kNotApplied;
+    if (!broker_failed || unreached || parts_.repeat == Repeat::kNever ||
+        core_.Now() + pause >= parts_.deadline) {
+      const bool doubtful = sent_ && !status.ok();
+      return parts_.done(doubtful ? WithOutcome(status, RequestOutcome::kUnknown) : status, broker);
+    }
+    sent_ = sent_ || status.outcome() != RequestOutcome::kNotApplied;
+    core_.AskSomebodyElse(broker);
+    core_.RunAfter(pause, [self = shared_from_this()] { self->Attempt(); });
+  }
+
+  ClientCore& core_;
+  const Parts parts_;
+  uint32_t failures_ = 0;
+  bool sent_ = false;  // An earlier attempt may have taken effect.
+};
+
+// Sends a request that names a queue. `read(reply, broker)` makes the result.
+template <class Reply, class T, class Request, class Read>
+void AskAboutQueue(ClientCore& core, std::string_view method, Request request, Repeat repeat,
+                   Read read, std::function<void(Result<T>)> done) {
+  if constexpr (requires { request.queue(); }) {
+    if (Status status = CheckUtf8("the queue name", request.queue()); !status.ok())
+      return FailCall(core, status, std::move(done));
+  }
+  const auto reply = std::make_shared<Reply>();
+  const auto finish = [reply, read, tell = TellOnce(core, std::move(done))](
+                          const Status& status, const std::string& broker) {
+    tell(status.ok() ? Result<T>(read(*reply, broker)) : Result<T>(status));
+  };
+  QueueRequest::Parts parts{QueueMethod(method),
+                            std::make_shared<Request>(std::move(request)),
+                            reply,
+                            repeat,
+                            CallDeadline(core),
+                            finish};
+  std::make_shared<QueueRequest>(core, std::move(parts))->Attempt();
+}
+
+template <class Reply, class T, class Request, class Read>
+Result<T> AwaitQueue(ClientCore& core, std::string_view method, Request request, Repeat repeat,
+                     Read read) {
+  return Await<Result<T>>(core, core.options().request_timeout, [&](auto done) {
+    AskAboutQueue<Reply, T>(core, method, std::move(request), repeat, read, std::move(done));
+  });
+}
+
+template <class Reply, class Request>
+Result<Reply> AwaitReply(ClientCore& core, std::string_view method, Request request,
+                         Repeat repeat = Repeat::kAtAnotherBroker) {
+  return AwaitQueue<Reply, Reply>(
+      core, method, std::move(request), repeat,
+      [](Reply& reply, const std::string&) { return std::move(reply); });
+}
+
+template <class Request>
+Request RequestFor(const std::string& queue) {
+  Request request;
+  request.set_queue(queue);
+  return request;
+}
+
+Status SendToWire(const QueueTarget& target, std::vector<QueueMessage> messages,
+                  wire::SendMessagesRequest* out) {
+  if (Status status = CheckUtf8("the exchange name", target.exchange); !status.ok()) return status;
+  out->set_queue(target.queue);
+  out->set_exchange(target.exchange);
+  for (QueueMessage& message : messages)
+    if (Status status = QueueMessageToWire(std::move(message), out->add_messages()); !status.ok())
+      return status;
+  const size_t bytes = out->ByteSizeLong();
+  if (bytes <= limits::kMaxRequestBytes) return {};
+  return Error(messages.size() == 1 ? Reason::MESSAGE_TOO_LARGE : Reason::REQUEST_TOO_LARGE,
+               "the request has ", bytes, " bytes, more than ", limits::kMaxRequestBytes);
+}
+
+Status SettleAt(ClientCore& core, const std::string& broker,
+                const wire::SettleMessagesRequest& request) {
+  return Await<Status>(core, core.options().request_timeout, [&](std::function<void(Status)> done) {
+    const auto reply = std::make_shared<wire::SettleMessagesReply>();
+    core.CallAt(broker, QueueMethod("Settle"), request, reply, CallDeadline(core) - core.Now(),
+                [reply, done](const Status& status, const std::string&) {
+                  done(status.ok() ? FirstErrorOf(reply->results()) : status);
+                });
+  });
+}
+
+}  // namespace
+}  // namespace client
+
+inline namespace v0 {
+
+QueueClient::QueueClient(const Client& client) : core_(client::ClientAccess::CoreOf(client)) {}
+
+Result<bool> QueueClient::Create(const NewQueue& queue) {
+  client::wire::CreateQueueRequest request;
+  if (Status status = client::NewQueueToWire(queue, &request); !status.ok()) return status;
+  const auto reply =
+      client::AwaitReply<client::wire::CreateQueueReply>(*core_, "CreateQueue", request);
+  if (!reply.ok()) return reply.status();
+  return reply->created();
+}
+
+Result<std::vector<QueueDescription>> QueueClient::List(const std::string& prefix) {
+  if (Status status = client::CheckUtf8("the prefix", prefix); !status.ok()) return status;
+  std::vector<QueueDescription> queues;
+  client::wire::ListQueuesRequest request;
+  request.set_prefix(prefix);
+  do {
+    const auto page =
+        client::AwaitReply<client::wire::ListQueuesReply>(*core_, "ListQueues", request);
+    if (!page.ok()) return page.status();
+    for (const client::wire::Queue& queue : page->queues())
+      queues.push_back(client::QueueFromWire(queue));
+    request.set_page_token(page->next_page_token());
+  } while (!request.page_token().empty());
+  return queues;
+}
+
+Result<QueueDescription> QueueClient::Describe(const std::string& queue) {
+  const auto reply = client::AwaitReply<client::wire::DescribeQueueReply>(
+      *core_, "DescribeQueue", client::RequestFor<client::wire::DescribeQueueRequest>(queue));
+  if (!reply.ok()) return reply.status();
+  return client::QueueFromWire(*reply);
+}
+
+Result<uint64_t> QueueClient::Delete(const std::string& queue, DeleteQueueOptions options) {
+  auto request = client::RequestFor<client::wire::DeleteQueueRequest>(queue);
+  request.set_if_unused(options.if_unused);
+  request.set_if_empty(options.if_empty);
+  const auto reply = client::AwaitReply<client::wire::DeleteQueueReply>(
+      *core_, "DeleteQueue", request, client::Repeat::kNever);
+  if (!reply.ok()) return reply.status();
+  return reply->messages();
+}
+
+Result<uint64_t> QueueClient::Purge(const std::string& queue) {
+  const auto reply = client::AwaitReply<client::wire::PurgeQueueReply>(
+      *core_, "PurgeQueue", client::RequestFor<client::wire::PurgeQueueRequest>(queue),
+      client::Repeat::kNever);
+  if (!reply.ok()) return reply.status();
+  return reply->messages();
+}
+
+Result<std::vector<QueueDelivery>> QueueClient::Peek(const std::string& queue,
+                                                     uint32_t max_messages) {
+  auto request = client::RequestFor<client::wire::PeekQueueRequest>(queue);
+  request.set_max_messages(max_messages);
+  auto reply = client::AwaitReply<client::wire::PeekQueueReply>(*core_, "Peek", request);
+  if (!reply.ok()) return reply.status();
+  return client::DeliveriesFromWire(*reply->mutable_deliveries(), "");
+}
+
+// In steps, so that each request keeps its deadline. Counting the messages first ends the loop even
+// if they die again as fast as they are moved.
+Result<RedriveResult> QueueClient::Redrive(const std::string& queue,
+                                           const RedriveOptions& options) {
+  if (Status status = client::CheckUtf8("the target", options.target); !status.ok()) return status;
+  const Result<QueueDescription> before = Describe(queue);
+  if (!before.ok()) return before.status();
+  const uint64_t ready = before->statistics.ready;
+  const uint64_t wanted = options.max_messages == 0 ? ready : std::min(ready, options.max_messages);
+  auto request = client::RequestFor<client::wire::RedriveQueueRequest>(queue);
+  request.set_target(options.target);
+  RedriveResult result;
+  while (result.moved + result.skipped < wanted) {
+    // Skipped messages stay at the head, so each step meets them again.
+    request.set_max_messages(
+        std::min(wanted - result.moved, result.skipped + client::kRedriveStep));
+    const auto step = client::AwaitReply<client::wire::RedriveQueueReply>(
+        *core_, "Redrive", request, client::Repeat::kNever);
+    if (!step.ok()) return step.status();
+    result.moved += step->moved();
+    result.skipped = step->skipped();
+    result.first_skip = client::FromWire(step->first_skip());
+    if (step->moved() + step->skipped() < request.max_messages()) break;
+  }
+  return result;
+}
+
+Status QueueClient::Send(const std::string& queue, QueueMessage message) {
+  std::vector<QueueMessage> one;
+  one.push_back(std::move(message));
+  const Result<std::vector<Status>> results = Send(QueueTarget{queue}, std::move(one));
+  return results.ok() ? results->front() : results.status();
+}
+
+Result<std::vector<Status>> QueueClient::Send(const QueueTarget& target,
+                                              std::vector<QueueMessage> messages) {
+  return client::Await<Result<std::vector<Status>>>(
+      *core_, core_->options().request_timeout,
+      [&](auto done) { SendAsync(target, std::move(messages), std::move(done)); });
+}
+
+void QueueClient::SendAsync(const QueueTarget& target, std::vector<QueueMessage> messages,
+                            std::function<void(Result<std::vector<Status>>)> done) {
+  const size_t count = messages.size();
+  client::wire::SendMessagesRequest request;
+  if (Status status = client::SendToWire(target, std::move(messages), &request); !status.ok())
+    return client::FailCall(*core_, status, std::move(done));
+  const auto read = [count](const client::wire::SendMessagesReply& reply, const std::string&) {
+    std::vector<Status> results;
+    results.reserve(count);
+    for (const client::wire::QueueResult& result : reply.results())
+      results.push_back(client::FromWire(result.error()));
+    if (results.size() != count)
+      results.assign(count, client::Error(Reason::INTERNAL, "the reply lacks some results"));
+    return results;
+  };
+  client::AskAboutQueue<client::wire::SendMessagesReply, std::vector<Status>>(
+      *core_, "Send", std::move(request), client::Repeat::kAtAnotherBroker, read, std::move(done));
+}
+
+Result<std::vector<QueueDelivery>> QueueClient::Receive(const std::string& queue,
+                                                        const ReceiveOptions& options) {
+  using std::chrono::milliseconds;
+  auto request = client::RequestFor<client::wire::ReceiveMessagesRequest>(queue);
+  request.set_max_messages(options.max_messages);
+  request.set_lease_ms(client::LeaseToWire(options.lease));
+  const MonoTime began = core_->Now();
+  const auto left = [&] {
+    return options.wait - milliseconds((core_->Now() - began) / kMillisecond);
+  };
+  while (true) {
+    request.set_wait_ms(static_cast<uint32_t>(
+        std::clamp(left(), milliseconds(0), client::kReceiveWaitStep).count()));
+    auto deliveries =
+        client::AwaitQueue<client::wire::ReceiveMessagesReply, std::vector<QueueDelivery>>(
+            *core_, "Receive", request, client::Repeat::kAtAnotherBroker,
+            [](client::wire::ReceiveMessagesReply& reply, const std::string& broker) {
+              return client::DeliveriesFromWire(*reply.mutable_deliveries(), broker);
+            });
+    if (!deliveries.ok() || !deliveries->empty() || left().count() <= 0) return deliveries;
+  }
+}
+
+Status QueueClient::Settle(const std::vector<QueueDelivery>& deliveries,
+                           const QueueSettlement& settlement) {
+  std::map<std::string, std::vector<client::wire::SettleMessagesRequest>> by_broker;
+  for (const QueueDelivery& delivery : deliveries) {
+    if (delivery.broker.empty())
+      return client::Error(Reason::UNKNOWN_DELIVERY, "a message from Peek has no lease");
+    auto& requests = by_broker[delivery.broker];
+    if (requests.empty() ||
+        static_cast<size_t>(requests.back().settlements_size()) == limits::kMaxRequestItems)
+      requests.emplace_back();
+    *requests.back().add_settlements() = client::SettlementToWire(delivery.receipt, settlement);
+  }
+  Status first_error;
+  for (const auto& [broker, requests] : by_broker) {
+    for (const client::wire::SettleMessagesRequest& request : requests) {
+      const Status status = client::SettleAt(*core_, broker, request);
+      if (first_error.ok()) first_error = status;
+    }
+  }
+  return first_error;
+}
+
+}  // namespace v0
+}  // namespace varve

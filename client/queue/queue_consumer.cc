@@ -1,0 +1,114 @@
+#include <algorithm>
+#include <utility>
+
+#include "client/core/blocking.h"
+#include "client/core/client_access.h"
+#include "client/queue/queue_consumer_core.h"
+#include "varve/queue.h"
+
+namespace varve {
+namespace client {
+namespace {
+
+constexpr uint32_t kMaxQueuePrefetch = 10'000;
+constexpr std::chrono::milliseconds kQueueCloseTimeout{1'000};
+
+// Runs `step(core, done)` on the executor and waits for `done`.
+template <class Step>
+Status AwaitConsumer(const std::shared_ptr<QueueConsumerCore>& core,
+                     std::chrono::milliseconds timeout, Step step) {
+  return Await<Status>(core->client(), timeout, [&](QueueConsumerCore::Done done) {
+    core->client().executor().Post(
+        [core, step = std::move(step), done = std::move(done)] { step(*core, done); });
+  });
+}
+
+Status SettleReceipts(const std::shared_ptr<QueueConsumerCore>& core,
+                      std::vector<std::string> receipts, const QueueSettlement& settlement) {
+  return AwaitConsumer(core, core->client().options().request_timeout,
+                       [receipts = std::move(receipts), settlement](
+                           QueueConsumerCore& consumer, const QueueConsumerCore::Done& done) {
+                         consumer.Settle(receipts, settlement, done);
+                       });
+}
+
+}  // namespace
+}  // namespace client
+
+inline namespace v0 {
+
+Status QueueConsumerOptions::Validate() const {
+  using client::Error;
+  if (queue.empty()) return Error(Reason::INVALID_CONFIG, "queue: a name is required");
+  if (prefetch < 1 || prefetch > client::kMaxQueuePrefetch)
+    return Error(Reason::INVALID_CONFIG, "prefetch: must be from 1 to ", client::kMaxQueuePrefetch);
+  if (lease < std::chrono::seconds(1) || lease > std::chrono::hours(12))
+    return Error(Reason::INVALID_CONFIG, "lease: must be from 1 s to 12 h");
+  return client::CheckUtf8("the queue name", queue);
+}
+
+Result<QueueConsumer> QueueConsumer::Create(const Client& client, QueueConsumerOptions options) {
+  if (Status status = options.Validate(); !status.ok()) return status;
+  QueueConsumer consumer(std::make_shared<client::QueueConsumerCore>(
+      client::ClientAccess::CoreOf(client), std::move(options)));
+  const Status opened = client::AwaitConsumer(
+      consumer.core_, consumer.core_->client().options().request_timeout,
+      [](client::QueueConsumerCore& core, const auto& done) { core.Start(done); });
+  if (!opened.ok()) return opened;
+  return consumer;
+}
+
+QueueConsumer::QueueConsumer(std::shared_ptr<client::QueueConsumerCore> core)
+    : core_(std::move(core)) {}
+QueueConsumer::QueueConsumer(QueueConsumer&&) noexcept = default;
+
+QueueConsumer& QueueConsumer::operator=(QueueConsumer&& other) noexcept {
+  if (this == &other) return *this;
+  Close();
+  core_ = std::move(other.core_);
+  return *this;
+}
+
+QueueConsumer::~QueueConsumer() { Close(); }
+
+Result<std::vector<QueueDelivery>> QueueConsumer::Poll(std::chrono::milliseconds timeout,
+                                                       size_t max_messages) {
+  if (core_->client().executor().InExecutor())
+    return client::Error(Reason::INVALID_REQUEST, "Poll cannot be called from a callback");
+  return core_->inbox().Take(timeout, std::max<size_t>(max_messages, 1));
+}
+
+Status QueueConsumer::Acknowledge(const QueueDelivery& delivery) {
+  return client::SettleReceipts(core_, {delivery.receipt}, {QueueSettlement::Action::kAcknowledge});
+}
+
+Status QueueConsumer::Release(const QueueDelivery& delivery,
+                              std::optional<std::chrono::milliseconds> delay) {
+  return client::SettleReceipts(core_, {delivery.receipt},
+                                {QueueSettlement::Action::kRelease, delay});
+}
+
+Status QueueConsumer::Reject(const QueueDelivery& delivery) {
+  return client::SettleReceipts(core_, {delivery.receipt}, {QueueSettlement::Action::kReject});
+}
+
+Status QueueConsumer::Settle(const std::vector<QueueDelivery>& deliveries,
+                             const QueueSettlement& settlement) {
+  std::vector<std::string> receipts;
+  receipts.reserve(deliveries.size());
+  for (const QueueDelivery& delivery : deliveries) receipts.push_back(delivery.receipt);
+  return client::SettleReceipts(core_, std::move(receipts), settlement);
+}
+
+void QueueConsumer::Close() {
+  if (!core_) return;
+  core_->inbox().End(client::Error(Reason::CANCELLED, "the consumer is closed"));
+  const Status closed = client::AwaitConsumer(
+      core_, client::kQueueCloseTimeout,
+      [](client::QueueConsumerCore& core, const auto& done) { core.Close(done); });
+  // The second call cancels a stream that the broker has not ended.
+  if (!closed.ok()) core_->client().executor().Post([core = core_] { core->Close(nullptr); });
+}
+
+}  // namespace v0
+}  // namespace varve

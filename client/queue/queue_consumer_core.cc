@@ -1,0 +1,207 @@
+#include "client/queue/queue_consumer_core.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "client/core/admin_call.h"
+#include "client/core/status_mapping.h"
+#include "client/queue/queue_wire.h"
+#include "client_wire/cluster.pb.h"
+
+namespace varve::client {
+namespace {
+
+// Each renewal is answered, so it also shows that the broker lives.
+constexpr Nanos kMaxRenewalInterval = 2 * kSecond;
+constexpr Nanos kConsumeSilenceLimit = 8 * kSecond;
+constexpr Nanos kFindBrokerTimeout = 3 * kSecond;
+
+}  // namespace
+
+// Carries the events of one stream to the executor.
+class QueueConsumerCore::Listener final : public RpcStreamListener {
+ public:
+  explicit Listener(QueueConsumerCore& core)
+      : mailbox_(core.client().mailbox()), core_(core.weak_from_this()), attempt_(core.attempt_) {}
+
+  std::unique_ptr<google::protobuf::MessageLite> NewMessage() override {
+    return std::make_unique<wire::ConsumeQueueReply>();
+  }
+  void OnMessage(std::unique_ptr<google::protobuf::MessageLite> message) override {
+    Post([message = std::move(message)](QueueConsumerCore& core) {
+      core.OnReply(static_cast<wire::ConsumeQueueReply&>(*message));
+    });
+  }
+  void OnClosed(RpcStatus status) override {
+    Post([status = std::move(status)](QueueConsumerCore& core) {
+      core.OnStreamEnd(status.code != 0 ? FromRpc(status, core.broker_)
+                                        : Error(Reason::UNAVAILABLE, "broker ", core.broker_,
+                                                " ended the stream"));
+    });
+  }
+
+ private:
+  template <class Action>
+  void Post(Action action) {
+    mailbox_->Post([weak = core_, attempt = attempt_, action = std::move(action)] {
+      if (const auto core = weak.lock(); core && core->attempt_ == attempt) action(*core);
+    });
+  }
+
+  const std::shared_ptr<Mailbox> mailbox_;
+  const std::weak_ptr<QueueConsumerCore> core_;
+  const uint64_t attempt_;
+};
+
+void QueueConsumerCore::Start(Done opened) {
+  opened_ = std::move(opened);
+  give_up_at_ = CallDeadline(*client_);
+  FindBroker();
+}
+
+// Asks the bootstrap brokers, and falls back on those that the cluster has named before.
+void QueueConsumerCore::FindBroker() {
+  const auto cluster = std::make_shared<wire::GetClusterReply>();
+  const auto found = [weak = weak_from_this(), attempt = attempt_, cluster](
+                         const Status& status, const std::string& broker) {
+    const auto self = weak.lock();
+    if (!self || self->attempt_ != attempt) return;
+    if (!status.ok()) {
+      if (self->learnt_.empty() || !status.retryable()) return self->OnStreamEnd(status);
+      return self->Open(self->learnt_[self->failures_ % self->learnt_.size()]);
+    }
+    self->learnt_.clear();
+    for (const wire::Broker& known : cluster->brokers())
+      if (!known.address().empty()) self->learnt_.push_back(known.address());
+    // A broker can answer this and still be cut off from the others.
+    const bool failed_before = self->failures_ > 1 && broker == self->broker_;
+    self->Open(failed_before && !self->learnt_.empty()
+                   ? self->learnt_[self->failures_ % self->learnt_.size()]
+                   : broker);
+  };
+  client_->Call(CallKind::kRead, "/varve.v1.ClusterService/GetCluster",
+                std::make_shared<wire::GetClusterRequest>(), cluster,
+                client_->Now() + kFindBrokerTimeout, found);
+}
+
+void QueueConsumerCore::Open(const std::string& broker) {
+  broker_ = broker;
+  last_reply_ = client_->Now();
+  stream_ = client_->connector().OpenStream(broker_, QueueMethod("Consume"),
+                                            std::make_shared<Listener>(*this));
+  wire::ConsumeQueueRequest request;
+  wire::ConsumeQueueRequest::Open* open = request.mutable_open();
+  open->set_queue(options_.queue);
+  open->set_prefetch(options_.prefetch);
+  open->set_lease_ms(LeaseToWire(options_.lease));
+  open->set_exclusive(options_.exclusive);
+  open->set_priority(options_.priority);
+  Write(request);
+  Tick();
+}
+
+void QueueConsumerCore::Tick() {
+  if (closing_) return;
+  if (client_->Now() - last_reply_ > kConsumeSilenceLimit)
+    return OnStreamEnd(Error(Reason::UNAVAILABLE, "broker ", broker_, " does not answer"));
+  if (registered_) {
+    wire::ConsumeQueueRequest request;
+    wire::ConsumeQueueRequest::Settle* renewals = request.mutable_settle();
+    for (const std::string& receipt : held_)
+      *renewals->add_settlements() = SettlementToWire(receipt, {QueueSettlement::Action::kRenew});
+    Write(request);
+  }
+  RunAfter(std::min(options_.lease.count() * kMillisecond / 3, kMaxRenewalInterval),
+           &QueueConsumerCore::Tick);
+}
+
+void QueueConsumerCore::OnReply(wire::ConsumeQueueReply& reply) {
+  last_reply_ = client_->Now();
+  if (reply.has_opened()) {
+    registered_ = true;
+    failures_ = 0;
+    inbox_.Reset({});
+    if (const Done opened = std::exchange(opened_, nullptr)) opened({});
+  } else if (reply.has_deliveries()) {
+    std::vector<QueueDelivery> deliveries =
+        DeliveriesFromWire(*reply.mutable_deliveries()->mutable_deliveries(), broker_);
+    for (const QueueDelivery& delivery : deliveries) held_.insert(delivery.receipt);
+    inbox_.Add(std::move(deliveries));
+  } else if (reply.has_expired()) {
+    const std::set<std::string> expired(reply.expired().receipts().begin(),
+                                        reply.expired().receipts().end());
+    for (const std::string& receipt : expired) held_.erase(receipt);
+    inbox_.Drop(expired);
+  } else if (const auto waiting = settling_.extract(reply.settled().id())) {
+    waiting.mapped()(FirstErrorOf(reply.settled().results()));
+  }
+}
+
+void QueueConsumerCore::OnStreamEnd(const Status& why) {
+  ++attempt_;
+  if (const auto stream = std::exchange(stream_, nullptr)) stream->Cancel();
+  registered_ = false;
+  held_.clear();
+  for (const auto& [id, done] : std::exchange(settling_, {}))
+    done(WithOutcome(why, RequestOutcome::kUnknown));
+  if (const Done closed = std::exchange(closed_, nullptr)) closed({});
+  if (closing_) return;
+  // After a reconnection, the exclusive consumer may be this one's own earlier registration.
+  const bool own_consumer = !opened_ && options_.exclusive && why.reason() == "EXCLUSIVE_CONSUMER";
+  const Nanos pause = client_->BackoffFor(++failures_);
+  if (!(why.retryable() || own_consumer) || (opened_ && client_->Now() + pause >= give_up_at_)) {
+    inbox_.End(why);
+    if (const Done opened = std::exchange(opened_, nullptr)) opened(why);
+    return;
+  }
+  if (failures_ == 1) {
+    client_->Log(LogLevel::kWarning, StrCat("the consumer of queue ", options_.queue,
+                                            " is reconnecting: ", why.message()));
+  }
+  inbox_.Reset(own_consumer ? Error(Reason::UNAVAILABLE, why.message()) : why);
+  client_->AskSomebodyElse(broker_);
+  RunAfter(pause, &QueueConsumerCore::FindBroker);
+}
+
+void QueueConsumerCore::Settle(const std::vector<std::string>& receipts,
+                               const QueueSettlement& settlement, Done done) {
+  wire::ConsumeQueueRequest request;
+  wire::ConsumeQueueRequest::Settle* settle = request.mutable_settle();
+  Status lost;
+  for (const std::string& receipt : receipts) {
+    if (closing_ || !held_.contains(receipt)) {
+      lost = Error(Reason::UNKNOWN_DELIVERY, "the consumer no longer holds the delivery");
+      continue;
+    }
+    if (settlement.action != QueueSettlement::Action::kRenew) held_.erase(receipt);
+    *settle->add_settlements() = SettlementToWire(receipt, settlement);
+  }
+  if (settle->settlements().empty()) return done(lost);
+  settle->set_id(++last_settle_);
+  settling_.emplace(last_settle_, [lost, done = std::move(done)](const Status& status) {
+    done(status.ok() ? lost : status);
+  });
+  Write(request);
+}
+
+void QueueConsumerCore::Close(Done done) {
+  const bool first = !std::exchange(closing_, true);
+  if (first && registered_ && done) {
+    closed_ = std::move(done);
+    return stream_->FinishWrites();
+  }
+  OnStreamEnd(Error(Reason::CANCELLED, "the consumer is closed"));
+  if (done) done({});
+}
+
+void QueueConsumerCore::Write(const wire::ConsumeQueueRequest& request) {
+  stream_->Write({request.SerializeAsString(), nullptr});
+}
+
+void QueueConsumerCore::RunAfter(Nanos delay, void (QueueConsumerCore::*step)()) {
+  client_->RunAfter(delay, [weak = weak_from_this(), attempt = attempt_, step] {
+    if (const auto self = weak.lock(); self && self->attempt_ == attempt) ((*self).*step)();
+  });
+}
+
+}  // namespace varve::client

@@ -1,0 +1,73 @@
+// QueueConsumerCore: keeps one Consume stream open, at whichever broker answers.
+#ifndef VARVE_CLIENT_QUEUE_QUEUE_CONSUMER_CORE_H_
+#define VARVE_CLIENT_QUEUE_QUEUE_CONSUMER_CORE_H_
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "client/core/client_core.h"
+#include "client/queue/queue_inbox.h"
+#include "client_wire/queue.pb.h"
+#include "varve/queue.h"
+
+namespace varve::client {
+
+// Except for the constructor, client() and inbox(), use it on the client's executor. Its tasks and
+// its stream hold it weakly.
+class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore> {
+ public:
+  using Done = std::function<void(Status)>;
+
+  QueueConsumerCore(std::shared_ptr<ClientCore> client, QueueConsumerOptions options)
+      : client_(std::move(client)), options_(std::move(options)) {}
+
+  ClientCore& client() { return *client_; }
+  QueueInbox& inbox() { return inbox_; }
+
+  // `opened` runs when the first stream is open, or when the consumer has given up.
+  void Start(Done opened);
+  // `done` gets the first error.
+  void Settle(const std::vector<std::string>& receipts, const QueueSettlement& settlement,
+              Done done);
+  // `done` may be empty. It runs when the broker has ended the stream.
+  void Close(Done done);
+
+ private:
+  class Listener;
+
+  void FindBroker();
+  void Open(const std::string& broker);
+  void OnReply(wire::ConsumeQueueReply& reply);
+  void OnStreamEnd(const Status& why);
+  void Tick();
+  void Write(const wire::ConsumeQueueRequest& request);
+  void RunAfter(Nanos delay, void (QueueConsumerCore::*step)());
+
+  const std::shared_ptr<ClientCore> client_;
+  const QueueConsumerOptions options_;
+  QueueInbox inbox_;
+
+  std::vector<std::string> learnt_;  // the brokers that the cluster has named
+  std::string broker_;               // of the current or last stream
+  std::shared_ptr<RpcStream> stream_;
+  uint64_t attempt_ = 0;  // Timers and stream events of earlier attempts are ignored.
+  uint32_t failures_ = 0;
+  MonoTime last_reply_;
+  MonoTime give_up_at_;         // if no stream has opened by then
+  bool registered_ = false;     // The current stream is open.
+  std::set<std::string> held_;  // receipts of the current stream that are not settled
+  uint64_t last_settle_ = 0;
+  std::map<uint64_t, Done> settling_;
+  Done opened_;  // empty once it has run
+  Done closed_;
+  bool closing_ = false;
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_QUEUE_QUEUE_CONSUMER_CORE_H_

@@ -1,0 +1,74 @@
+// QueueInbox: the deliveries that a QueueConsumer has received and not yet returned from Poll.
+#ifndef VARVE_CLIENT_QUEUE_QUEUE_INBOX_H_
+#define VARVE_CLIENT_QUEUE_QUEUE_INBOX_H_
+
+#include <algorithm>
+#include <chrono>
+#include <condition_variable>
+#include <deque>
+#include <iterator>
+#include <mutex>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "varve/queue_types.h"
+#include "varve/status.h"
+
+namespace varve::client {
+
+// Thread-safe. The consumer's prefetch limit bounds it.
+class QueueInbox {
+ public:
+  void Add(std::vector<QueueDelivery> deliveries) {
+    const std::lock_guard lock(mutex_);
+    if (ended_) return;
+    std::ranges::move(deliveries, std::back_inserter(waiting_));
+    changed_.notify_all();
+  }
+  // Drops the deliveries whose leases have ended.
+  void Drop(const std::set<std::string>& receipts) {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(waiting_,
+                  [&](const QueueDelivery& one) { return receipts.contains(one.receipt); });
+  }
+  // A stream has opened (OK) or failed. Either way, the deliveries of the earlier one are void.
+  void Reset(Status trouble) {
+    const std::lock_guard lock(mutex_);
+    waiting_.clear();
+    if (!ended_) trouble_ = std::move(trouble);
+  }
+  // Take fails from now on, with the error of the first call.
+  void End(Status why) {
+    const std::lock_guard lock(mutex_);
+    waiting_.clear();
+    if (!std::exchange(ended_, true)) trouble_ = std::move(why);
+    changed_.notify_all();
+  }
+
+  Result<std::vector<QueueDelivery>> Take(std::chrono::milliseconds timeout, size_t most) {
+    // A longer wait would overflow the clock.
+    constexpr std::chrono::milliseconds kLongest = std::chrono::hours(24 * 365);
+    std::unique_lock lock(mutex_);
+    changed_.wait_for(lock, std::min(timeout, kLongest),
+                      [&] { return ended_ || !waiting_.empty(); });
+    if (!trouble_.ok()) return trouble_;
+    const auto end = waiting_.begin() + static_cast<ptrdiff_t>(std::min(most, waiting_.size()));
+    std::vector<QueueDelivery> taken(std::make_move_iterator(waiting_.begin()),
+                                     std::make_move_iterator(end));
+    waiting_.erase(waiting_.begin(), end);
+    return taken;
+  }
+
+ private:
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::deque<QueueDelivery> waiting_;
+  Status trouble_;
+  bool ended_ = false;
+};
+
+}  // namespace varve::client
+
+#endif  // VARVE_CLIENT_QUEUE_QUEUE_INBOX_H_
