@@ -10,6 +10,7 @@
 #include "client/cli/command_options.h"
 #include "client/cli/doctor_output.h"
 #include "client/cli/kafka_probe.h"
+#include "client/cli/queue_commands.h"
 #include "client/cli/terminal.h"
 
 namespace varve::cli {
@@ -124,13 +125,14 @@ CommandEnd DescribePartition(const GlobalOptions& global, const PartitionOptions
                  .outcome = RequestOutcome::kNotApplied});
 }
 
-CommandEnd Doctor(const GlobalOptions& global, size_t shown) {
+CommandEnd Doctor(const GlobalOptions& global, size_t shown, std::chrono::nanoseconds queue_wait) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
   if (!cluster.ok()) return cluster.status();
   for (const std::string& note : ProbeKafkaAddresses(*cluster, global.security))
     std::cerr << "note: " << note << "\n";
+  CheckQueues(global, queue_wait, *cluster);
   const Status written =
       WriteOut(RenderDoctor(*cluster, shown, global.output, UseColour(STDOUT_FILENO)));
   if (!written.ok()) return written;
@@ -214,9 +216,14 @@ void AddDoctorCommand(CLI::App& root, CommandContext& context) {
   command->add_option("--limit", *shown, "Maximum number of conditions in the table")
       ->type_name("N")
       ->capture_default_str();
+  auto queue_wait = std::make_shared<std::chrono::nanoseconds>(std::chrono::minutes(5));
+  AddDuration(*command, "--queue-wait", *queue_wait,
+              "Report a queue whose messages nobody has taken for this long");
   AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
-  command->callback([&context, shown] {
-    context.action = [&context, shown] { return Doctor(context.options, *shown); };
+  command->callback([&context, shown, queue_wait] {
+    context.action = [&context, shown, queue_wait] {
+      return Doctor(context.options, *shown, *queue_wait);
+    };
   });
 }
 

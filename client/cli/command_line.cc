@@ -8,6 +8,7 @@
 #include "client/cli/arguments.h"
 #include "client/cli/command_options.h"
 #include "client/cli/connection_settings.h"
+#include "client/cli/queue_commands.h"
 #include "client/cli/security_commands.h"
 #include "client/cli/terminal.h"
 
@@ -71,6 +72,7 @@ CommandLine::CommandLine() : app_(std::make_unique<CLI::App>(kDescription, "varv
   AddConsumeCommand(*app_, context_);
   AddGroupCommands(*app_, context_);
   AddTransactionCommands(*app_, context_);
+  AddQueueCommands(*app_, context_);
   AddPerfCommands(*app_, context_);
   AddUserCommands(*app_, context_);
   AddAclCommands(*app_, context_);
