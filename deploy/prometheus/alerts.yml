@@ -268,3 +268,44 @@ groups:
         annotations:
           summary: "the TLS files of {{ $labels.instance }} are not valid, and it would not restart with them"
           runbook: "docs/operations/alerts.md#varvecertificatenotreloaded"
+      - alert: VarveQueueNotDrained
+        expr: max by (queue) (varve_queue_stalled_seconds) > 900
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "nobody has taken a message from queue {{ $labels.queue }} for {{ $value | humanizeDuration }}"
+          runbook: "docs/operations/alerts.md#varvequeuenotdrained"
+      - alert: VarveQueueBehind
+        expr: >-
+          max by (queue) (varve_queue_oldest_age_seconds) > 1800
+          and sum by (queue) (rate(varve_queue_acknowledged_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the consumers of queue {{ $labels.queue }} are {{ $value | humanizeDuration }} behind"
+          runbook: "docs/operations/alerts.md#varvequeuebehind"
+      - alert: VarveQueueRedelivers
+        expr: >-
+          sum by (queue) (rate(varve_queue_redelivered_total[5m]))
+          > 0.5 * sum by (queue) (rate(varve_queue_delivered_total[5m]))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "most deliveries of queue {{ $labels.queue }} are redeliveries"
+          runbook: "docs/operations/alerts.md#varvequeueredelivers"
+      # Queues that nobody consumes pass their messages on by design, after a TTL.
+      - alert: VarveQueueDeadLetters
+        expr: >-
+          sum by (queue) (increase(varve_queue_dead_letters_total[10m])) > 0
+          and sum by (queue) (increase(varve_queue_delivered_total[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "messages of queue {{ $labels.queue }} keep becoming dead letters"
+          runbook: "docs/operations/alerts.md#varvequeuedeadletters"
+      - alert: VarveQueueLostRecords
+        expr: sum by (queue) (increase(varve_queue_topic_records_lost_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "records were deleted from the topic of queue {{ $labels.queue }} before the queue copied them"
+          runbook: "docs/operations/alerts.md#varvequeuelostrecords"

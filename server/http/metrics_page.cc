@@ -5,10 +5,12 @@
 
 #include "common/base/error.h"
 #include "server/api/gate.h"
+#include "server/api/queue_service.h"
 #include "server/http/metric_families.h"
 #include "server/http/metrics_page_amqp.h"
 #include "server/http/metrics_page_groups.h"
 #include "server/http/metrics_page_kafka.h"
+#include "server/http/metrics_page_queues.h"
 #include "server/http/metrics_page_raft.h"
 #include "server/http/metrics_page_security.h"
 #include "server/http/metrics_page_tls.h"
@@ -267,6 +269,7 @@ std::string RenderMetrics(const MetricsInput& input) {
     AddTransactions(page, *input.broker, input.now);
   }
   if (input.security != nullptr) AddSecurity(page, *input.security);
+  if (input.queues != nullptr) AddQueues(page, input.queues->LedQueues());
   if (input.kafka != nullptr) AddKafka(page, *input.kafka);
   if (input.amqp != nullptr) AddAmqp(page, *input.amqp);
   return page.Text();

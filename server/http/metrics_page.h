@@ -27,6 +27,8 @@
 
 namespace varve::server {
 
+class QueueService;
+
 // Logs that have series of their own.
 inline constexpr size_t kMaxLogSeries = 1000;
 
@@ -90,6 +92,7 @@ struct MetricsInput {
   const AmqpMetrics* amqp = nullptr;          // null without an AMQP listener
   const SecurityMetrics* security = nullptr;  // null without a broker
   TlsReport tls;                              // all zero without TLS
+  const QueueService* queues = nullptr;       // null until the broker is open
   std::optional<SpaceInfo> disk;
   ProcessStats process;
   std::vector<ListenerReport> listeners;

@@ -158,6 +158,7 @@ MetricsInput MetricsSource::Collect() {
     input.ready = broker->ready();
     input.security = &broker->gate().security()->metrics();
     input.broker = CollectBroker(*broker);
+    input.queues = broker->services().queues;
   }
   return input;
 }

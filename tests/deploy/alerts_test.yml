@@ -818,3 +818,109 @@ tests:
       - eval_time: 10m
         alertname: VarveCertificateNotReloaded
         exp_alerts: []
+  - name: VarveQueueNotDrained fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_stalled_seconds{job="varve", instance="b1:9644", queue="jobs"}', values: '0+60x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueNotDrained
+        exp_alerts:
+          - exp_labels: {queue: jobs, severity: warning}
+            exp_annotations:
+              summary: 'nobody has taken a message from queue jobs for 20m 0s'
+              runbook: docs/operations/alerts.md#varvequeuenotdrained
+  - name: VarveQueueNotDrained is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_stalled_seconds{job="varve", instance="b1:9644", queue="jobs"}', values: '0+60x12 0+60x12'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueNotDrained
+        exp_alerts: []
+  - name: VarveQueueBehind fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_oldest_age_seconds{job="varve", instance="b1:9644", queue="jobs"}', values: '3600x30'}
+      - {series: 'varve_queue_acknowledged_total{job="varve", instance="b1:9644", queue="jobs"}', values: '0+10x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueBehind
+        exp_alerts:
+          - exp_labels: {queue: jobs, severity: warning}
+            exp_annotations:
+              summary: 'the consumers of queue jobs are 1h 0m 0s behind'
+              runbook: docs/operations/alerts.md#varvequeuebehind
+  - name: VarveQueueBehind is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_oldest_age_seconds{job="varve", instance="b1:9644", queue="jobs"}', values: '3600x30'}
+      - {series: 'varve_queue_acknowledged_total{job="varve", instance="b1:9644", queue="jobs"}', values: '7x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueBehind
+        exp_alerts: []
+  - name: VarveQueueRedelivers fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_redelivered_total{job="varve", instance="b1:9644", queue="jobs"}', values: '0+9x30'}
+      - {series: 'varve_queue_delivered_total{job="varve", instance="b1:9644", queue="jobs"}', values: '0+10x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueRedelivers
+        exp_alerts:
+          - exp_labels: {queue: jobs, severity: warning}
+            exp_annotations:
+              summary: 'most deliveries of queue jobs are redeliveries'
+              runbook: docs/operations/alerts.md#varvequeueredelivers
+  - name: VarveQueueRedelivers is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_redelivered_total{job="varve", instance="b1:9644", queue="jobs"}', values: '0+1x30'}
+      - {series: 'varve_queue_delivered_total{job="varve", instance="b1:9644", queue="jobs"}', values: '0+10x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueRedelivers
+        exp_alerts: []
+  - name: VarveQueueDeadLetters fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_dead_letters_total{job="varve", instance="b1:9644", queue="jobs"}', values: '0+1x30'}
+      - {series: 'varve_queue_delivered_total{job="varve", instance="b1:9644", queue="jobs"}', values: '0+10x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueDeadLetters
+        exp_alerts:
+          - exp_labels: {queue: jobs, severity: warning}
+            exp_annotations:
+              summary: 'messages of queue jobs keep becoming dead letters'
+              runbook: docs/operations/alerts.md#varvequeuedeadletters
+  - name: VarveQueueDeadLetters is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_dead_letters_total{job="varve", instance="b1:9644", queue="jobs"}', values: '0+1x30'}
+      - {series: 'varve_queue_delivered_total{job="varve", instance="b1:9644", queue="jobs"}', values: '0x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueDeadLetters
+        exp_alerts: []
+  - name: VarveQueueLostRecords fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_topic_records_lost_total{job="varve", instance="b1:9644", queue="jobs"}', values: '0x10 50x20'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueLostRecords
+        exp_alerts:
+          - exp_labels: {queue: jobs, severity: critical}
+            exp_annotations:
+              summary: 'records were deleted from the topic of queue jobs before the queue copied them'
+              runbook: docs/operations/alerts.md#varvequeuelostrecords
+  - name: VarveQueueLostRecords is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_topic_records_lost_total{job="varve", instance="b1:9644", queue="jobs"}', values: '50x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueLostRecords
+        exp_alerts: []

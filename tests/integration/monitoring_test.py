@@ -390,12 +390,30 @@ def check_compaction(cluster, prometheus):
     print("compaction, and what waits for it, was seen on all brokers")
 
 
+def check_queues(cluster, prometheus):
+    """Only a queue's leader exports it, and temporary queues share one series."""
+    cluster.varve("queue", "create", "jobs", "--dead-letter-queue", "jobs.dead")
+    cluster.varve("queue", "create", "scratch-1", "scratch-2", "--auto-delete")
+    for queue in ("jobs", "scratch-1", "scratch-2"):
+        cluster.varve("queue", "send", queue, "a", "b", "c")
+    cluster.varve("queue", "receive", "jobs", "--release")
+    cluster.varve("queue", "receive", "jobs", "--reject")
+    for seen in ('varve_queue_ready_messages{queue="jobs"} == 2', 'varve_queue_redelivered_total{queue="jobs"} == 1',
+                 'varve_queue_dead_letters_total{queue="jobs"} == 1', 'varve_queue_oldest_age_seconds{queue="jobs"} > 0',
+                 'varve_queue_stalled_seconds{queue="jobs.dead"} > 0', "sum(varve_queues) == 4",
+                 'sum(varve_queue_ready_messages{queue="_temporary"}) == 6'):
+        poll(seen, lambda asked=seen: len(prometheus.query(asked)) == 1)
+    assert not prometheus.query('{queue=~"scratch.*"}')
+    print("a queue's depth, age, redeliveries and dead letters were seen")
+
+
 def check_all(cluster, rules):
     store = os.path.join(DIRECTORY, "prometheus")
     with Prometheus(store, list(cluster.http.values()), rules) as prometheus:
         cluster.varve("topic", "create", "watched", "--partitions", "3")
         poll("Prometheus scrapes all brokers", lambda: len(prometheus.query("up == 1")) == 3)
         use(cluster)
+        check_queues(cluster, prometheus)
         pages = [get(address, "/metrics") for address in cluster.http.values()]
         live = {}
         for page in pages:
@@ -422,7 +440,7 @@ def main():
         check_all(cluster, load_rules())
     finally:
         cluster.kill()
-    print("9 passed, 0 failed, 0 skipped")
+    print("10 passed, 0 failed, 0 skipped")
     return 0
 
 
