@@ -1,0 +1,163 @@
+"""The row versus-rabbitmq of scripts/benchmark: RabbitMQ's perf-test against three nodes of RabbitMQ and of varve."""
+
+import contextlib
+import csv
+import os
+import re
+import shutil
+import signal
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from benchmark_broker import Bench, BenchmarkError, Cluster
+from benchmark_rows import Row
+from reserved_ports import reserved_ports
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests/kafka/clients"))
+import registry_clients  # noqa: E402
+
+RABBITMQ_SERVER = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")
+START_SECONDS = 180
+# Three publishers and three consumers on one queue; perf-test spreads them over the nodes.
+HEAVY_LOAD = ("--producers", "3", "--consumers", "3", "--confirm", "500", "--qos", "500", "--multi-ack-every", "100")
+LIGHT_LOAD = ("--producers", "1", "--consumers", "1", "--confirm", "1", "--qos", "10", "--rate", "100")
+Figures = dict[str, float]
+
+
+@dataclass(frozen=True)
+class System:
+    """Three running nodes of either kind."""
+
+    name: str
+    addresses: list[str]
+
+
+def perf_test_classpath() -> Path:
+    manifest = Path(__file__).with_suffix(".pom.xml")
+    try:
+        registry_clients.need("java", "mvn")
+        return registry_clients.install("Maven Central", [manifest], [
+            "mvn", "--batch-mode", "--quiet", "--file", manifest.name, registry_clients.COPY_DEPENDENCIES,
+            "-DoutputDirectory=lib"]) / "lib/*"
+    except registry_clients.Skip as reason:
+        raise BenchmarkError(f"perf-test is not available: it {reason}") from reason
+
+
+def rabbitmq_environment(directory: Path, node: int, ports: list[int]) -> dict[str, str]:
+    """RabbitMQ's defaults without plugins, on loopback, and with all its files in `directory`."""
+    members = "".join(f"cluster_formation.classic_config.nodes.{each + 1} = rabbit{each}@localhost\n"
+                      for each in range(3))
+    settings = directory / f"{node}.conf"
+    settings.write_text(f"listeners.tcp.1 = 127.0.0.1:{ports[node]}\nlog.console = true\nlog.file = false\n"
+                        f"cluster_formation.peer_discovery_backend = classic_config\n{members}")
+    return {"PATH": os.environ["PATH"], "HOME": str(directory), "LANG": "C.UTF-8", "ERL_EPMD_PORT": str(ports[6]),
+            "RABBITMQ_NODENAME": f"rabbit{node}@localhost", "RABBITMQ_DIST_PORT": str(ports[3 + node]),
+            "RABBITMQ_CONFIG_FILE": str(settings), "RABBITMQ_CONF_ENV_FILE": str(directory / "none"),
+            "RABBITMQ_MNESIA_BASE": str(directory / "data"), "RABBITMQ_LOG_BASE": str(directory),
+            "RABBITMQ_ENABLED_PLUGINS_FILE": str(directory / "plugins"),
+            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}"}
+
+
+def await_rabbitmq(process: subprocess.Popen[bytes], log: Path) -> None:
+    deadline = time.monotonic() + START_SECONDS
+    while "Server startup complete" not in log.read_text(errors="replace"):
+        if process.poll() is not None or time.monotonic() > deadline:
+            raise BenchmarkError(f"RabbitMQ did not start:\n{log.read_text(errors='replace')[-2000:]}")
+        time.sleep(0.2)
+
+
+@contextlib.contextmanager
+def rabbitmq_cluster(directory: Path) -> Iterator[System]:
+    if not RABBITMQ_SERVER.exists():
+        raise BenchmarkError("RabbitMQ is not available: apt-get install rabbitmq-server")
+    directory.mkdir()
+    ports = reserved_ports(7)
+    processes = [subprocess.Popen(["epmd", "-address", "127.0.0.1", "-port", str(ports[6])], start_new_session=True)]
+    try:
+        for node in range(3):  # One after another, so that the later ones join the first.
+            log = directory / f"{node}.log"
+            with log.open("w") as output:
+                processes.append(subprocess.Popen([RABBITMQ_SERVER], env=rabbitmq_environment(directory, node, ports),
+                                                  stdin=subprocess.DEVNULL, stdout=output, stderr=output,
+                                                  cwd=directory, start_new_session=True))
+            await_rabbitmq(processes[-1], log)
+            if node > 0 and "selected for auto-clustering" not in log.read_text(errors="replace"):
+                raise BenchmarkError("a RabbitMQ node did not join the others")
+        yield System("RabbitMQ", [f"127.0.0.1:{port}" for port in ports[:3]])
+    finally:
+        for process in processes:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+        shutil.rmtree(directory, ignore_errors=True)
+
+
+@contextlib.contextmanager
+def varve_cluster(bench: Bench) -> Iterator[System]:
+    def amqp_addresses(cluster: Cluster) -> list[str]:
+        return [dict(word.split("=", 1) for word in broker.ready.read_text().split())["amqp"]
+                for broker in cluster.brokers.values()]
+
+    os.environ["VARVE_AMQP_ADDRESS"] = "127.0.0.1:0"
+    with bench.cluster() as cluster:
+        yield System("varve", amqp_addresses(cluster))
+
+
+def perf_test(system: System, queue: str, seconds: int, *arguments: str) -> str:
+    """Returns what perf-test prints. It sends persistent messages of 1 KiB through a new quorum queue."""
+    uris = ",".join(f"amqp://guest:guest@{address}" for address in system.addresses)
+    done = subprocess.run(["java", "-Xmx512m", "-cp", perf_test_classpath(), "com.rabbitmq.perf.PerfTest",
+                           "--uris", uris, "--quorum-queue", "--queue", queue, "--size", "1024",
+                           "--time", str(seconds), *arguments],
+                          capture_output=True, encoding="utf-8", errors="replace", timeout=seconds + 180, check=False)
+    if done.returncode != 0 or "consumer latency" not in done.stdout:
+        raise BenchmarkError(f"perf-test failed against {system.name}: {done.stdout[-1000:]}{done.stderr[-1000:]}")
+    os.sync()
+    return done.stdout
+
+
+def measure(bench: Bench, system: System, number: int, seconds: int) -> Figures:
+    """One round. The light load comes first, because the heavy one keeps the disk busy for a while."""
+    figures = {}
+    summary = perf_test(system, f"light-{number}", seconds, *LIGHT_LOAD)
+    for kind, name in (("consumer", "delivery"), ("confirm", "confirm")):
+        labels, values = re.findall(rf"{kind} latency (min/\S+) (\S+) \S*s", summary)[-1]
+        microseconds = dict(zip(labels.split("/"), values.split("/"), strict=True))
+        figures[f"100/s {name} p50 ms"] = float(microseconds["median"]) / 1e3
+        figures[f"100/s {name} p99 ms"] = float(microseconds["99th"]) / 1e3
+    report = bench.directory / "perf-test.csv"
+    report.unlink(missing_ok=True)
+    perf_test(system, f"heavy-{number}", seconds, *HEAVY_LOAD, "--output-file", str(report))
+    with report.open(encoding="utf-8", errors="replace") as file:
+        rows = list(csv.DictReader(file))
+    warm = rows[len(rows) // 3:]  # The client's JVM begins cold.
+    for column in ("confirmed", "received"):
+        figures[f"{column} messages/s"] = statistics.mean(float(row[f"{column} (msg/s)"]) for row in warm)
+    # A system that confirms faster than it delivers only builds a backlog.
+    figures["messages/s"] = min(figures["confirmed messages/s"], figures["received messages/s"])
+    return {f"{system.name}: {name}": value for name, value in figures.items()}
+
+
+def versus_rabbitmq(bench: Bench) -> Figures:
+    """Returns the medians of rounds in which the systems take turns."""
+    seconds = int(os.environ.get("BENCHMARK_SECONDS", 30))
+    count = int(os.environ.get("BENCHMARK_ROUNDS", 3))
+    perf_test_classpath()
+    with rabbitmq_cluster(bench.directory.resolve() / "rabbitmq") as rabbitmq, varve_cluster(bench) as varve:
+        rounds = [measure(bench, rabbitmq, number, seconds) | measure(bench, varve, number, seconds)
+                  for number in range(count)]
+    return {name: statistics.median(figures[name] for figures in rounds) for name in rounds[0]}
+
+
+def versus_rabbitmq_met(figures: Figures) -> bool:
+    return (figures["varve: messages/s"] >= 2 * figures["RabbitMQ: messages/s"]
+            and figures["varve: 100/s delivery p99 ms"] <= figures["RabbitMQ: 100/s delivery p99 ms"])
+
+
+ROWS = [Row("versus-rabbitmq", "2 x the messages/s of quorum queues, at no higher p99 under light load",
+            versus_rabbitmq, versus_rabbitmq_met)]
