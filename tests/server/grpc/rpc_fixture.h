@@ -55,9 +55,11 @@ class RpcFixture : public ::testing::Test {
     std::promise<absl::Status> ready;
     broker_->Start([&](absl::Status status) { ready.set_value(std::move(status)); });
     ASSERT_TRUE(ready.get_future().get().ok());
-    auto server = GrpcServer::Start({.address = "127.0.0.1:0"}, broker_->service(),
-                                    broker_->groups(), broker_->transactions(), broker_->gate(),
-                                    broker_->workers(), RealClock(), *timers_);
+    auto server = GrpcServer::Start({.address = "127.0.0.1:0",
+                                     .security = broker_->services().security_service,
+                                     .queues = broker_->services().queues},
+                                    broker_->service(), broker_->groups(), broker_->transactions(),
+                                    broker_->gate(), broker_->workers(), RealClock(), *timers_);
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = std::move(*server);
     channel_ = grpc::CreateChannel("127.0.0.1:" + std::to_string(server_->port()),
