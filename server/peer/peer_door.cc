@@ -18,6 +18,7 @@
 #include "server/peer/packet_stream.h"
 #include "server/peer/peer_codec.h"
 #include "server/peer/peer_handshake.h"
+#include "server/peer/queue_inbox.h"
 #include "varve/internal/v1/peer.pb.h"
 
 namespace varve::server {
@@ -144,15 +145,17 @@ class PeerCalls final : public RawService {
   std::atomic<int> calls_ = 0;
 };
 
-// The method kPacketsMethod; gRPC answers UNIMPLEMENTED for any other.
+// The methods kPacketsMethod and kQueueStreamMethod; gRPC answers UNIMPLEMENTED for any other.
 class PeerStreams final : public grpc::CallbackGenericService {
  public:
   void SetInbound(std::shared_ptr<InboundStreams> inbound) {
     std::lock_guard lock(mutex_);
     inbound_.swap(inbound);
   }
+  void SetQueueInbox(std::shared_ptr<QueueInbox> inbox) { queue_inbox_ = std::move(inbox); }
   grpc::ServerGenericBidiReactor* CreateReactor(
       grpc::GenericCallbackServerContext* context) override {
+    if (context->method() == kQueueStreamMethod) return QueueInbox::Open(queue_inbox_, context);
     if (context->method() != kPacketsMethod) return CallbackGenericService::CreateReactor(context);
     std::shared_ptr<InboundStreams> inbound;
     {
@@ -165,6 +168,7 @@ class PeerStreams final : public grpc::CallbackGenericService {
  private:
   std::mutex mutex_;
   std::shared_ptr<InboundStreams> inbound_;
+  std::shared_ptr<QueueInbox> queue_inbox_;  // set before the server starts
 };
 
 class PeerDoorImpl final : public PeerDoor {
@@ -207,6 +211,7 @@ absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
                                     .relay_threads = options.relay_threads},
                                    builder));
   builder.RegisterService(&calls_);
+  streams_.SetQueueInbox(options.queue_inbox);
   builder.RegisterCallbackGenericService(&streams_);
   builder.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxPeerMessageBytes));
   // A compressed message may be a thousand times what its length says.

@@ -13,6 +13,8 @@
 
 namespace varve::server {
 
+class QueueInbox;
+
 struct PeerDoorOptions {
   std::string address;  // "127.0.0.1:9641"; port 0 takes a free one
   // Pings that come twice as often are taken for an attack: all brokers have the same here.
@@ -21,6 +23,7 @@ struct PeerDoorOptions {
   // With TLS, only a caller with a broker's certificate completes the handshake.
   CertificateStore* tls = nullptr;
   size_t relay_threads = 1;
+  std::shared_ptr<QueueInbox> queue_inbox = nullptr;  // null: queue streams are refused
 };
 
 // Listens before the broker has recovered, so that others learn that its process lives: calls and

@@ -81,6 +81,7 @@ BrokerProcess::~BrokerProcess() {
   broker_.reset();
   formation_.reset();
   peer_client_.reset();
+  queue_link_.reset();
   peer_door_.reset();
 }
 

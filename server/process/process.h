@@ -21,6 +21,7 @@
 #include "server/http/http_server.h"
 #include "server/peer/peer_client.h"
 #include "server/peer/peer_door.h"
+#include "server/peer/peer_queue_link.h"
 #include "server/process/admin_pages.h"
 #include "server/process/amqp_port.h"
 #include "server/process/broker_tls.h"
@@ -121,6 +122,7 @@ class BrokerProcess {
   Executor* peer_loop_ = nullptr;
   std::unique_ptr<PeerDoor> peer_door_;
   std::unique_ptr<RemotePeerClient> peer_client_;
+  std::unique_ptr<PeerQueueLink> queue_link_;
   std::unique_ptr<Formation> formation_;
   std::unique_ptr<Broker> broker_;
   std::unique_ptr<GrpcServer> grpc_;

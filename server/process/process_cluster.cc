@@ -26,11 +26,13 @@ void LogPeer(NodeId to, raft::Lane lane, const absl::Status& status) {
 
 absl::Status BrokerProcess::OpenPeerDoor() {
   if (config_.Text("peer.address").empty()) return absl::OkStatus();
+  peer_loop_ = AddExecutor("peer-loop");
+  queue_link_ = NewPeerQueueLink(*peer_loop_, tls_.get());
   VARVE_ASSIGN_OR_RETURN(peer_door_, PeerDoor::Start({.address = config_.Text("peer.address"),
                                                       .budget = view_.connections.peers,
                                                       .tls = tls_.get(),
-                                                      .relay_threads = RelayThreads()}));
-  peer_loop_ = AddExecutor("peer-loop");
+                                                      .relay_threads = RelayThreads(),
+                                                      .queue_inbox = queue_link_->inbox()}));
   executors_.peers = AddExecutor("peers");
   peer_client_ = NewPeerClient(*peer_loop_, tls_.get());
   return absl::OkStatus();
@@ -60,6 +62,8 @@ std::unique_ptr<raft::Transport> BrokerProcess::MakeTransport(
   options.report = LogPeer;
   auto transport = std::make_unique<PeerTransport>(std::move(options), RealClock(), *peer_loop_);
   peer_client_->SetCluster(directory.identity().cluster);
+  queue_link_->SetIdentity(directory.identity().cluster, directory.identity().node,
+                           directory.process_epoch());
   peer_door_->SetInbound(transport->inbound());
   return transport;
 }
@@ -88,6 +92,7 @@ absl::StatusOr<bool> BrokerProcess::EnterCluster(BrokerOptions* options) {
                          ParseSeeds(config_.Text("bootstrap.nodes")));
   options->seeds = BrokersOf(seeds);
   options->peer_client = peer_client_.get();
+  options->queue_link = queue_link_.get();
   options->make_transport = [this](const storage::DataDirectory& directory) {
     return MakeTransport(directory);
   };

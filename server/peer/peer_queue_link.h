@@ -1,0 +1,33 @@
+// QueueLink on gRPC.
+#ifndef VARVE_SERVER_PEER_PEER_QUEUE_LINK_H_
+#define VARVE_SERVER_PEER_PEER_QUEUE_LINK_H_
+
+#include <cstdint>
+#include <memory>
+
+#include "common/env/executor.h"
+#include "server/api/queue_link.h"
+
+namespace varve::server {
+
+class CertificateStore;
+class QueueInbox;
+
+class PeerQueueLink : public QueueLink {
+ public:
+  // Must be called before the first Send.
+  virtual void SetIdentity(ClusterId cluster, NodeId node, uint64_t process_epoch) = 0;
+  // For the peer port.
+  [[nodiscard]] virtual std::shared_ptr<QueueInbox> inbox() const = 0;
+};
+
+// Each receiver gets one stream on a connection of its own, so a backlog of messages never delays
+// Raft. Packets that queue up during a write go out together in the next one.
+//
+// `loop` makes and destroys connections. It must outlive the link and must not be the thread that
+// destroys it. `tls` is as in OpenPeerChannel. The destructor waits until the streams have ended.
+std::unique_ptr<PeerQueueLink> NewPeerQueueLink(Executor& loop, const CertificateStore* tls);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PEER_PEER_QUEUE_LINK_H_

@@ -1,0 +1,110 @@
+#include "server/peer/queue_inbox.h"
+
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "common/base/bytes.h"
+#include "common/base/error.h"
+#include "server/peer/packet_bytes.h"
+#include "server/peer/peer_codec.h"
+#include "varve/state/v1/queue_link.pb.h"
+
+namespace varve::server {
+
+// Has one read in flight until it finishes, so its callbacks never overlap. Deletes itself.
+class QueueInbox::Stream final : public grpc::ServerGenericBidiReactor {
+ public:
+  Stream(std::shared_ptr<QueueInbox> inbox, grpc::CallbackServerContext* context)
+      : inbox_(std::move(inbox)) {
+    if (const absl::Status refusal = Accept(context); !refusal.ok()) {
+      Finish(ToPeerGrpcStatus(refusal));
+      return;
+    }
+    StartSendInitialMetadata();
+    StartRead(&incoming_);
+  }
+
+  void OnReadDone(bool ok) override {
+    if (!ok) return Finish(grpc::Status::OK);
+    const SharedBytes chunk = ToSharedBytes(incoming_);
+    incoming_.Clear();
+    if (const absl::Status taken = Take(chunk.view()); !taken.ok())
+      return Finish(ToPeerGrpcStatus(taken));
+    StartRead(&incoming_);
+  }
+  void OnDone() override { delete this; }
+
+ private:
+  absl::Status Accept(grpc::CallbackServerContext* context) {
+    if (inbox_ == nullptr) return MakeError(Reason::STARTING, "this broker is starting");
+    VARVE_ASSIGN_OR_RETURN(const PeerHandshake handshake,
+                           ReadHandshake(context->client_metadata()));
+    VARVE_ASSIGN_OR_RETURN(number_, inbox_->Admit(handshake));
+    from_ = handshake.from;
+    WriteAccepted(handshake.to, context);
+    return absl::OkStatus();
+  }
+
+  absl::Status Take(std::string_view chunk) {
+    const bool continues = !partial_.empty();
+    std::string_view rest = continues ? partial_.append(chunk) : chunk;
+    while (rest.size() >= sizeof(uint32_t)) {
+      const size_t size = LoadLittle<uint32_t>(rest.data());
+      if (size > kMaxQueuePacketBytes)
+        return MakeError(Reason::REQUEST_TOO_LARGE, "a queue packet has ", size, " bytes");
+      if (rest.size() - sizeof(uint32_t) < size) break;
+      state::v1::LinkPacket packet;
+      if (!packet.ParseFromArray(rest.data() + sizeof(uint32_t), static_cast<int>(size)))
+        return MakeError(Reason::INVALID_REQUEST, "a queue packet does not parse");
+      if (!inbox_->Deliver(from_, number_, packet))
+        return MakeError(Reason::PEER_REFUSED, "node ", from_, " has opened another queue stream");
+      rest.remove_prefix(sizeof(uint32_t) + size);
+    }
+    if (!continues || rest.size() < partial_.size()) std::string(rest).swap(partial_);
+    return absl::OkStatus();
+  }
+
+  const std::shared_ptr<QueueInbox> inbox_;
+  NodeId from_;
+  uint64_t number_ = 0;
+  grpc::ByteBuffer incoming_;
+  std::string partial_;  // the beginning of the next packet
+};
+
+grpc::ServerGenericBidiReactor* QueueInbox::Open(std::shared_ptr<QueueInbox> inbox,
+                                                 grpc::CallbackServerContext* context) {
+  return new Stream(std::move(inbox), context);
+}
+
+void QueueInbox::SetIdentity(ClusterId cluster, NodeId node) {
+  std::lock_guard lock(mutex_);
+  cluster_ = cluster;
+  node_ = node;
+}
+
+void QueueInbox::SetReceiver(QueueLink::Receiver receiver) {
+  std::lock_guard lock(mutex_);
+  receiver_ = std::move(receiver);
+}
+
+absl::StatusOr<uint64_t> QueueInbox::Admit(const PeerHandshake& handshake) {
+  std::lock_guard lock(mutex_);
+  if (!receiver_) return MakeError(Reason::STARTING, "this broker is starting");
+  if (handshake.cluster != cluster_)
+    return MakeError(Reason::FOREIGN_CLUSTER, "this broker belongs to cluster ",
+                     cluster_.ToString());
+  if (handshake.to != node_ || handshake.from == node_)
+    return MakeError(Reason::PEER_REFUSED, "this is node ", node_,
+                     ", and the stream goes from node ", handshake.from, " to node ", handshake.to);
+  return ++newest_streams_[handshake.from];
+}
+
+bool QueueInbox::Deliver(NodeId from, uint64_t stream, state::v1::LinkPacket& packet) {
+  std::lock_guard lock(mutex_);
+  if (newest_streams_[from] != stream) return false;
+  if (receiver_) receiver_(from, packet);
+  return true;
+}
+
+}  // namespace varve::server
