@@ -29,6 +29,8 @@ kafka:
   auto_create_partitions: 1
   # The broker closes a connection that has sent no request for this long.
   idle_timeout: 10m
+  # A SASL login must be repeated within this time; 0s: never.
+  reauthenticate_after: 0s
   # The broker deletes a group that only Kafka clients have used after this long without members or commits.
   offsets_retention: 168h
 amqp:

@@ -84,6 +84,13 @@ constexpr auto kSettings = std::to_array<Setting>({
      .min = kS,
      .max = 365 * 24 * 3600 * kS,
      .description = "A Kafka connection without requests is closed after this time."},
+    {.key = "kafka.reauthenticate_after",
+     .type = SettingType::kDuration,
+     .initial = "0s",
+     .min = 0,
+     .max = 365 * 24 * 3600 * kS,
+     .description = "A Kafka client must repeat its SASL login within this time, or its next "
+                    "request closes the connection. 0s: never."},
     {.key = "kafka.offsets_retention",
      .type = SettingType::kDuration,
      .initial = "168h",

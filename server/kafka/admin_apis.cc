@@ -32,6 +32,9 @@ void AddAdminApis(ApiTable& table) {
   AddTopicAdminApis(table);
   AddConfigApis(table);
   AddReplicaAdminApis(table);
+  AddAclApis(table);
+  AddUserApis(table);
+  AddQuotaApis(table);
 }
 
 }  // namespace varve::server::kafka

@@ -18,6 +18,9 @@ namespace varve::server::kafka {
 void AddTopicAdminApis(ApiTable& table);    // topic_admin_apis.cc
 void AddConfigApis(ApiTable& table);        // config_apis.cc
 void AddReplicaAdminApis(ApiTable& table);  // replica_admin_apis.cc
+void AddAclApis(ApiTable& table);           // acl_apis.cc
+void AddUserApis(ApiTable& table);          // user_apis.cc
+void AddQuotaApis(ApiTable& table);         // quota_apis.cc
 
 // Kafka's sources of a setting's value.
 inline constexpr int8_t kTopicConfigSource = 1;
@@ -47,6 +50,13 @@ void SetAdminStatus(const Call& call, const absl::Status& status, Result* result
                     std::initializer_list<ErrorOverride> overrides = {}) {
   result->error_code = call.Error(status, overrides);
   result->error_message = ErrorMessage(status);
+}
+// For the result of a call of the SecurityService.
+template <class Result>
+void SetSecurityStatus(const Call& call, const absl::Status& status, Result* result) {
+  SetAdminStatus(call, status, result,
+                 {{Reason::UNSUPPORTED_FEATURE, ErrorCode::POLICY_VIOLATION},
+                  {Reason::TLS_REQUIRED, ErrorCode::POLICY_VIOLATION}});
 }
 
 // Keeps the first item of each key and returns the keys that occurred more than once. Kafka answers

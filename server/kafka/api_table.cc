@@ -9,6 +9,8 @@ void ApiTable::AddRow(Row row) {
   VARVE_CHECK(api.min_version <= row.min_version && row.min_version <= row.max_version &&
                   row.max_version <= api.max_version,
               api.name, " is described for versions ", api.min_version, " to ", api.max_version);
+  row.rights = FindApiRights(api.name);
+  VARVE_CHECK(row.rights != nullptr, api.name, " has no row in the table of rights");
   const bool added = rows_.emplace(api.key, std::move(row)).second;
   VARVE_CHECK(added, api.name, " has two handlers");
 }
@@ -17,6 +19,7 @@ const ApiTable& AllApis() {
   static const ApiTable* const kTable = [] {
     auto* table = new ApiTable;
     AddDiscoveryApis(*table);
+    AddSaslApis(*table);
     AddRecordApis(*table);
     AddTransactionApis(*table);
     AddGroupApis(*table);

@@ -33,6 +33,7 @@ class ApiTable {
     int16_t max_version = 0;
     // The result may be invoked only if the decoder's status is OK.
     std::function<Start(Decoder&)> decode;
+    const ApiRights* rights = nullptr;
   };
 
   // `handler` is called as handler(const CallPtr&, Request).
@@ -60,6 +61,7 @@ class ApiTable {
 
 // Each area registers its handlers in a file of its own.
 void AddDiscoveryApis(ApiTable& table);    // discovery_apis.cc
+void AddSaslApis(ApiTable& table);         // sasl_apis.cc
 void AddRecordApis(ApiTable& table);       // record_apis.cc
 void AddTransactionApis(ApiTable& table);  // transaction_apis.cc
 void AddGroupApis(ApiTable& table);        // group_apis.cc

@@ -36,8 +36,12 @@ class ItemLoop : public std::enable_shared_from_this<ItemLoop> {
 }  // namespace
 
 Call::Call(std::shared_ptr<Session> session, uint64_t number, const ApiInfo& api,
-           RequestHeader header)
-    : session_(std::move(session)), number_(number), api_(api), header_(std::move(header)) {}
+           const Rights& rights, RequestHeader header)
+    : session_(std::move(session)),
+      number_(number),
+      api_(api),
+      rights_(rights),
+      header_(std::move(header)) {}
 
 Call::~Call() {
   if (ended_) return;
@@ -46,16 +50,42 @@ Call::~Call() {
   });
 }
 
-const std::string& Call::client_host() const { return session_->peer_.client_host; }
-const std::string& Call::advertised_address() const { return session_->peer_.advertised_address; }
+const std::string& Call::client_host() const { return login().context().origin.address; }
+const std::string& Call::advertised_address() const { return session_->advertised_address_; }
 const Services& Call::services() const { return session_->shared_->services; }
 const HandlerOptions& Call::options() const { return session_->shared_->options; }
 const Clock& Call::clock() const { return session_->shared_->clock; }
 const std::shared_ptr<Executor>& Call::executor() const { return session_->executor_; }
+Login& Call::login() const { return session_->login_; }
+ProduceWindow& Call::produce_window() const { return session_->shared_->produce_window; }
+
+absl::Status Call::Authorize(const Resource& resource) const {
+  return services().gate.Authorize(login().context(), rights_.On(resource.kind), resource);
+}
+
+bool Call::Allows(Operation operation, const Resource& resource) const {
+  return services().gate.Allows(login().context(), operation, resource);
+}
+
+int32_t Call::AuthorizedOperations(const Resource& resource) const {
+  // The operations that Kafka defines for each kind, as bits numbered like Operation.
+  const int32_t defined = resource.kind == Resource::Kind::kTopic   ? 0x0df8
+                          : resource.kind == Resource::Kind::kGroup ? 0x0148
+                                                                    : 0x1fa0;
+  int32_t allowed = 0;
+  for (int bit = 0; defined >> bit != 0; ++bit)
+    if ((defined >> bit & 1) != 0 && Allows(static_cast<Operation>(bit), resource))
+      allowed |= 1 << bit;
+  return allowed;
+}
+
+int32_t Call::ChargeQuota(Traffic traffic, size_t bytes) {
+  return static_cast<int32_t>((session_->Throttle(traffic, bytes) + kMillisecond - 1) /
+                              kMillisecond);
+}
 
 RequestContext Call::Context(Nanos timeout) const {
-  RequestContext context;
-  context.listener = "kafka";
+  RequestContext context = login().context();
   context.client_id = header_.client_id;
   context.client = session_->client_;
   context.deadline = clock().Now() + timeout;
@@ -94,6 +124,11 @@ void Call::End(std::vector<SharedBytes> response) {
 void Call::CloseConnection(const absl::Status& why) {
   ended_ = true;
   session_->Close(why);
+}
+
+void Call::CloseAfterResponse(const absl::Status& why) {
+  session_->refusal_ = why;
+  session_->waiting_.reset();
 }
 
 void ForEachItem(size_t count, std::function<void(size_t index, Task done)> start, Task finish) {

@@ -8,6 +8,7 @@
 #include <initializer_list>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <typeindex>
 #include <utility>
 #include <vector>
@@ -17,13 +18,17 @@
 #include "common/env/clock.h"
 #include "common/env/executor.h"
 #include "server/api/request_context.h"
+#include "server/api/security.h"
 #include "server/api/services.h"
+#include "server/kafka/api_rights.h"
 #include "server/kafka/codec.h"
 #include "server/kafka/errors.h"
 #include "server/kafka/handler_options.h"
 
 namespace varve::server::kafka {
 
+class Login;
+class ProduceWindow;
 class Session;
 
 // A handler runs on its connection's executor, and so does every continuation made with Then, so
@@ -32,7 +37,8 @@ class Session;
 // dropping the last reference before that closes the connection.
 class Call : public std::enable_shared_from_this<Call> {
  public:
-  Call(std::shared_ptr<Session> session, uint64_t number, const ApiInfo& api, RequestHeader header);
+  Call(std::shared_ptr<Session> session, uint64_t number, const ApiInfo& api, const Rights& rights,
+       RequestHeader header);
   ~Call();
   Call(const Call&) = delete;
   Call& operator=(const Call&) = delete;
@@ -49,6 +55,28 @@ class Call : public std::enable_shared_from_this<Call> {
   [[nodiscard]] const Clock& clock() const;
   // The connection's executor. Unlike Post, its tasks and timers run after the connection closed.
   [[nodiscard]] const std::shared_ptr<Executor>& executor() const;
+
+  [[nodiscard]] Login& login() const;
+  [[nodiscard]] ProduceWindow& produce_window() const;
+
+  // Asks the Gate for this API's right on the resource, as the table of rights has it. A denial is
+  // audited.
+  [[nodiscard]] absl::Status Authorize(const Resource& resource) const;
+  // Returns NONE, or the code for the denial.
+  [[nodiscard]] ErrorCode AuthorizeTopic(std::string_view name) const {
+    return Error(Authorize({Resource::Kind::kTopic, name}));
+  }
+  // These audit nothing. They are for filtering listings.
+  [[nodiscard]] bool Allows(Operation operation, const Resource& resource) const;
+  [[nodiscard]] bool MayDescribeTopic(std::string_view name) const {
+    return Allows(Operation::kDescribe, {Resource::Kind::kTopic, name});
+  }
+  // The value for an authorized_operations field of a topic, a group or the cluster.
+  [[nodiscard]] int32_t AuthorizedOperations(const Resource& resource) const;
+
+  // Counts bytes against the user's quota. If that is exceeded, the connection's next request
+  // waits. Returns the value for throttle_time_ms.
+  int32_t ChargeQuota(Traffic traffic, size_t bytes);
 
   // A context for a service call. It is cancelled when the connection closes.
   [[nodiscard]] RequestContext Context(Nanos timeout = 30 * kSecond) const;
@@ -94,6 +122,8 @@ class Call : public std::enable_shared_from_this<Call> {
   void FinishWithoutResponse() { End({}); }
   // Closes the connection and logs why.
   void CloseConnection(const absl::Status& why);
+  // The connection takes no further request, and closes once this call's response is sent.
+  void CloseAfterResponse(const absl::Status& why);
 
  private:
   friend class Session;
@@ -104,6 +134,7 @@ class Call : public std::enable_shared_from_this<Call> {
   const std::shared_ptr<Session> session_;
   const uint64_t number_;
   const ApiInfo& api_;
+  const Rights& rights_;
   const RequestHeader header_;
   const std::shared_ptr<Cancellation> cancellation_ = std::make_shared<Cancellation>();
   bool ended_ = false;

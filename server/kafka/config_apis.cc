@@ -14,6 +14,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "server/kafka/admin_apis.h"
+#include "server/kafka/login.h"
 #include "server/kafka/wire/alter_configs.h"
 #include "server/kafka/wire/describe_configs.h"
 #include "server/kafka/wire/incremental_alter_configs.h"
@@ -72,6 +73,16 @@ std::vector<DescribedConfig> DescribeTopicConfigs(const TopicConfig& config) {
   return out;
 }
 
+std::string SecurityProtocolOf(const Login& login) {
+  return StrCat(login.Mechanisms().empty() ? "" : "SASL_",
+                login.context().origin.tls ? "SSL" : "PLAINTEXT");
+}
+
+absl::Status AuthorizeConfigs(const Call& call, int8_t resource_type, const std::string& name) {
+  return call.Authorize(resource_type == kTopicResource ? Resource{Resource::Kind::kTopic, name}
+                                                        : kClusterResource);
+}
+
 // Those of Kafka's broker settings that have a counterpart here. All are read-only.
 std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const ClusterRoutes& cluster) {
   using Type = TopicSettingType;
@@ -87,7 +98,8 @@ std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const Clust
                    static_cast<int8_t>(type)});
   };
   const std::string replicas = StrCat(std::min(cluster.brokers.size(), kMaxDefaultReplicas));
-  add("advertised.listeners", StrCat("PLAINTEXT://", call.advertised_address()), Type::kList);
+  add("advertised.listeners",
+      StrCat(SecurityProtocolOf(call.login()), "://", call.advertised_address()), Type::kList);
   add("auto.create.topics.enable", StrCat(call.options().auto_create_topics), Type::kBoolean);
   add("broker.id", StrCat(cluster.self), Type::kInt);
   add("default.replication.factor", replicas, Type::kInt);
@@ -106,6 +118,8 @@ std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const Clust
 }
 
 void DescribeResource(const Call& call, DescribedResource* result) {
+  const absl::Status allowed = AuthorizeConfigs(call, result->resource_type, result->resource_name);
+  if (!allowed.ok()) return SetAdminStatus(call, allowed, result);
   const Topology& topology = call.services().topology;
   if (result->resource_type == kTopicResource) {
     const absl::StatusOr<TopicConfig> config = topology.FindTopicConfig(result->resource_name);
@@ -192,9 +206,10 @@ bool OnlyClearsThrottles(const AlterTopicRequest& change) {
 }
 
 // Returns whether the controller has anything to do for the resource.
-template <class Resource>
-absl::StatusOr<bool> ReadAlterableResource(const Call& call, const Resource& resource,
+template <class Alterable>
+absl::StatusOr<bool> ReadAlterableResource(const Call& call, const Alterable& resource,
                                            AlterTopicRequest* out) {
+  VARVE_RETURN_IF_ERROR(AuthorizeConfigs(call, resource.resource_type, resource.resource_name));
   for (const auto& config : resource.configs) VARVE_RETURN_IF_ERROR(ReadConfigChange(config, out));
   if (resource.resource_type == kBrokerResource && OnlyClearsThrottles(*out)) return false;
   if (resource.resource_type != kTopicResource)

@@ -11,7 +11,6 @@
 #include "server/kafka/metadata_api.h"
 #include "server/kafka/wire/api_versions.h"
 #include "server/kafka/wire/find_coordinator.h"
-#include "server/kafka/wire/sasl_handshake.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -46,16 +45,19 @@ void HandleApiVersions(const ApiTable& table, Call& call, const wire::ApiVersion
   call.Respond(std::move(response));
 }
 
-// The empty list of mechanisms lets the client report that the broker has none.
-void HandleSaslHandshake(const CallPtr& call, const wire::SaslHandshakeRequest& /*request*/) {
-  call->Respond(wire::SaslHandshakeResponse{.error_code = ErrorCode::UNSUPPORTED_SASL_MECHANISM});
-}
-
 absl::StatusOr<NodeId> CoordinatorNode(const Call& call, int8_t key_type, std::string_view key) {
   if (key_type != 0 && key_type != 1)
     return MakeError(Reason::INVALID_REQUEST, "coordinator type ", int{key_type},
                      " is not supported, only groups (0) and transactions (1)");
   return call.services().topology.FindCoordinator(static_cast<CoordinatorType>(key_type), key);
+}
+
+absl::StatusOr<NodeId> AuthorizedCoordinator(const Call& call, int8_t key_type,
+                                             std::string_view key) {
+  if (key_type == 0 || key_type == 1)
+    VARVE_RETURN_IF_ERROR(call.Authorize(
+        {key_type == 0 ? Resource::Kind::kGroup : Resource::Kind::kTransactionalId, key}));
+  return CoordinatorNode(call, key_type, key);
 }
 
 void RespondCoordinators(Call& call, const wire::FindCoordinatorRequest& request,
@@ -65,7 +67,7 @@ void RespondCoordinators(Call& call, const wire::FindCoordinatorRequest& request
   for (const std::string& key : request.coordinator_keys) {
     auto& found = response.coordinators.emplace_back();
     found = {.key = key, .node_id = -1, .port = -1};
-    const auto node = admitted.ok() ? CoordinatorNode(call, request.key_type, key) : admitted;
+    const auto node = admitted.ok() ? AuthorizedCoordinator(call, request.key_type, key) : admitted;
     const auto endpoint = endpoints.reachable().find(node.value_or(NodeId{}));
     if (endpoint != endpoints.reachable().end()) {
       found.node_id = BrokerId(*node);
@@ -73,8 +75,9 @@ void RespondCoordinators(Call& call, const wire::FindCoordinatorRequest& request
       found.port = endpoint->second.port;
       continue;
     }
-    found.error_code = ReasonOf(node.status()) == Reason::INVALID_REQUEST
-                           ? ErrorCode::INVALID_REQUEST
+    const Reason reason = ReasonOf(node.status());
+    found.error_code = reason == Reason::INVALID_REQUEST || reason == Reason::PERMISSION_DENIED
+                           ? call.Error(node.status())
                            : ErrorCode::COORDINATOR_NOT_AVAILABLE;
     found.error_message = node.ok() ? StrCat("broker ", *node, " has no Kafka listener")
                                     : ErrorMessage(node.status());
@@ -113,7 +116,6 @@ void AddDiscoveryApis(ApiTable& table) {
       0, 4, [&table](const CallPtr& call, const wire::ApiVersionsRequest& request) {
         HandleApiVersions(table, *call, request);
       });
-  table.Add<wire::SaslHandshakeRequest>(0, 1, HandleSaslHandshake);
   table.Add<wire::FindCoordinatorRequest>(0, 6, HandleFindCoordinator);
   AddMetadataApis(table);
 }

@@ -1,5 +1,7 @@
 #include "server/kafka/errors.h"
 
+#include "server/api/gate.h"
+
 namespace varve::server::kafka {
 namespace {
 
@@ -30,12 +32,19 @@ ApiKind KindOfApi(int16_t key) {
       return ApiKind::kCoordinator;
     case 19:  // CreateTopics
     case 20:  // DeleteTopics
+    case 29:  // DescribeAcls
+    case 30:  // CreateAcls
+    case 31:  // DeleteAcls
     case 33:  // AlterConfigs
     case 37:  // CreatePartitions
     case 43:  // ElectLeaders
     case 44:  // IncrementalAlterConfigs
     case 45:  // AlterPartitionReassignments
     case 46:  // ListPartitionReassignments
+    case 48:  // DescribeClientQuotas
+    case 49:  // AlterClientQuotas
+    case 50:  // DescribeUserScramCredentials
+    case 51:  // AlterUserScramCredentials
     case 57:  // UpdateFeatures
       return ApiKind::kController;
     default:  // OffsetCommit (8) to ListGroups (16) are the classic group APIs.
@@ -96,6 +105,14 @@ std::optional<ErrorCode> ErrorOfKind(ApiKind kind, Reason reason) {
   return std::nullopt;
 }
 
+ErrorCode DenialCode(const absl::Status& denied) {
+  const Resource::Kind kind = DeniedKind(denied).value_or(Resource::Kind::kCluster);
+  if (kind == Resource::Kind::kTopic) return ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+  if (kind == Resource::Kind::kGroup) return ErrorCode::GROUP_AUTHORIZATION_FAILED;
+  return kind == Resource::Kind::kTransactionalId ? ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+                                                  : ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+}
+
 }  // namespace
 
 ErrorCode ErrorFor(int16_t api_key, int16_t version, const absl::Status& status,
@@ -104,6 +121,7 @@ ErrorCode ErrorFor(int16_t api_key, int16_t version, const absl::Status& status,
   const Reason reason = ReasonOf(status);
   for (const ErrorOverride& entry : overrides)
     if (entry.reason == reason) return entry.code;
+  if (reason == Reason::PERMISSION_DENIED) return DenialCode(status);
   if (reason == Reason::PRODUCER_FENCED && KnowsProducerFenced(api_key, version))
     return ErrorCode::PRODUCER_FENCED;
   return ErrorOfKind(KindOfApi(api_key), reason)

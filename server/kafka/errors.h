@@ -18,8 +18,9 @@ struct ErrorOverride {
   ErrorCode code;
 };
 
-// Returns NONE for OK. Otherwise the first match decides: `overrides`, the rules for the kind of
-// API (partition reads, Produce, coordinators, controller), the Kafka column of the error table.
+// Returns NONE for OK. Otherwise the first match decides: `overrides`, the kind of resource that
+// was denied, the rules for the kind of API (partition reads, Produce, coordinators, controller),
+// the Kafka column of the error table.
 // Clients treat a code that they do not expect from an API as fatal, hence the rules.
 ErrorCode ErrorFor(int16_t api_key, int16_t version, const absl::Status& status,
                    std::initializer_list<ErrorOverride> overrides = {});

@@ -109,14 +109,18 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
 
   void Take(const Slot& slot, const FetchResult& result) {
     if (!SetError(slot, CheckLeaderEpoch(slot.current_leader_epoch, result.leader_epoch))) return;
+    // The right may have been removed while the request waited.
+    if (!result.entries.empty() && !SetError(slot, call_->AuthorizeTopic(slot.asked.topic))) return;
     PartitionData& out = *slot.out;
     out.high_watermark = result.bounds.high_watermark.value();
     out.last_stable_offset = result.bounds.last_stable.value();
     out.log_start_offset = result.bounds.log_start.value();
     out.records.chunks.reserve(result.entries.size());
-    for (const Entry& entry : result.entries)
+    for (const Entry& entry : result.entries) {
       out.records.chunks.push_back(
           entry.frame.Slice(kEntryHeaderBytes, entry.header.payload_bytes));
+      bytes_ += entry.header.payload_bytes;
+    }
   }
 
   void Fail(const Slot& slot, const absl::Status& why) {
@@ -150,6 +154,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
   }
 
   void Finish() {
+    if (bytes_ > 0) response_.throttle_time_ms = call_->ChargeQuota(Traffic::kConsume, bytes_);
     hints_.AddEndpoints(&response_);
     call_->Respond(std::move(response_));
   }
@@ -159,6 +164,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
   wire::FetchResponse response_;
   std::vector<Slot> slots_;  // the partitions of the service call, in order
   bool failed_ = false;
+  size_t bytes_ = 0;  // of the records in the response
 };
 
 }  // namespace

@@ -1,5 +1,6 @@
 #include "server/kafka/field_visitor.h"
 
+#include <bit>
 #include <utility>
 
 namespace varve::server::kafka {
@@ -21,6 +22,9 @@ void Visit(FieldVisitor& v, int8_t& value) { VisitInteger(v, value); }
 void Visit(FieldVisitor& v, int16_t& value) { VisitInteger(v, value); }
 void Visit(FieldVisitor& v, int32_t& value) { VisitInteger(v, value); }
 void Visit(FieldVisitor& v, int64_t& value) { VisitInteger(v, value); }
+void Visit(FieldVisitor& v, double& value) {
+  value = std::bit_cast<double>(v.Integer(std::bit_cast<int64_t>(value), sizeof value));
+}
 void Visit(FieldVisitor& v, ErrorCode& value) { VisitInteger(v, value); }
 void Visit(FieldVisitor& v, TopicId& value) { v.Uuid(value); }
 void Visit(FieldVisitor& v, Records& value) { v.RecordSet(value); }

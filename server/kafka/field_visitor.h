@@ -74,6 +74,7 @@ void Visit(FieldVisitor& v, int8_t& value);
 void Visit(FieldVisitor& v, int16_t& value);
 void Visit(FieldVisitor& v, int32_t& value);
 void Visit(FieldVisitor& v, int64_t& value);
+void Visit(FieldVisitor& v, double& value);
 void Visit(FieldVisitor& v, ErrorCode& value);
 void Visit(FieldVisitor& v, TopicId& value);
 void Visit(FieldVisitor& v, Records& value);

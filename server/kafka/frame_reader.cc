@@ -47,12 +47,12 @@ class FrameReader::Frame {
 FrameReader::FrameReader(std::shared_ptr<std::atomic<size_t>> used) : used_(std::move(used)) {}
 
 // The first four bytes of all these protocols read as a length far beyond the limit.
-absl::Status FrameReader::RefuseLength() {
+absl::Status FrameReader::RefuseLength(size_t max_bytes) {
   const std::string_view start(buffer_.data() + begin_, 4);
   if (first_ && start.starts_with("\x16\x03"))
     return MakeError(Reason::INVALID_REQUEST,
                      "the client sent TLS to the Kafka port, which is plaintext: set the client's "
-                     "security.protocol to PLAINTEXT");
+                     "security.protocol to PLAINTEXT, or give the broker tls.cert and tls.key");
   if (first_ && start == "PRI ")
     return MakeError(Reason::INVALID_REQUEST,
                      "the client sent HTTP/2 or gRPC to the Kafka port: use grpc.address");
@@ -63,15 +63,15 @@ absl::Status FrameReader::RefuseLength() {
                      "the client sent HTTP to the Kafka port: use http.address");
   }
   return MakeError(Reason::REQUEST_TOO_LARGE, "the client announced a request of ",
-                   LoadBig<int32_t>(start.data()), " bytes, and the limit is ",
-                   limits::kMaxRequestBytes);
+                   LoadBig<int32_t>(start.data()), " bytes, and the limit is ", max_bytes,
+                   max_bytes < limits::kMaxRequestBytes ? " before it has logged in" : "");
 }
 
-absl::StatusOr<std::optional<SharedBytes>> FrameReader::Next() {
+absl::StatusOr<std::optional<SharedBytes>> FrameReader::Next(size_t max_bytes) {
   if (frame_ == nullptr) {
     if (end_ - begin_ < 4) return std::nullopt;
     const size_t length = LoadBig<uint32_t>(buffer_.data() + begin_);
-    if (length > limits::kMaxRequestBytes) return RefuseLength();
+    if (length > max_bytes) return RefuseLength(max_bytes);
     const size_t present = std::min(length, end_ - begin_ - 4);
     if (present < length && length <= kBufferBytes - 4) return std::nullopt;
     first_ = false;

@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/bytes.h"
+#include "common/base/limits.h"
 
 namespace varve::server::kafka {
 
@@ -25,8 +26,8 @@ class FrameReader {
   explicit FrameReader(std::shared_ptr<std::atomic<size_t>> used);
 
   // Returns the next whole frame without its length prefix, or nothing if more bytes are needed.
-  // Fails for a length beyond the limit, naming HTTP, gRPC or TLS if the first bytes are theirs.
-  absl::StatusOr<std::optional<SharedBytes>> Next();
+  // Fails for a length beyond `max_bytes`, naming HTTP, gRPC or TLS if the first bytes are theirs.
+  absl::StatusOr<std::optional<SharedBytes>> Next(size_t max_bytes = limits::kMaxRequestBytes);
   // Where to put more bytes after Next returned nothing. Never empty.
   std::span<char> Space();
   void Commit(size_t bytes);
@@ -39,7 +40,7 @@ class FrameReader {
 
  private:
   class Frame;
-  absl::Status RefuseLength();
+  absl::Status RefuseLength(size_t max_bytes);
 
   const std::shared_ptr<std::atomic<size_t>> used_;
   std::array<char, kBufferBytes> buffer_{};

@@ -23,9 +23,6 @@
 namespace varve::server::kafka {
 namespace {
 
-// READ, DELETE and DESCRIBE: everything that can be done to a group.
-constexpr int32_t kAllGroupOperations = 1 << 3 | 1 << 6 | 1 << 8;
-
 // An empty group counts as what it was last. One that never had members is classic, as in Kafka.
 bool IsClassicGroup(const GroupSummary& group) {
   if (group.type != GroupType::kNone) return group.type == GroupType::kClassic;
@@ -181,7 +178,9 @@ void HandleDescribeGroups(const CallPtr& call, wire::DescribeGroupsRequest reque
   AskEachGroup(call, std::move(request.groups), &wire::DescribeGroupsResponse::groups,
                &GroupService::DescribeGroup, DescribeGroupRequest{"", {}, /*members_only=*/true},
                [call, with_operations](absl::StatusOr<DescribeGroupReply> reply, auto* out) {
-                 if (with_operations) out->authorized_operations = kAllGroupOperations;
+                 if (with_operations)
+                   out->authorized_operations =
+                       call->AuthorizedOperations({Resource::Kind::kGroup, out->group_id});
                  if (reply.ok()) return DescribeAsClassic(*std::move(reply), out);
                  const bool unknown = ReasonOf(reply.status()) == Reason::UNKNOWN_GROUP;
                  if (unknown) out->group_state = "Dead";
@@ -236,7 +235,9 @@ void HandleConsumerGroupDescribe(const CallPtr& call, wire::ConsumerGroupDescrib
   AskEachGroup(call, std::move(request.group_ids), &wire::ConsumerGroupDescribeResponse::groups,
                &GroupService::DescribeGroup, DescribeGroupRequest{"", {}, /*members_only=*/true},
                [call, with_operations](absl::StatusOr<DescribeGroupReply> reply, auto* out) {
-                 if (with_operations) out->authorized_operations = kAllGroupOperations;
+                 if (with_operations)
+                   out->authorized_operations =
+                       call->AuthorizedOperations({Resource::Kind::kGroup, out->group_id});
                  if (reply.ok() && IsClassicGroup(reply->summary))
                    reply = MakeError(Reason::UNKNOWN_GROUP, "the group is a classic group");
                  out->error_code = GroupAdminError(*call, reply.status());

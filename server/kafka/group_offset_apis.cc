@@ -1,5 +1,6 @@
 // The Kafka APIs for committed offsets: OffsetCommit, TxnOffsetCommit, OffsetFetch, OffsetDelete.
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <optional>
 #include <set>
@@ -56,7 +57,40 @@ Response PerPartitionResponse(Topics topics, const absl::StatusOr<CommitOffsetsR
   return response;
 }
 
+// Removes the topics that the client may not use from a request, and returns them. If the service
+// is going to deny the whole request, all topics stay and get that error.
+template <class Topic>
+std::vector<Topic> TakeDeniedTopics(const Call& call, bool request_allowed,
+                                    std::vector<Topic>* topics) {
+  if (!request_allowed) return {};
+  const auto first = std::stable_partition(
+      topics->begin(), topics->end(),
+      [&call](const Topic& topic) { return call.AuthorizeTopic(topic.name) == ErrorCode::NONE; });
+  std::vector<Topic> denied(std::make_move_iterator(first), std::make_move_iterator(topics->end()));
+  topics->erase(first, topics->end());
+  return denied;
+}
+
+template <class Response, class Topics>
+Response WithDeniedTopics(const Topics& denied, Response response) {
+  for (const auto& topic : denied) {
+    auto& out = response.topics.emplace_back();
+    out.name = topic.name;
+    for (const auto& one : topic.partitions)
+      out.partitions.push_back({one.partition_index, ErrorCode::TOPIC_AUTHORIZATION_FAILED});
+  }
+  return response;
+}
+
+bool MayUseGroup(const Call& call, Operation operation, const std::string& group) {
+  return call.Allows(operation, {Resource::Kind::kGroup, group});
+}
+
 void HandleOffsetCommit(const CallPtr& call, wire::OffsetCommitRequest request) {
+  auto denied = TakeDeniedTopics(*call, MayUseGroup(*call, Operation::kRead, request.group_id),
+                                 &request.topics);
+  if (request.topics.empty() && !denied.empty())
+    return call->Respond(WithDeniedTopics(denied, wire::OffsetCommitResponse{}));
   KafkaCommitRequest commit;
   commit.group = std::move(request.group_id);
   commit.id = {std::move(request.member_id), request.group_instance_id.value_or("")};
@@ -64,13 +98,14 @@ void HandleOffsetCommit(const CallPtr& call, wire::OffsetCommitRequest request) 
   commit.offsets = CommitItemsOf(request.topics);
   call->services().groups.kafka().CommitOffsets(
       call->Context(), std::move(commit),
-      call->Then([call, topics = std::move(request.topics)](
+      call->Then([call, denied = std::move(denied), topics = std::move(request.topics)](
                      const absl::StatusOr<CommitOffsetsReply>& reply) mutable {
-        call->Respond(PerPartitionResponse<wire::OffsetCommitResponse>(
-            std::move(topics), reply, [&call](const absl::Status& status) {
-              return call->Error(
-                  status, {{Reason::REQUEST_TOO_LARGE, ErrorCode::INVALID_COMMIT_OFFSET_SIZE}});
-            }));
+        call->Respond(WithDeniedTopics(
+            denied, PerPartitionResponse<wire::OffsetCommitResponse>(
+                        std::move(topics), reply, [&call](const absl::Status& status) {
+                          return call->Error(status, {{Reason::REQUEST_TOO_LARGE,
+                                                       ErrorCode::INVALID_COMMIT_OFFSET_SIZE}});
+                        })));
       }));
 }
 
@@ -90,6 +125,12 @@ ErrorCode TxnOffsetCommitError(const Call& call, const absl::Status& status) {
 }
 
 void HandleTxnOffsetCommit(const CallPtr& call, wire::TxnOffsetCommitRequest request) {
+  const bool allowed =
+      MayUseGroup(*call, Operation::kRead, request.group_id) &&
+      call->Allows(Operation::kWrite, {Resource::Kind::kTransactionalId, request.transactional_id});
+  auto denied = TakeDeniedTopics(*call, allowed, &request.topics);
+  if (request.topics.empty() && !denied.empty())
+    return call->Respond(WithDeniedTopics(denied, wire::TxnOffsetCommitResponse{}));
   KafkaCommitRequest commit;
   commit.group = std::move(request.group_id);
   commit.id = {std::move(request.member_id), request.group_instance_id.value_or("")};
@@ -100,15 +141,23 @@ void HandleTxnOffsetCommit(const CallPtr& call, wire::TxnOffsetCommitRequest req
   commit.joins_transaction = call->version() >= 5;
   call->services().groups.kafka().CommitOffsets(
       call->Context(), std::move(commit),
-      call->Then([call, topics = std::move(request.topics)](
+      call->Then([call, denied = std::move(denied), topics = std::move(request.topics)](
                      const absl::StatusOr<CommitOffsetsReply>& reply) mutable {
-        call->Respond(PerPartitionResponse<wire::TxnOffsetCommitResponse>(
-            std::move(topics), reply,
-            [&call](const absl::Status& status) { return TxnOffsetCommitError(*call, status); }));
+        call->Respond(WithDeniedTopics(
+            denied, PerPartitionResponse<wire::TxnOffsetCommitResponse>(
+                        std::move(topics), reply, [&call](const absl::Status& status) {
+                          return TxnOffsetCommitError(*call, status);
+                        })));
       }));
 }
 
 void HandleOffsetDelete(const CallPtr& call, wire::OffsetDeleteRequest request) {
+  if (const absl::Status allowed = call->Authorize({Resource::Kind::kGroup, request.group_id});
+      !allowed.ok())
+    return call->Respond(wire::OffsetDeleteResponse{.error_code = call->Error(allowed)});
+  auto denied = TakeDeniedTopics(*call, true, &request.topics);
+  if (request.topics.empty() && !denied.empty())
+    return call->Respond(WithDeniedTopics(denied, wire::OffsetDeleteResponse{}));
   DeleteOffsetsRequest deletion{std::move(request.group_id), {}};
   for (const auto& topic : request.topics) {
     deletion.topics.push_back({BoundedTopicName(topic.name), std::nullopt, {}});
@@ -117,14 +166,14 @@ void HandleOffsetDelete(const CallPtr& call, wire::OffsetDeleteRequest request) 
   }
   call->services().groups.kafka().DeleteOffsets(
       call->Context(), std::move(deletion),
-      call->Then([call, topics = std::move(request.topics)](
+      call->Then([call, denied = std::move(denied), topics = std::move(request.topics)](
                      const absl::StatusOr<CommitOffsetsReply>& reply) mutable {
         if (!reply.ok()) topics.clear();
         auto response = PerPartitionResponse<wire::OffsetDeleteResponse>(
             std::move(topics), reply,
             [&call](const absl::Status& status) { return call->Error(status); });
         response.error_code = call->Error(reply.status());
-        call->Respond(std::move(response));
+        call->Respond(WithDeniedTopics(denied, std::move(response)));
       }));
 }
 
@@ -160,22 +209,35 @@ void AddFetchedOffsets(const Call& call, absl::StatusOr<FetchOffsetsReply> reply
   }
 }
 
+template <class Group>
+auto TakeDeniedFetches(const Call& call, Group* group) {
+  const bool allowed = MayUseGroup(call, Operation::kDescribe, group->group_id);
+  using Topics = typename decltype(Group::topics)::value_type;
+  return group->topics ? TakeDeniedTopics(call, allowed, &*group->topics) : Topics{};
+}
+
+template <class Topics, class Group>
+void AddFailedFetches(const Topics& topics, ErrorCode code, Group* group) {
+  for (const auto& topic : topics) {
+    group->topics.emplace_back().name = topic.name;
+    for (const int32_t index : topic.partition_indexes)
+      group->topics.back().partitions.push_back({index, -1, -1, "", code});
+  }
+}
+
 // Version 1 has no error for the whole response, so each partition carries it.
 void FetchOffsetsOfOneGroup(const CallPtr& call, wire::OffsetFetchRequest request) {
+  auto denied = TakeDeniedFetches(*call, &request);
   KafkaFetchOffsetsRequest fetch = FetchOffsetsRequestOf(request, request.require_stable);
   call->services().groups.kafka().FetchOffsets(
       call->Context(), std::move(fetch),
-      call->Then([call, topics = std::move(request.topics)](
-                     absl::StatusOr<FetchOffsetsReply> reply) mutable {
+      call->Then([call, denied = std::move(denied),
+                  topics = std::move(request.topics)](absl::StatusOr<FetchOffsetsReply> reply) {
         wire::OffsetFetchResponse response;
         AddFetchedOffsets(*call, std::move(reply), &response);
-        if (call->version() == 1 && response.error_code != ErrorCode::NONE && topics) {
-          for (auto& topic : *topics) {
-            response.topics.push_back({std::move(topic.name), {}});
-            for (const int32_t index : topic.partition_indexes)
-              response.topics.back().partitions.push_back({index, -1, -1, "", response.error_code});
-          }
-        }
+        if (call->version() == 1 && response.error_code != ErrorCode::NONE && topics)
+          AddFailedFetches(*topics, response.error_code, &response);
+        AddFailedFetches(denied, ErrorCode::TOPIC_AUTHORIZATION_FAILED, &response);
         call->Respond(std::move(response));
       }));
 }
@@ -186,10 +248,12 @@ void HandleOffsetFetch(const CallPtr& call, wire::OffsetFetchRequest request) {
   auto fetches = std::make_shared<std::vector<KafkaFetchOffsetsRequest>>();
   auto response = std::make_shared<wire::OffsetFetchResponse>();
   std::set<std::string_view> seen;
-  for (const auto& group : request.groups) {
+  for (auto& group : request.groups) {
     if (!seen.insert(group.group_id).second) continue;
-    fetches->push_back(FetchOffsetsRequestOf(group, request.require_stable));
     response->groups.emplace_back().group_id = group.group_id;
+    AddFailedFetches(TakeDeniedFetches(*call, &group), ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+                     &response->groups.back());
+    fetches->push_back(FetchOffsetsRequestOf(group, request.require_stable));
   }
   ForEachItem(
       fetches->size(),

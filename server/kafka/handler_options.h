@@ -4,11 +4,14 @@
 
 #include <cstdint>
 
+#include "common/env/clock.h"
+
 namespace varve::server::kafka {
 
 struct HandlerOptions {
   bool auto_create_topics = true;
   uint32_t auto_create_partitions = 1;
+  Nanos session_lifetime = 0;  // Of a SASL login; 0: unlimited.
 };
 
 }  // namespace varve::server::kafka

@@ -1,5 +1,6 @@
 #include "server/kafka/metadata_api.h"
 
+#include <algorithm>
 #include <map>
 #include <memory>
 #include <set>
@@ -10,16 +11,13 @@
 #include "server/api/broker_service.h"
 #include "server/kafka/endpoints.h"
 #include "server/kafka/wire/describe_cluster.h"
+#include "server/kafka/wire/describe_topic_partitions.h"
 #include "server/kafka/wire/metadata.h"
 
 namespace varve::server::kafka {
 namespace {
 
 using MetadataTopic = wire::MetadataResponse::MetadataResponseTopic;
-
-// Bit masks of Kafka's ACL operations. Without access control every client may do everything.
-constexpr int32_t kAllTopicOperations = 0x0df8;
-constexpr int32_t kAllClusterOperations = 0x1fa0;
 
 // The response waits this long for new topics, which usually spares the client a retry.
 constexpr Nanos kAutoCreateWait = 2 * kSecond;
@@ -51,6 +49,25 @@ MetadataTopic DescribeRoutes(const Topology& topology, const Endpoints& endpoint
   return topic;
 }
 
+// A client without the right learns neither the name behind an id, nor whether a name exists.
+MetadataTopic DescribeTopicWithId(const Call& call, const Endpoints& endpoints, TopicId id) {
+  const auto found = call.services().topology.FindTopicById(id);
+  const ErrorCode error = found ? call.AuthorizeTopic(found->name) : ErrorCode::UNKNOWN_TOPIC_ID;
+  if (error != ErrorCode::NONE) return {.error_code = error, .topic_id = id};
+  return DescribeRoutes(call.services().topology, endpoints, *found);
+}
+
+MetadataTopic DescribeTopicWithName(const Call& call, const Endpoints& endpoints,
+                                    const std::string& name, const PendingTopics& pending) {
+  if (const ErrorCode denied = call.AuthorizeTopic(name); denied != ErrorCode::NONE)
+    return {.error_code = denied, .name = name};
+  const auto found = call.services().topology.FindTopic(name);
+  if (found.ok()) return DescribeRoutes(call.services().topology, endpoints, *found);
+  const auto creating = pending.find(name);
+  return {.error_code = creating != pending.end() ? creating->second : call.Error(found.status()),
+          .name = name};
+}
+
 // Each topic is described once, so that repeating a name cannot inflate the response.
 std::vector<MetadataTopic> DescribeRequested(const Call& call, const Endpoints& endpoints,
                                              const wire::MetadataRequest& request,
@@ -59,28 +76,27 @@ std::vector<MetadataTopic> DescribeRequested(const Call& call, const Endpoints& 
   std::vector<MetadataTopic> topics;
   if (!request.topics || (call.version() == 0 && request.topics->empty())) {
     for (const TopicSummary& summary : topology.Topics())
-      topics.push_back(DescribeRoutes(topology, endpoints, summary));
+      if (call.MayDescribeTopic(summary.name))
+        topics.push_back(DescribeRoutes(topology, endpoints, summary));
     return topics;
   }
   std::set<std::string> names;
   std::set<TopicId> ids;
   for (const auto& wanted : *request.topics) {
     if (!wanted.topic_id.empty() || !wanted.name) {
-      if (!ids.insert(wanted.topic_id).second) continue;
-      const auto found = topology.FindTopicById(wanted.topic_id);
-      topics.push_back(found ? DescribeRoutes(topology, endpoints, *found)
-                             : MetadataTopic{.error_code = ErrorCode::UNKNOWN_TOPIC_ID,
-                                             .topic_id = wanted.topic_id});
+      if (ids.insert(wanted.topic_id).second)
+        topics.push_back(DescribeTopicWithId(call, endpoints, wanted.topic_id));
     } else if (names.insert(*wanted.name).second) {
-      const auto found = topology.FindTopic(*wanted.name);
-      const auto creating = pending.find(*wanted.name);
-      const ErrorCode error =
-          creating != pending.end() ? creating->second : call.Error(found.status());
-      topics.push_back(found.ok() ? DescribeRoutes(topology, endpoints, *found)
-                                  : MetadataTopic{.error_code = error, .name = wanted.name});
+      topics.push_back(DescribeTopicWithName(call, endpoints, *wanted.name, pending));
     }
   }
   return topics;
+}
+
+int32_t ClusterOperations(const Call& call) {
+  return call.Allows(Operation::kDescribe, kClusterResource)
+             ? call.AuthorizedOperations(kClusterResource)
+             : 0;
 }
 
 void RespondMetadata(Call& call, const wire::MetadataRequest& request,
@@ -92,11 +108,12 @@ void RespondMetadata(Call& call, const wire::MetadataRequest& request,
   response.cluster_id = endpoints.cluster_id();
   response.controller_id = endpoints.controller_id();
   response.topics = DescribeRequested(call, endpoints, request, pending);
-  if (request.include_topic_authorized_operations)
-    for (MetadataTopic& topic : response.topics)
-      topic.topic_authorized_operations = kAllTopicOperations;
+  for (MetadataTopic& topic : response.topics)
+    if (request.include_topic_authorized_operations && topic.error_code == ErrorCode::NONE)
+      topic.topic_authorized_operations =
+          call.AuthorizedOperations({Resource::Kind::kTopic, *topic.name});
   if (request.include_cluster_authorized_operations)
-    response.cluster_authorized_operations = kAllClusterOperations;
+    response.cluster_authorized_operations = ClusterOperations(call);
   call.Respond(std::move(response));
 }
 
@@ -105,7 +122,7 @@ PendingTopics TopicsToCreate(const Call& call, const wire::MetadataRequest& requ
   if (!request.topics || !request.allow_auto_topic_creation || !call.options().auto_create_topics)
     return pending;
   for (const auto& wanted : *request.topics) {
-    if (!wanted.name || !wanted.topic_id.empty()) continue;
+    if (!wanted.name || !wanted.topic_id.empty() || !call.MayDescribeTopic(*wanted.name)) continue;
     // Tools probe for Kafka's internal topics. An empty topic of that name would mislead them.
     if (*wanted.name == "__consumer_offsets" || *wanted.name == "__transaction_state") continue;
     const absl::Status found = call.services().topology.FindTopic(*wanted.name).status();
@@ -157,7 +174,69 @@ void HandleDescribeCluster(const CallPtr& call, const wire::DescribeClusterReque
   for (const auto& [node, endpoint] : endpoints.reachable())
     response.brokers.push_back({BrokerId(node), endpoint.host, endpoint.port});
   if (request.include_cluster_authorized_operations)
-    response.cluster_authorized_operations = kAllClusterOperations;
+    response.cluster_authorized_operations = ClusterOperations(*call);
+  call->Respond(std::move(response));
+}
+
+using PagedTopic = wire::DescribeTopicPartitionsResponse::DescribeTopicPartitionsResponseTopic;
+
+// Copies the partitions from `first` up to `end`.
+PagedTopic PageOfTopic(const Call& call, MetadataTopic topic, size_t first, size_t end) {
+  PagedTopic page{.error_code = topic.error_code, .name = topic.name, .topic_id = topic.topic_id};
+  if (topic.error_code != ErrorCode::NONE) return page;
+  page.topic_authorized_operations =
+      call.AuthorizedOperations({Resource::Kind::kTopic, *topic.name});
+  page.partitions.reserve(end - first);
+  for (size_t i = first; i < end; ++i) {
+    auto& from = topic.partitions[i];
+    // The Java client fails on null lists of eligible replicas.
+    page.partitions.push_back({ErrorCode::NONE, from.partition_index, from.leader_id,
+                               from.leader_epoch, std::move(from.replica_nodes),
+                               std::move(from.isr_nodes), std::vector<int32_t>{},
+                               std::vector<int32_t>{}, std::move(from.offline_replicas)});
+  }
+  return page;
+}
+
+// KIP-966: the topics in order of name, in pages of a limited number of partitions.
+void HandleDescribeTopicPartitions(const CallPtr& call,
+                                   const wire::DescribeTopicPartitionsRequest& request) {
+  constexpr int32_t kMaxPartitionsPerPage = 2000;
+  const Topology& topology = call->services().topology;
+  if (const absl::Status admitted = topology.Admit(call->Context()); !admitted.ok())
+    return call->CloseConnection(admitted);
+  std::set<std::string> names;
+  for (const auto& wanted : request.topics) names.insert(wanted.name);
+  const auto cursor = request.cursor.value_or(wire::DescribeTopicPartitionsRequest::Cursor{});
+  wire::DescribeTopicPartitionsResponse response;
+  if (cursor.partition_index < 0 ||
+      (request.cursor && !names.empty() && !names.contains(cursor.topic_name))) {
+    for (const std::string& name : names)
+      response.topics.push_back({.error_code = ErrorCode::INVALID_REQUEST, .name = name});
+    return call->Respond(std::move(response));
+  }
+  if (names.empty())
+    for (const TopicSummary& summary : topology.Topics())
+      if (call->MayDescribeTopic(summary.name)) names.insert(summary.name);
+  const Endpoints endpoints(*call);
+  auto left =
+      static_cast<size_t>(std::clamp(request.response_partition_limit, 1, kMaxPartitionsPerPage));
+  for (auto name = names.lower_bound(cursor.topic_name);
+       name != names.end() && !response.next_cursor; ++name) {
+    if (left == 0) {
+      response.next_cursor = {*name, 0};
+      break;
+    }
+    MetadataTopic topic = DescribeTopicWithName(*call, endpoints, *name, {});
+    const size_t count = topic.partitions.size();
+    const size_t first = *name == cursor.topic_name
+                             ? std::min(count, static_cast<size_t>(cursor.partition_index))
+                             : 0;
+    const size_t end = std::min(count, first + left);
+    left -= end - first;
+    if (end < count) response.next_cursor = {*name, static_cast<int32_t>(end)};
+    response.topics.push_back(PageOfTopic(*call, std::move(topic), first, end));
+  }
   call->Respond(std::move(response));
 }
 
@@ -166,6 +245,7 @@ void HandleDescribeCluster(const CallPtr& call, const wire::DescribeClusterReque
 void AddMetadataApis(ApiTable& table) {
   table.Add<wire::MetadataRequest>(0, 13, HandleMetadata);
   table.Add<wire::DescribeClusterRequest>(0, 2, HandleDescribeCluster);
+  table.Add<wire::DescribeTopicPartitionsRequest>(0, 0, HandleDescribeTopicPartitions);
 }
 
 }  // namespace varve::server::kafka

@@ -10,6 +10,7 @@
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_layout.h"
 #include "server/kafka/produce_pipeline.h"
+#include "server/kafka/produce_window.h"
 #include "server/kafka/record_apis.h"
 #include "server/kafka/wire/produce.h"
 
@@ -55,23 +56,35 @@ ErrorCode ProduceError(const Call& call, const absl::Status& status) {
 // One Produce request, on the connection's executor. The service calls own it.
 class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
  public:
-  ProduceExchange(CallPtr call, int16_t acks)
+  ProduceExchange(CallPtr call, wire::ProduceRequest request)
       : call_(std::move(call)),
         pipeline_(call_->ConnectionState<ProducePipeline>()),
-        acks_(acks),
-        hints_(*call_) {}
+        acks_(request.acks),
+        hints_(*call_),
+        request_(std::move(request)) {}
 
-  void Start(const wire::ProduceRequest& request) {
-    // Kafka applies the timeout to replication only, so clients that do not wait for it may send 0.
-    const Nanos least = acks_ == -1 ? kSecond : 30 * kSecond;
-    RequestContext context = call_->Context(std::max(request.timeout_ms * kMillisecond, least));
-    // A producer with acks=0 may disconnect as soon as it has sent its records.
-    if (acks_ == 0) context.cancellation = std::make_shared<Cancellation>();
-    response_.responses.resize(request.topic_data.size());
-    for (size_t i = 0; i < request.topic_data.size(); ++i)
-      StartTopic(context, request, request.topic_data[i], &response_.responses[i]);
-    pipeline_->BeginRequest(call_, bytes_);
-    if (calls_ == 0) Finish();
+  // The connection's next request waits until this one has its share of the window.
+  void Start() {
+    claim_.emplace(call_->produce_window());
+    topics_.reserve(request_.topic_data.size());
+    size_t received = 0;
+    for (const auto& data : request_.topic_data) {
+      const NamedTopic& topic =
+          topics_.emplace_back(call_->version() >= 13 ? ResolveTopicId(*call_, data.topic_id)
+                                                      : ResolveTopicName(*call_, data.name));
+      for (const auto& partition : data.partition_data) {
+        const size_t bytes =
+            partition.records.chunks.empty() ? 0 : partition.records.chunks.front().size();
+        received += bytes;
+        if (topic.ErrorOf(partition.index) == ErrorCode::NONE)
+          claim_->Add({topic.summary.id, PartitionId(static_cast<uint32_t>(partition.index))},
+                      bytes);
+      }
+    }
+    response_.throttle_time_ms = call_->ChargeQuota(Traffic::kProduce, received);
+    const bool granted = claim_->Acquire(
+        [self = shared_from_this()] { self->call_->Post([self] { self->SubmitAll(); }); });
+    if (granted) SubmitAll();
   }
 
  private:
@@ -81,11 +94,24 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
     std::optional<ProducePipeline::SequencedBatch> sequenced;
   };
 
+  void SubmitAll() {
+    // The batches are copied, so the request's frame is freed on return.
+    const wire::ProduceRequest request = std::move(request_);
+    // Kafka applies the timeout to replication only, so clients that do not wait for it may send 0.
+    const Nanos least = acks_ == -1 ? kSecond : 30 * kSecond;
+    RequestContext context = call_->Context(std::max(request.timeout_ms * kMillisecond, least));
+    // A producer with acks=0 may disconnect as soon as it has sent its records.
+    if (acks_ == 0) context.cancellation = std::make_shared<Cancellation>();
+    response_.responses.resize(request.topic_data.size());
+    for (size_t i = 0; i < request.topic_data.size(); ++i)
+      StartTopic(context, request, request.topic_data[i], topics_[i], &response_.responses[i]);
+    pipeline_->BeginRequest(call_, bytes_);
+    if (calls_ == 0) Finish();
+  }
+
   void StartTopic(const RequestContext& context, const wire::ProduceRequest& request,
-                  const wire::ProduceRequest::TopicProduceData& data,
+                  const wire::ProduceRequest::TopicProduceData& data, const NamedTopic& topic,
                   wire::ProduceResponse::TopicProduceResponse* response) {
-    const NamedTopic topic = call_->version() >= 13 ? ResolveTopicId(*call_, data.topic_id)
-                                                    : ResolveTopicName(*call_, data.name);
     response->name = data.name;
     response->topic_id = data.topic_id;
     response->partition_responses.resize(data.partition_data.size());
@@ -156,6 +182,7 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
   }
 
   void Finish() {
+    claim_.reset();
     pipeline_->EndRequest(bytes_);
     if (acks_ != 0) {
       hints_.AddEndpoints(&response_);
@@ -168,7 +195,8 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
         return call_->CloseConnection(
             MakeError(Reason::INVALID_REQUEST, "a Produce request with acks=0 failed with code ",
                       static_cast<int>(partition.error_code), ": ",
-                      partition.error_message.value_or("the topic or partition is not here")));
+                      partition.error_message.value_or(
+                          "the topic or partition is not here, or writing to it is denied")));
       }
     }
     call_->FinishWithoutResponse();
@@ -178,6 +206,9 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
   const std::shared_ptr<ProducePipeline> pipeline_;
   const int16_t acks_;
   LeaderHints hints_;
+  wire::ProduceRequest request_;  // until it is submitted
+  std::vector<NamedTopic> topics_;
+  std::optional<ProduceWindow::Claim> claim_;
   wire::ProduceResponse response_;
   size_t calls_ = 0;  // service calls in flight
   size_t bytes_ = 0;
@@ -188,10 +219,9 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
 // Versions 0 to 2 are refused but must be advertised: librdkafka before 2.11 otherwise turns off
 // gzip, snappy and lz4.
 void AddProduceApi(ApiTable& table) {
-  table.Add<wire::ProduceRequest>(
-      0, 13, [](const CallPtr& call, const wire::ProduceRequest& request) {
-        std::make_shared<ProduceExchange>(call, request.acks)->Start(request);
-      });
+  table.Add<wire::ProduceRequest>(0, 13, [](const CallPtr& call, wire::ProduceRequest request) {
+    std::make_shared<ProduceExchange>(call, std::move(request))->Start();
+  });
 }
 
 }  // namespace varve::server::kafka

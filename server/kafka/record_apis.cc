@@ -26,6 +26,8 @@ ErrorCode NamedTopic::ErrorOf(int32_t partition) const {
 }
 
 NamedTopic ResolveTopicName(const Call& call, const std::string& name) {
+  if (const ErrorCode denied = call.AuthorizeTopic(name); denied != ErrorCode::NONE)
+    return {denied, {}};
   absl::StatusOr<TopicSummary> topic = call.services().topology.FindTopic(name);
   if (!topic.ok()) return MissingTopic(call, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
   return {ErrorCode::NONE, *std::move(topic)};
@@ -34,7 +36,8 @@ NamedTopic ResolveTopicName(const Call& call, const std::string& name) {
 NamedTopic ResolveTopicId(const Call& call, TopicId id) {
   std::optional<TopicSummary> topic = call.services().topology.FindTopicById(id);
   if (!topic) return MissingTopic(call, ErrorCode::UNKNOWN_TOPIC_ID);
-  return {ErrorCode::NONE, *std::move(topic)};
+  const ErrorCode denied = call.AuthorizeTopic(topic->name);
+  return {denied, *std::move(topic)};
 }
 
 ErrorCode PartitionError(const Call& call, const absl::Status& status, bool knows_storage_error) {

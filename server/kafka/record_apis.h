@@ -26,6 +26,7 @@ struct NamedTopic {
   // Also checks that the partition exists.
   [[nodiscard]] ErrorCode ErrorOf(int32_t partition) const;
 };
+// These also authorise. A client without the right does not learn whether the name exists.
 NamedTopic ResolveTopicName(const Call& call, const std::string& name);
 NamedTopic ResolveTopicId(const Call& call, TopicId id);
 

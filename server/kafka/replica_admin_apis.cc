@@ -52,6 +52,16 @@ PartitionSelection SelectPartitions(const Topology& topology,
   return selected;
 }
 
+// For the APIs that need a right on the cluster. Returns whether it has responded with a denial.
+template <class Response>
+bool RespondIfDenied(Call& call) {
+  Response response;
+  response.error_code = call.Error(call.Authorize(kClusterResource));
+  if (response.error_code == ErrorCode::NONE) return false;
+  call.Respond(std::move(response));
+  return true;
+}
+
 void ReassignPartition(const CallPtr& call, const RequestContext& context,
                        MovePartitionRequest move,
                        ReassignResponse::ReassignablePartitionResponse* result, Task done) {
@@ -77,6 +87,7 @@ void ReassignPartition(const CallPtr& call, const RequestContext& context,
 
 void HandleAlterReassignments(const CallPtr& call,
                               const wire::AlterPartitionReassignmentsRequest& request) {
+  if (RespondIfDenied<ReassignResponse>(*call)) return;
   struct Move {
     MovePartitionRequest request;
     size_t topic, partition;  // positions in the response
@@ -120,7 +131,8 @@ std::vector<int32_t> BrokerIdsOfNodes(const std::vector<NodeId>& nodes) {
 
 void HandleListReassignments(const CallPtr& call,
                              const wire::ListPartitionReassignmentsRequest& request) {
-  if (!AdmitLookUp(*call)) return;
+  if (!AdmitLookUp(*call) || RespondIfDenied<wire::ListPartitionReassignmentsResponse>(*call))
+    return;
   using Topic = wire::ListPartitionReassignmentsRequest::ListPartitionReassignmentsTopics;
   const Topology& topology = call->services().topology;
   wire::ListPartitionReassignmentsResponse response;
@@ -201,8 +213,24 @@ void ElectLeader(PreferredElection election, int8_t type) {
   election.done();
 }
 
+// Version 0 has no error for the whole response, so each partition carries it too.
+void DenyElections(Call& call, const wire::ElectLeadersRequest& request, ErrorCode code) {
+  wire::ElectLeadersResponse response{.error_code = code};
+  if (request.topic_partitions) {
+    for (const auto& topic : *request.topic_partitions) {
+      auto& results = response.replica_election_results.emplace_back();
+      results.topic = topic.topic;
+      for (const int32_t index : topic.partitions)
+        results.partition_result.push_back({.partition_id = index, .error_code = code});
+    }
+  }
+  call.Respond(std::move(response));
+}
+
 void HandleElectLeaders(const CallPtr& call, const wire::ElectLeadersRequest& request) {
   if (!AdmitLookUp(*call)) return;
+  if (const absl::Status allowed = call->Authorize(kClusterResource); !allowed.ok())
+    return DenyElections(*call, request, call->Error(allowed));
   const auto response = std::make_shared<wire::ElectLeadersResponse>();
   if (request.election_type != kPreferredElection && request.election_type != kUncleanElection) {
     response->error_code = ErrorCode::INVALID_REQUEST;
@@ -273,7 +301,7 @@ void CollectLogDir(const CallPtr& call, PartitionSelection selected,
 }
 
 void HandleDescribeLogDirs(const CallPtr& call, const wire::DescribeLogDirsRequest& request) {
-  if (!AdmitLookUp(*call)) return;
+  if (!AdmitLookUp(*call) || RespondIfDenied<wire::DescribeLogDirsResponse>(*call)) return;
   using Topic = wire::DescribeLogDirsRequest::DescribableLogDirTopic;
   const Topology& topology = call->services().topology;
   const StorageSummary storage = topology.Storage();

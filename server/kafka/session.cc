@@ -1,10 +1,13 @@
 #include "server/kafka/session.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "server/kafka/wire/api_versions.h"
+#include "server/kafka/wire/fetch.h"
+#include "server/kafka/wire/produce.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -16,7 +19,11 @@ bool IsLongPoll(int16_t api_key) { return api_key == 1 || api_key == 11 || api_k
 
 SessionShared::SessionShared(const ApiTable& table, Services all_services, const Clock& time,
                              HandlerOptions handler_options)
-    : apis(table), services(all_services), clock(time), options(handler_options) {
+    : apis(table),
+      services(all_services),
+      clock(time),
+      options(handler_options),
+      produce_window(services.gate.memory_limit() / 2) {
   for (const auto& [key, row] : apis.rows()) metrics.apis[key].name = row.api->name;
 }
 
@@ -24,18 +31,67 @@ Session::Session(std::shared_ptr<SessionShared> shared, std::shared_ptr<Executor
                  SessionPeer peer, SessionOutput& output)
     : shared_(std::move(shared)),
       executor_(std::move(executor)),
-      peer_(std::move(peer)),
+      advertised_address_(std::move(peer.advertised_address)),
+      login_(shared_->services, shared_->clock, executor_, std::move(peer.client),
+             shared_->options.session_lifetime),
       output_(&output) {}
 
 void Session::Receive(SharedBytes frame) {
   VARVE_CHECK(ready());
+  if (login_.expects_raw_token()) return ReceiveRawToken(frame.view());
   absl::StatusOr<RequestHeader> header = DecodeRequestHeader(frame.view());
   if (!header.ok()) return Close(header.status());
+  // A user that is over its quota must gain nothing by reconnecting.
+  if (header->api_key == wire::kProduceApi.key && !std::exchange(has_produced_, true))
+    Throttle(Traffic::kProduce, 0);
+  if (header->api_key == wire::kFetchApi.key && !std::exchange(has_fetched_, true))
+    Throttle(Traffic::kConsume, 0);
   waiting_ = Waiting{*std::move(header), std::move(frame)};
   StartWaiting();
 }
 
+// This form of SASL has no way to report an error.
+void Session::ReceiveRawToken(std::string_view token) {
+  checking_token_ = true;
+  login_.Step(token, [self = shared_from_this()](absl::StatusOr<std::string> reply) {
+    if (!reply.ok()) return self->Close(reply.status());
+    std::string frame(sizeof(int32_t), '\0');
+    StoreBig(frame.data(), static_cast<int32_t>(reply->size()));
+    self->output_->Send({SharedBytes::Take(frame + *reply)}, {});
+    self->checking_token_ = false;
+    self->ScheduleProgress();
+  });
+}
+
+void Session::CheckLogin(MonoTime now) {
+  if (closed()) return;
+  if (const absl::Status valid = login_.Check(now); !valid.ok()) Close(valid);
+}
+
+Nanos Session::Throttle(Traffic traffic, size_t bytes) {
+  const Identity& identity = login_.context().identity;
+  if (identity.method == LoginMethod::kAnonymous || closed()) return 0;
+  const Nanos pause = shared_->services.security->quotas().Charge(identity, traffic, bytes);
+  if (pause <= 0 || long_polls_ended_) return pause;
+  const bool was_paused = paused_until_.has_value();
+  const MonoTime until = shared_->clock.Now() + pause;
+  paused_until_ = std::max(paused_until_.value_or(until), until);
+  if (!was_paused) ResumeIfDue();
+  return pause;
+}
+
+void Session::ResumeIfDue() {
+  if (!paused_until_ || shared_->clock.Now() >= *paused_until_) {
+    paused_until_.reset();
+    return ScheduleProgress();
+  }
+  executor_->RunAt(*paused_until_, [weak = weak_from_this()] {
+    if (const std::shared_ptr<Session> self = weak.lock()) self->ResumeIfDue();
+  });
+}
+
 bool Session::MayStart(int16_t api_key) const {
+  if (paused_until_ || !refusal_.ok()) return false;
   if (in_flight_.empty()) return true;
   const InFlight& last = in_flight_.back();
   return last.allows_next && last.api_key == api_key && in_flight_.size() < kMaxRequestsInFlight;
@@ -54,6 +110,7 @@ absl::Status Session::Start(Waiting request) {
   if (found == shared_->apis.rows().end())
     return MakeError(Reason::UNSUPPORTED_FEATURE, "API key ", header.api_key, " is not supported");
   const ApiTable::Row& row = found->second;
+  if (!row.rights->before_login) VARVE_RETURN_IF_ERROR(login_.AdmitRequest());
   if (header.version < row.min_version || header.version > row.max_version) {
     if (header.api_key != kApiVersionsKey)
       return MakeError(Reason::UNSUPPORTED_FEATURE, row.api->name, " version ", header.version,
@@ -70,7 +127,7 @@ absl::Status Session::Start(Waiting request) {
     return AddContext(decoder.status(),
                       StrCat("cannot decode ", row.api->name, " version ", header.version));
   const auto call = std::make_shared<Call>(shared_from_this(), first_number_ + in_flight_.size(),
-                                           *row.api, std::move(request.header));
+                                           *row.api, row.rights->rights, std::move(request.header));
   InFlight& entry = in_flight_.emplace_back();
   entry.api_key = row.api->key;
   entry.began = shared_->clock.Now();
@@ -129,6 +186,7 @@ void Session::ScheduleProgress() {
 
 void Session::EndLongPolls() {
   long_polls_ended_ = true;
+  if (std::exchange(paused_until_, std::nullopt)) ScheduleProgress();
   std::vector<std::shared_ptr<Cancellation>> polls;
   for (const InFlight& entry : in_flight_)
     if (IsLongPoll(entry.api_key)) polls.push_back(entry.cancellation);
@@ -140,6 +198,7 @@ void Session::Close(const absl::Status& why) {
   const std::shared_ptr<Session> self = shared_from_this();
   SessionOutput* output = std::exchange(output_, nullptr);
   waiting_.reset();
+  login_.End();
   for (const InFlight& entry : std::exchange(in_flight_, {})) entry.cancellation->Cancel();
   // A handler may be closing the connection from inside its state, so the state dies later.
   executor_->Post([state = std::exchange(handler_state_, {})] {});

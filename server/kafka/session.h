@@ -16,6 +16,8 @@
 #include "server/api/gate.h"
 #include "server/api/kafka_metrics.h"
 #include "server/kafka/api_table.h"
+#include "server/kafka/login.h"
+#include "server/kafka/produce_window.h"
 
 namespace varve::server::kafka {
 
@@ -32,10 +34,11 @@ struct SessionShared {
   const Clock& clock;
   const HandlerOptions options;
   KafkaMetrics metrics;
+  ProduceWindow produce_window;
 };
 
 struct SessionPeer {
-  std::string client_host;
+  LoginPeer client;
   std::string advertised_address;
 };
 
@@ -60,13 +63,21 @@ class Session : public std::enable_shared_from_this<Session> {
           SessionPeer peer, SessionOutput& output);
 
   // Whether Receive may be called. It is false while a request waits for earlier ones.
-  [[nodiscard]] bool ready() const { return !closed() && !waiting_; }
+  [[nodiscard]] bool ready() const {
+    return !closed() && !waiting_ && !checking_token_ && refusal_.ok();
+  }
   // Whether every request received so far has ended.
   [[nodiscard]] bool idle() const { return !waiting_ && in_flight_.empty(); }
   [[nodiscard]] bool closed() const { return output_ == nullptr; }
+  // Whether the limits for clients that have not logged in no longer apply.
+  [[nodiscard]] bool trusted() const { return login_.trusted(); }
+  // If not OK, the owner must close the session with this error once the responses are sent.
+  [[nodiscard]] const absl::Status& refusal() const { return refusal_; }
 
   // Takes a request without its length prefix.
   void Receive(SharedBytes frame);
+  // Call it every second. It closes the session if its login is overdue or has been revoked.
+  void CheckLogin(MonoTime now);
   // Makes requests that wait for other clients end with a retriable error, from now on.
   void EndLongPolls();
   // Cancels the requests in flight and drops their responses. Later calls do nothing.
@@ -88,6 +99,10 @@ class Session : public std::enable_shared_from_this<Session> {
     std::vector<SharedBytes> response;
   };
 
+  void ReceiveRawToken(std::string_view token);
+  // Charges the quota, and returns the pause that this causes.
+  Nanos Throttle(Traffic traffic, size_t bytes);
+  void ResumeIfDue();
   [[nodiscard]] bool MayStart(int16_t api_key) const;
   void StartWaiting();
   absl::Status Start(Waiting request);
@@ -98,12 +113,18 @@ class Session : public std::enable_shared_from_this<Session> {
 
   const std::shared_ptr<SessionShared> shared_;
   const std::shared_ptr<Executor> executor_;
-  const SessionPeer peer_;
+  const std::string advertised_address_;
+  Login login_;
   const ClientRef client_ = std::make_shared<ClientShare>();
   SessionOutput* output_;  // Null once closed.
   std::optional<Waiting> waiting_;
   std::deque<InFlight> in_flight_;
   uint64_t first_number_ = 0;  // The number of in_flight_.front().
+  absl::Status refusal_;
+  bool checking_token_ = false;
+  std::optional<MonoTime> paused_until_;
+  bool has_produced_ = false;
+  bool has_fetched_ = false;
   bool progress_scheduled_ = false;
   bool long_polls_ended_ = false;
   std::map<std::type_index, std::shared_ptr<void>> handler_state_;

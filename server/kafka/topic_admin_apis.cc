@@ -72,8 +72,12 @@ bool ReadCreatableTopic(const CreatableTopic& topic, CreateTopicRequest* out,
   return true;
 }
 
-void DescribeCreatedTopic(const TopicInfo& topic, CreatedTopic* result) {
+void DescribeCreatedTopic(const Call& call, const TopicInfo& topic, CreatedTopic* result) {
   result->topic_id = topic.id;
+  if (!call.Allows(Operation::kDescribeConfigs, {Resource::Kind::kTopic, result->name})) {
+    result->topic_config_error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+    return;
+  }
   result->num_partitions = static_cast<int32_t>(topic.partition_count);
   result->replication_factor = static_cast<int16_t>(topic.replication_factor);
   auto& configs = result->configs.emplace();
@@ -106,7 +110,7 @@ void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) 
                      {{Reason::INVALID_REPLICATION, bad_replicas},
                       {Reason::UNKNOWN_BROKER, bad_replicas},
                       {Reason::UNSUPPORTED_FEATURE, ErrorCode::POLICY_VIOLATION}});
-      if (info.ok()) DescribeCreatedTopic(*info, result);
+      if (info.ok()) DescribeCreatedTopic(*call, *info, result);
       done();
     };
     call->services().broker.CreateTopic(context, std::move(create), call->Then(std::move(created)));
@@ -114,17 +118,25 @@ void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) 
   RespondPerItem(call, std::move(request.topics), &wire::CreateTopicsResponse::topics, run);
 }
 
-// Fills in the name or the id that the request left out.
-bool ResolveDeletableTopic(const Topology& topology, const DeletableTopic& topic,
-                           DeletedTopic* result) {
+// Fills in the name or the id that the request left out, unless the client may not delete the
+// topic.
+bool ResolveDeletableTopic(const Call& call, const DeletableTopic& topic, DeletedTopic* result) {
+  const Topology& topology = call.services().topology;
   if (topic.name.has_value() == !topic.topic_id.empty()) {
     SetAdminError(ErrorCode::INVALID_REQUEST, "a topic must be given either by name or by id",
                   result);
   } else if (topic.name) {
-    if (const auto found = topology.FindTopic(*topic.name); found.ok())
+    const absl::Status allowed = call.Authorize({Resource::Kind::kTopic, *topic.name});
+    if (!allowed.ok())
+      SetAdminStatus(call, allowed, result);
+    else if (const auto found = topology.FindTopic(*topic.name); found.ok())
       result->topic_id = found->id;
   } else if (const auto found = topology.FindTopicById(topic.topic_id)) {
-    result->name = found->name;
+    const ErrorCode denied = call.AuthorizeTopic(found->name);
+    if (denied != ErrorCode::NONE)
+      SetAdminError(denied, "this user may not delete the topic", result);
+    else
+      result->name = found->name;
   } else {
     SetAdminError(ErrorCode::UNKNOWN_TOPIC_ID, "no topic has this id", result);
   }
@@ -144,7 +156,7 @@ void HandleDeleteTopics(const CallPtr& call, wire::DeleteTopicsRequest request) 
     result->topic_id = topic.topic_id;
     if (repeated.contains(key_of(topic)))
       SetAdminError(ErrorCode::INVALID_REQUEST, kRepeatedTopic, result);
-    if (!ResolveDeletableTopic(call->services().topology, topic, result)) return done();
+    if (!ResolveDeletableTopic(*call, topic, result)) return done();
     DeleteTopicRequest remove;
     remove.name = result->name.value_or("");
     if (!topic.name) remove.id = topic.topic_id;

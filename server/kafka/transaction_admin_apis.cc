@@ -50,6 +50,7 @@ void HandleWriteTxnMarkers(const CallPtr& call, const wire::WriteTxnMarkersReque
   };
   auto response = std::make_shared<wire::WriteTxnMarkersResponse>();
   std::vector<Abort> aborts;
+  const ErrorCode denied = call->Error(call->Authorize(kClusterResource));
   // The vectors never grow beyond what they reserve, so the pointers into them stay valid.
   response->markers.reserve(request.markers.size());
   for (const auto& marker : request.markers) {
@@ -61,7 +62,9 @@ void HandleWriteTxnMarkers(const CallPtr& call, const wire::WriteTxnMarkersReque
       of_topic.name = topic.name;
       of_topic.partitions.reserve(topic.partition_indexes.size());
       for (const int32_t index : topic.partition_indexes) {
-        of_topic.partitions.push_back({index, ErrorCode::INVALID_REQUEST});
+        of_topic.partitions.push_back(
+            {index, denied != ErrorCode::NONE ? denied : ErrorCode::INVALID_REQUEST});
+        if (denied != ErrorCode::NONE) continue;
         if (marker.transaction_result || topic.name.size() > limits::kMaxTopicNameBytes) continue;
         aborts.push_back({{topic.name,
                            PartitionId(static_cast<uint32_t>(index)),
@@ -112,9 +115,11 @@ void HandleDescribeProducers(const CallPtr& call, const wire::DescribeProducersR
   for (const auto& [name, indexes] : wanted) {
     auto& topic = response->topics.emplace_back();
     topic.name = name;
+    const ErrorCode denied = call->AuthorizeTopic(name);
     for (const int32_t index : indexes) {
-      places.emplace_back(response->topics.size() - 1, topic.partitions.size());
-      topic.partitions.push_back({.partition_index = index});
+      if (denied == ErrorCode::NONE)
+        places.emplace_back(response->topics.size() - 1, topic.partitions.size());
+      topic.partitions.push_back({.partition_index = index, .error_code = denied});
     }
   }
   const size_t count = places.size();

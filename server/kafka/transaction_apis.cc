@@ -1,6 +1,8 @@
 // The Kafka APIs with which producers get their ids and run transactions.
 #include <algorithm>
+#include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "server/api/feature_level.h"
@@ -47,6 +49,12 @@ void RespondInit(Call& call, const absl::StatusOr<InitProducerReply>& got) {
 
 // Every call gets a new producer id. There is no coordinator that the client could look up instead.
 void InitIdempotentProducer(const CallPtr& call) {
+  const Security* security = call->services().security;
+  if (security != nullptr &&
+      !security->AllowsAny(call->Context(), Operation::kWrite, Resource::Kind::kTopic)) {
+    const absl::Status allowed = call->Authorize(kClusterResource);
+    if (!allowed.ok()) return RespondInit(*call, allowed);
+  }
   call->services().broker.InitProducer(
       call->Context(), {}, call->Then([call](const absl::StatusOr<InitProducerReply>& got) {
         if (!got.ok() && InfoOf(ReasonOf(got.status())).retryable)
@@ -92,7 +100,34 @@ void RespondAdded(Call& call, const wire::AddPartitionsToTxnRequest& request,
   call.Respond(std::move(response));
 }
 
+// One denied topic keeps all partitions from being added, as in Kafka. Returns whether it has
+// responded.
+bool RefuseDeniedAddition(Call& call, const wire::AddPartitionsToTxnRequest& request) {
+  const absl::Status allowed =
+      call.Authorize({Resource::Kind::kTransactionalId, request.v3_and_below_transactional_id});
+  if (!allowed.ok()) {
+    RespondAdded(call, request, allowed);
+    return true;
+  }
+  std::set<std::string_view> denied;
+  for (const auto& topic : request.v3_and_below_topics)
+    if (call.AuthorizeTopic(topic.name) != ErrorCode::NONE) denied.insert(topic.name);
+  if (denied.empty()) return false;
+  wire::AddPartitionsToTxnResponse response;
+  for (const auto& topic : request.v3_and_below_topics) {
+    const ErrorCode code = denied.contains(topic.name) ? ErrorCode::TOPIC_AUTHORIZATION_FAILED
+                                                       : ErrorCode::OPERATION_NOT_ATTEMPTED;
+    auto& result = response.results_by_topic_v3_and_below.emplace_back();
+    result.name = topic.name;
+    for (const int32_t index : topic.partitions)
+      result.results_by_partition.push_back({index, code});
+  }
+  call.Respond(std::move(response));
+  return true;
+}
+
 void HandleAddPartitionsToTxn(const CallPtr& call, wire::AddPartitionsToTxnRequest request) {
+  if (RefuseDeniedAddition(*call, request)) return;
   AddToTransactionRequest add;
   add.id = request.v3_and_below_transactional_id;
   add.pair = {request.v3_and_below_producer_id, request.v3_and_below_producer_epoch};
@@ -133,6 +168,11 @@ void AddGroupToTransaction(const CallPtr& call, const AddToTransactionRequest& a
 }
 
 void HandleAddOffsetsToTxn(const CallPtr& call, wire::AddOffsetsToTxnRequest request) {
+  absl::Status allowed =
+      call->Authorize({Resource::Kind::kTransactionalId, request.transactional_id});
+  if (allowed.ok()) allowed = call->Authorize({Resource::Kind::kGroup, request.group_id});
+  if (!allowed.ok())
+    return call->Respond(wire::AddOffsetsToTxnResponse{.error_code = call->Error(allowed)});
   AddGroupToTransaction(call,
                         {std::move(request.transactional_id),
                          {request.producer_id, request.producer_epoch},

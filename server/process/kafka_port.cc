@@ -20,7 +20,8 @@ std::string AdvertisedKafkaAddress(const Config& config, int port) {
 }  // namespace
 
 absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services, size_t shards,
-                                        const std::shared_ptr<ConnectionBudget>& budget) {
+                                        const std::shared_ptr<ConnectionBudget>& budget,
+                                        CertificateStore* tls) {
   KafkaPort port;
   // Clients reach a cluster's other brokers through the one that has the default port, and they
   // need every leader.
@@ -33,10 +34,12 @@ absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services,
   port.advertised = AdvertisedKafkaAddress(config, bound.acceptor->port());
   kafka::ListenerOptions options;
   options.server = std::move(bound.server);
+  options.server.tls = tls;
   options.advertised_address = port.advertised;
   options.handlers.auto_create_topics = config.Flag("kafka.auto_create_topics");
   options.handlers.auto_create_partitions =
       static_cast<uint32_t>(config.Number("kafka.auto_create_partitions"));
+  options.handlers.session_lifetime = config.Number("kafka.reauthenticate_after");
   options.idle_timeout = config.Number("kafka.idle_timeout");
   port.listener = kafka::Listener::Start(std::move(bound.acceptor), services, std::move(options));
   return port;

@@ -23,7 +23,8 @@ struct KafkaPort {
 // Fails if a configured address cannot be bound. If the default address cannot, it logs a warning:
 // a broker of a cluster then takes a free loopback port, and a lone broker does not serve Kafka.
 absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services, size_t shards,
-                                        const std::shared_ptr<ConnectionBudget>& budget);
+                                        const std::shared_ptr<ConnectionBudget>& budget,
+                                        CertificateStore* tls);
 
 }  // namespace varve::server
 

@@ -165,7 +165,7 @@ absl::Status BrokerProcess::OpenHttp() {
 absl::Status BrokerProcess::OpenKafka() {
   VARVE_ASSIGN_OR_RETURN(kafka_,
                          OpenKafkaPort(config_, broker_->services(), executors_.shards.size(),
-                                       view_.connections.clients));
+                                       view_.connections.clients, tls_.get()));
   broker_->SetKafkaAddress(kafka_.advertised);
   if (kafka_.listener) view_.kafka.store(&kafka_.listener->metrics(), std::memory_order_release);
   return absl::OkStatus();

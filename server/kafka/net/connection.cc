@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/tls/handshake.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -23,20 +24,25 @@ Connection::Connection(AcceptedStream accepted, ConnectionShared& shared)
       reader_(shared.sessions->metrics.request_bytes),
       last_active_(RealClock().Now()) {
   const StreamPeer& client = accepted_.stream->peer();
-  SessionPeer peer{client.host, shared.options.advertised_address};
+  SessionPeer peer{{{client.host, client.tls, client.loopback},
+                    client.certificate_name,
+                    accepted_.accepted_at + kLoginTimeout.count() * kSecond},
+                   shared.options.advertised_address};
   if (peer.advertised_address.empty()) peer.advertised_address = client.local_address;
   session_ = std::make_shared<Session>(shared.sessions, accepted_.executor, std::move(peer),
                                        static_cast<SessionOutput&>(*this));
 }
 
 bool Connection::TakesRequests() const {
-  return !input_ended_ && session_->ready() && unsent_bytes_ <= kMaxUnsentBytes;
+  return !input_ended_ && session_->ready() &&
+         unsent_bytes_ <= (session_->trusted() ? kMaxUnsentBytes : 0);
 }
 
 void Connection::Pump() {
   const std::shared_ptr<Connection> self = shared_from_this();
   while (!reading_ && TakesRequests()) {
-    absl::StatusOr<std::optional<SharedBytes>> frame = reader_.Next();
+    absl::StatusOr<std::optional<SharedBytes>> frame =
+        reader_.Next(session_->trusted() ? limits::kMaxRequestBytes : kMaxRequestBytesBeforeLogin);
     if (!frame.ok()) return Close(frame.status());
     if (!frame->has_value()) return Read();
     ReturnOverdraft();
@@ -44,7 +50,8 @@ void Connection::Pump() {
     last_active_ = RealClock().Now();
     session_->Receive(**std::move(frame));
   }
-  if (input_ended_ && session_->idle() && unsent_.empty()) Close(absl::OkStatus());
+  const absl::Status refusal = session_->refusal();
+  if ((input_ended_ || !refusal.ok()) && session_->idle() && unsent_.empty()) Close(refusal);
 }
 
 bool Connection::HasMemoryToRead() {
@@ -131,6 +138,8 @@ void Connection::OnWritten(size_t bytes) {
 }
 
 void Connection::OnTick(MonoTime now) {
+  session_->CheckLogin(now);
+  if (session_->closed()) return;
   const ListenerOptions& options = shared_.options;
   if (awaiting_rest_ && now - *awaiting_rest_ > options.stall_timeout)
     return Close(MakeError(Reason::DEADLINE_EXCEEDED, "the client did not finish a request within ",

@@ -15,9 +15,9 @@ description is indented by two spaces per level, and lines that start with '#' a
           topic string v4-12
       response
 
-The types are bool, int8, int16, int32, int64, uuid, string, bytes, records and the names of
-structs; "[]" makes an array. A struct lists its fields where a message first uses it. Versions are
-written vN, vN-M or vN+. "null" makes a field nullable, "null:N+" only in those versions, and
+The types are bool, int8, int16, int32, int64, float64, uuid, string, bytes, records and the names
+of structs; "[]" makes an array. A struct lists its fields where a message first uses it. Versions
+are written vN, vN-M or vN+. "null" makes a field nullable, "null:N+" only in those versions, and
 "tag:N" makes it a tagged field. A nullable field is null by default.
 """
 
@@ -35,6 +35,7 @@ CPP_TYPES = {
     "int16": "int16_t",
     "int32": "int32_t",
     "int64": "int64_t",
+    "float64": "double",
     "uuid": "TopicId",
     "string": "std::string",
     "bytes": "std::string",

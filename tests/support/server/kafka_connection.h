@@ -88,7 +88,7 @@ class KafkaConnection final : private SessionOutput {
         executor_(std::make_shared<StoppableExecutor>(scheduler.NewExecutor("kafka"))),
         session_(std::make_shared<Session>(
             std::make_shared<SessionShared>(apis, services, scheduler.clock(), options), executor_,
-            SessionPeer{"127.0.0.1", "localhost:9092"}, static_cast<SessionOutput&>(*this))) {}
+            SessionPeer{{{"127.0.0.1"}}, "localhost:9092"}, static_cast<SessionOutput&>(*this))) {}
   ~KafkaConnection() override {
     session_->Close(absl::OkStatus());
     executor_->Stop();
