@@ -14,5 +14,7 @@ varve_kafka_client_test(listener_test)
 set_tests_properties(kafka.examples_test kafka.listener_test PROPERTIES RESOURCE_LOCK port_9092)
 varve_kafka_client_test(transactions_test)
 varve_kafka_client_test(records_test)
+varve_kafka_client_test(rights_test)
+varve_kafka_client_test(security_test)
 
 add_subdirectory(clients)

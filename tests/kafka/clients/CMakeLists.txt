@@ -3,7 +3,7 @@ set(programs $<TARGET_FILE:varved> $<TARGET_FILE:varve> $<TARGET_FILE:varve-hist
 set(python /usr/bin/python3 -B)
 set(here ${CMAKE_CURRENT_SOURCE_DIR})
 
-foreach(name libraries_test java_tools_test streams_test connect_test)
+foreach(name libraries_test java_tools_test java_security_test streams_test connect_test)
   varve_script_test(clients.${name} LABELS clients TIMEOUT 1200 COMMAND ${python} ${here}/${name}.py ${programs})
 endforeach()
 

@@ -10,6 +10,7 @@ from kafka_cluster import run, wait_for
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-XX:+UseSerialGC", "-Xmx512m",
         "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
 TOOLS = {
+    "acls": "org.apache.kafka.tools.AclCommand",
     "configs": "kafka.admin.ConfigCommand",
     "console-consumer": "org.apache.kafka.tools.consumer.ConsoleConsumer",
     "console-producer": "org.apache.kafka.tools.ConsoleProducer",

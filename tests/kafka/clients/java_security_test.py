@@ -1,0 +1,43 @@
+"""Kafka's Java tools against a broker that requires TLS and a login."""
+from java_programs import tool, write_properties
+from kafka_cluster import main
+from secure_cluster import MECHANISMS, SecureCluster, password_of
+
+
+def login(cluster, user, mechanism):
+    """Returns the arguments that make a tool log in."""
+    module = "plain.PlainLoginModule" if mechanism == "PLAIN" else "scram.ScramLoginModule"
+    return ["--command-config", write_properties(cluster.directory / "client.properties", {
+        "security.protocol": "SASL_SSL", "sasl.mechanism": mechanism,
+        "ssl.truststore.type": "PEM", "ssl.truststore.location": cluster.ca,
+        "sasl.jaas.config": f'org.apache.kafka.common.security.{module} required username="{user}" '
+                            f'password="{password_of(user)}";'})]
+
+
+def test_tools_administer_users_that_log_in_with_each_mechanism():
+    with SecureCluster(tls=True, settings={"kafka.reauthenticate_after": "2s"}) as cluster:
+        def run(user, mechanism, name, *arguments, stdin=None):
+            return tool(cluster.bootstrap, name, *login(cluster, user, mechanism), *arguments, stdin=stdin)
+
+        plain, sha256, sha512 = MECHANISMS
+        ann = ["--entity-type", "users", "--entity-name", "ann"]
+        cluster.create_topics("t")
+        run("admin", plain, "configs", *ann, "--alter", "--add-config", f"{sha512}=[password={password_of('ann')}]")
+        run("admin", sha256, "configs", *ann, "--alter", "--add-config", "producer_byte_rate=1000000")
+        described = run("admin", sha512, "configs", *ann, "--describe")
+        assert "producer_byte_rate=1000000" in described and f"{sha512}=iterations=4096" in described, described
+        run("admin", plain, "acls", "--add", "--allow-principal", "User:ann", "--producer", "--consumer",
+            "--topic", "t", "--group", "g")
+        assert run("admin", plain, "acls", "--list").count("principal=User:ann") == 5
+
+        run("ann", sha512, "console-producer", "--topic", "t", stdin="a\nb\n")
+        # The consumer outlives its first session, so it has to re-authenticate.
+        consumed = run("ann", sha512, "console-consumer", "--topic", "t", "--group", "g", "--from-beginning",
+                       "--timeout-ms", "8000")
+        assert consumed.split() == ["a", "b"], consumed
+        assert "PartitionCount: 1" in run("ann", plain, "topics", "--describe", "--topic", "t")
+        run("admin", plain, "acls", "--remove", "--force", "--topic", "t")
+        assert run("ann", sha512, "topics", "--list").split() == []
+
+
+main(globals())
