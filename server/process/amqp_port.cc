@@ -11,7 +11,6 @@ absl::StatusOr<AmqpPort> OpenAmqpPort(const Config& config, Services services, s
                                       const std::shared_ptr<ConnectionBudget>& budget,
                                       CertificateStore* tls) {
   AmqpPort port;
-  if (services.queues == nullptr) return port;
   const bool in_cluster = !config.Text("peer.address").empty();
   VARVE_ASSIGN_OR_RETURN(ProtocolPort bound,
                          BindProtocolPort(config, {"amqp", "AMQP", in_cluster}, shards, budget));

@@ -21,7 +21,7 @@ def tasks():
 
 
 def start_worker(queue, node, *options):
-    """The solo and threads pools keep a worker in one process, so that killing it leaves nothing."""
+    """Celery has the kernel kill a worker's pool processes with it."""
     tasks()
     worker = subprocess.Popen(
         [sys.executable, "-B", "-Wignore", "-m", "celery", "--app=celery_app", "--quiet", "worker", f"--queues={queue}",
@@ -34,7 +34,7 @@ def start_worker(queue, node, *options):
 @functools.cache
 def served():
     """The app, with a worker for its default queue that prefetches one task."""
-    start_worker(QUEUE, 2, "--pool=threads", "--concurrency=1", "--task-events")
+    start_worker(QUEUE, 2, "--concurrency=1", "--task-events")
     return tasks()
 
 

@@ -61,14 +61,17 @@ def test_other_protocols_are_named_in_the_log():
 
 @varve_only
 def test_a_client_gets_little_before_it_logs_in():
-    for flood in [struct.pack(">BHI", METHOD, 0, 100_000), frame(HEARTBEAT, 0, b"") * 9000,
-                  method(1, spec.Channel.Open()), method(0, spec.Connection.Open("/"))]:
+    for code, frames in [(501, struct.pack(">BHI", METHOD, 0, 100_000)), (504, method(1, spec.Channel.Open())),
+                         (503, method(0, spec.Connection.Open("/")))]:
         with raw() as client:
-            client.send(PROTOCOL_HEADER)
+            client.send(PROTOCOL_HEADER, frames)
             client.expect(spec.Connection.Start)
-            with contextlib.suppress(ConnectionError):
-                client.send(flood)
-            client.await_end()
+            assert client.expect(spec.Connection.Close).reply_code == code
+    with raw() as client:
+        with contextlib.suppress(ConnectionError):
+            client.send(PROTOCOL_HEADER, frame(HEARTBEAT, 0, b"") * 9000)
+        client.await_end()
+    logged("more than 65536 bytes before its connection was open")
 
 
 @varve_only

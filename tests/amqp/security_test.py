@@ -78,9 +78,11 @@ RIGHTS = [
     (["create queue %new"], lambda ch, p: ch.queue_declare(p + "new")),
     (["create queue-prefix amq.gen-"], lambda ch, p: ch.queue_declare("", exclusive=True)),
     (["describe queue %q"], lambda ch, p: depth(ch, p + "q")),
-    (["create queue %new", "write exchange %x"],
+    (["create queue %new", "read queue %new", "write exchange %x"],
      lambda ch, p: ch.queue_declare(p + "new", arguments={"x-dead-letter-exchange": p + "x"})),
-    (["create queue %new", "write queue %q"], lambda ch, p: ch.queue_declare(
+    (["create queue %new", "read queue %new", "write exchange amq.default"],
+     lambda ch, p: ch.queue_declare(p + "new", arguments={"x-dead-letter-exchange": ""})),
+    (["create queue %new", "read queue %new", "write queue %q"], lambda ch, p: ch.queue_declare(
         p + "new", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": p + "q"})),
     (["create queue %new", "read topic events"],
      lambda ch, p: ch.queue_declare(p + "new", arguments={"x-varve-topic": "events"})),
@@ -88,11 +90,12 @@ RIGHTS = [
     (["read queue %q"], lambda ch, p: ch.queue_purge(p + "q")),
     (["read queue %q"], lambda ch, p: ch.basic_get(p + "q")),
     (["read queue %q"], lambda ch, p: Inbox(ch, p + "q")),
+    (["read queue amq.rabbitmq.reply-to"], lambda ch, p: Inbox(ch, "amq.rabbitmq.reply-to", auto_ack=True)),
     (["read exchange %x", "write queue %q"], lambda ch, p: ch.queue_bind(p + "q", p + "x")),
     (["read exchange %x", "write queue %q"], lambda ch, p: ch.queue_unbind(p + "q", p + "x")),
     (["create exchange %new"], lambda ch, p: ch.exchange_declare(p + "new")),
     (["describe exchange %x"], lambda ch, p: ch.exchange_declare(p + "x", passive=True)),
-    (["create exchange %new", "write exchange %x"],
+    (["create exchange %new", "read exchange %new", "write exchange %x"],
      lambda ch, p: ch.exchange_declare(p + "new", arguments={"alternate-exchange": p + "x"})),
     (["delete exchange %x"], lambda ch, p: ch.exchange_delete(p + "x")),
     (["read exchange %x", "write exchange %y"], lambda ch, p: ch.exchange_bind(p + "y", p + "x")),
@@ -154,17 +157,21 @@ def test_the_other_methods_need_no_right():
         wait_for(lambda: depth(setup, queue) == 1, "the recovered message")
 
 
-def test_direct_reply_to_needs_only_the_rights_for_the_request():
+def test_direct_reply_to_needs_rights_on_its_fixed_name():
     broker = secured()
     client_user, server_user = broker.add_user(), broker.add_user()
     with broker.login("admin") as admin, broker.login(client_user) as client, broker.login(server_user) as server:
         queue = declare(admin.channel())
         broker.allow(client_user, f"write queue {queue}")
         broker.allow(server_user, f"read queue {queue}")
+        broker.allow(client_user, "read queue amq.rabbitmq.reply-to")
         requests = Inbox(server.channel(), queue, auto_ack=True)
         replies = Inbox(client.channel(), "amq.rabbitmq.reply-to", auto_ack=True)
         publish(replies.channel, queue, "ping", reply_to="amq.rabbitmq.reply-to")
         requests.wait(1)
+        with refused(403):
+            send(server.channel(), "", requests.properties[0].reply_to)
+        broker.allow(server_user, "write queue amq.rabbitmq.reply-to")
         publish(requests.channel, requests.properties[0].reply_to, "pong")
         assert replies.wait(1) == [b"pong"]
 
