@@ -1,5 +1,6 @@
 """Debian's kcat, kafka-python and confluent-kafka write and read records, and so does gRPC."""
 import contextlib
+import urllib.request
 
 import confluent_kafka
 import kafka
@@ -117,6 +118,20 @@ def test_consumers_read_a_compacted_log_to_its_end():
             assert read_with_kcat(cluster, "t", *options) == wanted
             records = read_with_kafka_python(cluster, "t", max_partition_fetch_bytes=limit)
             assert [f"{record.offset} {record.key.decode()}" for record in records] == wanted
+
+
+def test_metrics_tell_kafka_from_grpc():
+    with Cluster() as cluster:
+        cluster.kcat("-P", "-t", "t", stdin="a\nb\n")
+        cluster.varve("produce", "t", "c")
+        cluster.kcat("-C", "-t", "t", "-e")
+        with urllib.request.urlopen(f"http://{cluster.brokers[1].http}/metrics", timeout=60) as page:
+            lines = page.read().decode().splitlines()
+        for sample in ['records_in_total{topic="t",api="kafka"} 2', 'records_in_total{topic="t",api="varve"} 1',
+                       'records_out_total{topic="t",api="kafka"} 3',
+                       'requests_total{api="varve",method="varve.v1.LogService/Fetch"} 0']:
+            assert f"varve_{sample}" in lines, sample
+        assert any('{api="kafka",method="varve.v1.LogService/Fetch"}' in line for line in lines)
 
 
 main(globals())

@@ -3,6 +3,7 @@ import re
 import ssl
 import struct
 import subprocess
+import sys
 import time
 
 import kafka
@@ -17,7 +18,7 @@ from kafka.admin import (
     ResourceType,
 )
 
-from kafka_cluster import main, wait_for
+from kafka_cluster import main, run, wait_for
 from secure_cluster import MECHANISMS, SecureCluster, fetch_request, password_of, produce_request, upsertion
 from wire_client import WireClient, error_codes
 
@@ -242,6 +243,23 @@ def test_a_user_over_its_quota_is_slowed_and_another_is_not():
             assert time.monotonic() - began >= (pause - 1) / 1000
     set_quota("slow", producer_byte_rate=None, consumer_byte_rate=None)
     assert cluster.administer("DescribeClientQuotas", 1)["entries"] == []
+
+
+def test_a_login_beyond_the_connection_quota_is_disconnected():
+    cluster.add_user("few")
+    run(["env", "VARVE_USER=admin", f"VARVE_PASSWORD={password_of('admin')}", sys.argv[2], "quota", "set", "few",
+         "--connections", "1", "--server", cluster.servers, "--tls-ca", cluster.ca])
+
+    def logs_in():
+        with cluster.connect() as client:
+            client.ask("SaslHandshake", 1, mechanism="PLAIN")
+            client.send("SaslAuthenticate", 2, auth_bytes=f"\0few\0{password_of('few')}".encode())
+            return bool(client.socket.recv(1))
+
+    with cluster.connect("few"):
+        assert not logs_in()
+        await_log("quota of 1 connections")
+    wait_for(logs_in, "the closed connection to be released")
 
 
 def test_a_connection_that_never_logs_in_is_closed():

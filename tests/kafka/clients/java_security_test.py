@@ -35,9 +35,9 @@ def test_tools_administer_users_that_log_in_with_each_mechanism():
         consumed = run("ann", sha512, "console-consumer", "--topic", "t", "--group", "g", "--from-beginning",
                        "--timeout-ms", "8000")
         assert consumed.split() == ["a", "b"], consumed
-        assert "PartitionCount: 1" in run("ann", plain, "topics", "--describe", "--topic", "t")
+        assert "PartitionCount: 1" in run("admin", plain, "topics", "--describe", "--topic", "t")
         run("admin", plain, "acls", "--remove", "--force", "--topic", "t")
-        assert run("ann", sha512, "topics", "--list").split() == []
+        assert run("ann", plain, "topics", "--list").split() == []
 
 
 main(globals())

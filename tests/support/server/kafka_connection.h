@@ -84,11 +84,15 @@ class KafkaConnection final : private SessionOutput {
 
   KafkaConnection(SimScheduler& scheduler, Services services, HandlerOptions options = {},
                   const ApiTable& apis = AllApis())
+      : KafkaConnection(scheduler, std::make_shared<SessionShared>(apis, services,
+                                                                   scheduler.clock(), options)) {}
+  // Connections with the same `shared` belong to one listener.
+  KafkaConnection(SimScheduler& scheduler, const std::shared_ptr<SessionShared>& shared)
       : scheduler_(scheduler),
         executor_(std::make_shared<StoppableExecutor>(scheduler.NewExecutor("kafka"))),
-        session_(std::make_shared<Session>(
-            std::make_shared<SessionShared>(apis, services, scheduler.clock(), options), executor_,
-            SessionPeer{{{"127.0.0.1"}}, "localhost:9092"}, static_cast<SessionOutput&>(*this))) {}
+        session_(std::make_shared<Session>(shared, executor_,
+                                           SessionPeer{{{"127.0.0.1"}}, "localhost:9092"},
+                                           static_cast<SessionOutput&>(*this))) {}
   ~KafkaConnection() override {
     session_->Close(absl::OkStatus());
     executor_->Stop();
