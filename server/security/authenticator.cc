@@ -12,7 +12,11 @@ namespace {
 
 constexpr size_t kServerNonceBytes = 24;
 
-absl::Status WrongPassword() {
+absl::Status WrongPassword(const SecurityStore& store) {
+  if (store.Read([](const SecurityData& data) { return data.users.empty(); }))
+    return MakeError(Reason::UNAUTHENTICATED,
+                     "the cluster has no users yet: start a broker with "
+                     "security.admin_password_file to create the user admin");
   return MakeError(Reason::UNAUTHENTICATED, "the user name or the password is wrong");
 }
 
@@ -115,7 +119,7 @@ absl::StatusOr<Identity> StoreAuthenticator::Conclude(const RequestContext& conn
       limiter_.SourceOf(connection.origin.address, attempt.user), attempt.credential != 0);
   if (verdict == LoginLimiter::Verdict::kAccepted) return attempt;
   return Fail(connection, attempt,
-              verdict == LoginLimiter::Verdict::kWrong ? WrongPassword() : LoginThrottled());
+              verdict == LoginLimiter::Verdict::kWrong ? WrongPassword(store_) : LoginThrottled());
 }
 
 std::optional<absl::StatusOr<Identity>> StoreAuthenticator::TryPassword(
@@ -147,7 +151,7 @@ std::optional<absl::StatusOr<Identity>> StoreAuthenticator::TryPassword(
   attempt.credential = 0;
   // A repeated wrong password is no new guess. If it counted, one client with an old password would
   // lock out the other clients of that user on its host.
-  if (rejected_before) return Outcome(Fail(connection, attempt, WrongPassword()));
+  if (rejected_before) return Outcome(Fail(connection, attempt, WrongPassword(store_)));
   if (!limiter_.Throttled(limiter_.SourceOf(connection.origin.address, login.user)))
     return std::nullopt;
   Conclude(connection, attempt).IgnoreError();

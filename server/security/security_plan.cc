@@ -192,8 +192,16 @@ absl::StatusOr<SecurityPlan> PlanCreateAcls(const SecurityData& data,
 
 absl::StatusOr<SecurityPlan> PlanDeleteAcls(const SecurityData& data,
                                             const SecurityChange& change) {
+  // The controller's shard also carries heartbeats, so the work of one change must stay small.
+  constexpr size_t kMaxAclsScanned = 20 * kMaxAcls;
+  size_t scanned = 0;
   SecurityPlan plan;
   for (const AclFields& filter : change.delete_acls().acls()) {
+    if (!filter.has_user()) scanned += data.acls.size();
+    if (scanned > kMaxAclsScanned)
+      return MakeError(Reason::REQUEST_TOO_LARGE,
+                       "the filters that name no user would scan more than ", kMaxAclsScanned,
+                       " ACLs; send fewer in one request");
     auto* deleted = plan.result.add_deleted();
     for (const Acl& acl : data.acls.Find(FilterOf(filter))) {
       if (plan.records.size() == kMaxAclsDeletedAtOnce) return TooManyDeletedAcls();

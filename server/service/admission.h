@@ -26,7 +26,10 @@ struct Admission {
                                          const Request& request, Reply<T> reply) const {
     const RequestScope scope = ScopeOf(request);
     auto permit = gate.Admit(context, rpc, scope);
-    if (permit.ok() && audits && RowOf(rpc).kind == RpcKind::kChange && AuditsChanges(gate))
+    bool changes = audits;
+    if constexpr (requires { request.validate_only; }) changes = changes && !request.validate_only;
+    if constexpr (requires { request.dry_run; }) changes = changes && !request.dry_run;
+    if (permit.ok() && changes && RowOf(rpc).kind == RpcKind::kChange && AuditsChanges(gate))
       reply = Audited(gate, context, rpc, DescribeScope(scope), std::move(reply));
     absl::Status status = permit.ok() ? CheckFeatures(request.required_features) : permit.status();
     auto pending =

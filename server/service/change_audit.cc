@@ -24,9 +24,10 @@ std::string DescribeScope(const RequestScope& scope) {
 void AuditChange(const Gate& gate, const RequestContext& context, Rpc rpc, const std::string& what,
                  const absl::Status& outcome) {
   const ErrorInfo& error = InfoOf(ReasonOf(outcome));
-  if (!outcome.ok() && error.retryable && error.outcome == Outcome::NOT_APPLIED) return;
-  const std::string_view method = RowOf(rpc).method;
   const bool denied = ReasonOf(outcome) == Reason::PERMISSION_DENIED;
+  // Any user can cause refusals cheaply, and could use up the rate limit of changes with them.
+  if (!outcome.ok() && !denied && error.outcome == Outcome::NOT_APPLIED) return;
+  const std::string_view method = RowOf(rpc).method;
   gate.security()->Audit(denied ? AuditKind::kDenied : AuditKind::kChange, context,
                          method.substr(method.find('/') + 1),
                          StrCat(outcome.ok() ? std::string_view("OK") : error.name, ": ", what));

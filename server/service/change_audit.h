@@ -14,7 +14,7 @@ namespace varve::server {
 bool AuditsChanges(const Gate& gate);
 // The resources of a request: topic "a", group "b".
 std::string DescribeScope(const RequestScope& scope);
-// Leaves out refusals that the client answers by retrying, such as NOT_LEADER.
+// Leaves out a request that is known to have changed nothing, unless it was denied.
 void AuditChange(const Gate& gate, const RequestContext& context, Rpc rpc, const std::string& what,
                  const absl::Status& outcome);
 

@@ -67,7 +67,7 @@ std::string AuditedQuota(const AlterQuotaRequest& request) {
   if (request.consume_bytes_per_second)
     text += StrCat(", consume_bytes_per_second=", *request.consume_bytes_per_second);
   if (request.connections) text += StrCat(", connections=", *request.connections);
-  return request.validate_only ? text + ", validate only" : text;
+  return text;
 }
 
 // A certificate does not qualify: its holder could otherwise keep access after it has expired.
@@ -237,8 +237,8 @@ void LocalSecurityService::DeleteAcls(RequestContext context, DeleteAclsRequest 
 
 void LocalSecurityService::AlterQuota(RequestContext context, AlterQuotaRequest request,
                                       Done<Quota> reply) {
-  const Call call{
-      Rpc::kAlterQuota, request.required_features, {AuditedQuota(request)}, request.user.size()};
+  Call call{Rpc::kAlterQuota, request.required_features, {}, request.user.size()};
+  if (!request.validate_only) call.audited = {AuditedQuota(request)};
   const std::string user = request.user;
   Change(
       context, call, std::move(reply), [request = std::move(request)] { return ChangeOf(request); },

@@ -205,6 +205,16 @@ TEST_F(SecuredClusterTest, ARequestNeedsARightOnEachResourceThatItNames) {
   EXPECT_EQ(Denied(&TransactionService::AbortInPartition, {.topic = "mine"}), "cluster");
 }
 
+TEST_F(SecuredClusterTest, OnlyChangesThatTookEffectAreAudited) {
+  StartWithAnn();
+  audit_.clear();
+  EXPECT_FALSE(Ask(ann_, &BrokerService::CreateTopic, {.name = "mine"}).ok());
+  EXPECT_TRUE(
+      Ask(admin_, &BrokerService::CreateTopic, {.name = "new", .validate_only = true}).ok());
+  EXPECT_TRUE(Ask(ann_, &BrokerService::DeleteTopic, {.name = "mine"}).ok());
+  EXPECT_EQ(audit_, "ann DeleteTopic OK: topic \"mine\"\n");
+}
+
 TEST_F(SecuredClusterTest, ListingsShowOnlyWhatTheCallerMayDescribe) {
   StartWithAnn();
   Allow({AclFor("ann", Operation::kRead, Resource::Kind::kGroup, "g")});
