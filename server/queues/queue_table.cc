@@ -69,7 +69,7 @@ void QueueTable::Erase(Queue& queue) {
   queue.DeleteRecords();
   SetDeadline(slot->second, std::nullopt);
   SetLiveBytes(slot->second, 0);
-  awaiting_forwarder_.erase(queue.id());
+  awaiting_forwarder_.queues.erase(queue.id());
   by_name_.erase(queue.name());
   slots_.erase(slot);
 }
@@ -101,13 +101,20 @@ void QueueTable::Activate(uint64_t id) {
   if (slot != slots_.end() && !std::exchange(slot->second.active, true)) active_.push_back(id);
 }
 
-void QueueTable::OnChunksFetched() {
-  for (const uint64_t id : std::exchange(awaiting_chunks_, {})) Activate(id);
+// The first queue may take all that the others wait for, so each is first in its turn.
+void QueueTable::ActivateInTurn(Waiters& waiters) {
+  if (waiters.queues.empty()) return;
+  auto at = waiters.queues.upper_bound(waiters.last_first);
+  waiters.last_first = at == waiters.queues.end() ? *waiters.queues.begin() : *at;
+  for (; !waiters.queues.empty(); at = waiters.queues.erase(at)) {
+    if (at == waiters.queues.end()) at = waiters.queues.begin();
+    Activate(*at);
+  }
 }
 
-void QueueTable::OnForwarderCredit() {
-  for (const uint64_t id : std::exchange(awaiting_forwarder_, {})) Activate(id);
-}
+void QueueTable::OnChunksFetched() { ActivateInTurn(awaiting_chunks_); }
+
+void QueueTable::OnForwarderCredit() { ActivateInTurn(awaiting_forwarder_); }
 
 void QueueTable::PlanReads(std::vector<StoreRead>* reads) {
   for (size_t i = 0; i < kQueueReadsPerStep && !reading_.empty(); ++i, reading_.pop_front()) {
@@ -133,8 +140,8 @@ void QueueTable::Advance(absl::FunctionRef<void(Queue&)> expire) {
     MarkUsed(slot);
     const QueueWaits waits = slot.queue->Advance();
     slot.retries = waits.retry;
-    if (waits.chunks) awaiting_chunks_.insert(id);
-    if (waits.forwarder) awaiting_forwarder_.insert(id);
+    if (waits.chunks) awaiting_chunks_.queues.insert(id);
+    if (waits.forwarder) awaiting_forwarder_.queues.insert(id);
     // A queue that has filled the step goes last. One that needs an empty step goes first.
     slot.active = step.crowded() || !step.has_room();
     if (slot.active) {

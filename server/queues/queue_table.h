@@ -46,7 +46,7 @@ class QueueTable {
   void Save();
 
   [[nodiscard]] bool has_work() const { return !active_.empty() || !reading_.empty(); }
-  [[nodiscard]] bool awaits_chunks() const { return !awaiting_chunks_.empty(); }
+  [[nodiscard]] bool awaits_chunks() const { return !awaiting_chunks_.queues.empty(); }
   [[nodiscard]] std::optional<MonoTime> NextDeadline() const;
 
  private:
@@ -58,6 +58,11 @@ class QueueTable {
     std::optional<MonoTime> deadline = std::nullopt;
     uint64_t live_bytes = 0;
   };
+  struct Waiters {
+    std::set<uint64_t> queues;
+    uint64_t last_first = 0;
+  };
+  void ActivateInTurn(Waiters& waiters);
   absl::StatusOr<Queue*> Insert(uint64_t id, pb::QueueDefinitionValue stored);
   void MarkUsed(Slot& slot);
   void SetDeadline(Slot& slot, std::optional<MonoTime> deadline);
@@ -75,8 +80,8 @@ class QueueTable {
   std::vector<uint64_t> used_;
   std::deque<uint64_t> reading_;
   std::set<uint64_t> in_reading_;
-  std::set<uint64_t> awaiting_chunks_;
-  std::set<uint64_t> awaiting_forwarder_;
+  Waiters awaiting_chunks_;
+  Waiters awaiting_forwarder_;
   std::set<std::pair<MonoTime, uint64_t>> deadlines_;
 };
 

@@ -334,6 +334,17 @@ TEST_F(QueueCoreTest, ADeadLetterStaysUntilItsPublishIsConfirmed) {
   EXPECT_EQ(host_.CountKeys('m') + host_.CountKeys('g'), 0U);
 }
 
+TEST_F(QueueCoreTest, QueuesTakeTurnsAtTheCreditForDeadLetters) {
+  for (const char* name : {"first", "second"}) {
+    one_.Call(DeclareOf(name, {kDeadLetters, {"x-max-length", "integer: 0"}}));
+    one_.Send(std::vector(2, PublishOf(name, name)));
+    one_.Sync();
+  }
+  one_.Call(CreditOf(0, 1));
+  one_.Call(CreditOf(0, 1));
+  EXPECT_NE(one_.dead_letters.at(0).queue_id(), one_.dead_letters.at(1).queue_id());
+}
+
 TEST_F(QueueCoreTest, AFeedMovesItsCursorWithItsRecords) {
   Declare({{"x-varve-topic", "text: 'orders'"}});
   pb::QueueCommand feed =
