@@ -4,7 +4,7 @@ set(here ${CMAKE_CURRENT_SOURCE_DIR})
 set(programs $<TARGET_FILE:varved> $<TARGET_FILE:varve> $<TARGET_FILE:varve-history-check>)
 
 # Debian's pika and Celery.
-foreach(name celery_test delivery_test errors_test patterns_test protocol_test security_test)
+foreach(name celery_test delivery_test errors_test patterns_test protocol_test security_test storage_test)
   varve_script_test(amqp.${name} LABELS process COMMAND ${python} ${here}/${name}.py ${programs})
 endforeach()
 
