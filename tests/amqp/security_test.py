@@ -1,5 +1,6 @@
 """A broker that requires TLS and a login: mechanisms, the rights of every method, revocation and quotas."""
 import atexit
+import collections
 import contextlib
 import functools
 import os
@@ -35,10 +36,13 @@ class SecuredBroker(Cluster):
         self.varve("user", "create", user, "--password-stdin", stdin=password_of(user))
         return user
 
-    def allow(self, user, right):
-        """`right` is "OPERATION KIND NAME"."""
-        operation, kind, name = right.split()
-        self.varve("acl", "allow", user, f"--{operation}", f"--{kind}", name)
+    def allow(self, user, *rights):
+        """Each right is "OPERATION KIND NAME"."""
+        resources = collections.defaultdict(list)
+        for operation, kind, name in map(str.split, rights):
+            resources[operation] += [f"--{kind}", name]
+        for operation, flags in resources.items():
+            self.varve("acl", "allow", user, f"--{operation}", *flags)
 
     def login(self, user, password=None, certificate=False):
         context = ssl.create_default_context(cafile=self.tls / "ca.crt")
@@ -84,8 +88,8 @@ RIGHTS = [
      lambda ch, p: ch.queue_declare(p + "new", arguments={"x-dead-letter-exchange": ""})),
     (["create queue %new", "read queue %new", "write queue %q"], lambda ch, p: ch.queue_declare(
         p + "new", arguments={"x-dead-letter-exchange": "", "x-dead-letter-routing-key": p + "q"})),
-    (["create queue %new", "read topic events"],
-     lambda ch, p: ch.queue_declare(p + "new", arguments={"x-varve-topic": "events"})),
+    (["create queue %new", "read topic source"],
+     lambda ch, p: ch.queue_declare(p + "new", arguments={"x-varve-topic": "source"})),
     (["delete queue %q"], lambda ch, p: ch.queue_delete(p + "q")),
     (["read queue %q"], lambda ch, p: ch.queue_purge(p + "q")),
     (["read queue %q"], lambda ch, p: ch.basic_get(p + "q")),
@@ -100,7 +104,7 @@ RIGHTS = [
     (["delete exchange %x"], lambda ch, p: ch.exchange_delete(p + "x")),
     (["read exchange %x", "write exchange %y"], lambda ch, p: ch.exchange_bind(p + "y", p + "x")),
     (["read exchange %x", "write exchange %y"], lambda ch, p: ch.exchange_unbind(p + "y", p + "x")),
-    (["read exchange %x", "write topic events"], lambda ch, p: ch.exchange_bind("varve.topic.events", p + "x")),
+    (["read exchange %x", "write topic bound"], lambda ch, p: ch.exchange_bind("varve.topic.bound", p + "x")),
     (["write exchange %x"], lambda ch, p: send(ch, p + "x", "key")),
     (["write queue %q"], lambda ch, p: send(ch, "", p + "q")),
     (["write queue %q", "write queue %r"], lambda ch, p: send(ch, "", p + "q", headers={"BCC": [p + "r"]})),
@@ -109,29 +113,31 @@ RIGHTS = [
 
 
 def test_each_method_needs_each_of_its_rights_and_no_other():
+    """Round N withholds the Nth right of every case. A case that has no Nth right must succeed."""
     broker = secured()
-    broker.varve("topic", "create", "events")
+    for topic in ("source", "bound", "events"):
+        broker.varve("topic", "create", topic)
     user = broker.add_user()
-    with broker.login("admin") as admin, broker.login(user) as connection:
+    cases = [(f"case{number}-", [right.replace("%", f"case{number}-") for right in rights], action)
+             for number, (rights, action) in enumerate(RIGHTS)]
+    with broker.login("admin") as admin:
         setup = admin.channel()
-        for number, (patterns, action) in enumerate(RIGHTS):
-            prefix = f"case{number}-"
-            rights = [pattern.replace("%", prefix) for pattern in patterns]
-            for name in "qr":
-                setup.queue_declare(prefix + name)
-            for name in "xy":
-                setup.exchange_declare(prefix + name)
-            for withheld in [*rights, None]:
-                broker.varve("acl", "delete", user, "--yes", "--if-exists")
-                for right in rights:
-                    if right != withheld:
-                        broker.allow(user, right)
+        for prefix, _, _ in cases:
+            for queue, exchange in ("qx", "ry"):
+                setup.queue_declare(prefix + queue)
+                setup.exchange_declare(prefix + exchange)
+    for withheld in range(max(len(rights) for rights, _ in RIGHTS) + 1):
+        due = [case for case in cases if len(case[1]) >= withheld]
+        broker.varve("acl", "delete", user, "--yes", "--if-exists")
+        broker.allow(user, *(right for _, rights, _ in due for n, right in enumerate(rights) if n != withheld))
+        with broker.login(user) as connection:
+            for prefix, rights, action in due:
                 try:
-                    with refused(403, "ACCESS_REFUSED") if withheld else contextlib.nullcontext():
+                    with refused(403, "ACCESS_REFUSED") if withheld < len(rights) else contextlib.nullcontext():
                         action(channel := connection.channel(), prefix)
                         channel.close()
                 except Exception as error:
-                    raise AssertionError(f"{rights} without {withheld}") from error
+                    raise AssertionError(f"{rights} in round {withheld}") from error
 
 
 def test_the_other_methods_need_no_right():
