@@ -93,7 +93,10 @@ void Queue::Store(const pb::QueuePublish& publish) {
   if (WindowFor(publish) != nullptr)
     window_.Add(publish.deduplication_id(), now_ms + settings_.deduplication_ms);
   counters_.set_published(counters_.published() + 1);
-  if (publish.delay_ms() <= 0) return backlog_.Append(MessageOf(publish), consumers().size() > 0);
+  // A length limit consumes the head too, and should hold by the time the publish is confirmed.
+  const bool consumed =
+      consumers().size() > 0 || settings_.max_length || settings_.max_length_bytes;
+  if (publish.delay_ms() <= 0) return backlog_.Append(MessageOf(publish), consumed);
   delayed_.Add(MessageOf(publish), now_ms + std::min(publish.delay_ms(), kMaxQueueDurationMs));
 }
 

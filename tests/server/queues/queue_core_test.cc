@@ -141,8 +141,9 @@ TEST_F(QueueCoreTest, ConsumersTakeTurnsWithinTheirPriority) {
   Consume(one_, 3, 1, "priority: 5");
   PublishMany(5, 0);
   std::vector<uint64_t> consumers;
+  consumers.reserve(one_.deliveries.size());
   for (const pb::QueueDelivery& each : one_.deliveries) consumers.push_back(each.consumer());
-  EXPECT_THAT(consumers, ElementsAre(3, 1, 2, 1, 2));
+  EXPECT_THAT(consumers, ElementsAre(3U, 1U, 2U, 1U, 2U));
 }
 
 TEST_F(QueueCoreTest, OnlyTheOldestConsumerOfASingleActiveQueueIsServed) {
@@ -296,6 +297,15 @@ TEST_F(QueueCoreTest, DropHeadKeepsTheNewestBytes) {
   EXPECT_THAT(Peek(), ElementsAre("bb", "c"));
 }
 
+TEST_F(QueueCoreTest, ABurstIsTrimmedBeforeItIsConfirmed) {
+  Declare({{"x-max-length", "integer: 100"}});
+  std::vector commands(1'000, PublishOf("q", "a"));
+  commands.push_back(CommandFrom("queue: 'q' describe {}"));
+  const uint64_t describe = one_.Send(commands);
+  one_.Sync();
+  EXPECT_EQ(one_.replies[describe].messages(), 100U);
+}
+
 TEST_F(QueueCoreTest, ARefusalIsRepeatedAfterAFailoverAndIsNoDuplicate) {
   Declare({{"x-max-length", "integer: 1"},
            {"x-overflow", "text: 'reject-publish-dlx'"},
@@ -401,6 +411,7 @@ TEST_F(QueueCoreTest, ANewLeaderDoesNotReadTheBacklogAndAHeldMessagePinsOneChunk
   Consume(one_, 1, 20'000);
   ASSERT_EQ(one_.deliveries.size(), 19'999U);
   std::vector<pb::QueueCommand> acknowledgements;
+  acknowledgements.reserve(one_.deliveries.size());
   for (const auto& each : one_.deliveries)
     acknowledgements.push_back(SettleOf(queue_, each.id(), Settle::ACKNOWLEDGE));
   one_.Send(acknowledgements);
