@@ -1,4 +1,5 @@
 """varve.v1.QueueService as a program in any language sees it."""
+import base64
 import contextlib
 import functools
 import queue as threads
@@ -7,7 +8,7 @@ import sys
 import tempfile
 
 import grpc
-from queue_cluster import SOURCE, await_counts, main, shared, unique, wait_for
+from queue_cluster import SOURCE, Cluster, await_counts, main, shared, unique, wait_for
 
 with tempfile.TemporaryDirectory() as generated:
     subprocess.run(["protoc", f"-I{SOURCE / 'proto'}", f"--python_out={generated}", "varve/v1/error.proto",
@@ -16,6 +17,7 @@ with tempfile.TemporaryDirectory() as generated:
     from varve.v1 import error_pb2, queue_pb2
 
 METHODS = queue_pb2.DESCRIPTOR.services_by_name["QueueService"].methods_by_name
+Value = queue_pb2.QueueValue
 
 
 @functools.cache
@@ -23,11 +25,12 @@ def channel(node):
     return grpc.insecure_channel(shared().brokers[node].grpc, [("grpc.max_receive_message_length", -1)])
 
 
-def call(method, node=1, timeout=60, **fields):
+def call(method, node=1, timeout=60, over=None, metadata=None, **fields):
     request = getattr(queue_pb2, METHODS[method].input_type.name)
     reply = getattr(queue_pb2, METHODS[method].output_type.name)
-    return channel(node).unary_unary(f"/varve.v1.QueueService/{method}", request.SerializeToString,
-                                     reply.FromString)(request(**fields), timeout=timeout)
+    stub = (over or channel(node)).unary_unary(f"/varve.v1.QueueService/{method}", request.SerializeToString,
+                                               reply.FromString)
+    return stub(request(**fields), timeout=timeout, metadata=metadata)
 
 
 def reason_of(status):
@@ -174,7 +177,7 @@ def test_a_message_keeps_its_properties_and_may_have_7_mib():
     sent = queue_pb2.QueueMessage(
         body=b"\xff" * (7 << 20), message_id="m", content_type="c", content_encoding="e", correlation_id="i",
         reply_to="r", type="t", app_id="a", priority=3, ttl_ms=3_600_000, timestamp=17, routing_key=name,
-        headers={"real": {"real": 0.5}, "when": {"timestamp": 5}, "null": {}, "empty": {"array": {}}})
+        headers={"real": Value(real=0.5), "when": Value(timestamp=5), "null": Value(), "empty": Value(array={})})
     call("Send", queue=name, messages=[sent] * 2)
     call("Send", queue=name, messages=[sent])
     assert call("Peek", 2, queue=name, max_messages=3).deliveries[0].message == sent
@@ -194,9 +197,9 @@ def test_queues_are_listed_in_pages():
 
 
 def nested(depth):
-    value = {"integer": 1}
+    value = Value(integer=1)
     for _ in range(depth):
-        value = {"table": {"fields": {"inner": value}}}
+        value = Value(table={"fields": {"inner": value}})
     return {"headers": {"outer": value}}
 
 
@@ -205,9 +208,9 @@ def test_bad_requests_are_refused_whole():
     for message, reason, text in [
             ({"priority": 256}, "INVALID_MESSAGE", "message 2 of the request: priority"),
             ({"ttl_ms": -1}, "INVALID_MESSAGE", "ttl_ms"), ({"delay_ms": 2**62}, "INVALID_MESSAGE", "delay_ms"),
-            ({"headers": {"h" * 256: {}}}, "INVALID_MESSAGE", "255 bytes"), (nested(16), "INVALID_MESSAGE", "deep"),
-            (nested(25), "REQUEST_TOO_LARGE", "deep"),
-            ({"headers": {"h": {"binary": bytes(300_000)}}}, "MESSAGE_TOO_LARGE", "headers")]:
+            ({"headers": {"h" * 256: Value()}}, "INVALID_MESSAGE", "255 bytes"),
+            (nested(16), "INVALID_MESSAGE", "deep"), (nested(25), "REQUEST_TOO_LARGE", "deep"),
+            ({"headers": {"h": Value(binary=bytes(300_000))}}, "MESSAGE_TOO_LARGE", "headers")]:
         with refused(reason, text):
             call("Send", queue=name, messages=[{"body": b"good"}, message])
     for method, fields in [
@@ -223,6 +226,45 @@ def test_bad_requests_are_refused_whole():
         assert settle(queue_pb2.QueueDelivery(receipt=receipt)) == ["UNKNOWN_DELIVERY"]
     assert not call("Send", queue=name, messages=[nested(15)]).results[0].HasField("error")
     assert len(call("Peek", queue=name, max_messages=10).deliveries) == 1
+
+
+def test_calls_need_rights_and_quota_and_a_lease_belongs_to_its_user():
+    cluster = Cluster(settings={"security.authentication": "required"})
+    password = cluster.directory / "password"
+    password.write_text("a long secret")
+    cluster.brokers[1].settings["security.admin_password_file"] = password
+    with cluster, grpc.insecure_channel(cluster.servers) as connection:
+        def as_user(user, method, **fields):
+            login = "Basic " + base64.b64encode(f"{user}:a long secret".encode()).decode()
+            return call(method, over=connection, metadata=[("authorization", login)], **fields)
+
+        admin = ("--user", "admin", "--password-file", password)
+        cluster.varve("user", "create", "anna", "--password-stdin", *admin, stdin="a long secret")
+        cluster.varve("acl", "allow", "anna", "--read", "--queue", "hers", *admin)
+        cluster.varve("queue", "create", "hers", "his", *admin)
+        cluster.varve("queue", "send", "his", "private", *admin)
+        with refused("UNAUTHENTICATED"):
+            call("ListQueues", over=connection)
+        assert [queue.name for queue in as_user("anna", "ListQueues").queues] == ["hers"]
+        assert not as_user("anna", "Receive", queue="hers").deliveries
+        for method in ("CreateQueue", "DescribeQueue", "DeleteQueue", "PurgeQueue", "Peek", "Redrive", "Receive"):
+            with refused("PERMISSION_DENIED"):
+                as_user("anna", method, queue="his")
+        with refused("PERMISSION_DENIED"):
+            as_user("anna", "Send", queue="hers", messages=[{}])
+        with refused("PERMISSION_DENIED"):
+            as_user("anna", "Redrive", queue="hers", target="his")
+        lease = [{"receipt": as_user("admin", "Receive", queue="his").deliveries[0].receipt}]
+        assert reason_of(as_user("anna", "Settle", settlements=lease).results[0].error) == "UNKNOWN_DELIVERY"
+        assert reason_of(as_user("admin", "Settle", settlements=lease).results[0].error) == "OK"
+
+        cluster.varve("topic", "create", "log", *admin)
+        cluster.varve("acl", "allow", "anna", "--write", "--topic", "log", *admin)
+        cluster.varve("quota", "set", "anna", "--produce-rate", "1KiB", *admin)
+        large = {"exchange": "varve.topic.log", "messages": [{"body": bytes(100_000)}]}
+        assert reason_of(as_user("anna", "Send", **large).results[0].error) == "OK"
+        with refused("QUOTA_EXCEEDED"):
+            as_user("anna", "Send", **large)
 
 
 if __name__ == "__main__":
