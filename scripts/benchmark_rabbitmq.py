@@ -25,7 +25,7 @@ RABBITMQ_SERVER = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")
 START_SECONDS = 180
 # Three publishers and three consumers on one queue; perf-test spreads them over the nodes.
 HEAVY_LOAD = ("--producers", "3", "--consumers", "3", "--confirm", "500", "--qos", "500", "--multi-ack-every", "100")
-LIGHT_LOAD = ("--producers", "1", "--consumers", "1", "--confirm", "1", "--qos", "10", "--rate", "100")
+LIGHT_LOAD = ("--producers", "1", "--consumers", "1", "--confirm", "100", "--qos", "100", "--rate", "100")
 Figures = dict[str, float]
 
 

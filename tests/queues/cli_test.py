@@ -140,7 +140,7 @@ def test_amqp_clients_share_queues_messages_and_bindings():
             {"exchange": "amq.topic", "routing_key": f"{name}.#", "arguments": {}}]
         assert f"{name}.#" in queue("describe", name)
         queue("send", "amq.topic", "--exchange", "--routing-key", f"{name}.a", "-H", "tenant=acme", "--id", "7",
-              "--content-type", "text/plain", "--ttl", "1h", "--", "native")
+              "--content-type", "text/plain", "--ttl", "1h", "native")
         _, properties, body = channel.basic_get(name, auto_ack=True)
         assert (body, properties.headers, properties.message_id, properties.content_type, properties.expiration) == (
             b"native", {"tenant": "acme"}, "7", "text/plain", "3600000")
