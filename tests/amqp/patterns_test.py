@@ -202,8 +202,8 @@ def test_deleting_a_queue_cancels_its_consumers():
 
 def test_properties_and_bodies_arrive_unchanged():
     headers = {"text": "ünï", "bytes": b"\xff\0", "small": 1, "large": 2**40, "negative": -5, "flag": True,
-               "none": None, "decimal": decimal.Decimal("1.25"), "list": [1, "a", [{"deep": False}]], "table": {"empty": ""},
-               "time": datetime.datetime(2020, 1, 2, 3, 4, 5, tzinfo=datetime.UTC)}
+               "none": None, "decimal": decimal.Decimal("1.25"), "list": [1, "a", [{"deep": False}]],
+               "table": {"empty": ""}, "time": datetime.datetime(2020, 1, 2, 3, 4, 5, tzinfo=datetime.UTC)}
     full = pika.BasicProperties(
         content_type="text/plain", content_encoding="", headers=headers, delivery_mode=2, priority=0,
         correlation_id="c", reply_to="r", expiration="600000", message_id="m", timestamp=0, type="t",

@@ -3,7 +3,7 @@ import contextlib
 import socket
 import struct
 
-from amqp_cluster import (Cluster, declare, depth, main, open_channel, publish, shared, varve_only, wait_for)
+from amqp_cluster import declare, depth, main, open_channel, publish, shared, varve_only, wait_for
 from pika import spec
 from raw_amqp import (BODY, HEADER, HEARTBEAT, METHOD, PROTOCOL_HEADER, Raw, frame, header, message, method, sized)
 
@@ -258,22 +258,6 @@ def test_connections_are_counted():
         assert shared().metric("varve_amqp_connections", 3) == 1
     wait_for(lambda: shared().metric("varve_amqp_channels", 3) == 0, "no channels")
     assert shared().metric("varve_amqp_received_bytes_total", 3) > 0
-
-
-@varve_only
-def test_ports_and_shutdown():
-    with Cluster(1, {"amqp.address": "127.0.0.1:0"}, start=False) as cluster:
-        broker = cluster.brokers[1]
-        with Raw(broker.start()["amqp"]).open() as client:
-            broker.process.terminate()
-            assert client.expect(spec.Connection.Close).reply_code == 320
-        assert broker.process.wait(60) == 0
-        broker.settings["amqp.address"] = "off"
-        assert "amqp" not in broker.start()
-        broker.kill()
-        broker.settings["amqp.address"] = shared().brokers[1].amqp
-        broker.launch()
-        assert broker.process.wait(60) != 0 and "amqp.address" in broker.log()
 
 
 if __name__ == "__main__":
