@@ -57,8 +57,8 @@ class QueueConnectionEvents {
 // (405); PERMISSION_DENIED, UNAUTHENTICATED, RESERVED_NAME, INTERNAL_EXCHANGE, EXCLUSIVE_CONSUMER
 // (403); CONSUMER_TAG_IN_USE (530); INVALID_EXCHANGE_TYPE (503); OVERLOADED, NO_SPACE, QUEUE_LIMIT
 // (506); UNSUPPORTED_FEATURE (540) below feature level 4; every other refusal (406). The service
-// retries across leader changes. An operation other than a publish or a settlement fails with
-// DEADLINE_EXCEEDED if its partition has no leader for 30 seconds.
+// retries across leader changes. After at most 30 seconds without a leader, an operation fails with
+// QUEUE_SESSION_ENDED, or with DEADLINE_EXCEEDED if it concerns only exchanges or topics.
 class QueueChannel {
  public:
   virtual ~QueueChannel() = default;  // as Close
@@ -142,7 +142,7 @@ class QueueService {
   // `context` are ignored. STARTING and SHUTTING_DOWN as the Gate.
   virtual absl::StatusOr<std::unique_ptr<QueueConnection>> Connect(
       RequestContext context, std::shared_ptr<QueueConnectionEvents> events) = 0;
-  // The queues whose partitions this broker leads, at most two seconds old, for metrics.
+  // The queues that this broker leads, for metrics. They are surveyed every 0.5 to 10 seconds.
   [[nodiscard]] virtual std::vector<state::v1::QueueInfo> LedQueues() const = 0;
 };
 

@@ -15,6 +15,21 @@ absl::Status BrokerPublishLimit() {
                    " MiB of unconfirmed publishes");
 }
 
+// The topic would refuse the message too, but a publisher without confirms would never know.
+absl::Status CheckTopicSizes(const Catalogue& catalogue, const RoutedMessage& message) {
+  for (const std::string& name : message.targets.topics) {
+    const TopicRef topic = catalogue.Find(name);
+    if (!topic) continue;
+    const size_t own = topic->config.max_batch_bytes;
+    const size_t limit = own == 0 ? limits::kDefaultBatchBytes : own;
+    if (message.publish.message().size() > limit)
+      return MakeError(Reason::MESSAGE_TOO_LARGE, "the message has ",
+                       message.publish.message().size(),
+                       " bytes, and the max.batch.bytes of topic ", QuoteText(name), " is ", limit);
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 void ChannelPublisher::Publish(PublishBatch batch, Task dispatched) {
@@ -102,10 +117,8 @@ absl::Status ChannelPublisher::AuthorizeTargets(const pb::QueueMessage& message,
   if (exchange.empty()) {
     for (const routes::QueueTarget& queue : targets.queues)
       VARVE_RETURN_IF_ERROR(scope_->connection->AuthorizeSending(exchange, queue.name));
-  } else if (const auto topic = routes::TopicOfExchange(exchange)) {
-    if (IsInternalTopic(*topic) || !scope_->backend.parts().catalogue.Find(*topic))
-      return MakeError(Reason::UNKNOWN_TOPIC, MessageOf(routes::UnknownExchange(exchange)),
-                       ": the topic does not exist");
+  } else if (routes::TopicOfExchange(exchange)) {
+    return CheckTopicOfExchange(scope_->backend.parts().catalogue, exchange);
   } else if (scope_->backend.routes().table().Find(exchange)->definition.internal()) {
     return MakeError(Reason::INTERNAL_EXCHANGE, "cannot publish to internal exchange '",
                      EscapeText(exchange), "' in vhost '/'");
@@ -124,6 +137,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(PublishRequ
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, routed.targets));
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
   VARVE_ASSIGN_OR_RETURN(routed.publish, queues::MakePublish(message));
+  VARVE_RETURN_IF_ERROR(CheckTopicSizes(scope_->backend.parts().catalogue, routed));
   if (!routed.targets.topics.empty()) routed.routing_key = message.routing_key();
   if (request.mandatory) prepared.returned = std::make_unique<pb::QueueMessage>(std::move(message));
   return prepared;

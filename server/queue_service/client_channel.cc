@@ -35,6 +35,7 @@ void ClientChannel::EndStep(const absl::Status& status) {
 
 void ClientChannel::RunSteps() {
   if (std::exchange(running_, true)) return;
+  const auto alive = shared_from_this();  // A step may close the channel.
   while (!busy_ && !steps_.empty()) {
     Queued next = std::move(steps_.front());
     steps_.pop_front();

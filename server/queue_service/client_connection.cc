@@ -7,6 +7,7 @@
 #include "server/api/gate.h"
 #include "server/api/security.h"
 #include "server/queues/queue_limits.h"
+#include "server/service/change_audit.h"
 
 namespace varve::server::queueing {
 namespace {
@@ -108,6 +109,13 @@ absl::Status ClientConnection::AuthorizeSending(std::string_view exchange,
                    queue->starts_with(kDirectReplyTo) ? kDirectReplyTo : *queue);
 }
 
+void ClientConnection::Audit(std::string_view action, Resource::Kind kind,
+                             std::string_view name) const {
+  if (!AuditsChanges(parts_.gate)) return;
+  parts_.gate.security()->Audit(AuditKind::kChange, context_, action,
+                                StrCat("OK: ", NameOf(kind), " ", QuoteText(name)));
+}
+
 bool ClientConnection::MayDescribe(Resource::Kind kind, std::string_view name) const {
   return parts_.gate.Allows(context_, Operation::kDescribe, {kind, name});
 }
@@ -132,6 +140,13 @@ absl::Status ChannelScope::AdmitQueue(Operation operation, std::string_view queu
     return MakeError(Reason::INVALID_QUEUE_NAME, "the queue name has ", queue.size(),
                      " bytes; the limit is ", queues::kMaxQueueNameBytes);
   return connection->Authorize(operation, Resource::Kind::kQueue, queue);
+}
+
+absl::Status CheckTopicOfExchange(const Catalogue& catalogue, std::string_view exchange) {
+  const auto topic = routes::TopicOfExchange(exchange);
+  if (!topic || (!IsInternalTopic(*topic) && catalogue.Find(*topic))) return absl::OkStatus();
+  return MakeError(Reason::UNKNOWN_TOPIC, MessageOf(routes::UnknownExchange(exchange)),
+                   ": the topic does not exist");
 }
 
 absl::Status UnknownQueue(std::string_view name) {

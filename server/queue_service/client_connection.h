@@ -68,6 +68,8 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   // write to the queue, or to the exchange amq.default if the queue is not known yet.
   [[nodiscard]] absl::Status AuthorizeSending(std::string_view exchange,
                                               std::optional<std::string_view> queue) const;
+  // Writes a change that was made to the audit log, if clients can log in.
+  void Audit(std::string_view action, Resource::Kind kind, std::string_view name) const;
   [[nodiscard]] bool MayDescribe(Resource::Kind kind, std::string_view name) const;
 
   [[nodiscard]] uint64_t id() const { return id_; }
@@ -117,6 +119,8 @@ struct ChannelScope {
 };
 using ScopeRef = std::shared_ptr<ChannelScope>;
 
+// UNKNOWN_TOPIC if the exchange is varve.topic.NAME and there is no such topic.
+absl::Status CheckTopicOfExchange(const Catalogue& catalogue, std::string_view exchange);
 absl::Status UnknownQueue(std::string_view name);
 // INVALID_MESSAGE if the stored message does not parse.
 absl::StatusOr<ChannelDelivery> ToChannelDelivery(const pb::QueueDelivery& delivery);

@@ -43,15 +43,6 @@ absl::Status AuthorizeExchange(const ChannelScope& scope, Operation operation,
   return scope.connection->Authorize(operation, Resource::Kind::kExchange, name);
 }
 
-// An exchange varve.topic.NAME exists as long as its topic does.
-absl::Status CheckTopicExists(const ChannelScope& scope, std::string_view exchange) {
-  const auto topic = routes::TopicOfExchange(exchange);
-  if (!topic || (!IsInternalTopic(*topic) && scope.backend.parts().catalogue.Find(*topic)))
-    return absl::OkStatus();
-  return MakeError(Reason::UNKNOWN_TOPIC, MessageOf(routes::UnknownExchange(exchange)),
-                   ": the topic does not exist");
-}
-
 absl::Status AuthorizeBinding(const ChannelScope& scope, const BindingSpec& binding) {
   VARVE_RETURN_IF_ERROR(AuthorizeExchange(scope, Operation::kRead, binding.source));
   if (!binding.to_exchange) return scope.AdmitQueue(Operation::kWrite, binding.destination);
@@ -60,7 +51,8 @@ absl::Status AuthorizeBinding(const ChannelScope& scope, const BindingSpec& bind
 
 void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDone done) {
   absl::Status refusal = AuthorizeBinding(*scope, spec);
-  if (binds && spec.to_exchange) refusal.Update(CheckTopicExists(*scope, spec.destination));
+  if (binds && spec.to_exchange)
+    refusal.Update(CheckTopicOfExchange(scope->backend.parts().catalogue, spec.destination));
   if (!refusal.ok()) return done(refusal);
   pb::RouteRequest request;
   pb::RouteBinding& binding = binds ? *request.mutable_bind() : *request.mutable_unbind();
@@ -104,7 +96,7 @@ void DeclareExchange(const ScopeRef& scope, DeclareExchangeRequest request, Queu
   if (const auto topic = routes::TopicOfExchange(request.name)) {
     absl::Status status =
         scope->connection->Authorize(Operation::kDescribe, Resource::Kind::kTopic, *topic);
-    status.Update(CheckTopicExists(*scope, request.name));
+    status.Update(CheckTopicOfExchange(scope->backend.parts().catalogue, request.name));
     return done(status);
   }
   RouteCache& cache = scope->backend.routes();
@@ -126,9 +118,15 @@ void DeleteExchange(const ScopeRef& scope, DeleteExchangeRequest request, QueueD
   if (absl::Status right = AuthorizeExchange(*scope, Operation::kDelete, request.name); !right.ok())
     return done(right);
   pb::RouteRequest change;
-  change.set_delete_exchange(std::move(request.name));
+  change.set_delete_exchange(request.name);
   change.set_if_unused(request.if_unused);
-  scope->backend.routes().Change(std::move(change), std::move(done));
+  scope->backend.routes().Change(
+      std::move(change), [scope, name = std::move(request.name),
+                          done = std::move(done)](const absl::Status& status) mutable {
+        if (status.ok())
+          scope->connection->Audit("DeleteExchange", Resource::Kind::kExchange, name);
+        done(status);
+      });
 }
 
 void Bind(const ScopeRef& scope, BindingSpec binding, QueueDone done) {

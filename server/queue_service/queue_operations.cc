@@ -96,14 +96,18 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
   command.mutable_declare()->set_passive(request.passive || reserved);
   if (definition.exclusive() && !command.declare().passive())
     scope->connection->exclusive_partitions().set(PartitionOfQueue(name));
+  // Clients make temporary queues all the time.
+  const bool audited = !definition.exclusive() && !definition.auto_delete();
   *command.mutable_declare()->mutable_definition() = std::move(definition);
   scope->SessionOf(name).Submit(
-      std::move(command), [name, reserved, reply = std::move(reply)](const absl::Status& status,
-                                                                     pb::QueueReply& got) mutable {
+      std::move(command), [scope, name, reserved, audited, reply = std::move(reply)](
+                              const absl::Status& status, pb::QueueReply& got) mutable {
         if (reserved && ReasonOf(status) == Reason::UNKNOWN_QUEUE)
           return reply(MakeError(Reason::RESERVED_NAME, "queue name '", EscapeText(name),
                                  "' contains reserved prefix 'amq.*'"));
         if (!status.ok()) return reply(status);
+        if (audited && got.created())
+          scope->connection->Audit("CreateQueue", Resource::Kind::kQueue, name);
         reply(DeclareQueueReply{name, got.messages(), got.consumers(), got.created()});
       });
 }
@@ -115,18 +119,18 @@ void DeleteQueue(const ScopeRef& scope, DeleteQueueRequest request, QueueReply<u
   command.mutable_remove()->set_if_unused(request.if_unused);
   command.mutable_remove()->set_if_empty(request.if_empty);
   scope->SessionOf(request.queue)
-      .Submit(std::move(command),
-              [scope, must_exist = request.must_exist, reply = std::move(reply)](
-                  const absl::Status& status, pb::QueueReply& got) mutable {
-                if (ReasonOf(status) == Reason::UNKNOWN_QUEUE && !must_exist)
-                  return reply(uint64_t{0});
-                if (!status.ok()) return reply(status);
-                // The client's next operation must not see the bindings. If this fails, the queue's
-                // leader still removes them.
-                scope->backend.routes().DropQueue(
-                    got.queue_id(), [messages = got.messages(), reply = std::move(reply)](
-                                        const absl::Status&) mutable { reply(messages); });
-              });
+      .Submit(std::move(command), [scope, request, reply = std::move(reply)](
+                                      const absl::Status& status, pb::QueueReply& got) mutable {
+        if (ReasonOf(status) == Reason::UNKNOWN_QUEUE && !request.must_exist)
+          return reply(uint64_t{0});
+        if (!status.ok()) return reply(status);
+        scope->connection->Audit("DeleteQueue", Resource::Kind::kQueue, request.queue);
+        // The client's next operation must not see the bindings. If this fails, the queue's
+        // leader still removes them.
+        scope->backend.routes().DropQueue(got.queue_id(),
+                                          [messages = got.messages(), reply = std::move(reply)](
+                                              const absl::Status&) mutable { reply(messages); });
+      });
 }
 
 void PurgeQueue(const ScopeRef& scope, std::string queue, QueueReply<uint64_t> reply) {
@@ -135,9 +139,10 @@ void PurgeQueue(const ScopeRef& scope, std::string queue, QueueReply<uint64_t> r
   pb::QueueCommand command = scope->CommandFor(queue);
   command.mutable_purge();
   scope->SessionOf(queue).Submit(
-      std::move(command),
-      [reply = std::move(reply)](const absl::Status& status, pb::QueueReply& got) mutable {
+      std::move(command), [scope, queue, reply = std::move(reply)](const absl::Status& status,
+                                                                   pb::QueueReply& got) mutable {
         if (!status.ok()) return reply(status);
+        scope->connection->Audit("PurgeQueue", Resource::Kind::kQueue, queue);
         reply(got.messages());
       });
 }
@@ -150,15 +155,17 @@ void PeekQueue(const ScopeRef& scope, PeekRequest request,
   command.mutable_peek()->set_max_messages(
       std::min<uint32_t>(request.max_messages, queues::kMaxPeekMessages));
   scope->SessionOf(request.queue)
-      .Submit(std::move(command),
-              [reply = std::move(reply)](const absl::Status& status, pb::QueueReply& got) mutable {
-                if (!status.ok()) return reply(status);
-                std::vector<ChannelDelivery> messages;
-                for (const pb::QueueDelivery& delivery : got.deliveries())
-                  if (auto parsed = ToChannelDelivery(delivery); parsed.ok())
-                    messages.push_back(*std::move(parsed));
-                reply(std::move(messages));
-              });
+      .Submit(std::move(command), [scope, reply = std::move(reply)](const absl::Status& status,
+                                                                    pb::QueueReply& got) mutable {
+        if (!status.ok()) return reply(status);
+        // The listener applies the pause to the user's next request.
+        static_cast<void>(scope->connection->ChargeDelivered(got.ByteSizeLong()));
+        std::vector<ChannelDelivery> messages;
+        for (const pb::QueueDelivery& delivery : got.deliveries())
+          if (auto parsed = ToChannelDelivery(delivery); parsed.ok())
+            messages.push_back(*std::move(parsed));
+        reply(std::move(messages));
+      });
 }
 
 void DescribeQueue(const ScopeRef& scope, std::string queue, QueueReply<DescribeQueueReply> reply) {

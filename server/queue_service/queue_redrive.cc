@@ -96,6 +96,8 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
   }
 
   void Finish(absl::Status status) {
+    if (result_.moved > 0)
+      scope_->connection->Audit("Redrive", Resource::Kind::kQueue, request_.queue);
     SendSettlements(scope_->backend, std::move(skipped_),
                     [self = shared_from_this(), status = std::move(status)](const absl::Status&) {
                       if (!status.ok()) return self->reply_(status);

@@ -29,7 +29,7 @@ void TopicAppender::Append(const TopicRef& topic, const std::string& key,
   producer.topic = topic;
   producer.partition = partition;
   producer.used = now;
-  producer.waiting.push_back({std::move(publish), now, std::move(done)});
+  producer.waiting.push_back({std::move(publish), now, !key.empty(), std::move(done)});
   if (std::exchange(producer.busy, true)) return;
   parts_.home.Post([this, &producer] { Continue(producer); });
 }
@@ -76,6 +76,8 @@ void TopicAppender::SendBatch(Producer& producer) {
   for (const Waiting& next : producer.waiting) {
     bytes += next.publish->message().size() + kRecordHeaderBytes;
     if (bytes > limit && !append.messages().empty()) break;
+    // A compacted topic refuses a whole batch for one record without a key.
+    if (next.has_key != producer.waiting.front().has_key) break;
     append.add_messages(next.publish->message());
   }
   const int count = append.messages_size();

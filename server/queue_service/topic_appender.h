@@ -29,6 +29,7 @@ class TopicAppender {
   struct Waiting {
     std::shared_ptr<const pb::QueuePublish> publish;
     MonoTime since;
+    bool has_key = false;
     StatusDone done;
   };
   struct Producer {

@@ -15,7 +15,7 @@ namespace {
 constexpr Nanos kTopicCallTimeout = 2500 * kMillisecond;
 constexpr uint32_t kFeedWaitMs = 1'000;
 // Small enough that the messages of one partition fit one QueueFeed, with the headers they gain.
-constexpr uint32_t kFeedFetchBytes = 192 * limits::kKiB;
+constexpr uint32_t kFeedFetchBytes = 160 * limits::kKiB;
 
 using ResultSender = absl::AnyInvocable<void(const absl::Status&, pb::LinkResult)>;
 

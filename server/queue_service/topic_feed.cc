@@ -164,12 +164,36 @@ void TopicFeed::OnFetched(const TopicRef& topic, uint32_t partition, pb::LinkFet
         ReasonOf(queues::FromQueueError(fetched.error())) == Reason::OFFSET_OUT_OF_RANGE;
     return Release(partition, kFeedRetryPause);
   }
+  CutToLengthLimits(fetched);
   if (fetched.next_offset() <= source.cursor->next_offset()) return Release(partition, 0);
   pb::QueueFeed feed;
   feed.mutable_records()->Swap(fetched.mutable_records());
   feed.set_records_lost(fetched.skipped());
-  for (const pb::QueuePublish& record : feed.records()) ready_bytes_ += record.body_bytes();
   Commit(topic, partition, fetched.next_offset(), std::move(feed));
+}
+
+// The queue would drop its head for records beyond its length limits, so they stay in the topic.
+void TopicFeed::CutToLengthLimits(pb::LinkFetched& fetched) {
+  const auto exceeds = [](uint64_t amount, std::optional<int64_t> limit) {
+    return limit && amount > static_cast<uint64_t>(*limit);
+  };
+  for (int i = 0; i < fetched.records_size(); ++i) {
+    const uint64_t bytes = ready_bytes_ + fetched.records(i).body_bytes();
+    const bool fits = ready_ == 0 || !(exceeds(ready_ + 1, settings_.max_length) ||
+                                       exceeds(bytes, settings_.max_length_bytes));
+    ready_bytes_ = bytes;  // A record that is too large for now also makes the queue count as full.
+    if (fits) {
+      ++ready_;
+      continue;
+    }
+    pb::QueueMessage first_left;
+    const pb::FieldValue* offset = first_left.ParseFromString(fetched.records(i).message())
+                                       ? queues::FindField(first_left.headers(), "varve.offset")
+                                       : nullptr;
+    if (offset == nullptr) return;
+    fetched.set_next_offset(offset->integer());
+    fetched.mutable_records()->DeleteSubrange(i, fetched.records_size() - i);
+  }
 }
 
 void TopicFeed::Commit(const TopicRef& topic, uint32_t partition, int64_t next_offset,
@@ -192,7 +216,7 @@ void TopicFeed::Commit(const TopicRef& topic, uint32_t partition, int64_t next_o
     self->Release(cursor.partition(), status.ok() ? 0 : kFeedRetryPause);
     if (status.ok()) {
       self->sources_[cursor.partition()].cursor = cursor;
-      self->ready_ = reply.messages();
+      if (self->committing_ == 1) self->ready_ = reply.messages();
     } else {
       self->cursors_known_ = false;
     }

@@ -45,6 +45,7 @@ class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
   void OnLocated(const TopicRef& topic, uint32_t partition, const LookUpResult& found);
   void Fetch(const TopicRef& topic, std::vector<uint32_t> partitions);
   void OnFetched(const TopicRef& topic, uint32_t partition, pb::LinkFetched& fetched);
+  void CutToLengthLimits(pb::LinkFetched& fetched);
   void Commit(const TopicRef& topic, uint32_t partition, int64_t next_offset, pb::QueueFeed feed);
   void Release(uint32_t partition, Nanos pause);
   [[nodiscard]] bool IsFull() const;
@@ -55,8 +56,8 @@ class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
   const pb::QueueInfo queue_;
   const queues::QueueSettings settings_;
   std::vector<Source> sources_;
-  uint64_t ready_ = 0;
-  uint64_t ready_bytes_ = 0;  // grows with what is copied, until the next description
+  uint64_t ready_ = 0;  // These two grow with what is copied, until the queue reports them again.
+  uint64_t ready_bytes_ = 0;
   bool cursors_known_ = false;
   bool describing_ = false;
   size_t committing_ = 0;

@@ -154,6 +154,38 @@ TEST_F(QueueServiceTest, APublisherThatIsTooFarAheadPausesAndResumes) {
   EXPECT_EQ(client.seen->resumes, 1);
 }
 
+TEST_F(QueueServiceTest, FullDisksBlockPublishersAndLetConsumersFinish) {
+  SimQueueClient client(cluster_, 0);
+  client.Declare("q");
+  client.Publish("", "q", "0");
+  const auto set_free_space = [this](uint64_t bytes) {
+    for (size_t i = 0; i < cluster_.size(); ++i) {
+      const SpaceInfo space = cluster_.node(i).disk().Space("data").value();
+      cluster_.node(i).disk().SetCapacity(space.total_bytes - space.free_bytes + bytes);
+    }
+    cluster_.scheduler.RunFor(3 * kSecond);
+  };
+  set_free_space(4 << 20);
+  for (const char* body : {"1", "2"}) client.Send("", "q", body);
+  ASSERT_TRUE(client.Await([&] { return client.seen->blocked; }));
+  client.Consume("q");
+  EXPECT_EQ(client.Received(1), Numbers(1));
+  EXPECT_TRUE(client.Call(&QueueChannel::Settle, {{.tag = 1}}).ok());
+  set_free_space(uint64_t{1} << 40);
+  EXPECT_EQ(client.Received(3), Numbers(3));
+  EXPECT_FALSE(client.seen->blocked);
+  EXPECT_EQ(client.seen->outcomes.back().kind, PublishKind::kStored);
+}
+
+TEST_F(QueueServiceTest, AMessageThatItsTopicCannotTakeFailsThePublish) {
+  ASSERT_TRUE(cluster_.CreateTopic("events", 1, 3).ok());
+  SimQueueClient client(cluster_, 0);
+  EXPECT_EQ(client.Publish("varve.topic.events", "", std::string(2 << 20, 'x')),
+            PublishKind::kFailed);
+  EXPECT_EQ(ReasonOf(client.seen->outcomes.back().error), Reason::MESSAGE_TOO_LARGE);
+  EXPECT_EQ(client.Publish("varve.topic.@queues", ""), PublishKind::kFailed);
+}
+
 TEST_F(QueueServiceTest, RedriveReturnsDeadLettersAndLeavesTheRest) {
   SimQueueClient client(cluster_, 0);
   client.Declare("dead");
@@ -192,6 +224,30 @@ TEST_F(QueueServiceTest, MessagesPassThroughATopicOnceWhileEachBrokerFailsInTurn
   SimQueueClient consumer(cluster_, 0);
   consumer.Consume("q");
   EXPECT_EQ(consumer.Received(next), Numbers(next));
+}
+
+TEST_F(QueueServiceTest, AQueueCountsTheRecordsThatItsTopicDeletedBeforeItCopiedThem) {
+  ASSERT_TRUE(cluster_.CreateTopic("events", 1, 3).ok());
+  SimQueueClient client(cluster_, 0);
+  DeclareQueueRequest request;
+  request.definition.set_name("q");
+  queues::SetField(request.definition.mutable_arguments(), "x-varve-topic")->set_text("events");
+  queues::SetField(request.definition.mutable_arguments(), "x-max-length")->set_integer(1);
+  ASSERT_TRUE(client.Call(&QueueChannel::DeclareQueue, request).ok());
+  for (const std::string& body : Numbers(6)) {
+    ASSERT_TRUE(cluster_.Append("events", 0, body).ok());
+    if (body == "0") cluster_.scheduler.RunFor(3 * kSecond);
+  }
+  const DeleteRecordsRequest trim{{{"events", PartitionId(0), Offset(3)}}, {}};
+  ASSERT_TRUE(
+      cluster_.Ask(cluster_.LeaderOf("events", 0).value(), &BrokerService::DeleteRecords, trim)
+          .ok());
+  ASSERT_EQ(client.Call(&QueueChannel::Get, {"q", true}).value().deliveries.size(), 1U);
+  cluster_.scheduler.RunFor(3 * kSecond);
+  client.Consume("q");
+  EXPECT_THAT(client.Received(3), ElementsAre("3", "4", "5"));
+  const auto described = client.Call(&QueueChannel::DescribeQueue, "q").value();
+  EXPECT_EQ(described.info.statistics().counters().topic_records_lost(), 2U);
 }
 
 TEST_F(QueueServiceTest, AQueueFromTheLatestRecordSkipsOlderOnes) {
