@@ -119,6 +119,14 @@ TEST(ClusterSim, AClassicGroupIsGivenEverythingAtLeastOnce) {
   EXPECT_GT(sum.delivered, wanted * 50);
 }
 
+TEST(ClusterSim, QueuesLoseNothingAndGiveEachMessageToOneConsumer) {
+  const uint64_t wanted = Slow() ? 200 : 3;
+  const RunResult sum = RunSeeds(QueueOptions, "--queues ",
+                                 [&](uint64_t runs, const RunResult&) { return runs < wanted; });
+  EXPECT_GT(sum.confirmed, wanted * 20);
+  EXPECT_GT(sum.redelivered, wanted);
+}
+
 // A delayed request or marker of a transaction has no effect on a later one.
 TEST(ClusterSim, TransactionsStayWholeWhateverComesLate) {
   const uint64_t wanted = Slow() ? 200'000 : 10'000;

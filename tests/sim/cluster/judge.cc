@@ -208,6 +208,8 @@ void Judge::CheckSilence(const Replicas& before, const Replicas& after,
     const auto now = messages.find(group);
     if (from == before.end() || to == after.end() || now == messages.end()) continue;
     const bool written = from->second.front().end != to->second.front().end;
+    // The leader of a queue partition confirms its leadership for each session heartbeat.
+    if (world_.options.queues && group < kFirstTopicGroup) continue;
     if (!written && now->second > sent + kUnderWay)
       world_.oracle.Violate("L4: group ", group, " sent ", now->second - sent,
                             " messages besides heartbeats while nothing happened");

@@ -14,13 +14,15 @@ namespace {
 
 constexpr const char* kUsage =
     "usage: varve-sim --seed N [--report COUNT] [--hash] "
-    "[--transactions | --group | --classic-group | --damage | --speed] [--defect NAME]\n"
+    "[--transactions | --group | --classic-group | --queues | --damage | --speed] "
+    "[--defect NAME]\n"
     "  --report COUNT  run COUNT seeds from N on and print what they reached\n"
     "  --hash          print the hash of the run and no more\n"
     "  --transactions  some clients work with transactions, and much of what they send comes "
     "twice\n"
     "  --group         a consumer group reads what is written\n"
     "  --classic-group the same with Kafka's classic group protocol\n"
+    "  --queues        clients publish to queues and consume from them\n"
     "  --damage        one broker's files are damaged, too\n"
     "  --speed         a run without faults, three brokers and eight partitions\n"
     "  --defect NAME   of brokers that are wrong in this way; `--defect list` names the ways\n";
@@ -54,6 +56,8 @@ int Main(int argc, char** argv) {
       options = TransactionOptions;
     } else if (flag == "--damage") {
       options = DamageOptions;
+    } else if (flag == "--queues") {
+      options = QueueOptions;
     } else if (flag == "--group") {
       options = GroupOptions;
     } else if (flag == "--classic-group") {

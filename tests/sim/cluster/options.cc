@@ -96,6 +96,17 @@ ClusterOptions ClassicGroupOptions(uint64_t seed) {
   return out;
 }
 
+ClusterOptions QueueOptions(uint64_t seed) {
+  ClusterOptions out = DrawOptions(seed);
+  out.topics = out.partitions = out.writers = 1;
+  out.readers = out.idempotent_writers = out.topic_change_one_in = 0;
+  out.think = 50 * kMillisecond;
+  out.queues = true;
+  out.fault_stretch = seed % 2 == 0 ? 1 : 3;
+  out.fills_disks = false;
+  return out;
+}
+
 ClusterOptions SpeedOptions(uint64_t seed) {
   ClusterOptions out;
   out.seed = seed;

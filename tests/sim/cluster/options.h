@@ -27,7 +27,9 @@ struct ClusterOptions {
   uint32_t transactional_writers = 0;  // with a topic of their own
   uint32_t group_members = 0;          // of one group, which reads all other topics
   bool classic_group = false;          // its members use Kafka's classic protocol
-  uint32_t late_one_in = 0;  // of what transactions send: it arrives once more, seconds later
+  uint32_t late_one_in = 0;    // of what transactions send: it arrives once more, seconds later
+  bool queues = false;         // each broker has a client that publishes and consumes
+  uint32_t fault_stretch = 1;  // faults last up to this many times as long
   uint32_t readers = 2;
   Nanos think = 10 * kMillisecond;  // of each client, on average
   uint32_t max_batch_records = 8;
@@ -52,6 +54,8 @@ ClusterOptions DamageOptions(uint64_t seed);
 ClusterOptions GroupOptions(uint64_t seed);
 // The same with a classic Kafka group.
 ClusterOptions ClassicGroupOptions(uint64_t seed);
+// The same faults, some longer than a queue session lasts; clients work with queues.
+ClusterOptions QueueOptions(uint64_t seed);
 // Three brokers, eight partitions, 100 operations per second, no faults: what speed is told of.
 ClusterOptions SpeedOptions(uint64_t seed);
 

@@ -111,6 +111,9 @@ RunResult Simulation::Result() {
   out.late = world_.late();
   out.delivered = world_.group.delivered();
   out.delivered_again = world_.group.again();
+  out.confirmed = world_.queues.confirmed();
+  out.redelivered = world_.queues.redelivered();
+  out.sessions_lost = world_.queues.sessions_lost;
   out.faults = storm_.counts();
   out.simulated = scheduler.Now() - MonoTime{kSecond};
   out.violations = world_.oracle.violations();
@@ -140,6 +143,9 @@ void RunResult::Add(const RunResult& other) {
   late += other.late;
   delivered += other.delivered;
   delivered_again += other.delivered_again;
+  confirmed += other.confirmed;
+  redelivered += other.redelivered;
+  sessions_lost += other.sessions_lost;
   for (size_t i = 0; i < kFaultKinds; ++i) faults[i] += other.faults[i];
   simulated += other.simulated;
 }
@@ -153,7 +159,8 @@ std::string RunResult::Summary() const {
              raft_steps, " steps of Raft checked, ", elections, " leaderships, ", topics,
              " topics, ", moves, " moves; transactions: ", committed, " committed, ", aborted,
              " aborted, ", late, " requests came late; to the group: ", delivered, " records, ",
-             delivered_again, " of them again; faults:");
+             delivered_again, " of them again; queues: ", confirmed, " confirmed, ", redelivered,
+             " redelivered, ", sessions_lost, " sessions lost; faults:");
   for (size_t i = 0; i < kFaultKinds; ++i)
     if (faults[i] > 0) out += StrCat(" ", kFaultNames[i], " ", faults[i], ",");
   return out;

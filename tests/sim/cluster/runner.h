@@ -19,7 +19,8 @@ struct RunResult {
   uint64_t looks = 0, compared = 0, elections = 0, packets = 0, topics = 0, moves = 0;
   // Transactions, and requests about them that arrived once more.
   uint64_t committed = 0, aborted = 0, late = 0;
-  uint64_t delivered = 0, delivered_again = 0;  // records, to members of the group
+  uint64_t delivered = 0, delivered_again = 0;                 // records, to members of the group
+  uint64_t confirmed = 0, redelivered = 0, sessions_lost = 0;  // of queues
   std::array<uint64_t, kFaultKinds> faults{};
   Nanos simulated = 0;
   std::vector<std::string> violations;  // the first ones

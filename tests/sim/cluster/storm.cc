@@ -15,6 +15,7 @@ Nanos Storm::Below(Nanos most) {
 
 void Storm::Until(Nanos most, size_t node, std::function<void()> finish) {
   busy_.insert(node);
+  most *= world_.options.fault_stretch;
   // Short ones are likely: they meet with what the last one left.
   const Nanos span = random_->OneIn(2) ? Below(most) : Below(most / 8);
   active_.push_back({world_.Now() + span, node, std::move(finish)});

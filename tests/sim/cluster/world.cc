@@ -7,6 +7,7 @@
 #include "tests/sim/cluster/committed_reader.h"
 #include "tests/sim/cluster/group_member.h"
 #include "tests/sim/cluster/idempotent_writer.h"
+#include "tests/sim/cluster/queue_worker.h"
 #include "tests/sim/cluster/transactional_writer.h"
 
 namespace varve::clustersim {
@@ -31,6 +32,8 @@ World::World(const ClusterOptions& drawn)
   for (uint32_t i = 0; i < options.transactional_writers; ++i)
     transactional_writers_.push_back(
         std::make_unique<TransactionalWriter>(*this, StrCat("w", i), /*classic=*/i % 2 == 1));
+  for (size_t i = 0; options.queues && i < options.brokers; ++i)
+    queue_workers_.push_back(std::make_unique<QueueWorker>(*this, i));
   if (transactional_writers_.empty()) return;
   topics["paid"] = {{}, options.partitions + 1, /*transactional=*/true};
   committed_reader_ = std::make_unique<CommittedReader>(*this);
@@ -120,6 +123,8 @@ void World::Work() {
     Arm(true, [this, member = member.get()] {
       if (working_ || !group.IsThrough(Places())) member->Act();
     });
+  for (const auto& worker : queue_workers_)
+    Arm(true, [this, worker = worker.get()] { worker->Act(working_); });
   if (committed_reader_) Arm(false, [this] { committed_reader_->Act(); });
   Arm(true, [this] { TendTopics(); });
   if (options.compacts) Arm(true, [this] { CompactOwnLogs(); });
@@ -130,6 +135,9 @@ std::string World::Outstanding() const {
     if (std::string batch = writer->Outstanding(); !batch.empty()) return batch;
   for (const auto& writer : transactional_writers_)
     if (!writer->done()) return "a transaction has not ended";
+  for (const auto& worker : queue_workers_)
+    if (std::string left = worker->Outstanding(); !left.empty()) return left;
+  if (std::string left = queues.Outstanding(); !left.empty()) return left;
   return options.group_members == 0 ? "" : group.Outstanding(Places());
 }
 

@@ -15,6 +15,7 @@
 #include "tests/sim/cluster/group_book.h"
 #include "tests/sim/cluster/options.h"
 #include "tests/sim/cluster/oracle.h"
+#include "tests/sim/cluster/queue_book.h"
 #include "tests/sim/cluster/transaction_book.h"
 
 namespace varve::clustersim {
@@ -23,6 +24,7 @@ class ClassicMember;
 class CommittedReader;
 class GroupMember;
 class IdempotentWriter;
+class QueueWorker;
 class TransactionalWriter;
 
 struct KnownTopic {
@@ -43,6 +45,7 @@ class World {
   Oracle oracle;
   TransactionBook transactions{oracle};
   GroupBook group{oracle};
+  QueueBook queues{oracle};
   const std::unique_ptr<Random> random;
   std::unique_ptr<Executor> executor;  // on which clients act
   std::map<std::string, KnownTopic> topics;
@@ -159,6 +162,7 @@ class World {
   std::unique_ptr<CommittedReader> committed_reader_;
   std::vector<std::unique_ptr<GroupMember>> group_members_;
   std::vector<std::unique_ptr<ClassicMember>> classic_members_;
+  std::vector<std::unique_ptr<QueueWorker>> queue_workers_;
   std::map<Place, uint32_t> producing_;
   uint32_t topics_made_ = 0;
   bool tending_ = false;
