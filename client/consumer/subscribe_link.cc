@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "client/core/credentials.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/log.pb.h"
 
@@ -74,6 +75,7 @@ void SubscribeLink::Enter(Subscription& subscription, wire::SubscribePartition* 
 }
 
 void SubscribeLink::Start(Subscription& first, int64_t credit_bytes, int64_t credit_records) {
+  password_generation_ = core_.credentials().generation();
   stream_ =
       core_.connector().OpenStream(address_, "/varve.v1.LogService/Subscribe",
                                    std::make_shared<Listener>(core_, weak_from_this(), address_));
@@ -140,6 +142,10 @@ void SubscribeLink::OnMessage(wire::SubscribeReply& reply) {
   if (owner_ == nullptr) return;
   heard_ = core_.Now();
   questions = 0;
+  // The broker reports a removed password within the stream before it ends the stream.
+  if (core_.credentials().RefusesReplacedPassword(FromWire(reply.end().error()),
+                                                  password_generation_))
+    return GiveUp(PreviousPasswordRefused(address_));
   switch (reply.message_case()) {
     case wire::SubscribeReply::kOpened:
       return OnOpened(reply.opened());

@@ -108,6 +108,7 @@ class SubscribeLink : public std::enable_shared_from_this<SubscribeLink> {
   SubscribeLinkOwner* owner_;  // null once abandoned or closed
   std::shared_ptr<RpcStream> stream_;
   std::map<uint32_t, Subscription*> subscriptions_;  // by handle
+  uint64_t password_generation_ = 0;                 // with which the stream logged in
   uint32_t next_handle_ = 1;
   int64_t returned_bytes_ = 0;
   int64_t returned_records_ = 0;

@@ -142,7 +142,9 @@ void ClientCore::AfterAttempt(std::shared_ptr<CallState> call, const Status& sta
   somebody_answered_ = !silent;
   silent ? brokers_.OnSilence(broker) : brokers_.OnAnswer(broker);
   // Decisions are the controller's, and whoever is asked says where that is.
-  const std::string leader(status.Detail("leader_address"));
+  // Any broker forwards a security change, and a new password must go to no unchecked address.
+  const bool forwarded = call->method.starts_with("/varve.v1.SecurityService/");
+  const std::string leader(forwarded ? "" : status.Detail("leader_address"));
   if (status.reason() == "NOT_LEADER" && !leader.empty() && call->redirects++ < kMostRedirects &&
       Now() < call->deadline) {
     return CallAt(leader, call->method, *call->request, call->reply,

@@ -2,6 +2,8 @@
 
 #include <google/protobuf/message_lite.h>
 
+#include <algorithm>
+#include <set>
 #include <utility>
 
 #include "client/core/status_mapping.h"
@@ -27,6 +29,7 @@ struct CoordinatorLink::Request {
   Done done;
   uint32_t hints = 0;
   uint32_t failures = 0;
+  std::set<std::string> tls_failures = {};  // by address
 };
 
 void CoordinatorLink::Call(std::string method,
@@ -51,6 +54,15 @@ void CoordinatorLink::Attempt(std::shared_ptr<Request> request) {
 
 void CoordinatorLink::OnAnswer(std::shared_ptr<Request> request, const std::string& address,
                                const Status& status) {
+  // A broker with a bad certificate is skipped, unless it is the coordinator or all have one.
+  if (status.reason() == "TLS_FAILED" && address != coordinator_) {
+    request->tls_failures.insert(address);
+    const auto failed = [&](const std::string& broker) {
+      return request->tls_failures.contains(broker);
+    };
+    if (!std::ranges::all_of(core_->options().bootstrap, failed))
+      return OnAnswer(std::move(request), address, Error(Reason::UNAVAILABLE, status.message()));
+  }
   if (status.ok() || !MayRepeat(status)) {
     coordinator_ = address;
     if (std::exchange(in_trouble_, false)) on_trouble_(Status());

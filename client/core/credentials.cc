@@ -22,6 +22,12 @@ Status BadSecurityOption(std::string text) {
 
 }  // namespace
 
+Status PreviousPasswordRefused(const std::string& address) {
+  return WithOutcome(Error(Reason::UNAVAILABLE, "broker ", address,
+                           " no longer accepts the client's previous password"),
+                     RequestOutcome::kNotApplied);
+}
+
 bool IsLocalAddress(const std::string& address) {
   if (address.starts_with("unix:")) return true;
   const absl::StatusOr<HostPort> parsed = ParseHostPort(WithoutResolver(address));
@@ -62,6 +68,10 @@ Status Credentials::SetPassword(std::string_view password) {
 uint64_t Credentials::generation() const {
   std::lock_guard lock(mutex_);
   return generation_;
+}
+
+bool Credentials::RefusesReplacedPassword(const Status& error, uint64_t generation) const {
+  return error.reason() == "UNAUTHENTICATED" && generation != this->generation();
 }
 
 std::string Credentials::Authorization() const {

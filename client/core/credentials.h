@@ -25,6 +25,9 @@ class Credentials {
   Status SetPassword(std::string_view password);
   // Grows with each new password.
   [[nodiscard]] uint64_t generation() const;
+  // Whether `error` refuses the password of `generation`, and that password has been replaced
+  // since. A new call or stream may then succeed.
+  [[nodiscard]] bool RefusesReplacedPassword(const Status& error, uint64_t generation) const;
   // The value of the "authorization" header; empty without a user.
   [[nodiscard]] std::string Authorization() const;
   [[nodiscard]] const ClientTls* tls() const { return tls_.get(); }  // null: plaintext
@@ -40,6 +43,9 @@ class Credentials {
   std::string authorization_;
   uint64_t generation_ = 0;
 };
+
+// The retryable error with which a call or stream ends in that case.
+Status PreviousPasswordRefused(const std::string& address);
 
 // Whether `address` is a loopback address or a Unix socket.
 bool IsLocalAddress(const std::string& address);

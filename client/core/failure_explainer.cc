@@ -50,10 +50,8 @@ FailureExplainer::Done FailureExplainer::Wrap(const std::string& address, Done d
     if (MayBeTlsFailure(status, address))
       return self->Explain(address, std::move(status), std::move(done));
     if (status.code == static_cast<int>(absl::StatusCode::kUnauthenticated) &&
-        generation != self->credentials_->generation()) {
-      status = FailedLocally(Error(Reason::UNAVAILABLE, "broker ", address,
-                                   " no longer accepts the client's previous password"));
-    }
+        self->credentials_->RefusesReplacedPassword(FromRpc(status, address), generation))
+      status = FailedLocally(PreviousPasswordRefused(address));
     done(std::move(status));
   };
 }

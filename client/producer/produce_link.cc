@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "client/core/credentials.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/log.pb.h"
 
@@ -74,6 +75,7 @@ ProduceLink::ProduceLink(ClientCore& core, std::string address, std::string tran
       owner_(owner) {}
 
 void ProduceLink::Start() {
+  password_generation_ = core_.credentials().generation();
   stream_ =
       core_.connector().OpenStream(address_, "/varve.v1.LogService/ProduceStream",
                                    std::make_shared<Listener>(core_, weak_from_this(), address_));
@@ -161,6 +163,10 @@ void ProduceLink::GiveUp(const Status& why) {
 void ProduceLink::OnMessage(const wire::ProduceStreamReply& reply) {
   if (owner_ == nullptr) return;
   BeginWaiting();
+  // The broker reports a removed password within the stream before it ends the stream.
+  const wire::Status& error = reply.has_ack() ? reply.ack().error() : reply.opened().error();
+  if (core_.credentials().RefusesReplacedPassword(FromWire(error), password_generation_))
+    return GiveUp(PreviousPasswordRefused(address_));
   switch (reply.message_case()) {
     case wire::ProduceStreamReply::kOpened:
       return OnOpened(reply.opened());

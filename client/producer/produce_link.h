@@ -105,6 +105,7 @@ class ProduceLink : public std::enable_shared_from_this<ProduceLink> {
   std::deque<ProducerPartition*> ready_;
   std::map<uint64_t, InFlight> in_flight_;  // by request id
   uint64_t next_request_ = 1;
+  uint64_t password_generation_ = 0;  // with which the stream logged in
   uint32_t next_handle_ = 1;
   int64_t credit_bytes_ = 0;
   int64_t credit_records_ = 0;
