@@ -247,7 +247,11 @@ class Survey : public std::enable_shared_from_this<Survey<Request, Reply>> {
     return {};
   }
   void EndOne() {
-    if (--awaited_ == 0) end_(std::move(known_));
+    if (--awaited_ > 0) return;
+    // A missing right is the caller's problem, and must not look like an outage.
+    for (const BrokerStatus& broker : known_.brokers)
+      if (broker.status.reason() == "PERMISSION_DENIED") return end_(broker.status);
+    end_(std::move(known_));
   }
 
   ClientCore& core_;

@@ -69,7 +69,8 @@ std::string RenderDoctor(const ClusterStatus& cluster, size_t shown, OutputForma
   const std::string brokers = std::to_string(Answered(cluster)) + " of " +
                               std::to_string(cluster.brokers.size()) + " brokers answered";
   if (cluster.conditions.empty()) return "healthy: " + brokers + ", no problems found\n";
-  Table table({{"SEVERITY"}, {"CODE"}, {"AGE", Align::kRight}, {"WHAT"}, {"CAUSE"}, {"SAYS"}});
+  Table table(
+      {{"SEVERITY"}, {"CODE"}, {"AGE", Align::kRight}, {"WHAT"}, {"CAUSE"}, {"REPORTED BY"}});
   std::vector<const Condition*> advised;
   for (size_t i = 0; i < std::min(shown, cluster.conditions.size()); ++i) {
     const Condition& condition = cluster.conditions[i];

@@ -111,6 +111,9 @@ Json ProfileJson(const std::string& name, Profile& profile, bool is_default) {
 CommandEnd RunProfileList(const GlobalOptions& global, const ProfileOptions&) {
   Result<Profiles> profiles = LoadProfiles(ProfilesPath());
   if (!profiles.ok()) return profiles.status();
+  if (!profiles->default_name.empty() && !profiles->by_name.contains(profiles->default_name))
+    Note(global,
+         "warning: the default profile " + QuoteText(profiles->default_name) + " does not exist");
   std::vector<Json> objects;
   Table table(
       {{"PROFILE"}, {"DEFAULT"}, {"SERVER"}, {"USER"}, {"PASSWORD"}, {"TLS"}, {"CERTIFICATE"}});
