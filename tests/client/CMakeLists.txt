@@ -15,3 +15,12 @@ varve_test(client_test PLAIN
 
 varve_script_test(varve_client_install_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR} LABELS process)
+
+# The security commands as a user types them. tests/tls/tls_cluster.py reads the arguments.
+add_executable(varve_rotating_client security/rotating_client.cc)
+target_compile_options(varve_rotating_client PRIVATE ${VARVE_COLD_OPTIONS})
+target_link_libraries(varve_rotating_client PRIVATE varve::client)
+foreach(name local_commands_test secured_cluster_test)
+  varve_script_test(client.security.${name} LABELS process TIMEOUT 300 COMMAND /usr/bin/python3 -B
+    ${CMAKE_CURRENT_SOURCE_DIR}/security/${name}.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>)
+endforeach()
