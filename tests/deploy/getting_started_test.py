@@ -1,7 +1,7 @@
-"""Runs the commands of docs/getting-started.md in one shell, and compares the output that the page shows.
+"""Runs the commands of a page, by default docs/getting-started.md, in one shell, and compares the output it shows.
 
 The page uses the default ports, so the shell gets a network namespace of its own.
-Usage: getting_started_test.py BUILD_DIR SOURCE_DIR DIRECTORY"""
+Usage: getting_started_test.py BUILD_DIR SOURCE_DIR DIRECTORY [PAGE]"""
 import os
 import re
 import shutil
@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 BUILD, SOURCE, DIRECTORY = map(Path, sys.argv[1:4])
+PAGE = SOURCE / (sys.argv[4] if len(sys.argv) > 4 else "docs/getting-started.md")
 # The end of the PID namespace ends every broker that a failed run leaves behind.
 ISOLATED = ["unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
 END = "-- end of block\n"
@@ -18,7 +19,7 @@ END = "-- end of block\n"
 def steps():
     """Returns each block of commands, with the output that follows it on the page."""
     found = []
-    page = (SOURCE / "docs/getting-started.md").read_text()
+    page = PAGE.read_text()
     for kind, text in re.findall(r"^```([^\n]+)\n(.*?)^```$", page, re.MULTILINE | re.DOTALL):
         if kind == "sh":
             found.append([text, ""])
@@ -37,9 +38,12 @@ def main():
     (DIRECTORY / "deploy").mkdir()
     shutil.copy(SOURCE / "deploy/local_cluster.sh", DIRECTORY / "deploy")
     wanted = steps()
-    assert sum(bool(output) for _, output in wanted) >= 5, "the page shows less output than expected"
+    assert sum(bool(output) for _, output in wanted) >= 4, "the page shows less output than expected"
     script = "set -eo pipefail\nip link set lo up\n" + "".join(f"{text}printf -- '{END}'\n" for text, _ in wanted)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("VARVE")}
+    environment["XDG_CONFIG_HOME"] = str(DIRECTORY / "config")
+    if len(sys.argv) > 4:  # the other pages rely on the PATH that the first one sets
+        environment["PATH"] = f"{BUILD}/server:{BUILD}/client/cli:{environment['PATH']}"
     done = subprocess.run([*ISOLATED, "bash", "-c", script], cwd=DIRECTORY, env=environment, text=True,
                           stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, timeout=150)
     printed = done.stdout.split(END)
