@@ -6,6 +6,7 @@
 #include <condition_variable>
 #include <mutex>
 #include <string>
+#include <vector>
 
 #include "common/base/error.h"
 #include "common/env/clock.h"
@@ -41,16 +42,30 @@ void LogTls(bool warning, std::string_view message) {
   Log(warning ? LogLevel::kWarn : LogLevel::kInfo, "tls", message);
 }
 
+// The settings whose hosts the broker names to its clients.
+std::vector<std::string> AdvertisedSettings(const Config& config) {
+  std::vector<std::string> keys;
+  if (!config.Text("advertise").empty())
+    keys.emplace_back("advertise");
+  else if (!config.Text("peer.address").empty())
+    keys.emplace_back("grpc.address");
+  if (config.IsOff("kafka.address")) return keys;
+  if (!config.Text("kafka.advertise").empty())
+    keys.emplace_back("kafka.advertise");
+  else if (!config.IsDefault("kafka.address"))
+    keys.emplace_back("kafka.address");
+  return keys;
+}
+
 // Clients that are sent to an advertised address check the certificate against its host.
 void WarnOfUncoveredHosts(const Config& config, const CertificateStore& store) {
   const auto chain = ParseCertificates(store.Pem()->certificate_chain);
-  for (const Config::Entry& entry : config.entries()) {
-    if (entry.setting->type != SettingType::kAdvertised || entry.value.text.empty()) continue;
-    const std::string host = config.Address(entry.setting->key).host;
-    if (chain.ok() && !CoversHost(*chain->front(), host))
-      Log(LogLevel::kWarn, "tls",
-          StrCat("tls.cert is not valid for ", host, ", the host of ", entry.setting->key,
-                 ", so clients that check host names will refuse it"));
+  for (const std::string& key : AdvertisedSettings(config)) {
+    const std::string host = config.Address(key).host;
+    if (!chain.ok() || IsWildcard(host) || CoversHost(*chain->front(), host)) continue;
+    Log(LogLevel::kWarn, "tls",
+        StrCat("tls.cert is not valid for ", host, ", which this broker advertises from ", key,
+               ", so clients that check host names will refuse it"));
   }
 }
 

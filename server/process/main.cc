@@ -13,6 +13,7 @@
 #include "common/env/file_system.h"
 #include "server/api/version.h"
 #include "server/process/command_line.h"
+#include "server/process/grpc_log.h"
 #include "server/process/logging.h"
 #include "server/process/process.h"
 #include "server/process/signals.h"
@@ -120,6 +121,7 @@ int Main(const std::vector<std::string>& arguments) {
     const absl::Status files = BrokerTls::CheckFiles(*config);
     return files.ok() ? 0 : Fail(files);
   }
+  CaptureGrpcLog();
   return RunProcess(*std::move(config), command->ready_file);
 }
 

@@ -29,7 +29,7 @@ const BIO_METHOD* SecureSocket::Method() {
     BIO_METHOD* made = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "varve socket");
     BIO_meth_set_read(made, ReadForOpenSsl);
     BIO_meth_set_write(made, WriteForOpenSsl);
-    BIO_meth_set_ctrl(made, [](BIO*, int command, auto, void*) -> int64_t {
+    BIO_meth_set_ctrl(made, [](BIO*, int command, int64_t, void*) -> int64_t {
       return command == BIO_CTRL_FLUSH ? 1 : 0;
     });
     return made;

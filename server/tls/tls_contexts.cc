@@ -32,8 +32,9 @@ absl::Status InvalidFile(std::string_view setting, const std::string& path, std:
 // A context may outlive its store, so it owns a copy of the broker unit.
 int BrokerUnitIndex() {
   static const int index = SSL_CTX_get_ex_new_index(
-      0, nullptr, nullptr, nullptr,
-      [](void*, void* unit, auto...) { delete static_cast<std::string*>(unit); });
+      0, nullptr, nullptr, nullptr, [](void*, void* unit, CRYPTO_EX_DATA*, int, int64_t, void*) {
+        delete static_cast<std::string*>(unit);
+      });
   return index;
 }
 
