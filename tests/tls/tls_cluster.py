@@ -26,13 +26,13 @@ HOST = "127.0.0.1"
 def wait_until(what, condition, seconds=20):
     deadline = time.monotonic() + seconds
     while not (result := condition()):
-        assert time.monotonic() < deadline, "not within %d s: %s" % (seconds, what)
+        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
         time.sleep(0.05)
     return result
 
 
 def basic(user, password):
-    return "Basic " + base64.b64encode(("%s:%s" % (user, password)).encode()).decode()
+    return "Basic " + base64.b64encode((f"{user}:{password}").encode()).decode()
 
 
 def scratch_directory(add_cleanup):
@@ -67,14 +67,14 @@ class Authority(Pair):
 
     def issue(self, subject, extensions, days):
         self.issued += 1
-        pair = Pair(self.cert.with_name("%s-%d" % (self.cert.stem, self.issued)))
+        pair = Pair(self.cert.with_name(f"{self.cert.stem}-{self.issued}"))
         request = pair.request(subject, *[word for extension in extensions for word in ("-addext", extension)])
         openssl("x509", "-req", "-CA", self.cert, "-CAkey", self.key, "-days", days, "-copy_extensions", "copy",
                 "-out", pair.cert, stdin=request)
         return pair
 
     def broker(self, names="IP:" + HOST, days=365, unit="varve-broker", usage="serverAuth,clientAuth"):
-        return self.issue("/OU=%s/CN=admin" % unit, ["subjectAltName=" + names, "extendedKeyUsage=" + usage], days)
+        return self.issue(f"/OU={unit}/CN=admin", ["subjectAltName=" + names, "extendedKeyUsage=" + usage], days)
 
     def client(self, user, days=365):
         return self.issue("/CN=" + user, ["extendedKeyUsage=clientAuth"], days)
@@ -89,7 +89,7 @@ class Authority(Pair):
 
 class Broker:
     def __init__(self, directory, node):
-        self.directory = directory / ("broker%d" % node)
+        self.directory = directory / f"broker{node}"
         self.directory.mkdir()
         self.ports = dict(zip(("grpc", "http", "peer"), reserved_ports(3), strict=True))
         self.cert, self.key, self.ca = (self.directory / name for name in ("cert.pem", "key.pem", "ca.pem"))
@@ -98,7 +98,7 @@ class Broker:
         self.process = None
 
     def address(self, port="grpc"):
-        return "%s:%d" % (HOST, self.ports[port])
+        return f"{HOST}:{self.ports[port]}"
 
     def use_tls(self, authority, pair):
         for source, target in ((pair.cert, self.cert), (pair.key, self.key), (authority.cert, self.ca)):
@@ -106,12 +106,12 @@ class Broker:
         self.settings.update({"tls.cert": self.cert, "tls.key": self.key, "tls.ca": self.ca})
 
     def command(self, **changes):
-        return [VARVED, *["--%s=%s" % item for item in {**self.settings, **changes}.items()]]
+        return [VARVED, *[f"--{key}={value}" for key, value in {**self.settings, **changes}.items()]]
 
     def start(self):
         (self.directory / "ready").unlink(missing_ok=True)
         with open(self.directory / "log", "a") as log:
-            self.process = subprocess.Popen([*self.command(), "--ready-file=%s/ready" % self.directory], stderr=log)
+            self.process = subprocess.Popen([*self.command(), f"--ready-file={self.directory}/ready"], stderr=log)
 
     def await_ready(self):
         wait_until("a ready broker", lambda: (self.directory / "ready").exists() or self.process.poll() is not None, 40)
@@ -162,7 +162,7 @@ class Cluster:
         for broker in self.brokers:
             add_cleanup(broker.kill)
         self.configure({"bootstrap.nodes": ",".join(
-            "%d@%s" % (node, broker.address("peer")) for node, broker in enumerate(self.brokers, 1))})
+            f"{node}@{broker.address('peer')}" for node, broker in enumerate(self.brokers, 1))})
         self.password_file = self.directory / "admin-password"
         self.password_file.write_text(ADMIN_PASSWORD + "\n")
 
@@ -222,7 +222,7 @@ class Load:
 
     def feed(self, name):
         while not self.stopping.wait(0.005):
-            self.values.append("%s-%d" % (name, len(self.values)))
+            self.values.append(f"{name}-{len(self.values)}")
             try:
                 print(self.values[-1], file=self.process.stdin, flush=True)
             except BrokenPipeError:
@@ -240,5 +240,5 @@ class Load:
 def main():
     result = unittest.main(argv=[sys.argv[0], "-v", *sys.argv[3:]], exit=False).result
     failed = len(result.failures) + len(result.errors)
-    print("%d passed, %d failed, 0 skipped" % (max(result.testsRun - failed, 0), failed))
+    print(f"{max(result.testsRun - failed, 0)} passed, {failed} failed, 0 skipped")
     sys.exit(1 if failed else 0)

@@ -62,6 +62,12 @@ class CheckConfig(unittest.TestCase):
                             (Authority(self.cluster.directory, "foreign").broker(), "not signed by a CA in tls.ca")):
             self.refused({"tls.cert": pair.cert, "tls.key": pair.key}, cause)
 
+    def test_an_advertised_host_that_the_certificate_lacks(self):
+        done = self.check({"kafka.address": "127.0.0.2:0"})
+        self.assertEqual(done.returncode, 0)
+        self.assertIn("not valid for 127.0.0.2, which this broker advertises from kafka.address", done.stderr)
+        self.assertEqual(self.check({}).stderr, "")
+
     def test_one_file_as_an_editor_saves_it(self):
         both = self.broker.cert.read_bytes() + b"a comment\n" + self.broker.key.read_bytes()
         path = self.file(b"\xef\xbb\xbf" + both.replace(b"\n", b"\r\n").rstrip())
@@ -69,7 +75,7 @@ class CheckConfig(unittest.TestCase):
         self.assertEqual(done.returncode, 0, done.stderr)
 
 
-class Reload(unittest.TestCase):
+class RunningCluster(unittest.TestCase):
     def setUp(self):
         self.cluster = Cluster(self.addCleanup)
         self.cluster.secure()
@@ -87,8 +93,10 @@ class Reload(unittest.TestCase):
     def metric(self, broker, series):
         status, _, page = broker.get("/metrics", self.cluster.authority.context(), basic("admin", ADMIN_PASSWORD))
         self.assertEqual(status, 200, page)
-        return float(re.search(r"^%s (\S+)$" % re.escape(series), page, re.MULTILINE).group(1))
+        return float(re.search(rf"^{re.escape(series)} (\S+)$", page, re.MULTILINE).group(1))
 
+
+class Reload(RunningCluster):
     def test_files_change_under_load(self):
         load = Load(self.addCleanup, self.admin, "t", "record")
         authority, (in_turn, linked, damaged) = self.cluster.authority, self.cluster.brokers
@@ -125,6 +133,8 @@ class Reload(unittest.TestCase):
         sent = load.finish()
         self.assertEqual(self.admin.run("-q", "consume", "t", "-e", "-f", "%v\\n").split(), sent)
 
+
+class NewAuthority(RunningCluster):
     def test_the_authority_is_replaced(self):
         old, new = self.cluster.authority, Authority(self.cluster.directory, "next")
         both = old.cert.read_bytes() + new.cert.read_bytes()

@@ -1,4 +1,5 @@
 """Who gets into the gRPC, HTTP and peer ports of a secured broker, and what the others are told."""
+import json
 import queue
 import socket
 import ssl
@@ -211,7 +212,7 @@ class SecuredBroker(BrokerCase):
             self.assertEqual(outcome(channel, "/no.Such/Method")[0], Code.UNIMPLEMENTED)
         self.assertTrue(next(channel.unary_stream(HEALTH + "Watch")(b"", timeout=20)))
         for version in ("v1", "v1alpha"):
-            method = "/grpc.reflection.%s.ServerReflection/ServerReflectionInfo" % version
+            method = f"/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo"
             list_services = b"\x3a\x01*"
             self.assertEqual(outcome(channel, method, None, list_services)[0], Code.UNAUTHENTICATED)
             self.assertIn(b"varve.v1.LogService", call(channel, method, ADMIN, list_services))
@@ -299,6 +300,20 @@ class ForeignBroker(unittest.TestCase):
         other.start()
         ours.await_log("is not a broker's: its subject lacks OU=varve-broker")
         self.assertFalse((ours.directory / "ready").exists())
+
+    def test_a_broker_of_another_authority_is_named_in_the_log(self):
+        cluster = Cluster(self.addCleanup, size=2)
+        cluster.secure()
+        cluster.configure({"log.format": "json"})
+        ours, other = cluster.brokers
+        foreign = Authority(cluster.directory, "foreign")
+        other.use_tls(foreign, foreign.broker())
+        ours.start()
+        other.start()
+        ours.await_log("certificate verify failed")
+        ours.await_log("the peer port refused a connection")
+        ours.kill()
+        self.assertIn("grpc", {json.loads(line)["module"] for line in ours.log().splitlines()})
 
 
 main()
