@@ -3,6 +3,8 @@
 #include <signal.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <iterator>
 #include <sstream>
 
 #include "client/cli/arguments.h"
@@ -22,6 +24,21 @@ constexpr const char* kFooter =
     "Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 exists already, 5 not allowed,\n"
     "6 unreachable, 7 deadline, 8 partial success, 9 unhealthy (doctor).\n"
     "'varve COMMAND --help' shows options and examples of a command.";
+
+// A command below the root, and the function that adds it and any related ones.
+struct CommandGroup {
+  std::string_view name;
+  void (*add)(CLI::App&, CommandContext&);
+};
+constexpr CommandGroup kCommandGroups[] = {
+    {"topic", AddTopicCommands},     {"cluster", AddClusterCommands},
+    {"broker", AddBrokerCommands},   {"doctor", AddDoctorCommand},
+    {"demo", AddDemoCommand},        {"produce", AddProduceCommand},
+    {"consume", AddConsumeCommand},  {"group", AddGroupCommands},
+    {"txn", AddTransactionCommands}, {"queue", AddQueueCommands},
+    {"perf", AddPerfCommands},       {"user", AddUserCommands},
+    {"acl", AddAclCommands},         {"quota", AddQuotaCommands},
+    {"tls", AddTlsCommands},         {"profile", AddProfileCommands}};
 
 // The innermost command that the arguments got to, as typed: "varve topic create".
 std::string PathOf(const CLI::App& app) {
@@ -57,28 +74,16 @@ void Report(const Status& error, bool json) {
 
 }  // namespace
 
-CommandLine::CommandLine() : app_(std::make_unique<CLI::App>(kDescription, "varve")) {
+CommandLine::CommandLine(std::string_view first_word)
+    : app_(std::make_unique<CLI::App>(kDescription, "varve")) {
   context_.options.server = DefaultServer();
   app_->footer(kFooter);
   app_->set_version_flag("--version", std::string("varve ") + VARVE_VERSION);
   app_->require_subcommand(1);
   AddCommonOptions(*app_, context_.options, {"table", "json", "jsonl"});
-  AddTopicCommands(*app_, context_);
-  AddClusterCommands(*app_, context_);
-  AddBrokerCommands(*app_, context_);
-  AddDoctorCommand(*app_, context_);
-  AddDemoCommand(*app_, context_);
-  AddProduceCommand(*app_, context_);
-  AddConsumeCommand(*app_, context_);
-  AddGroupCommands(*app_, context_);
-  AddTransactionCommands(*app_, context_);
-  AddQueueCommands(*app_, context_);
-  AddPerfCommands(*app_, context_);
-  AddUserCommands(*app_, context_);
-  AddAclCommands(*app_, context_);
-  AddQuotaCommands(*app_, context_);
-  AddTlsCommands(*app_, context_);
-  AddProfileCommands(*app_, context_);
+  const auto* named = std::ranges::find(kCommandGroups, first_word, &CommandGroup::name);
+  for (const CommandGroup& group : kCommandGroups)
+    if (named == std::end(kCommandGroups) || named == &group) group.add(*app_, context_);
   ApplyArgumentRules(*app_);
 }
 
@@ -123,7 +128,7 @@ CommandEnd CommandLine::Run() {
 int VarveMain(int argc, const char* const* argv) {
   // A reader that goes away ends us silently, whatever our parent chose for its own pipes.
   signal(SIGPIPE, SIG_DFL);
-  CommandLine command_line;
+  CommandLine command_line(argc > 1 ? argv[1] : "");
   const CommandLine::Parsed parsed = command_line.Parse(argc, argv);
   const bool json = WantsJson(argc, argv);
   if (!parsed.run) {

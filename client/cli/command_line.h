@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "client/cli/command.h"
@@ -17,7 +18,9 @@ namespace varve::cli {
 // Single-threaded. One use: Parse, then Run.
 class CommandLine {
  public:
-  CommandLine();
+  // Building every command takes longer than most of them run. If `first_word`, the first argument,
+  // names one, the tree holds only that one.
+  explicit CommandLine(std::string_view first_word = "");
   ~CommandLine();
   CommandLine(const CommandLine&) = delete;
   CommandLine& operator=(const CommandLine&) = delete;
