@@ -15,13 +15,22 @@ std::string Normalised(std::string_view key) {
   return out;
 }
 
+// The command line reads these, so a shell that starts a broker often has them.
+bool IsClientVariable(std::string_view name) {
+  constexpr std::string_view kNames[] = {
+      "VARVE_SERVER",         "VARVE_USER",           "VARVE_PASSWORD", "VARVE_PASSWORD_FILE",
+      "VARVE_PROFILE",        "VARVE_PROFILES_FILE",  "VARVE_TLS",      "VARVE_TLS_CLIENT_CERT",
+      "VARVE_TLS_CLIENT_KEY", "VARVE_TLS_SERVER_NAME"};
+  return std::find(std::begin(kNames), std::end(kNames), name) != std::end(kNames);
+}
+
 }  // namespace
 
 std::vector<GivenValue> ReadEnvironment(const std::map<std::string, std::string>& variables,
                                         std::vector<std::string>* unknown) {
   std::vector<GivenValue> out;
   for (const auto& [name, text] : variables) {
-    if (!name.starts_with("VARVE_") || name == "VARVE_CONFIG") continue;
+    if (!name.starts_with("VARVE_") || name == "VARVE_CONFIG" || IsClientVariable(name)) continue;
     const auto settings = AllSettings();
     const auto found = std::find_if(
         settings.begin(), settings.end(),

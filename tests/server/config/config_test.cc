@@ -237,7 +237,9 @@ TEST(Config, UnknownFlagsAndVariablesNameTheNearest) {
   EXPECT_THAT(Message(ReadFlag("--data_dri=/d").status()), HasSubstr("nearest is --data_dir"));
   EXPECT_THAT(Message(ReadFlag("--data_dir").status()), HasSubstr("--key=value"));
   std::vector<std::string> unknown;
-  EXPECT_TRUE(ReadEnvironment({{"VARVE_DATADIR", "/d"}, {"VARVE_CONFIG", "c"}}, &unknown).empty());
+  EXPECT_TRUE(ReadEnvironment({{"VARVE_DATADIR", "/d"}, {"VARVE_CONFIG", "c"}, {"VARVE_USER", "u"}},
+                              &unknown)
+                  .empty());
   EXPECT_THAT(unknown, testing::ElementsAre(HasSubstr("nearest is VARVE_DATA_DIR")));
 }
 
