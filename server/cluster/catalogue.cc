@@ -176,7 +176,7 @@ const InternalTopic& InternalTopicNamed(std::string_view name) {
 absl::Status CheckNotInternal(std::string_view name) {
   if (!IsInternalTopic(name)) return absl::OkStatus();
   return MakeError(Reason::INVALID_TOPIC_NAME, "topic \"", name,
-                   "\" holds state of the cluster, which alone writes to it");
+                   "\" is internal, and only brokers write to it");
 }
 
 absl::Status CheckPartition(const TopicEntry& topic, PartitionId partition) {

@@ -68,7 +68,7 @@ void Controller::Join(BrokerInfo broker, JoinDone done) {
   }
   if (broker.node == NodeId{} || broker.directory.empty() || broker.peer_address.empty())
     return done(MakeError(Reason::INVALID_REQUEST,
-                          "a broker that joins names its node, directory and peer address"));
+                          "a join request requires a node id, a directory id and a peer address"));
   const uint32_t level = std::max(catalogue_.feature_level(), proposed_level_);
   if (broker.max_feature_level < level)
     return done(MakeError(Reason::UNSUPPORTED_FEATURE, "the cluster is at feature level ", level,

@@ -253,7 +253,7 @@ void Controller::AddPartitions(AddPartitionsRequest request, TopicDone done) {
   const size_t now = topic->partitions.size();
   if (request.partitions <= now)
     return done(MakeError(Reason::INVALID_PARTITIONS, "topic \"", request.name, "\" has ", now,
-                          " partitions already; they cannot become fewer"));
+                          " partitions already; the number cannot be lowered"));
   if (request.partitions > limits::kMaxPartitionsPerTopic)
     return done(MakeError(Reason::INVALID_PARTITIONS, request.partitions,
                           " partitions are more than ", limits::kMaxPartitionsPerTopic));

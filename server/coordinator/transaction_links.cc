@@ -16,7 +16,8 @@ constexpr Nanos kMarkTimeout = 5 * kSecond;
 absl::StatusOr<GroupId> CoordinatorOf(const Catalogue& catalogue, const std::string& id) {
   const TopicRef topic = catalogue.Find(kTransactionsTopic);
   // Who has a pair of the id got it there: this broker has not heard of the topic yet.
-  if (!topic) return MakeError(Reason::STARTING, "no coordinator of transactions is known here");
+  if (!topic)
+    return MakeError(Reason::STARTING, "this broker knows no transaction coordinator yet");
   const auto partitions = static_cast<uint32_t>(topic->partitions.size());
   return topic->partitions[PartitionForKey(id, partitions)].group;
 }

@@ -32,7 +32,7 @@ absl::Status CheckSubscription(const Subscription& wants, bool consumer) {
   size_t bytes = wants.pattern.size();
   for (const std::string& topic : wants.topics) bytes += topic.size();
   if (bytes == 0 && !consumer)
-    return MakeError(Reason::INVALID_REQUEST, "a subscription names topics or a pattern");
+    return MakeError(Reason::INVALID_REQUEST, "a subscription requires either topics or a pattern");
   if (bytes > kMaxSubscriptionBytes)
     return MakeError(Reason::INVALID_REQUEST, "a subscription has at most ", kMaxSubscriptionBytes,
                      " bytes, not ", bytes);

@@ -44,7 +44,8 @@ absl::StatusOr<ValidBatch> ValidatePlainItem(const AppendTarget& target, const P
                                              uint64_t sticky, WallTime now) {
   const auto& records = std::get<std::vector<PlainRecord>>(item.data);
   if (item.producer.exists() && !item.partition)
-    return MakeError(Reason::INVALID_REQUEST, "numbered records must name their partition");
+    return MakeError(Reason::INVALID_REQUEST,
+                     "records with sequence numbers must name their partition");
   VARVE_RETURN_IF_ERROR(CheckAcks(target.acks, item.producer.producer));
   const ProducedBatch producer{item.producer.producer, item.producer.epoch, item.first_sequence,
                                kNoSequence, !target.transactional_id.empty()};

@@ -47,7 +47,7 @@ void LocalService::TransferLeader(RequestContext context, TransferLeaderRequest 
     absl::Status status = group.status();
     if (status.ok() && !possible)
       status = MakeError(Reason::UNKNOWN_BROKER, "node ", request.to,
-                         " is no broker of the cluster: this one is alone");
+                         " is not in the cluster, which has a single broker");
     return parts_.host.ShardOf(kMetadataGroup)
         .Post([done = AnswerDone(std::move(pending)), status]() mutable { done(status); });
   }

@@ -111,7 +111,7 @@ absl::Status ReadToken(const std::string& token, std::string* topic, uint32_t* p
     *topic = token.substr(0, slash);
     if (error == std::errc() && stop == end) return absl::OkStatus();
   }
-  return MakeError(Reason::INVALID_REQUEST, "page_token is not of a previous reply");
+  return MakeError(Reason::INVALID_REQUEST, "page_token does not come from a previous reply");
 }
 
 struct Wanted {

@@ -79,7 +79,7 @@ absl::Status KeyedLog::OpenFold() {
   const storage::FoldPosition at = state_.position();
   const LogEnd end = partition_.log().end();
   if (at.applied > end.last_index)
-    return MakeError(Reason::DATA_LOSS, "the fold of ", what_, " is at index ", at.applied,
+    return MakeError(Reason::DATA_LOSS, "the cached state of ", what_, " is at index ", at.applied,
                      ", beyond the end of its log at ", end.last_index,
                      ": the journal lost entries that were committed");
   if (at.applied > Index{} && partition_.log().TermAt(at.applied) != at.term)
@@ -247,8 +247,8 @@ void KeyedLog::TryAgain() {
 }
 
 absl::Status KeyedLog::Unfolded() const {
-  return MakeError(Reason::OUTCOME_UNKNOWN, "what was decided for ", what_,
-                   " is not known to be carried out: ", MessageOf(failure_));
+  return MakeError(Reason::OUTCOME_UNKNOWN, "an update of ", what_,
+                   " may or may not have been applied: ", MessageOf(failure_));
 }
 
 // --- Decisions

@@ -83,8 +83,8 @@ absl::Status TransactionCore::Begin(MonoTime now) {
       over->second->second.unmarked[partition] = since;
       completing_.insert(over->second->first);
     } else {
-      return MakeError(Reason::DATA_LOSS, "a partition is enlisted by producer ", pair.producer,
-                       " epoch ", pair.epoch, ", which no transactional id has");
+      return MakeError(Reason::DATA_LOSS, "a partition is in a transaction of producer ",
+                       pair.producer, " epoch ", pair.epoch, ", which no transactional id has");
     }
   }
   return absl::OkStatus();

@@ -42,8 +42,8 @@ absl::StatusOr<DecidedTransaction> ReadDecided(const state::DecidedTransaction& 
   VARVE_ASSIGN_OR_RETURN(out.pair, ReadPair(in.producer_id(), in.producer_epoch()));
   VARVE_ASSIGN_OR_RETURN(out.next, ReadPair(in.next_producer_id(), in.next_producer_epoch()));
   if (!state::TransactionDecider_IsValid(in.by()))
-    return MakeError(Reason::DATA_LOSS, "nobody has the number ", static_cast<int>(in.by()),
-                     " among those who end transactions");
+    return MakeError(Reason::DATA_LOSS, "a stored transaction has the unknown end cause ",
+                     static_cast<int>(in.by()));
   out.outcome = in.committed() ? TransactionOutcome::kCommitted : TransactionOutcome::kAborted;
   out.by = static_cast<TransactionDecider>(in.by());
   out.number = in.number();
