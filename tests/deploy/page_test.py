@@ -37,7 +37,7 @@ mount --bind "$1/work" "$1/tmp/work"
 mount --rbind "$1/tmp" /tmp
 cd /tmp/work
 export PATH=/mnt:/usr/local/bin:/usr/local/sbin:/usr/bin:/bin:/usr/sbin:/sbin HOME=/tmp
-unset VARVE_SERVER TMPDIR TEST_TMPDIR
+unset VARVE_SERVER VARVE_KAFKA_ADDRESS VARVE_AMQP_ADDRESS TMPDIR TEST_TMPDIR
 exec bash -eu
 """
 
