@@ -38,7 +38,7 @@ def main():
     (DIRECTORY / "deploy").mkdir()
     shutil.copy(SOURCE / "deploy/local_cluster.sh", DIRECTORY / "deploy")
     wanted = steps()
-    assert sum(bool(output) for _, output in wanted) >= 4, "the page shows less output than expected"
+    assert sum(bool(output) for _, output in wanted) >= 5, "the page shows less output than expected"
     script = "set -eo pipefail\nip link set lo up\n" + "".join(f"{text}printf -- '{END}'\n" for text, _ in wanted)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("VARVE")}
     environment["XDG_CONFIG_HOME"] = str(DIRECTORY / "config")

@@ -106,14 +106,14 @@ class Mistakes(LocalTest):
         self.server = socket.create_server(("127.0.0.1", 0))
         self.addCleanup(self.server.close)
         self.port = self.server.getsockname()[1]
-        self.shell = self.shell.having(VARVE_SERVER="127.0.0.1:%d" % self.port)
+        self.shell = self.shell.having(VARVE_SERVER=f"127.0.0.1:{self.port}")
 
     def tearDown(self):
         self.assertEqual(select.select([self.server], [], [], 0)[0], [])
 
     def test_no_password_leaves_in_plaintext(self):
         # Linux delivers 0.0.0.0 to the socket above, but the client cannot know that.
-        remote = self.shell.having(VARVE_SERVER="0.0.0.0:%d" % self.port)
+        remote = self.shell.having(VARVE_SERVER=f"0.0.0.0:{self.port}")
         remote.having(VARVE_USER="alice", VARVE_PASSWORD=CANARY).fails("topic list", 5, "password is not sent")
         remote.fails("user create bob --password-stdin", 5, "password is not sent", stdin=CANARY)
 
@@ -128,7 +128,7 @@ class Mistakes(LocalTest):
         self.shell.fails("user create bob --password-stdin", 2, "several lines", stdin="bob\n" + CANARY)
 
     def test_a_profile_with_a_password_must_be_private(self):
-        self.shell.run("profile set a -s 127.0.0.1:%d --user alice --password-stdin" % self.port, stdin=CANARY)
+        self.shell.run(f"profile set a -s 127.0.0.1:{self.port} --user alice --password-stdin", stdin=CANARY)
         (self.directory / Profiles.FILE).chmod(0o644)
         self.shell.fails("topic list --profile a", 1, "chmod 600")
 

@@ -7,7 +7,18 @@ import pty
 import threading
 import unittest
 
-from user_shell import CANARY, VARVE, Authority, Broker, Cluster, Shell, main, reserved_ports, scratch_directory, wait_until
+from user_shell import (
+    CANARY,
+    VARVE,
+    Authority,
+    Broker,
+    Cluster,
+    Shell,
+    main,
+    reserved_ports,
+    scratch_directory,
+    wait_until,
+)
 
 BUILD = pathlib.Path(VARVE).parents[2]
 # A command that retried until its deadline would exceed the test's own.
@@ -21,11 +32,11 @@ class SecuredCluster(unittest.TestCase):
         tls = cluster.directory / "tls"
         Shell(cluster.directory).run("tls init 127.0.0.1")
         cluster.password_file.write_text(CANARY + "admin\n")
-        cluster.configure({"tls.cert": tls / "127.0.0.1.crt", "tls.key": tls / "127.0.0.1.key", "tls.ca": tls / "ca.crt",
-                           "security.authentication": "required", "log.level": "debug",
+        cluster.configure({"tls.cert": tls / "127.0.0.1.crt", "tls.key": tls / "127.0.0.1.key",
+                           "tls.ca": tls / "ca.crt", "security.authentication": "required", "log.level": "debug",
                            "security.admin_password_file": cluster.password_file})
         for broker, port in zip(cluster.brokers, reserved_ports(3), strict=True):
-            broker.settings["kafka.address"] = "127.0.0.1:%d" % port
+            broker.settings["kafka.address"] = f"127.0.0.1:{port}"
         cluster.start()
         cls.addresses = [broker.address() for broker in cluster.brokers]
         cls.nobody = Shell(cluster.directory, VARVE_SERVER=",".join(cls.addresses), VARVE_TLS_CA="tls/ca.crt")
@@ -47,18 +58,18 @@ class SecuredCluster(unittest.TestCase):
     def create_user(self, name, *rights):
         """The user comes last, so a broker that knows it knows its rights too."""
         for right in rights:
-            self.admin.run("acl allow %s %s" % (name, right))
-        self.admin.run("user create %s --password-stdin" % name, stdin=CANARY + name + "\n")
+            self.admin.run(f"acl allow {name} {right}")
+        self.admin.run(f"user create {name} --password-stdin", stdin=CANARY + name + "\n")
         return self.await_login(name, CANARY + name)
 
     def await_audit(self, *words):
-        wait_until("an audit line with %s" % (words,),
+        wait_until(f"an audit line with {words}",
                    lambda: any(all(word in line for word in ("audit", *words)) for line in self.logs().splitlines()))
 
     def follow(self, shell, topic, options=""):
         """A consumer that has read a record, and another broker than the one that serves it."""
-        self.admin.run("produce %s first" % topic)
-        consumer = shell.start("consume %s --from start -q %s" % (topic, options))
+        self.admin.run(f"produce {topic} first")
+        consumer = shell.start(f"consume {topic} --from start -q {options}")
         self.addCleanup(consumer.communicate)
         self.addCleanup(consumer.kill)
         self.assertEqual(consumer.stdout.readline(), "first\n")
@@ -109,7 +120,8 @@ class SecuredCluster(unittest.TestCase):
         self.admin.run("quota set bob --connections 7 --dry-run")
         self.admin.run("quota delete bob --dry-run")
         self.assertEqual(self.admin.json("quota list bob"), [{
-            "user": "bob", "produce_bytes_per_second": 1 << 20, "consume_bytes_per_second": 2000000, "connections": None}])
+            "user": "bob", "produce_bytes_per_second": 1 << 20, "consume_bytes_per_second": 2000000,
+            "connections": None}])
         self.admin.run("quota delete bob")
         self.admin.fails("quota delete bob", 3, "no quota")
         self.admin.run("user delete bob --dry-run")
@@ -137,7 +149,7 @@ class SecuredCluster(unittest.TestCase):
             done = foreign.attempt(line + PATIENT)
             self.assertTrue(done.returncode == 5 and "signed by an unknown CA" in done.stderr, done)
         self.admin.fails("whoami --tls-server-name db9" + PATIENT, 5, 'for 127.0.0.1, not for the host name "db9"')
-        self.admin.fails("whoami -s localhost:%d" % self.cluster.brokers[0].ports["grpc"], 5, "not for the host name")
+        self.admin.fails(f"whoami -s localhost:{self.cluster.brokers[0].ports['grpc']}", 5, "not for the host name")
         self.admin.having(VARVE_TLS_CA="").fails("whoami" + PATIENT, 5, "requires TLS")
         self.nobody.fails("whoami --tls-cert foreign/user-admin.crt --tls-key foreign/user-admin.key" + PATIENT, 5,
                           "CA that the broker does not trust")
@@ -150,7 +162,7 @@ class SecuredCluster(unittest.TestCase):
         self.addCleanup(stranger.kill)
         stranger.await_ready()
         self.admin.fails("whoami -s " + stranger.address(), 5, "unknown CA")
-        servers = " -s %s,%s" % (stranger.address(), self.addresses[0])
+        servers = f" -s {stranger.address()},{self.addresses[0]}"
         for line in ("topic create skip", "produce skip x --transactional-id skip", "consume skip -g skip -n 1"):
             self.admin.run(line + servers)
 
@@ -165,7 +177,7 @@ class SecuredCluster(unittest.TestCase):
         self.admin.run("user create dave --password-stdin", stdin="\ufeff" + password + "\r\n")
         self.await_login("dave", password)
         home = Shell(self.cluster.directory, VARVE_PROFILES_FILE="dave/profiles.yaml")
-        home.run("profile set p -s %s --tls-ca tls/ca.crt --user dave --password-stdin" % self.addresses[0], password)
+        home.run(f"profile set p -s {self.addresses[0]} --tls-ca tls/ca.crt --user dave --password-stdin", password)
         home.run("profile use p")
         self.assertEqual(home.json("whoami")["user"], "dave")
         self.assertEqual(home.json("whoami --user admin --password-file admin-password")["user"], "admin")
@@ -190,7 +202,7 @@ class SecuredCluster(unittest.TestCase):
 
         def load():
             while not stop.is_set():
-                results.append(current[0].attempt("produce rotation %d" % len(results)))
+                results.append(current[0].attempt(f"produce rotation {len(results)}"))
 
         def await_requests():
             wanted = len(results) + 3
@@ -238,7 +250,7 @@ class SecuredCluster(unittest.TestCase):
         for address in self.addresses:
             while removal.poll() is None or old.attempt("whoami -s " + address).returncode == 0:
                 number = next(numbers)
-                self.assertEqual(answer(number), "%d OK\n" % number)
+                self.assertEqual(answer(number), f"{number} OK\n")
         removal.communicate()
         self.assertEqual(answer("last"), "last OK\n")
         self.assertEqual((client.communicate(timeout=60)[0], client.returncode), ("", 0))
@@ -250,18 +262,20 @@ class SecuredCluster(unittest.TestCase):
                                               ("u4", "-g u4", "acl delete u4 --group u4", "read on group")):
             with self.subTest(removal):
                 self.admin.run("topic create " + user)
-                shell = self.create_user(user, "--topic %s --group %s --read" % (user, user))
+                shell = self.create_user(user, f"--topic {user} --group {user} --read")
                 consumer, elsewhere = self.follow(shell, user, options)
-                self.assertNotIn(CANARY.encode(), pathlib.Path("/proc/%d/cmdline" % consumer.pid).read_bytes())
+                self.assertNotIn(CANARY.encode(), pathlib.Path(f"/proc/{consumer.pid}/cmdline").read_bytes())
                 self.admin.run(removal + " -s " + elsewhere, stdin=CANARY + "other")
                 self.assertEqual(consumer.wait(timeout=30), 8)  # it had printed a record
                 self.assertIn(cause, consumer.stderr.read())
 
-    def test_doctor_perf_and_the_example(self):
+    def test_doctor_probes_the_kafka_ports_over_tls(self):
         with contextlib.suppress(AssertionError):
             wait_until("a healthy cluster", lambda: self.admin.attempt("doctor").returncode == 0)
         self.admin.run("doctor")
-        metrics = " --metrics https://%s/metrics" % self.cluster.brokers[0].address("http")
+
+    def test_perf_and_the_example(self):
+        metrics = f" --metrics https://{self.cluster.brokers[0].address('http')}/metrics"
         report = self.admin.json("perf produce --records 200" + metrics)
         self.assertEqual((report["records"], report["failed"]), (200, 0))
         self.assertIsNotNone(report["cpu"]["broker_seconds"])
@@ -294,7 +308,7 @@ class SingleBroker(unittest.TestCase):
         self.start()
         self.shell.fails("topic list" + PATIENT, 5, "requires a client certificate")
         expired = self.authority.client("alice", days=-1)
-        self.shell.fails("topic list --tls-cert %s --tls-key %s" % (expired.cert, expired.key), 5,
+        self.shell.fails(f"topic list --tls-cert {expired.cert} --tls-key {expired.key}", 5,
                          "the client certificate has expired")
         self.broker.kill()
         self.broker.use_tls(self.authority, self.authority.broker(days=-1))
