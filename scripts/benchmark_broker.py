@@ -33,7 +33,7 @@ class Broker:
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
                 [bench.varved, f"--data_dir={directory}", f"--ready-file={self.ready}",
-                 "--http.address=127.0.0.1:0", "--kafka.address=127.0.0.1:0",
+                 "--http.address=127.0.0.1:0", "--kafka.address=127.0.0.1:0", "--amqp.address=127.0.0.1:0",
                  *(settings or ["--grpc.address=127.0.0.1:0"])],
                 stdout=log, stderr=subprocess.STDOUT)
         if not settings:

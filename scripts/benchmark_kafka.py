@@ -8,10 +8,9 @@ import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Callable
 
 from benchmark_broker import Bench, BenchmarkError, Cluster
 from benchmark_cluster import RECORD_BYTES, produce
@@ -110,7 +109,7 @@ def load(bench: Bench, system: System, mode: str, number: int, seconds: int = SE
 
 def measure(bench: Bench, system: System) -> Figures:
     """One round. Light loads come first, because a heavy one keeps the disk busy for a while."""
-    figures = {}
+    figures: Figures = {}
     for name, rate in (("100 records/s", 100), ("15 MB/s", 15_000_000 // RECORD_BYTES)):
         report = load(bench, system, "produce", rate)
         figures |= {f"{name} p50 ms": report["p50_ms"], f"{name} p99 ms": report["p99_ms"]}

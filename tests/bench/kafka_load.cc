@@ -65,6 +65,7 @@ class Load {
                             note) != 0) {
       const rd_kafka_resp_err_t error = rd_kafka_last_error();
       if (error != RD_KAFKA_RESP_ERR__QUEUE_FULL) Fail(rd_kafka_err2str(error));
+      // check-allow(sleep): librdkafka has no event for free space in its queue.
       std::this_thread::sleep_for(std::chrono::milliseconds(2));
     }
   }
@@ -106,6 +107,7 @@ size_t Produce(Load& load, Clock::duration length, int rate) {
     const Clock::time_point due =
         rate == 0 ? Clock::now() : start + std::chrono::nanoseconds(1'000'000'000) * count / rate;
     if (due - start >= length) return count;
+    // check-allow(sleep): this sets the rate of the load.
     std::this_thread::sleep_until(due);
     load.Send(due);
   }
