@@ -200,7 +200,7 @@ absl::StatusOr<std::vector<PublishRequest>> PublishesFromProto(
   for (const varve::v1::QueueMessage& message : request.messages()) {
     PublishRequest& publish = publishes.emplace_back();
     publish.mandatory = true;
-    if (const absl::Status read = QueueMessageFromProto(message, &publish.message); !read.ok()) {
+    if (absl::Status read = QueueMessageFromProto(message, &publish.message); !read.ok()) {
       if (request.messages_size() == 1) return read;
       return AddContext(read, StrCat("message ", publishes.size(), " of the request"));
     }
