@@ -35,7 +35,8 @@ ProducerOptions OptionsOf(uint32_t producer) {
   return options;
 }
 
-// Four producers on threads of their own, sending until told to stop.
+// Four producers on threads of their own. They send only as many records as they are allowed,
+// because the log would otherwise grow faster than a busy machine can check it.
 class Load {
  public:
   Load(const Client& client, AckLedger& ledger) : ledger_(ledger) {
@@ -48,9 +49,14 @@ class Load {
   }
   ~Load() { Finish(); }
 
+  void AllowUpTo(uint64_t records) {
+    allowed_.store(records);
+    allowed_.notify_all();
+  }
   // Stops sending, and waits until everything has been reported.
   void Finish() {
     stop_.store(true);
+    AllowUpTo(UINT64_MAX);
     for (std::thread& thread : threads_) thread.join();
     threads_.clear();
     for (auto& producer : producers_) {
@@ -69,16 +75,19 @@ class Load {
   void Send(uint32_t producer) {
     uint64_t sequences[kPartitions] = {};
     for (uint32_t i = producer; !stop_.load(std::memory_order_relaxed); ++i) {
+      if (const uint64_t allowed = allowed_.load(); sent_.load() >= allowed) allowed_.wait(allowed);
       const uint32_t partition = i % kPartitions;
       const RecordNumber number{producer, partition, sequences[partition]};
       const std::string value = EncodeNumbered(number);
       const Status status = producers_[producer]->Send(
           {.topic = kTopic, .partition = partition, .value = value},
           [this, number](const DeliveryReport& report) { OnReport(number, report); });
-      if (status.ok())
+      if (status.ok()) {
         ++sequences[partition];
-      else if (!status.retryable())
+        ++sent_;
+      } else if (!status.retryable()) {
         return Fail(status);
+      }
     }
   }
   void OnReport(const RecordNumber& number, const DeliveryReport& report) {
@@ -94,6 +103,8 @@ class Load {
   std::vector<std::unique_ptr<Producer>> producers_;
   std::vector<std::thread> threads_;
   std::atomic<bool> stop_{false};
+  std::atomic<uint64_t> allowed_{0};
+  std::atomic<uint64_t> sent_{0};
   std::atomic<uint64_t> failed_{0};
 };
 
@@ -133,8 +144,9 @@ class Kill9 : public ::testing::Test {
   }
 
   // Kills the broker when some more records are acknowledged: a random instant.
-  void KillUnderLoad(const Load& load) {
+  void KillUnderLoad(Load& load) {
     const uint64_t enough = ledger_.acknowledged() + 1 + random_() % 15'000;
+    load.AllowUpTo(enough + 10'000);
     EXPECT_TRUE(WaitUntil([&] { return ledger_.acknowledged() >= enough || load.failed() > 0; },
                           seconds(60), milliseconds(1)))
         << "no progress: " << ledger_.acknowledged() << " of " << enough << " records";
