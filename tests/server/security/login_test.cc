@@ -104,7 +104,7 @@ class LoginTest : public SecurityFixture {
     const std::string mask =
         Hmac(mechanism, Digest(mechanism, proof), bare + "," + first + "," + last);
     for (size_t i = 0; i < proof.size(); ++i) proof[i] = static_cast<char>(proof[i] ^ mask[i]);
-    const absl::Status status = exchange->Step(last + ",p=" + ToBase64(proof)).status();
+    absl::Status status = exchange->Step(last + ",p=" + ToBase64(proof)).status();
     EXPECT_FALSE(exchange->Step(last + ",p=" + ToBase64(proof)).ok());
     EXPECT_EQ(exchange->identity().has_value(), status.ok());
     if (!status.ok()) return status;
