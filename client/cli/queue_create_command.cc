@@ -29,7 +29,7 @@ Status EnsureDeadLetterQueue(const GlobalOptions& global, QueueClient& queues,
                              const QueueCreateOptions& options) {
   const std::string& name = options.dead_letter_queue;
   if (name.empty()) return Status();
-  const Status found = queues.Describe(name).status();
+  Status found = queues.Describe(name).status();
   if (found.reason() != "UNKNOWN_QUEUE") return found;
   const bool dry_run = options.queue.validate_only;
   const Status created = queues.Create({.name = name, .validate_only = dry_run}).status();

@@ -248,7 +248,7 @@ void LocalSecurityService::AlterQuota(RequestContext context, AlterQuotaRequest 
 void LocalSecurityService::ListUsers(RequestContext context, ListUsersRequest request,
                                      Done<ListUsersReply> reply) {
   Call call{Rpc::kListUsers, request.required_features};
-  for (const std::string& name : request.names) call.bytes += 2 * sizeof name + name.size();
+  for (const std::string& name : request.names) call.bytes += 2 * sizeof(std::string) + name.size();
   List(context, call, std::move(reply),
        [names = std::move(request.names)](const SecurityData& data) {
          const std::set<std::string_view> wanted(names.begin(), names.end());

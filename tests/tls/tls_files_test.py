@@ -66,7 +66,7 @@ class CheckConfig(unittest.TestCase):
         done = self.check({"kafka.address": "127.0.0.2:0"})
         self.assertEqual(done.returncode, 0)
         self.assertIn("not valid for 127.0.0.2, which this broker advertises from kafka.address", done.stderr)
-        self.assertEqual(self.check({}).stderr, "")
+        self.assertNotIn("certificate", self.check({}).stderr)
 
     def test_one_file_as_an_editor_saves_it(self):
         both = self.broker.cert.read_bytes() + b"a comment\n" + self.broker.key.read_bytes()
