@@ -68,7 +68,7 @@ CommandEnd RunProfileSet(const GlobalOptions& global, const ProfileOptions& opti
     given.security.password = *password;
   }
   const std::string path = ProfilesPath();
-  const Status status = UpdateProfiles(path, [&](Profiles& profiles) {
+  Status status = UpdateProfiles(path, [&](Profiles& profiles) {
     Profile& saved = profiles.by_name[options.name];
     MergeProfile(given, saved);
     return CheckProfile(saved);
@@ -81,7 +81,7 @@ CommandEnd RunProfileUse(const GlobalOptions& global, const ProfileOptions& opti
   if (options.name.empty() != options.none)
     return UsageError("either a profile or --none is required", "See varve profile use --help");
   const std::string path = ProfilesPath();
-  const Status status = UpdateProfiles(path, [&](Profiles& profiles) {
+  Status status = UpdateProfiles(path, [&](Profiles& profiles) {
     if (!options.none && !profiles.by_name.contains(options.name))
       return UnknownProfile(options.name, path);
     profiles.default_name = options.name;
@@ -140,7 +140,7 @@ CommandEnd RunProfileDelete(const GlobalOptions& global, const ProfileOptions& o
   };
   Result<Profiles> preview = LoadProfiles(path);
   if (!preview.ok()) return preview.status();
-  const Status status = options.dry_run ? remove(*preview) : UpdateProfiles(path, remove);
+  Status status = options.dry_run ? remove(*preview) : UpdateProfiles(path, remove);
   if (status.ok()) {
     Note(global, "profile " + QuoteText(options.name) +
                      (options.dry_run ? " would be deleted" : " deleted"));

@@ -116,7 +116,7 @@ std::vector<ProfileField> FieldsOf(Profile& profile) {
 Result<Profiles> ParseProfiles(const std::string& text) {
   Profiles profiles;
   try {
-    const Status status =
+    Status status =
         ForEachEntry(YAML::Load(text), [&](const YAML::Node& key, const YAML::Node& value) {
           return ReadTopEntry(key, value, profiles);
         });

@@ -32,7 +32,7 @@ Status EnsureDeadLetterQueue(const GlobalOptions& global, QueueClient& queues,
   Status found = queues.Describe(name).status();
   if (found.reason() != "UNKNOWN_QUEUE") return found;
   const bool dry_run = options.queue.validate_only;
-  const Status created = queues.Create({.name = name, .validate_only = dry_run}).status();
+  Status created = queues.Create({.name = name, .validate_only = dry_run}).status();
   if (created.ok())
     Note(global,
          "dead-letter queue " + QuoteText(name) + (dry_run ? " would be" : "") + " created");

@@ -77,7 +77,7 @@ CommandEnd RunQuotaDelete(SecurityAdmin& admin, const GlobalOptions& global,
     return NothingMatched("user " + QuoteText(options.user) + " has no quota",
                           "Choose one of 'varve quota list'.");
   }
-  const Status status = admin.AlterQuota(options.user, {0, 0, 0, options.dry_run}).status();
+  Status status = admin.AlterQuota(options.user, {0, 0, 0, options.dry_run}).status();
   if (!status.ok()) return status;
   Note(global, options.dry_run ? "nothing was changed; this quota would be deleted"
                                : "this quota was deleted");

@@ -82,7 +82,7 @@ CommandEnd RunUserDelete(SecurityAdmin& admin, const GlobalOptions& global,
     if (!status.ok()) return status;
   }
   for (const std::string& name : options.names) {
-    const Status status = options.dry_run ? admin.GetUser(name).status() : admin.DeleteUser(name);
+    Status status = options.dry_run ? admin.GetUser(name).status() : admin.DeleteUser(name);
     if (options.ignore_conflict && status.reason() == "UNKNOWN_USER") continue;
     if (!status.ok()) return status;
     Note(global, "user " + QuoteText(name) + (options.dry_run ? " would be deleted" : " deleted"));

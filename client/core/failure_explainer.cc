@@ -28,8 +28,7 @@ bool MayBeTlsFailure(const RpcStatus& status, const std::string& address) {
 }
 
 Status TlsFailed(const std::string& address, const std::string& cause) {
-  const Status failure =
-      Error(Reason::TLS_FAILED, "cannot connect to broker ", address, ": ", cause);
+  Status failure = Error(Reason::TLS_FAILED, "cannot connect to broker ", address, ": ", cause);
   if (cause == kPortRequiresTls)
     return WithAdvice(failure, "Name the cluster's CA with --tls-ca or SecurityOptions::tls_ca.");
   if (cause == kPortWithoutTls)

@@ -51,7 +51,7 @@ Result<QueueConsumer> QueueConsumer::Create(const Client& client, QueueConsumerO
   if (Status status = options.Validate(); !status.ok()) return status;
   QueueConsumer consumer(std::make_shared<client::QueueConsumerCore>(
       client::ClientAccess::CoreOf(client), std::move(options)));
-  const Status opened = client::AwaitConsumer(
+  Status opened = client::AwaitConsumer(
       consumer.core_, consumer.core_->client().options().request_timeout,
       [](client::QueueConsumerCore& core, const auto& done) { core.Start(done); });
   if (!opened.ok()) return opened;
