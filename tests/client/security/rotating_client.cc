@@ -12,7 +12,7 @@ constexpr std::chrono::seconds kTimeout{30};
 
 varve::Status Echo(varve::Producer& producer, varve::Consumer& consumer, const std::string& topic,
                    const std::string& line) {
-  const varve::Status sent = producer.SendSync({.topic = topic, .value = line}).status();
+  varve::Status sent = producer.SendSync({.topic = topic, .value = line}).status();
   if (!sent.ok()) return sent;
   const varve::Result<varve::Records> records = consumer.Poll(kTimeout);
   if (!records.ok()) return records.status();
