@@ -101,7 +101,8 @@ TEST_F(FeatureLevelTest, AnOldBrokerNeitherStartsNorJoins) {
     old.Start();
     ASSERT_TRUE(cluster.scheduler.RunUntil([&] { return !old.failure().ok(); }, 30 * kSecond));
     EXPECT_EQ(ReasonOf(old.failure()), Reason::UNSUPPORTED_FEATURE);
-    EXPECT_NE(MessageOf(old.failure()).find("feature level 2"), std::string::npos);
+    EXPECT_NE(MessageOf(old.failure()).find(StrCat("feature level ", kMaxFeatureLevel)),
+              std::string::npos);
   }
 }
 
