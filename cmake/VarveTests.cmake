@@ -155,6 +155,8 @@ function(varve_fuzzer name)
   set(corpus ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/${name})
   if(VARVE_FUZZ)
     add_executable(${name} ${A_SOURCES})
+    # Code in headers is compiled here, and libFuzzer refuses to run without coverage feedback.
+    target_compile_options(${name} PRIVATE ${VARVE_LIBRARY_OPTIONS})
     target_link_options(${name} PRIVATE -fsanitize=fuzzer)
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/fuzzers)
   else()
