@@ -88,12 +88,13 @@ class Broker:
 class Cluster:
     """Three brokers on this machine and its one disk."""
 
-    def __init__(self, bench, directory):
+    def __init__(self, bench, directory, settings=()):
         self.bench = bench
         ports = reserved_ports(6)
         seeds = ", ".join(f"{node + 1}@127.0.0.1:{ports[node]}" for node in range(3))
         self.settings = {node + 1: (f"--node_id={node + 1}", f"--peer.address=127.0.0.1:{ports[node]}",
-                                    f"--grpc.address=127.0.0.1:{ports[3 + node]}", f"--bootstrap.nodes={seeds}")
+                                    f"--grpc.address=127.0.0.1:{ports[3 + node]}", f"--bootstrap.nodes={seeds}",
+                                    *settings)
                          for node in range(3)}
         self.directory = directory
         self.address = ",".join(f"127.0.0.1:{port}" for port in ports[3:])
@@ -161,12 +162,12 @@ class Bench:
             shutil.rmtree(data, ignore_errors=True)
 
     @contextlib.contextmanager
-    def cluster(self):
+    def cluster(self, *settings):
         """Three brokers on empty directories, which go away with them."""
         data = self.directory / "cluster"
         shutil.rmtree(data, ignore_errors=True)
         data.mkdir()
-        cluster = Cluster(self, data)
+        cluster = Cluster(self, data, settings)
         try:
             yield cluster
         finally:

@@ -3,6 +3,7 @@
 //   kafka_load BOOTSTRAP TOPIC SECONDS produce RATE        (records per second; 0 is unlimited)
 //   kafka_load BOOTSTRAP TOPIC SECONDS transactions SIZE   (records in each transaction)
 //
+// Further arguments of the form NAME=VALUE are settings of librdkafka.
 // Records are 1 KiB of random bytes, sent with idempotence and acks=all. One JSON object reports
 // the count, the time, and the latency from when a record was due until it was acknowledged.
 #include <librdkafka/rdkafka.h>
@@ -129,8 +130,8 @@ size_t RunTransactions(Load& load, Clock::duration length, int records) {
 
 int main(int argc, char** argv) {
   const std::vector<std::string> words(argv + 1, argv + argc);
-  if (words.size() != 5 || (words[3] != "produce" && words[3] != "transactions")) {
-    Fail("usage: kafka_load BOOTSTRAP TOPIC SECONDS produce|transactions NUMBER");
+  if (words.size() < 5 || (words[3] != "produce" && words[3] != "transactions")) {
+    Fail("usage: kafka_load BOOTSTRAP TOPIC SECONDS produce|transactions NUMBER [NAME=VALUE...]");
   }
   const bool transactional = words[3] == "transactions";
   const int number = std::stoi(words[4]);
@@ -141,6 +142,11 @@ int main(int argc, char** argv) {
                        {"queue.buffering.max.kbytes", "32768"},
                        {"linger.ms", light ? "0" : "5"}};
   if (transactional) settings.emplace_back("transactional.id", "kafka-load");
+  for (size_t at = 5; at < words.size(); ++at) {
+    const size_t equals = words[at].find('=');
+    if (equals == std::string::npos) Fail("expected NAME=VALUE, not " + words[at]);
+    settings.emplace_back(words[at].substr(0, equals), words[at].substr(equals + 1));
+  }
   Load load(settings, words[1]);
   if (transactional) Check(rd_kafka_init_transactions(load.producer(), kTimeoutMs));
 
