@@ -14,8 +14,14 @@ inline constexpr uint32_t kKafkaFeatureLevel = 2;
 inline constexpr uint32_t kSecurityFeatureLevel = 3;
 // Adds queues, exchanges and bindings.
 inline constexpr uint32_t kQueueFeatureLevel = 4;
+// Adds journal frames that refer to bytes in a segment.
+inline constexpr uint32_t kSegmentReferenceFeatureLevel = 5;
+// Adds racks and pinned placements to the metadata.
+inline constexpr uint32_t kPlacementFeatureLevel = 5;
+// Adds the topic setting value.format.
+inline constexpr uint32_t kValueFormatFeatureLevel = 5;
 // The highest level that this build supports.
-inline constexpr uint32_t kMaxFeatureLevel = kQueueFeatureLevel;
+inline constexpr uint32_t kMaxFeatureLevel = 5;
 
 }  // namespace varve::server
 
