@@ -219,6 +219,8 @@ struct TopicConfig {
   std::optional<int64_t> min_insync_replicas;
   // The given text of settings that have no effect, or whose effective value above was clamped.
   std::map<std::string, std::string, std::less<>> texts;
+  // Requires feature level 5. 0: none; 1: json; 2: msgpack.
+  std::optional<int64_t> value_format;
   bool operator==(const TopicConfig&) const = default;
 };
 // A setting as text: name and value as in docs/reference/topic-settings.md.
