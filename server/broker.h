@@ -24,6 +24,7 @@
 #include "server/controller/controller.h"
 #include "server/controller/controller_client.h"
 #include "server/controller/producer_ids.h"
+#include "server/controller/rebalance_settings.h"
 #include "server/controller/replica_reporter.h"
 #include "server/coordinator/topic_tables.h"
 #include "server/coordinator/transaction_links.h"
@@ -65,6 +66,8 @@ struct BrokerOptions {
   std::string advertised_address;  // of the gRPC door; empty: the one the caller dialled
   std::string peer_address;        // of the door for other brokers, as they reach it
   std::string kafka_address;       // of the Kafka listener, as clients reach it; empty: none
+  std::string rack;                // empty: none
+  RebalanceSettings rebalance;
   // The highest feature level that this broker reports and accepts.
   uint32_t max_feature_level = kMaxFeatureLevel;
   // The nodes and peer addresses of bootstrap.nodes.

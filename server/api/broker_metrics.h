@@ -41,6 +41,12 @@ struct TransactionMetrics {
   std::array<Counter, 4> aborted;  // by the numbers of TransactionDecider
 };
 
+// Moves of replicas between brokers. The gauges are 0 unless this broker is the controller.
+struct RebalanceMetrics {
+  std::atomic<int64_t> planned_moves{0}, active_moves{0};
+  Counter started_moves;
+};
+
 // The values of the label `api`.
 enum class MetricsApi : uint8_t { kVarve, kKafka };
 inline MetricsApi MetricsApiOf(std::string_view listener) {
@@ -75,6 +81,7 @@ class BrokerMetrics {
   // Of the groups that this broker coordinates.
   NamedCells<GroupMetrics> groups{kMaxGroupSeries};
   TransactionMetrics transactions;
+  RebalanceMetrics rebalance;
   std::atomic<int64_t> requests_in_flight{0};
 
  private:

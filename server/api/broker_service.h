@@ -15,6 +15,12 @@
 
 namespace varve::server {
 
+// server/api/rebalance_messages.h defines these.
+struct PinPartitionsReply;
+struct PinPartitionsRequest;
+struct RebalanceReply;
+struct RebalanceRequest;
+
 template <class T>
 using Reply = absl::AnyInvocable<void(absl::StatusOr<T>)>;
 
@@ -153,6 +159,10 @@ class BrokerService {
                               Reply<TransferLeaderReply> reply) = 0;
   virtual void SetBrokerDuty(RequestContext context, SetBrokerDutyRequest request,
                              Reply<SetBrokerDutyReply> reply) = 0;
+  virtual void Rebalance(RequestContext context, RebalanceRequest request,
+                         Reply<RebalanceReply> reply) = 0;
+  virtual void PinPartitions(RequestContext context, PinPartitionsRequest request,
+                             Reply<PinPartitionsReply> reply) = 0;
   virtual void DeleteTopic(RequestContext context, DeleteTopicRequest request,
                            Reply<DeleteTopicReply> reply) = 0;
   virtual void GetFeatures(RequestContext context, GetFeaturesRequest request,

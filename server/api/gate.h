@@ -62,6 +62,8 @@ enum class Rpc : uint8_t {
   kDescribeTransaction,
   kSession,
   kCompactTopic,
+  kRebalance,
+  kPinPartitions,
   kCreateUser,
   kAlterUser,
   kDeleteUser,

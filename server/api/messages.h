@@ -366,6 +366,7 @@ struct ClusterBroker {
   uint64_t replicas = 0;           // of a leaving one: partitions that still have one there, or had
   std::string kafka_address = {};  // empty: it has no Kafka listener
   uint32_t max_feature_level = 0;
+  std::string rack = {};  // empty: none
 };
 struct GetClusterReply {
   ClusterId cluster;

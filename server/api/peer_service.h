@@ -24,6 +24,7 @@ struct BrokerInfo {
   std::string peer_address;    // host:port for other brokers
   std::string kafka_address = {};  // host:port of the Kafka listener; empty: it has none
   uint32_t max_feature_level = kMaxFeatureLevel;  // the highest level that it supports
+  std::string rack = {};                          // empty: none
   bool operator==(const BrokerInfo&) const = default;
 };
 

@@ -74,6 +74,8 @@ constexpr auto kRows = std::to_array<RpcRow>({
      kLookUp},
     {Rpc::kSession, "varve.v1.GroupService/Session", {.topic = kDescribe, .group = kRead}},
     {Rpc::kCompactTopic, "varve.v1.TopicService/CompactTopic", {.topic = kAlter}, kChange},
+    {Rpc::kRebalance, "varve.v1.ClusterService/Rebalance", {.cluster = kAlter}, kChange},
+    {Rpc::kPinPartitions, "varve.v1.ClusterService/PinPartitions", {.cluster = kAlter}, kChange},
     {Rpc::kCreateUser, "varve.v1.SecurityService/CreateUser", {.cluster = kAlter}, kChange},
     {Rpc::kAlterUser, "varve.v1.SecurityService/AlterUser", {.cluster = kAlter}, kChange},
     {Rpc::kDeleteUser, "varve.v1.SecurityService/DeleteUser", {.cluster = kAlter}, kChange},

@@ -35,6 +35,7 @@ struct BrokerRoute {
   NodeId node;
   std::string kafka_address;  // host:port; empty for this broker and for those without Kafka.
   bool live = false;
+  std::string rack = {};  // Empty for a broker without one.
 };
 
 struct ClusterRoutes {

@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <shared_mutex>
 #include <string>
 #include <string_view>
@@ -37,10 +38,15 @@ struct PartitionPlacement {
   std::vector<ReplicaId> founders;      // they may begin their log with the bootstrap entry
   std::vector<PlacedReplica> leaving;   // not in the goal any more, and perhaps still voting
   std::vector<NodeId> moved_from = {};  // the nodes before a requested move that is still pending
+  // Whether rebalancing leaves it alone. Absent if it was last written below feature level 5.
+  std::optional<bool> pinned = {};
   [[nodiscard]] std::vector<ReplicaId> goal() const;
   [[nodiscard]] const PlacedReplica* OnNode(NodeId node) const;  // of the goal; null: none
   // Whether the node has a replica, is to have one, or has one that leaves.
   [[nodiscard]] bool MayBeOn(NodeId node) const;
+  // The nodes of the target assignment, in its order.
+  [[nodiscard]] std::vector<NodeId> nodes() const;
+  [[nodiscard]] bool moving() const { return !leaving.empty() || !moved_from.empty(); }
 };
 
 // One topic. Immutable; a change replaces the whole object, so a holder keeps a consistent picture.
@@ -55,6 +61,13 @@ struct TopicEntry {
   uint32_t promised_replication_factor = 0;
 };
 using TopicRef = std::shared_ptr<const TopicEntry>;
+
+// What the topics place on one broker.
+struct NodeLoad {
+  int64_t replicas = 0;   // in target assignments, without the internal topics
+  int64_t preferred = 0;  // of those, the first of their partition
+  int64_t held = 0;       // partitions of any topic that may be on the broker
+};
 
 // Thread-safe; reads take a shared lock for a map look-up. Only the fold of the metadata partition
 // writes.
@@ -84,6 +97,9 @@ class Catalogue {
 
   // Partitions that may be on the node.
   [[nodiscard]] uint64_t CountReplicas(NodeId node) const;
+  [[nodiscard]] std::map<NodeId, NodeLoad> Loads() const;
+  // The partitions that have not reached their target assignment.
+  [[nodiscard]] std::set<GroupId> MovingGroups() const;
 
   // All topics as of one entry of the metadata log; none while the next one is being applied. What
   // was decided by it may be taken up only by who has folded as much.
@@ -111,12 +127,16 @@ class Catalogue {
 
  private:
   void RemoveLocked(TopicId id);
+  // Adds a partition to `loads_` and `moving_` (sign 1), or takes it out (-1).
+  void CountLocked(const PartitionPlacement& placement, bool internal, int sign);
 
   mutable std::shared_mutex mutex_;
   std::map<std::string, TopicRef, std::less<>> by_name_;
   std::map<TopicId, TopicRef> by_id_;
   std::map<std::string, TopicRef, std::less<>> by_folded_name_;
   std::map<GroupId, std::pair<TopicId, PartitionId>> groups_;
+  std::map<NodeId, NodeLoad> loads_;
+  std::set<GroupId> moving_;
   uint64_t partitions_ = 0;
   Index revision_;
   bool changing_ = true;

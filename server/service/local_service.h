@@ -89,6 +89,10 @@ class LocalService final : public BrokerService {
                       Reply<TransferLeaderReply> reply) override;
   void SetBrokerDuty(RequestContext context, SetBrokerDutyRequest request,
                      Reply<SetBrokerDutyReply> reply) override;
+  void Rebalance(RequestContext context, RebalanceRequest request,
+                 Reply<RebalanceReply> reply) override;
+  void PinPartitions(RequestContext context, PinPartitionsRequest request,
+                     Reply<PinPartitionsReply> reply) override;
   void DeleteTopic(RequestContext context, DeleteTopicRequest request,
                    Reply<DeleteTopicReply> reply) override;
   void GetFeatures(RequestContext context, GetFeaturesRequest request,

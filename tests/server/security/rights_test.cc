@@ -39,6 +39,8 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"MovePartition", "cluster:alter"},
     {"TransferLeader", "cluster:alter"},
     {"SetBrokerDuty", "cluster:alter"},
+    {"Rebalance", "cluster:alter"},
+    {"PinPartitions", "cluster:alter"},
     {"CreateUser", "cluster:alter"},
     {"AlterUser", "cluster:alter"},
     {"DeleteUser", "cluster:alter"},
