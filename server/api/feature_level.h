@@ -20,6 +20,8 @@ inline constexpr uint32_t kSegmentReferenceFeatureLevel = 5;
 inline constexpr uint32_t kPlacementFeatureLevel = 5;
 // Adds the topic setting value.format.
 inline constexpr uint32_t kValueFormatFeatureLevel = 5;
+// Adds the queue clock to the totals of @queues.
+inline constexpr uint32_t kQueueClockFeatureLevel = 5;
 // The highest level that this build supports.
 inline constexpr uint32_t kMaxFeatureLevel = 5;
 

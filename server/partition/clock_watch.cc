@@ -102,6 +102,12 @@ WallTime ClockWatch::Stamp() {
   return astray_since_ ? WallTime{} : clock_.Wall();
 }
 
+WallTime ClockWatch::BestWall() {
+  std::lock_guard lock(mutex_);
+  const std::optional<Middle> lead = FindMiddle();
+  return clock_.Wall() + (lead && std::abs(lead->nearer) > kMostOffMs ? lead->nearer : 0);
+}
+
 std::string ClockWatch::Off() {
   std::lock_guard lock(mutex_);
   Judge();

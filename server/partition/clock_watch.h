@@ -50,6 +50,9 @@ class ClockWatch {
   // An operator says that the clock is right. False when nothing was paused.
   bool Confirm();
 
+  // The wall clock, or the median of the brokers while that disagrees with it.
+  [[nodiscard]] WallTime BestWall();
+
   // For append times: its wall clock stands at 0, so that the entry before counts, while the median
   // disagrees.
   [[nodiscard]] const Clock& stamp_clock() const { return stamp_clock_; }
