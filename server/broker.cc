@@ -36,6 +36,7 @@ Broker::Broker(const Clock& clock, Random& random, BrokerOptions options, Broker
       gate_(clock) {
   security_ = std::make_unique<BrokerSecurity>(options_.security, clock, workers_);
   gate_.SetSecurity(security_.get());
+  topic_tables_.SetSecurity(security_.get());
 }
 
 Broker::~Broker() {

@@ -22,6 +22,8 @@ inline constexpr uint32_t kPlacementFeatureLevel = 5;
 inline constexpr uint32_t kValueFormatFeatureLevel = 5;
 // Adds the queue clock to the totals of @queues.
 inline constexpr uint32_t kQueueClockFeatureLevel = 5;
+// Adds the user on whose behalf a subscription pattern is matched or a queue reads a topic.
+inline constexpr uint32_t kDelegationFeatureLevel = 5;
 // The highest level that this build supports.
 inline constexpr uint32_t kMaxFeatureLevel = 5;
 

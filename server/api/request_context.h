@@ -16,6 +16,8 @@
 
 namespace varve::server {
 
+class UsedRights;
+
 // Set by the door when the caller went away; what still works or waits for it looks here, or is
 // told. Thread-safe.
 class Cancellation {
@@ -59,6 +61,8 @@ struct RequestContext {
   bool forward = false;
   // The listener charges byte quotas and pauses the connection itself, so the services do not.
   bool listener_throttles = false;
+  // The Gate notes here each right that it grants. Null unless a connection or stream watches them.
+  std::shared_ptr<UsedRights> used_rights = {};
 };
 
 }  // namespace varve::server

@@ -133,6 +133,10 @@ class Security {
   // Whether they allow the operation on at least one resource of the kind.
   [[nodiscard]] virtual bool AllowsAny(const RequestContext& context, Operation operation,
                                        Resource::Kind kind) const = 0;
+  // Decides for work that the broker does on behalf of a user who need not be connected. `address`
+  // is where the user asked for it. False if the user no longer exists. Audits nothing.
+  [[nodiscard]] virtual bool AllowsUser(std::string_view user, std::string_view address,
+                                        Operation operation, const Resource& resource) const = 0;
 
   // Grows whenever users, ACLs or quotas change on this broker. One atomic load.
   [[nodiscard]] virtual uint64_t revision() const = 0;

@@ -1,6 +1,7 @@
 #include "server/coordinator/topic_tables.h"
 
 #include "server/api/feature_level.h"
+#include "server/api/security.h"
 #include "server/groups/group_limits.h"
 
 namespace varve::server {
@@ -15,6 +16,13 @@ std::shared_ptr<const TopicTable> TopicTables::Now() {
   auto next = std::make_shared<TopicTable>();
   next->revision = snapshot->revision;
   next->feature_level = catalogue_.feature_level();
+  // A change of rights advances the catalogue's revision too, so the groups then ask again.
+  if (security_ != nullptr) {
+    next->visible = [security = security_](const Subscription& wants, const std::string& topic) {
+      return security->AllowsUser(wants.user, wants.address, Operation::kDescribe,
+                                  {Resource::Kind::kTopic, topic});
+    };
+  }
   for (const TopicRef& topic : snapshot->topics) {
     if (IsInternalTopic(topic->name)) continue;
     next->topics[topic->name] = topic->id;

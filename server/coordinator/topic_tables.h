@@ -10,15 +10,20 @@
 
 namespace varve::server {
 
+class Security;
+
 // Thread-safe: one table for all coordinators of the broker, made anew when the metadata changed.
 class TopicTables {
  public:
   explicit TopicTables(const Catalogue& catalogue) : catalogue_(catalogue) {}
+  // Call it before Now. Without a Security, every user sees every topic.
+  void SetSecurity(const Security* security) { security_ = security; }
   // The newest; that of before while the metadata is being applied.
   std::shared_ptr<const TopicTable> Now();
 
  private:
   const Catalogue& catalogue_;
+  const Security* security_ = nullptr;
   std::mutex mutex_;
   std::shared_ptr<const TopicTable> table_ = std::make_shared<TopicTable>();
 };

@@ -8,6 +8,7 @@
 #ifndef VARVE_SERVER_GROUPS_GROUP_CORE_H_
 #define VARVE_SERVER_GROUPS_GROUP_CORE_H_
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -31,6 +32,8 @@ struct TopicTable {
   std::map<std::string, TopicId> topics;   // by name
   std::map<TopicId, uint32_t> partitions;  // of each of them
   uint32_t feature_level = 1;              // of the cluster
+  // Whether the subscription's user may describe the topic. Null: every user may.
+  std::function<bool(const Subscription&, const std::string& topic)> visible = {};
 };
 
 struct GroupTimes {

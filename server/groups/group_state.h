@@ -59,6 +59,9 @@ struct Subscription {
   Nanos session_timeout = 0;
   Nanos progress_timeout = 0;
   Nanos disconnect_timeout = 0;  // 0: as the session timeout
+  // The pattern matches only topics that this user may describe from this address. Empty: all.
+  std::string user = {};
+  std::string address = {};
   bool operator==(const Subscription&) const = default;
 };
 

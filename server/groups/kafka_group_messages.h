@@ -108,6 +108,7 @@ struct ConsumerHeartbeatRequest {
   std::optional<std::string> pattern;
   std::optional<std::string> assignor;
   std::optional<std::set<TopicPartition>> owned;
+  std::string user = {};  // for Subscription::user
 };
 struct ConsumerHeartbeatReply {
   std::string member;

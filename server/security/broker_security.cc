@@ -47,6 +47,19 @@ bool BrokerSecurity::Allows(const RequestContext& context, Operation operation,
   });
 }
 
+bool BrokerSecurity::AllowsUser(std::string_view user, std::string_view address,
+                                Operation operation, const Resource& resource) const {
+  const uint64_t id = store_.Read([user](const SecurityData& data) -> uint64_t {
+    const UserValue* known = data.FindUser(user);
+    return known == nullptr ? 0 : known->id();
+  });
+  // Like a certificate, this identity depends on the user and on none of its passwords.
+  RequestContext context;
+  context.identity = {std::string(user), LoginMethod::kCertificate, id};
+  context.origin.address = std::string(address);
+  return Allows(context, operation, resource);
+}
+
 bool BrokerSecurity::AllowsAny(const RequestContext& context, Operation operation,
                                Resource::Kind kind) const {
   return Decide(context.identity, [&](const AclSet& acls) {

@@ -36,6 +36,8 @@ class BrokerSecurity final : public Security {
                             const Resource& resource) const override;
   [[nodiscard]] bool AllowsAny(const RequestContext& context, Operation operation,
                                Resource::Kind kind) const override;
+  [[nodiscard]] bool AllowsUser(std::string_view user, std::string_view address,
+                                Operation operation, const Resource& resource) const override;
   // Whether the identity has every right: a super user, or an anonymous client that is admitted.
   [[nodiscard]] bool IsUnrestricted(const Identity& identity) const;
 
