@@ -23,6 +23,7 @@
 namespace varve::server {
 
 class CallLogins;
+class LocalCalls;
 
 // A unary call without a deadline gets this one; a stream may live this long at a time without any.
 inline constexpr Nanos kDefaultDeadline = 60 * kSecond;
@@ -79,6 +80,7 @@ struct DoorParts {
   OpenStreams& streams;
   ClientShares& clients;
   const CallLogins* logins = nullptr;  // null without TLS and authentication
+  LocalCalls* local_calls = nullptr;   // every unary method is added to it
 };
 
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts);

@@ -12,6 +12,7 @@
 #include "common/base/limits.h"
 #include "server/grpc/call_context.h"
 #include "server/grpc/grpc_port.h"
+#include "server/grpc/local_calls.h"
 #include "server/grpc/login_handler.h"
 #include "server/grpc/public_api.h"
 #include "server/grpc/queue_api.h"
@@ -38,13 +39,14 @@ class GrpcServerImpl final : public GrpcServer {
  public:
   GrpcServerImpl(BrokerService& service, GroupService& groups, TransactionService& transactions,
                  Gate& gate, WorkPool& workers, const Clock& clock, Executor& timers)
-      : parts_{service, gate, workers, clock, timers, streams_, clients_},
+      : parts_{service, gate, workers, clock, timers, streams_, clients_, nullptr, &local_calls_},
         api_(NewPublicApi(parts_, groups, transactions)),
         standard_(parts_) {}
   ~GrpcServerImpl() override { Shutdown(0); }
 
   absl::Status Listen(const GrpcServerOptions& options);
   [[nodiscard]] int port() const override { return port_.number(); }
+  LocalCalls& local_calls() override { return local_calls_; }
   void SetServing(bool serving) override { standard_.SetServing(serving); }
   void Shutdown(Nanos grace) override {
     if (!server_ || std::exchange(down_, true)) return;
@@ -53,6 +55,7 @@ class GrpcServerImpl final : public GrpcServer {
     if (grace > 0) streams_.MoveAll();
     server_->Shutdown(std::chrono::system_clock::now() + std::chrono::nanoseconds(grace));
     server_->Wait();
+    local_calls_.Close();
     port_.Close(std::chrono::nanoseconds(std::min(grace, kSecond)));
   }
 
@@ -65,6 +68,7 @@ class GrpcServerImpl final : public GrpcServer {
 
   OpenStreams streams_;
   ClientShares clients_;
+  LocalCalls local_calls_;
   DoorParts parts_;
   const std::unique_ptr<RawService> api_;
   std::unique_ptr<RawService> queue_api_;

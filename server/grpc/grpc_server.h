@@ -18,6 +18,7 @@
 namespace varve::server {
 
 class CertificateStore;
+class LocalCalls;
 class SecurityService;
 class QueueService;
 
@@ -47,6 +48,8 @@ class GrpcServer {
                                                            const Clock& clock, Executor& timers);
   virtual ~GrpcServer() = default;
   [[nodiscard]] virtual int port() const = 0;
+  // The unary methods, for the console. Shutdown closes it.
+  virtual LocalCalls& local_calls() = 0;
   // What grpc.health.v1 answers: "" is the process, "varve.v1.LogService" and "ready" follow this.
   virtual void SetServing(bool serving) = 0;
   // Tells streams to move, refuses new calls, waits up to `grace` for those under way, then cancels

@@ -46,6 +46,7 @@ class PublicApi final : public RawService {
   }
   void AddCall(UnaryMethod added) {
     const UnaryMethod& method = methods_.emplace_back(std::move(added));
+    parts_.local_calls->Add(parts_, method);
     AddUnary(RowOf(method.rpc).method,
              [this, &method](grpc::CallbackServerContext* call, const grpc::ByteBuffer* request,
                              grpc::ByteBuffer* reply) {

@@ -34,6 +34,32 @@ UnaryCall::UnaryCall(const DoorParts& parts, const UnaryMethod& method,
       reply_(reply),
       call_(call) {}
 
+void UnaryCall::BeginLocal(const DoorParts& parts, const UnaryMethod& method,
+                           RequestContext context, const std::string& request,
+                           LocalCalls::Done done) {
+  const auto self = std::make_shared<UnaryCall>(parts, method, std::move(context));
+  const grpc::Slice bytes(request);
+  self->local_request_ = grpc::ByteBuffer(&bytes, 1);
+  self->local_done_ = std::move(done);
+  self->self_ = self;
+  self->Decode(&self->local_request_);
+}
+
+UnaryCall::UnaryCall(const DoorParts& parts, const UnaryMethod& method, RequestContext context)
+    : parts_(parts),
+      method_(method),
+      context_(std::move(context)),
+      cancellation_(context_.cancellation),
+      client_(context_.client),
+      reply_(nullptr),
+      call_(nullptr) {}
+
+void UnaryCall::EndLocal(absl::StatusOr<std::string> reply) {
+  const std::shared_ptr<UnaryCall> self = std::move(self_);
+  memory_ = MemoryPermit();
+  local_done_(std::move(reply));
+}
+
 std::unique_ptr<google::protobuf::Message> UnaryCall::NewRequest() const {
   return std::unique_ptr<google::protobuf::Message>(method_.request_type->New());
 }
@@ -84,13 +110,17 @@ absl::Status UnaryCall::HoldReply(size_t bytes) {
 }
 
 void UnaryCall::Answer(const google::protobuf::MessageLite& reply) {
+  if (local_done_) return EndLocal(reply.SerializeAsString());
   if (const size_t bytes = reply.ByteSizeLong(); bytes > limits::kUncountedCallBytes)
     if (const absl::Status held = HoldReply(bytes); !held.ok()) return Refuse(held);
   *reply_ = EncodeReply(reply);
   Finish(grpc::Status::OK);
 }
 
-void UnaryCall::Refuse(const absl::Status& status) { Finish(ToGrpcStatus(status)); }
+void UnaryCall::Refuse(const absl::Status& status) {
+  if (local_done_) return EndLocal(status);
+  Finish(ToGrpcStatus(status));
+}
 
 void UnaryCall::DropUnreadReply() {
   const std::lock_guard lock(mutex_);

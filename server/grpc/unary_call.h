@@ -9,6 +9,7 @@
 #include <mutex>
 
 #include "server/grpc/call_context.h"
+#include "server/grpc/local_calls.h"
 
 namespace varve::server {
 
@@ -34,6 +35,10 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
                           grpc::ByteBuffer* reply);
   UnaryCall(const DoorParts& parts, const UnaryMethod& method, grpc::CallbackServerContext* call,
             grpc::ByteBuffer* reply);
+  // A call from within the process, which ends by running `done`.
+  static void BeginLocal(const DoorParts& parts, const UnaryMethod& method, RequestContext context,
+                         const std::string& request, LocalCalls::Done done);
+  UnaryCall(const DoorParts& parts, const UnaryMethod& method, RequestContext context);
 
   void Answer(const google::protobuf::MessageLite& reply);
   void Refuse(const absl::Status& status);
@@ -47,6 +52,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
   [[nodiscard]] std::unique_ptr<google::protobuf::Message> NewRequest() const;
   absl::Status HoldReply(size_t bytes);
   void DropUnreadReply();
+  void EndLocal(absl::StatusOr<std::string> reply);
 
   const DoorParts& parts_;
   const UnaryMethod& method_;
@@ -56,6 +62,8 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
   grpc::ByteBuffer* const reply_;
   MemoryPermit memory_;  // of the request until it is decoded, then of the reply
   TimerId unread_timer_;
+  grpc::ByteBuffer local_request_;
+  LocalCalls::Done local_done_;  // empty for a call over gRPC
   std::shared_ptr<UnaryCall> self_;
   std::mutex mutex_;                   // guards call_ against the timer
   grpc::CallbackServerContext* call_;  // null when the call is done

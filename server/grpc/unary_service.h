@@ -40,6 +40,7 @@ class UnaryService : public RawService {
 
   void Bind(UnaryMethod added) {
     const UnaryMethod& method = methods_.emplace_back(std::move(added));
+    parts_.local_calls->Add(parts_, method);
     AddUnary(RowOf(method.rpc).method,
              [this, &method](grpc::CallbackServerContext* call, const grpc::ByteBuffer* request,
                              grpc::ByteBuffer* reply) {

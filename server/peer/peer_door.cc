@@ -211,6 +211,7 @@ absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
                                     .relay_threads = options.relay_threads},
                                    builder));
   builder.RegisterService(&calls_);
+  if (options.console != nullptr) builder.RegisterService(options.console);
   streams_.SetQueueInbox(options.queue_inbox);
   builder.RegisterCallbackGenericService(&streams_);
   builder.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxPeerMessageBytes));

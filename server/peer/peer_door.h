@@ -14,6 +14,7 @@
 namespace varve::server {
 
 class QueueInbox;
+class RawService;
 
 struct PeerDoorOptions {
   std::string address;  // "127.0.0.1:9641"; port 0 takes a free one
@@ -24,6 +25,7 @@ struct PeerDoorOptions {
   CertificateStore* tls = nullptr;
   size_t relay_threads = 1;
   std::shared_ptr<QueueInbox> queue_inbox = nullptr;  // null: queue streams are refused
+  RawService* console = nullptr;  // ConsoleService, if it is served; must outlive the port
 };
 
 // Listens before the broker has recovered, so that others learn that its process lives: calls and
