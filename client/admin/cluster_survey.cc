@@ -1,7 +1,6 @@
 // Admin: questions that go to every broker, since each answers for itself alone.
 #include <algorithm>
 #include <map>
-#include <tuple>
 #include <utility>
 
 #include "absl/strings/escaping.h"
@@ -13,7 +12,7 @@
 #include "client_wire/group.pb.h"
 #include "client_wire/topic.pb.h"
 #include "client_wire/transaction.pb.h"
-#include "common/base/condition.h"
+#include "common/base/findings.h"
 #include "varve/admin.h"
 
 namespace varve {
@@ -94,42 +93,6 @@ PartitionStatus FromWire(const wire::PartitionStatus& from) {
   if (from.has_holding_producer_id()) to.holding_producer_id = from.holding_producer_id();
   to.holding_producer_epoch = from.holding_producer_epoch();
   return to;
-}
-
-// Conditions of several brokers about one thing become one.
-std::vector<Condition> Merge(const std::vector<BrokerStatus>& brokers) {
-  using Key = std::tuple<std::string, uint32_t, uint64_t>;
-  std::map<Key, Condition> merged;
-  for (const BrokerStatus& broker : brokers) {
-    for (const Condition& condition : broker.conditions) {
-      const auto [at, fresh] =
-          merged.try_emplace({condition.code, condition.node, condition.group_id}, condition);
-      if (fresh) continue;
-      std::vector<uint32_t> stated_by = std::move(at->second.stated_by);
-      stated_by.push_back(broker.node);
-      if (condition.age_ms > at->second.age_ms) at->second = condition;
-      at->second.stated_by = std::move(stated_by);
-    }
-  }
-  for (const BrokerStatus& broker : brokers) {
-    if (broker.status.ok()) continue;
-    const ConditionInfo& info = InfoOf(ConditionCode::kBrokerUnreachable);
-    Condition unreachable{.code = std::string(info.name),
-                          .severity = std::string(NameOf(info.severity)),
-                          .cause = "node " + std::to_string(broker.node) + " at " + broker.address +
-                                   " did not answer: " + std::string(broker.status.message()),
-                          .advice = std::string(info.advice),
-                          .node = broker.node};
-    merged.try_emplace({unreachable.code, broker.node, 0}, std::move(unreachable));
-  }
-  std::vector<Condition> out;
-  out.reserve(merged.size());
-  for (auto& [key, condition] : merged) out.push_back(std::move(condition));
-  std::stable_sort(out.begin(), out.end(), [](const Condition& a, const Condition& b) {
-    return std::tuple(a.severity, -static_cast<int64_t>(a.age_ms)) <
-           std::tuple(b.severity, -static_cast<int64_t>(b.age_ms));
-  });
-  return out;
 }
 
 using Found = std::map<std::pair<std::string, uint32_t>, PartitionReport>;
@@ -322,7 +285,7 @@ void Admin::DescribeClusterAsync(Callback<ClusterStatus> done) {
       [](Known known) {
         ClusterStatus out{known.cluster_id, known.controller_node, std::move(known.brokers), {}};
         out.feature_level = known.feature_level;
-        out.conditions = Merge(out.brokers);
+        out.conditions = MergeFindings<Condition>(out.brokers);
         return out;
       },
       std::move(done));

@@ -1,0 +1,105 @@
+// The conditions that 'varve doctor' and the console derive from the brokers' answers. The client
+// and the broker have their own types for these, with the members of varve/cluster_status.h.
+#ifndef VARVE_COMMON_BASE_FINDINGS_H_
+#define VARVE_COMMON_BASE_FINDINGS_H_
+
+#include <algorithm>
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+#include "common/base/condition.h"
+#include "common/base/text.h"
+
+namespace varve {
+
+// By default, a queue is reported when nobody has taken its messages for this long.
+inline constexpr std::chrono::minutes kQueueWait{5};
+
+template <class Finding>
+Finding MakeFinding(ConditionCode code, const std::string& cause) {
+  const ConditionInfo& info = InfoOf(code);
+  Finding finding;
+  finding.code = info.name;
+  finding.severity = NameOf(info.severity);
+  finding.cause = cause;
+  finding.advice = info.advice;
+  return finding;
+}
+
+// Joins the conditions that several brokers state about one thing, and adds one for each broker
+// that did not answer. The critical ones come first, and of those the oldest.
+template <class Finding, class BrokerAnswer>
+std::vector<Finding> MergeFindings(const std::vector<BrokerAnswer>& brokers) {
+  using Key = std::tuple<std::string, uint32_t, uint64_t>;
+  std::map<Key, Finding> merged;
+  for (const BrokerAnswer& broker : brokers) {
+    for (const Finding& finding : broker.conditions) {
+      const auto [at, fresh] =
+          merged.try_emplace(Key{finding.code, finding.node, finding.group_id}, finding);
+      if (fresh) continue;
+      std::vector<uint32_t> stated_by = std::move(at->second.stated_by);
+      stated_by.push_back(broker.node);
+      if (finding.age_ms > at->second.age_ms) at->second = finding;
+      at->second.stated_by = std::move(stated_by);
+    }
+  }
+  for (const BrokerAnswer& broker : brokers) {
+    if (broker.status.ok()) continue;
+    auto unreachable =
+        MakeFinding<Finding>(ConditionCode::kBrokerUnreachable,
+                             "node " + std::to_string(broker.node) + " at " + broker.address +
+                                 " did not answer: " + std::string(broker.status.message()));
+    unreachable.node = broker.node;
+    const Key key{unreachable.code, broker.node, 0};
+    merged.try_emplace(key, std::move(unreachable));
+  }
+  std::vector<Finding> out;
+  out.reserve(merged.size());
+  for (auto& entry : merged) out.push_back(std::move(entry.second));
+  std::stable_sort(out.begin(), out.end(), [](const Finding& a, const Finding& b) {
+    return a.severity != b.severity ? a.severity < b.severity : a.age_ms > b.age_ms;
+  });
+  return out;
+}
+
+// A listing of the queues needs the leader of every partition of @queues.
+template <class Finding>
+bool CanListQueues(const std::vector<Finding>& findings) {
+  return std::none_of(findings.begin(), findings.end(), [](const Finding& finding) {
+    return finding.code == InfoOf(ConditionCode::kLeaderless).name;
+  });
+}
+
+struct QueueBacklog {
+  std::string_view name;
+  uint64_t ready = 0;
+  uint64_t unacknowledged = 0;
+  uint64_t consumers = 0;
+  std::chrono::milliseconds stalled{0};
+};
+
+// Adds queue_not_drained if the queue has stalled for at least `patience`.
+template <class Finding>
+void CheckBacklog(const QueueBacklog& queue, std::chrono::nanoseconds patience,
+                  std::vector<Finding>& findings) {
+  if (queue.stalled.count() <= 0 || queue.stalled < patience) return;
+  const std::string why =
+      queue.consumers == 0
+          ? std::string("no consumer")
+          : "its consumers hold " + std::to_string(queue.unacknowledged) + " and take no more";
+  findings.push_back(MakeFinding<Finding>(
+      ConditionCode::kQueueNotDrained,
+      "queue " + QuoteText(queue.name) + " has " + std::to_string(queue.ready) +
+          (queue.ready == 1 ? " message" : " messages") + " ready, and " + why));
+  findings.back().age_ms = static_cast<uint64_t>(queue.stalled.count());
+}
+
+}  // namespace varve
+
+#endif  // VARVE_COMMON_BASE_FINDINGS_H_
