@@ -8,6 +8,8 @@
 #include "storage/format/file_header.h"
 #include "storage/format/segment_names.h"
 #include "storage/log/state_files.h"
+#include "storage/segment/replica_files.h"
+#include "storage/segment/segment_writer.h"
 
 namespace varve::storage {
 

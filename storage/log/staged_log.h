@@ -13,10 +13,14 @@
 #include "common/log/log_state.h"
 #include "common/log/meta_entry.h"
 #include "storage/journal.h"
-#include "storage/segment/replica_files.h"
-#include "storage/segment/segment_writer.h"
+#include "storage/partition_log.h"
+#include "storage/segment/segment_context.h"
 
 namespace varve::storage {
+
+struct ReplicaFiles;
+class Segment;
+class SegmentWriter;
 
 // One file, under its final name and number. No journal frame lists it yet, so that a recovery
 // removes it.

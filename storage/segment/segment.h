@@ -17,15 +17,9 @@
 #include "storage/journal.h"
 #include "storage/recovery_table.h"
 #include "storage/replica_state.h"
+#include "storage/segment/segment_context.h"
 
 namespace varve::storage {
-
-// What the files of a data directory share.
-struct SegmentContext {
-  FileSystem& files;
-  std::shared_ptr<FilePool> pool;
-  DirectoryIdentity identity;
-};
 
 // Rows of the index that its file does not hold yet.
 struct UnsavedRows {

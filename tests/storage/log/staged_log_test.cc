@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "storage/segment/segment.h"
 #include "tests/storage/log/staged_log_host.h"
 
 namespace varve::storage {
