@@ -44,6 +44,16 @@ struct DataDirectoryOptions {
   uint32_t max_unsynced_files = 512;
   // Age of dirty segment bytes at which they are synced even when the journal has room.
   Nanos sync_interval = 5 * kSecond;
+  // An append of at least this size is synced in its segment, and the journal gets only a reference
+  // to it. 0: never.
+  size_t reference_bytes = 64ull << 10;
+  // Whether the directory may begin to use references, after which older releases refuse it. Called
+  // on shards; null means no. A directory that has begun does not ask again.
+  std::function<bool()> references_allowed = nullptr;
+  // While the directory is busy, small appends stay in memory, durable in the journal, until a log
+  // has `tail_bytes` of them or they are `tail_delay` old. 0 bytes: they are written at once.
+  size_t tail_bytes = 128ull << 10;
+  Nanos tail_delay = 30 * kSecond;
   // A write or sync of the journal that takes so long is told to the disk's listeners.
   Nanos stall_after = 3 * kSecond;
   // Time in which every closed segment is read and verified once; 0: never.

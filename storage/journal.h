@@ -68,6 +68,8 @@ struct JournalStats {
   uint64_t waiting_frames = 0, waiting_bytes = 0;
   // Files now: the active one and those that recovery still needs; those to be used again.
   uint64_t live_files = 0, spare_files = 0;
+  // Bytes of entries that were synced in their segments instead of being written to the journal.
+  uint64_t referenced_bytes = 0;
 };
 
 // Submit, the note calls and the getters are thread-safe; everything else runs on the journal's
@@ -169,6 +171,8 @@ struct JournalContents {
   // whose: why. Empty when none are. All replicas are among `lost_frames` then.
   std::string end_lost;
   std::set<GroupId> removed;  // by the frames read; not created again by them
+  // The last frame with a reference into each segment. No frame up to it is redone in that file.
+  std::map<FileNumber, FrameSequence> referenced;
 };
 // NotFound when there is no journal file with a header of ours; DATA_LOSS for corruption (file,
 // position, sequence in the text); NEWER_FORMAT, FOREIGN_DIRECTORY as named. Decides by the tables

@@ -170,7 +170,12 @@ enum class StepSeen : uint8_t {
   kWithoutBytes,
   kLast = kWithoutBytes
 };
-enum class SetSeen : uint8_t { kInSet, kLeftSet, kLast = kLeftSet };
+enum class SetSeen : uint8_t {
+  kInSet,
+  kLeftSet,
+  kReferenced,  // in the set, and this frame or a later one has a reference into the file
+  kLast = kReferenced
+};
 enum class FileSeen : uint8_t { kPresent, kMissing, kLast = kMissing };
 
 struct RedoObservation {
@@ -187,6 +192,7 @@ enum class SegmentSeen : uint8_t {
   kWhole,      // header and frames are what checkpoint and journal vouch for
   kLonger,     // the same, and bytes behind the end
   kContinued,  // the same, and among them an entry that verifies and continues the log
+  kAhead,      // continued, but only up to the replica's reference limit
   kShorter,    // ends below what is vouched for
   kMismatch,   // header or frames are not those that are vouched for
   kForeign,    // of another directory

@@ -248,6 +248,10 @@ VARVE_RECOVERY_ROW(RedoObservation, RedoOutsideSet, kIgnore, OK,
     "The file left the segment set later: it may be gone.",
     "",
     ReplicaSeen::kPresent, kWithBytes, SetSeen::kLeftSet, kAny)
+VARVE_RECOVERY_ROW(RedoObservation, RedoBeforeReference, kIgnore, OK,
+    "The segment was synced after this step. Redoing it could destroy referenced bytes, of which the journal has no copy.",
+    "",
+    ReplicaSeen::kPresent, kWithBytes, SetSeen::kReferenced, kAny)
 VARVE_RECOVERY_ROW(RedoObservation, RedoCreatesSegment, kCreate, OK,
     "The first append makes the file; its name was not durable yet.",
     "",
@@ -282,14 +286,18 @@ VARVE_RECOVERY_ROW(SegmentObservation, SegmentLonger, kCut, OK,
     "The journal defines the end of the log; later bytes were never acknowledged.",
     "",
     SegmentSeen::kLonger, kAny, ReplicaGrade::kSound)
+VARVE_RECOVERY_ROW(SegmentObservation, SegmentAhead, kCut, OK,
+    "The entries were written for a reference that never became durable, so they were not acknowledged.",
+    "",
+    SegmentSeen::kAhead, kAny, ReplicaGrade::kSound)
 VARVE_RECOVERY_ROW(SegmentObservation, SegmentContinued, kSuspect, DATA_LOSS,
-    "An entry reaches its segment only after its commit is synced: the journal lost its end, and every replica may have lost a frame.",
+    "An entry beyond the reference limit reaches its segment only after its commit is synced: the journal lost its end, and every replica may have lost a frame.",
     "",
     SegmentSeen::kContinued, kAny, ReplicaGrade::kSound)
 VARVE_RECOVERY_ROW(SegmentObservation, SuspectSegmentLonger, kIgnore, OK,
     "The journal lost a frame: what lies behind the end may have been acknowledged.",
     "",
-    AnyOf(SegmentSeen::kLonger, SegmentSeen::kContinued), kAny, ReplicaGrade::kSuspect)
+    AnyOf(SegmentSeen::kLonger, SegmentSeen::kAhead, SegmentSeen::kContinued), kAny, ReplicaGrade::kSuspect)
 VARVE_RECOVERY_ROW(SegmentObservation, SegmentNewerFormat, kRefuse, NEWER_FORMAT,
     "A newer version wrote it, and may have written more.",
     "",

@@ -29,6 +29,8 @@ struct ReplicaScalars {
   LogEnd end;
   Index consistent_from;    // of folds from the log start on; docs/internals/compaction.md
   Index compacted_through;  // the next pass begins its map behind it
+  // Entries up to this index may reach their segment before their frame is durable. Never falls.
+  Index reference_limit = {};
   bool operator==(const ReplicaScalars&) const = default;
 };
 
@@ -73,8 +75,19 @@ struct ConfigurationsStep {
 struct PeerMarksStep {
   std::vector<PeerMark> marks;  // as PeerMarks orders them
 };
+// An append whose entries are not in the journal. They, and the effects of all earlier frames on
+// that file, were synced in the segment before the frame was written.
+struct ReferenceStep {
+  FileNumber file;
+  uint64_t position = 0;
+  uint64_t bytes = 0;
+  Index first_index;
+  Offset base_offset;
+  LogEnd end;  // of the log, after the last of these entries
+  bool operator==(const ReferenceStep&) const = default;
+};
 using JournalStep = std::variant<CreateReplicaStep, RemoveReplicaStep, TruncateStep, AppendStep,
-                                 SegmentSetStep, ConfigurationsStep, PeerMarksStep>;
+                                 SegmentSetStep, ConfigurationsStep, PeerMarksStep, ReferenceStep>;
 
 // Stands for the directory in frames and lists of commits: a frame of it is of no replica, and its
 // sequence is that of its commit.

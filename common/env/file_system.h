@@ -39,6 +39,10 @@ class File {
   absl::Status WriteAt(uint64_t position, std::string_view bytes) {
     return WriteAt(position, std::span<const std::string_view>(&bytes, 1));
   }
+  // Like WriteAt, for bytes that a sync follows at once. They may bypass the page cache.
+  virtual absl::Status WriteUncached(uint64_t position, std::span<const std::string_view> pieces) {
+    return WriteAt(position, pieces);
+  }
   // Reads up to `length` bytes to `out`; fewer only at the end of the file. Returns the count.
   virtual absl::StatusOr<size_t> ReadAt(uint64_t position, size_t length, char* out) = 0;
   // Data and what is needed to read it back (fdatasync).

@@ -29,6 +29,9 @@ class WaitingFile final : public File {
   absl::Status WriteAt(uint64_t position, std::span<const std::string_view> pieces) override {
     return WaitOut(waiter_, [&] { return base_->WriteAt(position, pieces); });
   }
+  absl::Status WriteUncached(uint64_t position, std::span<const std::string_view> pieces) override {
+    return WaitOut(waiter_, [&] { return base_->WriteUncached(position, pieces); });
+  }
   absl::StatusOr<size_t> ReadAt(uint64_t position, size_t length, char* out) override {
     return WaitOut(waiter_, [&] { return base_->ReadAt(position, length, out); });
   }

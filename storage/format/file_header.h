@@ -17,8 +17,10 @@ namespace varve::storage {
 
 inline constexpr size_t kFileHeaderBytes = 4096;
 inline constexpr uint16_t kFormatVersion = 1;
+// Required by the identity of a directory whose journal may hold references into segments.
+inline constexpr uint64_t kReferencesFeature = 1;
 // Feature bits that this version knows; a file that requires others is refused with NEWER_FORMAT.
-inline constexpr uint64_t kKnownRequiredFeatures = 0;
+inline constexpr uint64_t kKnownRequiredFeatures = kReferencesFeature;
 
 enum class FileKind { kIdentity, kJournal, kSegment, kIndex, kDerivedState };
 // "journal", "segment", ...

@@ -26,6 +26,7 @@ enum class StepType : uint8_t {
   kSegmentSet = 5,
   kConfigurations = 6,
   kPeerMarks = 7,
+  kReference = 8,
 };
 
 StepType TypeOf(const JournalStep& step) { return static_cast<StepType>(step.index() + 1); }
@@ -33,6 +34,7 @@ static_assert(std::is_same_v<std::variant_alternative_t<0, JournalStep>, CreateR
 static_assert(std::is_same_v<std::variant_alternative_t<3, JournalStep>, AppendStep>);
 static_assert(std::is_same_v<std::variant_alternative_t<5, JournalStep>, ConfigurationsStep>);
 static_assert(std::is_same_v<std::variant_alternative_t<6, JournalStep>, PeerMarksStep>);
+static_assert(std::is_same_v<std::variant_alternative_t<7, JournalStep>, ReferenceStep>);
 
 // The bodies, but for the entries of an append.
 void PutBody(const CreateReplicaStep&, ByteWriter*) {}
@@ -55,6 +57,31 @@ void PutBody(const ConfigurationsStep& step, ByteWriter* out) {
   PutConfigurations(step.configurations, out);
 }
 void PutBody(const PeerMarksStep& step, ByteWriter* out) { PutPeerMarks(step.marks, out); }
+void PutBody(const ReferenceStep& step, ByteWriter* out) {
+  out->Put(step.file.value());
+  out->Put(step.position);
+  out->Put(step.bytes);
+  out->Put(step.first_index.value());
+  out->Put(step.base_offset.value());
+  out->Put(step.end.last_index.value());
+  out->Put(step.end.last_term.value());
+  out->Put(step.end.next_offset.value());
+  out->Put(step.end.append_time.value());
+}
+
+ReferenceStep GetReference(ByteReader* in) {
+  ReferenceStep step;
+  step.file = FileNumber{in->Get<uint64_t>()};
+  step.position = in->Get<uint64_t>();
+  step.bytes = in->Get<uint64_t>();
+  step.first_index = Index{in->Get<uint64_t>()};
+  step.base_offset = Offset{in->Get<int64_t>()};
+  step.end.last_index = Index{in->Get<uint64_t>()};
+  step.end.last_term = Term{in->Get<uint64_t>()};
+  step.end.next_offset = Offset{in->Get<int64_t>()};
+  step.end.append_time = WallTime{in->Get<int64_t>()};
+  return step;
+}
 
 absl::StatusOr<JournalStep> GetTruncate(ByteReader* in) {
   TruncateStep step;
@@ -116,6 +143,8 @@ absl::StatusOr<JournalStep> GetBody(StepType type, const SharedBytes& body, Byte
       VARVE_ASSIGN_OR_RETURN(auto marks, GetPeerMarks(in));
       return JournalStep(PeerMarksStep{std::move(marks)});
     }
+    case StepType::kReference:
+      return JournalStep(GetReference(in));
   }
   return MakeError(Reason::DATA_LOSS, "unknown step type ", static_cast<int>(type));
 }

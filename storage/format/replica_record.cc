@@ -65,7 +65,7 @@ void PutScalars(const ReplicaScalars& scalars, ByteWriter* out) {
   out->Put(scalars.end.append_time.value());
   out->Put(scalars.consistent_from.value());
   out->Put(scalars.compacted_through.value());
-  out->Put(uint64_t{0});
+  out->Put(scalars.reference_limit.value());
 }
 
 ReplicaScalars GetScalars(ByteReader* in) {
@@ -83,7 +83,7 @@ ReplicaScalars GetScalars(ByteReader* in) {
   scalars.end.append_time = WallTime{in->Get<int64_t>()};
   scalars.consistent_from = Index{in->Get<uint64_t>()};
   scalars.compacted_through = Index{in->Get<uint64_t>()};
-  in->Get<uint64_t>();
+  scalars.reference_limit = Index{in->Get<uint64_t>()};
   return scalars;
 }
 

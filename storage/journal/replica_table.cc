@@ -73,6 +73,10 @@ class FrameApplication {
     if (now.start.offset < old.start.offset) {
       return Misfit(frame_, "log start offset ", now.start.offset, " after ", old.start.offset);
     }
+    if (now.reference_limit < old.reference_limit) {
+      return Misfit(frame_, "reference limit ", now.reference_limit, " after ",
+                    old.reference_limit);
+    }
     return absl::OkStatus();
   }
 
@@ -93,7 +97,7 @@ class FrameApplication {
     truncated_to_ = step.file;
     touched_end_ = true;
     append_at_ = {step.file, step.position};
-    last_entry_ = nullptr;
+    appended_end_.reset();
     if (sync_point_.index > last_index_ && !Planted(Defect::kSyncPointNotLowered)) {
       sync_point_ = {step.file, step.position, last_index_, Offset{}};
       sync_offset_unknown_ = true;
@@ -103,32 +107,54 @@ class FrameApplication {
 
   absl::Status Take(const AppendStep& step) {
     if (step.entries.empty()) return Misfit(frame_, "an append without entries");
-    if (segments_->empty() || segments_->back().file != step.file) {
-      return Misfit(frame_, "append to file ", step.file, ", which is not the active segment");
+    VARVE_RETURN_IF_ERROR(BeginAppend(step.file, step.position));
+    for (const Entry& entry : step.entries) {
+      const EntryHeader& header = entry.header;
+      if (header.group != frame_.group) return Misfit(frame_, "entry of group ", header.group);
+      const LogEnd end{header.last_index, header.term, header.next_offset(), header.append_time};
+      VARVE_RETURN_IF_ERROR(
+          TakeEntries(header.first_index, header.base_offset, end, header.frame_bytes()));
     }
-    if (step.position < kFileHeaderBytes ||
-        (append_at_.first == step.file && append_at_.second != step.position)) {
-      return Misfit(frame_, "append to position ", step.position, " of file ", step.file,
+    return absl::OkStatus();
+  }
+
+  absl::Status Take(const ReferenceStep& step) {
+    if (step.bytes < kEntryHeaderBytes || step.end.last_index < step.first_index ||
+        step.end.next_offset < step.base_offset) {
+      return Misfit(frame_, "a reference without entries");
+    }
+    if (step.end.last_index > before_.scalars.reference_limit) {
+      return Misfit(frame_, "a reference up to index ", step.end.last_index, ", beyond the limit ",
+                    before_.scalars.reference_limit);
+    }
+    VARVE_RETURN_IF_ERROR(BeginAppend(step.file, step.position));
+    return TakeEntries(step.first_index, step.base_offset, step.end, step.bytes);
+  }
+
+  absl::Status BeginAppend(FileNumber file, uint64_t position) {
+    if (segments_->empty() || segments_->back().file != file) {
+      return Misfit(frame_, "append to file ", file, ", which is not the active segment");
+    }
+    if (position < kFileHeaderBytes ||
+        (append_at_.first == file && append_at_.second != position)) {
+      return Misfit(frame_, "append to position ", position, " of file ", file,
                     ", which is not the segment's end");
     }
-    append_at_ = {step.file, step.position};
-    for (const Entry& entry : step.entries) VARVE_RETURN_IF_ERROR(TakeEntry(entry.header));
+    append_at_ = {file, position};
     touched_end_ = true;
     return absl::OkStatus();
   }
 
-  absl::Status TakeEntry(const EntryHeader& entry) {
-    if (entry.group != frame_.group) return Misfit(frame_, "entry of group ", entry.group);
-    if (entry.first_index != last_index_ + 1 ||
-        (next_offset_ && entry.base_offset != *next_offset_)) {
-      return Misfit(frame_, "entry of index ", entry.first_index, " and offset ", entry.base_offset,
-                    " after index ", last_index_);
+  absl::Status TakeEntries(Index first, Offset base_offset, const LogEnd& end, uint64_t bytes) {
+    if (first != last_index_ + 1 || (next_offset_ && base_offset != *next_offset_)) {
+      return Misfit(frame_, "entry of index ", first, " and offset ", base_offset, " after index ",
+                    last_index_);
     }
-    if (sync_offset_unknown_) SetSyncOffset(entry.base_offset);
-    last_index_ = entry.last_index;
-    next_offset_ = entry.next_offset();
-    append_at_.second += entry.frame_bytes();
-    last_entry_ = &entry;
+    if (sync_offset_unknown_) SetSyncOffset(base_offset);
+    last_index_ = end.last_index;
+    next_offset_ = end.next_offset;
+    append_at_.second += bytes;
+    appended_end_ = end;
     return absl::OkStatus();
   }
 
@@ -227,9 +253,8 @@ class FrameApplication {
       return Misfit(frame_, "entries without a segment");
     }
     bool fits = true;
-    if (last_entry_ != nullptr) {
-      fits = end == LogEnd{last_entry_->last_index, last_entry_->term, last_entry_->next_offset(),
-                           last_entry_->append_time};
+    if (appended_end_) {
+      fits = end == *appended_end_;
     } else if (touched_end_) {
       const LogEnd& old = before_.scalars.end;
       fits = end.last_index == last_index_ && end.next_offset <= old.next_offset &&
@@ -262,7 +287,7 @@ class FrameApplication {
   std::optional<FileNumber> truncated_to_;
   bool touched_end_ = false;
   bool replaced_ = false;
-  const EntryHeader* last_entry_ = nullptr;
+  std::optional<LogEnd> appended_end_;
   const Configurations* configurations_ = nullptr;
 };
 

@@ -229,6 +229,10 @@ std::string DescribeStep(const JournalStep& step) {
   if (const auto* append = std::get_if<AppendStep>(&step))
     return StrCat("append ", append->entries.size(), " entries to file ", append->file, " at ",
                   append->position);
+  if (const auto* reference = std::get_if<ReferenceStep>(&step))
+    return StrCat("reference to entries ", reference->first_index, " to ",
+                  reference->end.last_index, ", ", reference->bytes, " bytes in file ",
+                  reference->file, " at ", reference->position);
   if (const auto* set = std::get_if<SegmentSetStep>(&step)) {
     std::string text = "segment set";
     for (const FileNumber number : set->removed) text += StrCat(" -", number);
