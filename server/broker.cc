@@ -64,6 +64,9 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   std::unique_ptr<Broker> broker(
       new Broker(clock, random, std::move(options), std::move(executors)));
   broker->files_ = &files;
+  broker->options_.directory.references_allowed = [&catalogue = broker->catalogue_] {
+    return catalogue.feature_level() >= kSegmentReferenceFeatureLevel;
+  };
   VARVE_ASSIGN_OR_RETURN(broker->directory_, storage::DataDirectory::Open(
                                                  files, clock, random, broker->options_.directory,
                                                  broker->executors_.storage));
