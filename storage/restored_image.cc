@@ -35,15 +35,15 @@ MarkRow RowOf(const NodeMarks& self, const PeerMark& remembered) {
 std::string_view PhraseOf(MarkRow row) {
   switch (row) {
     case MarkRow::kBeyondPresent:
-      return "the present process was never so far";
+      return "the running process has not reached that commit";
     case MarkRow::kEpochUsedTwice:
       return "another process had that epoch";
     case MarkRow::kLaterLife:
-      return "that process epoch is still to come";
+      return "the directory has not reached that process epoch";
     case MarkRow::kUnknownLife:
-      return "the directory knows no process of that epoch";
+      return "the directory has no record of that process epoch";
     case MarkRow::kBeyondRecovered:
-      return "this start recovered less";
+      return "recovery ended before that commit";
     default:
       return "";
   }

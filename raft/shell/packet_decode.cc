@@ -13,7 +13,7 @@ namespace {
 
 template <class... Pieces>
 absl::Status Bad(const Pieces&... pieces) {
-  return MakeError(Reason::DATA_LOSS, "a packet of another broker: ", pieces...);
+  return MakeError(Reason::DATA_LOSS, "invalid packet from another broker: ", pieces...);
 }
 
 // One flag; anything but 0 and 1 is an error of its own, so that room for more is not lost.
@@ -55,7 +55,7 @@ absl::StatusOr<InstallPoint> GetPoint(ByteReader* in) {
   point.consistent_from = Index{in->Get<uint64_t>()};
   const auto count = in->Get<uint32_t>();
   if (count > in->remaining() / wire::kEpochBytes)
-    return Bad("an install names ", count, " terms and has ", in->remaining(), " bytes");
+    return Bad("a snapshot lists ", count, " terms and has ", in->remaining(), " bytes");
   point.epochs.reserve(count);
   for (uint32_t i = 0; i < count; ++i) {
     EpochStart epoch;
@@ -83,7 +83,7 @@ class MessageReader {
     absl::Status status;
     VARVE_ASSIGN_OR_RETURN(message.body, ReadBody(code, message.group, &status));
     VARVE_RETURN_IF_ERROR(status);
-    if (!in_->ok()) return Bad("a message is cut");
+    if (!in_->ok()) return Bad("a message is truncated");
     return message;
   }
   absl::StatusOr<PieceMessage> ReadPiece();
@@ -213,12 +213,12 @@ absl::StatusOr<PieceMessage> MessageReader::ReadPiece() {
     const auto total = in_->Get<uint64_t>();
     const std::string_view bytes = in_->GetSized();
     if (bytes.size() > kMaxStatePieceBytes || position > total || bytes.size() > total - position)
-      return Bad("a piece of a state has ", bytes.size(), " bytes at ", position, " of ", total);
+      return Bad("a snapshot chunk has ", bytes.size(), " bytes at ", position, " of ", total);
     out = StatePiece{group, from, to, token, first, position, total, std::string(bytes)};
   } else {
-    return Bad("piece type ", static_cast<int>(code), " is unknown");
+    return Bad("snapshot chunk type ", static_cast<int>(code), " is unknown");
   }
-  if (!in_->ok()) return Bad("a piece is cut");
+  if (!in_->ok()) return Bad("a snapshot chunk is truncated");
   return out;
 }
 
@@ -283,7 +283,7 @@ absl::StatusOr<NodeHeartbeat> GetHeartbeat(std::string_view bytes) {
   out.recovery_number = in.Get<uint64_t>();
   VARVE_RETURN_IF_ERROR(GetLedGroups(&in, &out));
   out.revision = in.remaining() > 0 ? in.Get<uint8_t>() : uint8_t{0};
-  if (!in.ok()) return Bad("a heartbeat is cut");
+  if (!in.ok()) return Bad("a heartbeat is truncated");
   if (out.base > out.through || out.through > out.newest.generation)
     return Bad("a heartbeat goes from generation ", out.base, " to ", out.through, " of ",
                out.newest.generation);
@@ -302,8 +302,8 @@ absl::StatusOr<Packet> ReadHead(const SharedBytes& bytes, std::string_view* body
   const auto body_bytes = head.Get<uint32_t>();
   const auto crc = head.Get<uint32_t>();
   *body = head.GetBytes(body_bytes);
-  if (!head.ok()) return Bad("it is cut");
-  if (magic != wire::kMagic) return Bad("it does not begin as one");
+  if (!head.ok()) return Bad("it is truncated");
+  if (magic != wire::kMagic) return Bad("it has the wrong magic number");
   if (version != wire::kVersion || reserved != 0)
     return Bad("version ", version, " is unknown; is the other broker newer?");
   if (ExtendCrc32c(Crc32c(bytes.view().substr(0, wire::kHeadBytes - 4)), *body) != crc)
@@ -334,14 +334,14 @@ absl::StatusOr<Packet> DecodePacket(const SharedBytes& bytes) {
   }
   const auto pieces = in.Get<uint32_t>();
   if (pieces > in.remaining() / wire::kPieceHeadBytes)
-    return Bad(pieces, " pieces in ", in.remaining(), " bytes");
+    return Bad(pieces, " snapshot chunks in ", in.remaining(), " bytes");
   packet.pieces.reserve(pieces);
   for (uint32_t i = 0; i < pieces; ++i) {
     VARVE_ASSIGN_OR_RETURN(PieceMessage piece, reader.ReadPiece());
     packet.pieces.push_back(std::move(piece));
   }
   if (!in.ok() || in.remaining() > 0 || reader.end() != bytes.size())
-    return Bad("it does not end where its messages do");
+    return Bad("its length does not match its messages");
   return packet;
 }
 

@@ -69,7 +69,7 @@ absl::StatusOr<MarkNote> DecodeMarkNote(std::string_view bytes, NodeId from, Nod
   }
   if (!in.ok() || version != kVersion || recovered > 1)
     return MakeError(Reason::DATA_LOSS, "a note of ", bytes.size(), " bytes and version ",
-                     static_cast<int>(version), " holds no marks of directories");
+                     static_cast<int>(version), " holds no durable positions of directories");
   return note;
 }
 

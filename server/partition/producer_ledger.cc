@@ -159,7 +159,7 @@ ProducerLedger::Verdict ProducerLedger::JudgeNewcomer(const ProducedBatch& batch
                                                       bool any_first_sequence) const {
   if (batch.first_sequence != 0 && !any_first_sequence)
     return MakeError(Reason::PRODUCER_STATE_LOST, NameOf(batch),
-                     " are its first ones that this partition knows of");
+                     " do not start at 0, and this partition has no state for the producer");
   if (IsOneTooMany(batch.producer))
     return MakeError(Reason::OVERLOADED, "the partition remembers ",
                      limits::kMaxProducersPerPartition, " producers, and all are at work");

@@ -47,7 +47,7 @@ absl::Status InboundStreams::Insert(const PeerHandshake& handshake,
   }
   if (before.stream)
     before.stream->Close(MakeError(Reason::PEER_REFUSED, "node ", handshake.from,
-                                   " has opened another stream of this lane"));
+                                   " has opened another stream for this channel"));
   return absl::OkStatus();
 }
 

@@ -76,7 +76,9 @@ HttpResponse Fold(AdminView& view, const HttpQuery& query) {
   }
   const auto fold = LookAtFold(broker->state_store(), GroupId(number));
   if (!fold.ok()) return Unavailable(MessageOf(fold.status()));
-  if (!*fold) return {.status = 404, .body = StrCat("group ", number, " has no fold\n")};
+  if (!*fold)
+    return {.status = 404,
+            .body = StrCat("group ", number, " has no state machine on this broker\n")};
   const nlohmann::ordered_json json = {
       {"group", number},
       {"applied", (*fold)->position.applied.value()},
@@ -93,7 +95,7 @@ HttpResponse Peers(AdminView& view) {
   Broker* broker = view.broker.load(std::memory_order_acquire);
   if (broker == nullptr) return Unavailable("starting");
   if (broker->peers() == nullptr)
-    return {.status = 404, .body = "this broker stays alone: peer.address is not set\n"};
+    return {.status = 404, .body = "this broker has no peers: peer.address is not set\n"};
   const auto promise = std::make_shared<std::promise<Seen>>();
   broker->peers()->hub().Describe([promise](auto states, const raft::PeerHubStats& stats) {
     promise->set_value({std::move(states), stats});

@@ -34,8 +34,8 @@ absl::StatusOr<std::unique_ptr<storage::StateStore>> OpenFoldStore(FileSystem& f
       "the state machine cache (fold) cannot be opened and is rebuilt from the logs",
       {{"path", path}, {"why", MessageOf(store.status())}});
   if (absl::Status removed = RemoveTree(files, path); !removed.ok())
-    return AddContext(removed,
-                      StrCat("removing the unusable fold (", MessageOf(store.status()), ")"));
+    return AddContext(removed, StrCat("removing the unusable state machine cache (",
+                                      MessageOf(store.status()), ")"));
   return storage::OpenRocksDbStateStore(path, waiter);
 }
 

@@ -51,11 +51,12 @@ int FailDamaged(const absl::Status& status, const std::string& directory, bool h
   std::cerr << "varved: error: " << EscapeText(MessageOf(status)) << ". What is damaged: varved "
             << (suspect ? "recover " : "inspect ") << directory << ". ";
   if (has_peers) {
-    std::cerr << "Next, while most of the other brokers live: mv " << directory << ' ' << directory
+    std::cerr << "Next, while a majority of the brokers is running: mv " << directory << ' '
+              << directory
               << ".damaged, and start this one again: it joins under a new epoch and gets "
                  "everything from them.";
   } else {
-    std::cerr << "Next: restore the lost files from the disk or a copy of this moment"
+    std::cerr << "Next: restore the lost files from the disk or from an up-to-date copy"
               << (suspect ? StrCat("; or: varved recover ", directory, " --accept-loss") : "")
               << '.';
   }

@@ -41,7 +41,7 @@ absl::StatusOr<std::vector<KeyedChange>> DecodeKeyedEntry(const Entry& entry) {
   VARVE_ASSIGN_OR_RETURN(const RecordBatchView view, RecordBatchView::Parse(entry.payload()));
   RecordBatchReader reader(view);
   while (const RecordView* record = reader.Next()) {
-    if (!record->key) return MakeError(Reason::DATA_LOSS, "a record of a keyed log has no key");
+    if (!record->key) return MakeError(Reason::DATA_LOSS, "a record of a compacted log has no key");
     out.push_back({std::string(*record->key), std::nullopt});
     if (record->value) out.back().value = std::string(*record->value);
   }

@@ -11,7 +11,8 @@ namespace {
 
 absl::Status Fenced(const std::string& id, const ProducerPair& pair) {
   return MakeError(Reason::PRODUCER_FENCED, "transactional id \"", id, "\": producer ",
-                   pair.producer, " epoch ", pair.epoch, " is not the one of now");
+                   pair.producer, " epoch ", pair.epoch,
+                   " is not the current producer id and epoch");
 }
 
 absl::Status Unfinished(const std::string& id) {

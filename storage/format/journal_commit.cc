@@ -139,7 +139,7 @@ std::string EncodeCommitEnd(const CommitHeader& header, const std::vector<GroupF
 }
 
 absl::StatusOr<CommitHeader> DecodeCommitHeader(std::string_view bytes, Generation generation) {
-  if (bytes.size() < kCommitFixedBytes) return NoCommit("cut within the header");
+  if (bytes.size() < kCommitFixedBytes) return NoCommit("truncated within the header");
   ByteReader in(bytes);
   CommitHeader header;
   if (in.Get<uint32_t>() != kHeaderMagic) return NoCommit("no commit begins here");
@@ -151,7 +151,7 @@ absl::StatusOr<CommitHeader> DecodeCommitHeader(std::string_view bytes, Generati
   header.frames = in.Get<uint32_t>();
   header.groups = in.Get<uint32_t>();
   header.preceding_groups = in.Get<uint32_t>();
-  if (header.generation != generation) return NoCommit("its generation is another file's");
+  if (header.generation != generation) return NoCommit("its generation belongs to another file");
   const uint32_t crc = ExtendCrc32c(GenerationSeed(generation), bytes.substr(0, kFixedCrcAt));
   if (crc != in.Get<uint32_t>()) return NoCommit("the header fails its checksum");
   const uint64_t lists = ListBytes(uint64_t{header.groups} + header.preceding_groups);
@@ -164,7 +164,7 @@ absl::StatusOr<CommitHeader> DecodeCommitHeader(std::string_view bytes, Generati
 }
 
 absl::StatusOr<CommitTail> DecodeCommitTail(std::string_view block, Generation generation) {
-  if (block.size() < kCommitTailBytes) return NoCommit("cut within the trailer");
+  if (block.size() < kCommitTailBytes) return NoCommit("truncated within the trailer");
   const std::string_view bytes = block.substr(block.size() - kCommitTailBytes);
   ByteReader in(bytes);
   CommitTail tail;

@@ -234,7 +234,7 @@ void FrameImage::AppendPieces(std::vector<std::string_view>* pieces) const {
 
 absl::StatusOr<size_t> VerifyFrame(std::string_view bytes, uint32_t seed) {
   if (bytes.size() < kFrameHeaderBytes + kScalarsBytes) {
-    return MakeError(Reason::DATA_LOSS, "journal frame cut after ", bytes.size(), " bytes");
+    return MakeError(Reason::DATA_LOSS, "journal frame truncated after ", bytes.size(), " bytes");
   }
   const auto length = LoadLittle<uint32_t>(bytes.data() + kLengthAt);
   if (length < kFrameHeaderBytes + kScalarsBytes || length > bytes.size()) {
@@ -275,7 +275,7 @@ absl::StatusOr<JournalFrame> DecodeFrame(const SharedBytes& bytes) {
     if (!step.ok()) return AddContext(step.status(), context());
     if ((frame.group == kNoGroup) != std::holds_alternative<PeerMarksStep>(*step)) {
       return MakeError(Reason::DATA_LOSS, context(),
-                       ": frames of no group hold marks of peers alone, and no others do");
+                       ": peer positions must be alone in a frame without a group");
     }
     frame.steps.push_back(*std::move(step));
   }

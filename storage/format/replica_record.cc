@@ -147,7 +147,7 @@ void PutPeerMarks(const std::vector<PeerMark>& marks, ByteWriter* out) {
 absl::StatusOr<std::vector<PeerMark>> GetPeerMarks(ByteReader* in) {
   const auto count = in->Get<uint32_t>();
   if (!in->ok() || in->remaining() / kPeerMarkBytes < count || count > PeerMarks::kMaxMarks) {
-    return MakeError(Reason::DATA_LOSS, count, " marks of peers in ", in->remaining(), " bytes");
+    return MakeError(Reason::DATA_LOSS, count, " peer positions in ", in->remaining(), " bytes");
   }
   std::vector<PeerMark> marks;
   marks.reserve(count);
@@ -168,8 +168,8 @@ absl::StatusOr<std::vector<PeerMark>> GetPeerMarks(ByteReader* in) {
         std::any_of(marks.begin(), marks.end(), same) ||
         static_cast<size_t>(std::count_if(marks.begin(), marks.end(), of_node)) >=
             PeerMarks::kMaxPerNode) {
-      return MakeError(Reason::DATA_LOSS, "mark ", i + 1, " of ", count, ", of node ", mark.node,
-                       ", makes no sense");
+      return MakeError(Reason::DATA_LOSS, "peer position ", i + 1, " of ", count, ", of node ",
+                       mark.node, ", is invalid");
     }
     marks.push_back(mark);
   }
@@ -213,7 +213,8 @@ absl::StatusOr<ReplicaRecord> DecodeReplicaRecord(std::string_view bytes) {
   if (why) record.suspect_why = std::string(in.GetSized());
   if (!in.ok() || record.suspect_why.size() > kMaxSuspectWhyBytes) {
     return MakeError(Reason::DATA_LOSS, "replica record of group ", record.group,
-                     ": why it is suspect has ", record.suspect_why.size(), " bytes");
+                     ": the reason for its suspect state has ", record.suspect_why.size(),
+                     " bytes");
   }
   return record;
 }

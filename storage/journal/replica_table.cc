@@ -12,7 +12,7 @@ namespace {
 template <class... Pieces>
 absl::Status Misfit(const JournalFrame& frame, const Pieces&... pieces) {
   return MakeError(Reason::DATA_LOSS, "journal frame ", frame.sequence, " of group ", frame.group,
-                   " does not fit its replica: ", pieces...);
+                   " conflicts with the replica's state: ", pieces...);
 }
 
 // One frame being applied to a copy of what it changes, so that a misfit leaves the record as it
@@ -169,7 +169,8 @@ class FrameApplication {
     const FileNumber active = set.empty() ? FileNumber{} : set.back().file;
     for (const FileNumber file : step.removed) {
       const auto at = find(file);
-      if (at == set.end()) return Misfit(frame_, "removal of file ", file, ", not of its set");
+      if (at == set.end())
+        return Misfit(frame_, "removal of file ", file, ", which the replica does not list");
       set.erase(at);
     }
     for (const SegmentRef& ref : step.put) {
@@ -193,7 +194,9 @@ class FrameApplication {
     return absl::OkStatus();
   }
 
-  absl::Status Take(const PeerMarksStep&) { return Misfit(frame_, "peer marks of a replica"); }
+  absl::Status Take(const PeerMarksStep&) {
+    return Misfit(frame_, "peer positions in a replica's frame");
+  }
 
   // The file of the sync point left the set. After a trim, what it covered is gone, and the log
   // begins where the first segment does. After a repair another file has the same entries, and is
@@ -221,7 +224,8 @@ class FrameApplication {
 
   absl::Status CheckSegments() const {
     if (truncated_to_ && !InSet(*truncated_to_)) {
-      return Misfit(frame_, "truncation within file ", *truncated_to_, ", not of its set");
+      return Misfit(frame_, "truncation within file ", *truncated_to_,
+                    ", which the replica does not list");
     }
     if (!changed_segments_) return absl::OkStatus();
     const std::vector<SegmentRef>& set = *segments_;
@@ -264,7 +268,7 @@ class FrameApplication {
     }
     if (!fits) {
       return Misfit(frame_, "its log end ", end.last_index, " (offset ", end.next_offset,
-                    ") is not that of its steps, ", last_index_);
+                    ") differs from the last index written, ", last_index_);
     }
     if (sync_offset_unknown_) SetSyncOffset(end.next_offset);
     return absl::OkStatus();
@@ -323,7 +327,7 @@ absl::Status ReplicaTable::Apply(const JournalFrame& frame) {
     return Misfit(frame, "replica epoch ", frame.replica_epoch, ", not ", record.replica_epoch);
   }
   if (!creates && frame.sequence != record.last_frame + 1) {
-    return Misfit(frame, "the last one was ", record.last_frame);
+    return Misfit(frame, "the previous frame was ", record.last_frame);
   }
   if (removes && steps.size() == 1) {  // nothing of its state matters any more
     records_.erase(at);

@@ -49,7 +49,7 @@ absl::Status SegmentLog::WhyNotInstall(const StagedLog& staged, const InstalledL
   if (end.last_index < now.end.last_index && TermAt(end.last_index) == end.last_term) {
     return MakeError(Reason::DATA_LOSS, "group ", files_->group, ": a log to index ",
                      end.last_index, ", term ", end.last_term,
-                     ", is the beginning of one to index ", now.end.last_index);
+                     ", is a prefix of the local log, which ends at index ", now.end.last_index);
   }
   return absl::OkStatus();
 }
@@ -111,9 +111,9 @@ absl::StatusOr<std::pair<size_t, size_t>> SegmentLog::FindReplaced(const StagedL
   const auto misfit = [&](std::string_view what) {
     return MakeError(Reason::DATA_LOSS, "group ", files_->group, ": entries ",
                      staged.empty() ? Index{} : staged.first_index(), " to ",
-                     staged.end().last_index, " cannot stand for segments of the log: ", what);
+                     staged.end().last_index, " cannot replace segments of the log: ", what);
   };
-  if (!staged.finished()) return misfit("they are not finished");
+  if (!staged.finished()) return misfit("they are not completely written");
   const auto& segments = files_->segments;
   size_t from = 0;
   while (from < segments.size() && segments[from].segment->first_index() != staged.first_index()) {
@@ -123,12 +123,12 @@ absl::StatusOr<std::pair<size_t, size_t>> SegmentLog::FindReplaced(const StagedL
   while (to < segments.size() && segments[to].segment->first_index() <= staged.end().last_index) {
     ++to;
   }
-  if (from == to || to >= segments.size()) return misfit("no closed segments hold these");
+  if (from == to || to >= segments.size()) return misfit("they are not in closed segments");
   const Segment& next = *segments[to].segment;
   if (segments[from].segment->base_offset() != staged.base_offset() ||
       next.first_index() != staged.end().last_index + 1 ||
       next.base_offset() != staged.end().next_offset) {
-    return misfit("they begin or end elsewhere");
+    return misfit("their boundaries differ");
   }
   for (const EpochStart& epoch : staged.epochs()) {
     if (epoch.index >= staged.first_index() && TermAt(epoch.index) != epoch.term) {

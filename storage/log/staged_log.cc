@@ -86,8 +86,8 @@ absl::Status StagedLog::Plan(std::vector<Entry> entries, std::vector<Piece>* pie
     if (header.first_index != end_.last_index + 1 || header.base_offset != end_.next_offset ||
         header.term < end_.last_term || header.append_time < end_.append_time) {
       return MakeError(Reason::DATA_LOSS, "entry ", header.first_index, " at offset ",
-                       header.base_offset, " does not continue what ends at ", end_.last_index,
-                       ", offset ", end_.next_offset);
+                       header.base_offset, " does not follow the previous entry, index ",
+                       end_.last_index, ", offset ", end_.next_offset);
     }
     StagedSegment& active = segments_.back();
     active.segment->Note(header, MaxRecordTimestamp(header, entry.frame.view()), active.end);
@@ -109,7 +109,7 @@ absl::Status StagedLog::Carry(FileSystem& files, const std::string& directory,
       if (!verified.ok()) return verified.status();
       if (!(*verified == entry.header)) {
         return MakeError(Reason::DATA_LOSS, "the frame of entry ", entry.header.first_index,
-                         " says otherwise than its header");
+                         " contradicts its header");
       }
     }
     if (piece.create) {
@@ -191,8 +191,8 @@ absl::Status StagedLog::WhyNotState() const {
       after != epochs_.begin() && std::prev(after)->term == state_name_->term) {
     return absl::OkStatus();
   }
-  return MakeError(Reason::DATA_LOSS, "a state at index ", state_name_->index, ", term ",
-                   state_name_->term, " is not of the entries staged, ", first_index(), " to ",
+  return MakeError(Reason::DATA_LOSS, "a snapshot at index ", state_name_->index, ", term ",
+                   state_name_->term, " is outside the staged entries, ", first_index(), " to ",
                    end_.last_index);
 }
 

@@ -67,7 +67,7 @@ absl::StatusOr<std::string> ReadStateFile(FileSystem& files, const DirectoryIden
                                           const SavedState& name, StateSummary* summary) {
   auto bytes = ReadWholeFile(files, path, kFileHeaderBytes + kMaxStateBytes);
   if (absl::IsResourceExhausted(bytes.status()) && ReasonOf(bytes.status()) == Reason::OK)
-    return MakeError(Reason::DATA_LOSS, "saved state \"", path, "\" is larger than any");
+    return MakeError(Reason::DATA_LOSS, "saved state \"", path, "\" exceeds the size limit");
   if (!bytes.ok()) return bytes.status();
   absl::Status status = CheckHeader(*bytes, identity, group, name);
   if (status.ok()) {

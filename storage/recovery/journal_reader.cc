@@ -106,7 +106,8 @@ absl::Status JournalRecovery::JudgeUnlisted() {
     }
     if (row.row == RecoveryRow::kSpareFile) continue;
     contents_.notes.push_back(
-        StrCat("journal file ", source.path, " is ignored as a torn roll: ", MessageOf(why)));
+        StrCat("journal file ", source.path,
+               " is ignored because its creation was interrupted: ", MessageOf(why)));
   }
   return absl::OkStatus();
 }
@@ -152,7 +153,7 @@ absl::StatusOr<MarkSeen> JournalRecovery::LookAtMark(std::string* what) {
   if (newest() > mark->newest.generation) return MarkSeen::kEarlierFile;
   for (const JournalSource& source : sources_) {
     if (source.number == mark->newest.file && source.size < mark->bytes) {
-      *what += StrCat("is cut at ", source.size, " of ", mark->bytes, " bytes");
+      *what += StrCat("is truncated at ", source.size, " of ", mark->bytes, " bytes");
       return MarkSeen::kThatFileCut;
     }
   }

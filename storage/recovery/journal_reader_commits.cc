@@ -148,7 +148,7 @@ absl::Status JournalRecovery::JudgeEnd(const JournalSource& source, CommitFile f
   if (row.error != Reason::OK || row.verdict == RecoveryVerdict::kIgnore) {
     why = MessageOf(
         JournalDamage(source, reader->position(), sequence,
-                      StrCat("it was durable, as other bytes prove (commit ", end.traces.last,
+                      StrCat("later writes show that it was durable (commit ", end.traces.last,
                              ", durable through ", end.durable, "), but now: ", why)));
   }
   if (row.verdict == RecoveryVerdict::kRefuse) return RefusalOf(row, why);
@@ -173,7 +173,7 @@ absl::Status JournalRecovery::JudgeEnd(const JournalSource& source, CommitFile f
   if (row.verdict == RecoveryVerdict::kCut) {
     contents_.notes.push_back(StrCat("journal file ", source.path, ": commit ", sequence,
                                      " at position ", reader->position(),
-                                     " is torn and cut: ", why));
+                                     " is a torn write and was truncated: ", why));
   }
   return absl::OkStatus();
 }

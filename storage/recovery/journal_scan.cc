@@ -130,7 +130,7 @@ absl::StatusOr<std::optional<JournalCommit>> CommitReader::Next(
   if (expected && header->sequence != *expected) {
     return End(CommitSeen::kOtherSequence,
                JournalDamage(source_, position_, *expected,
-                             StrCat("commit ", header->sequence, " stands in its place")));
+                             StrCat("commit ", header->sequence, " was found instead")));
   }
   const auto torn = [this](std::string_view what) {
     return End(CommitSeen::kTorn, MakeError(Reason::DATA_LOSS, what));
@@ -139,7 +139,7 @@ absl::StatusOr<std::optional<JournalCommit>> CommitReader::Next(
   if (header->bytes > source_.size - position_)
     return torn(StrCat("commit of ", header->bytes, " bytes reaches beyond the file"));
   VARVE_ASSIGN_OR_RETURN(std::string bytes, Read(source_, position_, header->bytes));
-  if (bytes.size() != header->bytes) return torn("the file is cut");
+  if (bytes.size() != header->bytes) return torn("the file is truncated");
   const SharedBytes buffer = SharedBytes::Take(std::move(bytes));
   if (absl::Status status = VerifyCommit(buffer.view(), *header); !status.ok())
     return End(CommitSeen::kTorn, std::move(status));

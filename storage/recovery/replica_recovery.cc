@@ -185,7 +185,7 @@ absl::StatusOr<SegmentSeen> ReplicaRecovery::LookBehind(Segment& segment, uint64
   if (!rest.continues) return SegmentSeen::kLonger;
   *why = MakeError(Reason::DATA_LOSS, "the journal ends, for group ", record_.group,
                    ", with index ", record_.scalars.end.last_index, ", and segment \"",
-                   segment.path(), "\" goes on behind it at position ", end);
+                   segment.path(), "\" continues after that entry at position ", end);
   return SegmentSeen::kContinued;
 }
 
@@ -303,8 +303,8 @@ absl::Status ReplicaRecovery::JudgeStates() {
     const RecoveryVerdict verdict = Decide(seen, trace_).verdict;
     if (verdict == RecoveryVerdict::kUse) break;
     states.pop_back();
-    report_->notes.push_back(
-        StrCat("group ", files_->group, ": ", MessageOf(read.status()), "; an older state serves"));
+    report_->notes.push_back(StrCat("group ", files_->group, ": ", MessageOf(read.status()),
+                                    "; an older snapshot is used"));
     if (verdict != RecoveryVerdict::kRemove) continue;
     VARVE_RETURN_IF_ERROR(context_.files.RemoveFile(path));
     names_unsynced_ = true;

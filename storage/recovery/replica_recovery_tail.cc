@@ -174,7 +174,7 @@ absl::Status ReplicaRecovery::LoadEnds() {
   if (begins && due > files.scalars.end.last_index) return absl::OkStatus();
   return MakeError(Reason::DATA_LOSS, "entry ", begins ? due : first,
                    " cannot be read, and what follows entry ", first,
-                   ", the last one that is known to be committed, may have to go");
+                   ", the last one that is known to be committed, may have to be truncated");
 }
 
 // Trims up to the recorded commit index are in the log start; those beyond it wait for their

@@ -271,7 +271,8 @@ absl::Status Segment::Load(uint64_t end, RecoveryTrace* trace) {
   VARVE_RETURN_IF_ERROR(CheckHeader());
   VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
   VARVE_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
-  if (size < end) return Damaged(size, StrCat("the file ends here, and the segment at ", end));
+  if (size < end)
+    return Damaged(size, StrCat("the file ends here, but the segment should end at ", end));
   return LoadFrames(end, nullptr, trace).status();
 }
 
@@ -342,9 +343,9 @@ absl::StatusOr<uint64_t> Segment::LoadFrames(uint64_t end, const LogEnd* log_end
   if (log_end != nullptr && last != *log_end)
     return Damaged(next,
                    StrCat("the last entry, ", last.last_index, " of term ", last.last_term,
-                          ", is not the one that the journal knows, of term ", log_end->last_term));
+                          ", differs from the journal's entry, of term ", log_end->last_term));
   if (log_end == nullptr && next != end)
-    return Damaged(next, StrCat("the frames end here, and the segment at ", end));
+    return Damaged(next, StrCat("the frames end here, but the segment should end at ", end));
   return next;
 }
 

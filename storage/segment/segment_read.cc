@@ -108,7 +108,7 @@ absl::Status Segment::WalkFrom(WalkStart start, uint64_t end, bool verify, Prefi
     if (!header.ok()) return Damaged(position, MessageOf(header.status()));
     if (header->group != group_ || header->first_index != expected)
       return Damaged(position, StrCat("index ", header->first_index, " of group ", header->group,
-                                      " where ", expected, " is due"));
+                                      " where ", expected, " is expected"));
     if (header->frame_bytes() > end - position)
       return Damaged(position, "the frame passes the segment's end");
     if (verify) {

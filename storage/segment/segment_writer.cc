@@ -43,7 +43,8 @@ absl::Status SegmentWriter::health() const {
 void SegmentWriter::Fail(const absl::Status& why) {
   std::lock_guard lock(mutex_);
   if (!failure_.ok()) return;
-  failure_ = MakeError(Reason::DISK_FAILED, "writing segments failed for good: ", MessageOf(why));
+  failure_ =
+      MakeError(Reason::DISK_FAILED, "writing segments failed permanently: ", MessageOf(why));
   // Its frames may wait for syncs that will never come.
   if (journal_ != nullptr) journal_->Fail(failure_);
 }
@@ -355,7 +356,8 @@ void SegmentWriter::Drain(absl::AnyInvocable<void(absl::Status)> done) {
       return self.Drain(std::move(done));  // the pass made room for what was held
     absl::Status status = self.health();
     if (status.ok() && self.waits_for_space()) {
-      status = MakeError(Reason::NO_SPACE, "segments wait for space; the journal keeps the rest");
+      status = MakeError(Reason::NO_SPACE,
+                         "segment writes wait for disk space; the entries stay in the journal");
     }
     done(std::move(status));
   });

@@ -30,20 +30,22 @@ constexpr int kHashAttempts = 16;
 }  // namespace
 
 absl::Status StaleGeneration(GroupId group, uint64_t generation) {
-  return absl::FailedPreconditionError(ToAbsl(StrCat(
-      "generation ", generation, " of the fold of group ", group, " is not the current one")));
+  return absl::FailedPreconditionError(
+      ToAbsl(StrCat("generation ", generation, " of the state machine of group ", group,
+                    " is not the current one")));
 }
 
 absl::Status PositionWentBack(GroupId group, FoldPosition from, FoldPosition to) {
   return absl::FailedPreconditionError(
-      ToAbsl(StrCat("the fold of group ", group, " is at index ", from.applied,
+      ToAbsl(StrCat("the state machine of group ", group, " is at index ", from.applied,
                     " and cannot go back to ", to.applied)));
 }
 
 absl::StatusOr<uint64_t> StateStore::HashFold(GroupId group, Hashed what) {
   for (int attempt = 0; attempt < kHashAttempts; ++attempt) {
     VARVE_ASSIGN_OR_RETURN(const std::optional<Fold> before, FindFold(group));
-    if (!before) return absl::NotFoundError(ToAbsl(StrCat("group ", group, " has no fold")));
+    if (!before)
+      return absl::NotFoundError(ToAbsl(StrCat("group ", group, " has no state machine")));
     FoldHasher hasher;
     if (what == Hashed::kContentAndPosition) {
       hasher.AddNumber(before->position.applied.value());
@@ -59,8 +61,8 @@ absl::StatusOr<uint64_t> StateStore::HashFold(GroupId group, Hashed what) {
     if (after && after->generation == before->generation && after->position == before->position)
       return hasher.value();
   }
-  return absl::UnavailableError(
-      ToAbsl(StrCat("the fold of group ", group, " changes faster than it can be hashed")));
+  return absl::UnavailableError(ToAbsl(
+      StrCat("the state machine of group ", group, " changes faster than it can be hashed")));
 }
 
 }  // namespace varve::storage

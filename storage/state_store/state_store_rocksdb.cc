@@ -229,7 +229,7 @@ absl::Status RocksDbStateStore::LoadFolds() {
   const std::unique_ptr<rocksdb::Iterator> rows(db_->NewIterator(rocksdb::ReadOptions()));
   for (rows->Seek(prefix); rows->Valid() && rows->key().starts_with(prefix); rows->Next()) {
     if (rows->key().size() != kPrefixBytes + 8 || rows->value().size() != kFoldRowBytes)
-      return MakeError(Reason::DATA_LOSS, "state store ", path_, ": malformed row of a fold");
+      return MakeError(Reason::DATA_LOSS, "state store ", path_, ": malformed state machine row");
     const GroupId group(LoadBig<uint64_t>(rows->key().data() + kPrefixBytes));
     ByteReader reader(ToView(rows->value()));
     Fold fold;
@@ -237,8 +237,7 @@ absl::Status RocksDbStateStore::LoadFolds() {
     fold.position.applied = Index(reader.Get<uint64_t>());
     fold.position.term = Term(reader.Get<uint64_t>());
     if (group == GroupId{} || fold.generation == 0 || fold.generation + 1 == 0)
-      return MakeError(Reason::DATA_LOSS, "state store ", path_, ": impossible row of group ",
-                       group);
+      return MakeError(Reason::DATA_LOSS, "state store ", path_, ": invalid row of group ", group);
     last_generation_ = std::max(last_generation_, fold.generation);
     folds_.emplace(group, fold);
   }

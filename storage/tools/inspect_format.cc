@@ -108,7 +108,7 @@ void PrintRecords(std::string_view title, const std::vector<const ReplicaRecord*
 
 void PrintMarks(const PeerMarks& peers, std::ostream& out) {
   if (peers.marks().empty()) return;
-  out << "\nmarks of peers\n";
+  out << "\ndurable positions of peers\n";
   Table table = TableOf({"node", "directory", "process epoch", "incarnation", "durable commit"});
   for (const PeerMark& mark : peers.marks()) {
     table.AddRow({Number(mark.node), mark.directory.ToString(), Number(mark.process_epoch),
@@ -163,8 +163,8 @@ void PrintRecovery(const InspectReport& report, std::ostream& out) {
   const RecoveryPreview& preview = report.recovery;
   out << "\nrecovery\n";
   if (preview.starts) {
-    out << "  a start reads checkpoint of process epoch " << preview.process_epoch
-        << " and goes on behind commit " << preview.last_commit << " (durable through "
+    out << "  startup reads the checkpoint of process epoch " << preview.process_epoch
+        << " and continues after commit " << preview.last_commit << " (durable through "
         << preview.durable_through << ")\n";
   } else {
     out << "  a start is refused: " << preview.refusal << '\n';

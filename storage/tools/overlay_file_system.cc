@@ -345,7 +345,7 @@ absl::StatusOr<std::unique_ptr<FileLock>> OverlayFileSystem::Lock(const std::str
   }
   if (place.node->directory) return FileError("open lock", path, EISDIR);
   if (place.node->locked)
-    return MakeError(Reason::DIRECTORY_IN_USE, "lock \"", path, "\": somebody here holds it");
+    return MakeError(Reason::DIRECTORY_IN_USE, "lock \"", path, "\": it is already locked");
   return std::make_unique<OverlayLock>(std::move(place.node));
 }
 

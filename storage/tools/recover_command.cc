@@ -66,12 +66,11 @@ void Print(const ReplicaLoss& loss, std::ostream& out) {
       << " as far as is known, log up to entry " << loss.end.last_index << '\n';
   PrintEnd(loss, out);
   for (const ReplicaId lost : loss.lost_voters) {
-    out << "  the voter on node " << lost.node
-        << " is given up: it must not start again before its "
+    out << "  the voter on node " << lost.node << " is removed: it must not start again before its "
         << "directory is emptied\n";
   }
   if (!loss.sole_voter && !loss.survives())
-    out << "  it is not the sole voter: the other replicas of the partition decide\n";
+    out << "  it is not the sole voter: it recovers from the other replicas of the partition\n";
   if (loss.acceptable()) {
     out << "  with --accept-loss: the log ends at entry " << loss.end_after->last_index
         << ", the term becomes " << loss.term.value() + kTermsSkippedByLoss << '\n';

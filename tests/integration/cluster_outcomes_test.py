@@ -194,7 +194,7 @@ def majority_lost(cluster):
     survivor, lost = cluster.brokers[1], cluster.brokers[2]
     said = recover(survivor, "--only-survivor")
     assert said.returncode == 10 and "nothing was changed" in said.stdout, said
-    assert "the voter on node 3 is given up" in said.stdout, said
+    assert "the voter on node 3 is removed" in said.stdout, said
     done = recover(survivor, "--only-survivor", "--accept-loss")
     assert done.returncode == 0, done
     assert survivor.inspect()["damaged_files"] == 0

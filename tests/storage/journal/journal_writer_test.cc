@@ -291,7 +291,7 @@ TEST(JournalWriterDeathTest, FrameThatDoesNotFitStopsTheProcessBeforeItIsWritten
     host.Submit(a.Append(1, 10));
     host.Settle();
   };
-  EXPECT_DEATH(submit_with_gap(), "^[^#]*the last one was 1");
+  EXPECT_DEATH(submit_with_gap(), "^[^#]*the previous frame was 1");
   EXPECT_EQ(host.disk.ContentHash(), content);
 }
 

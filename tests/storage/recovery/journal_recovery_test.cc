@@ -340,7 +340,7 @@ TEST_F(JournalRecoveryTest, ACutNewestFileIsNoShorterJournal) {
   ASSERT_TRUE(host_.disk.TruncateDurable(path, first).ok());
   const auto read = host_.Read();
   EXPECT_EQ(ReasonOf(read.status()), Reason::DATA_LOSS) << read.status();
-  EXPECT_NE(MessageOf(read.status()).find("is cut"), std::string::npos) << read.status();
+  EXPECT_NE(MessageOf(read.status()).find("is truncated"), std::string::npos) << read.status();
 }
 
 TEST_F(JournalRecoveryTest, NoJournalFileIsNoNewDirectory) {

@@ -199,7 +199,7 @@ TEST_F(AcceptLossTest, TheOnlySurvivorOfThreeVotersGoesOnAlone) {
     const auto snapshot = Snapshot(host.disk, "data");
     EXPECT_EQ(Run({"data", "--only-survivor"}), 10) << err.str();
     EXPECT_TRUE(Snapshot(host.disk, "data") == snapshot);
-    EXPECT_THAT(out.str(), HasSubstr("the voter on node 3 is given up"));
+    EXPECT_THAT(out.str(), HasSubstr("the voter on node 3 is removed"));
     EXPECT_THAT(out.str(), HasSubstr("nothing was changed"));
     EXPECT_EQ(Run({"data", "--only-survivor", "--accept-loss"}), 0) << out.str() << err.str();
     EXPECT_THAT(out.str(), HasSubstr("with this broker alone"));

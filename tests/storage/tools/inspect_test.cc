@@ -301,8 +301,8 @@ TEST_F(InspectTest, MarksOfPeersAndReasonsOfSuspicionAreShown) {
 
   const Run text = RunCommand({"--commits", path_});
   ASSERT_EQ(text.exit_code, kInspectClean) << text.out;
-  for (const std::string shown :
-       {"marks of peers", "180", "suspect: an image was restored", "peer marks node 2 epoch 6"})
+  for (const std::string shown : {"durable positions of peers", "180",
+                                  "suspect: an image was restored", "peer marks node 2 epoch 6"})
     EXPECT_NE(text.out.find(shown), std::string::npos) << shown << '\n' << text.out;
   const auto json = nlohmann::json::parse(RunCommand({"--json", path_}).out);
   const auto& before = json["journal"][0]["checkpoint"];
