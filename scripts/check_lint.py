@@ -2,6 +2,9 @@
 
 They read what was added after the commit BASELINE. clang-tidy also reads C++ files that changed
 since then. Older Python and shell files are exempt.
+
+clang-tidy needs about 25 CPU minutes for all those files, so by default it leaves out the ones that
+are unchanged since the commit LINTED.
 """
 
 import hashlib
@@ -19,6 +22,8 @@ from check_compiled import PLACE, closure, in_parallel, plain_flags, relative, t
 from check_sizes import language
 
 BASELINE = "44a78f8"
+# A commit at which `scripts/check --full lint` finds nothing. Move it forward when the check gets slow.
+LINTED = "764c297a"
 # Older versions also search the system's headers, which takes four times as long.
 CLANG_TIDY = "clang-tidy-22"
 RUFF = "ruff==0.14.0"
@@ -38,9 +43,9 @@ class Unit:
     flags: tuple[str, ...]
 
 
-def files_since_baseline(tree: Tree, *, changed_too: bool) -> set[str]:
+def files_since(tree: Tree, commit: str, *, changed_too: bool) -> set[str]:
     """Returns the new files, and on request the changed ones. Moving a file changes nothing."""
-    listing = tree.git("diff", "--name-status", "--find-renames", BASELINE, "--")
+    listing = tree.git("diff", "--name-status", "--find-renames", commit, "--")
     if listing is None:  # a checkout without history
         return set(tree.files) if changed_too else set()
     names = set((tree.git("ls-files", "--others", "--exclude-standard") or "").splitlines())
@@ -49,6 +54,13 @@ def files_since_baseline(tree: Tree, *, changed_too: bool) -> set[str]:
         if status == "A" or (changed_too and status != "R100"):
             names.add(paths[-1])
     return names & set(tree.files)
+
+
+def cpp_files_to_lint(tree: Tree, *, full: bool) -> set[str]:
+    """Returns the files for clang-tidy. A change of its rules makes it read all of them again."""
+    since_baseline = files_since(tree, BASELINE, changed_too=True)
+    recent = files_since(tree, LINTED, changed_too=True)
+    return since_baseline if full or ".clang-tidy" in recent else since_baseline & recent
 
 
 def _units(tree: Tree, commands: list[dict[str, str]]) -> list[Unit]:
