@@ -121,6 +121,8 @@ class Run:
             environment["VARVE_SEED"] = str(int(commit[:8], 16) if commit else 1)
         if self.options.slow:
             environment["VARVE_SLOW"] = "1"
+        else:  # Long allocation stacks and a large quarantine cost more time than the checks themselves.
+            environment.setdefault("ASAN_OPTIONS", "malloc_context_size=2:quarantine_size_mb=16")
         return environment
 
     def expect_some(self, ran, label):
@@ -221,7 +223,7 @@ class Run:
                       f"when fixed, keep it in tests/fuzz/corpus/{fuzzer.name}")
 
     def check(self):
-        self.run_counted("check", ["scripts/check"])
+        self.run_counted("check", ["scripts/check", *(["--full"] if self.options.slow else [])])
 
 
 # Stage -> (row of the time table, what it does), in the order in which they run.

@@ -12,3 +12,6 @@ if(NOT VARVE_SANITIZE)  # the checkers must notice a wrong core without the help
 endif()
 varve_test(raft_sim_test SOURCES ${tests} DEPS varve_raft_sim_world LABELS sim TIMEOUT 300
   DEFINES VARVE_RAFT_SIM_CORPUS="${CMAKE_CURRENT_SOURCE_DIR}/corpus.txt")
+if(NOT VARVE_SANITIZE)  # it tests the simulator, and takes eight times as long as the simulation itself
+  varve_set_test_rules(sim.raft.planted_defects_test 300 sim slow)
+endif()
