@@ -1,5 +1,6 @@
 #include "storage/disk/disk_watch.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace varve::storage {
@@ -23,19 +24,26 @@ void DiskWatch::AddListener(Listener listener) {
   });
 }
 
-void DiskWatch::Begin() {
+MonoTime DiskWatch::Begin() {
   const std::lock_guard lock(mutex_);
-  begun_ = clock_.Now();
-  under_way_ = true;
-  if (!armed_) Arm(begun_ + stall_after_);
+  under_way_.push_back(clock_.Now());
+  if (!armed_ && !stats_.slow) Arm(under_way_.front() + stall_after_);
+  return under_way_.back();
 }
 
 // A timer that came late missed a stall: it is told all the same.
-void DiskWatch::End() {
+void DiskWatch::End(MonoTime begun) {
   const std::lock_guard lock(mutex_);
-  under_way_ = false;
-  const Nanos duration = clock_.Now() - begun_;
+  under_way_.erase(std::find(under_way_.begin(), under_way_.end(), begun));
   if (executor_ == nullptr) return;
+  const MonoTime now = clock_.Now();
+  if (!under_way_.empty()) {
+    const MonoTime overdue = under_way_.front() + stall_after_;
+    if (now >= overdue) return;  // the stall goes on
+    if (!armed_) Arm(overdue);
+  }
+  if (!stats_.slow) begun_ = begun;
+  const Nanos duration = now - begun_;
   if (duration >= kNotableStall) ++stats_.notable;
   if (duration < stall_after_) {
     if (duration >= kNotableStall) Report(DiskEvent::Kind::kBrief);
@@ -63,7 +71,8 @@ void DiskWatch::Arm(MonoTime when) {
 void DiskWatch::Look() {
   const std::lock_guard lock(mutex_);
   armed_ = false;
-  if (!under_way_ || stats_.slow) return;
+  if (under_way_.empty() || stats_.slow) return;
+  begun_ = under_way_.front();
   if (clock_.Now() < begun_ + stall_after_) return Arm(begun_ + stall_after_);
   Report(DiskEvent::Kind::kSlow);
 }

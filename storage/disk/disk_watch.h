@@ -39,7 +39,7 @@ struct DiskWatchStats {
 // The one who does the I/O says when it begins and ends; a timer on an executor that no disk can
 // block looks at it. At most one timer is armed, and none once nothing was under way.
 //
-// Thread-safe. Begin and End alternate, on one thread at a time.
+// Thread-safe. Calls of several threads may overlap; a stall lasts until none of them is overdue.
 class DiskWatch : public std::enable_shared_from_this<DiskWatch> {
  public:
   // Runs on the executor, in the order of what happened: a kSlow, then its kOk; or a kBrief.
@@ -50,8 +50,9 @@ class DiskWatch : public std::enable_shared_from_this<DiskWatch> {
 
   // Hears of a stall that is under way, too.
   void AddListener(Listener listener);
-  void Begin();
-  void End();
+  // End takes what Begin returned.
+  MonoTime Begin();
+  void End(MonoTime begun);
   // Nothing is posted any more.
   void Detach();
   [[nodiscard]] DiskWatchStats stats() const;
@@ -60,16 +61,17 @@ class DiskWatch : public std::enable_shared_from_this<DiskWatch> {
   class Scope {
    public:
     explicit Scope(DiskWatch* watch) : watch_(watch) {
-      if (watch_ != nullptr) watch_->Begin();
+      if (watch_ != nullptr) begun_ = watch_->Begin();
     }
     ~Scope() {
-      if (watch_ != nullptr) watch_->End();
+      if (watch_ != nullptr) watch_->End(begun_);
     }
     Scope(const Scope&) = delete;
     Scope& operator=(const Scope&) = delete;
 
    private:
     DiskWatch* const watch_;
+    MonoTime begun_;
   };
 
  private:
@@ -84,9 +86,9 @@ class DiskWatch : public std::enable_shared_from_this<DiskWatch> {
   std::vector<Listener> listeners_;  // of the executor
   mutable std::mutex mutex_;         // guards all below
   Executor* executor_;
-  bool under_way_ = false;
+  std::vector<MonoTime> under_way_;  // when each call began, ascending
   bool armed_ = false;
-  MonoTime begun_;
+  MonoTime begun_;  // of the call that is being reported
   DiskWatchStats stats_;
 };
 

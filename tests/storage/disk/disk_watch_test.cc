@@ -36,10 +36,11 @@ class DiskWatchTest : public ::testing::Test {
   std::shared_ptr<DiskWatch> watch =
       std::make_shared<DiskWatch>("data", executor.get(), scheduler.clock(), kSecond);
   std::vector<std::string> heard;
+  MonoTime begun;
 };
 
 TEST_F(DiskWatchTest, TellsOfAStallWhileItLastsAndOfItsEnd) {
-  watch->Begin();
+  begun = watch->Begin();
   scheduler.RunFor(999 * kMillisecond);
   EXPECT_EQ(heard, std::vector<std::string>{});
   scheduler.RunFor(2 * kMillisecond);
@@ -48,7 +49,7 @@ TEST_F(DiskWatchTest, TellsOfAStallWhileItLastsAndOfItsEnd) {
   EXPECT_EQ(heard.size(), 1u);
   EXPECT_TRUE(watch->stats().slow);
   EXPECT_EQ(watch->stats().stalled, 4001 * kMillisecond);
-  watch->End();
+  watch->End(begun);
   scheduler.RunFor(kMillisecond);
   EXPECT_EQ(heard, (std::vector<std::string>{"slow 1000", "ok 4001"}));
   EXPECT_FALSE(watch->stats().slow);
@@ -56,18 +57,36 @@ TEST_F(DiskWatchTest, TellsOfAStallWhileItLastsAndOfItsEnd) {
   EXPECT_EQ(watch->stats().stalled, 4001 * kMillisecond);
 }
 
+TEST_F(DiskWatchTest, OverlappingCallsAreOneStallUntilNoneIsOverdue) {
+  begun = watch->Begin();
+  scheduler.RunFor(800 * kMillisecond);
+  const MonoTime second = watch->Begin();
+  scheduler.RunFor(400 * kMillisecond);
+  watch->End(watch->Begin());
+  scheduler.RunFor(kSecond);
+  watch->End(begun);
+  scheduler.RunFor(300 * kMillisecond);
+  EXPECT_EQ(heard, std::vector<std::string>{"slow 1000"});
+  const MonoTime third = watch->Begin();
+  watch->End(second);
+  scheduler.RunFor(1500 * kMillisecond);
+  watch->End(third);
+  scheduler.RunFor(kMillisecond);
+  EXPECT_EQ(heard, (std::vector<std::string>{"slow 1000", "ok 2500", "slow 1000", "ok 1500"}));
+}
+
 TEST_F(DiskWatchTest, ABusyDiskThatAnswersIsNotSlowAndAnIdleOneArmsNothing) {
   for (int i = 0; i < 100; ++i) {
-    watch->Begin();
+    begun = watch->Begin();
     scheduler.RunFor(490 * kMillisecond);
     EXPECT_LE(scheduler.events_waiting(), 1u);
-    watch->End();
+    watch->End(begun);
   }
   EXPECT_TRUE(scheduler.RunUntilIdle(2 * kSecond));
   EXPECT_EQ(heard, std::vector<std::string>{});
   EXPECT_EQ(watch->stats().stalls, 0u);
   // And the next stall is seen in its time.
-  watch->Begin();
+  begun = watch->Begin();
   scheduler.RunFor(1001 * kMillisecond);
   EXPECT_EQ(heard, std::vector<std::string>{"slow 1000"});
 }
@@ -75,10 +94,10 @@ TEST_F(DiskWatchTest, ABusyDiskThatAnswersIsNotSlowAndAnIdleOneArmsNothing) {
 // What may explain an election is known, however short of a reason to act.
 TEST_F(DiskWatchTest, StallsOfHalfASecondAreToldAndCountedOnceTheyAreOver) {
   for (const Nanos stall : {499, 500, 999, 1000}) {
-    watch->Begin();
+    begun = watch->Begin();
     scheduler.RunFor(stall * kMillisecond);
     EXPECT_EQ(watch->stats().slow, stall == 1000);
-    watch->End();
+    watch->End(begun);
     scheduler.RunFor(kMillisecond);
   }
   EXPECT_EQ(heard, (std::vector<std::string>{"brief 500", "brief 999", "slow 1000", "ok 1000"}));
@@ -91,7 +110,7 @@ TEST_F(DiskWatchTest, EveryStallIsToldOnceAlsoToWhoComesLate) {
     const DiskWatch::Scope watched(watch.get());
     scheduler.RunFor(1500 * kMillisecond);
   }
-  watch->Begin();
+  begun = watch->Begin();
   scheduler.RunFor(2 * kSecond);
   EXPECT_EQ(heard.size(), 7u);
   EXPECT_EQ(watch->stats().stalls, 4u);
@@ -100,7 +119,7 @@ TEST_F(DiskWatchTest, EveryStallIsToldOnceAlsoToWhoComesLate) {
   ASSERT_EQ(late.size(), 1u);
   EXPECT_TRUE(late[0].starts_with("slow"));
   watch->Detach();
-  watch->End();
+  watch->End(begun);
   scheduler.RunFor(kSecond);
   EXPECT_EQ(late.size(), 1u);
 }
