@@ -93,6 +93,7 @@ absl::Status GrpcPort::Open(GrpcPortOptions options, grpc::ServerBuilder& builde
 
 void GrpcPort::Start() {
   acceptor_->Start([this](int socket) {
+    if (options_.divert && options_.divert(socket)) return;
     const bool relayed = options_.relay_all || refuser_ != nullptr ||
                          (options_.tls != nullptr && BeginsWithTls(socket));
     if (relayed) return relay_->Add(UniqueFd(socket));

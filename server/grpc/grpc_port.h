@@ -50,6 +50,8 @@ struct GrpcPortOptions {
   bool relay_all = false;
   // A connection is held to its LoginAllowance until somebody admits it.
   bool needs_login = false;
+  // Sees each socket first, on the acceptor's thread. If it returns true, it owns the socket.
+  std::function<bool(int socket)> divert = {};
   // Called on a thread of the relay, after Find has forgotten the connection.
   std::function<void(const GrpcConnection&)> on_end = {};
 };

@@ -58,6 +58,17 @@ int SelectHttp2(SSL* /*session*/, const unsigned char** chosen, unsigned char* c
   return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
+// A direct connection between brokers offers a single protocol; see server/asio/link_opening.h.
+int SelectPeerProtocol(SSL* session, const unsigned char** chosen, unsigned char* chosen_size,
+                       const unsigned char* offered, unsigned offered_size, void* argument) {
+  const std::string_view list(reinterpret_cast<const char*>(offered), offered_size);
+  if (list.empty() || offered[0] + 1U != offered_size || !list.substr(1).starts_with("varve-"))
+    return SelectHttp2(session, chosen, chosen_size, offered, offered_size, argument);
+  *chosen = offered + 1;
+  *chosen_size = offered[0];
+  return SSL_TLSEXT_ERR_OK;
+}
+
 absl::StatusOr<ParsedFiles> ParseFiles(const TlsOptions& options, const TlsPem& files) {
   auto chain = ParseCertificates(files.certificate_chain);
   if (!chain.ok()) return InvalidFile("tls.cert", options.cert_file, MessageOf(chain.status()));
@@ -165,8 +176,8 @@ absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeContext(const TlsOptions& options,
   SSL_CTX_set_ex_data(context, BrokerUnitIndex(), new std::string(options.broker_unit));
   SSL_CTX_set_verify(context, VerifyModeOf(options, port),
                      port == TlsPort::kPeer ? VerifyBroker : nullptr);
-  if (port == TlsPort::kGrpc || port == TlsPort::kPeer)
-    SSL_CTX_set_alpn_select_cb(context, SelectHttp2, nullptr);
+  if (port == TlsPort::kGrpc) SSL_CTX_set_alpn_select_cb(context, SelectHttp2, nullptr);
+  if (port == TlsPort::kPeer) SSL_CTX_set_alpn_select_cb(context, SelectPeerProtocol, nullptr);
   return owner;
 }
 
