@@ -7,6 +7,7 @@
 #include "varve/cluster_status.h"      // IWYU pragma: export
 #include "varve/consumer.h"            // IWYU pragma: export
 #include "varve/group.h"               // IWYU pragma: export
+#include "varve/placement_admin.h"     // IWYU pragma: export
 #include "varve/producer.h"            // IWYU pragma: export
 #include "varve/queue.h"               // IWYU pragma: export
 #include "varve/reader.h"              // IWYU pragma: export

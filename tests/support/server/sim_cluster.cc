@@ -156,6 +156,7 @@ void SimNode::Start() {
   const auto glance = storage::GlanceAtDirectory(*disk_, "data");
   ASSERT_TRUE(glance.ok()) << glance.status();
   self_ = {id_, {}, ClientAddress(id_), PeerAddress(id_), KafkaAddress(id_), max_feature_level_};
+  if (options_.racks > 0) self_.rack = StrCat("r", (id_.value() - 1) % options_.racks);
   for (uint8_t& byte : self_.directory.bytes) byte = static_cast<uint8_t>(random_->Next());
   // One that holds files and has no identity is damaged: opening it says so.
   if (!glance->empty) return OpenBroker(nullptr);
@@ -201,6 +202,8 @@ void SimNode::OpenBroker(const Formed* formed) {
   options.kafka_address = KafkaAddress(id_);
   options.max_feature_level = max_feature_level_;
   options.security = options_.security;
+  options.rack = self_.rack;
+  options.rebalance = options_.rebalance;
   options.seeds = BrokersOf(options_.seeds);
   options.make_transport = [this](const storage::DataDirectory&) {
     return network_.NewTransport(id_);

@@ -75,6 +75,9 @@ struct SimNodeOptions {
   storage::DataDirectoryOptions directory = {};
   uint32_t max_feature_level = kMaxFeatureLevel;
   SecuritySettings security = {};
+  // Off, unlike in varved: most tests choose their victims by where the replicas were placed.
+  RebalanceSettings rebalance = {.automatic = false};
+  uint32_t racks = 0;  // node n is in rack "r" + (n - 1) % racks; 0: no racks
 };
 
 // One node: its disk outlives its processes.
