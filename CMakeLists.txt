@@ -1,7 +1,16 @@
 # varve: a distributed append-only log cluster. Layers are added bottom up; scripts/check keeps the
 # include direction between them (scripts/layers.txt).
 cmake_minimum_required(VERSION 3.25)
-project(varve VERSION 0.0.1 LANGUAGES CXX)
+project(varve VERSION 0.1.0 LANGUAGES CXX)
+
+list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/cmake)
+
+# A project that adds varve with FetchContent or add_subdirectory gets the client library and nothing else.
+option(VARVE_CLIENT_ONLY "Build only the client library, which needs none of the broker's dependencies" OFF)
+if(VARVE_CLIENT_ONLY OR NOT PROJECT_IS_TOP_LEVEL)
+  include(VarveClientOnly)
+  return()
+endif()
 
 option(VARVE_GRPC "Build everything that links gRPC (broker, client, command line)" ON)
 option(VARVE_CLIENT "Build the client library and the command line (needs gRPC)" ON)
@@ -15,7 +24,6 @@ option(VARVE_UNITY "Compile several files of a target at once" OFF)
 option(VARVE_PLANTED_DEFECTS "Let tests plant defects; never for what users run" OFF)
 set(VARVE_SANITIZE "" CACHE STRING "Sanitizers, e.g. 'address,undefined' or 'thread'")
 
-list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/cmake)
 include(VarveToolchain)
 include(VarveDependencies)
 include(VarveTargets)

@@ -4,7 +4,7 @@ set(wire_dir ${CMAKE_CURRENT_BINARY_DIR}/generated)
 file(MAKE_DIRECTORY ${wire_dir}/client_wire)
 set(wire_sources)
 foreach(name error log topic cluster group transaction security queue)
-  set(input ${CMAKE_SOURCE_DIR}/proto/varve/v1/${name}.proto)
+  set(input ${PROJECT_SOURCE_DIR}/proto/varve/v1/${name}.proto)
   set(lite ${wire_dir}/client_wire/${name}.proto)
   add_custom_command(OUTPUT ${lite}
     COMMAND ${CMAKE_COMMAND} -DINPUT=${input} -DOUTPUT=${lite} -P ${CMAKE_CURRENT_SOURCE_DIR}/wire/make_lite_proto.cmake
@@ -19,7 +19,7 @@ foreach(name error log topic cluster group transaction security queue)
   list(APPEND wire_sources ${outputs})
 endforeach()
 
-set(common_dir ${CMAKE_SOURCE_DIR}/common)
+set(common_dir ${PROJECT_SOURCE_DIR}/common)
 set(common_sources base/bytes base/check base/condition base/crc32c base/error base/host_port base/murmur2 base/text
   base/types base/units env/random env/real_clock env/thread_executor record/compression record/decompressor record/record_batch
   record/record_batch_builder record/record_batch_reader record/record_batch_validate)
@@ -43,6 +43,9 @@ target_link_libraries(varve_client_common PRIVATE ZLIB::ZLIB PkgConfig::ZSTD Pkg
 varve_library(varve_client_net COLD FOLDERS net DEPS OpenSSL::SSL ${client_deps})
 target_include_directories(varve_client_net PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 varve_hidden_objects(varve_client_wire COLD SOURCES ${wire_sources})
+if(NOT VARVE_PROTO_UNITY)
+  set_target_properties(varve_client_wire PROPERTIES UNITY_BUILD OFF)
+endif()
 varve_hidden_objects(varve_client_rpc COLD SOURCES core/grpc_connector.cc)
 target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++)
 varve_hidden_objects(varve_client_core COLD FOLDERS core consumer producer admin queue EXCEPT core/grpc_connector.cc)
@@ -68,16 +71,23 @@ include(CMakePackageConfigHelpers)  # check-allow(vocabulary): the name of a mod
 install(TARGETS varve_client EXPORT varveTargets COMPONENT client
   LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT client NAMELINK_COMPONENT client)
 install(DIRECTORY include/varve DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} COMPONENT client FILES_MATCHING PATTERN "*.h")
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/proto/varve/v1 DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}/varve COMPONENT client
+  FILES_MATCHING PATTERN "*.proto")
 install(EXPORT varveTargets NAMESPACE varve:: DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/varve COMPONENT client)
 configure_package_config_file(cmake/varveConfig.cmake.in varveConfig.cmake
-  INSTALL_DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/varve)
-write_basic_package_version_file(varveConfigVersion.cmake COMPATIBILITY SameMinorVersion)
+  INSTALL_DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/varve PATH_VARS CMAKE_INSTALL_INCLUDEDIR)
+# Programs written against an earlier release keep working, so a request for 0.0 is satisfied too.
+write_basic_package_version_file(varveConfigVersion.cmake COMPATIBILITY SameMajorVersion)
 file(RELATIVE_PATH pc_to_prefix /${CMAKE_INSTALL_LIBDIR}/pkgconfig /)
 configure_file(cmake/varve-client.pc.in varve-client.pc @ONLY)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/varveConfig.cmake ${CMAKE_CURRENT_BINARY_DIR}/varveConfigVersion.cmake
   DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/varve COMPONENT client)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/varve-client.pc
   DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT client)
+
+if(VARVE_CLIENT_ONLY)
+  return()
+endif()
 
 add_compile_options(${VARVE_COLD_OPTIONS})  # for the programs below
 foreach(name produce read admin consume_group process_once queue_worker secure transaction transform)

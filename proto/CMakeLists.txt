@@ -36,6 +36,9 @@ endfunction()
 # Most of what a generated file costs is headers. Two names that all of them use are made to differ.
 function(varve_compile_at_once target)
   target_precompile_headers(${target} REUSE_FROM varve_cold_pch)
+  if(NOT VARVE_PROTO_UNITY)
+    return()
+  endif()
   set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_UNIQUE_ID VARVE_FILE
     UNITY_BUILD_CODE_BEFORE_INCLUDE "#include <google/protobuf/generated_message_reflection.h>
 #define VARVE_JOIN_(a, b) a##b

@@ -35,7 +35,7 @@ varve_library(varve_server_asio FOLDERS asio DEPS varve_server_net varve_server_
 varve_library(varve_server_http COLD
   FOLDERS http
   DEPS varve_server varve_server_tls
-  PRIVATE_DEPS PkgConfig::HTTPLIB prometheus-cpp::core)
+  PRIVATE_DEPS httplib::httplib prometheus-cpp::core)
 
 if(VARVE_GRPC)
   # The gRPC listeners for clients and for other brokers; no other server code includes generated gRPC code.

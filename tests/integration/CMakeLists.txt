@@ -2,7 +2,7 @@
 varve_library(varve_integration_support COLD
   FOLDERS support
   DEPS varve_broker_process varve_proto_v1 GTest::gtest
-  PRIVATE_DEPS PkgConfig::HTTPLIB)
+  PRIVATE_DEPS httplib::httplib)
 target_compile_definitions(varve_integration_support PRIVATE VARVE_VARVED_PATH="$<TARGET_FILE:varved>")
 
 varve_test(integration_test

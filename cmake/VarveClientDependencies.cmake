@@ -1,0 +1,23 @@
+# The libraries that the client library needs. VarveDependencies.cmake adds the others.
+find_package(Threads REQUIRED)
+find_package(absl REQUIRED)
+# Current versions of Protobuf link Abseil, which only their own CMake package knows. Debian 12 lacks that package.
+find_package(Protobuf CONFIG QUIET)
+if(NOT Protobuf_FOUND)
+  find_package(Protobuf MODULE REQUIRED)
+endif()
+find_package(ZLIB REQUIRED)
+find_package(OpenSSL REQUIRED)
+find_package(PkgConfig REQUIRED)
+pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
+pkg_check_modules(LZ4 REQUIRED IMPORTED_TARGET liblz4)
+find_package(Snappy REQUIRED)
+if(VARVE_GRPC)
+  find_package(gRPC REQUIRED)
+endif()
+
+# Generated files can be compiled together only if their file-local names are known, and those change between
+# versions of protoc.
+if(Protobuf_VERSION VERSION_LESS 4)
+  set(VARVE_PROTO_UNITY ON)
+endif()
