@@ -3,3 +3,8 @@ varve_library(varve_common HOT
   FOLDERS base env record log
   DEPS absl::status absl::statusor absl::strings absl::any_invocable absl::function_ref absl::flat_hash_map Threads::Threads
   PRIVATE_DEPS ZLIB::ZLIB PkgConfig::ZSTD PkgConfig::LZ4 Snappy::snappy)
+
+# JSON and MessagePack values. It is a library of its own, so that the client library needs neither parser.
+find_path(MSGPACK_INCLUDE_DIR msgpack.hpp REQUIRED)
+varve_library(varve_value HOT FOLDERS value DEPS varve_common PRIVATE_DEPS nlohmann_json::nlohmann_json)
+target_include_directories(varve_value SYSTEM PRIVATE ${MSGPACK_INCLUDE_DIR})

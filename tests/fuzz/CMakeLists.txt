@@ -1,5 +1,6 @@
 # tests of fuzz
 varve_fuzzer(record_batch_fuzz SOURCES record_batch_fuzz.cc DEPS varve_common)
+varve_fuzzer(value_format_fuzz SOURCES value_format_fuzz.cc DEPS varve_value)
 varve_fuzzer(entry_fuzz SOURCES entry_fuzz.cc DEPS varve_common)
 varve_fuzzer(derived_state_fuzz SOURCES derived_state_fuzz.cc DEPS varve_common)
 # Writes the seeds of these three, directory_fuzz and packet_fuzz; not a test.
