@@ -7,7 +7,7 @@ varve_library(varve_queues FOLDERS queues DEPS varve_common varve_proto_state)
 varve_library(varve_server
   FOLDERS api security cluster partition state_machine controller coordinator service routes queue_service .
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
-  PRIVATE_DEPS OpenSSL::Crypto)
+  PRIVATE_DEPS OpenSSL::Crypto varve_value)
 
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)

@@ -26,6 +26,8 @@ constexpr int64_t kDayMs = 24 * 3600 * kSecondMs;
 // By CleanupPolicy.
 constexpr auto kPolicies = std::to_array<std::string_view>({"delete", "compact", "compact,delete"});
 constexpr auto kTimestampTypes = std::to_array<std::string_view>({"CreateTime", "LogAppendTime"});
+// By ValueFormat, after "none".
+constexpr auto kValueFormats = std::to_array<std::string_view>({"none", "json", "msgpack"});
 
 // Two names of one setting.
 constexpr std::string_view kBatchLimit = "max.batch.bytes";
@@ -46,6 +48,7 @@ constexpr auto kRows = std::to_array<TopicSettingRow>({
     {"segment.bytes", int64_t{limits::kDefaultSegmentBytes}, int64_t{limits::kMinSegmentBytes},
      int64_t{limits::kMaxSegmentBytes}, false},
     {"segment.ms", kUnlimited, kSecondMs, kTenYearsMs, true},
+    {"value.format", 0, 0, 2, false, kValueFormats},
 });
 
 // The settings that are kept as they are given; null for those that are not.
@@ -58,6 +61,7 @@ std::optional<int64_t> TopicConfig::*FieldOf(std::string_view name) {
   if (name == "retention.bytes") return &TopicConfig::retention_bytes;
   if (name == "retention.ms") return &TopicConfig::retention_ms;
   if (name == "segment.ms") return &TopicConfig::segment_ms;
+  if (name == "value.format") return &TopicConfig::value_format;
   return nullptr;
 }
 
@@ -304,7 +308,10 @@ std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config) {
 
 std::vector<TopicSetting> DescribeKafkaTopicConfig(const TopicConfig& config) {
   std::vector<TopicSetting> out = DescribeTopicConfig(config);
-  std::erase_if(out, [](const TopicSetting& setting) { return setting.name == kBatchLimit; });
+  // Kafka would refuse these names from a tool that copies all settings of a topic.
+  std::erase_if(out, [](const TopicSetting& setting) {
+    return setting.name == kBatchLimit || (setting.name == "value.format" && setting.is_default);
+  });
   for (const InertSetting& inert : InertSettings()) {
     const bool listed = !inert.default_text.empty() || inert.type == TopicSettingType::kList;
     if (listed && !config.texts.contains(inert.name))
@@ -316,7 +323,7 @@ std::vector<TopicSetting> DescribeKafkaTopicConfig(const TopicConfig& config) {
 TopicSettingType TypeOfTopicSetting(std::string_view name) {
   if (const InertSetting* inert = FindInertSetting(name)) return inert->type;
   if (name == "cleanup.policy") return TopicSettingType::kList;
-  if (name == "message.timestamp.type") return TopicSettingType::kString;
+  if (name == "message.timestamp.type" || name == "value.format") return TopicSettingType::kString;
   const bool small = IsBatchLimit(name) || name == "min.insync.replicas" || name == "segment.bytes";
   return small ? TopicSettingType::kInt : TopicSettingType::kLong;
 }

@@ -86,6 +86,8 @@ absl::Status Controller::CheckSettings(const TopicConfig& config, uint32_t repli
   if (const std::string name = SettingOfKafkaLevel(config); !name.empty())
     VARVE_RETURN_IF_ERROR(
         catalogue_.RequireFeatureLevel(kKafkaFeatureLevel, StrCat("this value of ", name)));
+  if (config.value_format)
+    VARVE_RETURN_IF_ERROR(catalogue_.RequireFeatureLevel(kValueFormatFeatureLevel, "value.format"));
   return CheckMinInsyncReplicas(config, replicas);
 }
 

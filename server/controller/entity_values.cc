@@ -79,6 +79,7 @@ EntityChange TopicChange(const TopicEntry& topic) {
     setting->set_name(name);
     setting->set_value(text);
   }
+  if (topic.config.value_format) value.set_value_format(*topic.config.value_format);
   value.set_promised_replication_factor(topic.promised_replication_factor);
   return {TopicKey(std::string(kNamespace), topic.id), value.SerializeAsString()};
 }
@@ -153,6 +154,7 @@ absl::StatusOr<std::shared_ptr<TopicEntry>> ReadTopicValue(TopicId id, std::stri
   if (in.has_min_insync_replicas()) topic->config.min_insync_replicas = in.min_insync_replicas();
   for (const state::StoredSetting& setting : in.settings())
     topic->config.texts[setting.name()] = setting.value();
+  if (in.has_value_format()) topic->config.value_format = in.value_format();
   topic->promised_replication_factor = in.promised_replication_factor();
   topic->created = WallTime(in.created_ms());
   topic->partitions.resize(in.partitions());

@@ -6,7 +6,9 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/numbers.h"
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_layout.h"
 #include "server/kafka/produce_pipeline.h"
@@ -177,6 +179,8 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
   void Fail(const std::string& topic, const absl::Status& why, PartitionResponse* out) {
     out->error_code = ProduceError(*call_, why);
     out->error_message = ErrorMessage(why);
+    if (int32_t record = 0; absl::SimpleAtoi(ErrorDetail("record", why), &record))
+      out->record_errors.push_back({record, out->error_message});
     if (call_->version() >= 10)
       hints_.Add(topic, out->index, out->error_code, &out->current_leader);
   }

@@ -3,6 +3,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/routes/route_core.h"
+#include "server/service/batch_intake.h"
 
 namespace varve::server::queueing {
 namespace {
@@ -16,7 +17,8 @@ absl::Status BrokerPublishLimit() {
 }
 
 // The topic would refuse the message too, but a publisher without confirms would never know.
-absl::Status CheckTopicSizes(const Catalogue& catalogue, const RoutedMessage& message) {
+absl::Status CheckTopicTargets(const Catalogue& catalogue, const RoutedMessage& message,
+                               std::string_view body) {
   for (const std::string& name : message.targets.topics) {
     const TopicRef topic = catalogue.Find(name);
     if (!topic) continue;
@@ -26,6 +28,9 @@ absl::Status CheckTopicSizes(const Catalogue& catalogue, const RoutedMessage& me
       return MakeError(Reason::MESSAGE_TOO_LARGE, "the message has ",
                        message.publish.message().size(),
                        " bytes, and the max.batch.bytes of topic ", QuoteText(name), " is ", limit);
+    if (!ChecksValues(*topic)) continue;
+    if (const absl::Status why = CheckValueFor(*topic, body); !why.ok())
+      return MakeError(Reason::INVALID_VALUE, "the message's body is ", MessageOf(why));
   }
   return absl::OkStatus();
 }
@@ -137,7 +142,8 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(PublishRequ
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, routed.targets));
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
   VARVE_ASSIGN_OR_RETURN(routed.publish, queues::MakePublish(message));
-  VARVE_RETURN_IF_ERROR(CheckTopicSizes(scope_->backend.parts().catalogue, routed));
+  VARVE_RETURN_IF_ERROR(
+      CheckTopicTargets(scope_->backend.parts().catalogue, routed, message.body()));
   if (!routed.targets.topics.empty()) routed.routing_key = message.routing_key();
   if (request.mandatory) prepared.returned = std::make_unique<pb::QueueMessage>(std::move(message));
   return prepared;

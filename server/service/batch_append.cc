@@ -15,6 +15,7 @@ namespace {
 
 // Up to these sizes, validation costs about as much as handing it to another thread.
 constexpr size_t kInlineBatchBytes = 128 * limits::kKiB;
+constexpr size_t kInlineParsedBytes = 2 * limits::kKiB;
 constexpr size_t kInlinePlainRecords = 100;
 
 struct ValidBatch {
@@ -24,11 +25,12 @@ struct ValidBatch {
   bool may_resume = false;
 };
 
-bool IsCheapToValidate(const ProduceItem& item) {
+bool IsCheapToValidate(const TopicEntry& topic, const ProduceItem& item) {
+  const bool parses = ChecksValues(topic);
   if (const auto* records = std::get_if<std::vector<PlainRecord>>(&item.data))
-    return records->size() <= kInlinePlainRecords;
+    return !parses && records->size() <= kInlinePlainRecords;
   const auto& frame = std::get<FrameBuffer>(item.data);
-  if (frame.payload_bytes() > kInlineBatchBytes) return false;
+  if (frame.payload_bytes() > (parses ? kInlineParsedBytes : kInlineBatchBytes)) return false;
   const auto batch = RecordBatchView::Parse(frame.payload_view());
   return !batch.ok() || batch->codec() == Codec::kNone;
 }
@@ -130,7 +132,7 @@ void ValidateAndSubmit(const LocalServiceParts& parts, MonoTime began, BatchAppe
 void AppendBatch(const LocalServiceParts& parts, const ClientRef& client, BatchAppend append) {
   const MonoTime began = parts.clock.Now();
   // A cheap batch must not overtake an expensive one of the same client.
-  if (!WorkPool::Busy(*client) && IsCheapToValidate(append.item))
+  if (!WorkPool::Busy(*client) && IsCheapToValidate(*append.target->topic, append.item))
     return ValidateAndSubmit(parts, began, std::move(append));
   parts.workers.Post(client, [&parts, began, append = std::move(append)]() mutable {
     ValidateAndSubmit(parts, began, std::move(append));

@@ -3,9 +3,11 @@
 #include <string>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/base/limits.h"
 #include "common/base/murmur2.h"
 #include "common/record/record_batch_builder.h"
+#include "common/value/value_format.h"
 #include "server/cluster/topic_settings.h"
 
 namespace varve::server {
@@ -13,6 +15,8 @@ namespace {
 
 // A record timestamp may be ahead of the broker's clock by so much: beyond it is a unit mistake.
 constexpr int64_t kMaxTimestampAheadMs = 3'600'000;
+// With a value.format, a record is held in memory as a whole, however well it was compressed.
+constexpr size_t kMaxCheckedRecordBytes = limits::kMaxBatchBytes;
 
 size_t MaxBatchBytes(const TopicEntry& topic) {
   return topic.config.max_batch_bytes == 0 ? limits::kDefaultBatchBytes
@@ -30,7 +34,37 @@ absl::Status NoKey(const TopicEntry& topic) {
                    "\", which keeps the newest record of each key (cleanup.policy)");
 }
 
+// Refuses the first malformed value of a batch that is otherwise valid.
+absl::Status CheckValues(const TopicEntry& topic, const RecordBatchView& batch) {
+  RecordBatchReader reader(batch);
+  reader.SkipRecordsAbove(kMaxCheckedRecordBytes);
+  for (uint32_t number = 0; const RecordView* record = reader.Next(); ++number) {
+    absl::Status why;
+    if (reader.skipped_bytes() != 0) {
+      why = MakeError(Reason::INVALID_VALUE, "too large to check: the record has ",
+                      reader.skipped_bytes(), " bytes, and the limit is ", kMaxCheckedRecordBytes);
+    } else if (record->value) {
+      why = CheckValueFor(topic, *record->value);
+    }
+    if (why.ok()) continue;
+    absl::Status refusal = MakeError(Reason::INVALID_VALUE, "the value of record ", number,
+                                     " of the batch is ", MessageOf(why));
+    SetErrorDetail("record", StrCat(number), &refusal);
+    return refusal;
+  }
+  return reader.status();
+}
+
 }  // namespace
+
+bool ChecksValues(const TopicEntry& topic) { return topic.config.value_format.value_or(0) != 0; }
+
+absl::Status CheckValueFor(const TopicEntry& topic, std::string_view value) {
+  const absl::Status why = CheckValue(static_cast<ValueFormat>(*topic.config.value_format), value);
+  if (why.ok()) return absl::OkStatus();
+  return MakeError(Reason::INVALID_VALUE, MessageOf(why), " (value.format of topic \"", topic.name,
+                   "\")");
+}
 
 absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_view batch,
                                         WallTime now, bool transactional) {
@@ -47,6 +81,8 @@ absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_vie
                      "transactional, and the request names ", transactional ? "a" : "no",
                      " transactional_id");
   if (summary.ok() && summary->null_keys > 0 && IsCompacted(topic.config)) return NoKey(topic);
+  if (summary.ok() && ChecksValues(topic))
+    VARVE_RETURN_IF_ERROR(CheckValues(topic, *RecordBatchView::Parse(batch)));
   return summary;
 }
 

@@ -15,9 +15,15 @@
 
 namespace varve::server {
 
+// Whether the topic has a value.format, which makes CheckBatch parse every value.
+bool ChecksValues(const TopicEntry& topic);
+// CheckValue with the topic's value.format, which the error names. Requires ChecksValues.
+absl::Status CheckValueFor(const TopicEntry& topic, std::string_view value);
+
 // Validates a client's batch in full against the topic's limits (ValidateRecordBatch). Batches with
 // the control attribute are refused as INVALID_BATCH, and so are those whose transactional
-// attribute is not what the request says.
+// attribute is not what the request says. A malformed value is INVALID_VALUE, and the detail
+// "record" has its index in the batch.
 absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_view batch,
                                         WallTime now, bool transactional);
 

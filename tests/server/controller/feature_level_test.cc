@@ -70,6 +70,21 @@ TEST_F(FeatureLevelTest, RisesOnlyWhenTheLastBrokerIsUpgraded) {
   EXPECT_TRUE(UseLogAppendTime(cluster).ok());
 }
 
+TEST_F(FeatureLevelTest, AValueFormatIsStoredOnlyAtItsLevel) {
+  SimNodeOptions options;
+  options.max_feature_level = kValueFormatFeatureLevel - 1;
+  SimCluster cluster(7, 1, options);
+  ASSERT_TRUE(cluster.AwaitReady());
+  ASSERT_TRUE(cluster.CreateTopic("t", 1, 1).ok());
+  AlterTopicRequest request;
+  request.name = "t";
+  request.set = {{"value.format", "json"}};
+  EXPECT_EQ(ReasonOf(cluster.Ask(0, &BrokerService::AlterTopic, request).status()),
+            Reason::UNSUPPORTED_FEATURE);
+  RestartWith(cluster, 0, kValueFormatFeatureLevel);
+  EXPECT_TRUE(cluster.Ask(0, &BrokerService::AlterTopic, request).ok());
+}
+
 TEST_F(FeatureLevelTest, ABrokerThatIsDownHoldsTheLevelBack) {
   SimCluster cluster(4, 3, OldBrokers());
   ASSERT_TRUE(cluster.AwaitReady());
