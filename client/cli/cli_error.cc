@@ -11,8 +11,9 @@ namespace varve::cli {
 namespace {
 
 // The details that brokers attach; docs/reference/errors.md says which reason carries which.
-constexpr const char* kDetailNames[] = {"topic",     "partition", "leader_address", "leader_node",
-                                        "log_start", "log_end",   "high_watermark", "limit"};
+constexpr const char* kDetailNames[] = {"topic",          "partition", "leader_address",
+                                        "leader_node",    "log_start", "log_end",
+                                        "high_watermark", "limit",     "record"};
 
 std::string_view OutcomeName(RequestOutcome outcome) {
   switch (outcome) {

@@ -9,6 +9,7 @@
 
 #include "client/cli/arguments.h"
 #include "client/cli/command_options.h"
+#include "client/cli/completion.h"
 #include "client/cli/connection_settings.h"
 #include "client/cli/queue_commands.h"
 #include "client/cli/security_commands.h"
@@ -38,7 +39,9 @@ constexpr CommandGroup kCommandGroups[] = {
     {"txn", AddTransactionCommands}, {"queue", AddQueueCommands},
     {"perf", AddPerfCommands},       {"user", AddUserCommands},
     {"acl", AddAclCommands},         {"quota", AddQuotaCommands},
-    {"tls", AddTlsCommands},         {"profile", AddProfileCommands}};
+    {"tls", AddTlsCommands},         {"profile", AddProfileCommands},
+    {"top", AddTopCommand},          {"completion", AddCompletionCommand},
+    {"man", AddManCommand}};
 
 // The innermost command that the arguments got to, as typed: "varve topic create".
 std::string PathOf(const CLI::App& app) {
@@ -128,6 +131,7 @@ CommandEnd CommandLine::Run() {
 int VarveMain(int argc, const char* const* argv) {
   // A reader that goes away ends us silently, whatever our parent chose for its own pipes.
   signal(SIGPIPE, SIG_DFL);
+  if (argc > 1 && argv[1] == kCompleteCommand) _exit(RunCompletion({argv + 2, argv + argc}));
   CommandLine command_line(argc > 1 ? argv[1] : "");
   const CommandLine::Parsed parsed = command_line.Parse(argc, argv);
   const bool json = WantsJson(argc, argv);

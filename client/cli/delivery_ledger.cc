@@ -42,6 +42,11 @@ void DeliveryLedger::AddRefused(const Status& status, uint64_t line) {
   if (first_error_.ok()) first_error_ = AtLine(line, status);
 }
 
+ProgressSample DeliveryLedger::Delivered() const {
+  std::lock_guard lock(mutex_);
+  return {.records = records_, .bytes = bytes_};
+}
+
 uint64_t DeliveryLedger::failed() const {
   std::lock_guard lock(mutex_);
   return failed_;

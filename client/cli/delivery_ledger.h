@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "client/cli/command.h"
+#include "client/cli/progress.h"
 #include "varve/producer.h"
 
 namespace varve::cli {
@@ -24,6 +25,7 @@ class DeliveryLedger {
   // A record that was not even accepted, or input that could not be read.
   void AddRefused(const Status& status, uint64_t line = 0);
 
+  [[nodiscard]] ProgressSample Delivered() const;
   [[nodiscard]] uint64_t failed() const;
   // Nothing was said of any record.
   [[nodiscard]] bool empty() const;

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <chrono>
+#include <map>
 #include <memory>
 
 #include "client/cli/command_options.h"
@@ -21,6 +22,7 @@ struct GroupOptions {
   std::vector<uint32_t> partitions;
   std::string to;
   std::optional<int64_t> shift;
+  bool all_topics = false;
   bool watch = false;
   bool dry_run = false;
   bool yes = false;
@@ -71,22 +73,47 @@ void WarnIfMoved(const OffsetReset& reset, const OffsetResetResult& result) {
                                         : "offset " + std::to_string(reset.to.value);
   constexpr int64_t kLooksLikeTime = 1'000'000'000;
   WriteErrLine("warning: " + asked + " is outside the log of partition " +
-               std::to_string(result.partition.partition) + " and was moved to " +
+               std::to_string(result.partition.partition) +
+               (reset.topic.empty() ? " of " + result.partition.topic : "") + " and was moved to " +
                std::to_string(result.offset) +
                (!reset.shift && reset.to.value >= kLooksLikeTime
                     ? "; for a time, write @ and the milliseconds since the epoch"
                     : ""));
 }
 
+// `reset` for its topic, or without one for each topic in which the group has a committed offset.
+Result<std::vector<OffsetReset>> ResetsOfTopics(Admin& admin, const std::string& name,
+                                                const OffsetReset& reset) {
+  if (!reset.topic.empty()) return std::vector{reset};
+  const Result<GroupDescription> group = admin.DescribeGroup(name);
+  if (!group.ok()) return group.status();
+  std::map<std::string, std::vector<uint32_t>> committed;
+  for (const GroupPartition& each : group->partitions)
+    if (each.committed >= 0) committed[each.partition.topic].push_back(each.partition.partition);
+  if (committed.empty())
+    return UsageError("group \"" + name + "\" has no committed offsets",
+                      "Name a topic with --topic.");
+  std::vector<OffsetReset> resets;
+  for (const auto& [topic, partitions] : committed) {
+    resets.push_back(reset);
+    resets.back().topic = topic;
+    if (reset.shift) resets.back().partitions = partitions;  // the others have nothing to shift
+  }
+  return resets;
+}
+
 CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
+  if (options.topic.empty() != options.all_topics)
+    return UsageError("exactly one of --topic and --all-topics is required", "Give one of them.");
+  if (options.all_topics && !options.partitions.empty())
+    return UsageError("--partition and --all-topics cannot be combined",
+                      "Name the topic with --topic.");
   if (options.to.empty() == !options.shift)
     return UsageError("exactly one new position is required", "Give --to or --shift.");
   OffsetReset reset{.topic = options.topic, .partitions = options.partitions, .to = {}};
   reset.shift = options.shift;
   if (!options.to.empty()) {
-    const auto now = std::chrono::system_clock::now().time_since_epoch();
-    const Result<FromPosition> to = ParsePosition(
-        options.to, std::chrono::duration_cast<std::chrono::milliseconds>(now).count());
+    const Result<FromPosition> to = ParsePosition(options.to, UnixTimeMs());
     if (!to.ok()) return to.status();
     if (to->kind == FromPosition::Kind::kBeforeEnd)
       return UsageError("\"" + options.to + "\" is not an absolute position",
@@ -95,8 +122,10 @@ CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
   }
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
-  const Result<std::vector<OffsetResetResult>> results =
-      Admin(*client).ResetOffsets(options.name, {reset}, options.dry_run);
+  Admin admin(*client);
+  const Result<std::vector<OffsetReset>> resets = ResetsOfTopics(admin, options.name, reset);
+  if (!resets.ok()) return resets.status();
+  const auto results = admin.ResetOffsets(options.name, *resets, options.dry_run);
   if (!results.ok()) return results.status();
   if (Status status = WriteOut(RenderResets(*results, global.output, UseColour(STDOUT_FILENO)));
       !status.ok())
@@ -171,18 +200,20 @@ void AddReset(CLI::App& group, CommandContext& context) {
   CLI::App* reset =
       AddCommand(group, "reset", "Reset the committed offsets of an empty group",
                  {"varve group reset billing --topic orders --to @2h --dry-run",
+                  "varve group reset billing --all-topics --to earliest",
                   "varve group reset billing --topic orders --partition 3 --shift -100"});
   reset->add_option("NAME", options->name, "Name of the group")->required();
-  reset->add_option("--topic", options->topic, "Topic whose offsets are reset")
-      ->type_name("NAME")
-      ->required();
+  reset->add_option("--topic", options->topic, "Topic whose offsets are reset")->type_name("NAME");
+  reset->add_flag("--all-topics", options->all_topics,
+                  "Reset every topic in which the group has a committed offset");
   reset
       ->add_option("-p,--partition", options->partitions,
                    "Partition to reset; repeatable; default: all")
       ->type_name("N");
   reset
       ->add_option("--to", options->to,
-                   "New position: start, end, an offset, @2h (two hours ago) or an RFC 3339 time")
+                   "New position: start (or earliest), end (or latest), an offset, @2h (two hours "
+                   "ago) or an RFC 3339 time")
       ->type_name("POSITION");
   reset
       ->add_option("--shift", options->shift,

@@ -87,7 +87,8 @@ Result<JsonRecord> ParseJsonRecord(std::string_view line) {
   JsonRecord record;
   std::optional<int64_t> partition, timestamp;
   for (const Status& status :
-       {CheckFields(object, {"topic", "partition", "offset", "timestamp_ms", "headers"}),
+       {CheckFields(object, {"topic", "partition", "offset", "timestamp_ms", "headers",
+                             "decoded_as", "decoded", "decode_error"}),
         ReadBytesField(object, "key", &record.key), ReadBytesField(object, "value", &record.value),
         ReadIntegerField(object, "partition", 0, UINT32_MAX, &partition),
         ReadIntegerField(object, "timestamp_ms", -1, INT64_MAX, &timestamp)})

@@ -25,8 +25,9 @@ struct JsonRecord {
   std::vector<Header> headers;
 };
 
-// Parses one line in the form of AppendJson. Only "value" or "value_base64" is required; "topic"
-// and "offset" are ignored. An unknown field is an error, so that a typing mistake loses no data.
+// Parses one line in the form of AppendJson. Only "value" or "value_base64" is required; "topic",
+// "offset" and the fields of --decode are ignored. An unknown field is an error, so that a typing
+// mistake loses no data.
 Result<JsonRecord> ParseJsonRecord(std::string_view line);
 
 }  // namespace varve::cli

@@ -15,7 +15,8 @@ constexpr uint64_t kMaxOffset = INT64_MAX;
 
 Status NoPosition(std::string_view text) {
   return UsageError("\"" + std::string(text) + "\" is not a position",
-                    "Write start, end, an offset, -N (the last N records of each partition), @2h "
+                    "Write start (or earliest), end (or latest), an offset, -N (the last N records "
+                    "of each partition), @2h "
                     "(two hours ago) or a time such as 2024-05-01T12:00:00Z.");
 }
 
@@ -102,9 +103,14 @@ Status RunSearches(const Client& client, const std::string& topic, ReadIsolation
 
 }  // namespace
 
+int64_t UnixTimeMs() {
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  return std::chrono::duration_cast<std::chrono::milliseconds>(now).count();
+}
+
 Result<FromPosition> ParsePosition(std::string_view text, int64_t now_ms) {
-  if (text == "start") return Absolute(StartPosition::Start());
-  if (text == "end") return Absolute(StartPosition::End());
+  if (text == "start" || text == "earliest") return Absolute(StartPosition::Start());
+  if (text == "end" || text == "latest") return Absolute(StartPosition::End());
   if (text.starts_with('@')) return ParseAt(text.substr(1), text, now_ms);
   const bool before_end = text.starts_with('-');
   if (AllDigits(before_end ? text.substr(1) : text)) {

@@ -21,9 +21,13 @@ struct FromPosition {
   int64_t records_before_end = 0;  // kBeforeEnd
 };
 
-// "start", "end", "1234" (an offset), "-100" (the last 100 of each partition), "@2h" (appended
-// since two hours before `now_ms`), "@1714564800000" (milliseconds) or an RFC 3339 time.
+// "start" or "earliest", "end" or "latest", "1234" (an offset), "-100" (the last 100 of each
+// partition), "@2h" (appended since two hours before `now_ms`), "@1714564800000" (milliseconds) or
+// an RFC 3339 time.
 Result<FromPosition> ParsePosition(std::string_view text, int64_t now_ms);
+
+// This machine's time in milliseconds since the epoch.
+int64_t UnixTimeMs();
 
 // Where each partition starts. Only kBeforeEnd contacts the brokers. It reads the last records to
 // count them, because transaction markers, aborted records and compaction leave offsets without a

@@ -13,6 +13,8 @@
 #include "client/cli/record_format.h"
 #include "client/cli/record_source.h"
 #include "client/cli/terminal.h"
+#include "client/cli/value_decoder.h"
+#include "common/base/strings.h"
 #include "varve/admin.h"
 #include "varve/producer.h"
 #include "varve/transaction.h"
@@ -65,10 +67,11 @@ Result<std::vector<HeaderView>> ParseHeaders(const std::vector<std::string>& tex
 class Sender {
  public:
   Sender(const ProduceOptions& options, std::string separator, std::vector<HeaderView> headers,
-         SendRecord send, DeliveryLedger& ledger)
+         std::optional<ValueFormat> format, SendRecord send, DeliveryLedger& ledger)
       : options_(options),
         separator_(std::move(separator)),
         headers_(std::move(headers)),
+        format_(format),
         send_(std::move(send)),
         ledger_(ledger) {}
 
@@ -116,9 +119,25 @@ class Sender {
                   line);
   }
 
+  // The broker would refuse the whole batch, and could not name the line.
+  [[nodiscard]] Status CheckFormat(const ProducerRecord& record) const {
+    if (!format_ || !record.value) return Status();
+    const absl::Status why = CheckValue(*format_, *record.value);
+    if (why.ok()) return Status();
+    return Status({.reason = "INVALID_VALUE",
+                   .message = StrCat("the value is ", MessageOf(why)),
+                   .advice = "Send values in the format that the topic's value.format names.",
+                   .retryable = false,
+                   .outcome = RequestOutcome::kNotApplied});
+  }
+
   bool Submit(ProducerRecord record, uint64_t line) {
     record.topic = options_.topic;
     if (options_.tombstones && record.value == "") record.value = std::nullopt;
+    if (const Status status = CheckFormat(record); !status.ok()) {
+      ledger_.AddRefused(status, line);
+      return false;
+    }
     if (options_.partition >= 0) record.partition = static_cast<uint32_t>(options_.partition);
     const uint64_t bytes = record.key.value_or("").size() + record.value.value_or("").size();
     // Two words, so that the callback needs no allocation. No record has 2^27 bytes.
@@ -134,11 +153,13 @@ class Sender {
   const ProduceOptions& options_;
   const std::string separator_;
   const std::vector<HeaderView> headers_;
+  const std::optional<ValueFormat> format_;
   const SendRecord send_;
   DeliveryLedger& ledger_;
 };
 
-Status SendInput(const ProduceOptions& options, Sender& sender) {
+Status SendInput(const ProduceOptions& options, bool quiet, const DeliveryLedger& ledger,
+                 Sender& sender) {
   if (!options.values.empty()) {
     for (const std::string& value : options.values) {
       if (!sender.Send(value, 0)) break;
@@ -150,6 +171,13 @@ Status SendInput(const ProduceOptions& options, Sender& sender) {
   Result<InputFile> input = InputFile::Open(options.file);
   if (!input.ok()) return input.status();
   RecordSource source(*cut, [&](char* buffer, size_t size) { return input->Read(buffer, size); });
+  const Progress progress(!quiet && !input->is_terminal(), "delivered",
+                          [&ledger, &input, total = static_cast<double>(input->BytesLeft())] {
+                            ProgressSample sample = ledger.Delivered();
+                            if (total > 0)
+                              sample.done = 1 - static_cast<double>(input->BytesLeft()) / total;
+                            return sample;
+                          });
   sender.SendAll(source);
   return Status();
 }
@@ -251,11 +279,12 @@ CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   if (Status status = AwaitBroker(global, options, *client); !status.ok()) return status;
+  const std::optional<ValueFormat> format = ValueFormatOfTopic(*client, options.topic);
   DeliveryLedger ledger(options.topic);
   CatchInterrupts();
   const Input input = [&](SendRecord send) {
-    Sender sender(options, *separator, *headers, std::move(send), ledger);
-    return SendInput(options, sender);
+    Sender sender(options, *separator, *headers, format, std::move(send), ledger);
+    return SendInput(options, global.quiet, ledger, sender);
   };
   const Status sent = options.transactional_id.empty()
                           ? SendPlainly(*client, options, input)

@@ -104,6 +104,16 @@ void AppendField(char field, const ReadRecord& record, std::string& out) {
   }
 }
 
+void AppendEscapedLines(std::string_view bytes, std::string& out) {
+  while (true) {
+    const size_t end = bytes.find_first_of("\n\t");
+    out += EscapeText(bytes.substr(0, end));
+    if (end == std::string_view::npos) return;
+    out += bytes[end];
+    bytes.remove_prefix(end + 1);
+  }
+}
+
 // Bytes that are UTF-8, as a JSON string.
 void AppendJsonString(std::string_view text, std::string& out) {
   constexpr char kHex[] = "0123456789abcdef";
@@ -192,10 +202,17 @@ Result<RecordFormat> RecordFormat::Parse(std::string_view format) {
   return out;
 }
 
-void RecordFormat::Append(const ReadRecord& record, std::string& out) const {
+void RecordFormat::Append(const ReadRecord& record, std::string& out, bool escape,
+                          const std::string* decoded) const {
   for (const Piece& piece : pieces_) {
     if (piece.field == 0) {
       out += piece.text;
+    } else if (piece.field == 'v' && decoded != nullptr) {
+      out += *decoded;
+    } else if (escape) {
+      std::string field;
+      AppendField(piece.field, record, field);
+      AppendEscapedLines(field, out);
     } else {
       AppendField(piece.field, record, out);
     }

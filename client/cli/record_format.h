@@ -16,11 +16,15 @@ namespace varve::cli {
 //   %T timestamp in milliseconds   %D timestamp, RFC 3339   %K, %V length of key, of value; -1:
 //   none
 //   %% a percent sign   \n \t \r \0 \\ \xHH
-// A key or value that is absent prints nothing. Bytes are printed as they are.
+// A key or value that is absent prints nothing. Bytes are printed as they are, unless `escape` is
+// set.
 class RecordFormat {
  public:
   static Result<RecordFormat> Parse(std::string_view format);
-  void Append(const ReadRecord& record, std::string& out) const;
+  // `escape` is for a terminal: control characters of keys, values and headers become escapes,
+  // except for line feeds and tabs. `decoded`, unless null, is the text that %v stands for.
+  void Append(const ReadRecord& record, std::string& out, bool escape = false,
+              const std::string* decoded = nullptr) const;
 
  private:
   struct Piece {

@@ -3,11 +3,14 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <atomic>
 #include <cerrno>
 #include <cstdlib>
+#include <mutex>
 #include <utility>
 
 #include "client/cli/cli_error.h"
@@ -19,6 +22,10 @@ namespace {
 // Of the signal handler: lock-free and set before it is installed.
 std::atomic<bool> interrupted = false;
 int interrupt_pipe[2] = {-1, -1};
+
+std::mutex status_line_mutex;
+bool status_line_shown = false;
+constexpr std::string_view kEraseLine = "\r\033[K";
 
 void OnInterrupt(int) {
   const int saved = errno;
@@ -56,7 +63,33 @@ Status WriteFd(int fd, std::string_view bytes) {
 }
 
 Status WriteOut(std::string_view bytes) { return WriteFd(STDOUT_FILENO, bytes); }
-void WriteErr(std::string_view bytes) { (void)WriteFd(STDERR_FILENO, bytes); }
+void WriteErr(std::string_view bytes) {
+  const std::lock_guard lock(status_line_mutex);
+  if (std::exchange(status_line_shown, false)) (void)WriteFd(STDERR_FILENO, kEraseLine);
+  (void)WriteFd(STDERR_FILENO, bytes);
+}
+
+void ShowStatusLine(std::string_view text) {
+  const std::lock_guard lock(status_line_mutex);
+  if (!std::exchange(status_line_shown, !text.empty()) && text.empty()) return;
+  // A line that wraps could not be erased.
+  text = text.substr(0, SizeOfTerminal(STDERR_FILENO).columns - 1);
+  (void)WriteFd(STDERR_FILENO, std::string(kEraseLine).append(text));
+}
+
+TerminalSize SizeOfTerminal(int fd) {
+  winsize size{};
+  if (ioctl(fd, TIOCGWINSZ, &size) != 0 || size.ws_col == 0 || size.ws_row == 0) return {};
+  return {.columns = size.ws_col, .rows = size.ws_row};
+}
+
+bool CanRedraw(int fd) {
+  const char* terminal = std::getenv("TERM");
+  if (!IsTerminal(fd) || (terminal != nullptr && std::string_view(terminal) == "dumb"))
+    return false;
+  const pid_t foreground = tcgetpgrp(fd);
+  return foreground <= 0 || foreground == getpgrp();
+}
 
 void WriteErrLine(std::string_view text) { WriteErr(EscapeText(text) + "\n"); }
 
@@ -94,6 +127,14 @@ Result<InputFile> InputFile::Open(const std::string& path) {
   if (fd < 0)
     return LocalError("cannot open " + path, errno, "Check the file's name and permissions.");
   return InputFile(fd, true, path);
+}
+
+uint64_t InputFile::BytesLeft() const {
+  struct stat file {};
+  if (fstat(fd_, &file) != 0 || !S_ISREG(file.st_mode)) return 0;
+  const off_t position = lseek(fd_, 0, SEEK_CUR);
+  return position >= 0 && position < file.st_size ? static_cast<uint64_t>(file.st_size - position)
+                                                  : 0;
 }
 
 Result<size_t> InputFile::Read(char* buffer, size_t size) {

@@ -3,6 +3,7 @@
 #define VARVE_CLIENT_CLI_TERMINAL_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -23,6 +24,18 @@ Status WriteOut(std::string_view bytes);
 void WriteErr(std::string_view bytes);
 // Writes one line to standard error, with control and direction characters escaped.
 void WriteErrLine(std::string_view text);
+// Shows `text` in the terminal's last line, on standard error, until the next call or the next
+// WriteErr. Empty text removes it. Thread-safe.
+void ShowStatusLine(std::string_view text);
+
+struct TerminalSize {
+  size_t columns = 80;
+  size_t rows = 24;
+};
+// The defaults, if `fd` does not tell its size.
+TerminalSize SizeOfTerminal(int fd);
+// Whether `fd` is a terminal that can move its cursor, and this process is not in the background.
+bool CanRedraw(int fd);
 // Whether standard output is a pipe, socket or terminal whose other end has been closed.
 [[nodiscard]] bool OutputClosed();
 
@@ -43,6 +56,9 @@ class InputFile {
   ~InputFile();
   // The number of bytes read; 0 at the end.
   Result<size_t> Read(char* buffer, size_t size);
+  // The bytes that are left to read; 0 unless it is a regular file.
+  [[nodiscard]] uint64_t BytesLeft() const;
+  [[nodiscard]] bool is_terminal() const { return IsTerminal(fd_); }
 
  private:
   InputFile(int fd, bool owned, std::string name);

@@ -24,3 +24,9 @@ foreach(name local_commands_test secured_cluster_test)
   varve_script_test(client.security.${name} LABELS process TIMEOUT 300 COMMAND /usr/bin/python3 -B
     ${CMAKE_CURRENT_SOURCE_DIR}/security/${name}.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>)
 endforeach()
+
+# Commands against a real broker, in pipes, shells and terminals. commands/command_cluster.py reads the arguments.
+foreach(name positions_test terminal_test value_format_test)
+  varve_script_test(client.commands.${name} LABELS process TIMEOUT 300 COMMAND /usr/bin/python3 -B
+    ${CMAKE_CURRENT_SOURCE_DIR}/commands/${name}.py $<TARGET_FILE:varved> $<TARGET_FILE:varve> -)
+endforeach()

@@ -74,7 +74,7 @@ CommandLine::Parsed Parse(CommandLine& command_line, const std::vector<std::stri
 
 TEST(HelpTest, EveryCommandHasADescriptionAndTwoExamples) {
   const std::vector<Leaf> leaves = Leaves();
-  EXPECT_EQ(leaves.size(), 69u);
+  EXPECT_EQ(leaves.size(), 72u);
   for (const Leaf& leaf : leaves) {
     EXPECT_FALSE(leaf.description.empty()) << leaf.path;
     EXPECT_GE(leaf.examples.size(), 2u) << leaf.path;
@@ -102,8 +102,9 @@ TEST(HelpTest, EveryOptionIsDescribedAndHelpAsksNobody) {
     EXPECT_FALSE(parsed.run);
     EXPECT_EQ(parsed.exit_code, 0) << leaf.path;
     EXPECT_THAT(parsed.out, HasSubstr(leaf.path + " "));
-    const bool local =
-        leaf.path.starts_with("varve tls ") || leaf.path.starts_with("varve profile ");
+    const bool local = leaf.path.starts_with("varve tls ") ||
+                       leaf.path.starts_with("varve profile ") || leaf.path == "varve completion" ||
+                       leaf.path == "varve man";
     EXPECT_THAT(parsed.out, HasSubstr(local ? "--quiet" : "--server"));
     EXPECT_THAT(parsed.out, HasSubstr("Examples:"));
     const CLI::App* app = &command_line.app();

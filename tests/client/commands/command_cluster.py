@@ -1,0 +1,111 @@
+"""One real broker, and ways to run the command line against it: with pipes, or on a terminal.
+
+    /usr/bin/python3 tests/client/commands/NAME_test.py VARVED VARVE - [PART_OF_A_TEST_NAME]
+"""
+import atexit
+import contextlib
+import fcntl
+import functools
+import json
+import os
+import pathlib
+import select
+import struct
+import subprocess
+import sys
+import termios
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "amqp"))
+from amqp_cluster import Cluster, kafka_cluster, wait_for  # noqa: E402
+
+main = kafka_cluster.main
+VARVE = pathlib.Path(sys.argv[2]).absolute()
+
+
+@functools.cache
+def cluster():
+    shared = Cluster().__enter__()
+    atexit.register(shared.__exit__, None, None, None)
+    return shared
+
+
+def environment():
+    return {"PATH": f"{VARVE.parent}:/usr/bin:/bin", "HOME": str(cluster().directory), "TERM": "xterm",
+            "LANG": "C.UTF-8", "VARVE_SERVER": cluster().servers}
+
+
+def varve(*arguments, stdin=b"", code=0):
+    """Returns the finished process, whose `out` and `err` are text."""
+    done = subprocess.run([VARVE, *arguments], input=stdin, capture_output=True, env=environment(), timeout=60,
+                          check=False)
+    done.out, done.err = done.stdout.decode(errors="replace"), done.stderr.decode()
+    assert done.returncode == code, (arguments, done.returncode, done.out[-1000:], done.err)
+    return done
+
+
+def records(*arguments):
+    return [json.loads(line) for line in varve("consume", *arguments, "-e", "-o", "jsonl").stdout.splitlines()]
+
+
+def produce_bytes(topic, *values, code=0):
+    stdin = b"".join(struct.pack(">I", len(value)) + value for value in values)
+    return varve("produce", topic, "--records", "length-prefixed", stdin=stdin, code=code)
+
+
+class Running:
+    """A process whose output is collected from `fd` while a test waits for it."""
+
+    def __init__(self, process, fd):
+        self.process, self.fd, self.bytes = process, fd, b""
+
+    def text(self):
+        with contextlib.suppress(OSError):  # a terminal reports its end as an error
+            while select.select([self.fd], [], [], 0)[0] and (chunk := os.read(self.fd, 65536)):
+                self.bytes += chunk
+        return self.bytes.decode(errors="replace")
+
+    def expect(self, wanted):
+        try:
+            wait_for(lambda: wanted in self.text(), repr(wanted), 30)
+        except AssertionError as error:
+            raise AssertionError(f"{error}; the output ends with {self.bytes[-1500:]!r}") from None
+
+    def type(self, keys):
+        """Forgets the output so far."""
+        self.text()
+        self.bytes = b""
+        os.write(self.fd, keys.encode())
+
+    def finish(self, code=0):
+        """Returns the output, once the process has ended with `code`."""
+        wait_for(lambda: (self.text(), self.process.poll())[1] is not None, "the end of the command")
+        assert self.process.returncode == code, (self.process.returncode, self.text())
+        return self.text()
+
+
+@contextlib.contextmanager
+def following(*arguments):
+    """Runs varve with both output streams in one pipe."""
+    with subprocess.Popen([VARVE, *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          env=environment()) as process:
+        try:
+            yield Running(process, process.stdout.fileno())
+        finally:
+            process.kill()
+
+
+@contextlib.contextmanager
+def on_terminal(*command, rows=24, **streams):
+    """Runs `command` with a controlling terminal of 200 columns for all streams that are not given."""
+    ours, theirs = os.openpty()
+    fcntl.ioctl(ours, termios.TIOCSWINSZ, struct.pack("4H", rows, 200, 0, 0))
+    process = subprocess.Popen(command, **{"stdin": theirs, "stdout": theirs, "stderr": theirs, **streams},
+                               env=environment(), cwd=cluster().directory, start_new_session=True,
+                               preexec_fn=lambda: fcntl.ioctl(2, termios.TIOCSCTTY, 0))
+    try:
+        yield Running(process, ours)
+    finally:
+        process.kill()
+        process.wait()
+        os.close(theirs)
+        os.close(ours)
