@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cstring>
+#include <utility>
 
 #include "absl/strings/match.h"
 
@@ -50,6 +51,24 @@ ssize_t BoundedStream::read(char* to, size_t size) {
   std::memcpy(to, line_.data() + taken_, n);
   taken_ += n;
   return static_cast<ssize_t>(n);
+}
+
+std::optional<std::string> BoundedStream::ReadBody(size_t bytes) {
+  std::string body = std::exchange(received_, {});
+  size_t filled = body.size();
+  body.resize(bytes);
+  while (filled < bytes) {
+    if (!Arm(SO_RCVTIMEO)) return std::nullopt;
+    const ssize_t got = ::recv(socket_, body.data() + filled, bytes - filled, 0);
+    if (got <= 0) return std::nullopt;
+    filled += static_cast<size_t>(got);
+  }
+  return body;
+}
+
+void BoundedStream::EndReading() {
+  left_ = 0;
+  received_.clear();
 }
 
 ssize_t BoundedStream::write(const char* from, size_t size) {

@@ -6,6 +6,7 @@
 #include <httplib.h>
 
 #include <chrono>
+#include <optional>
 #include <string>
 
 namespace varve::server {
@@ -21,12 +22,27 @@ class BoundedStream final : public httplib::Stream {
         deadline_(std::chrono::steady_clock::now() + deadline) {}
 
   [[nodiscard]] bool is_readable() const override { return left_ > 0; }
+#ifdef CPPHTTPLIB_VERSION_NUM  // Debian 12's cpp-httplib 0.11 does not define it.
+  [[nodiscard]] bool wait_readable() const override { return left_ > 0; }
+  [[nodiscard]] bool wait_writable() const override { return true; }
+  [[nodiscard]] time_t duration() const override { return 0; }
+#else
   [[nodiscard]] bool is_writable() const override { return true; }
+#endif
   ssize_t read(char* to, size_t size) override;
   ssize_t write(const char* from, size_t size) override;
   void get_remote_ip_and_port(std::string& ip, int& port) const override { ip.clear(), port = 0; }
   void get_local_ip_and_port(std::string& ip, int& port) const override { ip.clear(), port = 0; }
   [[nodiscard]] socket_t socket() const override { return socket_; }
+
+  // Reads the bytes behind the head, which do not count against the limit. Nothing if they do not
+  // arrive by the deadline.
+  std::optional<std::string> ReadBody(size_t bytes);
+  // Makes every later read fail at once, so that the library waits for no body.
+  void EndReading();
+  void RestartDeadline(std::chrono::milliseconds deadline) {
+    deadline_ = std::chrono::steady_clock::now() + deadline;
+  }
 
  private:
   // Lets the next receive or send (`option`) wait until the deadline; false when it has passed.
@@ -36,7 +52,7 @@ class BoundedStream final : public httplib::Stream {
 
   const socket_t socket_;
   size_t left_;
-  const std::chrono::steady_clock::time_point deadline_;
+  std::chrono::steady_clock::time_point deadline_;
   std::string received_;  // behind the current line
   std::string line_;
   size_t taken_ = 0;  // of line_

@@ -3,13 +3,17 @@
 #include <fcntl.h>
 #include <httplib.h>
 
+#include <algorithm>
 #include <array>
+#include <atomic>
 #include <string_view>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "common/base/error.h"
 #include "common/base/host_port.h"
 #include "server/http/bounded_stream.h"
+#include "server/http/http_application.h"
 #include "server/net/acceptor.h"
 #include "server/net/remote_address.h"
 #include "server/tls/relay.h"
@@ -25,10 +29,30 @@ bool IsWholeHead(std::string_view bytes) {
          bytes.find("\n\n") != std::string_view::npos;
 }
 
+// The path in the first line of a request.
+std::string_view PathInHead(std::string_view head) {
+  head.remove_prefix(std::min(head.find(' '), head.size()));
+  if (!head.empty()) head.remove_prefix(1);
+  return head.substr(0, head.find_first_of(" ?\r\n"));
+}
+
+// Which threads serve a request, and how.
+enum class HttpLane : uint8_t { kPages, kApplication, kApplicationBusy };
+
+// One connection with its one request.
+struct HttpExchange {
+  int socket = -1;
+  HttpCaller caller;
+  std::weak_ptr<RelayedConnection> relayed = {};  // with TLS
+  HttpLane lane = HttpLane::kPages;
+  BoundedStream* stream = nullptr;  // while it is served
+};
+
 // The relay collects the head of a TLS connection, so a slow handshake occupies no worker either.
-class HttpsConnection final : public RelayedConnection {
+class HttpsConnection final : public RelayedConnection,
+                              public std::enable_shared_from_this<HttpsConnection> {
  public:
-  using Server = std::function<void(int socket, HttpCaller)>;
+  using Server = std::function<void(HttpExchange, std::string_view head)>;
   HttpsConnection(RelayClient client, std::function<void()> wake, Server serve)
       : RelayedConnection(std::move(client), std::move(wake)), serve_(std::move(serve)) {}
 
@@ -38,8 +62,11 @@ class HttpsConnection final : public RelayedConnection {
     return Allowance() == 0 || IsWholeHead(head_);
   }
   void Serve(UniqueFd socket) override {
-    serve_(socket.Release(), {client().address.host, client().tls, client().has_certificate,
-                              client().certificate_user});
+    serve_({.socket = socket.Release(),
+            .caller = {client().address.host, client().tls, client().has_certificate,
+                       client().certificate_user},
+            .relayed = weak_from_this()},
+           head_);
   }
 
  private:
@@ -48,21 +75,27 @@ class HttpsConnection final : public RelayedConnection {
 };
 
 // The library passes nothing but the request to its handler, which it calls on the same thread.
-thread_local const HttpCaller* current_http_caller = nullptr;
+thread_local HttpExchange* current_http_exchange = nullptr;
 
 // The library's server, for connections that were accepted elsewhere.
 class BoundedServer final : public httplib::Server {
  public:
   // Answers one request, and closes the socket.
-  void Serve(int socket, const HttpCaller& caller, std::chrono::steady_clock::time_point deadline) {
+  void Serve(HttpExchange exchange, std::chrono::steady_clock::time_point deadline) {
+    const int socket = exchange.socket;
     ::fcntl(socket, F_SETFL, ::fcntl(socket, F_GETFL) & ~O_NONBLOCK);
     BoundedStream stream(
         socket, kMaxHeadBytes,
         std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now()));
     bool closed = false;
-    current_http_caller = &caller;
+    exchange.stream = &stream;
+    current_http_exchange = &exchange;
+#ifdef CPPHTTPLIB_VERSION_NUM
+    process_request(stream, "", 0, "", 0, /*close_connection=*/true, closed, nullptr);
+#else
     process_request(stream, /*close_connection=*/true, closed, nullptr);
-    current_http_caller = nullptr;
+#endif
+    current_http_exchange = nullptr;
     ::shutdown(socket, SHUT_WR);
     // Closing over unread bytes resets the connection, and the client may lose the answer.
     std::array<char, 4096> rest;
@@ -72,16 +105,31 @@ class BoundedServer final : public httplib::Server {
   }
 };
 
+HttpQuery QueryOf(const httplib::Request& request) {
+  HttpQuery query;
+  for (const auto& [name, value] : request.params) query.emplace(name, value);
+  return query;
+}
+
+void CopyHeaders(const httplib::Request& request, HttpCaller& caller) {
+  for (const auto& [name, value] : request.headers) {
+    const auto [at, fresh] = caller.headers.emplace(absl::AsciiStrToLower(name), value);
+    if (!fresh) at->second += "," + value;
+  }
+}
+
 class HttpServerImpl final : public HttpServer {
  public:
   HttpServerImpl(HttpServerOptions options, std::map<std::string, HttpHandler> handlers)
       : options_(std::move(options)),
         handlers_(std::move(handlers)),
-        workers_(static_cast<size_t>(options_.threads)) {
+        workers_(static_cast<size_t>(options_.threads)),
+        application_workers_(options_.application != nullptr ? kApplicationThreads : 1) {
     server_.set_payload_max_length(0);
     server_.set_pre_routing_handler(
         [this](const httplib::Request& request, httplib::Response& response) {
-          Write(Answer(request, *current_http_caller), response);
+          Write(Answer(request, *current_http_exchange), response);
+          current_http_exchange->stream->EndReading();
           return httplib::Server::HandlerResponse::Handled;
         });
   }
@@ -90,6 +138,7 @@ class HttpServerImpl final : public HttpServer {
     if (relay_ != nullptr) relay_->AwaitEmpty(kLastAnswersTime);
     relay_.reset();
     workers_.shutdown();
+    application_workers_.shutdown();
   }
 
   absl::Status Listen();
@@ -97,22 +146,26 @@ class HttpServerImpl final : public HttpServer {
 
  private:
   static constexpr std::chrono::milliseconds kLastAnswersTime{500};
+  // For the body of an application's request, and again for its answer.
+  static constexpr std::chrono::seconds kTransferTime{20};
 
   absl::Status StartRelay();
-  void Enqueue(int socket, HttpCaller caller) {
-    workers_.enqueue([this, socket, caller = std::move(caller),
-                      deadline = std::chrono::steady_clock::now() + options_.deadline] {
-      server_.Serve(socket, caller, deadline);
-    });
-  }
-  [[nodiscard]] HttpResponse Answer(const httplib::Request& request, HttpCaller caller) const;
+  HttpLane ChooseLane(std::string_view head);
+  void Enqueue(HttpExchange exchange, std::string_view head);
+  [[nodiscard]] HttpResponse Answer(const httplib::Request& request, HttpExchange& exchange) const;
+  [[nodiscard]] HttpResponse AnswerPage(const httplib::Request& request,
+                                        const HttpCaller& caller) const;
+  [[nodiscard]] HttpResponse AnswerApplication(const httplib::Request& request,
+                                               HttpExchange& exchange) const;
   static void Write(const HttpResponse& answer, httplib::Response& response);
 
   const HttpServerOptions options_;
   const std::map<std::string, HttpHandler> handlers_;
   BoundedServer server_;
-  httplib::ThreadPool workers_;   // the connection budget bounds its queue
-  std::unique_ptr<Relay> relay_;  // null without TLS
+  httplib::ThreadPool workers_;  // the connection budget bounds its queue
+  httplib::ThreadPool application_workers_;
+  std::atomic<size_t> application_requests_{0};  // served or waiting
+  std::unique_ptr<Relay> relay_;                 // null without TLS
   std::unique_ptr<Acceptor> acceptor_;
 };
 
@@ -150,19 +203,70 @@ absl::Status HttpServerImpl::Listen() {
     const HostPort from = RemoteAddressOf(socket);
     if (options_.tls != nullptr && !options_.tls->accepts_plaintext())
       options_.tls->NoteRefusal("http", FormatHostPort(from.host, from.port), kPlaintextOnTlsPort);
-    Enqueue(socket, {.address = from.host});
+    std::array<char, 256> start{};
+    const ssize_t peeked = ::recv(socket, start.data(), start.size(), MSG_PEEK | MSG_DONTWAIT);
+    Enqueue({.socket = socket, .caller = {.address = from.host}},
+            {start.data(), static_cast<size_t>(std::max<ssize_t>(peeked, 0))});
   });
   return absl::OkStatus();
 }
 
-HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpCaller caller) const {
-  if (!caller.tls && options_.tls != nullptr && !options_.tls->accepts_plaintext())
+HttpLane HttpServerImpl::ChooseLane(std::string_view head) {
+  if (options_.application == nullptr || !options_.application->Owns(PathInHead(head)))
+    return HttpLane::kPages;
+  size_t most = kMaxApplicationRequests;
+  if (options_.budget != nullptr) most = std::min(most, options_.budget->limit() / 2);
+  if (application_requests_.fetch_add(1) < most) return HttpLane::kApplication;
+  application_requests_.fetch_sub(1);
+  return HttpLane::kApplicationBusy;
+}
+
+void HttpServerImpl::Enqueue(HttpExchange exchange, std::string_view head) {
+  exchange.lane = ChooseLane(head);
+  if (exchange.lane == HttpLane::kApplication) {
+    application_workers_.enqueue([this, exchange = std::move(exchange)] {
+      server_.Serve(exchange, std::chrono::steady_clock::now() + options_.deadline);
+      application_requests_.fetch_sub(1);
+    });
+    return;
+  }
+  workers_.enqueue([this, exchange = std::move(exchange),
+                    deadline = std::chrono::steady_clock::now() + options_.deadline] {
+    server_.Serve(exchange, deadline);
+  });
+}
+
+HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpExchange& exchange) const {
+  if (!exchange.caller.tls && options_.tls != nullptr && !options_.tls->accepts_plaintext())
     return {.status = 400,
             .body = "this port requires TLS, and the request was plaintext; use https://\n"};
+  if (exchange.lane == HttpLane::kApplicationBusy) return options_.application->Busy();
+  CopyHeaders(request, exchange.caller);
+  return exchange.lane == HttpLane::kApplication ? AnswerApplication(request, exchange)
+                                                 : AnswerPage(request, exchange.caller);
+}
+
+HttpResponse HttpServerImpl::AnswerApplication(const httplib::Request& request,
+                                               HttpExchange& exchange) const {
+  bool admitted = false;
+  const auto read_body = [&](size_t bytes) {
+    admitted = true;
+    if (const auto relayed = exchange.relayed.lock()) relayed->Admit();
+    exchange.stream->RestartDeadline(kTransferTime);
+    return exchange.stream->ReadBody(bytes);
+  };
+  HttpResponse answer = options_.application->Answer(
+      {request.method, request.path, QueryOf(request), exchange.caller, read_body});
+  if (admitted) exchange.stream->RestartDeadline(kTransferTime);
+  return answer;
+}
+
+HttpResponse HttpServerImpl::AnswerPage(const httplib::Request& request,
+                                        const HttpCaller& caller) const {
   if (request.method != "GET" && request.method != "HEAD")
     return {.status = 405, .body = "only GET is allowed here\n"};
   if (request.has_header("Transfer-Encoding") ||
-      request.get_header_value("Content-Length", 0).find_first_not_of('0') != std::string::npos)
+      request.get_header_value("Content-Length").find_first_not_of('0') != std::string::npos)
     return {.status = 400, .body = "a request here has no body\n"};
   const auto found = handlers_.find(request.path);
   if (found == handlers_.end()) {
@@ -170,13 +274,9 @@ HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpCaller 
     for (const auto& [path, handler] : handlers_) answer.body += path + "\n";
     return answer;
   }
-  if (request.has_header("Authorization"))
-    caller.authorization = request.get_header_value("Authorization", 0);
   if (options_.check_access)
     if (auto refusal = options_.check_access(found->first, caller)) return *std::move(refusal);
-  HttpQuery query;
-  for (const auto& [name, value] : request.params) query.emplace(name, value);
-  return found->second(query);
+  return found->second(QueryOf(request));
 }
 
 void HttpServerImpl::Write(const HttpResponse& answer, httplib::Response& response) {
@@ -184,8 +284,10 @@ void HttpServerImpl::Write(const HttpResponse& answer, httplib::Response& respon
   response.set_content(answer.body, answer.content_type);
   response.set_header("Cache-Control", "no-store");
   response.set_header("X-Content-Type-Options", "nosniff");
-  if (answer.status == 405) response.set_header("Allow", "GET, HEAD");
-  if (answer.status == 401)
+  for (const auto& [name, value] : answer.headers) response.set_header(name, value);
+  if (answer.status == 405 && !response.has_header("Allow"))
+    response.set_header("Allow", "GET, HEAD");
+  if (answer.status == 401 && !response.has_header("WWW-Authenticate"))
     response.set_header("WWW-Authenticate", R"(Basic realm="varve", charset="UTF-8")");
 }
 

@@ -1,4 +1,4 @@
-// HttpServer: the small HTTP door for metrics, health and admin. GET only, no body, no keep-alive.
+// HttpServer: the HTTP listener for metrics, probes and the console, without keep-alive.
 #ifndef VARVE_SERVER_HTTP_HTTP_SERVER_H_
 #define VARVE_SERVER_HTTP_HTTP_SERVER_H_
 
@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "absl/status/statusor.h"
 #include "server/net/connection_budget.h"
@@ -15,11 +16,13 @@
 namespace varve::server {
 
 class CertificateStore;
+class HttpApplication;
 
 struct HttpResponse {
   int status = 200;
   std::string content_type = "text/plain; charset=utf-8";
   std::string body;
+  std::map<std::string, std::string> headers = {};
 };
 // Query parameters by name; the first of a repeated name.
 using HttpQuery = std::map<std::string, std::string>;
@@ -32,7 +35,14 @@ struct HttpCaller {
   bool tls = false;
   bool has_certificate = false;  // which TLS has verified
   std::string certificate_user = {};
-  std::optional<std::string> authorization = {};  // the header
+  // By lower-case name. The values of a repeated header are joined by commas.
+  std::map<std::string, std::string> headers = {};
+
+  // Empty if the header is absent.
+  [[nodiscard]] std::string_view Header(const std::string& name) const {
+    const auto found = headers.find(name);
+    return found == headers.end() ? std::string_view() : std::string_view(found->second);
+  }
 };
 // Returns the refusal, or nothing if the caller may have the page. Runs as an HttpHandler does.
 using HttpAccessCheck =
@@ -47,11 +57,12 @@ struct HttpServerOptions {
   std::shared_ptr<ConnectionBudget> budget;  // null: one of its own
   CertificateStore* tls = nullptr;           // null: plaintext
   HttpAccessCheck check_access = {};         // null: every page is open
+  HttpApplication* application = nullptr;    // must outlive the server
 };
 
 // Limits against hostile clients: heads of at most 8 KiB in all, one request per connection, a
-// deadline for the whole of it. Everything that is not GET or HEAD, or announces a body, is refused
-// unread. Thread-safe.
+// deadline for the whole of it. Outside the application, everything that is not GET or HEAD, or
+// announces a body, is refused unread. Thread-safe.
 class HttpServer {
  public:
   // Listens when it returns. ADDRESS_IN_USE; INVALID_CONFIG for an address this machine does not
