@@ -1,0 +1,25 @@
+# varve_console_assets: the web console, bundled by esbuild and embedded as one small C++ file.
+option(VARVE_CONSOLE "Embed the web console (needs esbuild, React and Chart.js)" ON)
+set(VARVE_CONSOLE_MODULES "/usr/share/nodejs;/usr/share/javascript" CACHE STRING
+  "Folders that hold react, react-dom, scheduler and chart.js")
+find_program(VARVE_PYTHON python3 REQUIRED)
+
+set(console_source ${PROJECT_SOURCE_DIR}/console)
+set(console_output ${PROJECT_BINARY_DIR}/generated/console_assets.cc)
+set(console_arguments)
+if(VARVE_CONSOLE)
+  find_program(VARVE_ESBUILD esbuild)
+  if(NOT VARVE_ESBUILD)
+    message(FATAL_ERROR "The web console needs esbuild. Run scripts/install-packages, or pass -DVARVE_CONSOLE=OFF.")
+  endif()
+  set(console_arguments --esbuild ${VARVE_ESBUILD} --modules ${VARVE_CONSOLE_MODULES})
+endif()
+file(GLOB_RECURSE console_files CONFIGURE_DEPENDS ${console_source}/src/* ${console_source}/static/*)
+add_custom_command(OUTPUT ${console_output}
+  COMMAND ${VARVE_PYTHON} ${console_source}/build.py ${console_output} ${console_arguments}
+  DEPENDS ${console_source}/build.py ${console_source}/tsconfig.json ${console_files}
+  COMMENT "Bundling the console" VERBATIM)
+
+add_library(varve_console_assets STATIC EXCLUDE_FROM_ALL ${console_output})
+target_include_directories(varve_console_assets PRIVATE ${PROJECT_SOURCE_DIR})
+set_target_properties(varve_console_assets PROPERTIES UNITY_BUILD OFF)

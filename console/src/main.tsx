@@ -1,0 +1,145 @@
+// The console's entry: the login, the frame around every page, and the choice of the page.
+import { Component, ReactNode, useEffect, useRef, useState } from 'react';
+import { createRoot } from 'react-dom/client';
+import type { WhoAmIReply } from 'wire';
+import { ApiError, fetchHealth, fetchSamples, Health, read } from './api';
+import { sentence, visible } from './format';
+import { addSamples } from './history';
+import { Polled, usePoll } from './poll';
+import { href, Route, useRoute } from './route';
+import { forgetPassword, watchLogin } from './session';
+import './style/index.css';
+import { chooseTheme, useTheme } from './theme';
+import { Toast } from './ui/dialog';
+import { Icon } from './ui/icon';
+import { Empty, Failure, Loaded, Page } from './ui/layout';
+import { AccessPage } from './views/access';
+import { GroupPage, GroupsPage } from './views/groups';
+import { LoginPage } from './views/login';
+import { healthSummary, OverviewPage } from './views/overview';
+import { QueuePage, QueuesPage } from './views/queues';
+import { TopicPage } from './views/topic';
+import { TopicsPage } from './views/topics';
+import { TransactionPage, TransactionsPage } from './views/transactions';
+
+const SECTIONS = ['overview', 'topics', 'groups', 'transactions', 'queues', 'access'] as const;
+
+function View({ route, health, me }: { route: Route; health: Polled<Health>; me: WhoAmIReply }) {
+  const [section = 'overview', name, tab] = route.path;
+  switch (section) {
+    case 'overview':
+      return <OverviewPage health={health} />;
+    case 'topics':
+      return name ? <TopicPage name={name} tab={tab} query={route.query} /> : <TopicsPage />;
+    case 'groups':
+      return name ? <GroupPage name={name} /> : <GroupsPage />;
+    case 'transactions':
+      return name ? <TransactionPage id={name} /> : <TransactionsPage />;
+    case 'queues':
+      return name ? <QueuePage name={name} /> : <QueuesPage />;
+    case 'access':
+      return <AccessPage tab={name} me={me} />;
+    default:
+      return <Page title="Not found"><Empty title="There is no such page">Choose one from the menu.</Empty></Page>;
+  }
+}
+
+/** Keeps the menu usable when a page cannot be drawn. */
+class PageGuard extends Component<{ children: ReactNode }, { error?: ApiError }> {
+  override state: { error?: ApiError } = {};
+
+  static getDerivedStateFromError(thrown: unknown) {
+    return { error: ApiError.from(thrown) };
+  }
+
+  override render() {
+    const { error } = this.state;
+    return error ? <Failure error={error}>This page could not be shown. Reload it to try again.</Failure> : this.props.children;
+  }
+}
+
+function focusSearch(event: KeyboardEvent) {
+  if (event.key !== '/' || event.ctrlKey || event.metaKey || event.altKey) return;
+  if (event.target instanceof Element && event.target.closest('input, textarea, select, dialog')) return;
+  const search = document.querySelector<HTMLInputElement>('input[type=search]');
+  if (search) event.preventDefault();
+  search?.focus();
+}
+
+function logOut() {
+  forgetPassword();
+  location.reload();
+}
+
+function Sidebar(props: { section: string; health: Polled<Health>; me: WhoAmIReply; logIn: () => void }) {
+  const { me } = props;
+  const otherTheme = useTheme() === 'dark' ? 'light' : 'dark';
+  const summary = healthSummary(props.health);
+  return (
+    <aside className="sidebar">
+      <a className="brand" href="#/"><img src="console/icon.svg" alt="" />varve</a>
+      <nav aria-label="Sections">
+        {SECTIONS.map((name) => (
+          <a key={name} href={href([name])} aria-current={name === props.section ? 'page' : undefined}>
+            <Icon name={name} />{name === 'access' ? 'Users and ACLs' : sentence(name)}
+          </a>
+        ))}
+      </nav>
+      <footer>
+        {summary && <a className={`status ${summary.tone}`} href="#/">{summary.text}</a>}
+        <button onClick={() => chooseTheme(otherTheme)}><Icon name={otherTheme} />{sentence(otherTheme)} theme</button>
+        <div className="user">
+          <span>{me.authentication === 'off' ? 'Authentication is off' : visible(me.user)}</span>
+          {me.method === 'password' && <button onClick={logOut}>Log out</button>}
+          {me.method === 'anonymous' && me.authentication !== 'off' && <button onClick={props.logIn}>Log in</button>}
+        </div>
+      </footer>
+    </aside>
+  );
+}
+
+function Frame({ me, logIn }: { me: WhoAmIReply; logIn: () => void }) {
+  const route = useRoute();
+  const health = usePoll(fetchHealth);
+  // The charts of the overview fill while any page is open.
+  usePoll(() => fetchSamples().then(addSamples), 2000);
+  const main = useRef<HTMLElement>(null);
+  const page = href(route.path.slice(0, route.path[0] === 'access' ? 1 : 2));
+  const firstPage = useRef(true);
+  useEffect(() => {
+    if (!firstPage.current) main.current?.focus({ preventScroll: true });
+    firstPage.current = false;
+    window.scrollTo(0, 0);
+  }, [page]);
+  return (
+    <div className="frame">
+      <button className="skip" onClick={() => main.current?.focus()}>Skip to the content</button>
+      <Sidebar section={route.path[0] ?? 'overview'} health={health} me={me} logIn={logIn} />
+      <main ref={main} tabIndex={-1}>
+        <PageGuard key={page}><View route={route} health={health} me={me} /></PageGuard>
+      </main>
+      <Toast />
+    </div>
+  );
+}
+
+/** Asks who the user is until the broker answers, which it may not while it starts. */
+function Connecting({ onKnown }: { onKnown: (me: WhoAmIReply) => void }) {
+  const asked = usePoll(() => read('SecurityService/WhoAmI', {}).then(onKnown));
+  return <main className="centered"><Loaded polled={asked}>{() => null}</Loaded></main>;
+}
+
+function App() {
+  const [me, setMe] = useState<WhoAmIReply>();
+  const [loggingIn, setLoggingIn] = useState(false);
+  useEffect(() => watchLogin(() => setLoggingIn(true)), []);
+  const enter = (known: WhoAmIReply) => {
+    setMe(known);
+    setLoggingIn(false);
+  };
+  if (loggingIn) return <LoginPage onLogin={enter} onCancel={me?.authentication === 'optional' ? logOut : undefined} />;
+  return me ? <Frame me={me} logIn={() => setLoggingIn(true)} /> : <Connecting onKnown={enter} />;
+}
+
+document.addEventListener('keydown', focusSearch);
+createRoot(document.getElementById('root') ?? document.body).render(<App />);

@@ -1,0 +1,153 @@
+// Dialogs, their fields, and the message that reports a change.
+import { FormEvent, InputHTMLAttributes, ReactNode, useEffect, useId, useLayoutEffect, useRef, useState } from 'react';
+import { ApiError } from '../api';
+import { visible } from '../format';
+import { refreshAll } from '../poll';
+import { Failure } from './layout';
+
+let showToast: (message: string) => void = () => {};
+
+export function Toast() {
+  const [toast, setToast] = useState<{ message: string }>();
+  useEffect(() => {
+    showToast = (message) => setToast({ message });
+    const timer = setTimeout(() => setToast(undefined), 8000);
+    return () => clearTimeout(timer);
+  }, [toast]);
+  return <div className="toasts" role="status">{toast && <div className="toast">{visible(toast.message)}</div>}</div>;
+}
+
+/** The browser keeps the focus inside, closes it on Escape, and then returns the focus. */
+export function Dialog(props: { title: string; wide?: boolean; onClose: () => void; children: ReactNode }) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const titleId = useId();
+  useLayoutEffect(() => {
+    const element = dialog.current;
+    element?.showModal();
+    return () => element?.close();
+  }, []);
+  return (
+    <dialog ref={dialog} className={props.wide ? 'wide' : undefined} aria-labelledby={titleId} onClose={props.onClose}>
+      <h2 id={titleId}>{visible(props.title)}</h2>
+      {props.children}
+    </dialog>
+  );
+}
+
+/** The values of a form's fields by name. An absent or unticked field is empty. */
+export type Fields = (name: string) => string;
+
+export function fieldsOf(form: HTMLFormElement): Fields {
+  const data = new FormData(form);
+  return (name) => String(data.get(name) ?? '');
+}
+
+export interface FormProps {
+  title: string;
+  submit: string;
+  /** The change destroys something. */
+  danger?: boolean;
+  /** A name that the user must type first. */
+  confirmation?: string;
+  wide?: boolean;
+  /** Makes the change and returns the message that reports it. Without a message the dialog stays open. */
+  run: (fields: Fields) => Promise<string | undefined>;
+  onEdit?: () => void;
+  children?: ReactNode;
+}
+
+export function FormDialog(props: FormProps & { onClose: () => void }) {
+  const [error, setError] = useState<ApiError>();
+  const [busy, setBusy] = useState(false);
+  const [typed, setTyped] = useState('');
+  const blocked = busy || (props.confirmation !== undefined && typed.trim() !== visible(props.confirmation).trim());
+  const submit = async (event: FormEvent<HTMLFormElement>) => {
+    event.preventDefault();
+    if (blocked) return;
+    setBusy(true);
+    setError(undefined);
+    const form = event.currentTarget;
+    try {
+      const message = await props.run(fieldsOf(form));
+      if (message === undefined) return;
+      showToast(message);
+      props.onClose();
+      refreshAll();
+    } catch (thrown) {
+      const failure = ApiError.from(thrown);
+      setError(failure);
+      // The user may have closed the dialog while the broker worked.
+      if (!form.isConnected) showToast(`${props.title} failed: ${failure.message}`);
+    } finally {
+      setBusy(false);
+    }
+  };
+  return (
+    <Dialog title={props.title} wide={props.wide} onClose={props.onClose}>
+      <form onSubmit={submit} onChange={props.onEdit}>
+        {props.children}
+        {props.confirmation !== undefined && (
+          <Input label={`Type ${visible(props.confirmation)} to confirm`} value={typed} onChange={(event) => setTyped(event.target.value)} />
+        )}
+        {error && <Failure error={error} changing />}
+        <footer>
+          <button type="button" onClick={props.onClose}>{busy ? 'Close' : 'Cancel'}</button>
+          <button className={props.danger ? 'danger solid' : 'primary'} aria-disabled={blocked}>{busy ? 'Working…' : props.submit}</button>
+        </footer>
+      </form>
+    </Dialog>
+  );
+}
+
+/** A button that shows a dialog until that calls `close`. */
+export function DialogButton(props: { label: string; look?: string; about?: string; children: (close: () => void) => ReactNode }) {
+  const [open, setOpen] = useState(false);
+  return (
+    <>
+      <button type="button" className={props.look} aria-label={props.about} onClick={() => setOpen(true)}>{props.label}</button>
+      {open && props.children(() => setOpen(false))}
+    </>
+  );
+}
+
+/** A button that asks in a dialog, and then makes a change. */
+export function Action({ label, look, ...form }: FormProps & { label: string; look?: 'primary' | 'small' }) {
+  return (
+    <DialogButton label={label} look={`${look ?? ''} ${form.danger ? 'danger' : ''}`} about={look === 'small' ? `${label}: ${form.title}` : undefined}>
+      {(close) => <FormDialog {...form} onClose={close} />}
+    </DialogButton>
+  );
+}
+
+export function Field({ label, hint, children }: { label: string; hint?: string; children: ReactNode }) {
+  return <label className="field"><span>{label}</span>{children}{hint && <small>{hint}</small>}</label>;
+}
+
+export function Input({ label, hint, ...input }: { label: string; hint?: string } & InputHTMLAttributes<HTMLInputElement>) {
+  return <Field label={label} hint={hint}><input autoComplete="off" spellCheck={false} {...input} /></Field>;
+}
+
+export function Select(props: {
+  label: string; name: string; options: [value: string, label: string][]; initial?: string; onChange?: (value: string) => void;
+}) {
+  return (
+    <Field label={props.label}>
+      <select name={props.name} defaultValue={props.initial} onChange={(event) => props.onChange?.(event.target.value)}>
+        {props.options.map(([value, label]) => <option key={value} value={value}>{label}</option>)}
+      </select>
+    </Field>
+  );
+}
+
+export function Checkbox({ label, ...input }: { label: string } & InputHTMLAttributes<HTMLInputElement>) {
+  return <label className="checkbox"><input type="checkbox" {...input} />{label}</label>;
+}
+
+/** Reads lines of the form name=value. */
+export function parsePairs(text: string): [name: string, value: string][] {
+  return text.split(/\r?\n/).filter((line) => line.trim() !== '').map((line) => {
+    const at = line.indexOf('=');
+    if (at < 1) throw new Error(`The line “${line}” must have the form name=value.`);
+    return [line.slice(0, at).trim(), line.slice(at + 1).trim()];
+  });
+}

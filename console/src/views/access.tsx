@@ -1,0 +1,170 @@
+// Users and ACLs.
+import { useState } from 'react';
+import type { Acl, AclOperation, AclResource, User, WhoAmIReply } from 'wire';
+import { change, read } from '../api';
+import { enumText, plural, sentence, time, visible } from '../format';
+import { usePoll } from '../poll';
+import { href } from '../route';
+import { Action, Checkbox, Fields, Input, Select } from '../ui/dialog';
+import { Badge, Card, Empty, Loaded, Notice, Page, Tabs } from '../ui/layout';
+import { Column, Table } from '../ui/table';
+import { InsecureNotice } from './login';
+
+const RESOURCES: AclResource[] = ['ACL_RESOURCE_TOPIC', 'ACL_RESOURCE_GROUP', 'ACL_RESOURCE_TRANSACTIONAL_ID',
+  'ACL_RESOURCE_QUEUE', 'ACL_RESOURCE_EXCHANGE', 'ACL_RESOURCE_CLUSTER'];
+const OPERATIONS: AclOperation[] = ['ACL_OPERATION_READ', 'ACL_OPERATION_WRITE', 'ACL_OPERATION_CREATE', 'ACL_OPERATION_DELETE',
+  'ACL_OPERATION_ALTER', 'ACL_OPERATION_DESCRIBE', 'ACL_OPERATION_DESCRIBE_CONFIGS', 'ACL_OPERATION_ALTER_CONFIGS', 'ACL_OPERATION_ALL'];
+
+const choices = (names: string[]) => names.map((name): [string, string] => [name, sentence(enumText(name))]);
+
+function Password({ hint, required }: { hint?: string; required?: boolean }) {
+  if (!window.isSecureContext) return <InsecureNotice />;
+  return <Input label="Password" name="password" type="password" autoComplete="new-password" maxLength={1024} hint={hint} required={required} />;
+}
+
+function CreateUser() {
+  const run = async (fields: Fields) => {
+    await change('SecurityService/CreateUser', { user: fields('user'), password: fields('password') || undefined, superUser: fields('super') !== '' });
+    return `Created the user ${fields('user')}.`;
+  };
+  return (
+    <Action label="Create user" look="primary" title="Create a user" submit="Create" run={run}>
+      <Input label="Name" name="user" required maxLength={128} />
+      <Password hint="Leave it empty for a user that logs in with a certificate." />
+      <Checkbox label="Super user, with every right" name="super" />
+    </Action>
+  );
+}
+
+function UserActions({ user }: { user: User }) {
+  const { name, superUser } = user;
+  const setPassword = async (fields: Fields) => {
+    await change('SecurityService/AlterUser', { user: name, setPassword: fields('password') });
+    return `Changed the password of ${name}.`;
+  };
+  const setRole = async () => {
+    await change('SecurityService/AlterUser', { user: name, superUser: !superUser });
+    return `${name} is ${superUser ? 'no longer' : 'now'} a super user.`;
+  };
+  const remove = async () => {
+    await change('SecurityService/DeleteUser', { user: name });
+    return `Deleted the user ${name}.`;
+  };
+  return (
+    <div className="actions">
+      <Action label="Set password" look="small" title={`Set the password of ${name}`} submit="Set password" run={setPassword}>
+        <p>The former passwords stop working, and clients that use them are disconnected.</p>
+        <Password required />
+      </Action>
+      <Action label="Change role" look="small" title={`Make ${name} ${superUser ? 'an ordinary' : 'a super'} user?`} submit="Change role" run={setRole}>
+        <p>{superUser ? 'The user will have only the rights that ACLs give it.' : 'The user will have every right, whatever the ACLs say.'}</p>
+      </Action>
+      <Action label="Delete" look="small" danger title={`Delete ${name}?`} submit="Delete user" run={remove}>
+        <p>This also deletes the user's ACLs and quota, and disconnects its clients.</p>
+      </Action>
+    </div>
+  );
+}
+
+const USER_COLUMNS: Column<User>[] = [
+  { title: 'Name', sort: (user) => user.name, cell: (user) => <b className="name">{visible(user.name)}</b> },
+  { title: 'Rights', sort: (user) => Number(user.superUser),
+    cell: (user) => (user.superUser ? <Badge tone="warning">super user</Badge> : <a href={href(['access', 'acls'], { q: user.name })}>by ACLs</a>) },
+  { title: 'Login', cell: (user) => (user.credentials.length > 0 ? plural(user.credentials.length, 'password') : 'certificate only') },
+  { title: 'Created', sort: (user) => Number(user.createdMs), cell: (user) => time(user.createdMs) },
+  { title: 'Actions', kind: 'actions', cell: (user) => <UserActions user={user} /> },
+];
+
+function Users() {
+  const polled = usePoll(() => read('SecurityService/ListUsers', {}), 5000);
+  const empty = <Empty title="No users yet">Choose Create user. Make the first one a super user before you require logins.</Empty>;
+  return (
+    <Loaded polled={polled}>
+      {({ users }) => <Card><Table label="users" rows={users} columns={USER_COLUMNS} rowKey={(user) => user.name} searchText={(user) => user.name} empty={empty} /></Card>}
+    </Loaded>
+  );
+}
+
+function AclFields() {
+  const [resource, setResource] = useState<string>('ACL_RESOURCE_TOPIC');
+  return (
+    <>
+      <Input label="User" name="user" required hint="* stands for every user." />
+      <div className="row">
+        <Select label="Permission" name="deny" options={[['', 'Allow'], ['deny', 'Deny']]} />
+        <Select label="Operation" name="operation" options={choices(OPERATIONS)} />
+        <Select label="Resource" name="resource" options={choices(RESOURCES)} onChange={setResource} />
+      </div>
+      {resource !== 'ACL_RESOURCE_CLUSTER' && (
+        <>
+          <Input label="Name" name="name" required hint="* stands for every name." />
+          <Checkbox label="Also every name that begins with it" name="prefixed" />
+        </>
+      )}
+      <Input label="From the IP address" name="host" placeholder="Any" />
+    </>
+  );
+}
+
+function CreateAcl() {
+  const run = async (fields: Fields) => {
+    await change('SecurityService/CreateAcls', { acls: [{
+      user: fields('user'), deny: fields('deny') !== '', operation: fields('operation') as AclOperation,
+      resource: fields('resource') as AclResource, name: fields('name'), prefixed: fields('prefixed') !== '', host: fields('host').trim(),
+    }] });
+    return `Added the ACL for ${fields('user')}.`;
+  };
+  return <Action label="Add ACL" look="primary" title="Add an ACL" submit="Add" run={run}><AclFields /></Action>;
+}
+
+function names(acl: Acl): string {
+  if (acl.resource === 'ACL_RESOURCE_CLUSTER') return '';
+  return visible(acl.prefixed ? `beginning with ${acl.name}` : acl.name);
+}
+
+const describe = (acl: Acl) =>
+  `${acl.deny ? 'deny' : 'allow'} ${visible(acl.user)} ${enumText(acl.operation)} on ${enumText(acl.resource)} ${names(acl)}`.trim();
+
+function DeleteAcl({ acl }: { acl: Acl }) {
+  const run = async () => `Deleted ${plural((await change('SecurityService/DeleteAcls', { filters: [acl] })).deleted.length, 'ACL')}.`;
+  return (
+    <Action label="Delete" look="small" danger title="Delete this ACL?" submit="Delete ACL" run={run}>
+      <p><code>{describe(acl)}</code></p>
+      <p>The change applies at once, also to clients that are connected.</p>
+    </Action>
+  );
+}
+
+const ACL_COLUMNS: Column<Acl>[] = [
+  { title: 'User', sort: (acl) => acl.user, cell: (acl) => <b className="name">{visible(acl.user)}</b> },
+  { title: 'Permission', sort: (acl) => Number(acl.deny), cell: (acl) => (acl.deny ? <Badge tone="critical">deny</Badge> : <Badge tone="good">allow</Badge>) },
+  { title: 'Operation', sort: (acl) => acl.operation, cell: (acl) => enumText(acl.operation) },
+  { title: 'Resource', sort: (acl) => acl.resource, cell: (acl) => enumText(acl.resource) },
+  { title: 'Name', sort: (acl) => acl.name, cell: (acl) => <span className="name">{names(acl)}</span> },
+  { title: 'From', cell: (acl) => (acl.host === '*' || acl.host === '' ? <span className="muted">any address</span> : <code>{acl.host}</code>) },
+  { title: 'Actions', kind: 'actions', cell: (acl) => <DeleteAcl acl={acl} /> },
+];
+
+function Acls() {
+  const polled = usePoll(() => read('SecurityService/ListAcls', {}), 5000);
+  const empty = <Empty title="No ACLs yet">Without one, a user that is no super user may do nothing. Choose Add ACL.</Empty>;
+  return (
+    <Loaded polled={polled}>
+      {({ acls }) => <Card><Table label="ACLs" rows={acls} columns={ACL_COLUMNS} rowKey={(acl) => JSON.stringify(acl)} searchText={describe} sortedBy="User" empty={empty} /></Card>}
+    </Loaded>
+  );
+}
+
+export function AccessPage({ tab = 'users', me }: { tab?: string; me: WhoAmIReply }) {
+  return (
+    <Page title="Users and ACLs" actions={tab === 'acls' ? <CreateAcl /> : <CreateUser />}>
+      {me.authentication !== 'required' && (
+        <Notice tone="warning">
+          <span>Anonymous clients may do everything, because <code>security.authentication</code> is {me.authentication}. Set it to required to enforce logins and ACLs.</span>
+        </Notice>
+      )}
+      <Tabs base={['access']} tabs={[['users', 'Users'], ['acls', 'ACLs']]} current={tab} />
+      {tab === 'acls' ? <Acls /> : <Users />}
+    </Page>
+  );
+}

@@ -1,0 +1,50 @@
+import { FormEvent, useState } from 'react';
+import type { WhoAmIReply } from 'wire';
+import { ApiError, read } from '../api';
+import { forgetPassword, keepPassword, setPassword } from '../session';
+import { Checkbox, fieldsOf, Input } from '../ui/dialog';
+import { Failure, Notice } from '../ui/layout';
+
+/** The broker would refuse the password, but only after it had crossed the network. */
+export function InsecureNotice() {
+  return (
+    <Notice tone="warning">
+      <strong>This connection is not encrypted, so the console sends no password over it.</strong>
+      <span>Turn on TLS for the broker and use https://, or open the console on localhost through an SSH tunnel.</span>
+    </Notice>
+  );
+}
+
+export function LoginPage({ onLogin, onCancel }: { onLogin: (me: WhoAmIReply) => void; onCancel?: () => void }) {
+  const [error, setError] = useState<ApiError>();
+  const submit = async (event: FormEvent<HTMLFormElement>) => {
+    event.preventDefault();
+    const fields = fieldsOf(event.currentTarget);
+    setPassword(fields('user'), fields('password'));
+    try {
+      const me = await read('SecurityService/WhoAmI', {});
+      if (fields('keep')) keepPassword();
+      onLogin(me);
+    } catch (thrown) {
+      forgetPassword();
+      setError(ApiError.from(thrown));
+    }
+  };
+  return (
+    <main className="centered">
+      <form className="card login" onSubmit={submit}>
+        <h1 className="brand"><img src="console/icon.svg" alt="" />Log in to varve</h1>
+        {!window.isSecureContext ? <InsecureNotice /> : (
+          <>
+            <Input label="User" name="user" autoComplete="username" required autoFocus />
+            <Input label="Password" name="password" type="password" autoComplete="current-password" required />
+            <Checkbox label="Stay logged in until this tab is closed" name="keep" />
+            {error && <Failure error={error} />}
+            <button className="primary">Log in</button>
+          </>
+        )}
+        {onCancel && <button type="button" onClick={onCancel}>Continue without a login</button>}
+      </form>
+    </main>
+  );
+}

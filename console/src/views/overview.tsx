@@ -1,0 +1,132 @@
+// The cluster's health, its brokers, and the live charts.
+import type { Broker } from 'wire';
+import { CONNECTION_LOST, Finding, Health } from '../api';
+import { compact, count, duration, percent, plural, sentence, size, sum, visible } from '../format';
+import type { Polled } from '../poll';
+import { href } from '../route';
+import { LiveChart } from '../ui/chart';
+import { Icon } from '../ui/icon';
+import { Badge, Card, Empty, Loaded, Notice, Page, Tone } from '../ui/layout';
+import { Column, numberColumn, Table } from '../ui/table';
+
+const SHOWN_CAUSES = 3;
+
+export function healthSummary({ data, error }: Polled<Health>): { tone: Tone; text: string } | undefined {
+  if (error?.reason === 'PERMISSION_DENIED') return undefined;
+  if (error) return { tone: 'critical', text: error.reason === CONNECTION_LOST ? 'Not connected' : 'Health unknown' };
+  if (!data) return undefined;
+  if (data.findingCount === 0) return { tone: 'good', text: 'Healthy' };
+  const critical = data.findings.some((finding) => finding.severity === 'critical');
+  return { tone: critical ? 'critical' : 'warning', text: plural(data.findingCount, 'problem') };
+}
+
+function Cause({ finding }: { finding: Finding }) {
+  return (
+    <li>
+      {finding.topic && <a className="name" href={href(['topics', finding.topic, 'partitions'])}>{finding.topic}/{finding.partition}</a>}
+      <span>{visible(sentence(finding.cause))}</span>
+      {finding.ageMs > 0 && <span className="muted">for {duration(finding.ageMs)}</span>}
+    </li>
+  );
+}
+
+/** The findings with one code, which share their advice. */
+function FindingGroup({ findings }: { findings: Finding[] }) {
+  const causes = findings.map((finding, i) => <Cause key={i} finding={finding} />);
+  const first = findings[0];
+  if (!first) return null;
+  return (
+    <div className="finding">
+      <h3><Badge tone={first.severity}>{first.severity}</Badge><code>{first.code}</code></h3>
+      <div>
+        <ul>{causes.slice(0, SHOWN_CAUSES)}</ul>
+        {causes.length > SHOWN_CAUSES && (
+          <details><summary>{count(causes.length - SHOWN_CAUSES)} more</summary><ul>{causes.slice(SHOWN_CAUSES)}</ul></details>
+        )}
+        <p className="advice"><b>What to do:</b> {first.advice}</p>
+      </div>
+    </div>
+  );
+}
+
+function HealthCard({ polled, health }: { polled: Polled<Health>; health: Health }) {
+  const summary = healthSummary(polled);
+  const answered = Object.values(health.brokers);
+  const codes = [...new Set(health.findings.map((finding) => finding.code))];
+  return (
+    <section className="card health" aria-label="Health">
+      <div className="health-head">
+        <span className={`emblem ${summary?.tone}`}><Icon name={summary?.tone === 'good' ? 'good' : 'alert'} /></span>
+        <div>
+          <h2>{summary?.text}</h2>
+          <p className="muted">
+            {answered.length} of {plural(health.cluster.brokers.length, 'broker')} answered
+            {health.findingCount === 0 && ', and no problems were found'}.
+            {health.findingCount > health.findings.length && ` The first ${count(health.findings.length)} problems are shown.`}
+          </p>
+        </div>
+        <dl>
+          <div><dt>Partitions with a leader</dt><dd>{count(sum(answered, (broker) => broker.leaders))}</dd></div>
+          <div><dt>Replicas</dt><dd>{count(sum(answered, (broker) => broker.replicas))}</dd></div>
+          <div><dt>Data on disk</dt><dd>{size(sum(answered, (broker) => broker.dataBytes))}</dd></div>
+        </dl>
+      </div>
+      {codes.map((code) => <FindingGroup key={code} findings={health.findings.filter((finding) => finding.code === code)} />)}
+      {health.note && <Notice tone="warning">{health.note}</Notice>}
+    </section>
+  );
+}
+
+function BrokerTable({ health }: { health: Health }) {
+  const { cluster } = health;
+  const told = (broker: Broker) => health.brokers[broker.node];
+  const state = (broker: Broker) => {
+    const { state: now, directoryState } = told(broker) ?? { state: 'unreachable', directoryState: 'ok' };
+    return (
+      <span className="badges">
+        <Badge tone={now === 'serving' ? 'good' : now === 'unreachable' ? 'critical' : 'warning'}>{now}</Badge>
+        {directoryState !== 'ok' && <Badge tone="critical">disk {directoryState}</Badge>}
+        {broker.leaving && <Badge tone="warning">leaving</Badge>}
+        {broker.node === cluster.controllerNode && <Badge>controller</Badge>}
+        {broker.node === cluster.answeringNode && <Badge>this console</Badge>}
+      </span>
+    );
+  };
+  const columns: Column<Broker>[] = [
+    { title: 'Node', cell: (broker) => <b>{broker.node}</b>, sort: (broker) => broker.node },
+    { title: 'State', cell: state },
+    { title: 'gRPC address', cell: (broker) => <code>{broker.address || '–'}</code> },
+    { title: 'Kafka address', cell: (broker) => <code>{broker.kafkaAddress || '–'}</code> },
+    { title: 'Version', cell: (broker) => told(broker)?.version ?? '–' },
+    numberColumn('Leaders', (broker) => told(broker)?.leaders),
+    numberColumn('Replicas', (broker) => told(broker)?.replicas),
+    numberColumn('Data', (broker) => told(broker)?.dataBytes, size),
+    numberColumn('Uptime', (broker) => told(broker)?.uptimeMs, duration),
+  ];
+  const empty = <Empty title="No broker is known yet">This broker is still joining its cluster.</Empty>;
+  return <Table label="brokers" rows={cluster.brokers} columns={columns} rowKey={(broker) => broker.node} empty={empty} />;
+}
+
+export function OverviewPage({ health }: { health: Polled<Health> }) {
+  return (
+    <Page title="Overview">
+      <Loaded polled={health}>
+        {(data) => (
+          <>
+            <HealthCard polled={health} health={data} />
+            <div className="columns">
+              <LiveChart title="Records per second" lines={[['In', 'recordsIn'], ['Out', 'recordsOut']]} show={compact} top={10} />
+              <LiveChart title="Throughput" lines={[['In', 'bytesIn'], ['Out', 'bytesOut']]} show={(rate) => `${size(rate)}/s`} top={800} />
+              <LiveChart title="Produce latency" lines={[['p50', 'p50'], ['p99', 'p99']]} show={duration} />
+              <LiveChart title="Disk used" lines={data.cluster.brokers.map(({ node }) => [`Node ${node}`, `disk ${node}`])} show={percent} top={100} />
+            </div>
+            <Card title="Brokers"><BrokerTable health={data} /></Card>
+          </>
+        )}
+      </Loaded>
+      {health.error?.reason === 'PERMISSION_DENIED' && (
+        <Card><Empty title="The overview needs Describe on the cluster">You can still see <a href="#/topics">your topics</a>, groups and queues.</Empty></Card>
+      )}
+    </Page>
+  );
+}

@@ -1,0 +1,85 @@
+// Peeks at the first ready messages of a queue.
+import { ReactNode, useState } from 'react';
+import type { QueueDelivery, QueueValue } from 'wire';
+import { ApiError, read } from '../api';
+import { byteLength, fromBase64, hex } from '../bytes';
+import { preciseTime, size, time, visible } from '../format';
+import { Dialog } from '../ui/dialog';
+import { Card, Empty, Facts, Failure } from '../ui/layout';
+import { Column, Table } from '../ui/table';
+import { ValuePreview, ValueView } from '../ui/value';
+
+const PEEKED_MESSAGES = 100;
+
+export function tableText(fields: Record<string, QueueValue>): string {
+  return `{${Object.entries(fields).sort().map(([name, value]) => `${visible(name)}: ${valueText(value)}`).join(', ')}}`;
+}
+
+export function valueText(value: QueueValue): string {
+  if (value.table) return tableText(value.table.fields);
+  if (value.array) return `[${value.array.values.map(valueText).join(', ')}]`;
+  if (value.text !== undefined) return `"${visible(value.text)}"`;
+  if (value.binary !== undefined) return `0x${hex(fromBase64(value.binary), '')}`;
+  if (value.timestamp !== undefined) return time(Number(value.timestamp) * 1000);
+  return String(value.integer ?? value.real ?? value.boolean ?? null);
+}
+
+function formatOf({ message }: QueueDelivery): string {
+  const type = message?.contentEncoding.match(/^(|binary|utf-8)$/i) ? message.contentType.toLowerCase() : '';
+  return /[/+]json\b/.test(type) ? 'json' : type.includes('msgpack') ? 'msgpack' : 'auto';
+}
+
+/** Where and why a dead letter died last. */
+function death({ message }: QueueDelivery): string {
+  const fields = message?.headers['x-death']?.array?.values[0]?.table?.fields;
+  return fields ? visible(`${fields.reason?.text} in ${fields.queue?.text}`) : '';
+}
+
+function MessageDialog({ delivery, onClose }: { delivery: QueueDelivery; onClose: () => void }) {
+  const { message } = delivery;
+  const properties: [string, string | number | undefined][] = [
+    ['Enqueued', preciseTime(delivery.enqueuedMs)], ['Exchange', delivery.exchange], ['Routing key', message?.routingKey],
+    ['Message id', message?.messageId], ['Content type', message?.contentType], ['Content encoding', message?.contentEncoding],
+    ['Correlation id', message?.correlationId], ['Reply to', message?.replyTo], ['Type', message?.type], ['Application', message?.appId],
+    ['User', message?.userId], ['Priority', message?.priority], ['Earlier deliveries', delivery.earlierDeliveries],
+  ];
+  const headers = Object.entries(message?.headers ?? {}).sort().map(([name, value]): [string, ReactNode] => [name, <code>{valueText(value)}</code>]);
+  return (
+    <Dialog wide title="Message" onClose={onClose}>
+      <Facts items={properties.filter(([, value]) => value).map(([name, value]) => [name, visible(String(value))])} />
+      {headers.length > 0 && <h3>Headers</h3>}
+      <Facts items={headers} />
+      <ValueView value={message?.body ?? ''} format={formatOf(delivery)} />
+      <footer><button onClick={onClose}>Close</button></footer>
+    </Dialog>
+  );
+}
+
+export function Peek({ queue }: { queue: string }) {
+  const [peeked, setPeeked] = useState<{ deliveries?: QueueDelivery[]; error?: ApiError }>({});
+  const [opened, setOpened] = useState<QueueDelivery>();
+  const peek = () => read('QueueService/Peek', { queue, maxMessages: PEEKED_MESSAGES })
+    .then(setPeeked, (thrown) => setPeeked({ error: ApiError.from(thrown) }));
+  const rows = peeked.deliveries;
+  const place = (row: QueueDelivery) => (rows?.indexOf(row) ?? 0) + 1;
+  const columns: Column<QueueDelivery>[] = [
+    { title: 'Place', kind: 'number', cell: (row) => <button className="link" onClick={() => setOpened(row)}>{place(row)}</button> },
+    { title: 'Enqueued', cell: (row) => preciseTime(row.enqueuedMs) },
+    ...(rows?.some(death) ? [{ title: 'Died', cell: death }] : []),
+    { title: 'Body', kind: 'wide', cell: (row) => (
+      <div className="preview" onClick={() => setOpened(row)}><ValuePreview value={row.message?.body ?? ''} format={formatOf(row)} /></div>
+    ) },
+    { title: 'Size', kind: 'number', cell: (row) => size(byteLength(row.message?.body ?? '')) },
+  ];
+  return (
+    <Card title="Messages" actions={<button className="small" onClick={peek}>{rows ? 'Peek again' : 'Peek'}</button>}>
+      {peeked.error && <Failure error={peeked.error} />}
+      {!rows && !peeked.error && <p className="hint">Peek shows the first {PEEKED_MESSAGES} ready messages. They stay in the queue and count as no delivery.</p>}
+      {rows && (
+        <Table label="messages" rows={rows} columns={columns} rowKey={place}
+          empty={<Empty title="No message is ready">Peek does not show delayed or unacknowledged messages. Peek again later.</Empty>} />
+      )}
+      {opened && <MessageDialog delivery={opened} onClose={() => setOpened(undefined)} />}
+    </Card>
+  );
+}
