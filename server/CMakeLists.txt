@@ -44,10 +44,17 @@ if(VARVE_GRPC)
     DEPS varve_server varve_server_tls varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
 
+  # The web console: its files, and the bridge from HTTP to the gRPC methods of any broker.
+  include(${CMAKE_SOURCE_DIR}/cmake/VarveConsole.cmake)
+  varve_library(varve_server_console COLD
+    FOLDERS console
+    DEPS varve_server_http varve_server_rpc
+    PRIVATE_DEPS varve_console_assets varve_value nlohmann_json::nlohmann_json)
+
   # The process varved.
   varve_library(varve_server_process COLD
     FOLDERS process
-    DEPS varve_kafka_listener varve_amqp_listener varve_server_config varve_server_http varve_server_rpc varve_state_store
+    DEPS varve_kafka_listener varve_amqp_listener varve_server_config varve_server_console varve_state_store
     PRIVATE_DEPS nlohmann_json::nlohmann_json spdlog::spdlog Threads::Threads)
   add_executable(varved process/main.cc)
   target_compile_options(varved PRIVATE ${VARVE_COLD_OPTIONS})

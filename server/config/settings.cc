@@ -47,8 +47,19 @@ constexpr auto kSettings = std::to_array<Setting>({
     {.key = "http.address",
      .type = SettingType::kAddress,
      .initial = "127.0.0.1:9644",
+     .description = "Where the console, /metrics, /healthz, /readyz and /admin answer. Port 0 "
+                    "takes a free one."},
+    {.key = "http.console",
+     .type = SettingType::kFlag,
+     .initial = "true",
      .description =
-         "Where /metrics, /healthz, /readyz and /admin answer. Port 0 takes a free one."},
+         "Whether the HTTP port serves the web console, which can do what a client can."},
+    {.key = "http.allowed_hosts",
+     .type = SettingType::kText,
+     .initial = "",
+     .description = "Further host names, separated by commas, under which browsers may open the "
+                    "HTTP port without TLS; * allows all. IP addresses, localhost, and the hosts "
+                    "of http.address, advertise and peer.advertise are always allowed."},
     {.key = "advertise",
      .type = SettingType::kAdvertised,
      .initial = "",

@@ -8,36 +8,46 @@
 
 #include "common/base/error.h"
 #include "common/base/host_port.h"
+#include "common/base/text.h"
 #include "server/api/security.h"
+#include "server/http/browser_policy.h"
+#include "server/http/http_status.h"
 
 namespace varve::server {
 namespace {
 
 struct HttpRouteRow {
   std::string_view path;
-  Operation on_cluster;  // kNone: open to everybody, because probes send no credentials
+  bool open;             // to everybody, because probes send no credentials
+  Operation on_cluster;  // kNone: a valid identity is enough
 };
+// The console's files hold no data, and have no rows.
 constexpr HttpRouteRow kHttpRoutes[] = {
-    {"/healthz", Operation::kNone},         {"/readyz", Operation::kNone},
-    {"/metrics", Operation::kDescribe},     {"/admin/fold", Operation::kDescribe},
-    {"/admin/peers", Operation::kDescribe},
+    {"/healthz", true, Operation::kNone},
+    {"/readyz", true, Operation::kNone},
+    {"/metrics", false, Operation::kDescribe},
+    {"/admin/fold", false, Operation::kDescribe},
+    {"/admin/peers", false, Operation::kDescribe},
+    {"/console/api/call", false, Operation::kNone},  // and the method's row in rpc_table.cc
+    {"/console/api/decode", false, Operation::kNone},
+    {"/console/api/health", false, Operation::kDescribe},
+    {"/console/api/samples", false, Operation::kDescribe},
 };
+
+const HttpRouteRow* FindHttpRoute(std::string_view path) {
+  const auto* row = std::ranges::find(kHttpRoutes, path, &HttpRouteRow::path);
+  return row == std::end(kHttpRoutes) ? nullptr : row;
+}
 
 constexpr std::chrono::seconds kPasswordCheckTime{3};
 
-int HttpStatusOf(const absl::Status& status) {
-  if (ReasonOf(status) == Reason::LOGIN_THROTTLED) return 429;
-  if (status.code() == absl::StatusCode::kUnauthenticated) return 401;
-  return status.code() == absl::StatusCode::kPermissionDenied ? 403 : 503;
-}
-
 absl::StatusOr<Identity> LogInOverHttp(Security& security, const RequestContext& client,
                                        const HttpCaller& caller) {
-  if (!caller.authorization) {
+  if (!caller.headers.contains("authorization")) {
     if (caller.certificate_user.empty()) return Identity{};
     return security.authenticator().CheckCertificate(client, caller.certificate_user);
   }
-  absl::StatusOr<PasswordLogin> login = ParseBasicAuthorization(*caller.authorization);
+  absl::StatusOr<PasswordLogin> login = ParseBasicAuthorization(caller.Header("authorization"));
   if (!login.ok()) {
     security.Audit(AuditKind::kLoginFailed, client, "login", MessageOf(login.status()));
     return login.status();
@@ -59,45 +69,65 @@ class HttpAccess {
         login_off_(config.Text("security.authentication") == "off"),
         certificate_required_(config.Text("tls.client_certificates") == "required") {}
 
-  std::optional<HttpResponse> operator()(const std::string& path, const HttpCaller& caller) const {
-    const auto* row = std::ranges::find(kHttpRoutes, std::string_view(path), &HttpRouteRow::path);
-    if (row == std::end(kHttpRoutes))
-      return HttpResponse{.status = 500, .body = "this page has no row in the table of rights\n"};
-    const absl::Status allowed = Check(row->on_cluster, caller);
-    if (allowed.ok()) return std::nullopt;
-    return HttpResponse{
-        .status = HttpStatusOf(allowed),
-        .body = StrCat(InfoOf(ReasonOf(allowed)).name, ": ", MessageOf(allowed), "\n")};
-  }
-
- private:
-  [[nodiscard]] absl::Status Check(Operation operation, const HttpCaller& caller) const {
-    if (operation == Operation::kNone) return absl::OkStatus();
+  // Logs the caller in, and checks its right on the cluster.
+  [[nodiscard]] absl::StatusOr<RequestContext> Admit(Operation operation,
+                                                     const HttpCaller& caller) const {
     if (certificate_required_ && caller.tls && !caller.has_certificate)
       return MakeError(Reason::PERMISSION_DENIED, "this page requires a client certificate");
-    const bool anonymous = !caller.authorization && caller.certificate_user.empty();
-    if (login_off_ || (anonymous && !login_required_)) return absl::OkStatus();
+    RequestContext context;
+    context.listener = "http";
+    context.origin = {caller.address, caller.tls, IsLoopback(caller.address)};
+    const bool anonymous =
+        !caller.headers.contains("authorization") && caller.certificate_user.empty();
+    if (login_off_ || (anonymous && !login_required_)) return context;
     Broker* broker = view_.broker.load(std::memory_order_acquire);
     Security* security = broker != nullptr ? broker->gate().security() : nullptr;
     if (security == nullptr)
       return MakeError(Reason::STARTING, "the broker has not read its users yet");
-    RequestContext context;
-    context.listener = "http";
-    context.origin = {caller.address, caller.tls, IsLoopback(caller.address)};
     VARVE_ASSIGN_OR_RETURN(context.identity, LogInOverHttp(*security, context, caller));
-    return broker->gate().Authorize(context, operation, kClusterResource);
+    VARVE_RETURN_IF_ERROR(broker->gate().Authorize(context, operation, kClusterResource));
+    return context;
   }
 
+ private:
   const AdminView& view_;
   const bool login_required_;
   const bool login_off_;
   const bool certificate_required_;
 };
 
+// The names under which the operator has said that this broker is known.
+std::string AllowedHosts(const Config& config) {
+  return StrCat(config.Text("http.allowed_hosts"), ",", config.Text("http.address"), ",",
+                config.Text("advertise"), ",", config.Text("peer.advertise"));
+}
+
 }  // namespace
 
 HttpAccessCheck MakeHttpAccessCheck(const Config& config, const AdminView& view) {
-  return HttpAccess(config, view);
+  return [access = HttpAccess(config, view), browsers = BrowserPolicy(AllowedHosts(config))](
+             const std::string& path, const HttpCaller& caller) -> std::optional<HttpResponse> {
+    const HttpRouteRow* row = FindHttpRoute(path);
+    if (row == nullptr)
+      return HttpResponse{.status = 500, .body = "this page has no row in the table of rights\n"};
+    if (row->open) return std::nullopt;
+    absl::Status allowed = browsers.CheckHostOfBrowser(caller);
+    if (allowed.ok()) allowed = access.Admit(row->on_cluster, caller).status();
+    if (allowed.ok()) return std::nullopt;
+    return HttpResponse{
+        .status = HttpStatusOf(allowed),
+        .body = StrCat(InfoOf(ReasonOf(allowed)).name, ": ", MessageOf(allowed), "\n")};
+  };
+}
+
+std::unique_ptr<Console> MakeConsole(const Config& config, const AdminView& view) {
+  const auto admit = [access = HttpAccess(config, view)](
+                         const std::string& path,
+                         const HttpCaller& caller) -> absl::StatusOr<RequestContext> {
+    if (const HttpRouteRow* row = FindHttpRoute(path)) return access.Admit(row->on_cluster, caller);
+    return MakeError(Reason::INVALID_REQUEST, "the console has no path ", QuoteText(path));
+  };
+  return Console::Create({view.files, view.data_dir, AllowedHosts(config), admit});
 }
 
 }  // namespace varve::server

@@ -2,7 +2,10 @@
 #ifndef VARVE_SERVER_PROCESS_HTTP_ACCESS_H_
 #define VARVE_SERVER_PROCESS_HTTP_ACCESS_H_
 
+#include <memory>
+
 #include "server/config/config.h"
+#include "server/console/console.h"
 #include "server/http/http_server.h"
 #include "server/process/admin_pages.h"
 
@@ -11,6 +14,8 @@ namespace varve::server {
 // It refuses a page that has no row in its table of rights, also with authentication off, so that
 // the first test of a new page fails. `view` must outlive the result.
 HttpAccessCheck MakeHttpAccessCheck(const Config& config, const AdminView& view);
+// A console whose API has its rows in the same table. `view` must outlive the result.
+std::unique_ptr<Console> MakeConsole(const Config& config, const AdminView& view);
 
 }  // namespace varve::server
 

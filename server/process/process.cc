@@ -73,6 +73,7 @@ BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::functio
 
 BrokerProcess::~BrokerProcess() {
   // Pages may be looking at the broker.
+  if (console_ != nullptr) console_->Stop();
   http_.reset();
   kafka_.listener.reset();
   amqp_.listener.reset();
@@ -152,12 +153,15 @@ absl::Status BrokerProcess::AsOperatorsError(const absl::Status& status) {
 
 absl::Status BrokerProcess::OpenHttp() {
   const HostPort address = config_.Address("http.address");
+  console_ = MakeConsole(config_, view_);
+  HttpApplication* console = config_.Flag("http.console") ? console_.get() : nullptr;
   VARVE_ASSIGN_OR_RETURN(http_,
                          HttpServer::Start({.host = address.host,
                                             .port = address.port,
                                             .budget = view_.connections.http,
                                             .tls = tls_.get(),
-                                            .check_access = MakeHttpAccessCheck(config_, view_)},
+                                            .check_access = MakeHttpAccessCheck(config_, view_),
+                                            .application = console},
                                            AdminPages(view_)));
   return absl::OkStatus();
 }
@@ -307,6 +311,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
                                 .queues = broker_->services().queues},
                                broker_->service(), broker_->groups(), broker_->transactions(),
                                broker_->gate(), broker_->workers(), RealClock(), *timers_));
+  console_->Attach(*broker_, grpc_->local_calls(), tls_.get());
   VARVE_RETURN_IF_ERROR(OpenKafka());
   VARVE_RETURN_IF_ERROR(OpenAmqp());
   SetAddresses();

@@ -16,6 +16,7 @@
 #include "common/env/shortage.h"
 #include "server/broker.h"
 #include "server/config/config.h"
+#include "server/console/console.h"
 #include "server/controller/formation.h"
 #include "server/grpc/grpc_server.h"
 #include "server/http/http_server.h"
@@ -119,6 +120,7 @@ class BrokerProcess {
   BrokerExecutors executors_;
   Executor* timers_ = nullptr;
   AdminView view_;
+  std::unique_ptr<Console> console_;  // answers other brokers also if http.console is false
   Executor* peer_loop_ = nullptr;
   std::unique_ptr<PeerDoor> peer_door_;
   std::unique_ptr<RemotePeerClient> peer_client_;

@@ -32,7 +32,8 @@ absl::Status BrokerProcess::OpenPeerDoor() {
                                                       .budget = view_.connections.peers,
                                                       .tls = tls_.get(),
                                                       .relay_threads = RelayThreads(),
-                                                      .queue_inbox = queue_link_->inbox()}));
+                                                      .queue_inbox = queue_link_->inbox(),
+                                                      .console = &console_->peer_service()}));
   executors_.peers = AddExecutor("peers");
   peer_client_ = NewPeerClient(*peer_loop_, tls_.get());
   return absl::OkStatus();
