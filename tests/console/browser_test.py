@@ -1,0 +1,384 @@
+"""Every page and action of the console in Chromium. The tests share three brokers, and the last kills one."""
+import contextlib
+import functools
+import http.server
+import json
+import threading
+import time
+import urllib.parse
+
+import confluent_kafka
+import msgpack
+import pika
+from console_api import Api, Cluster, main, reserved_ports, wait_for
+from console_page import FOREIGN_NAME, Page
+from selenium.webdriver.common.keys import Keys
+
+RESOURCES = contextlib.ExitStack()
+MARKUP = '<img src=x onerror="document.title=1"><script>document.title=1</script>'
+ORDERS = 3000
+
+
+@functools.cache
+def world():
+    """Three brokers with the topic `orders`, and a browser at the first one."""
+    cluster = Cluster(3, {"security.authentication": "optional", "shards": 1})
+    cluster.brokers[1].settings["amqp.address"] = f"127.0.0.1:{reserved_ports(1)[0]}"
+    RESOURCES.enter_context(cluster)
+    api = Api(cluster.brokers[1])
+    api.call("TopicService/CreateTopic", {"name": "orders", "partitions": 3})
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})
+    for number in range(ORDERS):
+        value = json.dumps({"order": number, "item": "needle" if number == 1234 else "tea", "paid": True})
+        producer.produce("orders", value, f"customer-{number}", partition=number % 3)
+    assert producer.flush(30) == 0
+    return cluster, api, RESOURCES.enter_context(Page(cluster.brokers[1].http))
+
+
+def test_empty_pages_say_what_to_do():
+    _, _, page = world()
+    for route, advice in (("groups", "varve consume"), ("transactions", "No reader is held back"),
+                          ("queues", "varve queue create"), ("access", "Choose Create user"),
+                          ("topics/missing", "varve topic"), ("nowhere", "Choose one from the menu")):
+        page.open(route)
+        page.see(advice)
+        page.picture("empty-" + route.replace("/", "-"))
+
+
+def test_overview_shows_every_broker_and_live_rates():
+    cluster, _, page = world()
+    page.open("")
+    page.see("Healthy", "3 of 3 brokers answered")
+    assert [row[2] for row in page.rows("brokers")] == [broker.grpc for broker in cluster.brokers.values()]
+    cluster.varve("topic", "create", "ticks")
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})
+
+    def latency_is_charted():
+        producer.produce("ticks", "tick")
+        producer.flush(30)
+        return "ms" in page.script("return document.querySelector('[aria-label=\"Produce latency\"]').innerText")
+
+    page.until(latency_is_charted, "a produce latency")
+    page.picture("overview")
+    background = "return getComputedStyle(document.body).backgroundColor"
+    light = page.script(background)
+    page.press("Dark theme")
+    page.driver.refresh()
+    page.see("Healthy", "Light theme")
+    assert page.script(background) != light
+    page.picture("overview-dark")
+    page.press("Light theme")
+
+
+def test_a_topic_is_created_altered_written_and_deleted():
+    cluster, api, page = world()
+    page.open("topics")
+    page.press("Create topic")
+    page.fill("Name", "no spaces")
+    page.press("Create")
+    page.see("Use 1 to 249")
+    page.fill("Name", "notes")
+    page.fill("Partitions", 3)
+    page.fill("Settings", "retention.ms=86400000")
+    page.picture("topic-create")
+    page.press("Create")
+    page.see("Created the topic notes", "No records here")
+    partition = next(number for number, node in enumerate(api.leaders("notes")) if node != 1)
+    page.press("Produce a record")
+    page.fill("Partition", partition)
+    page.fill("Value", "grüße")
+    page.picture("produce")
+    page.press("Produce")
+    assert [(row[0], row[4]) for row in page.rows("records")] == [(str(partition), "grüße")]
+    assert cluster.varve("consume", "notes", "--from", "start", "-e") == "grüße\n"
+    page.press("Settings")
+    page.press("Edit: Change retention.ms")
+    page.fill("Value", 7200000)
+    page.press("Save")
+    page.rows("settings", lambda rows: ["retention.ms", "7200000 2 h"] in [row[:2] for row in rows])
+    page.picture("topic-settings")
+    page.press("Add partitions")
+    page.press("Add")
+    page.see("notes has 4 partitions now")
+    page.press("Delete")
+    page.press("Delete topic")
+    assert "notes" in api.topics()
+    page.fill("Type notes", "notes")
+    page.picture("topic-delete")
+    page.press("Delete topic")
+    page.rows("topics", lambda rows: rows and rows[0][0] == "orders" and "3,000 records" in rows[0][3])
+    page.picture("topics")
+    assert "notes" not in api.topics()
+
+
+def test_records_are_browsed_filtered_and_followed():
+    cluster, _, page = world()
+    page.open("topics/orders")
+    assert max(int(row[1]) for row in page.rows("records")) == ORDERS // 3 - 1
+    page.see("102 records")
+    page.picture("records")
+    page.press("Load more")
+    page.see("204 records")
+    page.find("a", "Records").send_keys("/")
+    page.driver.switch_to.active_element.send_keys("NEEDLE", Keys.ENTER)
+    page.see("1 found", "read 3,000 of 3,000 offsets")
+    assert [row[3] for row in page.rows("records")] == ["customer-1234"]
+    page.open("topics/orders/records?from=oldest&filter=needle&in=key")
+    page.see("No record matches")
+    page.open("topics/orders/records?from=offset&at=998&partition=2")
+    page.rows("records", lambda rows: [row[:2] for row in rows] == [["2", "998"], ["2", "999"]])
+    page.open("topics/orders/records?from=tail&filter=later")
+    page.see("Waiting for records")
+    since = int(time.time() * 1000)
+    cluster.varve("produce", "orders", stdin="later\n")
+    assert [row[4] for row in page.rows("records")] == ["later"]
+    page.open(f"topics/orders/records?from=time&at={since}")
+    page.see("read 1 of 1 offset")
+    page.press("Partitions")
+    page.rows("partitions", lambda rows: [row[1] for row in rows] == ["in sync"] * 3)
+    page.picture("partitions")
+
+
+def test_values_are_readable_and_stay_text():
+    cluster, _, page = world()
+    cluster.varve("topic", "create", "mixed")
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})
+    packed = msgpack.packb({"id": 2**63, "tags": ["a", "b"]})
+    for value in (MARKUP, packed, '{"cut": ', b"\x00\x01\xfe", None, "a\u202eb"):
+        producer.produce("mixed", value, MARKUP, headers={MARKUP: MARKUP})
+    assert producer.flush(30) == 0
+    page.open("topics/mixed/records?from=oldest")
+    shown = [MARKUP, 'MessagePack {"id": 9223372036854775808, "tags": ["a", "b"]}', 'not valid JSON {"cut":',
+             "00 01 fe", "null", "a\\u202eb"]
+    page.rows("records", lambda rows: [row[4] for row in rows] == shown)
+    page.picture("formats")
+    page.press("1")
+    page.see("Partition 0, offset 1", '"tags": [\n    "a",')
+    page.picture("record")
+    assert page.script("return document.querySelectorAll('main img, main script').length") == 0
+    page.driver.switch_to.active_element.send_keys(Keys.ESCAPE)
+    page.until(lambda: page.script("return document.activeElement.textContent") == "1", "the focus to return")
+    page.press("2")
+    page.see("The value is not valid JSON")
+    assert page.script_errors() == []
+    assert page.script("try { document.body.innerHTML = '<b>'; } catch (error) { return error.name; }") == "TypeError"
+    assert any("TrustedHTML" in error for error in page.script_errors())
+
+
+def consume_orders(cluster, group):
+    """Returns a member of the group that has committed offset 400 in every partition."""
+    consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": group,
+                                         "client.id": "till-7", "enable.auto.commit": False})
+    consumer.subscribe(["orders"])
+    wait_for(lambda: consumer.poll(0.05) or consumer.assignment(), "an assignment")
+    consumer.commit(offsets=[confluent_kafka.TopicPartition("orders", each, 400) for each in range(3)],
+                    asynchronous=False)
+    return consumer
+
+
+def test_a_group_shows_its_lag_and_is_reset_after_a_preview():
+    cluster, _, page = world()
+    group = "billing/<b>?#"
+    with contextlib.closing(consume_orders(cluster, group)):
+        page.open("groups")
+        page.rows("groups", lambda rows: rows and rows[0][0] == group and rows[0][4].startswith("1,80"))
+        page.picture("groups")
+        page.press(group)
+        assert page.rows("members")[0][1:3] == ["till-7 at 127.0.0.1", "orders 0–2"]
+        page.picture("group")
+    page.see("No members")
+    page.press("Reset offsets")
+    page.press("Preview")
+    assert [row[4] for row in page.rows("preview")] == ["reads 400 again"] * 3
+    page.picture("group-reset")
+    page.choose("Move to", "An offset")
+    page.fill("Offset", 450)
+    page.press("Preview")
+    page.rows("preview", lambda rows: [row[2:] for row in rows] == [["400", "450", "skips 50"]] * 3)
+    page.press("Reset offsets")
+    page.rows("partitions", lambda rows: [row[2] for row in rows] == ["450"] * 3)
+    page.driver.refresh()
+    page.press("Delete")
+    page.press("Delete group")
+    page.see("No consumer groups yet")
+
+
+def test_a_transaction_shows_whom_it_holds_back_and_is_aborted():
+    cluster, _, page = world()
+    cluster.varve("consume", "orders", "--group", "shipping", "--from", "start", "-e")
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "checkout-1"})
+    producer.init_transactions(30)
+    producer.begin_transaction()
+    for _ in range(2):
+        producer.produce("orders", "undecided", partition=1)
+    assert producer.flush(30) == 0
+    page.open("transactions")
+    assert page.rows("transactions")[0][:2] == ["checkout-1", "ongoing"]
+    page.picture("transactions")
+    page.press("checkout-1")
+    page.see("holds back 2 records")
+    assert page.rows("groups") == [["shipping", "1", "0"]]
+    page.picture("transaction")
+    page.press("Abort")
+    page.press("Abort transaction")
+    assert page.rows("transactions")[0][1:3] == ["aborted", "an operator"]
+
+
+def test_a_queue_is_peeked_redriven_and_purged():
+    cluster, api, page = world()
+    cluster.varve("queue", "create", "jobs", "--dead-letter-queue", "jobs.dead")
+    host, port = cluster.brokers[1].settings["amqp.address"].split(":")
+    with pika.BlockingConnection(pika.ConnectionParameters(host, int(port))) as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.queue_bind("jobs", "amq.topic", "resize.*")
+        for number in range(5):
+            channel.basic_publish("amq.topic", "resize.png", json.dumps({"image": number}))
+        for _ in range(2):
+            channel.basic_reject(channel.basic_get("jobs")[0].delivery_tag, requeue=False)
+    page.open("queues")
+    page.rows("queues", lambda rows: [row[1] for row in rows] == ["3", "2"])
+    page.picture("queues")
+    page.press("jobs")
+    assert page.rows("bindings") == [["amq.topic", "resize.*", ""]]
+    page.press("Peek")
+    page.rows("messages", lambda rows: [row[2] for row in rows] == [f'{{"image": {each}}}' for each in (2, 3, 4)])
+    page.picture("queue")
+    page.press("jobs.dead")
+    page.see("No bindings")
+    page.press("Peek")
+    assert [row[2] for row in page.rows("messages")] == ["rejected in jobs"] * 2
+    page.press("1")
+    page.see("x-death")
+    page.picture("queue-message")
+    page.press("Close")
+    page.press("Redrive")
+    page.press("Redrive")
+    page.see("Moved 2 messages")
+    page.open("queues/jobs")
+    page.see("resize.*")
+    page.press("Purge")
+    page.press("Cancel")
+    assert api.call("QueueService/DescribeQueue", {"queue": "jobs"})["queue"]["statistics"]["ready"] == "5"
+    page.press("Purge")
+    page.press("Purge queue")
+    page.see("Purged 5 messages")
+    page.press("Delete")
+    page.fill("Type jobs", "jobs")
+    page.press("Delete queue")
+    page.rows("queues", lambda rows: [row[0] for row in rows] == ["jobs.dead"])
+
+
+def log_in(page, user, password):
+    page.fill("User", user)
+    page.fill("Password", password)
+    page.press("Log in")
+
+
+def test_a_user_is_created_logs_in_and_is_held_to_its_acls():
+    _, api, page = world()
+    page.open("access")
+    page.press("Create user")
+    page.fill("Name", "ada")
+    page.fill("Password", "first")
+    page.press("Create")
+    page.see("Created the user ada")
+    page.press("Set password")
+    page.fill("Password", "sécret:2")
+    page.press("Set password")
+    page.see("Changed the password")
+    page.picture("users")
+    page.press("ACLs")
+    for topic in ("mixed", "orders"):
+        page.press("Add ACL")
+        page.fill("User", "ada")
+        page.fill("Name", topic)
+        page.picture("acl-add")
+        page.press("Add")
+        page.rows("ACLs", lambda rows, topic=topic: topic in [row[4] for row in rows])
+    page.picture("acls")
+    page.press("Delete")
+    page.see("allow ada read on topic mixed")
+    page.press("Delete ACL")
+    page.rows("ACLs", lambda rows: [row[4] for row in rows] == ["orders"])
+    page.press("Log in")
+    log_in(page, "ada", "first")
+    page.see("Provide valid credentials")
+    page.picture("login")
+    page.tick("Stay logged in")
+    log_in(page, "ada", "sécret:2")
+    page.see("Log out")
+    page.open("topics")
+    page.driver.refresh()
+    assert [row[0] for row in page.rows("topics")] == ["orders"]
+    page.open("")
+    page.see("The overview needs Describe on the cluster")
+    page.picture("denied")
+    page.open("topics/orders")
+    page.rows("records")
+    api.call("SecurityService/DeleteUser", {"user": "ada"})
+    page.press("Continue without a login")
+    page.see("anonymous")
+
+
+class OtherSite(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.send_header("Content-Type", "text/html")
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+def test_another_site_neither_reads_nor_changes_anything():
+    _, api, page = world()
+    assert page.script_errors() == []
+    attempt = """
+        const [url, init, done] = arguments;
+        fetch(url, init).then((response) => done(response.status), () => done('blocked'));"""
+    create = "/console/api/call?method=" + urllib.parse.quote("varve.v1.TopicService/CreateTopic")
+    post = {"method": "POST", "body": '{"name": "planted"}', "headers": {"Content-Type": "application/json"}}
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), OtherSite) as site:
+        threading.Thread(target=site.serve_forever, args=(0.01,), daemon=True).start()
+        page.driver.get(f"http://127.0.0.1:{site.server_port}/")
+        site.shutdown()
+    for path, init in ((create, post), (create, post | {"mode": "no-cors"}), ("/metrics", {})):
+        assert page.driver.execute_async_script(attempt, f"http://{page.address}{path}", init) == "blocked", init
+    page.driver.get(f"http://{page.address.replace('127.0.0.1', FOREIGN_NAME)}/healthz")
+    for path, init in ((create, post), ("/metrics", {}), ("/metrics", {"headers": {"Accept-Language": ""}})):
+        assert page.driver.execute_async_script(attempt, path, init) == 403, path
+    assert "planted" not in api.topics()
+    page.script_errors()
+
+
+def test_the_page_reports_a_killed_broker_and_keeps_working():
+    cluster, api, page = world()
+    partition, node = next(each for each in enumerate(api.leaders("orders")) if each[1] != 1)
+    page.open("")
+    page.see("3 of 3 brokers answered")
+    cluster.brokers[node].kill()
+    page.see("2 of 3 brokers answered", "broker_unreachable", "under_replicated")
+    doctor = json.loads(cluster.varve("doctor", "-o", "json", code=10))
+    page.see(*(each["advice"] for each in doctor["conditions"] if each["code"] == "broker_unreachable"))
+    assert page.rows("brokers")[node - 1][1].startswith("unreachable")
+    page.picture("overview-broker-down")
+    page.open("topics/orders/partitions")
+    page.rows("partitions", lambda rows: rows and all(f"{node} down" in row[3] for row in rows))
+    page.picture("partitions-broker-down")
+    page.open(f"topics/orders/records?from=tail&partition={partition}")
+    page.press("Produce a record")
+    page.fill("Partition", partition)
+    page.fill("Value", "after the failover")
+    page.press("Produce")
+    page.rows("records", lambda rows: rows and rows[0][4] == "after the failover")
+    page.open("groups")
+    page.see(f"Node {node} did not answer", "shipping")
+    cluster.brokers[1].kill()
+    page.see("open the HTTP address of another broker", "shipping")
+    page.picture("connection-lost")
+    assert page.script_errors() == []
+
+
+with RESOURCES:
+    main(globals())

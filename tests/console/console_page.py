@@ -1,0 +1,93 @@
+"""The console in Debian's headless Chromium. Controls are found by their visible labels."""
+import os
+import pathlib
+
+from console_api import wait_for
+from selenium import webdriver
+from selenium.webdriver.chrome.service import Service
+from selenium.webdriver.common.keys import Keys
+
+# A name that resolves to the test's own brokers, as that of a site with DNS rebinding would.
+FOREIGN_NAME = "rebound.test"
+
+FIND = """
+const [selector, label] = arguments;
+const scope = document.querySelector('dialog[open]') ?? document;
+const labelOf = (element) => element.getAttribute('aria-label') ?? element.closest('.field')?.firstChild.textContent
+    ?? (element.closest('label') ?? element).textContent;
+return [...scope.querySelectorAll(selector)].find((element) => labelOf(element).trim().startsWith(label));
+"""
+ROWS = """
+const rows = document.querySelectorAll(`table[aria-label="${arguments[0]}"] tbody tr`);
+return [...rows].map((row) => [...row.cells].map((cell) => cell.textContent.trim()));
+"""
+
+
+class Page:
+    """`with Page(address) as page:` opens a browser for the console at that host and port."""
+
+    def __init__(self, address):
+        self.address = address
+        options = webdriver.ChromeOptions()
+        options.binary_location = "/usr/bin/chromium"
+        # Chromium's sandbox does not start as root or in most containers. No other name resolves.
+        for flag in ("--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-proxy-server",
+                     "--disable-background-networking", "--window-size=1440,1040",
+                     f"--host-resolver-rules=MAP {FOREIGN_NAME} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"):
+            options.add_argument(flag)
+        options.set_capability("goog:loggingPrefs", {"browser": "SEVERE"})
+        self.driver = webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.driver.quit()
+
+    def script(self, source, *arguments):
+        return self.driver.execute_script(source, *arguments)
+
+    def open(self, route):
+        self.script("document.querySelector('dialog[open]')?.close()")
+        self.driver.get(f"http://{self.address}/#/{route}")
+
+    def text(self):
+        return self.script("return document.body.innerText")
+
+    def until(self, condition, what):
+        try:
+            return wait_for(condition, what, 30)
+        except AssertionError as error:
+            raise AssertionError(f"{error}; the page shows:\n{self.text()[:3000]}") from None
+
+    def see(self, *texts):
+        self.until(lambda: all(text in shown for shown in [self.text()] for text in texts), texts)
+
+    def rows(self, table, condition=bool):
+        """The cells of a table, once `condition` accepts them."""
+        return self.until(lambda: condition(rows := self.script(ROWS, table)) and [rows], f"the table of {table}")[0]
+
+    def find(self, selector, label):
+        """The first such element whose label begins so. An open dialog hides the others."""
+        return self.until(lambda: self.script(FIND, selector, label), f"{selector} {label!r}")
+
+    def press(self, label):
+        """Activates a button or a link by keyboard."""
+        self.find("button, a", label).send_keys(Keys.ENTER)
+
+    def fill(self, label, value):
+        self.find("input, textarea", label).send_keys(Keys.CONTROL, "a", Keys.NULL, str(value))
+
+    def choose(self, label, option):
+        self.find("select", label).send_keys(option)
+
+    def tick(self, label):
+        self.find("input", label).send_keys(Keys.SPACE)
+
+    def script_errors(self):
+        """What the browser has logged, other than requests that failed."""
+        return [entry["message"] for entry in self.driver.get_log("browser") if entry["source"] != "network"]
+
+    def picture(self, name):
+        if folder := os.environ.get("VARVE_SCREENSHOTS"):
+            self.driver.save_screenshot(str(pathlib.Path(folder) / f"{name}.png"))
