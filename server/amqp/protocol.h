@@ -28,7 +28,8 @@ inline constexpr uint16_t kProposedHeartbeatSeconds = 60;
 
 // What a client may use until its connection is open.
 inline constexpr uint32_t kMaxHandshakeFrameBytes = 16 * 1024;
-inline constexpr size_t kMaxHandshakeBytes = 64 * 1024;
+// The input buffer doubles, so this keeps it at 32 KiB.
+inline constexpr size_t kMaxHandshakeBytes = 24 * 1024;
 inline constexpr Nanos kHandshakeTimeout = 10 * kSecond;
 // How long the broker waits for connection.close-ok.
 inline constexpr Nanos kCloseTimeout = 3 * kSecond;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/used_rights.h"
 
 namespace varve::server::amqp {
 
@@ -286,6 +287,7 @@ void Session::OnLogin(const absl::StatusOr<Identity>& identity) {
     return Fail(failure, AddContext(identity.status(), "the login was refused"));
   }
   context_.identity = *identity;
+  UsedRights::Track(&context_);
   host_.user = identity->method == LoginMethod::kAnonymous ? std::string(kGuest) : identity->user;
   handshake_.AcceptLogin();
 }
@@ -309,10 +311,12 @@ void Session::OpenService() {
 
 void Session::CheckRevocation() {
   if (state_ != State::kOpen || shared_.security == nullptr) return;
+  absl::Status valid;
   const uint64_t revision = shared_.security->revision();
-  if (std::exchange(security_revision_, revision) == revision) return;
-  if (const absl::Status valid = shared_.security->CheckIdentity(context_.identity); !valid.ok())
-    Fail({ReplyCode::kConnectionForced, std::string(MessageOf(valid))}, valid);
+  if (std::exchange(security_revision_, revision) != revision)
+    valid = shared_.security->CheckIdentity(context_.identity);
+  if (valid.ok() && shared_.gate != nullptr) valid = UsedRights::Check(*shared_.gate, context_);
+  if (!valid.ok()) Fail({ReplyCode::kConnectionForced, std::string(MessageOf(valid))}, valid);
 }
 
 void Session::SetBlocked(const std::string* reason) {

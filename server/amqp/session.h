@@ -17,6 +17,10 @@
 #include "server/amqp/liveness.h"
 #include "server/api/security.h"
 
+namespace varve::server {
+class Gate;
+}
+
 namespace varve::server::amqp {
 
 // What all sessions of a listener share. It outlives them. Thread-safe.
@@ -25,6 +29,7 @@ struct SessionShared {
   Security* security;  // Null: as if authentication were off.
   const Clock& clock;
   AmqpMetrics metrics = {};
+  const Gate* gate = nullptr;  // Null: a connection outlives the rights that it has used.
 };
 
 struct SessionPeer {

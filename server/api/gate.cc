@@ -9,6 +9,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/security.h"
+#include "server/api/used_rights.h"
 
 namespace varve::server {
 namespace {
@@ -132,7 +133,13 @@ bool Gate::Allows(const RequestContext& context, Operation operation,
 
 absl::Status Gate::Authorize(const RequestContext& context, Operation operation,
                              const Resource& resource) const {
-  if (Allows(context, operation, resource)) return absl::OkStatus();
+  if (security_ == nullptr) return absl::OkStatus();
+  const uint64_t revision = security_->revision();
+  if (security_->Allows(context, operation, resource)) {
+    if (context.used_rights != nullptr && operation != Operation::kNone)
+      context.used_rights->Note(operation, resource, revision);
+    return absl::OkStatus();
+  }
   if (absl::Status invalid = security_->CheckIdentity(context.identity); !invalid.ok()) {
     if (ReasonOf(invalid) == Reason::UNAUTHENTICATED)
       security_->Audit(AuditKind::kLoginFailed, context, NameOf(context.identity.method),

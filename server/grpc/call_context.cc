@@ -8,6 +8,7 @@
 #include "common/base/host_port.h"
 #include "common/base/limits.h"
 #include "common/base/text.h"
+#include "server/api/used_rights.h"
 #include "server/grpc/call_logins.h"
 
 namespace varve::server {
@@ -67,6 +68,12 @@ RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorPart
                           : ToValidUtf8(id, limits::kMaxClientIdBytes);
   const std::string_view trace = MetadataValue(call, "traceparent");
   if (trace.size() <= kMaxTraceparentBytes && EscapeText(trace) == trace) context.trace = trace;
+  return context;
+}
+
+RequestContext StreamContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts) {
+  RequestContext context = ContextOf(call, parts);
+  UsedRights::Track(&context);
   return context;
 }
 

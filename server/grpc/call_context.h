@@ -28,11 +28,14 @@ class LocalCalls;
 // A unary call without a deadline gets this one; a stream may live this long at a time without any.
 inline constexpr Nanos kDefaultDeadline = 60 * kSecond;
 
-// A stream that can be asked to move its client elsewhere.
+// A stream that the listener can end.
 class MovableStream {
  public:
   virtual ~MovableStream() = default;
   virtual void Move() = 0;
+  // Users or ACLs have changed. The stream ends if it has used a right that is gone. It is called
+  // on the timers' executor.
+  virtual void CheckRights() {}
 };
 
 // The streams that are open, so that a drain can end them. Thread-safe; a stream takes itself out
@@ -52,10 +55,15 @@ class OpenStreams {
     std::lock_guard lock(mutex_);
     for (MovableStream* stream : streams_) stream->Move();
   }
+  // The same holds for CheckRights.
+  void CheckRights() {
+    std::lock_guard lock(mutex_);
+    for (MovableStream* stream : streams_) stream->CheckRights();
+  }
 
  private:
   std::mutex mutex_;
-  std::set<MovableStream*> streams_;  // only walked at a drain
+  std::set<MovableStream*> streams_;
 };
 
 // The ClientShare of each connection that has something in flight. gRPC shows no connections, so
@@ -84,6 +92,8 @@ struct DoorParts {
 };
 
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts);
+// The same, with UsedRights.
+RequestContext StreamContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts);
 
 }  // namespace varve::server
 

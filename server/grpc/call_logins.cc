@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/grpc/call_context.h"
 
 namespace varve::server {
 namespace {
@@ -27,9 +28,9 @@ absl::Status ConnectionGone() {
 
 }  // namespace
 
-CallLogins::CallLogins(const GrpcPort& port, Security* security, const Clock& clock,
-                       Executor& timers)
-    : port_(port), security_(security) {
+CallLogins::CallLogins(const GrpcPort& port, Security* security, OpenStreams& streams,
+                       const Clock& clock, Executor& timers)
+    : port_(port), security_(security), streams_(streams) {
   if (security_ == nullptr) return;
   liveness_->logins = this;
   watch_ = security_->Watch([&clock, &timers, liveness = liveness_] {
@@ -155,6 +156,7 @@ void CallLogins::OnConnectionEnd(const GrpcConnection& connection) {
 }
 
 void CallLogins::EndRevoked() {
+  streams_.CheckRights();
   const auto revoked = [this](const Identity& identity) {
     return !security_->CheckIdentity(identity).ok();
   };

@@ -19,16 +19,20 @@
 
 namespace varve::server {
 
+class OpenStreams;
+
 // Each call logs in by its `authorization` header or by its connection's certificate, so a proxy
 // may carry several users on one connection. The first login admits the connection, which then
 // counts against that user's quota. When a user or credential is removed, its calls are cancelled,
-// and a connection without a valid login is closed.
+// and a connection without a valid login is closed. When a right is removed, the streams that
+// have used it end.
 //
 // Thread-safe. The port must relay every connection, and report their ends to OnConnectionEnd.
 class CallLogins {
  public:
   // `security` is null if authentication is off. All arguments must outlive this object.
-  CallLogins(const GrpcPort& port, Security* security, const Clock& clock, Executor& timers);
+  CallLogins(const GrpcPort& port, Security* security, OpenStreams& streams, const Clock& clock,
+             Executor& timers);
   ~CallLogins();
 
   // Runs `done` once, within the call or on a worker. Without `needs_login` the call stays
@@ -70,6 +74,7 @@ class CallLogins {
 
   const GrpcPort& port_;
   Security* const security_;
+  OpenStreams& streams_;
   mutable std::mutex mutex_;  // guards both maps
   std::unordered_map<const grpc::ServerContextBase*, Call> calls_;
   std::unordered_map<const GrpcConnection*, ConnectionLogins> connections_;

@@ -4,13 +4,13 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/used_rights.h"
 
 namespace varve::server {
 
 GroupSessionStream* GroupSessionStream::Begin(const DoorParts& parts, GroupService& service,
                                               grpc::CallbackServerContext* call) {
-  const auto stream =
-      std::make_shared<GroupSessionStream>(parts, service, call, parts.clients.Of(*call));
+  const auto stream = std::make_shared<GroupSessionStream>(parts, service, call);
   stream->self_ = stream;
   parts.streams.Insert(stream.get());
   stream->outgoing_.ReadNext();
@@ -18,12 +18,13 @@ GroupSessionStream* GroupSessionStream::Begin(const DoorParts& parts, GroupServi
 }
 
 GroupSessionStream::GroupSessionStream(const DoorParts& parts, GroupService& service,
-                                       grpc::CallbackServerContext* call, const ClientRef& client)
+                                       grpc::CallbackServerContext* call)
     : parts_(parts),
       service_(service),
       call_(call),
-      incoming_(parts, client, std::bind_front(&GroupSessionStream::Ask, this)),
-      outgoing_(*this, parts.gate, client, incoming_.buffer()) {}
+      context_(StreamContextOf(*call, parts)),
+      incoming_(parts, context_.client, std::bind_front(&GroupSessionStream::Ask, this)),
+      outgoing_(*this, parts.gate, context_.client, incoming_.buffer()) {}
 
 void GroupSessionStream::OnReadDone(bool ok) {
   if (ok) return incoming_.Decode();
@@ -39,6 +40,7 @@ void GroupSessionStream::Ask(const absl::Status& decoded,
   absl::StatusOr<HeartbeatRequest> request = decoded.ok() ? server::FromProto(message) : decoded;
   if (!request.ok()) return Stop(ToGrpcStatus(request.status()));
   RequestContext context = ContextOf(*call_, parts_);
+  context.used_rights = context_.used_rights;
   uint64_t number = 0;
   {
     std::lock_guard lock(mutex_);
@@ -94,6 +96,11 @@ void GroupSessionStream::OnCancel() {
 
 void GroupSessionStream::Move() {
   Stop(ToGrpcStatus(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping")));
+}
+
+void GroupSessionStream::CheckRights() {
+  const absl::Status rights = UsedRights::Check(parts_.gate, context_);
+  if (!rights.ok()) Stop(ToGrpcStatus(rights));
 }
 
 void GroupSessionStream::OnDone() {

@@ -18,7 +18,8 @@ namespace varve::server {
 
 // Each heartbeat is a request of its own to the service, with a deadline of its own. The call ends
 // when the client has half-closed and every heartbeat is answered, with the status of the first
-// heartbeat that is refused, and on Move. It lives until the call is done and nobody answers it.
+// heartbeat that is refused, on Move, and when it has lost a right. It lives until the call is done
+// and nobody answers it.
 class GroupSessionStream final
     : public grpc::ServerBidiReactor<grpc::ByteBuffer, varve::v1::HeartbeatReply>,
       public MovableStream,
@@ -27,13 +28,14 @@ class GroupSessionStream final
   static GroupSessionStream* Begin(const DoorParts& parts, GroupService& service,
                                    grpc::CallbackServerContext* call);
   GroupSessionStream(const DoorParts& parts, GroupService& service,
-                     grpc::CallbackServerContext* call, const ClientRef& client);
+                     grpc::CallbackServerContext* call);
 
   void OnReadDone(bool ok) override;
   void OnWriteDone(bool ok) override { outgoing_.Written(ok); }
   void OnCancel() override;
   void OnDone() override;
   void Move() override;
+  void CheckRights() override;
 
  private:
   void Ask(const absl::Status& decoded, const varve::v1::HeartbeatRequest& message);
@@ -45,6 +47,7 @@ class GroupSessionStream final
   const DoorParts parts_;
   GroupService& service_;
   grpc::CallbackServerContext* const call_;
+  const RequestContext context_;  // Its UsedRights are those of all heartbeats.
   Incoming<varve::v1::HeartbeatRequest> incoming_;
   Outgoing<GroupSessionStream, varve::v1::HeartbeatReply> outgoing_;
   std::shared_ptr<GroupSessionStream> self_;

@@ -86,7 +86,7 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
   Security* security = parts_.gate.security();
   if (security != nullptr && security->mode() == AuthenticationMode::kOff) security = nullptr;
   if (security != nullptr || options.tls != nullptr)
-    logins_ = std::make_unique<CallLogins>(port_, security, parts_.clock, parts_.timers);
+    logins_ = std::make_unique<CallLogins>(port_, security, streams_, parts_.clock, parts_.timers);
   parts_.logins = logins_.get();
   return port_.Open(
       {.acceptor = {.name = "grpc",

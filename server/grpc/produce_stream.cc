@@ -5,17 +5,18 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/used_rights.h"
 
 namespace varve::server {
 
 ProduceStream::ProduceStream(const DoorParts& parts, grpc::CallbackServerContext* call)
     : parts_(parts),
-      context_(ContextOf(*call, parts)),
+      context_(StreamContextOf(*call, parts)),
       incoming_(parts, context_.client, std::bind_front(&ProduceStream::OnMessage, this)),
       outgoing_(*this, parts.gate, context_.client, incoming_.buffer()),
       self_(std::make_shared<ProduceStream*>(this)) {
   parts_.streams.Insert(this);
-  auto session = parts_.service.OpenProduce(std::move(context_), *this);
+  auto session = parts_.service.OpenProduce(context_, *this);
   if (!session.ok()) {
     outgoing_.End(ToGrpcStatus(session.status()));
     return;
@@ -44,24 +45,45 @@ void ProduceStream::Watch() {
 }
 
 void ProduceStream::OnReadDone(bool ok) {
-  if (!ok) return Release();
+  if (!ok) return EndInput(grpc::Status::OK);
   incoming_.Decode();
 }
 
 void ProduceStream::OnMessage(const absl::Status& decoded,
                               const varve::v1::ProduceStreamRequest& request) {
-  if (!decoded.ok()) return Fail(decoded);
+  if (!decoded.ok()) return EndInput(ToGrpcStatus(decoded));
   if (request.message_case() == varve::v1::ProduceStreamRequest::MESSAGE_NOT_SET)
-    return Fail(MakeError(Reason::INVALID_REQUEST, "a message holds neither open nor batch"));
-  Handle(request);
+    return EndInput(
+        ToGrpcStatus(MakeError(Reason::INVALID_REQUEST, "a message holds neither open nor batch")));
+  {
+    const std::lock_guard lock(input_mutex_);
+    if (input_ended_) return;
+    Handle(request);
+  }
   outgoing_.ReadNext();
 }
 
-// The refusal is about one message, and says nothing of the batches before it: the stream reads no
-// more, and ends when they are acknowledged.
-void ProduceStream::Fail(const absl::Status& why) {
-  end_ = ToGrpcStatus(why);
+// An error says nothing of the batches that the stream has taken, so they are acknowledged first.
+void ProduceStream::EndInput(grpc::Status status) {
+  {
+    const std::lock_guard lock(input_mutex_);
+    if (std::exchange(input_ended_, true)) return;
+    end_ = std::move(status);
+  }
   Release();
+}
+
+// A client that follows `moved` takes its other topics to a new stream, and sees no error for them.
+void ProduceStream::CheckRights() {
+  if (lost_right_) return;
+  const absl::Status rights = UsedRights::Check(parts_.gate, context_);
+  if (rights.ok()) return;
+  lost_right_ = true;
+  OnMoved(std::string(MessageOf(rights)));
+  parts_.timers.RunAt(parts_.clock.Now() + kLostRightPatience,
+                      [weak = std::weak_ptr(self_), status = ToGrpcStatus(rights)] {
+                        if (auto self = weak.lock()) (*self)->EndInput(status);
+                      });
 }
 
 void ProduceStream::Handle(const varve::v1::ProduceStreamRequest& request) {

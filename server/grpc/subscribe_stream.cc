@@ -6,12 +6,13 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/used_rights.h"
 
 namespace varve::server {
 
 SubscribeStream::SubscribeStream(const DoorParts& parts, grpc::CallbackServerContext* call)
     : parts_(parts),
-      context_(ContextOf(*call, parts)),
+      context_(StreamContextOf(*call, parts)),
       incoming_(parts, context_.client, std::bind_front(&SubscribeStream::OnMessage, this)),
       outgoing_(*this, parts.gate, context_.client, incoming_.buffer()),
       self_(std::make_shared<SubscribeStream*>(this)) {
@@ -97,7 +98,7 @@ bool SubscribeStream::HandleOpen(const varve::v1::SubscribeOpen& open) {
   SubscribeOptions options{open.max_message_bytes(),
                            *isolation,
                            {open.required_features().begin(), open.required_features().end()}};
-  auto session = parts_.service.OpenSubscribe(std::move(context_), std::move(options), *this);
+  auto session = parts_.service.OpenSubscribe(context_, std::move(options), *this);
   if (!session.ok()) return Fail(session.status());
   session_ = std::move(*session);
   opened_.store(true);
@@ -129,6 +130,14 @@ void SubscribeStream::OnDone() {
 
 void SubscribeStream::Move() {
   outgoing_.End(ToGrpcStatus(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping")));
+}
+
+// The session has ended the partitions concerned with PERMISSION_DENIED. The stream's own status is
+// retryable, because clients apply it to all other partitions.
+void SubscribeStream::CheckRights() {
+  const absl::Status rights = UsedRights::Check(parts_.gate, context_);
+  if (!rights.ok())
+    outgoing_.End(ToGrpcStatus(MakeErrorText(Reason::UNAVAILABLE, MessageOf(rights))));
 }
 
 // --- Watching for clients that do nothing

@@ -14,7 +14,7 @@
 namespace varve::server {
 
 // Deletes itself when the call is done. The call ends when the client half-closes, when it opens
-// nothing in time, or when it leaves a message unread for a minute.
+// nothing in time, when it leaves a message unread for a minute, or when it has lost a right.
 class SubscribeStream final
     : public grpc::ServerBidiReactor<grpc::ByteBuffer, varve::v1::SubscribeReply>,
       public SubscribeEvents,
@@ -42,6 +42,7 @@ class SubscribeStream final
   void OnEnd(uint32_t handle, uint64_t generation, const ReadPoint& next,
              absl::Status why) override;
   void Move() override;
+  void CheckRights() override;
 
  private:
   void OnMessage(const absl::Status& decoded, const varve::v1::SubscribeRequest& request);
@@ -56,7 +57,7 @@ class SubscribeStream final
   void Watch();
 
   const DoorParts parts_;
-  RequestContext context_;
+  const RequestContext context_;
   std::unique_ptr<SubscribeSession> session_;  // after open
   Incoming<varve::v1::SubscribeRequest> incoming_;
   Outgoing<SubscribeStream, varve::v1::SubscribeReply> outgoing_;

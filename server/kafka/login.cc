@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/used_rights.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -23,6 +24,7 @@ Security* SecurityIfOn(const Services& services) {
 Login::Login(const Services& services, const Clock& clock, std::shared_ptr<Executor> executor,
              LoginPeer peer, Nanos lifetime)
     : security_(SecurityIfOn(services)),
+      gate_(services.gate),
       clock_(clock),
       executor_(std::move(executor)),
       certificate_name_(std::move(peer.certificate_name)),
@@ -35,8 +37,12 @@ Login::Login(const Services& services, const Clock& clock, std::shared_ptr<Execu
 }
 
 bool Login::trusted() const {
-  return security_ == nullptr || accepted_ || !certificate_name_.empty() ||
-         security_->mode() != AuthenticationMode::kRequired;
+  if (security_ == nullptr || accepted_ || security_->mode() != AuthenticationMode::kRequired)
+    return true;
+  // The certificate of a deleted user still passes the TLS handshake.
+  return !certificate_name_.empty() &&
+         security_->AllowsUser(certificate_name_, context_.origin.address, Operation::kNone,
+                               kClusterResource);
 }
 
 std::vector<std::string> Login::Mechanisms() const {
@@ -118,6 +124,7 @@ absl::StatusOr<std::string> Login::Complete(const absl::StatusOr<Identity>& iden
 
 absl::Status Login::Accept(Identity identity) {
   context_.identity = std::move(identity);
+  UsedRights::Track(&context_);
   checked_revision_.reset();
   if (!accepted_) {
     VARVE_ASSIGN_OR_RETURN(connection_permit_, security_->quotas().OpenConnection(context_));
@@ -167,6 +174,8 @@ absl::Status Login::Check(MonoTime now) {
   }
   return accepted_ ? CheckRevocation() : absl::OkStatus();
 }
+
+absl::Status Login::CheckUsedRights() const { return UsedRights::Check(gate_, context_); }
 
 void Login::End() {
   ended_ = true;

@@ -62,6 +62,8 @@ class Login {
   absl::Status AdmitRequest();
   // Call it every second. Fails if the login is overdue or has been revoked.
   absl::Status Check(MonoTime now);
+  // Fails, once for each, if the user has lost a right that this connection has used.
+  absl::Status CheckUsedRights() const;
   // Releases what must not outlive the broker.
   void End();
 
@@ -79,6 +81,7 @@ class Login {
   absl::Status Audited(absl::Status failure) const;
 
   Security* const security_;  // Null while authentication is off.
+  const Gate& gate_;
   const Clock& clock_;
   const std::shared_ptr<Executor> executor_;
   const std::string certificate_name_;

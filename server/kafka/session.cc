@@ -15,6 +15,9 @@ namespace {
 // Fetch, JoinGroup and SyncGroup wait for other clients, possibly for minutes.
 bool IsLongPoll(int16_t api_key) { return api_key == 1 || api_key == 11 || api_key == 14; }
 
+// For the requests in flight on a connection that has lost a right.
+constexpr Nanos kLostRightGrace = 2 * kSecond;
+
 }  // namespace
 
 SessionShared::SessionShared(const ApiTable& table, Services all_services, const Clock& time,
@@ -65,7 +68,16 @@ void Session::ReceiveRawToken(std::string_view token) {
 
 void Session::CheckLogin(MonoTime now) {
   if (closed()) return;
-  if (const absl::Status valid = login_.Check(now); !valid.ok()) Close(valid);
+  if (const absl::Status valid = login_.Check(now); !valid.ok()) return Close(valid);
+  if (close_at_) return now < *close_at_ ? void() : Close(absl::Status(refusal_));
+  absl::Status rights = login_.CheckUsedRights();
+  if (rights.ok()) return;
+  // Requests in flight may rely on other rights, and the client must learn their outcome.
+  refusal_ = std::move(rights);
+  waiting_.reset();
+  close_at_ = now + kLostRightGrace;
+  EndLongPolls();
+  ScheduleProgress();
 }
 
 Nanos Session::Throttle(Traffic traffic, size_t bytes) {

@@ -76,7 +76,8 @@ class Session : public std::enable_shared_from_this<Session> {
 
   // Takes a request without its length prefix.
   void Receive(SharedBytes frame);
-  // Call it every second. It closes the session if its login is overdue or has been revoked.
+  // Call it every second. It closes the session if its login is overdue or has been revoked, or if
+  // it has used a right that its user has lost.
   void CheckLogin(MonoTime now);
   // Makes requests that wait for other clients end with a retriable error, from now on.
   void EndLongPolls();
@@ -121,6 +122,7 @@ class Session : public std::enable_shared_from_this<Session> {
   std::deque<InFlight> in_flight_;
   uint64_t first_number_ = 0;  // The number of in_flight_.front().
   absl::Status refusal_;
+  std::optional<MonoTime> close_at_;  // After a lost right, for requests that do not end.
   bool checking_token_ = false;
   std::optional<MonoTime> paused_until_;
   bool has_produced_ = false;

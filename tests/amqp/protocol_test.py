@@ -71,7 +71,7 @@ def test_a_client_gets_little_before_it_logs_in():
         with contextlib.suppress(ConnectionError):
             client.send(PROTOCOL_HEADER, frame(HEARTBEAT, 0, b"") * 9000)
         client.await_end()
-    logged("more than 65536 bytes before its connection was open")
+    logged("more than 24576 bytes before its connection was open")
 
 
 @varve_only

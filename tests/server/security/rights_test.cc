@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "server/api/used_rights.h"
 #include "tests/server/security/security_fixture.h"
 
 namespace varve::server {
@@ -110,6 +111,31 @@ TEST_F(RightsTest, EveryRowRefusesAUserWhoLacksOneOfItsRights) {
       EXPECT_EQ(audited_.back().action, NameOf(needed[i].operation));
     }
   }
+}
+
+TEST_F(RightsTest, AConnectionRemembersTheRightsThatItUsedLast) {
+  constexpr Resource::Kind kGroup = Resource::Kind::kGroup;
+  RequestContext ann = NewUser("ann");
+  UsedRights::Track(&ann);
+  Grant({AclFor("ann", Operation::kRead, kGroup, "*")});
+  const auto use = [&](const std::string& name) {
+    EXPECT_TRUE(gate_.Authorize(ann, Operation::kRead, {kGroup, name}).ok());
+  };
+  const auto deny = [&](const std::string& name) {
+    Grant({AclFor("ann", Operation::kRead, kGroup, name, /*allow=*/false)});
+    return ReasonOf(UsedRights::Check(gate_, ann));
+  };
+  use("early");
+  constexpr size_t kMany = 2 * UsedRights::kGenerationBytes / UsedRights::kBytesPerRight;
+  for (size_t i = 0; i < kMany; ++i) {
+    use(StrCat("group", i));
+    if (i % 1000 == 0) use("regular");
+  }
+  EXPECT_EQ(deny("unused"), Reason::OK);
+  EXPECT_EQ(deny("early"), Reason::OK);
+  EXPECT_EQ(deny("regular"), Reason::PERMISSION_DENIED);
+  EXPECT_TRUE(UsedRights::Check(gate_, ann).ok());
+  EXPECT_EQ(deny(StrCat("group", kMany - 1000)), Reason::PERMISSION_DENIED);
 }
 
 TEST_F(RightsTest, NoAclOpensAnInternalTopic) {

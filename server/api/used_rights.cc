@@ -1,0 +1,59 @@
+#include "server/api/used_rights.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "server/api/gate.h"
+#include "server/api/security.h"
+
+namespace varve::server {
+
+void UsedRights::Track(RequestContext* context) {
+  if (context->identity.method != LoginMethod::kAnonymous && context->used_rights == nullptr)
+    context->used_rights = std::make_shared<UsedRights>();
+}
+
+void UsedRights::Note(Operation operation, const Resource& resource, uint64_t revision) {
+  const std::lock_guard lock(mutex_);
+  if (recent_.contains(std::tuple(operation, resource.kind, resource.name))) return;
+  if (recent_bytes_ >= kGenerationBytes) {
+    older_ = std::exchange(recent_, {});
+    recent_bytes_ = 0;
+  }
+  recent_.emplace(operation, resource.kind, std::string(resource.name));
+  recent_bytes_ += kBytesPerRight + resource.name.size();
+  // The right may have been removed, and the others checked, since it was granted.
+  valid_at_.store(std::min(valid_at_.load(), revision));
+}
+
+std::optional<UsedRights::Right> UsedRights::TakeLost(const Gate& gate,
+                                                      const RequestContext& context) {
+  const std::lock_guard lock(mutex_);
+  const uint64_t revision = gate.security()->revision();
+  for (const RightSet* rights : {&recent_, &older_}) {
+    for (const Right& right : *rights) {
+      const auto& [operation, kind, name] = right;
+      if (gate.Allows(context, operation, {kind, name})) continue;
+      Right lost = right;
+      recent_.erase(lost);
+      older_.erase(lost);
+      return lost;
+    }
+  }
+  valid_at_.store(revision);
+  return std::nullopt;
+}
+
+absl::Status UsedRights::Check(const Gate& gate, const RequestContext& context) {
+  UsedRights* used = context.used_rights.get();
+  const Security* security = gate.security();
+  if (used == nullptr || security == nullptr || used->valid_at_.load() == security->revision())
+    return absl::OkStatus();
+  const std::optional<Right> lost = used->TakeLost(gate, context);
+  if (!lost || !security->CheckIdentity(context.identity).ok()) return absl::OkStatus();
+  const auto& [operation, kind, name] = *lost;
+  return gate.Authorize(context, operation, {kind, name});
+}
+
+}  // namespace varve::server

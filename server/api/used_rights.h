@@ -1,0 +1,58 @@
+// UsedRights: the rights that one connection or stream has used.
+#ifndef VARVE_SERVER_API_USED_RIGHTS_H_
+#define VARVE_SERVER_API_USED_RIGHTS_H_
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <tuple>
+
+#include "absl/status/status.h"
+#include "server/api/request_context.h"
+
+namespace varve::server {
+
+class Gate;
+
+// A listener uses it to end a connection or stream when its user loses a right. It only decides
+// about that: the Gate checks every request whatever is noted here. Thread-safe.
+class UsedRights {
+ public:
+  // It remembers at least the most recently used rights of this size, and at most twice as much.
+  static constexpr size_t kGenerationBytes = 128 << 10;
+  // The size of a right, besides the name of its resource.
+  static constexpr size_t kBytesPerRight = 96;
+
+  // Makes the Gate note the rights that it grants to `context` and to its later copies. It does
+  // nothing for an anonymous client, or if the context has its UsedRights already.
+  static void Track(RequestContext* context);
+  // Returns the Gate's denial of a right that `context` has used and no longer has, and forgets
+  // that right. Returns OK if the login itself is gone; the listener learns that from
+  // Security::CheckIdentity. It takes no lock while no user or ACL has changed.
+  static absl::Status Check(const Gate& gate, const RequestContext& context);
+
+  // `revision` is that of the Security before the right was granted.
+  void Note(Operation operation, const Resource& resource, uint64_t revision);
+
+ private:
+  using Right = std::tuple<Operation, Resource::Kind, std::string>;
+  using RightSet = std::set<Right, std::less<>>;
+
+  std::optional<Right> TakeLost(const Gate& gate, const RequestContext& context);
+
+  std::mutex mutex_;  // guards the sets, and the writes of valid_at_
+  RightSet recent_;
+  RightSet older_;
+  size_t recent_bytes_ = 0;
+  std::atomic<uint64_t> valid_at_{0};  // If this is the current revision, no right is lost.
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_USED_RIGHTS_H_
