@@ -12,6 +12,7 @@
 
 #include "common/base/error.h"
 #include "server/asio/io_thread.h"
+#include "server/asio/plaintext_refusal.h"
 #include "server/asio/tcp_stream.h"
 #include "server/asio/tls_stream.h"
 #include "server/tls/certificate_store.h"
@@ -161,8 +162,10 @@ class AsioServer final : public StreamServer {
     };
     if (!BeginsWithTls(descriptor)) {
       if (options_.tls->accepts_plaintext()) return serve(*tcp);
-      (*tcp)->Close("");
-      return refuse(MakeErrorText(Reason::INVALID_REQUEST, kPlaintextOnTlsPort));
+      options_.tls->NoteRefusal(options_.name, (*tcp)->peer().address, kPlaintextOnTlsPort);
+      return worker.Start(id,
+                          NewPlaintextRefusal({*tcp, worker.thread, RealClock().Now(), on_closed},
+                                              options_.explain_plaintext));
     }
     const auto tls = std::make_shared<TlsStream>(*tcp, options_.tls->Context(TlsPort::kClient));
     worker.Start(id, std::make_shared<PendingHandshake>(

@@ -41,6 +41,10 @@ struct AcceptedStream {
   std::function<void(const absl::Status& why)> on_closed;
 };
 
+// Tells a client that sent plaintext, in its protocol, that the port requires TLS. It removes what
+// it has read from `input`, appends to `output`, and returns true when the connection must close.
+using PlaintextExplainer = std::function<bool(std::string_view* input, std::string* output)>;
+
 struct StreamServerOptions {
   std::string name;  // Of the threads: "kafka".
   size_t threads = 1;
@@ -48,6 +52,7 @@ struct StreamServerOptions {
   // Null if the port is plaintext. It must outlive the server. It counts and logs the failed
   // handshakes.
   CertificateStore* tls = nullptr;
+  PlaintextExplainer explain_plaintext;  // If it is null, such a connection is only closed.
   // For metrics; called from any thread. `on_failed` is called for each connection that ends with
   // an error other than STARTING or SHUTTING_DOWN.
   std::function<void(size_t open)> on_connection_count;

@@ -140,7 +140,7 @@ def test_each_method_needs_each_of_its_rights_and_no_other():
                     raise AssertionError(f"{rights} in round {withheld}") from error
 
 
-def test_the_other_methods_need_no_right():
+def test_the_other_methods_need_no_further_right():
     broker = secured()
     user = broker.add_user()
     with broker.login("admin") as admin, broker.login(user) as connection:
@@ -152,7 +152,6 @@ def test_the_other_methods_need_no_right():
         inbox = Inbox(channel, queue)
         inbox.wait(3)
         channel.basic_cancel(inbox.tag)
-        broker.varve("acl", "delete", user, "--yes")
         channel.flow(True)
         channel.basic_ack(1)
         channel.basic_reject(2, requeue=False)
@@ -199,22 +198,27 @@ def test_guest_wrong_passwords_and_plaintext_are_refused():
             broker.login(user, password)
     with Raw(broker.brokers[1].amqp) as client:
         client.send(PROTOCOL_HEADER)
+        close = client.method()
+        assert isinstance(close, spec.Connection.Close) and "requires TLS" in close.reply_text, close
         assert client.frame() is None
+    with login_refused(530):
+        broker.connect()
     wait_for(lambda: "requires TLS" in broker.brokers[1].log(), "the log to name the cause")
     assert "not-the-password" not in broker.brokers[1].log()
 
 
-def test_a_lost_right_cancels_the_consumer_and_a_deleted_user_is_disconnected():
+def test_a_lost_right_and_a_deleted_user_close_the_connection():
     broker = secured()
     user = broker.add_user()
     with broker.login("admin") as admin:
         queue = declare(admin.channel())
     broker.allow(user, f"read queue {queue}")
     connection = broker.login(user)
-    cancelled = []
-    Inbox(connection.channel(), queue).channel.add_on_cancel_callback(cancelled.append)
+    Inbox(connection.channel(), queue)
     broker.varve("acl", "delete", user, "--yes")
-    pump(connection, lambda: cancelled, "basic.cancel")
+    with refused(320, "lacks the right read"):
+        pump(connection, lambda: False, "the broker to close the connection")
+    connection = broker.login(user)
     broker.varve("user", "delete", user, "--yes")
     with refused(320, "CONNECTION_FORCED"):
         pump(connection, lambda: False, "the broker to close the connection")

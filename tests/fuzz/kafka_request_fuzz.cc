@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "server/kafka/codec.h"
 #include "server/kafka/frame_reader.h"
+#include "server/kafka/tls_advice.h"
 #include "server/kafka/wire/all.h"
 
 namespace varve::server::kafka {
@@ -79,5 +80,9 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
     varve::server::kafka::ReadFrames(reader, {reinterpret_cast<const char*>(data), size});
   }
   VARVE_CHECK(used->load() == 0);
+  std::string_view plaintext(reinterpret_cast<const char*>(data), size);
+  std::string advice;
+  varve::server::kafka::AdviseTls(&plaintext, &advice);
+  VARVE_CHECK(advice.size() <= 256 + 2 * size);
   return 0;
 }

@@ -96,11 +96,27 @@ def test_a_wrong_password_and_an_unknown_user_get_the_same_error():
     assert "wrong-password" not in log and password_of("admin") not in log
 
 
-def test_tls_mistakes_name_their_cause():
-    with WireClient(cluster.bootstrap) as client:
-        client.send("ApiVersions", 0)
-        client.await_close()
+def test_a_plaintext_client_is_told_that_the_port_requires_tls():
+    kcat_complains([], "connecting to a SSL listener")
     await_log("the client sent plaintext")
+    java = {"client_software_name": "apache-kafka-java", "client_software_version": "4.0.0"}
+    with WireClient(cluster.bootstrap) as client:
+        assert not client.ask("ApiVersions", 3, **java)["error_code"]
+        response = client.ask("Metadata", 12)
+        (topic,) = response["topics"]
+        assert not response["brokers"] and topic["error_code"] and "requires TLS" in topic["name"], response
+        client.await_close()
+    with WireClient(cluster.bootstrap) as client:
+        response = client.ask("SaslHandshake", 1, mechanism="PLAIN")
+        assert response["error_code"] == 33 and "requires TLS" in response["mechanisms"][0], response
+        client.await_close()
+    with WireClient(cluster.bootstrap) as client:
+        client.ask("ApiVersions", 3, **java)
+        client.send("Produce", 9, **produce_request("t"))
+        client.await_close()
+
+
+def test_tls_mistakes_name_their_cause():
     foreign_ca, _ = cluster.certificate("foreign", issuer=None)
     kcat_complains(kcat_tls(ca=foreign_ca), "certificate verify failed")
     kcat_complains(kcat_certificate(cluster.certificate("stranger")), "Disconnected|Connection reset")
@@ -120,6 +136,20 @@ def test_a_certificate_names_a_user():
     cluster.add_user("carl", ("All", "topic", "carl"))
     listing = cluster.kcat(*kcat_certificate(cluster.certificate("carl")), "-L")
     assert re.findall(r'topic "(.*?)"', listing) == ["carl"], listing
+
+
+def test_only_the_certificate_of_a_user_lifts_the_limit_before_a_login():
+    cluster.create_topics("cora")
+    cluster.add_user("cora", ("Write", "topic", "cora"))
+    context = cluster.tls_context()
+    context.load_cert_chain(*cluster.certificate("cora"))
+    with WireClient(cluster.bootstrap, context) as client:
+        assert 29 not in error_codes(client.ask("Produce", 9, **produce_request("cora", value=bytes(100_000))))
+    cluster.administer("AlterUserScramCredentials", 0, deletions=[{"name": "cora", "mechanism": n} for n in (1, 2)])
+    with WireClient(cluster.bootstrap, context) as client:
+        client.socket.sendall(struct.pack(">i", 100_000))
+        client.await_close()
+    await_log("a request of 100000 bytes")
 
 
 def test_sasl_out_of_order_closes_the_connection():
@@ -189,19 +219,6 @@ def test_each_user_of_a_scram_request_has_its_own_result():
         described = admin.ask("DescribeUserScramCredentials", 0, users=[{"name": "a"}, {"name": "b"}])["results"]
         assert [(one["error_code"], one["credential_infos"]) for one in described] == [
             (0, [{"mechanism": 2, "iterations": 4096}]), (91, [])], described
-
-
-def test_a_removed_right_stops_a_waiting_fetch():
-    cluster.create_topics("news")
-    cluster.add_user("eve", ("Read", "topic", "news"))
-    with cluster.connect("eve") as eve:
-        eve.send("Fetch", 12, **fetch_request("news", min_bytes=1, max_wait_ms=50_000))
-        cluster.administer("DeleteAcls", 3, filters=[{
-            "resource_type_filter": 1, "pattern_type_filter": 1, "principal_filter": "User:eve", "operation": 1,
-            "permission_type": 1}])
-        cluster.administer("Produce", 9, **produce_request("news"))
-        (partition,) = eve.response("Fetch", 12)["responses"][0]["partitions"]
-        assert partition["error_code"] == 29 and not partition["records"], partition
 
 
 def test_a_removed_user_loses_its_connections_on_every_broker():

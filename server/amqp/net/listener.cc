@@ -92,12 +92,24 @@ class Connection final : public StreamConnection {
   bool closed_ = false;
 };
 
+// connection.start would make the client send its password, so connection.close takes its place.
+bool AdviseAmqps(std::string_view* /*input*/, std::string* output) {
+  const Failure failure{ReplyCode::kNotAllowed, "this port requires TLS: connect with amqps://"};
+  const std::string text = failure.ReplyText();
+  FrameWriter writer;
+  writer.WriteMethod(0, ConnectionClose{{}, static_cast<uint16_t>(failure.code), text, 0});
+  for (const SharedBytes& piece : writer.Take()) *output += piece.view();
+  return true;
+}
+
 class StreamListener final : public Listener {
  public:
   StreamListener(std::unique_ptr<Acceptor> acceptor, Services services, StreamServerOptions options)
       : shared_{*services.queues, services.security, RealClock()} {
+    shared_.gate = &services.gate;
     AmqpMetrics& metrics = shared_.metrics;
     options.tick = kTick;
+    options.explain_plaintext = AdviseAmqps;
     options.on_connection_count = [&metrics](size_t open) {
       metrics.connections = static_cast<int64_t>(open);
     };

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "server/kafka/net/connection.h"
+#include "server/kafka/tls_advice.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -17,6 +18,7 @@ class StreamListener final : public Listener {
                                                          options.handlers)} {
     StreamServerOptions server = std::move(options.server);
     server.tick = std::min(kSecond, std::min(options.idle_timeout, options.stall_timeout) / 2);
+    server.explain_plaintext = AdviseTls;
     KafkaMetrics& counted = shared_.sessions->metrics;
     server.on_connection_count = [&counted](size_t open) {
       counted.connections = static_cast<int64_t>(open);

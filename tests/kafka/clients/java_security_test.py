@@ -1,14 +1,14 @@
 """Kafka's Java tools against a broker that requires TLS and a login."""
-from java_programs import tool, write_properties
+from java_programs import TOOLS, service, tool, write_properties
 from kafka_cluster import main
 from secure_cluster import MECHANISMS, SecureCluster, password_of
 
 
-def login(cluster, user, mechanism):
+def login(cluster, user, mechanism, protocol="SASL_SSL"):
     """Returns the arguments that make a tool log in."""
     module = "plain.PlainLoginModule" if mechanism == "PLAIN" else "scram.ScramLoginModule"
     return ["--command-config", write_properties(cluster.directory / "client.properties", {
-        "security.protocol": "SASL_SSL", "sasl.mechanism": mechanism,
+        "security.protocol": protocol, "sasl.mechanism": mechanism,
         "ssl.truststore.type": "PEM", "ssl.truststore.location": cluster.ca,
         "sasl.jaas.config": f'org.apache.kafka.common.security.{module} required username="{user}" '
                             f'password="{password_of(user)}";'})]
@@ -38,6 +38,15 @@ def test_tools_administer_users_that_log_in_with_each_mechanism():
         assert "PartitionCount: 1" in run("admin", plain, "topics", "--describe", "--topic", "t")
         run("admin", plain, "acls", "--remove", "--force", "--topic", "t")
         assert run("ann", plain, "topics", "--list").split() == []
+
+
+def test_a_client_without_tls_prints_the_cause():
+    with SecureCluster(tls=True) as cluster:
+        for number, settings in enumerate([[], login(cluster, "admin", "PLAIN", "SASL_PLAINTEXT")]):
+            log = cluster.directory / f"consumer{number}"
+            with service(log, TOOLS["console-consumer"], "--bootstrap-server", cluster.bootstrap, "--topic", "t",
+                         *settings) as consumer:
+                consumer.until(lambda log=log: "this port requires TLS" in log.read_text(), "the cause")
 
 
 main(globals())

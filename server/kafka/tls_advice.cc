@@ -1,0 +1,78 @@
+#include "server/kafka/tls_advice.h"
+
+#include <utility>
+
+#include "server/kafka/codec.h"
+#include "server/kafka/wire/api_versions.h"
+#include "server/kafka/wire/metadata.h"
+#include "server/kafka/wire/sasl_handshake.h"
+
+namespace varve::server::kafka {
+namespace {
+
+constexpr char kTlsAdvice[] = "this port requires TLS: set security.protocol to SSL or SASL_SSL";
+// The first requests of a client are much shorter. Other protocols read as a huge length.
+constexpr size_t kMaxAdvisedRequestBytes = 2048;
+
+template <class Response>
+void AppendAdvice(const RequestHeader& header, Response response, std::string* output) {
+  const ApiInfo& api = Response::kApi;
+  if (header.version < api.min_version || header.version > api.max_version) return;
+  Encoder encoder = BeginResponse(api, header.version, header.correlation_id);
+  Visit(encoder, response);
+  for (const SharedBytes& piece : std::move(encoder).Finish()) *output += piece.view();
+}
+
+// Only the Java client gains from an answer. librdkafka suggests the cause itself if the connection
+// ends here, and other clients would wait for a timeout instead of failing at once.
+bool OfferAdviceApis(const RequestHeader& header, std::string_view frame, std::string* output) {
+  if (frame.find("apache-kafka-java") == std::string_view::npos) return false;
+  wire::ApiVersionsResponse response;
+  for (const ApiInfo* api : {&wire::kMetadataApi, &wire::kSaslHandshakeApi, &wire::kApiVersionsApi})
+    response.api_keys.push_back({api->key, api->min_version, api->max_version});
+  // KIP-511: a client that is too new gets version 0 and asks again.
+  RequestHeader answered = header;
+  if (header.version > wire::kApiVersionsApi.max_version) {
+    answered.version = 0;
+    response.error_code = ErrorCode::UNSUPPORTED_VERSION;
+  }
+  AppendAdvice(answered, std::move(response), output);
+  return true;
+}
+
+// Returns whether the client may send another request.
+bool AdviseOnRequest(std::string_view frame, std::string* output) {
+  const absl::StatusOr<RequestHeader> header = DecodeRequestHeader(frame);
+  if (!header.ok()) return false;
+  if (header->api_key == kApiVersionsKey) return OfferAdviceApis(*header, frame, output);
+  if (header->api_key == wire::kSaslHandshakeApi.key) {
+    wire::SaslHandshakeResponse response;
+    response.error_code = ErrorCode::UNSUPPORTED_SASL_MECHANISM;
+    response.mechanisms = {kTlsAdvice};
+    AppendAdvice(*header, std::move(response), output);
+  } else if (header->api_key == wire::kMetadataApi.key) {
+    // Clients do not take a response without brokers for the state of the cluster.
+    wire::MetadataResponse response;
+    auto& topic = response.topics.emplace_back();
+    topic.error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+    topic.name = kTlsAdvice;
+    AppendAdvice(*header, std::move(response), output);
+  }
+  return false;
+}
+
+}  // namespace
+
+bool AdviseTls(std::string_view* input, std::string* output) {
+  while (input->size() >= sizeof(uint32_t)) {
+    const size_t length = LoadBig<uint32_t>(input->data());
+    if (length > kMaxAdvisedRequestBytes) return true;
+    if (input->size() < sizeof(uint32_t) + length) break;
+    const std::string_view frame = input->substr(sizeof(uint32_t), length);
+    input->remove_prefix(sizeof(uint32_t) + length);
+    if (!AdviseOnRequest(frame, output)) return true;
+  }
+  return false;
+}
+
+}  // namespace varve::server::kafka
