@@ -49,6 +49,8 @@ absl::StatusOr<Subscription> UpdatedSubscription(Subscription wants,
         std::clamp(*request.rebalance_timeout, kMinSessionTimeout, kMaxProgressTimeout);
   if (request.topics) wants.topics = *request.topics;
   if (request.pattern) wants.pattern = *request.pattern;
+  wants.user = wants.pattern.empty() ? "" : request.user;
+  wants.address = wants.user.empty() ? "" : request.client_host;
   if (!request.assignor) return wants;
   if (*request.assignor != "uniform" && *request.assignor != "range")
     return MakeError(Reason::UNSUPPORTED_ASSIGNOR, "the assignors are \"uniform\" and \"range\"");

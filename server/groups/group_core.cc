@@ -282,9 +282,15 @@ void GroupCore::SetTopics(MonoTime now, std::shared_ptr<const TopicTable> topics
   for (auto& [name, group] : groups_) {
     if (!CheckTopics(group).ok()) continue;
     DropDeletedTopics(*before, &group);
-    for (auto& [member, known] : group.members) Resolve(&known);
+    // A change of rights can take a topic from one member and leave it to another.
+    bool same = true;
+    for (auto& [member, known] : group.members) {
+      const std::set<TopicId> former = std::exchange(known.topics, {});
+      Resolve(&known);
+      same = same && known.topics == former;
+    }
     // A coordinator that has just begun does not know by which topics the targets were made.
-    if (!group.topics.empty() && SubscribedTopics(group) == group.topics) continue;
+    if (same && !group.topics.empty() && SubscribedTopics(group) == group.topics) continue;
     Retarget(&group);
     Settle(now, &group);
   }
@@ -301,10 +307,13 @@ void GroupCore::Resolve(GroupMember* member) const {
   for (const std::string& name : member->subscription.topics)
     if (const auto at = topics_->topics.find(name); at != topics_->topics.end())
       member->topics.insert(at->second);
-  if (member->subscription.pattern.empty()) return;
-  const RE2 pattern(member->subscription.pattern, PatternOptions());
+  const Subscription& wants = member->subscription;
+  if (wants.pattern.empty()) return;
+  const RE2 pattern(wants.pattern, PatternOptions());
+  const bool sees_all = wants.user.empty() || !topics_->visible;
   for (const auto& [name, topic] : topics_->topics)
-    if (RE2::FullMatch(name, pattern)) member->topics.insert(topic);
+    if (RE2::FullMatch(name, pattern) && (sees_all || topics_->visible(wants, name)))
+      member->topics.insert(topic);
 }
 
 std::map<TopicId, uint32_t> GroupCore::SubscribedTopics(const Group& group) const {

@@ -182,6 +182,8 @@ std::string MemberValue(const GroupMember& member) {
   const Subscription& wants = member.subscription;
   for (const std::string& topic : wants.topics) value.add_topics(topic);
   value.set_pattern(wants.pattern);
+  value.set_user(wants.user);
+  value.set_address(wants.address);
   value.set_assignor(static_cast<state::GroupAssignor>(wants.assignor));
   value.set_session_timeout_ms(static_cast<uint32_t>(wants.session_timeout / kMillisecond));
   value.set_progress_timeout_ms(static_cast<uint32_t>(wants.progress_timeout / kMillisecond));
@@ -210,6 +212,8 @@ absl::Status ReadMemberValue(std::string_view value, GroupMember* member) {
   Subscription& wants = member->subscription;
   wants.topics = {in.topics().begin(), in.topics().end()};
   wants.pattern = in.pattern();
+  wants.user = in.user();
+  wants.address = in.address();
   wants.assignor = static_cast<Assignor>(in.assignor());
   wants.session_timeout = in.session_timeout_ms() * kMillisecond;
   wants.progress_timeout = in.progress_timeout_ms() * kMillisecond;

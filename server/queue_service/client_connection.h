@@ -74,6 +74,7 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
 
   [[nodiscard]] uint64_t id() const { return id_; }
   [[nodiscard]] const Identity& identity() const { return context_.identity; }
+  [[nodiscard]] const ClientOrigin& origin() const { return context_.origin; }
   [[nodiscard]] const absl::Status& lost() const { return lost_; }
   // The partitions in which the connection has declared an exclusive queue.
   std::bitset<kQueuesPartitions>& exclusive_partitions() { return exclusive_partitions_; }

@@ -7,6 +7,7 @@
 #include "common/base/text.h"
 #include "server/queues/queue_limits.h"
 #include "server/queues/queue_settings.h"
+#include "server/service/delegation.h"
 
 namespace varve::server::queueing {
 namespace {
@@ -26,6 +27,15 @@ absl::Status AuthorizeDefinition(const ChannelScope& scope, const pb::QueueDefin
   if (settings.topic.empty()) return absl::OkStatus();
   VARVE_RETURN_IF_ERROR(CheckTopicName(settings.topic));
   return scope.connection->Authorize(Operation::kRead, Resource::Kind::kTopic, settings.topic);
+}
+
+// TopicFeed reads the topic with the rights of this user.
+void RecordCreator(const ChannelScope& scope, pb::QueueDefinition* definition) {
+  if (queues::FindField(definition->arguments(), "x-varve-topic") == nullptr) return;
+  definition->set_creator(
+      DelegatingUser(scope.backend.parts().catalogue, scope.connection->identity()));
+  if (!definition->creator().empty())
+    definition->set_creator_address(scope.connection->origin().address);
 }
 
 // The last name of at most 255 bytes that sorts before `prefix`.
@@ -91,6 +101,7 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
           ? scope->AdmitQueue(Operation::kDescribe, asks_for_replies ? kDirectReplyTo : name)
           : AuthorizeDefinition(*scope, definition);
   if (!right.ok()) return reply(right);
+  RecordCreator(*scope, &definition);
   pb::QueueCommand command = scope->CommandFor(name);
   if (asks_for_replies) command.set_connection(0);
   command.mutable_declare()->set_passive(request.passive || reserved);

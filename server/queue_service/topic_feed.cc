@@ -4,6 +4,9 @@
 #include <map>
 
 #include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/api/gate.h"
+#include "server/api/security.h"
 #include "server/cluster/cluster_view.h"
 #include "server/service/offset_lookup.h"
 
@@ -30,6 +33,27 @@ bool TopicFeed::IsFull() const {
   };
   return ready_ >= limit(settings_.max_length, kFeedReadyMessages) ||
          ready_bytes_ >= limit(settings_.max_length_bytes, kFeedReadyBytes);
+}
+
+bool TopicFeed::MayRead() {
+  const pb::QueueDefinition& definition = queue_.definition();
+  Security* security = parts_.gate.security();
+  if (security == nullptr || definition.creator().empty()) return true;
+  const uint64_t revision = security->revision();
+  if (std::exchange(rights_revision_, revision) == revision) return may_read_;
+  const bool allowed =
+      security->AllowsUser(definition.creator(), definition.creator_address(), Operation::kRead,
+                           {Resource::Kind::kTopic, settings_.topic});
+  if (std::exchange(may_read_, allowed) && !allowed) {
+    RequestContext creator;
+    creator.identity.user = definition.creator();
+    creator.origin.address = definition.creator_address();
+    creator.listener = "queues";
+    security->Audit(AuditKind::kDenied, creator, NameOf(Operation::kRead),
+                    StrCat("topic ", QuoteText(settings_.topic), ", so queue ",
+                           QuoteText(definition.name()), " has stopped copying it"));
+  }
+  return allowed;
 }
 
 void TopicFeed::Tick() {
@@ -71,7 +95,7 @@ void TopicFeed::OnDescribed(const pb::QueueInfo& queue) {
 
 void TopicFeed::Continue() {
   const TopicRef topic = parts_.catalogue.Find(settings_.topic);
-  if (!topic || !cursors_known_ || IsFull() || session_.blocked()) return;
+  if (!topic || !cursors_known_ || IsFull() || session_.blocked() || !MayRead()) return;
   const size_t count = topic->partitions.size();
   sources_.resize(std::max(sources_.size(), count));
   const std::string topic_id = BytesOf(topic->id);
@@ -164,6 +188,7 @@ void TopicFeed::OnFetched(const TopicRef& topic, uint32_t partition, pb::LinkFet
         ReasonOf(queues::FromQueueError(fetched.error())) == Reason::OFFSET_OUT_OF_RANGE;
     return Release(partition, kFeedRetryPause);
   }
+  if (!MayRead()) return Release(partition, 0);  // The fetch may have waited.
   CutToLengthLimits(fetched);
   if (fetched.next_offset() <= source.cursor->next_offset()) return Release(partition, 0);
   pb::QueueFeed feed;

@@ -49,6 +49,8 @@ class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
   void Commit(const TopicRef& topic, uint32_t partition, int64_t next_offset, pb::QueueFeed feed);
   void Release(uint32_t partition, Nanos pause);
   [[nodiscard]] bool IsFull() const;
+  // Whether the queue's creator may still read the topic. The loss of that right is audited.
+  bool MayRead();
 
   const ServiceParts& parts_;
   LeaderCalls& calls_;
@@ -58,6 +60,8 @@ class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
   std::vector<Source> sources_;
   uint64_t ready_ = 0;  // These two grow with what is copied, until the queue reports them again.
   uint64_t ready_bytes_ = 0;
+  uint64_t rights_revision_ = 0;  // of the Security, when may_read_ was set
+  bool may_read_ = true;
   bool cursors_known_ = false;
   bool describing_ = false;
   size_t committing_ = 0;

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "server/service/delegation.h"
 #include "server/service/local_group_service.h"
 #include "server/service/visibility.h"
 
@@ -63,6 +64,10 @@ void LocalGroupService::Heartbeat(RequestContext context, HeartbeatRequest reque
   beat.session = request.session;
   beat.epoch = request.epoch;
   beat.subscription = std::move(request.subscription);
+  if (beat.subscription && !beat.subscription->pattern.empty()) {
+    beat.subscription->user = DelegatingUser(parts_.catalogue, context.identity);
+    if (!beat.subscription->user.empty()) beat.subscription->address = context.origin.address;
+  }
   if (request.held) beat.held = HeldOf(parts_.catalogue, *request.held);
   beat.progress = request.progress;
   beat.rejoin = request.rejoin;

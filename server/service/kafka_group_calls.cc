@@ -14,6 +14,7 @@
 #include "server/api/request_scope.h"
 #include "server/groups/consumer_protocol.h"
 #include "server/groups/group_limits.h"
+#include "server/service/delegation.h"
 #include "server/service/local_group_service.h"
 #include "server/service/visibility.h"
 
@@ -279,6 +280,7 @@ void KafkaGroupCalls::Leave(RequestContext context, ClassicLeaveRequest request,
 void KafkaGroupCalls::ConsumerHeartbeat(RequestContext context, ConsumerHeartbeatRequest request,
                                         Reply<ConsumerHeartbeatReply> reply) {
   request.client_id = context.client_id;
+  request.user = DelegatingUser(parts_.catalogue, context.identity);
   const std::string pattern = request.pattern.value_or("");
   KafkaGroupCall call{Rpc::kHeartbeat, request.group, ClassicMemberBytes({}) + pattern.size(),
                       CheckKafkaText({request.id.member, request.id.instance, pattern})};

@@ -1,0 +1,23 @@
+// Work that the broker goes on doing for a user after the request that began it.
+#ifndef VARVE_SERVER_SERVICE_DELEGATION_H_
+#define VARVE_SERVER_SERVICE_DELEGATION_H_
+
+#include <string>
+
+#include "server/api/access.h"
+#include "server/api/feature_level.h"
+#include "server/cluster/catalogue.h"
+
+namespace varve::server {
+
+// The name to store with such work, for Security::AllowsUser. It is empty for a caller that has no
+// ACLs, and while the cluster's feature level does not allow storing it.
+inline std::string DelegatingUser(const Catalogue& catalogue, const Identity& caller) {
+  const bool is_user =
+      caller.method != LoginMethod::kAnonymous && caller.method != LoginMethod::kInternal;
+  return is_user && catalogue.feature_level() >= kDelegationFeatureLevel ? caller.user : "";
+}
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SERVICE_DELEGATION_H_
