@@ -1,0 +1,5 @@
+# The security model across all listeners of real brokers. tests/kafka/kafka_cluster.py reads the arguments.
+foreach(name off_loopback_test revocation_test)
+  varve_script_test(security.${name} LABELS process TIMEOUT 300
+    COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py $<TARGET_FILE:varved> $<TARGET_FILE:varve> -)
+endforeach()

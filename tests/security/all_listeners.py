@@ -1,0 +1,90 @@
+"""Secured brokers with every listener on, and a client for each listener."""
+import base64
+import pathlib
+import queue
+import subprocess
+import sys
+import tempfile
+
+import grpc
+import pika
+
+SOURCE = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(SOURCE / "tests/amqp"))
+import amqp_cluster  # noqa: E402
+from kafka_cluster import reserved_ports, run  # noqa: E402
+from secure_cluster import SecureCluster, password_of  # noqa: E402
+
+with tempfile.TemporaryDirectory() as generated:
+    subprocess.run(["protoc", f"-I{SOURCE / 'proto'}", f"--python_out={generated}",
+                    *(f"varve/v1/{name}.proto" for name in ("error", "log", "group", "queue"))], check=True)
+    sys.path.insert(0, generated)
+    from varve.v1 import error_pb2, group_pb2, log_pb2, queue_pb2  # noqa: F401
+
+SERVICES = {name: (module, service) for module in (group_pb2, log_pb2, queue_pb2)
+            for name, service in module.DESCRIPTOR.services_by_name.items()}
+
+
+def reason_of(status):
+    return error_pb2.ErrorInfo.FromString(status.details[0].value).reason if status.code else "OK"
+
+
+class Stream:
+    """A gRPC stream that stays open after its first request."""
+
+    def __init__(self, begin, first):
+        self.requests = queue.Queue()
+        self.requests.put(first)
+        self.replies = begin(iter(self.requests.get, None))
+        self.replies.add_done_callback(lambda _: self.requests.put(None))
+
+    def next_with(self, field):
+        return next(getattr(reply, field) for reply in self.replies if reply.HasField(field))
+
+    def await_end(self):
+        """Returns the code and the message of its status."""
+        try:
+            list(self.replies)
+        except grpc.RpcError as error:
+            return error.code().name, error.details()
+        return "OK", ""
+
+
+class AllListeners(SecureCluster):
+    def __init__(self, size=1, settings=None, tls=False):
+        super().__init__(size, settings, tls)
+        self.channels = {}
+        for broker, port in zip(self.brokers.values(), reserved_ports(size), strict=True):
+            broker.amqp = broker.settings["amqp.address"] = f"127.0.0.1:{port}"
+
+    def admin(self, *arguments, stdin=None):
+        """Runs the command line as the super user."""
+        return run([sys.argv[2], *arguments, "--server", self.servers, "--user", "admin", "--password-file",
+                    self.directory / "password", *(["--tls-ca", self.ca] if self.ca else [])], stdin)
+
+    def amqp(self, user, node=1):
+        tls = {"ssl_options": pika.SSLOptions(self.tls_context(), "127.0.0.1")} if self.ca else {}
+        return amqp_cluster.connect(self.brokers[node].amqp, user, password_of(user), **tls)
+
+    def method(self, path, user, node, streams):
+        """Returns the function that begins the call "Service/Method", and the class of its requests."""
+        if node not in self.channels:
+            self.channels[node] = grpc.secure_channel(
+                self.brokers[node].grpc, grpc.ssl_channel_credentials(self.ca.read_bytes()),
+                [("grpc.enable_http_proxy", 0)])
+        service_name, name = path.split("/")
+        module, service = SERVICES[service_name]
+        described = service.methods_by_name[name]
+        request, reply = (getattr(module, kind.name) for kind in (described.input_type, described.output_type))
+        make = self.channels[node].stream_stream if streams else self.channels[node].unary_unary
+        stub = make(f"/varve.v1.{path}", request.SerializeToString, reply.FromString)
+        login = [("authorization", "Basic " + base64.b64encode(f"{user}:{password_of(user)}".encode()).decode())]
+        return lambda argument: stub(argument, metadata=login, timeout=25), request
+
+    def call(self, path, user, node, /, **fields):
+        begin, request = self.method(path, user, node, streams=False)
+        return begin(request(**fields))
+
+    def stream(self, path, user, node, /, **fields):
+        begin, request = self.method(path, user, node, streams=True)
+        return Stream(begin, request(**fields))

@@ -1,0 +1,73 @@
+"""Clients without TLS that do not come from loopback, on a broker with `security.authentication: optional`.
+
+The test runs in a network namespace of its own, in which the address REMOTE is local.
+"""
+import os
+import subprocess
+import sys
+
+REMOTE = "192.0.2.1"
+ISOLATE = ["unshare", "--map-root-user", "--net", "sh", "-ec",
+           f'ip link set lo up; ip address add {REMOTE}/32 dev lo; exec "$@"', "-"]
+if "IN_TEST_NAMESPACE" not in os.environ:
+    if subprocess.run([*ISOLATE, "true"], check=False).returncode:
+        print("SKIP: needs a network namespace\n0 passed, 0 failed, 1 skipped")
+        sys.exit(0)
+    os.execvpe(ISOLATE[0], [*ISOLATE, sys.executable, "-B", *sys.argv], {**os.environ, "IN_TEST_NAMESPACE": "1"})
+
+import pika  # noqa: E402
+from all_listeners import AllListeners  # noqa: E402
+from kafka_cluster import main, wait_for  # noqa: E402
+from secure_cluster import acl, password_of, produce_request, upsertion  # noqa: E402
+from wire_client import error_codes  # noqa: E402
+
+
+def scram(user):
+    return ["-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=SCRAM-SHA-256",
+            "-X", f"sasl.username={user}", "-X", f"sasl.password={password_of(user)}"]
+
+
+def test_plain_is_refused_before_the_password_is_sent():
+    with cluster.connect() as client:
+        response = client.ask("SaslHandshake", 1, mechanism="PLAIN")
+        assert (response["error_code"], sorted(response["mechanisms"])) == (33, ["SCRAM-SHA-256", "SCRAM-SHA-512"])
+        client.await_close()
+    wait_for(lambda: "SASL PLAIN requires TLS" in broker.log(), "the log to name the cause")
+
+
+def test_amqp_refuses_a_password():
+    try:
+        cluster.amqp("admin")
+        raise AssertionError("the broker accepted the password")
+    except pika.exceptions.AMQPConnectionError as error:
+        assert "only over TLS or loopback" in str(error), error
+
+
+def test_a_new_password_is_refused():
+    with cluster.connect() as client:
+        (result,) = client.ask("AlterUserScramCredentials", 0, upsertions=[upsertion("new")])["results"]
+    assert result["error_code"] and "only over TLS or loopback" in result["error_message"], result
+
+
+def test_an_anonymous_client_may_do_everything_and_a_user_is_held_to_its_acls():
+    cluster.admin("topic", "create", "here", "elsewhere", "-p", "1")
+    cluster.admin("user", "create", "ann", "--password-stdin", stdin=password_of("ann"))
+    with cluster.connect() as anonymous:
+        assert not error_codes(anonymous.ask("CreateAcls", 3, creations=[
+            acl("ann", "Read", "topic", "here") | {"host": REMOTE},
+            acl("ann", "Read", "topic", "elsewhere") | {"host": "127.0.0.1"}]))
+        wait_for(lambda: not error_codes(anonymous.ask("Produce", 9, **produce_request("here"))), "a leader")
+        # A connection that has been served as anonymous cannot change its user.
+        assert anonymous.ask("SaslHandshake", 1, mechanism="SCRAM-SHA-256")["error_code"] == 34
+    assert cluster.kcat(*scram("ann"), "-C", "-t", "here", "-c", "1") == "v\n"
+    assert "elsewhere" in cluster.kcat("-L") and "elsewhere" not in cluster.kcat(*scram("ann"), "-L")
+    cluster.kcat(*scram("ann"), "-P", "-t", "here", stdin="denied\n", code=1)
+    assert f"denied user=ann address={REMOTE}" in broker.log()
+
+
+cluster = AllListeners(settings={"security.authentication": "optional", "security.allow_anonymous": "true"})
+broker = cluster.brokers[1]
+cluster.bootstrap = broker.kafka = broker.settings["kafka.address"] = broker.kafka.replace("127.0.0.1", REMOTE)
+broker.amqp = broker.settings["amqp.address"] = broker.amqp.replace("127.0.0.1", REMOTE)
+with cluster:
+    main(globals())

@@ -1,0 +1,123 @@
+"""The data directories of feature levels 4 and 5 stay readable.
+
+Each file in golden/ is what a broker left when it was killed after `write_sample`; docs/internals/formats.md names its
+commit. Never write one again with a newer broker. To add the sample of a new level:
+
+    samples_test.py VARVED VARVE --write LEVEL
+"""
+import json
+import pathlib
+import sys
+import tarfile
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / "security"))
+from all_listeners import AllListeners  # noqa: E402
+from amqp_cluster import drain, get, publish, refused  # noqa: E402
+from kafka_cluster import main, run, wait_for  # noqa: E402
+from secure_cluster import password_of  # noqa: E402
+
+
+def level_of(cluster):
+    return json.loads(cluster.admin("cluster", "describe", "-o", "json"))["feature_level"]
+
+
+def write_security(cluster):
+    """ann has two passwords, and the user gone has been deleted."""
+    cluster.admin("user", "create", "ann", "--password-stdin", stdin="the first password")
+    cluster.admin("user", "add-password", "ann", "--password-stdin", stdin=password_of("ann"))
+    cluster.admin("user", "create", "gone", "--password-stdin", stdin=password_of("gone"))
+    cluster.admin("user", "delete", "gone", "--yes")
+    cluster.admin("acl", "allow", "ann", "--topic-prefix", "log-", "--queue", "*", "--read", "--create")
+    cluster.admin("acl", "deny", "ann", "--topic", "log-secret", "--queue", "dead", "--read", "--host", "127.0.0.1")
+    cluster.admin("quota", "set", "ann", "--produce-rate", "1MiB", "--connections", "7")
+    cluster.admin("quota", "set", "*", "--consume-rate", "2MiB")
+
+
+def write_queues(cluster, channel):
+    """In `jobs` one message is acknowledged, one is dead-lettered, one is held, and two are ready."""
+    channel.confirm_delivery()
+    channel.exchange_declare("events", "topic", durable=True)
+    channel.queue_declare("dead", durable=True)
+    channel.queue_declare("jobs", durable=True, arguments={
+        "x-max-priority": 5, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+    channel.queue_bind("jobs", "events", "job.#")
+    channel.exchange_bind("varve.topic.log-events", "events", "#")
+    publish(channel, "jobs", "acknowledged", "rejected", "held", "ready", headers={"origin": "sample"})
+    channel.basic_ack(get(channel, "jobs", auto_ack=False)[0].delivery_tag)
+    channel.basic_reject(get(channel, "jobs", auto_ack=False)[0].delivery_tag, requeue=False)
+    get(channel, "jobs", auto_ack=False)
+    publish(channel, "jobs", "urgent", priority=5)
+    channel.basic_publish("events", "other", "before")
+    with cluster.amqp("ann") as ann:
+        ann.channel().queue_declare("fed", durable=True, arguments={"x-varve-topic": "log-events"})
+    assert get(channel, "fed")[2] == b"before"
+    wait_for(lambda: channel.queue_declare("dead", passive=True).method.message_count, "the dead letter")
+
+
+def write_sample(level):
+    with AllListeners(settings={"journal.file_bytes": "4MiB"}) as cluster:
+        assert level_of(cluster) == level
+        cluster.admin("topic", "create", "log-events", "log-secret", "-p", "1")
+        write_security(cluster)
+        connection = cluster.amqp("admin")
+        write_queues(cluster, connection.channel())
+        cluster.brokers[1].kill()
+        with tarfile.open(HERE / f"golden/feature_level_{level}.tar.xz", "x:xz") as archive:
+            archive.add(cluster.directory / "data1", "data1")
+
+
+def check_security(cluster):
+    def listed(what):
+        return [json.loads(line) for line in cluster.admin(what, "list", "-o", "jsonl").splitlines()]
+
+    assert [user["name"] for user in listed("user")] == ["admin", "ann"]
+    assert len(listed("acl")) == 6, listed("acl")
+    quotas = cluster.admin("quota", "list").split()
+    assert quotas[4:] == ["*", "-", "2.0", "MiB/s", "-", "ann", "1.0", "MiB/s", "-", "7"], quotas
+    with cluster.connect() as client:
+        assert client.try_login("gone", password_of("gone"))["error_code"] == 58
+    for mechanism, password in (("SCRAM-SHA-256", "the first password"), ("SCRAM-SHA-512", password_of("ann"))):
+        assert cluster.kcat("-X", "security.protocol=SASL_PLAINTEXT", "-X", f"sasl.mechanism={mechanism}", "-X",
+                            "sasl.username=ann", "-X", f"sasl.password={password}",
+                            "-C", "-t", "log-events", "-c", "1") == "before\n"
+    run(["env", f"VARVE_PASSWORD={password_of('ann')}", sys.argv[2], "consume", "log-secret", "-e", "--user", "ann",
+         "--server", cluster.servers], code=5)
+    with cluster.amqp("ann") as ann, refused(403):
+        ann.channel().basic_get("dead")
+
+
+def check_queues(channel):
+    channel.confirm_delivery()
+    wait_for(lambda: channel.queue_declare("jobs", passive=True).method.message_count == 3, "the held message")
+    got = [get(channel, "jobs") for _ in range(3)]
+    assert [(body, method.redelivered) for method, _, body in got] == [
+        (b"urgent", False), (b"held", True), (b"ready", False)], got
+    assert got[2][1].headers == {"origin": "sample"}
+    _, properties, body = get(channel, "dead")
+    assert (body, properties.headers["x-death"][0]["reason"]) == (b"rejected", "rejected")
+    # Both bindings still route, and the feed goes on after the record that it has copied.
+    channel.basic_publish("events", "job.new", "after")
+    assert drain(channel, "jobs") == [b"after"]
+    assert get(channel, "fed")[2] == b"after"
+
+
+def opened(level):
+    # The password of admin must come from the sample, so the broker gets no file with it.
+    cluster = AllListeners(settings={"security.admin_password_file": None})
+    with tarfile.open(HERE / f"golden/feature_level_{level}.tar.xz") as archive:
+        archive.extractall(cluster.directory)
+    return cluster
+
+
+def test_the_sample_of_level_4_opens_whole():
+    with opened(4) as cluster, cluster.amqp("admin") as admin:
+        assert level_of(cluster) > 4
+        check_security(cluster)
+        check_queues(admin.channel())
+
+
+if sys.argv[3:4] == ["--write"]:
+    write_sample(int(sys.argv[4]))
+else:
+    main(globals())
