@@ -1,6 +1,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/uio.h>
@@ -9,6 +10,8 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstdlib>
+#include <memory>
 #include <utility>
 
 #include "common/base/error.h"
@@ -54,6 +57,45 @@ absl::Status SyncError(std::string_view call, std::string_view path, int error) 
   return IsShortageErrno(error) ? MakeErrorText(Reason::DISK_FAILED, MessageOf(status)) : status;
 }
 
+// O_DIRECT needs aligned positions, lengths and memory. No page or disk block is larger in
+// practice.
+uint64_t DirectAlignment() {
+  static const auto bytes = static_cast<uint64_t>(std::max(sysconf(_SC_PAGESIZE), 4096L));
+  return bytes;
+}
+
+// This thread's buffer for direct writes; empty without memory. It is one huge page where the
+// system has them, so that a write is one piece for the device.
+std::span<char> DirectBuffer() {
+  constexpr size_t kBytes = 2 << 20;
+  thread_local std::unique_ptr<char, decltype(&std::free)> buffer(nullptr, &std::free);
+  if (buffer == nullptr) {
+    buffer.reset(static_cast<char*>(std::aligned_alloc(kBytes, kBytes)));
+    if (buffer == nullptr) return {};
+    madvise(buffer.get(), kBytes, MADV_HUGEPAGE);
+  }
+  return {buffer.get(), kBytes};
+}
+
+// Copies consecutive bytes out of a list of pieces.
+class PieceReader {
+ public:
+  explicit PieceReader(std::span<const std::string_view> pieces) : pieces_(pieces) {}
+  // The pieces hold at least `out.size()` more bytes.
+  void Fill(std::span<char> out) {
+    while (!out.empty()) {
+      for (; rest_.empty(); pieces_ = pieces_.subspan(1)) rest_ = pieces_.front();
+      const size_t bytes = rest_.copy(out.data(), out.size());
+      rest_.remove_prefix(bytes);
+      out = out.subspan(bytes);
+    }
+  }
+
+ private:
+  std::span<const std::string_view> pieces_;
+  std::string_view rest_;
+};
+
 class PosixFile final : public File {
  public:
   PosixFile(Descriptor fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
@@ -65,10 +107,38 @@ class PosixFile final : public File {
       if (piece.empty()) continue;
       vectors[count++] = {const_cast<char*>(piece.data()), piece.size()};
       if (count < vectors.size()) continue;
-      VARVE_RETURN_IF_ERROR(WriteVectors({vectors.data(), count}, &position));
+      VARVE_RETURN_IF_ERROR(WriteVectors(fd_, {vectors.data(), count}, &position));
       count = 0;
     }
-    return WriteVectors({vectors.data(), count}, &position);
+    return WriteVectors(fd_, {vectors.data(), count}, &position);
+  }
+
+  // Whole blocks go to the device directly. The partial ones at both ends go through the page
+  // cache, which merges them with their neighbours.
+  absl::Status WriteUncached(uint64_t position, std::span<const std::string_view> pieces) override {
+    uint64_t end = position;
+    for (const std::string_view piece : pieces) end += piece.size();
+    const uint64_t block = DirectAlignment();
+    const uint64_t whole_from = (position + block - 1) / block * block;
+    const uint64_t whole_to = end / block * block;
+    if (whole_from >= whole_to) return WriteAt(position, pieces);
+    const std::span<char> buffer = DirectBuffer();
+    const Descriptor direct = OpenDirect();
+    if (buffer.empty() || !direct.ok()) return WriteAt(position, pieces);
+    PieceReader reader(pieces);
+    for (uint64_t at = position; at < end;) {
+      const bool whole = at >= whole_from && at < whole_to;
+      const uint64_t to = whole             ? std::min(whole_to, at + buffer.size())
+                          : at < whole_from ? whole_from
+                                            : end;
+      iovec vector{buffer.data(), to - at};
+      reader.Fill(buffer.first(vector.iov_len));
+      absl::Status status = WriteVectors(whole ? direct : fd_, {&vector, 1}, &at);
+      // Some file systems accept O_DIRECT and then refuse the write.
+      if (whole && absl::IsInvalidArgument(status)) return WriteAt(position, pieces);
+      if (!status.ok()) return status;
+    }
+    return absl::OkStatus();
   }
 
   absl::StatusOr<size_t> ReadAt(uint64_t position, size_t length, char* out) override {
@@ -144,11 +214,25 @@ class PosixFile final : public File {
     return FileError(call, path_, errno);
   }
 
+  // A second descriptor for the duration of one write. Not ok if the file system has no O_DIRECT,
+  // descriptors are short, or the path no longer names this file.
+  [[nodiscard]] Descriptor OpenDirect() const {
+    if ((fcntl(fd_.get(), F_GETFL) & O_ACCMODE) != O_RDWR) return Descriptor(-1);
+    Descriptor direct = OpenDescriptor(path_, O_WRONLY | O_DIRECT);
+    struct stat mine;
+    struct stat opened;
+    if (!direct.ok() || fstat(fd_.get(), &mine) < 0 || fstat(direct.get(), &opened) < 0 ||
+        mine.st_dev != opened.st_dev || mine.st_ino != opened.st_ino) {
+      return Descriptor(-1);
+    }
+    return direct;
+  }
+
   // Writes all of `vectors`, which it consumes, and moves `position` behind them.
-  absl::Status WriteVectors(std::span<iovec> vectors, uint64_t* position) {
+  absl::Status WriteVectors(const Descriptor& fd, std::span<iovec> vectors, uint64_t* position) {
     while (!vectors.empty()) {
       const ssize_t done = Retrying([&] {
-        return pwritev(fd_.get(), vectors.data(), static_cast<int>(vectors.size()),
+        return pwritev(fd.get(), vectors.data(), static_cast<int>(vectors.size()),
                        Place(*position));
       });
       if (done < 0) return Failed("write");
@@ -175,7 +259,7 @@ class PosixFile final : public File {
         vectors[count] = {const_cast<char*>(kZeros.data()), length};
         at += length;
       }
-      VARVE_RETURN_IF_ERROR(WriteVectors({vectors.data(), count}, &from));
+      VARVE_RETURN_IF_ERROR(WriteVectors(fd_, {vectors.data(), count}, &from));
     }
     return absl::OkStatus();
   }

@@ -113,6 +113,37 @@ TEST_P(FileSystemConformance, WritesMorePiecesThanOneSystemCallTakes) {
   EXPECT_EQ(Content("f"), expected);
 }
 
+TEST_P(FileSystemConformance, UncachedWritesOfAnyAlignmentMixWithOthers) {
+  const auto file = Make("f", "");
+  std::string expected;
+  for (const size_t length : {8192, 100, 5000, 20'000, 0, 3572, 9000, 5'000'001}) {
+    std::string bytes(length, '\0');
+    for (size_t i = 0; i < length; ++i) bytes[i] = static_cast<char>(length + i % 251);
+    const std::string_view all = bytes;
+    const std::vector<std::string_view> pieces = {all.substr(0, length / 3), "",
+                                                  all.substr(length / 3)};
+    ASSERT_EQ(file->WriteUncached(expected.size(), pieces), absl::OkStatus());
+    expected += bytes;
+    ASSERT_TRUE(Content("f") == expected) << length;
+  }
+  const std::string again(30'000, 'x');
+  const std::vector<std::string_view> pieces = {again};
+  ASSERT_EQ(file->WriteUncached(777, pieces), absl::OkStatus());
+  EXPECT_TRUE(Content("f") == expected.replace(777, again.size(), again));
+}
+
+TEST_P(FileSystemConformance, AnUncachedWriteGoesToTheOpenFileAndNotToItsName) {
+  const auto file = Make("f", "");
+  ASSERT_EQ(files().Rename(Path("f"), Path("g")), absl::OkStatus());
+  Make("f", "other");
+  const std::string bytes(20'000, 'x');
+  const std::vector<std::string_view> pieces = {bytes};
+  ASSERT_EQ(file->WriteUncached(0, pieces), absl::OkStatus());
+  EXPECT_FALSE(Open("f", OpenMode::kRead)->WriteUncached(0, pieces).ok());
+  EXPECT_EQ(Content("f"), "other");
+  EXPECT_TRUE(Content("g") == bytes);
+}
+
 TEST_P(FileSystemConformance, AnEmptyWriteChangesNothing) {
   const auto file = Make("f", "abc");
   ASSERT_EQ(file->WriteAt(100, ""), absl::OkStatus());
