@@ -33,6 +33,11 @@ enum class Defect : uint8_t {
   kTrailerIgnored,             // of a commit
   kStaleIndexKept,             // a truncation leaves the index file
   kPinsReleasedEarly,          // a pass lets go of frames that it does not cover
+  kReferenceNotSynced,         // a reference is journaled without a sync of its segment
+  kReferencedNameNotSynced,    // or of the segment's name
+  kReferenceBeforeTruncation,  // its entries are written before an earlier truncation is durable
+  kRedoBeforeReference,        // recovery redoes steps that a reference has superseded
+  kSyncsOverlap,               // a pass and the reference writer sync one replica at the same time
 };
 
 inline Defect& planted_defect = DefectSwitch<Defect>::planted;

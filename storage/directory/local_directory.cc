@@ -29,6 +29,14 @@ std::string ParentOf(const std::string& path) {
   return slash == 0 ? "/" : path.substr(0, slash);
 }
 
+std::string IdentityBlock(const DirectoryIdentity& identity, uint64_t required_features) {
+  FileHeader header;
+  header.kind = FileKind::kIdentity;
+  header.required_features = required_features;
+  header.identity = identity;
+  return EncodeFileHeader(header);
+}
+
 Entry BootstrapEntry(GroupId group, const Bootstrap& bootstrap) {
   EntryHeader header;
   header.kind = EntryKind::kMeta;
@@ -90,6 +98,7 @@ LocalDirectory::~LocalDirectory() {
   scrubber_->Detach();
   watch_->Detach();
   reserve_->Detach();
+  if (references_) references_->Detach();
   if (writer_) writer_->Detach();
 }
 
@@ -114,6 +123,7 @@ absl::Status LocalDirectory::Start(Random& random) {
   VARVE_RETURN_IF_ERROR(status);
   writer_->SetJournal(journal_.get());
   journal_->SetNeedSegmentSync([writer = writer_] { writer->RequestSync(); });
+  StartReferences();
   reserve_->Start(replicas_.size());
   scrubber_->Start();
   ArmTrash();
@@ -126,12 +136,26 @@ absl::Status LocalDirectory::StartJournal(bool fresh) {
   state.incarnation = incarnation_;
   writer_ = std::make_shared<SegmentWriter>(SegmentWriter::Parts{
       files_, *executors_.segments, *executors_.sync, clock_, budget_, reserve_, paths_.groups,
-      options_.sync_interval, std::max<size_t>(options_.max_unsynced_files, 1)});
+      options_.sync_interval, std::max<size_t>(options_.max_unsynced_files, 1),
+      TailBuffer::Limits{options_.tail_bytes, options_.dirty_budget_bytes / 4,
+                         options_.tail_delay}});
   VARVE_ASSIGN_OR_RETURN(
       journal_,
       Journal::Begin(files_, paths_.journal, identity_, options_.journal, std::move(state),
                      *executors_.journal, clock_, executors_.sync, watch_));
   return absl::OkStatus();
+}
+
+void LocalDirectory::StartReferences() {
+  auto enable = [&files = files_, path = paths_.identity,
+                 block = IdentityBlock(identity_, required_features_ | kReferencesFeature)] {
+    return ReplaceFile(files, path, block);
+  };
+  references_ = std::make_shared<ReferenceWriter>(
+      ReferenceWriter::Parts{files_, writer_, reserve_, watch_, options_.reference_bytes,
+                             (required_features_ & kReferencesFeature) != 0,
+                             options_.references_allowed, std::move(enable)},
+      *journal_);
 }
 
 absl::Status LocalDirectory::TakeLock() {
@@ -181,6 +205,7 @@ absl::Status LocalDirectory::ReadIdentity(DirectoryObservation* seen) {
     return AddContext(header.status(), paths_.identity);
   }
   identity_ = header->identity;
+  required_features_ = header->required_features;
   seen->identity = IdentitySeen::kForeign;
   if (!options_.expected_cluster.empty() && identity_.cluster != options_.expected_cluster)
     return MakeError(Reason::FOREIGN_DIRECTORY, "it belongs to cluster ",
@@ -206,10 +231,7 @@ absl::Status LocalDirectory::CreateIdentity(Random& random) {
   identity_.directory =
       options_.new_directory.empty() ? DrawId<DirectoryId>(random) : options_.new_directory;
   identity_.node = options_.node;
-  FileHeader header;
-  header.kind = FileKind::kIdentity;
-  header.identity = identity_;
-  return ReplaceFile(files_, paths_.identity, EncodeFileHeader(header));
+  return ReplaceFile(files_, paths_.identity, IdentityBlock(identity_, 0));
 }
 
 absl::Status LocalDirectory::MakeDirectories() {
@@ -258,7 +280,7 @@ absl::StatusOr<Checkpoint> LocalDirectory::TakeJournal(bool fresh) {
 // -----------------------------------------------------------------------------------------
 
 LogParts LocalDirectory::Parts() {
-  return {*journal_,          writer_, cache_,       budget_,  reserve_,
+  return {*journal_,          writer_, *references_, cache_,   budget_,  reserve_,
           *executors_.reader, clock_,  compactions_, context_, scrubber_};
 }
 
@@ -370,6 +392,12 @@ std::vector<LogStats> LocalDirectory::log_stats() const {
     all.push_back(stats);
   }
   return all;
+}
+
+bool LocalDirectory::TryReserveDirty(size_t bytes, Task when_room) {
+  if (budget_->TryReserve(bytes, std::move(when_room))) return true;
+  writer_->FlushTails();
+  return false;
 }
 
 absl::Status LocalDirectory::Admit(SpaceClass wanted) const {

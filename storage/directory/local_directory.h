@@ -45,9 +45,7 @@ class LocalDirectory final : public DataDirectory {
       GroupId group, ReplicaEpoch epoch, std::optional<Bootstrap> bootstrap, Executor& shard,
       absl::AnyInvocable<void(absl::StatusOr<std::unique_ptr<PartitionLog>>)> done) override;
   void RemoveLog(GroupId group, Executor& shard, PartitionLog::Done done) override;
-  bool TryReserveDirty(size_t bytes, Task when_room) override {
-    return budget_->TryReserve(bytes, std::move(when_room));
-  }
+  bool TryReserveDirty(size_t bytes, Task when_room) override;
   void ChargeDirty(size_t bytes) override { budget_->Charge(bytes); }
   void ReturnDirty(size_t bytes) override { budget_->Release(bytes); }
   [[nodiscard]] absl::Status Admit(SpaceClass wanted) const override;
@@ -76,6 +74,7 @@ class LocalDirectory final : public DataDirectory {
   absl::StatusOr<ContentsSeen> LookInto(const std::string& directory);
   absl::Status MakeDirectories();
   absl::Status StartJournal(bool fresh);
+  void StartReferences();
   absl::StatusOr<Checkpoint> TakeJournal(bool fresh);
   [[nodiscard]] LogParts Parts();
   [[nodiscard]] std::vector<std::shared_ptr<ReplicaFiles>> Replicas() const;
@@ -108,6 +107,7 @@ class LocalDirectory final : public DataDirectory {
   const StorageExecutors executors_;
   const DirectoryPaths paths_;
   DirectoryIdentity identity_;
+  uint64_t required_features_ = 0;  // of the identity, as it was read
   RecoveryReport report_;
   WallTime newest_append_time_;
   PeerMark recovered_;        // what this start recovered from
@@ -122,6 +122,7 @@ class LocalDirectory final : public DataDirectory {
   std::unique_ptr<FileLock> lock_;
   std::shared_ptr<SegmentWriter> writer_;
   std::unique_ptr<Journal> journal_;
+  std::shared_ptr<ReferenceWriter> references_;
   std::mutex marks_mutex_;  // a mark is judged and noted in one step
   mutable std::mutex mutex_;
   std::map<GroupId, std::shared_ptr<ReplicaFiles>> replicas_;

@@ -55,8 +55,8 @@ void LocalDirectory::RemoveLog(GroupId group, Executor& shard, PartitionLog::Don
           WhileAlive([this, replica, removal, number] { BuryReplica(replica, removal, number); }));
     }));
   });
-  journal_->Submit(
-      std::move(frame), true,
+  references_->Submit(
+      std::move(frame), true, std::nullopt,
       [bury = std::move(bury), give_up = WhileAlive([this, group] { EndBurial(group); }), &shard,
        done = std::move(done)](absl::Status status) mutable {
         if (status.ok()) {

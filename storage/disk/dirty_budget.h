@@ -43,6 +43,10 @@ class DirtyBudget {
     }
     for (Task& wake : waiters) wake();
   }
+  [[nodiscard]] bool has_waiters() const {
+    std::lock_guard lock(mutex_);
+    return !waiters_.empty();
+  }
   [[nodiscard]] size_t used() const {
     std::lock_guard lock(mutex_);
     return used_;

@@ -34,6 +34,14 @@ BatchShape ShapeOf(const std::vector<WaitingFrame>& frames) {
   return shape;
 }
 
+uint64_t ReferencedBytes(const std::vector<WaitingFrame>& frames) {
+  uint64_t bytes = 0;
+  for (const WaitingFrame& waiting : frames)
+    for (const JournalStep& step : waiting.frame.steps)
+      if (const auto* reference = std::get_if<ReferenceStep>(&step)) bytes += reference->bytes;
+  return bytes;
+}
+
 }  // namespace
 
 JournalWriter::JournalWriter(FileSystem& files, std::string directory, DirectoryIdentity identity,
@@ -219,6 +227,7 @@ absl::Status JournalWriter::WriteCommit(const std::vector<GroupFrame>& groups, F
   const std::lock_guard lock(mutex_);
   ++(frames->empty() ? stats_.seals : stats_.commits);
   stats_.frames += frames->size();
+  stats_.referenced_bytes += ReferencedBytes(*frames);
   stats_.bytes = files_.bytes_written();
   stats_.sync_latency.Observe(static_cast<uint64_t>(std::max<Nanos>(last_write_ - before, 0)));
   if (!frames->empty()) {

@@ -111,11 +111,18 @@ void SegmentLog::Write(LogWrite write, Done done) {
   }
   Draft draft = NewDraft();
   const bool urgent = write.hard_state.has_value() || files_->group < kFirstTopicGroup;
+  size_t bytes = 0;
+  for (const Entry& entry : write.entries) bytes += entry.frame.size();
+  draft.work.large = parts_.references.IsLarge(bytes);
   {
     std::lock_guard lock(files_->mutex);
     if (write.truncate_from) Truncate(*write.truncate_from, &draft);
     Append(std::move(write.entries), &draft);
     ReplicaScalars& scalars = files_->scalars;
+    if (draft.work.large) {
+      scalars.reference_limit =
+          std::max(scalars.reference_limit, scalars.end.last_index + ReferenceWriter::kLimitAhead);
+    }
     if (write.hard_state) scalars.hard_state = *write.hard_state;
     scalars.commit_index =
         std::max(scalars.commit_index, std::min(write.commit_index, scalars.end.last_index));
@@ -260,6 +267,7 @@ void SegmentLog::Append(std::vector<Entry> entries, Draft* draft) {
 void SegmentLog::Submit(Draft draft, bool urgent, Done done) {
   files_->last_frame = draft.frame.sequence;
   draft.work.truncations = files_->truncations;
+  draft.work.reference_limit = files_->scalars.reference_limit;
   draft.frame.scalars = files_->scalars;
   const LogEnd& end = files_->scalars.end;
   if (!files_->segments.empty())
@@ -267,11 +275,15 @@ void SegmentLog::Submit(Draft draft, bool urgent, Done done) {
                       end.last_index, end.next_offset};
   draft.work.disk_bytes = DiskBytesOf(draft.work);
   parts_.reserve->Charge(draft.work.disk_bytes);
-  for (const auto& [last, bytes] : draft.cached) parts_.cache.Added(files_, last, bytes);
+  bool cache_fits = true;
+  for (const auto& [last, bytes] : draft.cached)
+    cache_fits = parts_.cache.Added(files_, last, bytes);
+  if (!cache_fits) parts_.writer->FlushTails();
+  std::optional<ReferenceWriter::Target> target = ReferenceWriter::TargetOf(draft.work);
   // On the journal's executor: hand over to the writer first, so that nothing that was acknowledged
   // can be forgotten, whatever happens to this log meanwhile.
-  parts_.journal.Submit(
-      std::move(draft.frame), urgent,
+  parts_.references.Submit(
+      std::move(draft.frame), urgent, std::move(target),
       [writer = parts_.writer, budget = parts_.budget, reserve = parts_.reserve, &shard = shard_,
        self = self_, work = std::move(draft.work), through = end.last_index,
        truncations = files_->truncations, done = std::move(done)](absl::Status status) mutable {

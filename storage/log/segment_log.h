@@ -12,6 +12,7 @@
 #include "storage/log/staged_log.h"
 #include "storage/partition_log.h"
 #include "storage/segment/entry_cache.h"
+#include "storage/segment/reference_writer.h"
 #include "storage/segment/segment_writer.h"
 
 namespace varve::storage {
@@ -20,6 +21,7 @@ namespace varve::storage {
 struct LogParts {
   Journal& journal;
   std::shared_ptr<SegmentWriter> writer;
+  ReferenceWriter& references;  // the way to the journal for frames
   EntryCache& cache;
   std::shared_ptr<DirtyBudget> budget;
   std::shared_ptr<SpaceReserve> reserve;

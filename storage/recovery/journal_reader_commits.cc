@@ -233,6 +233,9 @@ void JournalRecovery::NoteNames(const JournalFrame& frame) {
       highest_file_ = std::max(highest_file_, truncate->file);
     } else if (const auto* append = std::get_if<AppendStep>(&step)) {
       highest_file_ = std::max(highest_file_, append->file);
+    } else if (const auto* reference = std::get_if<ReferenceStep>(&step)) {
+      highest_file_ = std::max(highest_file_, reference->file);
+      contents_.referenced[reference->file] = frame.sequence;
     } else if (const auto* set = std::get_if<SegmentSetStep>(&step)) {
       for (const FileNumber file : set->removed) highest_file_ = std::max(highest_file_, file);
       for (const SegmentRef& ref : set->put) highest_file_ = std::max(highest_file_, ref.file);

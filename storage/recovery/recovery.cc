@@ -57,6 +57,7 @@ absl::StatusOr<Recovered> Recovery::Run() {
     if (journal_.end_lost.empty()) journal_.end_lost = replica->beyond_journal();
   }
   if (!journal_.end_lost.empty()) VARVE_RETURN_IF_ERROR(LoseEnd());
+  for (auto& [group, replica] : replicas_) VARVE_RETURN_IF_ERROR(replica->JudgeEntriesAhead());
   VARVE_RETURN_IF_ERROR(TrashStrays());
   VARVE_RETURN_IF_ERROR(context_.files.SyncDirectory(paths_.groups));
   out_.checkpoint.replicas = {};
@@ -132,7 +133,8 @@ absl::Status Recovery::Redo(const JournalFrame& frame) {
     seen.replica = ReplicaSeen::kOtherEpoch;
   }
   Decide(seen, trace_);
-  return seen.replica == ReplicaSeen::kPresent ? at->second->Redo(frame) : absl::OkStatus();
+  return seen.replica == ReplicaSeen::kPresent ? at->second->Redo(frame, journal_.referenced)
+                                               : absl::OkStatus();
 }
 
 // The record as of the end. Of a suspect replica nothing is vouched for that was not before.

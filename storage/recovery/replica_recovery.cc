@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/log/meta_entry.h"
+#include "storage/defect.h"
 #include "storage/format/file_header.h"
 #include "storage/format/segment_names.h"
 #include "storage/log/state_files.h"
@@ -57,17 +58,22 @@ absl::Status ReplicaRecovery::Open(FileNumber* next_file) {
 // --- Redo
 // -----------------------------------------------------------------------------------------
 
-absl::Status ReplicaRecovery::Redo(const JournalFrame& frame) {
+absl::Status ReplicaRecovery::Redo(const JournalFrame& frame,
+                                   const std::map<FileNumber, FrameSequence>& referenced) {
+  const auto judge = [&](StepSeen step, FileNumber file) -> const RecoveryRowInfo& {
+    const auto last = referenced.find(file);
+    return JudgeRedo(step, file, last != referenced.end() && frame.sequence <= last->second);
+  };
   ++report_->frames_replayed;
   names_unsynced_ = true;
   for (const JournalStep& step : frame.steps) {
     if (const auto* append = std::get_if<AppendStep>(&step)) {
       const bool first = append->position == kFileHeaderBytes;
       const RecoveryRowInfo& row =
-          JudgeRedo(first ? StepSeen::kAppendAtStart : StepSeen::kAppend, append->file);
+          judge(first ? StepSeen::kAppendAtStart : StepSeen::kAppend, append->file);
       VARVE_RETURN_IF_ERROR(RedoAppend(*append, row));
     } else if (const auto* truncate = std::get_if<TruncateStep>(&step)) {
-      const RecoveryRowInfo& row = JudgeRedo(StepSeen::kTruncate, truncate->file);
+      const RecoveryRowInfo& row = judge(StepSeen::kTruncate, truncate->file);
       if (row.verdict != RecoveryVerdict::kRedo) continue;
       Segment& segment = *segments_[truncate->file];
       VARVE_ASSIGN_OR_RETURN(const bool reaches, Reaches(segment, truncate->position));
@@ -77,9 +83,11 @@ absl::Status ReplicaRecovery::Redo(const JournalFrame& frame) {
   return absl::OkStatus();
 }
 
-const RecoveryRowInfo& ReplicaRecovery::JudgeRedo(StepSeen step, FileNumber file) {
-  const RedoObservation seen{ReplicaSeen::kPresent, step,
-                             segments_.contains(file) ? SetSeen::kInSet : SetSeen::kLeftSet,
+const RecoveryRowInfo& ReplicaRecovery::JudgeRedo(StepSeen step, FileNumber file, bool referenced) {
+  SetSeen set = segments_.contains(file) ? SetSeen::kInSet : SetSeen::kLeftSet;
+  if (set == SetSeen::kInSet && referenced && !Planted(Defect::kRedoBeforeReference))
+    set = SetSeen::kReferenced;
+  const RedoObservation seen{ReplicaSeen::kPresent, step, set,
                              present_.contains(file) ? FileSeen::kPresent : FileSeen::kMissing};
   return Decide(seen, trace_);
 }
@@ -125,7 +133,9 @@ absl::Status ReplicaRecovery::Finish() {
   if (!files.segments.empty())
     files.written = {record_.last_frame,
                      {record_.segments.back().file, files.segments.back().end,
-                      record_.scalars.end.last_index, record_.scalars.end.next_offset}};
+                      record_.scalars.end.last_index, record_.scalars.end.next_offset},
+                     0,
+                     record_.scalars.reference_limit};
   files.synced = files.written.point;
   return absl::OkStatus();
 }
@@ -183,6 +193,7 @@ absl::StatusOr<SegmentSeen> ReplicaRecovery::LookBehind(Segment& segment, uint64
                                                         absl::Status* why) const {
   VARVE_ASSIGN_OR_RETURN(const SegmentRest rest, segment.RestBehind(end, record_.scalars.end));
   if (!rest.continues) return SegmentSeen::kLonger;
+  if (rest.last_index <= record_.scalars.reference_limit) return SegmentSeen::kAhead;
   *why = MakeError(Reason::DATA_LOSS, "the journal ends, for group ", record_.group,
                    ", with index ", record_.scalars.end.last_index, ", and segment \"",
                    segment.path(), "\" continues after that entry at position ", end);
@@ -192,7 +203,11 @@ absl::StatusOr<SegmentSeen> ReplicaRecovery::LookBehind(Segment& segment, uint64
 absl::Status ReplicaRecovery::LoadSegment(const SegmentRef& ref) {
   uint64_t end = 0;
   absl::Status why;
-  VARVE_ASSIGN_OR_RETURN(const SegmentSeen segment_seen, Observe(ref, &end, &why));
+  VARVE_ASSIGN_OR_RETURN(SegmentSeen segment_seen, Observe(ref, &end, &why));
+  if (segment_seen == SegmentSeen::kAhead) {
+    entries_ahead_ = true;
+    segment_seen = SegmentSeen::kWhole;  // up to the log end; JudgeEntriesAhead does the rest
+  }
   const RecoveryRowInfo& row =
       Decide(SegmentObservation{segment_seen, PlaceOf(ref), grade()}, trace_);
   const auto& segment = segments_[ref.file];
@@ -219,6 +234,15 @@ absl::Status ReplicaRecovery::LoadSegment(const SegmentRef& ref) {
   if (!saved.ok() && ReasonOf(saved) != Reason::NO_SPACE) return saved;
   files_->segments.push_back({segment, end, end, WallTime{}, absl::OkStatus()});
   return absl::OkStatus();
+}
+
+absl::Status ReplicaRecovery::JudgeEntriesAhead() {
+  if (!entries_ahead_) return absl::OkStatus();
+  const SegmentObservation seen{SegmentSeen::kAhead, SegmentPlace::kTail, grade()};
+  if (Decide(seen, trace_).verdict != RecoveryVerdict::kCut) return absl::OkStatus();
+  const PlacedSegment& active = files_->segments.back();
+  VARVE_RETURN_IF_ERROR(Cut(*active.segment, active.end));
+  return active.segment->SyncData();
 }
 
 absl::Status ReplicaRecovery::Cut(Segment& segment, uint64_t end) {

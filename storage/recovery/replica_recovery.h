@@ -26,13 +26,18 @@ class ReplicaRecovery {
 
   // Lists the directory, or makes it. Raises `next_file` above all file numbers.
   absl::Status Open(FileNumber* next_file);
-  // The physical part of a frame: bytes and truncations.
-  absl::Status Redo(const JournalFrame& frame);
+  // The physical part of a frame: bytes and truncations. `referenced`: see JournalContents.
+  absl::Status Redo(const JournalFrame& frame,
+                    const std::map<FileNumber, FrameSequence>& referenced);
   // The journal lost a frame of it, or may have. Before Finish, if that is known by then.
   void Suspect(std::string_view why);
   // Loads what is there, grades it, and makes the bytes that were redone durable; names are the
   // caller's to sync.
   absl::Status Finish();
+
+  // After Finish, once it is known whether the journal lost its end. Cuts the entries that were
+  // written for a reference that the journal does not have, unless the replica is suspect.
+  absl::Status JudgeEntriesAhead();
 
   // After Finish. Whether the log has the entry that this saved state is of; then it is the log's.
   bool TakeState(const SavedState& state);
@@ -55,7 +60,7 @@ class ReplicaRecovery {
 
  private:
   void SuspectAgain();
-  const RecoveryRowInfo& JudgeRedo(StepSeen step, FileNumber file);
+  const RecoveryRowInfo& JudgeRedo(StepSeen step, FileNumber file, bool referenced);
   absl::Status RedoAppend(const AppendStep& step, const RecoveryRowInfo& row);
   [[nodiscard]] absl::StatusOr<bool> Reaches(const Segment& segment, uint64_t position) const;
   [[nodiscard]] SegmentPlace PlaceOf(const SegmentRef& ref) const;
@@ -83,6 +88,7 @@ class ReplicaRecovery {
   std::string beyond_journal_;
   std::set<FileNumber> present_;  // files that exist
   bool names_unsynced_ = false;
+  bool entries_ahead_ = false;  // the active segment was seen as kAhead
 };
 
 }  // namespace varve::storage

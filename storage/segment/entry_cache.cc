@@ -2,7 +2,7 @@
 
 namespace varve::storage {
 
-void EntryCache::Added(const std::shared_ptr<ReplicaFiles>& replica, Index last, size_t bytes) {
+bool EntryCache::Added(const std::shared_ptr<ReplicaFiles>& replica, Index last, size_t bytes) {
   {
     std::lock_guard lock(mutex_);
     items_.push_back({replica, last, bytes});
@@ -12,7 +12,7 @@ void EntryCache::Added(const std::shared_ptr<ReplicaFiles>& replica, Index last,
     Item oldest;
     {
       std::lock_guard lock(mutex_);
-      if (bytes_ <= budget_ || items_.empty()) return;
+      if (bytes_ <= budget_ || items_.empty()) return true;
       oldest = items_.front();
       items_.pop_front();
       bytes_ -= oldest.bytes;
@@ -27,7 +27,7 @@ void EntryCache::Added(const std::shared_ptr<ReplicaFiles>& replica, Index last,
       std::lock_guard lock(mutex_);
       items_.push_front(std::move(oldest));
       bytes_ += items_.front().bytes;
-      return;
+      return false;
     }
     while (!owner->cache.empty() && owner->cache.front().header.last_index <= oldest.last) {
       dropped.push_back(std::move(owner->cache.front()));

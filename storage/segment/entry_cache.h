@@ -18,8 +18,8 @@ class EntryCache {
   explicit EntryCache(size_t budget) : budget_(budget) {}
 
   // `replica` has put an entry ending at `last` of so many bytes into its cache. Its mutex is not
-  // held.
-  void Added(const std::shared_ptr<ReplicaFiles>& replica, Index last, size_t bytes);
+  // held. Returns false if the cache stays over its budget until older entries are written.
+  bool Added(const std::shared_ptr<ReplicaFiles>& replica, Index last, size_t bytes);
   [[nodiscard]] size_t bytes() const;
 
  private:

@@ -33,7 +33,14 @@ struct PlacedSegment {
 struct WrittenMark {
   FrameSequence frame;
   SyncPoint point;
-  uint64_t truncations = 0;  // of the replica when that frame was made
+  uint64_t truncations = 0;    // of the replica when that frame was made
+  Index reference_limit = {};  // in that frame, which is durable
+};
+
+// How far the reference writer has written and synced a segment.
+struct ReferencedMark {
+  SyncPoint point;
+  uint64_t truncations = 0;  // of the replica then; a later truncation voids the mark
 };
 
 // Where the log would end if an entry were its last.
@@ -109,6 +116,11 @@ struct ReplicaFiles {
   SyncPoint synced;  // up to here segments are synced; its file may have left the log since
   std::vector<std::shared_ptr<Segment>> unsynced;
   std::vector<std::shared_ptr<Segment>> retired;  // left the set by a trim; their files are to go
+  ReferencedMark referenced;  // of the write executor, which needs no lock for it
+  // The kernel reports a failed write-back to only one of two overlapping syncs, so a pass and the
+  // reference writer exclude each other. The pass has priority. A claim stays when its sync fails.
+  bool claimed_by_pass = false;
+  bool claimed_by_reference = false;
   bool directory_changed = false;
   bool listed_dirty = false;
   bool removed = false;  // no more is written, and its directory goes to the trash

@@ -126,7 +126,7 @@ absl::Status Segment::Touch() {
   return absl::OkStatus();
 }
 
-absl::Status Segment::Write(uint64_t position, const std::vector<Entry>& entries) {
+absl::Status Segment::Write(uint64_t position, std::span<const Entry> entries, bool uncached) {
   VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
   std::vector<std::string_view> pieces;
   pieces.reserve(entries.size());
@@ -135,7 +135,8 @@ absl::Status Segment::Write(uint64_t position, const std::vector<Entry>& entries
     pieces.push_back(entry.frame.view());
     end += entry.frame.size();
   }
-  VARVE_RETURN_IF_ERROR(file->WriteAt(position, pieces));
+  VARVE_RETURN_IF_ERROR(uncached ? file->WriteUncached(position, pieces)
+                                 : file->WriteAt(position, pieces));
   std::lock_guard lock(mutex_);
   unsynced_ = file;
   written_ = end;

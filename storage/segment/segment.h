@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -44,6 +45,7 @@ struct SegmentPrefix {
 // What of a segment verifies behind the end that is vouched for.
 struct SegmentRest {
   bool continues = false;  // some entry there continues the log
+  Index last_index;        // of the last one that does
   // Where it ends with those entries; before the first Config entry, which says who else decides.
   uint64_t position = 0;
   LogEnd end;
@@ -89,7 +91,8 @@ class Segment {
   absl::Status WriteHeader();
   // The next SyncData syncs the file whether or not anything was written.
   absl::Status Touch();
-  absl::Status Write(uint64_t position, const std::vector<Entry>& entries);
+  // `uncached`: a sync follows at once; see File::WriteUncached.
+  absl::Status Write(uint64_t position, std::span<const Entry> entries, bool uncached = false);
   // Has the disk begin with what was written, once that is 256 KiB: left to the next sync, all
   // would come at once, and the journal's syncs would wait behind it. An error counts like one of a
   // sync.

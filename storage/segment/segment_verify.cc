@@ -30,7 +30,7 @@ absl::StatusOr<SegmentPrefix> Segment::VerifiedPrefix(Index through) {
 }
 
 absl::StatusOr<SegmentRest> Segment::RestBehind(uint64_t position, const LogEnd& end) {
-  SegmentRest rest{false, position, end};
+  SegmentRest rest{false, end.last_index, position, end};
   VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
   VARVE_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
   LogEnd last = end;
@@ -40,6 +40,7 @@ absl::StatusOr<SegmentRest> Segment::RestBehind(uint64_t position, const LogEnd&
         header.append_time < last.append_time)
       return false;
     rest.continues = true;
+    rest.last_index = header.last_index;
     last = {header.last_index, header.term, header.next_offset(), header.append_time};
     decided = decided && header.kind != EntryKind::kConfig;
     if (decided) rest.position = at + header.frame_bytes(), rest.end = last;

@@ -1,6 +1,7 @@
 #include "storage/segment/segment_writer.h"
 
 #include <algorithm>
+#include <span>
 #include <utility>
 
 #include "common/base/error.h"
@@ -57,8 +58,37 @@ void SegmentWriter::Detach() {
 void SegmentWriter::Enqueue(FileWork work) {
   std::lock_guard lock(mutex_);
   if (journal_ == nullptr) return;  // the executors may be gone; the journal has the frame
-  parts_.writes.Post([self = shared_from_this(), work = std::move(work)]() mutable {
-    self->Hold(std::move(work));
+  PostWorks(tails_.Add(std::move(work), parts_.clock.Now()));
+  if (tails_.empty()) return;
+  // Under the lock: a waiter that comes later calls FlushTails itself.
+  if (parts_.budget->has_waiters()) return PostWorks(tails_.TakeAll());
+  ArmTailTimer();
+}
+
+void SegmentWriter::FlushTails() {
+  std::lock_guard lock(mutex_);
+  if (journal_ != nullptr) PostWorks(tails_.TakeAll());
+}
+
+// mutex_ held, which keeps the works of a replica in order.
+void SegmentWriter::PostWorks(std::vector<FileWork> works) {
+  if (works.empty()) return;
+  parts_.writes.Post([self = shared_from_this(), works = std::move(works)]() mutable {
+    for (FileWork& work : works) self->Hold(std::move(work));
+  });
+}
+
+// mutex_ held.
+void SegmentWriter::ArmTailTimer() {
+  if (std::exchange(tail_timer_armed_, true)) return;
+  parts_.writes.RunAt(parts_.clock.Now() + TailBuffer::kWindow, [weak = weak_from_this()] {
+    const auto self = weak.lock();
+    if (!self) return;
+    std::lock_guard lock(self->mutex_);
+    self->tail_timer_armed_ = false;
+    if (self->journal_ == nullptr) return;
+    self->PostWorks(self->tails_.TakeDue(self->parts_.clock.Now()));
+    if (!self->tails_.empty()) self->ArmTailTimer();
   });
 }
 
@@ -118,7 +148,7 @@ bool SegmentWriter::CarryOut(FileWork& work) {
 bool SegmentWriter::WaitForSync() {
   if (unsynced_files_.load() < parts_.max_unsynced_files) return false;
   waits_for_sync_.store(true);
-  RequestSync();
+  RequestPass();
   return true;
 }
 
@@ -146,7 +176,7 @@ void SegmentWriter::FinishWork(FileWork& work) {
   if (health().ok()) {
     {
       std::lock_guard lock(work.replica->mutex);
-      work.replica->written = {work.frame, work.end, work.truncations};
+      work.replica->written = {work.frame, work.end, work.truncations, work.reference_limit};
       if (work.truncations == work.replica->truncations) NoteWritten(*work.replica, work.end);
     }
     MarkDirty(work.replica);
@@ -186,10 +216,8 @@ absl::Status SegmentWriter::CarryFiles(FileWork& work) {
     directory_changed = true;  // its index went
   }
   for (FileWork::Append& append : work.appends) {
-    if (append.create) VARVE_RETURN_IF_ERROR(CreateSegment(*append.segment));
+    VARVE_RETURN_IF_ERROR(CarryAppend(work, append));
     directory_changed = directory_changed || append.create;
-    VARVE_RETURN_IF_ERROR(append.segment->Write(append.position, append.entries));
-    VARVE_RETURN_IF_ERROR(Synced(append.segment->WriteBackEnough()));
     touched.push_back(append.segment);
   }
   std::lock_guard lock(replica.mutex);
@@ -207,6 +235,22 @@ absl::Status SegmentWriter::CarryFiles(FileWork& work) {
   unsynced_files_ += replica.unsynced.size();
   unsynced_files_ -= before;
   return absl::OkStatus();
+}
+
+// Leaves out the entries that the reference writer has put into the file.
+absl::Status SegmentWriter::CarryAppend(const FileWork& work, const FileWork::Append& append) {
+  Segment& segment = *append.segment;
+  if (append.create) VARVE_RETURN_IF_ERROR(CreateSegment(segment));
+  std::span<const Entry> entries = append.entries;
+  uint64_t position = append.position;
+  const ReferencedMark& referenced = work.replica->referenced;
+  if (referenced.truncations == work.truncations && referenced.point.file == segment.file()) {
+    for (; !entries.empty() && position < referenced.point.position; entries = entries.subspan(1))
+      position += entries.front().frame.size();
+  }
+  if (entries.empty()) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(segment.Write(position, entries));
+  return Synced(segment.WriteBackEnough());
 }
 
 // Again after a full disk: the number is the segment's alone, so a file of that name is its own.
@@ -243,6 +287,11 @@ void SegmentWriter::ArmTimer() {
 }
 
 void SegmentWriter::RequestSync() {
+  FlushTails();
+  RequestPass();
+}
+
+void SegmentWriter::RequestPass() {
   {
     std::lock_guard lock(mutex_);
     if (journal_ == nullptr) return;
@@ -260,7 +309,7 @@ void SegmentWriter::RequestSync() {
       again = std::exchange(self.pass_again_, false);
     }
     self.Pass();
-    if (again) self.RequestSync();
+    if (again) self.RequestPass();
   });
 }
 
@@ -282,7 +331,7 @@ void SegmentWriter::Pass() {
     if (journal_ == nullptr) return;
     parts_.writes.Post([self = shared_from_this()] { self->CarryHeld(); });
   }
-  RequestSync();  // whoever asked for this pass meant what was held, too
+  RequestPass();  // whoever asked for this pass meant what was held, too
 }
 
 void SegmentWriter::ForgetUnsynced(ReplicaFiles* replica) {
@@ -298,8 +347,22 @@ void SegmentWriter::SyncDirty() {
   }
   for (const auto& replica : replicas) {
     if (!health().ok()) return;
-    if (absl::Status status = SyncReplica(*replica); !status.ok()) return Fail(status);
+    if (ClaimForPass(*replica)) {
+      if (absl::Status status = SyncReplica(*replica); !status.ok()) return Fail(status);
+      continue;
+    }
+    {
+      std::lock_guard lock(mutex_);
+      dirty_.push_back(replica);
+    }
+    RequestPass();
   }
+}
+
+bool SegmentWriter::ClaimForPass(ReplicaFiles& replica) {
+  std::lock_guard lock(replica.mutex);
+  replica.claimed_by_pass = true;
+  return !replica.claimed_by_reference || Planted(Defect::kSyncsOverlap);
 }
 
 absl::Status SegmentWriter::SyncReplica(ReplicaFiles& replica) {
@@ -316,7 +379,7 @@ absl::Status SegmentWriter::SyncReplica(ReplicaFiles& replica) {
     segments = std::exchange(replica.unsynced, {});
     unsynced_files_ -= segments.size();
     retired = std::exchange(replica.retired, {});
-    directory_changed = std::exchange(replica.directory_changed, false);
+    directory_changed = std::exchange(replica.directory_changed, false) || !retired.empty();
     for (const PlacedSegment& placed : replica.segments)
       if (std::find(segments.begin(), segments.end(), placed.segment) != segments.end())
         rows.emplace_back(placed.segment, placed.segment->TakeUnsavedRows(placed.written_end));
@@ -338,6 +401,7 @@ absl::Status SegmentWriter::SyncReplica(ReplicaFiles& replica) {
   }
   // A point from before a truncation would cover entries that replaced those which it means.
   std::lock_guard replica_lock(replica.mutex);
+  replica.claimed_by_pass = false;
   if (Planted(Defect::kLaterWritesCounted)) mark = replica.written;
   if (mark.truncations != replica.truncations) {
     mark.point = {};
@@ -350,6 +414,7 @@ absl::Status SegmentWriter::SyncReplica(ReplicaFiles& replica) {
 }
 
 void SegmentWriter::Drain(absl::AnyInvocable<void(absl::Status)> done) {
+  FlushTails();
   PostBehindWrites([done = std::move(done)](SegmentWriter& self) mutable {
     self.Pass();
     if (self.unwritten_.load() > 0 && self.health().ok() && !self.waits_for_space())

@@ -15,36 +15,14 @@
 #include "storage/disk/space_reserve.h"
 #include "storage/journal.h"
 #include "storage/segment/entry_cache.h"
+#include "storage/segment/file_work.h"
 #include "storage/segment/replica_files.h"
+#include "storage/segment/tail_buffer.h"
 
 namespace varve::storage {
 
-// What one frame asks of the files of its replica, in this order.
-struct FileWork {
-  std::shared_ptr<ReplicaFiles> replica;
-  FrameSequence frame;
-  uint64_t truncations = 0;  // of the replica when the work was made, its own included
-  bool create_directory = false;
-  std::vector<std::shared_ptr<Segment>> remove;  // newest first
-  std::vector<std::shared_ptr<Segment>> retire;  // trimmed: removed by the next pass
-  std::shared_ptr<Segment> truncate;             // null: none
-  uint64_t truncate_to = 0;
-  struct Append {
-    std::shared_ptr<Segment> segment;
-    bool create = false;
-    uint64_t position = 0;
-    std::vector<Entry> entries;
-  };
-  std::vector<Append> appends;
-  // Where the log's files end after this frame.
-  SyncPoint end;
-  size_t dirty_bytes = 0;   // given back when done
-  uint64_t disk_bytes = 0;  // likewise, to the reserve
-};
-// Most that the work can take of the disk, in whole blocks.
-uint64_t DiskBytesOf(const FileWork& work);
-
-// Thread-safe. Writes run on one executor in the order of Enqueue, syncs on another. A pass covers
+// Thread-safe. Writes run on one executor, those of a replica in the order of Enqueue, and syncs on
+// another. Small appends first gather in a TailBuffer. A pass covers
 // what was written before it began; one begins early when many files wait, and writes wait for it,
 // since a file stays open until it is synced. A write that finds the disk full takes room from the
 // reserve; when that is used up, writes wait, in their order, and are tried again by themselves.
@@ -64,17 +42,21 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
     Nanos sync_interval;
     // Segment files that may wait for their sync, and so stay open, at a time.
     size_t max_unsynced_files;
+    TailBuffer::Limits tails = {};
   };
-  explicit SegmentWriter(Parts parts) : parts_(std::move(parts)) {}
+  explicit SegmentWriter(Parts parts) : parts_(std::move(parts)), tails_(parts_.tails) {}
 
   // Before the first Enqueue.
   void SetJournal(Journal* journal) { journal_ = journal; }
   void Enqueue(FileWork work);
+  // Writes the small appends that wait in memory, because somebody needs that memory.
+  void FlushTails();
   // A pass as soon as may be, over everything enqueued before.
   void RequestSync();
-  // Runs `task` on the write executor when every work that was enqueued before is carried out,
-  // those included that wait for room. It shall not wait itself: what follows comes behind it.
-  // Dropped once detached, at the latest with the writer, which it must not keep alive.
+  // Runs `task` on the write executor when every work that was enqueued before is carried out or
+  // in the tail buffer, those included that wait for room. It shall not wait itself: what follows
+  // comes behind it. Dropped once detached, at the latest with the writer, which it must not keep
+  // alive.
   using Turn = absl::AnyInvocable<void(SegmentWriter&)>;
   void RunInTurn(Turn task);
   // Runs `task` on the write executor, whatever waits; on the sync executor behind that. Neither
@@ -98,6 +80,8 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   void Detach();
 
  private:
+  void PostWorks(std::vector<FileWork> works);
+  void ArmTailTimer();
   void Hold(std::variant<FileWork, Turn> next);
   void CarryHeld();
   // Whether it is carried out; otherwise it waits, and will be tried again.
@@ -109,13 +93,18 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   bool WaitForSync();
   void FinishWork(FileWork& work);
   absl::Status CarryFiles(FileWork& work);
+  static absl::Status CarryAppend(const FileWork& work, const FileWork::Append& append);
   static absl::Status CreateSegment(Segment& segment);
   static void NoteWritten(ReplicaFiles& replica, const SyncPoint& end);
   void MarkDirty(const std::shared_ptr<ReplicaFiles>& replica);
   // Runs `step` on the sync executor, behind the writes that are queued now; never once detached.
   void PostBehindWrites(absl::AnyInvocable<void(SegmentWriter&)> step);
+  // A pass over what has left the tail buffer.
+  void RequestPass();
   void Pass();
   void SyncDirty();
+  // Whether the pass may sync the replica now. If not, the next one may.
+  static bool ClaimForPass(ReplicaFiles& replica);
   absl::Status SyncReplica(ReplicaFiles& replica);
   void ArmTimer();
 
@@ -130,6 +119,8 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   Journal* journal_ = nullptr;
   mutable std::mutex mutex_;
   absl::Status failure_;
+  TailBuffer tails_;
+  bool tail_timer_armed_ = false;
   std::vector<std::shared_ptr<ReplicaFiles>> dirty_;
   bool pass_posted_ = false;
   bool pass_again_ = false;  // asked for while one was posted, which may not cover all

@@ -33,6 +33,7 @@ class Inspection {
   void ReadIdentity();
   void WalkJournal();
   void JudgeJournal();
+  void NoteRedo(const InspectedFrame& frame);
   void PreviewRecovery();
   void WalkGroups();
   InspectedGroup WalkGroup(GroupId group, const std::string& name);
@@ -54,6 +55,7 @@ class Inspection {
   std::set<std::string> directories_;
   std::map<std::string, uint64_t> top_files_;
   RedoCoverage redo_;
+  std::map<FileNumber, FrameSequence> referenced_;  // see JournalContents
   ReplicaTable replicas_;
   bool journal_read_ = false;           // recovery accepts it
   std::optional<Rehearsal> rehearsal_;  // of a directory that nobody uses
@@ -186,6 +188,7 @@ void Inspection::PreviewRecovery() {
   preview.peers = contents->peers;
   preview.notes = contents->notes;
   replicas_ = contents->replicas;
+  referenced_ = contents->referenced;
   journal_read_ = true;
   // Of files that change meanwhile, the journal alone can be trusted to tell a torn end.
   if (report_.in_use) return;
@@ -207,14 +210,22 @@ void Inspection::JudgeJournal() {
     }
     if (!file.live) continue;
     for (const InspectedCommit& commit : file.commits)
-      for (const InspectedFrame& frame : commit.frames)
-        for (const RedoRange& range : frame.redo) redo_.Add(range.file, range.from, range.to);
+      for (const InspectedFrame& frame : commit.frames) NoteRedo(frame);
   }
   if (journal_read_ || report_.CountDamage() != 0) return;
   for (InspectedJournalFile& file : report_.journal) {
     const std::string name = file.finding.path.substr(file.finding.path.rfind('/') + 1);
     if (report_.recovery.refusal.find(name) != std::string::npos)
       Blame(&file.finding, Verdict::kCorrupt, file.end_position, report_.recovery.refusal);
+  }
+}
+
+// Recovery redoes nothing that precedes a reference into the same file.
+void Inspection::NoteRedo(const InspectedFrame& frame) {
+  for (const RedoRange& range : frame.redo) {
+    const auto last = referenced_.find(range.file);
+    if (last == referenced_.end() || frame.sequence > last->second)
+      redo_.Add(range.file, range.from, range.to);
   }
 }
 

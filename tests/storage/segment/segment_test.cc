@@ -56,7 +56,7 @@ class SegmentTest : public ::testing::Test {
   }
   void Append(const Entry& entry) {
     segment->Note(entry.header, MaxRecordTimestamp(entry.header, entry.frame.view()), end);
-    ASSERT_TRUE(segment->Write(end, {entry}).ok());
+    ASSERT_TRUE(segment->Write(end, {&entry, 1}).ok());
     positions.push_back(end);
     entries.push_back(entry);
     end += entry.header.frame_bytes();

@@ -1,0 +1,210 @@
+#include "storage/segment/reference_writer.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/env/wake_batch.h"
+#include "storage/defect.h"
+
+namespace varve::storage {
+namespace {
+
+// Each segment costs a sync, and the journal needs only one per commit. A round therefore syncs the
+// segments with the most bytes, and more only if each saves the journal half a commit.
+constexpr size_t kSegmentsPerRound = 8;
+constexpr size_t kAlwaysWorthASync = limits::kMaxCommitBytes / 2;
+
+void ReplaceAppendWithReference(JournalFrame* frame) {
+  for (JournalStep& step : frame->steps) {
+    const auto* append = std::get_if<AppendStep>(&step);
+    if (append == nullptr) continue;
+    const EntryHeader& first = append->entries.front().header;
+    ReferenceStep reference{append->file,      append->position,  0,
+                            first.first_index, first.base_offset, frame->scalars.end};
+    for (const Entry& entry : append->entries) reference.bytes += entry.frame.size();
+    step = reference;
+  }
+}
+
+// Whether the target's entries may be written before their frame is durable. Every earlier
+// truncation and the creation of the file must be durable and carried out. A later truncation has
+// taken the entries out of the cache. The replica's mutex is held.
+bool MayWriteEarly(const ReferenceWriter::Target& target) {
+  const ReplicaFiles& replica = *target.replica;
+  const WrittenMark& written = replica.written;
+  return !replica.removed && replica.truncations == target.truncations &&
+         (written.truncations == target.truncations ||
+          Planted(Defect::kReferenceBeforeTruncation)) &&
+         written.point.file == target.end.file && target.end.index <= written.reference_limit;
+}
+
+}  // namespace
+
+std::optional<ReferenceWriter::Target> ReferenceWriter::TargetOf(const FileWork& work) {
+  if (!work.ExtendsOneSegment()) return std::nullopt;
+  return Target{work.replica,     work.appends.front().segment,
+                work.end,         work.truncations,
+                work.dirty_bytes, work.large};
+}
+
+bool ReferenceWriter::IsLarge(size_t bytes) {
+  if (parts_.least_bytes == 0 || bytes < parts_.least_bytes) return false;
+  if (enabled_.load()) return true;
+  if (parts_.allowed != nullptr && parts_.allowed() && !enabling_.exchange(true)) {
+    parts_.writer->RunOnWriter([weak = weak_from_this()] {
+      if (const auto self = weak.lock()) self->Enable();
+    });
+  }
+  return false;
+}
+
+// On a full disk the next large append tries again.
+void ReferenceWriter::Enable() {
+  const absl::Status status = parts_.enable();
+  if (status.ok()) return enabled_.store(true);
+  if (ReasonOf(status) == Reason::NO_SPACE) return enabling_.store(false);
+  parts_.writer->Fail(status);
+}
+
+void ReferenceWriter::Submit(JournalFrame frame, bool urgent, std::optional<Target> target,
+                             Journal::Done done) {
+  const bool large = target && target->large;
+  const GroupId group = frame.group;
+  std::unique_lock lock(mutex_);
+  if (journal_ == nullptr) return;
+  if (!large && !held_.contains(group)) {
+    Journal& journal = *journal_;  // outlives the callers of Submit
+    lock.unlock();
+    return journal.Submit(std::move(frame), urgent, std::move(done));
+  }
+  const bool first = next_round_.empty();
+  ++held_[group];
+  next_round_[group].push_back({std::move(frame), urgent, std::move(target), std::move(done)});
+  lock.unlock();
+  if (!first) return;
+  parts_.writer->RunOnWriter([weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->Round();
+  });
+}
+
+void ReferenceWriter::Detach() {
+  std::map<GroupId, std::vector<Waiting>> dropped;  // destroyed without the lock
+  std::lock_guard lock(mutex_);
+  journal_ = nullptr;
+  dropped.swap(next_round_);
+}
+
+void ReferenceWriter::Round() {
+  std::vector<Run> runs;
+  {
+    std::lock_guard lock(mutex_);
+    runs.reserve(next_round_.size());
+    for (auto& [group, frames] : next_round_) runs.push_back({std::move(frames)});
+    next_round_.clear();
+  }
+  for (Run& run : runs) Measure(&run);
+  std::stable_sort(runs.begin(), runs.end(),
+                   [](const Run& a, const Run& b) { return a.bytes > b.bytes; });
+  size_t chosen = 0;
+  while (chosen < runs.size() &&
+         runs[chosen].bytes >= (chosen < kSegmentsPerRound
+                                    ? parts_.least_bytes
+                                    : std::max(parts_.least_bytes, kAlwaysWorthASync)))
+    ++chosen;
+  const auto others = runs.begin() + static_cast<ptrdiff_t>(chosen);
+  Forward({std::make_move_iterator(others), std::make_move_iterator(runs.end())});
+  runs.erase(others, runs.end());
+  for (Run& run : runs) {
+    if (!WriteAndSync(*run.frames[run.count - 1].target)) continue;
+    for (size_t i = 0; i < run.count; ++i)
+      if (run.frames[i].target) ReplaceAppendWithReference(&run.frames[i].frame);
+  }
+  Forward(std::move(runs));
+}
+
+// What holds for a target holds for all earlier ones of its replica.
+void ReferenceWriter::Measure(Run* run) {
+  for (size_t i = 0; i < run->frames.size(); ++i) {
+    const std::optional<Target>& target = run->frames[i].target;
+    if (!target) continue;
+    std::lock_guard lock(target->replica->mutex);
+    if (!MayWriteEarly(*target)) return;
+    run->count = i + 1;
+    run->bytes += target->bytes;
+  }
+}
+
+bool ReferenceWriter::WriteAndSync(const Target& target) {
+  if (!parts_.writer->health().ok() || parts_.reserve->is_short()) return false;
+  uint64_t position = 0;
+  const std::vector<Entry> entries = Claim(target, &position);
+  if (entries.empty()) return false;
+  const DiskWatch::Scope watched(parts_.watch.get());
+  absl::Status status = target.segment->Write(position, entries, /*uncached=*/true);
+  // The segment writer knows how to wait for room, and writes the same bytes again.
+  const bool full = ReasonOf(status) == Reason::NO_SPACE;
+  if (status.ok()) status = Sync(target);
+  if (!status.ok() && !full) {
+    parts_.writer->Fail(status);
+    return false;
+  }
+  if (!full) target.replica->referenced = {target.end, target.truncations};
+  std::lock_guard lock(target.replica->mutex);
+  target.replica->claimed_by_reference = false;
+  return !full;
+}
+
+// Earlier appends that are still on their way through the journal are written too, so the file gets
+// no hole. The cache holds every entry that the segment writer has not written.
+std::vector<Entry> ReferenceWriter::Claim(const Target& target, uint64_t* position) {
+  ReplicaFiles& replica = *target.replica;
+  std::lock_guard lock(replica.mutex);
+  if (!MayWriteEarly(target)) return {};
+  if (replica.claimed_by_pass && !Planted(Defect::kSyncsOverlap)) return {};
+  SyncPoint from = replica.written.point;
+  const ReferencedMark& referenced = replica.referenced;
+  if (referenced.truncations == target.truncations && referenced.point.file == from.file &&
+      referenced.point.position > from.position)
+    from = referenced.point;
+  const auto after = [&replica](Index index) {
+    return std::partition_point(replica.cache.begin(), replica.cache.end(),
+                                [index](const Entry& e) { return e.header.last_index <= index; });
+  };
+  if (from.index >= target.end.index) return {};
+  std::vector<Entry> entries(after(from.index), after(target.end.index));
+  uint64_t end = from.position;
+  for (const Entry& entry : entries) end += entry.frame.size();
+  if (end != target.end.position) return {};  // a trim or a removal has emptied the cache
+  replica.claimed_by_reference = true;
+  *position = from.position;
+  return entries;
+}
+
+absl::Status ReferenceWriter::Sync(const Target& target) {
+  if (!Planted(Defect::kReferenceNotSynced)) VARVE_RETURN_IF_ERROR(target.segment->SyncData());
+  if (Planted(Defect::kReferencedNameNotSynced)) return absl::OkStatus();
+  ReplicaFiles& replica = *target.replica;
+  {
+    std::lock_guard lock(replica.mutex);
+    if (!std::exchange(replica.directory_changed, false)) return absl::OkStatus();
+  }
+  return parts_.files.SyncDirectory(replica.directory);
+}
+
+void ReferenceWriter::Forward(std::vector<Run> runs) {
+  const WakeBatch one_commit;
+  std::lock_guard lock(mutex_);
+  if (journal_ == nullptr) return;
+  for (Run& run : runs) {
+    const auto held = held_.find(run.frames.front().frame.group);
+    held->second -= run.frames.size();
+    if (held->second == 0) held_.erase(held);
+    for (Waiting& waiting : run.frames)
+      journal_->Submit(std::move(waiting.frame), waiting.urgent, std::move(waiting.done));
+  }
+}
+
+}  // namespace varve::storage
