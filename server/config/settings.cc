@@ -232,6 +232,15 @@ constexpr auto kSettings = std::to_array<Setting>({
      .min = 0,
      .max = 256 * kGiB,
      .description = "Memory for recently written entries, kept for consumers that keep up."},
+    {.key = "storage.reference_bytes",
+     .type = SettingType::kBytes,
+     .initial = "64KiB",
+     .min = 0,
+     .max = kGiB,
+     .description =
+         "Appends of at least this size are synced in their segments and not copied into the "
+         "journal, so they are written once. They bypass the page cache. 0 sends everything "
+         "through the journal, which suits disks with very slow syncs."},
     {.key = "storage.max_open_files",
      .type = SettingType::kCount,
      .initial = "512",

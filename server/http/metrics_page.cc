@@ -162,6 +162,8 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
                journal.commits);
   page.Counter("varve_journal_frames_total", "Journal frames made durable.", journal.frames);
   page.Counter("varve_journal_bytes_total", "Bytes written to the journal.", journal.bytes);
+  page.Counter("varve_journal_referenced_bytes_total",
+               "Bytes synced in segments instead of the journal.", journal.referenced_bytes);
   page.Counter("varve_journal_seals_total", "Empty commits written when the journal became idle.",
                journal.seals);
   page.Counter("varve_journal_recycled_files_total", "Journal files reused.", journal.recycled);
