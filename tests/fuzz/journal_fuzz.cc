@@ -43,6 +43,15 @@ void TryFrame(std::string bytes) {
   VARVE_CHECK(again->scalars == frame->scalars && again->steps.size() == frame->steps.size());
   ReplicaTable table;
   table.Apply(*frame).IgnoreError();
+  // And onto a replica that exists, whose log is empty and may get references.
+  ReplicaRecord record;
+  record.group = frame->group;
+  record.replica_epoch = frame->replica_epoch;
+  record.last_frame = frame->sequence - 1;
+  record.scalars.reference_limit = frame->scalars.reference_limit;
+  record.segments = {{FileNumber{1}, Offset{0}, Index{1}, 0}};
+  table.Put(std::move(record));
+  table.Apply(*frame).IgnoreError();
 }
 
 void TryCommit(std::string_view input) {

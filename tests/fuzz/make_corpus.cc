@@ -140,19 +140,35 @@ void WriteDirectorySeeds(const std::filesystem::path& directory) {
   Write(directory / "rows", rows);
 }
 
-// Those with marks of peers; the first byte is the fuzzer's choice.
+std::string FrameSeed(const storage::JournalFrame& frame) {
+  const storage::FrameImage image = storage::FrameImage::Of(frame);
+  std::vector<std::string_view> pieces;
+  image.AppendPieces(&pieces);
+  std::string bytes(1, 0);
+  for (const std::string_view piece : pieces) bytes.append(piece);
+  return bytes;
+}
+
+storage::JournalFrame FrameWithReference() {
+  storage::JournalFrame frame;
+  frame.group = GroupId{7};
+  frame.sequence = FrameSequence{5};
+  frame.scalars.end = {Index{2}, Term{1}, Offset{9}, WallTime{1000}};
+  frame.scalars.reference_limit = Index{4098};
+  frame.steps = {
+      storage::ReferenceStep{FileNumber{1}, 4096, 70'000, Index{1}, Offset{0}, frame.scalars.end}};
+  return frame;
+}
+
+// Those with marks of peers or a reference; the first byte is the fuzzer's choice.
 void WriteJournalSeeds(const std::filesystem::path& directory) {
   storage::PeerMark mark{NodeId{2}, {}, 4, 99, CommitSequence{17}};
   mark.directory.bytes.fill(7);
   storage::JournalFrame frame;
   frame.sequence = FrameSequence{5};
   frame.steps = {storage::PeerMarksStep{{mark}}};
-  const storage::FrameImage image = storage::FrameImage::Of(frame);
-  std::vector<std::string_view> pieces;
-  image.AppendPieces(&pieces);
-  std::string bytes(1, 0);
-  for (const std::string_view piece : pieces) bytes.append(piece);
-  Write(directory / "frame_marks", bytes);
+  Write(directory / "frame_marks", FrameSeed(frame));
+  Write(directory / "frame_reference", FrameSeed(FrameWithReference()));
   storage::Checkpoint checkpoint;
   checkpoint.process_epoch = 3;
   checkpoint.incarnation = 98;

@@ -49,6 +49,7 @@ SimOptions DrawOptions(uint64_t seed, uint64_t operations, uint32_t crashes) {
   out.power_loss_percent = OneOf<uint32_t>(*random, {20, 50, 90});
   out.stop_percent = OneOf<uint32_t>(*random, {0, 10, 30});
   out.directory = DrawDirectory(*random);
+  if (seed % 3 != 0) out.directory.reference_bytes = seed % 3 == 1 ? 1 : 1000;
   out.lost_folds_percent = OneOf<uint32_t>(*random, {0, 20, 50});
   out.shards = 1 + static_cast<uint32_t>(random->Below(3));
   return out;

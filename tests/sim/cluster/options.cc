@@ -54,6 +54,7 @@ ClusterOptions DrawOptions(uint64_t seed) {
   out.move_one_in = OneOf<uint32_t>(*random, {0, 8, 30, 100, 400});
   out.node.shards = 1 + static_cast<uint32_t>(random->Below(2));
   out.node.directory = DrawDirectory(*random);
+  if (seed % 3 != 0) out.node.directory.reference_bytes = seed % 3 == 1 ? 1 : 1000;
   out.compacts = seed % 4 == 0;
   out.fills_disks = seed % 4 == 1;
   out.idempotent_writers = OneOf<uint32_t>(*random, {0, 1, 1, 3});

@@ -81,10 +81,43 @@ TEST(FaultCampaign, AStallingDiskFailsNothing) {
   Campaign(RunStallingDisk, Seeds(kRuns, 20'000), 6);
 }
 
+struct Kind {
+  const char* name;
+  RunFunction run;
+  uint64_t runs;
+};
+
+class ReferenceCampaign : public testing::TestWithParam<Kind> {};
+
+TEST_P(ReferenceCampaign, FindsNothingWrong) {
+  FaultCounts counts;
+  const Range seeds = Seeds(GetParam().runs, 10'000);
+  for (uint64_t seed = seeds.from; seed < seeds.to; ++seed) {
+    ASSERT_EQ(GetParam().run(kReferenceSeeds + seed, &counts), "")
+        << "VARVE_SEED_FROM=" << seed << " VARVE_SEED_TO=" << seed + 1;
+  }
+  std::cout << counts.Text();
+  if (seeds.to - seeds.from >= GetParam().runs) {
+    EXPECT_GT(counts.rows.count(RecoveryRow::kRedoBeforeReference), 0u);
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(
+    All, ReferenceCampaign,
+    testing::Values(Kind{"Crash", RunCrash, 200}, Kind{"FailingDisk", RunFailingDisk, 200},
+                    Kind{"Damage", RunDamage, 200}, Kind{"TargetedDamage", RunTargetedDamage, 50},
+                    Kind{"SlowDisk", RunSlowDisk, 200}, Kind{"SlowPass", RunSlowPass, 50},
+                    Kind{"Rewrite", RunRewrite, 50}, Kind{"LyingDisk", RunLyingDisk, 200},
+                    Kind{"StallingDisk", RunStallingDisk, 50},
+                    Kind{"Bursts", RunReferenceBursts, kRuns},
+                    Kind{"LateSyncError", RunLateSyncError, kRuns}),
+    [](const auto& tested) { return std::string(tested.param.name); });
+
 struct Planting {
   Defect defect;
   const char* name;
   RunFunction finds;
+  uint64_t first_seed = 0;
 };
 
 class PlantedDefect : public testing::TestWithParam<Planting> {
@@ -98,7 +131,7 @@ TEST_P(PlantedDefect, IsFound) {
   FaultCounts counts;
   const uint64_t runs = GetParam().finds == RunSlowDisk ? kSlowDiskRuns : kRuns;
   for (uint64_t seed = 0; seed < runs; ++seed) {
-    const std::string wrong = GetParam().finds(seed, &counts);
+    const std::string wrong = GetParam().finds(GetParam().first_seed + seed, &counts);
     if (wrong.empty()) continue;
     std::cout << GetParam().name << " is found by run " << seed + 1 << ": " << wrong << '\n';
     return;
@@ -131,7 +164,16 @@ INSTANTIATE_TEST_SUITE_P(
         Planting{Defect::kCheckpointChecksumIgnored, "CheckpointChecksumIgnored",
                  RunTargetedDamage},
         Planting{Defect::kStaleIndexKept, "StaleIndexKept", RunRewrite},
-        Planting{Defect::kPinsReleasedEarly, "PinsReleasedEarly", RunSlowDisk}),
+        Planting{Defect::kPinsReleasedEarly, "PinsReleasedEarly", RunSlowDisk},
+        Planting{Defect::kReferenceNotSynced, "ReferenceNotSynced", RunReferenceBursts,
+                 kReferenceSeeds},
+        Planting{Defect::kReferencedNameNotSynced, "ReferencedNameNotSynced", RunReferenceBursts,
+                 kReferenceSeeds},
+        Planting{Defect::kReferenceBeforeTruncation, "ReferenceBeforeTruncation",
+                 RunReferenceBursts, kReferenceSeeds},
+        Planting{Defect::kRedoBeforeReference, "RedoBeforeReference", RunReferenceBursts,
+                 kReferenceSeeds},
+        Planting{Defect::kSyncsOverlap, "SyncsOverlap", RunLateSyncError, kReferenceSeeds}),
     [](const auto& tested) { return std::string(tested.param.name); });
 
 }  // namespace

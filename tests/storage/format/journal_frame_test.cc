@@ -36,6 +36,7 @@ JournalFrame SampleFrame() {
   frame.scalars.start = {Index{4}, Offset{40}, Term{2}};
   frame.scalars.end = {Index{12}, Term{7}, Offset{120}, WallTime{-1}};
   frame.scalars.consistent_from = Index{6};
+  frame.scalars.reference_limit = Index{4000};
   Configurations configurations;
   configurations.committed = {Index{4}, {}};
   configurations.committed.configuration.voters = {{NodeId{1}, ReplicaEpoch{1}}};
@@ -50,6 +51,7 @@ JournalFrame SampleFrame() {
                  {TestEntry(frame.group, Index{7}, Term{8}, 100),
                   TestEntry(frame.group, Index{8}, Term{8}, 5000)}},
       ConfigurationsStep{configurations},
+      ReferenceStep{FileNumber{3}, 13'244, 70'000, Index{9}, Offset{90}, frame.scalars.end},
       RemoveReplicaStep{}};
   return frame;
 }
@@ -79,6 +81,7 @@ TEST(JournalFrame, ReadsBackEveryStep) {
   EXPECT_EQ(std::get<ConfigurationsStep>(read->steps[4]).configurations,
             std::get<ConfigurationsStep>(frame.steps[4]).configurations);
   EXPECT_EQ(std::get<TruncateStep>(read->steps[1]).from, Index{7});
+  EXPECT_EQ(std::get<ReferenceStep>(read->steps[5]), std::get<ReferenceStep>(frame.steps[5]));
   // Equal frames have equal bytes.
   EXPECT_EQ(Encode(*read, Generation{4}), bytes.view());
 }

@@ -86,6 +86,8 @@ DataDirectoryOptions Options() {
   options.node = NodeId{1};
   options.journal.file_bytes = 256 << 10;
   options.journal.max_live_files = 3;
+  options.reference_bytes = 2000;
+  options.references_allowed = [] { return true; };
   return options;
 }
 
@@ -301,6 +303,7 @@ void MakeGoldenDirectory(GoldenHost* host) {
   AppendData(host, kRolled, 5, 10);
   host->Write(kRolled, SegmentStartOf(host->log(kRolled)));
   AppendData(host, kRolled, 2, 10);
+  AppendData(host, kRolled, 2, 40);  // by reference
   // A truncation across a segment start, another leader's entries behind it, and a configuration
   // that is not committed.
   host->Write(kTruncated, SegmentStartOf(host->log(kTruncated)));
@@ -317,6 +320,7 @@ void MakeGoldenDirectory(GoldenHost* host) {
       ConfigurationAt{host->log(kTruncated).end().last_index + 1, joint};
   change.commit_index = Index{4};
   host->Write(kTruncated, std::move(change));
+  AppendData(host, kTruncated, 3, 40);  // by reference, over what the truncation removed
   AppendData(host, kTruncated, 2, 4);
   host->SaveState(kRolled, Index{23});  // a segment start
   host->SaveState(kRolled, host->log(kRolled).end().last_index);
@@ -324,6 +328,7 @@ void MakeGoldenDirectory(GoldenHost* host) {
   NotePeer(host, NodeId{3}, 3, 5);
   host->Create(kJoiner, ReplicaEpoch{4}, false);
   host->Remove(kRemoved);
+  VARVE_CHECK(host->directory().journal_stats().referenced_bytes > 0);
   host->PowerLoss();
 }
 

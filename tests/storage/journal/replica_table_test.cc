@@ -67,6 +67,32 @@ TEST_F(ReplicaTableTest, TruncationLowersTheSyncPointAndNothingElseDoes) {
   EXPECT_EQ(record().sync_point, two);
 }
 
+TEST_F(ReplicaTableTest, AReferenceContinuesTheLogWithinTheLimitOfEarlierFrames) {
+  Apply(script_.Create());
+  JournalFrame first = script_.Append(1, 10);
+  first.scalars.reference_limit = Index{3};
+  Apply(first);
+  const auto reference = [&](int entries, auto change) {
+    JournalFrame frame = GroupScript(script_).Append(entries, 10);
+    frame.scalars.reference_limit = Index{100};
+    const SyncPoint at = script_.End();
+    ReferenceStep step{at.file, at.position, 500, at.index + 1, at.next_offset, frame.scalars.end};
+    change(frame, step);
+    frame.steps = {step};
+    return frame;
+  };
+  const auto same = [](auto&, auto&) {};
+  ExpectMisfit(reference(3, same), "beyond the limit");
+  ExpectMisfit(reference(2, [](auto& f, auto&) { f.scalars.reference_limit = Index{2}; }),
+               "lower limit");
+  ExpectMisfit(reference(2, [](auto&, auto& s) { ++s.first_index; }), "hole");
+  ExpectMisfit(reference(2, [](auto&, auto& s) { ++s.file; }), "other file");
+  ExpectMisfit(reference(2, [](auto&, auto& s) { s.bytes = 0; }), "no bytes");
+  ExpectMisfit(reference(2, [](auto&, auto& s) { ++s.end.last_term; }), "other end");
+  Apply(reference(2, same));
+  EXPECT_EQ(record().scalars.end.last_index, Index{3});
+}
+
 TEST_F(ReplicaTableTest, FramesThatDoNotFitAreRefused) {
   ExpectMisfit(GroupScript(script_).Append(1, 10), "group without create");
   Apply(script_.Create());

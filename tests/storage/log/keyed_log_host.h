@@ -22,7 +22,7 @@ inline constexpr GroupId kKeyedGroup{100};
 // A keyed log, and beside it every entry that was ever written.
 class KeyedLog {
  public:
-  explicit KeyedLog(uint64_t seed) : host(seed, Options()), random_(SeededRandom(seed)) {
+  explicit KeyedLog(uint64_t seed) : host(seed, Options(seed)), random_(SeededRandom(seed)) {
     EXPECT_TRUE(host.Open().ok());
     EXPECT_TRUE(host.Create(kKeyedGroup).ok());
     whole = host.Image(kKeyedGroup)->entries;
@@ -33,9 +33,10 @@ class KeyedLog {
   }
 
   // What is read comes from the files.
-  static DataDirectoryOptions Options() {
+  static DataDirectoryOptions Options(uint64_t seed) {
     DataDirectoryOptions options = SmallOptions();
     options.cache_bytes = 0;
+    if (seed % 2 == 0) UseReferencesAndTails(&options, 200);
     return options;
   }
   PartitionLog& log() { return host.log(kKeyedGroup); }

@@ -49,6 +49,7 @@ class RandomRun {
     options.sync_interval = (1 + seed % 7) * 100 * kMillisecond;
     options.trash_delay = kSecond;
     options.scrub_period = (1 + seed % 3) * 100 * kMillisecond;
+    if (seed % 2 == 1) UseReferencesAndTails(&options, 1000);
     return options;
   }
 

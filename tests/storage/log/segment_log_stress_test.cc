@@ -124,6 +124,7 @@ DataDirectoryOptions Options(const std::string& path) {
   options.sync_interval = 10 * kMillisecond;
   options.trash_delay = 20 * kMillisecond;
   options.scrub_period = 20 * kMillisecond;
+  UseReferencesAndTails(&options, 1000);
   return options;
 }
 

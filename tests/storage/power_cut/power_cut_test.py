@@ -7,7 +7,7 @@ At a random moment it is stopped, and the image, as the device has it, is cloned
 still held in memory is lost in the clone, as in a power cut. The clone is mounted and recovered
 and must hold every acknowledged entry and nothing but what was written. Now and then the writer is
 killed and begins again, so that recoveries of recoveries are cut as well. 4 cuts, 200 with
-VARVE_SLOW=1; then a writer with a planted defect, which must be found.
+VARVE_SLOW=1; then writers with planted defects, which must be found.
 """
 
 import os
@@ -115,12 +115,12 @@ def main():
     if most == 0:
         failed += 1
         print("FAIL: acknowledgements: there were none")
-    found = any(wrong for wrong, _ in cuts(program, "write-unsynced", CUTS_TO_FIND_DEFECT, directory, draw))
-    if found:
-        passed += 1
-    else:
-        failed += 1
-        print(f"FAIL: planted defect: {CUTS_TO_FIND_DEFECT} cuts do not show acknowledgements without a sync")
+    for mode in ("write-unsynced", "write-unsynced-references"):
+        if any(wrong for wrong, _ in cuts(program, mode, CUTS_TO_FIND_DEFECT, directory, draw)):
+            passed += 1
+        else:
+            failed += 1
+            print(f"FAIL: {mode}: {CUTS_TO_FIND_DEFECT} cuts do not show acknowledgements without a sync")
     shutil.rmtree(directory)
     print(f"{passed} passed, {failed} failed, 0 skipped")
     sys.exit(1 if failed else 0)

@@ -2,6 +2,8 @@
 //   power_cut_writer write DIR           appends to two logs for ever; one line "GROUP INDEX" for
 //                                        each acknowledged entry
 //   power_cut_writer write-unsynced DIR  the same with a planted defect: it does not sync
+//   power_cut_writer write-unsynced-references DIR
+//                                        it syncs the journal, but not the referenced segments
 //   power_cut_writer check DIR           recovers; one line "GROUP INDEX" for each log's end
 // What stands at an index follows from the group and the entries before it, so that `check` knows
 // every byte that may be found. Errors go to stderr, exit code 1.
@@ -22,11 +24,13 @@ namespace {
 
 constexpr std::array kGroups = {GroupId{100}, GroupId{200}};
 constexpr Term kTerm{1};
+constexpr size_t kLargeBytes = 40 << 10;
 
 Entry Next(GroupId group, const LogEnd& end, const std::vector<EpochStart>& epochs) {
   const uint64_t index = end.last_index.value() + 1;
   if (index % 40 == 0) return RollEntry(group, end, kTerm, epochs);
-  return DataEntry(group, end, kTerm, 1, index * 37 % 3000);
+  // Every fifth is large enough for a reference that bypasses the page cache.
+  return DataEntry(group, end, kTerm, 1, index * 37 % 3000 + (index % 5 == 1 ? kLargeBytes : 0));
 }
 
 DataDirectoryOptions Options(const std::string& path) {
@@ -34,7 +38,8 @@ DataDirectoryOptions Options(const std::string& path) {
   options.path = path;
   options.journal.file_bytes = 256 << 10;
   options.sync_interval = 50 * kMillisecond;
-  options.cache_bytes = 0;
+  options.cache_bytes = 64 << 10;
+  UseReferencesAndTails(&options, kLargeBytes);
   return options;
 }
 
@@ -144,6 +149,7 @@ class Program {
 
 int Main(const std::string& mode, const std::string& path) {
   if (mode == "write-unsynced") planted_defect = Defect::kAcknowledgedBeforeSync;
+  if (mode == "write-unsynced-references") planted_defect = Defect::kReferenceNotSynced;
   Program program;
   if (const absl::Status opened = program.Open(path); !opened.ok()) return Fail(opened);
   const int code = mode == "check" ? program.Check() : program.Write();
@@ -155,7 +161,7 @@ int Main(const std::string& mode, const std::string& path) {
 
 int main(int argc, char** argv) {
   if (argc != 3) {
-    std::cerr << "usage: power_cut_writer write|write-unsynced|check DIR" << std::endl;
+    std::cerr << "usage: power_cut_writer write|write-unsynced[-references]|check DIR" << std::endl;
     return 2;
   }
   return varve::storage::Main(argv[1], argv[2]);

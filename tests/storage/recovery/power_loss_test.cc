@@ -12,13 +12,14 @@ constexpr GroupId kFirst{100}, kSecondGroup{200}, kThird{300};
 
 class ScriptedRun {
  public:
-  explicit ScriptedRun(uint64_t seed) : host(seed, Options()) {}
+  explicit ScriptedRun(uint64_t seed) : host(seed, Options(seed)) {}
 
-  static DataDirectoryOptions Options() {
+  static DataDirectoryOptions Options(uint64_t seed) {
     DataDirectoryOptions options = SmallOptions();
     options.sync_interval = 200 * kMillisecond;
     options.trash_delay = 500 * kMillisecond;
     options.journal.marks_after = 100 * kMillisecond;
+    if (seed % 2 == 1) UseReferencesAndTails(&options, 1000);
     return options;
   }
 
@@ -193,7 +194,7 @@ TEST(PowerLoss, AtEveryWriteOfARecoveryTheNextOneSucceeds) {
 // outlive it when the power goes.
 class TakenAwayRun {
  public:
-  TakenAwayRun(uint64_t seed, bool trims) : host(seed, ScriptedRun::Options()), trims_(trims) {}
+  TakenAwayRun(uint64_t seed, bool trims) : host(seed, ScriptedRun::Options(seed)), trims_(trims) {}
 
   // All that there is lies in segments.
   void Fill() {

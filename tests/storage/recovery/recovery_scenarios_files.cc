@@ -62,7 +62,37 @@ void LoseAFrame(Stage& s) {
   s.Write(s.Newest(), commits.at(commits.size() - 2) + 100, "damage");
 }
 
+// The last append has a reference. The first large one enables them, the second sets the limit.
+void EndWithReference(Stage& s) {
+  UseReferencesAndTails(&s.host.options, 2000);
+  s.Fill();
+  for (int i = 0; i < 3; ++i) {
+    ASSERT_TRUE(s.host.AwaitSegmentWrites());
+    s.Append(1, 3000);
+  }
+  ASSERT_GT(s.host.directory->journal_stats().referenced_bytes, 0u);
+}
+// Redoing the truncation would cut the referenced entry that follows it.
+void RedoBeforeReference(Stage& s) {
+  EndWithReference(s);
+  s.script.Truncate(s.script.image().end().last_index - 1);
+  s.Settle();
+  ASSERT_TRUE(s.host.AwaitSegmentWrites());
+  s.Append(1, 3000);
+  s.Crash();
+}
+
 // --- Segments
+
+// The process ends between the sync of the segment and the journal's write.
+void SegmentAhead(Stage& s) {
+  EndWithReference(s);
+  s.host.disk.AddFault({.kind = SimFault::Kind::kWriteError, .path_prefix = "data/journal"});
+  s.script.Append(1, 3000);
+  ASSERT_TRUE(s.host.scheduler.RunUntil([&] { return s.script.refused(); }, kSecond));
+  s.host.disk.ClearFaults();
+  s.Crash();
+}
 
 void SegmentLonger(Stage& s) {
   s.Fill();
@@ -186,6 +216,8 @@ std::vector<RecoveryScenario> FileScenarios() {
       {kRedoIntoMissingSegment, RedoIntoMissingSegment, kTailSegmentMissing},
       {kRedoTruncatesMissing, RedoTruncatesMissing, kTailSegmentMissing},
       {kRedoAcrossGap, LoseAFrame, kDurableCommitDamaged},
+      {kRedoBeforeReference, RedoBeforeReference},
+      {kSegmentAhead, SegmentAhead},
       {kSegmentLonger, SegmentLonger},
       {kSegmentContinued, SegmentContinued},
       {kSuspectSegmentLonger,

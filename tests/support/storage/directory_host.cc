@@ -132,7 +132,14 @@ DataDirectoryOptions SmallOptions() {
   options.reserve_bytes = 64 << 10;
   options.max_open_files = 4;
   options.max_unsynced_files = 3;
+  options.tail_bytes = 0;
   return options;
+}
+
+void UseReferencesAndTails(DataDirectoryOptions* options, size_t reference_bytes) {
+  options->references_allowed = [] { return true; };
+  options->reference_bytes = reference_bytes;
+  options->tail_bytes = 16 << 10;
 }
 
 DirectoryHost::DirectoryHost(uint64_t s, DataDirectoryOptions o)

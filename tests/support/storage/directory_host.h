@@ -41,7 +41,10 @@ struct LogImage {
   [[nodiscard]] std::string Difference(const LogImage& other) const;
 };
 
+// Without references and tails.
 DataDirectoryOptions SmallOptions();
+// Switches both on, for appends of test size.
+void UseReferencesAndTails(DataDirectoryOptions* options, size_t reference_bytes);
 
 class DirectoryHost {
  public:

@@ -11,6 +11,9 @@
 
 namespace varve::storage {
 
+// Runs of every kind from this seed on use references and tails; those below use neither.
+inline constexpr uint64_t kReferenceSeeds = 1'000'000'000;
+
 // How often each kind was reached, and how often it showed in an error.
 struct FaultCounts {
   struct Kind {
@@ -49,6 +52,12 @@ std::string RunLyingDisk(uint64_t seed, FaultCounts* counts);
 // Some calls to the disk take up to 5 seconds: everything is answered, nothing fails, nothing is
 // lost.
 std::string RunStallingDisk(uint64_t seed, FaultCounts* counts);
+// Bursts of large appends, mixed with truncations and rolls, meet a journal that stalls. The disk
+// dies at some operation; after a recovery, all of it happens again. For seeds with references.
+std::string RunReferenceBursts(uint64_t seed, FaultCounts* counts);
+// A sync of a segment fails, and returns late, while appends and passes go on; then as RunCrash.
+// For seeds with references.
+std::string RunLateSyncError(uint64_t seed, FaultCounts* counts);
 
 }  // namespace varve::storage
 

@@ -19,17 +19,21 @@ StateItems ItemsAt(Index index) {
   return items;
 }
 
-DataDirectoryOptions CampaignOptions() {
+DataDirectoryOptions CampaignOptions(uint64_t seed) {
   DataDirectoryOptions options = SmallOptions();
   options.sync_interval = 100 * kMillisecond;
   options.cache_bytes = 0;
+  if (seed < kReferenceSeeds) return options;
+  const auto random = SeededRandom(seed ^ 0x7a11);
+  UseReferencesAndTails(&options, random->OneIn(3) ? 1 : 3000);
+  options.cache_bytes = random->OneIn(3) ? 0 : 64 << 10;
   return options;
 }
 
 }  // namespace
 
 CampaignRun::CampaignRun(uint64_t seed, FaultCounts* counts)
-    : host(seed, CampaignOptions()),
+    : host(seed, CampaignOptions(seed)),
       faulty(host.disk, seed),
       draw(SeededRandom(seed ^ 0x5eed)),
       counts_(counts) {
@@ -280,6 +284,12 @@ std::string CampaignRun::MustBeWhole(const std::string& kind, bool told_before) 
   if (wrong.empty() && !told.ok()) wrong = StrCat("an undamaged directory: ", MessageOf(told));
   Note(kind, told_before || !told.ok());
   return wrong;
+}
+
+void CampaignRun::GoOn() {
+  for (const auto& script : scripts) script->Check();
+  process_epoch_ = host.directory->process_epoch();
+  power_lost_ = false;
 }
 
 std::string CampaignRun::MustBeTold(const std::string& kind, absl::Status* told) {

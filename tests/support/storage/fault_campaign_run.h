@@ -34,6 +34,8 @@ class CampaignRun {
   std::string Judge(absl::Status* told);
   // After a crash, which is no damage: what follows it opens and is whole.
   std::string MustBeWhole(const std::string& kind, bool told_before = false);
+  // After MustBeWhole found nothing: the scripts continue from what was recovered.
+  void GoOn();
   // After damage: it shows in an error that names it, or harms nothing.
   std::string MustBeTold(const std::string& kind, absl::Status* told);
   void Note(const std::string& kind, bool told);
