@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 #include <mutex>
+#include <set>
 
 #include "common/base/check.h"
 #include "common/base/error.h"
@@ -14,6 +15,13 @@ std::vector<ReplicaId> PartitionPlacement::goal() const {
   std::vector<ReplicaId> out;
   out.reserve(replicas.size());
   for (const PlacedReplica& placed : replicas) out.push_back(placed.replica);
+  return out;
+}
+
+std::vector<NodeId> PartitionPlacement::nodes() const {
+  std::vector<NodeId> out;
+  out.reserve(replicas.size());
+  for (const PlacedReplica& placed : replicas) out.push_back(placed.replica.node);
   return out;
 }
 
@@ -86,11 +94,18 @@ std::optional<Catalogue::GroupAt> Catalogue::FindPlacement(GroupId group) const 
 
 uint64_t Catalogue::CountReplicas(NodeId node) const {
   std::shared_lock lock(mutex_);
-  uint64_t count = 0;
-  for (const auto& [id, topic] : by_id_)
-    for (const PartitionPlacement& placement : topic->partitions)
-      if (placement.MayBeOn(node)) ++count;
-  return count;
+  const auto at = loads_.find(node);
+  return at == loads_.end() ? 0 : static_cast<uint64_t>(at->second.held);
+}
+
+std::map<NodeId, NodeLoad> Catalogue::Loads() const {
+  std::shared_lock lock(mutex_);
+  return loads_;
+}
+
+std::set<GroupId> Catalogue::MovingGroups() const {
+  std::shared_lock lock(mutex_);
+  return moving_;
 }
 
 std::optional<Catalogue::Snapshot> Catalogue::TakeSnapshot() const {
@@ -129,12 +144,45 @@ void Catalogue::EndChange(Index revision) {
   revision_ = revision;
 }
 
+void Catalogue::CountLocked(const PartitionPlacement& placement, bool internal, int sign) {
+  std::set<NodeId> holders;
+  for (const auto* list : {&placement.replicas, &placement.leaving})
+    for (const PlacedReplica& placed : *list) holders.insert(placed.replica.node);
+  for (const NodeId node : holders) loads_[node].held += sign;
+  for (size_t i = 0; !internal && i < placement.replicas.size(); ++i) {
+    NodeLoad& load = loads_[placement.replicas[i].replica.node];
+    load.replicas += sign;
+    if (i == 0) load.preferred += sign;
+  }
+  if (sign < 0) moving_.erase(placement.group);
+  if (sign > 0 && placement.moving()) moving_.insert(placement.group);
+}
+
+// A move changes few partitions of a topic, so the indexes are updated only for those.
 void Catalogue::Put(TopicRef topic) {
   std::unique_lock lock(mutex_);
-  RemoveLocked(topic->id);
-  partitions_ += topic->partitions.size();
-  for (uint32_t i = 0; i < topic->partitions.size(); ++i)
-    groups_[topic->partitions[i].group] = {topic->id, PartitionId(i)};
+  const auto known = by_id_.find(topic->id);
+  TopicRef old = known == by_id_.end() ? nullptr : known->second;
+  if (old && (old->name != topic->name || old->partitions.size() > topic->partitions.size())) {
+    RemoveLocked(topic->id);
+    old = nullptr;
+  }
+  const bool internal = IsInternalTopic(topic->name);
+  const size_t kept = old ? old->partitions.size() : 0;
+  partitions_ += topic->partitions.size() - kept;
+  for (uint32_t i = 0; i < topic->partitions.size(); ++i) {
+    const PartitionPlacement& now = topic->partitions[i];
+    if (i < kept) {
+      const PartitionPlacement& before = old->partitions[i];
+      if (before.group == now.group && before.replicas == now.replicas &&
+          before.leaving == now.leaving && before.moved_from == now.moved_from)
+        continue;
+      CountLocked(before, internal, -1);
+      groups_.erase(before.group);
+    }
+    CountLocked(now, internal, 1);
+    groups_[now.group] = {topic->id, PartitionId(i)};
+  }
   by_name_[topic->name] = topic;
   by_folded_name_[FoldedTopicName(topic->name)] = topic;
   by_id_[topic->id] = std::move(topic);
@@ -149,7 +197,10 @@ void Catalogue::RemoveLocked(TopicId id) {
   const auto at = by_id_.find(id);
   if (at == by_id_.end()) return;
   partitions_ -= at->second->partitions.size();
-  for (const PartitionPlacement& partition : at->second->partitions) groups_.erase(partition.group);
+  for (const PartitionPlacement& partition : at->second->partitions) {
+    groups_.erase(partition.group);
+    CountLocked(partition, IsInternalTopic(at->second->name), -1);
+  }
   by_name_.erase(at->second->name);
   by_folded_name_.erase(FoldedTopicName(at->second->name));
   by_id_.erase(at);

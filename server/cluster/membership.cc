@@ -133,6 +133,23 @@ std::optional<Configuration> PromoteOne(const Configuration& now,
   return std::nullopt;
 }
 
+// Swaps a voter for a learner whose rack has at least two voters fewer, so that the loss of a rack
+// takes as few votes as possible. A crowded rack always has a voter that does not lead.
+std::optional<Configuration> SpreadVoters(const Configuration& now, const Replicas& promotable,
+                                          const MetadataMembers& wanted) {
+  std::vector<NodeId> nodes;
+  nodes.reserve(now.voters.size());
+  for (const ReplicaId& voter : now.voters) nodes.push_back(voter.node);
+  for (const ReplicaId& voter : now.voters) {
+    const size_t crowd = wanted.racks.CountBeside(voter.node, nodes);
+    if (voter == wanted.leader || crowd < 2) continue;
+    for (const ReplicaId& learner : promotable)
+      if (wanted.racks.CountBeside(learner.node, nodes) + 2 <= crowd)
+        return Demote(now, voter, learner, wanted.ready);
+  }
+  return std::nullopt;
+}
+
 }  // namespace
 
 std::optional<Configuration> NextMetadataMembers(const Configuration& now,
@@ -157,7 +174,8 @@ std::optional<Configuration> NextMetadataMembers(const Configuration& now,
                   replace ? std::optional(promotable.front()) : std::nullopt, wanted.ready);
   }
   const size_t missing = count - std::min(count, next.voters.size());
-  if (missing == 0 || promotable.size() < missing) return std::nullopt;
+  if (missing == 0) return SpreadVoters(next, promotable, wanted);
+  if (promotable.size() < missing) return std::nullopt;
   Replicas voters = next.voters;
   voters.insert(voters.end(), promotable.begin(),
                 promotable.begin() + static_cast<std::ptrdiff_t>(missing));

@@ -9,6 +9,7 @@
 
 #include "common/base/types.h"
 #include "common/log/config.h"
+#include "server/cluster/racks.h"
 
 namespace varve::server {
 
@@ -23,9 +24,11 @@ struct MetadataMembers {
   // Learners that have caught up and voters that live, the leader among them.
   std::set<ReplicaId> ready;
   ReplicaId leader;
+  Racks racks = {};
 };
 // Towards: every broker a learner or voter, and 1, 3 or 5 voters, as many as there are brokers for
-// (from 1 directly to 3: two voters survive no failure and fail twice as often).
+// (from 1 directly to 3: two voters survive no failure and fail twice as often), in as many racks
+// as possible.
 std::optional<Configuration> NextMetadataMembers(const Configuration& now,
                                                  const MetadataMembers& wanted);
 

@@ -73,6 +73,7 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
           [this](const std::vector<EntityChange>& changes, Done done) {
             ProposeAndFold(changes, std::move(done));
           })),
+      rebalancer_(options_.rebalance, *mover_, catalogue, view, clock, *options_.metrics),
       balancer_(catalogue, view, clock,
                 [this](GroupId group, NodeId to) {
                   if (options_.transfer) options_.transfer(group, to);
@@ -105,6 +106,7 @@ absl::Status Controller::Apply(const Entry& entry) {
   VARVE_ASSIGN_OR_RETURN(const MetadataChanges changes,
                          fold_.Apply(entry, metadata_.log().consistent_from()));
   if (changes.brokers && brokers_listener_) brokers_listener_();
+  mover_->Notice(changes);
   if (caught_up_) Act(changes);
   return absl::OkStatus();
 }
@@ -177,6 +179,7 @@ void Controller::OnDeciding() {
   for (const auto& [id, done] : deletes_) deleting_.insert(id);
   ReviewFeatureLevel();
   mover_->Begin();
+  rebalancer_.Begin();
   RegisterSelf();
   ArmMembership();
 }
@@ -196,7 +199,6 @@ void Controller::Act(const MetadataChanges& changes) {
                               "\" was committed, but not carried out: ", MessageOf(status)));
     });
   }
-  if (changes.brokers || !changes.put_topics.empty()) mover_->LookAgain();
   RemoveGroups(changes.removed_groups);
 }
 

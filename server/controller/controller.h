@@ -14,6 +14,7 @@
 #include "common/env/random.h"
 #include "server/controller/leader_balance.h"
 #include "server/controller/metadata_fold.h"
+#include "server/controller/rebalancer.h"
 #include "server/controller/replica_mover.h"
 #include "server/controller/security_writer.h"
 #include "server/partition/partition_host.h"
@@ -33,6 +34,8 @@ struct ControllerOptions {
   ReplicaReports* reports = nullptr;   // takes what this broker tells the controller
   LeaderBalancer::Transfer transfer;   // to another broker
   Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
+  RebalanceSettings rebalance;
+  RebalanceMetrics* metrics = nullptr;  // required
 };
 
 // Whether the controller refused a request only because another change of the topic is in flight.
@@ -84,6 +87,10 @@ class Controller final : private KeyedState {
   // Moves the replicas of one partition to other brokers; answered when it is recorded.
   // UNKNOWN_TOPIC, UNKNOWN_PARTITION, UNKNOWN_BROKER, INVALID_REPLICATION.
   void MovePartition(MovePartitionRequest request, Done done);
+  // The plan and its progress; without dry_run, also starts it. UNSUPPORTED_FEATURE.
+  absl::StatusOr<RebalanceReply> Rebalance(const RebalanceRequest& request);
+  // Answered when it is recorded. UNKNOWN_TOPIC, UNKNOWN_PARTITION, UNSUPPORTED_FEATURE.
+  void PinPartitions(PinPartitionsRequest request, Reply<PinPartitionsReply> reply);
 
   // Answered when every partition of the new topic serves. Errors: INVALID_TOPIC_NAME,
   // TOPIC_EXISTS, INVALID_PARTITIONS, INVALID_REPLICATION, INVALID_CONFIG, OVERLOADED, and those of
@@ -145,9 +152,12 @@ class Controller final : private KeyedState {
   void ReviewFeatureLevel();
   // A proposal that a starting broker waits for before it serves.
   void ProposeBeforeServing(const std::vector<EntityChange>& changes, Done done);
+  // Without the rack while the feature level does not allow to store it.
+  [[nodiscard]] BrokerInfo Storable(BrokerInfo broker) const;
   void RegisterSelf();
   void ArmMembership();
   void ReviewMembership();
+  void ReviewMetadataVoters();
   void ResolveJoins();
   absl::Status CheckEnoughStay(const Brokers& brokers) const;
   void Act(const MetadataChanges& changes);
@@ -174,6 +184,8 @@ class Controller final : private KeyedState {
   absl::Status CheckAssignments(const std::vector<std::vector<NodeId>>& assignments,
                                 size_t replicas) const;
   absl::Status CheckSettings(const TopicConfig& config, uint32_t replicas) const;
+  // The brokers for a topic's new partitions, those with the fewest replicas first.
+  std::vector<BrokerInfo> BrokersByLoad(const TopicEntry& topic);
   // Appends partitions to the topic until it has so many, and the changes that record them.
   void AddNewPartitions(size_t count, const std::vector<std::vector<NodeId>>& assignments,
                         WallTime now, TopicEntry* topic, std::vector<EntityChange>* changes);
@@ -186,6 +198,12 @@ class Controller final : private KeyedState {
   void ProposeAlteration(TopicId id, std::vector<EntityChange> changes, TopicDone done);
   EntityChange ClusterChange(GroupId next_group) const;
   void ResolveDeletes();
+  // controller_rebalance.cc
+  void ProposeOperatorsChoice(TopicId topic, const std::vector<EntityChange>& changes, Done done);
+  // Whether the controller's own change of the topic is in flight. A request waits for that with
+  // RetrySoon, because its sender has done nothing that would explain a refusal.
+  [[nodiscard]] bool IsBeingMoved(std::string_view name) const;
+  void RetrySoon(absl::AnyInvocable<void(const absl::StatusOr<Controller*>&)> retry);
 
   // How long a new topic is waited for until it has leaders: so many times.
   static constexpr Nanos kLedInterval = 5 * kMillisecond;
@@ -211,6 +229,7 @@ class Controller final : private KeyedState {
   bool found_damage_ = false;  // in the metadata log, while starting
   Task brokers_listener_;
   std::unique_ptr<ReplicaMover> mover_;
+  Rebalancer rebalancer_;
   LeaderBalancer balancer_;
   std::multimap<NodeId, std::pair<BrokerInfo, JoinDone>> joins_;
   TimerId membership_timer_;
@@ -223,6 +242,8 @@ class Controller final : private KeyedState {
   size_t awaited_proposals_ = 0;  // of ProposeBeforeServing
   MonoTime next_replication_review_;
   std::map<std::string, uint32_t> creating_;  // names under way, with their partitions
+  // The load of new partitions that may not be in the catalogue yet, by the first one's group.
+  std::map<GroupId, std::map<NodeId, NodeLoad>> proposed_loads_;
   std::map<TopicId, TopicDone> creates_;
   std::map<std::string_view, std::vector<TopicDone>> opening_;  // internal ones
   std::multimap<TopicId, Done> deletes_;

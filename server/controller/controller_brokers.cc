@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "common/base/rack_name.h"
 #include "server/cluster/membership.h"
 #include "server/controller/controller.h"
 
@@ -43,10 +44,16 @@ std::vector<NodeId> Controller::BrokersForReplicas(size_t wanted) const {
   return live.size() >= wanted ? live : all;
 }
 
+BrokerInfo Controller::Storable(BrokerInfo broker) const {
+  if (std::max(catalogue_.feature_level(), proposed_level_) < kPlacementFeatureLevel)
+    broker.rack.clear();
+  return broker;
+}
+
 // A broker that leads needs nobody to let it in.
 void Controller::RegisterSelf() {
   const auto known = view_.FindBroker(options_.self.node);
-  BrokerInfo self = options_.addresses;
+  BrokerInfo self = Storable(options_.addresses);
   self.node = options_.self.node;
   self.directory = options_.directory;
   if (known == self) return;
@@ -69,6 +76,10 @@ void Controller::Join(BrokerInfo broker, JoinDone done) {
   if (broker.node == NodeId{} || broker.directory.empty() || broker.peer_address.empty())
     return done(MakeError(Reason::INVALID_REQUEST,
                           "a join request requires a node id, a directory id and a peer address"));
+  if (!IsRackName(broker.rack))
+    return done(MakeError(Reason::INVALID_REQUEST, "a rack has at most ", kMaxRackBytes,
+                          " printable ASCII characters"));
+  broker = Storable(std::move(broker));
   const uint32_t level = std::max(catalogue_.feature_level(), proposed_level_);
   if (broker.max_feature_level < level)
     return done(MakeError(Reason::UNSUPPORTED_FEATURE, "the cluster is at feature level ", level,
@@ -132,12 +143,20 @@ void Controller::ArmMembership() {
 
 // Looks again while something is to be done; else when a broker joins.
 void Controller::ReviewMembership() {
-  if (!CheckDeciding().ok()) return;
+  if (!CheckDeciding().ok()) return rebalancer_.End();
   ArmMembership();
-  mover_->Review([this](TopicId topic) { return IsBusy(topic); });
-  balancer_.Review();
+  const auto busy = [this](TopicId topic) { return IsBusy(topic); };
+  mover_->Review(busy);
+  rebalancer_.Review(busy);
+  balancer_.Review(/*across_topics=*/rebalancer_.steady());
   ReviewFeatureLevel();
+  // The rack can be stored only once the feature level has risen.
+  if (awaited_proposals_ == 0) RegisterSelf();
   ReviewReplication();
+  ReviewMetadataVoters();
+}
+
+void Controller::ReviewMetadataVoters() {
   const raft::Core& core = metadata_.core();
   if (core.configurations().uncommitted) return;
   MetadataMembers wanted;
@@ -147,8 +166,14 @@ void Controller::ReviewMembership() {
     if (record.duty == BrokerDuty::kLeft) continue;
     wanted.brokers[node] = record.metadata_epoch;
     if (record.duty == BrokerDuty::kLeaving) wanted.leaving.insert(node);
+    wanted.racks.Add(node, record.info.rack);
   }
   wanted.brokers[options_.self.node] = metadata_.self().epoch;
+  // A dead broker gives its vote to a live one, as long as three voters remain.
+  for (const NodeId node : rebalancer_.dead())
+    if (rebalancer_.running() && wanted.brokers.contains(node) &&
+        wanted.brokers.size() - wanted.leaving.size() > 3)
+      wanted.leaving.insert(node);
   wanted.ready = {metadata_.self()};
   for (const auto& [id, follower] : core.followers())
     if (follower.state == raft::ProgressState::kReplicate && view_.IsLive(id.node) &&

@@ -13,13 +13,6 @@ namespace {
 // The review of promised replication reads every topic.
 constexpr Nanos kReplicationReviewInterval = kSecond;
 
-std::vector<NodeId> AssignedNodes(const PartitionPlacement& placement) {
-  std::vector<NodeId> nodes;
-  nodes.reserve(placement.replicas.size());
-  for (const PlacedReplica& placed : placement.replicas) nodes.push_back(placed.replica.node);
-  return nodes;
-}
-
 }  // namespace
 
 uint32_t Controller::DefaultReplication() const {
@@ -57,24 +50,23 @@ void Controller::SetReplication(const TopicRef& topic, uint32_t replicas) {
   ProposeAlteration(altered->id, std::move(changes), [](const absl::StatusOr<TopicRef>&) {});
 }
 
-// The first replicas stay; others come to the brokers that have the fewest.
+// The first replicas in different racks stay; others come to the brokers that have the fewest.
 absl::Status Controller::ChangeReplication(uint32_t replicas, TopicEntry* topic,
                                            std::vector<EntityChange>* changes) {
   const auto has_count = [&](const PartitionPlacement& p) { return p.replicas.size() == replicas; };
   if (std::all_of(topic->partitions.begin(), topic->partitions.end(), has_count))
     return absl::OkStatus();
   Brokers brokers = mover_->LookAtBrokers();
+  brokers.CountTopic(*topic);
   for (size_t i = 0; i < topic->partitions.size(); ++i) {
     PartitionPlacement& placement = topic->partitions[i];
-    std::vector<NodeId> nodes;
-    for (const ReplicaId& replica : placement.goal())
-      if (nodes.size() < replicas) nodes.push_back(replica.node);
+    std::vector<NodeId> nodes = KeptNodes(placement.nodes(), replicas, brokers.racks);
     while (nodes.size() < replicas) {
       const auto node = brokers.LeastLoaded(nodes);
       if (!node)
         return MakeError(Reason::INVALID_REPLICATION, "replication factor ", replicas,
                          " needs as many live brokers");
-      ++brokers.replicas[*node];
+      brokers.Count(*node, 1);
       nodes.push_back(*node);
     }
     placement = WithReplicasOn(placement, nodes, brokers);
@@ -125,12 +117,9 @@ void Controller::MovePartition(MovePartitionRequest request, Done done) {
     status = CheckSettings(topic.config, static_cast<uint32_t>(nodes.size()));
   if (!status.ok()) return done(std::move(status));
 
-  const std::vector<NodeId> before =
-      placement.moved_from.empty() ? AssignedNodes(placement) : placement.moved_from;
-  placement = WithReplicasOn(placement, nodes, mover_->LookAtBrokers());
-  const bool moves = !std::is_permutation(before.begin(), before.end(), nodes.begin(), nodes.end());
-  placement.moved_from.clear();
-  if (moves && catalogue_.feature_level() >= kKafkaFeatureLevel) placement.moved_from = before;
+  placement = Reassigned(placement, nodes, mover_->LookAtBrokers());
+  // A cancellation pins too, or the rebalancer would start the same move again.
+  if (catalogue_.feature_level() >= kPlacementFeatureLevel) placement.pinned = true;
   std::vector<EntityChange> changes = {PartitionChange(topic.id, request.partition, placement)};
   // While partitions differ, the topic's replication factor is that of the largest.
   size_t most = 0;
@@ -141,12 +130,7 @@ void Controller::MovePartition(MovePartitionRequest request, Done done) {
     topic.promised_replication_factor = 0;
     changes.insert(changes.begin(), TopicChange(topic));
   }
-  altering_.insert(topic.id);
-  ProposeAndFold(
-      changes, [self = self_, id = topic.id, done = std::move(done)](absl::Status applied) mutable {
-        if (*self != nullptr) (*self)->altering_.erase(id);
-        done(std::move(applied));
-      });
+  ProposeOperatorsChoice(topic.id, changes, std::move(done));
 }
 
 }  // namespace varve::server

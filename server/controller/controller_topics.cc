@@ -1,5 +1,6 @@
 // Controller: decisions about topics: create, alter, delete.
 #include <algorithm>
+#include <tuple>
 #include <utility>
 #include <variant>
 
@@ -25,6 +26,14 @@ constexpr char kBusyDetail[] = "busy";
 absl::Status MarkedBusy(absl::Status status) {
   SetErrorDetail(kBusyDetail, "topic", &status);
   return status;
+}
+
+// Empty for a request that alters no existing topic.
+std::string_view AlteredTopicOf(const ForwardRequest& request) {
+  if (const auto* alter = std::get_if<AlterTopicRequest>(&request)) return alter->name;
+  if (const auto* add = std::get_if<AddPartitionsRequest>(&request)) return add->name;
+  if (const auto* move = std::get_if<MovePartitionRequest>(&request)) return move->topic;
+  return {};
 }
 
 }  // namespace
@@ -91,16 +100,44 @@ absl::Status Controller::CheckSettings(const TopicConfig& config, uint32_t repli
   return CheckMinInsyncReplicas(config, replicas);
 }
 
+std::vector<BrokerInfo> Controller::BrokersByLoad(const TopicEntry& topic) {
+  const bool nothing_in_flight =
+      creating_.size() == creating_.count(topic.name) && altering_.empty();
+  std::erase_if(proposed_loads_, [&](const auto& each) {
+    return nothing_in_flight || catalogue_.HasGroup(each.first);
+  });
+  std::map<NodeId, NodeLoad> loads = catalogue_.Loads();
+  for (const auto& [group, proposed] : proposed_loads_) {
+    for (const auto& [node, load] : proposed) {
+      loads[node].replicas += load.replicas;
+      loads[node].preferred += load.preferred;
+    }
+  }
+  std::vector<NodeId> nodes = BrokersForReplicas(topic.replication_factor);
+  // Among equal brokers, each topic begins at another one.
+  const uint64_t turn =
+      (topic.partitions.empty() ? next_group_ : topic.partitions.front().group).value();
+  std::rotate(nodes.begin(), nodes.begin() + static_cast<ptrdiff_t>(turn % nodes.size()),
+              nodes.end());
+  std::stable_sort(nodes.begin(), nodes.end(), [&](NodeId a, NodeId b) {
+    return std::tie(loads[a].replicas, loads[a].preferred) <
+           std::tie(loads[b].replicas, loads[b].preferred);
+  });
+  std::vector<BrokerInfo> brokers(nodes.size());
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    brokers[i].node = nodes[i];
+    const auto at = fold_.brokers().find(nodes[i]);
+    if (at != fold_.brokers().end()) brokers[i].rack = at->second.info.rack;
+  }
+  return brokers;
+}
+
 void Controller::AddNewPartitions(size_t count, const std::vector<std::vector<NodeId>>& assignments,
                                   WallTime now, TopicEntry* topic,
                                   std::vector<EntityChange>* changes) {
-  std::vector<NodeId> brokers = BrokersForReplicas(topic->replication_factor);
   const size_t old = topic->partitions.size();
-  // Each topic begins at another broker.
-  const uint64_t turn = (old == 0 ? next_group_ : topic->partitions.front().group).value();
-  std::rotate(brokers.begin(), brokers.begin() + static_cast<ptrdiff_t>(turn % brokers.size()),
-              brokers.end());
-  TopicSpread spread(std::move(brokers), topic->partitions);
+  TopicSpread spread(BrokersByLoad(*topic), topic->partitions);
+  std::map<NodeId, NodeLoad> added;
   const InternalTopic* internal =
       IsInternalTopic(topic->name) ? &InternalTopicNamed(topic->name) : nullptr;
   for (size_t i = old; i < count; ++i) {
@@ -111,13 +148,18 @@ void Controller::AddNewPartitions(size_t count, const std::vector<std::vector<No
          assignments.empty() ? spread.Next(topic->replication_factor) : assignments[i - old]) {
       placement.replicas.push_back({{node, EpochOf(node)}, EpochOf(node)});
       placement.last_epoch = std::max(placement.last_epoch, EpochOf(node));
+      ++added[node].replicas;
     }
+    ++added[placement.replicas.front().replica.node].preferred;
+    if (catalogue_.feature_level() >= kPlacementFeatureLevel)
+      placement.pinned = !assignments.empty();
     placement.created = now;
     placement.founders = placement.goal();
     topic->partitions.push_back(placement);
     changes->push_back(
         PartitionChange(topic->id, PartitionId(static_cast<uint32_t>(i)), placement));
   }
+  if (internal == nullptr) proposed_loads_[topic->partitions[old].group] = std::move(added);
   changes->push_back(ClusterChange(next_group_));
 }
 
@@ -289,14 +331,11 @@ void Controller::DeleteTopic(DeleteTopicRequest request, Done done) {
                           topic ? " has another id" : " does not exist"));
   // What is under way may place replicas of which this decision knows nothing.
   if (altering_.contains(topic->id) || mover_->IsChanging(topic->id)) {
-    metadata_.shard().RunAt(
-        clock_.Now() + kLedInterval,
-        [self = self_, request = std::move(request), done = std::move(done)]() mutable {
-          if (*self == nullptr)
-            return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-          (*self)->DeleteTopic(std::move(request), std::move(done));
-        });
-    return;
+    return RetrySoon([request = std::move(request),
+                      done = std::move(done)](const absl::StatusOr<Controller*>& self) mutable {
+      if (!self.ok()) return done(self.status());
+      (*self)->DeleteTopic(std::move(request), std::move(done));
+    });
   }
   deleting_.insert(topic->id);
   std::vector<EntityChange> changes;
@@ -329,6 +368,13 @@ void Controller::DeleteTopic(DeleteTopicRequest request, Done done) {
 }
 
 void Controller::Execute(ForwardRequest request, TopicDone done) {
+  if (IsBeingMoved(AlteredTopicOf(request))) {
+    return RetrySoon([request = std::move(request),
+                      done = std::move(done)](const absl::StatusOr<Controller*>& self) mutable {
+      if (!self.ok()) return done(self.status());
+      (*self)->Execute(std::move(request), std::move(done));
+    });
+  }
   if (auto* create = std::get_if<CreateTopicRequest>(&request))
     return CreateTopic(std::move(*create), std::move(done));
   if (auto* alter = std::get_if<AlterTopicRequest>(&request))

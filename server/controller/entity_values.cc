@@ -94,6 +94,7 @@ EntityChange PartitionChange(TopicId topic, PartitionId partition,
   for (const ReplicaId& replica : placement.founders) Write(replica, value.add_founders());
   for (const PlacedReplica& placed : placement.leaving) Write(placed, value.add_leaving());
   for (const NodeId node : placement.moved_from) value.add_moved_from(node.value());
+  if (placement.pinned.has_value()) value.set_pinned(*placement.pinned);
   return {PartitionKey(std::string(kNamespace), topic, partition), value.SerializeAsString()};
 }
 
@@ -116,6 +117,7 @@ EntityChange BrokerChange(const BrokerRecord& broker) {
   value.set_replacement_node(broker.replacement.value());
   value.set_kafka_address(broker.info.kafka_address);
   value.set_max_feature_level(broker.info.max_feature_level);
+  value.set_rack(broker.info.rack);
   return {BrokerKey(broker.info.node), value.SerializeAsString()};
 }
 
@@ -173,6 +175,7 @@ absl::StatusOr<PartitionPlacement> ReadPartitionValue(std::string_view value) {
   for (const PlacedReplica& placed : out.replicas)
     out.last_epoch = std::max(out.last_epoch, placed.replica.epoch);
   for (const uint32_t node : in.moved_from()) out.moved_from.emplace_back(node);
+  if (in.has_pinned()) out.pinned = in.pinned();
   out.founders = in.founders().empty() ? out.goal() : ReadReplicas(in.founders());
   return out;
 }
@@ -189,6 +192,7 @@ absl::StatusOr<BrokerRecord> ReadBrokerValue(NodeId node, std::string_view value
   BrokerRecord out;
   out.info = {node, {}, in.client_address(), in.peer_address(), in.kafka_address()};
   out.info.max_feature_level = std::max(in.max_feature_level(), kBaseFeatureLevel);
+  out.info.rack = in.rack();
   if (in.directory_id().size() != out.info.directory.bytes.size())
     return MakeError(Reason::DATA_LOSS, "the directory id of broker ", node, " has ",
                      in.directory_id().size(), " bytes");

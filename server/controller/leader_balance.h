@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_CONTROLLER_LEADER_BALANCE_H_
 #define VARVE_SERVER_CONTROLLER_LEADER_BALANCE_H_
 
+#include <deque>
 #include <functional>
 #include <map>
 #include <set>
@@ -19,6 +20,7 @@ struct LedPartition {
   GroupId group;
   NodeId leader;
   std::vector<NodeId> nodes;
+  bool pinned = false;
 };
 struct LeaderMove {
   GroupId group;
@@ -32,6 +34,12 @@ struct LeaderMove {
 std::vector<LeaderMove> BalanceTopic(std::vector<LedPartition> partitions,
                                      const std::set<NodeId>& live);
 
+// Changes the leaders in `topics` so that the live brokers lead more equal numbers of partitions in
+// all. It leaves each topic as even as it was, so BalanceTopic takes none of it back. Pinned
+// partitions keep their leaders.
+void BalanceAcrossTopics(std::vector<std::vector<LedPartition>>* topics,
+                         const std::set<NodeId>& live);
+
 // Decides on hand-overs when leaders have been where they are for a while: elections settle by
 // themselves, and a broker that comes back gets its leaders back. Confined to the metadata
 // partition's shard; looks at the topics only after a leader, a broker or the metadata changed.
@@ -42,12 +50,12 @@ class LeaderBalancer {
   LeaderBalancer(const Catalogue& catalogue, const ClusterView& view, const Clock& clock,
                  Transfer transfer)
       : catalogue_(catalogue), view_(view), clock_(clock), transfer_(std::move(transfer)) {}
-  // Called several times a second while this broker is the controller; asks for two hand-overs at
-  // most.
-  void Review();
+  // Called several times a second while this broker is the controller. Asks for at most two
+  // hand-overs, or one for every four live brokers. `across_topics`: also evens out the totals.
+  void Review(bool across_topics = false);
 
  private:
-  [[nodiscard]] std::vector<LeaderMove> FindMoves() const;
+  [[nodiscard]] std::deque<LeaderMove> FindMoves() const;
 
   const Catalogue& catalogue_;
   const ClusterView& view_;
@@ -58,7 +66,9 @@ class LeaderBalancer {
   bool balanced_ = false;
   MonoTime settled_;
   MonoTime reviewed_;
-  std::vector<LeaderMove> round_;  // not asked for yet
+  bool across_topics_ = false;
+  std::set<NodeId> live_;
+  std::deque<LeaderMove> round_;  // not asked for yet
 };
 
 }  // namespace varve::server

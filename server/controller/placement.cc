@@ -1,7 +1,9 @@
 #include "server/controller/placement.h"
 
 #include <algorithm>
+#include <tuple>
 
+#include "common/base/check.h"
 #include "server/api/defect.h"
 
 namespace varve::server {
@@ -42,8 +44,8 @@ bool MoveFromLeaving(Brokers* brokers, std::vector<NodeId>* nodes) {
         brokers->IsActive(named) && std::find(nodes->begin(), nodes->end(), named) == nodes->end();
     const std::optional<NodeId> other = takes ? named : brokers->LeastLoaded(*nodes);
     if (!other) continue;
-    --brokers->replicas[node];
-    ++brokers->replicas[*other];
+    brokers->Count(node, -1);
+    brokers->Count(*other, 1);
     node = *other;
     changed = true;
   }
@@ -57,45 +59,143 @@ bool Brokers::IsActive(NodeId node) const {
   return at != records.end() && at->second.duty == BrokerDuty::kActive;
 }
 
-std::optional<NodeId> Brokers::LeastLoaded(const std::vector<NodeId>& without) const {
+void Brokers::CountTopic(const TopicEntry& topic) {
+  in_topic.clear();
+  for (const PartitionPlacement& placement : topic.partitions)
+    for (const PlacedReplica& placed : placement.replicas) ++in_topic[placed.replica.node];
+}
+
+void Brokers::Count(NodeId node, int change) {
+  replicas[node] += change;
+  in_topic[node] += change;
+}
+
+std::optional<NodeId> Brokers::LeastLoaded(const std::vector<NodeId>& others) const {
+  const auto count = [](const std::map<NodeId, int64_t>& counts, NodeId node) -> int64_t {
+    const auto at = counts.find(node);
+    return at == counts.end() ? 0 : at->second;
+  };
   std::optional<NodeId> best;
-  uint64_t fewest = 0;
+  std::tuple<size_t, int64_t, int64_t> least;
   for (const auto& [node, record] : records) {
     if (record.duty != BrokerDuty::kActive || !live.contains(node)) continue;
-    if (std::find(without.begin(), without.end(), node) != without.end()) continue;
-    const auto at = replicas.find(node);
-    const uint64_t count = at == replicas.end() ? 0 : at->second;
-    if (best && count >= fewest) continue;
+    if (std::find(others.begin(), others.end(), node) != others.end()) continue;
+    const std::tuple cost(racks.CountBeside(node, others), count(in_topic, node),
+                          count(replicas, node));
+    if (best && cost >= least) continue;
     best = node;
-    fewest = count;
+    least = cost;
   }
   return best;
 }
 
-TopicSpread::TopicSpread(std::vector<NodeId> brokers,
-                         const std::vector<PartitionPlacement>& present)
-    : brokers_(std::move(brokers)) {
+TopicSpread::TopicSpread(const std::vector<BrokerInfo>& brokers,
+                         const std::vector<PartitionPlacement>& present) {
+  std::map<NodeId, size_t> replicas, leaders;
   for (const PartitionPlacement& placement : present) {
-    for (const PlacedReplica& placed : placement.replicas) ++replicas_[placed.replica.node];
-    if (!placement.replicas.empty()) ++leaders_[placement.replicas.front().replica.node];
+    for (const PlacedReplica& placed : placement.replicas) ++replicas[placed.replica.node];
+    if (!placement.replicas.empty()) ++leaders[placement.replicas.front().replica.node];
+  }
+  for (const BrokerInfo& broker : brokers) {
+    const size_t rack = racks_.Add(broker.node, broker.rack);
+    candidates_.push_back({broker.node, rack, replicas[broker.node], leaders[broker.node]});
+    rack_replicas_.resize(racks_.size());
+    rack_replicas_[rack] += replicas[broker.node];
   }
 }
 
+// `used` counts the partition's replicas by rack. Of equal brokers, the one in the emptier rack
+// wins: otherwise the last empty brokers end up in one rack, where a partition can use only one.
+bool TopicSpread::IsBetter(const Candidate& a, const Candidate& b,
+                           const std::vector<size_t>& used) const {
+  if (used[a.rack] != used[b.rack]) return used[a.rack] < used[b.rack];
+  if (a.replicas != b.replicas) return a.replicas < b.replicas;
+  return rack_replicas_[a.rack] * racks_.BrokersIn(b.rack) <
+         rack_replicas_[b.rack] * racks_.BrokersIn(a.rack);
+}
+
 std::vector<NodeId> TopicSpread::Next(size_t replicas) {
-  std::vector<NodeId> nodes = brokers_;
-  std::stable_sort(nodes.begin(), nodes.end(),
-                   [&](NodeId a, NodeId b) { return replicas_[a] < replicas_[b]; });
-  nodes.resize(std::min(replicas, nodes.size()));
+  std::vector<size_t> used(racks_.size());
+  std::vector<Candidate*> chosen;
+  while (chosen.size() < std::min(replicas, candidates_.size())) {
+    Candidate* best = nullptr;
+    for (Candidate& candidate : candidates_)
+      if ((best == nullptr || IsBetter(candidate, *best, used)) &&
+          std::find(chosen.begin(), chosen.end(), &candidate) == chosen.end())
+        best = &candidate;
+    VARVE_CHECK(best != nullptr);
+    chosen.push_back(best);
+    ++best->replicas;
+    ++used[best->rack];
+    ++rack_replicas_[best->rack];
+  }
   const auto leader = std::min_element(
-      nodes.begin(), nodes.end(), [&](NodeId a, NodeId b) { return leaders_[a] < leaders_[b]; });
-  std::rotate(nodes.begin(), leader, nodes.end());
-  ++leaders_[nodes.front()];
-  for (const NodeId node : nodes) ++replicas_[node];
+      chosen.begin(), chosen.end(),
+      [](const Candidate* a, const Candidate* b) { return a->leaders < b->leaders; });
+  std::rotate(chosen.begin(), leader, chosen.end());
+  ++chosen.front()->leaders;
+  std::vector<NodeId> nodes;
+  nodes.reserve(chosen.size());
+  for (const Candidate* candidate : chosen) nodes.push_back(candidate->node);
+  return nodes;
+}
+
+std::vector<NodeId> KeptNodes(std::vector<NodeId> nodes, size_t count, const Racks& racks) {
+  // A broker that is in no rack is leaving. It counts as alone, and its replica moves later.
+  const auto crowd = [&](NodeId node) {
+    return std::max<size_t>(racks.CountBeside(node, nodes), 1);
+  };
+  while (nodes.size() > count) {
+    const auto dropped = std::max_element(nodes.rbegin(), nodes.rend(),
+                                          [&](NodeId a, NodeId b) { return crowd(a) < crowd(b); });
+    nodes.erase(std::next(dropped).base());
+  }
+  return nodes;
+}
+
+// The controller by itself only adds replicas, drops the last ones, or replaces those of a broker
+// that leaves. It never reorders them, nor replaces one on a broker that is still a member.
+bool IsPinned(const PartitionPlacement& placement, const Brokers& brokers) {
+  if (placement.pinned.has_value()) return *placement.pinned;
+  if (!placement.moved_from.empty()) return true;
+  size_t kept = 0;
+  bool reordered = false, abandoned = false;
+  for (size_t i = 0; i < placement.founders.size(); ++i) {
+    const ReplicaId founder = placement.founders[i];
+    if (const PlacedReplica* here = placement.OnNode(founder.node)) {
+      ++kept;
+      reordered = reordered || static_cast<size_t>(here - placement.replicas.data()) != i;
+    } else if (brokers.IsActive(founder.node)) {
+      // A later directory may be a new broker that took the id of one that left.
+      abandoned = abandoned || DirectoryOf(founder.node, brokers) == founder.epoch;
+    }
+  }
+  if (kept < placement.replicas.size()) return abandoned;
+  return reordered && kept == placement.founders.size();
+}
+
+// Without a record, the newest replica is taken for the one that replaces a departing one.
+std::vector<NodeId> NodesBeforeMove(const PartitionPlacement& placement) {
+  if (!placement.moved_from.empty()) return placement.moved_from;
+  std::vector<NodeId> nodes;
+  for (const PlacedReplica& placed : placement.replicas) {
+    const auto is_older = [&](const PlacedReplica& departing) {
+      return departing.replica.epoch < placed.replica.epoch;
+    };
+    if (placed.replica.epoch < placement.last_epoch ||
+        std::none_of(placement.leaving.begin(), placement.leaving.end(), is_older))
+      nodes.push_back(placed.replica.node);
+  }
+  for (const PlacedReplica& placed : placement.leaving)
+    if (std::find(nodes.begin(), nodes.end(), placed.replica.node) == nodes.end())
+      nodes.push_back(placed.replica.node);
   return nodes;
 }
 
 PartitionPlacement WithReplicasOn(PartitionPlacement now, const std::vector<NodeId>& nodes,
                                   const Brokers& brokers) {
+  // Afterwards the pin could no longer be inferred.
+  if (brokers.feature_level >= kPlacementFeatureLevel) now.pinned = IsPinned(now, brokers);
   std::vector<PlacedReplica> goal;
   for (const NodeId node : nodes) {
     if (const PlacedReplica* here = now.OnNode(node)) {
@@ -121,12 +221,33 @@ PartitionPlacement WithReplicasOn(PartitionPlacement now, const std::vector<Node
   return now;
 }
 
+PartitionPlacement Reassigned(const PartitionPlacement& now, const std::vector<NodeId>& nodes,
+                              const Brokers& brokers) {
+  const std::vector<NodeId> before = now.moved_from.empty() ? now.nodes() : now.moved_from;
+  PartitionPlacement next = WithReplicasOn(now, nodes, brokers);
+  const bool moves = !std::is_permutation(before.begin(), before.end(), nodes.begin(), nodes.end());
+  next.moved_from.clear();
+  if (moves && brokers.feature_level >= kKafkaFeatureLevel) next.moved_from = before;
+  return next;
+}
+
+bool NeedsRenewal(const PartitionPlacement& placement, const SuspectReplicas& suspects,
+                  const Brokers& brokers) {
+  return std::any_of(placement.replicas.begin(), placement.replicas.end(),
+                     [&](const PlacedReplica& placed) {
+                       const auto at = brokers.records.find(placed.replica.node);
+                       return at != brokers.records.end() &&
+                              (at->second.duty != BrokerDuty::kActive ||
+                               placed.broker_epoch < at->second.metadata_epoch ||
+                               suspects.contains({placement.group, placed.replica}));
+                     });
+}
+
 std::optional<PartitionPlacement> RenewedPlacement(const PartitionPlacement& now,
                                                    const SuspectReplicas& suspects,
                                                    const std::function<bool(ReplicaId)>& can_lose,
                                                    Brokers* brokers) {
-  std::vector<NodeId> nodes;
-  for (const PlacedReplica& placed : now.replicas) nodes.push_back(placed.replica.node);
+  std::vector<NodeId> nodes = now.nodes();
   PartitionPlacement next = now;
   bool changed = MoveFromLeaving(brokers, &nodes);
   if (changed) next = WithReplicasOn(std::move(next), nodes, *brokers);

@@ -11,6 +11,7 @@
 
 #include "common/base/types.h"
 #include "server/cluster/catalogue.h"
+#include "server/cluster/racks.h"
 #include "server/controller/entity_values.h"
 
 namespace varve::server {
@@ -19,29 +20,58 @@ namespace varve::server {
 struct Brokers {
   std::map<NodeId, BrokerRecord> records;
   std::set<NodeId> live;
-  std::map<NodeId, uint64_t> replicas;  // how many each has, choices made since included
+  Racks racks;  // of the active brokers
+  // How many replicas each has, choices made since included: in all, and of the topic at hand.
+  std::map<NodeId, int64_t> replicas;
+  std::map<NodeId, int64_t> in_topic;
+  uint32_t feature_level = kBaseFeatureLevel;
 
   // May get replicas.
   [[nodiscard]] bool IsActive(NodeId node) const;
-  // The live active broker with the fewest replicas that is in neither list; the lowest node id of
-  // several.
-  [[nodiscard]] std::optional<NodeId> LeastLoaded(const std::vector<NodeId>& without) const;
+  // Fills `in_topic`.
+  void CountTopic(const TopicEntry& topic);
+  void Count(NodeId node, int change);
+  // The best live active broker for one more replica beside `others`: in the rack with the fewest
+  // of them, then with the fewest replicas of the topic, then in all, then with the lowest node id.
+  [[nodiscard]] std::optional<NodeId> LeastLoaded(const std::vector<NodeId>& others) const;
 };
 
-// Chooses brokers for one new partition of a topic after another. A topic that was placed by it
-// alone has at most one replica, and one first leader, more on one of them than on another.
+// Chooses brokers for one new partition of a topic after another, in as many racks as possible.
+// Without racks, a topic that was placed by it alone has at most one replica, and one first leader,
+// more on one broker than on another.
 class TopicSpread {
  public:
   // Of equal `brokers`, earlier ones are taken.
-  TopicSpread(std::vector<NodeId> brokers, const std::vector<PartitionPlacement>& present);
+  TopicSpread(const std::vector<BrokerInfo>& brokers,
+              const std::vector<PartitionPlacement>& present);
   // The first one is to lead. `replicas`: from 1 to the number of brokers.
   std::vector<NodeId> Next(size_t replicas);
 
  private:
-  const std::vector<NodeId> brokers_;
-  std::map<NodeId, size_t> replicas_;
-  std::map<NodeId, size_t> leaders_;
+  struct Candidate {
+    NodeId node;
+    size_t rack = 0;
+    size_t replicas = 0;
+    size_t leaders = 0;
+  };
+  [[nodiscard]] bool IsBetter(const Candidate& a, const Candidate& b,
+                              const std::vector<size_t>& used) const;
+
+  Racks racks_;
+  std::vector<Candidate> candidates_;
+  std::vector<size_t> rack_replicas_;
 };
+
+// The first `count` of `nodes` that are spread over the most racks, in their order.
+std::vector<NodeId> KeptNodes(std::vector<NodeId> nodes, size_t count, const Racks& racks);
+
+// Whether rebalancing must leave the partition alone. A record from below feature level 5 does not
+// say. It counts as pinned if only an operator's move explains how it differs from its initial
+// replicas.
+bool IsPinned(const PartitionPlacement& placement, const Brokers& brokers);
+
+// Where a moving partition was before its move.
+std::vector<NodeId> NodesBeforeMove(const PartitionPlacement& placement);
 
 // The partition with its replicas on `nodes`, in that order: who is there stays as it is, who comes
 // back before it was gone comes back as it was, others get an epoch that was never given before,
@@ -49,8 +79,16 @@ class TopicSpread {
 PartitionPlacement WithReplicasOn(PartitionPlacement now, const std::vector<NodeId>& nodes,
                                   const Brokers& brokers);
 
+// The same, and it records the nodes before the move, so that the move can be listed and cancelled.
+PartitionPlacement Reassigned(const PartitionPlacement& now, const std::vector<NodeId>& nodes,
+                              const Brokers& brokers);
+
 // A replica that lost its data, or is of no use any more.
 using SuspectReplicas = std::set<std::pair<GroupId, ReplicaId>>;
+
+// Whether a replica is on a broker that leaves, was on a former directory, or is suspect.
+bool NeedsRenewal(const PartitionPlacement& placement, const SuspectReplicas& suspects,
+                  const Brokers& brokers);
 
 // What is to change by itself, if anything: replicas on brokers that leave move to others, those
 // that were on a former directory of their node, or are suspect, begin anew under another epoch.

@@ -1,6 +1,7 @@
 #include "server/controller/replica_mover.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "common/base/error.h"
@@ -13,16 +14,6 @@ constexpr size_t kMaxMoving = 64;
 // What could not be done when it was looked at last (nobody could take over) is tried again.
 constexpr Nanos kLookInterval = 2 * kSecond;
 constexpr size_t kMostAtOnce = 1000;
-
-template <class Use>
-void ForEachTopic(const Catalogue& catalogue, Use use) {
-  for (std::string after;;) {
-    const auto page = catalogue.List(after, kMostAtOnce);
-    if (page.empty()) return;
-    for (const TopicRef& topic : page) use(*topic);
-    after = page.back()->name;
-  }
-}
 
 }  // namespace
 
@@ -42,18 +33,33 @@ void ReplicaMover::Begin() {
   reporting_ = false;
   suspects_.clear();
   departing_.clear();
-  look_ = true;
+  look_ = check_all_ = check_removals_ = true;
+}
+
+void ReplicaMover::Notice(const MetadataChanges& changes) {
+  if (changes.brokers) look_ = check_all_ = check_removals_ = true;
+  for (const TopicRef& topic : changes.put_topics) {
+    look_ = true;
+    if (!check_all_) unchecked_.insert(topic->name);
+  }
+  // A former controller does not review, and must not collect the names of deleted topics.
+  if (unchecked_.size() > catalogue_.size() + kMostAtOnce) {
+    unchecked_.clear();
+    check_all_ = true;
+  }
+  for (const auto& [group, replicas] : changes.removed_groups)
+    for (const ReplicaId& replica : replicas) check_removals_ |= HasLeft(replica.node);
 }
 
 Brokers ReplicaMover::LookAtBrokers() const {
   Brokers out;
   out.records = fold_.brokers();
-  for (const auto& [node, record] : out.records)
+  out.feature_level = catalogue_.feature_level();
+  for (const auto& [node, record] : out.records) {
     if (view_.IsLive(node)) out.live.insert(node);
-  ForEachTopic(catalogue_, [&](const TopicEntry& topic) {
-    for (const PartitionPlacement& placement : topic.partitions)
-      for (const PlacedReplica& placed : placement.replicas) ++out.replicas[placed.replica.node];
-  });
+    if (record.duty == BrokerDuty::kActive) out.racks.Add(node, record.info.rack);
+  }
+  for (const auto& [node, load] : catalogue_.Loads()) out.replicas[node] = load.replicas;
   return out;
 }
 
@@ -65,41 +71,70 @@ bool ReplicaMover::CanLose(GroupId group, ReplicaId replica) const {
   return leader && leader->node != replica.node && view_.IsLive(leader->node);
 }
 
+// A move that cannot finish as it is takes no slot, or it could keep out its own repair. The moves
+// of an operator and of the rebalancer take none either: the latter has its own limit.
+size_t ReplicaMover::FreeSlots(const Brokers& brokers) const {
+  size_t moving = 0;
+  for (const GroupId group : catalogue_.MovingGroups()) {
+    const auto at = catalogue_.FindPlacement(group);
+    const PartitionPlacement& placement = at->placement();
+    const auto is_live = [&](const PlacedReplica& placed) {
+      return brokers.live.contains(placed.replica.node);
+    };
+    const auto newest = std::max_element(placement.replicas.begin(), placement.replicas.end(),
+                                         [](const PlacedReplica& a, const PlacedReplica& b) {
+                                           return a.replica.epoch < b.replica.epoch;
+                                         });
+    if (placement.moved_from.empty() && is_live(*newest) &&
+        !NeedsRenewal(placement, suspects_, brokers) && ++moving == kMaxMoving)
+      break;
+  }
+  return kMaxMoving - moving;
+}
+
+bool ReplicaMover::RenewTopic(const TopicEntry& topic, size_t slots, Brokers* brokers,
+                              std::vector<EntityChange>* changes) const {
+  bool clean = true;
+  for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
+    const PartitionPlacement& placement = topic.partitions[i];
+    if (!NeedsRenewal(placement, suspects_, *brokers)) continue;
+    if (slots == 0) return false;
+    if (std::exchange(clean, false)) brokers->CountTopic(topic);
+    const auto can_lose = [&](ReplicaId replica) { return CanLose(placement.group, replica); };
+    const auto next = RenewedPlacement(placement, suspects_, can_lose, brokers);
+    if (!next) continue;
+    changes->push_back(PartitionChange(topic.id, PartitionId(i), *next));
+    --slots;
+  }
+  return clean;
+}
+
 void ReplicaMover::Review(const std::function<bool(TopicId)>& busy) {
   const MonoTime now = clock_.Now();
   if (!look_ && now < next_look_) return;
   look_ = false;
   next_look_ = now + kLookInterval;
+  if (std::exchange(check_all_, false))
+    for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) unchecked_.insert(topic->name);
   Brokers brokers = LookAtBrokers();
-  size_t moving = 0;
-  std::set<NodeId> holding;
-  std::set<TopicId> topics;
+  const size_t slots = FreeSlots(brokers);
   std::vector<EntityChange> changes;
-  ForEachTopic(catalogue_, [&](const TopicEntry& topic) {
-    const bool fixed = changing_.contains(topic.id) || busy(topic.id);
-    for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
-      const PartitionPlacement& placement = topic.partitions[i];
-      for (const auto* list : {&placement.replicas, &placement.leaving})
-        for (const PlacedReplica& placed : *list) holding.insert(placed.replica.node);
-      if (!placement.leaving.empty()) ++moving;
-      if (fixed || moving + changes.size() >= kMaxMoving) continue;
-      const auto can_lose = [&](ReplicaId replica) { return CanLose(placement.group, replica); };
-      const auto next = RenewedPlacement(placement, suspects_, can_lose, &brokers);
-      if (!next) continue;
-      changes.push_back(PartitionChange(topic.id, PartitionId(i), *next));
-      topics.insert(topic.id);
-    }
-  });
-  ReviewBrokers(brokers, holding);
+  for (auto at = unchecked_.begin(); at != unchecked_.end() && changes.size() < slots;) {
+    const TopicRef topic = catalogue_.Find(*at);
+    const bool clean = !topic || (!changing_.contains(topic->id) && !busy(topic->id) &&
+                                  RenewTopic(*topic, slots - changes.size(), &brokers, &changes));
+    at = clean ? unchecked_.erase(at) : std::next(at);
+  }
+  ReviewBrokers(brokers);
   ForgetRemovalsOfTheGone();
-  if (!changes.empty()) ProposeFor(topics, std::move(changes), [](absl::Status) {});
+  if (!changes.empty()) ProposePartitions(std::move(changes), [](const absl::Status&) {});
 }
 
 // A broker that leaves is gone when no partition knows it any more; what it still has to remove
 // does not count, since it may be dead.
-void ReplicaMover::ReviewBrokers(const Brokers& brokers, const std::set<NodeId>& holding) {
+void ReplicaMover::ReviewBrokers(const Brokers& brokers) {
   for (const auto& [node, record] : brokers.records) {
-    if (record.duty != BrokerDuty::kLeaving || holding.contains(node)) continue;
+    if (record.duty != BrokerDuty::kLeaving || catalogue_.CountReplicas(node) > 0) continue;
     const auto controller = view_.LeaderOf(kMetadataGroup);
     if (controller && controller->node == node) continue;  // it hands over first
     if (!departing_.insert(node).second) continue;
@@ -111,21 +146,33 @@ void ReplicaMover::ReviewBrokers(const Brokers& brokers, const std::set<NodeId>&
   }
 }
 
+bool ReplicaMover::HasLeft(NodeId node) const {
+  const auto broker = fold_.brokers().find(node);
+  return broker != fold_.brokers().end() && broker->second.duty == BrokerDuty::kLeft;
+}
+
 // Who has left removes nothing any more.
 void ReplicaMover::ForgetRemovalsOfTheGone() {
-  if (reporting_) return;
+  if (reporting_ || !check_removals_) return;
   std::vector<ReplicaReport> gone;
   for (const auto& [group, replicas] : fold_.removed_groups()) {
-    for (const ReplicaId& replica : replicas) {
-      const auto broker = fold_.brokers().find(replica.node);
-      if (broker != fold_.brokers().end() && broker->second.duty == BrokerDuty::kLeft)
-        gone.push_back({ReplicaReport::Kind::kRemoved, group, {replica}});
-    }
+    for (const ReplicaId& replica : replicas)
+      if (HasLeft(replica.node)) gone.push_back({ReplicaReport::Kind::kRemoved, group, {replica}});
     if (gone.size() >= kMostAtOnce) break;
   }
+  check_removals_ = !gone.empty();
   if (!gone.empty())
     TakeReports(
         gone, [](TopicId) { return false; }, [](absl::Status) {});
+}
+
+void ReplicaMover::ProposePartitions(std::vector<EntityChange> changes, Done done) {
+  std::set<TopicId> topics;
+  for (const EntityChange& change : changes) topics.insert(change.key.topic);
+  ProposeFor(topics, std::move(changes),
+             [self = self_, done = std::move(done)](absl::Status status) mutable {
+               if (*self != nullptr) done(std::move(status));
+             });
 }
 
 void ReplicaMover::ProposeFor(const std::set<TopicId>& topics, std::vector<EntityChange> changes,
@@ -163,6 +210,7 @@ void ReplicaMover::TakeReports(const std::vector<ReplicaReport>& reports,
       for (const ReplicaId& replica : report.replicas) {
         if (std::find(wanted.begin(), wanted.end(), replica) == wanted.end()) continue;
         suspects_.insert({report.group, replica});
+        unchecked_.insert(at->topic->name);
         look_ = postponed = true;
       }
     } else if (changing_.contains(at->topic->id) || busy(at->topic->id)) {

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <set>
+#include <string>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -33,14 +34,18 @@ class ReplicaMover {
 
   // A new leadership: nothing is under way.
   void Begin();
-  // Something happened that may call for a move. Looks at all partitions at the next Review.
-  void LookAgain() { look_ = true; }
+  // The next Review looks at what the entry has changed; at all topics if that is a broker.
+  void Notice(const MetadataChanges& changes);
   // Decides what is to be moved, a bounded number of partitions at a time; called now and then.
   // Leaves alone topics for which `busy` is true.
   void Review(const std::function<bool(TopicId)>& busy);
   // Whether a change of the topic's placements is proposed and not yet folded: nobody else may
   // write about the topic then.
   [[nodiscard]] bool IsChanging(TopicId topic) const { return changing_.contains(topic); }
+
+  // Proposes changes of partitions whose topics are neither busy nor changing. `done` is not called
+  // once the mover is destroyed.
+  void ProposePartitions(std::vector<EntityChange> changes, Done done);
 
   // Answered when what follows from the reports is decided, or nothing follows; OVERLOADED while
   // other changes are under way.
@@ -51,7 +56,13 @@ class ReplicaMover {
 
  private:
   [[nodiscard]] bool CanLose(GroupId group, ReplicaId replica) const;
-  void ReviewBrokers(const Brokers& brokers, const std::set<NodeId>& holding);
+  // How many more partitions may begin to move.
+  [[nodiscard]] size_t FreeSlots(const Brokers& brokers) const;
+  // Appends at most `slots` changes. Returns whether no partition of the topic needs one.
+  bool RenewTopic(const TopicEntry& topic, size_t slots, Brokers* brokers,
+                  std::vector<EntityChange>* changes) const;
+  void ReviewBrokers(const Brokers& brokers);
+  [[nodiscard]] bool HasLeft(NodeId node) const;
   void ForgetRemovalsOfTheGone();
   void ProposeFor(const std::set<TopicId>& topics, std::vector<EntityChange> changes, Done done);
   // Replicas whose data is to go, of groups about which something was reported.
@@ -68,6 +79,10 @@ class ReplicaMover {
   const Propose propose_;
   bool look_ = true;
   MonoTime next_look_;
+  // The topics, by name, that may have a partition to renew. The others are not read.
+  std::set<std::string> unchecked_;
+  bool check_all_ = true;
+  bool check_removals_ = true;  // a removal may be waiting for a broker that has left
   std::set<TopicId> changing_;
   bool reporting_ = false;  // a proposal that follows from reports is under way
   SuspectReplicas suspects_;

@@ -67,6 +67,20 @@ Configuration Alone() {
   return out;
 }
 
+TEST(MembershipTest, VotersSpreadOverRacks) {
+  MetadataMembers wanted{OfNodes(7), {}, AllOf(OfNodes(7)), R(1)};
+  for (uint32_t node = 1; node <= 7; ++node)
+    wanted.racks.Add(NodeId{node}, node <= 3 ? "a" : node <= 5 ? "b" : "c");
+  Configuration now = Alone();
+  for (int steps = 0; const auto next = NextMetadataMembers(now, wanted); ++steps) {
+    ASSERT_LT(steps, 10);
+    EXPECT_TRUE(raft::FollowsInOneStep(now, *next));
+    now = *next;
+    Leave(&now);
+  }
+  EXPECT_EQ(now.voters, (std::vector{R(1), R(3), R(4), R(5), R(6)}));
+}
+
 TEST(MembershipTest, GrowsFromOneToThreeAtOnceAndThenToFive) {
   const struct {
     uint32_t brokers;

@@ -1,0 +1,20 @@
+// The condition shared_rack.
+#ifndef VARVE_SERVER_CLUSTER_RACK_CONDITIONS_H_
+#define VARVE_SERVER_CLUSTER_RACK_CONDITIONS_H_
+
+#include <vector>
+
+#include "server/api/status_messages.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/cluster_view.h"
+
+namespace varve::server {
+
+// Appends a condition for each partition whose target assignment could be spread over the racks of
+// the cluster's brokers more widely. Brokers that are down count; those that are leaving do not.
+void AddSharedRacks(const Catalogue& catalogue, const ClusterView& view,
+                    std::vector<Condition>* out);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_CLUSTER_RACK_CONDITIONS_H_

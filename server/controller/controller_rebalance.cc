@@ -1,0 +1,80 @@
+// Controller: an operator's requests about rebalancing.
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/controller/controller.h"
+
+namespace varve::server {
+
+absl::StatusOr<RebalanceReply> Controller::Rebalance(const RebalanceRequest& request) {
+  VARVE_RETURN_IF_ERROR(CheckDeciding());
+  VARVE_RETURN_IF_ERROR(catalogue_.RequireFeatureLevel(kPlacementFeatureLevel, "rebalancing"));
+  if (!request.dry_run) rebalancer_.Start();
+  return rebalancer_.Describe();
+}
+
+void Controller::PinPartitions(PinPartitionsRequest request, Reply<PinPartitionsReply> reply) {
+  absl::Status status = CheckDeciding();
+  if (status.ok()) status = catalogue_.RequireFeatureLevel(kPlacementFeatureLevel, "a pin");
+  if (!status.ok()) return reply(std::move(status));
+  if (IsBeingMoved(request.topic)) {
+    return RetrySoon([request = std::move(request),
+                      reply = std::move(reply)](const absl::StatusOr<Controller*>& self) mutable {
+      if (!self.ok()) return reply(self.status());
+      (*self)->PinPartitions(std::move(request), std::move(reply));
+    });
+  }
+  const auto found = FindToChange(request.topic, std::nullopt);
+  if (!found.ok()) return reply(found.status());
+  const TopicEntry& topic = **found;
+  std::vector<bool> chosen(topic.partitions.size(), request.partitions.empty());
+  for (const PartitionId partition : request.partitions) {
+    if (absl::Status known = CheckPartition(topic, partition); !known.ok())
+      return reply(std::move(known));
+    chosen[partition.value()] = true;
+  }
+  const Brokers brokers = mover_->LookAtBrokers();
+  std::vector<EntityChange> changes;
+  for (uint32_t i = 0; i < topic.partitions.size(); ++i) {
+    if (!chosen[i] || IsPinned(topic.partitions[i], brokers) != request.release) continue;
+    PartitionPlacement placement = topic.partitions[i];
+    placement.pinned = !request.release;
+    changes.push_back(PartitionChange(topic.id, PartitionId(i), placement));
+  }
+  const PinPartitionsReply changed{static_cast<uint32_t>(changes.size())};
+  if (changes.empty()) return reply(changed);
+  ProposeOperatorsChoice(topic.id, changes,
+                         [changed, reply = std::move(reply)](absl::Status applied) mutable {
+                           if (!applied.ok()) return reply(std::move(applied));
+                           reply(changed);
+                         });
+}
+
+void Controller::ProposeOperatorsChoice(TopicId topic, const std::vector<EntityChange>& changes,
+                                        Done done) {
+  altering_.insert(topic);
+  ProposeAndFold(changes,
+                 [self = self_, topic, done = std::move(done)](absl::Status applied) mutable {
+                   if (*self != nullptr) {
+                     (*self)->altering_.erase(topic);
+                     (*self)->rebalancer_.Invalidate();
+                   }
+                   done(std::move(applied));
+                 });
+}
+
+bool Controller::IsBeingMoved(std::string_view name) const {
+  const TopicRef topic = catalogue_.Find(name);
+  return topic && mover_->IsChanging(topic->id) && CheckDeciding().ok();
+}
+
+void Controller::RetrySoon(absl::AnyInvocable<void(const absl::StatusOr<Controller*>&)> retry) {
+  metadata_.shard().RunAt(
+      clock_.Now() + kLedInterval, [self = self_, retry = std::move(retry)]() mutable {
+        if (*self == nullptr)
+          return retry(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+        retry(*self);
+      });
+}
+
+}  // namespace varve::server

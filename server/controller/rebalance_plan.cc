@@ -1,0 +1,349 @@
+#include "server/controller/rebalance_plan.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <tuple>
+#include <unordered_map>
+#include <utility>
+
+#include "server/cluster/racks.h"
+
+namespace varve::server {
+namespace {
+
+// Makes the moves on a copy of the assignment. The plan is the difference at the end, so a replica
+// that the planner moves twice is copied once. Brokers, partitions and replicas are positions in
+// the vectors.
+class RebalancePlanner {
+ public:
+  RebalancePlanner(const Brokers& brokers, const std::set<NodeId>& dead);
+
+  void AddTopic(const TopicEntry& topic, absl::FunctionRef<bool(GroupId)> has_leader);
+  std::vector<PlannedMove> Plan();
+
+ private:
+  struct Host {
+    NodeId node;
+    size_t rack = 0;
+    bool active = false;
+    bool usable = false;  // active and live
+    bool dead = false;
+    int64_t total = 0;     // replicas, without those of internal topics
+    int64_t in_topic = 0;  // replicas of the topic that is being planned
+  };
+  enum class Mobility : uint8_t { kFixed, kLost, kSettled, kPlanned };
+  struct Replica {
+    uint32_t host = 0;
+    uint32_t part = 0;
+    Mobility mobility = Mobility::kFixed;
+  };
+  // The positions from `begin` up to, but not including, `end`.
+  struct Range {
+    uint32_t begin = 0;
+    uint32_t end = 0;
+  };
+  struct Part {
+    const PartitionPlacement* placement = nullptr;
+    uint32_t topic = 0;
+    Range replicas;
+    MoveReason reason = MoveReason::kOther;  // the most urgent reason of its moves
+  };
+  struct Topic {
+    Range replicas;
+    bool internal = false;
+  };
+  enum class Scope : uint8_t { kTopic, kCluster };
+
+  uint32_t HostOf(NodeId node);
+  void SetMobility(const Part& part, bool may_move);
+  void CountTopic(const Topic& topic);
+  void Move(uint32_t replica, uint32_t to, MoveReason reason);
+  // How many of the partition's other replicas are in the rack of `host`. Null if one is on `host`.
+  [[nodiscard]] std::optional<size_t> Neighbours(uint32_t replica, uint32_t host) const;
+  [[nodiscard]] std::optional<uint32_t> BestHost(uint32_t replica) const;
+  void Rebuild(uint32_t replica);
+  bool SeparateOne(const Part& part);
+  [[nodiscard]] int64_t Load(uint32_t host, Scope scope) const;
+  [[nodiscard]] bool IsUneven(Scope scope) const;
+  [[nodiscard]] std::vector<std::vector<uint32_t>> MovableByHost(Range replicas, Scope scope) const;
+  bool TryMove(uint32_t replica, uint32_t from, uint32_t to, Scope scope);
+  void EvenOut(Range replicas, Scope scope);
+  int32_t& TopicCount(uint32_t topic, uint32_t host) {
+    return topic_counts_[uint64_t{topic} << 32 | host];
+  }
+  [[nodiscard]] std::vector<PlannedMove> Difference() const;
+
+  const Brokers& brokers_;
+  Racks racks_;
+  std::map<NodeId, uint32_t> host_of_;
+  std::vector<Host> hosts_;
+  std::vector<Topic> topics_;
+  std::vector<Part> parts_;
+  std::vector<Replica> replicas_;
+  std::unordered_map<uint64_t, int32_t>
+      topic_counts_;  // filled for Scope::kCluster; never iterated
+  bool somebody_leaves_ = false;
+};
+
+RebalancePlanner::RebalancePlanner(const Brokers& brokers, const std::set<NodeId>& dead)
+    : brokers_(brokers) {
+  for (const auto& [node, record] : brokers.records) {
+    if (record.duty == BrokerDuty::kLeft) continue;
+    somebody_leaves_ = somebody_leaves_ || record.duty == BrokerDuty::kLeaving;
+    const bool active = record.duty == BrokerDuty::kActive;
+    host_of_[node] = static_cast<uint32_t>(hosts_.size());
+    hosts_.push_back({node, racks_.Add(node, record.info.rack), active,
+                      active && brokers.live.contains(node), active && dead.contains(node)});
+  }
+}
+
+uint32_t RebalancePlanner::HostOf(NodeId node) {
+  const auto [at, added] = host_of_.try_emplace(node, static_cast<uint32_t>(hosts_.size()));
+  if (added) hosts_.push_back({node, racks_.Add(node, "")});
+  return at->second;
+}
+
+void RebalancePlanner::AddTopic(const TopicEntry& topic,
+                                absl::FunctionRef<bool(GroupId)> has_leader) {
+  const auto end = [this] { return static_cast<uint32_t>(replicas_.size()); };
+  const uint32_t first = end();
+  const bool internal = IsInternalTopic(topic.name);
+  for (const PartitionPlacement& placement : topic.partitions) {
+    const uint32_t begin = end();
+    for (const PlacedReplica& placed : placement.replicas) {
+      const uint32_t host = HostOf(placed.replica.node);
+      replicas_.push_back({host, static_cast<uint32_t>(parts_.size())});
+      if (!internal) ++hosts_[host].total;
+    }
+    parts_.push_back({&placement, static_cast<uint32_t>(topics_.size()), {begin, end()}});
+    SetMobility(parts_.back(), !IsPinned(placement, brokers_) && has_leader(placement.group));
+  }
+  topics_.push_back({{first, end()}, internal});
+}
+
+// ReplicaMover looks after a partition with a replica on a broker that leaves.
+void RebalancePlanner::SetMobility(const Part& part, bool may_move) {
+  bool healthy = !part.placement->moving();
+  for (uint32_t i = part.replicas.begin; i < part.replicas.end; ++i) {
+    may_move = may_move && hosts_[replicas_[i].host].active;
+    healthy = healthy && hosts_[replicas_[i].host].usable;
+  }
+  for (uint32_t i = part.replicas.begin; may_move && i < part.replicas.end; ++i) {
+    if (healthy) replicas_[i].mobility = Mobility::kSettled;
+    if (hosts_[replicas_[i].host].dead) replicas_[i].mobility = Mobility::kLost;
+  }
+}
+
+void RebalancePlanner::CountTopic(const Topic& topic) {
+  for (Host& host : hosts_) host.in_topic = 0;
+  for (uint32_t i = topic.replicas.begin; i < topic.replicas.end; ++i)
+    ++hosts_[replicas_[i].host].in_topic;
+}
+
+void RebalancePlanner::Move(uint32_t replica, uint32_t to, MoveReason reason) {
+  Replica& moved = replicas_[replica];
+  Part& part = parts_[moved.part];
+  const int64_t weight = topics_[part.topic].internal ? 0 : 1;
+  hosts_[moved.host].total -= weight;
+  --hosts_[moved.host].in_topic;
+  hosts_[to].total += weight;
+  ++hosts_[to].in_topic;
+  moved.host = to;
+  moved.mobility = Mobility::kPlanned;
+  part.reason = std::min(part.reason, reason);
+}
+
+std::optional<size_t> RebalancePlanner::Neighbours(uint32_t replica, uint32_t host) const {
+  const Range all = parts_[replicas_[replica].part].replicas;
+  size_t count = 0;
+  for (uint32_t i = all.begin; i < all.end; ++i) {
+    if (i == replica) continue;
+    if (replicas_[i].host == host) return std::nullopt;
+    const Host& other = hosts_[replicas_[i].host];
+    if (other.rack == hosts_[host].rack && !other.dead) ++count;
+  }
+  return count;
+}
+
+std::optional<uint32_t> RebalancePlanner::BestHost(uint32_t replica) const {
+  std::optional<uint32_t> best;
+  std::tuple<size_t, int64_t, int64_t> least;
+  for (uint32_t host = 0; host < hosts_.size(); ++host) {
+    if (!hosts_[host].usable || host == replicas_[replica].host) continue;
+    const std::optional<size_t> neighbours = Neighbours(replica, host);
+    if (!neighbours) continue;
+    const std::tuple cost(*neighbours, hosts_[host].in_topic, hosts_[host].total);
+    if (best && cost >= least) continue;
+    best = host;
+    least = cost;
+  }
+  return best;
+}
+
+// If the dead broker was the destination of a move, the source still has the data.
+void RebalancePlanner::Rebuild(uint32_t replica) {
+  for (const PlacedReplica& placed : parts_[replicas_[replica].part].placement->leaving) {
+    const auto source = host_of_.find(placed.replica.node);
+    if (source == host_of_.end() || !hosts_[source->second].usable ||
+        !Neighbours(replica, source->second))
+      continue;
+    Move(replica, source->second, MoveReason::kDeadBroker);
+    replicas_[replica].mobility = Mobility::kFixed;
+    return;
+  }
+  if (const auto host = BestHost(replica)) Move(replica, *host, MoveReason::kDeadBroker);
+}
+
+// Moves one replica out of the rack that has the most, from the fullest broker there.
+bool RebalancePlanner::SeparateOne(const Part& part) {
+  uint32_t worst = 0;
+  std::tuple<size_t, int64_t, int64_t> most;
+  for (uint32_t i = part.replicas.begin; i < part.replicas.end; ++i) {
+    if (replicas_[i].mobility < Mobility::kSettled) continue;
+    const Host& host = hosts_[replicas_[i].host];
+    const std::tuple cost(Neighbours(i, replicas_[i].host).value_or(0), host.in_topic, host.total);
+    if (cost <= most) continue;
+    worst = i;
+    most = cost;
+  }
+  if (std::get<0>(most) == 0) return false;
+  const std::optional<uint32_t> to = BestHost(worst);
+  if (!to || Neighbours(worst, *to) >= std::get<0>(most)) return false;
+  Move(worst, *to, MoveReason::kRack);
+  return true;
+}
+
+int64_t RebalancePlanner::Load(uint32_t host, Scope scope) const {
+  return scope == Scope::kTopic ? hosts_[host].in_topic : hosts_[host].total;
+}
+
+bool RebalancePlanner::IsUneven(Scope scope) const {
+  int64_t least = INT32_MAX, most = 0;
+  for (uint32_t host = 0; host < hosts_.size(); ++host) {
+    if (!hosts_[host].usable) continue;
+    least = std::min(least, Load(host, scope));
+    most = std::max(most, Load(host, scope));
+  }
+  return !somebody_leaves_ && most - least >= 2;
+}
+
+// Replicas that the plan moves already come first, because another destination costs nothing.
+std::vector<std::vector<uint32_t>> RebalancePlanner::MovableByHost(Range replicas,
+                                                                   Scope scope) const {
+  std::vector<std::vector<uint32_t>> movable(hosts_.size());
+  for (const Mobility mobility : {Mobility::kPlanned, Mobility::kSettled}) {
+    for (uint32_t i = replicas.begin; i < replicas.end; ++i) {
+      const Replica& replica = replicas_[i];
+      if (replica.mobility == mobility &&
+          (scope == Scope::kTopic || !topics_[parts_[replica.part].topic].internal))
+        movable[replica.host].push_back(i);
+    }
+  }
+  return movable;
+}
+
+// Refuses a move that would crowd a rack or make its topic less even.
+bool RebalancePlanner::TryMove(uint32_t replica, uint32_t from, uint32_t to, Scope scope) {
+  if (replicas_[replica].host != from) return false;
+  const std::optional<size_t> neighbours = Neighbours(replica, to);
+  if (!neighbours || (*neighbours > 0 && neighbours > Neighbours(replica, from))) return false;
+  if (scope == Scope::kCluster) {
+    const uint32_t topic = parts_[replicas_[replica].part].topic;
+    if (TopicCount(topic, from) <= TopicCount(topic, to)) return false;
+    --TopicCount(topic, from);
+    ++TopicCount(topic, to);
+  }
+  Move(replica, to, MoveReason::kBalance);
+  return true;
+}
+
+// The emptiest broker takes a replica from the fullest one that has a suitable replica. Each pair
+// of brokers tries each replica only once, which bounds the time when racks forbid most moves.
+void RebalancePlanner::EvenOut(Range replicas, Scope scope) {
+  using Rank = std::tuple<int64_t, int64_t, uint32_t>;
+  const auto rank = [&](uint32_t host) {
+    return Rank(Load(host, scope), hosts_[host].total, host);
+  };
+  std::vector<std::vector<uint32_t>> movable = MovableByHost(replicas, scope);
+  std::vector<uint32_t> tried(hosts_.size() * hosts_.size());
+  std::set<Rank> givers;
+  for (uint32_t host = 0; host < hosts_.size(); ++host)
+    if (hosts_[host].usable) givers.insert(rank(host));
+  std::set<Rank> takers = givers;
+  const auto give = [&](uint32_t from, uint32_t to) {
+    const Rank giver = rank(from), taker = rank(to);
+    for (uint32_t& next = tried[from * hosts_.size() + to]; next < movable[from].size();) {
+      const uint32_t replica = movable[from][next++];
+      if (!TryMove(replica, from, to, scope)) continue;
+      movable[to].push_back(replica);
+      for (std::set<Rank>* ranks : {&givers, &takers}) {
+        if (ranks->erase(giver) > 0) ranks->insert(rank(from));
+        if (ranks->erase(taker) > 0) ranks->insert(rank(to));
+      }
+      return true;
+    }
+    return false;
+  };
+  while (!takers.empty()) {
+    const uint32_t to = std::get<2>(*takers.begin());
+    auto from = givers.rbegin();
+    bool moved = false;
+    while (!moved && std::get<0>(*from) - Load(to, scope) >= 2)
+      moved = give(std::get<2>(*from++), to);
+    if (!moved) takers.erase(takers.begin());
+  }
+}
+
+std::vector<PlannedMove> RebalancePlanner::Plan() {
+  for (const Topic& topic : topics_) {
+    CountTopic(topic);
+    for (uint32_t i = topic.replicas.begin; i < topic.replicas.end; ++i)
+      if (replicas_[i].mobility == Mobility::kLost) Rebuild(i);
+    for (uint32_t i = topic.replicas.begin; i < topic.replicas.end;) {
+      const Part& part = parts_[replicas_[i].part];
+      if (!SeparateOne(part)) i = part.replicas.end;
+    }
+    if (IsUneven(Scope::kTopic)) EvenOut(topic.replicas, Scope::kTopic);
+  }
+  if (IsUneven(Scope::kCluster)) {
+    for (const Replica& replica : replicas_) ++TopicCount(parts_[replica.part].topic, replica.host);
+    EvenOut({0, static_cast<uint32_t>(replicas_.size())}, Scope::kCluster);
+  }
+  return Difference();
+}
+
+std::vector<PlannedMove> RebalancePlanner::Difference() const {
+  std::vector<PlannedMove> moves;
+  for (const Part& part : parts_) {
+    if (part.reason == MoveReason::kOther) continue;
+    PlannedMove move{part.placement->group, part.placement->nodes(), {}, part.reason};
+    std::vector<NodeId> all, added;
+    for (uint32_t i = part.replicas.begin; i < part.replicas.end; ++i) {
+      all.push_back(hosts_[replicas_[i].host].node);
+      if (part.placement->OnNode(all.back()) == nullptr) added.push_back(all.back());
+    }
+    if (added.empty()) continue;
+    auto next = added.begin();
+    move.to = move.from;
+    for (NodeId& node : move.to)
+      if (std::find(all.begin(), all.end(), node) == all.end()) node = *next++;
+    moves.push_back(std::move(move));
+  }
+  std::stable_sort(moves.begin(), moves.end(),
+                   [](const PlannedMove& a, const PlannedMove& b) { return a.reason < b.reason; });
+  return moves;
+}
+
+}  // namespace
+
+std::vector<PlannedMove> PlanRebalance(const std::vector<TopicRef>& topics, const Brokers& brokers,
+                                       const std::set<NodeId>& dead,
+                                       absl::FunctionRef<bool(GroupId)> has_leader) {
+  RebalancePlanner planner(brokers, dead);
+  for (const TopicRef& topic : topics) planner.AddTopic(*topic, has_leader);
+  return planner.Plan();
+}
+
+}  // namespace varve::server
