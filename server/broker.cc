@@ -260,7 +260,8 @@ StorageSummary Broker::DescribeStorage() const {
 BrokerInfo Broker::Self() const {
   const storage::DirectoryIdentity& identity = directory_->identity();
   return {identity.node,         identity.directory,     options_.advertised_address,
-          options_.peer_address, options_.kafka_address, options_.max_feature_level};
+          options_.peer_address, options_.kafka_address, options_.max_feature_level,
+          options_.rack};
 }
 
 std::function<void(TransferRequest, Reply<TransferReply>)> Broker::AskToLead() {
@@ -352,6 +353,8 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
   options.addresses = Self();
   for (const BrokerInfo& seed : options_.seeds) options.seeds.push_back(seed.node);
   options.reports = reporter_.get();
+  options.rebalance = options_.rebalance;
+  options.metrics = &metrics_.rebalance;
   if (peers_ != nullptr)
     options.transfer = [this](GroupId group, NodeId to) {
       peers_->AskToLead({group, to}, [](const absl::StatusOr<TransferReply>&) {});

@@ -12,6 +12,8 @@ data_dir: /var/lib/varve
 node_id: 1
 # If set, the broker refuses a data directory of any other cluster.
 cluster_id: ""
+# This broker's rack or availability zone. The replicas of a partition go to different ones.
+rack: ""
 
 grpc:
   # The listener for gRPC clients, including the varve command. Cluster: use this host's address.
@@ -112,6 +114,14 @@ log:
 
 # The maximum bytes per second copied for replicas that are moving or have lost their data. 0 means no limit.
 recovery_rate: 100MiB
+
+rebalance:
+  # Whether replicas move by themselves: to new brokers, off dead ones and out of shared racks.
+  auto: true
+  # How long a broker must be silent before its replicas are rebuilt on the others. 0s means never.
+  dead_after: 15m
+  # How many replicas one broker receives at a time.
+  moves_per_broker: 4
 
 # How long requests in flight may take to finish after SIGTERM.
 drain_timeout: 30s

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/base/rack_name.h"
 #include "common/base/types.h"
 
 namespace varve::server {
@@ -93,6 +94,9 @@ absl::Status Config::Check() const {
   if (!Text("cluster_id").empty() && !ClusterId::Parse(Text("cluster_id"), &cluster))
     return MakeError(Reason::CONFIG_FILE_INVALID, "cluster_id is \"", Text("cluster_id"),
                      "\", which is not the id of a cluster");
+  if (!IsRackName(Text("rack")))
+    return MakeError(Reason::CONFIG_FILE_INVALID, Find("rack").source, ": rack must have at most ",
+                     kMaxRackBytes, " characters, all of them printable ASCII");
   VARVE_RETURN_IF_ERROR(CheckAddresses());
   VARVE_RETURN_IF_ERROR(CheckTls());
   VARVE_RETURN_IF_ERROR(CheckPeerProtection());

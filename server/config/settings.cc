@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <numeric>
 #include <optional>
 #include <set>
 #include <vector>
@@ -40,6 +39,11 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "",
      .description = "Cluster to which the data directory must belong, as 'varve cluster' shows it. "
                     "If empty, any cluster is accepted, and a new cluster gets a random id."},
+    {.key = "rack",
+     .type = SettingType::kText,
+     .initial = "",
+     .description = "Name of this broker's rack or availability zone. The replicas of a partition "
+                    "go to different racks wherever possible."},
     {.key = "grpc.address",
      .type = SettingType::kAddress,
      .initial = "127.0.0.1:9640",
@@ -294,6 +298,24 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "Maximum bytes per second that this broker fetches or serves for replicas that "
                     "are moving or have lost their data. It must exceed the write rate of those "
                     "partitions, or they never catch up. 0: no limit."},
+    {.key = "rebalance.auto",
+     .type = SettingType::kFlag,
+     .initial = "true",
+     .description = "Whether the controller moves replicas by itself: to new brokers, off dead "
+                    "ones and out of shared racks. Give every broker the same value."},
+    {.key = "rebalance.dead_after",
+     .type = SettingType::kDuration,
+     .initial = "15m",
+     .min = 0,
+     .max = 365 * 24 * 3600 * kS,
+     .description = "The replicas of a broker that is silent for this long are rebuilt on the "
+                    "others. It should exceed the time that a restart takes. 0s: never."},
+    {.key = "rebalance.moves_per_broker",
+     .type = SettingType::kCount,
+     .initial = "4",
+     .min = 1,
+     .max = 64,
+     .description = "Replicas that rebalancing copies to one broker at a time."},
     {.key = "drain_timeout",
      .type = SettingType::kDuration,
      .initial = "30s",
@@ -302,22 +324,6 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "How long the broker lets requests in flight finish after SIGTERM before it "
                     "cancels them."},
 });
-
-// Levenshtein distance; keys are short.
-size_t EditDistance(std::string_view a, std::string_view b) {
-  std::vector<size_t> row(b.size() + 1);
-  std::iota(row.begin(), row.end(), size_t{0});
-  for (size_t i = 1; i <= a.size(); ++i) {
-    size_t diagonal = row[0];
-    row[0] = i;
-    for (size_t j = 1; j <= b.size(); ++j) {
-      const size_t replace = diagonal + (a[i - 1] == b[j - 1] ? 0 : 1);
-      diagonal = row[j];
-      row[j] = std::min({row[j] + 1, row[j - 1] + 1, replace});
-    }
-  }
-  return row[b.size()];
-}
 
 bool IsChoice(std::string_view choices, std::string_view text) {
   while (!choices.empty()) {
@@ -413,15 +419,6 @@ bool IsSection(std::string_view key) {
   const std::string prefix = StrCat(key, ".");
   return std::any_of(kSettings.begin(), kSettings.end(),
                      [&](const Setting& setting) { return setting.key.starts_with(prefix); });
-}
-
-const Setting& NearestSetting(std::string_view key) {
-  // Beyond any real key the answer is arbitrary anyway, and the cost must not grow with the input.
-  key = key.substr(0, 64);
-  return *std::min_element(kSettings.begin(), kSettings.end(),
-                           [&](const Setting& a, const Setting& b) {
-                             return EditDistance(a.key, key) < EditDistance(b.key, key);
-                           });
 }
 
 std::string EnvironmentName(const Setting& setting) {

@@ -363,6 +363,7 @@ void ToProto(const GetClusterReply& in, v1::GetClusterReply* out) {
     to->set_replicas(broker.replicas);
     to->set_kafka_address(broker.kafka_address);
     to->set_max_feature_level(broker.max_feature_level);
+    to->set_rack(broker.rack);
   }
 }
 

@@ -8,6 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/api/messages.h"
+#include "server/api/rebalance_messages.h"
 #include "server/api/status_messages.h"
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/log.pb.h"
@@ -38,6 +39,8 @@ absl::StatusOr<AddPartitionsRequest> FromProto(const varve::v1::AddPartitionsReq
 absl::StatusOr<MovePartitionRequest> FromProto(const varve::v1::MovePartitionRequest& in);
 absl::StatusOr<TransferLeaderRequest> FromProto(const varve::v1::TransferLeaderRequest& in);
 absl::StatusOr<SetBrokerDutyRequest> FromProto(const varve::v1::SetBrokerDutyRequest& in);
+absl::StatusOr<RebalanceRequest> FromProto(const varve::v1::RebalanceRequest& in);
+absl::StatusOr<PinPartitionsRequest> FromProto(const varve::v1::PinPartitionsRequest& in);
 absl::StatusOr<AlterTopicRequest> FromProto(const varve::v1::AlterTopicRequest& in);
 absl::StatusOr<DeleteTopicRequest> FromProto(const varve::v1::DeleteTopicRequest& in);
 absl::StatusOr<GetFeaturesRequest> FromProto(const varve::v1::GetFeaturesRequest& in);
@@ -62,6 +65,8 @@ void ToProto(const CompactTopicReply& in, varve::v1::CompactTopicReply* out);
 void ToProto(const MovePartitionReply& in, varve::v1::MovePartitionReply* out);
 void ToProto(const TransferLeaderReply& in, varve::v1::TransferLeaderReply* out);
 void ToProto(const SetBrokerDutyReply& in, varve::v1::SetBrokerDutyReply* out);
+void ToProto(const RebalanceReply& in, varve::v1::RebalanceReply* out);
+void ToProto(const PinPartitionsReply& in, varve::v1::PinPartitionsReply* out);
 void ToProto(const TopicInfo& in, varve::v1::GetTopicReply* out);
 void ToProto(const ListTopicsReply& in, varve::v1::ListTopicsReply* out);
 void ToProto(const DeleteTopicReply& in, varve::v1::DeleteTopicReply* out);

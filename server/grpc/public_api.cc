@@ -102,6 +102,9 @@ void PublicApi::AddCluster(BrokerService& broker) {
                                                   &BrokerService::GetCluster);
   Add<v1::SetBrokerDutyRequest, v1::SetBrokerDutyReply>(Rpc::kSetBrokerDuty, broker,
                                                         &BrokerService::SetBrokerDuty);
+  Add<v1::RebalanceRequest, v1::RebalanceReply>(Rpc::kRebalance, broker, &BrokerService::Rebalance);
+  Add<v1::PinPartitionsRequest, v1::PinPartitionsReply>(Rpc::kPinPartitions, broker,
+                                                        &BrokerService::PinPartitions);
   Add<v1::ConfirmClockRequest, v1::ConfirmClockReply>(Rpc::kConfirmClock, broker,
                                                       &BrokerService::ConfirmClock);
   Add<v1::DescribeBrokerRequest, v1::DescribeBrokerReply>(Rpc::kDescribeBroker, broker,

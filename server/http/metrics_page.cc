@@ -12,6 +12,7 @@
 #include "server/http/metrics_page_kafka.h"
 #include "server/http/metrics_page_queues.h"
 #include "server/http/metrics_page_raft.h"
+#include "server/http/metrics_page_rebalance.h"
 #include "server/http/metrics_page_security.h"
 #include "server/http/metrics_page_tls.h"
 #include "server/http/metrics_page_transactions.h"
@@ -269,6 +270,7 @@ std::string RenderMetrics(const MetricsInput& input) {
     AddPeers(page, *input.broker);
     AddConsumerGroups(page, *input.broker);
     AddTransactions(page, *input.broker, input.now);
+    AddRebalance(page, input.broker->metrics->rebalance);
   }
   if (input.security != nullptr) AddSecurity(page, *input.security);
   if (input.queues != nullptr) AddQueues(page, input.queues->LedQueues());

@@ -26,6 +26,9 @@ Endpoints::Endpoints(const Call& call) : cluster_(call.services().topology.Clust
     if (broker.live && !broker.kafka_address.empty())
       reachable_[broker.node] = SplitEndpoint(broker.kafka_address);
   reachable_[cluster_.self] = SplitEndpoint(call.advertised_address());
+  for (const BrokerRoute& broker : cluster_.brokers)
+    if (!broker.rack.empty() && reachable_.contains(broker.node))
+      reachable_[broker.node].rack = broker.rack;
 }
 
 bool Endpoints::IsLive(NodeId node) const {

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <string>
 
 #include "server/api/topology.h"
@@ -14,6 +15,7 @@ namespace varve::server::kafka {
 struct Endpoint {
   std::string host;  // An IPv6 address has no brackets.
   int32_t port = 0;
+  std::optional<std::string> rack = {};
 };
 
 // A snapshot of the cluster for one response. Not thread-safe.

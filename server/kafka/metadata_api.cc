@@ -104,7 +104,7 @@ void RespondMetadata(Call& call, const wire::MetadataRequest& request,
   const Endpoints endpoints(call);
   wire::MetadataResponse response;
   for (const auto& [node, endpoint] : endpoints.reachable())
-    response.brokers.push_back({BrokerId(node), endpoint.host, endpoint.port});
+    response.brokers.push_back({BrokerId(node), endpoint.host, endpoint.port, endpoint.rack});
   response.cluster_id = endpoints.cluster_id();
   response.controller_id = endpoints.controller_id();
   response.topics = DescribeRequested(call, endpoints, request, pending);
@@ -172,7 +172,7 @@ void HandleDescribeCluster(const CallPtr& call, const wire::DescribeClusterReque
   response.cluster_id = endpoints.cluster_id();
   response.controller_id = endpoints.controller_id();
   for (const auto& [node, endpoint] : endpoints.reachable())
-    response.brokers.push_back({BrokerId(node), endpoint.host, endpoint.port});
+    response.brokers.push_back({BrokerId(node), endpoint.host, endpoint.port, endpoint.rack});
   if (request.include_cluster_authorized_operations)
     response.cluster_authorized_operations = ClusterOperations(*call);
   call->Respond(std::move(response));

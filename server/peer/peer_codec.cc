@@ -50,6 +50,7 @@ void ToProto(const BrokerInfo& in, pb::Broker* out) {
   out->set_peer_address(in.peer_address);
   out->set_kafka_address(in.kafka_address);
   out->set_max_feature_level(in.max_feature_level);
+  out->set_rack(in.rack);
 }
 
 absl::StatusOr<BrokerInfo> ReadBroker(const pb::Broker& in) {
@@ -62,6 +63,7 @@ absl::StatusOr<BrokerInfo> ReadBroker(const pb::Broker& in) {
   VARVE_RETURN_IF_ERROR(ReadAddress(in.peer_address(), "broker.peer_address", &out.peer_address));
   VARVE_RETURN_IF_ERROR(
       ReadAddress(in.kafka_address(), "broker.kafka_address", &out.kafka_address));
+  VARVE_RETURN_IF_ERROR(ReadAddress(in.rack(), "broker.rack", &out.rack));
   out.max_feature_level = std::max(in.max_feature_level(), kBaseFeatureLevel);
   return out;
 }

@@ -123,6 +123,9 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.complete_sight = [this](BrokerSight& sight) { tls_.Describe(sight); };
   options.advertised_address = config_.Text("advertise");
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
+  options.rack = config_.Text("rack");
+  options.rebalance = {config_.Flag("rebalance.auto"), config_.Number("rebalance.dead_after"),
+                       static_cast<size_t>(config_.Number("rebalance.moves_per_broker"))};
   options.offsets_retention = config_.Number("kafka.offsets_retention");
   storage::DataDirectoryOptions& directory = options.directory;
   directory.path = config_.Text("data_dir");

@@ -179,6 +179,7 @@ absl::StatusOr<Formed> BrokerProcess::FormCluster(const storage::DirectoryGlance
   options.self.directory = directory;
   options.self.client_address = config_.Text("advertise");
   options.self.peer_address = PeerAddress();
+  options.self.rack = config_.Text("rack");
   options.directory_empty = glance.empty;
   options.cluster = wanted;
   formation_ = std::make_unique<Formation>(std::move(options), *peer_client_, *executors_.peers,

@@ -23,10 +23,14 @@ ClusterRoutes LocalTopology::Cluster() const {
   ClusterRoutes cluster{parts_.cluster, parts_.self, NodeId{}, {{parts_.self, "", true}}};
   if (const auto controller = parts_.view.LeaderOf(kMetadataGroup))
     cluster.controller = controller->node;
-  for (const BrokerInfo& broker : parts_.view.brokers())
-    if (broker.node != parts_.self)
+  for (const BrokerInfo& broker : parts_.view.brokers()) {
+    if (broker.node == parts_.self) {
+      cluster.brokers.front().rack = broker.rack;
+    } else {
       cluster.brokers.push_back(
-          {broker.node, broker.kafka_address, parts_.view.IsLive(broker.node)});
+          {broker.node, broker.kafka_address, parts_.view.IsLive(broker.node), broker.rack});
+    }
+  }
   std::sort(cluster.brokers.begin(), cluster.brokers.end(),
             [](const BrokerRoute& a, const BrokerRoute& b) { return a.node < b.node; });
   return cluster;

@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "server/api/version.h"
+#include "server/cluster/rack_conditions.h"
 #include "server/service/local_service.h"
 #include "server/service/visibility.h"
 
@@ -196,8 +197,10 @@ void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest 
         },
         [this, out, pending, most, somebody_silent] {
           if (somebody_silent) AddAbandoned(parts_, parts_.clock.Now(), &out->reply.conditions);
-          if (out->reply.controller == parts_.self)
+          if (out->reply.controller == parts_.self) {
             AddBelowDefaultReplication(parts_, &out->reply.conditions);
+            AddSharedRacks(parts_.catalogue, parts_.view, &out->reply.conditions);
+          }
           Bound(most, &out->reply);
           NamePartitions(parts_.catalogue, &out->reply.conditions);
           pending->Answer(std::move(out->reply));

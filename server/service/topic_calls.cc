@@ -250,6 +250,7 @@ void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
     broker.address = info.client_address;
     broker.kafka_address = info.kafka_address;
     broker.max_feature_level = info.max_feature_level;
+    broker.rack = info.rack;
     const auto leaving = parts_.view.LeavingFor(node);
     broker.leaving = leaving.has_value();
     broker.replacement = leaving.value_or(NodeId{});
