@@ -11,6 +11,7 @@
 #include "client/cli/doctor_output.h"
 #include "client/cli/kafka_probe.h"
 #include "client/cli/queue_commands.h"
+#include "client/cli/rebalance_commands.h"
 #include "client/cli/terminal.h"
 
 namespace varve::cli {
@@ -54,8 +55,10 @@ CommandEnd DescribeCluster(const GlobalOptions& global) {
   if (!topics.ok()) return topics.status();
   const Result<PartitionSurvey> survey = admin.DescribePartitions("");
   if (!survey.ok()) return survey.status();
+  const Result<std::vector<BrokerRegistration>> registered = PlacementAdmin(*client).ListBrokers();
+  if (!registered.ok()) return registered.status();
   return WriteOut(RenderCluster(*cluster, *metadata, JoinPartitions(*topics, *survey),
-                                global.output, UseColour(STDOUT_FILENO)));
+                                global.output, UseColour(STDOUT_FILENO), *registered));
 }
 
 CommandEnd ListBrokers(const GlobalOptions& global) {
@@ -188,7 +191,7 @@ void AddBrokerViews(CLI::App& broker, CommandContext& context) {
 }
 
 void AddClusterCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* cluster = root.add_subcommand("cluster", "Inspect the cluster");
+  CLI::App* cluster = root.add_subcommand("cluster", "Inspect and rebalance the cluster");
   cluster->require_subcommand(1);
   CLI::App* list = AddCommand(
       *cluster, "list", "Show the cluster behind each --server address, and its health",
@@ -201,11 +204,13 @@ void AddClusterCommands(CLI::App& root, CommandContext& context) {
   AddCommonOptions(*describe, context.options, {"table", "json"});
   describe->callback(
       [&context] { context.action = [&] { return DescribeCluster(context.options); }; });
+  AddClusterRebalance(*cluster, context);
   CLI::App* partition = root.add_subcommand("partition", "Inspect and move partitions");
   partition->require_subcommand(1);
   AddPartitionList(*partition, context);
   AddPartitionDescribe(*partition, context);
   AddPartitionMoves(*partition, context);
+  AddPartitionPins(*partition, context);
 }
 
 void AddDoctorCommand(CLI::App& root, CommandContext& context) {

@@ -72,30 +72,67 @@ std::string ConditionsText(const std::vector<Condition>& conditions) {
   return text + "; see varve doctor";
 }
 
-Table BrokerTable(const ClusterStatus& cluster) {
-  Table table({{"NODE", Align::kRight},
-               {"ADDRESS"},
-               {"STATE"},
-               {"LEADERS", Align::kRight},
-               {"REPLICAS", Align::kRight},
-               {"SIZE", Align::kRight},
-               {"DISK"},
-               {"UP", Align::kRight},
-               {"VERSION"},
-               {"CONDITIONS", Align::kRight}});
+const BrokerRegistration* FindRegistration(const std::vector<BrokerRegistration>& registered,
+                                           uint32_t node) {
+  const auto at =
+      std::find_if(registered.begin(), registered.end(),
+                   [node](const BrokerRegistration& each) { return each.node == node; });
+  return at == registered.end() ? nullptr : &*at;
+}
+
+std::vector<std::string> BrokerRow(const BrokerStatus& broker, bool controller) {
+  const std::string node = std::to_string(broker.node);
+  if (!broker.status.ok())
+    return {node, broker.address, "does not answer", "-", "-", "-", "-", "-", "-", "-"};
+  return {node,
+          broker.address,
+          broker.state + (controller ? ", controller" : ""),
+          std::to_string(broker.leaders),
+          std::to_string(broker.replicas),
+          HumanSize(broker.data_bytes),
+          broker.directory_state,
+          AgeText(broker.uptime_ms),
+          broker.version,
+          std::to_string(broker.conditions_total)};
+}
+
+Table BrokerTable(const ClusterStatus& cluster,
+                  const std::vector<BrokerRegistration>& registered = {}) {
+  std::vector<Table::Column> columns = {{"NODE", Align::kRight},
+                                        {"ADDRESS"},
+                                        {"STATE"},
+                                        {"LEADERS", Align::kRight},
+                                        {"REPLICAS", Align::kRight},
+                                        {"SIZE", Align::kRight},
+                                        {"DISK"},
+                                        {"UP", Align::kRight},
+                                        {"VERSION"},
+                                        {"CONDITIONS", Align::kRight}};
+  if (!registered.empty()) {
+    columns.push_back({"MAX LEVEL", Align::kRight});
+    columns.push_back({"RACK"});
+  }
+  Table table(columns);
   for (const BrokerStatus& broker : cluster.brokers) {
-    const std::string node = std::to_string(broker.node);
-    if (!broker.status.ok()) {
-      table.AddRow({node, broker.address, "does not answer", "-", "-", "-", "-", "-", "-", "-"});
-      continue;
+    std::vector<std::string> row = BrokerRow(broker, broker.node == cluster.controller_node);
+    if (const BrokerRegistration* known = FindRegistration(registered, broker.node)) {
+      row.push_back(std::to_string(known->max_feature_level));
+      if (!known->rack.empty()) row.push_back(known->rack);
     }
-    const bool controller = broker.node == cluster.controller_node;
-    table.AddRow({node, broker.address, broker.state + (controller ? ", controller" : ""),
-                  std::to_string(broker.leaders), std::to_string(broker.replicas),
-                  HumanSize(broker.data_bytes), broker.directory_state, AgeText(broker.uptime_ms),
-                  broker.version, std::to_string(broker.conditions_total)});
+    row.resize(columns.size(), "-");
+    table.AddRow(std::move(row));
   }
   return table;
+}
+
+Json RegisteredBrokerJson(const BrokerStatus& broker,
+                          const std::vector<BrokerRegistration>& registered) {
+  Json json = BrokerJson(broker, false);
+  if (const BrokerRegistration* known = FindRegistration(registered, broker.node)) {
+    json["max_feature_level"] = known->max_feature_level;
+    json["rack"] = known->rack.empty() ? Json(nullptr) : Json(known->rack);
+  }
+  return json;
 }
 
 Json ReachedJson(const ReachedCluster& reached) {
@@ -213,7 +250,7 @@ std::string RenderClusterList(const std::vector<ReachedCluster>& reached, Output
 
 std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& metadata,
                           const std::vector<PartitionView>& partitions, OutputFormat format,
-                          bool bold) {
+                          bool bold, const std::vector<BrokerRegistration>& registered) {
   const size_t leaderless = Count(partitions, &PartitionView::leaderless);
   const size_t under = Count(partitions, &PartitionView::under_replicated);
   if (format != OutputFormat::kTable) {
@@ -223,7 +260,7 @@ std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& m
     json["feature_level"] = cluster.feature_level;
     json["brokers"] = Json::array();
     for (const BrokerStatus& broker : cluster.brokers)
-      json["brokers"].push_back(BrokerJson(broker, false));
+      json["brokers"].push_back(RegisteredBrokerJson(broker, registered));
     json["partitions"] = {
         {"total", partitions.size()}, {"leaderless", leaderless}, {"under_replicated", under}};
     PartitionView view;
@@ -246,7 +283,7 @@ std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& m
   facts.AddRow({"leaderless", std::to_string(leaderless)});
   facts.AddRow({"under-replicated", std::to_string(under)});
   facts.AddRow({"conditions", ConditionsText(cluster.conditions)});
-  std::string text = facts.Render(bold) + "\n" + BrokerTable(cluster).Render(bold);
+  std::string text = facts.Render(bold) + "\n" + BrokerTable(cluster, registered).Render(bold);
   if (const PartitionStatus* leader = metadata.leader(); leader != nullptr)
     text += "\nmetadata group, term " + std::to_string(leader->term) + "\n" +
             ReplicaTable(*leader, bold);

@@ -7,6 +7,7 @@
 
 #include "client/cli/command.h"
 #include "varve/admin.h"
+#include "varve/placement_admin.h"
 
 namespace varve::cli {
 
@@ -43,9 +44,10 @@ struct ReachedCluster {
 // A row for each address.
 std::string RenderClusterList(const std::vector<ReachedCluster>& reached, OutputFormat format,
                               bool bold);
+// `registered` adds each broker's rack and the highest feature level that it supports.
 std::string RenderCluster(const ClusterStatus& cluster, const PartitionReport& metadata,
                           const std::vector<PartitionView>& partitions, OutputFormat format,
-                          bool bold);
+                          bool bold, const std::vector<BrokerRegistration>& registered = {});
 std::string RenderBrokerList(const ClusterStatus& cluster, OutputFormat format, bool bold);
 std::string RenderBroker(const ClusterStatus& cluster, const BrokerStatus& broker,
                          OutputFormat format, bool bold);

@@ -45,7 +45,9 @@ CommandEnd Move(const GlobalOptions& global, const MoveOptions& options) {
   Status status = Admin(*client).MovePartition({options.topic, options.partition}, options.nodes);
   if (status.ok())
     Note(global, "the move has started; 'varve partition describe " + ShellQuote(options.topic) +
-                     " " + std::to_string(options.partition) + "' shows its progress");
+                     " " + std::to_string(options.partition) +
+                     "' shows its progress. Rebalancing leaves the partition alone until 'varve "
+                     "partition release'");
   return status;
 }
 
