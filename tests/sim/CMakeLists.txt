@@ -11,3 +11,8 @@ if(VARVE_PLANTED_DEFECTS)
     add_subdirectory(cluster)
   endif()
 endif()
+
+# The controller alone, at a scale at which whole brokers would not fit. It measures the C library's heap.
+if(NOT VARVE_SANITIZE)
+  add_subdirectory(scale)
+endif()

@@ -127,6 +127,15 @@ TEST(ClusterSim, QueuesLoseNothingAndGiveEachMessageToOneConsumer) {
   EXPECT_GT(sum.redelivered, wanted);
 }
 
+TEST(ClusterSim, RebalancingLosesNothingAndComesToRest) {
+  const uint64_t wanted = Slow() ? 500 : 4;
+  const RunResult sum =
+      RunSeeds(RebalanceOptions, "--rebalance ", [&](uint64_t runs, const RunResult& so_far) {
+        return runs < wanted || (so_far.rebalanced < wanted && runs < 10 * wanted);
+      });
+  EXPECT_GE(sum.rebalanced, wanted);
+}
+
 // A delayed request or marker of a transaction has no effect on a later one.
 TEST(ClusterSim, TransactionsStayWholeWhateverComesLate) {
   const uint64_t wanted = Slow() ? 200'000 : 10'000;

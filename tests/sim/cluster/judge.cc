@@ -7,6 +7,7 @@
 #include "common/record/record_batch.h"
 #include "server/controller/leader_balance.h"
 #include "tests/sim/cluster/committed_reader.h"
+#include "tests/sim/cluster/rebalance_check.h"
 #include "tests/sim/raft/core_view.h"
 
 namespace varve::clustersim {
@@ -97,7 +98,7 @@ std::string Judge::Unbalanced() {
     if (!server::BalanceTopic(std::move(led), live).empty())
       return StrCat("the leaders of topic ", topic->name, " are spread unevenly");
   }
-  return "";
+  return world_.options.node.rebalance.automatic ? PendingRebalance(broker) : "";
 }
 
 std::string Judge::Unsettled() {

@@ -24,6 +24,7 @@ constexpr const char* kUsage =
     "  --classic-group the same with Kafka's classic group protocol\n"
     "  --queues        clients publish to queues and consume from them\n"
     "  --damage        one broker's files are damaged, too\n"
+    "  --rebalance     the controller moves replicas by itself, also off dead brokers\n"
     "  --speed         a run without faults, three brokers and eight partitions\n"
     "  --defect NAME   of brokers that are wrong in this way; `--defect list` names the ways\n";
 
@@ -56,6 +57,8 @@ int Main(int argc, char** argv) {
       options = TransactionOptions;
     } else if (flag == "--damage") {
       options = DamageOptions;
+    } else if (flag == "--rebalance") {
+      options = RebalanceOptions;
     } else if (flag == "--queues") {
       options = QueueOptions;
     } else if (flag == "--group") {

@@ -1,6 +1,7 @@
 // World's operator: partitions move to other brokers, are added, and are led by others.
 #include <algorithm>
 
+#include "server/api/rebalance_messages.h"
 #include "tests/sim/cluster/world.h"
 
 namespace varve::clustersim {
@@ -8,6 +9,7 @@ namespace varve::clustersim {
 using server::BrokerService;
 
 void World::Operate(const Place& place) {
+  if (options.node.rebalance.automatic && random->OneIn(3)) return Release(place.topic);
   switch (random->Below(6)) {
     case 0:
       return AddPartition(place.topic);
@@ -44,6 +46,17 @@ void World::Move(const Place& place) {
         executor->RunAt(Now() + static_cast<Nanos>(random->Below(kSecond)), [this, place] {
           if (working_) Move(place);
         });
+      });
+}
+
+void World::Release(const std::string& topic) {
+  const size_t node = Route("");
+  if (!Serves(node)) return;
+  Call<server::PinPartitionsReply>(
+      node, &BrokerService::PinPartitions, server::PinPartitionsRequest{topic, {}, true, {}},
+      [this, node](const absl::StatusOr<server::PinPartitionsReply>& reply) {
+        Note("released", static_cast<uint64_t>(ReasonOf(reply.status())));
+        Learn("", node, reply.status());
       });
 }
 

@@ -1,5 +1,7 @@
 #include "tests/sim/cluster/options.h"
 
+#include <algorithm>
+
 #include "common/env/random.h"
 
 namespace varve::clustersim {
@@ -105,6 +107,16 @@ ClusterOptions QueueOptions(uint64_t seed) {
   out.queues = true;
   out.fault_stretch = seed % 2 == 0 ? 1 : 3;
   out.fills_disks = false;
+  return out;
+}
+
+ClusterOptions RebalanceOptions(uint64_t seed) {
+  ClusterOptions out = seed % 3 == 0 ? GroupOptions(seed) : DrawOptions(seed);
+  out.brokers = std::max(out.brokers, 4u);
+  out.storm = 30 * kSecond;
+  out.fault_stretch = 3;
+  out.node.rebalance = {.dead_after = kSecond, .moves_per_broker = 1 + seed % 4};
+  out.node.racks = seed % 2 == 0 ? 0 : 3;
   return out;
 }
 

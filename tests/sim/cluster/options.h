@@ -56,6 +56,9 @@ ClusterOptions GroupOptions(uint64_t seed);
 ClusterOptions ClassicGroupOptions(uint64_t seed);
 // The same faults, some longer than a queue session lasts; clients work with queues.
 ClusterOptions QueueOptions(uint64_t seed);
+// The same faults, some so long that a broker counts as dead. The controller rebalances, in half of
+// the runs over racks, and the operator releases partitions that it has moved.
+ClusterOptions RebalanceOptions(uint64_t seed);
 // Three brokers, eight partitions, 100 operations per second, no faults: what speed is told of.
 ClusterOptions SpeedOptions(uint64_t seed);
 

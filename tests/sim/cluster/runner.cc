@@ -106,6 +106,10 @@ RunResult Simulation::Result() {
   out.packets = world_.cluster.network.stats().packets;
   out.topics = world_.topics.size();
   out.moves = world_.moves;
+  // Brokers that have restarted count from 0 again.
+  for (size_t i = 0; i < world_.cluster.size(); ++i)
+    if (server::SimNode& node = world_.cluster.node(i); node.has_broker())
+      out.rebalanced += node.broker().metrics().rebalance.started_moves.value();
   out.committed = world_.transactions.committed();
   out.aborted = world_.transactions.aborted();
   out.late = world_.late();
@@ -138,6 +142,7 @@ void RunResult::Add(const RunResult& other) {
   packets += other.packets;
   topics += other.topics;
   moves += other.moves;
+  rebalanced += other.rebalanced;
   committed += other.committed;
   aborted += other.aborted;
   late += other.late;
@@ -151,16 +156,16 @@ void RunResult::Add(const RunResult& other) {
 }
 
 std::string RunResult::Summary() const {
-  std::string out =
-      StrCat(simulated / kSecond, " s simulated, ", events, " events, ", packets, " packets, ",
-             operations, " requests; batches: ", sent, " sent, ", acknowledged, " acknowledged, ",
-             refused, " refused, ", unknown, " unknown, ", repeated, " sent again; ", found,
-             " records judged, ", compared, " entries compared, ", looks, " replicas looked at, ",
-             raft_steps, " steps of Raft checked, ", elections, " leaderships, ", topics,
-             " topics, ", moves, " moves; transactions: ", committed, " committed, ", aborted,
-             " aborted, ", late, " requests came late; to the group: ", delivered, " records, ",
-             delivered_again, " of them again; queues: ", confirmed, " confirmed, ", redelivered,
-             " redelivered, ", sessions_lost, " sessions lost; faults:");
+  std::string out = StrCat(
+      simulated / kSecond, " s simulated, ", events, " events, ", packets, " packets, ", operations,
+      " requests; batches: ", sent, " sent, ", acknowledged, " acknowledged, ", refused,
+      " refused, ", unknown, " unknown, ", repeated, " sent again; ", found, " records judged, ",
+      compared, " entries compared, ", looks, " replicas looked at, ", raft_steps,
+      " steps of Raft checked, ", elections, " leaderships, ", topics, " topics, ", moves,
+      " moves, at least ", rebalanced, " automatic ones; transactions: ", committed, " committed, ",
+      aborted, " aborted, ", late, " requests came late; to the group: ", delivered, " records, ",
+      delivered_again, " of them again; queues: ", confirmed, " confirmed, ", redelivered,
+      " redelivered, ", sessions_lost, " sessions lost; faults:");
   for (size_t i = 0; i < kFaultKinds; ++i)
     if (faults[i] > 0) out += StrCat(" ", kFaultNames[i], " ", faults[i], ",");
   return out;

@@ -17,6 +17,7 @@ struct RunResult {
   uint64_t sent = 0, acknowledged = 0, refused = 0, unknown = 0, repeated = 0, found = 0;
   uint64_t raft_steps = 0;  // that were held against the invariants of Raft
   uint64_t looks = 0, compared = 0, elections = 0, packets = 0, topics = 0, moves = 0;
+  uint64_t rebalanced = 0;  // moves that controllers started by themselves
   // Transactions, and requests about them that arrived once more.
   uint64_t committed = 0, aborted = 0, late = 0;
   uint64_t delivered = 0, delivered_again = 0;                 // records, to members of the group

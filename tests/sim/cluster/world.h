@@ -150,6 +150,7 @@ class World {
   void Operate(const Place& place);
   std::vector<NodeId> AnyNodes(size_t count);
   void Move(const Place& place);
+  void Release(const std::string& topic);
   void AddPartition(const std::string& topic);
   void CompactOwnLogs();
 

@@ -1,0 +1,41 @@
+#include "tests/sim/cluster/rebalance_check.h"
+
+#include <vector>
+
+#include "common/base/error.h"
+#include "server/controller/leader_balance.h"
+#include "server/controller/rebalance_plan.h"
+
+namespace varve::clustersim {
+
+std::string PendingRebalance(const server::Broker& broker) {
+  const server::ClusterView& view = broker.cluster_view();
+  server::Brokers brokers;
+  for (const server::BrokerInfo& info : view.brokers()) {
+    brokers.records[info.node].info = info;
+    brokers.live.insert(info.node);
+    brokers.racks.Add(info.node, info.rack);
+  }
+  const std::vector<server::TopicRef> topics = broker.catalogue().List("", SIZE_MAX);
+  std::vector<std::vector<server::LedPartition>> led;
+  for (const server::TopicRef& topic : topics) {
+    led.emplace_back();
+    for (const server::PartitionPlacement& placement : topic->partitions) {
+      if (!server::IsPinned(placement, brokers) && brokers.racks.FindCrowded(placement.nodes()))
+        return StrCat("replicas of group ", placement.group, " share a rack");
+      if (!server::IsInternalTopic(topic->name))
+        led.back().push_back({placement.group, view.LeaderOf(placement.group)->node,
+                              placement.nodes(), placement.pinned == true});
+    }
+  }
+  const auto moves = server::PlanRebalance(topics, brokers, {}, [](GroupId) { return true; });
+  if (!moves.empty()) return StrCat("group ", moves.front().group, " is still to move");
+  server::BalanceAcrossTopics(&led, brokers.live);
+  for (const std::vector<server::LedPartition>& topic : led)
+    for (const server::LedPartition& partition : topic)
+      if (view.LeaderOf(partition.group)->node != partition.leader)
+        return StrCat("group ", partition.group, " is still to get another leader");
+  return "";
+}
+
+}  // namespace varve::clustersim

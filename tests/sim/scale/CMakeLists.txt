@@ -1,0 +1,6 @@
+# The real controller in front of a model of many brokers.
+varve_library(varve_scale_sim FOLDERS . DEPS varve_server varve_common_sim varve_state_store_memory)
+add_executable(varve-scale-sim main.cc)
+target_compile_options(varve-scale-sim PRIVATE ${VARVE_COLD_OPTIONS})
+target_link_libraries(varve-scale-sim PRIVATE varve_scale_sim)
+varve_test(scale_sim_test SOURCES scale_sim_test.cc DEPS varve_scale_sim LABELS sim)

@@ -1,0 +1,125 @@
+#include "tests/sim/scale/lone_controller.h"
+
+#include <malloc.h>
+#include <time.h>
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "common/base/check.h"
+#include "common/base/error.h"
+
+namespace varve::scalesim {
+namespace {
+
+double ThreadSeconds() {
+  timespec now{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
+  return static_cast<double>(now.tv_sec) + static_cast<double>(now.tv_nsec) / 1e9;
+}
+
+size_t HeapBytes() {
+  const struct mallinfo2 heap = mallinfo2();
+  return heap.uordblks + heap.hblkhd;
+}
+
+}  // namespace
+
+LoneController::LoneController(const server::BrokerInfo& self, server::RebalanceSettings settings,
+                               server::LeaderBalancer::Transfer transfer)
+    : store_(storage::OpenMemoryStateStore(storage::NewMemoryStateDisk())) {
+  shard_ = NewExecutor("shard");
+  OpenMetadataLog(self.node);
+  server::ControllerOptions options;
+  options.self = {self.node, ReplicaEpoch(1)};
+  options.cluster = directory_->identity().cluster;
+  options.directory = directory_->identity().directory;
+  options.addresses = self;
+  options.transfer = std::move(transfer);
+  options.rebalance = settings;
+  options.metrics = &metrics_;
+  view_->SetLive(self.node, true);
+  Executor* flusher = NewExecutor("background");
+  std::optional<absl::Status> ready;
+  metadata_host_->With(kMetadataGroup, [&](server::Partition* metadata) {
+    controller_ = std::make_unique<server::Controller>(options, *replica_host_, *metadata, *store_,
+                                                       *catalogue_, *view_, security_, *random_,
+                                                       scheduler_.clock(), *flusher);
+    controller_->Start([&](absl::Status status) { ready = std::move(status); });
+  });
+  scheduler_.RunUntil([&] { return ready.has_value(); }, 60 * kSecond);
+  VARVE_CHECK(ready && ready->ok(), "the controller does not start");
+}
+
+LoneController::~LoneController() {
+  Destroy();
+  directory_.reset();
+  executors_.clear();
+}
+
+Executor* LoneController::NewExecutor(const char* name) {
+  executors_.push_back(scheduler_.NewExecutor(name));
+  return executors_.back().get();
+}
+
+void LoneController::OpenMetadataLog(NodeId self) {
+  storage::StorageExecutors executors;
+  executors.journal = NewExecutor("journal");
+  executors.segments = NewExecutor("segments");
+  executors.sync = NewExecutor("sync");
+  executors.reader = NewExecutor("reader");
+  storage::DataDirectoryOptions options;
+  options.path = "data";
+  options.node = self;
+  options.journal.file_bytes = 4 << 20;
+  options.scrub_period = 0;
+  auto opened =
+      storage::DataDirectory::Open(disk_, scheduler_.clock(), *random_, options, executors);
+  VARVE_CHECK(opened.ok(), MessageOf(opened.status()));
+  directory_ = std::move(*opened);
+  for (auto* host : {&metadata_host_, &replica_host_})
+    *host = std::make_unique<server::PartitionHost>(*directory_, std::vector{shard_},
+                                                    scheduler_.clock(), *view_, *catalogue_, 1);
+  replica_host_->StopAll([] {});
+  server::Placement metadata;
+  metadata.options.group = kMetadataGroup;
+  metadata.options.self = {self, ReplicaEpoch(1)};
+  metadata.options.policy = server::MetadataLogPolicy();
+  metadata.bootstrap.emplace();
+  metadata.bootstrap->configuration.voters = {metadata.options.self};
+  metadata.bootstrap->append_time = scheduler_.clock().Wall();
+  std::optional<absl::Status> placed;
+  metadata_host_->Place(std::move(metadata), [&](absl::Status done) { placed = std::move(done); });
+  scheduler_.RunUntil([&] { return placed.has_value(); }, 60 * kSecond);
+  VARVE_CHECK(placed && placed->ok(), "the metadata log does not open");
+}
+
+void LoneController::Post(std::function<void(server::Controller&)> use) {
+  shard_->Post([this, use = std::move(use)] { use(*controller_); });
+}
+
+void LoneController::RunFor(Nanos span) {
+  bool over = false;
+  shard_->RunAt(Now() + span, [&over] { over = true; });
+  for (double before = ThreadSeconds(); !over && scheduler_.RunOne();) {
+    const double after = ThreadSeconds();
+    cpu_seconds += after - before;
+    longest_task_seconds = std::max(longest_task_seconds, after - before);
+    before = after;
+  }
+}
+
+size_t LoneController::Destroy() {
+  const size_t before = HeapBytes();
+  controller_.reset();
+  const size_t of_controller = before - HeapBytes();
+  replica_host_.reset();
+  metadata_host_.reset();
+  const size_t with_view = HeapBytes();
+  catalogue_.reset();
+  view_.reset();
+  return of_controller + with_view - HeapBytes();
+}
+
+}  // namespace varve::scalesim

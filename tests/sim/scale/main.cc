@@ -1,0 +1,72 @@
+// varve-scale-sim: runs the scenarios of ScaleSimulation and prints one JSON object.
+#include <charconv>
+#include <cstdio>
+#include <map>
+#include <string_view>
+
+#include "tests/sim/scale/scale_simulation.h"
+
+namespace varve::scalesim {
+namespace {
+
+constexpr char kUsage[] =
+    "usage: varve-scale-sim [OPTION N]...\n"
+    "  --brokers N     at the beginning, from 4 to 900; default 100. A tenth more join later.\n"
+    "  --racks N       0, or from 3 to the number of brokers; default 5\n"
+    "  --partitions N  from 1 to 100000, the default\n"
+    "  --topic-size N  partitions of each topic, at most 10000; default 0: a mixture\n"
+    "  --restart N     0 leaves out the rolling restart, which takes longest\n";
+
+void Print(const char* name, const ScenarioResult& result) {
+  const auto real = [](uint64_t count) { return static_cast<double>(count); };
+  std::printf(
+      " \"%s\": {\"replica_moves\": %.0f, \"least_replica_moves\": %.0f, \"leader_moves\": %.0f, "
+      "\"first_move_seconds\": %.1f, \"simulated_seconds\": %.0f, \"cpu_seconds\": %.3f, "
+      "\"longest_task_seconds\": %.3f, \"replica_spread\": %.0f, \"leader_spread\": %.0f, "
+      "\"shared_racks\": %.0f, \"lost_replicas\": %.0f},\n",
+      name, real(result.replica_moves), real(result.least_replica_moves), real(result.leader_moves),
+      result.first_move_seconds, result.simulated_seconds, result.cpu_seconds,
+      result.longest_task_seconds, real(result.replica_spread), real(result.leader_spread),
+      real(result.shared_racks), real(result.lost_replicas));
+  std::fflush(stdout);
+}
+
+bool ReadOptions(int argc, char** argv, ScaleOptions* options, uint32_t* restart) {
+  const std::map<std::string_view, uint32_t*> flags = {{"--brokers", &options->brokers},
+                                                       {"--racks", &options->racks},
+                                                       {"--partitions", &options->partitions},
+                                                       {"--topic-size", &options->topic_size},
+                                                       {"--restart", restart}};
+  for (int i = 1; i < argc; i += 2) {
+    const auto flag = flags.find(argv[i]);
+    if (flag == flags.end() || i + 1 == argc) return false;
+    const std::string_view text = argv[i + 1];
+    const auto [end, error] = std::from_chars(text.begin(), text.end(), *flag->second);
+    if (error != std::errc() || end != text.end()) return false;
+  }
+  return options->brokers >= 4 && options->brokers <= 900 && options->partitions >= 1 &&
+         options->partitions <= 100'000 && options->topic_size <= 10'000 &&
+         (options->racks == 0 || (options->racks >= 3 && options->racks <= options->brokers));
+}
+
+int Main(int argc, char** argv) {
+  ScaleOptions options;
+  uint32_t restart = 1;
+  if (!ReadOptions(argc, argv, &options, &restart)) {
+    std::fputs(kUsage, stderr);
+    return 2;
+  }
+  ScaleSimulation simulation(options);
+  std::puts("{");
+  Print("create", simulation.Create());
+  if (restart != 0) Print("restart", simulation.RestartEach());
+  Print("add", simulation.AddBrokers((options.brokers + 9) / 10));
+  if (options.racks > 0) Print("lose_rack", simulation.LoseRack());
+  std::printf(" \"heap_bytes\": %zu\n}\n", simulation.Finish());
+  return 0;
+}
+
+}  // namespace
+}  // namespace varve::scalesim
+
+int main(int argc, char** argv) { return varve::scalesim::Main(argc, argv); }

@@ -1,0 +1,49 @@
+// A small run of the scale simulation. The row controller-scale of scripts/benchmark is the large
+// one.
+#include <gtest/gtest.h>
+
+#include "tests/sim/scale/scale_simulation.h"
+
+namespace varve::scalesim {
+namespace {
+
+void ExpectEvenWithFewMoves(const ScenarioResult& result) {
+  EXPECT_GE(result.replica_moves, result.least_replica_moves);
+  EXPECT_LE(result.replica_moves, result.least_replica_moves * 105 / 100);
+  EXPECT_LE(result.most_incoming, server::RebalanceSettings().moves_per_broker);
+  EXPECT_LE(result.replica_spread, 1u);
+  EXPECT_LE(result.leader_spread, 2u);
+  EXPECT_EQ(result.shared_racks, 0u);
+  EXPECT_EQ(result.lost_replicas, 0u);
+}
+
+TEST(ScaleSim, AClusterGrowsAndLosesARackWithFewMoves) {
+  ScaleSimulation simulation({.brokers = 20, .racks = 5, .partitions = 1000});
+  EXPECT_LE(simulation.Create().replica_moves, 10u);
+
+  const ScenarioResult restarted = simulation.RestartEach();
+  ExpectEvenWithFewMoves(restarted);
+  EXPECT_EQ(restarted.replica_moves, 0u);
+
+  const ScenarioResult grown = simulation.AddBrokers(5);
+  ExpectEvenWithFewMoves(grown);
+  EXPECT_EQ(grown.least_replica_moves, 600u);
+  EXPECT_LT(grown.first_move_seconds, 5);
+
+  const ScenarioResult shrunk = simulation.LoseRack();
+  ExpectEvenWithFewMoves(shrunk);
+  EXPECT_EQ(shrunk.least_replica_moves, 600u);
+  EXPECT_GE(shrunk.first_move_seconds, 60);
+}
+
+TEST(ScaleSim, TopicsOfOnePartitionSpreadTheirLeadersToo) {
+  ScaleSimulation simulation({.brokers = 4, .racks = 0, .partitions = 100, .topic_size = 1});
+  EXPECT_EQ(simulation.Create().replica_moves, 0u);
+  const ScenarioResult grown = simulation.AddBrokers(1);
+  ExpectEvenWithFewMoves(grown);
+  EXPECT_EQ(grown.replica_moves, 60u);
+  EXPECT_EQ(grown.leader_spread, 0u);
+}
+
+}  // namespace
+}  // namespace varve::scalesim

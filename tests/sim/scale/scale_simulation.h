@@ -1,0 +1,94 @@
+// ScaleSimulation: the real controller in a cluster whose brokers are a model.
+#ifndef VARVE_TESTS_SIM_SCALE_SCALE_SIMULATION_H_
+#define VARVE_TESTS_SIM_SCALE_SCALE_SIMULATION_H_
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "tests/sim/scale/lone_controller.h"
+
+namespace varve::scalesim {
+
+struct ScaleOptions {
+  uint32_t brokers = 100;
+  uint32_t racks = 5;  // node n is in rack n % racks; 0: no racks
+  uint32_t partitions = 100'000;
+  uint32_t topic_size = 0;  // 0: a mixture of topics with 1 to 500 partitions
+};
+
+// What one scenario took, and the state in which it ended.
+struct ScenarioResult {
+  uint64_t replica_moves = 0;  // replicas that were copied
+  uint64_t least_replica_moves = 0;
+  uint64_t leader_moves = 0;   // transfers that the controller asked for
+  uint64_t most_incoming = 0;  // replicas that one broker received at the same time
+  double first_move_seconds = 0;
+  double simulated_seconds = 0;
+  double cpu_seconds = 0;  // of the controller, its log and the simulated disk
+  double longest_task_seconds = 0;
+  // The most on a live broker less the fewest.
+  uint64_t replica_spread = 0;
+  uint64_t leader_spread = 0;
+  uint64_t shared_racks = 0;   // partitions with two replicas in one rack
+  uint64_t lost_replicas = 0;  // replicas that are assigned to dead brokers
+};
+
+// Every partition has three replicas. A modelled broker copies a replica in kCopyTime, elects
+// leaders at once, and obeys every transfer. Node 1 is the controller and never fails. Run Create
+// first, then the others in any order.
+class ScaleSimulation {
+ public:
+  static constexpr Nanos kCopyTime = 2 * kSecond;
+
+  explicit ScaleSimulation(const ScaleOptions& options);
+
+  ScenarioResult Create();
+  // Stops each broker but the controller for ten seconds, and waits until it leads again.
+  ScenarioResult RestartEach();
+  ScenarioResult AddBrokers(uint32_t count);
+  // The brokers of rack 0 die for good.
+  ScenarioResult LoseRack();
+  // Ends the simulation. Returns the heap bytes of the controller and its view of the cluster.
+  size_t Finish() { return controller_.Destroy(); }
+
+ private:
+  struct Copy {
+    MonoTime done;
+    std::vector<server::PlacedReplica> target;
+    std::vector<server::PlacedReplica> departing;
+    std::vector<NodeId> receivers;
+  };
+
+  [[nodiscard]] server::BrokerInfo InfoOf(uint32_t node) const;
+  [[nodiscard]] uint32_t TopicSize(uint32_t number) const;
+  void Join(uint32_t node);
+  void Kill(const std::vector<NodeId>& nodes);
+  void Lead(GroupId group, NodeId node);
+  void ElectIfNeeded(const server::PartitionPlacement& placement);
+  void OnTransfer(GroupId group, NodeId to);
+  void NoticeCopy(const server::PartitionPlacement& placement);
+  // Plays the brokers for a quarter of a second.
+  void Step();
+  void RunFor(Nanos span);
+  // Until nothing has moved for `quiet`.
+  void Settle(Nanos quiet);
+  void Begin();
+  ScenarioResult End();
+
+  const ScaleOptions options_;
+  LoneController controller_;
+  std::unique_ptr<Random> random_ = SeededRandom(2);
+  uint32_t brokers_ = 1;
+  Term term_;
+  std::map<GroupId, Copy> copies_;
+  std::vector<server::ReplicaReport> deletions_;  // that the controller has not accepted yet
+  ScenarioResult result_;
+  MonoTime began_;
+  MonoTime last_change_;
+};
+
+}  // namespace varve::scalesim
+
+#endif  // VARVE_TESTS_SIM_SCALE_SCALE_SIMULATION_H_
