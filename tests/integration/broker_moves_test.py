@@ -111,6 +111,8 @@ def main():
     print("VARVE_SEED", SEED)
     draw = random.Random(SEED)
     os.environ["VARVE_RECOVERY_RATE"] = "2MiB"
+    # The commands below must find the replicas where they were, or they would have little left to move.
+    os.environ["VARVE_REBALANCE_AUTO"] = "false"
     cluster = LocalCluster(VARVED, VARVE, DIRECTORY, most=5)
     load = None
     try:
