@@ -1,12 +1,12 @@
 # The libraries of the broker, the command line and the tests. Debian 12's versions and current ones both work.
 include(VarveClientDependencies)
-find_package(RocksDB REQUIRED)
 find_package(httplib CONFIG QUIET)
 if(NOT httplib_FOUND)
   # With its flags: the header's classes have another layout without the macros that the library has.
   pkg_check_modules(HTTPLIB REQUIRED IMPORTED_TARGET cpp-httplib)
   add_library(httplib::httplib ALIAS PkgConfig::HTTPLIB)
 endif()
+find_package(RocksDB REQUIRED)  # after httplib, from which its module Findzstd would hide the package of zstd
 pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
 pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
 find_package(spdlog REQUIRED)

@@ -56,6 +56,9 @@ if(VARVE_GRPC)
     FOLDERS process
     DEPS varve_kafka_listener varve_amqp_listener varve_server_config varve_server_console varve_state_store
     PRIVATE_DEPS nlohmann_json::nlohmann_json spdlog::spdlog Threads::Threads)
+  if(TARGET absl::log_initialize)  # for current versions of gRPC
+    target_link_libraries(varve_server_process PRIVATE absl::log_globals absl::log_initialize absl::log_sink_registry)
+  endif()
   add_executable(varved process/main.cc)
   target_compile_options(varved PRIVATE ${VARVE_COLD_OPTIONS})
   target_link_libraries(varved PRIVATE varve_server_process varve_inspect absl::synchronization)

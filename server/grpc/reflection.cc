@@ -82,7 +82,8 @@ class PublishedFiles {
 
  private:
   void Add(const FileDescriptor& file) {
-    if (pool_.FindFileByName(file.name()) == nullptr) AddAs(file, file.package(), file.name());
+    if (pool_.FindFileByName(file.name()) == nullptr)
+      AddAs(file, std::string(file.package()), std::string(file.name()));
   }
   void AddAs(const FileDescriptor& file, const std::string& package, const std::string& name) {
     for (int i = 0; i < file.dependency_count(); ++i) Add(*file.dependency(i));
@@ -90,11 +91,11 @@ class PublishedFiles {
     file.CopyTo(&copy);
     copy.set_name(name);
     copy.set_package(package);
-    PackageRenamer(file.package(), package).Rename(&copy);
+    PackageRenamer(std::string(file.package()), package).Rename(&copy);
     const FileDescriptor* built = pool_.BuildFile(copy);
     VARVE_CHECK(built != nullptr, "the descriptor of ", name, " does not build");
     for (int i = 0; i < built->service_count(); ++i)
-      services_.insert(built->service(i)->full_name());
+      services_.emplace(built->service(i)->full_name());
   }
 
   google::protobuf::DescriptorPool pool_;

@@ -1,6 +1,16 @@
 #include "server/process/grpc_log.h"
 
+#include <grpcpp/grpcpp.h>
+
+// From version 1.65 on, gRPC logs through Abseil.
+#if defined(GRPC_CPP_VERSION_MINOR) && (GRPC_CPP_VERSION_MAJOR > 1 || GRPC_CPP_VERSION_MINOR >= 65)
+#define VARVE_GRPC_LOGS_THROUGH_ABSEIL
+#include "absl/log/globals.h"
+#include "absl/log/initialize.h"
+#include "absl/log/log_sink_registry.h"
+#else
 #include <grpc/support/log.h>
+#endif
 
 #include <chrono>
 #include <mutex>
@@ -15,7 +25,7 @@ namespace {
 // Thread-safe.
 class RecentMessages {
  public:
-  bool IsNew(const char* message) {
+  bool IsNew(const std::string& message) {
     constexpr size_t kMaxRemembered = 256;
     const auto now = std::chrono::steady_clock::now();
     const std::lock_guard lock(mutex_);
@@ -32,17 +42,42 @@ class RecentMessages {
   std::chrono::steady_clock::time_point forget_at_;
 };
 
-// gRPC passes anything below an error only if GRPC_VERBOSITY asks for it.
-void LogForGrpc(gpr_log_func_args* entry) {
+void LogForGrpc(bool is_error, const std::string& message) {
   static auto* const recent = new RecentMessages();  // gRPC's threads may log during the exit
-  if (entry->severity != GPR_LOG_SEVERITY_ERROR)
-    Log(LogLevel::kInfo, "grpc", entry->message);
-  else if (recent->IsNew(entry->message))
-    Log(LogLevel::kWarn, "grpc", entry->message);
+  if (!is_error)
+    Log(LogLevel::kInfo, "grpc", message);
+  else if (recent->IsNew(message))
+    Log(LogLevel::kWarn, "grpc", message);
 }
 
 }  // namespace
 
-void CaptureGrpcLog() { gpr_set_log_function(LogForGrpc); }
+#ifdef VARVE_GRPC_LOGS_THROUGH_ABSEIL
+
+void CaptureGrpcLog() {
+  class Sink final : public absl::LogSink {
+   public:
+    void Send(const absl::LogEntry& entry) override {
+      LogForGrpc(entry.log_severity() != absl::LogSeverity::kInfo,
+                 std::string(entry.text_message()));
+    }
+  };
+  static auto* const sink = new Sink();
+  absl::InitializeLog();
+  absl::SetStderrThreshold(absl::LogSeverityAtLeast::kFatal);
+  absl::SetMinLogLevel(absl::LogSeverityAtLeast::kError);  // until GRPC_VERBOSITY lowers it
+  absl::AddLogSink(sink);
+}
+
+#else
+
+// gRPC passes anything below an error only if GRPC_VERBOSITY asks for it.
+void CaptureGrpcLog() {
+  gpr_set_log_function([](gpr_log_func_args* entry) {
+    LogForGrpc(entry->severity == GPR_LOG_SEVERITY_ERROR, entry->message);
+  });
+}
+
+#endif
 
 }  // namespace varve::server

@@ -9,6 +9,7 @@
 #include <rocksdb/env.h>
 #include <rocksdb/filter_policy.h>
 #include <rocksdb/table.h>
+#include <rocksdb/version.h>
 
 #include <map>
 #include <utility>
@@ -25,6 +26,15 @@
 
 namespace varve::storage {
 namespace {
+
+// What DB::Open fills in; the caller owns the database either way.
+#if ROCKSDB_MAJOR >= 11
+using OpenedDb = std::unique_ptr<rocksdb::DB>;
+std::unique_ptr<rocksdb::DB> Owned(OpenedDb& db) { return std::move(db); }
+#else
+using OpenedDb = rocksdb::DB*;
+std::unique_ptr<rocksdb::DB> Owned(OpenedDb db) { return std::unique_ptr<rocksdb::DB>(db); }
+#endif
 
 constexpr uint64_t kFormatVersion = 1;
 constexpr uint64_t kFormatRange = 0;  // "generations" of group 0
@@ -353,11 +363,10 @@ absl::StatusOr<std::unique_ptr<StateStore>> OpenRocksDbStateStore(const std::str
   rocksdb::Options options = StoreOptions();
   std::unique_ptr<rocksdb::Env> env = waiter == nullptr ? nullptr : NewWaitingRocksDbEnv(*waiter);
   if (env != nullptr) options.env = env.get();
-  rocksdb::DB* db = nullptr;
+  OpenedDb db = nullptr;
   const rocksdb::Status opened = rocksdb::DB::Open(options, path, &db);
   VARVE_RETURN_IF_ERROR(FromRocksDb(opened, path, "open"));
-  auto store =
-      std::make_unique<RocksDbStateStore>(path, std::unique_ptr<rocksdb::DB>(db), std::move(env));
+  auto store = std::make_unique<RocksDbStateStore>(path, Owned(db), std::move(env));
   VARVE_RETURN_IF_ERROR(store->Load());
   return store;
 }
@@ -370,11 +379,12 @@ absl::StatusOr<std::vector<InspectedFold>> InspectRocksDbFolds(const std::string
   VARVE_RETURN_IF_ERROR(FromRocksDb(options.env->GetChildren(path, &files), path, "list"));
   std::erase_if(files, [](const std::string& name) { return name == "." || name == ".."; });
   if (files.empty()) return std::vector<InspectedFold>();
-  rocksdb::DB* db = nullptr;
+  OpenedDb db = nullptr;
   const rocksdb::Status opened = rocksdb::DB::OpenForReadOnly(options, path, &db);
   VARVE_RETURN_IF_ERROR(FromRocksDb(opened, path, "open"));
-  RocksDbStateStore store(path, std::unique_ptr<rocksdb::DB>(db));
-  VARVE_RETURN_IF_ERROR(FromRocksDb(db->VerifyChecksum(), path, "verify"));
+  std::unique_ptr<rocksdb::DB> owned = Owned(db);
+  VARVE_RETURN_IF_ERROR(FromRocksDb(owned->VerifyChecksum(), path, "verify"));
+  RocksDbStateStore store(path, std::move(owned));
   VARVE_RETURN_IF_ERROR(store.Load());
   std::vector<InspectedFold> out;
   for (const auto& [group, fold] : store.folds()) {

@@ -1,7 +1,7 @@
 // Any bytes as a request of any method of varve.v1: refused by name, or parsed. The first byte
 // chooses the method.
 #include <google/protobuf/descriptor.h>
-#include <grpcpp/impl/grpc_library.h>
+#include <grpc/grpc.h>
 
 #include <algorithm>
 #include <cstdint>
@@ -46,7 +46,7 @@ absl::Status Decode(const std::string& bytes, google::protobuf::Message* out) {
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  static const grpc::internal::GrpcLibraryInitializer initializer;
+  [[maybe_unused]] static const bool initialised = (grpc_init(), true);
   if (size == 0) return 0;
   const auto message = NewRequestOf(data[0]);
   const absl::Status decoded = Decode(std::string(data + 1, data + size), message.get());

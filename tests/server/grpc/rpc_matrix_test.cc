@@ -23,7 +23,7 @@ std::set<std::string> MethodsOf(const google::protobuf::FileDescriptor& file) {
   std::set<std::string> methods;
   for (int i = 0; i < file.service_count(); ++i)
     for (int k = 0; k < file.service(i)->method_count(); ++k)
-      methods.insert(file.service(i)->full_name() + "/" + file.service(i)->method(k)->name());
+      methods.insert(StrCat(file.service(i)->full_name(), "/", file.service(i)->method(k)->name()));
   return methods;
 }
 
