@@ -25,6 +25,14 @@ bool IsClientVariable(std::string_view name) {
   return std::find(std::begin(kNames), std::end(kNames), name) != std::end(kNames);
 }
 
+// Advises a value for `key` in the form that the user chose for the setting `beside`.
+std::string AdviseSetting(const Config::Entry& beside, std::string_view key,
+                          std::string_view value) {
+  if (beside.source == EnvironmentName(*beside.setting))
+    return StrCat("set ", EnvironmentName(*FindSetting(key)), "=", value);
+  return StrCat("add the line \"", key, ": ", value, "\"");
+}
+
 }  // namespace
 
 std::vector<GivenValue> ReadEnvironment(const std::map<std::string, std::string>& variables,
@@ -112,18 +120,20 @@ absl::Status Config::CheckPeers() const {
   }
   if (IsWildcard(Address("peer.address").host) && Text("peer.advertise").empty())
     return MakeError(Reason::CONFIG_FILE_INVALID, "peer.address is ", Text("peer.address"),
-                     ", which is no address for others: add the line \"peer.advertise: "
-                     "HOST:PORT\" with the one under which they reach this machine");
+                     ", which is no address for others: ",
+                     AdviseSetting(Find("peer.address"), "peer.advertise", "HOST:PORT"),
+                     " with the one under which they reach this machine");
   if (!IsOff("kafka.address") && IsWildcard(Address("kafka.address").host) &&
       Text("kafka.advertise").empty() && Text("advertise").empty())
-    return MakeError(
-        Reason::CONFIG_FILE_INVALID, "kafka.address is ", Text("kafka.address"),
-        ", which is no address for clients of other brokers: add the line "
-        "\"kafka.advertise: HOST:PORT\" with the one under which they reach this machine");
+    return MakeError(Reason::CONFIG_FILE_INVALID, "kafka.address is ", Text("kafka.address"),
+                     ", which is no address for clients of other brokers: ",
+                     AdviseSetting(Find("kafka.address"), "kafka.advertise", "HOST:PORT"),
+                     " with the one under which they reach this machine");
   if (IsWildcard(Address("grpc.address").host) && Text("advertise").empty())
     return MakeError(Reason::CONFIG_FILE_INVALID, "grpc.address is ", Text("grpc.address"),
-                     ", which is no address for clients of other brokers: add the line "
-                     "\"advertise: HOST:PORT\" with the one under which they reach this machine");
+                     ", which is no address for clients of other brokers: ",
+                     AdviseSetting(Find("grpc.address"), "advertise", "HOST:PORT"),
+                     " with the one under which they reach this machine");
   return absl::OkStatus();
 }
 
@@ -133,13 +143,13 @@ absl::Status Config::CheckAddresses() const {
   for (const Entry& entry : entries_) {
     if (entry.setting->type != SettingType::kAddress || entry.value.text.empty()) continue;
     if (IsOff(entry.setting->key) || IsLoopback(Address(entry.setting->key).host)) continue;
-    return MakeError(Reason::CONFIG_FILE_INVALID, entry.source, ": ", entry.setting->key, " is ",
-                     entry.value.text,
-                     ", which other machines can reach, and authentication is not required; "
-                     "bind to 127.0.0.1, set security.authentication to required, or accept that "
-                     "anyone who reaches the port can read, "
-                     "write and delete everything by adding the line \"security.allow_anonymous: "
-                     "true\" to the configuration file");
+    return MakeError(
+        Reason::CONFIG_FILE_INVALID, entry.source, ": ", entry.setting->key, " is ",
+        entry.value.text,
+        ", which other machines can reach, and authentication is not required; "
+        "bind to 127.0.0.1, set security.authentication to required, or ",
+        AdviseSetting(entry, "security.allow_anonymous", "true"),
+        " to accept that anyone who reaches the port can read, write and delete everything");
   }
   return absl::OkStatus();
 }
