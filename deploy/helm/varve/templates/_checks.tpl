@@ -1,0 +1,40 @@
+{{/* Refuses values with which the brokers would not start, or would not do what the values say. */}}
+{{- define "varve.checkValues" -}}
+{{- $auth := .Values.auth -}}
+{{- if not (or $auth.adminPasswordSecret $auth.allowAnonymous) -}}
+{{- fail "set auth.adminPasswordSecret and tls.secretName, or accept with auth.allowAnonymous=true that anyone who reaches a broker can read, write and delete everything" -}}
+{{- end -}}
+{{- if and $auth.adminPasswordSecret $auth.allowAnonymous -}}
+{{- fail "auth.adminPasswordSecret requires logins, which contradicts auth.allowAnonymous" -}}
+{{- end -}}
+{{- if and $auth.adminPasswordSecret (not .Values.tls.secretName) -}}
+{{- fail "auth.adminPasswordSecret needs tls.secretName, because brokers identify each other by their certificates" -}}
+{{- end -}}
+{{- if and $auth.adminPasswordSecret .Values.serviceMonitor.enabled (not .Values.serviceMonitor.loginSecret) -}}
+{{- fail "logins are required, so the ServiceMonitor needs serviceMonitor.loginSecret" -}}
+{{- end -}}
+
+{{- $external := .Values.external -}}
+{{- if ne $external.type "none" -}}
+{{- if eq (empty $external.domain) (empty $external.hosts) -}}
+{{- fail "external.type needs either external.domain or external.hosts" -}}
+{{- end -}}
+{{- $shared := and (eq $external.type "NodePort") (eq (len $external.hosts) 1) -}}
+{{- if and $external.hosts (not $shared) (lt (len $external.hosts) (int .Values.replicas)) -}}
+{{- fail (printf "external.hosts needs a host for each of the %d brokers" (int .Values.replicas)) -}}
+{{- end -}}
+{{- else if or $external.domain $external.hosts -}}
+{{- fail "external.domain and external.hosts need external.type LoadBalancer or NodePort" -}}
+{{- end -}}
+
+{{- $own := list "data_dir" "node_id" "advertise" "grpc.address" "http.address" "kafka.address" "kafka.advertise" "amqp.address" "peer.address" "peer.advertise" "bootstrap.nodes" "security.authentication" "security.admin_password_file" "security.allow_anonymous" "tls.cert" "tls.key" "tls.ca" "rack" -}}
+{{- range $key, $value := .Values.settings -}}
+{{- $keys := list $key -}}
+{{- if kindIs "map" $value -}}
+{{- range $inner, $_ := $value -}}{{- $keys = append $keys (printf "%s.%s" $key $inner) -}}{{- end -}}
+{{- end -}}
+{{- range $keys -}}
+{{- if has . $own -}}{{- fail (printf "the chart sets %s itself; remove it from settings" .) -}}{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}

@@ -1,0 +1,56 @@
+{{/* What the broker's container and the init container have in common. */}}
+{{- define "varve.container" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+resources: {{- toYaml .Values.resources | nindent 2 }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities:
+    drop: [ALL]
+{{- end -}}
+
+{{- define "varve.nodeId" -}}
+- name: VARVE_NODE_ID
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+{{- end -}}
+
+{{- define "varve.environment" -}}
+{{ include "varve.nodeId" . }}
+{{- if eq (include "varve.rackFrom" .) "podLabel" }}
+- name: VARVE_RACK
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.labels['{{ .Values.zones.label }}']
+{{- end }}
+- {name: VARVE_CONFIG, value: "/etc/varve/config/broker-$(VARVE_NODE_ID).yaml"}
+# The root of a volume may hold lost+found.
+- {name: VARVE_DATA_DIR, value: /var/lib/varve/data}
+- {name: VARVE_GRPC_ADDRESS, value: "{{ .Values.listenHost }}:9640"}
+- {name: VARVE_PEER_ADDRESS, value: "{{ .Values.listenHost }}:9641"}
+- {name: VARVE_HTTP_ADDRESS, value: "{{ .Values.listenHost }}:9644"}
+- {name: VARVE_KAFKA_ADDRESS, value: "{{ .Values.listenHost }}:9092"}
+- {name: VARVE_AMQP_ADDRESS, value: "{{ .Values.listenHost }}:5672"}
+- {name: VARVE_PEER_ADVERTISE, value: "{{ include "varve.name" . }}-$(VARVE_NODE_ID).{{ include "varve.podDomain" . }}:9641"}
+- {name: VARVE_BOOTSTRAP_NODES, value: {{ include "varve.bootstrapNodes" . | quote }}}
+{{- if .Values.tls.secretName }}
+- {name: VARVE_TLS_CERT, value: /etc/varve/tls/tls.crt}
+- {name: VARVE_TLS_KEY, value: /etc/varve/tls/tls.key}
+- {name: VARVE_TLS_CA, value: /etc/varve/tls/ca.crt}
+{{- end }}
+{{- if .Values.auth.adminPasswordSecret }}
+- {name: VARVE_SECURITY_AUTHENTICATION, value: required}
+- {name: VARVE_SECURITY_ADMIN_PASSWORD_FILE, value: /etc/varve/admin/password}
+{{- else }}
+- {name: VARVE_SECURITY_ALLOW_ANONYMOUS, value: "true"}
+{{- end }}
+# The command line reads the rest, in 'kubectl exec'.
+- {name: VARVE_SERVER, value: "{{ include "varve.name" . }}-$(VARVE_NODE_ID).{{ include "varve.podDomain" . }}:9640"}
+{{- if .Values.auth.adminPasswordSecret }}
+- {name: VARVE_USER, value: admin}
+- {name: VARVE_PASSWORD_FILE, value: /etc/varve/admin/password}
+{{- end }}
+{{- end -}}

@@ -1,0 +1,79 @@
+{{/* The name of the StatefulSet and the clients' service. It leaves room for the suffixes that Kubernetes adds. */}}
+{{- define "varve.name" -}}
+{{- $name := contains "varve" .Release.Name | ternary .Release.Name (printf "%s-varve" .Release.Name) -}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,49}$" $name) -}}
+{{- fail (printf "the release gives the name %s, which must begin with a letter, have no dot, and have at most 50 characters" $name) -}}
+{{- end -}}
+{{- $name -}}
+{{- end -}}
+
+{{- define "varve.selector" -}}
+app.kubernetes.io/name: varve
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "varve.labels" -}}
+{{ include "varve.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end -}}
+
+{{- define "varve.serviceHost" -}}
+{{ include "varve.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{/* The domain in which each pod has a name that outlasts its IP address. */}}
+{{- define "varve.podDomain" -}}
+{{ include "varve.name" . }}-brokers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{/* Only the first three brokers are listed, so that adding more restarts none. */}}
+{{- define "varve.bootstrapNodes" -}}
+{{- $nodes := list -}}
+{{- range $index := until (int (min 3 .Values.replicas)) -}}
+{{- $id := add1 $index -}}
+{{- $nodes = append $nodes (printf "%d@%s-%d.%s:9641" $id (include "varve.name" $) $id (include "varve.podDomain" $)) -}}
+{{- end -}}
+{{- join ", " $nodes -}}
+{{- end -}}
+
+{{/* The host under which clients reach a broker. The argument is (list $ ID). */}}
+{{- define "varve.advertisedHost" -}}
+{{- $root := index . 0 -}}
+{{- $id := index . 1 -}}
+{{- $external := $root.Values.external -}}
+{{- if eq $external.type "none" -}}
+{{ include "varve.name" $root }}-{{ $id }}.{{ include "varve.podDomain" $root }}
+{{- else if $external.domain -}}
+{{ include "varve.name" $root }}-{{ $id }}.{{ $external.domain }}
+{{- else if eq (len $external.hosts) 1 -}}
+{{ first $external.hosts }}
+{{- else -}}
+{{ index $external.hosts (sub $id 1) }}
+{{- end -}}
+{{- end -}}
+
+{{- define "varve.clientPorts" -}}
+{grpc: 9640, kafka: 9092, amqp: 5672}
+{{- end -}}
+
+{{/* The port under which clients reach a listener of a broker. The argument is (list $ ID LISTENER). */}}
+{{- define "varve.advertisedPort" -}}
+{{- $external := (index . 0).Values.external -}}
+{{- if eq $external.type "NodePort" -}}
+{{ add (get $external.nodePorts (index . 2)) (index . 1) }}
+{{- else -}}
+{{ get (include "varve.clientPorts" . | fromYaml) (index . 2) }}
+{{- end -}}
+{{- end -}}
+
+{{/* zones.rackFrom, with "auto" resolved. */}}
+{{- define "varve.rackFrom" -}}
+{{- if ne .Values.zones.rackFrom "auto" -}}
+{{ .Values.zones.rackFrom }}
+{{- else if and (semverCompare ">=1.35.0-0" .Capabilities.KubeVersion.Version) (eq .Values.zones.label "topology.kubernetes.io/zone") -}}
+podLabel
+{{- else -}}
+node
+{{- end -}}
+{{- end -}}

@@ -1,0 +1,71 @@
+{{- include "varve.checkValues" . -}}
+{{- $name := include "varve.name" . -}}
+{{- $ports := include "varve.clientPorts" . | fromYaml -}}
+# Clients connect here first, and then to the addresses that the brokers advertise.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "varve.labels" . | nindent 4 }}
+spec:
+  selector: {{- include "varve.selector" . | nindent 4 }}
+  ports:
+    {{- range $listener, $port := $ports }}
+    - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}}
+    {{- end }}
+    - {name: http, port: 9644, targetPort: http}
+---
+# It gives each pod a name. Brokers must find each other before any of them can be ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-brokers
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "varve.labels" . | nindent 4 }}
+    app.kubernetes.io/component: brokers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "varve.selector" . | nindent 4 }}
+  ports:
+    {{- range $listener, $port := $ports }}
+    - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}}
+    {{- end }}
+    - {name: peer, port: 9641, targetPort: peer}
+    - {name: http, port: 9644, targetPort: http}
+{{- $external := .Values.external }}
+{{- if ne $external.type "none" }}
+{{- range $index := until (int .Values.replicas) }}
+{{- $id := add1 $index }}
+{{- $annotations := deepCopy $external.annotations }}
+{{- if $external.domain }}
+{{- $_ := set $annotations "external-dns.alpha.kubernetes.io/hostname" (include "varve.advertisedHost" (list $ $id)) }}
+{{- end }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-{{ $id }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "varve.labels" $ | nindent 4 }}
+  annotations: {{- toYaml $annotations | nindent 4 }}
+spec:
+  type: {{ $external.type }}
+  {{- if and (eq $external.type "LoadBalancer") $external.sourceRanges }}
+  loadBalancerSourceRanges: {{ toJson $external.sourceRanges }}
+  {{- end }}
+  publishNotReadyAddresses: true
+  selector: {{- include "varve.selector" $ | nindent 4 }}
+    statefulset.kubernetes.io/pod-name: {{ $name }}-{{ $id }}
+  ports:
+    {{- range $listener, $port := $ports }}
+    - name: {{ $listener }}
+      port: {{ $port }}
+      targetPort: {{ $listener }}
+      {{- if eq $external.type "NodePort" }}
+      nodePort: {{ include "varve.advertisedPort" (list $ $id $listener) }}
+      {{- end }}
+    {{- end }}
+{{- end }}
+{{- end }}

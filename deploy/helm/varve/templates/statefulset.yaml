@@ -1,0 +1,157 @@
+{{- include "varve.checkValues" . -}}
+{{- $name := include "varve.name" . -}}
+{{- $readsNode := eq (include "varve.rackFrom" .) "node" -}}
+{{- $scheme := empty .Values.tls.secretName | ternary "HTTP" "HTTPS" -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "varve.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ $name }}-brokers
+  replicas: {{ .Values.replicas }}
+  # Node ids begin at 1.
+  ordinals:
+    start: 1
+  # No broker is ready before a majority runs.
+  podManagementPolicy: Parallel
+  minReadySeconds: {{ .Values.minReadySeconds }}
+  updateStrategy:
+    type: {{ .Values.updateStrategy }}
+  selector:
+    matchLabels: {{- include "varve.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "varve.selector" . | nindent 8 }}
+      annotations:
+        # A change of the configuration files restarts the brokers.
+        checksum/config: {{ list .Values.settings (pick .Values.external "type" "domain" "hosts" "nodePorts") | toJson | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    spec:
+      serviceAccountName: {{ $name }}
+      automountServiceAccountToken: false
+      # A service named varve would add variables that look like settings.
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      {{- with .Values.image.pullSecrets }}
+      imagePullSecrets:
+        {{- range . }}
+        - name: {{ quote . }}
+        {{- end }}
+      {{- end }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with .Values.tolerations }}
+      tolerations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: {{ .Values.zones.label | quote }}
+          maxSkew: 1
+          whenUnsatisfiable: {{ .Values.zones.strict | ternary "DoNotSchedule" "ScheduleAnyway" }}
+          labelSelector:
+            matchLabels: {{- include "varve.selector" . | nindent 14 }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "varve.selector" . | nindent 20 }}
+      {{- if $readsNode }}
+      initContainers:
+        - name: rack
+          {{- include "varve.container" . | nindent 10 }}
+          command:
+            - sh
+            - /chart/add-rack.sh
+            - /chart/broker-$(VARVE_NODE_ID).yaml
+            - /etc/varve/config/broker-$(VARVE_NODE_ID).yaml
+            - $(NODE_NAME)
+            - {{ .Values.zones.label | quote }}
+          env:
+            {{- include "varve.nodeId" . | nindent 12 }}
+            - name: NODE_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: spec.nodeName
+          volumeMounts:
+            - {name: chart, mountPath: /chart, readOnly: true}
+            - {name: config, mountPath: /etc/varve/config}
+            - {name: token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+      {{- end }}
+      containers:
+        - name: varved
+          {{- include "varve.container" . | nindent 10 }}
+          command: [varved]
+          env: {{- include "varve.environment" . | nindent 12 }}
+          ports:
+            - {name: amqp, containerPort: 5672}
+            - {name: kafka, containerPort: 9092}
+            - {name: grpc, containerPort: 9640}
+            - {name: peer, containerPort: 9641}
+            - {name: http, containerPort: 9644}
+          # /healthz answers during recovery and without a majority, so neither gets a broker killed.
+          startupProbe:
+            httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 150
+          livenessProbe:
+            httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 2
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/varve}
+            - {name: {{ $readsNode | ternary "config" "chart" }}, mountPath: /etc/varve/config, readOnly: true}
+            {{- if .Values.tls.secretName }}
+            - {name: tls, mountPath: /etc/varve/tls, readOnly: true}
+            {{- end }}
+            {{- if .Values.auth.adminPasswordSecret }}
+            - {name: admin, mountPath: /etc/varve/admin, readOnly: true}
+            {{- end }}
+      volumes:
+        - name: chart
+          configMap: {name: {{ $name }}}
+        {{- if $readsNode }}
+        - name: config
+          emptyDir: {}
+        - name: token
+          projected:
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 600}
+              - configMap: {name: kube-root-ca.crt}
+        {{- end }}
+        {{- with .Values.tls.secretName }}
+        - name: tls
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
+        {{- with .Values.auth.adminPasswordSecret }}
+        - name: admin
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.storage.size | quote }}

@@ -1,0 +1,97 @@
+# docs/operations/kubernetes.md explains how to install this chart.
+
+# The number of brokers. Pod NAME-1 is broker 1. Decommission a broker before you lower the number.
+replicas: 3
+
+image:
+  # Build deploy/docker/Dockerfile and push it to a registry of yours.
+  repository: varve
+  # If empty, it is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+tls:
+  # A secret with tls.crt, tls.key and ca.crt. It turns on TLS for every port.
+  secretName: ""
+
+auth:
+  # A secret whose key "password" is the first password of the super user admin. It makes logins required, and needs TLS.
+  adminPasswordSecret: ""
+  # Set this instead to let anyone who reaches a broker read, write and delete everything.
+  allowAnonymous: false
+
+# Other settings of the broker, as in its configuration file. For example: {log.format: json, storage.cache_bytes: 256MiB}
+settings: {}
+
+storage:
+  size: 20Gi
+  # If empty, the cluster's default class applies.
+  className: ""
+
+# Addresses for clients outside of Kubernetes. Each broker gets a service of its own.
+external:
+  # none, LoadBalancer or NodePort.
+  type: none
+  # Broker N is advertised as NAME-N.DOMAIN.
+  domain: ""
+  # Instead of a domain: each broker's host name or IP address. With NodePort, one host may stand for all.
+  hosts: []
+  # With NodePort, broker N gets these ports plus N.
+  nodePorts:
+    grpc: 31000
+    kafka: 31100
+    amqp: 31200
+  annotations: {}
+  # With LoadBalancer, only these networks (CIDR) may connect.
+  sourceRanges: []
+
+zones:
+  # The node label that names a zone. Brokers spread over its values, and it is their setting "rack".
+  label: topology.kubernetes.io/zone
+  # If true, a pod stays pending rather than make the zones uneven. Every node then needs the label.
+  strict: false
+  # How a broker learns its zone:
+  #   podLabel  Kubernetes 1.35 and later copy the standard zone label from the node to the pod.
+  #   node      An init container reads the node. This needs a ClusterRole, which the chart creates.
+  #   auto      podLabel where it works, and otherwise node.
+  #   none      Brokers have no rack.
+  rackFrom: auto
+
+serviceMonitor:
+  # Needs the Prometheus Operator.
+  enabled: false
+  interval: 15s
+  # The labels by which your Prometheus selects ServiceMonitors.
+  labels: {}
+  # With logins: a secret with the keys "username" and "password" of a user that may describe the cluster.
+  loginSecret: ""
+
+resources:
+  requests:
+    cpu: "1"
+    memory: 1Gi
+
+# How long a restarted broker must be ready before an update restarts the next one. It should suffice to catch up.
+minReadySeconds: 30
+# RollingUpdate, or OnDelete to restart each broker yourself.
+updateStrategy: RollingUpdate
+# It must exceed the setting drain_timeout (30s) by enough time to sync the data.
+terminationGracePeriodSeconds: 90
+
+# Use "[::]" if pods have IPv6 addresses.
+listenHost: 0.0.0.0
+clusterDomain: cluster.local
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
