@@ -1,0 +1,149 @@
+"""The image and the compose file, without a container engine. The stage "packages" is the build under test."""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import types
+import urllib.parse
+import urllib.request
+from pathlib import Path
+
+import yaml
+from support.cases import BUILD, SOURCE, attempt, conda_environment, require, run, run_cases, wait_until
+from support.image import DIES_WITH_TEST, DOCKERFILE, Container, Image, isolate_network
+
+COMPOSE = SOURCE / "deploy/docker/compose.yaml"
+ANONYMOUS = {"VARVE_SECURITY_ALLOW_ANONYMOUS": "true"}
+
+
+def built_image(work):
+    tools = conda_environment("docker", "docker-compose", "hadolint")
+    image = Image.of_build_under_test(work)
+    isolate_network()
+    yield types.SimpleNamespace(work=work, image=image, tools=tools)
+
+
+@contextlib.contextmanager
+def started(test, name, mounts=(), **options):
+    """Runs a container with the volume `name`, which a container engine fills from the image at first."""
+    volume, target = test.work / name, test.image.settings["VOLUME"]
+    if not volume.exists():
+        run("cp", "--archive", test.image.place(target), volume)
+    container = Container(test.image, test.work / f"{name}.log", mounts=[(volume, target, "rw"), *mounts], **options)
+    try:
+        yield container
+    finally:
+        container.stop(signal.SIGKILL)
+
+
+def check_health(test, container):
+    return container.execute(*json.loads(test.image.settings["HEALTHCHECK"].partition(" CMD ")[2]))
+
+
+def wait_until_healthy(test, container):
+    wait_until("the health check", lambda: check_health(test, container).returncode == 0)
+
+
+def the_dockerfile_passes_hadolint(test):
+    run(test.tools / "bin/hadolint", DOCKERFILE)
+
+
+def without_settings_the_broker_refuses_to_be_open(test):
+    with started(test, "refused") as container:
+        assert container.process.wait(60) == 78
+        assert "VARVE_SECURITY_ALLOW_ANONYMOUS=true" in container.log.read_text()
+
+
+def a_broker_runs_without_root_and_keeps_its_volume(test):
+    with started(test, "alone", variables=ANONYMOUS) as container:
+        wait_until_healthy(test, container)
+        assert os.stat(f"/proc/{container.pid()}").st_uid == 10001
+        container.output("varve", "topic", "create", "kept")
+        container.output("varve", "produce", "kept", "record")
+        assert container.stop() == 0
+    with started(test, "alone", variables=ANONYMOUS) as container:
+        wait_until_healthy(test, container)
+        assert container.output("varve", "consume", "kept", "-e") == "record\n"
+
+
+def the_health_check_follows_flags_and_tls(test):
+    secrets = test.work / "secrets"
+    run(BUILD / "client/cli/varve", "tls", "init", "broker", "--dir", secrets)
+    run("chown", "--recursive", test.image.settings["USER"], secrets)
+    command = ["varved", "--http.address", "[::]:7000", "--tls.cert=/tls/broker.crt", "--tls.key=/tls/broker.key"]
+    with started(test, "secure", [(secrets, "/tls", "ro")], command=command, variables=ANONYMOUS) as container:
+        wait_until_healthy(test, container)
+
+
+def compose_services(test):
+    program = next(path for path in test.tools.rglob("docker-compose") if path.is_file())
+    return json.loads(run(program, "--file", COMPOSE, "config", "--format", "json"))["services"]
+
+
+def a_broker_that_waits_for_others_is_unhealthy_and_stops(test):
+    with started(test, "waiting", variables=compose_services(test)["varve-1"]["environment"]) as container:
+        wait_until("the answer 503", lambda: "starting" in check_health(test, container).stdout)
+        assert check_health(test, container).returncode == 1
+        assert container.stop() == 128 + signal.SIGTERM
+
+
+@contextlib.contextmanager
+def prometheus_of(test, service):
+    """Runs Debian's Prometheus on the files that the service mounts. The host "brokers" is this namespace."""
+    directory = test.work / "prometheus"
+    directory.mkdir()
+    for volume in service["volumes"]:
+        if volume["type"] == "bind":
+            text = Path(volume["source"]).read_text().replace("scrape_interval: 15s", "scrape_interval: 1s")
+            (directory / Path(volume["target"]).name).write_text(text.replace("brokers:", "127.0.0.1:"))
+    with subprocess.Popen([*DIES_WITH_TEST, "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data"],
+                          cwd=directory, stderr=subprocess.DEVNULL) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+def brokers_that_prometheus_sees():
+    query = urllib.parse.quote('up{job="varve"} == 1')
+    with contextlib.suppress(OSError), urllib.request.urlopen(f"http://127.0.0.1:9090/api/v1/query?query={query}") as page:
+        return len(json.load(page)["data"]["result"])
+
+
+def the_compose_file_makes_a_monitored_cluster(test):
+    require("kcat", "prometheus")
+    services = compose_services(test)
+    published = {port["published"] for port in services["brokers"]["ports"] if port["host_ip"] == "127.0.0.1"}
+    with contextlib.ExitStack() as stack:
+        brokers = []
+        for name in ("varve-1", "varve-2", "varve-3"):
+            variables = services[name]["environment"]
+            assert services[name]["network_mode"] == "service:brokers"
+            assert {variables[key].split(":")[1] for key in ("VARVE_ADVERTISE", "VARVE_KAFKA_ADVERTISE")} <= published
+            brokers.append(stack.enter_context(started(test, name, variables=variables)))
+        stack.enter_context(prometheus_of(test, services["prometheus"]))
+        for broker in brokers:
+            wait_until_healthy(test, broker)
+        brokers[0].output("varve", "topic", "create", "orders", "--replication", "3")
+        wait_until("three targets", lambda: brokers_that_prometheus_sees() == 3)
+        assert brokers[0].stop() == 0
+        assert attempt("kcat", "-b", "127.0.0.1:9093", "-P", "-t", "orders", input="record\n").returncode == 0
+        assert brokers[2].output("varve", "consume", "orders", "-e") == "record\n"
+
+
+def grafana_is_given_the_dashboard_and_prometheus(test):
+    services = compose_services(test)
+    files = {volume["target"]: yaml.safe_load(Path(volume["source"]).read_text())
+             for volume in services["grafana"]["volumes"]}
+    source = files["/etc/grafana/provisioning/datasources/varve.yaml"]["datasources"][0]
+    assert source["url"] == f"http://prometheus:{services['prometheus']['ports'][0]['target']}"
+    folder = files["/etc/grafana/provisioning/dashboards/varve.yaml"]["providers"][0]["options"]["path"]
+    assert files[folder + "/varve.json"]["panels"]
+
+
+run_cases(built_image, the_dockerfile_passes_hadolint, without_settings_the_broker_refuses_to_be_open,
+          a_broker_runs_without_root_and_keeps_its_volume, the_health_check_follows_flags_and_tls,
+          a_broker_that_waits_for_others_is_unhealthy_and_stops, the_compose_file_makes_a_monitored_cluster,
+          grafana_is_given_the_dashboard_and_prometheus)

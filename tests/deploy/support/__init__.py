@@ -1,0 +1,1 @@
+"""What the tests of packages, the image and the chart share."""
