@@ -1,14 +1,12 @@
 #include "server/peer/queue_inbox.h"
 
-#include <string>
 #include <string_view>
 #include <utility>
 
-#include "common/base/bytes.h"
 #include "common/base/error.h"
 #include "server/peer/packet_bytes.h"
 #include "server/peer/peer_codec.h"
-#include "varve/state/v1/queue_link.pb.h"
+#include "server/queues/link_frames.h"
 
 namespace varve::server {
 
@@ -47,29 +45,17 @@ class QueueInbox::Stream final : public grpc::ServerGenericBidiReactor {
   }
 
   absl::Status Take(std::string_view chunk) {
-    const bool continues = !partial_.empty();
-    std::string_view rest = continues ? partial_.append(chunk) : chunk;
-    while (rest.size() >= sizeof(uint32_t)) {
-      const size_t size = LoadLittle<uint32_t>(rest.data());
-      if (size > kMaxQueuePacketBytes)
-        return MakeError(Reason::REQUEST_TOO_LARGE, "a queue packet has ", size, " bytes");
-      if (rest.size() - sizeof(uint32_t) < size) break;
-      state::v1::LinkPacket packet;
-      if (!packet.ParseFromArray(rest.data() + sizeof(uint32_t), static_cast<int>(size)))
-        return MakeError(Reason::INVALID_REQUEST, "a queue packet does not parse");
-      if (!inbox_->Deliver(from_, number_, packet))
-        return MakeError(Reason::PEER_REFUSED, "node ", from_, " has opened another queue stream");
-      rest.remove_prefix(sizeof(uint32_t) + size);
-    }
-    if (!continues || rest.size() < partial_.size()) std::string(rest).swap(partial_);
-    return absl::OkStatus();
+    return frames_.Take(chunk, [this](state::v1::LinkPacket& packet) {
+      if (inbox_->Deliver(from_, number_, packet)) return absl::OkStatus();
+      return MakeError(Reason::PEER_REFUSED, "node ", from_, " has opened another queue stream");
+    });
   }
 
   const std::shared_ptr<QueueInbox> inbox_;
   NodeId from_;
   uint64_t number_ = 0;
   grpc::ByteBuffer incoming_;
-  std::string partial_;  // the beginning of the next packet
+  queues::LinkFrameReader frames_;
 };
 
 grpc::ServerGenericBidiReactor* QueueInbox::Open(std::shared_ptr<QueueInbox> inbox,

@@ -10,17 +10,13 @@
 #include <mutex>
 
 #include "absl/status/statusor.h"
-#include "common/base/limits.h"
 #include "server/api/queue_link.h"
 #include "server/peer/peer_handshake.h"
 
 namespace varve::server {
 
-// The messages of this method are chunks of one byte stream. In it, each packet is a little-endian
-// u32 length and a serialized LinkPacket.
+// The messages of this method are chunks of one byte stream, which LinkFrameReader reads.
 inline constexpr char kQueueStreamMethod[] = "/varve.internal.v1.PeerLink/Queues";
-// The largest packet is a whole route table.
-inline constexpr size_t kMaxQueuePacketBytes = 48 * limits::kMiB;
 
 // Thread-safe. Each stream shares ownership of it until gRPC is done with the stream.
 class QueueInbox {
