@@ -39,4 +39,15 @@ const absl::Status& DiskHeadroom::Check(MonoTime now) {
   return state_->room;
 }
 
+absl::Status DiskHeadroom::CheckAll(MonoTime now, const std::vector<ReplicaId>& replicas) {
+  VARVE_RETURN_IF_ERROR(Check(now));
+  for (const ReplicaId& replica : replicas) {
+    const auto low = low_at_.find(replica.node);
+    if (low != low_at_.end() && now - low->second <= 3 * kLowDiskReportInterval)
+      return MakeError(Reason::NO_SPACE, "the disk of broker ", replica.node,
+                       ", which has a replica of the queue, is nearly full");
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace varve::server

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/feature_level.h"
 #include "server/coordinator/chunk_fetch.h"
 #include "server/coordinator/disk_headroom.h"
 #include "server/coordinator/queue_store.h"
@@ -35,6 +36,7 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   }
   void Stop() override;
   void Receive(state::v1::QueueSessionRequest request) override;
+  void NoteLowDisk(NodeId node) override { headroom_.NoteLow(node, parts_.clock.Now()); }
   [[nodiscard]] std::vector<state::v1::QueueInfo> ListQueues() const override;
 
  private:
@@ -45,9 +47,7 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   absl::Status Store() override { return store_.Store(); }
   void OnDeciding() override { Schedule(); }
 
-  [[nodiscard]] queues::QueueTimes Times() const {
-    return {parts_.clock.Now(), parts_.clock.Wall()};
-  }
+  [[nodiscard]] queues::QueueTimes Times() const { return {parts_.clock.Now(), parts_.wall()}; }
   // Why the core may not decide, if there is one.
   [[nodiscard]] absl::Status CheckCore() const;
   // Wraps the callback of a cycle's step. If the core was discarded meanwhile, the cycle ends.
@@ -111,7 +111,7 @@ void QueueLeader::Receive(state::v1::QueueSessionRequest request) {
 
 std::vector<state::v1::QueueInfo> QueueLeader::ListQueues() const {
   if (core_ == nullptr || !CheckCore().ok()) return {};
-  return core_->ListQueues(parts_.clock.Wall());
+  return core_->ListQueues(parts_.clock.Now());
 }
 
 absl::Status QueueLeader::CheckCore() const {
@@ -211,8 +211,9 @@ void QueueLeader::StartFetch() {
 // Events that rest on no new record must not come from a deposed leader either.
 void QueueLeader::Decide() {
   const queues::QueueTimes times = Times();
-  absl::StatusOr<queues::QueueCore::Decision> decision =
-      core_->Decide(times, headroom_.Check(times.now));
+  if (parts_.feature_level() >= kQueueClockFeatureLevel) core_->StoreClock();
+  absl::StatusOr<queues::QueueCore::Decision> decision = core_->Decide(
+      times, headroom_.CheckAll(times.now, partition_.core().log().configuration().voters));
   if (!decision.ok()) return Abort(decision.status());
   if (decision->changes.empty() && decision->events.empty()) return EndCycle();
   size_t bytes = 0;

@@ -29,6 +29,8 @@ struct QueueCoordinatorParts {
   // Publishes are refused while the disk of `directory` is nearly full. Null: they never are.
   FileSystem* files = nullptr;
   std::string directory = {};
+  std::function<WallTime()> wall;  // the best estimate of the true time
+  std::function<uint32_t()> feature_level;
 };
 
 // Confined to the partition's shard. Every replica applies the log to the state store, and the
@@ -37,6 +39,8 @@ class QueueCoordinator : public Coordinator {
  public:
   // A replica that cannot serve the request answers with an error event, such as NOT_LEADER.
   virtual void Receive(state::v1::QueueSessionRequest request) = 0;
+  // Another broker has reported a nearly full disk. If it has a replica, publishes are refused.
+  virtual void NoteLowDisk(NodeId node) = 0;
   // The partition's queues if this replica leads it, for metrics and conditions.
   [[nodiscard]] virtual std::vector<state::v1::QueueInfo> ListQueues() const = 0;
 };

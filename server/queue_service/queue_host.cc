@@ -9,6 +9,7 @@
 #include "server/api/gate.h"
 #include "server/api/queue_link.h"
 #include "server/api/security.h"
+#include "server/coordinator/disk_headroom.h"
 #include "server/coordinator/queue_coordinator.h"
 #include "server/partition/partition_host.h"
 #include "server/queue_service/client_handles.h"
@@ -50,9 +51,11 @@ class LocalQueueHost final : public QueueHost, private QueueService {
   void Receive(NodeId from, pb::LinkPacket& packet);
   void ReceiveRequest(NodeId from, pb::QueueSessionRequest request);
   void ReceiveRouteCall(NodeId from, pb::LinkCall call);
+  void ReceiveLowDisk(NodeId from);
 
   // On the service's shard.
   void Tick();
+  void ReportLowDisk(MonoTime now);
   void Survey(uint32_t partition);
   void AwaitClosed(MonoTime deadline, bool leaving, Task done);
 
@@ -64,6 +67,8 @@ class LocalQueueHost final : public QueueHost, private QueueService {
   const SharedByteCount publish_bytes_ = std::make_shared<std::atomic<size_t>>(0);
   std::atomic<bool> active_{false};
   uint64_t security_revision_ = 0;
+  DiskHeadroom headroom_{&host_.files, host_.data_directory, parts_.home.executor(), host_.reader};
+  MonoTime report_disk_at_;
   std::array<MonoTime, kQueuesPartitions> survey_at_{};
 
   mutable std::mutex led_mutex_;
@@ -125,14 +130,17 @@ std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partitio
     Send(node, std::move(packet));
   };
   const PartitionId number(static_cast<uint32_t>(group - kFirstQueuesPartition));
-  return StartQueueCoordinator(partition, {.partition = number,
-                                           .store = host_.store,
-                                           .clock = host_.clock,
-                                           .flusher = host_.flusher,
-                                           .reader = host_.reader,
-                                           .send = send,
-                                           .files = &host_.files,
-                                           .directory = host_.data_directory});
+  return StartQueueCoordinator(
+      partition, {.partition = number,
+                  .store = host_.store,
+                  .clock = host_.clock,
+                  .flusher = host_.flusher,
+                  .reader = host_.reader,
+                  .send = send,
+                  .files = &host_.files,
+                  .directory = host_.data_directory,
+                  .wall = [this] { return host_.partitions.clock_watch().BestWall(); },
+                  .feature_level = [this] { return host_.catalogue.feature_level(); }});
 }
 
 void LocalQueueHost::Send(NodeId to, pb::LinkPacket packet) {
@@ -144,6 +152,7 @@ void LocalQueueHost::Send(NodeId to, pb::LinkPacket packet) {
 
 void LocalQueueHost::Receive(NodeId from, pb::LinkPacket& packet) {
   if (packet.has_request()) return ReceiveRequest(from, std::move(*packet.mutable_request()));
+  if (packet.has_low_disk()) return ReceiveLowDisk(from);
   if (!packet.has_call())
     return parts_.home.Post(
         [this, packet = std::move(packet)]() mutable { backend_.Receive(packet); });
@@ -186,6 +195,28 @@ void LocalQueueHost::ReceiveRouteCall(NodeId from, pb::LinkCall call) {
   });
 }
 
+void LocalQueueHost::ReceiveLowDisk(NodeId from) {
+  for (uint32_t partition = 0; partition < kQueuesPartitions; ++partition) {
+    const GroupId group = kFirstQueuesPartition + partition;
+    host_.partitions.ShardOf(group).Post([this, home = parts_.home, from, group] {
+      if (!home.running()) return;
+      if (Coordinator* coordinator = host_.partitions.FindCoordinator(group))
+        static_cast<QueueCoordinator*>(coordinator)->NoteLowDisk(from);
+    });
+  }
+}
+
+void LocalQueueHost::ReportLowDisk(MonoTime now) {
+  if (headroom_.Check(now).ok() || now < report_disk_at_) return;
+  report_disk_at_ = now + kLowDiskReportInterval;
+  for (const BrokerInfo& broker : host_.view.brokers()) {
+    if (broker.node == host_.self) continue;
+    pb::LinkPacket packet;
+    packet.set_low_disk(true);
+    Send(broker.node, std::move(packet));
+  }
+}
+
 void LocalQueueHost::Activate() {
   if (!active_.exchange(true)) parts_.home.Post([this] { Tick(); });
 }
@@ -202,6 +233,7 @@ void LocalQueueHost::Tick() {
   }
   if (!backend_.is_open()) return;
   backend_.Tick();
+  ReportLowDisk(now);
   for (uint32_t partition = 0; partition < kQueuesPartitions; ++partition)
     if (now >= survey_at_[partition]) Survey(partition);
 }

@@ -39,7 +39,7 @@ void Backlog::Seal() {
 
 void Backlog::AppendDead(const NewMessage& message, DeathReason reason) {
   ChunkBuilder builder;
-  builder.Add(message, context_.step.wall_ms());
+  builder.Add(message, context_.step.clock_ms());
   pb::QueueChunkIndex index;
   const uint64_t id = kOverflowedBit + ++overflowed_;
   context_.step.Put(ChunkKey(queue_, id), builder.Finish(&index));

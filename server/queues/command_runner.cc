@@ -295,7 +295,7 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Create(const Session& session,
   VARVE_RETURN_IF_ERROR(CheckQueueName(definition.name()));
   pb::QueueDefinitionValue stored;
   *stored.mutable_definition() = definition;
-  stored.set_created_ms(context_.step.wall_ms());
+  stored.set_created_ms(context_.step.clock().times().wall.value());
   if (definition.exclusive()) {
     stored.set_owner_session(session.id);
     stored.set_owner_connection(command.connection());
@@ -334,7 +334,7 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Describe(const pb::QueueCommand& c
   queues_.Use(*queue);
   queue->Advance();
   pb::QueueReply reply = CountsOf(*queue);
-  *reply.add_queues() = queue->Describe(context_.step.wall_ms(), /*with_cursors=*/true);
+  *reply.add_queues() = queue->Describe(context_.step.clock_ms(), /*with_cursors=*/true);
   return reply;
 }
 
@@ -349,7 +349,7 @@ pb::QueueReply CommandRunner::List(const pb::QueueList& list) {
       break;
     }
     pb::QueueInfo* const info = reply.add_queues();
-    *info = at->second->Describe(context_.step.wall_ms(), /*with_cursors=*/false);
+    *info = at->second->Describe(context_.step.clock_ms(), /*with_cursors=*/false);
     bytes += info->ByteSizeLong();
   }
   return reply;

@@ -35,7 +35,7 @@ void DeduplicationWindow::PlanLookup(const std::string& id, std::vector<StoreRea
 
 bool DeduplicationWindow::Contains(const std::string& id) const {
   const auto found = known_.find(id);
-  return found != known_.end() && found->second > step_.wall_ms();
+  return found != known_.end() && found->second > step_.clock_ms();
 }
 
 void DeduplicationWindow::Add(const std::string& id, int64_t expiry_ms) {
@@ -68,7 +68,7 @@ int64_t DeduplicationWindow::next_sweep_ms() const {
 }
 
 bool DeduplicationWindow::wants_read() const {
-  return expired_.empty() && next_sweep_ms() <= step_.wall_ms();
+  return expired_.empty() && next_sweep_ms() <= step_.clock_ms();
 }
 
 void DeduplicationWindow::PlanReads(std::vector<StoreRead>* reads) {
@@ -80,7 +80,7 @@ void DeduplicationWindow::PlanReads(std::vector<StoreRead>* reads) {
          for (const Row& row : rows) {
            const auto expiry = static_cast<int64_t>(NumberAt(row.key, kBacklogPrefixBytes));
            progress_.set_next_expiry_ms(expiry);
-           if (expiry > step_.wall_ms()) break;
+           if (expiry > step_.clock_ms()) break;
            expired_.emplace(expiry, row.key.substr(kBacklogPrefixBytes + kKeyNumberBytes));
          }
          return absl::OkStatus();

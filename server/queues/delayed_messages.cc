@@ -27,7 +27,7 @@ void DelayedMessages::Add(const NewMessage& message, int64_t due_ms) {
   progress_.set_stored_bytes(stored_bytes() + message.bytes.size() + kMessageOverheadBytes);
   progress_.set_last_number(progress_.last_number() + 1);
   ChunkBuilder builder;
-  builder.Add(message, context_.step.wall_ms());
+  builder.Add(message, context_.step.clock_ms());
   pb::QueueChunkIndex index;
   std::string key = WithNumber(Prefix(progress_.generation()), static_cast<uint64_t>(due_ms));
   context_.step.Put(WithNumber(std::move(key), progress_.last_number()), builder.Finish(&index));
@@ -64,7 +64,7 @@ void DelayedMessages::Clear() {
 }
 
 bool DelayedMessages::wants_read() const {
-  return due_.empty() && next_due_ms() <= context_.step.wall_ms();
+  return due_.empty() && next_due_ms() <= context_.step.clock_ms();
 }
 
 void DelayedMessages::PlanReads(std::vector<StoreRead>* reads) {
@@ -79,7 +79,7 @@ absl::Status DelayedMessages::AddDue(std::vector<Row> rows) {
   if (rows.empty()) return BadRecord(Prefix(progress_.generation()));
   for (Row& row : rows) {
     progress_.set_next_due_ms(DueTimeIn(row.key));
-    if (progress_.next_due_ms() > context_.step.wall_ms()) break;
+    if (progress_.next_due_ms() > context_.step.clock_ms()) break;
     VARVE_ASSIGN_OR_RETURN(pb::QueueChunkIndex index, ChunkIndexIn(row));
     due_.push_back({std::move(row.key), std::move(index)});
   }

@@ -50,7 +50,7 @@ void Dispatcher::SettleDelivery(Taken taken, const pb::QueueSettle& settle) {
   taken.session = 0;
   if (settle.outcome() == pb::QueueSettle::ACKNOWLEDGE) {
     counters.set_acknowledged(counters.acknowledged() + 1);
-    active_ms_ = step_.wall_ms();
+    active_ms_ = step_.clock_ms();
     backlog_.Erase(taken.message);
   } else if (settle.outcome() == pb::QueueSettle::REJECT) {
     Kill(taken, DeathReason::kRejected);
@@ -68,7 +68,7 @@ void Dispatcher::SettleDeadLetter(Taken taken, pb::QueueSettle::Outcome outcome)
   if (outcome == pb::QueueSettle::ACKNOWLEDGE) return backlog_.Erase(taken.message);
   const bool waits = outcome != pb::QueueSettle::UNSEEN;
   taken.state = waits ? TakenState::kDeadWaiting : TakenState::kDead;
-  taken.due_ms = waits ? step_.wall_ms() + kForwardRetryMs : 0;
+  taken.due_ms = waits ? step_.clock_ms() + kForwardRetryMs : 0;
   taken.session = 0;
   backlog_.Put(taken);
 }
@@ -82,7 +82,7 @@ void Dispatcher::Requeue(Taken taken, std::optional<int64_t> delay_ms) {
   const int64_t wait_ms =
       std::clamp<int64_t>(delay_ms.value_or(BackoffMs(taken.deliveries)), 0, kMaxQueueDurationMs);
   taken.state = wait_ms > 0 ? TakenState::kWaiting : TakenState::kReady;
-  taken.due_ms = wait_ms > 0 ? step_.wall_ms() + wait_ms : 0;
+  taken.due_ms = wait_ms > 0 ? step_.clock_ms() + wait_ms : 0;
   backlog_.Put(taken);
 }
 
@@ -150,10 +150,10 @@ QueueWaits Dispatcher::Advance() {
   waits_ = {};
   ReleaseOrphans();
   WakeWaiting();
-  ExpireBefore(step_.wall_ms());
+  ExpireBefore(step_.clock_ms());
   ServeGets();
   ServeConsumers();
-  ExpireBefore(step_.wall_ms() + 1);
+  ExpireBefore(step_.clock_ms() + 1);
   Trim();
   ForwardDeadLetters();
   consumers_.Notify(backlog_.ready() > 0, step_);
@@ -163,7 +163,7 @@ QueueWaits Dispatcher::Advance() {
 void Dispatcher::WakeWaiting() {
   while (step_.has_room()) {
     const Taken* const first = backlog_.taken().FirstWaiting();
-    if (first == nullptr || first->due_ms > step_.wall_ms()) return;
+    if (first == nullptr || first->due_ms > step_.clock_ms()) return;
     Taken taken = *first;
     taken.state = taken.state == TakenState::kWaiting ? TakenState::kReady : TakenState::kDead;
     taken.due_ms = 0;
@@ -211,14 +211,14 @@ void Dispatcher::Fill(const Taken& taken, std::string_view bytes, pb::QueueDeliv
   delivery->set_queue_id(parts_.queue);
   delivery->set_id(taken.message.id);
   delivery->set_earlier_deliveries(taken.deliveries);
-  delivery->set_enqueued_ms(taken.message.enqueued_ms);
+  delivery->set_enqueued_ms(step_.clock().WallOf(taken.message.enqueued_ms).value());
   delivery->set_message(bytes.data(), bytes.size());
   step_.CountSent(bytes.size() + kMessageOverheadBytes);
 }
 
 bool Dispatcher::Deliver(uint64_t session, absl::FunctionRef<pb::QueueDelivery*()> delivery) {
   std::optional<Taken> next = backlog_.Front();
-  while (next && step_.has_room() && next->message.expires_ms < step_.wall_ms()) {
+  while (next && step_.has_room() && next->message.expires_ms < step_.clock_ms()) {
     if (!Kill(*next, DeathReason::kExpired)) return false;
     next = backlog_.Front();
   }
@@ -237,7 +237,7 @@ bool Dispatcher::Deliver(uint64_t session, absl::FunctionRef<pb::QueueDelivery*(
   pb::QueueCounters& counters = parts_.counters;
   counters.set_delivered(counters.delivered() + 1);
   if (next->deliveries++ > 0) counters.set_redelivered(counters.redelivered() + 1);
-  active_ms_ = step_.wall_ms();
+  active_ms_ = step_.clock_ms();
   next->state = TakenState::kHeld;
   next->session = session;
   backlog_.Put(*next);
@@ -325,7 +325,7 @@ void Dispatcher::ForwardDeadLetters() {
     letter->set_credit_bytes(taken.message.size);
     // MakePublish has serialized these bytes, and the log's checksums have covered them since.
     letter->mutable_message()->ParseFromArray(bytes->data(), static_cast<int>(bytes->size()));
-    RecordDeath({parts_.name, taken.reason, WallTime{step_.wall_ms()},
+    RecordDeath({parts_.name, taken.reason, step_.clock().times().wall,
                  *parts_.settings.dead_letter_exchange, parts_.settings.dead_letter_routing_key},
                 letter->mutable_message());
     step_.CountSent(bytes->size() + limits::kKiB);

@@ -14,7 +14,7 @@ Lane::Lane(QueueContext& context, uint64_t queue, pb::QueueLaneProgress progress
 void Lane::Append(const NewMessage& message, bool consumed) {
   if (consumed) Widen();
   if (!unsealed_.HasRoomFor(message)) Seal();
-  unsealed_.Add(message, context_.step.wall_ms());
+  unsealed_.Add(message, context_.step.clock_ms());
   context_.step.Reserve(message.bytes.size());
   progress_.set_next(progress_.next() + 1);
   progress_.set_body_bytes(progress_.body_bytes() + message.body_bytes);

@@ -115,6 +115,7 @@ absl::StatusOr<pb::QueuePublish> MakePublish(const pb::QueueMessage& message,
     out.set_delay_ms(delay);
     if (!message.message_id().empty()) out.set_deduplication_id(message.message_id());
   }
+  out.set_kept_if_refused(origin == PublishOrigin::kBroker);
   out.set_body_bytes(static_cast<uint32_t>(message.body().size()));
   out.set_priority(message.priority());
   message.SerializeToString(out.mutable_message());

@@ -22,7 +22,9 @@ bool IsWithinFieldDepth(const pb::FieldTable& table);
 
 enum class PublishOrigin {
   kClient,
-  kBroker,  // a dead letter or a redrive: x-delay and deduplication do not apply
+  // A dead letter or a redrive: x-delay and deduplication do not apply, and a refused message stays
+  // where it came from.
+  kBroker,
 };
 // Serializes the message and extracts what the leader needs. MESSAGE_TOO_LARGE, or INVALID_MESSAGE
 // for a bad expiration or x-delay, or headers that nest too deeply.

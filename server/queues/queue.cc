@@ -21,7 +21,7 @@ Queue::Queue(QueueContext& context, uint64_t id, pb::QueueDefinitionValue stored
       window_(context.step, id),
       dispatcher_({context, id, name(), settings_, backlog_, counters_}),
       used_at_(context.step.now()) {
-  dispatcher_.set_active_ms(stored_.created_ms());
+  dispatcher_.set_active_ms(context.step.clock_ms());
 }
 
 absl::Status Queue::Restore(const Row& row) {
@@ -73,7 +73,8 @@ bool Queue::CountIfDuplicate(const pb::QueuePublish& publish) {
   return true;
 }
 
-absl::Status Queue::CheckLength(const NewMessage& message) {
+absl::Status Queue::CheckLength(const pb::QueuePublish& publish) {
+  const NewMessage message = MessageOf(publish);
   if (settings_.overflow == Overflow::kDropHead || !dispatcher_.Exceeds(1, message.body_bytes))
     return absl::OkStatus();
   // Consumers may have credit for the messages that this step has published.
@@ -81,7 +82,7 @@ absl::Status Queue::CheckLength(const NewMessage& message) {
   if (!dispatcher_.Exceeds(1, message.body_bytes)) return absl::OkStatus();
   counters_.set_refused(counters_.refused() + 1);
   if (settings_.overflow == Overflow::kRejectPublishDlx && settings_.dead_letter_exchange &&
-      backlog_.MayTakeMore()) {
+      !publish.kept_if_refused() && backlog_.MayTakeMore()) {
     counters_.set_dead_lettered(counters_.dead_lettered() + 1);
     backlog_.AppendDead(message, DeathReason::kMaxLength);
   }
@@ -89,7 +90,7 @@ absl::Status Queue::CheckLength(const NewMessage& message) {
 }
 
 void Queue::Store(const pb::QueuePublish& publish) {
-  const int64_t now_ms = context_.step.wall_ms();
+  const int64_t now_ms = context_.step.clock_ms();
   if (WindowFor(publish) != nullptr)
     window_.Add(publish.deduplication_id(), now_ms + settings_.deduplication_ms);
   counters_.set_published(counters_.published() + 1);
@@ -104,7 +105,7 @@ void Queue::Store(const pb::QueuePublish& publish) {
 absl::Status Queue::Publish(const pb::QueuePublish& publish) {
   if (CountIfDuplicate(publish)) return absl::OkStatus();
   VARVE_RETURN_IF_ERROR(CheckStorable(publish));
-  VARVE_RETURN_IF_ERROR(CheckLength(MessageOf(publish)));
+  VARVE_RETURN_IF_ERROR(CheckLength(publish));
   Store(publish);
   return absl::OkStatus();
 }
@@ -218,7 +219,7 @@ std::optional<MonoTime> Queue::NextDeadline() const {
   const Step& step = context_.step;
   for (const int64_t due_ms : {dispatcher_.next_expiry_ms(), dispatcher_.next_wake_ms(),
                                delayed_.next_due_ms(), window_.next_sweep_ms()}) {
-    if (due_ms == kNever || due_ms <= step.wall_ms()) continue;
+    if (due_ms == kNever || due_ms <= step.clock_ms()) continue;
     next = std::min(next.value_or(step.TimeOf(due_ms)), step.TimeOf(due_ms));
   }
   return next;

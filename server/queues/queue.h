@@ -64,7 +64,7 @@ class Queue {
  private:
   [[nodiscard]] absl::Status CheckStorable(const pb::QueuePublish& publish) const;
   [[nodiscard]] NewMessage MessageOf(const pb::QueuePublish& publish) const;
-  absl::Status CheckLength(const NewMessage& message);
+  absl::Status CheckLength(const pb::QueuePublish& publish);
   bool CountIfDuplicate(const pb::QueuePublish& publish);
   void Store(const pb::QueuePublish& publish);
   [[nodiscard]] std::optional<MonoTime> ExpiryTime() const;

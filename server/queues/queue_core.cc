@@ -13,7 +13,7 @@ std::string QueueCore::RestoreTo() { return Key(KeyKind::kBacklog); }
 
 QueueCore::QueueCore(PartitionId partition, const QueueTimes& times)
     : queues_(context_, partition), sessions_(context_.step, partition) {
-  context_.step.SetTimes(times);
+  context_.step.clock().Start(times);
 }
 
 absl::Status QueueCore::Restore(const Row& row) {
@@ -42,13 +42,13 @@ absl::Status QueueCore::Restore(const Row& row) {
 }
 
 void QueueCore::Receive(pb::QueueSessionRequest request, const QueueTimes& times) {
-  context_.step.SetTimes(times);
+  context_.step.clock().Set(times);
   if (const Session* const unlinked = sessions_.Receive(std::move(request)))
     lifecycle_.Unlink(unlinked->id);
 }
 
 std::vector<StoreRead> QueueCore::PlanReads(const QueueTimes& times) {
-  context_.step.SetTimes(times);
+  context_.step.clock().Set(times);
   std::vector<StoreRead> reads;
   if (!commands_pause_) scheduler_.PlanReads(&reads);
   queues_.PlanReads(&reads);
@@ -59,7 +59,7 @@ std::vector<StoreRead> QueueCore::PlanReads(const QueueTimes& times) {
 absl::StatusOr<QueueCore::Decision> QueueCore::Decide(const QueueTimes& times,
                                                       const absl::Status& room) {
   Step& step = context_.step;
-  step.SetTimes(times);
+  step.clock().Set(times);
   context_.room = room;
   for (const uint64_t id : sessions_.FindSilent()) lifecycle_.EndSession(*sessions_.Find(id));
   if (!commands_pause_) scheduler_.Run();
@@ -96,11 +96,11 @@ std::optional<MonoTime> QueueCore::NextDeadline() const {
   return queues ? queues : sessions;
 }
 
-std::vector<pb::QueueInfo> QueueCore::ListQueues(WallTime now) const {
+std::vector<pb::QueueInfo> QueueCore::ListQueues(MonoTime now) const {
   std::vector<pb::QueueInfo> list;
   list.reserve(queues_.by_name().size());
   for (const auto& [name, queue] : queues_.by_name())
-    list.push_back(queue->Describe(now.value(), /*with_cursors=*/false));
+    list.push_back(queue->Describe(context_.step.clock().At(now), /*with_cursors=*/false));
   return list;
 }
 

@@ -33,6 +33,8 @@ class QueueCore {
   // Takes the records in order of key. DATA_LOSS for one that is malformed.
   absl::Status Restore(const Row& row);
   void FinishRestore() { lifecycle_.FindOrphans(); }
+  // From feature level 5. Until then, a new leader starts its queue clock at its wall clock.
+  void StoreClock() { queues_.StoreClock(); }
 
   void Receive(pb::QueueSessionRequest request, const QueueTimes& times);
   std::vector<StoreRead> PlanReads(const QueueTimes& times);
@@ -48,7 +50,7 @@ class QueueCore {
   [[nodiscard]] bool has_work() const;
   [[nodiscard]] std::optional<MonoTime> NextDeadline() const;
 
-  [[nodiscard]] std::vector<pb::QueueInfo> ListQueues(WallTime now) const;
+  [[nodiscard]] std::vector<pb::QueueInfo> ListQueues(MonoTime now) const;
   // The events for when this core is discarded.
   [[nodiscard]] std::vector<AddressedEvents> BreakLinks(const absl::Status& why) const {
     return sessions_.BreakLinks(why);

@@ -26,6 +26,8 @@ absl::Status QueueTable::Restore(const Row& row) {
   if (kind == KeyKind::kTotals) {
     if (!totals_.ParseFromString(row.value)) return BadRecord(row.key);
     queues_created_ = totals_.queues_created();
+    QueueClock& clock = context_.step.clock();
+    clock.Start(clock.times(), totals_.clock());
     return absl::OkStatus();
   }
   if (kind == KeyKind::kDefinition) {
@@ -166,9 +168,18 @@ void QueueTable::Save() {
     SetDeadline(slot, slot.retries ? std::min(deadline.value_or(retry), retry) : deadline);
     if (queue.wants_read() && in_reading_.insert(id).second) reading_.push_back(id);
   }
+  SaveTotals();
+}
+
+void QueueTable::SaveTotals() {
+  const QueueClock& clock = context_.step.clock();
+  const bool clock_due =
+      stores_clock_ && clock.Outdates(totals_.clock(), context_.step.has_changes());
   const uint64_t error =
       std::max(live_bytes_, totals_.live_bytes()) - std::min(live_bytes_, totals_.live_bytes());
-  if (queues_created_ == totals_.queues_created() && error <= kLiveBytesTolerance) return;
+  if (queues_created_ == totals_.queues_created() && error <= kLiveBytesTolerance && !clock_due)
+    return;
+  if (stores_clock_) clock.Save(totals_.mutable_clock());
   totals_.set_queues_created(queues_created_);
   totals_.set_live_bytes(live_bytes_);
   context_.step.Put(Key(KeyKind::kTotals), totals_);

@@ -44,6 +44,7 @@ class QueueTable {
   void Advance(absl::FunctionRef<void(Queue&)> expire);
   // Ends the step.
   void Save();
+  void StoreClock() { stores_clock_ = true; }
 
   [[nodiscard]] bool has_work() const { return !active_.empty() || !reading_.empty(); }
   [[nodiscard]] bool awaits_chunks() const { return !awaiting_chunks_.queues.empty(); }
@@ -67,10 +68,12 @@ class QueueTable {
   void MarkUsed(Slot& slot);
   void SetDeadline(Slot& slot, std::optional<MonoTime> deadline);
   void SetLiveBytes(Slot& slot, uint64_t bytes);
+  void SaveTotals();
 
   QueueContext& context_;
   const PartitionId partition_;
   pb::QueueTotalsValue totals_;  // as stored
+  bool stores_clock_ = false;
   uint64_t queues_created_ = 0;
   uint64_t live_bytes_ = 0;
   std::map<uint64_t, Slot> slots_;

@@ -16,7 +16,7 @@ absl::Status BadRecord(std::string_view key) {
 MonoTime Step::TimeOf(int64_t due_ms) const {
   constexpr int64_t kLongestWaitMs = 60'000;
   return now() +
-         (std::clamp(due_ms, wall_ms(), wall_ms() + kLongestWaitMs) - wall_ms()) * kMillisecond;
+         (std::clamp(due_ms, clock_ms(), clock_ms() + kLongestWaitMs) - clock_ms()) * kMillisecond;
 }
 
 void Step::Put(std::string key, std::string value) {

@@ -14,17 +14,13 @@
 #include "common/base/limits.h"
 #include "common/env/clock.h"
 #include "server/queues/message.h"
+#include "server/queues/queue_clock.h"
 #include "storage/state_store/state_store.h"
 
 namespace varve::server::queues {
 
-// A wall-clock time in milliseconds that never comes.
+// A time of the queue clock that never comes.
 inline constexpr int64_t kNever = std::numeric_limits<int64_t>::max();
-
-struct QueueTimes {
-  MonoTime now;
-  WallTime wall;
-};
 
 struct Row {
   std::string key;
@@ -54,10 +50,11 @@ class Step {
   // An estimate of a record's size apart from its value.
   static constexpr size_t kRecordBytes = 48;
 
-  void SetTimes(const QueueTimes& times) { times_ = times; }
-  [[nodiscard]] MonoTime now() const { return times_.now; }
-  [[nodiscard]] int64_t wall_ms() const { return times_.wall.value(); }
-  // When the wall clock will show `due_ms`, but at most a minute from now, as it may be set.
+  [[nodiscard]] QueueClock& clock() { return clock_; }
+  [[nodiscard]] const QueueClock& clock() const { return clock_; }
+  [[nodiscard]] MonoTime now() const { return clock_.times().now; }
+  [[nodiscard]] int64_t clock_ms() const { return clock_.time_ms(); }
+  // When the queue clock will show `due_ms`, but at most a minute from now.
   [[nodiscard]] MonoTime TimeOf(int64_t due_ms) const;
 
   void Put(std::string key, std::string value);
@@ -67,6 +64,7 @@ class Step {
   void Reserve(size_t bytes) { written_ += bytes; }
   void Unreserve(size_t bytes) { written_ -= bytes; }
   [[nodiscard]] size_t written() const { return written_; }
+  [[nodiscard]] bool has_changes() const { return !changes_.empty(); }
 
   // The session's events. The session table fills in the link.
   pb::QueueSessionEvents& EventsFor(uint64_t session) { return events_[session]; }
@@ -86,7 +84,7 @@ class Step {
   Changes TakeChanges();
 
  private:
-  QueueTimes times_;
+  QueueClock clock_;
   Changes changes_;
   std::map<uint64_t, pb::QueueSessionEvents> events_;
   size_t written_ = 0;

@@ -21,6 +21,7 @@ void QueueHost::Restart() {
           return absl::OkStatus();
         }});
   core_->FinishRestore();
+  if (stores_clock) core_->StoreClock();
 }
 
 void QueueHost::Read(StoreRead read) {

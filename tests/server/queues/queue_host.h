@@ -15,7 +15,7 @@ namespace varve::server::queues {
 
 class QueueHost {
  public:
-  QueueHost() { Restart(); }
+  explicit QueueHost(bool level_5 = true) : stores_clock(level_5) { Restart(); }
 
   // A new leader takes over from the stored state.
   void Restart();
@@ -33,6 +33,7 @@ class QueueHost {
 
   QueueTimes times{MonoTime{kSecond}, WallTime{1'700'000'000'000}};
   absl::Status room;
+  const bool stores_clock;
   std::map<std::string, std::string> records;  // what compaction would leave of the log
   std::map<uint64_t, std::vector<pb::QueueSessionEvents>> events;  // by session
   size_t batches = 0;
