@@ -20,6 +20,7 @@ ClientChannel::ClientChannel(ScopeRef scope)
       consumers_(std::make_shared<ChannelConsumers>(scope_)) {}
 
 void ClientChannel::Enqueue(Needs needs, Step step) {
+  if (!scope_->closing) scope_->backend.EndExpiredSessions();
   if (steps_.size() == kMaxWaitingSteps)
     scope_->connection->Lose(
         MakeError(Reason::OVERLOADED, kMaxWaitingSteps, " operations of one channel are waiting"));

@@ -31,9 +31,12 @@ void Dispatcher::Send(RoutedMessage message, std::shared_ptr<PatientPublisher> p
     const TopicRef topic = IsInternalTopic(name) ? nullptr : parts_.catalogue.Find(name);
     if (!topic) continue;
     ++dispatch->left;
-    topics_.Append(
-        topic, dispatch->message.routing_key, {dispatch, &dispatch->message.publish},
-        [dispatch](const absl::Status& status) { dispatch->Finish(status, status.ok()); });
+    topics_.Append(topic, dispatch->message.routing_key, {dispatch, &dispatch->message.publish},
+                   [dispatch, &name](const absl::Status& status) {
+                     if (status.ok() && dispatch->message.stored_in)
+                       dispatch->message.stored_in->topics.push_back(name);
+                     dispatch->Finish(status, status.ok());
+                   });
   }
   dispatch->Finish(absl::OkStatus(), false);
 }
@@ -52,8 +55,11 @@ void Dispatcher::Submit(uint32_t partition, const DispatchRef& dispatch, size_t 
 }
 
 void Dispatcher::OnOutcome(const DispatchRef& dispatch, size_t target, const absl::Status& status) {
-  if (status.ok()) return dispatch->Finish(status, true);
   const routes::QueueTarget& queue = dispatch->message.targets.queues[target];
+  if (status.ok()) {
+    if (dispatch->message.stored_in) dispatch->message.stored_in->queues.push_back(queue);
+    return dispatch->Finish(status, true);
+  }
   const Reason reason = ReasonOf(status);
   if (reason == Reason::NO_SPACE && dispatch->publisher && !dispatch->publisher->gives_up())
     return Wait(PartitionOfQueue(queue.name), dispatch, target);

@@ -30,6 +30,7 @@ struct RoutedMessage {
   pb::QueuePublish publish;
   routes::Targets targets;
   std::string routing_key;  // set if there are topics among the targets
+  std::shared_ptr<routes::Targets> stored_in = nullptr;  // if set, gets each target that stores it
 };
 
 // Confined to the service's shard. Messages reach each queue in the order of the calls.

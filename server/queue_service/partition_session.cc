@@ -14,6 +14,9 @@ constexpr Nanos kAttachTimeout = kSecond;
 constexpr Nanos kAttachRetryPause = 20 * kMillisecond;
 constexpr Nanos kLinkSilence = 2500 * kMillisecond;
 constexpr Nanos kSessionHeartbeat = queues::kQueueHeartbeatInterval * 9 / 10;
+// The leader stops at 4,096 replies that it has not heard were received, so a request follows
+// these.
+constexpr int kMaxUnreportedReplies = 1'024;
 static_assert(kDeliveryLease + 2 * kSecond <= queues::kQueueSessionTimeout);
 
 }  // namespace
@@ -121,7 +124,7 @@ void PartitionSession::Flush() {
     if (last) Send(*std::move(last));
     last = std::move(next);
   }
-  if (!last && credits_.empty()) return;
+  if (!last && credits_.empty() && unreported_replies_ < kMaxUnreportedReplies) return;
   if (!last) last.emplace();
   for (pb::QueueCredit& credit : std::exchange(credits_, {}))
     *last->mutable_request()->add_commands()->mutable_credit() = std::move(credit);
@@ -136,6 +139,7 @@ void PartitionSession::Send(pb::LinkPacket packet) {
   request.set_link(link_);
   request.set_number(next_request_++);
   request.set_answered_through(commands_.answered_through());
+  unreported_replies_ = 0;
   last_sent_ = parts_.clock.Now();
   unconfirmed_.push_back(last_sent_);
   parts_.send(leader_, std::move(packet));
@@ -159,7 +163,7 @@ bool PartitionSession::Accept(const pb::QueueSessionEvents& events) {
     contact_ = unconfirmed_.front();
     unconfirmed_.pop_front();
   }
-  if (EndIfOutOfContact()) return false;
+  if (EndIfOutOfContact(parts_.clock.Now())) return false;
   // The leader may already have released whatever these events deliver.
   if (parts_.clock.Now() - contact_ >= kDeliveryLease) {
     Detach(0);
@@ -180,6 +184,7 @@ void PartitionSession::OnEvents(pb::QueueSessionEvents& events) {
     for (const auto& [consumer, sink] : consumers_) sink->OnCreditReset(consumer);
     observer_.OnAttached(*this);
   }
+  unreported_replies_ += events.replies_size();
   for (pb::QueueReply& reply : *events.mutable_replies()) commands_.OnReply(reply);
   commands_.OnCommitted(events.committed_through());
   Deliver(events, new_link);
@@ -211,9 +216,10 @@ void PartitionSession::Deliver(pb::QueueSessionEvents& events, bool new_link) {
   for (const auto& [consumer, sink] : touched) sink->OnEventsEnd();
 }
 
-bool PartitionSession::EndIfOutOfContact() {
-  const Nanos silence = parts_.clock.Now() - contact_;
-  if (silence < (held_.empty() ? kLeaderPatience : kDeliveryLease)) return false;
+bool PartitionSession::EndIfOutOfContact(MonoTime now) {
+  const Nanos silence = now - contact_;
+  if (state_ == State::kUnused || silence < (held_.empty() ? kLeaderPatience : kDeliveryLease))
+    return false;
   End(MakeError(Reason::QUEUE_SESSION_ENDED, "broker ", parts_.self,
                 " has not reached the leader of partition ", partition_, " of ", kQueuesTopic,
                 " for ", silence / kSecond, " seconds"));
@@ -227,7 +233,7 @@ void PartitionSession::Tick() {
     if (!leader || leader->node != parts_.self) return;
     Begin();
   }
-  if (EndIfOutOfContact()) return;
+  if (EndIfOutOfContact(parts_.clock.Now())) return;
   AttachIfDue();
   // Only a heartbeat is sure to be answered.
   const MonoTime now = parts_.clock.Now();

@@ -85,6 +85,8 @@ class PartitionSession {
   // Asks the leader to end the session after the earlier commands.
   void Leave();
   void End(const absl::Status& why);
+  // Returns whether it has ended the session. Must not be called from one of its callbacks.
+  bool EndIfOutOfContact(MonoTime now);
 
   [[nodiscard]] uint32_t partition() const { return partition_; }
   [[nodiscard]] NodeId leader() const { return leader_; }
@@ -99,7 +101,6 @@ class PartitionSession {
   void Flush();
   void Send(pb::LinkPacket packet);
   bool Accept(const pb::QueueSessionEvents& events);
-  bool EndIfOutOfContact();
   void Detach(Nanos pause);
   void Deliver(pb::QueueSessionEvents& events, bool new_link);
 
@@ -128,8 +129,9 @@ class PartitionSession {
   std::deque<MonoTime> unconfirmed_;  // the send times of the last requests
   std::vector<pb::QueueCredit> credits_;
   MonoTime last_sent_;
-  int slow_attaches_ = 0;  // in a row, without an answer
-  MonoTime attach_at_;     // The session attaches again unless the leader answers before.
+  int unreported_replies_ = 0;  // that have come since the last request
+  int slow_attaches_ = 0;       // in a row, without an answer
+  MonoTime attach_at_;          // The session attaches again unless the leader answers before.
 };
 
 }  // namespace varve::server::queueing

@@ -3,25 +3,13 @@
 #include <algorithm>
 
 #include "common/base/error.h"
-#include "common/base/limits.h"
 #include "server/api/broker_service.h"
-#include "server/queues/dead_letter.h"
 
 namespace varve::server::queueing {
 namespace {
 
-// The dead letters of one partition that are being forwarded at once.
-constexpr uint32_t kDeadLetterCredit = 256;
-constexpr int64_t kDeadLetterCreditBytes = limits::kMiB;
 // A new cluster raises its feature level within moments after its brokers have joined.
 constexpr Nanos kFeatureLevelPatience = 5 * kSecond;
-
-pb::QueueCredit DeadLetterCredit(uint32_t messages, int64_t bytes) {
-  pb::QueueCredit credit;
-  credit.set_messages(messages);
-  credit.set_bytes(bytes);
-  return credit;
-}
 
 }  // namespace
 
@@ -32,7 +20,8 @@ QueueBackend::QueueBackend(const ServiceParts& parts, uint64_t seed, SessionEnde
       calls_(parts),
       routes_(parts, calls_),
       topics_(parts, calls_),
-      dispatcher_(parts, sessions_, routes_, topics_) {
+      dispatcher_(parts, sessions_, routes_, topics_),
+      dead_letters_(parts, sessions_, routes_, dispatcher_) {
   SessionObserver& observer = *this;
   for (uint32_t partition = 0; partition < kQueuesPartitions; ++partition)
     sessions_.emplace_back(parts, partition, *random_, observer);
@@ -85,6 +74,7 @@ void QueueBackend::CreateNextTopic() {
 }
 
 void QueueBackend::Receive(pb::LinkPacket& packet) {
+  EndExpiredSessions();
   if (packet.has_result()) return calls_.OnResult(*packet.mutable_result());
   if (packet.has_revoke_routes()) return routes_.OnRevoked();
   if (packet.has_events() && packet.events().partition() < kQueuesPartitions)
@@ -99,6 +89,11 @@ void QueueBackend::Tick() {
   topics_.Tick();
   for (const auto& feeds : feeds_)
     for (const auto& [queue_id, feed] : feeds) feed->Tick();
+}
+
+void QueueBackend::EndExpiredSessions() {
+  const MonoTime now = parts_.clock.Now();
+  for (PartitionSession& session : sessions_) session.EndIfOutOfContact(now);
 }
 
 void QueueBackend::UpdateFeeds(uint32_t partition, const std::vector<pb::QueueInfo>& led) {
@@ -117,44 +112,15 @@ void QueueBackend::UpdateFeeds(uint32_t partition, const std::vector<pb::QueueIn
   }
 }
 
-void QueueBackend::OnAttached(PartitionSession& session) {
-  if (session.leader() == parts_.self)
-    session.Grant(DeadLetterCredit(kDeadLetterCredit, kDeadLetterCreditBytes));
-}
+void QueueBackend::OnAttached(PartitionSession& session) { dead_letters_.OnAttached(session); }
 
 void QueueBackend::OnDeadLetter(const HeldMessage& held, pb::QueueDeadLetter& letter) {
-  StatusDone settle = [this, held, bytes = letter.credit_bytes()](const absl::Status& status) {
-    PartitionSession& session = sessions_[held.partition];
-    session.Settle({&held, 1},
-                   status.ok() ? pb::QueueSettle::ACKNOWLEDGE : pb::QueueSettle::REQUEUE,
-                   std::nullopt, nullptr);
-    if (session.leader() == parts_.self) session.Grant(DeadLetterCredit(1, bytes));
-  };
-  if (!routes::NeedsTable(letter.message().exchange()))
-    return ForwardDeadLetter(letter.message(), std::move(settle));
-  routes_.WhenCurrent([this, message = std::move(*letter.mutable_message()),
-                       settle = std::move(settle)](const absl::Status& status) mutable {
-    if (!status.ok()) return settle(status);
-    ForwardDeadLetter(message, std::move(settle));
-  });
-}
-
-// As in RabbitMQ, a dead letter whose exchange does not exist is dropped.
-void QueueBackend::ForwardDeadLetter(const pb::QueueMessage& message, StatusDone done) {
-  auto targets = routes::Route(routes_.table(), message);
-  auto publish = queues::MakePublish(message, queues::PublishOrigin::kBroker);
-  if (!targets.ok() || !publish.ok()) return done(absl::OkStatus());
-  std::erase_if(targets->queues, [&message](const routes::QueueTarget& queue) {
-    return queues::IsDeadLetterCycle(message, queue.name);
-  });
-  dispatcher_.Send({*std::move(publish), *std::move(targets), message.routing_key()}, nullptr,
-                   [done = std::move(done)](const absl::Status& error, bool /*stored*/) mutable {
-                     done(error);
-                   });
+  dead_letters_.Forward(held, letter);
 }
 
 // The leader reports the queue once on each link, so a failure is retried here.
 void QueueBackend::OnQueueDeleted(PartitionSession& session, uint64_t queue_id) {
+  dead_letters_.OnQueueDeleted(session.partition(), queue_id);
   routes_.DropQueue(queue_id, [this, &session, queue_id](const absl::Status& status) {
     if (leaving_) return;
     if (!status.ok())

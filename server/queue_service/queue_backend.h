@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "server/queue_service/dead_letter_forwarder.h"
 #include "server/queue_service/dispatcher.h"
 #include "server/queue_service/topic_feed.h"
 
@@ -32,6 +33,9 @@ class QueueBackend final : private SessionObserver {
   // Starts and stops feeds to match the queues that this broker leads in the partition.
   void UpdateFeeds(uint32_t partition, const std::vector<pb::QueueInfo>& led);
   void Tick();
+  // After a pause of the process, a client's operation or a packet may run before the next Tick.
+  // Each calls this first, so a client that has lost its deliveries hears of that before all else.
+  void EndExpiredSessions();
   // Asks the leaders to end the sessions. `has_left` tells when they all have.
   void Leave();
   [[nodiscard]] bool has_left() const;
@@ -51,7 +55,6 @@ class QueueBackend final : private SessionObserver {
   void OnDeadLetter(const HeldMessage& held, pb::QueueDeadLetter& letter) override;
   void OnQueueDeleted(PartitionSession& session, uint64_t queue_id) override;
   void OnEnded(uint32_t partition, const absl::Status& why) override;
-  void ForwardDeadLetter(const pb::QueueMessage& message, StatusDone done);
   void CreateNextTopic();
 
   const ServiceParts& parts_;
@@ -62,6 +65,7 @@ class QueueBackend final : private SessionObserver {
   TopicAppender topics_;
   Sessions sessions_;
   Dispatcher dispatcher_;
+  DeadLetterForwarder dead_letters_;
   std::array<std::map<uint64_t, std::shared_ptr<TopicFeed>>, kQueuesPartitions> feeds_;  // by queue
   uint64_t last_id_ = 0;
   bool open_ = false;

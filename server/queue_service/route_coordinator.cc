@@ -79,7 +79,14 @@ void RouteCoordinator::Change(NodeId from, pb::LinkCall call) {
 }
 
 void RouteCoordinator::Sync(NodeId from, uint64_t call, const pb::LinkSyncRoutes& request) {
-  if (const auto lease = leases_.find(from); lease != leases_.end() && call > lease->second.call) {
+  std::erase_if(leases_,
+                [now = parts_.clock.Now()](const auto& each) { return each.second.until <= now; });
+  const auto lease = leases_.find(from);
+  // This is a late repetition, or the broker has restarted with an earlier clock. It must not
+  // extend a lease that it could never give up.
+  if (lease != leases_.end() && call < lease->second.call)
+    return Answer(from, call, MakeError(Reason::UNAVAILABLE, "a later call holds the lease"));
+  if (lease != leases_.end() && call > lease->second.call) {
     lease->second.version = request.version();
     if (request.released()) leases_.erase(lease);
     AnswerWaiting();
@@ -88,11 +95,11 @@ void RouteCoordinator::Sync(NodeId from, uint64_t call, const pb::LinkSyncRoutes
       0,
       [this, from, call, version = request.version()](RouteCore& core,
                                                       const RouteCore::Times& times) {
-        Lease& lease = leases_[from];
-        if (lease.until <= times.now) lease.version = core.version();
-        lease.call = std::max(lease.call, call);
-        lease.until = times.now + kGrantedLease;
-        lease.revoked = false;
+        Lease& granted = leases_[from];
+        if (granted.until <= times.now) granted.version = core.version();
+        granted.call = std::max(granted.call, call);
+        granted.until = times.now + kGrantedLease;
+        granted.revoked = false;
         return core.UpdateFrom(version);
       },
       [this, from, call](absl::StatusOr<pb::RouteUpdate> result) {

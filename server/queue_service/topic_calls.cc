@@ -8,14 +8,19 @@
 #include "server/api/broker_service.h"
 #include "server/queue_service/record_mapping.h"
 #include "server/queues/message.h"
+#include "server/queues/queue_limits.h"
 
 namespace varve::server::queueing {
 namespace {
 
 constexpr Nanos kTopicCallTimeout = 2500 * kMillisecond;
 constexpr uint32_t kFeedWaitMs = 1'000;
-// Small enough that the messages of one partition fit one QueueFeed, with the headers they gain.
+// A message gains up to 1 KiB of names and headers over its record. Together, these two limits
+// keep the messages of one fetch within one QueueFeed.
 constexpr uint32_t kFeedFetchBytes = 160 * limits::kKiB;
+constexpr size_t kFeedFetchRecords = 1'000;
+static_assert(8 * kFeedFetchBytes + kFeedFetchRecords * 2 * limits::kKiB <=
+              queues::kMaxJoinedBytes);
 
 using ResultSender = absl::AnyInvocable<void(const absl::Status&, pb::LinkResult)>;
 
@@ -47,6 +52,19 @@ void ServeAppend(const ServiceParts& parts, const TopicEntry& topic, const pb::L
                        [send = std::move(send)](absl::StatusOr<ProduceReply> reply) mutable {
                          send(reply.ok() ? reply->results.front().status : reply.status(), {});
                        });
+}
+
+// The partitions that have records share the limit equally.
+void LimitRecordCount(std::vector<FetchResult>& results) {
+  const auto sharing = std::ranges::count_if(
+      results, [](const FetchResult& result) { return !result.records.empty(); });
+  if (sharing == 0) return;
+  const size_t share = std::max<size_t>(1, kFeedFetchRecords / static_cast<size_t>(sharing));
+  for (FetchResult& result : results) {
+    if (result.records.size() <= share) continue;
+    result.next_offset = result.records[share].offset;
+    result.records.resize(share);
+  }
 }
 
 void AddFetched(FetchResult& result, const pb::LinkFetch& fetch, pb::LinkFetched* out) {
@@ -84,8 +102,10 @@ void ServeFetch(const ServiceParts& parts, const TopicEntry& topic, pb::LinkFetc
       InternalContext(parts.clock.Now() + kTopicCallTimeout), std::move(request),
       [fetch = std::move(fetch), send = std::move(send)](absl::StatusOr<FetchReply> reply) mutable {
         pb::LinkResult out;
-        if (reply.ok())
+        if (reply.ok()) {
+          LimitRecordCount(reply->results);
           for (FetchResult& result : reply->results) AddFetched(result, fetch, out.add_fetched());
+        }
         send(reply.status(), std::move(out));
       });
 }

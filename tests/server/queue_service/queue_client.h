@@ -62,8 +62,11 @@ class SimQueueClient {
                const std::vector<std::pair<std::string, std::string>>& arguments = {}) {
     DeclareQueueRequest request;
     request.definition.set_name(queue);
-    for (const auto& [name, text] : arguments)
-      queues::SetField(request.definition.mutable_arguments(), name)->set_text(text);
+    for (const auto& [name, text] : arguments) {
+      auto* value = queues::SetField(request.definition.mutable_arguments(), name);
+      const bool is_number = !text.empty() && text.find_first_not_of("0123456789") == text.npos;
+      is_number ? value->set_integer(std::stoll(text)) : value->set_text(text);
+    }
     ASSERT_EQ(Call(&QueueChannel::DeclareQueue, request).status(), absl::OkStatus());
   }
   void Consume(const std::string& queue) {

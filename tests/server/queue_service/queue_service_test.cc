@@ -31,6 +31,23 @@ class QueueServiceTest : public ::testing::Test {
     return numbers;
   }
 
+  static state::v1::QueueStatistics StatisticsOf(SimQueueClient& client, const std::string& queue) {
+    return client.Call(&QueueChannel::DescribeQueue, queue).value().info.statistics();
+  }
+  void SetFreeSpace(size_t node, uint64_t bytes) {
+    const SpaceInfo space = cluster_.node(node).disk().Space("data").value();
+    cluster_.node(node).disk().SetCapacity(space.total_bytes - space.free_bytes + bytes);
+  }
+  // Appends the records to partition 0 as one batch.
+  void Produce(const std::string& topic, std::vector<PlainRecord> records) {
+    ProduceRequest request;
+    request.topic = topic;
+    request.items.push_back({.partition = PartitionId(0), .data = std::move(records)});
+    const auto reply = cluster_.Ask(cluster_.LeaderOf(topic, 0).value(), &BrokerService::Produce,
+                                    std::move(request));
+    ASSERT_EQ(reply.value().results.front().status, absl::OkStatus());
+  }
+
   SimCluster cluster_{7, 3};
 };
 
@@ -126,6 +143,143 @@ TEST_F(QueueServiceTest, ACutOffConsumerIsToldBeforeItsMessageMovesOn) {
   EXPECT_EQ(other.seen->deliveries[0].earlier_deliveries, 1U);
 }
 
+TEST_F(QueueServiceTest, ABrokerThatWakesTooLateRefusesItsConsumerEverything) {
+  const size_t leader = DeclareAndLocate("q");
+  SimQueueClient sleeper(cluster_, (leader + 1) % 3);
+  SimQueueClient other(cluster_, leader);
+  sleeper.Consume("q");
+  sleeper.Publish("", "q", "in hand");
+  ASSERT_THAT(sleeper.Received(1), ElementsAre("in hand"));
+  cluster_.node((leader + 1) % 3).Freeze();
+  sleeper.channel().Settle({{.tag = 1}}, nullptr);
+  sleeper.Send("", "q", "result");
+  other.Publish("", "q", "on its way");
+  other.Consume("q");
+  ASSERT_THAT(other.Received(2), ElementsAre("in hand", "on its way"));
+  cluster_.node((leader + 1) % 3).Thaw();
+  cluster_.scheduler.RunFor(kMillisecond);
+  EXPECT_EQ(ReasonOf(sleeper.seen->error), Reason::QUEUE_SESSION_ENDED);
+  EXPECT_THAT(sleeper.Received(1), ElementsAre("in hand"));
+  EXPECT_EQ(sleeper.seen->outcomes.size(), 1U);
+  EXPECT_EQ(StatisticsOf(other, "q").unacknowledged(), 2U);
+  EXPECT_EQ(StatisticsOf(other, "q").counters().published(), 2U);
+}
+
+TEST_F(QueueServiceTest, AWrongClockOfTheNextLeaderExpiresNothing) {
+  const size_t leader = DeclareAndLocate("q", {{"x-message-ttl", "60000"}});
+  SimQueueClient client(cluster_, (leader + 1) % 3);
+  client.Publish("", "q", "task");
+  for (size_t node = 0; node < 3; ++node) {
+    cluster_.node((leader + node) % 3).StepWall(86'400'000);
+    cluster_.scheduler.RunFor(4 * kSecond);
+    EXPECT_EQ(StatisticsOf(client, "q").ready(), 1U);
+    cluster_.node((leader + node) % 3).StepWall(-86'400'000);
+    cluster_.scheduler.RunFor(4 * kSecond);
+  }
+  cluster_.scheduler.RunFor(37 * kSecond);
+  EXPECT_EQ(StatisticsOf(client, "q").counters().expired(), 1U);
+}
+
+// A broker numbers its calls from its wall clock.
+TEST_F(QueueServiceTest, ABrokerThatRestartsWithAnEarlierClockHoldsUpNoBinding) {
+  DeclareAndLocate("q");
+  const size_t leader = cluster_.LeaderOf(std::string(kRoutesTopic), 0).value();
+  SimNode& node = cluster_.node((leader + 1) % 3);
+  std::optional<SimQueueClient> publisher;
+  for (const int64_t jump_ms : {86'400'000, -86'400'000}) {
+    publisher.reset();
+    node.Stop();
+    node.StepWall(jump_ms);
+    node.Start();
+    ASSERT_TRUE(cluster_.AwaitReady());
+    publisher.emplace(cluster_, (leader + 1) % 3);
+    ASSERT_EQ(publisher->Publish("amq.fanout", ""), PublishKind::kUnroutable);
+  }
+  SimQueueClient admin(cluster_, leader);
+  EXPECT_EQ(admin.Call(&QueueChannel::Bind, {"amq.fanout", "q", false, "", {}}), absl::OkStatus());
+}
+
+TEST_F(QueueServiceTest, ManyRefusalsDoNotWaitForHeartbeats) {
+  DeclareAndLocate("q");
+  SimQueueClient client(cluster_, 0);
+  client.Publish("", "missing");
+  const MonoTime began = cluster_.scheduler.Now();
+  for (int i = 0; i < 13'000; ++i) client.Send("", "missing", "");
+  ASSERT_TRUE(client.AwaitOutcomes());
+  EXPECT_LT(cluster_.scheduler.Now() - began, 400 * kMillisecond);
+}
+
+TEST_F(QueueServiceTest, ADeadLetterIsRepeatedOnlyToTheTargetThatRefusedIt) {
+  ASSERT_TRUE(cluster_.CreateTopic("audit", 1, 3).ok());
+  SimQueueClient client(cluster_, 0);
+  client.Declare("open");
+  client.Declare("full", {{"x-max-length", "1"},
+                          {"x-overflow", "reject-publish-dlx"},
+                          {"x-dead-letter-exchange", ""},
+                          {"x-dead-letter-routing-key", "open"}});
+  DeclareAndLocate("q", {{"x-max-length", "0"}, {"x-dead-letter-exchange", "amq.fanout"}});
+  for (const std::string target : {"open", "full", "varve.topic.audit"}) {
+    const BindingSpec binding{"amq.fanout", target, target.starts_with("varve."), "", {}};
+    ASSERT_TRUE(client.Call(&QueueChannel::Bind, binding).ok());
+  }
+  client.Publish("", "full", "old");
+  for (const std::string& body : Numbers(2)) client.Publish("", "q", body);
+  cluster_.scheduler.RunFor(4 * kSecond);
+  EXPECT_EQ(StatisticsOf(client, "q").outbound(), 2U);
+  client.Consume("full");
+  EXPECT_THAT(client.Received(3), ElementsAre("old", "0", "1"));
+  EXPECT_EQ(StatisticsOf(client, "q").outbound(), 0U);
+  EXPECT_EQ(StatisticsOf(client, "open").ready(), 2U);
+  EXPECT_EQ(cluster_.ReadAll("audit", 0).value(), Numbers(2));
+}
+
+TEST_F(QueueServiceTest, ARecordWithAHeaderNamedCcBecomesADeadLetterLikeAnyOther) {
+  ASSERT_TRUE(cluster_.CreateTopic("mail", 1, 3).ok());
+  SimQueueClient client(cluster_, 0);
+  client.Declare("dead");
+  client.Declare("q", {{"x-varve-topic", "mail"},
+                       {"x-message-ttl", "0"},
+                       {"x-dead-letter-exchange", "amq.fanout"}});
+  ASSERT_TRUE(client.Call(&QueueChannel::Bind, {"amq.fanout", "dead", false, "", {}}).ok());
+  PlainRecord record;
+  record.value = "letter";
+  record.headers = {{"CC", "ann@example.com"}, {"BCC", "bob@example.com"}};
+  Produce("mail", {record});
+  client.Consume("dead");
+  EXPECT_THAT(client.Received(1), ElementsAre("letter"));
+}
+
+TEST_F(QueueServiceTest, AFeedCopiesTinyRecordsInSmallSteps) {
+  const std::string topic(200, 't'), queue(255, 'q');
+  ASSERT_TRUE(cluster_.CreateTopic(topic, 1, 3).ok());
+  SimQueueClient client(cluster_, 0);
+  client.Declare(queue,
+                 {{"x-varve-topic", topic}, {"x-varve-content-type", std::string(255, 'c')}});
+  std::vector<PlainRecord> records(9'000);
+  for (size_t i = 0; i < records.size(); ++i) records[i].value = StrCat(i);
+  Produce(topic, std::move(records));
+  cluster_.scheduler.RunFor(3 * kSecond);
+  EXPECT_EQ(StatisticsOf(client, queue).ready(), 2'000U);
+  client.Consume(queue);
+  EXPECT_TRUE(client.Received(9'000) == Numbers(9'000));
+}
+
+TEST_F(QueueServiceTest, AFollowerWithLittleSpaceBlocksPublishersUntilItHasMoreOrStops) {
+  const size_t leader = DeclareAndLocate("q");
+  const size_t follower = (leader + 1) % 3;
+  SimQueueClient client(cluster_, leader);
+  for (const bool stops : {false, true}) {
+    SetFreeSpace(follower, 4 << 20);
+    cluster_.scheduler.RunFor(kSecond);
+    client.Send("", "q", "");
+    ASSERT_TRUE(client.Await([&] { return client.seen->blocked; }));
+    stops ? cluster_.node(follower).Crash() : SetFreeSpace(follower, uint64_t{1} << 40);
+    ASSERT_TRUE(client.AwaitOutcomes());
+    EXPECT_EQ(client.seen->outcomes.back().kind, PublishKind::kStored);
+    EXPECT_FALSE(client.seen->blocked);
+  }
+}
+
 TEST_F(QueueServiceTest, AnEmptyQueueDoesNotKeepASharedPrefetch) {
   SimQueueClient client(cluster_, 0);
   client.channel().SetPrefetch(PrefetchScope::kChannel, 1);
@@ -159,10 +313,7 @@ TEST_F(QueueServiceTest, FullDisksBlockPublishersAndLetConsumersFinish) {
   client.Declare("q");
   client.Publish("", "q", "0");
   const auto set_free_space = [this](uint64_t bytes) {
-    for (size_t i = 0; i < cluster_.size(); ++i) {
-      const SpaceInfo space = cluster_.node(i).disk().Space("data").value();
-      cluster_.node(i).disk().SetCapacity(space.total_bytes - space.free_bytes + bytes);
-    }
+    for (size_t i = 0; i < cluster_.size(); ++i) SetFreeSpace(i, bytes);
     cluster_.scheduler.RunFor(3 * kSecond);
   };
   set_free_space(4 << 20);
