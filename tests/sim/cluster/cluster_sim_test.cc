@@ -127,6 +127,14 @@ TEST(ClusterSim, QueuesLoseNothingAndGiveEachMessageToOneConsumer) {
   EXPECT_GT(sum.redelivered, wanted);
 }
 
+// Timers that a leader set while its clock was days ahead fired that much later.
+TEST(ClusterSim, QueueSeedsThatFoundDefects) {
+  for (const uint64_t seed : {1'000'014, 1'000'019}) {
+    const RunResult result = RunCluster(QueueOptions(seed));
+    EXPECT_TRUE(result.violations.empty()) << "seed " << seed << Told(result);
+  }
+}
+
 TEST(ClusterSim, RebalancingLosesNothingAndComesToRest) {
   const uint64_t wanted = Slow() ? 500 : 4;
   const RunResult sum =

@@ -3,6 +3,11 @@
 namespace varve::clustersim {
 namespace {
 
+// The 2 s between a broker's lease and the leader's timeout, less the tick of the queue service.
+constexpr Nanos kShortestExcusedFreeze = 1'900 * kMillisecond;
+// A broker that wakes has this long to run what is overdue.
+constexpr Nanos kWakingTime = 10 * kMillisecond;
+
 std::string NameOfMessage(const QueueBook::Message& message) {
   return StrCat("message ", message.second, " of queue ", message.first);
 }
@@ -10,12 +15,16 @@ std::string NameOfMessage(const QueueBook::Message& message) {
 }  // namespace
 
 void QueueBook::OnConfirmed(const Message& message) {
-  messages_[message].confirmed = true;
+  State& state = messages_[message];
+  if (state.from_overtaken)
+    oracle_.Violate(NameOfMessage(message), " was confirmed to an overtaken client");
+  state.confirmed = true;
   ++confirmed_;
 }
 
-void QueueBook::OnDelivered(const Message& message, size_t holder,
-                            const std::function<bool(size_t)>& can_know) {
+void QueueBook::OnDelivered(const Message& message, size_t holder, MonoTime now) {
+  if (overtaken_.contains(holder))
+    oracle_.Violate(NameOfMessage(message), " went to the overtaken client of broker ", holder + 1);
   const auto known = messages_.find(message);
   if (known == messages_.end())
     return oracle_.Violate(NameOfMessage(message), " was never published");
@@ -23,10 +32,37 @@ void QueueBook::OnDelivered(const Message& message, size_t holder,
   redelivered_ += std::exchange(state.delivered, true) ? 1 : 0;
   if (state.rejected) return;
   if (state.gone) oracle_.Violate(NameOfMessage(message), " came again after its acknowledgement");
-  if (state.holder && can_know(*state.holder))
+  if (state.holder && FrozenFor(*state.holder, now) < kShortestExcusedFreeze)
     oracle_.Violate(NameOfMessage(message), " is held on brokers ", *state.holder + 1, " and ",
                     holder + 1, " at once");
+  if (state.holder) overtaken_.insert(*state.holder);
   state.holder = holder;
+}
+
+void QueueBook::OnAcknowledgementCommitted(const Message& message) {
+  State& state = messages_[message];
+  state.gone = true;
+  if (state.holder && !state.rejected)
+    oracle_.Violate("an acknowledgement of ", NameOfMessage(message), " succeeded while broker ",
+                    *state.holder + 1, " held it");
+}
+
+// A broker that has had no time to wake has been frozen throughout.
+void QueueBook::OnFrozen(size_t node, MonoTime now) {
+  const bool continues = FrozenFor(node, now) > 0;
+  freezes_[node] = {continues ? freezes_[node].since : now, std::nullopt};
+}
+
+Nanos QueueBook::FrozenFor(size_t node, MonoTime now) const {
+  const auto freeze = freezes_.find(node);
+  if (freeze == freezes_.end()) return 0;
+  const MonoTime until = freeze->second.until.value_or(now);
+  return now - until > kWakingTime ? 0 : until - freeze->second.since;
+}
+
+void QueueBook::CheckToldInTime(size_t client, MonoTime now) {
+  if (overtaken_.contains(client) && FrozenFor(client, now) == 0)
+    oracle_.Violate("broker ", client + 1, " runs again and keeps its overtaken client");
 }
 
 void QueueBook::OnReleased(const Message& message, size_t holder) {

@@ -80,7 +80,7 @@ class QueueWorker::Client final : public server::QueueConnectionEvents,
       one[0].message.set_routing_key(kWorkQueues[way]);
       copies = {{kWorkQueues[way], body}};
     }
-    for (const QueueBook::Message& copy : copies) world_.queues.OnPublished(copy);
+    for (const QueueBook::Message& copy : copies) world_.queues.OnPublished(copy, node_);
     paused_ = !channel_->Publish(std::move(one));
   }
 
@@ -111,8 +111,7 @@ class QueueWorker::Client final : public server::QueueConnectionEvents,
     for (const server::ChannelDelivery& delivery : deliveries) {
       const QueueBook::Message message{delivery.consumer, delivery.message.body()};
       world_.Note("delivery", delivery.tag);
-      world_.queues.OnDelivered(
-          message, node_, [this](size_t holder) { return !world_.cluster.node(holder).frozen(); });
+      world_.queues.OnDelivered(message, node_, world_.Now());
       held_[delivery.tag] = message;
     }
     if (held_.size() > most_held_)
@@ -145,6 +144,7 @@ class QueueWorker::Client final : public server::QueueConnectionEvents,
   }
 
   void Release() {
+    if (!std::exchange(released_, true)) world_.queues.OnDisconnected(node_);
     broken_ = true;
     for (const auto& [tag, message] : std::exchange(held_, {}))
       world_.queues.OnReleased(message, node_);
@@ -155,6 +155,7 @@ class QueueWorker::Client final : public server::QueueConnectionEvents,
   std::unique_ptr<server::QueueConnection> connection_;
   std::unique_ptr<server::QueueChannel> channel_;
   bool broken_ = false;
+  bool released_ = false;
   bool paused_ = false;
   size_t most_held_ = 0;
   std::deque<std::vector<QueueBook::Message>> unconfirmed_;
@@ -166,6 +167,7 @@ void QueueWorker::Disconnect() {
 }
 
 void QueueWorker::Act(bool working) {
+  world_.queues.CheckToldInTime(node_, world_.Now());
   if (client_ != nullptr && (client_->broken() || (working && world_.random->OneIn(200))))
     return Disconnect();
   if (client_ != nullptr) {

@@ -135,12 +135,14 @@ bool Storm::BeginOnBroker(FaultKind kind, size_t i) {
       return true;
     case FaultKind::kFreeze:
       node.Freeze();
-      Until(5 * kSecond, i, [&node] { node.Thaw(); });
+      world_.queues.OnFrozen(i, world_.Now());
+      Until(5 * kSecond, i, [this, i, &node] {
+        node.Thaw();
+        world_.queues.OnThawed(i, world_.Now());
+      });
       return true;
     case FaultKind::kClockStep: {
-      const int64_t drawn = 100 + Below(random_->OneIn(4) ? 30LL * 86'400'000 : 5'000);
-      // What a queue's leader schedules while its clock is ahead stays late by that much.
-      const int64_t ahead = world_.options.queues ? std::min<int64_t>(drawn, 20'000) : drawn;
+      const int64_t ahead = 100 + Below(random_->OneIn(4) ? 30LL * 86'400'000 : 5'000);
       node.StepWall(ahead);
       Until(5 * kSecond, i, [&node, ahead] { node.StepWall(-ahead); });
       return true;
