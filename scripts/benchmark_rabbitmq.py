@@ -121,21 +121,38 @@ def perf_test(system: System, queue: str, seconds: int, *arguments: str) -> str:
     return done.stdout
 
 
-def measure(bench: Bench, system: System, number: int, seconds: int) -> Figures:
-    """One round. The light load comes first, because the heavy one keeps the disk busy for a while."""
-    figures = {}
-    summary = perf_test(system, f"light-{number}", seconds, *LIGHT_LOAD)
-    for kind, name in (("consumer", "delivery"), ("confirm", "confirm")):
-        labels, values = re.findall(rf"{kind} latency (min/\S+) (\S+) \S*s", summary)[-1]
-        microseconds = dict(zip(labels.split("/"), values.split("/"), strict=True))
-        figures[f"100/s {name} p50 ms"] = float(microseconds["median"]) / 1e3
-        figures[f"100/s {name} p99 ms"] = float(microseconds["99th"]) / 1e3
+def run_warm(bench: Bench, system: System, queue: str, seconds: int,
+             load: tuple[str, ...]) -> tuple[str, list[dict[str, str]]]:
+    """Returns what perf-test prints, and its row for each second after the first third, in which the JVM is cold."""
     report = bench.directory / "perf-test.csv"
     report.unlink(missing_ok=True)
-    perf_test(system, f"heavy-{number}", seconds, *HEAVY_LOAD, "--output-file", str(report))
+    summary = perf_test(system, queue, seconds, *load, "--output-file", str(report))
     with report.open(encoding="utf-8", errors="replace") as file:
         rows = list(csv.DictReader(file))
-    warm = rows[len(rows) // 3:]  # The client's JVM begins cold.
+    return summary, rows[len(rows) // 3:]
+
+
+def mean_ms(rows: list[dict[str, str]], column: str) -> float:
+    """The heading of a latency ends with a unit whose spelling depends on the locale."""
+    heading = next(name for name in rows[0] if name.startswith(column))
+    return statistics.mean(float(row[heading]) for row in rows) / 1e3
+
+
+def measure(bench: Bench, system: System, number: int, seconds: int) -> Figures:
+    """One round. The light load comes first, because the heavy one keeps the disk busy for a while.
+
+    perf-test has percentiles only for each second and for the whole run. The warm ones are means over the seconds,
+    so a stall in any second raises them.
+    """
+    figures = {}
+    summary, warm = run_warm(bench, system, f"light-{number}", seconds, LIGHT_LOAD)
+    for kind, name in (("consumer", "delivery"), ("confirm", "confirm")):
+        figures[f"100/s {name} p50 ms"] = mean_ms(warm, f"median {kind} latency")
+        figures[f"100/s {name} p99 ms"] = mean_ms(warm, f"99th p. {kind} latency")
+        labels, values = re.findall(rf"{kind} latency (min/\S+) (\S+) \S*s", summary)[-1]
+        microseconds = dict(zip(labels.split("/"), values.split("/"), strict=True))
+        figures[f"100/s {name} p99 with the cold start ms"] = float(microseconds["99th"]) / 1e3
+    _, warm = run_warm(bench, system, f"heavy-{number}", seconds, HEAVY_LOAD)
     for column in ("confirmed", "received"):
         figures[f"{column} messages/s"] = statistics.mean(float(row[f"{column} (msg/s)"]) for row in warm)
     # A system that confirms faster than it delivers only builds a backlog.
