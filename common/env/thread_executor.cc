@@ -3,6 +3,8 @@
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
+#include <cstdint>
+#include <iterator>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -17,45 +19,27 @@
 namespace varve {
 namespace {
 
-thread_local const Executor* current_executor = nullptr;
+constexpr Nanos kLongestBorrow = 250 * kMicrosecond;
+constexpr MonoTime kNoWakeTime{INT64_MAX};
 
-// Shared, since the executor may be gone when a batch ends.
-using Alarm = std::shared_ptr<std::condition_variable>;
+class TaskLoop;
+
+thread_local const TaskLoop* current_loop = nullptr;
+thread_local bool borrowing = false;
 thread_local int open_batches = 0;
-thread_local std::vector<Alarm> held_alarms;
+// Shared, since the executor may be gone when a batch ends.
+thread_local std::vector<std::shared_ptr<TaskLoop>> held_loops;
 
-void Wake(const Alarm& alarm) {
-  if (open_batches > 0) return held_alarms.push_back(alarm);
-  alarm->notify_one();
-}
-
-// The thread takes all posted tasks at once and runs them without the lock, so that a poster seldom
-// meets it; timers are taken one by one, so that Cancel can stop each until it begins.
-class Worker final : public Executor {
+// The queue and the timers of one executor. Whoever runs the tasks takes all posted ones at once
+// and runs them without the lock, so that a poster seldom meets it; timers are taken one by one, so
+// that Cancel can stop each until it begins.
+class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
  public:
-  Worker(const std::string& name, const Clock& clock) : clock_(clock), thread_([this] { Run(); }) {
-    pthread_setname_np(thread_.native_handle(), name.substr(0, 15).c_str());
-  }
-  ~Worker() override {
-    VARVE_CHECK(!InExecutor(), "an executor is destroyed by its own task");
-    {
-      const std::lock_guard lock(mutex_);
-      stopping_ = true;
-    }
-    wake_->notify_one();
-    thread_.join();
-    // Destroying a task may run code that posts here or cancels: hence without the lock.
-    std::vector<Task> tasks;
-    std::map<TimerKey, Task> timers;
-    {
-      const std::lock_guard lock(mutex_);
-      tasks.swap(posted_);
-      timers.swap(timers_);
-      timer_times_.clear();
-    }
-  }
+  TaskLoop(const Clock& clock, bool borrowable) : clock_(clock), borrowable_(borrowable) {}
 
-  void Post(Task task) override {
+  [[nodiscard]] bool borrowable() const { return borrowable_; }
+
+  void Post(Task task) {
     bool wake = false;
     {
       const std::lock_guard lock(mutex_);
@@ -63,26 +47,25 @@ class Worker final : public Executor {
       posted_.push_back(std::move(task));
       wake = std::exchange(asleep_, false);
     }
-    if (wake) Wake(wake_);
+    if (wake) WakeOrHold();
   }
 
-  TimerId RunAt(MonoTime when, Task task) override {
+  TimerId RunAt(MonoTime when, Task task) {
     bool wake = false;
     TimerId id;
     {
       const std::lock_guard lock(mutex_);
       if (stopping_) return TimerId{};
       id = ++last_timer_;
-      const auto at = timers_.emplace(TimerKey{when, id}, std::move(task)).first;
+      timers_.emplace(TimerKey{when, id}, std::move(task));
       timer_times_.emplace(id, when);
-      // Only a timer that is now the first shortens the sleep.
-      if (at == timers_.begin()) wake = std::exchange(asleep_, false);
+      if (when < wakes_at_) wake = std::exchange(asleep_, false);
     }
-    if (wake) Wake(wake_);
+    if (wake) WakeOrHold();
     return id;
   }
 
-  bool Cancel(TimerId timer) override {
+  bool Cancel(TimerId timer) {
     std::map<TimerKey, Task>::node_type dropped;  // destroyed after the lock is released
     const std::lock_guard lock(mutex_);
     const auto at = timer_times_.find(timer);
@@ -92,46 +75,110 @@ class Worker final : public Executor {
     return true;
   }
 
-  [[nodiscard]] bool InExecutor() const override { return current_executor == this; }
+  // On the executor's own thread. Returns after Stop, when no other thread runs a task either.
+  void Run() {
+    current_loop = this;
+    while (WaitForWork()) {
+      RunDueTimers();
+      RunPosted(std::nullopt);
+    }
+    current_loop = nullptr;
+  }
+
+  void Wake() { wake_.notify_one(); }
+
+  // In place of Wake: runs the posted tasks here, unless somebody else is at it.
+  void Borrow() {
+    std::unique_lock lock(mutex_);
+    if (busy_ || stopping_) return;
+    busy_ = true;
+    asleep_ = false;
+    const MonoTime deadline = clock_.Now() + kLongestBorrow;
+    const TaskLoop* const own = std::exchange(current_loop, this);
+    borrowing = true;
+    while (!stopping_ && !posted_.empty() && clock_.Now() < deadline) {
+      lock.unlock();
+      RunPosted(deadline);
+      lock.lock();
+    }
+    borrowing = false;
+    current_loop = own;
+    busy_ = false;
+    const bool wake = stopping_ || !posted_.empty() || FirstTimer() < wakes_at_;
+    asleep_ = !wake;
+    lock.unlock();
+    if (wake) Wake();
+  }
+
+  void Stop() {
+    {
+      const std::lock_guard lock(mutex_);
+      stopping_ = true;
+    }
+    Wake();
+  }
+
+  // Destroying a task may run code that posts here or cancels: hence without the lock.
+  void DropWaiting() {
+    std::vector<Task> tasks;
+    std::map<TimerKey, Task> timers;
+    const std::lock_guard lock(mutex_);
+    tasks.swap(posted_);
+    timers.swap(timers_);
+    timer_times_.clear();
+  }
 
  private:
   using TimerKey = std::pair<MonoTime, TimerId>;
 
-  void Run() {
-    current_executor = this;
-    std::vector<Task> batch;
-    while (WaitForWork()) {
-      RunDueTimers();
-      {
-        const std::lock_guard lock(mutex_);
-        batch.swap(posted_);
-      }
-      for (Task& task : batch) {
-        if (stopping_.load(std::memory_order_relaxed)) break;
-        task();
-        task = nullptr;  // what a task holds goes before the next one runs
-      }
-      batch.clear();
-    }
-    current_executor = nullptr;
+  void WakeOrHold() {
+    if (open_batches > 0) return held_loops.push_back(shared_from_this());
+    Wake();
+  }
+
+  [[nodiscard]] MonoTime FirstTimer() const {
+    return timers_.empty() ? kNoWakeTime : timers_.begin()->first.first;
   }
 
   // False when the executor is to stop.
   bool WaitForWork() {
     std::unique_lock lock(mutex_);
-    while (!stopping_ && posted_.empty()) {
-      if (timers_.empty()) {
-        asleep_ = true;
-        wake_->wait(lock);
-      } else {
-        const Nanos wait = timers_.begin()->first.first - clock_.Now();
-        if (wait <= 0) break;
-        asleep_ = true;
-        wake_->wait_for(lock, std::chrono::nanoseconds(wait));
+    busy_ = false;
+    for (;;) {
+      if (!busy_ && (stopping_ || !posted_.empty())) break;
+      // A borrower wakes this thread when it is done, if anything waits.
+      wakes_at_ = busy_ ? kNoWakeTime : FirstTimer();
+      asleep_ = !busy_;
+      if (wakes_at_ == kNoWakeTime) {
+        wake_.wait(lock);
+        continue;
       }
-      asleep_ = false;
+      const Nanos wait = wakes_at_ - clock_.Now();
+      if (wait <= 0) break;
+      wake_.wait_for(lock, std::chrono::nanoseconds(wait));
     }
+    asleep_ = false;
+    busy_ = true;
     return !stopping_;
+  }
+
+  // The tasks that have not begun by the deadline go back to the front of the queue.
+  void RunPosted(std::optional<MonoTime> deadline) {
+    {
+      const std::lock_guard lock(mutex_);
+      running_.swap(posted_);
+    }
+    auto next = running_.begin();
+    while (next != running_.end() && !stopping_.load(std::memory_order_relaxed)) {
+      std::exchange(*next++, nullptr)();  // what a task holds goes before the next one runs
+      if (deadline && clock_.Now() >= *deadline) break;
+    }
+    if (next != running_.end()) {
+      const std::lock_guard lock(mutex_);
+      posted_.insert(posted_.begin(), std::make_move_iterator(next),
+                     std::make_move_iterator(running_.end()));
+    }
+    running_.clear();
   }
 
   // Runs the timers due now; those that they create wait for the next round, behind posted tasks.
@@ -155,29 +202,69 @@ class Worker final : public Executor {
   }
 
   const Clock& clock_;
-  std::mutex mutex_;
-  const Alarm wake_ = std::make_shared<std::condition_variable>();
+  const bool borrowable_;
+  std::vector<Task> running_;  // belongs to the thread that has set busy_
+  std::mutex mutex_;           // guards the rest
+  std::condition_variable wake_;
   std::atomic<bool> stopping_ = false;  // changes under the lock
-  bool asleep_ = false;                 // the thread waits on wake_ and nobody has woken it yet
+  bool busy_ = true;                    // the own thread, or a borrower, runs tasks
+  bool asleep_ = false;                 // nobody does, and nobody has undertaken to wake the thread
+  MonoTime wakes_at_ = kNoWakeTime;     // when the sleeping thread wakes by itself
   std::vector<Task> posted_;
   TimerId last_timer_;
   std::map<TimerKey, Task> timers_;
   std::map<TimerId, MonoTime> timer_times_;
-  std::thread thread_;  // last: it uses everything above
+};
+
+class Worker final : public Executor {
+ public:
+  Worker(const std::string& name, const Clock& clock, bool borrowable)
+      : loop_(std::make_shared<TaskLoop>(clock, borrowable)), thread_([this] { loop_->Run(); }) {
+    pthread_setname_np(thread_.native_handle(), name.substr(0, 15).c_str());
+  }
+  ~Worker() override {
+    VARVE_CHECK(!InExecutor(), "an executor is destroyed by its own task");
+    loop_->Stop();
+    thread_.join();
+    loop_->DropWaiting();
+  }
+
+  void Post(Task task) override { loop_->Post(std::move(task)); }
+  TimerId RunAt(MonoTime when, Task task) override { return loop_->RunAt(when, std::move(task)); }
+  bool Cancel(TimerId timer) override { return loop_->Cancel(timer); }
+  [[nodiscard]] bool InExecutor() const override { return current_loop == loop_.get(); }
+
+ private:
+  const std::shared_ptr<TaskLoop> loop_;
+  std::thread thread_;
 };
 
 }  // namespace
 
-WakeBatch::WakeBatch() { ++open_batches; }
+WakeBatch::WakeBatch(AtEnd at_end) : at_end_(at_end) { ++open_batches; }
 
+// Only one executor is borrowed, and the others are woken first: none waits for another's tasks.
 WakeBatch::~WakeBatch() {
   if (--open_batches > 0) return;
-  for (const Alarm& alarm : held_alarms) alarm->notify_one();
-  held_alarms.clear();
+  std::shared_ptr<TaskLoop> borrowed;
+  for (std::shared_ptr<TaskLoop>& loop : held_loops) {
+    if (at_end_ == AtEnd::kBorrow && !borrowing && borrowed == nullptr && loop->borrowable())
+      borrowed = std::move(loop);
+    else
+      loop->Wake();
+  }
+  held_loops.clear();
+  if (borrowed != nullptr) borrowed->Borrow();
 }
 
+bool WakeBatch::Borrowing() { return borrowing; }
+
 std::unique_ptr<Executor> ThreadExecutor(std::string name, const Clock& clock) {
-  return std::make_unique<Worker>(name, clock);
+  return std::make_unique<Worker>(name, clock, /*borrowable=*/false);
+}
+
+std::unique_ptr<Executor> BorrowableExecutor(std::string name, const Clock& clock) {
+  return std::make_unique<Worker>(name, clock, /*borrowable=*/true);
 }
 
 }  // namespace varve

@@ -1,7 +1,13 @@
-// WakeBatch: several tasks reach their executors with one wake-up each.
+// WakeBatch: several tasks reach their executors with one wake-up each, or with none.
 // Implemented in thread_executor.cc, the only executor that sleeps.
 #ifndef VARVE_COMMON_ENV_WAKE_BATCH_H_
 #define VARVE_COMMON_ENV_WAKE_BATCH_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "common/env/executor.h"
 
 namespace varve {
 
@@ -13,11 +19,29 @@ namespace varve {
 // On the stack only; of one within another, the outer one counts. Nothing may block while it lives.
 class WakeBatch {
  public:
-  WakeBatch();
+  enum class AtEnd : uint8_t {
+    kWake,
+    // The destructor runs the tasks of one sleeping BorrowableExecutor itself, which costs far less
+    // than waking its thread. It starts no task after 250 us, and leaves the rest to that thread.
+    // The caller must hold no lock by then, and should have nothing urgent to do.
+    kBorrow,
+  };
+
+  explicit WakeBatch(AtEnd at_end = AtEnd::kWake);
   ~WakeBatch();
   WakeBatch(const WakeBatch&) = delete;
   WakeBatch& operator=(const WakeBatch&) = delete;
+
+  // Whether the calling thread is running another executor's tasks.
+  static bool Borrowing();
+
+ private:
+  const AtEnd at_end_;
 };
+
+// A ThreadExecutor whose posted tasks may also run at the end of another thread's WakeBatch, still
+// in order and one at a time. They must not block.
+std::unique_ptr<Executor> BorrowableExecutor(std::string name, const Clock& clock = RealClock());
 
 }  // namespace varve
 

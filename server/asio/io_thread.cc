@@ -5,6 +5,8 @@
 #include <asio/post.hpp>
 #include <chrono>
 
+#include "common/env/wake_batch.h"
+
 namespace varve::server {
 
 IoThread::IoThread(std::string name)
@@ -81,6 +83,8 @@ void IoThread::RunTimers() {
   }
 }
 
-bool IoThread::InExecutor() const { return context_.get_executor().running_in_this_thread(); }
+bool IoThread::InExecutor() const {
+  return context_.get_executor().running_in_this_thread() && !WakeBatch::Borrowing();
+}
 
 }  // namespace varve::server

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/env/wake_batch.h"
 #include "server/api/version.h"
 #include "server/net/listening_socket.h"
 #include "server/process/fold_store.h"
@@ -102,7 +103,8 @@ Executor* BrokerProcess::AddExecutor(std::string name) {
 void BrokerProcess::MakeExecutors() {
   size_t shards = static_cast<size_t>(config_.Number("shards"));
   if (shards == 0) shards = std::min<size_t>(UsableProcessors(), 256);
-  for (size_t i = 0; i < shards; ++i) executors_.shards.push_back(AddExecutor(ShardName(i)));
+  for (size_t i = 0; i < shards; ++i)
+    executors_.shards.push_back(threads_.emplace_back(BorrowableExecutor(ShardName(i))).get());
   for (size_t i = 0; i < std::max<size_t>(shards, 2); ++i)
     executors_.workers.push_back(AddExecutor(StrCat("worker-", i)));
   executors_.storage.journal = AddExecutor("journal");

@@ -244,7 +244,10 @@ void JournalWriter::AfterCommit(Frames frames) {
   AskWhenSpaceIsShort();
   MakeSpareAhead();
   ArmSeal();
-  const WakeBatch one_wake_up;
+  std::unique_lock lock(mutex_);
+  const bool idle = queue_.empty();  // Otherwise the next commit must not wait for a shard's work.
+  lock.unlock();
+  const WakeBatch one_wake_up(idle ? WakeBatch::AtEnd::kBorrow : WakeBatch::AtEnd::kWake);
   for (WaitingFrame& waiting : frames) waiting.done(absl::OkStatus());
 }
 

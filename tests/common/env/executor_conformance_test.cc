@@ -10,6 +10,7 @@
 #include <memory>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "common/env/executor.h"
@@ -347,6 +348,88 @@ TEST(ThreadExecutorTest, WhatIsPostedWithinABatchRunsWhenThatHasEnded) {
     second.wait();
     executors[0]->Post([done = std::move(ran[2])]() mutable { done.set_value(); });
     third.wait();
+  }
+}
+
+// Posts `task` until the executor was asleep, so that this thread ran it. Other rounds skip it.
+void RunBorrowed(Executor& executor, const std::function<void()>& task) {
+  for (std::atomic<bool> borrowed = false; !borrowed;) {
+    std::promise<void> ran;
+    const std::future<void> done = ran.get_future();
+    {
+      const WakeBatch batch(WakeBatch::AtEnd::kBorrow);
+      executor.Post([&, ran = std::move(ran)]() mutable {
+        borrowed = WakeBatch::Borrowing();
+        if (borrowed) task();
+        ran.set_value();
+      });
+    }
+    done.wait();
+  }
+}
+
+TEST(BorrowableExecutorTest, ABorrowedTaskIsInItsExecutorAndItsTimerWakesTheThread) {
+  std::promise<bool> timer_was_borrowed;
+  const auto executor = BorrowableExecutor("lender");
+  const std::thread::id borrower = std::this_thread::get_id();
+  RunBorrowed(*executor, [&] {
+    EXPECT_EQ(std::this_thread::get_id(), borrower);
+    EXPECT_TRUE(executor->InExecutor());
+    executor->RunAt(RealClock().Now() + kMillisecond,
+                    [&] { timer_was_borrowed.set_value(WakeBatch::Borrowing()); });
+  });
+  EXPECT_FALSE(executor->InExecutor());
+  EXPECT_FALSE(timer_was_borrowed.get_future().get());
+}
+
+TEST(BorrowableExecutorTest, EndlessWorkGoesBackToTheExecutorsThread) {
+  std::promise<bool> went_back;
+  std::function<void()> again;
+  const auto executor = BorrowableExecutor("lender");
+  again = [&] {
+    if (WakeBatch::Borrowing()) return executor->Post(again);
+    went_back.set_value(executor->InExecutor());
+  };
+  RunBorrowed(*executor, again);
+  EXPECT_TRUE(went_back.get_future().get());
+}
+
+TEST(BorrowableExecutorTest, TasksOfManyBorrowersNeverOverlapAndKeepTheirOrder) {
+  constexpr int kTasks = 3000;
+  std::array<int, 3> last{};
+  std::atomic<int> running = 0, ran = 0, faults = 0;
+  const auto executor = BorrowableExecutor("lender");
+  const auto post_all = [&](int& mine) {
+    for (int i = 1; i <= kTasks; ++i) {
+      const WakeBatch batch(WakeBatch::AtEnd::kBorrow);
+      executor->Post([&, i] {
+        if (++running != 1 || std::exchange(mine, i) != i - 1) ++faults;
+        if (i % 50 == 0) std::this_thread::yield();
+        --running;
+        ++ran;
+        ran.notify_all();
+      });
+      if (i % 100 == 0) executor->RunAt({}, [&] { faults += running; });
+    }
+  };
+  std::array<std::thread, 3> threads;
+  for (size_t i = 0; i < threads.size(); ++i) threads[i] = std::thread(post_all, std::ref(last[i]));
+  for (std::thread& thread : threads) thread.join();
+  for (int now = ran; now < 3 * kTasks; now = ran) ran.wait(now);
+  EXPECT_EQ(faults, 0);
+}
+
+TEST(ThreadExecutorTest, IsNeverBorrowed) {
+  const auto executor = ThreadExecutor("own");
+  for (int round = 0; round < 200; ++round) {
+    std::promise<bool> borrowed;
+    std::future<bool> answer = borrowed.get_future();
+    {
+      const WakeBatch batch(WakeBatch::AtEnd::kBorrow);
+      executor->Post(
+          [done = std::move(borrowed)]() mutable { done.set_value(WakeBatch::Borrowing()); });
+    }
+    ASSERT_FALSE(answer.get());
   }
 }
 
