@@ -16,6 +16,8 @@
 namespace varve::server {
 namespace {
 
+constexpr size_t kLargestReadBeforeBorrowing = 128 << 10;
+
 asio::ip::address WithoutV4Mapping(const asio::ip::address& address) {
   if (address.is_v6() && address.to_v6().is_v4_mapped())
     return asio::ip::make_address_v4(asio::ip::v4_mapped, address.to_v6());
@@ -53,8 +55,14 @@ void TcpStream::Read(std::span<char> space, Done done) {
   socket_.async_read_some(asio::buffer(space.data(), space.size()),
                           [self = shared_from_this(), done = std::move(done)](
                               const asio::error_code& error, size_t bytes) mutable {
+                            const WakeBatch batch(self->AfterReading(bytes));
                             if (!self->closed()) done(error ? size_t{0} : bytes);
                           });
+}
+
+WakeBatch::AtEnd TcpStream::AfterReading(size_t bytes) const {
+  return borrows_ && bytes <= kLargestReadBeforeBorrowing ? WakeBatch::AtEnd::kBorrow
+                                                          : WakeBatch::AtEnd::kWake;
 }
 
 void TcpStream::Write(std::span<const std::string_view> pieces, Done done) {

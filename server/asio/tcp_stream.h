@@ -6,6 +6,7 @@
 #include <asio/ip/tcp.hpp>
 #include <memory>
 
+#include "common/env/wake_batch.h"
 #include "server/asio/stream.h"
 
 namespace varve::server {
@@ -28,11 +29,17 @@ class TcpStream final : public Stream, public std::enable_shared_from_this<TcpSt
   void WhenReadable(absl::AnyInvocable<void()> then);
   // Calls `then` in a task of its own, unless the stream is closed by then.
   void Defer(absl::AnyInvocable<void()> then);
+  // The handler of a read runs in a WakeBatch with this ending. After a small read the thread goes
+  // on with the tasks that it has posted to a shard. After a large one it has more to read.
+  [[nodiscard]] WakeBatch::AtEnd AfterReading(size_t bytes) const;
+  // For a thread that must never wait for a task of a shard.
+  void NeverBorrow() { borrows_ = false; }
 
  private:
   asio::ip::tcp::socket socket_;
   StreamPeer peer_;
   bool writing_ = false;
+  bool borrows_ = true;
 };
 
 }  // namespace varve::server

@@ -9,7 +9,9 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/tls/certificates.h"
 #include "server/tls/handshake.h"
+#include "server/tls/tls_contexts.h"
 
 namespace varve::server {
 namespace {
@@ -77,6 +79,33 @@ TlsStream::TlsStream(std::shared_ptr<TcpStream> tcp, std::shared_ptr<SSL_CTX> co
   SSL_set_read_ahead(ssl_.get(), 1);
 }
 
+void TlsStream::DialBroker(std::string host, std::string_view protocols) {
+  dialled_host_ = std::move(host);
+  if (ended_) return;
+  SSL_set_ssl_method(ssl_.get(), TLS_client_method());
+  SSL_set_connect_state(ssl_.get());
+  SSL_set_alpn_protos(ssl_.get(), reinterpret_cast<const unsigned char*>(protocols.data()),
+                      static_cast<unsigned>(protocols.size()));
+  // Server name indication, for proxies that route by it. It must not name an IP address.
+  asio::error_code not_an_address;
+  asio::ip::make_address(dialled_host_, not_an_address);
+  if (not_an_address)
+    SSL_ctrl(ssl_.get(), SSL_CTRL_SET_TLSEXT_HOSTNAME, TLSEXT_NAMETYPE_host_name,
+             dialled_host_.data());
+}
+
+std::string TlsStream::DescribeFailure(uint64_t error) const {
+  if (dialled_host_.empty()) return DescribeHandshakeFailure(ssl_.get(), error);
+  const long verdict = SSL_get_verify_result(ssl_.get());
+  if (verdict == X509_V_ERR_APPLICATION_VERIFICATION)
+    return StrCat("the certificate of ", dialled_host_,
+                  " is not a broker's: its subject lacks the unit ", BrokerUnitOf(ssl_.get()));
+  if (verdict != X509_V_OK)
+    return StrCat("the certificate of ", dialled_host_,
+                  " is not trusted: ", std::string_view(X509_verify_cert_error_string(verdict)));
+  return StrCat("TLS with ", dialled_host_, " failed: ", TakeOpenSslError());
+}
+
 bool TlsStream::NeedsInput(int result) {
   const int kind = SSL_get_error(ssl_.get(), result);
   if (kind == SSL_ERROR_WANT_READ) return true;
@@ -84,7 +113,7 @@ bool TlsStream::NeedsInput(int result) {
   // The protocols frame their messages, so a missing close_notify hides no truncation.
   const unsigned long error = ERR_peek_error();
   if (kind == SSL_ERROR_SSL && ERR_GET_REASON(error) != SSL_R_UNEXPECTED_EOF_WHILE_READING)
-    end_ = MakeErrorText(Reason::INVALID_REQUEST, DescribeHandshakeFailure(ssl_.get(), error));
+    end_ = MakeErrorText(Reason::INVALID_REQUEST, DescribeFailure(error));
   ERR_clear_error();
   return false;
 }
@@ -109,6 +138,14 @@ void TlsStream::Handshake(Done done) {
   Flush();
   if (result != 1)
     return WhenReadable([this, done = std::move(done)]() mutable { Handshake(std::move(done)); });
+  if (!dialled_host_.empty()) {
+    X509* certificate = SSL_get0_peer_certificate(ssl_.get());
+    const absl::Status fits =
+        certificate != nullptr
+            ? CheckBrokerCertificate(*certificate, BrokerUnitOf(ssl_.get()), dialled_host_)
+            : MakeError(Reason::PEER_REFUSED, "is missing");
+    if (!fits.ok()) return done(MakeError(ReasonOf(fits), "the certificate ", MessageOf(fits)));
+  }
   peer_.certificate_name = CertificateUser(ssl_.get());
   SSL_set_default_read_buffer_len(ssl_.get(), kReadAheadBytes);
   done(size_t{1});
@@ -140,6 +177,7 @@ void TlsStream::ReadWhenReadable(std::span<char> space, Done done) {
   WhenReadable([this, space, done = std::move(done)]() mutable {
     const size_t bytes = Decrypt(space);
     if (bytes == 0 && !ended_) return ReadWhenReadable(space, std::move(done));
+    const WakeBatch batch(tcp_->AfterReading(bytes));
     done(ResultOf(bytes));
   });
 }

@@ -17,6 +17,10 @@ class TlsStream final : public Stream, public std::enable_shared_from_this<TlsSt
  public:
   TlsStream(std::shared_ptr<TcpStream> tcp, std::shared_ptr<SSL_CTX> context);
 
+  // Makes this the calling side; call it before Handshake. The context must be that of the peer
+  // port, and the other side must present the certificate of a broker at `host`. `protocols` is the
+  // ALPN list in its wire form.
+  void DialBroker(std::string host, std::string_view protocols);
   // Must succeed before Read and Write. `done` may be called before this returns. It receives zero
   // if the client has gone, and a positive number on success.
   void Handshake(Done done);
@@ -34,6 +38,7 @@ class TlsStream final : public Stream, public std::enable_shared_from_this<TlsSt
   // Classifies the result of an OpenSSL call that did not succeed, and returns whether it only
   // needs more input. Otherwise `end_` says why the stream has ended.
   bool NeedsInput(int result);
+  [[nodiscard]] std::string DescribeFailure(uint64_t error) const;
   void WhenReadable(absl::AnyInvocable<void()> then);
   // Returns the bytes decrypted. Zero means that input is needed, or that the stream has ended.
   size_t Decrypt(std::span<char> space);
@@ -48,6 +53,7 @@ class TlsStream final : public Stream, public std::enable_shared_from_this<TlsSt
   const std::shared_ptr<SSL_CTX> context_;
   const std::unique_ptr<SSL, void (*)(SSL*)> ssl_;
   StreamPeer peer_;
+  std::string dialled_host_;     // Empty on the accepting side.
   bool socket_drained_ = false;  // The last read emptied the socket, so the next would block.
   bool ended_ = false;
   absl::Status end_;     // OK if the client closed the connection.
