@@ -28,7 +28,7 @@ varve_library(varve_server_net COLD FOLDERS net DEPS varve_common)
 # Certificates, TLS sessions, and the relay that ends TLS for gRPC and HTTP.
 varve_library(varve_server_tls COLD FOLDERS tls DEPS varve_server_net OpenSSL::SSL PRIVATE_DEPS Threads::Threads)
 
-# Threads, sockets and TLS streams for the Kafka and AMQP listeners.
+# Threads, sockets and TLS streams for the Kafka and AMQP listeners, and for direct connections between brokers.
 varve_library(varve_server_asio FOLDERS asio DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads)
 
 # The HTTP listener: metrics, health, admin.
@@ -41,7 +41,7 @@ if(VARVE_GRPC)
   # The gRPC listeners for clients and for other brokers; no other server code includes generated gRPC code.
   varve_library(varve_server_rpc COLD
     FOLDERS grpc peer
-    DEPS varve_server varve_server_tls varve_proto_v1 varve_proto_internal
+    DEPS varve_server varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
 
   # The web console: its files, and the bridge from HTTP to the gRPC methods of any broker.

@@ -43,8 +43,7 @@ class BrokerVerifier final : public grpc_tls::ExternalCertificateVerifier {
 
 std::shared_ptr<grpc::ChannelCredentials> PeerCredentials(const std::string& address,
                                                           const CertificateStore* tls) {
-  if (tls == nullptr || tls->options().mode == TlsMode::kAllowed)
-    return grpc::InsecureChannelCredentials();
+  if (DiallingCertificates(tls) == nullptr) return grpc::InsecureChannelCredentials();
   const std::shared_ptr<const TlsPem> pem = tls->Pem();
   grpc_tls::TlsChannelCredentialsOptions options;
   options.set_certificate_provider(std::make_shared<grpc_tls::StaticDataCertificateProvider>(
@@ -59,6 +58,10 @@ std::shared_ptr<grpc::ChannelCredentials> PeerCredentials(const std::string& add
 }
 
 }  // namespace
+
+const CertificateStore* DiallingCertificates(const CertificateStore* tls) {
+  return tls != nullptr && tls->options().mode != TlsMode::kAllowed ? tls : nullptr;
+}
 
 std::shared_ptr<grpc::Channel> OpenPeerChannel(const std::string& address,
                                                const std::string& purpose,

@@ -26,6 +26,9 @@ struct PeerKeepalive {
   Nanos timeout = 5 * kSecond;
 };
 
+// The certificates with which this broker connects to others; null if it does so in plaintext.
+const CertificateStore* DiallingCertificates(const CertificateStore* tls);
+
 // A connection of its own, never shared with another channel of the process. It must be destroyed
 // on a thread that is none of gRPC's. It uses TLS unless `tls` is null or in the mode kAllowed,
 // and keeps the certificates with which it was opened.

@@ -4,10 +4,12 @@
 #include <condition_variable>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/peer/direct_caller.h"
 #include "server/peer/peer_channel.h"
 #include "server/peer/peer_codec.h"
 #include "server/peer/peer_handshake.h"
@@ -76,21 +78,12 @@ struct OneCall {
   std::unique_ptr<Stub> stub;
 };
 
-// Whether the connection may be dead, or lead to another broker because the name has moved. A new
-// channel resolves the name again; gRPC's own attempts would come too late for a caller that
-// retries.
-bool MayBeMisdirected(const grpc::Status& status) {
-  if (status.ok()) return false;
-  const Reason reason = ReasonOf(FromPeerGrpcStatus(status));
-  return reason == Reason::UNAVAILABLE || reason == Reason::DEADLINE_EXCEEDED ||
-         reason == Reason::NOT_LEADER || reason == Reason::LEADER_UNKNOWN ||
-         reason == Reason::FOREIGN_CLUSTER || reason == Reason::STARTING ||
-         reason == Reason::SHUTTING_DOWN;
-}
-
 class GrpcPeerClient final : public RemotePeerClient {
  public:
-  GrpcPeerClient(Executor& loop, const CertificateStore* tls) : loop_(loop), tls_(tls) {}
+  GrpcPeerClient(Executor& loop, const CertificateStore* tls, std::shared_ptr<LinkThreads> threads)
+      : loop_(loop), tls_(tls) {
+    if (threads != nullptr) direct_.emplace(std::move(threads), tls);
+  }
   ~GrpcPeerClient() override { calls_->CancelAll(); }
 
   void SetCluster(ClusterId cluster) override {
@@ -137,6 +130,9 @@ class GrpcPeerClient final : public RemotePeerClient {
   }
   void Enlist(const std::string& address, EnlistRequest request, Nanos timeout,
               Reply<EnlistReply> reply) override {
+    if (TryDirect<pb::EnlistRequest, pb::EnlistReply>(address, DirectMethod::kEnlist, request,
+                                                      timeout, reply))
+      return;
     Begin<pb::EnlistRequest, pb::EnlistReply>(
         address, request, timeout, std::move(reply),
         [](Stub& stub, auto... arguments) { stub.async()->Enlist(std::move(arguments)...); },
@@ -144,6 +140,9 @@ class GrpcPeerClient final : public RemotePeerClient {
   }
   void Mark(const std::string& address, MarkRequest request, Nanos timeout,
             Reply<MarkReply> reply) override {
+    if (TryDirect<pb::MarkRequest, pb::MarkReply>(address, DirectMethod::kMark, request, timeout,
+                                                  reply))
+      return;
     Begin<pb::MarkRequest, pb::MarkReply>(
         address, request, timeout, std::move(reply),
         [](Stub& stub, auto... arguments) { stub.async()->Mark(std::move(arguments)...); }, kept_);
@@ -162,6 +161,25 @@ class GrpcPeerClient final : public RemotePeerClient {
   }
 
  private:
+  // Takes `done` only if it returns true.
+  template <class ProtoRequest, class ProtoReply, class Request, class Answer>
+  bool TryDirect(const std::string& address, DirectMethod method, const Request& request,
+                 Nanos timeout, Reply<Answer>& done) {
+    if (!direct_) return false;
+    ProtoRequest proto;
+    ToProto(request, &proto);
+    const std::string bytes = proto.SerializeAsString();
+    return direct_->TryCall(address, {0, method, cluster(), bytes}, timeout, [&] {
+      return DirectCaller::Done([address, answer = std::move(done)](
+                                    const absl::StatusOr<std::string_view>& reply) mutable {
+        if (!reply.ok()) return answer(AddContext(reply.status(), address));
+        ProtoReply parsed;
+        if (!parsed.ParseFromArray(reply->data(), static_cast<int>(reply->size())))
+          return answer(MakeError(Reason::INTERNAL, address, ": the reply is malformed"));
+        answer(FromProto(parsed));
+      });
+    });
+  }
   template <class ProtoRequest, class ProtoReply, class Request, class Answer, class Method>
   void Begin(const std::string& address, const Request& request, Nanos timeout, Reply<Answer> done,
              Method method, std::shared_ptr<Channels> kept = nullptr) {
@@ -186,7 +204,8 @@ class GrpcPeerClient final : public RemotePeerClient {
                                                &loop](const grpc::Status& status) mutable {
         loop.Post(
             [call = std::move(call), calls = std::move(calls), kept = std::move(kept), status] {
-              if (kept != nullptr && MayBeMisdirected(status)) kept->Drop(call->address);
+              if (kept != nullptr && MayBeMisdirected(FromPeerGrpcStatus(status)))
+                kept->Drop(call->address);
               Finish(*call, status);
               call->stub.reset();
               call->channel.reset();
@@ -214,12 +233,14 @@ class GrpcPeerClient final : public RemotePeerClient {
   // Touched on the loop alone, and when every call is done.
   const std::shared_ptr<Channels> kept_ = std::make_shared<Channels>();
   const std::shared_ptr<OpenCalls> calls_ = std::make_shared<OpenCalls>();
+  std::optional<DirectCaller> direct_;
 };
 
 }  // namespace
 
-std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop, const CertificateStore* tls) {
-  return std::make_unique<GrpcPeerClient>(loop, tls);
+std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop, const CertificateStore* tls,
+                                                std::shared_ptr<LinkThreads> threads) {
+  return std::make_unique<GrpcPeerClient>(loop, tls, std::move(threads));
 }
 
 }  // namespace varve::server

@@ -1,4 +1,4 @@
-// PeerClient on gRPC.
+// PeerClient on gRPC and on direct connections.
 #ifndef VARVE_SERVER_PEER_PEER_CLIENT_H_
 #define VARVE_SERVER_PEER_PEER_CLIENT_H_
 
@@ -10,6 +10,7 @@
 namespace varve::server {
 
 class CertificateStore;
+class LinkThreads;
 
 class RemotePeerClient : public PeerClient {
  public:
@@ -18,12 +19,14 @@ class RemotePeerClient : public PeerClient {
 };
 
 // Each call has a connection of its own, and fails at once where nobody listens; but those of
-// transactions, of which there are many, share one until it fails. Answers
-// come on `loop`, which makes and destroys connections; it must outlive the client and must not be
-// the thread that destroys it. The destructor cancels what is under way and returns when every
-// answer was given.
+// transactions, of which there are many, share one until it fails. With `threads`, that is a direct
+// connection where the other broker accepts one, and its answers come on those threads. Other
+// answers come on `loop`, which makes and destroys connections; it must outlive the client and must
+// not be the thread that destroys it. The destructor cancels what is under way and returns when
+// every answer was given.
 std::unique_ptr<RemotePeerClient> NewPeerClient(Executor& loop,
-                                                const CertificateStore* tls = nullptr);
+                                                const CertificateStore* tls = nullptr,
+                                                std::shared_ptr<LinkThreads> threads = nullptr);
 
 }  // namespace varve::server
 

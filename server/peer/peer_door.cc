@@ -12,9 +12,11 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/asio/link_opening.h"
 #include "server/grpc/grpc_port.h"
 #include "server/grpc/raw_service.h"
 #include "server/grpc/request_decoder.h"
+#include "server/peer/direct_listener.h"
 #include "server/peer/packet_stream.h"
 #include "server/peer/peer_codec.h"
 #include "server/peer/peer_handshake.h"
@@ -173,11 +175,20 @@ class PeerStreams final : public grpc::CallbackGenericService {
 
 class PeerDoorImpl final : public PeerDoor {
  public:
+  // A bulk thread reads and verifies for two shards.
+  explicit PeerDoorImpl(const PeerDoorOptions& options)
+      : threads_(std::make_shared<LinkThreads>(options.relay_threads / 2)),
+        direct_(*threads_, options.tls, options.keepalive) {}
   ~PeerDoorImpl() override { PeerDoorImpl::Shutdown(); }
   absl::Status Listen(const PeerDoorOptions& options);
   [[nodiscard]] int port() const override { return port_.number(); }
-  void SetService(PeerService* service) override { calls_.SetService(service); }
+  [[nodiscard]] std::shared_ptr<LinkThreads> threads() const override { return threads_; }
+  void SetService(PeerService* service) override {
+    calls_.SetService(service);
+    direct_.SetService(service);
+  }
   void SetInbound(std::shared_ptr<InboundStreams> inbound) override {
+    direct_.SetInbound(inbound);
     if (inbound != nullptr) calls_.SetCluster(inbound->cluster());
     streams_.SetInbound(std::move(inbound));
   }
@@ -185,12 +196,17 @@ class PeerDoorImpl final : public PeerDoor {
     std::lock_guard lock(mutex_);
     if (!server_ || std::exchange(down_, true)) return;
     port_.Stop();
+    direct_.Shutdown();
     server_->Shutdown(std::chrono::system_clock::now());
     server_->Wait();
     port_.Close({});
   }
 
  private:
+  absl::Status OpenPort(const PeerDoorOptions& options, grpc::ServerBuilder& builder);
+
+  const std::shared_ptr<LinkThreads> threads_;
+  DirectListener direct_;
   PeerCalls calls_;
   PeerStreams streams_;
   std::mutex mutex_;  // held through Shutdown: whoever comes second waits for it
@@ -199,17 +215,23 @@ class PeerDoorImpl final : public PeerDoor {
   bool down_ = false;
 };
 
+absl::Status PeerDoorImpl::OpenPort(const PeerDoorOptions& options, grpc::ServerBuilder& builder) {
+  const std::chrono::milliseconds timeout(options.keepalive.timeout / kMillisecond);
+  GrpcPortOptions port{.acceptor = {.name = "peer",
+                                    .address = options.address,
+                                    .budget = options.budget,
+                                    .is_opening = IsWholeLinkOpening,
+                                    .unacknowledged_timeout = timeout},
+                       .tls = options.tls,
+                       .kind = TlsPort::kPeer,
+                       .relay_threads = options.relay_threads};
+  if (options.direct) port.divert = [this](int socket) { return direct_.Take(socket); };
+  return port_.Open(std::move(port), builder);
+}
+
 absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
   grpc::ServerBuilder builder;
-  const std::chrono::milliseconds timeout(options.keepalive.timeout / kMillisecond);
-  VARVE_RETURN_IF_ERROR(port_.Open({.acceptor = {.name = "peer",
-                                                 .address = options.address,
-                                                 .budget = options.budget,
-                                                 .unacknowledged_timeout = timeout},
-                                    .tls = options.tls,
-                                    .kind = TlsPort::kPeer,
-                                    .relay_threads = options.relay_threads},
-                                   builder));
+  VARVE_RETURN_IF_ERROR(OpenPort(options, builder));
   builder.RegisterService(&calls_);
   if (options.console != nullptr) builder.RegisterService(options.console);
   streams_.SetQueueInbox(options.queue_inbox);
@@ -246,7 +268,7 @@ absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<PeerDoor>> PeerDoor::Start(PeerDoorOptions options) {
-  auto door = std::make_unique<PeerDoorImpl>();
+  auto door = std::make_unique<PeerDoorImpl>(options);
   VARVE_RETURN_IF_ERROR(door->Listen(options));
   return std::unique_ptr<PeerDoor>(std::move(door));
 }

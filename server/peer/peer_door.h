@@ -13,6 +13,7 @@
 
 namespace varve::server {
 
+class LinkThreads;
 class QueueInbox;
 class RawService;
 
@@ -25,6 +26,7 @@ struct PeerDoorOptions {
   CertificateStore* tls = nullptr;
   size_t relay_threads = 1;
   std::shared_ptr<QueueInbox> queue_inbox = nullptr;  // null: queue streams are refused
+  bool direct = true;             // false: only gRPC is served, as by an older broker
   RawService* console = nullptr;  // ConsoleService, if it is served; must outlive the port
 };
 
@@ -36,6 +38,8 @@ class PeerDoor {
   static absl::StatusOr<std::unique_ptr<PeerDoor>> Start(PeerDoorOptions options);
   virtual ~PeerDoor() = default;  // as Shutdown
   [[nodiscard]] virtual int port() const = 0;
+  // The threads of its direct connections, for the transport and the client to share.
+  [[nodiscard]] virtual std::shared_ptr<LinkThreads> threads() const = 0;
   // Null: STARTING. Returns when no call of the service before is being made; answers that it owes
   // may still come, at any time.
   virtual void SetService(PeerService* service) = 0;

@@ -87,7 +87,12 @@ absl::Status CheckCallerCluster(const Metadata& metadata, ClusterId ours) {
   const auto named = Find(metadata, kClusterKey);
   ClusterId theirs;
   if (!named || !ClusterId::Parse(*named, &theirs)) return Missing(kClusterKey);
-  if (theirs == ours) return absl::OkStatus();
+  if (theirs.empty()) return Missing(kClusterKey);
+  return CheckCallerCluster(theirs, ours);
+}
+
+absl::Status CheckCallerCluster(ClusterId theirs, ClusterId ours) {
+  if (ours.empty() || theirs.empty() || theirs == ours) return absl::OkStatus();
   return MakeError(Reason::FOREIGN_CLUSTER, "the caller belongs to cluster ", theirs.ToString(),
                    ", and this broker to ", ours.ToString());
 }

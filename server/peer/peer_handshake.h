@@ -41,6 +41,7 @@ void WriteCallerCluster(ClusterId cluster, grpc::ClientContext* context);
 // FOREIGN_CLUSTER if both sides name a cluster and they differ.
 absl::Status CheckCallerCluster(const std::multimap<grpc::string_ref, grpc::string_ref>& metadata,
                                 ClusterId ours);
+absl::Status CheckCallerCluster(ClusterId theirs, ClusterId ours);
 
 void WriteAccepted(NodeId node, grpc::CallbackServerContext* context);
 bool ReadAccepted(NodeId node, const std::multimap<grpc::string_ref, grpc::string_ref>& metadata);

@@ -1,14 +1,9 @@
 #include "server/peer/peer_link.h"
 
-#include <grpcpp/generic/generic_stub.h>
-
 #include <algorithm>
 #include <utility>
 
-#include "common/base/error.h"
 #include "common/base/limits.h"
-#include "server/peer/packet_bytes.h"
-#include "server/peer/peer_codec.h"
 
 namespace varve::server {
 namespace {
@@ -16,100 +11,45 @@ namespace {
 // A listener that answers late may send for connections that broke meanwhile. More than this is not
 // that.
 constexpr size_t kMostWaiting = 8;
+// The thread that sends a packet also sends what others add meanwhile. After this many it leaves
+// the rest to the loop, so that a shard is not kept from its own work.
+constexpr size_t kMostNestedSends = 16;
 
 }  // namespace
-
-// One attempt: channel, call and, if accepted, the stream of packets. Destroyed on the loop.
-class PacketCall final : public grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer> {
- public:
-  explicit PacketCall(std::shared_ptr<PeerLink> link)
-      : link_(std::move(link)),
-        channel_(OpenPeerChannel(link_->address_, std::string(NameOf(link_->handshake_.lane)),
-                                 link_->parts_.keepalive, link_->parts_.tls)),
-        stub_(channel_) {
-    WriteHandshake(link_->handshake_, &context_);
-  }
-
-  void Begin() {
-    stub_.PrepareBidiStreamingCall(&context_, kPacketsMethod, {}, this);
-    // Writes begin on other threads: the call must not be done before the last of them could.
-    AddHold();
-    StartRead(&unexpected_);
-    StartCall();
-  }
-  void Write(grpc::ByteBuffer bytes) {
-    outgoing_ = std::move(bytes);
-    StartWrite(&outgoing_);
-  }
-  void Cancel() { context_.TryCancel(); }
-
-  void OnReadInitialMetadataDone(bool ok) override {
-    // A refusal has no initial metadata: its status follows.
-    if (ok && ReadAccepted(link_->handshake_.to, context_.GetServerInitialMetadata()))
-      link_->OnAccepted();
-  }
-  void OnWriteDone(bool ok) override {
-    outgoing_.Clear();
-    link_->OnWritten(ok);
-  }
-  void OnReadDone(bool ok) override {
-    if (ok) {
-      // Nothing comes back on this stream: whoever sends here is no broker.
-      context_.TryCancel();
-      return StartRead(&unexpected_);
-    }
-    link_->OnBroken();
-    RemoveHold();
-  }
-  void OnDone(const grpc::Status& status) override {
-    absl::Status why = status.ok() ? MakeError(Reason::UNAVAILABLE, "the stream was ended")
-                                   : FromPeerGrpcStatus(status);
-    link_->parts_.loop.Post(
-        [link = link_, why = std::move(why), refused = WasRefusedByHost(status)] {
-          link->HandleEnd(why, refused);
-        });
-  }
-
- private:
-  const std::shared_ptr<PeerLink> link_;
-  std::shared_ptr<grpc::Channel> channel_;
-  grpc::GenericStub stub_;
-  grpc::ClientContext context_;
-  grpc::ByteBuffer outgoing_;
-  grpc::ByteBuffer unexpected_;
-};
 
 PeerLink::PeerLink(LinkParts parts, PeerHandshake handshake, std::string address)
     : parts_(std::move(parts)), handshake_(handshake), address_(std::move(address)) {}
 PeerLink::~PeerLink() = default;
 
 void PeerLink::Start() {
-  parts_.loop.Post([self = shared_from_this()] { self->Attempt(); });
+  parts_.loop.Post([self = shared_from_this()] { self->Attempt(Step::kDirect); });
 }
 
-void PeerLink::Attempt() {
+void PeerLink::Attempt(Step step) {
   {
     std::lock_guard lock(mutex_);
     if (closed_) return;
     parts_.live->Add();
   }
-  auto call = std::make_unique<PacketCall>(shared_from_this());
-  PacketCall* begun = call.get();
+  step_ = step;
+  const std::shared_ptr<PacketSender> sender =
+      step == Step::kGrpc ? NewGrpcSender(shared_from_this()) : NewDirectSender(shared_from_this());
   {
     std::lock_guard lock(mutex_);
     // Closed meanwhile: it is cancelled before it begins, and ends like any other.
-    if (closed_) begun->Cancel();
+    if (closed_) sender->Cancel();
     broken_ = false;
-    call_ = std::move(call);
+    sender_ = sender;
   }
-  timeout_ =
-      parts_.loop.RunAt(parts_.clock.Now() + kAttemptTimeout, [weak = weak_from_this(), begun] {
-        const auto self = weak.lock();
-        if (!self) return;
-        std::lock_guard lock(self->mutex_);
-        if (self->call_.get() == begun && !self->up_) begun->Cancel();
-      });
-  begun->Begin();
+  // A direct connection has its own timeout.
+  if (step == Step::kGrpc)
+    timeout_ = parts_.loop.RunAt(parts_.clock.Now() + kAttemptTimeout, [weak = weak_from_this()] {
+      const auto self = weak.lock();
+      if (!self) return;
+      std::lock_guard lock(self->mutex_);
+      if (self->sender_ && !self->up_) self->sender_->Cancel();
+    });
+  sender->Begin();
 }
 
 void PeerLink::OnAccepted() {
@@ -134,41 +74,44 @@ bool PeerLink::PushReady() {
 }
 
 void PeerLink::Send(raft::OutgoingPacket packet) {
-  std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   if (!up_) return;
-  const size_t bytes = packet.bytes();
-  if (bytes > limits::kMaxPeerMessageBytes || waiting_.size() >= kMostWaiting) {
+  if (packet.bytes() > limits::kMaxPeerMessageBytes || waiting_.size() >= kMostWaiting) {
     // Never from a sound sender. The listener must learn that it was not sent.
     up_ = false;
-    call_->Cancel();
-    return;
+    return sender_->Cancel();
   }
-  if (writing_) {
-    waiting_.push_back(std::move(packet));
-    return;
-  }
-  Write(std::move(packet));
+  waiting_.push_back(std::move(packet));
+  if (writing_ || !WriteWaiting()) return;
+  lock.unlock();
+  parts_.calls->Drain(key());
 }
 
-void PeerLink::Write(raft::OutgoingPacket packet) {
+bool PeerLink::WriteWaiting() {
+  while (!waiting_.empty()) {
+    raft::OutgoingPacket next = std::move(waiting_.front());
+    waiting_.pop_front();
+    writing_ = !sender_->Write(std::move(next));
+    if (writing_) return false;
+  }
+  if (nested_sends_ < kMostNestedSends) {
+    const bool drain = PushReady();
+    nested_sends_ = drain ? 0 : nested_sends_ + 1;
+    return drain;
+  }
+  nested_sends_ = 0;
   writing_ = true;
-  call_->Write(ToByteBuffer(std::move(packet)));
+  // The sender is up, so the end of its connection is handled after this task.
+  parts_.loop.Post([self = shared_from_this()] { self->OnWritten(true); });
+  return false;
 }
 
 void PeerLink::OnWritten(bool ok) {
-  bool drain = false;
-  {
-    std::lock_guard lock(mutex_);
-    writing_ = false;
-    if (!ok || !up_) return;
-    if (!waiting_.empty()) {
-      raft::OutgoingPacket next = std::move(waiting_.front());
-      waiting_.pop_front();
-      return Write(std::move(next));
-    }
-    drain = PushReady();
-  }
-  if (drain) parts_.calls->Drain(key());
+  std::unique_lock lock(mutex_);
+  writing_ = false;
+  if (!ok || !up_ || !WriteWaiting()) return;
+  lock.unlock();
+  parts_.calls->Drain(key());
 }
 
 void PeerLink::OnBroken() {
@@ -177,30 +120,45 @@ void PeerLink::OnBroken() {
   up_ = false;
 }
 
-void PeerLink::HandleEnd(const absl::Status& status, bool refused) {
-  std::unique_ptr<PacketCall> ended;
+void PeerLink::OnEnded(LinkEnd end) {
+  parts_.loop.Post([self = shared_from_this(), end = std::move(end)] { self->HandleEnd(end); });
+}
+
+// An older broker answers a direct connection with HTTP/2, or just closes it. A broker that is
+// being killed closes it too, but only once: its host refuses the next.
+std::optional<PeerLink::Step> PeerLink::NextStep(const LinkEnd& end) const {
+  if (end.kind == LinkEnd::Kind::kOtherProtocol) return Step::kGrpc;
+  if (end.kind != LinkEnd::Kind::kUnanswered) return std::nullopt;
+  return step_ == Step::kDirect ? Step::kDirectAgain : Step::kGrpc;
+}
+
+void PeerLink::HandleEnd(const LinkEnd& end) {
+  std::shared_ptr<PacketSender> ended;
   std::deque<raft::OutgoingPacket> dropped;
   const bool was_up = up_since_ != MonoTime{};
+  const bool refused = end.kind == LinkEnd::Kind::kRefusedByHost && !was_up;
+  const std::optional<Step> next = NextStep(end);
   bool closed = false;
   bool drain = false;
   {
     std::lock_guard lock(mutex_);
     up_ = writing_ = false;
     dropped.swap(waiting_);
-    ended = std::move(call_);
+    ended = std::move(sender_);
     closed = closed_;
     told_up_ = false;
-    if (!closed)
-      drain = parts_.calls->Push(
-          key(), [key = key(), refused = refused && !was_up](raft::TransportListener& listener) {
-            listener.OnDown(key.first, key.second, refused);
-          });
+    if (!closed && !next)
+      drain = parts_.calls->Push(key(), [key = key(), refused](raft::TransportListener& listener) {
+        listener.OnDown(key.first, key.second, refused);
+      });
   }
   if (drain) parts_.calls->Drain(key());
-  parts_.loop.Cancel(timeout_);
+  parts_.loop.Cancel(std::exchange(timeout_, TimerId{}));
   ended.reset();
-  if (!closed) {
-    Report(status);
+  if (next) {
+    Attempt(*next);
+  } else if (!closed) {
+    Report(end.why);
     Retry(was_up);
   }
   up_since_ = MonoTime{};
@@ -219,14 +177,15 @@ void PeerLink::Retry(bool was_up) {
   const Nanos jitter =
       static_cast<Nanos>(parts_.random->Below(static_cast<uint64_t>(backoff_ * 2 / 5)));
   parts_.loop.RunAt(parts_.clock.Now() + backoff_ * 4 / 5 + jitter, [weak = weak_from_this()] {
-    if (const auto self = weak.lock()) self->Attempt();
+    if (const auto self = weak.lock()) self->Attempt(Step::kDirect);
   });
 }
 
 void PeerLink::Report(const absl::Status& status) {
   if (status == reported_) return;
   reported_ = status;
-  if (*parts_.report) (*parts_.report)(handshake_.to, handshake_.lane, status);
+  if (*parts_.report)
+    (*parts_.report)(handshake_.to, handshake_.lane, status, step_ != Step::kGrpc);
 }
 
 void PeerLink::Close() {
@@ -234,7 +193,7 @@ void PeerLink::Close() {
   {
     std::lock_guard lock(mutex_);
     if (std::exchange(closed_, true)) return;
-    if (call_) call_->Cancel();
+    if (sender_) sender_->Cancel();
     up_ = false;
     tell = std::exchange(told_up_, false);
   }

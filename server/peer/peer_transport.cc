@@ -11,14 +11,16 @@ PeerTransport::PeerTransport(PeerTransportOptions options, const Clock& clock, E
                  .to = {},
                  .process_epoch = options.process_epoch,
                  .lane = {}},
+      threads_(options.threads != nullptr ? options.threads : std::make_shared<LinkThreads>()),
       parts_{.keepalive = options.keepalive,
              .clock = clock,
              .loop = loop,
              .calls = std::make_shared<ListenerCalls>(),
              .live = std::make_shared<LiveCalls>(),
              .random = SystemRandom(),
-             .report = std::make_shared<decltype(options.report)>(std::move(options.report)),
-             .tls = options.tls},
+             .report = std::make_shared<LinkReport>(std::move(options.report)),
+             .tls = options.tls,
+             .threads = threads_.get()},
       inbound_(std::make_shared<InboundStreams>(options.cluster, options.node, parts_.calls)) {}
 
 PeerTransport::~PeerTransport() {

@@ -1,5 +1,5 @@
-// PeerTransport: packets between brokers on gRPC streams. docs/internals/peer_protocol.md,
-// "Connections".
+// PeerTransport: packets between brokers, on direct connections or on gRPC streams.
+// docs/internals/peer_protocol.md, "Connections".
 #ifndef VARVE_SERVER_PEER_PEER_TRANSPORT_H_
 #define VARVE_SERVER_PEER_PEER_TRANSPORT_H_
 
@@ -23,17 +23,16 @@ struct PeerTransportOptions {
   uint64_t process_epoch = 0;
   PeerKeepalive keepalive;
   const CertificateStore* tls = nullptr;  // null: plaintext
-  // For the log: a lane to a node came up (OK), or fails for another reason than before, such as
-  // FOREIGN_CLUSTER, PEER_REFUSED, UNAVAILABLE. Called on `loop`.
-  absl::AnyInvocable<void(NodeId to, raft::Lane lane, const absl::Status& status)> report;
+  std::shared_ptr<LinkThreads> threads;   // null: threads of its own
+  LinkReport report;                      // for the log; called on `loop`
 };
 
 // Connects to each peer once for each lane; what the others send arrives at the door to which
 // inbound() was attached (PeerDoor::SetInbound). Thread-safe as raft::Transport says; the listener
-// is called on gRPC's threads and on `loop`. Besides what Transport promises: OnDown comes for a
-// connection that SetPeers ended, too, and a packet of more than limits::kMaxPeerMessageBytes
-// breaks its connection instead of being sent. SetListener(nullptr) refuses the others' streams
-// from then on.
+// is called on the LinkThreads, on gRPC's threads, on `loop` and from within Send. Besides what
+// Transport promises: OnDown comes for a connection that SetPeers ended, too, and a packet of more
+// than limits::kMaxPeerMessageBytes breaks its connection instead of being sent.
+// SetListener(nullptr) refuses the others' streams from then on.
 class PeerTransport final : public raft::Transport {
  public:
   // `loop` makes and destroys connections, which takes milliseconds: not a shard. It must outlive
@@ -50,6 +49,7 @@ class PeerTransport final : public raft::Transport {
 
  private:
   PeerHandshake handshake_;  // but for `to` and `lane`
+  const std::shared_ptr<LinkThreads> threads_;
   LinkParts parts_;
   const std::shared_ptr<InboundStreams> inbound_;
   std::mutex mutex_;

@@ -15,10 +15,11 @@ namespace {
 // A start waits no longer for brokers that do not answer.
 constexpr Nanos kSeedPatience = kSecond;
 
-void LogPeer(NodeId to, raft::Lane lane, const absl::Status& status) {
+void LogPeer(NodeId to, raft::Lane lane, const absl::Status& status, bool direct) {
   const LogField node{"node", to.value()};
   const LogField which{"lane", lane == raft::Lane::kControl ? "control" : "bulk"};
-  if (status.ok()) return Log(LogLevel::kInfo, "peers", "connected", {node, which});
+  const LogField protocol{"protocol", direct ? "direct" : "grpc"};
+  if (status.ok()) return Log(LogLevel::kInfo, "peers", "connected", {node, which, protocol});
   Log(LogLevel::kWarn, "peers", MessageOf(status), {node, which});
 }
 
@@ -35,7 +36,7 @@ absl::Status BrokerProcess::OpenPeerDoor() {
                                                       .queue_inbox = queue_link_->inbox(),
                                                       .console = &console_->peer_service()}));
   executors_.peers = AddExecutor("peers");
-  peer_client_ = NewPeerClient(*peer_loop_, tls_.get());
+  peer_client_ = NewPeerClient(*peer_loop_, tls_.get(), peer_door_->threads());
   return absl::OkStatus();
 }
 
@@ -60,6 +61,7 @@ std::unique_ptr<raft::Transport> BrokerProcess::MakeTransport(
   options.node = directory.identity().node;
   options.process_epoch = directory.process_epoch();
   options.tls = tls_.get();
+  options.threads = peer_door_->threads();
   options.report = LogPeer;
   auto transport = std::make_unique<PeerTransport>(std::move(options), RealClock(), *peer_loop_);
   peer_client_->SetCluster(directory.identity().cluster);

@@ -52,6 +52,7 @@ class SecureRunningCluster(unittest.TestCase):
         self.assertIn("TLS", refused.stderr)
         for broker in cluster.brokers:
             self.assertNotIn("peer port refused", broker.log())
+            self.assertIn("protocol=direct", broker.log().rsplit("starting version", 1)[1])
 
 
 main()

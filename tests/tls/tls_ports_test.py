@@ -1,4 +1,5 @@
 """Who gets into the gRPC, HTTP and peer ports of a secured broker, and what the others are told."""
+import contextlib
 import json
 import queue
 import socket
@@ -17,6 +18,9 @@ from varve_grpc import log  # noqa: E402
 ADMIN = basic("admin", ADMIN_PASSWORD)
 WHO_AM_I = "/varve.v1.SecurityService/WhoAmI"
 HELLO = "/varve.internal.v1.PeerService/Hello"
+# Two frames of a direct connection between brokers.
+OPEN_CALLS = b"V\3\0\0\4\0\0\0\1\0\0\0"
+ACCEPT = b"V\4\0\0\0\0\0\0"
 HEALTH = "/grpc.health.v1.Health/"
 Code = grpc.StatusCode
 DATA, HEADERS, SETTINGS, IGNORED = 0, 1, 4, 200  # types of HTTP/2 frames
@@ -169,6 +173,23 @@ class SecuredBroker(BrokerCase):
             self.assertEqual(outcome(self.channel(pair, "peer"), HELLO, ADMIN)[0], Code.UNAVAILABLE)
         self.assertIn("CERTIFICATE_REQUIRED", self.alert("peer", None))
         wait_until("the cause", lambda: self.alert("peer", admin) and "is not a broker's" in self.broker.log())
+
+    def test_only_a_broker_opens_a_direct_connection(self):
+        def reply(pair):
+            context = self.authority.context(pair)
+            context.set_alpn_protocols(["varve-control"])
+            with self.broker.connect("peer", context) as connection, contextlib.suppress(OSError):
+                connection.sendall(OPEN_CALLS)
+                return connection.recv(8)
+            return b""
+
+        self.assertEqual(reply(self.authority.broker()), ACCEPT)
+        foreign = Authority(self.broker.directory, "foreign-peer")
+        for pair in (None, self.authority.client("admin"), self.authority.broker(unit="web"), foreign.broker()):
+            self.assertEqual(reply(pair), b"")
+        with socket.create_connection((HOST, self.broker.ports["peer"]), timeout=20) as plain:
+            plain.sendall(OPEN_CALLS)
+            self.assertIn(b"TLS_REQUIRED", plain.recv(4096))
 
     def test_each_call_logs_in_by_itself(self):
         carol = self.create_user("carol")

@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
@@ -94,8 +95,10 @@ class FakePeerService final : public PeerService {
       reply(MakeError(Reason::PRODUCER_FENCED, "another producer"));
     });
   }
+  // Group 99 gets no answer.
   void Mark(MarkRequest request, Reply<MarkReply> reply) override {
-    executor_->Post([request, reply = std::move(reply)]() mutable {
+    executor_->Post([this, request, reply = std::move(reply)]() mutable {
+      if (request.partition == GroupId(99)) return kept_marks_.push_back(std::move(reply));
       const TransactionMarker marker{{12, 3}, TransactionOutcome::kCommitted, 4};
       if (request.partition == GroupId(70000) && request.marker == marker)
         return reply(MarkReply{});
@@ -148,11 +151,12 @@ class FakePeerService final : public PeerService {
   void SetProducerIds(ProducerIdBlock ids) { producer_ids_ = ids; }
 
  private:
-  std::unique_ptr<Executor> executor_ = ThreadExecutor("service");
   ProducerIdBlock producer_ids_{7'000, 8'000};
   Reply<HelloReply> kept_;
+  std::vector<Reply<MarkReply>> kept_marks_;
   std::promise<void> asked_;
   std::promise<std::vector<ReplicaReport>> reported_;
+  std::unique_ptr<Executor> executor_ = ThreadExecutor("service");  // Last, so that it ends first.
 };
 
 class PeerDoorTest : public ::testing::Test {
@@ -331,6 +335,82 @@ TEST_F(PeerDoorTest, TransactionsAreEnlistedAndMarked) {
   mark.marker.outcome = TransactionOutcome::kAborted;
   EXPECT_EQ(ReasonOf(tell(mark)), Reason::NOT_LEADER);
   EXPECT_EQ(ReasonOf(tell({GroupId(), mark.marker})), Reason::INVALID_REQUEST);
+}
+
+// Answers over gRPC come on the client's loop, and those of a direct connection do not.
+class DirectCallTest : public PeerDoorTest {
+ protected:
+  struct Answer {
+    absl::Status status;
+    bool direct = false;
+  };
+
+  void SetUp() override {
+    PeerDoorTest::SetUp();
+    door_->SetService(&service_);
+    client_ = NewPeerClient(*loop_, nullptr, door_->threads());
+  }
+  std::future<Answer> Mark(uint64_t group, Nanos timeout = 30 * kSecond) {
+    std::promise<Answer> answer;
+    std::future<Answer> future = answer.get_future();
+    client_->Mark(address_, {GroupId(group), {{12, 3}, TransactionOutcome::kCommitted, 4}}, timeout,
+                  [this, answer = std::move(answer)](const absl::StatusOr<MarkReply>& got) mutable {
+                    answer.set_value({got.status(), !loop_->InExecutor()});
+                  });
+    return future;
+  }
+  void AwaitDirectConnection() {
+    const MonoTime deadline = RealClock().Now() + 60 * kSecond;
+    for (bool direct = false; !direct;) {
+      const Answer answer = Mark(70000).get();
+      ASSERT_TRUE(answer.status.ok()) << answer.status;
+      ASSERT_LT(RealClock().Now(), deadline);
+      direct = answer.direct;
+    }
+  }
+};
+
+TEST_F(DirectCallTest, RequestsAndErrorsArriveWhole) {
+  AwaitDirectConnection();
+  EnlistRequest enlist{"pay", {12, 3}, {{}, PartitionId(5)}, Index(9)};
+  enlist.partition.topic.bytes.fill(6);
+  std::promise<Answer> enlisted;
+  client_->Enlist(address_, enlist, 30 * kSecond, [&](const absl::StatusOr<EnlistReply>& got) {
+    enlisted.set_value({got.status(), !loop_->InExecutor()});
+  });
+  const Answer answer = enlisted.get_future().get();
+  EXPECT_TRUE(answer.status.ok() && answer.direct) << answer.status;
+  EXPECT_EQ(ReasonOf(Mark(0).get().status), Reason::INVALID_REQUEST);
+  const Answer refused = Mark(5).get();
+  EXPECT_EQ(ReasonOf(refused.status), Reason::NOT_LEADER);
+  EXPECT_TRUE(refused.direct);
+  EXPECT_FALSE(Mark(70000).get().direct) << "the name may have moved, so it is resolved again";
+  AwaitDirectConnection();
+}
+
+TEST_F(DirectCallTest, ABrokerOfAnotherClusterIsRefused) {
+  AwaitDirectConnection();
+  ClusterId ours, theirs;
+  ours.bytes.fill(4);
+  theirs.bytes.fill(5);
+  door_->SetInbound(
+      std::make_shared<InboundStreams>(ours, NodeId(2), std::make_shared<ListenerCalls>()));
+  client_->SetCluster(theirs);
+  const Answer answer = Mark(70000).get();
+  EXPECT_EQ(ReasonOf(answer.status), Reason::FOREIGN_CLUSTER);
+  EXPECT_TRUE(answer.direct);
+}
+
+TEST_F(DirectCallTest, UnansweredCallsAreLimitedAndEnd) {
+  AwaitDirectConnection();
+  std::future<Answer> impatient = Mark(99, kSecond);
+  std::vector<std::future<Answer>> patient(63);
+  for (std::future<Answer>& call : patient) call = Mark(99);
+  EXPECT_EQ(ReasonOf(Mark(70000).get().status), Reason::OVERLOADED);
+  EXPECT_EQ(ReasonOf(impatient.get().status), Reason::DEADLINE_EXCEEDED);
+  door_->Shutdown();
+  for (std::future<Answer>& call : patient)
+    EXPECT_EQ(ReasonOf(call.get().status), Reason::UNAVAILABLE);
 }
 
 TEST_F(PeerDoorTest, WhoHoldsCopiesArrivesWhole) {
