@@ -1,6 +1,7 @@
 """Release brokers on directories of their own, and the command line against them, for scripts/benchmark."""
 
 import contextlib
+import functools
 import json
 import os
 import platform
@@ -20,6 +21,30 @@ class BenchmarkError(Exception):
     """What went wrong and what to do."""
 
 
+@functools.cache
+def free_ports(varved):
+    """Flags that put the other listeners on free ports. The first release has none for Kafka and AMQP."""
+    usage = subprocess.run([varved, "--help"], capture_output=True, text=True, check=True).stdout
+    return [f"--{name}.address=127.0.0.1:0" for name in ("http", "kafka", "amqp") if f"--{name}.address" in usage]
+
+
+def status_field(path, field):
+    """A number from a status file of /proc; None if the file lacks it."""
+    for line in path.read_text().splitlines():
+        if line.startswith(field + ":"):
+            return int(line.split()[1])
+    return None
+
+
+def context_switches(pid):
+    """Of the threads that the process has now."""
+    total = 0
+    for path in Path(f"/proc/{pid}/task").glob("*/status"):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # The thread has ended.
+            total += sum(status_field(path, f"{kind}_ctxt_switches") for kind in ("voluntary", "nonvoluntary"))
+    return total
+
+
 class Broker:
     """One varved while it runs. With `settings` it is one of several, and await_ready is the caller's."""
 
@@ -29,12 +54,12 @@ class Broker:
         self.ready = directory.with_suffix(".ready")
         self.ready.unlink(missing_ok=True)
         self.log = directory.with_suffix(".log")
+        listeners = free_ports(bench.varved)
         self.started = time.monotonic()
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
                 [bench.varved, f"--data_dir={directory}", f"--ready-file={self.ready}",
-                 "--http.address=127.0.0.1:0", "--kafka.address=127.0.0.1:0", "--amqp.address=127.0.0.1:0",
-                 *(settings or ["--grpc.address=127.0.0.1:0"])],
+                 *listeners, *(settings or ["--grpc.address=127.0.0.1:0"])],
                 stdout=log, stderr=subprocess.STDOUT)
         if not settings:
             self.await_ready()
@@ -53,10 +78,9 @@ class Broker:
         self.process.wait(timeout=READY_SECONDS)
 
     def status_kib(self, field):
-        for line in Path(f"/proc/{self.process.pid}/status").read_text().splitlines():
-            if line.startswith(field + ":"):
-                return int(line.split()[1])
-        raise BenchmarkError(f"no {field} in the broker's status: is it running?")
+        if (value := status_field(Path(f"/proc/{self.process.pid}/status"), field)) is None:
+            raise BenchmarkError(f"no {field} in the broker's status: is it running?")
+        return value
 
     def resident_kib(self):
         return self.status_kib("VmRSS")
@@ -120,6 +144,9 @@ class Cluster:
     def cpu_seconds(self):
         return sum(broker.cpu_seconds() for broker in self.brokers.values())
 
+    def context_switches(self):
+        return sum(context_switches(broker.process.pid) for broker in self.brokers.values())
+
     def syncs(self):
         return sum(broker.metric("varve_journal_sync_seconds_count") for broker in self.brokers.values())
 
@@ -145,6 +172,7 @@ class Bench:
             if not program.exists():
                 raise BenchmarkError(f"{program} is missing: cmake --preset release && "
                                      "cmake --build build/release --target varved varve")
+        free_ports(self.varved)  # Now, so that no measured start includes it.
         self.directory = directory
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(parents=True)

@@ -1,7 +1,9 @@
 """What scripts/benchmark measures of producers' numbers, consumer groups and compaction."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 
+from benchmark_broker import RUN_SECONDS, BenchmarkError
 from benchmark_rows import Row
 
 SIZE = ("--size", "1KiB")
@@ -74,24 +76,32 @@ def rebalance_met(figures):
 
 
 def compaction(bench):
-    """2,000 keyed records/s, alone, and while 1 GB of another topic is compacted."""
+    """2,000 keyed records/s, alone, and while 1 GB of another topic is compacted. Then the same broker's throughput."""
     paced = ("produce", *SIZE, "--partitions", "8", "--keys", "1000", "--rate", "2000", "--linger", "0s")
     with bench.broker() as broker:
         alone = baseline(bench, broker, paced, "15s")
         broker.varve("topic", "create", "state", "-p", "1", *COMPACT, "--config", "min.compaction.lag.ms=30000")
-        bench.perf(broker, "produce", "--topic", "state", *SIZE, "--keys", "50000", "--records", "1000000",
-                   "--warmup", "0s")
+        written = bench.perf(broker, "produce", "--topic", "state", *SIZE, "--keys", "50000", "--records", "1000000",
+                             "--warmup", "0s")["bytes"]
+        started = time.monotonic()
         broker.varve("topic", "alter", "state", "--set", "min.compaction.lag.ms=0")
         broker.varve("topic", "compact", "state")
-        waiting, started = broker.metric("varve_compaction_waiting_bytes"), time.monotonic()
-        beside = bench.perf(broker, *paced, "--duration", "15s")["latency_us"]
-        while broker.metric("varve_compaction_waiting_bytes") > 0:
-            time.sleep(0.2)
-        seconds = time.monotonic() - started
+        with ThreadPoolExecutor() as pool:
+            probe = pool.submit(bench.perf, broker, *paced, "--duration", "5s")
+            # The gauge of waiting bytes may read zero before the pass has begun.
+            while broker.metric("varve_compacted_records_total") == 0 or broker.metric("varve_compaction_waiting_bytes"):
+                if time.monotonic() - started > RUN_SECONDS:
+                    raise BenchmarkError(f"compaction did not finish within {RUN_SECONDS} s; see {broker.log}")
+                time.sleep(0.1)
+            rate = written / 1e6 / (time.monotonic() - started)
+        beside = probe.result()["latency_us"]
         removed = broker.metric("varve_compacted_records_total")
-    return {"compacted MB/s": waiting / 1e6 / seconds, "records removed": removed, "produce p50 ms": alone["p50"] / 1e3,
-            "produce p99 ms": alone["p99"] / 1e3, "beside compaction p50 ms": beside["p50"] / 1e3,
-            "beside compaction p99 ms": beside["p99"] / 1e3}
+        most = bench.perf(broker, "produce", *SIZE, "--partitions", "8", "--duration", "5s")["bytes_per_second"] / 1e6
+        resident = broker.status_kib("VmHWM")
+    return {"compacted MB/s": rate, "produce MB/s": most, "compacted / produced": rate / most,
+            "records removed": removed, "produce p50 ms": alone["p50"] / 1e3, "produce p99 ms": alone["p99"] / 1e3,
+            "beside compaction p50 ms": beside["p50"] / 1e3, "beside compaction p99 ms": beside["p99"] / 1e3,
+            "peak resident MiB": resident / 1024, "bare synced stream MB/s": bench.bare_stream()}
 
 
 ROWS = [
@@ -99,5 +109,6 @@ ROWS = [
     Row("producers", "none", producers, lambda figures: True),
     Row("commits", "none", commits, lambda figures: True),
     Row("rebalance", "partitions that stay are never revoked; moved ones stand at most 1 s", rebalance, rebalance_met),
-    Row("compaction", "none", compaction, lambda figures: True),
+    Row("compaction", "0.4 x the same broker's produce throughput; 192 MiB resident", compaction,
+        lambda figures: figures["compacted / produced"] >= 0.4 and figures["peak resident MiB"] <= 192),
 ]

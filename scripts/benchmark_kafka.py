@@ -1,4 +1,4 @@
-"""The row versus-kafka of scripts/benchmark: one librdkafka program against three nodes of Kafka and of varve."""
+"""The rows versus-kafka and kafka-quick of scripts/benchmark: one librdkafka program against three brokers."""
 
 import contextlib
 import json
@@ -8,11 +8,11 @@ import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmark_broker import Bench, BenchmarkError, Cluster
+from benchmark_broker import Bench, BenchmarkError, Cluster, context_switches, status_field
 from benchmark_cluster import RECORD_BYTES, produce
 from benchmark_rows import Row
 from reserved_ports import reserved_ports
@@ -21,11 +21,15 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests/kafka/cli
 import java_programs  # noqa: E402
 import registry_clients  # noqa: E402
 
-WARM_UP_SECONDS = 180  # A cold JVM takes a third of what a warm one does.
-ROUNDS = 3
-SECONDS = 8
+# A cold JVM takes a third of what a warm one does.
+WARM_UP_SECONDS = int(os.environ.get("BENCHMARK_WARM_UP_SECONDS", "180"))
+ROUNDS = int(os.environ.get("BENCHMARK_ROUNDS", "3"))
+SECONDS = int(os.environ.get("BENCHMARK_SECONDS", "8"))
 # The same for both systems. Retention bounds the disk space at about 10 GB.
 TOPIC_SETTINGS = ("retention.bytes=134217728", "segment.bytes=67108864", "min.insync.replicas=2")
+# The ratios of varve's figures to Kafka's must be at least, and at most, these.
+LEAST_RATIOS = {"MB/s": 1.6, "transactions/s": 5.0}
+MOST_RATIOS = {"CPU s/GB": 0.7, "15 MB/s p99 ms": 0.5, "100 records/s p50 ms": 1.0}
 Figures = dict[str, float]
 
 
@@ -35,7 +39,17 @@ class System:
 
     name: str
     bootstrap: str
-    cpu_seconds: Callable[[], float]
+    pids: list[int]
+
+    def cpu_seconds(self) -> float:
+        return sum(process_cpu_seconds(pid) for pid in self.pids)
+
+    def context_switches(self) -> int:
+        return sum(context_switches(pid) for pid in self.pids)
+
+    def peak_resident_mib(self) -> float:
+        """Of the largest broker, since its start."""
+        return max(status_field(Path(f"/proc/{pid}/status"), "VmHWM") for pid in self.pids) / 1024
 
 
 def process_cpu_seconds(pid: int) -> float:
@@ -84,12 +98,25 @@ def kafka_cluster(directory: Path) -> Iterator[System]:
                     stdout=log, stderr=log))
         bootstrap = ",".join(f"127.0.0.1:{port}" for port in ports[:3])
         await_brokers(bootstrap)
-        yield System("Kafka", bootstrap, lambda: sum(process_cpu_seconds(process.pid) for process in processes))
+        yield System("Kafka", bootstrap, [process.pid for process in processes])
     finally:
         for process in processes:
             process.kill()
             process.wait()
         shutil.rmtree(directory)
+
+
+def varve_system(cluster: Cluster) -> System:
+    """Creates the topic as well."""
+    cluster.varve("topic", "create", "load", "-p", "8", "-r", "3",
+                  *(f"--config={setting}" for setting in TOPIC_SETTINGS))
+    brokers = cluster.brokers.values()
+    return System("varve", ",".join(broker.kafka for broker in brokers), [broker.process.pid for broker in brokers])
+
+
+def require_client(bench: Bench) -> None:
+    if not (bench.build / "tests/bench/kafka_load").exists():
+        raise BenchmarkError(f"the client is missing: cmake --build {bench.build} --target kafka_load")
 
 
 def create_topic(system: System) -> None:
@@ -111,9 +138,13 @@ def measure(bench: Bench, system: System) -> Figures:
     """One round. Light loads come first, because a heavy one keeps the disk busy for a while."""
     figures: Figures = {}
     for name, rate in (("100 records/s", 100), ("15 MB/s", 15_000_000 // RECORD_BYTES)):
+        cpu, switches = system.cpu_seconds(), system.context_switches()
         report = load(bench, system, "produce", rate)
-        figures |= {f"{name} p50 ms": report["p50_ms"], f"{name} p99 ms": report["p99_ms"]}
-    report = load(bench, system, "transactions", 1, SECONDS // 2)
+        seconds = (report["count"] + report["warm_up"]) / rate
+        figures |= {f"{name} p50 ms": report["p50_ms"], f"{name} p99 ms": report["p99_ms"],
+                    f"{name} broker cores": (system.cpu_seconds() - cpu) / seconds,
+                    f"{name} context switches/s": (system.context_switches() - switches) / seconds}
+    report = load(bench, system, "transactions", 1, max(SECONDS // 2, 1))
     figures["transactions/s"] = report["count"] / report["seconds"]
     cpu, written = system.cpu_seconds(), bench.written_bytes()
     report = load(bench, system, "produce", 0)
@@ -135,25 +166,42 @@ def one_round(bench: Bench, kafka: System, varve: System, cluster: Cluster) -> F
 
 def versus_kafka(bench: Bench) -> Figures:
     """Warms Kafka up, and returns the medians of rounds in which the systems take turns."""
-    if not (bench.build / "tests/bench/kafka_load").exists():
-        raise BenchmarkError(f"the client is missing: cmake --build {bench.build} --target kafka_load")
+    require_client(bench)
     with kafka_cluster(bench.directory / "kafka") as kafka, bench.cluster() as cluster:
-        varve = System("varve", ",".join(broker.kafka for broker in cluster.brokers.values()), cluster.cpu_seconds)
-        for system in (kafka, varve):
-            create_topic(system)
-        load(bench, kafka, "transactions", 1, WARM_UP_SECONDS // 10)
+        varve = varve_system(cluster)
+        create_topic(kafka)
+        load(bench, kafka, "transactions", 1, max(WARM_UP_SECONDS // 10, 1))
         load(bench, kafka, "produce", 0, WARM_UP_SECONDS)
         rounds = [one_round(bench, kafka, varve, cluster) for _ in range(ROUNDS)]
-        resident = cluster.peak_resident_kib() / 1024
+        resident = {f"{system.name}: peak resident MiB": system.peak_resident_mib() for system in (kafka, varve)}
     medians = {name: statistics.median(figures[name] for figures in rounds) for name in rounds[0]}
-    return medians | {"varve: peak resident MiB": resident}
+    return medians | resident | {f"varve / Kafka: {name}": medians[f"varve: {name}"] / medians[f"Kafka: {name}"]
+                                 for name in LEAST_RATIOS | MOST_RATIOS}
+
+
+def kafka_quick(bench: Bench) -> Figures:
+    """One round of varve alone, for tuning. It needs no Java."""
+    require_client(bench)
+    with bench.cluster() as cluster:
+        varve = varve_system(cluster)
+        figures = measure(bench, varve) | {"varve: peak resident MiB": varve.peak_resident_mib()}
+    return figures | {"bare synced stream MB/s": bench.bare_stream()}
+
+
+def own_budgets_met(figures: Figures) -> bool:
+    return figures["varve: device bytes per byte and replica"] <= 1.2 and figures["varve: peak resident MiB"] <= 192
 
 
 def versus_kafka_met(figures: Figures) -> bool:
-    return (figures["varve: MB/s"] >= 0.9 * figures["varve over gRPC: MB/s"]
-            and figures["varve: CPU s/GB"] <= 1.2 * figures["varve over gRPC: CPU s/GB"]
-            and figures["varve: transactions/s"] >= 5 * figures["Kafka: transactions/s"])
+    return (own_budgets_met(figures)
+            and all(figures[f"varve / Kafka: {name}"] >= least for name, least in LEAST_RATIOS.items())
+            and all(figures[f"varve / Kafka: {name}"] <= most for name, most in MOST_RATIOS.items())
+            and figures["varve: MB/s"] >= 0.9 * figures["varve over gRPC: MB/s"]
+            and figures["varve: CPU s/GB"] <= 1.2 * figures["varve over gRPC: CPU s/GB"])
 
 
-ROWS = [Row("versus-kafka", "90 % of gRPC's throughput at 1.2 x its CPU; 5 x Kafka's transactions", versus_kafka,
-            versus_kafka_met)]
+OWN_BUDGETS = "1.2 device bytes per byte and replica; 192 MiB resident"
+ROWS = [Row("versus-kafka", "against Kafka: 1.6 x the throughput, 0.7 x the CPU, 0.5 x the p99 at 15 MB/s, 1 x the p50 "
+            f"at 100/s, 5 x the transactions; 90 % of gRPC's throughput at 1.2 x its CPU; {OWN_BUDGETS}", versus_kafka,
+            versus_kafka_met),
+        Row("kafka-quick", OWN_BUDGETS, kafka_quick, own_budgets_met)]

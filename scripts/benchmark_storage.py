@@ -167,10 +167,12 @@ def cold(bench):
         with reader:
             busy = probe(bench, broker, "probe")
         broker.varve("topic", "delete", "probe", "--yes")
+        resident = broker.status_kib("VmHWM")
     finally:
         broker.stop()
     return {"cold read MB/s": rate, "bare read MB/s": size / seconds / 1e6, "ratio": rate / (size / seconds / 1e6),
-            "from disk": read / STOCK["deep"][1], **beside(alone, busy)}
+            "from disk": read / STOCK["deep"][1], **beside(alone, busy), "peak resident MiB": resident / 1024,
+            "bare synced stream MB/s": bench.bare_stream()}
 
 
 def discard(bench):
@@ -182,5 +184,6 @@ ROWS = [
     Row("half-load", "none", half_load, lambda figures: True),
     Row("restart", "at most 2 s after a clean stop, 10 s after a crash with a full journal", restart,
         lambda figures: figures["after a clean stop s"] <= 2 and figures["after a crash s"] <= 10),
-    Row("cold", "none", cold, lambda figures: True),
+    Row("cold", "a writer's p99 beside the reader at most 5 x that alone; 192 MiB resident", cold,
+        lambda figures: figures["p99 ratio"] <= 5 and figures["peak resident MiB"] <= 192),
 ]

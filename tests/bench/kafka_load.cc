@@ -14,6 +14,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <memory>
+#include <mutex>
 #include <random>
 #include <string>
 #include <thread>
@@ -77,6 +78,8 @@ class Load {
 
   // Returns the sorted latencies since the last call, in milliseconds.
   std::vector<double> TakeLatencies() {
+    if (rd_kafka_flush(producer_, kTimeoutMs) != RD_KAFKA_RESP_ERR_NO_ERROR)
+      Fail("records were not acknowledged in time");
     AwaitAcknowledgements();
     std::sort(latencies_.begin(), latencies_.end());
     return std::exchange(latencies_, {});
@@ -87,6 +90,7 @@ class Load {
     if (message->err != RD_KAFKA_RESP_ERR_NO_ERROR) Fail(rd_kafka_err2str(message->err));
     auto& load = *static_cast<Load*>(opaque);
     const Clock::time_point due(Clock::duration(reinterpret_cast<intptr_t>(message->_private)));
+    const std::lock_guard lock(load.mutex_);
     load.latencies_.push_back(std::chrono::duration<double>(Clock::now() - due).count() * 1e3);
     ++load.acknowledged_;
     load.acknowledged_.notify_one();
@@ -97,7 +101,8 @@ class Load {
   rd_kafka_topic_t* topic_ = nullptr;
   size_t sent_ = 0;
   std::atomic<size_t> acknowledged_ = 0;
-  std::vector<double> latencies_;  // The poller owns it while records are in flight.
+  std::mutex mutex_;               // A flush serves delivery reports beside the poller.
+  std::vector<double> latencies_;  // Guarded by mutex_ while records are in flight.
   std::jthread poller_;
 };
 
@@ -136,11 +141,14 @@ int main(int argc, char** argv) {
   const bool transactional = words[3] == "transactions";
   const int number = std::stoi(words[4]);
   const bool light = transactional || (number > 0 && number <= 1000);
+  // While a partition has a batch in flight, librdkafka spins as soon as a waiting record is older
+  // than linger.ms. At saturation batches fill up anyway, so a long linger only avoids that.
+  const char* linger_ms = light ? "0" : number == 0 ? "10000" : "5";
   Settings settings = {{"bootstrap.servers", words[0]},
                        {"enable.idempotence", "true"},
                        {"socket.nagle.disable", "true"},
                        {"queue.buffering.max.kbytes", "32768"},
-                       {"linger.ms", light ? "0" : "5"}};
+                       {"linger.ms", linger_ms}};
   if (transactional) settings.emplace_back("transactional.id", "kafka-load");
   for (size_t at = 5; at < words.size(); ++at) {
     const size_t equals = words[at].find('=');
