@@ -69,6 +69,10 @@ class TypedWords {
     if (IsOption(word)) return CompleteOption(word, out);
     for (const CLI::App* child : Subcommands())
       out.candidates.push_back({child->get_name(), child->get_description()});
+    if (command_ == &root_) {  // PrepareArguments reads these two words
+      out.candidates.push_back({"help", "Show the options and examples of a command"});
+      out.candidates.push_back({"version", "Print the version"});
+    }
     size_t position = 0;
     for (const CLI::Option* option : command_->get_options()) {
       if (!option->get_positional()) continue;

@@ -68,8 +68,7 @@ void AddRangeOptions(CLI::App& command, ConsumeOptions& options) {
   command
       .add_option("--from", options.from,
                   "Where to start: start (or earliest), end (or latest), an offset, -N (the last N "
-                  "records of each "
-                  "partition), @2h (two hours ago) or an RFC 3339 time")
+                  "records of each partition), @2h (two hours ago) or an RFC 3339 time")
       ->type_name("POSITION")
       ->capture_default_str();
   command

@@ -86,8 +86,7 @@ std::string ManPage(const CLI::App& root) {
   AppendManCommands(root, root, root.get_name(), out);
   return out +
          ".SH SEE ALSO\nThe manual's page docs/reference/cli.md describes the environment "
-         "variables, "
-         "profiles and output formats.\n";
+         "variables, profiles and output formats.\n";
 }
 
 }  // namespace

@@ -14,10 +14,10 @@ namespace {
 constexpr uint64_t kMaxOffset = INT64_MAX;
 
 Status NoPosition(std::string_view text) {
-  return UsageError("\"" + std::string(text) + "\" is not a position",
-                    "Write start (or earliest), end (or latest), an offset, -N (the last N records "
-                    "of each partition), @2h "
-                    "(two hours ago) or a time such as 2024-05-01T12:00:00Z.");
+  return UsageError(
+      "\"" + std::string(text) + "\" is not a position",
+      "Write start (or earliest), end (or latest), an offset, -N (the last N records "
+      "of each partition), @2h (two hours ago) or a time such as 2024-05-01T12:00:00Z.");
 }
 
 bool AllDigits(std::string_view text) {
