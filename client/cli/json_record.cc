@@ -82,6 +82,8 @@ Status ReadIntegerField(const nlohmann::json& object, const char* name, int64_t 
 
 Result<JsonRecord> ParseJsonRecord(std::string_view line) {
   if (!IsUtf8(line)) return BadJsonRecord("the line is not UTF-8");
+  // The library would take it for the end of the line, and drop what follows.
+  if (line.find('\0') != std::string_view::npos) return BadJsonRecord("the line has a NUL byte");
   const nlohmann::json object = nlohmann::json::parse(line, nullptr, /*allow_exceptions=*/false);
   if (!object.is_object()) return BadJsonRecord("the line is not a JSON object");
   JsonRecord record;

@@ -145,6 +145,8 @@ def test_jsonl_is_read_back():
     dump = varve("consume", "original", "-e", "-o", "jsonl", "--decode", "auto").stdout
     varve("produce", "copy", "--records", "jsonl", stdin=dump)
     assert records("copy") == [{"topic": "copy", "partition": 0, "offset": i, **line} for i, line in enumerate(lines)]
+    torn = varve("produce", "copy", "--records", "jsonl", stdin=b'{"value":"a"}\0{"value":"b"}\n', code=2)
+    assert "line 1: the line has a NUL byte" in torn.err, torn.err
 
 
 def test_the_setting_survives_a_restart():
