@@ -78,7 +78,7 @@ absl::Status Controller::CheckCreate(CreateTopicRequest* request, uint32_t* prom
     return MakeError(Reason::INVALID_PARTITIONS, request->partitions, " partitions are more than ",
                      limits::kMaxPartitionsPerTopic);
   if (PartitionsInAll() + request->partitions > limits::kMaxPartitionsPerBroker)
-    return MakeError(Reason::OVERLOADED, "the broker would have more than ",
+    return MakeError(Reason::OVERLOADED, "the cluster would have more than ",
                      limits::kMaxPartitionsPerBroker, " partitions");
   if (catalogue_.size() + creating_.size() >= limits::kMaxTopics)
     return MakeError(Reason::OVERLOADED, "the cluster has ", limits::kMaxTopics, " topics already");
@@ -302,7 +302,7 @@ void Controller::AddPartitions(AddPartitionsRequest request, TopicDone done) {
     return done(MakeError(Reason::INVALID_PARTITIONS, request.partitions,
                           " partitions are more than ", limits::kMaxPartitionsPerTopic));
   if (PartitionsInAll() + request.partitions - now > limits::kMaxPartitionsPerBroker)
-    return done(MakeError(Reason::OVERLOADED, "the broker would have more than ",
+    return done(MakeError(Reason::OVERLOADED, "the cluster would have more than ",
                           limits::kMaxPartitionsPerBroker, " partitions"));
   if (!request.assignments.empty() && request.assignments.size() != request.partitions - now)
     return done(MakeError(Reason::INVALID_REPLICATION, "the request adds ",

@@ -11,6 +11,9 @@ namespace {
 // How long leaders and brokers have to stay as they are, and between two rounds.
 constexpr Nanos kSettle = 3 * kSecond;
 constexpr Nanos kBetweenRounds = 2 * kSecond;
+// A move of a leader's replica changes that leader, so leaders do not settle while replicas move.
+// A round then waits only this long after the last one, or after a broker came or went.
+constexpr Nanos kLongestSettleWhileMoving = 5 * kSecond;
 // Finding a round reads every partition, so a larger cluster has longer rounds and longer pauses.
 constexpr size_t kMovesPerRound = 32;
 constexpr size_t kPartitionsPerMoveOfRound = 8;
@@ -284,17 +287,25 @@ std::deque<LeaderMove> LeaderBalancer::FindMoves() const {
   return moves;
 }
 
+bool LeaderBalancer::IsRoundDue(MonoTime now) const {
+  if (balanced_ || now < next_round_) return false;
+  return now >= settled_ || (now >= overdue_ && !catalogue_.MovingGroups().empty());
+}
+
 void LeaderBalancer::Review(bool across_topics) {
   const MonoTime now = clock_.Now();
   if (std::exchange(across_topics_, across_topics) != across_topics) balanced_ = false;
   std::set<NodeId> live;
   for (const BrokerInfo& broker : view_.brokers())
     if (view_.IsLive(broker.node)) live.insert(broker.node);
-  if (std::exchange(live_, live) != live) round_.clear();
+  if (std::exchange(live_, live) != live) {
+    round_.clear();
+    overdue_ = now + kLongestSettleWhileMoving;
+  }
   if (const uint64_t changes = view_.changes(); changes != seen_) {
     seen_ = changes;
     balanced_ = false;
-    settled_ = std::max(settled_, now + kSettle);
+    settled_ = now + kSettle;
   }
   // Where replicas were moving, leaders could not be counted.
   if (const Index revision = catalogue_.revision(); revision != looked_at_) {
@@ -303,12 +314,13 @@ void LeaderBalancer::Review(bool across_topics) {
   }
   if (now - std::exchange(reviewed_, now) > kLongestBreak) round_.clear();
   if (round_.empty()) {
-    if (balanced_ || now < settled_) return;
+    if (!IsRoundDue(now)) return;
     round_ = FindMoves();
     balanced_ = round_.empty();
   }
   const Nanos pause = static_cast<Nanos>(catalogue_.partition_count()) * kBetweenRoundsPerPartition;
-  settled_ = std::max(settled_, now + std::max(kBetweenRounds, pause));
+  next_round_ = now + std::max(kBetweenRounds, pause);
+  if (!round_.empty()) overdue_ = now + kLongestSettleWhileMoving;
   for (size_t left = std::max(kMovesAtOnce, live_.size() / kBrokersPerMoveAtOnce);
        left > 0 && !round_.empty(); --left) {
     const LeaderMove move = round_.front();

@@ -55,6 +55,7 @@ class LeaderBalancer {
   void Review(bool across_topics = false);
 
  private:
+  [[nodiscard]] bool IsRoundDue(MonoTime now) const;
   [[nodiscard]] std::deque<LeaderMove> FindMoves() const;
 
   const Catalogue& catalogue_;
@@ -65,6 +66,8 @@ class LeaderBalancer {
   Index looked_at_;    // revision of the catalogue
   bool balanced_ = false;
   MonoTime settled_;
+  MonoTime overdue_;
+  MonoTime next_round_;
   MonoTime reviewed_;
   bool across_topics_ = false;
   std::set<NodeId> live_;
