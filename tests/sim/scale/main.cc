@@ -1,5 +1,8 @@
 // varve-scale-sim: runs the scenarios of ScaleSimulation and prints one JSON object.
+#include <sys/resource.h>
+
 #include <charconv>
+#include <cstdint>
 #include <cstdio>
 #include <map>
 #include <string_view>
@@ -15,19 +18,21 @@ constexpr char kUsage[] =
     "  --racks N       0, or from 3 to the number of brokers; default 5\n"
     "  --partitions N  from 1 to 100000, the default\n"
     "  --topic-size N  partitions of each topic, at most 10000; default 0: a mixture\n"
-    "  --restart N     0 leaves out the rolling restart, which takes longest\n";
+    "  --restart N     brokers in the rolling restart, which takes longest; default all\n";
 
 void Print(const char* name, const ScenarioResult& result) {
   const auto real = [](uint64_t count) { return static_cast<double>(count); };
   std::printf(
       " \"%s\": {\"replica_moves\": %.0f, \"least_replica_moves\": %.0f, \"leader_moves\": %.0f, "
+      "\"least_leader_moves\": %.0f, \"first_leader_seconds\": %.1f, "
       "\"first_move_seconds\": %.1f, \"simulated_seconds\": %.0f, \"cpu_seconds\": %.3f, "
       "\"longest_task_seconds\": %.3f, \"replica_spread\": %.0f, \"leader_spread\": %.0f, "
       "\"shared_racks\": %.0f, \"lost_replicas\": %.0f},\n",
       name, real(result.replica_moves), real(result.least_replica_moves), real(result.leader_moves),
-      result.first_move_seconds, result.simulated_seconds, result.cpu_seconds,
-      result.longest_task_seconds, real(result.replica_spread), real(result.leader_spread),
-      real(result.shared_racks), real(result.lost_replicas));
+      real(result.least_leader_moves), result.first_leader_seconds, result.first_move_seconds,
+      result.simulated_seconds, result.cpu_seconds, result.longest_task_seconds,
+      real(result.replica_spread), real(result.leader_spread), real(result.shared_racks),
+      real(result.lost_replicas));
   std::fflush(stdout);
 }
 
@@ -51,7 +56,7 @@ bool ReadOptions(int argc, char** argv, ScaleOptions* options, uint32_t* restart
 
 int Main(int argc, char** argv) {
   ScaleOptions options;
-  uint32_t restart = 1;
+  uint32_t restart = UINT32_MAX;
   if (!ReadOptions(argc, argv, &options, &restart)) {
     std::fputs(kUsage, stderr);
     return 2;
@@ -59,10 +64,13 @@ int Main(int argc, char** argv) {
   ScaleSimulation simulation(options);
   std::puts("{");
   Print("create", simulation.Create());
-  if (restart != 0) Print("restart", simulation.RestartEach());
+  if (restart != 0) Print("restart", simulation.Restart(restart));
   Print("add", simulation.AddBrokers((options.brokers + 9) / 10));
   if (options.racks > 0) Print("lose_rack", simulation.LoseRack());
-  std::printf(" \"heap_bytes\": %zu\n}\n", simulation.Finish());
+  rusage usage{};
+  getrusage(RUSAGE_SELF, &usage);
+  std::printf(" \"heap_bytes\": %zu, \"peak_resident_kib\": %ld\n}\n", simulation.Finish(),
+              usage.ru_maxrss);
   return 0;
 }
 

@@ -21,7 +21,7 @@ TEST(ScaleSim, AClusterGrowsAndLosesARackWithFewMoves) {
   ScaleSimulation simulation({.brokers = 20, .racks = 5, .partitions = 1000});
   EXPECT_LE(simulation.Create().replica_moves, 10u);
 
-  const ScenarioResult restarted = simulation.RestartEach();
+  const ScenarioResult restarted = simulation.Restart(3);
   ExpectEvenWithFewMoves(restarted);
   EXPECT_EQ(restarted.replica_moves, 0u);
 
@@ -29,6 +29,7 @@ TEST(ScaleSim, AClusterGrowsAndLosesARackWithFewMoves) {
   ExpectEvenWithFewMoves(grown);
   EXPECT_EQ(grown.least_replica_moves, 600u);
   EXPECT_LT(grown.first_move_seconds, 5);
+  EXPECT_LT(grown.first_leader_seconds, 15) << "leaders do not wait for the last replica";
 
   const ScenarioResult shrunk = simulation.LoseRack();
   ExpectEvenWithFewMoves(shrunk);

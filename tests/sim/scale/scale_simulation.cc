@@ -80,7 +80,19 @@ void ScaleSimulation::Kill(const std::vector<NodeId>& nodes) {
         ElectIfNeeded(placement);
 }
 
+// Like Raft's, a departing leader chooses the first of its followers that are up to date.
+void ScaleSimulation::HandOverIfReplaced(const PartitionPlacement& placement) {
+  const auto leader = controller_.view().LeaderOf(placement.group);
+  if (leader && placement.OnNode(leader->node) != nullptr) return;
+  std::vector<NodeId> live = placement.nodes();
+  std::erase_if(live, [&](NodeId node) { return !controller_.view().IsLive(node); });
+  Lead(placement.group, *std::min_element(live.begin(), live.end()));
+  ++result_.leader_moves;
+}
+
 void ScaleSimulation::OnTransfer(GroupId group, NodeId to) {
+  if (result_.first_leader_seconds == 0)
+    result_.first_leader_seconds = SecondsOf(controller_.Now() - began_);
   ++result_.leader_moves;
   last_change_ = controller_.Now();
   const auto at = controller_.catalogue().FindPlacement(group);
@@ -117,7 +129,7 @@ void ScaleSimulation::Step() {
       result_.most_incoming = std::max(result_.most_incoming, ++incoming[node]);
     last_change_ = controller_.Now();
     if (controller_.Now() < copies_[group].done) continue;
-    ElectIfNeeded(at->placement());
+    HandOverIfReplaced(at->placement());
     reports.push_back({ReplicaReport::Kind::kGoalReached, group, at->placement().goal()});
   }
   if (!reports.empty()) {
@@ -198,11 +210,12 @@ ScenarioResult ScaleSimulation::Create() {
   return End();
 }
 
-ScenarioResult ScaleSimulation::RestartEach() {
+ScenarioResult ScaleSimulation::Restart(uint32_t count) {
   Begin();
-  for (uint32_t number = 2; number <= brokers_; ++number) {
+  for (uint32_t number = 2; number <= brokers_ && number - 2 < count; ++number) {
     const NodeId node(number);
     if (!controller_.view().IsLive(node)) continue;
+    result_.least_leader_moves += options_.partitions / brokers_;
     Kill({node});
     RunFor(10 * kSecond);
     controller_.view().SetLive(node, true, controller_.Now());
@@ -219,6 +232,7 @@ ScenarioResult ScaleSimulation::AddBrokers(uint32_t count) {
   const uint64_t replicas = uint64_t{3} * options_.partitions;
   const uint64_t mean = replicas / live, rest = replicas % live;
   result_.least_replica_moves = count * mean + (rest > live - count ? rest - (live - count) : 0);
+  result_.least_leader_moves = count * (options_.partitions / live);
   for (uint32_t i = 0; i < count; ++i) Join(++brokers_);
   Settle(kQuiet);
   return End();

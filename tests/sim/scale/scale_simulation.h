@@ -22,9 +22,12 @@ struct ScaleOptions {
 struct ScenarioResult {
   uint64_t replica_moves = 0;  // replicas that were copied
   uint64_t least_replica_moves = 0;
-  uint64_t leader_moves = 0;   // transfers that the controller asked for
+  // The controller's transfers, and the hand-overs of leaders whose replica moved away.
+  uint64_t leader_moves = 0;
+  uint64_t least_leader_moves = 0;
   uint64_t most_incoming = 0;  // replicas that one broker received at the same time
   double first_move_seconds = 0;
+  double first_leader_seconds = 0;  // until the controller's first transfer
   double simulated_seconds = 0;
   double cpu_seconds = 0;  // of the controller, its log and the simulated disk
   double longest_task_seconds = 0;
@@ -45,8 +48,9 @@ class ScaleSimulation {
   explicit ScaleSimulation(const ScaleOptions& options);
 
   ScenarioResult Create();
-  // Stops each broker but the controller for ten seconds, and waits until it leads again.
-  ScenarioResult RestartEach();
+  // Stops at most `count` brokers, one at a time and never the controller, for ten seconds each.
+  // Waits for the leaders to settle in between.
+  ScenarioResult Restart(uint32_t count);
   ScenarioResult AddBrokers(uint32_t count);
   // The brokers of rack 0 die for good.
   ScenarioResult LoseRack();
@@ -67,6 +71,7 @@ class ScaleSimulation {
   void Kill(const std::vector<NodeId>& nodes);
   void Lead(GroupId group, NodeId node);
   void ElectIfNeeded(const server::PartitionPlacement& placement);
+  void HandOverIfReplaced(const server::PartitionPlacement& placement);
   void OnTransfer(GroupId group, NodeId to);
   void NoticeCopy(const server::PartitionPlacement& placement);
   // Plays the brokers for a quarter of a second.
