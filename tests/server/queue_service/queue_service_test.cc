@@ -199,6 +199,24 @@ TEST_F(QueueServiceTest, ABrokerThatRestartsWithAnEarlierClockHoldsUpNoBinding) 
   EXPECT_EQ(admin.Call(&QueueChannel::Bind, {"amq.fanout", "q", false, "", {}}), absl::OkStatus());
 }
 
+// A packet takes at most 0.3 ms here, and the shortest timer of the service is 20 ms. The cluster
+// has had no queue before, and the pauses outlast the lease on the routes.
+TEST_F(QueueServiceTest, NoMessageOfALightLoadWaitsForATimer) {
+  SimQueueClient consumer(cluster_, 1);
+  consumer.Declare("q");
+  ASSERT_TRUE(consumer.Call(&QueueChannel::Bind, {"amq.direct", "q", false, "key", {}}).ok());
+  consumer.Consume("q");
+  SimQueueClient publisher(cluster_, 2);
+  for (uint64_t number = 1; number <= 600; ++number) {
+    const MonoTime sent = cluster_.scheduler.Now();
+    ASSERT_EQ(publisher.Publish("amq.direct", "key"), PublishKind::kStored);
+    ASSERT_TRUE(consumer.Await([&] { return consumer.seen->deliveries.size() == number; }));
+    EXPECT_LT(cluster_.scheduler.Now() - sent, 10 * kMillisecond) << "message " << number;
+    consumer.channel().Settle({{.tag = number}}, nullptr);
+    cluster_.scheduler.RunFor(number > 595 ? 7 * kSecond : 9 * kMillisecond);
+  }
+}
+
 TEST_F(QueueServiceTest, ManyRefusalsDoNotWaitForHeartbeats) {
   DeclareAndLocate("q");
   SimQueueClient client(cluster_, 0);
