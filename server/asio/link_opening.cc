@@ -16,7 +16,7 @@ constexpr size_t kTlsRecordHeaderBytes = 5;
 }  // namespace
 
 std::string_view LinkProtocolList(LinkClass link_class) {
-  return link_class == LinkClass::kBulk ? "\012varve-bulk" : "\015varve-control";
+  return link_class == LinkClass::kBulk ? "\012varve-bulk\002h2" : "\015varve-control\002h2";
 }
 
 bool IsWholeLinkOpening(std::string_view bytes) {

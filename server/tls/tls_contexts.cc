@@ -58,11 +58,11 @@ int SelectHttp2(SSL* /*session*/, const unsigned char** chosen, unsigned char* c
   return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
-// A direct connection between brokers offers a single protocol; see server/asio/link_opening.h.
+// A direct connection between brokers offers its own protocol first; see server/asio/link_opening.h.
 int SelectPeerProtocol(SSL* session, const unsigned char** chosen, unsigned char* chosen_size,
                        const unsigned char* offered, unsigned offered_size, void* argument) {
   const std::string_view list(reinterpret_cast<const char*>(offered), offered_size);
-  if (list.empty() || offered[0] + 1U != offered_size || !list.substr(1).starts_with("varve-"))
+  if (list.empty() || offered[0] >= offered_size || !list.substr(1).starts_with("varve-"))
     return SelectHttp2(session, chosen, chosen_size, offered, offered_size, argument);
   *chosen = offered + 1;
   *chosen_size = offered[0];

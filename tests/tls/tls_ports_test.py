@@ -177,7 +177,7 @@ class SecuredBroker(BrokerCase):
     def test_only_a_broker_opens_a_direct_connection(self):
         def reply(pair):
             context = self.authority.context(pair)
-            context.set_alpn_protocols(["varve-control"])
+            context.set_alpn_protocols(["varve-control", "h2"])
             with self.broker.connect("peer", context) as connection, contextlib.suppress(OSError):
                 connection.sendall(OPEN_CALLS)
                 return connection.recv(8)
@@ -335,6 +335,37 @@ class ForeignBroker(unittest.TestCase):
         ours.await_log("the peer port refused a connection")
         ours.kill()
         self.assertIn("grpc", {json.loads(line)["module"] for line in ours.log().splitlines()})
+
+
+class OlderBroker(unittest.TestCase):
+    def test_a_peer_that_knows_only_http2_completes_the_handshake_and_then_gets_grpc(self):
+        cluster = Cluster(self.addCleanup, size=2)
+        cluster.secure()
+        cluster.start()
+        ours, older = cluster.brokers
+        ours.await_log("protocol=direct")
+        older.kill()
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(older.cert, older.key)
+        context.set_alpn_protocols(["h2"])
+        protocols = {}  # The negotiated protocol, by the first byte of the connection.
+
+        def serves_packets_over_grpc():
+            with contextlib.suppress(OSError), listener.accept()[0] as plain:
+                plain.settimeout(20)
+                with context.wrap_socket(plain, server_side=True) as connection:
+                    connection.sendall(frame(SETTINGS))
+                    received = connection.recv(65536)
+                    protocols[received[:1]] = connection.selected_alpn_protocol()
+                    while received[:1] == b"P" and b"/varve." not in received and (more := connection.recv(65536)):
+                        received += more
+                    return b"PeerLink/Packets" in received
+            return False
+
+        with socket.create_server((HOST, older.ports["peer"])) as listener:
+            listener.settimeout(20)
+            wait_until("a stream of packets over gRPC", serves_packets_over_grpc)
+        self.assertEqual(protocols[b"V"], "h2")
 
 
 main()

@@ -133,13 +133,13 @@ TEST(LinkOpeningTest, OnlyTheMagicOrTheProtocolListMakesAConnectionDirect) {
   EXPECT_TRUE(IsWholeLinkOpening("P"));
   EXPECT_FALSE(ClassifyLinkOpening("PRI * HTTP/2.0"));
   EXPECT_EQ(ClassifyLinkOpening("V\2")->link_class, LinkClass::kBulk);
-  const std::string header = {0x16, 3, 1, 0, 17};
+  const std::string header = {0x16, 3, 1, 0, 20};
   const std::string list(LinkProtocolList(LinkClass::kBulk));
-  const std::string hello = header + std::string{0, 16, 0, 13, 0, 11} + list;
+  const std::string hello = header + std::string{0, 16, 0, 16, 0, 14} + list;
   EXPECT_FALSE(IsWholeLinkOpening(hello.substr(0, hello.size() - 1)));
   EXPECT_TRUE(IsWholeLinkOpening(hello));
   EXPECT_TRUE(ClassifyLinkOpening(hello)->tls);
-  EXPECT_FALSE(ClassifyLinkOpening(header + std::string{0, 0, 0, 13, 0, 0} + list))
+  EXPECT_FALSE(ClassifyLinkOpening(header + std::string{0, 0, 0, 16, 0, 0} + list))
       << "a host name";
 }
 
