@@ -16,7 +16,7 @@ void UsedRights::Track(RequestContext* context) {
 
 void UsedRights::Note(Operation operation, const Resource& resource, uint64_t revision) {
   const std::lock_guard lock(mutex_);
-  if (recent_.contains(std::tuple(operation, resource.kind, resource.name))) return;
+  if (recent_.contains(RightView(operation, resource.kind, resource.name))) return;
   if (recent_bytes_ >= kGenerationBytes) {
     older_ = std::exchange(recent_, {});
     recent_bytes_ = 0;

@@ -5,7 +5,6 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <mutex>
 #include <optional>
 #include <set>
@@ -42,7 +41,13 @@ class UsedRights {
 
  private:
   using Right = std::tuple<Operation, Resource::Kind, std::string>;
-  using RightSet = std::set<Right, std::less<>>;
+  using RightView = std::tuple<Operation, Resource::Kind, std::string_view>;
+  // Lets a look-up go without a copy of the name.
+  struct RightOrder {
+    using is_transparent = void;
+    bool operator()(const RightView& a, const RightView& b) const { return a < b; }
+  };
+  using RightSet = std::set<Right, RightOrder>;
 
   std::optional<Right> TakeLost(const Gate& gate, const RequestContext& context);
 
