@@ -1,79 +1,33 @@
-#!/usr/bin/python3
-"""Type-checks the console with tsc, against TypeScript types that are generated from proto/varve/v1.
+"""The type checker and the linter of the console's TypeScript, both from Debian's packages."""
 
-It needs Debian's node-typescript, node-chart.js and python3-protobuf. The types are left in
-build/console, where an editor finds them through console/tsconfig.json.
-"""
-
+import os
+import re
 import subprocess
-import sys
-from collections.abc import Iterator
-from pathlib import Path
-from typing import Any
 
-from google.protobuf import descriptor_pb2
+from check_base import Problem, Tree
+from check_compiled import tool
 
-ROOT = Path(__file__).resolve().parent.parent
-OUTPUT = ROOT / "build/console"
-TSC = "/usr/bin/tsc"
-Field = descriptor_pb2.FieldDescriptorProto
-# Protobuf's JSON mapping writes bytes and 64-bit integers as strings.
-NUMBERS = {Field.TYPE_INT32, Field.TYPE_UINT32, Field.TYPE_SINT32, Field.TYPE_DOUBLE, Field.TYPE_FLOAT}
+MODULES = "/usr/share/nodejs"
+# tsc writes `path(line,column): text`, and console/lint.js `path:line: text`.
+FINDING = re.compile(r"^(?P<path>[^:(\n]+)[:(](?P<line>\d+)(?:,\d+\))?: (?P<text>.*)$", re.MULTILINE)
 
 
-def type_name(full_name: str) -> str:
-    if full_name == ".google.protobuf.Any":  # Only Status.details has this type.
-        return "ErrorInfo"
-    return full_name.removeprefix(".varve.v1.").replace(".", "_")
+def _run(tree: Tree, rule: str, command: list[str]) -> list[Problem]:
+    done = subprocess.run(command, cwd=tree.root, env={**os.environ, "NODE_PATH": MODULES},
+                          capture_output=True, text=True, check=False)
+    if done.returncode == 0:
+        return []
+    found = [Problem(match["path"], int(match["line"]), rule, match["text"])
+             for match in FINDING.finditer(done.stdout)]
+    cause = (done.stdout + done.stderr).strip()[-600:]
+    return found or [Problem("console", 1, rule, f"it could not run; try scripts/install-packages check: {cause}")]
 
 
-def value_type(field: Any) -> str:
-    if field.type_name:
-        return type_name(field.type_name)
-    if field.type == Field.TYPE_BOOL:
-        return "boolean"
-    return "number" if field.type in NUMBERS else "string"
+def check_types(tree: Tree) -> list[Problem]:
+    tsc = [tool("node"), f"{MODULES}/typescript/bin/tsc", "--project", "console", "--pretty", "false"]
+    return _run(tree, "tsc", ["/usr/bin/python3", "-B", "console/wire_types.py"]) or _run(tree, "tsc", tsc)
 
 
-def member(field: Any, message: Any) -> str:
-    for entry in message.nested_type:
-        if entry.options.map_entry and field.type_name.endswith(f".{entry.name}"):
-            return f"{field.json_name}: Record<string, {value_type(entry.field[1])}>"
-    if field.label == Field.LABEL_REPEATED:
-        return f"{field.json_name}: {value_type(field)}[]"
-    optional = field.type == Field.TYPE_MESSAGE or field.HasField("oneof_index")
-    return f"{field.json_name}{'?' if optional else ''}: {value_type(field)}"
-
-
-def declarations(prefix: str, messages: Any, enums: Any) -> Iterator[str]:
-    for enum in enums:
-        yield f"export type {prefix}{enum.name} = {' | '.join(repr(value.name) for value in enum.value)};"
-    for message in messages:
-        members = "; ".join(member(field, message) for field in message.field)
-        yield f"export interface {prefix}{message.name} {{ {members} }}"
-        yield from declarations(f"{prefix}{message.name}_", message.nested_type, message.enum_type)
-
-
-def write_types() -> None:
-    OUTPUT.mkdir(parents=True, exist_ok=True)
-    descriptors = OUTPUT / "descriptors.bin"
-    protos = sorted(map(str, (ROOT / "proto/varve/v1").glob("*.proto")))
-    subprocess.run(["protoc", f"-I{ROOT / 'proto'}", f"-o{descriptors}", *protos], check=True)
-    files = descriptor_pb2.FileDescriptorSet.FromString(descriptors.read_bytes()).file
-    lines = [line for file in files for line in declarations("", file.message_type, file.enum_type)]
-    lines.append("export interface Methods {")
-    lines += [f"'{service.name}/{method.name}': [{type_name(method.input_type)}, {type_name(method.output_type)}];"
-              for file in files for service in file.service for method in service.method
-              if not method.client_streaming and not method.server_streaming]
-    (OUTPUT / "wire.d.ts").write_text("\n".join([*lines, "}", ""]))
-
-
-def main() -> int:
-    if not Path(TSC).exists():
-        sys.exit(f"{TSC} is missing; run scripts/install-packages check")
-    write_types()
-    return subprocess.run([TSC, "--project", "console", "--pretty", "false"], cwd=ROOT, check=False).returncode
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+def check_lint(tree: Tree) -> list[Problem]:
+    sources = [name for name in tree.files if name.startswith("console/src/") and name.endswith((".ts", ".tsx"))]
+    return _run(tree, "eslint", [tool("node"), "console/lint.js", *sources])

@@ -49,6 +49,7 @@ export const enumText = (name: string) => name.split('_').slice(2).join(' ').toL
 
 /** Spells out the control characters that would hide or reorder the text around them. */
 export const visible = (text: string) =>
+  // eslint-disable-next-line no-control-regex
   text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 

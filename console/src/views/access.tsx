@@ -15,7 +15,7 @@ const RESOURCES: AclResource[] = ['ACL_RESOURCE_TOPIC', 'ACL_RESOURCE_GROUP', 'A
 const OPERATIONS: AclOperation[] = ['ACL_OPERATION_READ', 'ACL_OPERATION_WRITE', 'ACL_OPERATION_CREATE', 'ACL_OPERATION_DELETE',
   'ACL_OPERATION_ALTER', 'ACL_OPERATION_DESCRIBE', 'ACL_OPERATION_DESCRIBE_CONFIGS', 'ACL_OPERATION_ALTER_CONFIGS', 'ACL_OPERATION_ALL'];
 
-const choices = (names: string[]) => names.map((name): [string, string] => [name, sentence(enumText(name))]);
+const choices = (values: string[]) => values.map((name): [string, string] => [name, sentence(enumText(name))]);
 
 function Password({ hint, required }: { hint?: string; required?: boolean }) {
   if (!window.isSecureContext) return <InsecureNotice />;
