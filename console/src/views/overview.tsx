@@ -95,6 +95,7 @@ function BrokerTable({ health }: { health: Health }) {
   const columns: Column<Broker>[] = [
     { title: 'Node', cell: (broker) => <b>{broker.node}</b>, sort: (broker) => broker.node },
     { title: 'State', cell: state },
+    ...(cluster.brokers.some(({ rack }) => rack) ? [{ title: 'Rack', cell: (broker: Broker) => visible(broker.rack) || '–' }] : []),
     { title: 'gRPC address', cell: (broker) => <code>{broker.address || '–'}</code> },
     { title: 'Kafka address', cell: (broker) => <code>{broker.kafkaAddress || '–'}</code> },
     { title: 'Version', cell: (broker) => told(broker)?.version ?? '–' },
