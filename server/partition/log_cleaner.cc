@@ -23,10 +23,8 @@ constexpr int64_t kLeastReviewMs = 10;
 // Gives the other replicas time to apply a closed segment and report it.
 constexpr Nanos kShortestCompactionWait = kSecond;
 constexpr Nanos kLongestCompactionWait = 600 * kSecond;
-// Leaves most of any disk's bandwidth to producers and readers.
-constexpr uint64_t kCompactionBytesPerSecond = 32 * limits::kMiB;
-// In a log of queues nearly every byte becomes garbage, so compaction has to outrun the writes.
-constexpr uint64_t kGarbageBytesPerSecond = 1024 * limits::kMiB;
+// Only a ceiling: the log slows a pass down while producers write (storage/disk/read_pacer.h).
+constexpr uint64_t kCompactionBytesPerSecond = 1024 * limits::kMiB;
 // Garbage that is not worth a pass.
 constexpr uint64_t kToleratedGarbageBytes = 4 * limits::kMiB;
 constexpr Nanos kGarbageReviewInterval = 5 * kSecond;
@@ -337,7 +335,7 @@ void LogCleaner::ReviewCompaction() {
   options.delete_retention_ms = policy_.delete_retention_ms;
   // Retention requires equal segment boundaries on all replicas, which rules out merging.
   options.segment_bytes = policy_.retains_all ? policy_.segment_bytes : 0;
-  options.bytes_per_second = live_bytes_ ? kGarbageBytesPerSecond : kCompactionBytesPerSecond;
+  options.bytes_per_second = kCompactionBytesPerSecond;
   if (metrics_ != nullptr) options.bytes_read = metrics_->compaction_bytes_read;
   compacting_ = true;
   replica_.log().Compact(

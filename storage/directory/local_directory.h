@@ -123,6 +123,7 @@ class LocalDirectory final : public DataDirectory {
   std::shared_ptr<SegmentWriter> writer_;
   std::unique_ptr<Journal> journal_;
   std::shared_ptr<ReferenceWriter> references_;
+  const std::shared_ptr<ReadPacer> pacer_ = std::make_shared<ReadPacer>();
   std::mutex marks_mutex_;  // a mark is judged and noted in one step
   mutable std::mutex mutex_;
   std::map<GroupId, std::shared_ptr<ReplicaFiles>> replicas_;

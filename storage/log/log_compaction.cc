@@ -67,6 +67,7 @@ void LogCompaction::Cancel() {
 
 absl::StatusOr<std::vector<Entry>> LogCompaction::ReadNext(size_t end) {
   piece_bytes_ = 0;
+  piece_begun_ = parts_.clock.Now();
   const auto at = std::partition_point(sources_.begin(), sources_.end(),
                                        [&](const Source& source) { return source.last < next_; });
   if (at - sources_.begin() >= static_cast<ptrdiff_t>(end)) return std::vector<Entry>();
@@ -83,9 +84,12 @@ absl::StatusOr<std::vector<Entry>> LogCompaction::ReadNext(size_t end) {
 }
 
 Nanos LogCompaction::Pause() const {
-  if (options_.bytes_per_second == 0) return 0;
-  return static_cast<Nanos>(piece_bytes_ * static_cast<uint64_t>(kSecond) /
-                            options_.bytes_per_second);
+  const MonoTime now = parts_.clock.Now();
+  const Nanos paced = parts_.pacer->WaitAfterRead(piece_bytes_, piece_begun_, now);
+  if (options_.bytes_per_second == 0) return paced;
+  const auto least =
+      static_cast<Nanos>(piece_bytes_ * static_cast<uint64_t>(kSecond) / options_.bytes_per_second);
+  return std::max(paced, least - (now - piece_begun_));
 }
 
 // Others may read between two steps.

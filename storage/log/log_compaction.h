@@ -12,6 +12,7 @@
 #include "absl/functional/any_invocable.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "storage/disk/read_pacer.h"
 #include "storage/log/segment_rewriter.h"
 #include "storage/log/staged_log.h"
 #include "storage/partition_log.h"
@@ -59,6 +60,7 @@ class LogCompaction : public std::enable_shared_from_this<LogCompaction> {
     Executor& reader;
     const Clock& clock;
     std::shared_ptr<CompactionTurns> turns;
+    std::shared_ptr<ReadPacer> pacer;
   };
 
   // `sources` neighbour each other, from the log's first segment on; entries up to `compacted` are
@@ -82,6 +84,7 @@ class LogCompaction : public std::enable_shared_from_this<LogCompaction> {
   void BeginGroup();
   void Rewrite();
   void BeginRewriter();
+  // After a piece was read, examined and written. On the executor that has the turn.
   [[nodiscard]] Nanos Pause() const;
   void OnReader(Step step, Nanos wait);
 
@@ -107,6 +110,7 @@ class LogCompaction : public std::enable_shared_from_this<LogCompaction> {
   KeyScan scan_;
   Index next_;              // entry to be read
   size_t piece_bytes_ = 0;  // read by the last step
+  MonoTime piece_begun_;
   RewriteRules rules_;
   std::vector<size_t> groups_;  // ends of the sources that become one segment each
   size_t group_ = 0;

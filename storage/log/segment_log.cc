@@ -114,6 +114,9 @@ void SegmentLog::Write(LogWrite write, Done done) {
   size_t bytes = 0;
   for (const Entry& entry : write.entries) bytes += entry.frame.size();
   draft.work.large = parts_.references.IsLarge(bytes);
+  // A consumer's own offset commits do not slow it down.
+  if (bytes > 0 && files_->group >= kFirstTopicGroup)
+    parts_.pacer->NoteAppend(bytes, parts_.clock.Now());
   {
     std::lock_guard lock(files_->mutex);
     if (write.truncate_from) Truncate(*write.truncate_from, &draft);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "storage/disk/dirty_budget.h"
+#include "storage/disk/read_pacer.h"
 #include "storage/log/log_compaction.h"
 #include "storage/log/scrubber.h"
 #include "storage/log/staged_log.h"
@@ -30,6 +31,7 @@ struct LogParts {
   std::shared_ptr<CompactionTurns> compactions;
   SegmentContext context;
   std::shared_ptr<Scrubber> scrubber;  // runs on `reader`
+  std::shared_ptr<ReadPacer> pacer;
 };
 
 // Shard-confined like every PartitionLog; the files behind it (ReplicaFiles) outlive it until what

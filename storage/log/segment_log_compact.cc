@@ -52,7 +52,7 @@ void SegmentLog::Compact(const CompactionOptions& options, CompactionDone done) 
     AdoptCompacted(std::move(staged), progress, copies, std::move(adopted));
   };
   compaction_ = std::make_shared<LogCompaction>(
-      LogCompaction::Parts{shard_, parts_.reader, parts_.clock, parts_.compactions},
+      LogCompaction::Parts{shard_, parts_.reader, parts_.clock, parts_.compactions, parts_.pacer},
       std::move(host), options, std::move(sources), nothing.through,
       [this, done = std::move(done)](absl::StatusOr<CompactionReport> report) mutable {
         compaction_ = nullptr;

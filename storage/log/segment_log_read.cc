@@ -28,6 +28,12 @@ std::vector<Entry> TakeCached(const std::deque<Entry>& cache, Index from, Index 
   return out;
 }
 
+size_t BytesRead(const ReadResult& result) {
+  size_t bytes = 0;
+  for (const Entry& entry : result.entries) bytes += entry.frame.size();
+  return bytes;
+}
+
 // Where a read finds its first frame, and how far the file may be believed.
 struct FilePlace {
   std::shared_ptr<Segment> segment;
@@ -230,12 +236,18 @@ void SegmentLog::ReadOffset(Offset offset, Index through, size_t max_bytes, Read
     }
   }
   parts_.reader.Post([files = files_, scrubber = parts_.scrubber, &shard = shard_, self = self_,
-                      offset, through, max_bytes, start = files_->scalars.start.index,
-                      done = std::move(done)]() mutable {
+                      pacer = parts_.pacer, &clock = parts_.clock, offset, through, max_bytes,
+                      start = files_->scalars.start.index, done = std::move(done)]() mutable {
+    const MonoTime begun = clock.Now();
     auto result = ReadBlocking(files, *scrubber, start, offset, through, max_bytes);
-    shard.Post([self, done = std::move(done), result = std::move(result)]() mutable {
+    const MonoTime now = clock.Now();
+    const Nanos wait = result.ok() ? pacer->WaitAfterRead(BytesRead(*result), begun, now) : 0;
+    // Delaying the answer holds back this consumer, and no read that is queued behind it.
+    auto deliver = [self, done = std::move(done), result = std::move(result)]() mutable {
       if (*self != nullptr) done(std::move(result));
-    });
+    };
+    if (wait == 0) return shard.Post(std::move(deliver));
+    shard.RunAt(now + wait, std::move(deliver));
   });
 }
 

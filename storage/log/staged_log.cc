@@ -12,6 +12,13 @@
 #include "storage/segment/segment_writer.h"
 
 namespace varve::storage {
+namespace {
+
+// Larger pieces go to the disk at once. Left in the page cache, a whole segment would go with the
+// final sync, and the journal's syncs would wait behind it.
+constexpr size_t kUncachedStagedBytes = 64 << 10;
+
+}  // namespace
 
 StagedLog::StagedLog(Journal& journal, std::shared_ptr<SegmentWriter> writer,
                      const SegmentContext& context, std::shared_ptr<ReplicaFiles> files,
@@ -104,7 +111,9 @@ absl::Status StagedLog::Plan(std::vector<Entry> entries, std::vector<Piece>* pie
 absl::Status StagedLog::Carry(FileSystem& files, const std::string& directory,
                               const std::vector<Piece>& pieces) {
   for (const Piece& piece : pieces) {
+    size_t bytes = 0;
     for (const Entry& entry : piece.entries) {
+      bytes += entry.frame.size();
       const auto verified = VerifyEntryFrame(entry.frame.view());
       if (!verified.ok()) return verified.status();
       if (!(*verified == entry.header)) {
@@ -116,7 +125,8 @@ absl::Status StagedLog::Carry(FileSystem& files, const std::string& directory,
       VARVE_RETURN_IF_ERROR(files.CreateDirectory(directory));
       VARVE_RETURN_IF_ERROR(piece.segment->Create());
     }
-    VARVE_RETURN_IF_ERROR(piece.segment->Write(piece.position, piece.entries));
+    VARVE_RETURN_IF_ERROR(
+        piece.segment->Write(piece.position, piece.entries, bytes >= kUncachedStagedBytes));
   }
   return absl::OkStatus();
 }

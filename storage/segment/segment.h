@@ -91,7 +91,7 @@ class Segment {
   absl::Status WriteHeader();
   // The next SyncData syncs the file whether or not anything was written.
   absl::Status Touch();
-  // `uncached`: a sync follows at once; see File::WriteUncached.
+  // `uncached`: see File::WriteUncached.
   absl::Status Write(uint64_t position, std::span<const Entry> entries, bool uncached = false);
   // Has the disk begin with what was written, once that is 256 KiB: left to the next sync, all
   // would come at once, and the journal's syncs would wait behind it. An error counts like one of a

@@ -1,0 +1,31 @@
+#include "storage/disk/read_pacer.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace varve::storage {
+
+void ReadPacer::NoteAppend(size_t bytes, MonoTime now) {
+  std::lock_guard lock(mutex_);
+  last_append_ = now;
+  free_bytes_ = std::min(kMostFreeBytes, free_bytes_ + kFreeBytesPerAppendedByte * bytes);
+}
+
+Nanos ReadPacer::WaitAfterRead(size_t bytes, MonoTime begun, MonoTime now) {
+  std::lock_guard lock(mutex_);
+  if (bytes < kLeastBytes || !last_append_ || now - *last_append_ > kAppendsAreRecent) return 0;
+  const Nanos elapsed = std::clamp<Nanos>(now - std::exchange(refilled_, now), 0, kSecond);
+  const uint64_t earned = kFreeBytesPerSecond * static_cast<uint64_t>(elapsed) / kSecond;
+  free_bytes_ = std::min(kMostFreeBytes, free_bytes_ + earned);
+  if (bytes <= free_bytes_) {
+    free_bytes_ -= bytes;
+    return 0;
+  }
+  // Concurrent readers queue behind each other's waits.
+  const Nanos owed = std::max<Nanos>(paid_until_ - begun, 0) + kWaitPerBusyTime * (now - begun);
+  const Nanos wait = std::min(owed, kLongestWait);
+  paid_until_ = now + wait;
+  return wait;
+}
+
+}  // namespace varve::storage
