@@ -70,7 +70,8 @@ def tls(bench: Bench) -> Figures:
     with_tls = secured(bench, files)
     return ({f"plaintext: {name}": value for name, value in without.items()}
             | {f"TLS: {name}": value for name, value in with_tls.items()}
-            | {f"{api}: TLS / plaintext": with_tls[f"{api} MB/s"] / without[f"{api} MB/s"] for api in ("gRPC", "Kafka")})
+            | {f"{api}: TLS / plaintext": with_tls[f"{api} MB/s"] / without[f"{api} MB/s"]
+               for api in ("gRPC", "Kafka")})
 
 
 ROWS = [Row("tls", "TLS with ACLs keeps 85 % of the plaintext throughput", tls,
