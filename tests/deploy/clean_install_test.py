@@ -14,6 +14,7 @@ PROGRAMS = "/packages/{0}/varve-server_*.deb /packages/{0}/varve-cli_*.deb /pack
 MOVED_TARBALL = "/srv/moved here"
 PROJECT = """cmake_minimum_required(VERSION 3.25)
 project(uses_varve LANGUAGES CXX)
+find_package(varve 0.0 REQUIRED CONFIG)
 find_package(varve 0.1 REQUIRED CONFIG COMPONENTS testing)
 add_executable(produce produce.cc)
 target_link_libraries(produce PRIVATE varve::client)

@@ -6,7 +6,7 @@ from support.cases import BUILD, SOURCE, attempt, make_packages, run, run_cases
 
 EXPECTED = {
     "varve-server": ["usr/bin/varved", "lib/systemd/system/varved.service", "etc/varve/varved.yaml",
-                     "usr/share/doc/varve/operations/install.md", "usr/share/doc/varve/licences/libasio-dev"],
+                     "usr/share/doc/varve/operations/install.md", "usr/share/doc/varve/licences/libasio-dev/copyright"],
     "varve-cli": ["usr/bin/varve", "usr/share/man/man1/varve.1.gz", "usr/share/bash-completion/completions/varve",
                   "usr/share/zsh/vendor-completions/_varve", "usr/share/fish/vendor_completions.d/varve.fish"],
     "libvarve0": ["usr/lib/libvarve.so.0"],

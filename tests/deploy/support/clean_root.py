@@ -40,6 +40,14 @@ class CleanRoot:
         (self / "/etc/apt/apt.conf.d/90proxy").write_text(
             run("apt-config", "dump", "Acquire::http::Proxy", "Acquire::https::Proxy"))
         (self / "/etc/dpkg/dpkg.cfg.d/no-sync").write_text("force-unsafe-io\n")
+        self.require_archive()
+
+    def require_archive(self):
+        archive = (self / "/etc/apt/sources.list").read_text().split()[1]
+        answer = self.shell(f"/usr/lib/apt/apt-helper download-file {archive}/dists/bookworm/InRelease /tmp/probe >&2 "
+                            "&& rm /tmp/probe || echo failed", network=True)
+        if answer:
+            raise Skip(f"cannot reach {archive}")
 
     def __truediv__(self, path):
         return self.directory / Path(path).relative_to("/")

@@ -15,6 +15,8 @@ from .clean_root import PATH, CleanRoot
 
 DOCKERFILE = SOURCE / "deploy/docker/Dockerfile"
 DIES_WITH_TEST = ("setpriv", "--pdeathsig", "KILL")
+# Debian's slim images install no documentation other than copyright files.
+SLIM_FILTER = "path-exclude /usr/share/man/*\npath-exclude /usr/share/doc/*\npath-include /usr/share/doc/*/copyright\n"
 
 
 def read_stages():
@@ -65,6 +67,7 @@ class Image:
         assert base in ("scratch", "debian:12-slim"), base
         if base != "scratch":
             self.root = CleanRoot(self.directory)
+            (self.root / "/etc/dpkg/dpkg.cfg.d/slim").write_text(SLIM_FILTER)
 
     def apply_copy(self, argument):
         stage, source, target = re.fullmatch(r"(?:--from=(\S+) )?(\S+) (\S+)", argument).groups()
