@@ -8,7 +8,7 @@ if ! pid=$(pidof -s varved); then
 fi
 # The broker's own arguments may set the address or name a configuration file.
 settings=$(xargs --null --arg-file="/proc/$pid/cmdline" sh -c 'shift; exec varved "$@" --print-config' sh) || exit 1
-setting() { printf '%s\n' "$settings" | awk -v key="$1" '$1 == key { gsub(/"/, "", $3); print $3 }'; }
+setting() { printf '%s\n' "$settings" | awk -v key="$1" '$1 == key ":" { gsub(/"/, "", $2); print $2 }'; }
 
 address=$(setting http.address)
 case $address in

@@ -12,7 +12,7 @@ def varved_program(_):
 
 def settings_of(varved, variables):
     """Returns {key: (value, source)}."""
-    rows = re.findall(r"^(\S+) += (.*?) +# (.*)$", run(varved, "--print-config", env=variables), re.MULTILINE)
+    rows = re.findall(r"^(\S+): (.*?) +# (.*)$", run(varved, "--print-config", env=variables), re.MULTILINE)
     return {key: (value.strip('"'), source) for key, value, source in rows}
 
 
