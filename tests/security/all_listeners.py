@@ -69,9 +69,10 @@ class AllListeners(SecureCluster):
     def method(self, path, user, node, streams):
         """Returns the function that begins the call "Service/Method", and the class of its requests."""
         if node not in self.channels:
-            self.channels[node] = grpc.secure_channel(
-                self.brokers[node].grpc, grpc.ssl_channel_credentials(self.ca.read_bytes()),
-                [("grpc.enable_http_proxy", 0)])
+            address, options = self.brokers[node].grpc, [("grpc.enable_http_proxy", 0)]
+            self.channels[node] = (
+                grpc.secure_channel(address, grpc.ssl_channel_credentials(self.ca.read_bytes()), options)
+                if self.ca else grpc.insecure_channel(address, options))
         service_name, name = path.split("/")
         module, service = SERVICES[service_name]
         described = service.methods_by_name[name]

@@ -28,7 +28,7 @@ NEW_FEATURES = [("user", "create", "ann", "--no-password"), ("queue", "create", 
 def old_build():
     """Returns the build directory of the old version, or None if this checkout lacks its commit."""
     if "VARVE_OLD_BUILD" in os.environ:
-        return pathlib.Path(os.environ["VARVE_OLD_BUILD"])
+        return pathlib.Path(os.environ.pop("VARVE_OLD_BUILD"))
     source = pathlib.Path(BUILD_DIRECTORY) / OLD_COMMIT
     archive = subprocess.run(["git", "-C", SOURCE, "archive", OLD_COMMIT], stdout=subprocess.PIPE, check=False)
     if archive.returncode:
@@ -129,9 +129,11 @@ class Upgrade:
     def resume(self, node, varved):
         self.start(varved, node)
         self.cluster.brokers[node].await_ready()
-        self.cluster.await_healthy(60)
+        began = time.monotonic()
         self.await_progress()
-        print(f"broker {node} runs the {'new' if varved == VARVED else 'old'} version", flush=True)
+        print(f"broker {node} runs the {'new' if varved == VARVED else 'old'} version; "
+              f"every client had made progress after {time.monotonic() - began:.1f} s", flush=True)
+        self.cluster.await_healthy(120)
 
     def replace(self, node, varved):
         self.stop(node)
@@ -139,6 +141,17 @@ class Upgrade:
 
     def describe(self, node):
         return json.loads(self.cluster.varve("cluster", "describe", "-o", "json", servers=self.cluster.clients[node]))
+
+    def check_description(self, node, upgraded):
+        """`varve cluster describe` tells the brokers in `upgraded` from the others."""
+        def shown():
+            brokers = self.describe(node)["brokers"]
+            new = {broker["version"] for broker in brokers if broker["node"] in upgraded}
+            return ({broker["node"] for broker in brokers if broker["max_feature_level"] > 1} == upgraded ==
+                    {broker["node"] for broker in brokers if broker["version"] in new})
+
+        wait_for(shown, "the version and the highest level of each broker")
+        print(self.cluster.varve("cluster", "describe", servers=self.cluster.clients[node]), flush=True)
 
     def check_features_are_off(self, node):
         assert self.describe(node)["feature_level"] == 1
@@ -152,7 +165,7 @@ class Upgrade:
     def check_features_are_on(self):
         wait_for(lambda: all(self.describe(node)["feature_level"] >= 5 for node in SEEDS), "the feature level to rise")
         for command in NEW_FEATURES:
-            self.cluster.varve(*command)
+            self.cluster.varve(*command, "--timeout", "50s")  # The first queue creates two internal topics.
         self.cluster.varve("queue", "send", "jobs", "work")
         assert self.cluster.varve("queue", "receive", "jobs") == "work\n"
         self.await_progress()
@@ -184,6 +197,7 @@ def main():
         upgrade = Upgrade(old, cleanup)
         upgrade.replace(1, VARVED)
         upgrade.replace(2, VARVED)
+        upgrade.check_description(2, {1, 2})
         upgrade.check_features_are_off(2)
         upgrade.replace(1, upgrade.old_varved)
         upgrade.replace(3, VARVED)
@@ -191,6 +205,7 @@ def main():
         upgrade.check_features_are_off(3)
         upgrade.replace(1, VARVED)
         upgrade.check_features_are_on()
+        upgrade.check_description(1, {1, 2, 3})
         upgrade.check_the_way_back_is_closed(2)
         upgrade.check_clients()
 

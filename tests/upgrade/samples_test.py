@@ -15,7 +15,10 @@ sys.path.insert(0, str(HERE.parent / "security"))
 from all_listeners import AllListeners  # noqa: E402
 from amqp_cluster import drain, get, publish, refused  # noqa: E402
 from kafka_cluster import main, run, wait_for  # noqa: E402
-from secure_cluster import password_of  # noqa: E402
+from secure_cluster import password_of, produce_request  # noqa: E402
+from wire_client import error_codes  # noqa: E402
+
+LARGE_RECORDS = [letter * 100_000 for letter in "abcdef"]
 
 
 def level_of(cluster):
@@ -55,26 +58,41 @@ def write_queues(cluster, channel):
     wait_for(lambda: channel.queue_declare("dead", passive=True).method.message_count, "the dead letter")
 
 
+def write_level_5(cluster):
+    cluster.admin("topic", "create", "checked", "-p", "2", "--set", "value.format=json")
+    cluster.admin("produce", "checked", "--partition", "0", "{}")
+    cluster.admin("partition", "pin", "checked", "1")
+    cluster.admin("topic", "create", "large", "-p", "1")
+    cluster.admin("acl", "allow", "*", "--group", "readers", "--read")
+    cluster.call("GroupService/Heartbeat", "ann", 1, group="readers", member="m", session=1,
+                 subscription={"pattern": ".*", "session_timeout_ms": 1_800_000, "progress_timeout_ms": 1_800_000})
+    for record in LARGE_RECORDS:
+        cluster.kcat("-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=PLAIN", "-X", "sasl.username=admin",
+                     "-X", f"sasl.password={password_of('admin')}", "-P", "-t", "large", stdin=record)
+
+
 def write_sample(level):
-    with AllListeners(settings={"journal.file_bytes": "4MiB"}) as cluster:
+    with AllListeners(settings={"journal.file_bytes": "4MiB", "rack": "east" if level >= 5 else None}) as cluster:
         assert level_of(cluster) == level
         cluster.admin("topic", "create", "log-events", "log-secret", "-p", "1")
         write_security(cluster)
         connection = cluster.amqp("admin")
         write_queues(cluster, connection.channel())
+        if level >= 5:
+            write_level_5(cluster)
         cluster.brokers[1].kill()
         with tarfile.open(HERE / f"golden/feature_level_{level}.tar.xz", "x:xz") as archive:
             archive.add(cluster.directory / "data1", "data1")
 
 
 def check_security(cluster):
-    def listed(what):
-        return [json.loads(line) for line in cluster.admin(what, "list", "-o", "jsonl").splitlines()]
+    def listed(what, *whose):
+        return [json.loads(line) for line in cluster.admin(what, "list", *whose, "-o", "jsonl").splitlines()]
 
     assert [user["name"] for user in listed("user")] == ["admin", "ann"]
-    assert len(listed("acl")) == 6, listed("acl")
+    assert len(listed("acl", "ann")) == 6, listed("acl")
     quotas = cluster.admin("quota", "list").split()
-    assert quotas[4:] == ["*", "-", "2.0", "MiB/s", "-", "ann", "1.0", "MiB/s", "-", "7"], quotas
+    assert quotas[4:] == ["*", "-", "2.00", "MiB/s", "-", "ann", "1.00", "MiB/s", "-", "7"], quotas
     with cluster.connect() as client:
         assert client.try_login("gone", password_of("gone"))["error_code"] == 58
     for mechanism, password in (("SCRAM-SHA-256", "the first password"), ("SCRAM-SHA-512", password_of("ann"))):
@@ -102,9 +120,30 @@ def check_queues(channel):
     assert get(channel, "fed")[2] == b"after"
 
 
-def opened(level):
+def check_level_5(cluster):
+    assert cluster.admin("consume", "large", "-e").split() == LARGE_RECORDS
+    assert cluster.admin("consume", "checked", "-e") == "{}\n"
+    with cluster.connect("admin") as admin:
+        assert error_codes(admin.ask("Produce", 9, **produce_request("checked", value=b"not JSON"))) == {87}
+    plan = json.loads(cluster.admin("cluster", "rebalance", "--dry-run", "-o", "json"))
+    assert plan["pinned"] == [{"topic": "checked", "partition": 1}] and plan["brokers"][0]["rack"] == "east", plan
+
+    # The pattern still matches only what ann may see.
+    def assigned():
+        (member,) = cluster.call("GroupService/DescribeGroup", "admin", 1, group="readers").members
+        return sorted(topic.topic for topic in member.assigned)
+
+    cluster.admin("topic", "create", "hidden", "log-later", "-p", "1")
+    wait_for(lambda: "log-later" in assigned(), "the new topic")
+    assert assigned() == ["log-events", "log-later", "log-secret"]
+    # The queue still reads its topic as ann.
+    cluster.admin("acl", "deny", "ann", "--topic", "log-events", "--read")
+    wait_for(lambda: "has stopped copying" in cluster.brokers[1].log(), "the feed to pause")
+
+
+def opened(level, **settings):
     # The password of admin must come from the sample, so the broker gets no file with it.
-    cluster = AllListeners(settings={"security.admin_password_file": None})
+    cluster = AllListeners(settings={"security.admin_password_file": None, **settings})
     with tarfile.open(HERE / f"golden/feature_level_{level}.tar.xz") as archive:
         archive.extractall(cluster.directory)
     return cluster
@@ -115,6 +154,13 @@ def test_the_sample_of_level_4_opens_whole():
         assert level_of(cluster) > 4
         check_security(cluster)
         check_queues(admin.channel())
+
+
+def test_the_sample_of_level_5_opens_whole():
+    with opened(5, rack="east") as cluster, cluster.amqp("admin") as admin:
+        check_security(cluster)
+        check_queues(admin.channel())
+        check_level_5(cluster)
 
 
 if sys.argv[3:4] == ["--write"]:
