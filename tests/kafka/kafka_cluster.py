@@ -101,7 +101,7 @@ class Cluster:
     def __exit__(self, kind, error, trace):
         for broker in self.brokers.values():
             broker.kill()
-            if kind and kind is not Skip:
+            if kind and kind is not Skip and not (kind is SystemExit and not error.code):
                 print(f"--- log of broker {broker.node}\n{broker.log()[-3000:]}", file=sys.stderr)
         self._temporary.cleanup()
 

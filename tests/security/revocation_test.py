@@ -139,7 +139,7 @@ def test_a_producer_of_the_library_reports_the_lost_right():
         cluster.admin("acl", "delete", "pam", "--topic", "diary")
         await_log("denied user=pam")
         errors = producer.communicate("after\n", timeout=60)[1]
-    assert producer.returncode == 5 and "lacks the right" in errors, errors
+    assert producer.returncode == 8 and "lacks the right" in errors, errors
     assert cluster.admin("consume", "diary", "-e") == "before\n"
 
 
