@@ -1,40 +1,79 @@
-#!/usr/bin/env python3
-"""Draws the comparison with Kafka as an SVG chart. It needs the Debian package python3-matplotlib.
+#!/usr/bin/python3
+"""Draws results of scripts/benchmark as an SVG chart. It needs the Debian package python3-matplotlib.
 
-scripts/benchmark --runs 1 -o json versus-kafka > versus-kafka.json
-scripts/benchmark_chart.py versus-kafka.json docs/versus-kafka.svg
+scripts/benchmark --runs 1 -o json versus-kafka small-records cold compaction > result.json
+scripts/benchmark_chart.py result.json docs/versus-kafka.svg
+
+Several results may be named. The chart has a panel for each comparison that they contain.
 """
 
 import argparse
 import json
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 
-# The figure, the title of its panel, and whether more is better.
-PANELS = (("MB/s", "Throughput, MB/s", True),
-          ("CPU s/GB", "Broker CPU, seconds per GB", False),
-          ("15 MB/s p99 ms", "p99 at 15 MB/s, ms", False),
-          ("100 records/s p50 ms", "p50 at 100 records/s, ms", False),
-          ("transactions/s", "Transactions per second", True),
-          ("peak resident MiB", "Memory per broker, MiB", False))
-# The prefix of its figures, its label, and its colour.
-SYSTEMS = (("varve", "varve\nwith fsync", "#1f6fb2"), ("Kafka", "Kafka\nwithout fsync", "#9a9a9a"))
+Figures = dict[str, float]
+COLOURS = ("#1f6fb2", "#9a9a9a")
 
 
-def draw_comparison(figures: dict[str, float], path: Path) -> None:
-    """Draws the medians of the row versus-kafka. The same figures give the same file."""
+@dataclass(frozen=True)
+class Panel:
+    """Two figures of one row: varve's, and the one to compare it with."""
+
+    row: str
+    title: str
+    figures: tuple[str, str]
+    labels: tuple[str, str]
+
+
+def against_kafka(figure: str, title: str) -> Panel:
+    return Panel("versus-kafka", title, (f"varve: {figure}", f"Kafka: {figure}"),
+                 ("varve\nwith fsync", "Kafka\nwithout fsync"))
+
+
+PANELS = (
+    against_kafka("MB/s", "Throughput, MB/s (higher is better)"),
+    against_kafka("CPU s/GB", "Broker CPU, seconds per GB"),
+    against_kafka("15 MB/s p99 ms", "p99 at 15 MB/s, ms"),
+    against_kafka("100 records/s p50 ms", "p50 at 100 records/s, ms"),
+    against_kafka("device bytes per byte and replica", "Device bytes per record byte and replica"),
+    against_kafka("peak resident MiB", "Peak memory per broker, MiB"),
+    against_kafka("transactions/s", "Transactions per second (higher is better)"),
+    Panel("small-records", "Cores for 2,000 records/s over 1,000 partitions",
+          ("1,000 partitions: broker cores", "baseline, 1,000 partitions: broker cores"), ("varve", "earlier build")),
+    Panel("cold", "A writer's p99 on one broker, ms", ("beside it p99 ms", "alone p99 ms"),
+          ("beside a reader\nthat catches up", "alone")),
+    Panel("compaction", "Compaction on one broker, MB/s (higher is better)", ("compacted MB/s", "produce MB/s"),
+          ("compacted", "produced")),
+)
+
+
+def read_rows(path: Path) -> dict[str, Figures]:
+    """The medians of each row."""
+    try:
+        return {row["row"]: {name: float(value) for name, value in row["median"].items()}
+                for row in json.loads(path.read_bytes())["figures"]}
+    except (AttributeError, KeyError, TypeError, ValueError) as error:
+        sys.exit(f"benchmark_chart: {path} is not the output of scripts/benchmark -o json: {error!r}")
+
+
+def draw(panels: list[Panel], rows: dict[str, Figures], path: Path) -> None:
+    """The same figures give the same file."""
     import matplotlib
     from matplotlib.figure import Figure
 
+    lines = (len(panels) + 1) // 2
     with matplotlib.rc_context({"svg.fonttype": "none", "svg.hashsalt": "varve", "font.size": 9}):
-        chart = Figure(figsize=(8.4, 4.6), layout="constrained")
-        chart.suptitle("Three brokers, 1 KiB records, replication factor 3, acks=all")
-        for axes, (name, title, more_is_better) in zip(chart.subplots(3, 2).flat, PANELS, strict=True):
-            values = [figures[f"{system}: {name}"] for system, _, _ in SYSTEMS]
-            bars = axes.barh([label for _, label, _ in SYSTEMS], values, color=[colour for _, _, colour in SYSTEMS])
+        chart = Figure(figsize=(9.6, 0.5 + 1.2 * lines), layout="constrained")
+        chart.suptitle("1 KiB records. Unless noted: three brokers, three replicas, acks=all, and lower is better")
+        for number, panel in enumerate(panels, 1):
+            axes = chart.add_subplot(lines, 2, number)
+            values = [rows[panel.row][figure] for figure in panel.figures]
+            bars = axes.barh(panel.labels, values, color=COLOURS)
             axes.bar_label(bars, [f"{value:,.0f}" if value >= 100 else f"{value:.3g}" for value in values], padding=3)
-            axes.set_title(f"{title} ({'higher' if more_is_better else 'lower'} is better)", loc="left", fontsize=9)
-            axes.set(xlim=(0, 1.2 * max(values)), xticks=[])
+            axes.set_title(panel.title, loc="left", fontsize=9)
+            axes.set(xlim=(0, 1.2 * max(values) or 1), xticks=[])
             axes.invert_yaxis()
             axes.spines[["top", "right", "bottom"]].set_visible(False)
         chart.savefig(path, format="svg", metadata={"Date": None, "Creator": None})
@@ -42,18 +81,20 @@ def draw_comparison(figures: dict[str, float], path: Path) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("result", type=Path, help="the JSON output of scripts/benchmark")
+    parser.add_argument("results", type=Path, nargs="+", help="the JSON output of scripts/benchmark")
     parser.add_argument("chart", type=Path, help="the SVG file to write")
     options = parser.parse_args()
+    if options.chart.suffix.lower() != ".svg":
+        parser.error(f"the last argument is the chart to write, and {options.chart} does not end in .svg")
     try:
-        rows = {row["row"]: row["median"] for row in json.loads(options.result.read_bytes())["figures"]}
-        draw_comparison(rows["versus-kafka"], options.chart)
+        rows = {name: figures for path in options.results for name, figures in read_rows(path).items()}
+        panels = [panel for panel in PANELS if rows.get(panel.row, {}).keys() >= set(panel.figures)]
+        if not panels:
+            sys.exit("benchmark_chart: there is nothing to draw; it takes the rows versus-kafka, cold, compaction, "
+                     "and small-records with BENCHMARK_BASELINE")
+        draw(panels, rows, options.chart)
     except ModuleNotFoundError as error:
         sys.exit(f"benchmark_chart: {error}; install python3-matplotlib")
-    except KeyError as error:
-        sys.exit(f"benchmark_chart: {options.result} lacks {error}; run scripts/benchmark -o json versus-kafka")
-    except (ValueError, TypeError) as error:
-        sys.exit(f"benchmark_chart: {options.result} is not the JSON output of scripts/benchmark: {error}")
     except OSError as error:
         sys.exit(f"benchmark_chart: {error}")
 

@@ -89,7 +89,8 @@ def compaction(bench):
         with ThreadPoolExecutor() as pool:
             probe = pool.submit(bench.perf, broker, *paced, "--duration", "5s")
             # The gauge of waiting bytes may read zero before the pass has begun.
-            while broker.metric("varve_compacted_records_total") == 0 or broker.metric("varve_compaction_waiting_bytes"):
+            while (broker.metric("varve_compacted_records_total") == 0
+                   or broker.metric("varve_compaction_waiting_bytes") > 0):
                 if time.monotonic() - started > RUN_SECONDS:
                     raise BenchmarkError(f"compaction did not finish within {RUN_SECONDS} s; see {broker.log}")
                 time.sleep(0.1)
