@@ -66,6 +66,9 @@ varve_script_test(demo_test LABELS process TIMEOUT 120 COMMAND python3
 varve_script_test(cluster_repair_test LABELS process TIMEOUT 300 COMMAND python3
   ${CMAKE_CURRENT_SOURCE_DIR}/cluster_repair_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   ${CMAKE_BINARY_DIR}/tmp/cluster_repair)
+varve_script_test(bulk_load_test LABELS process TIMEOUT 300 COMMAND python3 -B
+  ${CMAKE_CURRENT_SOURCE_DIR}/bulk_load_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
+  ${CMAKE_BINARY_DIR}/tmp/bulk_load)
 varve_script_test(storm_test LABELS process TIMEOUT 1800 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/storm_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   $<TARGET_FILE:varve-history-record> $<TARGET_FILE:varve-history-check> ${CMAKE_BINARY_DIR}/tmp/storm)

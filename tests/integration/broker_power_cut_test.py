@@ -34,9 +34,10 @@ CUTS_TO_FIND_DEFECT = 5
 READY_SECONDS = 30
 PARTITIONS = 4
 RECORD_BYTES = 200
-# Small enough that files are rolled, synced and used again between two cuts.
+# Small enough that files are rolled, synced and used again between two cuts, and that a batch of two or more
+# records gets a reference while a single record goes through the journal.
 SETTINGS = ("--journal.file_bytes=4MiB", "--storage.sync_interval=300ms", "--storage.reserve_bytes=1MiB",
-            "--storage.dirty_budget_bytes=32MiB")
+            "--storage.dirty_budget_bytes=32MiB", "--storage.reference_bytes=500")
 
 
 class Broker:
