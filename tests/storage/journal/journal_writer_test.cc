@@ -304,6 +304,7 @@ TEST(JournalWriter, SubmitAndFileNumbersFromManyThreads) {
         Journal::Begin(host.disk, "journal", TestIdentity(), {}, {}, *thread, RealClock());
     ASSERT_TRUE(journal.ok()) << journal.status();
     std::vector<std::thread> threads;
+    threads.reserve(4);
     std::array<std::vector<FileNumber>, 4> numbers;
     for (uint64_t t = 0; t < 4; ++t) {
       threads.emplace_back([&, t] {

@@ -52,8 +52,8 @@ TEST(RecoveryTable, EveryCombinationMatchesExactlyOneRowAndEveryRowIsMatched) {
   EXPECT_EQ(WalkProduct<JournalFileObservation>(&used), 5u * 5 * 3 * 2);
   EXPECT_EQ(WalkProduct<JournalObservation>(&used), 3u * 6);
   EXPECT_EQ(WalkProduct<CommitObservation>(&used), 9u * 2 * 4 * 2 * 3);
-  EXPECT_EQ(WalkProduct<RedoObservation>(&used), 4u * 4 * 2 * 2);
-  EXPECT_EQ(WalkProduct<SegmentObservation>(&used), 8u * 2 * 2);
+  EXPECT_EQ(WalkProduct<RedoObservation>(&used), 4u * 4 * 3 * 2);
+  EXPECT_EQ(WalkProduct<SegmentObservation>(&used), 9u * 2 * 2);
   EXPECT_EQ(WalkProduct<NameObservation>(&used), 6u * 2 * 2);
   EXPECT_EQ(WalkProduct<IndexObservation>(&used), 4u);
   EXPECT_EQ(WalkProduct<StateObservation>(&used), 4u);
