@@ -1,5 +1,14 @@
 # The libraries of the broker, the command line and the tests. Debian 12's versions and current ones both work.
 include(VarveClientDependencies)
+# A precompiled header is used only by files that have the same macros as the header had.
+get_target_property(protobuf_macros protobuf::libprotobuf INTERFACE_COMPILE_DEFINITIONS)
+if(protobuf_macros)
+  add_compile_definitions(${protobuf_macros})
+endif()
+# Current Abseil deprecates the only constructor of MutexLock that Debian 12's has.
+if(absl_VERSION VERSION_GREATER_EQUAL 20250814)
+  add_compile_options(-Wno-deprecated-declarations)
+endif()
 find_package(httplib CONFIG QUIET)
 if(NOT httplib_FOUND)
   # With its flags: the header's classes have another layout without the macros that the library has.
