@@ -151,7 +151,7 @@ def three_brokers_form_a_secure_cluster(test):
 def brokers_spread_over_zones_and_know_their_rack(test):
     zones = {int(name[-1]): NODES[pod.spec["nodeName"]] for name, pod in test.pods.items()}
     assert len(set(zones.values())) == 3, zones
-    brokers = json.loads(varve(test, "broker", "list", "-o", "json"))
+    brokers = json.loads(varve(test, "cluster", "describe", "-o", "json"))["brokers"]
     assert {broker["node"]: broker["rack"] for broker in brokers} == zones
 
 

@@ -72,10 +72,11 @@ def upgrade_and_removal_keep_the_data(root):
     assert root.shell("systemctl is-enabled varved") == "enabled\n"
     assert "level: warn" in (root / "/etc/varve/varved.yaml").read_text()
     assert data_of(root) == before
-    for verb in ("remove", "purge"):
-        root.apt(f"{verb} varve-server varve-cli libvarve0")
+    for command, keeps_settings in (("remove varve-server varve-cli libvarve0", True), ("purge varve-server", False)):
+        root.apt(command)
         assert not (root / "/usr/bin/varved").exists()
-        assert data_of(root) == before, verb
+        assert (root / "/etc/varve/varved.yaml").exists() == keeps_settings
+        assert data_of(root) == before, command
     root.apt("install " + PROGRAMS.format("second"))
     assert with_broker(root, "varve consume kept -e") == "record\n"
 

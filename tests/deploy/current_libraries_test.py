@@ -2,7 +2,7 @@
 
 import os
 
-from support.cases import BUILD, SOURCE, conda_environment, run, run_cases
+from support.cases import BUILD, SOURCE, attempt, conda_environment, run, run_cases
 
 HOURS = 3600
 # It stays, so that a second run compiles only what has changed.
@@ -27,7 +27,9 @@ def the_libraries_come_from_the_environment(build):
 
 def everything_builds_and_the_unit_tests_pass(build):
     jobs = len(os.sched_getaffinity(0))
-    run(*build[1], "cmake", "--build", DIRECTORY, "--parallel", jobs, timeout=3 * HOURS)
+    built = attempt(*build[1], "cmake", "--build", DIRECTORY, "--parallel", jobs, "--", "-k", "0", timeout=3 * HOURS)
+    errors = dict.fromkeys(line for line in built.stdout.splitlines() if "error: " in line or line.startswith("FAILED"))
+    assert built.returncode == 0, "\n".join(errors) + built.stderr
     print(run("ctest", "--test-dir", DIRECTORY, "--label-regex", "^unit$", "--label-exclude", "^slow$",
               "--parallel", jobs, "--output-on-failure", "--no-tests=error",
               timeout=HOURS)[-400:])

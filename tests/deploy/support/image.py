@@ -50,7 +50,13 @@ class Image:
         return cls(work, {"packages": make_packages(work / "packages", "--only", "deb")})
 
     def place(self, path):
-        return self.directory / Path(self.settings["WORKDIR"], path).relative_to("/")
+        """Returns where a path of the image is on this machine. Absolute links, such as /var/run, stay inside."""
+        place = self.directory
+        for name in Path(self.settings["WORKDIR"], path).parts[1:]:
+            place /= name
+            if place.is_symlink() and place.readlink().is_absolute():
+                place = self.place(place.readlink())
+        return place
 
     def files_of(self, stage):
         """Returns the directory of a stage, or for None the build context."""
