@@ -9,10 +9,12 @@ const systemDark = matchMedia('(prefers-color-scheme: dark)');
 const listeners = new Set<() => void>();
 let chosen = withStorage(() => localStorage.getItem(STORAGE_KEY));
 
-const current = (): Theme => (chosen === 'dark' || (chosen !== 'light' && systemDark.matches) ? 'dark' : 'light');
+// Only apply() reads `matches`: Chromium sends no event for a change that a script has seen already.
+let current: Theme = 'light';
 
 function apply() {
-  document.documentElement.dataset.theme = current();
+  current = chosen === 'dark' || (chosen !== 'light' && systemDark.matches) ? 'dark' : 'light';
+  document.documentElement.dataset.theme = current;
   listeners.forEach((listener) => listener());
 }
 
@@ -27,7 +29,7 @@ function subscribe(listener: () => void) {
   return () => void listeners.delete(listener);
 }
 
-export const useTheme = () => useSyncExternalStore(subscribe, current);
+export const useTheme = () => useSyncExternalStore(subscribe, () => current);
 
 systemDark.addEventListener('change', apply);
 apply();
