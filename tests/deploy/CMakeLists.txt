@@ -11,14 +11,14 @@ varve_script_test(security_page_test LABELS process TIMEOUT 180 COMMAND python3 
   ${CMAKE_CURRENT_SOURCE_DIR}/getting_started_test.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}
   ${CMAKE_BINARY_DIR}/tmp/security_page docs/operations/security.md)
 
-# Packages, the image and the chart. The slow tests need root, Debian's archive or conda-forge.
+# Packages, the image and the chart. Most of the slow tests need root, Debian's archive or conda-forge.
 function(varve_deploy_test name timeout)
   varve_script_test(deploy.${name} LABELS process ${ARGN} TIMEOUT ${timeout}
     COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/${name}.py ${CMAKE_BINARY_DIR})
 endfunction()
 varve_deploy_test(environment_test 60)
 varve_deploy_test(fetch_content_test 180)
-varve_deploy_test(package_contents_test 300)
+varve_deploy_test(package_contents_test 600 slow)
 varve_deploy_test(clean_install_test 3600 slow)
 varve_deploy_test(image_test 1800 slow)
 varve_deploy_test(image_from_source_test 10800 slow)

@@ -43,7 +43,8 @@ def empty_cluster(work):
                 "status": {"capacity": {"cpu": "8", "memory": "16Gi", "pods": "10"}}})
             api.call("POST", "/api/v1/persistentvolumes", {
                 "metadata": {"name": "volume-" + name},
-                "spec": {"capacity": {"storage": "100Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": "/x"}}})
+                "spec": {"capacity": {"storage": "100Gi"}, "accessModes": ["ReadWriteOnce"],
+                         "hostPath": {"path": "/x"}}})
         yield types.SimpleNamespace(work=work, api=api, kubelet=kubelet, pods=kubelet.pods)
 
 
@@ -72,7 +73,8 @@ def varve(test, *arguments, **options):
 
 def wait_for_healthy_cluster(test, brokers=3):
     test.kubelet.wait_for("ready pods", lambda: sum(pod.ready for pod in test.pods.values()) == brokers)
-    test.kubelet.wait_for("varve doctor", lambda: test.pods["varve-1"].broker.execute("varve", "doctor").returncode == 0)
+    test.kubelet.wait_for("varve doctor",
+                          lambda: test.pods["varve-1"].broker.execute("varve", "doctor").returncode == 0)
 
 
 def with_names(test, hosts, *command, **options):
@@ -116,7 +118,8 @@ def the_api_server_accepts_every_variant(test):
            "external.sourceRanges={192.0.2.0/24}", "external.annotations.a=b", "image.pullSecrets={registry}",
            "storage.className=fast", "nodeSelector.disk=ssd", "tolerations[0].operator=Exists", "podAnnotations.a=b",
            "priorityClassName=high", "updateStrategy=OnDelete")
-    items = render(test, *SECURE, "external.type=NodePort", "external.hosts={nodes.test}", "settings.max_connections=1000000")
+    items = render(test, *SECURE, "external.type=NodePort", "external.hosts={nodes.test}",
+                   "settings.max_connections=1000000")
     ports = {port["name"]: port["nodePort"] for port in items["Service", "other-varve-2"]["spec"]["ports"]}
     assert yaml.safe_load(items["ConfigMap", "other-varve"]["data"]["broker-2.yaml"]) == {
         "advertise": f"nodes.test:{ports['grpc']}", "kafka.advertise": f"nodes.test:{ports['kafka']}",
@@ -145,7 +148,8 @@ def three_brokers_form_a_secure_cluster(test):
     varve(test, "topic", "create", "orders", "--partitions=3", "--replication=3")
     varve(test, "produce", "orders", "first")
     kcat(test, test.kubelet.hosts, SERVICE, "-P", "-t", "orders", input="second\n")
-    assert first.broker.execute("env", "-u", "VARVE_USER", "-u", "VARVE_PASSWORD_FILE", "varve", "topic", "list").returncode
+    anonymous = first.broker.execute("env", "-u", "VARVE_USER", "-u", "VARVE_PASSWORD_FILE", "varve", "topic", "list")
+    assert anonymous.returncode != 0
 
 
 def brokers_spread_over_zones_and_know_their_rack(test):

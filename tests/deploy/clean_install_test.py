@@ -95,20 +95,22 @@ def find_package_finds_the_packages_and_the_tarball(root):
     for name in ("produce.cc", "test_cluster.cc"):
         shutil.copy(SOURCE / "client/examples" / name, root / "/project")
     for name, prefix in (("packages", "/usr"), ("tarball", MOVED_TARBALL)):
-        root.shell(f"cmake -S /project -B /{name}-build -G Ninja '-DCMAKE_PREFIX_PATH={prefix}'; ninja -C /{name}-build")
+        root.shell(f"cmake -S /project -B /{name}-build -G Ninja '-DCMAKE_PREFIX_PATH={prefix}'")
+        root.shell(f"ninja -C /{name}-build")
         assert f"varve_DIR:PATH={prefix}/lib" in (root / f"/{name}-build/CMakeCache.txt").read_text()
         root.shell(f"/{name}-build/test_cluster", user="nobody")
         check_producer(root, f"/{name}-build/produce", name)
 
 
 def fetch_content_needs_only_what_the_manual_names(root):
-    root.apt("purge libvarve-dev libvarve-testing-dev")
+    root.shell("dpkg --purge libvarve-testing-dev libvarve-dev")
     page = (SOURCE / "docs/operations/install.md").read_text().partition("### FetchContent")[2]
-    root.apt("install " + re.search(r"apt install ((?:.*\\\n)*.*)", page)[1])
+    root.apt(f"install {PROGRAMS.format('second')} " + re.search(r"apt install ((?:.*\\\n)*.*)", page)[1])
     assert not (root / "/usr/include/rocksdb").exists() and not (root / "/usr/bin/python3").exists()
     commit_source(root / "/varve.git")
     shutil.copytree(SOURCE / "tests/deploy/fetch_project", root / "/fetching")
-    root.shell("cmake -S /fetching -B /fetching/build -G Ninja -DURL=file:///varve.git; ninja -C /fetching/build -j$(nproc)")
+    root.shell("cmake -S /fetching -B /fetching/build -G Ninja -DURL=file:///varve.git")
+    root.shell("ninja -C /fetching/build -j$(nproc)")
     assert "/fetching/build/_deps/varve-build/client/libvarve.so" in root.shell("ldd /fetching/build/produce")
     check_producer(root, "/fetching/build/produce", "fetched")
 

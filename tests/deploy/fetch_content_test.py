@@ -19,7 +19,7 @@ def the_parent_keeps_its_build_type_and_flags(build):
     commands = json.loads((build / "compile_commands.json").read_text())
     command = next(entry["command"] for entry in commands if entry["file"].endswith("examples/produce.cc"))
     flags = [word for word in command.split() if word.startswith("-") and not word.startswith("-I")]
-    assert flags == ["-Wall", "-Wextra", "-Wconversion", "-Werror", "-std=gnu++20", "-o", "-c"], command
+    assert flags == ["-Wall", "-Wconversion", "-Wpedantic", "-Werror", "-std=gnu++20", "-o", "-c"], command
 
 
 def only_the_client_is_built(build):

@@ -125,8 +125,8 @@ def prometheus_of(test, service):
 
 
 def brokers_that_prometheus_sees():
-    query = urllib.parse.quote('up{job="varve"} == 1')
-    with contextlib.suppress(OSError), urllib.request.urlopen(f"http://127.0.0.1:9090/api/v1/query?query={query}") as page:
+    url = "http://127.0.0.1:9090/api/v1/query?query=" + urllib.parse.quote('up{job="varve"} == 1')
+    with contextlib.suppress(OSError), urllib.request.urlopen(url) as page:
         return len(json.load(page)["data"]["result"])
 
 

@@ -1,7 +1,7 @@
 # A project that gets the client with FetchContent. URL names varve's git repository.
 cmake_minimum_required(VERSION 3.25)
 project(fetches_varve LANGUAGES CXX)
-add_compile_options(-Wall -Wextra -Wconversion -Werror)
+add_compile_options(-Wall -Wconversion -Wpedantic -Werror)
 
 include(FetchContent)
 FetchContent_Declare(varve GIT_REPOSITORY ${URL} GIT_TAG main)

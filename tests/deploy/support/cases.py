@@ -29,7 +29,8 @@ def attempt(*command, timeout=600, **options):
 def run(*command, **options):
     """Returns the standard output of a command, which must succeed."""
     done = attempt(*command, **options)
-    assert done.returncode == 0, f"{done.args} ended with {done.returncode}:\n{done.stdout[-4000:]}{done.stderr[-4000:]}"
+    output = done.stdout[-4000:] + done.stderr[-4000:]
+    assert done.returncode == 0, f"{done.args} ended with {done.returncode}:\n{output}"
     return done.stdout
 
 

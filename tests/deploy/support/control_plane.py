@@ -13,7 +13,8 @@ from .image import DIES_WITH_TEST
 
 ADDRESS = "10.78.0.1"
 BRIDGE = "pods"
-CONTROLLERS = ("statefulset", "serviceaccount", "root-ca-certificate-publisher", "persistentvolume-binder", "disruption")
+CONTROLLERS = ("statefulset", "serviceaccount", "root-ca-certificate-publisher", "persistentvolume-binder",
+               "disruption")
 
 
 class ControlPlane:
@@ -46,15 +47,18 @@ class ControlPlane:
                                                    cwd=self.work, stdout=log, stderr=log))
 
     def start_api_server(self):
-        (self.work / "tokens.csv").write_text(f"{self.token},test,1,system:masters\n")  # check-allow(vocabulary): a group
+        group = "system:masters"  # check-allow(vocabulary): the name of a group in Kubernetes
+        (self.work / "tokens.csv").write_text(f"{self.token},test,1,{group}\n")
         run("openssl", "ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", self.work / "accounts.key")
         self.start("etcd", "--data-dir=etcd", "--listen-client-urls=http://127.0.0.1:2379",
                    "--advertise-client-urls=http://127.0.0.1:2379")
         self.start("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--cert-dir=certificates",
                    f"--bind-address={ADDRESS}", f"--advertise-address={ADDRESS}", "--secure-port=443",
-                   "--token-auth-file=tokens.csv", "--authorization-mode=RBAC", "--service-cluster-ip-range=10.79.0.0/24",
+                   "--token-auth-file=tokens.csv", "--authorization-mode=RBAC",
+                   "--service-cluster-ip-range=10.79.0.0/24",
                    "--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file=accounts.key",
-                   "--service-account-signing-key-file=accounts.key", "--disable-admission-plugins=TaintNodesByCondition")
+                   "--service-account-signing-key-file=accounts.key",
+                   "--disable-admission-plugins=TaintNodesByCondition")
         self.kubeconfig.touch(0o600)
         self.kubeconfig.write_text(json.dumps({
             "apiVersion": "v1", "kind": "Config", "current-context": "test",

@@ -79,7 +79,8 @@ class Pod:
             return {name: base64.b64decode(text).decode() for name, text in data.items()}
         if "serviceAccountToken" in source:
             path = f"{self.kubelet.namespace}/serviceaccounts/{self.spec['serviceAccountName']}/token"
-            return {source["serviceAccountToken"]["path"]: self.kubelet.api.call("POST", path, {"spec": {}})["status"]["token"]}
+            token = self.kubelet.api.call("POST", path, {"spec": {}})["status"]["token"]
+            return {source["serviceAccountToken"]["path"]: token}
         if "projected" in source:
             return {name: text for part in source["projected"]["sources"] for name, text in self.files_of(part).items()}
         assert "emptyDir" in source, source
