@@ -58,7 +58,7 @@ int SelectHttp2(SSL* /*session*/, const unsigned char** chosen, unsigned char* c
   return SSL_TLSEXT_ERR_ALERT_FATAL;
 }
 
-// A direct connection between brokers offers its own protocol first; see server/asio/link_opening.h.
+// A direct connection between brokers offers its protocol first; see server/asio/link_opening.h.
 int SelectPeerProtocol(SSL* session, const unsigned char** chosen, unsigned char* chosen_size,
                        const unsigned char* offered, unsigned offered_size, void* argument) {
   const std::string_view list(reinterpret_cast<const char*>(offered), offered_size);
