@@ -4,11 +4,13 @@
 #include <iterator>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/queues/dead_letter.h"
 #include "server/queues/message.h"
+#include "server/service/batch_intake.h"
 
 namespace varve::server::queueing {
 namespace {
@@ -33,6 +35,21 @@ absl::StatusOr<routes::Targets> RouteDeadLetter(const routes::RouteTable& table,
   if (ReasonOf(targets.status()) != Reason::INVALID_MESSAGE) return targets;
   queues::EraseField(message->mutable_headers(), "CC");
   return routes::Route(table, *message);
+}
+
+// Removes the topics whose value.format refuses `body`, and returns the refusal. Otherwise the
+// letter would fail the batch that it shares with other messages, at every attempt.
+absl::Status RemoveRefusingTopics(const Catalogue& catalogue, std::string_view body,
+                                  std::vector<std::string>& topics) {
+  absl::Status refusal;
+  std::erase_if(topics, [&](const std::string& name) {
+    const TopicRef topic = catalogue.Find(name);
+    if (!topic || !ChecksValues(*topic)) return false;
+    const absl::Status why = CheckValueFor(*topic, body);
+    refusal.Update(why);
+    return !why.ok();
+  });
+  return refusal;
 }
 
 }  // namespace
@@ -73,10 +90,12 @@ void DeadLetterForwarder::Send(const HeldMessage& held, pb::QueueMessage message
   std::erase_if(targets->topics, [&reached](const std::string& topic) {
     return std::binary_search(reached->topics.begin(), reached->topics.end(), topic);
   });
+  absl::Status refusal = RemoveRefusingTopics(parts_.catalogue, message.body(), targets->topics);
   dispatcher_.Send({*std::move(publish), *std::move(targets), message.routing_key(), reached},
                    nullptr,
-                   [this, held, reached, done = std::move(done)](const absl::Status& error,
-                                                                 bool stored) mutable {
+                   [this, held, reached, error = std::move(refusal), done = std::move(done)](
+                       const absl::Status& sent, bool stored) mutable {
+                     error.Update(sent);
                      if (!error.ok() && stored) Remember(held, std::move(*reached));
                      done(error);
                    });

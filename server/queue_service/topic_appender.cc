@@ -36,10 +36,7 @@ void TopicAppender::Append(const TopicRef& topic, const std::string& key,
 
 void TopicAppender::Continue(Producer& producer) {
   producer.busy = !producer.waiting.empty();
-  if (!producer.busy) {
-    producer.max_messages = 0;
-    return;
-  }
+  if (!producer.busy) return;
   if (!parts_.catalogue.FindById(producer.topic->id))
     return Finish(producer, producer.waiting.size(), UnknownTopic(producer.topic->name));
   if (!producer.id || producer.next_sequence > kLastAppendSequence) return TakeId(producer);
@@ -82,7 +79,6 @@ void TopicAppender::SendBatch(Producer& producer) {
     // A compacted topic refuses a whole batch for one record without a key.
     if (next.has_key != producer.waiting.front().has_key) break;
     append.add_messages(next.publish->message());
-    if (append.messages_size() == producer.max_messages) break;
   }
   const int count = append.messages_size();
   calls_.Call(producer.topic->partitions[producer.partition].group, std::move(call),
@@ -91,11 +87,6 @@ void TopicAppender::SendBatch(Producer& producer) {
                 producer.next_sequence += count;
                 // The batch may have used its sequence numbers or not.
                 if (!status.ok()) producer.id.reset();
-                // Other publishers' messages must not fail with a malformed one.
-                if (ReasonOf(status) == Reason::INVALID_VALUE) {
-                  producer.max_messages = count / 2;
-                  if (count > 1) return Continue(producer);
-                }
                 const bool no_leader = ReasonOf(status) == Reason::DEADLINE_EXCEEDED;
                 Finish(producer, no_leader ? producer.waiting.size() : static_cast<size_t>(count),
                        status);

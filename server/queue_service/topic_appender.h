@@ -38,7 +38,6 @@ class TopicAppender {
     std::optional<int64_t> id;
     int32_t next_sequence = 0;
     std::deque<Waiting> waiting;
-    int max_messages = 0;  // of a batch, while a malformed value is being isolated; 0: any number
     bool busy = false;
     MonoTime used;
   };
