@@ -167,6 +167,15 @@ Result<std::vector<TopicDescription>> TopicsToAssign(const Client& client,
   return topics;
 }
 
+Status WithPatternAdvice(const std::string& name, const Status& status) {
+  if (status.reason() != "UNKNOWN_TOPIC" || name.find('*') == std::string::npos) return status;
+  return Status({.reason = "UNKNOWN_TOPIC",
+                 .message = std::string(status.message()),
+                 .advice = "A pattern needs --regex, as in: varve consume --regex 'orders.*'",
+                 .retryable = false,
+                 .outcome = RequestOutcome::kNotApplied});
+}
+
 // Absent for "all".
 Result<std::optional<uint32_t>> ParseOnlyPartition(const std::string& text) {
   if (text == "all") return std::optional<uint32_t>();
@@ -193,7 +202,7 @@ Result<std::vector<TopicDescription>> SelectTopics(Admin& admin, const ConsumeOp
   if (!options.regex) {
     for (const std::string& name : std::set(options.topics.begin(), options.topics.end())) {
       Result<TopicDescription> topic = admin.GetTopic(name);
-      if (!topic.ok()) return topic.status();
+      if (!topic.ok()) return WithPatternAdvice(name, topic.status());
       topics.push_back(std::move(*topic));
     }
     return topics;

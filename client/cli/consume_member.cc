@@ -92,6 +92,8 @@ class PrintedOffsets {
   void Add(const ReadRecord& record) {
     next_[{std::string(record.topic), record.partition}] = record.offset + 1;
   }
+  // For offsets without records, such as transaction markers.
+  void Advance(const PartitionOffset& position) { next_[position.partition] = position.offset; }
   void CommitWith(Consumer& consumer) {
     std::vector<PartitionOffset> offsets;
     offsets.reserve(next_.size());
@@ -147,6 +149,10 @@ CommandEnd ConsumeAsMember(const GlobalOptions& global, const ConsumeOptions& op
   // With --to, the consumer has returned records that were not printed.
   const bool whole =
       options.to.empty() && (printer.reached_end() || (end.error.ok() && printed.empty()));
+  if (!whole && printer.reached_end()) {
+    for (const PartitionOffset& at : consumer->assignment())
+      if (at.offset >= 0 && printer.IsWithinRange(at.partition, at.offset)) printed.Advance(at);
+  }
   const Status committed = whole ? CommitEnd(*consumer, TimeoutOf(global)) : Status();
   printed.CommitWith(*consumer);
   const Status closed = consumer->Close(TimeoutOf(global));

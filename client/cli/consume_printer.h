@@ -43,6 +43,10 @@ class ConsumePrinter {
   CommandEnd Run(const ConsumeSource& source);
 
   [[nodiscard]] bool reached_end() const { return reached_end_; }
+  // Whether --to lets all records below `offset` be printed.
+  [[nodiscard]] bool IsWithinRange(const TopicPartition& partition, int64_t offset) const {
+    return !stops_ || offset <= stops_->StopOf(partition);
+  }
   [[nodiscard]] std::string Summary() const;
 
  private:

@@ -33,6 +33,7 @@ def test_several_topics_and_patterns():
     assert consumed("-r", r"a\..*", "-e", "-g", "patterned") == both
     assert consumed("a.1", "a.2", "-e", "--from", "latest") == []
     assert '"missing"' in varve("consume", "a.1", "missing", code=3).err
+    assert "--regex" in varve("consume", "a.*", code=3).err
     assert "no topic matches" in varve("consume", "-r", "a", "-e", code=3).err
     assert "not a regular expression" in varve("consume", "-r", "*a", code=2).err
 
@@ -83,6 +84,12 @@ def test_a_group_commits_only_what_it_printed():
     fill("shared")
     assert consumed("shared", "-g", "stepwise", "--to", "2") == ["shared/0/0", "shared/0/1"]
     assert consumed("shared", "-g", "stepwise", "-e") == ["shared/0/2", "shared/0/3", "shared/0/4"]
+    assert consumed("shared", "-g", "stepwise", "--to", "2") == []
+    varve("produce", "shared", "aborted", "--transactional-id", "t", "--abort")
+    wait_for(lambda: json.loads(varve("partition", "describe", "shared", "0", "-o", "json").out)["last_stable_offset"] == 7,
+             "the abort marker")
+    assert consumed("shared", "-g", "stepwise", "--to", "end") == []
+    assert json.loads(varve("group", "lag", "stepwise", "-o", "json").out)[0]["committed"] == 7
 
 
 def test_reset_of_all_topics():
