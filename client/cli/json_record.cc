@@ -7,7 +7,9 @@
 
 #include "absl/strings/escaping.h"
 #include "client/cli/cli_error.h"
+#include "common/base/strings.h"
 #include "common/base/text.h"
+#include "common/value/value_format.h"
 
 namespace varve::cli {
 namespace {
@@ -85,7 +87,11 @@ Result<JsonRecord> ParseJsonRecord(std::string_view line) {
   // The library would take it for the end of the line, and drop what follows.
   if (line.find('\0') != std::string_view::npos) return BadJsonRecord("the line has a NUL byte");
   const nlohmann::json object = nlohmann::json::parse(line, nullptr, /*allow_exceptions=*/false);
-  if (!object.is_object()) return BadJsonRecord("the line is not a JSON object");
+  if (!object.is_object()) {
+    const absl::Status why = CheckValue(ValueFormat::kJson, line);
+    return BadJsonRecord(why.ok() ? "the line is not a JSON object"
+                                  : StrCat("the line is ", MessageOf(why)));
+  }
   JsonRecord record;
   std::optional<int64_t> partition, timestamp;
   for (const Status& status :

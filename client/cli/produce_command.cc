@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -100,6 +101,9 @@ class Sender {
     }
   }
 
+  // May be called from any thread.
+  [[nodiscard]] uint64_t submitted() const { return submitted_; }
+
  private:
   bool SendJson(std::string_view text, uint64_t line) {
     const Result<JsonRecord> parsed = ParseJsonRecord(text);
@@ -120,12 +124,13 @@ class Sender {
   }
 
   // The broker would refuse the whole batch, and could not name the line.
-  [[nodiscard]] Status CheckFormat(const ProducerRecord& record) const {
+  [[nodiscard]] Status CheckFormat(const ProducerRecord& record, uint64_t line) const {
     if (!format_ || !record.value) return Status();
     const absl::Status why = CheckValue(*format_, *record.value);
     if (why.ok()) return Status();
     return Status({.reason = "INVALID_VALUE",
-                   .message = StrCat("the value is ", MessageOf(why)),
+                   .message = StrCat(line > 0 ? "the value" : StrCat("value ", submitted()), " is ",
+                                     MessageOf(why)),
                    .advice = "Send values in the format that the topic's value.format names.",
                    .retryable = false,
                    .outcome = RequestOutcome::kNotApplied});
@@ -134,7 +139,8 @@ class Sender {
   bool Submit(ProducerRecord record, uint64_t line) {
     record.topic = options_.topic;
     if (options_.tombstones && record.value == "") record.value = std::nullopt;
-    if (const Status status = CheckFormat(record); !status.ok()) {
+    ++submitted_;
+    if (const Status status = CheckFormat(record, line); !status.ok()) {
       ledger_.AddRefused(status, line);
       return false;
     }
@@ -156,6 +162,7 @@ class Sender {
   const std::optional<ValueFormat> format_;
   const SendRecord send_;
   DeliveryLedger& ledger_;
+  std::atomic<uint64_t> submitted_ = 0;
 };
 
 Status SendInput(const ProduceOptions& options, bool quiet, const DeliveryLedger& ledger,
@@ -171,13 +178,15 @@ Status SendInput(const ProduceOptions& options, bool quiet, const DeliveryLedger
   Result<InputFile> input = InputFile::Open(options.file);
   if (!input.ok()) return input.status();
   RecordSource source(*cut, [&](char* buffer, size_t size) { return input->Read(buffer, size); });
-  const Progress progress(!quiet && !input->is_terminal(), "delivered",
-                          [&ledger, &input, total = static_cast<double>(input->BytesLeft())] {
-                            ProgressSample sample = ledger.Delivered();
-                            if (total > 0)
-                              sample.done = 1 - static_cast<double>(input->BytesLeft()) / total;
-                            return sample;
-                          });
+  const auto sample = [&, total = static_cast<double>(input->BytesLeft())] {
+    ProgressSample now = ledger.Delivered();
+    // Records that were read may still wait in the producer's buffer.
+    const double delivered = static_cast<double>(now.records) /
+                             static_cast<double>(std::max<uint64_t>(1, sender.submitted()));
+    if (total > 0) now.done = delivered * (1 - static_cast<double>(input->BytesLeft()) / total);
+    return now;
+  };
+  const Progress progress(!quiet && !input->is_terminal(), "delivered", sample);
   sender.SendAll(source);
   return Status();
 }

@@ -149,7 +149,8 @@ TEST(RecordFiles, OtherEncodingsAreRefusedBeforeAnyRecord) {
 TEST(RecordFiles, AJsonLineThatIsNoRecordSaysWhy) {
   const std::pair<std::string, const char*> cases[] = {
       {"[1]", "not a JSON object"},
-      {std::string(100'000, '['), "not a JSON object"},
+      {std::string(100'000, '['), "not valid JSON"},
+      {R"({"value":"x"},)", "not valid JSON: unexpected ',' at byte 13"},
       {R"({"vaule":"x"})", R"(unknown field "vaule")"},
       {R"({"key":"k"})", R"(has no "value")"},
       {R"({"value":1})", "must be a string or null"},

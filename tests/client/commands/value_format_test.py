@@ -1,4 +1,5 @@
 """The topic setting value.format on every listener, and `varve consume --decode`."""
+import itertools
 import json
 
 from command_cluster import cluster, main, on_terminal, produce_bytes, records, varve, wait_for
@@ -67,6 +68,7 @@ def test_the_command_line_names_the_line():
     create("lines", "json")
     failed = varve("produce", "lines", stdin=b'{"n":1}\n{"n":2}\n{n:3}\n{"n":4}\n', code=8)
     assert "line 3: the value is not valid JSON" in failed.err, failed.err
+    assert "value 1 is not valid JSON" in varve("produce", "lines", "{", code=2).err
     varve("produce", "lines", "-k", "gone", "--tombstones", "")
     assert [record["value"] for record in records("lines")] == ['{"n":1}', '{"n":2}', None]
 
@@ -95,17 +97,24 @@ def test_amqp_closes_the_channel_with_the_cause():
     assert [record["value"] for record in records("amqp")] == ["1"]
 
 
-def test_a_malformed_dead_letter_does_not_fail_its_batch():
+def test_malformed_dead_letters_wait_and_let_the_others_pass():
     create("dead", "json")
-    bodies = ["{" if number in (3, 11) else str(number) for number in range(20)]
+    # A partition forwards 256 dead letters at once.
+    bodies = ["1", *["{"] * 300, "2"]
     with cluster().connect() as connection:
         channel = connection.channel()
-        channel.queue_declare("dying", arguments={"x-dead-letter-exchange": "varve.topic.dead"})
+        channel.exchange_declare("letters", "fanout")
+        channel.exchange_bind("varve.topic.dead", "letters")
+        channel.queue_declare("copies")
+        channel.queue_bind("copies", "letters")
+        channel.queue_declare("dying", arguments={"x-dead-letter-exchange": "letters"})
         varve("queue", "send", "dying", *bodies)
-        tags = [channel.basic_get("dying")[0].delivery_tag for _ in bodies]
-        channel.basic_nack(tags[-1], multiple=True, requeue=False)
-        wait_for(lambda: len(records("dead")) >= 18, "the well-formed dead letters", 20)
-    assert [record["value"] for record in records("dead")] == [body for body in bodies if body != "{"]
+        *_, (last, _, _) = itertools.islice(channel.consume("dying"), len(bodies))
+        channel.basic_nack(last.delivery_tag, multiple=True, requeue=False)
+        wait_for(lambda: [record["value"] for record in records("dead")] == ["1", "2"], "the well-formed dead letters")
+        varve("topic", "alter", "dead", "--unset", "value.format")
+        wait_for(lambda: len(records("dead")) == len(bodies), "the malformed dead letters")
+        assert channel.queue_declare("copies", passive=True).method.message_count == len(bodies)
 
 
 def test_decode():
