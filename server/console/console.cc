@@ -89,8 +89,9 @@ class ConsoleImpl final : public Console {
         target_(options_.files, options_.data_dir) {}
 
   RawService& peer_service() override { return target_.peer_service(); }
-  void Attach(Broker& broker, LocalCalls& calls, const CertificateStore* tls) override {
-    router_.Attach(broker, tls);
+  void Attach(Broker& broker, LocalCalls& calls, const CertificateStore* tls,
+              std::string address) override {
+    router_.Attach(broker, tls, std::move(address));
     target_.Attach(broker, calls);
   }
   void Stop() override {

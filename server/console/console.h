@@ -34,8 +34,9 @@ class Console : public HttpApplication {
   // Answers the calls of other brokers' consoles on the peer port.
   virtual RawService& peer_service() = 0;
   // The API answers STARTING before this. The arguments must live until Stop has returned and the
-  // HTTP server has ended. `tls` may be null.
-  virtual void Attach(Broker& broker, LocalCalls& calls, const CertificateStore* tls) = 0;
+  // HTTP server has ended. `tls` may be null. `address` is that of this broker's gRPC port.
+  virtual void Attach(Broker& broker, LocalCalls& calls, const CertificateStore* tls,
+                      std::string address) = 0;
   // Refuses further calls, and makes the HTTP server's threads give up those under way.
   virtual void Stop() = 0;
 };

@@ -67,7 +67,10 @@ absl::StatusOr<std::vector<NodeId>> ListNodes(ConsoleRouter& router, const Reque
       router.Call(NodeId(), RowOf(Rpc::kGetCluster).method, "", caller, kReportTimeout), cluster));
   std::vector<NodeId> nodes;
   nodes.reserve(static_cast<size_t>(cluster->brokers_size()));
-  for (const varve::v1::Broker& broker : cluster->brokers()) nodes.emplace_back(broker.node());
+  for (varve::v1::Broker& broker : *cluster->mutable_brokers()) {
+    nodes.emplace_back(broker.node());
+    if (broker.node() == cluster->answering_node()) broker.set_address(router.own_address());
+  }
   return nodes;
 }
 

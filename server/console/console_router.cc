@@ -33,10 +33,16 @@ struct ConsoleRouter::Pending {
   varve::internal::v1::ConsoleReply reply;
 };
 
-void ConsoleRouter::Attach(Broker& broker, const CertificateStore* tls) {
+void ConsoleRouter::Attach(Broker& broker, const CertificateStore* tls, std::string address) {
   const std::lock_guard lock(mutex_);
   tls_ = tls;
+  own_address_ = std::move(address);
   broker_.store(&broker);
+}
+
+std::string ConsoleRouter::own_address() {
+  const std::lock_guard lock(mutex_);
+  return own_address_;
 }
 
 std::vector<ConsoleRouter::Answer> ConsoleRouter::CallEach(const std::vector<NodeId>& nodes,

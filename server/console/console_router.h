@@ -28,7 +28,9 @@ class ConsoleRouter {
   // `target` must outlive this object.
   explicit ConsoleRouter(ConsoleTarget& target) : target_(target) {}
   // Calls fail with STARTING before this. The arguments must outlive every call; `tls` may be null.
-  void Attach(Broker& broker, const CertificateStore* tls);
+  void Attach(Broker& broker, const CertificateStore* tls, std::string address);
+  // Of this broker's gRPC port. GetCluster omits it unless it is advertised.
+  std::string own_address();
   // Ends the calls under way soon, and every later one.
   void Stop() { stopped_.store(true); }
 
@@ -53,8 +55,9 @@ class ConsoleRouter {
   ConsoleTarget& target_;
   std::atomic<Broker*> broker_{nullptr};
   std::atomic<bool> stopped_{false};
-  std::mutex mutex_;  // guards the two below
+  std::mutex mutex_;  // guards the three below
   const CertificateStore* tls_ = nullptr;
+  std::string own_address_;
   std::map<NodeId, std::pair<std::string, std::shared_ptr<grpc::Channel>>> channels_;
 };
 

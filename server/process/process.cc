@@ -318,7 +318,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
                                 .queues = broker_->services().queues},
                                broker_->service(), broker_->groups(), broker_->transactions(),
                                broker_->gate(), broker_->workers(), RealClock(), *timers_));
-  console_->Attach(*broker_, grpc_->local_calls(), tls_.get());
+  console_->Attach(*broker_, grpc_->local_calls(), tls_.get(), ClientAddress());
   VARVE_RETURN_IF_ERROR(OpenKafka());
   VARVE_RETURN_IF_ERROR(OpenAmqp());
   SetAddresses();
