@@ -15,6 +15,8 @@ interface Props {
   show: (value: number) => string;
   /** The top of the axis, at least. */
   top?: number;
+  /** The values are bytes, so the axis has steps of a power of two. */
+  bytes?: boolean;
 }
 
 type LineChart = Chart<'line', Point[]>;
@@ -24,7 +26,19 @@ const SHORTEST_SPAN_MS = 60_000;
 const LONGEST_STEP_MS = 20_000;
 const clock = (ms: number | string) => time(ms).slice(11);
 
-function draw(chart: LineChart, { lines, show, top = 1 }: Props) {
+/** A few round times between the two. */
+function timeTicks(from: number, to: number) {
+  const step = [15_000, 30_000, 60_000, 120_000].find((each) => to - from <= 5 * each) ?? 300_000;
+  const first = Math.ceil(from / step) * step;
+  return Array.from({ length: Math.floor((to - first) / step) + 1 }, (_, i) => ({ value: first + i * step }));
+}
+
+function binaryStep(lines: Props['lines'], top: number): number {
+  const highest = Math.max(top, ...lines.flatMap(([, name]) => pointsOf(name).map(({ y }) => y || 0)));
+  return 2 ** Math.ceil(Math.log2(highest / 4));
+}
+
+function draw(chart: LineChart, { lines, show, top = 1, bytes }: Props) {
   const style = getComputedStyle(document.documentElement);
   const colour = (name: string) => style.getPropertyValue(name).trim();
   const now = Date.now();
@@ -44,9 +58,9 @@ function draw(chart: LineChart, { lines, show, top = 1 }: Props) {
     interaction: { mode: 'nearest', axis: 'x', intersect: false },
     scales: {
       x: { type: 'linear', min: oldest, max: now, grid: { display: false, borderColor: colour('--border') },
-        ticks: { ...ticks, includeBounds: false, callback: clock } },
+        afterBuildTicks: (axis) => void (axis.ticks = timeTicks(oldest, now)), ticks: { ...ticks, callback: clock } },
       y: { type: 'linear', min: 0, suggestedMax: top, grid: { color: colour('--border'), drawBorder: false },
-        ticks: { ...ticks, callback: (value) => show(Number(value)) } },
+        ticks: { ...ticks, stepSize: bytes ? binaryStep(lines, top) : undefined, callback: (value) => show(Number(value)) } },
     },
     plugins: {
       tooltip: {

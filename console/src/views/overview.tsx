@@ -30,9 +30,10 @@ function Cause({ finding }: { finding: Finding }) {
   );
 }
 
-/** The findings with one code, which share their advice. */
+/** The findings with one code, which share their advice. Those about internal topics come last. */
 function FindingGroup({ findings }: { findings: Finding[] }) {
-  const causes = findings.map((finding, i) => <Cause key={i} finding={finding} />);
+  const internal = (finding: Finding) => Number(finding.topic.startsWith('@'));
+  const causes = [...findings].sort((a, b) => internal(a) - internal(b)).map((finding, i) => <Cause key={i} finding={finding} />);
   const first = findings[0];
   if (!first) return null;
   return (
@@ -105,7 +106,7 @@ function BrokerTable({ health }: { health: Health }) {
     numberColumn('Uptime', (broker) => told(broker)?.uptimeMs, duration),
   ];
   const empty = <Empty title="No broker is known yet">This broker is still joining its cluster.</Empty>;
-  return <Table label="brokers" rows={cluster.brokers} columns={columns} rowKey={(broker) => broker.node} empty={empty} />;
+  return <Table label="brokers" rows={cluster.brokers} columns={columns} rowKey={(broker) => broker.node} sortedBy="Node" empty={empty} />;
 }
 
 export function OverviewPage({ health }: { health: Polled<Health> }) {
@@ -117,7 +118,7 @@ export function OverviewPage({ health }: { health: Polled<Health> }) {
             <HealthCard polled={health} health={data} />
             <div className="columns">
               <LiveChart title="Records per second" lines={[['In', 'recordsIn'], ['Out', 'recordsOut']]} show={compact} top={10} />
-              <LiveChart title="Throughput" lines={[['In', 'bytesIn'], ['Out', 'bytesOut']]} show={(rate) => `${size(rate)}/s`} top={800} />
+              <LiveChart title="Throughput" lines={[['In', 'bytesIn'], ['Out', 'bytesOut']]} show={(rate) => `${size(rate)}/s`} top={1024} bytes />
               <LiveChart title="Produce latency" lines={[['p50', 'p50'], ['p99', 'p99']]} show={duration} />
               <LiveChart title="Disk used" lines={data.cluster.brokers.map(({ node }) => [`Node ${node}`, `disk ${node}`])} show={percent} top={100} />
             </div>

@@ -14,7 +14,7 @@ import { Peek, tableText, valueText } from './queue_messages';
 
 function Traits({ queue }: { queue: Queue }) {
   const traits = [queue.exclusive && 'exclusive', queue.autoDelete && 'auto-delete',
-    queue.arguments['x-dead-letter-exchange'] && 'dead-letters', queue.arguments['x-max-priority'] && 'priorities'];
+    queue.arguments['x-dead-letter-exchange'] && 'sends dead letters', queue.arguments['x-max-priority'] && 'priorities'];
   return <span className="badges">{traits.map((trait) => trait && <Badge key={trait}>{trait}</Badge>)}</span>;
 }
 

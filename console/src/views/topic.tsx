@@ -23,7 +23,7 @@ function Replicas({ partition, status }: { partition: Partition; status?: Partit
       {partition.replicaNodes.map((node) => {
         const replica = status?.replicas.find((each) => each.node === node);
         if (!replica || replica.inSync) return <Badge key={node} tone={replica ? 'good' : 'neutral'}>{node}</Badge>;
-        return <Badge key={node} tone={replica.live ? 'warning' : 'critical'}>{node} {replica.live ? 'behind' : 'down'}</Badge>;
+        return <Badge key={node} tone={replica.live ? 'warning' : 'critical'}>node {node} {replica.live ? 'behind' : 'down'}</Badge>;
       })}
     </span>
   );
@@ -107,7 +107,8 @@ function Settings({ topic }: { topic: MeasuredTopic }) {
   );
   const columns: Column<TopicSetting>[] = [
     { title: 'Setting', cell: (setting) => <code>{setting.name}</code> },
-    { title: 'Value', cell: (setting) => <><code>{setting.value}</code> <span className="muted">{meaning(setting)}</span></> },
+    { title: 'Value', cell: (setting) => <code>{setting.value}</code> },
+    { title: 'Meaning', cell: (setting) => <span className="muted">{meaning(setting)}</span> },
     { title: 'Source', cell: (setting) => (setting.isDefault ? <span className="muted">default</span> : <Badge tone="good">set for this topic</Badge>) },
     { title: 'Actions', kind: 'actions', cell: (setting) => <EditSetting topic={topic} setting={setting} /> },
   ];
@@ -142,7 +143,7 @@ export function TopicPage({ name, tab = 'records', query }: { name: string; tab?
     return <Records topic={name} valueFormat={settingOf(topic, 'value.format')} query={query} />;
   };
   const known = polled.error ? undefined : polled.data;
-  const actions = polled.data && !name.startsWith('@') && <><DeleteTopic topic={polled.data} /><ProduceAction topic={polled.data} /></>;
+  const actions = polled.data && polled.error?.reason !== 'UNKNOWN_TOPIC' && !name.startsWith('@') && <><DeleteTopic topic={polled.data} /><ProduceAction topic={polled.data} /></>;
   const leaderless = known?.partitions.filter((partition) => partition.leaderNode === 0).length ?? 0;
   return (
     <Page title={name} parent="topics" actions={actions}
