@@ -4,7 +4,7 @@ import functools
 import json
 import select
 
-from console_api import Api, Cluster, encode, main, reason_of, wait_for
+from console_api import Api, Cluster, encode, main_with, reason_of, wait_for
 from secure_cluster import SecureCluster, password_of
 
 RESOURCES = contextlib.ExitStack()
@@ -153,5 +153,4 @@ def test_every_broker_holds_the_caller_to_its_own_rights():
         assert any("reader" in line and "http" in line for line in audit), audit
 
 
-with RESOURCES:
-    main(globals())
+main_with(RESOURCES, globals())

@@ -10,8 +10,9 @@ import urllib.parse
 import confluent_kafka
 import msgpack
 import pika
-from console_api import Api, Cluster, main, reserved_ports, wait_for
+from console_api import Api, Cluster, main_with, reserved_ports, wait_for
 from console_page import FOREIGN_NAME, Page
+from secure_cluster import SecureCluster, password_of
 from selenium.webdriver.common.keys import Keys
 
 RESOURCES = contextlib.ExitStack()
@@ -49,7 +50,8 @@ def test_overview_shows_every_broker_and_live_rates():
     cluster, _, page = world()
     page.open("")
     page.see("Healthy", "3 of 3 brokers answered")
-    assert [row[2] for row in page.rows("brokers")] == [broker.grpc for broker in cluster.brokers.values()]
+    addresses = [broker.grpc for broker in cluster.brokers.values()]
+    page.rows("brokers", lambda rows: [row[2] for row in rows] == addresses)
     cluster.varve("topic", "create", "ticks")
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})
 
@@ -66,8 +68,8 @@ def test_overview_shows_every_broker_and_live_rates():
     page.driver.refresh()
     page.see("Healthy", "Light theme")
     assert page.script(background) != light
-    page.picture("overview-dark")
-    page.press("Light theme")
+    page.script("localStorage.clear()")
+    page.driver.refresh()
 
 
 def test_a_topic_is_created_altered_written_and_deleted():
@@ -95,7 +97,7 @@ def test_a_topic_is_created_altered_written_and_deleted():
     page.press("Edit: Change retention.ms")
     page.fill("Value", 7200000)
     page.press("Save")
-    page.rows("settings", lambda rows: ["retention.ms", "7200000 2 h"] in [row[:2] for row in rows])
+    page.rows("settings", lambda rows: ["retention.ms", "7200000", "2 h"] in [row[:3] for row in rows])
     page.picture("topic-settings")
     page.press("Add partitions")
     page.press("Add")
@@ -321,6 +323,30 @@ def test_a_user_is_created_logs_in_and_is_held_to_its_acls():
     page.see("anonymous")
 
 
+def test_a_secured_broker_shows_nothing_before_a_login():
+    _, _, page = world()
+    with SecureCluster(settings={"shards": 1}, tls=True) as cluster:
+        cluster.create_topics("public", "private")
+        cluster.add_user("reader", ("Read", "topic", "public"))
+        origin = f"https://{cluster.brokers[1].http}"
+        page.open("topics", origin)
+        page.see("Log in to varve")
+        assert "public" not in page.text() and "without a login" not in page.text()
+        log_in(page, "reader", password_of("reader"))
+        assert [row[0] for row in page.rows("topics")] == ["public"]
+        page.press("public")
+        page.press("Produce a record")
+        page.press("Produce")
+        page.see("lacks the right write")
+        page.picture("produce-denied")
+        page.press("Cancel")
+        page.press("Log out")
+        log_in(page, "admin", password_of("admin"))
+        page.press("Overview")
+        page.see("1 of 1 broker answered")
+        page.open("")
+
+
 class OtherSite(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.send_response(200)
@@ -359,8 +385,8 @@ def test_the_page_reports_a_killed_broker_and_keeps_working():
     page.see("3 of 3 brokers answered")
     cluster.brokers[node].kill()
     page.see("2 of 3 brokers answered", "broker_unreachable", "under_replicated")
-    doctor = json.loads(cluster.varve("doctor", "-o", "json", code=10))
-    page.see(*(each["advice"] for each in doctor["conditions"] if each["code"] == "broker_unreachable"))
+    doctor = json.loads(cluster.varve("doctor", "-o", "json", code=9))
+    page.see(next(each["advice"] for each in doctor["conditions"] if each["code"] == "broker_unreachable"))
     assert page.rows("brokers")[node - 1][1].startswith("unreachable")
     page.picture("overview-broker-down")
     page.open("topics/orders/partitions")
@@ -380,5 +406,4 @@ def test_the_page_reports_a_killed_broker_and_keeps_working():
     assert page.script_errors() == []
 
 
-with RESOURCES:
-    main(globals())
+main_with(RESOURCES, globals())

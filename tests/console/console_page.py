@@ -35,6 +35,7 @@ class Page:
                      "--disable-background-networking", "--window-size=1440,1040",
                      f"--host-resolver-rules=MAP {FOREIGN_NAME} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"):
             options.add_argument(flag)
+        options.accept_insecure_certs = True  # The tests make their own CA.
         options.set_capability("goog:loggingPrefs", {"browser": "SEVERE"})
         self.driver = webdriver.Chrome(service=Service("/usr/bin/chromedriver"), options=options)
 
@@ -47,9 +48,9 @@ class Page:
     def script(self, source, *arguments):
         return self.driver.execute_script(source, *arguments)
 
-    def open(self, route):
+    def open(self, route, origin=None):
         self.script("document.querySelector('dialog[open]')?.close()")
-        self.driver.get(f"http://{self.address}/#/{route}")
+        self.driver.get(f"{origin or 'http://' + self.address}/#/{route}")
 
     def text(self):
         return self.script("return document.body.innerText")
@@ -89,5 +90,10 @@ class Page:
         return [entry["message"] for entry in self.driver.get_log("browser") if entry["source"] != "network"]
 
     def picture(self, name):
-        if folder := os.environ.get("VARVE_SCREENSHOTS"):
-            self.driver.save_screenshot(str(pathlib.Path(folder) / f"{name}.png"))
+        """Saves the page in both themes, if VARVE_SCREENSHOTS names a folder."""
+        folder = os.environ.get("VARVE_SCREENSHOTS")
+        for theme in ("dark", "light") if folder else ():
+            self.driver.execute_cdp_cmd("Emulation.setEmulatedMedia",
+                                        {"features": [{"name": "prefers-color-scheme", "value": theme}]})
+            self.until(lambda theme=theme: self.script("return document.documentElement.dataset.theme") == theme, theme)
+            self.driver.save_screenshot(str(pathlib.Path(folder) / f"{name}-{theme}.png"))
