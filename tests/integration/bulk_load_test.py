@@ -17,7 +17,7 @@ PARTITIONS = 4
 
 
 def metric(cluster, node, name):
-    with urllib.request.urlopen("http://%s/metrics" % cluster.http[node], timeout=10) as page:
+    with urllib.request.urlopen(f"http://{cluster.http[node]}/metrics", timeout=10) as page:
         lines = page.read().decode().splitlines()
     return next(float(line.split()[1]) for line in lines if line.startswith(name + " "))
 
@@ -27,7 +27,7 @@ def total(cluster, name):
 
 
 def value(number):
-    return ("%07d " % number) * (RECORD_BYTES // 8)
+    return f"{number:07d} " * (RECORD_BYTES // 8)
 
 
 def produce_across_a_kill(cluster):
@@ -58,7 +58,7 @@ def check_topic(cluster):
         assert found == value(number), found
         by_partition.setdefault(partition, []).append(number)
     for partition, numbers in by_partition.items():
-        assert numbers == sorted(numbers), "partition %s is out of order" % partition
+        assert numbers == sorted(numbers), f"partition {partition} is out of order"
     assert sorted(sum(by_partition.values(), [])) == list(range(RECORDS)), "records are lost or repeated"
 
 
