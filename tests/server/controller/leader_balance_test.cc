@@ -120,6 +120,23 @@ TEST_F(LeaderBalancerTest, LooksAgainWhenReplicasHaveMoved) {
   EXPECT_EQ(MovesWithin(10 * kSecond), 1u);
 }
 
+TEST_F(LeaderBalancerTest, WaitsForQuietOnlyBrieflyWhileReplicasMove) {
+  const auto moves_amid_changes = [this](uint64_t term) {
+    size_t all = 0;
+    for (uint64_t i = 0; i < 10; ++i) {
+      view.NoteLeader(GroupId{99}, i % 2 == 0 ? kOld : kNew, Term{term + i});
+      all += MovesWithin(kSecond);
+    }
+    return all;
+  };
+  PutLargeTopic(20);
+  EXPECT_EQ(moves_amid_changes(1), 0u);
+  auto topic = std::make_shared<TopicEntry>(*catalogue.Find("large"));
+  topic->partitions[0].leaving.push_back({{NodeId{3}, ReplicaEpoch{1}}, ReplicaEpoch{1}});
+  catalogue.Put(topic);
+  EXPECT_EQ(moves_amid_changes(11), 9u);
+}
+
 // The controller's own replica missed a leader for a while, which went on leading.
 TEST_F(LeaderBalancerTest, LooksAgainWhenALeaderIsNoLongerInDoubt) {
   PutTopic(false, Index{5});
