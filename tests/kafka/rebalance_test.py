@@ -93,7 +93,7 @@ def test_racks_pins_and_a_rebalance_by_hand():
         assert shared_racks(cluster) == [], "two racks cannot do better"
 
         cluster.brokers[4].start()
-        admin = rd.AdminClient({"bootstrap.servers": cluster.brokers[1].kafka})
+        admin = rd.AdminClient({"bootstrap.servers": cluster.brokers[1].kafka, "log_level": 0})
         admin.create_topics([rd.NewTopic("assigned", 1, replica_assignment=[[1, 2]])])["assigned"].result(60)
         cluster.varve("partition", "move", "t", "0", "--to", "2,1")
         with WireClient(cluster.brokers[1].kafka) as kafka:
@@ -136,12 +136,12 @@ def test_racks_pins_and_a_rebalance_by_hand():
             assert done.returncode != 0 and cause in done.stderr, done.stderr
 
 
-def test_a_rack_that_is_not_printable_is_refused():
-    with Cluster(1, {"rack": "a\x1b[2Jb"}, start=False) as cluster:
+def test_a_rack_name_that_is_too_long_is_refused():
+    with Cluster(1, {"rack": "r" * 256}, start=False) as cluster:
         broker = cluster.brokers[1]
         broker.launch()
         assert broker.process.wait(60) != 0
-        assert "printable ASCII" in broker.log() and "\x1b" not in broker.log()
+        assert "at most 255 characters" in broker.log()
 
 
 main(globals())
