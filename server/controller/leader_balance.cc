@@ -14,6 +14,8 @@ constexpr Nanos kBetweenRounds = 2 * kSecond;
 // A move of a leader's replica changes that leader, so leaders do not settle while replicas move.
 // A round then waits only this long after the last one, or after a broker came or went.
 constexpr Nanos kLongestSettleWhileMoving = 5 * kSecond;
+// More partitions take longer to move, and that must not multiply the number of rounds.
+constexpr Nanos kSettleWhileMovingPerPartition = 500'000;
 // Finding a round reads every partition, so a larger cluster has longer rounds and longer pauses.
 constexpr size_t kMovesPerRound = 32;
 constexpr size_t kPartitionsPerMoveOfRound = 8;
@@ -318,9 +320,9 @@ void LeaderBalancer::Review(bool across_topics) {
     round_ = FindMoves();
     balanced_ = round_.empty();
   }
-  const Nanos pause = static_cast<Nanos>(catalogue_.partition_count()) * kBetweenRoundsPerPartition;
-  next_round_ = now + std::max(kBetweenRounds, pause);
-  if (!round_.empty()) overdue_ = now + kLongestSettleWhileMoving;
+  const auto partitions = static_cast<Nanos>(catalogue_.partition_count());
+  next_round_ = now + std::max(kBetweenRounds, partitions * kBetweenRoundsPerPartition);
+  overdue_ = now + std::max(kLongestSettleWhileMoving, partitions * kSettleWhileMovingPerPartition);
   for (size_t left = std::max(kMovesAtOnce, live_.size() / kBrokersPerMoveAtOnce);
        left > 0 && !round_.empty(); --left) {
     const LeaderMove move = round_.front();
