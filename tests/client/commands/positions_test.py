@@ -86,8 +86,8 @@ def test_a_group_commits_only_what_it_printed():
     assert consumed("shared", "-g", "stepwise", "-e") == ["shared/0/2", "shared/0/3", "shared/0/4"]
     assert consumed("shared", "-g", "stepwise", "--to", "2") == []
     varve("produce", "shared", "aborted", "--transactional-id", "t", "--abort")
-    wait_for(lambda: json.loads(varve("partition", "describe", "shared", "0", "-o", "json").out)["last_stable_offset"] == 7,
-             "the abort marker")
+    describe = ("partition", "describe", "shared", "0", "-o", "json")
+    wait_for(lambda: json.loads(varve(*describe).out)["last_stable_offset"] == 7, "the abort marker")
     assert consumed("shared", "-g", "stepwise", "--to", "end") == []
     assert json.loads(varve("group", "lag", "stepwise", "-o", "json").out)[0]["committed"] == 7
 
