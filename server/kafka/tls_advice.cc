@@ -1,9 +1,13 @@
 #include "server/kafka/tls_advice.h"
 
+#include <cstdint>
+#include <limits>
 #include <utility>
 
 #include "server/kafka/codec.h"
 #include "server/kafka/wire/api_versions.h"
+#include "server/kafka/wire/find_coordinator.h"
+#include "server/kafka/wire/init_producer_id.h"
 #include "server/kafka/wire/metadata.h"
 #include "server/kafka/wire/sasl_handshake.h"
 
@@ -13,6 +17,8 @@ namespace {
 constexpr char kTlsAdvice[] = "this port requires TLS: set security.protocol to SSL or SASL_SSL";
 // The first requests of a client are much shorter. Other protocols read as a huge length.
 constexpr size_t kMaxAdvisedRequestBytes = 2048;
+// Before a SASL login the Java client does not send its name, but it uses the last eight ids.
+constexpr int32_t kFirstJavaSaslCorrelationId = std::numeric_limits<int32_t>::max() - 7;
 
 template <class Response>
 void AppendAdvice(const RequestHeader& header, Response response, std::string* output) {
@@ -26,10 +32,15 @@ void AppendAdvice(const RequestHeader& header, Response response, std::string* o
 // Only the Java client gains from an answer. librdkafka suggests the cause itself if the connection
 // ends here, and other clients would wait for a timeout instead of failing at once.
 bool OfferAdviceApis(const RequestHeader& header, std::string_view frame, std::string* output) {
-  if (frame.find("apache-kafka-java") == std::string_view::npos) return false;
+  const bool is_java = frame.find("apache-kafka-java") != std::string_view::npos ||
+                       header.correlation_id >= kFirstJavaSaslCorrelationId;
+  if (!is_java) return false;
   wire::ApiVersionsResponse response;
-  for (const ApiInfo* api : {&wire::kMetadataApi, &wire::kSaslHandshakeApi, &wire::kApiVersionsApi})
+  for (const ApiInfo* api : {&wire::kMetadataApi, &wire::kSaslHandshakeApi, &wire::kApiVersionsApi,
+                             &wire::kInitProducerIdApi})
     response.api_keys.push_back({api->key, api->min_version, api->max_version});
+  // Later versions need the request's keys in the response.
+  response.api_keys.push_back({wire::kFindCoordinatorApi.key, 0, 3});
   // KIP-511: a client that is too new gets version 0 and asks again.
   RequestHeader answered = header;
   if (header.version > wire::kApiVersionsApi.max_version) {
@@ -45,6 +56,21 @@ bool AdviseOnRequest(std::string_view frame, std::string* output) {
   const absl::StatusOr<RequestHeader> header = DecodeRequestHeader(frame);
   if (!header.ok()) return false;
   if (header->api_key == kApiVersionsKey) return OfferAdviceApis(*header, frame, output);
+  // A client may send these two before Metadata, and gives up if the broker lacks them. A retriable
+  // error keeps it going.
+  if (header->api_key == wire::kFindCoordinatorApi.key) {
+    wire::FindCoordinatorResponse response;
+    response.error_code = ErrorCode::COORDINATOR_NOT_AVAILABLE;
+    response.error_message = kTlsAdvice;
+    AppendAdvice(*header, std::move(response), output);
+    return true;
+  }
+  if (header->api_key == wire::kInitProducerIdApi.key) {
+    wire::InitProducerIdResponse response;
+    response.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
+    AppendAdvice(*header, response, output);
+    return true;
+  }
   if (header->api_key == wire::kSaslHandshakeApi.key) {
     wire::SaslHandshakeResponse response;
     response.error_code = ErrorCode::UNSUPPORTED_SASL_MECHANISM;

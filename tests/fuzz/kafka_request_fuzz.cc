@@ -83,6 +83,6 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   std::string_view plaintext(reinterpret_cast<const char*>(data), size);
   std::string advice;
   varve::server::kafka::AdviseTls(&plaintext, &advice);
-  VARVE_CHECK(advice.size() <= 256 + 2 * size);
+  VARVE_CHECK(advice.size() <= 256 + 10 * size);
   return 0;
 }

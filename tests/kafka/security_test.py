@@ -102,6 +102,8 @@ def test_a_plaintext_client_is_told_that_the_port_requires_tls():
     java = {"client_software_name": "apache-kafka-java", "client_software_version": "4.0.0"}
     with WireClient(cluster.bootstrap) as client:
         assert not client.ask("ApiVersions", 3, **java)["error_code"]
+        assert "requires TLS" in client.ask("FindCoordinator", 3, key="group")["error_message"]
+        assert client.ask("InitProducerId", 4)["error_code"] == 14
         response = client.ask("Metadata", 12)
         (topic,) = response["topics"]
         assert not response["brokers"] and topic["error_code"] and "requires TLS" in topic["name"], response

@@ -1,5 +1,7 @@
 """Kafka's Java tools against a broker that requires TLS and a login."""
-from java_programs import TOOLS, service, tool, write_properties
+import subprocess
+
+from java_programs import TOOLS, java, service, tool, write_properties
 from kafka_cluster import main
 from secure_cluster import MECHANISMS, SecureCluster, password_of
 
@@ -47,6 +49,10 @@ def test_a_client_without_tls_prints_the_cause():
             with service(log, TOOLS["console-consumer"], "--bootstrap-server", cluster.bootstrap, "--topic", "t",
                          *settings) as consumer:
                 consumer.until(lambda log=log: "this port requires TLS" in log.read_text(), "the cause")
+        producer = subprocess.run(
+            java(TOOLS["console-producer"], "--bootstrap-server", cluster.bootstrap, "--topic", "t",
+                 "--max-block-ms", "10000"), input="v\n", text=True, capture_output=True, timeout=120, check=False)
+        assert "this port requires TLS" in producer.stderr, producer.stderr[-2000:]
 
 
 main(globals())
