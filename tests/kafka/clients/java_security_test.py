@@ -1,7 +1,7 @@
 """Kafka's Java tools against a broker that requires TLS and a login."""
 import subprocess
 
-from java_programs import TOOLS, java, service, tool, write_properties
+from java_programs import TOOLS, Service, java, service, tool, write_properties
 from kafka_cluster import main
 from secure_cluster import MECHANISMS, SecureCluster, password_of
 
@@ -49,10 +49,15 @@ def test_a_client_without_tls_prints_the_cause():
             with service(log, TOOLS["console-consumer"], "--bootstrap-server", cluster.bootstrap, "--topic", "t",
                          *settings) as consumer:
                 consumer.until(lambda log=log: "this port requires TLS" in log.read_text(), "the cause")
-        producer = subprocess.run(
-            java(TOOLS["console-producer"], "--bootstrap-server", cluster.bootstrap, "--topic", "t",
-                 "--max-block-ms", "10000"), input="v\n", text=True, capture_output=True, timeout=120, check=False)
-        assert "this port requires TLS" in producer.stderr, producer.stderr[-2000:]
+        log = cluster.directory / "producer"
+        command = java(TOOLS["console-producer"], "--bootstrap-server", cluster.bootstrap, "--topic", "t")
+        with log.open("w") as output, subprocess.Popen(command, stdin=subprocess.PIPE, stderr=output) as producer:
+            try:
+                producer.stdin.write(b"v\n")
+                producer.stdin.flush()
+                Service(producer).until(lambda: "this port requires TLS" in log.read_text(), "the cause")
+            finally:
+                producer.kill()
 
 
 main(globals())
