@@ -240,7 +240,8 @@ class SecuredBroker(BrokerCase):
 
     def test_every_page_has_a_right(self):
         context = self.authority.context()
-        routes = self.broker.get("/", context)[2].splitlines()[1:]
+        # A 404 lists the pages. tests/console/api_test.py checks the rights of the console.
+        routes = self.broker.get("/no-such-page", context)[2].splitlines()[1:]
         self.assertLessEqual({"/healthz", "/readyz", "/metrics"}, set(routes))
         without = self.create_user("grace", "--topic", "t", "--read", "--write")
         monitor = self.create_user("monitor", "--cluster", "--describe")
