@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from google.protobuf import descriptor_pb2
+from google.protobuf import descriptor_pb2  # type: ignore[import]
 
 ROOT = Path(__file__).resolve().parent.parent
 OUTPUT = ROOT / "build/console"
