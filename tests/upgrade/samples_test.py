@@ -67,8 +67,9 @@ def write_level_5(cluster):
     cluster.call("GroupService/Heartbeat", "ann", 1, group="readers", member="m", session=1,
                  subscription={"pattern": ".*", "session_timeout_ms": 1_800_000, "progress_timeout_ms": 1_800_000})
     for record in LARGE_RECORDS:
-        cluster.kcat("-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=PLAIN", "-X", "sasl.username=admin",
-                     "-X", f"sasl.password={password_of('admin')}", "-P", "-t", "large", stdin=record)
+        cluster.kcat("-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=PLAIN",
+                     "-X", "sasl.username=admin", "-X", f"sasl.password={password_of('admin')}",
+                     "-P", "-t", "large", stdin=record)
 
 
 def write_sample(level):
