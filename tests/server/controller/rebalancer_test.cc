@@ -16,6 +16,7 @@ class RebalancerTest : public testing::Test {
   void Start(size_t brokers, const SimNodeOptions& options) {
     cluster_ = std::make_unique<SimCluster>(7, brokers, options);
     ASSERT_TRUE(cluster_->AwaitReady());
+    Run(2);  // until the controller has every broker's heartbeats
   }
   static SimNodeOptions Automatic(uint32_t racks = 0) {
     SimNodeOptions options;
@@ -37,7 +38,7 @@ class RebalancerTest : public testing::Test {
   std::vector<size_t> Stored() {
     std::vector<size_t> counts;
     for (size_t i = 0; i < cluster_->size(); ++i) {
-      const std::vector<GroupId> groups = cluster_->node(i).running()
+      const std::vector<GroupId> groups = cluster_->node(i).running() && cluster_->node(i).ready()
                                               ? cluster_->node(i).broker().directory().groups()
                                               : std::vector<GroupId>();
       counts.push_back(static_cast<size_t>(std::count_if(
@@ -146,6 +147,7 @@ TEST_F(RebalancerTest, AnOperatorsChangeWaitsForTheControllersOwn) {
     ASSERT_LT(cluster_->scheduler.Now(), MonoTime{60 * kSecond});
     AlterTopicRequest alter;
     alter.name = "t";
+    alter.replication_factor = 3;
     alter.validate_only = true;
     const auto altered = Ask(&BrokerService::AlterTopic, alter);
     ASSERT_TRUE(altered.ok()) << i << ": " << altered.status();
