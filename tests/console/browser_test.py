@@ -378,6 +378,19 @@ def test_another_site_neither_reads_nor_changes_anything():
     page.script_errors()
 
 
+def test_every_broker_shows_the_whole_cluster():
+    cluster, _, page = world()
+    for node in (2, 3):
+        origin = f"http://{cluster.brokers[node].http}"
+        page.open("", origin)
+        page.see("3 of 3 brokers answered")
+        for partition in range(3):
+            page.open(f"topics/orders/records?partition={partition}", origin)
+            page.rows("records", lambda rows, wanted=str(partition): {row[0] for row in rows} == {wanted})
+        page.open("groups", origin)
+        page.see("shipping")
+
+
 def test_the_page_reports_a_killed_broker_and_keeps_working():
     cluster, api, page = world()
     partition, node = next(each for each in enumerate(api.leaders("orders")) if each[1] != 1)
