@@ -39,6 +39,8 @@ LoneController::LoneController(const server::BrokerInfo& self, server::Rebalance
   options.transfer = std::move(transfer);
   options.rebalance = settings;
   options.metrics = &metrics_;
+  // The in-memory state store copies all its data at each flush, which a broker's store does not.
+  options.flush_interval = 30 * 24 * 3600 * kSecond;
   view_->SetLive(self.node, true);
   Executor* flusher = NewExecutor("background");
   std::optional<absl::Status> ready;
