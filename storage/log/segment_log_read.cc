@@ -34,6 +34,21 @@ size_t BytesRead(const ReadResult& result) {
   return bytes;
 }
 
+// Continues a read from a file with the cached entries that follow it directly, because the file
+// may lack a tail that is written later. The mutex is held.
+ReadResult WithCachedTail(ReadResult result, const std::deque<Entry>& cache, Index through,
+                          size_t max_bytes) {
+  const Index next = result.entries.back().header.last_index + 1;
+  size_t bytes = BytesRead(result);
+  if (cache.empty() || cache.front().header.first_index > next || bytes >= max_bytes) return result;
+  for (Entry& entry : TakeCached(cache, next, through, std::nullopt, max_bytes - bytes)) {
+    bytes += entry.frame.size();
+    if (bytes > max_bytes) break;
+    result.entries.push_back(std::move(entry));
+  }
+  return result;
+}
+
 // Where a read finds its first frame, and how far the file may be believed.
 struct FilePlace {
   std::shared_ptr<Segment> segment;
@@ -115,7 +130,8 @@ absl::StatusOr<ReadResult> ReadBlocking(const std::shared_ptr<ReplicaFiles>& rep
     if (files.truncations != truncations || files.trims != trims) continue;
     if (!entries.ok()) return entries.status();
     VARVE_RETURN_IF_ERROR(CheckTerms(files, place, *entries));
-    if (!entries->empty()) return ReadResult{*std::move(entries)};
+    if (!entries->empty())
+      return WithCachedTail(ReadResult{*std::move(entries)}, files.cache, through, max_bytes);
     if (!place.damage.ok()) return place.damage;  // never what lies behind it instead
     if (!sought && place.last_in_file < from)
       return MakeError(Reason::INTERNAL, "group ", files.group, ": index ", from,
