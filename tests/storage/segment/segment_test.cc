@@ -226,7 +226,7 @@ TEST_F(SegmentTest, TheDiskBeginsWithWhatIsEnoughAndOnlyOnce) {
   for (int i = 0; i < 8; ++i) {
     uint64_t more = 0;
     for (; more < half; more += entries[1].frame.size())
-      ASSERT_TRUE(again.Write(at + more, {entries[1]}).ok());
+      ASSERT_TRUE(again.Write(at + more, {&entries[1], 1}).ok());
     at += more;
     const uint64_t before = counted.struck(begun);
     const bool due = i == 0 || i % 2 == 0;  // first with what lay there before
@@ -234,9 +234,9 @@ TEST_F(SegmentTest, TheDiskBeginsWithWhatIsEnoughAndOnlyOnce) {
     EXPECT_TRUE(again.WriteBackEnough().ok());
     EXPECT_EQ(counted.struck(begun) - before, due ? 1u : 0u) << i;
   }
-  ASSERT_TRUE(again.Write(at, {entries[1]}).ok());
+  ASSERT_TRUE(again.Write(at, {&entries[1], 1}).ok());
   ASSERT_TRUE(again.SyncData().ok());  // which leaves nothing to begin with
-  ASSERT_TRUE(again.Write(at + half, {entries[1]}).ok());
+  ASSERT_TRUE(again.Write(at + half, {&entries[1], 1}).ok());
   EXPECT_TRUE(again.WriteBackEnough().ok());
 }
 
