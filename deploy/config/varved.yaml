@@ -19,8 +19,13 @@ grpc:
   # The listener for gRPC clients, including the varve command. Cluster: use this host's address.
   address: 127.0.0.1:9640
 http:
-  # The listener for /metrics, /healthz, /readyz and /admin. Cluster: use an address that Prometheus can reach.
+  # The listener for the web console, /metrics, /healthz, /readyz and /admin.
+  # Cluster: use an address that Prometheus can reach.
   address: 127.0.0.1:9644
+  # Whether this listener serves the web console.
+  console: true
+  # Further host names, separated by commas, under which browsers may open this listener without TLS.
+  allowed_hosts: ""
 kafka:
   # The listener for Kafka clients; "off" disables it. Cluster: use this host's address.
   address: 127.0.0.1:9092
