@@ -8,7 +8,7 @@
 
 namespace varve::server::queues {
 
-absl::Status LinkFrameReader::Take(std::string_view chunk, Deliver deliver) {
+absl::Status LinkFrameReader::Take(std::string_view chunk, const Deliver& deliver) {
   const bool continues = !partial_.empty();
   if (continues) partial_.append(chunk);
   std::string_view rest = continues ? std::string_view(partial_) : chunk;

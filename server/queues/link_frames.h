@@ -3,10 +3,10 @@
 #define VARVE_SERVER_QUEUES_LINK_FRAMES_H_
 
 #include <cstddef>
+#include <functional>
 #include <string>
 #include <string_view>
 
-#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "common/base/limits.h"
 
@@ -23,12 +23,12 @@ inline constexpr size_t kMaxLinkPacketBytes = 48 * limits::kMiB;
 // bytes that have arrived, whatever a length announces. Not thread-safe.
 class LinkFrameReader {
  public:
-  using Deliver = absl::FunctionRef<absl::Status(state::v1::LinkPacket& packet)>;
+  using Deliver = std::function<absl::Status(state::v1::LinkPacket& packet)>;
 
   // Calls `deliver` for each packet that the chunk completes. Returns its first error, or
   // REQUEST_TOO_LARGE or INVALID_REQUEST for a bad packet. The stream must be closed after an
   // error.
-  absl::Status Take(std::string_view chunk, Deliver deliver);
+  absl::Status Take(std::string_view chunk, const Deliver& deliver);
   [[nodiscard]] size_t buffered_bytes() const { return partial_.size(); }
 
  private:

@@ -46,7 +46,7 @@ absl::StatusOr<SegmentRest> Segment::RestBehind(uint64_t position, const LogEnd&
     if (decided) rest.position = at + header.frame_bytes(), rest.end = last;
     return true;
   };
-  const absl::Status status = WalkFrom({position, end.last_index + 1}, size, true, visit);
+  absl::Status status = WalkFrom({position, end.last_index + 1}, size, true, visit);
   if (!status.ok() && ReasonOf(status) != Reason::DATA_LOSS) return status;
   return rest;
 }

@@ -425,6 +425,7 @@ TEST(RealFileSystemTest, PositionalCallsOfOneFileRunFromManyThreads) {
   constexpr size_t kThreads = 4;
   constexpr size_t kWrites = 100;
   std::vector<std::thread> threads;
+  threads.reserve(kThreads);
   for (size_t t = 0; t < kThreads; ++t) {
     threads.emplace_back([&, t] {
       const std::string bytes(100, static_cast<char>('a' + t));

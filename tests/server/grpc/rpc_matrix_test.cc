@@ -7,6 +7,7 @@
 #include <set>
 #include <string>
 
+#include "common/base/strings.h"
 #include "server/api/gate.h"
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/group.pb.h"

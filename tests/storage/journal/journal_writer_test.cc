@@ -41,6 +41,7 @@ TEST(JournalWriter, FramesThatWaitShareOneSync) {
   JournalHost host(2);
   ASSERT_TRUE(host.Start().ok());
   std::vector<GroupScript> groups;
+  groups.reserve(50);
   for (uint64_t i = 0; i < 50; ++i) groups.emplace_back(GroupId{65536 + i}, FileNumber{100 + i});
   for (auto& group : groups) host.Submit(group.Create());
   ASSERT_TRUE(host.Settle());
