@@ -213,7 +213,7 @@ class Run:
         # Relative: with -fork, libFuzzer splits paths at spaces.
         fuzzer, found, crashes = (path.relative_to(ROOT) for path in (fuzzer, found, crashes))
         command = [fuzzer, f"-fork={self.options.jobs}", f"-max_total_time={seconds}",
-                   "-timeout=10", "-rss_limit_mb=2048", "-max_len=65536",
+                   "-timeout=10", "-rss_limit_mb=2048", "-max_len=65536", "-print_funcs=0",
                    f"-artifact_prefix={crashes}/{fuzzer.name}-", found]
         command += [kept.relative_to(ROOT)] if kept.is_dir() else []
         if self.call(command, env=dict(os.environ, TMPDIR="build/asan/tmp")):
