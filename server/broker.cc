@@ -261,7 +261,7 @@ BrokerInfo Broker::Self() const {
   const storage::DirectoryIdentity& identity = directory_->identity();
   return {identity.node,         identity.directory,     options_.advertised_address,
           options_.peer_address, options_.kafka_address, options_.max_feature_level,
-          options_.rack};
+          options_.rack,         options_.external};
 }
 
 std::function<void(TransferRequest, Reply<TransferReply>)> Broker::AskToLead() {
@@ -313,8 +313,9 @@ void Broker::SetAddresses(std::string client_address, std::string peer_address) 
   if (peers_ != nullptr) peers_->SetSelf(Self());
 }
 
-void Broker::SetKafkaAddress(std::string address) {
-  options_.kafka_address = std::move(address);
+void Broker::SetListenerAddresses(std::string kafka, ExternalAddresses external) {
+  options_.kafka_address = std::move(kafka);
+  options_.external = std::move(external);
   if (peers_ != nullptr) peers_->SetSelf(Self());
 }
 

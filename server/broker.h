@@ -67,6 +67,7 @@ struct BrokerOptions {
   std::string peer_address;        // of the door for other brokers, as they reach it
   std::string kafka_address;       // of the Kafka listener, as clients reach it; empty: none
   std::string rack;                // empty: none
+  ExternalAddresses external;
   RebalanceSettings rebalance;
   // The highest feature level that this broker reports and accepts.
   uint32_t max_feature_level = kMaxFeatureLevel;
@@ -119,8 +120,8 @@ class Broker {
   // Addresses of its doors as others reach them; before Start, when the options could not know them
   // yet.
   void SetAddresses(std::string client_address, std::string peer_address);
-  // The same for the Kafka listener, also on a broker without peers.
-  void SetKafkaAddress(std::string address);
+  // The same for the Kafka and the external listeners, also on a broker without peers.
+  void SetListenerAddresses(std::string kafka, ExternalAddresses external);
   // Whether this directory has a replica of the metadata log, so that it is in its cluster.
   [[nodiscard]] bool in_cluster() const;
   // Opens the metadata partition, catches up, opens every replica; `ready` runs on a shard.

@@ -43,6 +43,15 @@ kafka:
 amqp:
   # The listener for AMQP 0-9-1 clients; "off" disables it. Cluster: use this host's address.
   address: 127.0.0.1:5672
+external:
+  # Second listeners, for clients outside the cluster's network. If an address is empty, there is no such listener.
+  # Their clients are told the "advertise" of each broker, or its "address" if that is empty.
+  grpc:
+    address: ""
+    advertise: ""
+  kafka:
+    address: ""
+    advertise: ""
 peer:
   # The listener for other brokers. If empty (the default), this broker runs alone. Cluster: use this host's address.
   address: 127.0.0.1:9641

@@ -11,6 +11,7 @@
 #include "common/base/types.h"
 #include "common/env/clock.h"
 #include "server/api/broker_service.h"
+#include "server/api/external_addresses.h"
 #include "server/api/feature_level.h"
 #include "server/transactions/transaction_core.h"
 
@@ -25,6 +26,7 @@ struct BrokerInfo {
   std::string kafka_address = {};  // host:port of the Kafka listener; empty: it has none
   uint32_t max_feature_level = kMaxFeatureLevel;  // the highest level that it supports
   std::string rack = {};                          // empty: none
+  ExternalAddresses external = {};
   bool operator==(const BrokerInfo&) const = default;
 };
 

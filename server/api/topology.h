@@ -35,7 +35,8 @@ struct BrokerRoute {
   NodeId node;
   std::string kafka_address;  // host:port; empty for this broker and for those without Kafka.
   bool live = false;
-  std::string rack = {};  // Empty for a broker without one.
+  std::string rack = {};                    // Empty for a broker without one.
+  std::string external_kafka_address = {};  // As kafka_address, for the external listener.
 };
 
 struct ClusterRoutes {

@@ -106,9 +106,26 @@ absl::Status Config::Check() const {
     return MakeError(Reason::CONFIG_FILE_INVALID, Find("rack").source, ": rack must have at most ",
                      kMaxRackBytes, " characters, all of them printable ASCII");
   VARVE_RETURN_IF_ERROR(CheckAddresses());
+  VARVE_RETURN_IF_ERROR(CheckExternalListener("external.grpc"));
+  VARVE_RETURN_IF_ERROR(CheckExternalListener("external.kafka"));
   VARVE_RETURN_IF_ERROR(CheckTls());
   VARVE_RETURN_IF_ERROR(CheckPeerProtection());
   return CheckPeers();
+}
+
+absl::Status Config::CheckExternalListener(std::string_view section) const {
+  const std::string address = StrCat(section, ".address");
+  const std::string advertise = StrCat(section, ".advertise");
+  if (Text(address).empty() && !Text(advertise).empty())
+    return MakeError(Reason::CONFIG_FILE_INVALID, advertise, " is set, and ", address,
+                     ", on which the listener accepts connections, is not: ",
+                     AdviseSetting(Find(advertise), address, "HOST:PORT"));
+  if (Listens(address) && IsWildcard(Address(address).host) && Text(advertise).empty())
+    return MakeError(
+        Reason::CONFIG_FILE_INVALID, address, " is ", Text(address),
+        ", which clients cannot connect to: ", AdviseSetting(Find(address), advertise, "HOST:PORT"),
+        " with the address under which they reach this listener");
+  return absl::OkStatus();
 }
 
 absl::Status Config::CheckPeers() const {

@@ -61,6 +61,10 @@ class Config {
   [[nodiscard]] bool Flag(std::string_view key) const { return Number(key) != 0; }
   [[nodiscard]] HostPort Address(std::string_view key) const;
   [[nodiscard]] bool IsOff(std::string_view key) const { return Text(key) == "off"; }
+  // Whether an address setting is neither empty nor off.
+  [[nodiscard]] bool Listens(std::string_view key) const {
+    return !Text(key).empty() && !IsOff(key);
+  }
   // Whether nobody gave a value.
   [[nodiscard]] bool IsDefault(std::string_view key) const { return Find(key).source == "default"; }
   // In the order of the table.
@@ -69,6 +73,7 @@ class Config {
  private:
   [[nodiscard]] const Entry& Find(std::string_view key) const;
   [[nodiscard]] absl::Status CheckAddresses() const;
+  [[nodiscard]] absl::Status CheckExternalListener(std::string_view section) const;
   [[nodiscard]] absl::Status CheckPeers() const;
   [[nodiscard]] absl::Status CheckTls() const;
   [[nodiscard]] absl::Status CheckPeerProtection() const;

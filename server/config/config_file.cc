@@ -13,7 +13,7 @@
 namespace varve::server {
 namespace {
 
-// The table has two levels; deeper files are mistakes, whatever they mean.
+// The table has three levels; deeper files are mistakes, whatever they mean.
 constexpr int kMaxDepth = 4;
 
 // Longer than any value that a setting takes. Aliases can make a list far longer than its file.

@@ -118,6 +118,8 @@ EntityChange BrokerChange(const BrokerRecord& broker) {
   value.set_kafka_address(broker.info.kafka_address);
   value.set_max_feature_level(broker.info.max_feature_level);
   value.set_rack(broker.info.rack);
+  value.set_external_grpc_address(broker.info.external.grpc);
+  value.set_external_kafka_address(broker.info.external.kafka);
   return {BrokerKey(broker.info.node), value.SerializeAsString()};
 }
 
@@ -193,6 +195,7 @@ absl::StatusOr<BrokerRecord> ReadBrokerValue(NodeId node, std::string_view value
   out.info = {node, {}, in.client_address(), in.peer_address(), in.kafka_address()};
   out.info.max_feature_level = std::max(in.max_feature_level(), kBaseFeatureLevel);
   out.info.rack = in.rack();
+  out.info.external = {in.external_grpc_address(), in.external_kafka_address()};
   if (in.directory_id().size() != out.info.directory.bytes.size())
     return MakeError(Reason::DATA_LOSS, "the directory id of broker ", node, " has ",
                      in.directory_id().size(), " bytes");

@@ -23,6 +23,7 @@
 namespace varve::server {
 
 class CallLogins;
+class ExternalRewriter;
 class LocalCalls;
 
 // A unary call without a deadline gets this one; a stream may live this long at a time without any.
@@ -87,8 +88,9 @@ struct DoorParts {
   Executor& timers;
   OpenStreams& streams;
   ClientShares& clients;
-  const CallLogins* logins = nullptr;  // null without TLS and authentication
-  LocalCalls* local_calls = nullptr;   // every unary method is added to it
+  const CallLogins* logins = nullptr;          // null without TLS and authentication
+  LocalCalls* local_calls = nullptr;           // every unary method is added to it
+  const ExternalRewriter* external = nullptr;  // null on the main listener
 };
 
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts);

@@ -24,7 +24,7 @@ GroupSessionStream::GroupSessionStream(const DoorParts& parts, GroupService& ser
       call_(call),
       context_(StreamContextOf(*call, parts)),
       incoming_(parts, context_.client, std::bind_front(&GroupSessionStream::Ask, this)),
-      outgoing_(*this, parts.gate, context_.client, incoming_.buffer()) {}
+      outgoing_(*this, parts.gate, context_.client, incoming_.buffer(), parts.external) {}
 
 void GroupSessionStream::OnReadDone(bool ok) {
   if (ok) return incoming_.Decode();

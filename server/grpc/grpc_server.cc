@@ -89,7 +89,7 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
     logins_ = std::make_unique<CallLogins>(port_, security, streams_, parts_.clock, parts_.timers);
   parts_.logins = logins_.get();
   return port_.Open(
-      {.acceptor = {.name = "grpc",
+      {.acceptor = {.name = options.external != nullptr ? "external_grpc" : "grpc",
                     .address = options.address,
                     .budget = options.budget,
                     .unacknowledged_timeout = std::chrono::seconds(20)},
@@ -102,6 +102,7 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
 }
 
 absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
+  parts_.external = options.external;
   grpc::ServerBuilder builder;
   VARVE_RETURN_IF_ERROR(OpenPort(options, builder));
   Register(builder, *api_);

@@ -18,6 +18,7 @@
 namespace varve::server {
 
 class CertificateStore;
+class ExternalRewriter;
 class LocalCalls;
 class SecurityService;
 class QueueService;
@@ -30,6 +31,8 @@ struct GrpcServerOptions {
   size_t relay_threads = 1;                  // used with TLS or authentication
   SecurityService* security = nullptr;       // null: varve.v1.SecurityService is not served
   QueueService* queues = nullptr;            // null: varve.v1.QueueService is not served
+  // Makes this the external listener. It must outlive the server.
+  const ExternalRewriter* external = nullptr;
 };
 
 // Everything here is gRPC's callback API: its threads parse, copy and hand over, and never wait.

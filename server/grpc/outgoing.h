@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "server/api/gate.h"
+#include "server/grpc/external_rewriter.h"
 
 namespace varve::server {
 
@@ -22,9 +23,14 @@ namespace varve::server {
 template <class Reactor, class Message>
 class Outgoing {
  public:
-  // Requests are read into `request`.
-  Outgoing(Reactor& reactor, Gate& gate, ClientRef client, grpc::ByteBuffer* request)
-      : reactor_(reactor), gate_(gate), client_(std::move(client)), request_(request) {}
+  // Requests are read into `request`. A stream that can name a leader passes DoorParts::external.
+  Outgoing(Reactor& reactor, Gate& gate, ClientRef client, grpc::ByteBuffer* request,
+           const ExternalRewriter* external = nullptr)
+      : reactor_(reactor),
+        gate_(gate),
+        client_(std::move(client)),
+        request_(request),
+        external_(external) {}
 
   // A request was read that one Answer will follow.
   void Expect() {
@@ -47,12 +53,14 @@ class Outgoing {
     Queue(std::move(message));
   }
   void End(grpc::Status status) {
+    if (external_ != nullptr) external_->Rewrite(&status);
     std::lock_guard lock(mutex_);
     if (!end_) end_ = std::move(status);
     Advance();
   }
   // Drops what waits: the client does not read, or is gone.
   void Abort(grpc::Status status) {
+    if (external_ != nullptr) external_->Rewrite(&status);
     std::lock_guard lock(mutex_);
     if (finished_) return;
     end_ = std::move(status);
@@ -129,6 +137,9 @@ class Outgoing {
   }
   void Queue(Message message) {
     if (end_ || finished_) return;
+    if constexpr (!std::is_same_v<Message, grpc::ByteBuffer>) {
+      if (external_ != nullptr) external_->Rewrite(&message);
+    }
     const size_t bytes = BytesOf(message);
     queue_.push_back({std::move(message), bytes,
                       gate_.Charge(client_, MemoryUse::kReplies, bytes + kMessageOverheadBytes)});
@@ -152,6 +163,7 @@ class Outgoing {
   Gate& gate_;
   const ClientRef client_;
   grpc::ByteBuffer* const request_;
+  const ExternalRewriter* const external_;
   mutable std::mutex mutex_;
   std::deque<Queued> queue_;
   size_t queued_bytes_ = 0;

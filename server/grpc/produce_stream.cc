@@ -13,7 +13,7 @@ ProduceStream::ProduceStream(const DoorParts& parts, grpc::CallbackServerContext
     : parts_(parts),
       context_(StreamContextOf(*call, parts)),
       incoming_(parts, context_.client, std::bind_front(&ProduceStream::OnMessage, this)),
-      outgoing_(*this, parts.gate, context_.client, incoming_.buffer()),
+      outgoing_(*this, parts.gate, context_.client, incoming_.buffer(), parts.external),
       self_(std::make_shared<ProduceStream*>(this)) {
   parts_.streams.Insert(this);
   auto session = parts_.service.OpenProduce(context_, *this);

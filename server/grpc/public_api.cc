@@ -3,6 +3,7 @@
 #include <deque>
 #include <utility>
 
+#include "server/grpc/external_rewriter.h"
 #include "server/grpc/group_session_stream.h"
 #include "server/grpc/produce_stream.h"
 #include "server/grpc/raw_service.h"
@@ -28,17 +29,18 @@ class PublicApi final : public RawService {
   template <class ProtoRequest, class ProtoReply, class Service, class Request, class Answer>
   void Add(Rpc rpc, Service& service,
            void (Service::*method)(RequestContext, Request, Reply<Answer>)) {
-    const auto invoke = [&service, method](RequestContext context,
-                                           const google::protobuf::Message& message,
-                                           UnaryCall& call) {
+    const auto invoke = [this, &service, method](RequestContext context,
+                                                 const google::protobuf::Message& message,
+                                                 UnaryCall& call) {
       absl::StatusOr<Request> request =
           server::FromProto(static_cast<const ProtoRequest&>(message));
       if (!request.ok()) return call.Refuse(request.status());
       (service.*method)(std::move(context), *std::move(request),
-                        [&call](const absl::StatusOr<Answer>& answer) {
+                        [this, &call](const absl::StatusOr<Answer>& answer) {
                           if (!answer.ok()) return call.Refuse(answer.status());
                           ProtoReply reply;
                           server::ToProto(*answer, &reply);
+                          if (parts_.external != nullptr) parts_.external->Rewrite(&reply);
                           call.Answer(reply);
                         });
     };

@@ -14,7 +14,7 @@ SubscribeStream::SubscribeStream(const DoorParts& parts, grpc::CallbackServerCon
     : parts_(parts),
       context_(StreamContextOf(*call, parts)),
       incoming_(parts, context_.client, std::bind_front(&SubscribeStream::OnMessage, this)),
-      outgoing_(*this, parts.gate, context_.client, incoming_.buffer()),
+      outgoing_(*this, parts.gate, context_.client, incoming_.buffer(), parts.external),
       self_(std::make_shared<SubscribeStream*>(this)) {
   parts_.streams.Insert(this);
   ArmWatch();

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/grpc/external_rewriter.h"
 #include "server/grpc/raw_service.h"
 #include "server/grpc/request_decoder.h"
 
@@ -119,7 +120,9 @@ void UnaryCall::Answer(const google::protobuf::MessageLite& reply) {
 
 void UnaryCall::Refuse(const absl::Status& status) {
   if (local_done_) return EndLocal(status);
-  Finish(ToGrpcStatus(status));
+  grpc::Status refusal = ToGrpcStatus(status);
+  if (parts_.external != nullptr) parts_.external->Rewrite(&refusal);
+  Finish(std::move(refusal));
 }
 
 void UnaryCall::DropUnreadReply() {

@@ -52,6 +52,7 @@ Call::~Call() {
 
 const std::string& Call::client_host() const { return login().context().origin.address; }
 const std::string& Call::advertised_address() const { return session_->advertised_address_; }
+bool Call::external() const { return session_->external_; }
 const Services& Call::services() const { return session_->shared_->services; }
 const HandlerOptions& Call::options() const { return session_->shared_->options; }
 const Clock& Call::clock() const { return session_->shared_->clock; }

@@ -50,6 +50,8 @@ class Call : public std::enable_shared_from_this<Call> {
   [[nodiscard]] const std::string& client_host() const;
   // The host:port under which this client reaches this broker.
   [[nodiscard]] const std::string& advertised_address() const;
+  // Whether the client came through the external listener.
+  [[nodiscard]] bool external() const;
   [[nodiscard]] const Services& services() const;
   [[nodiscard]] const HandlerOptions& options() const;
   [[nodiscard]] const Clock& clock() const;

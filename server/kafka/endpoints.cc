@@ -22,9 +22,11 @@ Endpoint SplitEndpoint(std::string_view address) {
 }  // namespace
 
 Endpoints::Endpoints(const Call& call) : cluster_(call.services().topology.Cluster()) {
-  for (const BrokerRoute& broker : cluster_.brokers)
-    if (broker.live && !broker.kafka_address.empty())
-      reachable_[broker.node] = SplitEndpoint(broker.kafka_address);
+  for (const BrokerRoute& broker : cluster_.brokers) {
+    const std::string& address =
+        call.external() ? broker.external_kafka_address : broker.kafka_address;
+    if (broker.live && !address.empty()) reachable_[broker.node] = SplitEndpoint(address);
+  }
   reachable_[cluster_.self] = SplitEndpoint(call.advertised_address());
   for (const BrokerRoute& broker : cluster_.brokers)
     if (!broker.rack.empty() && reachable_.contains(broker.node))

@@ -23,7 +23,8 @@ class Endpoints {
  public:
   explicit Endpoints(const Call& call);
 
-  // The live brokers that serve Kafka. This broker is always among them.
+  // The live brokers that have the Kafka listener through which the client came, with their
+  // addresses for that listener. This broker is always among them.
   [[nodiscard]] const std::map<NodeId, Endpoint>& reachable() const { return reachable_; }
   [[nodiscard]] bool IsLive(NodeId node) const;
   // The controller if clients can reach it, otherwise this broker.

@@ -35,6 +35,7 @@ Session::Session(std::shared_ptr<SessionShared> shared, std::shared_ptr<Executor
     : shared_(std::move(shared)),
       executor_(std::move(executor)),
       advertised_address_(std::move(peer.advertised_address)),
+      external_(peer.external),
       login_(shared_->services, shared_->clock, executor_, std::move(peer.client),
              shared_->options.session_lifetime),
       output_(&output) {}

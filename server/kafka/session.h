@@ -40,6 +40,7 @@ struct SessionShared {
 struct SessionPeer {
   LoginPeer client;
   std::string advertised_address;
+  bool external = false;  // The client came through the external listener.
 };
 
 // The socket's side of a session. The session calls it on its executor, and never after OnClosed.
@@ -115,6 +116,7 @@ class Session : public std::enable_shared_from_this<Session> {
   const std::shared_ptr<SessionShared> shared_;
   const std::shared_ptr<Executor> executor_;
   const std::string advertised_address_;
+  const bool external_;
   Login login_;
   const ClientRef client_ = std::make_shared<ClientShare>();
   SessionOutput* output_;  // Null once closed.

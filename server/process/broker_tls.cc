@@ -49,6 +49,10 @@ std::vector<std::string> AdvertisedSettings(const Config& config) {
     keys.emplace_back("advertise");
   else if (!config.Text("peer.address").empty())
     keys.emplace_back("grpc.address");
+  for (const std::string section : {"external.grpc", "external.kafka"})
+    if (config.Listens(section + ".address"))
+      keys.push_back(section +
+                     (config.Text(section + ".advertise").empty() ? ".address" : ".advertise"));
   if (config.IsOff("kafka.address")) return keys;
   if (!config.Text("kafka.advertise").empty())
     keys.emplace_back("kafka.advertise");

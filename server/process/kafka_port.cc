@@ -1,6 +1,7 @@
 #include "server/process/kafka_port.h"
 
 #include <utility>
+#include <vector>
 
 #include "common/base/error.h"
 #include "common/base/host_port.h"
@@ -27,21 +28,34 @@ absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services,
   // need every leader.
   const bool falls_back =
       !config.Text("peer.address").empty() && config.Text("kafka.advertise").empty();
-  VARVE_ASSIGN_OR_RETURN(ProtocolPort bound,
+  VARVE_ASSIGN_OR_RETURN(ProtocolPort inside,
                          BindProtocolPort(config, {"kafka", "Kafka", falls_back}, shards, budget));
-  if (bound.acceptor == nullptr) return port;
-  port.address = bound.address;
-  port.advertised = AdvertisedKafkaAddress(config, bound.acceptor->port());
+  VARVE_ASSIGN_OR_RETURN(
+      ProtocolPort outside,
+      BindProtocolPort(config, {.name = "kafka", .title = "Kafka", .external = true}, shards,
+                       budget));
+  inside.server.tls = outside.server.tls = tls;
+  std::vector<kafka::ListenerPort> ports;
+  if (inside.acceptor != nullptr) {
+    port.address = inside.address;
+    port.advertised = AdvertisedKafkaAddress(config, inside.acceptor->port());
+    ports.push_back({std::move(inside.acceptor), std::move(inside.server), port.advertised});
+  }
+  if (outside.acceptor != nullptr) {
+    const std::string& given = config.Text("external.kafka.advertise");
+    port.external_address = outside.address;
+    port.external_advertised = given.empty() ? outside.address : given;
+    ports.push_back({std::move(outside.acceptor), std::move(outside.server),
+                     port.external_advertised, /*external=*/true});
+  }
+  if (ports.empty()) return port;
   kafka::ListenerOptions options;
-  options.server = std::move(bound.server);
-  options.server.tls = tls;
-  options.advertised_address = port.advertised;
   options.handlers.auto_create_topics = config.Flag("kafka.auto_create_topics");
   options.handlers.auto_create_partitions =
       static_cast<uint32_t>(config.Number("kafka.auto_create_partitions"));
   options.handlers.session_lifetime = config.Number("kafka.reauthenticate_after");
   options.idle_timeout = config.Number("kafka.idle_timeout");
-  port.listener = kafka::Listener::Start(std::move(bound.acceptor), services, std::move(options));
+  port.listener = kafka::Listener::Start(std::move(ports), services, options);
   return port;
 }
 

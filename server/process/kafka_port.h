@@ -1,4 +1,4 @@
-// KafkaPort: opens the Kafka listener as the kafka.* settings say.
+// KafkaPort: opens the Kafka listener as the kafka.* and external.kafka.* settings say.
 #ifndef VARVE_SERVER_PROCESS_KAFKA_PORT_H_
 #define VARVE_SERVER_PROCESS_KAFKA_PORT_H_
 
@@ -16,8 +16,10 @@ namespace varve::server {
 
 struct KafkaPort {
   std::unique_ptr<kafka::Listener> listener;  // Null if the broker does not serve Kafka.
-  std::string address;                        // Where it listens, with the actual port.
+  std::string address;                        // With the actual port; empty if the port is off.
   std::string advertised;                     // Empty: the address that each client dialled.
+  std::string external_address;               // The same two for the external port.
+  std::string external_advertised;
 };
 
 // Fails if a configured address cannot be bound. If the default address cannot, it logs a warning:

@@ -78,6 +78,7 @@ BrokerProcess::~BrokerProcess() {
   http_.reset();
   kafka_.listener.reset();
   amqp_.listener.reset();
+  external_grpc_.reset();
   grpc_.reset();
   if (peer_door_ != nullptr) peer_door_->SetService(nullptr);
   broker_.reset();
@@ -173,11 +174,35 @@ absl::Status BrokerProcess::OpenHttp() {
   return absl::OkStatus();
 }
 
+absl::StatusOr<std::unique_ptr<GrpcServer>> BrokerProcess::StartGrpc(
+    const std::string& address, const ExternalRewriter* external) {
+  return GrpcServer::Start({.address = address,
+                            .faults = faults_,
+                            .budget = view_.connections.clients,
+                            .tls = tls_.get(),
+                            .relay_threads = RelayThreads(),
+                            .security = broker_->services().security_service,
+                            .queues = broker_->services().queues,
+                            .external = external},
+                           broker_->service(), broker_->groups(), broker_->transactions(),
+                           broker_->gate(), broker_->workers(), RealClock(), *timers_);
+}
+
+absl::Status BrokerProcess::OpenExternalGrpc() {
+  external_grpc_ = std::make_unique<ExternalGrpcPort>(broker_->cluster_view());
+  return external_grpc_->Open(config_, kafka_.external_advertised,
+                              std::bind_front(&BrokerProcess::StartGrpc, this));
+}
+
+void BrokerProcess::SetServing(bool serving) {
+  grpc_->SetServing(serving);
+  external_grpc_->SetServing(serving);
+}
+
 absl::Status BrokerProcess::OpenKafka() {
   VARVE_ASSIGN_OR_RETURN(kafka_,
                          OpenKafkaPort(config_, broker_->services(), executors_.shards.size(),
                                        view_.connections.clients, tls_.get()));
-  broker_->SetKafkaAddress(kafka_.advertised);
   if (kafka_.listener) view_.kafka.store(&kafka_.listener->metrics(), std::memory_order_release);
   return absl::OkStatus();
 }
@@ -269,18 +294,27 @@ absl::Status BrokerProcess::StartBroker() {
 absl::Status BrokerProcess::Announce() {
   const std::string grpc = FormatHostPort(config_.Address("grpc.address").host, grpc_->port());
   const std::string http = FormatHostPort(config_.Address("http.address").host, http_->port());
+  const auto field = [](std::string_view name, const std::string& address) {
+    return address.empty() ? "" : StrCat(" ", name, "=", address);
+  };
+  if (const ExternalAddresses external = external_grpc_->advertised();
+      external != ExternalAddresses{})
+    Log(LogLevel::kInfo, kModule, "advertising to clients outside",
+        {{"grpc", external.grpc.empty() ? "off" : external.grpc},
+         {"kafka", external.kafka.empty() ? "off" : external.kafka}});
   Log(LogLevel::kInfo, kModule, "ready",
       {{"grpc", grpc},
        {"http", http},
-       {"kafka", kafka_.listener ? kafka_.address : "off"},
+       {"kafka", kafka_.address.empty() ? "off" : kafka_.address},
        {"amqp", amqp_.listener ? amqp_.address : "off"},
        {"topics", broker_->catalogue().size()},
        {"after_ms", (RealClock().Now() - begun_) / kMillisecond}});
   if (ready_file_.empty()) return absl::OkStatus();
   const std::string text = StrCat(
       "grpc=", grpc, " http=", http, peer_door_ == nullptr ? "" : StrCat(" peer=", PeerAddress()),
-      kafka_.listener ? StrCat(" kafka=", kafka_.address) : "",
-      amqp_.listener ? StrCat(" amqp=", amqp_.address) : "", " pid=", ::getpid(), "\n");
+      field("kafka", kafka_.address), field("amqp", amqp_.address),
+      field("external_grpc", external_grpc_->address()),
+      field("external_kafka", kafka_.external_address), " pid=", ::getpid(), "\n");
   return broker_->directory().WriteWithReserve(
       [&] { return ReplaceFile(*files_, ready_file_, text); });
 }
@@ -297,8 +331,9 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   const HostPort address = config_.Address("grpc.address");
   // The door opens after recovery; whether it can is worth knowing before.
   VARVE_RETURN_IF_ERROR(ProbeAddress(address.host, address.port));
-  for (const char* setting : {"kafka.address", "amqp.address"}) {
-    if (config_.IsDefault(setting) || config_.IsOff(setting)) continue;
+  for (const char* setting :
+       {"kafka.address", "amqp.address", "external.grpc.address", "external.kafka.address"}) {
+    if (config_.IsDefault(setting) || !config_.Listens(setting)) continue;
     const HostPort given = config_.Address(setting);
     VARVE_RETURN_IF_ERROR(AddContext(ProbeAddress(given.host, given.port), setting));
   }
@@ -308,19 +343,12 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   MakeExecutors();
   VARVE_RETURN_IF_ERROR(OpenPeerDoor());
   VARVE_RETURN_IF_ERROR(OpenBroker());
-  VARVE_ASSIGN_OR_RETURN(
-      grpc_, GrpcServer::Start({.address = FormatHostPort(address.host, address.port),
-                                .faults = faults_,
-                                .budget = view_.connections.clients,
-                                .tls = tls_.get(),
-                                .relay_threads = RelayThreads(),
-                                .security = broker_->services().security_service,
-                                .queues = broker_->services().queues},
-                               broker_->service(), broker_->groups(), broker_->transactions(),
-                               broker_->gate(), broker_->workers(), RealClock(), *timers_));
+  VARVE_ASSIGN_OR_RETURN(grpc_, StartGrpc(FormatHostPort(address.host, address.port), nullptr));
   console_->Attach(*broker_, grpc_->local_calls(), tls_.get(), ClientAddress());
   VARVE_RETURN_IF_ERROR(OpenKafka());
+  VARVE_RETURN_IF_ERROR(OpenExternalGrpc());
   VARVE_RETURN_IF_ERROR(OpenAmqp());
+  broker_->SetListenerAddresses(kafka_.advertised, external_grpc_->advertised());
   SetAddresses();
   if (peer_door_ != nullptr) peer_door_->SetService(broker_->peers());
   return StartBroker();
@@ -328,7 +356,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
 
 absl::Status BrokerProcess::Run() {
   VARVE_RETURN_IF_ERROR(StartDoorsAndBroker());
-  grpc_->SetServing(true);
+  SetServing(true);
   VARVE_RETURN_IF_ERROR(Announce());
   if (on_ready_) on_ready_();
   WatchUntilStop();
@@ -370,7 +398,7 @@ void BrokerProcess::WatchUntilStop() {
     if (!health.ok() && std::exchange(sound, false))
       Log(LogLevel::kError, "storage", MessageOf(health));
     const bool ready = sound && shortage.empty();
-    if (std::exchange(was_ready, ready) != ready) grpc_->SetServing(ready);
+    if (std::exchange(was_ready, ready) != ready) SetServing(ready);
   }
 }
 
@@ -386,12 +414,14 @@ absl::Status BrokerProcess::Drain() {
   const Nanos grace = abruptly_ ? 0 : config_.Number("drain_timeout");
   Log(LogLevel::kInfo, kModule, "draining", {{"grace_ms", grace / kMillisecond}});
   view_.draining.store(true, std::memory_order_release);
-  grpc_->SetServing(false);
+  SetServing(false);
   if (!abruptly_) HandOver();
   const MonoTime deadline = RealClock().Now() + grace;
   if (kafka_.listener && !abruptly_) kafka_.listener->Drain();
   if (amqp_.listener && !abruptly_) amqp_.listener->Drain();
+  const std::future<void> external_down = external_grpc_->BeginShutdown(grace);
   grpc_->Shutdown(grace);
+  external_down.wait();
   if (kafka_.listener) kafka_.listener->Shutdown(deadline - RealClock().Now());
   if (amqp_.listener) amqp_.listener->Shutdown(deadline - RealClock().Now());
   if (peer_door_ != nullptr) peer_door_->SetService(nullptr);

@@ -27,6 +27,7 @@
 #include "server/process/amqp_port.h"
 #include "server/process/broker_tls.h"
 #include "server/process/descriptor_budget.h"
+#include "server/process/external_grpc_port.h"
 #include "server/process/kafka_port.h"
 #include "server/process/stall_log.h"
 
@@ -57,7 +58,11 @@ class BrokerProcess {
   absl::Status StartDoorsAndBroker();
   absl::Status OpenHttp();
   absl::Status OpenBroker();
+  absl::StatusOr<std::unique_ptr<GrpcServer>> StartGrpc(const std::string& address,
+                                                        const ExternalRewriter* external);
   absl::Status OpenKafka();
+  absl::Status OpenExternalGrpc();
+  void SetServing(bool serving);
   absl::Status OpenAmqp();
   // Finds or makes the directory and opens it; `formed`: it is new. `trace`: of the recovery.
   absl::Status OpenDirectory(bool* formed, storage::RecoveryTrace* trace);
@@ -128,6 +133,7 @@ class BrokerProcess {
   std::unique_ptr<Formation> formation_;
   std::unique_ptr<Broker> broker_;
   std::unique_ptr<GrpcServer> grpc_;
+  std::unique_ptr<ExternalGrpcPort> external_grpc_;
   KafkaPort kafka_;
   AmqpPort amqp_;
   std::unique_ptr<HttpServer> http_;

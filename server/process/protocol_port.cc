@@ -18,7 +18,7 @@ constexpr size_t kMaxThreadsPerProtocol = 8;
 absl::StatusOr<std::unique_ptr<Acceptor>> ListenForProtocol(
     const Config& config, const ProtocolPortRules& rules, const std::string& setting,
     const std::shared_ptr<ConnectionBudget>& budget) {
-  AcceptorOptions options{.name = rules.name,
+  AcceptorOptions options{.name = StrCat(rules.external ? "external_" : "", rules.name),
                           .address = config.Text(setting),
                           .budget = budget,
                           .unacknowledged_timeout = std::chrono::seconds(60)};
@@ -41,8 +41,8 @@ absl::StatusOr<ProtocolPort> BindProtocolPort(const Config& config, const Protoc
                                               size_t shards,
                                               const std::shared_ptr<ConnectionBudget>& budget) {
   ProtocolPort port;
-  const std::string setting = StrCat(rules.name, ".address");
-  if (config.IsOff(setting)) return port;
+  const std::string setting = StrCat(rules.external ? "external." : "", rules.name, ".address");
+  if (!config.Listens(setting)) return port;
   VARVE_ASSIGN_OR_RETURN(port.acceptor, ListenForProtocol(config, rules, setting, budget));
   if (port.acceptor == nullptr) return port;
   port.address = FormatHostPort(config.Address(setting).host, port.acceptor->port());

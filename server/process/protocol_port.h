@@ -19,6 +19,7 @@ struct ProtocolPortRules {
   std::string title;  // "Kafka", for messages.
   // Whether the broker takes a free loopback port when the default port is taken.
   bool falls_back_to_free_port = false;
+  bool external = false;  // The setting is external.kafka.address.
 };
 
 struct ProtocolPort {

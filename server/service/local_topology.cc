@@ -27,8 +27,8 @@ ClusterRoutes LocalTopology::Cluster() const {
     if (broker.node == parts_.self) {
       cluster.brokers.front().rack = broker.rack;
     } else {
-      cluster.brokers.push_back(
-          {broker.node, broker.kafka_address, parts_.view.IsLive(broker.node), broker.rack});
+      cluster.brokers.push_back({broker.node, broker.kafka_address, parts_.view.IsLive(broker.node),
+                                 broker.rack, broker.external.kafka});
     }
   }
   std::sort(cluster.brokers.begin(), cluster.brokers.end(),

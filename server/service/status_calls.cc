@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "server/api/version.h"
 #include "server/cluster/rack_conditions.h"
+#include "server/service/listener_conditions.h"
 #include "server/service/local_service.h"
 #include "server/service/visibility.h"
 
@@ -200,6 +201,7 @@ void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest 
           if (out->reply.controller == parts_.self) {
             AddBelowDefaultReplication(parts_, &out->reply.conditions);
             AddSharedRacks(parts_.catalogue, parts_.view, &out->reply.conditions);
+            AddMissingExternalListeners(parts_.view.brokers(), &out->reply.conditions);
           }
           Bound(most, &out->reply);
           NamePartitions(parts_.catalogue, &out->reply.conditions);

@@ -7,6 +7,7 @@ endfunction()
 
 varve_kafka_client_test(admin_test)
 varve_kafka_client_test(examples_test)
+varve_kafka_client_test(external_listener_test)
 varve_kafka_client_test(failover_test)
 varve_kafka_client_test(groups_test)
 varve_kafka_client_test(level_2_sample_test)

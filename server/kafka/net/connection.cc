@@ -18,7 +18,8 @@ constexpr Nanos kStallTimeoutUnderPressure = 5 * kSecond;
 
 }  // namespace
 
-Connection::Connection(AcceptedStream accepted, ConnectionShared& shared)
+Connection::Connection(AcceptedStream accepted, ConnectionShared& shared,
+                       const std::string& advertised_address, bool external)
     : accepted_(std::move(accepted)),
       shared_(shared),
       reader_(shared.sessions->metrics.request_bytes),
@@ -27,8 +28,8 @@ Connection::Connection(AcceptedStream accepted, ConnectionShared& shared)
   SessionPeer peer{{{client.host, client.tls, client.loopback},
                     client.certificate_name,
                     accepted_.accepted_at + kLoginTimeout.count() * kSecond},
-                   shared.options.advertised_address};
-  if (peer.advertised_address.empty()) peer.advertised_address = client.local_address;
+                   advertised_address.empty() ? client.local_address : advertised_address,
+                   external};
   session_ = std::make_shared<Session>(shared.sessions, accepted_.executor, std::move(peer),
                                        static_cast<SessionOutput&>(*this));
 }

@@ -7,6 +7,7 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "server/kafka/frame_reader.h"
@@ -30,7 +31,9 @@ class Connection final : public StreamConnection,
                          public std::enable_shared_from_this<Connection>,
                          private SessionOutput {
  public:
-  Connection(AcceptedStream accepted, ConnectionShared& shared);
+  // The last two arguments are those of the ListenerPort.
+  Connection(AcceptedStream accepted, ConnectionShared& shared,
+             const std::string& advertised_address, bool external);
 
   void Start() override { Pump(); }
   // Closes the connection if it has been idle or stalled for too long.

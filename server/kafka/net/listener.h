@@ -1,10 +1,11 @@
-// Listener: serves the Kafka protocol on a TCP port.
+// Listener: serves the Kafka protocol on the main and the external TCP port.
 #ifndef VARVE_SERVER_KAFKA_NET_LISTENER_H_
 #define VARVE_SERVER_KAFKA_NET_LISTENER_H_
 
 #include <cstddef>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "common/base/limits.h"
 #include "common/env/clock.h"
@@ -16,11 +17,17 @@
 
 namespace varve::server::kafka {
 
-struct ListenerOptions {
+struct ListenerPort {
+  std::unique_ptr<Acceptor> acceptor;
+  StreamServerOptions server;
   // The host:port that clients are told. If empty, it is the address that each client dialled.
   std::string advertised_address;
+  // Whether its clients are told the external addresses of the other brokers.
+  bool external = false;
+};
+
+struct ListenerOptions {
   HandlerOptions handlers;
-  StreamServerOptions server;
   // A connection without requests is closed after this time.
   Nanos idle_timeout = 600 * kSecond;
   // A client must send a whole request within this time, and must not stop reading for longer.
@@ -33,9 +40,9 @@ struct ListenerOptions {
 // handlers and writes. Call the methods from one thread at a time.
 class Listener {
  public:
-  // Serves the connections of `acceptor`. The services must outlive the listener.
-  static std::unique_ptr<Listener> Start(std::unique_ptr<Acceptor> acceptor, Services services,
-                                         ListenerOptions options);
+  // The ports share the metrics and the memory limits. The services must outlive the listener.
+  static std::unique_ptr<Listener> Start(std::vector<ListenerPort> ports, Services services,
+                                         const ListenerOptions& options);
   virtual ~Listener() = default;  // As Shutdown(0).
 
   [[nodiscard]] virtual const KafkaMetrics& metrics() const = 0;
