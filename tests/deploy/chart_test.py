@@ -3,6 +3,7 @@
 The cases build on each other. The secrets and the release are made by the commands in docs/operations/kubernetes.md.
 """
 
+import contextlib
 import json
 import os
 import re
@@ -13,6 +14,7 @@ from support.cases import BUILD, SOURCE, conda_environment, require, run, run_ca
 from support.control_plane import ControlPlane
 from support.image import Image, isolate_network
 from support.kubelet import Kubelet, variables_of
+from support.network import PublishedPort, with_hosts
 
 CHART = SOURCE / "deploy/helm/varve"
 ZONE = "topology.kubernetes.io/zone"
@@ -78,9 +80,7 @@ def wait_for_healthy_cluster(test, brokers=3):
 
 
 def with_names(test, hosts, *command, **options):
-    """Runs a program of this machine, for which only the names in the file `hosts` resolve."""
-    return run("unshare", "--mount", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', hosts, *command,
-               cwd=test.work, **options)
+    return run(*with_hosts(hosts, *command), cwd=test.work, **options)
 
 
 def kcat(test, hosts, bootstrap, *arguments, **options):
@@ -105,6 +105,8 @@ def wrong_values_are_refused_with_their_cause(test):
                           ((*SECURE, "replica=5"), "replica"),
                           ((*SECURE, "external.type=NodePort"), "either external.domain or external.hosts"),
                           ((*SECURE, "external.type=LoadBalancer", "external.hosts={a}"), "each of the 3 brokers"),
+                          ((*SECURE, "external.type=LoadBalancer", "external.hosts={a,b,a}"), "a host twice"),
+                          ((*SECURE, "settings.external.kafka.address=off"), "the chart sets external.kafka"),
                           ((*SECURE, "serviceMonitor.enabled=true"), "serviceMonitor.loginSecret"),
                           ((*SECURE, "settings.kafka.address=off"), "the chart sets kafka.address")]:
         done = helm(test, "template", CHART, values=values)
@@ -121,8 +123,11 @@ def the_api_server_accepts_every_variant(test):
     items = render(test, *SECURE, "external.type=NodePort", "external.hosts={nodes.test}",
                    "settings.max_connections=1000000")
     ports = {port["name"]: port["nodePort"] for port in items["Service", "other-varve-2"]["spec"]["ports"]}
+    pod = "other-varve-2.other-varve-brokers.default.svc.cluster.local"
     assert yaml.safe_load(items["ConfigMap", "other-varve"]["data"]["broker-2.yaml"]) == {
-        "advertise": f"nodes.test:{ports['grpc']}", "kafka.advertise": f"nodes.test:{ports['kafka']}",
+        "advertise": f"{pod}:9640", "kafka.advertise": f"{pod}:9092",
+        "external.grpc.address": "0.0.0.0:9642", "external.grpc.advertise": f"nodes.test:{ports['grpc']}",
+        "external.kafka.address": "0.0.0.0:9094", "external.kafka.advertise": f"nodes.test:{ports['kafka']}",
         "max_connections": 1000000}
 
 
@@ -212,17 +217,43 @@ def a_fourth_broker_joins_without_a_restart_of_the_others(test):
     assert len(json.loads(varve(test, "broker", "list", "-o", "json"))) == 4
 
 
+@contextlib.contextmanager
+def load_balancers(test):
+    """Publishes each LoadBalancer service where no pod can reach it. Yields a hosts file with only those names."""
+    services = [item for item in test.api.call("GET", test.kubelet.namespace + "/services")["items"]
+                if item["spec"]["type"] == "LoadBalancer"]
+    hosts, lines = test.work / "outside-hosts", []
+    with contextlib.ExitStack() as stack:
+        for number, service in enumerate(services, 1):
+            address = f"127.1.0.{number}"
+            pod = test.pods[service["spec"]["selector"]["statefulset.kubernetes.io/pod-name"]]
+            lines.append(f"{address} {service['metadata']['annotations']['external-dns.alpha.kubernetes.io/hostname']}")
+            for port in service["spec"]["ports"]:
+                target = (pod.network.address, pod.port(port["targetPort"]))
+                stack.callback(PublishedPort((address, port["port"]), target).close)
+        hosts.write_text("\n".join(lines) + "\n")
+        yield hosts
+
+
 def an_update_gives_outside_clients_their_addresses(test):
     before = addresses_of(test)
     upgrade(test, "external.type=LoadBalancer", "external.domain=example.com", "settings.log.format=json")
     test.kubelet.wait_for("the rolling update", lambda: len(addresses_of(test) - before) == 4, seconds=600)
     wait_for_healthy_cluster(test, brokers=4)
     assert (test.pods["varve-1"].directory / "log").read_text().splitlines()[-1].startswith("{")
-    outside = test.work / "outside-hosts"
-    outside.write_text("".join(f"{pod.network.address} {name}.example.com\n" for name, pod in test.pods.items()))
-    kcat(test, outside, "varve-2.example.com", "-P", "-t", "orders", input="fourth\n")
-    records = ["first", "fourth", "second", "third"]
-    assert sorted(kcat(test, outside, "varve-2.example.com", "-C", "-t", "orders", "-e").split()) == records
+    records = ["fifth", "first", "fourth", "second", "third"]
+    with load_balancers(test) as outside:
+        def varve_outside(*arguments):
+            return with_names(test, outside, BUILD / "client/cli/varve", *arguments, env=os.environ | {
+                "VARVE_SERVER": "varve-2.example.com:9640", "VARVE_TLS_CA": "tls/ca.crt", "VARVE_USER": "admin",
+                "VARVE_PASSWORD_FILE": "admin.password"})
+
+        kcat(test, outside, "varve-2.example.com", "-P", "-t", "orders", input="fourth\n")
+        varve_outside("produce", "orders", "fifth")
+        assert sorted(kcat(test, outside, "varve-2.example.com", "-C", "-t", "orders", "-e").split()) == records
+        assert sorted(varve_outside("consume", "orders", "-g", "outside", "-e").split()) == records
+        assert "varve-4.example.com:9640" in varve_outside("broker", "list")
+    assert sorted(kcat(test, test.kubelet.hosts, SERVICE, "-C", "-t", "orders", "-e").split()) == records
     assert sorted(varve(test, "consume", "orders", "-e").split()) == records
 
 

@@ -29,11 +29,12 @@ storage:
   # If empty, the cluster's default class applies.
   className: ""
 
-# Addresses for clients outside of Kubernetes. Each broker gets a service of its own.
+# Addresses for clients outside of Kubernetes. Each broker gets a second gRPC and Kafka listener, and a service for them.
+# Clients in Kubernetes keep using the pods' names.
 external:
   # none, LoadBalancer or NodePort.
   type: none
-  # Broker N is advertised as NAME-N.DOMAIN.
+  # Broker N is advertised to clients outside as NAME-N.DOMAIN.
   domain: ""
   # Instead of a domain: each broker's host name or IP address. With NodePort, one host may stand for all.
   hosts: []

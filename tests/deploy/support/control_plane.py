@@ -10,9 +10,8 @@ import urllib.request
 
 from .cases import attempt, run, wait_until
 from .image import DIES_WITH_TEST
+from .network import ADDRESS, make_bridge
 
-ADDRESS = "10.78.0.1"
-BRIDGE = "pods"
 CONTROLLERS = ("statefulset", "serviceaccount", "root-ca-certificate-publisher", "persistentvolume-binder",
                "disruption")
 
@@ -26,9 +25,7 @@ class ControlPlane:
         self.processes = []
 
     def __enter__(self):
-        run("ip", "link", "add", BRIDGE, "address", "02:00:00:00:00:01", "type", "bridge")
-        run("ip", "address", "add", ADDRESS + "/24", "dev", BRIDGE)
-        run("ip", "link", "set", BRIDGE, "up")
+        make_bridge()
         self.start_api_server()
         shared = (f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0")
         self.start("kube-scheduler", *shared)

@@ -5,18 +5,16 @@ users, volumes and probes come from the pod alone. Names resolve through one hos
 """
 
 import base64
-import itertools
 import os
 import re
 import signal
 import ssl
-import subprocess
 import urllib.request
 from pathlib import Path
 
-from .cases import run, wait_until
-from .control_plane import ADDRESS, BRIDGE
-from .image import DIES_WITH_TEST, Container
+from .cases import wait_until
+from .image import Container
+from .network import ADDRESS, Network
 
 
 def field_of(pod, path):
@@ -36,29 +34,6 @@ def variables_of(pod, container):
         variables[entry["name"]] = (expand(entry["value"], variables) if "value" in entry else
                                     field_of(pod, entry["valueFrom"]["fieldRef"]["fieldPath"]))
     return variables
-
-
-class Network:
-    """A network namespace on the bridge, which an idle process holds."""
-
-    numbers = itertools.count(10)
-
-    def __init__(self):
-        number = next(self.numbers)
-        self.address = f"{ADDRESS.rpartition('.')[0]}.{number}"
-        self.holder = subprocess.Popen([*DIES_WITH_TEST, "unshare", "--net", "sh", "-c", "echo; exec sleep infinity"],
-                                       stdout=subprocess.PIPE)
-        self.holder.stdout.readline()
-        self.link = f"pod{number}"
-        run("ip", "link", "add", self.link, "type", "veth", "peer", "name", "eth0", "netns", self.holder.pid)
-        run("ip", "link", "set", self.link, "up", "master", BRIDGE)  # check-allow(vocabulary): ip calls it so
-        run("nsenter", f"--target={self.holder.pid}", "--net", "ip", "-batch", "-",
-            input=f"address add {self.address}/24 dev eth0\nlink set eth0 up\nlink set lo up\n")
-
-    def close(self):
-        run("ip", "link", "delete", self.link)
-        self.holder.kill()
-        self.holder.communicate()
 
 
 class Pod:
@@ -119,10 +94,14 @@ class Pod:
     def log(self):
         return f"--- {self.name}\n{(self.directory / 'log').read_text()[-2500:]}"
 
+    def port(self, name):
+        (container,) = self.spec["containers"]
+        return next(port["containerPort"] for port in container["ports"] if port["name"] == name)
+
     def probe(self, kind):
         (container,) = self.spec["containers"]
         target = container[kind + "Probe"]["httpGet"]
-        port = next(port["containerPort"] for port in container["ports"] if port["name"] == target["port"])
+        port = self.port(target["port"])
         unverified = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # as a kubelet's
         unverified.check_hostname, unverified.verify_mode = False, ssl.CERT_NONE
         try:
@@ -185,7 +164,7 @@ class Kubelet:
                 "phase": "Running", "conditions": [{"type": "Ready", "status": str(ready)}]}})
 
     def publish_names(self):
-        """Gives pods the names that the services ask of cluster DNS and of external-dns."""
+        """Gives pods the names that the services ask of cluster DNS. Names from outside do not resolve in a pod."""
         lines = ["127.0.0.1 localhost", f"{ADDRESS} kubernetes.default.svc"]
         for service in self.api.call("GET", self.namespace + "/services")["items"]:
             metadata, spec = service["metadata"], service["spec"]
@@ -194,7 +173,7 @@ class Kubelet:
                 if not (spec["selector"].items() <= pod.pod["metadata"]["labels"].items() and
                         (pod.ready or spec.get("publishNotReadyAddresses"))):
                     continue
-                names = [domain, metadata.get("annotations", {}).get("external-dns.alpha.kubernetes.io/hostname", "")]
+                names = [domain]
                 if spec["clusterIP"] == "None" and pod.spec["subdomain"] == metadata["name"]:
                     names.append(f"{pod.spec['hostname']}.{domain}")
                 lines.append(" ".join([pod.network.address, *names]))

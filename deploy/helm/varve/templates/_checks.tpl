@@ -23,6 +23,9 @@
 {{- if and $external.hosts (not $shared) (lt (len $external.hosts) (int .Values.replicas)) -}}
 {{- fail (printf "external.hosts needs a host for each of the %d brokers" (int .Values.replicas)) -}}
 {{- end -}}
+{{- if and (eq $external.type "LoadBalancer") (ne (len $external.hosts) (len (uniq $external.hosts))) -}}
+{{- fail "external.hosts names a host twice, but each broker needs a load balancer of its own" -}}
+{{- end -}}
 {{- else if or $external.domain $external.hosts -}}
 {{- fail "external.domain and external.hosts need external.type LoadBalancer or NodePort" -}}
 {{- end -}}
@@ -34,7 +37,7 @@
 {{- range $inner, $_ := $value -}}{{- $keys = append $keys (printf "%s.%s" $key $inner) -}}{{- end -}}
 {{- end -}}
 {{- range $keys -}}
-{{- if has . $own -}}{{- fail (printf "the chart sets %s itself; remove it from settings" .) -}}{{- end -}}
+{{- if or (has . $own) (hasPrefix "external." .) -}}{{- fail (printf "the chart sets %s itself; remove it from settings" .) -}}{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -37,14 +37,17 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- join ", " $nodes -}}
 {{- end -}}
 
-{{/* The host under which clients reach a broker. The argument is (list $ ID). */}}
-{{- define "varve.advertisedHost" -}}
+{{/* The host under which clients in Kubernetes reach a broker. The argument is (list $ ID). */}}
+{{- define "varve.podHost" -}}
+{{ include "varve.name" (index . 0) }}-{{ index . 1 }}.{{ include "varve.podDomain" (index . 0) }}
+{{- end -}}
+
+{{/* The host under which clients outside reach a broker. The argument is (list $ ID). */}}
+{{- define "varve.externalHost" -}}
 {{- $root := index . 0 -}}
 {{- $id := index . 1 -}}
 {{- $external := $root.Values.external -}}
-{{- if eq $external.type "none" -}}
-{{ include "varve.name" $root }}-{{ $id }}.{{ include "varve.podDomain" $root }}
-{{- else if $external.domain -}}
+{{- if $external.domain -}}
 {{ include "varve.name" $root }}-{{ $id }}.{{ $external.domain }}
 {{- else if eq (len $external.hosts) 1 -}}
 {{ first $external.hosts }}
@@ -57,8 +60,13 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {grpc: 9640, kafka: 9092, amqp: 5672}
 {{- end -}}
 
-{{/* The port under which clients reach a listener of a broker. The argument is (list $ ID LISTENER). */}}
-{{- define "varve.advertisedPort" -}}
+{{/* The pods' ports for clients outside. AMQP advertises nothing, so it needs no second listener. */}}
+{{- define "varve.externalListeners" -}}
+{grpc: 9642, kafka: 9094}
+{{- end -}}
+
+{{/* The port under which clients outside reach a listener of a broker. The argument is (list $ ID LISTENER). */}}
+{{- define "varve.externalPort" -}}
 {{- $external := (index . 0).Values.external -}}
 {{- if eq $external.type "NodePort" -}}
 {{ add (get $external.nodePorts (index . 2)) (index . 1) }}

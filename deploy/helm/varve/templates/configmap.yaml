@@ -9,10 +9,15 @@ metadata:
 data:
   {{- range $index := until (int .Values.replicas) }}
   {{- $id := add1 $index }}
-  {{- $host := include "varve.advertisedHost" (list $ $id) }}
   broker-{{ $id }}.yaml: |
-    advertise: "{{ $host }}:{{ include "varve.advertisedPort" (list $ $id "grpc") }}"
-    kafka.advertise: "{{ $host }}:{{ include "varve.advertisedPort" (list $ $id "kafka") }}"
+    advertise: "{{ include "varve.podHost" (list $ $id) }}:9640"
+    kafka.advertise: "{{ include "varve.podHost" (list $ $id) }}:9092"
+    {{- if ne $.Values.external.type "none" }}
+    {{- range $listener, $port := include "varve.externalListeners" $ | fromYaml }}
+    external.{{ $listener }}.address: "{{ $.Values.listenHost }}:{{ $port }}"
+    external.{{ $listener }}.advertise: "{{ include "varve.externalHost" (list $ $id) }}:{{ include "varve.externalPort" (list $ $id $listener) }}"
+    {{- end }}
+    {{- end }}
     {{- with $.Values.settings }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

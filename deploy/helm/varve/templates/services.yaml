@@ -1,7 +1,7 @@
 {{- include "varve.checkValues" . -}}
 {{- $name := include "varve.name" . -}}
 {{- $ports := include "varve.clientPorts" . | fromYaml -}}
-# Clients connect here first, and then to the addresses that the brokers advertise.
+# Clients in Kubernetes connect here first, and then to the addresses that the brokers advertise.
 apiVersion: v1
 kind: Service
 metadata:
@@ -36,11 +36,12 @@ spec:
     - {name: http, port: 9644, targetPort: http}
 {{- $external := .Values.external }}
 {{- if ne $external.type "none" }}
+{{- $externalListeners := include "varve.externalListeners" . | fromYaml }}
 {{- range $index := until (int .Values.replicas) }}
 {{- $id := add1 $index }}
 {{- $annotations := deepCopy $external.annotations }}
 {{- if $external.domain }}
-{{- $_ := set $annotations "external-dns.alpha.kubernetes.io/hostname" (include "varve.advertisedHost" (list $ $id)) }}
+{{- $_ := set $annotations "external-dns.alpha.kubernetes.io/hostname" (include "varve.externalHost" (list $ $id)) }}
 {{- end }}
 ---
 apiVersion: v1
@@ -62,9 +63,9 @@ spec:
     {{- range $listener, $port := $ports }}
     - name: {{ $listener }}
       port: {{ $port }}
-      targetPort: {{ $listener }}
+      targetPort: {{ hasKey $externalListeners $listener | ternary "external-" "" }}{{ $listener }}
       {{- if eq $external.type "NodePort" }}
-      nodePort: {{ include "varve.advertisedPort" (list $ $id $listener) }}
+      nodePort: {{ include "varve.externalPort" (list $ $id $listener) }}
       {{- end }}
     {{- end }}
 {{- end }}

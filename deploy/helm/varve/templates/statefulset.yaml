@@ -99,6 +99,11 @@ spec:
             - {name: grpc, containerPort: 9640}
             - {name: peer, containerPort: 9641}
             - {name: http, containerPort: 9644}
+            {{- if ne .Values.external.type "none" }}
+            {{- range $listener, $port := include "varve.externalListeners" . | fromYaml }}
+            - {name: external-{{ $listener }}, containerPort: {{ $port }}}
+            {{- end }}
+            {{- end }}
           # /healthz answers during recovery and without a majority, so neither gets a broker killed.
           startupProbe:
             httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
