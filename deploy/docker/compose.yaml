@@ -6,83 +6,64 @@ name: varve
 x-broker: &broker
   image: varve:0.1.0
   pull_policy: never
-  network_mode: service:brokers
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   restart: unless-stopped
   stop_grace_period: 90s
 
+# Other containers use the image's listeners, varve-N:9640 and varve-N:9092. The published ports lead to the
+# external listeners, which advertise 127.0.0.1 to programs on the host.
 x-settings: &settings
-  VARVE_BOOTSTRAP_NODES: 1@127.0.0.1:9641, 2@127.0.0.1:9651, 3@127.0.0.1:9661
+  VARVE_PEER_ADDRESS: 0.0.0.0:9641
+  VARVE_EXTERNAL_GRPC_ADDRESS: 0.0.0.0:9642
+  VARVE_EXTERNAL_KAFKA_ADDRESS: 0.0.0.0:9094
+  VARVE_BOOTSTRAP_NODES: 1@varve-1:9641, 2@varve-2:9641, 3@varve-3:9641
   VARVE_SECURITY_ALLOW_ANONYMOUS: "true"
-  VARVE_SERVER: 127.0.0.1:9640,127.0.0.1:9650,127.0.0.1:9660  # for the command line
+  VARVE_SERVER: varve-1:9640,varve-2:9640,varve-3:9640  # for the command line
 
 services:
-  # This idle container holds the network that the brokers share. A broker advertises one address to all clients,
-  # and this way 127.0.0.1:PORT is right both on the host and in each broker's container.
-  brokers:
-    image: varve:0.1.0
-    pull_policy: never
+  varve-1:
+    <<: *broker
     build:
       context: ../..
       dockerfile: deploy/docker/Dockerfile
-    entrypoint: [sleep, infinity]
-    init: true
-    restart: unless-stopped
-    healthcheck:
-      disable: true
-    ports:
-      - 127.0.0.1:5672-5674:5672-5674
-      - 127.0.0.1:9092-9094:9092-9094
-      - 127.0.0.1:9640:9640
-      - 127.0.0.1:9650:9650
-      - 127.0.0.1:9660:9660
-      - 127.0.0.1:9644:9644
-      - 127.0.0.1:9654:9654
-      - 127.0.0.1:9664:9664
-
-  varve-1:
-    <<: *broker
     volumes: ["data-1:/var/lib/varve"]
+    ports: ["127.0.0.1:9640:9642", "127.0.0.1:9092:9094", "127.0.0.1:5672:5672", "127.0.0.1:9644:9644"]
     environment:
       <<: *settings
       VARVE_NODE_ID: "1"
-      VARVE_GRPC_ADDRESS: 0.0.0.0:9640
-      VARVE_PEER_ADDRESS: 127.0.0.1:9641
-      VARVE_HTTP_ADDRESS: 0.0.0.0:9644
-      VARVE_KAFKA_ADDRESS: 0.0.0.0:9092
-      VARVE_AMQP_ADDRESS: 0.0.0.0:5672
-      VARVE_ADVERTISE: ${ADVERTISED_HOST:-127.0.0.1}:9640
-      VARVE_KAFKA_ADVERTISE: ${ADVERTISED_HOST:-127.0.0.1}:9092
+      VARVE_PEER_ADVERTISE: varve-1:9641
+      VARVE_ADVERTISE: varve-1:9640
+      VARVE_KAFKA_ADVERTISE: varve-1:9092
+      VARVE_EXTERNAL_GRPC_ADVERTISE: 127.0.0.1:9640
+      VARVE_EXTERNAL_KAFKA_ADVERTISE: 127.0.0.1:9092
 
   varve-2:
     <<: *broker
     volumes: ["data-2:/var/lib/varve"]
+    ports: ["127.0.0.1:9650:9642", "127.0.0.1:9093:9094", "127.0.0.1:5673:5672", "127.0.0.1:9654:9644"]
     environment:
       <<: *settings
       VARVE_NODE_ID: "2"
-      VARVE_GRPC_ADDRESS: 0.0.0.0:9650
-      VARVE_PEER_ADDRESS: 127.0.0.1:9651
-      VARVE_HTTP_ADDRESS: 0.0.0.0:9654
-      VARVE_KAFKA_ADDRESS: 0.0.0.0:9093
-      VARVE_AMQP_ADDRESS: 0.0.0.0:5673
-      VARVE_ADVERTISE: ${ADVERTISED_HOST:-127.0.0.1}:9650
-      VARVE_KAFKA_ADVERTISE: ${ADVERTISED_HOST:-127.0.0.1}:9093
+      VARVE_PEER_ADVERTISE: varve-2:9641
+      VARVE_ADVERTISE: varve-2:9640
+      VARVE_KAFKA_ADVERTISE: varve-2:9092
+      VARVE_EXTERNAL_GRPC_ADVERTISE: 127.0.0.1:9650
+      VARVE_EXTERNAL_KAFKA_ADVERTISE: 127.0.0.1:9093
 
   varve-3:
     <<: *broker
     volumes: ["data-3:/var/lib/varve"]
+    ports: ["127.0.0.1:9660:9642", "127.0.0.1:9094:9094", "127.0.0.1:5674:5672", "127.0.0.1:9664:9644"]
     environment:
       <<: *settings
       VARVE_NODE_ID: "3"
-      VARVE_GRPC_ADDRESS: 0.0.0.0:9660
-      VARVE_PEER_ADDRESS: 127.0.0.1:9661
-      VARVE_HTTP_ADDRESS: 0.0.0.0:9664
-      VARVE_KAFKA_ADDRESS: 0.0.0.0:9094
-      VARVE_AMQP_ADDRESS: 0.0.0.0:5674
-      VARVE_ADVERTISE: ${ADVERTISED_HOST:-127.0.0.1}:9660
-      VARVE_KAFKA_ADVERTISE: ${ADVERTISED_HOST:-127.0.0.1}:9094
+      VARVE_PEER_ADVERTISE: varve-3:9641
+      VARVE_ADVERTISE: varve-3:9640
+      VARVE_KAFKA_ADVERTISE: varve-3:9092
+      VARVE_EXTERNAL_GRPC_ADVERTISE: 127.0.0.1:9660
+      VARVE_EXTERNAL_KAFKA_ADVERTISE: 127.0.0.1:9094
 
   prometheus:
     image: prom/prometheus:v3.5.0

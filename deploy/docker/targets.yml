@@ -1,2 +1,2 @@
 # The brokers of compose.yaml, for Prometheus.
-- targets: ["brokers:9644", "brokers:9654", "brokers:9664"]
+- targets: ["varve-1:9644", "varve-2:9644", "varve-3:9644"]

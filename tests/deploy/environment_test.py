@@ -31,9 +31,7 @@ def a_refused_address_names_the_variable_that_allows_it(varved):
 def the_variables_of_the_compose_file_are_valid_settings(varved):
     services = yaml.safe_load((SOURCE / "deploy/docker/compose.yaml").read_text())["services"]
     for name in ("varve-1", "varve-2", "varve-3"):
-        variables = {key: re.sub(r"\$\{\w+:-(.*?)\}", r"\1", value)
-                     for key, value in services[name]["environment"].items()}
-        done = attempt(varved, "--check-config", env=variables | {"VARVE_DATA_DIR": "/data"})
+        done = attempt(varved, "--check-config", env=services[name]["environment"] | {"VARVE_DATA_DIR": "/data"})
         assert done.returncode == 0 and "ignored" not in done.stderr, done.stderr
 
 

@@ -14,6 +14,7 @@ from pathlib import Path
 import yaml
 from support.cases import BUILD, CACHE, SOURCE, Skip, attempt, conda_environment, require, run, run_cases, wait_until
 from support.image import DIES_WITH_TEST, DOCKERFILE, Container, Image, isolate_network
+from support.network import Network, PublishedPort, make_bridge, with_hosts
 
 COMPOSE = SOURCE / "deploy/docker/compose.yaml"
 ANONYMOUS = {"VARVE_SECURITY_ALLOW_ANONYMOUS": "true"}
@@ -108,16 +109,16 @@ def a_broker_that_waits_for_others_is_unhealthy_and_stops(test):
 
 
 @contextlib.contextmanager
-def prometheus_of(test, service):
-    """Runs Debian's Prometheus on the files that the service mounts. The host "brokers" is this namespace."""
+def prometheus_of(test, service, hosts):
+    """Runs Debian's Prometheus on the files that the service mounts."""
     directory = test.work / "prometheus"
     directory.mkdir()
     for volume in service["volumes"]:
         if volume["type"] == "bind":
             text = Path(volume["source"]).read_text().replace("scrape_interval: 15s", "scrape_interval: 1s")
-            (directory / Path(volume["target"]).name).write_text(text.replace("brokers:", "127.0.0.1:"))
-    with subprocess.Popen([*DIES_WITH_TEST, "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data"],
-                          cwd=directory, stderr=subprocess.DEVNULL) as process:
+            (directory / Path(volume["target"]).name).write_text(text)
+    command = with_hosts(hosts, "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data")
+    with subprocess.Popen([*DIES_WITH_TEST, *command], cwd=directory, stderr=subprocess.DEVNULL) as process:
         try:
             yield
         finally:
@@ -130,26 +131,39 @@ def brokers_that_prometheus_sees():
         return len(json.load(page)["data"]["result"])
 
 
+def start_brokers(test, services, hosts, stack):
+    """Gives each broker a network namespace, its name in the file `hosts`, and its published ports."""
+    make_bridge()
+    networks = {name: Network() for name in ("varve-1", "varve-2", "varve-3")}
+    hosts.write_text("".join(f"{network.address} {name}\n" for name, network in networks.items()))
+    for name, network in networks.items():
+        stack.callback(network.close)
+        for port in services[name]["ports"]:
+            assert port["host_ip"] == "127.0.0.1"
+            target = (network.address, port["target"])
+            stack.callback(PublishedPort(("127.0.0.1", int(port["published"])), target).close)
+        yield stack.enter_context(started(test, name, [(hosts, "/etc/hosts", "ro")], network=network.holder.pid,
+                                          variables=services[name]["environment"]))
+
+
 def the_compose_file_makes_a_monitored_cluster(test):
     require("kcat", "prometheus")
-    services = compose_services(test)
-    published = {port["published"] for port in services["brokers"]["ports"] if port["host_ip"] == "127.0.0.1"}
+    services, hosts = compose_services(test), test.work / "hosts"
+    varve = BUILD / "client/cli/varve"
     with contextlib.ExitStack() as stack:
-        brokers = []
-        for name in ("varve-1", "varve-2", "varve-3"):
-            variables = services[name]["environment"]
-            assert services[name]["network_mode"] == "service:brokers"
-            assert {variables[key].split(":")[1] for key in ("VARVE_ADVERTISE", "VARVE_KAFKA_ADVERTISE")} <= published
-            brokers.append(stack.enter_context(started(test, name, variables=variables)))
-        stack.enter_context(prometheus_of(test, services["prometheus"]))
+        brokers = list(start_brokers(test, services, hosts, stack))
+        stack.enter_context(prometheus_of(test, services["prometheus"], hosts))
         for broker in brokers:
             wait_until_healthy(test, broker)
-        brokers[0].output("varve", "topic", "create", "orders", "--replication", "3")
+        brokers[0].output("varve", "topic", "create", "orders", "--partitions", "3", "--replication", "3")
         wait_until("three targets", lambda: brokers_that_prometheus_sees() == 3)
-        for target in yaml.safe_load((COMPOSE.parent / "targets.yml").read_text())[0]["targets"]:
-            assert "varve_build_info" in run("curl", "--fail", "--connect-to", "::127.0.0.1:", f"http://{target}/metrics")
+        # The containers' names do not resolve on the host, and the published ports do not exist in a container.
+        wait_until("doctor on the host", lambda: attempt(varve, "doctor").returncode == 0)
+        wait_until("doctor in a container", lambda: brokers[1].execute("varve", "doctor").returncode == 0)
+        assert "varve_build_info" in run("curl", "--fail", "http://127.0.0.1:9654/metrics")
         assert brokers[0].stop() == 0
-        assert attempt("kcat", "-b", "127.0.0.1:9093", "-P", "-t", "orders", input="record\n").returncode == 0
+        run("kcat", "-b", "127.0.0.1:9093", "-P", "-t", "orders", input="record\n")
+        assert run(varve, "consume", "orders", "-e", "--server", "127.0.0.1:9660") == "record\n"
         assert brokers[2].output("varve", "consume", "orders", "-e") == "record\n"
 
 
