@@ -32,13 +32,16 @@ def read_stages():
 
 
 class Image:
-    """One stage of the Dockerfile. `contexts` maps stages to directories that replace them, as --build-context does."""
+    """One stage of the Dockerfile. `contexts` maps stages to directories that replace them, as --build-context does.
 
-    def __init__(self, work, contexts, stage=""):
+    `steps` is the slice of the stage's instructions that runs.
+    """
+
+    def __init__(self, work, contexts, stage="", steps=slice(None)):
         self.work, self.contexts = work, contexts
         self.directory = work / f"stage-{stage}"
         self.environment, self.settings = {"PATH": PATH}, {"WORKDIR": "/"}
-        for instruction, argument in read_stages()[stage]:
+        for instruction, argument in read_stages()[stage][steps]:
             if instruction in ("FROM", "COPY", "RUN", "ENV"):
                 getattr(self, "apply_" + instruction.lower())(argument)
             else:
