@@ -14,6 +14,7 @@ from .cases import SOURCE, attempt, commit_source, make_packages, run, wait_unti
 from .clean_root import PATH, CleanRoot
 
 DOCKERFILE = SOURCE / "deploy/docker/Dockerfile"
+ALL_STEPS = slice(None)
 DIES_WITH_TEST = ("setpriv", "--pdeathsig", "KILL")
 # Debian's slim images install no documentation other than copyright files.
 SLIM_FILTER = "path-exclude /usr/share/man/*\npath-exclude /usr/share/doc/*\npath-include /usr/share/doc/*/copyright\n"
@@ -37,7 +38,7 @@ class Image:
     `steps` is the slice of the stage's instructions that runs.
     """
 
-    def __init__(self, work, contexts, stage="", steps=slice(None)):
+    def __init__(self, work, contexts, stage="", steps=ALL_STEPS):
         self.work, self.contexts = work, contexts
         self.directory = work / f"stage-{stage}"
         self.environment, self.settings = {"PATH": PATH}, {"WORKDIR": "/"}
