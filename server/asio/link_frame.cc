@@ -64,7 +64,8 @@ absl::Status LinkFrameReader::BeginFrame(size_t max_bytes) {
   const auto type = header.Get<uint8_t>();
   const auto reserved = header.Get<uint16_t>();
   const auto size = header.Get<uint32_t>();
-  if (magic != kLinkMagic || type > static_cast<uint8_t>(LinkFrameType::kReply) || reserved != 0)
+  if (magic != kLinkMagic || type > static_cast<uint8_t>(LinkFrameType::kOpenQueues) ||
+      reserved != 0)
     return MakeError(Reason::INVALID_REQUEST, "the other side sent bytes that are not a frame");
   if (size > max_bytes)
     return MakeError(Reason::REQUEST_TOO_LARGE, "the other side sent a frame of ", size,

@@ -26,6 +26,7 @@ enum class LinkFrameType : uint8_t {
   kPacket = 6,
   kCall = 7,
   kReply = 8,
+  kOpenQueues = 9,
 };
 
 // The first byte of every frame. Neither HTTP/2 nor TLS begins with it.

@@ -30,7 +30,8 @@ bool IsWholeLinkOpening(std::string_view bytes) {
 std::optional<LinkOpening> ClassifyLinkOpening(std::string_view bytes) {
   if (bytes.size() < 2) return std::nullopt;
   if (bytes.front() == kLinkMagic) {
-    const bool bulk = bytes[1] == static_cast<char>(LinkFrameType::kOpenBulk);
+    const bool bulk = bytes[1] == static_cast<char>(LinkFrameType::kOpenBulk) ||
+                      bytes[1] == static_cast<char>(LinkFrameType::kOpenQueues);
     return LinkOpening{bulk ? LinkClass::kBulk : LinkClass::kControl, false};
   }
   if (!BeginsWithTls(bytes)) return std::nullopt;

@@ -21,6 +21,17 @@ ClusterId GetCluster(ByteReader& in) {
   return cluster;
 }
 
+std::vector<SharedBytes> EncodeOpening(LinkFrameType type, const PeerHandshake& handshake) {
+  std::string payload;
+  ByteWriter out(&payload);
+  out.Put(kPeerProtocolVersion);
+  PutCluster(handshake.cluster, out);
+  out.Put(handshake.from.value());
+  out.Put(handshake.to.value());
+  out.Put(handshake.process_epoch);
+  return EncodeLinkFrame(type, payload);
+}
+
 absl::Status MalformedFrame(std::string_view what) {
   return MakeError(Reason::INVALID_REQUEST, "the other side sent a malformed ", what);
 }
@@ -48,19 +59,17 @@ LinkLimits PacketLinkLimits() {
 LinkLimits CallLinkLimits() { return {kMaxDirectCallBytes, kMaxUnsentCallBytes}; }
 
 std::vector<SharedBytes> EncodePacketOpening(const PeerHandshake& handshake) {
-  std::string payload;
-  ByteWriter out(&payload);
-  out.Put(kPeerProtocolVersion);
-  PutCluster(handshake.cluster, out);
-  out.Put(handshake.from.value());
-  out.Put(handshake.to.value());
-  out.Put(handshake.process_epoch);
   const bool bulk = handshake.lane == raft::Lane::kBulk;
-  return EncodeLinkFrame(bulk ? LinkFrameType::kOpenBulk : LinkFrameType::kOpenControl, payload);
+  return EncodeOpening(bulk ? LinkFrameType::kOpenBulk : LinkFrameType::kOpenControl, handshake);
+}
+
+std::vector<SharedBytes> EncodeQueuesOpening(const PeerHandshake& handshake) {
+  return EncodeOpening(LinkFrameType::kOpenQueues, handshake);
 }
 
 absl::StatusOr<PeerHandshake> DecodePacketOpening(const LinkFrame& frame) {
-  if (frame.type != LinkFrameType::kOpenControl && frame.type != LinkFrameType::kOpenBulk)
+  if (frame.type != LinkFrameType::kOpenControl && frame.type != LinkFrameType::kOpenBulk &&
+      frame.type != LinkFrameType::kOpenQueues)
     return UnexpectedFrame(frame);
   ByteReader in(frame.payload.view());
   VARVE_RETURN_IF_ERROR(GetProtocolVersion(in));
@@ -69,7 +78,7 @@ absl::StatusOr<PeerHandshake> DecodePacketOpening(const LinkFrame& frame) {
   out.from = NodeId(in.Get<uint32_t>());
   out.to = NodeId(in.Get<uint32_t>());
   out.process_epoch = in.Get<uint64_t>();
-  out.lane = frame.type == LinkFrameType::kOpenBulk ? raft::Lane::kBulk : raft::Lane::kControl;
+  out.lane = frame.type == LinkFrameType::kOpenControl ? raft::Lane::kControl : raft::Lane::kBulk;
   if (!in.ok() || out.cluster.empty() || out.from == NodeId() || out.to == NodeId())
     return MalformedFrame("opening");
   return out;

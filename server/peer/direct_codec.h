@@ -28,6 +28,8 @@ LinkLimits CallLinkLimits();
 // All decoders take untrusted bytes, and fail with INVALID_REQUEST. The two for openings fail with
 // UNSUPPORTED_FEATURE for another protocol version, and ignore trailing bytes.
 std::vector<SharedBytes> EncodePacketOpening(const PeerHandshake& handshake);
+std::vector<SharedBytes> EncodeQueuesOpening(const PeerHandshake& handshake);
+// Decodes both of the above.
 absl::StatusOr<PeerHandshake> DecodePacketOpening(const LinkFrame& frame);
 std::vector<SharedBytes> EncodeCallsOpening();
 absl::Status DecodeCallsOpening(const LinkFrame& frame);

@@ -9,6 +9,7 @@
 #include "server/grpc/request_decoder.h"
 #include "server/net/remote_address.h"
 #include "server/peer/peer_codec.h"
+#include "server/peer/queue_inbox.h"
 #include "server/tls/certificate_store.h"
 #include "server/tls/handshake.h"
 
@@ -21,7 +22,7 @@ constexpr DecodeLimits kDirectRequestLimits{
 
 }  // namespace
 
-// Its first frame makes it a stream of packets or a connection for calls.
+// Its first frame makes it a stream of packets, a queue stream or a connection for calls.
 class DirectListener::Connection final : public LinkHandler,
                                          public InboundStream,
                                          public std::enable_shared_from_this<Connection> {
@@ -38,7 +39,9 @@ class DirectListener::Connection final : public LinkHandler,
     absl::Status status;
     if (last_call_ && frame.type == LinkFrameType::kCall)
       status = BeginCall(frame.payload.view());
-    else if (streams_ != nullptr || last_call_)
+    else if (queues_ && frame.type == LinkFrameType::kPacket)
+      status = queues_->Take(frame.payload.view());
+    else if (streams_ != nullptr || last_call_ || queues_)
       status = UnexpectedFrame(frame);
     else
       status = Open(frame);
@@ -61,6 +64,10 @@ class DirectListener::Connection final : public LinkHandler,
       VARVE_RETURN_IF_ERROR(DecodeCallsOpening(frame));
       last_call_ = RealClock().Now();
       link_->Establish(CallLinkLimits());
+    } else if (frame.type == LinkFrameType::kOpenQueues) {
+      VARVE_ASSIGN_OR_RETURN(handshake_, DecodePacketOpening(frame));
+      VARVE_ASSIGN_OR_RETURN(queues_, QueueInbox::Accept(listener_.queue_inbox_, handshake_));
+      link_->Establish(PacketLinkLimits());
     } else {
       VARVE_ASSIGN_OR_RETURN(handshake_, DecodePacketOpening(frame));
       std::shared_ptr<InboundStreams> streams = listener_.inbound();
@@ -95,8 +102,9 @@ class DirectListener::Connection final : public LinkHandler,
   const std::shared_ptr<LinkConnection> link_;
   const absl::Status refusal_;
   PeerHandshake handshake_;
-  std::shared_ptr<InboundStreams> streams_;  // Set for a stream of packets.
-  std::optional<MonoTime> last_call_;        // Set for a connection for calls.
+  std::shared_ptr<InboundStreams> streams_;   // Set for a stream of packets.
+  std::optional<MonoTime> last_call_;         // Set for a connection for calls.
+  std::optional<QueueInbox::Reader> queues_;  // Set for a queue stream.
 };
 
 DirectListener::DirectListener(LinkThreads& threads, CertificateStore* tls,

@@ -5,6 +5,7 @@
 #include <memory>
 #include <shared_mutex>
 #include <string>
+#include <utility>
 
 #include "server/api/peer_service.h"
 #include "server/asio/link_connection.h"
@@ -14,13 +15,18 @@
 
 namespace varve::server {
 
-// Passes packets to the InboundStreams and calls to the PeerService. Thread-safe.
+class QueueInbox;
+
+// Passes packets to the InboundStreams, calls to the PeerService, and queue streams to the
+// QueueInbox. Thread-safe.
 class DirectListener {
  public:
   // `threads` and `tls`, which may be null, must outlive it.
   DirectListener(LinkThreads& threads, CertificateStore* tls, const PeerKeepalive& keepalive);
   ~DirectListener() { Shutdown(); }
 
+  // Must be called before the first Take. Null: queue streams are refused.
+  void SetQueueInbox(std::shared_ptr<QueueInbox> inbox) { queue_inbox_ = std::move(inbox); }
   // Takes over a socket from the Acceptor if it begins as a direct connection does.
   bool Take(int socket);
   // Both as in PeerDoor.
@@ -42,6 +48,7 @@ class DirectListener {
   LinkThreads& threads_;
   CertificateStore* const tls_;
   const PeerKeepalive keepalive_;
+  std::shared_ptr<QueueInbox> queue_inbox_;
   // Each call in flight holds a copy, so the use count says how many there are.
   std::shared_ptr<char> call_permit_ = std::make_shared<char>();
   OpenLinks open_;

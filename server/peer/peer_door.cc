@@ -231,6 +231,7 @@ absl::Status PeerDoorImpl::OpenPort(const PeerDoorOptions& options, grpc::Server
 
 absl::Status PeerDoorImpl::Listen(const PeerDoorOptions& options) {
   grpc::ServerBuilder builder;
+  direct_.SetQueueInbox(options.queue_inbox);
   VARVE_RETURN_IF_ERROR(OpenPort(options, builder));
   builder.RegisterService(&calls_);
   if (options.console != nullptr) builder.RegisterService(options.console);

@@ -1,4 +1,4 @@
-// QueueLink on gRPC.
+// QueueLink between real brokers.
 #ifndef VARVE_SERVER_PEER_PEER_QUEUE_LINK_H_
 #define VARVE_SERVER_PEER_PEER_QUEUE_LINK_H_
 
@@ -11,21 +11,24 @@
 namespace varve::server {
 
 class CertificateStore;
+class LinkThreads;
 class QueueInbox;
 
 class PeerQueueLink : public QueueLink {
  public:
   // Must be called before the first Send.
-  virtual void SetIdentity(ClusterId cluster, NodeId node, uint64_t process_epoch) = 0;
+  virtual void Start(ClusterId cluster, NodeId node, uint64_t process_epoch,
+                     std::shared_ptr<LinkThreads> threads) = 0;
   // For the peer port.
   [[nodiscard]] virtual std::shared_ptr<QueueInbox> inbox() const = 0;
 };
 
 // Each receiver gets one stream on a connection of its own, so a backlog of messages never delays
-// Raft. Packets that queue up during a write go out together in the next one.
+// Raft. The connection is a direct one, or a gRPC stream if the receiver is an older broker.
 //
-// `loop` makes and destroys connections. It must outlive the link and must not be the thread that
-// destroys it. `tls` is as in OpenPeerChannel. The destructor waits until the streams have ended.
+// `loop` makes and destroys gRPC connections. It must outlive the link and must not be the thread
+// that destroys it. `tls` is as in OpenPeerChannel. The destructor waits until the streams have
+// ended.
 std::unique_ptr<PeerQueueLink> NewPeerQueueLink(Executor& loop, const CertificateStore* tls);
 
 }  // namespace varve::server

@@ -1,21 +1,19 @@
 #include "server/peer/queue_inbox.h"
 
-#include <string_view>
+#include <optional>
 #include <utility>
 
 #include "common/base/error.h"
 #include "server/peer/packet_bytes.h"
 #include "server/peer/peer_codec.h"
-#include "server/queues/link_frames.h"
 
 namespace varve::server {
 
 // Has one read in flight until it finishes, so its callbacks never overlap. Deletes itself.
 class QueueInbox::Stream final : public grpc::ServerGenericBidiReactor {
  public:
-  Stream(std::shared_ptr<QueueInbox> inbox, grpc::CallbackServerContext* context)
-      : inbox_(std::move(inbox)) {
-    if (const absl::Status refusal = Accept(context); !refusal.ok()) {
+  Stream(std::shared_ptr<QueueInbox> inbox, grpc::CallbackServerContext* context) {
+    if (const absl::Status refusal = Begin(std::move(inbox), context); !refusal.ok()) {
       Finish(ToPeerGrpcStatus(refusal));
       return;
     }
@@ -27,36 +25,38 @@ class QueueInbox::Stream final : public grpc::ServerGenericBidiReactor {
     if (!ok) return Finish(grpc::Status::OK);
     const SharedBytes chunk = ToSharedBytes(incoming_);
     incoming_.Clear();
-    if (const absl::Status taken = Take(chunk.view()); !taken.ok())
+    if (const absl::Status taken = reader_->Take(chunk.view()); !taken.ok())
       return Finish(ToPeerGrpcStatus(taken));
     StartRead(&incoming_);
   }
   void OnDone() override { delete this; }
 
  private:
-  absl::Status Accept(grpc::CallbackServerContext* context) {
-    if (inbox_ == nullptr) return MakeError(Reason::STARTING, "this broker is starting");
+  absl::Status Begin(std::shared_ptr<QueueInbox> inbox, grpc::CallbackServerContext* context) {
     VARVE_ASSIGN_OR_RETURN(const PeerHandshake handshake,
                            ReadHandshake(context->client_metadata()));
-    VARVE_ASSIGN_OR_RETURN(number_, inbox_->Admit(handshake));
-    from_ = handshake.from;
+    VARVE_ASSIGN_OR_RETURN(reader_, Accept(std::move(inbox), handshake));
     WriteAccepted(handshake.to, context);
     return absl::OkStatus();
   }
 
-  absl::Status Take(std::string_view chunk) {
-    return frames_.Take(chunk, [this](state::v1::LinkPacket& packet) {
-      if (inbox_->Deliver(from_, number_, packet)) return absl::OkStatus();
-      return MakeError(Reason::PEER_REFUSED, "node ", from_, " has opened another queue stream");
-    });
-  }
-
-  const std::shared_ptr<QueueInbox> inbox_;
-  NodeId from_;
-  uint64_t number_ = 0;
+  std::optional<Reader> reader_;
   grpc::ByteBuffer incoming_;
-  queues::LinkFrameReader frames_;
 };
+
+absl::Status QueueInbox::Reader::Take(std::string_view chunk) {
+  return frames_.Take(chunk, [this](state::v1::LinkPacket& packet) {
+    if (inbox_->Deliver(from_, number_, packet)) return absl::OkStatus();
+    return MakeError(Reason::PEER_REFUSED, "node ", from_, " has opened another queue stream");
+  });
+}
+
+absl::StatusOr<QueueInbox::Reader> QueueInbox::Accept(std::shared_ptr<QueueInbox> inbox,
+                                                      const PeerHandshake& handshake) {
+  if (inbox == nullptr) return MakeError(Reason::STARTING, "this broker is starting");
+  VARVE_ASSIGN_OR_RETURN(const uint64_t number, inbox->Admit(handshake));
+  return Reader(std::move(inbox), handshake.from, number);
+}
 
 grpc::ServerGenericBidiReactor* QueueInbox::Open(std::shared_ptr<QueueInbox> inbox,
                                                  grpc::CallbackServerContext* context) {

@@ -8,20 +8,40 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <string_view>
+#include <utility>
 
 #include "absl/status/statusor.h"
 #include "server/api/queue_link.h"
 #include "server/peer/peer_handshake.h"
+#include "server/queues/link_frames.h"
 
 namespace varve::server {
 
 // The messages of this method are chunks of one byte stream, which LinkFrameReader reads.
 inline constexpr char kQueueStreamMethod[] = "/varve.internal.v1.PeerLink/Queues";
 
-// Thread-safe. Each stream shares ownership of it until gRPC is done with the stream.
+// Thread-safe. Each stream shares ownership of it.
 class QueueInbox {
  public:
-  // `inbox` null: the stream is refused with STARTING.
+  // Takes the bytes of one accepted stream. Not thread-safe.
+  class Reader {
+   public:
+    Reader(std::shared_ptr<QueueInbox> inbox, NodeId from, uint64_t number)
+        : inbox_(std::move(inbox)), from_(from), number_(number) {}
+    // The stream must be closed after an error.
+    absl::Status Take(std::string_view chunk);
+
+   private:
+    std::shared_ptr<QueueInbox> inbox_;
+    NodeId from_;
+    uint64_t number_;
+    queues::LinkFrameReader frames_;
+  };
+
+  // For both, a null `inbox` refuses the stream with STARTING. Open serves a gRPC stream.
+  static absl::StatusOr<Reader> Accept(std::shared_ptr<QueueInbox> inbox,
+                                       const PeerHandshake& handshake);
   static grpc::ServerGenericBidiReactor* Open(std::shared_ptr<QueueInbox> inbox,
                                               grpc::CallbackServerContext* context);
 

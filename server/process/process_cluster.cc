@@ -65,8 +65,8 @@ std::unique_ptr<raft::Transport> BrokerProcess::MakeTransport(
   options.report = LogPeer;
   auto transport = std::make_unique<PeerTransport>(std::move(options), RealClock(), *peer_loop_);
   peer_client_->SetCluster(directory.identity().cluster);
-  queue_link_->SetIdentity(directory.identity().cluster, directory.identity().node,
-                           directory.process_epoch());
+  queue_link_->Start(directory.identity().cluster, directory.identity().node,
+                     directory.process_epoch(), peer_door_->threads());
   peer_door_->SetInbound(transport->inbound());
   return transport;
 }
