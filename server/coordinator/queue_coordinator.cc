@@ -16,6 +16,10 @@
 namespace varve::server {
 namespace {
 
+// Acknowledgements wait this long for another commit. A commit of their own would double the syncs
+// of a queue whose consumers keep up, and the next publish might have to wait for it.
+constexpr Nanos kAcknowledgementWait = 20 * kMillisecond;
+
 // Runs QueueCore's cycle: read, decide, commit, send. One cycle is under way at a time, and the
 // requests that arrive meanwhile make the next batch. The core does not outlive its term, nor a
 // batch that was not committed.
@@ -27,6 +31,7 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
         store_(partition, parts_.store, parts_.reader),
         headroom_(parts_.files, parts_.directory, partition.shard(), parts_.reader),
         timer_(partition.shard(), parts_.clock),
+        wait_timer_(partition.shard(), parts_.clock),
         log_(StrCat("partition ", parts_.partition, " of the queues"), partition, parts_.store,
              *this, parts_.clock, parts_.flusher, parts_.flush_interval) {}
 
@@ -55,6 +60,8 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   absl::AnyInvocable<void(Result)> InCycle(absl::AnyInvocable<void(Result)> next);
 
   void Schedule();
+  // Begins a cycle for the requests from this one on, unless they may wait.
+  void ScheduleRequests(size_t first);
   void BeginCycle();
   void RestoreCore();
   void Read(std::vector<queues::StoreRead> reads, absl::AnyInvocable<void()> then);
@@ -73,6 +80,7 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   DiskHeadroom headroom_;
   ShardTimer timer_;
   std::optional<MonoTime> timer_at_;
+  ShardTimer wait_timer_;  // armed while requests wait
   KeyedLog log_;
 
   std::unique_ptr<queues::QueueCore> core_;
@@ -106,7 +114,7 @@ void QueueLeader::Receive(state::v1::QueueSessionRequest request) {
     return Send({queues::RefuseRequest(request, status)});
   }
   requests_.push_back(std::move(request));
-  Schedule();
+  ScheduleRequests(requests_.size() - 1);
 }
 
 std::vector<state::v1::QueueInfo> QueueLeader::ListQueues() const {
@@ -138,7 +146,16 @@ void QueueLeader::Schedule() {
   });
 }
 
+void QueueLeader::ScheduleRequests(size_t first) {
+  if (busy_) return;
+  for (size_t i = first; i < requests_.size(); ++i) {
+    if (core_ == nullptr || !core_->MayWait(requests_[i])) return Schedule();
+    if (!wait_timer_.armed()) wait_timer_.Arm(kAcknowledgementWait, [this] { Schedule(); });
+  }
+}
+
 void QueueLeader::BeginCycle() {
+  wait_timer_.Cancel();
   if (absl::Status status = log_.CheckDeciding(); !status.ok()) {
     busy_ = false;
     return Discard(status);
@@ -239,8 +256,9 @@ void QueueLeader::Send(std::vector<queues::AddressedEvents> events) {
 
 void QueueLeader::EndCycle() {
   busy_ = false;
-  if (!requests_.empty() || core_->has_work() || (fetch_ == nullptr && core_->wants_chunks()))
-    return Schedule();
+  if (core_->has_work() || (fetch_ == nullptr && core_->wants_chunks())) return Schedule();
+  ScheduleRequests(0);
+  if (busy_) return;
   const std::optional<MonoTime> deadline = core_->NextDeadline();
   if (!deadline || (timer_.armed() && timer_at_ <= deadline)) return;
   timer_at_ = deadline;
@@ -262,6 +280,7 @@ void QueueLeader::Abort(const absl::Status& why) {
 
 void QueueLeader::Discard(const absl::Status& why) {
   ++discards_;
+  wait_timer_.Cancel();
   fetch_.reset();
   if (const auto core = std::exchange(core_, nullptr)) Send(core->BreakLinks(why));
   for (const auto& request : std::exchange(requests_, {}))

@@ -232,7 +232,9 @@ void ChannelConsumers::Settle(std::vector<SettledDelivery> settled, StatusDone d
   // This comes first, so that the credit is there when the session sends the settlements.
   GrantCredit();
   ++settling_;
-  SendSettlements(scope_->backend, std::move(settled),
+  // Close waits for the settlements. Its cancel of a consumer ends their wait at the leader.
+  const bool may_wait = !done && !consumers_.empty();
+  SendSettlements(scope_->backend, std::move(settled), may_wait,
                   [self = shared_from_this(), done = std::move(done)](absl::Status status) mutable {
                     if (done) done(std::move(status));
                     if (--self->settling_ == 0 && self->when_settled_)

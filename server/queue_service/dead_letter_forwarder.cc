@@ -46,8 +46,9 @@ absl::Status RemoveRefusingTopics(const Catalogue& catalogue, std::string_view b
     const TopicRef topic = catalogue.Find(name);
     if (!topic || !ChecksValues(*topic)) return false;
     const absl::Status why = CheckValueFor(*topic, body);
-    refusal.Update(why);
-    return !why.ok();
+    if (why.ok()) return false;
+    refusal.Update(MakeError(Reason::INVALID_VALUE, "the message's body is ", MessageOf(why)));
+    return true;
   });
   return refusal;
 }
@@ -63,9 +64,10 @@ void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& 
   StatusDone settle = [this, held, bytes = letter.credit_bytes()](const absl::Status& status) {
     if (status.ok()) Forget(held);
     PartitionSession& session = sessions_[held.partition];
-    session.Settle({&held, 1},
-                   status.ok() ? pb::QueueSettle::ACKNOWLEDGE : pb::QueueSettle::REQUEUE,
-                   std::nullopt, nullptr);
+    pb::QueueSettle how;
+    how.set_outcome(status.ok() ? pb::QueueSettle::ACKNOWLEDGE : pb::QueueSettle::REQUEUE);
+    if (!status.ok()) how.set_refusal(std::string(MessageOf(status)));
+    session.Settle({&held, 1}, std::move(how), nullptr);
     if (session.leader() == parts_.self) session.Grant(DeadLetterCredit(1, bytes));
   };
   if (!routes::NeedsTable(letter.message().exchange()))

@@ -22,7 +22,8 @@ auto CommandKeyOf(const SettledDelivery& one) {
 
 }  // namespace
 
-void SendSettlements(QueueBackend& backend, std::vector<SettledDelivery> settled, StatusDone done) {
+void SendSettlements(QueueBackend& backend, std::vector<SettledDelivery> settled, bool may_wait,
+                     StatusDone done) {
   const auto by_command = [](const SettledDelivery& a, const SettledDelivery& b) {
     return CommandKeyOf(a) < CommandKeyOf(b);
   };
@@ -36,7 +37,11 @@ void SendSettlements(QueueBackend& backend, std::vector<SettledDelivery> settled
     if (i + 1 < settled.size() && run.size() < queues::kMaxSettleIds &&
         !by_command(one, settled[i + 1]))
       continue;
-    backend.session(one.held.partition).Settle(run, one.outcome, one.delay_ms, join.Add());
+    pb::QueueSettle how;
+    how.set_outcome(one.outcome);
+    if (one.delay_ms) how.set_delay_ms(*one.delay_ms);
+    how.set_may_wait(may_wait);
+    backend.session(one.held.partition).Settle(run, std::move(how), join.Add());
     run.clear();
   }
   join.Seal();

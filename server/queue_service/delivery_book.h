@@ -23,8 +23,9 @@ struct SettledDelivery {
 };
 
 // Sends the settlements in as few commands as possible. `done` gets the first error once they are
-// committed, and may be null.
-void SendSettlements(QueueBackend& backend, std::vector<SettledDelivery> settled, StatusDone done);
+// committed, and may be null. `may_wait` is as in QueueSettle.
+void SendSettlements(QueueBackend& backend, std::vector<SettledDelivery> settled, bool may_wait,
+                     StatusDone done);
 
 // Hands out delivery tags and resolves them again. Not thread-safe.
 class DeliveryBook {

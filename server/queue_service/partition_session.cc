@@ -32,11 +32,10 @@ void PartitionSession::Submit(pb::QueueCommand command, CommandDone done,
   ScheduleFlush();
 }
 
-void PartitionSession::Settle(std::span<const HeldMessage> messages,
-                              pb::QueueSettle::Outcome outcome, std::optional<int64_t> delay_ms,
+void PartitionSession::Settle(std::span<const HeldMessage> messages, pb::QueueSettle how,
                               StatusDone done) {
   pb::QueueCommand command;
-  pb::QueueSettle& settle = *command.mutable_settle();
+  pb::QueueSettle& settle = *command.mutable_settle() = std::move(how);
   for (const HeldMessage& message : messages) {
     if (message.session != session_) continue;
     held_.erase({message.queue_id, message.id});
@@ -47,8 +46,6 @@ void PartitionSession::Settle(std::span<const HeldMessage> messages,
     if (done) done(MakeError(Reason::QUEUE_SESSION_ENDED, "the delivery has been released"));
     return;
   }
-  settle.set_outcome(outcome);
-  if (delay_ms) settle.set_delay_ms(*delay_ms);
   if (!done) return Submit(std::move(command), nullptr);
   Submit(std::move(command), [done = std::move(done)](const absl::Status& status,
                                                       pb::QueueReply&) mutable { done(status); });
@@ -208,7 +205,9 @@ void PartitionSession::Deliver(pb::QueueSessionEvents& events, bool new_link) {
     if (ConsumerSink* sink = sink_of(delivery.consumer())) {
       sink->OnDelivery(held, delivery);
     } else {
-      Settle({&held, 1}, pb::QueueSettle::UNSEEN, std::nullopt, nullptr);
+      pb::QueueSettle unseen;
+      unseen.set_outcome(pb::QueueSettle::UNSEEN);
+      Settle({&held, 1}, std::move(unseen), nullptr);
     }
   }
   for (const pb::QueueConsumerNotice& notice : events.notices())

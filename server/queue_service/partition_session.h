@@ -67,9 +67,8 @@ class PartitionSession {
   void Submit(pb::QueueCommand command, CommandDone done,
               std::shared_ptr<const pb::QueuePublish> publish = nullptr);
   // The messages must be of one queue, and at most kMaxSettleIds. If their session has ended, this
-  // fails at once. `done` may be null.
-  void Settle(std::span<const HeldMessage> messages, pb::QueueSettle::Outcome outcome,
-              std::optional<int64_t> delay_ms, StatusDone done);
+  // fails at once. `how` has everything but the ids. `done` may be null.
+  void Settle(std::span<const HeldMessage> messages, pb::QueueSettle how, StatusDone done);
   void BeginGroup() { commands_.BeginGroup(); }
   void EndGroup() { commands_.EndGroup(); }
   // Takes over a delivery from the reply to a QueueGet, which must then be settled.

@@ -43,7 +43,7 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
     // Messages that die again during the redrive arrive behind these, and stay.
     left_ = std::min(left_ - static_cast<uint64_t>(got.deliveries_size()), got.messages());
     const Join join([self = shared_from_this()](const absl::Status&) {
-      SendSettlements(self->scope_->backend, std::exchange(self->moved_, {}),
+      SendSettlements(self->scope_->backend, std::exchange(self->moved_, {}), /*may_wait=*/false,
                       [self](const absl::Status& status) {
                         status.ok() ? self->Step() : self->Finish(status);
                       });
@@ -98,7 +98,7 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
   void Finish(absl::Status status) {
     if (result_.moved > 0)
       scope_->connection->Audit("Redrive", Resource::Kind::kQueue, request_.queue);
-    SendSettlements(scope_->backend, std::move(skipped_),
+    SendSettlements(scope_->backend, std::move(skipped_), /*may_wait=*/false,
                     [self = shared_from_this(), status = std::move(status)](const absl::Status&) {
                       if (!status.ok()) return self->reply_(status);
                       self->reply_(self->result_);

@@ -41,6 +41,18 @@ absl::Status QueueCore::Restore(const Row& row) {
   return BadRecord(row.key);
 }
 
+bool QueueCore::MayWait(const pb::QueueSessionRequest& request) const {
+  if (request.has_attach() || request.commands().empty()) return false;
+  return std::ranges::all_of(request.commands(), [&](const pb::QueueCommand& command) {
+    const Queue* queue = nullptr;
+    if (command.has_credit() && !command.credit().drain())
+      queue = lifecycle_.QueueOf({request.session(), command.credit().consumer()});
+    if (command.settle().may_wait() && command.settle().outcome() == pb::QueueSettle::ACKNOWLEDGE)
+      queue = queues_.Find(command.queue_id());
+    return queue != nullptr && queue->ready() == 0;
+  });
+}
+
 void QueueCore::Receive(pb::QueueSessionRequest request, const QueueTimes& times) {
   context_.step.clock().Set(times);
   if (const Session* const unlinked = sessions_.Receive(std::move(request)))

@@ -36,6 +36,10 @@ class QueueCore {
   // From feature level 5. Until then, a new leader starts its queue clock at its wall clock.
   void StoreClock() { queues_.StoreClock(); }
 
+  // Whether the request has only acknowledgements that no client waits for and credit, for queues
+  // without a ready message. It then causes no delivery and no reply, so it may wait for a cycle
+  // that something else begins. Call it between cycles.
+  [[nodiscard]] bool MayWait(const pb::QueueSessionRequest& request) const;
   void Receive(pb::QueueSessionRequest request, const QueueTimes& times);
   std::vector<StoreRead> PlanReads(const QueueTimes& times);
   // `room` is NO_SPACE while the disk takes no messages.

@@ -90,14 +90,18 @@ void QueueLifecycle::Grant(uint64_t session, const pb::QueueCredit& credit) {
     forwarders.Grant(id, credit);
     return queues_.OnForwarderCredit();
   }
-  const auto found = consumers_.find(id);
-  Queue* const queue = found == consumers_.end() ? nullptr : queues_.Find(found->second);
+  Queue* const queue = QueueOf(id);
   if (queue == nullptr) {
     context_.step.AddNotice(session, id.consumer, pb::QueueConsumerNotice::CANCELLED);
     return;
   }
   queue->consumers().Grant(id, credit);
   queues_.Activate(queue->id());
+}
+
+Queue* QueueLifecycle::QueueOf(ConsumerId id) const {
+  const auto found = consumers_.find(id);
+  return found == consumers_.end() ? nullptr : queues_.Find(found->second);
 }
 
 void QueueLifecycle::ResetCredit(uint64_t session, bool attached) {

@@ -29,6 +29,8 @@ class QueueLifecycle {
   // Deletes an auto-delete queue with its last consumer.
   void RemoveConsumer(ConsumerId id);
   void Grant(uint64_t session, const pb::QueueCredit& credit);
+  // Null if the consumer or its queue is gone.
+  [[nodiscard]] Queue* QueueOf(ConsumerId id) const;
 
   void DeleteQueue(Queue& queue);
   // These two return false if the step had no room for all of it.

@@ -217,6 +217,31 @@ TEST_F(QueueServiceTest, NoMessageOfALightLoadWaitsForATimer) {
   }
 }
 
+TEST_F(QueueServiceTest, AnAcknowledgementWaitsForTheNextCommitUnlessSomebodyWaitsForIt) {
+  const size_t leader = DeclareAndLocate("q");
+  SimQueueClient client(cluster_, (leader + 1) % 3);
+  client.channel().SetPrefetch(PrefetchScope::kNewConsumers, 1);
+  client.Consume("q");
+  for (const std::string& body : Numbers(3)) client.Publish("", "q", body);
+  client.Received(1);
+  // With a backlog, the acknowledgement frees the prefetch at once.
+  client.channel().Settle({{.tag = 1}}, nullptr);
+  cluster_.scheduler.RunFor(10 * kMillisecond);
+  EXPECT_EQ(client.seen->deliveries.size(), 2U);
+  ASSERT_TRUE(client.Call(&QueueChannel::Settle, {{.tag = 2}}).ok());
+  client.Received(3);
+  // The last one is committed by the timer, so it survives the loss of both brokers that knew it.
+  client.channel().Settle({{.tag = 3}}, nullptr);
+  cluster_.scheduler.RunFor(2 * kMillisecond);
+  cluster_.Isolate((leader + 1) % 3);
+  cluster_.scheduler.RunFor(30 * kMillisecond);
+  cluster_.node(leader).Crash();
+  cluster_.node(leader).Start();
+  ASSERT_TRUE(cluster_.scheduler.RunUntil([&] { return !client.seen->error.ok(); }, 40 * kSecond));
+  SimQueueClient observer(cluster_, (leader + 2) % 3);
+  EXPECT_EQ(StatisticsOf(observer, "q").counters().acknowledged(), 3U);
+}
+
 TEST_F(QueueServiceTest, ManyRefusalsDoNotWaitForHeartbeats) {
   DeclareAndLocate("q");
   SimQueueClient client(cluster_, 0);
