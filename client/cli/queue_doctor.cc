@@ -1,4 +1,5 @@
-// The part of `varve doctor` that names queues that nobody drains.
+// The part of `varve doctor` that names queues that nobody drains or whose dead letters are
+// refused.
 #include <algorithm>
 
 #include "client/cli/queue_commands.h"
@@ -32,6 +33,10 @@ void CheckQueues(const GlobalOptions& global, std::chrono::nanoseconds patience,
     CheckBacklog({queue.name, now.ready, now.unacknowledged, now.consumers,
                   std::chrono::milliseconds(now.stalled_ms)},
                  patience, cluster.conditions);
+    CheckDeadLetters(
+        {queue.name, now.refused_dead_letters,
+         std::chrono::milliseconds(now.refused_dead_letters_ms), now.dead_letter_refusal},
+        patience, cluster.conditions);
   }
 }
 

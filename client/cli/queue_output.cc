@@ -43,13 +43,16 @@ Json QueueTableJson(const QueueTable& table) {
 }
 
 using QueueCount = std::pair<const char*, uint64_t QueueStatistics::*>;
-constexpr QueueCount kQueueGauges[] = {{"ready", &QueueStatistics::ready},
-                                       {"ready_bytes", &QueueStatistics::ready_bytes},
-                                       {"unacknowledged", &QueueStatistics::unacknowledged},
-                                       {"delayed", &QueueStatistics::delayed},
-                                       {"consumers", &QueueStatistics::consumers},
-                                       {"oldest_age_ms", &QueueStatistics::oldest_age_ms},
-                                       {"stalled_ms", &QueueStatistics::stalled_ms}};
+constexpr QueueCount kQueueGauges[] = {
+    {"ready", &QueueStatistics::ready},
+    {"ready_bytes", &QueueStatistics::ready_bytes},
+    {"unacknowledged", &QueueStatistics::unacknowledged},
+    {"delayed", &QueueStatistics::delayed},
+    {"consumers", &QueueStatistics::consumers},
+    {"oldest_age_ms", &QueueStatistics::oldest_age_ms},
+    {"stalled_ms", &QueueStatistics::stalled_ms},
+    {"refused_dead_letters", &QueueStatistics::refused_dead_letters},
+    {"refused_dead_letters_ms", &QueueStatistics::refused_dead_letters_ms}};
 constexpr QueueCount kQueueTotals[] = {
     {"published", &QueueStatistics::published},
     {"delivered", &QueueStatistics::delivered},
@@ -71,6 +74,7 @@ Json QueueJson(const QueueDescription& queue, bool described) {
   json["auto_delete"] = queue.auto_delete;
   json["arguments"] = QueueTableJson(queue.arguments);
   for (const auto& [name, field] : kQueueGauges) json[name] = queue.statistics.*field;
+  json["dead_letter_refusal"] = queue.statistics.dead_letter_refusal;
   for (const auto& [name, field] : kQueueTotals) json[name] = queue.statistics.*field;
   if (!described) return json;
   json["partition"] = queue.partition;
@@ -118,6 +122,11 @@ std::string QueueText(const QueueDescription& queue, bool colour) {
   facts.AddRow({"unacknowledged", std::to_string(now.unacknowledged)});
   facts.AddRow({"delayed", std::to_string(now.delayed)});
   facts.AddRow({"consumers", std::to_string(now.consumers)});
+  if (now.refused_dead_letters > 0) {
+    facts.AddRow({"refused dead letters", std::to_string(now.refused_dead_letters) + " (for " +
+                                              AgeText(now.refused_dead_letters_ms) + ")"});
+    facts.AddRow({"last refusal", now.dead_letter_refusal});
+  }
   Table totals({{"SINCE CREATION"}, {"MESSAGES", Align::kRight}});
   for (const auto& [name, field] : kQueueTotals) totals.AddRow({name, std::to_string(now.*field)});
   std::string text = facts.Render(colour) + "\n" + totals.Render(colour);

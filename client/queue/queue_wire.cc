@@ -149,7 +149,11 @@ QueueStatistics QueueStatisticsFromWire(const wire::QueueStatistics& from) {
           .expired = from.expired(),
           .duplicates = from.duplicates(),
           .refused = from.refused(),
-          .topic_records_lost = from.topic_records_lost()};
+          .topic_records_lost = from.topic_records_lost(),
+          .refused_dead_letters = from.refused_dead_letters(),
+          .refused_dead_letters_ms =
+              static_cast<uint64_t>(std::max<int64_t>(0, from.refused_dead_letters_ms())),
+          .dead_letter_refusal = from.dead_letter_refusal()};
 }
 
 }  // namespace

@@ -100,6 +100,29 @@ void CheckBacklog(const QueueBacklog& queue, std::chrono::nanoseconds patience,
   findings.back().age_ms = static_cast<uint64_t>(queue.stalled.count());
 }
 
+struct RefusedDeadLetters {
+  std::string_view queue;
+  uint64_t count = 0;
+  std::chrono::milliseconds age{0};
+  std::string_view refusal;
+};
+
+// Adds queue_not_drained if the queue has had refused dead letters for at least `patience`.
+template <class Finding>
+void CheckDeadLetters(const RefusedDeadLetters& letters, std::chrono::nanoseconds patience,
+                      std::vector<Finding>& findings) {
+  if (letters.count == 0 || letters.age < patience) return;
+  findings.push_back(MakeFinding<Finding>(
+      ConditionCode::kQueueNotDrained,
+      "queue " + QuoteText(letters.queue) + " has " + std::to_string(letters.count) +
+          (letters.count == 1 ? " dead letter" : " dead letters") +
+          " that cannot be published: " + std::string(letters.refusal)));
+  findings.back().age_ms = static_cast<uint64_t>(letters.age.count());
+  findings.back().advice =
+      "Make the target accept them, or bind a queue to the dead-letter exchange in its place. "
+      "They are kept, and retried at least every 30 s.";
+}
+
 }  // namespace varve
 
 #endif  // VARVE_COMMON_BASE_FINDINGS_H_

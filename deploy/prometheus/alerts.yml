@@ -303,6 +303,13 @@ groups:
         annotations:
           summary: "messages of queue {{ $labels.queue }} keep becoming dead letters"
           runbook: "docs/operations/alerts.md#varvequeuedeadletters"
+      - alert: VarveQueueDeadLettersRefused
+        expr: sum by (queue) (max_over_time(varve_queue_refused_dead_letters[1m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "dead letters of queue {{ $labels.queue }} cannot be published"
+          runbook: "docs/operations/alerts.md#varvequeuedeadlettersrefused"
       - alert: VarveQueueLostRecords
         expr: sum by (queue) (increase(varve_queue_topic_records_lost_total[1h])) > 0
         labels: {severity: critical}

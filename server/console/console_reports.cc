@@ -103,6 +103,10 @@ absl::Status CheckQueueBacklogs(ConsoleRouter& router, const RequestContext& cal
       CheckBacklog({queue.name(), now.ready(), now.unacknowledged(), now.consumers(),
                     std::chrono::milliseconds(now.stalled_ms())},
                    kQueueWait, findings);
+      CheckDeadLetters(
+          {queue.name(), now.refused_dead_letters(),
+           std::chrono::milliseconds(now.refused_dead_letters_ms()), now.dead_letter_refusal()},
+          kQueueWait, findings);
     }
     request.set_page_token(page.next_page_token());
   } while (!request.page_token().empty());

@@ -167,6 +167,9 @@ void StatisticsToProto(const state::v1::QueueStatistics& from, varve::v1::QueueS
   out->set_delayed(from.delayed());
   out->set_consumers(from.consumers());
   out->set_oldest_age_ms(from.oldest_age_ms());
+  out->set_refused_dead_letters(from.refused_dead_letters());
+  out->set_refused_dead_letters_ms(from.refused_dead_letters_ms());
+  out->set_dead_letter_refusal(ToValidUtf8(from.dead_letter_refusal()));
   const state::v1::QueueCounters& counters = from.counters();
   out->set_published(counters.published());
   out->set_delivered(counters.delivered());

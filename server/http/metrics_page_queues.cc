@@ -16,7 +16,7 @@ constexpr char kTemporarySeries[] = "_temporary";
 
 struct QueueSeries {
   double ready = 0, ready_bytes = 0, unacknowledged = 0, delayed = 0, consumers = 0;
-  double oldest_age_seconds = 0, stalled_seconds = 0;
+  double oldest_age_seconds = 0, stalled_seconds = 0, refused_dead_letters = 0;
   const state::v1::QueueCounters* counters = nullptr;  // null if queues share the series
 
   void Add(const state::v1::QueueInfo& queue) {
@@ -26,6 +26,7 @@ struct QueueSeries {
     unacknowledged += static_cast<double>(now.unacknowledged());
     delayed += static_cast<double>(now.delayed());
     consumers += now.consumers();
+    refused_dead_letters += static_cast<double>(now.refused_dead_letters());
     oldest_age_seconds =
         std::max(oldest_age_seconds, static_cast<double>(now.oldest_age_ms()) / 1e3);
     stalled_seconds =
@@ -82,6 +83,9 @@ void AddQueueGauges(MetricFamilies& page, const QueueSeriesByLabel& series) {
   add("varve_queue_stalled_seconds",
       "How long messages have been ready without a delivery or an acknowledgement.",
       &QueueSeries::stalled_seconds);
+  add("varve_queue_refused_dead_letters",
+      "Dead letters that a target refuses, and that wait for another attempt.",
+      &QueueSeries::refused_dead_letters);
 }
 
 void AddQueueCounters(MetricFamilies& page, const QueueSeriesByLabel& series) {

@@ -8,8 +8,6 @@
 namespace varve::server::queues {
 namespace {
 
-// A dead letter whose publish failed is offered again after this time.
-constexpr int64_t kForwardRetryMs = 1'000;
 // What the reply to a get or a peek holds, unless its first message is larger.
 constexpr size_t kGetReplyBytes = 1 * limits::kMiB;
 
@@ -42,7 +40,7 @@ void Dispatcher::SettleOne(uint64_t session, uint64_t id, const pb::QueueSettle&
   const Taken* const taken = backlog_.taken().Find(id);
   if (taken == nullptr || !taken->held() || taken->session != session) return;
   if (taken->state == TakenState::kHeld) return SettleDelivery(*taken, settle);
-  SettleDeadLetter(*taken, settle.outcome());
+  SettleDeadLetter(*taken, settle);
 }
 
 void Dispatcher::SettleDelivery(Taken taken, const pb::QueueSettle& settle) {
@@ -64,11 +62,18 @@ void Dispatcher::SettleDelivery(Taken taken, const pb::QueueSettle& settle) {
   }
 }
 
-void Dispatcher::SettleDeadLetter(Taken taken, pb::QueueSettle::Outcome outcome) {
-  if (outcome == pb::QueueSettle::ACKNOWLEDGE) return backlog_.Erase(taken.message);
-  const bool waits = outcome != pb::QueueSettle::UNSEEN;
+void Dispatcher::SettleDeadLetter(Taken taken, const pb::QueueSettle& settle) {
+  const int64_t now_ms = step_.clock_ms();
+  if (settle.outcome() == pb::QueueSettle::ACKNOWLEDGE) {
+    refused_.OnPublished(taken.message.id, now_ms);
+    return backlog_.Erase(taken.message);
+  }
+  const bool waits = settle.outcome() != pb::QueueSettle::UNSEEN;
+  const int64_t wait_ms = settle.refusal().empty()
+                              ? kForwardRetryMs
+                              : refused_.OnRefused(taken.message.id, settle.refusal(), now_ms);
   taken.state = waits ? TakenState::kDeadWaiting : TakenState::kDead;
-  taken.due_ms = waits ? step_.clock_ms() + kForwardRetryMs : 0;
+  taken.due_ms = waits ? now_ms + wait_ms : 0;
   taken.session = 0;
   backlog_.Put(taken);
 }

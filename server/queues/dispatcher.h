@@ -13,6 +13,7 @@
 #include "absl/functional/function_ref.h"
 #include "server/queues/backlog.h"
 #include "server/queues/queue_settings.h"
+#include "server/queues/refused_letters.h"
 
 namespace varve::server::queues {
 
@@ -68,13 +69,14 @@ class Dispatcher {
   // Whether `messages` more with `bytes` more would be over a length limit.
   [[nodiscard]] bool Exceeds(uint64_t messages, uint64_t bytes) const;
 
+  [[nodiscard]] const RefusedLetters& refused() const { return refused_; }
   [[nodiscard]] int64_t active_ms() const { return active_ms_; }
   void set_active_ms(int64_t time) { active_ms_ = time; }
 
  private:
   void SettleOne(uint64_t session, uint64_t id, const pb::QueueSettle& settle);
   void SettleDelivery(Taken taken, const pb::QueueSettle& settle);
-  void SettleDeadLetter(Taken taken, pb::QueueSettle::Outcome outcome);
+  void SettleDeadLetter(Taken taken, const pb::QueueSettle& settle);
   void Requeue(Taken taken, std::optional<int64_t> delay_ms);
   [[nodiscard]] int64_t BackoffMs(uint32_t deliveries) const;
   // Dead-letters or drops the message. Returns false if the limit on taken messages prevents it.
@@ -99,6 +101,7 @@ class Dispatcher {
   Consumers consumers_;
   std::deque<PendingGet> gets_;
   std::deque<std::pair<uint64_t, uint64_t>> orphans_;  // session and message id
+  RefusedLetters refused_;
   QueueWaits waits_;
   int64_t active_ms_ = 0;
 };

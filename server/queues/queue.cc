@@ -250,6 +250,7 @@ pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
   statistics->set_consumers(static_cast<uint32_t>(dispatcher_.consumers().size()));
   statistics->set_oldest_age_ms(now_ms - std::min(now_ms, backlog_.oldest_ms()));
   statistics->set_idle_ms(now_ms - std::min(now_ms, dispatcher_.active_ms()));
+  dispatcher_.refused().Describe(now_ms, statistics);
   *statistics->mutable_counters() = counters_;
   if (with_cursors)
     for (const auto& [partition, cursor] : cursors_) *info.add_cursors() = cursor;

@@ -44,11 +44,14 @@ class Cluster(kafka_cluster.Cluster):
     def connect(self, node=1, **parameters):
         return connect(self.brokers[node].amqp, **parameters)
 
+    def metrics(self, node=1):
+        """The lines of the metrics page."""
+        with urllib.request.urlopen(f"http://{self.brokers[node].http}/metrics", timeout=30) as page:
+            return page.read().decode().splitlines()
+
     def metric(self, series, node=1):
         """The value of a series, named with its labels as on the page."""
-        with urllib.request.urlopen(f"http://{self.brokers[node].http}/metrics", timeout=30) as page:
-            lines = page.read().decode().splitlines()
-        return next(float(line.split()[-1]) for line in lines if line.startswith(series + " "))
+        return next(float(line.split()[-1]) for line in self.metrics(node) if line.startswith(series + " "))
 
 
 def connect(address, user="guest", password="guest", **parameters):

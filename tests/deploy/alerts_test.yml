@@ -838,6 +838,26 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueNotDrained
         exp_alerts: []
+  - name: VarveQueueDeadLettersRefused fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_refused_dead_letters{job="varve", instance="b1:9644", queue="jobs"}', values: '1x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueDeadLettersRefused
+        exp_alerts:
+          - exp_labels: {queue: jobs, severity: warning}
+            exp_annotations:
+              summary: 'dead letters of queue jobs cannot be published'
+              runbook: docs/operations/alerts.md#varvequeuedeadlettersrefused
+  - name: VarveQueueDeadLettersRefused is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_refused_dead_letters{job="varve", instance="b1:9644", queue="jobs"}', values: '5x10 0x20'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueDeadLettersRefused
+        exp_alerts: []
   - name: VarveQueueBehind fires
     interval: 1m
     input_series:

@@ -2,6 +2,7 @@
 import json
 import os
 import pty
+import re
 import subprocess
 import sys
 
@@ -188,12 +189,29 @@ def test_follow_prints_what_a_slow_pipe_sends():
         assert follower.wait(60) == 8
 
 
-def test_doctor_names_a_queue_that_nobody_drains():
-    def named():
-        done = subprocess.run([sys.argv[2], "doctor", "--queue-wait", "200ms", "-o", "jsonl", "-s", shared().servers],
-                              capture_output=True, text=True, timeout=60, check=False)
-        return " ".join(found["cause"] for found in json_lines(done.stdout) if found["code"] == "queue_not_drained")
+def named():
+    """What doctor says about queues."""
+    done = subprocess.run([sys.argv[2], "doctor", "--queue-wait", "200ms", "-o", "jsonl", "-s", shared().servers],
+                          capture_output=True, text=True, timeout=60, check=False)
+    return " ".join(found["cause"] for found in json_lines(done.stdout) if found["code"] == "queue_not_drained")
 
+
+def test_a_dead_letter_that_its_topic_refuses_is_reported_and_kept():
+    topic = unique("t")
+    shared().varve("topic", "create", topic, "--set", "value.format=json")
+    name = create("--max-length", "0", "--dead-letter-exchange", f"varve.topic.{topic}")
+    queue("send", name, "no JSON")
+    cause = wait_for(lambda: re.search(f'"{name}" has 1 dead letter that cannot be published: .*', named()), "doctor")
+    assert f'value.format of topic "{topic}"' in cause[0] and topic in queue("describe", name)
+    leader = describe(shared(), name)["leader_node"]
+    wait_for(lambda: f'varve_queue_refused_dead_letters{{queue="{name}"}} 1' in shared().metrics(leader), "the metric")
+    shared().varve("topic", "alter", topic, "--unset", "value.format")
+    await_counts(shared(), name, refused_dead_letters=0, dead_letter_refusal="")
+    assert name not in named()
+    assert shared().varve("consume", topic, "-e") == "no JSON\n"
+
+
+def test_doctor_names_a_queue_that_nobody_drains():
     waits = create("--message-ttl", "1h", "--dead-letter-exchange", "amq.direct")
     temporary, forgotten = create("--auto-delete"), create()
     for name in (waits, temporary, forgotten):

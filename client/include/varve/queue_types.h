@@ -118,7 +118,7 @@ struct QueueStatistics {
   // How long messages have been ready without a delivery or an acknowledgement. It is 0 for
   // temporary queues, and for queues with both a message TTL and a dead-letter exchange.
   uint64_t stalled_ms = 0;
-  // The rest are counts since the queue was created.
+  // The next ten are counts since the queue was created.
   uint64_t published = 0;
   uint64_t delivered = 0;  // includes redeliveries
   uint64_t redelivered = 0;
@@ -129,6 +129,12 @@ struct QueueStatistics {
   uint64_t duplicates = 0;          // dropped by deduplication
   uint64_t refused = 0;             // by a length limit
   uint64_t topic_records_lost = 0;  // deleted from the topic before the queue copied them
+
+  // Dead letters that a target refuses now, which stay in this queue and are retried; for how long
+  // there have been any; and the last refusal.
+  uint64_t refused_dead_letters = 0;
+  uint64_t refused_dead_letters_ms = 0;
+  std::string dead_letter_refusal = {};
 };
 
 struct QueueBinding {

@@ -269,6 +269,9 @@ TEST_F(QueueServiceTest, ADeadLetterIsRepeatedOnlyToTheTargetThatRefusedIt) {
   for (const std::string& body : Numbers(2)) client.Publish("", "q", body);
   cluster_.scheduler.RunFor(4 * kSecond);
   EXPECT_EQ(StatisticsOf(client, "q").outbound(), 2U);
+  EXPECT_EQ(StatisticsOf(client, "q").refused_dead_letters(), 2U);
+  EXPECT_EQ(StatisticsOf(client, "q").dead_letter_refusal(),
+            "queue \"full\" is at its length limit");
   client.Consume("full");
   EXPECT_THAT(client.Received(3), ElementsAre("old", "0", "1"));
   EXPECT_EQ(StatisticsOf(client, "q").outbound(), 0U);
