@@ -13,7 +13,9 @@ namespace {
 
 // Each renewal is answered, so it also shows that the broker lives.
 constexpr Nanos kMaxRenewalInterval = 2 * kSecond;
-constexpr Nanos kConsumeSilenceLimit = 8 * kSecond;
+// A silent broker is noticed one interval later at most, so the consumer drops its prefetched
+// deliveries before the queue's leader gives them to others.
+constexpr Nanos kConsumeSilenceLimit = 6 * kSecond;
 constexpr Nanos kFindBrokerTimeout = 3 * kSecond;
 
 }  // namespace

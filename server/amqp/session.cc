@@ -35,6 +35,7 @@ class Session::Events final : public QueueConnectionEvents {
   }
   void OnLost(const absl::Status& why) override {
     Post([why](Session& session) {
+      session.CheckLease();
       session.Fail({ReplyCode::kConnectionForced, std::string(MessageOf(why))}, why);
     });
   }
@@ -132,6 +133,7 @@ void Session::OnTick(MonoTime now) {
 
 // Every input, event and tick ends here.
 void Session::Advance() {
+  CheckLease();
   CheckRevocation();
   UpdateOutput();
   ResumeChannels();
@@ -304,6 +306,7 @@ void Session::OpenService() {
   auto connection = shared_.queues.Connect(context_, events_);
   if (!connection.ok()) return refuse(connection.status());
   service_ = *std::move(connection);
+  lease_ = service_->lease();
   opened_ = true;
   state_ = State::kOpen;
   writer_.WriteMethod(0, ConnectionOpenOk{});
@@ -317,6 +320,15 @@ void Session::CheckRevocation() {
     valid = shared_.security->CheckIdentity(context_.identity);
   if (valid.ok() && shared_.gate != nullptr) valid = UsedRights::Check(*shared_.gate, context_);
   if (!valid.ok()) Fail({ReplyCode::kConnectionForced, std::string(MessageOf(valid))}, valid);
+}
+
+// The writer has whole messages, so connection.close can take their place.
+void Session::CheckLease() {
+  if (MayWrite()) return;
+  revoked_ = true;
+  for (const SharedBytes& dropped : writer_.Take()) sent_bytes_ += dropped.size();
+  const absl::Status why = DeliveryLeaseExpired();
+  Fail({ReplyCode::kConnectionForced, std::string(MessageOf(why))}, why);
 }
 
 void Session::SetBlocked(const std::string* reason) {

@@ -57,6 +57,12 @@ class Session : public std::enable_shared_from_this<Session> {
   // The socket is closed or broken. Deliveries stop, because nobody would receive them.
   void OnClientGone();
   void OnTick(MonoTime now);
+  // The owner must ask right before it passes output to the socket. It is false if the output may
+  // have deliveries whose lease has run out; the session's next step then revokes its output.
+  [[nodiscard]] bool MayWrite() { return revoked_ || lease_ == nullptr || !lease_->Expired(); }
+  // Whether the session has dropped its output for that reason, and written connection.close. If
+  // output that the owner took before is still unsent, the owner must drop it and call Abort.
+  [[nodiscard]] bool revoked() const { return revoked_; }
 
   // Completes the work received so far, then closes the connection with CONNECTION_FORCED.
   void Drain();
@@ -92,6 +98,7 @@ class Session : public std::enable_shared_from_this<Session> {
   void OnLogin(const absl::StatusOr<Identity>& identity);
   void OpenService();
   void CheckRevocation();
+  void CheckLease();
   void SetBlocked(const std::string* reason);
 
   void Finish();
@@ -112,6 +119,7 @@ class Session : public std::enable_shared_from_this<Session> {
   std::shared_ptr<Events> events_;
   std::unique_ptr<Registration> connection_quota_;
   std::unique_ptr<QueueConnection> service_;
+  std::shared_ptr<DeliveryLease> lease_;
   std::map<uint16_t, std::shared_ptr<Channel>> channels_;
 
   State state_ = State::kHandshake;
@@ -127,6 +135,7 @@ class Session : public std::enable_shared_from_this<Session> {
   bool client_closes_ = false;
   bool blocked_ = false;
   bool aborted_ = false;
+  bool revoked_ = false;
 };
 
 }  // namespace varve::server::amqp

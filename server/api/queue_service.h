@@ -10,6 +10,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "server/api/delivery_lease.h"
 #include "server/api/queue_requests.h"
 #include "server/api/request_context.h"
 
@@ -130,6 +131,8 @@ class QueueConnection {
   virtual ~QueueConnection() = default;  // as Close
   virtual std::unique_ptr<QueueChannel> OpenChannel(ChannelOptions options,
                                                     std::shared_ptr<QueueChannelEvents> events) = 0;
+  // It covers the unsettled deliveries of all channels, and stays valid after Close.
+  [[nodiscard]] virtual std::shared_ptr<DeliveryLease> lease() const = 0;
   // Closes the channels and deletes the exclusive queues. `done` may be null.
   virtual void Close(QueueDone done) = 0;
 };

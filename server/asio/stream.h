@@ -41,6 +41,15 @@ class Stream {
   // Writes a prefix of the pieces, which must hold at least one byte. Under TLS, small pieces share
   // a record. The array of pieces is only needed during the call.
   virtual void Write(std::span<const std::string_view> pieces, Done done) = 0;
+  // From now on `may_write` is asked right before each system call that sends bytes, also when a
+  // Write has waited for the client. If it says no, the stream calls DropUnsent. It is not asked
+  // after Close.
+  virtual void GuardWrites(absl::AnyInvocable<bool()> may_write) = 0;
+  // Whether bytes of a Write wait in this process or in the kernel, or were dropped.
+  [[nodiscard]] virtual bool HasUnsentBytes() = 0;
+  // Nothing more is sent. Each Write reports zero, and Close resets the connection, which also
+  // discards the bytes that wait in the kernel.
+  virtual void DropUnsent() = 0;
   // Closes the connection after sending `last_bytes`, if that is possible without waiting. The
   // handlers of operations in flight are destroyed later without being called. Idempotent.
   virtual void Close(std::string_view last_bytes) = 0;

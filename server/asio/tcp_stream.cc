@@ -1,11 +1,14 @@
 #include "server/asio/tcp_stream.h"
 
+#include <linux/sockios.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <asio/post.hpp>
+#include <cerrno>
 #include <tuple>
 #include <utility>
 #include <vector>
@@ -67,10 +70,17 @@ WakeBatch::AtEnd TcpStream::AfterReading(size_t bytes) const {
 
 void TcpStream::Write(std::span<const std::string_view> pieces, Done done) {
   pieces = pieces.first(std::min(pieces.size(), kMaxPiecesPerWrite));
+  writing_ = true;
+  if (may_write_ || dropped_) {
+    std::vector<iovec> vectors;
+    vectors.reserve(pieces.size());
+    for (const std::string_view piece : pieces)
+      vectors.push_back({const_cast<char*>(piece.data()), piece.size()});
+    return WriteIfAllowed(std::move(vectors), std::move(done));
+  }
   std::vector<asio::const_buffer> buffers;
   buffers.reserve(pieces.size());
   for (const std::string_view piece : pieces) buffers.emplace_back(piece.data(), piece.size());
-  writing_ = true;
   socket_.async_write_some(buffers, [self = shared_from_this(), done = std::move(done)](
                                         const asio::error_code& error, size_t bytes) mutable {
     self->writing_ = false;
@@ -78,9 +88,43 @@ void TcpStream::Write(std::span<const std::string_view> pieces, Done done) {
   });
 }
 
+// Asio would repeat a write that has waited without asking the guard.
+void TcpStream::WriteIfAllowed(std::vector<iovec> pieces, Done done) {
+  if (closed()) return;
+  if (!dropped_ && !may_write_()) DropUnsent();
+  msghdr message{};
+  message.msg_iov = pieces.data();
+  message.msg_iovlen = pieces.size();
+  const ssize_t sent =
+      dropped_ ? 0 : ::sendmsg(descriptor(), &message, MSG_DONTWAIT | MSG_NOSIGNAL);
+  if (sent < 0 && (errno == EAGAIN || errno == EINTR))
+    return socket_.async_wait(asio::socket_base::wait_write,
+                              [self = shared_from_this(), pieces = std::move(pieces),
+                               done = std::move(done)](const asio::error_code&) mutable {
+                                self->WriteIfAllowed(std::move(pieces), std::move(done));
+                              });
+  Defer([this, bytes = static_cast<size_t>(std::max<ssize_t>(sent, 0)),
+         done = std::move(done)]() mutable {
+    writing_ = false;
+    done(bytes);
+  });
+}
+
+bool TcpStream::HasUnsentBytes() {
+  int in_kernel = 0;
+  ::ioctl(descriptor(), SIOCOUTQNSD, &in_kernel);
+  return writing_ || dropped_ || in_kernel > 0;
+}
+
+void TcpStream::DropUnsent() {
+  dropped_ = true;
+  asio::error_code ignored;
+  std::ignore = socket_.set_option(asio::socket_base::linger(true, 0), ignored);
+}
+
 void TcpStream::Close(std::string_view last_bytes) {
   if (closed()) return;
-  if (!last_bytes.empty() && !writing_)
+  if (!last_bytes.empty() && !writing_ && !dropped_)
     ::send(descriptor(), last_bytes.data(), last_bytes.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
   // Closing a socket with unread input resets it, which can cost the client our last bytes.
   std::array<char, 16384> unread;

@@ -2,9 +2,13 @@
 #ifndef VARVE_SERVER_ASIO_TCP_STREAM_H_
 #define VARVE_SERVER_ASIO_TCP_STREAM_H_
 
+#include <sys/uio.h>
+
 #include <asio/io_context.hpp>
 #include <asio/ip/tcp.hpp>
 #include <memory>
+#include <utility>
+#include <vector>
 
 #include "common/env/wake_batch.h"
 #include "server/asio/stream.h"
@@ -21,6 +25,11 @@ class TcpStream final : public Stream, public std::enable_shared_from_this<TcpSt
   const StreamPeer& peer() const override { return peer_; }
   void Read(std::span<char> space, Done done) override;
   void Write(std::span<const std::string_view> pieces, Done done) override;
+  void GuardWrites(absl::AnyInvocable<bool()> may_write) override {
+    may_write_ = std::move(may_write);
+  }
+  bool HasUnsentBytes() override;
+  void DropUnsent() override;
   void Close(std::string_view last_bytes) override;
 
   [[nodiscard]] bool closed() const { return !socket_.is_open(); }
@@ -36,9 +45,13 @@ class TcpStream final : public Stream, public std::enable_shared_from_this<TcpSt
   void NeverBorrow() { borrows_ = false; }
 
  private:
+  void WriteIfAllowed(std::vector<iovec> pieces, Done done);
+
   asio::ip::tcp::socket socket_;
   StreamPeer peer_;
+  absl::AnyInvocable<bool()> may_write_;
   bool writing_ = false;
+  bool dropped_ = false;
   bool borrows_ = true;
 };
 

@@ -6,6 +6,7 @@
 
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "server/asio/tcp_stream.h"
 
@@ -28,6 +29,11 @@ class TlsStream final : public Stream, public std::enable_shared_from_this<TlsSt
   const StreamPeer& peer() const override { return peer_; }
   void Read(std::span<char> space, Done done) override;
   void Write(std::span<const std::string_view> pieces, Done done) override;
+  void GuardWrites(absl::AnyInvocable<bool()> may_write) override {
+    tcp_->GuardWrites(std::move(may_write));
+  }
+  bool HasUnsentBytes() override { return tcp_->HasUnsentBytes(); }
+  void DropUnsent() override { tcp_->DropUnsent(); }
   void Close(std::string_view last_bytes) override;
 
  private:

@@ -52,6 +52,7 @@ void QueueConsumeStream::OnReadDone(bool ok) {
 }
 
 void QueueConsumeStream::OnWriteDone(bool ok) {
+  AbortIfLeaseExpired();
   outgoing_.Written(ok);
   Post([this] { UpdatePause(); });
 }
@@ -93,6 +94,7 @@ absl::Status QueueConsumeStream::Open(const varve::v1::ConsumeQueueRequest::Open
           .status());
   VARVE_ASSIGN_OR_RETURN(MemoryPermit memory, holders_.ReserveLeases(context_, prefetch));
   VARVE_ASSIGN_OR_RETURN(holder_, holders_.Open(context_));
+  broker_lease_ = holder_->broker_lease();
   holder_->Keep(std::move(memory));
   holder_->SetLeaseLength(lease);
   // These references to the stream end when the holder closes.
@@ -171,8 +173,14 @@ void QueueConsumeStream::StopIfFinished() {
   if (half_closed_ && settles_in_flight_ == 0) Stop(absl::OkStatus());
 }
 
+void QueueConsumeStream::AbortIfLeaseExpired() {
+  if (broker_lease_ != nullptr && broker_lease_->Expired())
+    outgoing_.Abort(ToGrpcStatus(DeliveryLeaseExpired()));
+}
+
 void QueueConsumeStream::Stop(const absl::Status& why) {
   if (std::exchange(stopped_, true)) return;
+  AbortIfLeaseExpired();
   if (holder_) holder_->Close();
   outgoing_.End(why.ok() ? grpc::Status::OK : ToGrpcStatus(why));
 }

@@ -46,6 +46,8 @@ class QueueConsumeStream final
   void ReportExpired(std::vector<std::string> receipts);
   void UpdatePause();
   void StopIfFinished();
+  // Ends the call without what is queued if the broker's lease has run out. Runs on any thread.
+  void AbortIfLeaseExpired();
   // Ends the call after what is queued. The unsettled deliveries return to the queue.
   void Stop(const absl::Status& why);
 
@@ -56,7 +58,8 @@ class QueueConsumeStream final
   Outgoing<QueueConsumeStream, varve::v1::ConsumeQueueReply> outgoing_;
   std::shared_ptr<QueueConsumeStream> self_;
 
-  std::shared_ptr<QueueHolder> holder_;  // null until the stream is opened
+  std::shared_ptr<QueueHolder> holder_;          // null until the stream is opened
+  std::shared_ptr<DeliveryLease> broker_lease_;  // set before the first write
   size_t settles_in_flight_ = 0;
   bool unresponsive_ = false;  // A lease has ended since the client's last request.
   bool paused_ = false;

@@ -112,7 +112,7 @@ class QueueHolder::Events final : public QueueChannelEvents, public QueueConnect
   template <class Action>
   void Post(Action action) {
     thread_->Post([weak = holder_, action = std::move(action)]() mutable {
-      if (const auto holder = weak.lock(); holder && !holder->closed()) action(*holder);
+      if (const auto holder = weak.lock(); holder && holder->CheckLease()) action(*holder);
     });
   }
 
@@ -126,6 +126,7 @@ absl::Status QueueHolder::Connect(QueueService& service, const RequestContext& c
   const auto events = std::make_shared<Events>(*this);
   VARVE_ASSIGN_OR_RETURN(connection_, service.Connect(context, events));
   channel_ = connection_->OpenChannel({}, events);
+  broker_lease_ = connection_->lease();
   return absl::OkStatus();
 }
 
@@ -136,6 +137,8 @@ std::string QueueHolder::Lease(uint64_t tag) {
 }
 
 void QueueHolder::Settle(const Settlements& settlements, Settled done) {
+  const auto self = shared_from_this();
+  CheckLease();
   PendingSettle pending{std::vector<absl::Status>(settlements.size()), {}, std::move(done)};
   std::vector<Settlement> ending;
   for (size_t i = 0; i < settlements.size(); ++i) {
@@ -210,6 +213,11 @@ void QueueHolder::Lose(const absl::Status& why) {
   const auto lost = std::exchange(handlers_.lost, nullptr);
   Close();
   if (lost) lost(why);
+}
+
+bool QueueHolder::CheckLease() {
+  if (!closed() && broker_lease_->Expired()) Lose(DeliveryLeaseExpired());
+  return !closed();
 }
 
 void QueueHolder::Close() {

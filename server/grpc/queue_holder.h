@@ -50,6 +50,8 @@ class QueueHolder : public std::enable_shared_from_this<QueueHolder> {
   // Requires !closed().
   QueueChannel& channel() { return *channel_; }
   [[nodiscard]] bool closed() const { return channel_ == nullptr; }
+  // The broker's own lease on the deliveries.
+  [[nodiscard]] const std::shared_ptr<DeliveryLease>& broker_lease() const { return broker_lease_; }
   [[nodiscard]] const std::string& user() const { return user_; }
 
   // Wraps a callback for the channel, so that it runs on the QueueThread and never after Close.
@@ -58,7 +60,7 @@ class QueueHolder : public std::enable_shared_from_this<QueueHolder> {
     return [thread = thread_, weak = weak_from_this(),
             callback = std::move(callback)](auto result) mutable {
       thread->Post([weak, callback = std::move(callback), result = std::move(result)]() mutable {
-        if (const auto self = weak.lock(); self && !self->closed()) callback(std::move(result));
+        if (const auto self = weak.lock(); self && self->CheckLease()) callback(std::move(result));
       });
     };
   }
@@ -89,6 +91,8 @@ class QueueHolder : public std::enable_shared_from_this<QueueHolder> {
   void Expire();
   void CloseIfIdle();
   void Lose(const absl::Status& why);
+  // Closes the holder if the broker's lease has run out. Returns whether it is still open.
+  bool CheckLease();
 
   QueueHolders& owner_;
   const uint64_t id_;
@@ -96,6 +100,7 @@ class QueueHolder : public std::enable_shared_from_this<QueueHolder> {
   std::string user_;
   std::unique_ptr<QueueConnection> connection_;
   std::unique_ptr<QueueChannel> channel_;
+  std::shared_ptr<DeliveryLease> broker_lease_;
   Handlers handlers_;
 
   std::vector<MemoryPermit> memory_;

@@ -63,7 +63,7 @@ class ChannelConsumers final : public ConsumerSink,
   const ScopeRef scope_;
   std::map<uint64_t, Consumer> consumers_;
   CreditPlanner planner_;
-  DeliveryBook book_;
+  DeliveryBook book_{*scope_->connection->lease()};
   uint32_t new_consumer_limit_ = 0;
   bool paused_ = false;
   bool grant_scheduled_ = false;

@@ -34,8 +34,8 @@ struct PublishBatch {
   MonoTime resume_at;         // and because of its quota at least until this time.
 };
 
-// The identity, the publish window and the events of one client connection. Admit may be called on
-// the listener's thread; the rest is confined to the service's shard.
+// The identity, the publish window and the events of one client connection. Admit and lease may be
+// called on the listener's thread; the rest is confined to the service's shard.
 class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
  public:
   ClientConnection(const ServiceParts& parts, RequestContext context,
@@ -75,6 +75,7 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   [[nodiscard]] uint64_t id() const { return id_; }
   [[nodiscard]] const Identity& identity() const { return context_.identity; }
   [[nodiscard]] const ClientOrigin& origin() const { return context_.origin; }
+  [[nodiscard]] const std::shared_ptr<ConnectionLease>& lease() const { return lease_; }
   [[nodiscard]] const absl::Status& lost() const { return lost_; }
   // The partitions in which the connection has declared an exclusive queue.
   std::bitset<kQueuesPartitions>& exclusive_partitions() { return exclusive_partitions_; }
@@ -84,6 +85,8 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   const RequestContext context_;
   std::shared_ptr<QueueConnectionEvents> events_;
   const SharedByteCount broker_bytes_;
+  const std::shared_ptr<ConnectionLease> lease_ =
+      std::make_shared<ConnectionLease>(parts_.clock, parts_.leases);
   std::atomic<size_t> window_bytes_{0};
 
   uint64_t id_ = 0;

@@ -200,6 +200,7 @@ class ConnectionHandle final : public QueueConnection {
     home_.Post([&registry = registry_, number, channel] { registry.Add(number, channel); });
     return std::make_unique<ChannelHandle>(home_, registry_, number, std::move(channel));
   }
+  std::shared_ptr<DeliveryLease> lease() const override { return connection_->lease(); }
 
   void Close(QueueDone done) override {
     closed_ = true;

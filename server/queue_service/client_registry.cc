@@ -59,6 +59,7 @@ void ClientRegistry::DeleteExclusiveQueues(uint64_t connection) {
 
 void ClientRegistry::OnSessionEnded(uint32_t partition, const absl::Status& why) {
   for (auto& [id, client] : clients_) {
+    client.connection->lease()->OnSessionEnded(partition);
     if (client.connection->exclusive_partitions().test(partition) ||
         std::ranges::any_of(client.channels, [partition](const auto& channel) {
           return channel.second->DependsOn(partition);

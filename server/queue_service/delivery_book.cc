@@ -49,6 +49,7 @@ void SendSettlements(QueueBackend& backend, std::vector<SettledDelivery> settled
 
 void DeliveryBook::Add(uint64_t tag, const HeldMessage& held, uint64_t consumer) {
   unsettled_.emplace_hint(unsettled_.end(), tag, Unsettled{held, consumer});
+  lease_.OnDelivered(held.partition);
 }
 
 absl::Status DeliveryBook::Take(const Settlement& settlement, std::vector<SettledDelivery>* out) {
@@ -65,9 +66,11 @@ absl::Status DeliveryBook::Take(const Settlement& settlement, std::vector<Settle
     if (!settlement.multiple) first = named;
     end = std::next(named);
   }
-  for (auto one = first; one != end; ++one)
+  for (auto one = first; one != end; ++one) {
+    lease_.OnSettled(one->second.held.partition);
     out->push_back({one->first, one->second.held, one->second.consumer, OutcomeOf(settlement.kind),
                     settlement.delay_ms});
+  }
   unsettled_.erase(first, end);
   return absl::OkStatus();
 }

@@ -30,6 +30,9 @@ void SendSettlements(QueueBackend& backend, std::vector<SettledDelivery> settled
 // Hands out delivery tags and resolves them again. Not thread-safe.
 class DeliveryBook {
  public:
+  // `lease` counts the deliveries, and must outlive the book.
+  explicit DeliveryBook(ConnectionLease& lease) : lease_(lease) {}
+
   uint64_t NextTag() { return ++last_tag_; }
   void Add(uint64_t tag, const HeldMessage& held, uint64_t consumer);
   // Removes the deliveries that the settlement names and adds them to `out`. UNKNOWN_DELIVERY, or
@@ -42,6 +45,7 @@ class DeliveryBook {
     HeldMessage held;
     uint64_t consumer = 0;
   };
+  ConnectionLease& lease_;
   uint64_t last_tag_ = 0;
   std::map<uint64_t, Unsettled> unsettled_;
 };

@@ -84,6 +84,7 @@ void PartitionSession::Detach(Nanos pause) {
 
 void PartitionSession::AttachIfDue() {
   const auto leader = parts_.view.LeaderOf(kFirstQueuesPartition + partition_);
+  if (parts_.clock.Now() < first_attach_at_) return;
   if (!leader || (leader->term == leader_term_ && parts_.clock.Now() < attach_at_)) return;
   // Each attach voids the answer to the one before, so a slow leader must get more time.
   if (leader->term != leader_term_) slow_attaches_ = 0;
@@ -160,6 +161,7 @@ bool PartitionSession::Accept(const pb::QueueSessionEvents& events) {
     contact_ = unconfirmed_.front();
     unconfirmed_.pop_front();
   }
+  parts_.leases->Renew(partition_, contact_ + kDeliveryLease);
   if (EndIfOutOfContact(parts_.clock.Now())) return false;
   // The leader may already have released whatever these events deliver.
   if (parts_.clock.Now() - contact_ >= kDeliveryLease) {
@@ -219,6 +221,8 @@ bool PartitionSession::EndIfOutOfContact(MonoTime now) {
   const Nanos silence = now - contact_;
   if (state_ == State::kUnused || silence < (held_.empty() ? kLeaderPatience : kDeliveryLease))
     return false;
+  // A new session would release the deliveries at once, perhaps before their clients are closed.
+  first_attach_at_ = contact_ + queues::kQueueSessionTimeout;
   End(MakeError(Reason::QUEUE_SESSION_ENDED, "broker ", parts_.self,
                 " has not reached the leader of partition ", partition_, " of ", kQueuesTopic,
                 " for ", silence / kSecond, " seconds"));

@@ -117,7 +117,8 @@ class PartitionSession {
   CommandQueue commands_;
   std::set<std::pair<uint64_t, uint64_t>> held_;  // queue and message ids, without a settlement
   std::map<uint64_t, std::shared_ptr<ConsumerSink>> consumers_;
-  MonoTime contact_;  // when the last request that the leader confirmed was sent
+  MonoTime contact_;          // when the last request that the leader confirmed was sent
+  MonoTime first_attach_at_;  // The next session must not attach before.
 
   // The current link.
   uint64_t link_ = 0;

@@ -17,6 +17,7 @@
 #include "common/env/executor.h"
 #include "server/api/request_context.h"
 #include "server/cluster/catalogue.h"
+#include "server/queue_service/connection_lease.h"
 #include "varve/state/v1/queue_link.pb.h"
 
 namespace varve::server {
@@ -69,6 +70,7 @@ struct ServiceParts {
   NodeId self;
   // Sends to any broker, this one included, as QueueLink describes. Thread-safe.
   std::function<void(NodeId to, pb::LinkPacket packet)> send;
+  std::shared_ptr<SessionLeases> leases = std::make_shared<SessionLeases>();
 };
 
 // The context of a request that the broker makes for itself.

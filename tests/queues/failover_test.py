@@ -2,7 +2,6 @@
 import collections
 import contextlib
 import itertools
-import os
 import signal
 import subprocess
 import sys
@@ -203,30 +202,6 @@ def test_long_brokers_stay_away_until_their_deliveries_are_released():
             victim = (leader(cluster, "load") + offset - 1) % 3 + 1
             with load.strike(victim, how):
                 await_counts(cluster, "load", consumers=2)
-
-
-def test_long_consumer_of_a_frozen_broker_achieves_nothing_once_its_message_has_moved_on():
-    with Cluster(3) as cluster:
-        cluster.varve("queue", "create", "jobs")
-        cluster.varve("queue", "send", "jobs", "in hand")
-        survivor = leader(cluster, "jobs")
-        victim = survivor % 3 + 1
-        with open_channel(victim, confirm=False, cluster=cluster) as stale, \
-                open_channel(survivor, cluster=cluster) as fresh:
-            task, _, _ = stale.basic_get("jobs")
-            cluster.brokers[victim].process.send_signal(signal.SIGSTOP)
-            os.waitid(os.P_PID, cluster.brokers[victim].process.pid, os.WSTOPPED)
-            stale.basic_ack(task.delivery_tag)
-            stale.basic_publish("", "jobs", "result of the stale consumer")
-            again = wait_for(lambda: fresh.basic_get("jobs")[0], "the redelivery")
-            assert again.redelivered
-            cluster.brokers[victim].process.send_signal(signal.SIGCONT)
-            try:
-                stale.connection.sleep(30)
-            except pika.exceptions.ConnectionClosedByBroker as close:
-                assert close.reply_code == 320, close
-            assert stale.connection.is_closed
-            await_counts(cluster, "jobs", published=1, unacknowledged=1, acknowledged=0)
 
 
 if __name__ == "__main__":

@@ -26,6 +26,7 @@ class Connection final : public StreamConnection {
         SessionPeer{
             {peer.host, peer.tls, peer.loopback}, peer.certificate_name, accepted.accepted_at},
         [this] { Pump(); });
+    stream_->GuardWrites([this] { return session_->MayWrite(); });
   }
 
   void Start() override { Pump(); }
@@ -36,6 +37,11 @@ class Connection final : public StreamConnection {
  private:
   void Pump() {
     if (closed_) return;
+    if (session_->revoked() && !std::exchange(revoked_, true) &&
+        (!unsent_.empty() || stream_->HasUnsentBytes())) {
+      stream_->DropUnsent();
+      return session_->Abort(absl::OkStatus());
+    }
     if (!session_->aborted()) Write();
     if (session_->aborted() || (session_->ended() && !writing_)) {
       closed_ = true;
@@ -89,6 +95,7 @@ class Connection final : public StreamConnection {
   std::deque<SharedBytes> unsent_;
   bool reading_ = false;
   bool writing_ = false;
+  bool revoked_ = false;
   bool closed_ = false;
 };
 

@@ -239,6 +239,27 @@ TEST_F(AmqpSession, ALostSessionClosesTheConnectionWithoutWaitingLongForTheClien
   EXPECT_TRUE(session->aborted());
 }
 
+TEST_F(AmqpSession, NothingIsHandedOutOrTakenOnceTheLeaseHasExpired) {
+  Open();
+  Deliver(10);
+  Feed();
+  Deliver(10);
+  queues.lease->expired = true;
+  EXPECT_FALSE(session->MayWrite());
+  Publish(1);
+  EXPECT_TRUE(session->revoked());
+  EXPECT_THAT(Replies(), ElementsAre("connection.close 320"));
+  EXPECT_THAT(queues.published, IsEmpty());
+}
+
+TEST_F(AmqpSession, AnExpiredLeaseClosesTheConnectionWithoutAnEventOfTheService) {
+  Open();
+  queues.lease->expired = true;
+  Wait(250 * kMillisecond);
+  EXPECT_EQ(queues.open_channels, 0);
+  EXPECT_THAT(Replies(), ElementsAre("connection.close 320"));
+}
+
 TEST_F(AmqpSession, ADrainConfirmsThePublishesInFlightFirst) {
   Open();
   client.WriteMethod(1, ConfirmSelect{{}, true});

@@ -102,6 +102,7 @@ class SimQueueClient {
   bool Await(Condition condition) {
     return cluster_.scheduler.RunUntil(condition, 40 * kSecond);
   }
+  bool LeaseExpired() { return connection_->lease()->Expired(); }
   QueueChannel& channel() { return *channel_; }
 
   const std::shared_ptr<SeenQueueEvents> seen = std::make_shared<SeenQueueEvents>();

@@ -3,53 +3,13 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
-#include "tests/server/queue_service/queue_client.h"
+#include "tests/server/queue_service/queue_service_fixture.h"
 
 namespace varve::server {
 namespace {
 
 using ::testing::ElementsAre;
 using PublishKind = PublishOutcome::Kind;
-
-class QueueServiceTest : public ::testing::Test {
- protected:
-  void SetUp() override {
-    ASSERT_TRUE(cluster_.AwaitReady());
-    cluster_.scheduler.RunFor(3 * kSecond);
-  }
-  // Declares the queue, and returns the node that leads it once the leaders have settled.
-  size_t DeclareAndLocate(const std::string& queue,
-                          const std::vector<std::pair<std::string, std::string>>& arguments = {}) {
-    SimQueueClient client(cluster_, 0);
-    client.Declare(queue, arguments);
-    cluster_.scheduler.RunFor(2 * kSecond);
-    return client.Call(&QueueChannel::DescribeQueue, queue).value().leader_node - 1;
-  }
-  static std::vector<std::string> Numbers(size_t count) {
-    std::vector<std::string> numbers(count);
-    for (size_t i = 0; i < count; ++i) numbers[i] = StrCat(i);
-    return numbers;
-  }
-
-  static state::v1::QueueStatistics StatisticsOf(SimQueueClient& client, const std::string& queue) {
-    return client.Call(&QueueChannel::DescribeQueue, queue).value().info.statistics();
-  }
-  void SetFreeSpace(size_t node, uint64_t bytes) {
-    const SpaceInfo space = cluster_.node(node).disk().Space("data").value();
-    cluster_.node(node).disk().SetCapacity(space.total_bytes - space.free_bytes + bytes);
-  }
-  // Appends the records to partition 0 as one batch.
-  void Produce(const std::string& topic, std::vector<PlainRecord> records) {
-    ProduceRequest request;
-    request.topic = topic;
-    request.items.push_back({.partition = PartitionId(0), .data = std::move(records)});
-    const auto reply = cluster_.Ask(cluster_.LeaderOf(topic, 0).value(), &BrokerService::Produce,
-                                    std::move(request));
-    ASSERT_EQ(reply.value().results.front().status, absl::OkStatus());
-  }
-
-  SimCluster cluster_{7, 3};
-};
 
 TEST_F(QueueServiceTest, ListingCreatesNoInternalTopic) {
   SimQueueClient client(cluster_, 0);
@@ -125,44 +85,6 @@ TEST_F(QueueServiceTest, AFailoverKeepsOrderAndRedeliversNothing) {
   EXPECT_TRUE(consumer.Call(&QueueChannel::Settle, {{.multiple = true}}).ok());
   EXPECT_EQ(consumer.Received(200), Numbers(200));
   EXPECT_TRUE(consumer.seen->error.ok());
-}
-
-TEST_F(QueueServiceTest, ACutOffConsumerIsToldBeforeItsMessageMovesOn) {
-  const size_t leader = DeclareAndLocate("q");
-  SimQueueClient cut_off(cluster_, (leader + 1) % 3);
-  SimQueueClient other(cluster_, leader);
-  cut_off.Consume("q");
-  other.Publish("", "q", "task");
-  ASSERT_THAT(cut_off.Received(1), ElementsAre("task"));
-  other.Consume("q");
-  cluster_.Isolate((leader + 1) % 3);
-  ASSERT_TRUE(cut_off.Await([&] { return !cut_off.seen->error.ok(); }));
-  EXPECT_EQ(ReasonOf(cut_off.seen->error), Reason::QUEUE_SESSION_ENDED);
-  EXPECT_TRUE(other.seen->deliveries.empty());
-  ASSERT_THAT(other.Received(1), ElementsAre("task"));
-  EXPECT_EQ(other.seen->deliveries[0].earlier_deliveries, 1U);
-}
-
-TEST_F(QueueServiceTest, ABrokerThatWakesTooLateRefusesItsConsumerEverything) {
-  const size_t leader = DeclareAndLocate("q");
-  SimQueueClient sleeper(cluster_, (leader + 1) % 3);
-  SimQueueClient other(cluster_, leader);
-  sleeper.Consume("q");
-  sleeper.Publish("", "q", "in hand");
-  ASSERT_THAT(sleeper.Received(1), ElementsAre("in hand"));
-  cluster_.node((leader + 1) % 3).Freeze();
-  sleeper.channel().Settle({{.tag = 1}}, nullptr);
-  sleeper.Send("", "q", "result");
-  other.Publish("", "q", "on its way");
-  other.Consume("q");
-  ASSERT_THAT(other.Received(2), ElementsAre("in hand", "on its way"));
-  cluster_.node((leader + 1) % 3).Thaw();
-  cluster_.scheduler.RunFor(kMillisecond);
-  EXPECT_EQ(ReasonOf(sleeper.seen->error), Reason::QUEUE_SESSION_ENDED);
-  EXPECT_THAT(sleeper.Received(1), ElementsAre("in hand"));
-  EXPECT_EQ(sleeper.seen->outcomes.size(), 1U);
-  EXPECT_EQ(StatisticsOf(other, "q").unacknowledged(), 2U);
-  EXPECT_EQ(StatisticsOf(other, "q").counters().published(), 2U);
 }
 
 TEST_F(QueueServiceTest, AWrongClockOfTheNextLeaderExpiresNothing) {

@@ -35,7 +35,13 @@ void QueueBook::OnDelivered(const Message& message, size_t holder, MonoTime now)
   if (state.holder && FrozenFor(*state.holder, now) < kShortestExcusedFreeze)
     oracle_.Violate(NameOfMessage(message), " is held on brokers ", *state.holder + 1, " and ",
                     holder + 1, " at once");
-  if (state.holder) overtaken_.insert(*state.holder);
+  if (state.holder) {
+    const auto lease = leases_[*state.holder].lock();
+    if (lease == nullptr || !lease->Expired())
+      oracle_.Violate(NameOfMessage(message), " moved on while broker ", *state.holder + 1,
+                      " could still hand it out");
+    overtaken_.insert(*state.holder);
+  }
   state.holder = holder;
 }
 

@@ -4,12 +4,14 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <utility>
 
 #include "common/env/clock.h"
+#include "server/api/delivery_lease.h"
 #include "tests/sim/cluster/oracle.h"
 
 namespace varve::clustersim {
@@ -21,7 +23,8 @@ namespace varve::clustersim {
 //
 // A frozen broker cannot tell its client that a session has ended, so a message may move on from
 // such a client, which is then overtaken. That needs a freeze through the whole margin between the
-// broker's lease and the leader's timeout. An overtaken client gets no delivery, confirm or
+// broker's lease and the leader's timeout, and the lease that its listener checks must have
+// expired. An overtaken client gets no delivery, confirm or
 // committed acknowledgement, and is disconnected as soon as its broker runs again.
 class QueueBook {
  public:
@@ -40,6 +43,9 @@ class QueueBook {
   void OnRejected(const Message& message) { messages_[message].rejected = true; }
   void OnAcknowledged(const Message& message) { messages_[message].acknowledged = true; }
   void OnAcknowledgementCommitted(const Message& message);
+  void OnConnected(size_t client, std::weak_ptr<server::DeliveryLease> lease) {
+    leases_[client] = std::move(lease);
+  }
   void OnDisconnected(size_t client) { overtaken_.erase(client); }
 
   void OnFrozen(size_t node, MonoTime now);
@@ -74,6 +80,7 @@ class QueueBook {
   Oracle& oracle_;
   std::map<Message, State> messages_;
   std::map<size_t, Freeze> freezes_;  // the last one of each broker
+  std::map<size_t, std::weak_ptr<server::DeliveryLease>> leases_;
   std::set<size_t> overtaken_;
   uint64_t confirmed_ = 0;
   uint64_t redelivered_ = 0;

@@ -44,6 +44,7 @@ class QueueWorker::Client final : public server::QueueConnectionEvents,
     broken_ = !connection.ok();
     if (broken_) return;
     connection_ = *std::move(connection);
+    world_.queues.OnConnected(node_, connection_->lease());
     channel_ = connection_->OpenChannel({.stop_after_error = true}, shared_from_this());
     const auto check = [self = shared_from_this()](const auto& result) {
       self->broken_ = self->broken_ || !result.ok();

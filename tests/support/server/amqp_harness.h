@@ -31,12 +31,17 @@ class ScriptedQueues final : public QueueService {
     for (Task& answer : std::exchange(answers, {})) answer();
   }
 
+  struct Lease final : DeliveryLease {
+    bool Expired() override { return expired; }
+    bool expired = false;
+  };
   struct Published {
     std::shared_ptr<QueueChannelEvents> channel;
     PublishRequest request;
   };
   std::shared_ptr<QueueConnectionEvents> connection;
   std::shared_ptr<QueueChannelEvents> channel;  // The one that was opened last.
+  const std::shared_ptr<Lease> lease = std::make_shared<Lease>();
   std::vector<Task> answers;
   std::vector<Published> published;
   int publish_calls = 0;
@@ -146,6 +151,7 @@ class ScriptedQueues final : public QueueService {
       script_.channel = events;
       return std::make_unique<Channel>(script_, std::move(events));
     }
+    std::shared_ptr<DeliveryLease> lease() const override { return script_.lease; }
     void Close(QueueDone done) override { script_.Later("", std::move(done)); }
 
    private:
