@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/security/crypto.h"
+#include "server/security/salt_decoys.h"
 
 namespace varve::server {
 namespace {
@@ -63,12 +64,7 @@ ScramVerifier MakeVerifier(ScramMechanism mechanism, std::string_view password, 
 
 std::vector<ScramVerifier> VerifiersToTry(const SecurityData& data, std::string_view user,
                                           ScramMechanism mechanism) {
-  ScramVerifier decoy;
-  decoy.set_mechanism(static_cast<uint32_t>(mechanism));
-  decoy.set_iterations(kScramIterations);
-  decoy.set_salt(Hmac(mechanism, data.secret, user).substr(0, kScramSaltBytes));
-  decoy.set_stored_key(std::string(DigestBytes(mechanism), '\0'));
-  decoy.set_server_key(decoy.stored_key());
+  ScramVerifier decoy = DecoyVerifier(data, user, mechanism);
   std::vector<ScramVerifier> verifiers;
   if (const UserValue* known = data.FindUser(user)) {
     for (const ScramVerifier& verifier : known->verifiers())

@@ -1,6 +1,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <set>
 #include <string>
 
 #include "absl/strings/escaping.h"
@@ -165,12 +166,31 @@ TEST_F(LoginTest, AnUnknownUserLooksLikeAWrongPassword) {
   EXPECT_EQ(Scram(ScramMechanism::kSha256, "ann", "wrong").status(),
             Scram(ScramMechanism::kSha256, "nobody", "wrong").status());
   const std::string challenge = Challenge("nobody");
-  ASSERT_EQ(Create({"bob", "pw"}), Reason::OK);
+  ASSERT_EQ(Create({"bob"}), Reason::OK);
   EXPECT_EQ(Challenge("nobody"), challenge);
   EXPECT_NE(Challenge("nobody2"), challenge);
   EXPECT_EQ(Challenge("ann").size(), challenge.size());
   EXPECT_THAT(challenge, testing::EndsWith(StrCat(",i=", kScramIterations)));
   EXPECT_FALSE(LogIn("ann", std::string("first-secret\0", 13)).ok());
+}
+
+// PLAIN and Basic derive one key for each mechanism, with these iterations.
+TEST_F(LoginTest, AWrongPasswordCostsAnUnknownNameAsMuchAsSomeUser) {
+  const SaltedPassword salted{ScramMechanism::kSha512, 4096, "salt", std::string(64, 'k')};
+  ASSERT_EQ(Alter({.name = "kim", .set_scram = {salted}}), Reason::OK);
+  ASSERT_EQ(Alter({.name = "two", .set_scram = {salted}}), Reason::OK);
+  ASSERT_EQ(Alter({.name = "two", .add_password = "second"}), Reason::OK);
+  const auto cost = [this](const std::string& name) {
+    std::string steps;
+    for (const ScramMechanism mechanism : kScramMechanisms)
+      for (const ScramVerifier& verifier : security_.store().Read(
+               [&](const SecurityData& data) { return VerifiersToTry(data, name, mechanism); }))
+        steps += StrCat(verifier.iterations(), " ");
+    return steps;
+  };
+  std::set<std::string> of_unknown;
+  for (int i = 0; i < 100; ++i) of_unknown.insert(cost(StrCat("nobody", i)));
+  EXPECT_THAT(of_unknown, testing::UnorderedElementsAre(cost("ann"), cost("kim"), cost("two")));
 }
 
 TEST_F(LoginTest, APasswordNeedsTlsOrLoopbackAndIsDerivedOnce) {
