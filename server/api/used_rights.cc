@@ -4,7 +4,10 @@
 #include <memory>
 #include <utility>
 
+#include "common/base/error.h"
+#include "common/base/text.h"
 #include "server/api/gate.h"
+#include "server/api/rights_history.h"
 #include "server/api/security.h"
 
 namespace varve::server {
@@ -18,6 +21,7 @@ void UsedRights::Note(Operation operation, const Resource& resource, uint64_t re
   const std::lock_guard lock(mutex_);
   if (recent_.contains(RightView(operation, resource.kind, resource.name))) return;
   if (recent_bytes_ >= kGenerationBytes) {
+    forgot_ = forgot_ || !older_.empty();
     older_ = std::exchange(recent_, {});
     recent_bytes_ = 0;
   }
@@ -27,8 +31,8 @@ void UsedRights::Note(Operation operation, const Resource& resource, uint64_t re
   valid_at_.store(std::min(valid_at_.load(), revision));
 }
 
-std::optional<UsedRights::Right> UsedRights::TakeLost(const Gate& gate,
-                                                      const RequestContext& context) {
+std::optional<UsedRights::Loss> UsedRights::TakeLoss(const Gate& gate,
+                                                     const RequestContext& context) {
   const std::lock_guard lock(mutex_);
   const uint64_t revision = gate.security()->revision();
   for (const RightSet* rights : {&recent_, &older_}) {
@@ -38,10 +42,15 @@ std::optional<UsedRights::Right> UsedRights::TakeLost(const Gate& gate,
       Right lost = right;
       recent_.erase(lost);
       older_.erase(lost);
-      return lost;
+      return Loss{std::move(lost)};
     }
   }
-  valid_at_.store(revision);
+  const uint64_t checked = valid_at_.exchange(revision);
+  if (!forgot_) return std::nullopt;
+  const auto* history = dynamic_cast<const RightsHistory*>(gate.security());
+  const uint64_t restricted =
+      history != nullptr ? history->LastRestriction(context.identity.user) : revision;
+  if (restricted > checked) return Loss{};
   return std::nullopt;
 }
 
@@ -50,9 +59,13 @@ absl::Status UsedRights::Check(const Gate& gate, const RequestContext& context) 
   const Security* security = gate.security();
   if (used == nullptr || security == nullptr || used->valid_at_.load() == security->revision())
     return absl::OkStatus();
-  const std::optional<Right> lost = used->TakeLost(gate, context);
-  if (!lost || !security->CheckIdentity(context.identity).ok()) return absl::OkStatus();
-  const auto& [operation, kind, name] = *lost;
+  const std::optional<Loss> loss = used->TakeLoss(gate, context);
+  if (!loss || !security->CheckIdentity(context.identity).ok()) return absl::OkStatus();
+  if (!loss->right)
+    return MakeError(Reason::UNAVAILABLE, "user ", QuoteText(context.identity.user),
+                     " has lost a right, and this connection has used too many rights to tell "
+                     "whether that was one of them; connect again");
+  const auto& [operation, kind, name] = *loss->right;
   return gate.Authorize(context, operation, {kind, name});
 }
 

@@ -24,6 +24,7 @@ class Gate;
 class UsedRights {
  public:
   // It remembers at least the most recently used rights of this size, and at most twice as much.
+  // Once it has forgotten one, any right that the user loses counts as used.
   static constexpr size_t kGenerationBytes = 128 << 10;
   // The size of a right, besides the name of its resource.
   static constexpr size_t kBytesPerRight = 96;
@@ -32,8 +33,10 @@ class UsedRights {
   // nothing for an anonymous client, or if the context has its UsedRights already.
   static void Track(RequestContext* context);
   // Returns the Gate's denial of a right that `context` has used and no longer has, and forgets
-  // that right. Returns OK if the login itself is gone; the listener learns that from
-  // Security::CheckIdentity. It takes no lock while no user or ACL has changed.
+  // that right. Returns UNAVAILABLE if the user may have lost a right that was forgotten, so that
+  // the client connects again and is checked afresh. Returns OK if the login itself is gone; the
+  // listener learns that from Security::CheckIdentity. It takes no lock while no user or ACL has
+  // changed.
   static absl::Status Check(const Gate& gate, const RequestContext& context);
 
   // `revision` is that of the Security before the right was granted.
@@ -49,13 +52,19 @@ class UsedRights {
   };
   using RightSet = std::set<Right, RightOrder>;
 
-  std::optional<Right> TakeLost(const Gate& gate, const RequestContext& context);
+  struct Loss {
+    std::optional<Right> right;  // absent: it may be one that was forgotten
+  };
+
+  std::optional<Loss> TakeLoss(const Gate& gate, const RequestContext& context);
 
   std::mutex mutex_;  // guards the sets, and the writes of valid_at_
   RightSet recent_;
   RightSet older_;
   size_t recent_bytes_ = 0;
-  std::atomic<uint64_t> valid_at_{0};  // If this is the current revision, no right is lost.
+  bool forgot_ = false;
+  // No right that was noted had been lost at this revision.
+  std::atomic<uint64_t> valid_at_{UINT64_MAX};
 };
 
 }  // namespace varve::server

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <utility>
 
+#include "server/api/rights_history.h"
 #include "server/api/security.h"
 #include "server/security/audit_log.h"
 #include "server/security/authenticator.h"
@@ -17,7 +18,7 @@ namespace varve::server {
 
 // Thread-safe. The clock must outlive it. The pool must be destroyed first, since its tasks use the
 // authenticator.
-class BrokerSecurity final : public Security {
+class BrokerSecurity final : public Security, public RightsHistory {
  public:
   BrokerSecurity(const SecuritySettings& options, const Clock& clock, WorkPool& workers)
       : mode_(options.mode),
@@ -44,6 +45,9 @@ class BrokerSecurity final : public Security {
   [[nodiscard]] uint64_t revision() const override { return store_.revision(); }
   [[nodiscard]] std::unique_ptr<Registration> Watch(Task changed) override {
     return store_.Watch(std::move(changed));
+  }
+  [[nodiscard]] uint64_t LastRestriction(std::string_view user) const override {
+    return store_.LastRestriction(user);
   }
   void Audit(AuditKind kind, const RequestContext& context, std::string_view action,
              std::string_view detail) override {

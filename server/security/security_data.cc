@@ -20,7 +20,7 @@ absl::Status MalformedRecord(std::string_view what) {
   return MakeError(Reason::DATA_LOSS, "the metadata record of ", what, " is malformed");
 }
 
-absl::Status ApplyAcl(std::string_view key, bool present, AclSet* acls) {
+absl::StatusOr<Acl> DecodeAclKey(std::string_view key) {
   if (key.size() < kAclHeaderBytes) return MalformedRecord("an ACL");
   const auto byte = [key](size_t i) { return static_cast<uint8_t>(key[i]); };
   const size_t name_at = kAclHeaderBytes + byte(4) + byte(5);
@@ -33,6 +33,11 @@ absl::Status ApplyAcl(std::string_view key, bool present, AclSet* acls) {
           .operation = static_cast<Operation>(byte(2)),
           .allow = byte(3) == 1};
   if (!CheckAcl(acl).ok()) return MalformedRecord("an ACL");
+  return acl;
+}
+
+absl::Status ApplyAcl(std::string_view key, bool present, AclSet* acls) {
+  VARVE_ASSIGN_OR_RETURN(Acl acl, DecodeAclKey(key));
   if (present) {
     acls->Insert(std::move(acl));
   } else {
@@ -121,6 +126,23 @@ absl::Status SecurityData::Apply(const SecurityRecord& record) {
       return MakeError(Reason::UNSUPPORTED_FEATURE, "a security record of type ",
                        +static_cast<uint8_t>(record.key.front()), " is not known to this version");
   }
+}
+
+std::optional<std::string> SecurityData::UserRestrictedBy(const SecurityRecord& record) const {
+  if (record.key.empty()) return std::nullopt;
+  const std::string_view rest = std::string_view(record.key).substr(1);
+  if (record.key.front() == kAclTag) {
+    const absl::StatusOr<Acl> acl = DecodeAclKey(rest);
+    if (acl.ok() && acl->allow != record.value.has_value()) return acl->user;
+  } else if (record.key.front() == kUserTag) {
+    const UserValue* before = FindUser(rest);
+    UserValue after;
+    const bool stays_super =
+        record.value && after.ParseFromString(*record.value) && after.super_user();
+    if (before != nullptr && (!record.value || (before->super_user() && !stays_super)))
+      return std::string(rest);
+  }
+  return std::nullopt;
 }
 
 const UserValue* SecurityData::FindUser(std::string_view name) const {

@@ -38,6 +38,9 @@ struct SecurityData {
   // DATA_LOSS if the record is malformed, UNSUPPORTED_FEATURE if a newer version wrote its key.
   absl::Status Apply(const SecurityRecord& record);
 
+  // The user, or "*", who may lose a right if the record is applied next.
+  [[nodiscard]] std::optional<std::string> UserRestrictedBy(const SecurityRecord& record) const;
+
   [[nodiscard]] const UserValue* FindUser(std::string_view name) const;
   // The user of the identity, or null if that user or its credential is gone.
   [[nodiscard]] const UserValue* FindLogin(const Identity& identity) const;

@@ -35,7 +35,11 @@ absl::Status SecurityStore::Apply(Index index, const std::vector<SecurityRecord>
   if (records.empty() || (open() && index <= shown_)) return absl::OkStatus();
   {
     const std::unique_lock lock(mutex_);
-    for (const SecurityRecord& record : records) VARVE_RETURN_IF_ERROR(data_.Apply(record));
+    for (const SecurityRecord& record : records) {
+      const std::optional<std::string> restricted = data_.UserRestrictedBy(record);
+      VARVE_RETURN_IF_ERROR(data_.Apply(record));
+      if (restricted) NoteRestriction(*restricted);
+    }
   }
   Publish(index);
   return absl::OkStatus();
@@ -48,9 +52,28 @@ absl::Status SecurityStore::Replace(Index index, const std::vector<SecurityRecor
   {
     const std::unique_lock lock(mutex_);
     std::swap(data_, fresh);
+    NoteRestriction(std::string(kWildcard));
   }
   Publish(index);
   return absl::OkStatus();
+}
+
+void SecurityStore::NoteRestriction(const std::string& user) {
+  const uint64_t next = revision() + 1;
+  if (user == kWildcard) {
+    all_restricted_at_ = next;
+    restricted_at_.clear();
+  } else if (data_.FindUser(user) != nullptr) {
+    restricted_at_[user] = next;
+  } else {
+    restricted_at_.erase(user);
+  }
+}
+
+uint64_t SecurityStore::LastRestriction(std::string_view user) const {
+  const std::shared_lock lock(mutex_);
+  const auto own = restricted_at_.find(user);
+  return own != restricted_at_.end() ? own->second : all_restricted_at_;
 }
 
 void SecurityStore::Publish(Index index) {

@@ -3,9 +3,12 @@
 #define VARVE_SERVER_SECURITY_SECURITY_STORE_H_
 
 #include <atomic>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <shared_mutex>
+#include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/status/status.h"
@@ -41,14 +44,20 @@ class SecurityStore {
   // As Security::revision and Security::Watch.
   [[nodiscard]] uint64_t revision() const { return revision_.load(std::memory_order_acquire); }
   [[nodiscard]] std::unique_ptr<Registration> Watch(Task changed);
+  // As RightsHistory::LastRestriction.
+  [[nodiscard]] uint64_t LastRestriction(std::string_view user) const;
 
  private:
   struct Watchers;
   class Watcher;
+  void NoteRestriction(const std::string& user);  // mutex_ held
   void Publish(Index index);
 
   mutable std::shared_mutex mutex_;
   SecurityData data_;
+  // Revisions. The map has only users that exist.
+  std::map<std::string, uint64_t, std::less<>> restricted_at_;
+  uint64_t all_restricted_at_ = 0;
   Index shown_;  // the entry that data_ stands for; used by the writer alone
   std::atomic<bool> open_{false};
   std::atomic<uint64_t> revision_{1};

@@ -113,7 +113,7 @@ TEST_F(RightsTest, EveryRowRefusesAUserWhoLacksOneOfItsRights) {
   }
 }
 
-TEST_F(RightsTest, AConnectionRemembersTheRightsThatItUsedLast) {
+TEST_F(RightsTest, AConnectionThatHasForgottenRightsEndsWhenItsUserLosesAny) {
   constexpr Resource::Kind kGroup = Resource::Kind::kGroup;
   RequestContext ann = NewUser("ann");
   UsedRights::Track(&ann);
@@ -126,15 +126,26 @@ TEST_F(RightsTest, AConnectionRemembersTheRightsThatItUsedLast) {
     return ReasonOf(UsedRights::Check(gate_, ann));
   };
   use("early");
+  EXPECT_EQ(deny("unused"), Reason::OK);
   constexpr size_t kMany = 2 * UsedRights::kGenerationBytes / UsedRights::kBytesPerRight;
   for (size_t i = 0; i < kMany; ++i) {
     use(StrCat("group", i));
     if (i % 1000 == 0) use("regular");
   }
-  EXPECT_EQ(deny("unused"), Reason::OK);
-  EXPECT_EQ(deny("early"), Reason::OK);
-  EXPECT_EQ(deny("regular"), Reason::PERMISSION_DENIED);
+  NewUser("bob");
+  Grant({AclFor("ann", Operation::kWrite, kGroup, "new"),
+         AclFor("bob", Operation::kRead, kGroup, "early", /*allow=*/false)});
   EXPECT_TRUE(UsedRights::Check(gate_, ann).ok());
+  EXPECT_EQ(deny("early"), Reason::UNAVAILABLE);
+  EXPECT_TRUE(UsedRights::Check(gate_, ann).ok());
+  Grant({AclFor("*", Operation::kRead, kGroup, "group0", /*allow=*/false)});
+  EXPECT_EQ(ReasonOf(UsedRights::Check(gate_, ann)), Reason::UNAVAILABLE);
+  ASSERT_EQ(Alter({.name = "bob", .super_user = true}), Reason::OK);
+  ASSERT_EQ(Alter({.name = "ann", .super_user = true}), Reason::OK);
+  EXPECT_TRUE(UsedRights::Check(gate_, ann).ok());
+  ASSERT_EQ(Alter({.name = "ann", .super_user = false}), Reason::OK);
+  EXPECT_EQ(ReasonOf(UsedRights::Check(gate_, ann)), Reason::UNAVAILABLE);
+  EXPECT_EQ(deny("regular"), Reason::PERMISSION_DENIED);
   EXPECT_EQ(deny(StrCat("group", kMany - 1000)), Reason::PERMISSION_DENIED);
 }
 
