@@ -4,6 +4,7 @@
 #include <limits>
 #include <utility>
 
+#include "common/base/strings.h"
 #include "server/kafka/codec.h"
 #include "server/kafka/wire/api_versions.h"
 #include "server/kafka/wire/find_coordinator.h"
@@ -19,6 +20,9 @@ constexpr char kTlsAdvice[] = "this port requires TLS: set security.protocol to 
 constexpr size_t kMaxAdvisedRequestBytes = 2048;
 // Before a SASL login the Java client does not send its name, but it uses the last eight ids.
 constexpr int32_t kFirstJavaSaslCorrelationId = std::numeric_limits<int32_t>::max() - 7;
+// The Java client counts its requests from 0, and may need two ApiVersions before its first
+// Metadata.
+constexpr int32_t kLastOpeningId = 2;
 
 template <class Response>
 void AppendAdvice(const RequestHeader& header, Response response, std::string* output) {
@@ -27,6 +31,30 @@ void AppendAdvice(const RequestHeader& header, Response response, std::string* o
   Encoder encoder = BeginResponse(api, header.version, header.correlation_id);
   Visit(encoder, response);
   for (const SharedBytes& piece : std::move(encoder).Finish()) *output += piece.view();
+}
+
+// kafka-python prints no field of these responses, but it logs a response that it cannot decode.
+// The text reads as an error code or a length beyond the response, so it never means success.
+void AppendBareAdvice(const RequestHeader& header, std::string* output) {
+  constexpr std::string_view kText = kTlsAdvice;
+  std::string start(2 * sizeof(int32_t), '\0');
+  StoreBig(start.data(), static_cast<int32_t>(sizeof(int32_t) + kText.size()));
+  StoreBig(start.data() + sizeof(int32_t), header.correlation_id);
+  output->append(start).append(kText);
+}
+
+void AppendMetadataAdvice(const RequestHeader& header, std::string* output) {
+  // Clients do not take a response without brokers for the state of the cluster.
+  wire::MetadataResponse response;
+  auto& topic = response.topics.emplace_back();
+  topic.error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
+  topic.name = kTlsAdvice;
+  // Java's admin client ignores topics here, but warns of a broker that it cannot reach. Java
+  // refuses a host in brackets without a DNS query. Only a client that has just started is told
+  // this way, because the response replaces the brokers that it knows.
+  if (header.client_id.starts_with("adminclient-") && header.correlation_id <= kLastOpeningId)
+    response.brokers.emplace_back().host = StrCat("[", kTlsAdvice, "]");
+  AppendAdvice(header, std::move(response), output);
 }
 
 // Only the Java client gains from an answer. librdkafka suggests the cause itself if the connection
@@ -55,6 +83,13 @@ bool OfferAdviceApis(const RequestHeader& header, std::string_view frame, std::s
 bool AdviseOnRequest(std::string_view frame, std::string* output) {
   const absl::StatusOr<RequestHeader> header = DecodeRequestHeader(frame);
   if (!header.ok()) return false;
+  // The name is in the default client id, and in newer versions in ApiVersions as well.
+  // confluent-kafka-python is librdkafka.
+  if (frame.find("kafka-python") != std::string_view::npos &&
+      frame.find("confluent-kafka-python") == std::string_view::npos) {
+    AppendBareAdvice(*header, output);
+    return true;  // It would drop a response that arrives together with the end of the connection.
+  }
   if (header->api_key == kApiVersionsKey) return OfferAdviceApis(*header, frame, output);
   // A client may send these two before Metadata, and gives up if the broker lacks them. A retriable
   // error keeps it going.
@@ -77,12 +112,7 @@ bool AdviseOnRequest(std::string_view frame, std::string* output) {
     response.mechanisms = {kTlsAdvice};
     AppendAdvice(*header, std::move(response), output);
   } else if (header->api_key == wire::kMetadataApi.key) {
-    // Clients do not take a response without brokers for the state of the cluster.
-    wire::MetadataResponse response;
-    auto& topic = response.topics.emplace_back();
-    topic.error_code = ErrorCode::CLUSTER_AUTHORIZATION_FAILED;
-    topic.name = kTlsAdvice;
-    AppendAdvice(*header, std::move(response), output);
+    AppendMetadataAdvice(*header, output);
   }
   return false;
 }

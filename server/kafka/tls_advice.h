@@ -8,8 +8,8 @@
 namespace varve::server::kafka {
 
 // The protocol has no error code for this, and its first responses have no field for a message. So
-// the advice takes the place of a name that clients print: a SASL mechanism, or a topic with an
-// error. No response asks for a password or shows anything of the cluster.
+// the advice takes the place of a name that clients print: a SASL mechanism, a topic with an
+// error, or a broker's host. No response asks for a password or shows anything of the cluster.
 //
 // Removes the whole requests from `input` and appends their responses to `output`. Returns true
 // when the connection must close.

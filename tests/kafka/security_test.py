@@ -19,7 +19,8 @@ from kafka.admin import (
 )
 
 from kafka_cluster import main, run, wait_for
-from secure_cluster import MECHANISMS, SecureCluster, fetch_request, password_of, produce_request, upsertion
+from plaintext_clients import check_kafka_python_logs_the_cause
+from secure_cluster import MECHANISMS, SecureCluster, acl, fetch_request, password_of, produce_request, upsertion
 from wire_client import WireClient, error_codes
 
 EVERYTHING = [("All", "topic"), ("All", "group")]
@@ -97,7 +98,8 @@ def test_a_wrong_password_and_an_unknown_user_get_the_same_error():
 
 
 def test_a_plaintext_client_is_told_that_the_port_requires_tls():
-    kcat_complains([], "connecting to a SSL listener")
+    for settings in ([], [*kcat_login("admin", "PLAIN"), *kcat_tls("SASL_PLAINTEXT")]):
+        kcat_complains(settings, "connecting to a SSL listener")
     await_log("the client sent plaintext")
     java = {"client_software_name": "apache-kafka-java", "client_software_version": "4.0.0"}
     with WireClient(cluster.bootstrap) as client:
@@ -116,6 +118,10 @@ def test_a_plaintext_client_is_told_that_the_port_requires_tls():
         client.ask("ApiVersions", 3, **java)
         client.send("Produce", 9, **produce_request("t"))
         client.await_close()
+
+
+def test_kafka_python_without_tls_logs_the_cause():
+    check_kafka_python_logs_the_cause(cluster, sys.executable)
 
 
 def test_tls_mistakes_name_their_cause():
@@ -237,6 +243,15 @@ def test_a_removed_user_loses_its_connections_on_every_broker():
                 with client:
                     client.await_close()
             assert bystander.ask("Metadata", 12)["brokers"]
+
+
+def test_a_connection_that_has_used_thousands_of_rights_ends_when_the_first_is_removed():
+    cluster.add_user("many", ("Read", "topic"))
+    with cluster.connect("many") as client:
+        assert 29 not in error_codes(client.ask("Fetch", 12, **fetch_request(*(f"t{n}" for n in range(5000)))))
+        cluster.administer("CreateAcls", 3, creations=[acl("many", "Read", "topic", "t0", allow=False)])
+        client.await_close()
+    await_log("has used too many rights")
 
 
 def test_a_user_over_its_quota_is_slowed_and_another_is_not():

@@ -3,6 +3,8 @@ import subprocess
 
 from java_programs import TOOLS, Service, java, service, tool, write_properties
 from kafka_cluster import main
+from plaintext_clients import check_kafka_python_logs_the_cause
+from registry_clients import python
 from secure_cluster import MECHANISMS, SecureCluster, password_of
 
 
@@ -58,6 +60,24 @@ def test_a_client_without_tls_prints_the_cause():
                 Service(producer).until(lambda: "this port requires TLS" in log.read_text(), "the cause")
             finally:
                 producer.kill()
+
+
+def test_an_admin_tool_without_tls_prints_the_cause():
+    with SecureCluster(tls=True) as cluster:
+        log = cluster.directory / "tool"
+        for name in ("topics", "consumer-groups", "acls"):
+            with service(log, TOOLS[name], "--bootstrap-server", cluster.bootstrap, "--list") as running:
+                running.until(lambda: "invalid IPv6 address" in log.read_text(), "the warning")
+            assert "Error connecting to node [this port requires TLS: set security.protocol" in log.read_text()
+        done = subprocess.run(java(TOOLS["topics"], "--bootstrap-server", cluster.bootstrap, "--list",
+                                   *login(cluster, "admin", "PLAIN", "SASL_PLAINTEXT")),
+                              capture_output=True, text=True, timeout=120, check=False)
+        assert done.returncode == 1 and "this port requires TLS" in done.stdout + done.stderr, done
+
+
+def test_the_current_kafka_python_without_tls_logs_the_cause():
+    with SecureCluster(tls=True) as cluster:
+        check_kafka_python_logs_the_cause(cluster, python())
 
 
 main(globals())
