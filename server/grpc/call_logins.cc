@@ -49,7 +49,7 @@ CallLogins::~CallLogins() {
   liveness_->logins = nullptr;
 }
 
-void CallLogins::Begin(grpc::ServerContextBase& call, bool needs_login,
+void CallLogins::Begin(grpc::ServerContextBase& call, LoginRule rule,
                        std::function<void(absl::Status)> done) {
   const std::shared_ptr<GrpcConnection> connection = port_.Find(call);
   if (connection == nullptr) return done(ConnectionGone());
@@ -57,10 +57,40 @@ void CallLogins::Begin(grpc::ServerContextBase& call, bool needs_login,
     const std::lock_guard lock(mutex_);
     calls_[&call] = {&call, connection, {}};
   }
-  if (security_ == nullptr || !needs_login) return done(absl::OkStatus());
-  const RequestContext client = ClientOf(*connection);
+  if (security_ == nullptr || rule == LoginRule::kNone) return done(absl::OkStatus());
+  if (rule == LoginRule::kOptional) return LogInIfPossible(call, connection, std::move(done));
+  LogIn(call, *connection, std::move(done));
+}
+
+void CallLogins::LogInIfPossible(grpc::ServerContextBase& call,
+                                 const std::shared_ptr<GrpcConnection>& connection,
+                                 std::function<void(absl::Status)> done) {
+  if (connection->admitted()) return done(absl::OkStatus());
+  auto proceed = [this, &call, connection, done = std::move(done)](const absl::Status& login) {
+    if (!login.ok()) {
+      const std::lock_guard lock(mutex_);
+      yielding_[connection.get()] = &call;
+      if (connection->call_waits()) call.TryCancel();
+    }
+    done(absl::OkStatus());
+  };
+  if (!call.client_metadata().contains("authorization") &&
+      connection->client().certificate_user.empty())
+    return proceed(MakeError(Reason::UNAUTHENTICATED, "the call has no credentials"));
+  LogIn(call, *connection, std::move(proceed));
+}
+
+void CallLogins::OnCallWaits(const GrpcConnection& connection) {
+  const std::lock_guard lock(mutex_);
+  if (const auto found = yielding_.find(&connection); found != yielding_.end())
+    found->second->TryCancel();
+}
+
+void CallLogins::LogIn(grpc::ServerContextBase& call, const GrpcConnection& connection,
+                       std::function<void(absl::Status)> done) {
+  const RequestContext client = ClientOf(connection);
   const auto [first, last] = call.client_metadata().equal_range("authorization");
-  if (first == last) return done(LogInWithoutPassword(call, client, *connection));
+  if (first == last) return done(LogInWithoutPassword(call, client, connection));
   if (std::next(first) != last)
     return done(MakeError(Reason::UNAUTHENTICATED, "the call has several authorization headers"));
   CheckPassword(call, client, {first->second.data(), first->second.size()}, std::move(done));
@@ -138,8 +168,10 @@ absl::Status CallLogins::AddToConnection(const std::shared_ptr<GrpcConnection>& 
 void CallLogins::End(grpc::ServerContextBase& call) {
   std::unique_lock lock(mutex_);
   const auto ended = calls_.extract(&call);
+  if (ended.empty()) return;
+  yielding_.erase(ended.mapped().connection.get());
   lock.unlock();
-  if (!ended.empty()) ended.mapped().connection->NoteCallEnded();
+  ended.mapped().connection->NoteCallEnded();
 }
 
 void CallLogins::Fill(const grpc::ServerContextBase& call, RequestContext* context) const {
@@ -151,6 +183,10 @@ void CallLogins::Fill(const grpc::ServerContextBase& call, RequestContext* conte
 }
 
 void CallLogins::OnConnectionEnd(const GrpcConnection& connection) {
+  // Not every client shows the text of a GOAWAY frame.
+  if (security_ != nullptr && !connection.admitted() && connection.Spent())
+    security_->Audit(AuditKind::kLoginFailed, ClientOf(connection), "login",
+                     LoginAllowance::DescribeLimits());
   const std::lock_guard lock(mutex_);
   connections_.erase(&connection);
 }

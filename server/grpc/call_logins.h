@@ -5,6 +5,7 @@
 #include <grpcpp/server_context.h>
 
 #include <atomic>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
@@ -21,6 +22,14 @@ namespace varve::server {
 
 class OpenStreams;
 
+enum class LoginRule : uint8_t {
+  kRequired,
+  kNone,  // The call stays anonymous.
+  // The call needs no login, and has no end. Before its login a connection has one call at a time,
+  // so this one logs in if it can, and is otherwise cancelled when another waits.
+  kOptional,
+};
+
 // Each call logs in by its `authorization` header or by its connection's certificate, so a proxy
 // may carry several users on one connection. The first login admits the connection, which then
 // counts against that user's quota. When a user or credential is removed, its calls are cancelled,
@@ -35,14 +44,14 @@ class CallLogins {
              Executor& timers);
   ~CallLogins();
 
-  // Runs `done` once, within the call or on a worker. Without `needs_login` the call stays
-  // anonymous. Whatever the outcome, End must follow before the call is destroyed.
-  void Begin(grpc::ServerContextBase& call, bool needs_login,
-             std::function<void(absl::Status)> done);
+  // Runs `done` once, within the call or on a worker. Whatever the outcome, End must follow before
+  // the call is destroyed.
+  void Begin(grpc::ServerContextBase& call, LoginRule rule, std::function<void(absl::Status)> done);
   void End(grpc::ServerContextBase& call);
   // Sets the identity and the origin of a call that has begun.
   void Fill(const grpc::ServerContextBase& call, RequestContext* context) const;
   void OnConnectionEnd(const GrpcConnection& connection);
+  void OnCallWaits(const GrpcConnection& connection);
 
  private:
   struct Call {
@@ -62,6 +71,11 @@ class CallLogins {
     std::atomic<bool> posted{false};
   };
 
+  void LogIn(grpc::ServerContextBase& call, const GrpcConnection& connection,
+             std::function<void(absl::Status)> done);
+  void LogInIfPossible(grpc::ServerContextBase& call,
+                       const std::shared_ptr<GrpcConnection>& connection,
+                       std::function<void(absl::Status)> done);
   void CheckPassword(grpc::ServerContextBase& call, const RequestContext& client,
                      std::string_view header, std::function<void(absl::Status)> done);
   absl::Status LogInWithoutPassword(grpc::ServerContextBase& call, const RequestContext& client,
@@ -75,9 +89,11 @@ class CallLogins {
   const GrpcPort& port_;
   Security* const security_;
   OpenStreams& streams_;
-  mutable std::mutex mutex_;  // guards both maps
+  mutable std::mutex mutex_;  // guards the maps
   std::unordered_map<const grpc::ServerContextBase*, Call> calls_;
   std::unordered_map<const GrpcConnection*, ConnectionLogins> connections_;
+  // The calls with LoginRule::kOptional that have not logged in.
+  std::unordered_map<const GrpcConnection*, grpc::ServerContextBase*> yielding_;
   const std::shared_ptr<Liveness> liveness_ = std::make_shared<Liveness>();
   std::unique_ptr<Registration> watch_;
 };

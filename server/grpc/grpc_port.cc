@@ -58,6 +58,14 @@ void GrpcConnection::NoteCallEnded() {
   Wake();
 }
 
+std::string GrpcConnection::Pass(std::string_view bytes) {
+  std::string passed = allowance_.Pass(bytes);
+  const bool waits = allowance_.call_waits();
+  if (!call_waits_.exchange(waits) && waits && port_.options_.on_call_waits)
+    port_.options_.on_call_waits(*this);
+  return passed;
+}
+
 void GrpcConnection::Serve(UniqueFd socket) {
   port_.HandOver(port_.Refuses(client()) ? port_.refuser_->inlet() : *port_.inlet_,
                  std::move(socket));

@@ -5,6 +5,7 @@
 #include <grpcpp/server.h>
 #include <grpcpp/server_builder.h>
 
+#include <atomic>
 #include <functional>
 #include <memory>
 #include <mutex>
@@ -29,9 +30,13 @@ class GrpcConnection final : public RelayedConnection {
 
   // Call it for every call, from any thread. Before the login it makes room for another one.
   void NoteCallEnded();
+  // Whether a call that might log in waits for the open one to end. Thread-safe.
+  [[nodiscard]] bool call_waits() const { return call_waits_.load() && !admitted(); }
 
   [[nodiscard]] size_t Allowance() const override { return allowance_.Next(); }
-  void Count(std::string_view bytes) override { allowance_.Count(bytes); }
+  std::string Pass(std::string_view bytes) override;
+  std::string PassAll() override { return allowance_.PassAll(); }
+  [[nodiscard]] std::string Farewell() const override { return allowance_.GoAway(); }
   [[nodiscard]] bool Spent() const override { return allowance_.Spent(); }
   void Serve(UniqueFd socket) override;
   void OnEnd() override;
@@ -39,6 +44,7 @@ class GrpcConnection final : public RelayedConnection {
  private:
   GrpcPort& port_;
   LoginAllowance allowance_;
+  std::atomic<bool> call_waits_{false};
 };
 
 struct GrpcPortOptions {
@@ -54,6 +60,8 @@ struct GrpcPortOptions {
   std::function<bool(int socket)> divert = {};
   // Called on a thread of the relay, after Find has forgotten the connection.
   std::function<void(const GrpcConnection&)> on_end = {};
+  // Called on a thread of the relay when GrpcConnection::call_waits becomes true.
+  std::function<void(const GrpcConnection&)> on_call_waits = {};
 };
 
 // gRPC's own listener has no connection limit, binds 0.0.0.0 to IPv6 as well, and stops for good at

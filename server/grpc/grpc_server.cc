@@ -97,7 +97,8 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
        .relay_threads = options.relay_threads,
        .relay_all = logins_ != nullptr,
        .needs_login = security != nullptr && security->mode() == AuthenticationMode::kRequired,
-       .on_end = [this](const GrpcConnection& ended) { logins_->OnConnectionEnd(ended); }},
+       .on_end = [this](const GrpcConnection& ended) { logins_->OnConnectionEnd(ended); },
+       .on_call_waits = [this](const GrpcConnection& busy) { logins_->OnCallWaits(busy); }},
       builder);
 }
 

@@ -3,56 +3,114 @@
 #define VARVE_SERVER_GRPC_LOGIN_ALLOWANCE_H_
 
 #include <algorithm>
-#include <array>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <string_view>
+#include <utility>
+
+#include "common/base/bytes.h"
+#include "common/base/strings.h"
+#include "server/grpc/header_block.h"
 
 namespace varve::server {
 
-// Bytes alone are no bound, because a call costs the client 20 bytes and gRPC several kilobytes. So
-// this follows the frame headers (RFC 9113, section 4.1) and counts HEADERS frames as calls. The
-// client is only held back: what it has sent is read once it has logged in. NoteCallEnded is
-// thread-safe, and the rest is for one thread.
+// Bytes alone are no bound. gRPC takes about 26 KiB for a connection, 19 KiB for a call of 20
+// bytes, and 200 bytes for a header of one byte. So gRPC gets one call at a time, and the frames of
+// later calls wait here, where they cost only their bytes. The frames of the open call and of the
+// connection overtake them. Nothing is lost: after the login, gRPC gets all that has waited.
+//
+// NoteCallEnded is thread-safe, and the rest is for one thread.
 class LoginAllowance {
  public:
-  // It leaves room for the largest metadata that the broker accepts.
-  static constexpr size_t kBytes = 24 << 10;
-  static constexpr size_t kOpenCalls = 3;
+  static constexpr size_t kBytes = 4 << 10;
+  // The headers of a call, plus the entries that earlier calls have added to the HPACK table.
+  static constexpr size_t kHeaders = 32;
 
-  // The size of the next read, which never crosses the end of a frame or of its header.
-  [[nodiscard]] size_t Next() const {
-    if (begun_ > ended_.load() + kOpenCalls) return 0;
-    return std::min(left_, payload_left_ > 0 ? payload_left_ : header_.size() - header_size_);
-  }
-  // `bytes` is at most as long as Next() said.
-  void Count(std::string_view bytes) {
+  // The most that the next read may take.
+  [[nodiscard]] size_t Next() const { return left_; }
+
+  // Takes the bytes that were read, and returns those that gRPC may have now. Call it after
+  // NoteCallEnded too, without bytes.
+  std::string Pass(std::string_view bytes) {
     left_ -= bytes.size();
-    if (payload_left_ > 0) {
-      payload_left_ -= bytes.size();
-      return;
+    const size_t preface = std::min(preface_left_, bytes.size());
+    preface_left_ -= preface;
+    std::string passed(bytes.substr(0, preface));
+    waiting_.append(bytes.substr(preface));
+    call_open_ = begun_ > ended_.load();
+    std::string kept;
+    std::string_view rest = waiting_;
+    while (const size_t size = http2::WholeFrameSize(rest)) {
+      const std::string_view frame = rest.substr(0, size);
+      rest.remove_prefix(size);
+      // Header blocks keep their order, because each may change the HPACK table.
+      const bool waits = http2::IsHeaders(frame)
+                             ? !kept.empty() || !BeginCall(frame)
+                             : !kept.empty() && http2::StreamOf(frame) > last_stream_;
+      (waits ? kept : passed).append(frame);
+      if (!waits) passed_bytes_ += frame.size();
     }
-    for (const char byte : bytes) header_.at(header_size_++) = static_cast<uint8_t>(byte);
-    if (header_size_ < header_.size()) return;
-    header_size_ = 0;
-    payload_left_ = size_t{header_[0]} << 16 | size_t{header_[1]} << 8 | header_[2];
-    if (header_[3] == kHeadersFrame) ++begun_;
+    call_waits_ = !kept.empty();
+    waiting_.swap(kept.append(rest));  // An assignment would keep the larger buffer.
+    return passed;
   }
+  // After the login: all that waits, in order.
+  std::string PassAll() { return std::exchange(waiting_, {}); }
+
   void NoteCallEnded() { ended_.fetch_add(1); }
-  // Whether the bytes are used up and no call is left that could log in.
-  [[nodiscard]] bool Spent() const { return left_ == 0 && ended_.load() >= begun_; }
+  // These two describe the last Pass. Whether a call waits for the open one to end:
+  [[nodiscard]] bool call_waits() const { return call_waits_; }
+  // Whether a limit is reached and no call is left that could log in.
+  [[nodiscard]] bool Spent() const { return (left_ == 0 || call_refused_) && !call_open_; }
+
+  [[nodiscard]] static std::string DescribeLimits() {
+    return StrCat("before its login a connection may send ", kBytes, " bytes, and ", kHeaders,
+                  " headers in a call");
+  }
+  // The GOAWAY frame for a spent connection. It tells the client which calls it may send again.
+  [[nodiscard]] std::string GoAway() const {
+    constexpr uint32_t kGoAway = 7, kEnhanceYourCalm = 11;
+    std::string frame(http2::kFrameHeaderBytes + 8, '\0');
+    frame += DescribeLimits();
+    const auto length = static_cast<uint32_t>(frame.size() - http2::kFrameHeaderBytes);
+    StoreBig(frame.data(), length << 8 | kGoAway);
+    StoreBig(frame.data() + http2::kFrameHeaderBytes, last_stream_);
+    StoreBig(frame.data() + http2::kFrameHeaderBytes + 4, kEnhanceYourCalm);
+    return frame;
+  }
 
  private:
   static constexpr size_t kPrefaceBytes = 24;
-  static constexpr uint8_t kHeadersFrame = 1;
+  static constexpr size_t kMessageRoom = 256;
+
+  bool BeginCall(std::string_view frames) {
+    if (call_open_ || call_refused_) return false;
+    const http2::FieldCount count = http2::CountFields(frames);
+    // A health check would hang if the allowance ended before its message. It is sent again
+    // instead.
+    const bool too_late = begun_ > 0 && passed_bytes_ + frames.size() + kMessageRoom > kBytes;
+    call_refused_ = too_late || table_entries_ + count.fields > kHeaders;
+    if (call_refused_) return false;
+    table_entries_ += count.inserted;
+    last_stream_ = std::max(last_stream_, http2::StreamOf(frames));
+    ++begun_;
+    call_open_ = true;
+    return true;
+  }
 
   size_t left_ = kBytes;
-  size_t payload_left_ = kPrefaceBytes;
-  std::array<uint8_t, 9> header_{};
-  size_t header_size_ = 0;
+  size_t preface_left_ = kPrefaceBytes;
+  size_t passed_bytes_ = 0;
+  std::string waiting_;
+  uint32_t last_stream_ = 0;  // of the calls that gRPC has got
+  size_t table_entries_ = 0;
   size_t begun_ = 0;
   std::atomic<size_t> ended_{0};
+  bool call_open_ = false;
+  bool call_waits_ = false;
+  bool call_refused_ = false;
 };
 
 }  // namespace varve::server

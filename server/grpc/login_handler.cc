@@ -57,7 +57,7 @@ void RefuseCall(const HandlerParameter& call, const absl::Status& why) {
 class LoginHandler final : public MethodHandler {
  public:
   LoginHandler(CallLogins& logins, RawService::Method method)
-      : logins_(logins), method_(std::move(method)), needs_login_(NeedsLogin(method_.path)) {}
+      : logins_(logins), method_(std::move(method)), rule_(LoginRuleOf(method_.path)) {}
 
   void RunHandler(const HandlerParameter& begun) override {
     grpc::ServerContextBase& context = *begun.server_context;
@@ -66,7 +66,7 @@ class LoginHandler final : public MethodHandler {
                                   logins.End(context);
                                   release();
                                 });
-    logins_.Begin(context, needs_login_, [this, call](const absl::Status& login) {
+    logins_.Begin(context, rule_, [this, call](const absl::Status& login) {
       if (!login.ok()) return RefuseCall(call, login);
       if (method_.unary) return LateUnaryRead::Begin(*method_.handler, call);
       method_.handler->RunHandler(call);
@@ -76,7 +76,7 @@ class LoginHandler final : public MethodHandler {
  private:
   CallLogins& logins_;
   const RawService::Method method_;
-  const bool needs_login_;
+  const LoginRule rule_;
 };
 
 }  // namespace

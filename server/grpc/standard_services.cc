@@ -23,15 +23,15 @@ struct StandardMethodRow {
   enum class Kind : uint8_t { kCheck, kWatch, kReflection };
   std::string_view method;
   Kind kind;
-  bool needs_login;
+  LoginRule login;
 };
 constexpr StandardMethodRow kStandardMethods[] = {
-    {"grpc.health.v1.Health/Check", StandardMethodRow::Kind::kCheck, false},
-    {"grpc.health.v1.Health/Watch", StandardMethodRow::Kind::kWatch, false},
+    {"grpc.health.v1.Health/Check", StandardMethodRow::Kind::kCheck, LoginRule::kNone},
+    {"grpc.health.v1.Health/Watch", StandardMethodRow::Kind::kWatch, LoginRule::kOptional},
     {"grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
-     StandardMethodRow::Kind::kReflection, true},
+     StandardMethodRow::Kind::kReflection, LoginRule::kRequired},
     {"grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
-     StandardMethodRow::Kind::kReflection, true},
+     StandardMethodRow::Kind::kReflection, LoginRule::kRequired},
 };
 
 // What the calls of both services share. A call deletes itself when it is done.
@@ -148,10 +148,10 @@ StandardServices::StandardServices(const DoorParts& parts) : parts_(parts) {
   }
 }
 
-bool NeedsLogin(std::string_view path) {
+LoginRule LoginRuleOf(std::string_view path) {
   for (const StandardMethodRow& row : kStandardMethods)
-    if (row.method == path.substr(1)) return row.needs_login;
-  return true;
+    if (row.method == path.substr(1)) return row.login;
+  return LoginRule::kRequired;
 }
 
 }  // namespace varve::server

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "server/grpc/call_context.h"
+#include "server/grpc/call_logins.h"
 #include "server/grpc/raw_service.h"
 
 namespace varve::server {
@@ -29,8 +30,8 @@ class StandardServices final : public RawService {
   std::set<HealthCall*> watchers_;
 };
 
-// Whether the method at `path` is only for clients that have logged in. All but health checks are.
-bool NeedsLogin(std::string_view path);
+// All methods but the health checks require a login.
+LoginRule LoginRuleOf(std::string_view path);
 
 }  // namespace varve::server
 

@@ -57,10 +57,14 @@ class RelayedConnection {
 
   // How many more bytes the relay may read from a client that is not admitted.
   [[nodiscard]] virtual size_t Allowance() const = 0;
-  // Sees those bytes, before the library does.
-  virtual void Count(std::string_view bytes) = 0;
-  // Whether such a client can achieve nothing more. The relay then closes its connection.
+  // Takes those bytes, and returns what the library may have now. It is also called after Wake.
+  virtual std::string Pass(std::string_view bytes) = 0;
+  // Called once after Admit. Returns what Pass has kept.
+  virtual std::string PassAll() { return {}; }
+  // Whether a client that is not admitted can achieve nothing more. The relay then sends it the
+  // library's last bytes and the Farewell, and closes its connection.
   [[nodiscard]] virtual bool Spent() const { return false; }
+  [[nodiscard]] virtual std::string Farewell() const { return {}; }
   // Whether the bytes so far are enough to call Serve.
   [[nodiscard]] virtual bool ReadyToServe() const { return true; }
   // Gives the library its socket, which is non-blocking. Called at most once.
@@ -90,7 +94,7 @@ struct RelayOptions {
 // The library gets one end of a Unix socket pair, and the relay's threads copy between the other
 // end and the client. So every listener has the same TLS, and the broker decides how much a client
 // may send before its login. A direction holds at most 128 KiB that its receiver has not taken,
-// and an idle connection holds no buffer. Thread-safe.
+// or 16 KiB before the login, and an idle connection holds no buffer. Thread-safe.
 class Relay {
  public:
   // Fails with OVERLOADED if there is no descriptor.

@@ -24,6 +24,8 @@ namespace {
 constexpr std::chrono::milliseconds kLingerTime{1000};
 // For a client to take what the library wrote before it closed its socket.
 constexpr std::chrono::milliseconds kFinalWriteTime{10'000};
+// The most that the relay holds for a client that has not logged in and does not read.
+constexpr size_t kReplyBytesBeforeLogin = 16 << 10;
 
 std::string RandomSocketName() {
   std::array<unsigned char, 12> bytes{};
@@ -156,30 +158,41 @@ bool RelayPipe::ConnectLibrary() {
   return true;
 }
 
+void RelayPipe::Forward(std::string_view bytes) {
+  if (!library_)
+    opening_.append(bytes);
+  else if (!bytes.empty())
+    library_->socket.Write(bytes);
+}
+
+bool RelayPipe::MoveBeforeLogin(std::span<char> buffer) {
+  buffer = buffer.first(std::min(buffer.size(), connection_->Allowance()));
+  const bool reads = !buffer.empty() && client_.socket.readable();
+  Forward(connection_->Pass({buffer.data(), reads ? client_.socket.Read(buffer) : 0}));
+  return !buffer.empty() && client_.socket.readable();
+}
+
 bool RelayPipe::MoveFromClient(std::span<char> buffer) {
   if (library_) library_->socket.Flush();
   if (told_library_of_end_ || (library_ && library_->socket.has_unsent())) return false;
-  const bool limited = !connection_->admitted();
-  if (limited) buffer = buffer.first(std::min(buffer.size(), connection_->Allowance()));
-  if (buffer.empty()) return false;
-  const std::string_view bytes(buffer.data(),
-                               client_.socket.readable() ? client_.socket.Read(buffer) : 0);
-  if (limited) connection_->Count(bytes);
-  if (!library_) {
-    opening_.append(bytes);
-    return client_.socket.readable();
+  if (!admitted_ && connection_->admitted()) {
+    admitted_ = true;
+    Forward(connection_->PassAll());
   }
-  if (!bytes.empty()) library_->socket.Write(bytes);
+  if (admitted_ && client_.socket.readable()) Forward({buffer.data(), client_.socket.Read(buffer)});
+  const bool more = admitted_ ? client_.socket.readable() : MoveBeforeLogin(buffer);
+  if (!library_) return more;
   if (library_->socket.has_unsent()) return false;
   if (client_.socket.ended()) {
     told_library_of_end_ = true;
     ::shutdown(library_->socket.descriptor(), SHUT_WR);
   }
-  return client_.socket.readable();
+  return more;
 }
 
 bool RelayPipe::MoveToClient(std::span<char> buffer) {
   if (client_.socket.has_unsent() || !library_->socket.readable()) return false;
+  if (!admitted_) buffer = buffer.first(std::min(buffer.size(), kReplyBytesBeforeLogin));
   if (const size_t size = library_->socket.Read(buffer); size > 0)
     client_.socket.Write({buffer.data(), size});
   return !client_.socket.has_unsent() && library_->socket.readable();
@@ -187,6 +200,8 @@ bool RelayPipe::MoveToClient(std::span<char> buffer) {
 
 RelayPipe::Next RelayPipe::BeginClosing() {
   closing_ = true;
+  if (connection_ != nullptr && !connection_->admitted() && connection_->Spent())
+    client_.socket.Write(connection_->Farewell());
   EndConnection();
   client_.socket.WriteCloseNotify();
   CloseWithin(kLingerTime);

@@ -43,7 +43,9 @@ class RelayPipe {
   Next Step(std::span<char> buffer);
   Next Handshake();
   bool ConnectLibrary();
-  // Both return whether more can be moved at once.
+  void Forward(std::string_view bytes);
+  // These return whether more can be moved at once.
+  bool MoveBeforeLogin(std::span<char> buffer);
   bool MoveFromClient(std::span<char> buffer);
   bool MoveToClient(std::span<char> buffer);
   Next BeginClosing();
@@ -65,6 +67,7 @@ class RelayPipe {
   std::string opening_;                            // what was read before there was a library_
   const Time login_deadline_;
   Time close_deadline_ = Time::max();
+  bool admitted_ = false;  // and the library has got all that waited
   bool closing_ = false;
   bool told_library_of_end_ = false;
   bool told_client_of_end_ = false;

@@ -1,7 +1,8 @@
-// Any bytes as the start of an HTTP/2 connection: no more than the allowance is read, and where
-// reading stops does not depend on how the bytes are split.
+// Any bytes as the start of an HTTP/2 connection: no more than the allowance is read, no byte is
+// lost, and what gRPC gets does not depend on how the bytes are split.
 #include <algorithm>
 #include <cstdint>
+#include <string>
 #include <string_view>
 
 #include "common/base/check.h"
@@ -9,22 +10,29 @@
 
 namespace {
 
-size_t BytesRead(std::string_view bytes, size_t piece) {
-  varve::server::LoginAllowance allowance;
-  size_t read = 0;
-  while (const size_t size = std::min({allowance.Next(), piece, bytes.size() - read})) {
-    allowance.Count(bytes.substr(read, size));
-    read += size;
+using varve::server::LoginAllowance;
+
+// What gRPC gets while its first three calls end one after the other, and then after the login.
+std::string BytesPassed(std::string_view bytes, size_t piece) {
+  LoginAllowance allowance;
+  std::string passed;
+  while (const size_t size = std::min({allowance.Next(), piece, bytes.size()})) {
+    passed += allowance.Pass(bytes.substr(0, size));
+    bytes.remove_prefix(size);
   }
-  return read;
+  for (int call = 0; call < 3 && allowance.call_waits(); ++call) {
+    allowance.NoteCallEnded();
+    passed += allowance.Pass("");
+  }
+  return passed + allowance.PassAll();
 }
 
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
-  const size_t read = BytesRead(bytes, size);
-  VARVE_CHECK(read <= varve::server::LoginAllowance::kBytes);
-  VARVE_CHECK(read == BytesRead(bytes, 1) && read == BytesRead(bytes, 7));
+  const std::string passed = BytesPassed(bytes, size);
+  VARVE_CHECK(passed.size() == std::min(size, LoginAllowance::kBytes));
+  VARVE_CHECK(passed == BytesPassed(bytes, 1) && passed == BytesPassed(bytes, 7));
   return 0;
 }

@@ -77,8 +77,8 @@ class BrokerCase(unittest.TestCase):
         cls.cluster.start()
         cls.broker, cls.authority, cls.admin = cls.cluster.brokers[0], cls.cluster.authority, cls.cluster.client()
 
-    def channel(self, pair=None, port="grpc", plaintext=False):
-        options = [("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0)]
+    def channel(self, pair=None, port="grpc", plaintext=False, more=()):
+        options = [("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0), *more]
         files = (pair.key.read_bytes(), pair.cert.read_bytes()) if pair else ()
         credentials = grpc.ssl_channel_credentials(self.authority.cert.read_bytes(), *files)
         channel = (grpc.insecure_channel(self.broker.address(port), options) if plaintext
@@ -101,7 +101,7 @@ class SecuredBroker(BrokerCase):
         cls.admin.await_success("user", "list")
         cls.admin.run("topic", "create", "t")
         # They wait for the broker's time limit while the other tests run.
-        cls.watcher = cls.begin_http2(b"".join(call_frames(1 + 2 * i, HEALTH + "Watch") for i in range(200)))
+        cls.watcher = cls.begin_http2(call_frames(1, HEALTH + "Watch"))
         cls.stalled = socket.create_connection((HOST, cls.broker.ports["grpc"]), timeout=20)
         cls.addClassCleanup(cls.stalled.close)
         cls.stalled.sendall(b"\x16\x03\x01")
@@ -226,6 +226,45 @@ class SecuredBroker(BrokerCase):
         calls = [method.future(b"", metadata=[("authorization", frank)], timeout=20) for _ in range(100)]
         self.assertTrue(all(b"frank" in future.result() for future in calls))
 
+    def test_a_watch_does_not_keep_a_connection_from_logging_in(self):
+        channel = self.channel()
+        watch = channel.unary_stream(HEALTH + "Watch")(b"", timeout=20)
+        self.assertTrue(next(watch))
+        self.assertIn(b"admin", call(channel, authorization=ADMIN))
+        self.assertEqual(watch.code(), Code.CANCELLED)
+        channel = self.channel()
+        watch = channel.unary_stream(HEALTH + "Watch")(b"", metadata=[("authorization", ADMIN)], timeout=20)
+        self.assertTrue(next(watch))
+        self.assertIn(b"admin", call(channel, authorization=ADMIN))
+        self.assertTrue(watch.cancel())
+        # A client's own health checking holds a Watch open, and begins it again.
+        config = {"loadBalancingConfig": [{"round_robin": {}}], "healthCheckConfig": {"serviceName": "ready"}}
+        channel = self.channel(more=[("grpc.service_config", json.dumps(config))])
+        for _ in range(20):
+            self.assertIn(b"admin", call(channel, authorization=ADMIN))
+
+    def test_frequent_health_checks_outlast_the_allowance_of_a_connection(self):
+        channel = self.channel()
+        self.assertEqual({outcome(channel, HEALTH + "Check") for _ in range(300)}, {(Code.OK, "")})
+
+    def test_interleaved_health_checks_are_all_answered(self):
+        calls = [call_frames(stream, HEALTH + "Check") for stream in range(1, 20, 2)]
+        message = len(frame(DATA, payload=bytes(5)))
+        connection = self.begin_http2(b"".join([one[:-message] for one in calls] + [one[-message:] for one in calls]))
+        received = b""
+        while received.count(b"\0\0\0\0\2\x08\1") < len(calls):  # the message SERVING
+            self.assertTrue(more := connection.recv(65536))
+            received += more
+
+    def test_a_first_call_with_too_much_metadata_ends_the_connection(self):
+        for metadata in ([("padding", "x" * 12_000)], [(f"key{number}", "v") for number in range(60)]):
+            channel, metadata = self.channel(), [("authorization", ADMIN), *metadata]
+            with self.assertRaisesRegex(grpc.RpcError, "GOAWAY"):
+                channel.unary_unary(WHO_AM_I)(b"", metadata=metadata, timeout=20)
+            call(channel := self.channel(), authorization=ADMIN)
+            self.assertIn(b"admin", channel.unary_unary(WHO_AM_I)(b"", metadata=metadata, timeout=20))
+        self.broker.await_log("before its login a connection may send 4096 bytes, and 32 headers in a call")
+
     def test_health_is_open_and_reflection_is_not(self):
         channel = self.channel()
         for _ in range(6):
@@ -291,10 +330,10 @@ class SecuredBroker(BrokerCase):
     def test_little_is_read_before_a_login(self):
         # The broker acknowledges each SETTINGS frame that it reads, and there is one in every KiB.
         connection = self.begin_http2((frame(IGNORED, payload=bytes(1024 - 18)) + frame(SETTINGS)) * 60)
-        self.assertLessEqual(frames_until_closed(connection).count((SETTINGS, 1)), 25)
+        self.assertLessEqual(frames_until_closed(connection).count((SETTINGS, 1)), 5)
 
-    def test_without_a_login_a_connection_gets_few_calls_and_little_time(self):
-        self.assertEqual([kind for kind, _ in frames_until_closed(self.watcher)].count(DATA), 3)
+    def test_without_a_login_a_connection_gets_little_time(self):
+        self.assertEqual([kind for kind, _ in frames_until_closed(self.watcher)].count(DATA), 1)
         self.assertEqual(self.stalled.recv(1), b"")
 
 
