@@ -51,7 +51,10 @@ Status NoOperationFor(AclResource resource) {
 }
 
 // Such an ACL would match nothing, and a denial that matches nothing is dangerous.
-Status CheckNoGlob(const AclArguments::Target& target) {
+Status CheckTargetName(const AclArguments::Target& target) {
+  if (target.resource == AclResource::kTopic && target.name.find(',') != std::string::npos)
+    return UsageError(QuoteText(target.name) + " is not a topic name: it contains a comma",
+                      "Repeat the option for each topic.");
   if (!target.name.ends_with('*') || (target.name == "*" && !target.prefixed)) return {};
   const std::string stem = target.name.substr(0, target.name.size() - 1);
   return UsageError(
@@ -73,7 +76,7 @@ Result<std::vector<AclEntry>> AclsOf(const AclArguments& arguments) {
   std::vector<AclEntry> acls;
   std::set<AclOperation> unused = arguments.operations;
   for (const AclArguments::Target& target : arguments.targets) {
-    if (Status status = CheckNoGlob(target); !status.ok()) return status;
+    if (Status status = CheckTargetName(target); !status.ok()) return status;
     const size_t before = acls.size();
     for (const AclOperation operation : OperationsOn(target.resource)) {
       if (!arguments.operations.contains(operation)) continue;

@@ -25,7 +25,9 @@ void RestoreEchoAndExit(int) {
 
 Result<std::string> PasswordIn(std::string_view text, const std::string& source) {
   if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
-  while (text.ends_with('\n') || text.ends_with('\r')) text.remove_suffix(1);
+  // Blank lines may follow. Spaces on the password's own line belong to it.
+  const size_t end = text.find_first_of("\r\n");
+  if (text.find_first_not_of("\r\n \t", end) == std::string_view::npos) text = text.substr(0, end);
   const std::string subject = "the password from " + source;
   if (text.empty()) return UsageError(subject + " is empty", "Give one line with the password.");
   if (!IsUtf8(text) || text.find('\0') != std::string_view::npos)

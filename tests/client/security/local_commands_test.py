@@ -126,6 +126,8 @@ class Mistakes(LocalTest):
         self.shell.fails("user create bob", 2, "--password-stdin", stdin=CANARY)
         self.shell.fails("user create bob --password-stdin", 2, "empty", stdin="\r\n")
         self.shell.fails("user create bob --password-stdin", 2, "several lines", stdin="bob\n" + CANARY)
+        self.shell.run(f"profile set blank -s 127.0.0.1:{self.port} --user bob --password-stdin", stdin="a b \r\n \n")
+        self.assertIn('password: "a b "', (self.directory / Profiles.FILE).read_text())
 
     def test_a_profile_with_a_password_must_be_private(self):
         self.shell.run(f"profile set a -s 127.0.0.1:{self.port} --user alice --password-stdin", stdin=CANARY)
@@ -146,6 +148,7 @@ class Mistakes(LocalTest):
         self.shell.fails("acl allow alice --read", 2, "no resource")
         self.shell.fails("acl allow alice --topic t", 2, "no operation")
         self.shell.fails("acl allow alice --topic t --group g --write", 2, "applies to --group")
+        self.shell.fails("acl deny alice --topic orders,refunds --read", 2, "Repeat the option")
         self.shell.fails("acl allow alice --group g --read --write", 2, "--write applies to none")
         self.shell.fails("acl deny alice --topic 'orders.*' --read", 2, "--topic-prefix orders.")
         self.shell.fails("quota set alice", 2, "no limit")
