@@ -99,15 +99,15 @@ void TransactionCoordinator::Confirm(absl::AnyInvocable<void(absl::Status)> done
 }
 
 void TransactionCoordinator::Open(std::string id, Nanos timeout, ProducerPair current,
-                                  Answer<ProducerPair> answer) {
-  auto open = [this, id = std::move(id), timeout, current, answer = std::move(answer)]() mutable {
-    AskCurrent<ProducerPair>(
-        kRequestBytes,
-        [id = std::move(id), timeout, current](TransactionCore& core,
-                                               const TransactionTimes& times) {
-          return core.Open(times, id, timeout, current);
-        },
-        std::move(answer));
+                                  std::function<bool()> abandoned, Answer<ProducerPair> answer) {
+  auto decide = [id = std::move(id), timeout, current, abandoned = std::move(abandoned)](
+                    TransactionCore& core,
+                    const TransactionTimes& times) -> absl::StatusOr<ProducerPair> {
+    if (abandoned()) return MakeError(Reason::CANCELLED, "the caller went away");
+    return core.Open(times, id, timeout, current);
+  };
+  auto open = [this, decide = std::move(decide), answer = std::move(answer)]() mutable {
+    AskCurrent<ProducerPair>(kRequestBytes, std::move(decide), std::move(answer));
   };
   // Who does not decide here takes none.
   const bool has_one = log_.core() != nullptr && !log_.core()->needs_producer_id();

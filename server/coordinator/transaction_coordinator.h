@@ -81,8 +81,11 @@ class TransactionCoordinator final : public Coordinator {
           });
         });
   }
-  // As TransactionCore::Open, once there is a producer id to give.
-  void Open(std::string id, Nanos timeout, ProducerPair current, Answer<ProducerPair> answer);
+  // As TransactionCore::Open, once there is a producer id to give. CANCELLED, and no change, if
+  // the request is `abandoned` by then: it would fence the retry that its caller has sent
+  // meanwhile.
+  void Open(std::string id, Nanos timeout, ProducerPair current, std::function<bool()> abandoned,
+            Answer<ProducerPair> answer);
   // As TransactionCore::Enlist, but for a while it waits until the transaction before is complete.
   void Enlist(EnlistRequest request, Answer<EnlistReply> answer);
   using Step = std::function<absl::Status(TransactionCore& core, const TransactionTimes& times)>;

@@ -81,11 +81,12 @@ void LocalTransactionService::Open(const InitProducerRequest& request,
               [id = request.transactional_id, timeout](
                   TransactionCoordinator& coordinator,
                   const std::shared_ptr<PendingReply<InitProducerReply>>& answer) {
-                coordinator.Open(id, timeout, {},
-                                 [answer](const absl::StatusOr<ProducerPair>& pair) {
-                                   if (!pair.ok()) return answer->Answer(pair.status());
-                                   answer->Answer(InitProducerReply{pair->producer, pair->epoch});
-                                 });
+                coordinator.Open(
+                    id, timeout, {}, [answer] { return answer->answered(); },
+                    [answer](const absl::StatusOr<ProducerPair>& pair) {
+                      if (!pair.ok()) return answer->Answer(pair.status());
+                      answer->Answer(InitProducerReply{pair->producer, pair->epoch});
+                    });
               });
 }
 

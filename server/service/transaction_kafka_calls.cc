@@ -74,7 +74,7 @@ void LocalTransactionService::InitTransactions(RequestContext context,
       request.id, std::move(pending),
       [request](TransactionCoordinator& coordinator, const auto& answer) {
         coordinator.Open(
-            request.id, request.timeout, request.current,
+            request.id, request.timeout, request.current, [answer] { return answer->answered(); },
             [&coordinator, id = request.id, answer](const absl::StatusOr<ProducerPair>& pair) {
               if (!pair.ok()) return answer->Answer(pair.status());
               coordinator.AskPatiently(

@@ -48,6 +48,34 @@ TEST_F(TransactionClusterTest, GoesOnWhoeverDies) {
   EXPECT_EQ(Committed("b"), expected);
 }
 
+// The first requests wait for @transactions, until their callers give up and ask again.
+TEST_F(TransactionClusterTest, AnAbandonedInitProducerDoesNotFenceItsRetry) {
+  Start(3, {});
+  const size_t controller = *cluster_->Controller();
+  Broker& broker = cluster_->node(controller).broker();
+  // Some partitions of the new topic get no leader until this broker is known to be silent.
+  cluster_->node((controller + 1) % 3).Freeze();
+  std::map<std::string, ProducerPair> pairs;
+  const auto init_all = [&] {
+    for (int i = 0; i < 16; ++i) {
+      const std::string id = StrCat("id", i);
+      broker.service().InitProducer(cluster_->Context(100 * kMillisecond), {id, 0, {}},
+                                    [&pairs, id](const absl::StatusOr<InitProducerReply>& reply) {
+                                      if (reply.ok())
+                                        pairs[id] = {reply->producer_id, reply->producer_epoch};
+                                    });
+    }
+    cluster_->scheduler.RunFor(200 * kMillisecond);
+  };
+  init_all();
+  ASSERT_TRUE(pairs.empty());
+  init_all();
+  ASSERT_FALSE(pairs.empty());
+  cluster_->node((controller + 1) % 3).Thaw();
+  cluster_->scheduler.RunFor(6 * kSecond);
+  for (const auto& [id, pair] : pairs) EXPECT_EQ(End(id, pair, true).status(), absl::OkStatus());
+}
+
 // Both stop for good, or for long, after each step of a transaction and at moments of its end.
 // Each end of a transaction may need a producer id, and nobody opens the transactional id again.
 TEST_F(TransactionClusterTest, ProducersGoOnBeyondTheirLastEpoch) {
