@@ -15,7 +15,7 @@ import time
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(SOURCE / "tests/integration"))
 from local_cluster import SEEDS, LocalCluster  # noqa: E402
-from recorded_load import RecordedLoad, figures, judge, operation_lines  # noqa: E402
+from recorded_load import RecordedLoad, figures, judge  # noqa: E402
 
 OLD_COMMIT = "e095f45"
 VARVED, VARVE, RECORDER, CHECKER, DIRECTORY, BUILD_DIRECTORY = sys.argv[1:7]
@@ -95,6 +95,7 @@ class Upgrade:
         self.start(self.old_varved, *SEEDS)
         for node in SEEDS:
             cluster.brokers[node].await_ready()
+        self.create_transaction_log()
         self.recorded = []
         for topic, options in (("plain", ["--writers", "1"]), ("payments", ["--transactions", "2"])):
             cluster.varve("topic", "create", topic, "--partitions", str(PARTITIONS))
@@ -106,7 +107,14 @@ class Upgrade:
         cleanup.callback(self.group.kill)
         cluster.varve_path = VARVE
         self.await_progress()
-        self.began_ns = time.monotonic_ns()
+
+    def create_transaction_log(self):
+        """The first request about a transaction creates @transactions. If a producer's request waits 3 s for that,
+        the producer sends another, and the old version may run the first one last and so fence the producer."""
+        done = subprocess.run([self.cluster.varve_path, "txn", "describe", "nobody", "--server", self.cluster.servers],
+                              text=True, capture_output=True, timeout=60, check=False)
+        assert "nobody uses transactional id" in done.stderr, done.stderr
+        self.cluster.await_leaders("@transactions")
 
     def start(self, varved, *nodes):
         # The old version refuses variables for settings that it does not have.
@@ -186,12 +194,9 @@ class Upgrade:
         plain, payments = (figures(CHECKER, load.path) for load in self.recorded)
         assert plain["final_read"] and plain["acknowledged"] and not plain["failed"], plain
         assert not self.recorded[0].told["unknown"], self.recorded[0].told
-        # The load aborts one transaction in eight by itself, without waiting for its records.
-        assert payments["final_read"] and payments["committed"], payments
-        # What the old brokers did before the first of them was replaced does not count.
-        operations = map(json.loads, operation_lines(self.recorded[1].path))
-        assert not [end for end in operations
-                    if end["op"] == "end" and end["outcome"] == "unknown" and end["complete"] > self.began_ns]
+        # The load aborts one transaction in eight without waiting for its records, so those count as failed or
+        # unknown. Any other record that fails makes its commit fail, and the recorder reports that as a problem.
+        assert payments["final_read"] and payments["committed"] and not payments["undecided"], payments
         self.group.finish(self.cluster.varve("consume", "plain", "-e", "-f", "%p %o\\n").splitlines())
 
 

@@ -103,6 +103,7 @@ Outcome RecordedTransactions::End(bool commit) {
   while (std::chrono::steady_clock::now() < deadline) {
     const Status status = commit ? producer_->Commit(kPatience) : producer_->Abort(kPatience);
     if (status.ok()) return commit ? Outcome::kOk : Outcome::kFail;
+    run_.Problem((commit ? "commit: " : "abort: ") + status.ToString());
     // A commit that had no answer in time.
     if (status.reason() == "TRANSACTION_COMMITTED") return Outcome::kOk;
     if (producer_->state() == TransactionalProducer::State::kOver) break;
