@@ -107,6 +107,8 @@ absl::Status Controller::Apply(const Entry& entry) {
                          fold_.Apply(entry, metadata_.log().consistent_from()));
   if (changes.brokers && brokers_listener_) brokers_listener_();
   mover_->Notice(changes);
+  for (const TopicRef& topic : changes.put_topics)
+    replication_promised_ |= topic->promised_replication_factor != 0;
   if (caught_up_) Act(changes);
   return absl::OkStatus();
 }
@@ -178,6 +180,7 @@ void Controller::OnDeciding() {
   deleting_.clear();
   for (const auto& [id, done] : deletes_) deleting_.insert(id);
   ReviewFeatureLevel();
+  replication_promised_ = true;
   mover_->Begin();
   rebalancer_.Begin();
   RegisterSelf();

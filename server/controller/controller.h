@@ -241,6 +241,7 @@ class Controller final : private KeyedState {
   uint32_t proposed_level_ = 0;
   size_t awaited_proposals_ = 0;  // of ProposeBeforeServing
   MonoTime next_replication_review_;
+  bool replication_promised_ = true;          // false: no topic waits for its default replication
   std::map<std::string, uint32_t> creating_;  // names under way, with their partitions
   // The load of new partitions that may not be in the catalogue yet, by the first one's group.
   std::map<GroupId, std::map<NodeId, NodeLoad>> proposed_loads_;

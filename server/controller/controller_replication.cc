@@ -30,9 +30,11 @@ void Controller::ReviewReplication() {
   if (possible == 0) return;
   for (const InternalTopic& internal : kInternalTopics)
     if (const TopicRef topic = catalogue_.Find(internal.name)) SetReplication(topic, possible);
-  if (possible == 1 || clock_.Now() < next_replication_review_) return;
+  if (possible == 1 || !replication_promised_ || clock_.Now() < next_replication_review_) return;
   next_replication_review_ = clock_.Now() + kReplicationReviewInterval;
+  replication_promised_ = false;
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
+    replication_promised_ |= topic->promised_replication_factor > topic->replication_factor;
     const uint32_t wanted = std::min(topic->promised_replication_factor, possible);
     if (wanted > topic->replication_factor) SetReplication(topic, wanted);
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <tuple>
+#include <unordered_map>
 #include <utility>
 
 namespace varve::server {
@@ -11,8 +12,8 @@ namespace {
 // How long leaders and brokers have to stay as they are, and between two rounds.
 constexpr Nanos kSettle = 3 * kSecond;
 constexpr Nanos kBetweenRounds = 2 * kSecond;
-// A move of a leader's replica changes that leader, so leaders do not settle while replicas move.
-// A round then waits only this long after the last one, or after a broker came or went.
+// While replicas move, leaders may never settle, and each new replica is a reason for a round. A
+// round then waits this long after the last hand-over, or after a broker came or went.
 constexpr Nanos kLongestSettleWhileMoving = 5 * kSecond;
 // More partitions take longer to move, and that must not multiply the number of rounds.
 constexpr Nanos kSettleWhileMovingPerPartition = 500'000;
@@ -28,21 +29,54 @@ constexpr int kMostSweeps = 4;
 // Between two reviews. After a longer time another broker may have been the controller.
 constexpr Nanos kLongestBreak = kSecond;
 
+constexpr uint32_t kNoPosition = UINT32_MAX;
+
+// Numbers the live brokers from 0, in the order of their node ids.
+class LivePositions {
+ public:
+  explicit LivePositions(const std::set<NodeId>& live) : nodes_(live.begin(), live.end()) {
+    for (uint32_t i = 0; i < nodes_.size(); ++i) positions_[nodes_[i].value()] = i;
+  }
+  // kNoPosition for a broker that is not live.
+  [[nodiscard]] uint32_t Of(NodeId node) const {
+    const auto at = positions_.find(node.value());
+    return at == positions_.end() ? kNoPosition : at->second;
+  }
+  [[nodiscard]] const std::vector<NodeId>& nodes() const { return nodes_; }
+
+ private:
+  std::vector<NodeId> nodes_;
+  std::unordered_map<uint32_t, uint32_t> positions_;  // never iterated
+};
+
+bool DifferByOneAtMost(const std::vector<int64_t>& counts) {
+  const auto [least, most] = std::minmax_element(counts.begin(), counts.end());
+  return counts.empty() || *most - *least <= 1;
+}
+
 // The leaders of one topic, on trial: a flow of least cost. A hand-over costs 1 when it takes the
 // partition from the broker that leads it in fact, -1 when it gives it back, and else nothing.
+// Brokers are positions in `nodes_`.
 class TopicLeaders {
  public:
   // Partitions without a live leader stay out of it.
-  TopicLeaders(std::vector<LedPartition> partitions, const std::set<NodeId>& live);
-  // Tries the best chain of hand-overs. False: none makes the spread more even, nor cheaper.
-  bool Improve();
-  [[nodiscard]] std::vector<LeaderMove> Moves() const;
+  TopicLeaders(const std::vector<LedPartition>& partitions, const LivePositions& live);
+  // Call it once.
+  std::vector<LeaderMove> Balance();
 
  private:
-  // What one broker could hand over to another. Brokers are positions in `nodes_`.
+  struct Led {
+    GroupId group;
+    uint32_t before = 0;  // the leader in fact
+    uint32_t leader = 0;
+    // Its live replicas are `holders_` from `begin` up to, but not including, `end`.
+    size_t begin = 0;
+    size_t end = 0;
+  };
+  // What one broker could hand over to another.
   struct Way {
-    size_t giver = 0;
-    size_t taker = 0;
+    uint32_t giver = 0;
+    uint32_t taker = 0;
     // The cheapest of its offers, if it is open.
     bool open = false;
     int cost = 0;
@@ -54,87 +88,95 @@ class TopicLeaders {
     size_t giver = 0;
     size_t partition = 0;
   };
-  [[nodiscard]] size_t PositionOf(
-      NodeId node) const;  // nodes_.size() for a broker that is not live
+  uint32_t& WayBetween(size_t giver, size_t taker) {
+    return way_between_[giver * nodes_.size() + taker];
+  }
   void AddWays();
   [[nodiscard]] std::vector<ChainEnd> FindChains() const;
+  // Tries the best chain of hand-overs. False: none makes the spread more even, nor cheaper.
+  bool Improve();
   void SetOffered(size_t partition, bool offered);
   void HandOver(size_t partition, size_t to);
 
-  std::vector<LedPartition> partitions_;
-  std::vector<NodeId> before_;  // who leads them in fact
-  std::vector<NodeId> nodes_;   // the live brokers with a replica, in order
+  std::vector<Led> partitions_;
+  std::vector<uint32_t> holders_;
+  std::vector<NodeId> nodes_;  // the live brokers with a replica, in order
   std::vector<int64_t> led_;
   std::vector<Way> ways_;                                 // in order of giver and taker
+  std::vector<uint32_t> way_between_;                     // positions in `ways_`
   std::vector<std::set<std::pair<int, size_t>>> offers_;  // of each way: cost and partition
   // What a broker's first leader costs; the second costs twice that, and so on. It is more than all
   // hand-overs together: an even spread comes first.
   int64_t leader_cost_;
 };
 
-TopicLeaders::TopicLeaders(std::vector<LedPartition> partitions, const std::set<NodeId>& live)
-    : partitions_(std::move(partitions)),
-      leader_cost_(static_cast<int64_t>(partitions_.size()) + 1) {
-  for (const LedPartition& partition : partitions_)
-    nodes_.insert(nodes_.end(), partition.nodes.begin(), partition.nodes.end());
-  std::sort(nodes_.begin(), nodes_.end());
-  nodes_.erase(std::unique(nodes_.begin(), nodes_.end()), nodes_.end());
-  std::erase_if(nodes_, [&](NodeId node) { return !live.contains(node); });
-  led_.resize(nodes_.size());
-  std::erase_if(partitions_,
-                [&](const LedPartition& p) { return PositionOf(p.leader) == nodes_.size(); });
-  for (const LedPartition& partition : partitions_) {
-    before_.push_back(partition.leader);
-    ++led_[PositionOf(partition.leader)];
+TopicLeaders::TopicLeaders(const std::vector<LedPartition>& partitions, const LivePositions& live)
+    : leader_cost_(static_cast<int64_t>(partitions.size()) + 1) {
+  std::vector<uint32_t> position(live.nodes().size(), kNoPosition);
+  partitions_.reserve(partitions.size());
+  for (const LedPartition& partition : partitions) {
+    const size_t begin = holders_.size();
+    for (const NodeId node : partition.nodes)
+      if (const uint32_t holder = live.Of(node); holder != kNoPosition) holders_.push_back(holder);
+    if (const uint32_t leader = live.Of(partition.leader); leader != kNoPosition)
+      partitions_.push_back({partition.group, leader, leader, begin, holders_.size()});
   }
-  // Most topics are even already.
-  const auto [least, most] = std::minmax_element(led_.begin(), led_.end());
-  if (!led_.empty() && *most - *least > 1) AddWays();
-}
-
-size_t TopicLeaders::PositionOf(NodeId node) const {
-  const auto at = std::lower_bound(nodes_.begin(), nodes_.end(), node);
-  return at != nodes_.end() && *at == node ? static_cast<size_t>(at - nodes_.begin())
-                                           : nodes_.size();
+  for (const uint32_t holder : holders_) position[holder] = 0;
+  for (size_t i = 0; i < position.size(); ++i) {
+    if (position[i] == kNoPosition) continue;
+    position[i] = static_cast<uint32_t>(nodes_.size());
+    nodes_.push_back(live.nodes()[i]);
+  }
+  for (uint32_t& holder : holders_) holder = position[holder];
+  std::erase_if(partitions_, [&](const Led& each) { return position[each.leader] == kNoPosition; });
+  led_.resize(nodes_.size());
+  for (Led& partition : partitions_) {
+    partition.before = partition.leader = position[partition.leader];
+    ++led_[partition.leader];
+  }
 }
 
 void TopicLeaders::AddWays() {
-  std::set<std::pair<size_t, size_t>> pairs;
-  for (const LedPartition& partition : partitions_) {
-    for (const NodeId to : partition.nodes) {
-      pairs.emplace(PositionOf(partition.leader), PositionOf(to));
-      for (const NodeId from : partition.nodes) pairs.emplace(PositionOf(from), PositionOf(to));
+  way_between_.assign(nodes_.size() * nodes_.size(), kNoPosition);
+  for (const Led& partition : partitions_) {
+    for (size_t to = partition.begin; to < partition.end; ++to) {
+      WayBetween(partition.leader, holders_[to]) = 0;
+      for (size_t from = partition.begin; from < partition.end; ++from)
+        WayBetween(holders_[from], holders_[to]) = 0;
     }
   }
-  for (const auto& [giver, taker] : pairs)
-    if (giver != taker && std::max(giver, taker) < nodes_.size()) ways_.push_back({giver, taker});
+  for (uint32_t giver = 0; giver < nodes_.size(); ++giver) {
+    for (uint32_t taker = 0; taker < nodes_.size(); ++taker) {
+      if (giver == taker || WayBetween(giver, taker) == kNoPosition) continue;
+      WayBetween(giver, taker) = static_cast<uint32_t>(ways_.size());
+      ways_.push_back({giver, taker});
+    }
+  }
   offers_.resize(ways_.size());
   for (size_t i = 0; i < partitions_.size(); ++i) SetOffered(i, true);
 }
 
 void TopicLeaders::SetOffered(size_t partition, bool offered) {
-  const NodeId leader = partitions_[partition].leader;
-  for (const NodeId to : partitions_[partition].nodes) {
-    const std::pair wanted(PositionOf(leader), PositionOf(to));
-    if (to == leader || wanted.second == nodes_.size()) continue;
-    const int cost = int{to != before_[partition]} - int{leader != before_[partition]};
-    const auto way = std::partition_point(ways_.begin(), ways_.end(), [&](const Way& each) {
-      return std::pair(each.giver, each.taker) < wanted;
-    });
-    std::set<std::pair<int, size_t>>& offers = offers_[static_cast<size_t>(way - ways_.begin())];
+  const Led& led = partitions_[partition];
+  for (size_t i = led.begin; i < led.end; ++i) {
+    const uint32_t to = holders_[i];
+    if (to == led.leader) continue;
+    const int cost = int{to != led.before} - int{led.leader != led.before};
+    Way& way = ways_[WayBetween(led.leader, to)];
+    std::set<std::pair<int, size_t>>& offers = offers_[WayBetween(led.leader, to)];
     if (offered) {
       offers.emplace(cost, partition);
     } else {
       offers.erase({cost, partition});
     }
-    way->open = !offers.empty();
-    if (way->open) std::tie(way->cost, way->partition) = *offers.begin();
+    way.open = !offers.empty();
+    if (way.open) std::tie(way.cost, way.partition) = *offers.begin();
   }
 }
 
 void TopicLeaders::HandOver(size_t partition, size_t to) {
   SetOffered(partition, false);
-  --led_[PositionOf(std::exchange(partitions_[partition].leader, nodes_[to]))];
+  --led_[std::exchange(partitions_[partition].leader, static_cast<uint32_t>(to))];
   ++led_[to];
   SetOffered(partition, true);
 }
@@ -172,126 +214,172 @@ bool TopicLeaders::Improve() {
   return true;
 }
 
-std::vector<LeaderMove> TopicLeaders::Moves() const {
+std::vector<LeaderMove> TopicLeaders::Balance() {
   std::vector<LeaderMove> moves;
-  for (size_t i = 0; i < partitions_.size(); ++i)
-    if (partitions_[i].leader != before_[i])
-      moves.push_back({partitions_[i].group, partitions_[i].leader});
+  if (DifferByOneAtMost(led_)) return moves;  // as most topics do
+  AddWays();
+  while (Improve()) {
+  }
+  for (const Led& partition : partitions_)
+    if (partition.leader != partition.before)
+      moves.push_back({partition.group, nodes_[partition.leader]});
   return moves;
 }
 
 // One pass over a topic. A leadership goes to a broker that leads at least two fewer in all, and
 // fewer of this topic; only from a broker above `givers_above` to one below `takers_below`.
 bool SweepLeaders(std::vector<LedPartition>& topic, int64_t givers_above, int64_t takers_below,
-                  std::map<NodeId, int64_t>& totals) {
-  std::map<NodeId, int64_t> in_topic;
-  for (const LedPartition& partition : topic) ++in_topic[partition.leader];
+                  const LivePositions& live, std::vector<int64_t>& totals) {
+  std::vector<int64_t> in_topic(totals.size());
+  for (const LedPartition& partition : topic)
+    if (const uint32_t leader = live.Of(partition.leader); leader != kNoPosition)
+      ++in_topic[leader];
   bool changed = false;
   for (LedPartition& partition : topic) {
-    const auto giver = totals.find(partition.leader);
-    if (partition.pinned || giver == totals.end() || giver->second <= givers_above) continue;
-    auto taker = totals.end();
-    int64_t below = std::min(takers_below, giver->second - 1);
+    const uint32_t giver = live.Of(partition.leader);
+    if (partition.pinned || giver == kNoPosition || totals[giver] <= givers_above) continue;
+    uint32_t taker = kNoPosition;
+    int64_t below = std::min(takers_below, totals[giver] - 1);
     for (const NodeId node : partition.nodes) {
-      const auto other = totals.find(node);
-      if (other == totals.end() || other->second >= below ||
-          in_topic[node] >= in_topic[partition.leader])
+      const uint32_t other = live.Of(node);
+      if (other == kNoPosition || totals[other] >= below || in_topic[other] >= in_topic[giver])
         continue;
       taker = other;
-      below = other->second;
+      below = totals[other];
     }
-    if (taker == totals.end()) continue;
-    --giver->second;
-    --in_topic[giver->first];
-    ++taker->second;
-    ++in_topic[taker->first];
-    partition.leader = taker->first;
+    if (taker == kNoPosition) continue;
+    --totals[giver];
+    --in_topic[giver];
+    ++totals[taker];
+    ++in_topic[taker];
+    partition.leader = live.nodes()[taker];
     changed = true;
   }
   return changed;
 }
 
-// The partitions that have a leader and are not moving.
-std::vector<LedPartition> LedPartitionsOf(const TopicEntry& topic, const ClusterView& view) {
-  std::vector<LedPartition> partitions;
-  for (const PartitionPlacement& placement : topic.partitions) {
-    const auto leader = view.LeaderOf(placement.group);
-    if (leader && placement.leaving.empty())
-      partitions.push_back(
-          {placement.group, leader->node, placement.nodes(), placement.pinned == true});
-  }
-  return partitions;
-}
-
-}  // namespace
-
-std::vector<LeaderMove> BalanceTopic(std::vector<LedPartition> partitions,
-                                     const std::set<NodeId>& live) {
-  TopicLeaders leaders(std::move(partitions), live);
-  while (leaders.Improve()) {
-  }
-  return leaders.Moves();
-}
-
 // The first pass goes straight from above the mean to below it, which wastes no hand-over.
-void BalanceAcrossTopics(std::vector<std::vector<LedPartition>>* topics,
-                         const std::set<NodeId>& live) {
-  std::map<NodeId, int64_t> totals;
-  for (const NodeId node : live) totals[node] = 0;
+void SweepTopics(std::vector<std::vector<LedPartition>>* topics, const LivePositions& positions,
+                 int sweeps) {
+  std::vector<int64_t> totals(positions.nodes().size());
   int64_t sum = 0;
   for (const std::vector<LedPartition>& topic : *topics) {
     for (const LedPartition& partition : topic) {
-      if (!live.contains(partition.leader)) continue;
-      ++totals[partition.leader];
+      const uint32_t leader = positions.Of(partition.leader);
+      if (leader == kNoPosition) continue;
+      ++totals[leader];
       ++sum;
     }
   }
-  const auto is_even = [&] {
-    const auto [least, most] =
-        std::minmax_element(totals.begin(), totals.end(),
-                            [](const auto& a, const auto& b) { return a.second < b.second; });
-    return totals.empty() || most->second - least->second < 2;
-  };
-  const auto brokers = static_cast<int64_t>(live.size());
-  for (int sweep = 0; sweep < kMostSweeps && !is_even(); ++sweep) {
+  const auto brokers = static_cast<int64_t>(totals.size());
+  for (int sweep = 0; sweep < sweeps && !DifferByOneAtMost(totals); ++sweep) {
     const int64_t givers_above = sweep == 0 ? sum / brokers : 0;
     const int64_t takers_below = sweep == 0 ? (sum + brokers - 1) / brokers : INT64_MAX;
     bool changed = sweep == 0;
     for (std::vector<LedPartition>& topic : *topics)
-      changed |= SweepLeaders(topic, givers_above, takers_below, totals);
+      changed |= SweepLeaders(topic, givers_above, takers_below, positions, totals);
     if (!changed) return;
   }
 }
 
-std::deque<LeaderMove> LeaderBalancer::FindMoves() const {
-  const size_t most =
-      std::max<size_t>(kMovesPerRound, catalogue_.partition_count() / kPartitionsPerMoveOfRound);
-  std::vector<std::vector<LedPartition>> user_topics;
-  std::deque<LeaderMove> moves;
-  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
-    std::vector<LedPartition> partitions = LedPartitionsOf(*topic, view_);
-    if (across_topics_ && !IsInternalTopic(topic->name)) user_topics.push_back(partitions);
-    for (const LeaderMove& move : BalanceTopic(std::move(partitions), live_)) moves.push_back(move);
-    if (moves.size() >= most) break;
+// By partition. Node 0 stands for one that has no leader, or whose leader's replica is moving away.
+std::vector<NodeId> CountableLeaders(const TopicEntry& topic, const ClusterView& view) {
+  std::vector<NodeId> leaders;
+  leaders.reserve(topic.partitions.size());
+  for (const PartitionPlacement& placement : topic.partitions) {
+    const auto leader = view.LeaderOf(placement.group);
+    const bool stays =
+        leader && (placement.leaving.empty() || placement.OnNode(leader->node) != nullptr);
+    leaders.push_back(stays ? leader->node : NodeId{});
   }
-  // The totals follow once every topic is even.
-  if (moves.empty()) {
-    BalanceAcrossTopics(&user_topics, live_);
-    for (const std::vector<LedPartition>& topic : user_topics) {
-      for (const LedPartition& partition : topic) {
-        const auto leader = view_.LeaderOf(partition.group);
-        if (leader && leader->node != partition.leader)
-          moves.push_back({partition.group, partition.leader});
-      }
+  return leaders;
+}
+
+// A moving partition counts for its leader, and cannot get another.
+std::vector<LedPartition> LedPartitionsOf(const TopicEntry& topic,
+                                          const std::vector<NodeId>& leaders) {
+  std::vector<LedPartition> partitions;
+  partitions.reserve(leaders.size());
+  for (size_t i = 0; i < leaders.size(); ++i) {
+    const PartitionPlacement& placement = topic.partitions[i];
+    if (leaders[i] == NodeId{}) continue;
+    partitions.push_back({placement.group, leaders[i],
+                          placement.leaving.empty() ? placement.nodes() : std::vector{leaders[i]},
+                          placement.pinned == true});
+  }
+  return partitions;
+}
+
+// Topics with their CountableLeaders.
+using TopicsWithLeaders = std::vector<std::pair<TopicRef, std::vector<NodeId>>>;
+
+std::deque<LeaderMove> MovesAcrossTopics(const TopicsWithLeaders& topics,
+                                         const LivePositions& positions, int sweeps) {
+  std::vector<int64_t> totals(positions.nodes().size());
+  for (const auto& [topic, leaders] : topics)
+    for (const NodeId leader : leaders)
+      if (const uint32_t at = positions.Of(leader); at != kNoPosition) ++totals[at];
+  std::deque<LeaderMove> moves;
+  if (DifferByOneAtMost(totals)) return moves;
+  std::vector<std::vector<LedPartition>> balanced;
+  balanced.reserve(topics.size());
+  for (const auto& [topic, leaders] : topics) balanced.push_back(LedPartitionsOf(*topic, leaders));
+  SweepTopics(&balanced, positions, sweeps);
+  for (size_t i = 0; i < topics.size(); ++i) {
+    auto partition = balanced[i].begin();
+    for (const NodeId before : topics[i].second) {
+      if (before == NodeId{}) continue;
+      if (partition->leader != before) moves.push_back({partition->group, partition->leader});
+      ++partition;
     }
   }
+  return moves;
+}
+
+}  // namespace
+
+std::vector<LeaderMove> BalanceTopic(const std::vector<LedPartition>& partitions,
+                                     const std::set<NodeId>& live) {
+  return TopicLeaders(partitions, LivePositions(live)).Balance();
+}
+
+void BalanceAcrossTopics(std::vector<std::vector<LedPartition>>* topics,
+                         const std::set<NodeId>& live) {
+  SweepTopics(topics, LivePositions(live), kMostSweeps);
+}
+
+std::deque<LeaderMove> LeaderBalancer::FindMoves() {
+  const size_t most =
+      std::max<size_t>(kMovesPerRound, catalogue_.partition_count() / kPartitionsPerMoveOfRound);
+  const LivePositions live(live_);
+  std::erase_if(even_, [](const auto& each) { return each.second.topic.expired(); });
+  TopicsWithLeaders user_topics;
+  std::deque<LeaderMove> moves;
+  for (TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
+    std::vector<NodeId> leaders = CountableLeaders(*topic, view_);
+    EvenTopic& even = even_[topic->id];
+    if (even.topic.lock() != topic || even.leaders != leaders) {
+      const std::vector<LeaderMove> found =
+          TopicLeaders(LedPartitionsOf(*topic, leaders), live).Balance();
+      if (found.empty()) even = {topic, leaders};
+      moves.insert(moves.end(), found.begin(), found.end());
+      if (moves.size() >= most) break;
+    }
+    if (across_topics_ && !IsInternalTopic(topic->name))
+      user_topics.emplace_back(std::move(topic), std::move(leaders));
+  }
+  // The totals follow once every topic is even. While new brokers still receive replicas, later
+  // sweeps would shuffle leaderships among the old ones that have to give them up anyway.
+  if (moves.empty())
+    moves =
+        MovesAcrossTopics(user_topics, live, catalogue_.MovingGroups().empty() ? kMostSweeps : 1);
   if (moves.size() > most) moves.resize(most);
   return moves;
 }
 
 bool LeaderBalancer::IsRoundDue(MonoTime now) const {
   if (balanced_ || now < next_round_) return false;
-  return now >= settled_ || (now >= overdue_ && !catalogue_.MovingGroups().empty());
+  return now >= (catalogue_.MovingGroups().empty() ? settled_ : overdue_);
 }
 
 void LeaderBalancer::Review(bool across_topics) {
@@ -302,6 +390,7 @@ void LeaderBalancer::Review(bool across_topics) {
     if (view_.IsLive(broker.node)) live.insert(broker.node);
   if (std::exchange(live_, live) != live) {
     round_.clear();
+    even_.clear();
     overdue_ = now + kLongestSettleWhileMoving;
   }
   if (const uint64_t changes = view_.changes(); changes != seen_) {
@@ -322,7 +411,9 @@ void LeaderBalancer::Review(bool across_topics) {
   }
   const auto partitions = static_cast<Nanos>(catalogue_.partition_count());
   next_round_ = now + std::max(kBetweenRounds, partitions * kBetweenRoundsPerPartition);
-  overdue_ = now + std::max(kLongestSettleWhileMoving, partitions * kSettleWhileMovingPerPartition);
+  if (!round_.empty())
+    overdue_ =
+        now + std::max(kLongestSettleWhileMoving, partitions * kSettleWhileMovingPerPartition);
   for (size_t left = std::max(kMovesAtOnce, live_.size() / kBrokersPerMoveAtOnce);
        left > 0 && !round_.empty(); --left) {
     const LeaderMove move = round_.front();

@@ -5,6 +5,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <memory>
 #include <set>
 #include <vector>
 
@@ -31,7 +32,7 @@ struct LeaderMove {
 // The fewest moves after which the live brokers of one topic lead as many of its partitions each,
 // give or take one, as far as the replicas allow. So each is a step towards that, and never taken
 // back, also when others fail or come later. Equal inputs give equal moves.
-std::vector<LeaderMove> BalanceTopic(std::vector<LedPartition> partitions,
+std::vector<LeaderMove> BalanceTopic(const std::vector<LedPartition>& partitions,
                                      const std::set<NodeId>& live);
 
 // Changes the leaders in `topics` so that the live brokers lead more equal numbers of partitions in
@@ -55,8 +56,14 @@ class LeaderBalancer {
   void Review(bool across_topics = false);
 
  private:
+  // A version of a topic, and leaders with which BalanceTopic found nothing to do.
+  struct EvenTopic {
+    std::weak_ptr<const TopicEntry> topic;
+    std::vector<NodeId> leaders;
+  };
+
   [[nodiscard]] bool IsRoundDue(MonoTime now) const;
-  [[nodiscard]] std::deque<LeaderMove> FindMoves() const;
+  std::deque<LeaderMove> FindMoves();
 
   const Catalogue& catalogue_;
   const ClusterView& view_;
@@ -71,7 +78,8 @@ class LeaderBalancer {
   MonoTime reviewed_;
   bool across_topics_ = false;
   std::set<NodeId> live_;
-  std::deque<LeaderMove> round_;  // not asked for yet
+  std::map<TopicId, EvenTopic> even_;  // for these live brokers
+  std::deque<LeaderMove> round_;       // not asked for yet
 };
 
 }  // namespace varve::server

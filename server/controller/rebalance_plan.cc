@@ -20,7 +20,7 @@ class RebalancePlanner {
  public:
   RebalancePlanner(const Brokers& brokers, const std::set<NodeId>& dead);
 
-  void AddTopic(const TopicEntry& topic, absl::FunctionRef<bool(GroupId)> has_leader);
+  void AddTopic(const TopicEntry& topic, LeaderLookup leader_of);
   std::vector<PlannedMove> Plan();
 
  private:
@@ -37,6 +37,7 @@ class RebalancePlanner {
   struct Replica {
     uint32_t host = 0;
     uint32_t part = 0;
+    bool leads = false;
     Mobility mobility = Mobility::kFixed;
   };
   // The positions from `begin` up to, but not including, `end`.
@@ -68,6 +69,7 @@ class RebalancePlanner {
   [[nodiscard]] int64_t Load(uint32_t host, Scope scope) const;
   [[nodiscard]] bool IsUneven(Scope scope) const;
   [[nodiscard]] std::vector<std::vector<uint32_t>> MovableByHost(Range replicas, Scope scope) const;
+  [[nodiscard]] bool IsCheapToMove(uint32_t replica) const;
   bool TryMove(uint32_t replica, uint32_t from, uint32_t to, Scope scope);
   void EvenOut(Range replicas, Scope scope);
   int32_t& TopicCount(uint32_t topic, uint32_t host) {
@@ -105,20 +107,21 @@ uint32_t RebalancePlanner::HostOf(NodeId node) {
   return at->second;
 }
 
-void RebalancePlanner::AddTopic(const TopicEntry& topic,
-                                absl::FunctionRef<bool(GroupId)> has_leader) {
+void RebalancePlanner::AddTopic(const TopicEntry& topic, LeaderLookup leader_of) {
   const auto end = [this] { return static_cast<uint32_t>(replicas_.size()); };
   const uint32_t first = end();
   const bool internal = IsInternalTopic(topic.name);
   for (const PartitionPlacement& placement : topic.partitions) {
     const uint32_t begin = end();
+    const std::optional<NodeId> leader = leader_of(placement.group);
     for (const PlacedReplica& placed : placement.replicas) {
       const uint32_t host = HostOf(placed.replica.node);
-      replicas_.push_back({host, static_cast<uint32_t>(parts_.size())});
+      replicas_.push_back(
+          {host, static_cast<uint32_t>(parts_.size()), leader == placed.replica.node});
       if (!internal) ++hosts_[host].total;
     }
     parts_.push_back({&placement, static_cast<uint32_t>(topics_.size()), {begin, end()}});
-    SetMobility(parts_.back(), !IsPinned(placement, brokers_) && has_leader(placement.group));
+    SetMobility(parts_.back(), leader && !IsPinned(placement, brokers_));
   }
   topics_.push_back({{first, end()}, internal});
 }
@@ -244,6 +247,14 @@ std::vector<std::vector<uint32_t>> RebalancePlanner::MovableByHost(Range replica
   return movable;
 }
 
+// Moving a leader's replica costs a hand-over. A partition that moves two replicas has to wait
+// until both receivers are free at the same time.
+bool RebalancePlanner::IsCheapToMove(uint32_t replica) const {
+  const Replica& chosen = replicas_[replica];
+  return chosen.mobility == Mobility::kPlanned ||
+         (!chosen.leads && parts_[chosen.part].reason == MoveReason::kOther);
+}
+
 // Refuses a move that would crowd a rack or make its topic less even.
 bool RebalancePlanner::TryMove(uint32_t replica, uint32_t from, uint32_t to, Scope scope) {
   if (replicas_[replica].host != from) return false;
@@ -260,23 +271,25 @@ bool RebalancePlanner::TryMove(uint32_t replica, uint32_t from, uint32_t to, Sco
 }
 
 // The emptiest broker takes a replica from the fullest one that has a suitable replica. Each pair
-// of brokers tries each replica only once, which bounds the time when racks forbid most moves.
+// of brokers tries each replica once if it is cheap to move and once in any case, which bounds the
+// time when racks forbid most moves.
 void RebalancePlanner::EvenOut(Range replicas, Scope scope) {
   using Rank = std::tuple<int64_t, int64_t, uint32_t>;
   const auto rank = [&](uint32_t host) {
     return Rank(Load(host, scope), hosts_[host].total, host);
   };
   std::vector<std::vector<uint32_t>> movable = MovableByHost(replicas, scope);
-  std::vector<uint32_t> tried(hosts_.size() * hosts_.size());
+  std::vector<uint32_t> tried(2 * hosts_.size() * hosts_.size());
   std::set<Rank> givers;
   for (uint32_t host = 0; host < hosts_.size(); ++host)
     if (hosts_[host].usable) givers.insert(rank(host));
   std::set<Rank> takers = givers;
-  const auto give = [&](uint32_t from, uint32_t to) {
+  const auto give = [&](uint32_t from, uint32_t to, bool only_cheap) {
     const Rank giver = rank(from), taker = rank(to);
-    for (uint32_t& next = tried[from * hosts_.size() + to]; next < movable[from].size();) {
+    uint32_t& next = tried[2 * (from * hosts_.size() + to) + (only_cheap ? 1 : 0)];
+    while (next < movable[from].size()) {
       const uint32_t replica = movable[from][next++];
-      if (!TryMove(replica, from, to, scope)) continue;
+      if ((only_cheap && !IsCheapToMove(replica)) || !TryMove(replica, from, to, scope)) continue;
       movable[to].push_back(replica);
       for (std::set<Rank>* ranks : {&givers, &takers}) {
         if (ranks->erase(giver) > 0) ranks->insert(rank(from));
@@ -290,8 +303,10 @@ void RebalancePlanner::EvenOut(Range replicas, Scope scope) {
     const uint32_t to = std::get<2>(*takers.begin());
     auto from = givers.rbegin();
     bool moved = false;
-    while (!moved && std::get<0>(*from) - Load(to, scope) >= 2)
-      moved = give(std::get<2>(*from++), to);
+    while (!moved && std::get<0>(*from) - Load(to, scope) >= 2) {
+      const uint32_t giver = std::get<2>(*from++);
+      moved = give(giver, to, /*only_cheap=*/true) || give(giver, to, /*only_cheap=*/false);
+    }
     if (!moved) takers.erase(takers.begin());
   }
 }
@@ -339,10 +354,9 @@ std::vector<PlannedMove> RebalancePlanner::Difference() const {
 }  // namespace
 
 std::vector<PlannedMove> PlanRebalance(const std::vector<TopicRef>& topics, const Brokers& brokers,
-                                       const std::set<NodeId>& dead,
-                                       absl::FunctionRef<bool(GroupId)> has_leader) {
+                                       const std::set<NodeId>& dead, LeaderLookup leader_of) {
   RebalancePlanner planner(brokers, dead);
-  for (const TopicRef& topic : topics) planner.AddTopic(*topic, has_leader);
+  for (const TopicRef& topic : topics) planner.AddTopic(*topic, leader_of);
   return planner.Plan();
 }
 

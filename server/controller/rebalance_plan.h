@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_CONTROLLER_REBALANCE_PLAN_H_
 #define VARVE_SERVER_CONTROLLER_REBALANCE_PLAN_H_
 
+#include <optional>
 #include <set>
 #include <vector>
 
@@ -19,6 +20,9 @@ struct PlannedMove {
   MoveReason reason = MoveReason::kBalance;
 };
 
+// The live leader of a partition, if it has one.
+using LeaderLookup = absl::FunctionRef<std::optional<NodeId>(GroupId)>;
+
 // Returns at most one move for each partition, the most urgent first. In order of priority, the
 // plan
 //
@@ -29,12 +33,12 @@ struct PlannedMove {
 //
 // No step undoes an earlier one, so repeated planning ends with an empty plan. Steps 3 and 4 wait
 // while a broker is leaving. Pinned partitions and those without a leader never move, and those
-// that are moving or have a replica on a silent broker take part only in step 1.
+// that are moving or have a replica on a silent broker take part only in step 1. Where they have
+// the choice, steps 3 and 4 move followers, and one replica of a partition.
 //
 // Equal inputs give equal plans. The time is at most proportional to replicas times brokers.
 std::vector<PlannedMove> PlanRebalance(const std::vector<TopicRef>& topics, const Brokers& brokers,
-                                       const std::set<NodeId>& dead,
-                                       absl::FunctionRef<bool(GroupId)> has_leader);
+                                       const std::set<NodeId>& dead, LeaderLookup leader_of);
 
 }  // namespace varve::server
 

@@ -1,6 +1,7 @@
 #include "server/controller/rebalancer.h"
 
 #include <algorithm>
+#include <optional>
 #include <tuple>
 
 #include "server/api/broker_metrics.h"
@@ -106,15 +107,18 @@ void Rebalancer::Replan(const Brokers& brokers) {
   next_plan_ = clock_.Now() + std::max(kLeastBetweenPlans,
                                        static_cast<Nanos>(partitions_) * kBetweenPlansPerPartition);
   lacked_leaders_ = false;
-  const auto has_leader = [this](GroupId group) {
-    const bool led = HasLeader(group);
-    lacked_leaders_ = lacked_leaders_ || !led;
-    return led;
+  const auto leader_of = [&](GroupId group) -> std::optional<NodeId> {
+    const auto leader = view_.LeaderOf(group);
+    if (leader && brokers.live.contains(leader->node)) return leader->node;
+    lacked_leaders_ = true;
+    return std::nullopt;
   };
   for (PlannedMove& move :
-       PlanRebalance(catalogue_.List("", SIZE_MAX), brokers, dead_, has_leader)) {
-    const NodeId receiver = AddedNodes(move.from, move.to).front();
-    waiting_[receiver].push_back(std::move(move));
+       PlanRebalance(catalogue_.List("", SIZE_MAX), brokers, dead_, leader_of)) {
+    // Lower node ids get free slots first. In the queue of a higher one, a move with two receivers
+    // would block that queue until the lower one had received everything else.
+    const std::vector<NodeId> added = AddedNodes(move.from, move.to);
+    waiting_[*std::min_element(added.begin(), added.end())].push_back(std::move(move));
     ++planned_;
   }
 }

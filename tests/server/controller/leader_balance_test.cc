@@ -34,7 +34,7 @@ class LeaderBalancerTest : public testing::Test {
     }
     for (const GroupId group : {kOne, kTwo}) view.NoteLeader(group, kOld, Term{1});
   }
-  // `leaving`: a third replica of the second partition has not gone yet.
+  // `leaving`: a third replica of each partition has not gone yet.
   void PutTopic(bool leaving, Index revision) {
     auto topic = std::make_shared<TopicEntry>();
     topic->name = "orders";
@@ -43,9 +43,8 @@ class LeaderBalancerTest : public testing::Test {
       placement.group = group;
       for (const NodeId node : {kOld, kNew})
         placement.replicas.push_back({{node, ReplicaEpoch{1}}, ReplicaEpoch{1}});
+      if (leaving) placement.leaving.push_back({{NodeId{3}, ReplicaEpoch{1}}, ReplicaEpoch{1}});
     }
-    if (leaving)
-      topic->partitions.back().leaving.push_back({{NodeId{3}, ReplicaEpoch{1}}, ReplicaEpoch{1}});
     catalogue.BeginChange();
     catalogue.Put(topic);
     catalogue.EndChange(revision);
@@ -115,7 +114,7 @@ TEST_F(LeaderBalancerTest, ARoundDoesNotGoOnAfterABreak) {
 // The end of a move changes no leader.
 TEST_F(LeaderBalancerTest, LooksAgainWhenReplicasHaveMoved) {
   PutTopic(true, Index{5});
-  EXPECT_EQ(MovesWithin(10 * kSecond), 0u) << "one partition cannot be led more evenly";
+  EXPECT_EQ(MovesWithin(10 * kSecond), 0u) << "a moving partition keeps its leader";
   PutTopic(false, Index{6});
   EXPECT_EQ(MovesWithin(10 * kSecond), 1u);
 }
@@ -134,7 +133,7 @@ TEST_F(LeaderBalancerTest, WaitsForQuietOnlyBrieflyWhileReplicasMove) {
   auto topic = std::make_shared<TopicEntry>(*catalogue.Find("large"));
   topic->partitions[0].leaving.push_back({{NodeId{3}, ReplicaEpoch{1}}, ReplicaEpoch{1}});
   catalogue.Put(topic);
-  EXPECT_EQ(moves_amid_changes(11), 9u);
+  EXPECT_EQ(moves_amid_changes(11), 10u) << "the moving partition counts for its leader";
 }
 
 // The controller's own replica missed a leader for a while, which went on leading.
@@ -144,6 +143,16 @@ TEST_F(LeaderBalancerTest, LooksAgainWhenALeaderIsNoLongerInDoubt) {
   EXPECT_EQ(MovesWithin(10 * kSecond), 0u);
   view.NoteLeader(kTwo, kOld, Term{1});
   EXPECT_EQ(MovesWithin(10 * kSecond), 1u);
+}
+
+TEST_F(LeaderBalancerTest, LooksAgainAtAnEvenTopicWhenALeaderOrABrokerChanges) {
+  PutTopic(false, Index{5});
+  view.SetLive(kNew, false);
+  EXPECT_EQ(MovesWithin(10 * kSecond), 0u);
+  view.SetLive(kNew, true);
+  ASSERT_EQ(MovesWithin(10 * kSecond), 1u);
+  view.NoteLeader(moves[0].group, kOld, Term{3});
+  EXPECT_GE(MovesWithin(10 * kSecond), 1u);
 }
 
 // Broker 1 may relieve itself with either of its partitions; with the first one, broker 2 would

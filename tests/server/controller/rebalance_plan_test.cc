@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -53,7 +54,14 @@ class RebalancePlanTest : public testing::Test {
   }
   std::vector<PlannedMove> Plan() {
     return PlanRebalance({topics.begin(), topics.end()}, brokers, dead,
-                         [this](GroupId group) { return !leaderless.contains(group); });
+                         [this](GroupId group) -> std::optional<NodeId> {
+                           if (leaderless.contains(group)) return std::nullopt;
+                           for (const auto& topic : topics)
+                             for (const PartitionPlacement& placement : topic->partitions)
+                               if (placement.group == group)
+                                 return placement.replicas.front().replica.node;
+                           return std::nullopt;
+                         });
   }
   // Returns the number of replicas that are copied.
   size_t Apply(const std::vector<PlannedMove>& moves) {
@@ -97,7 +105,7 @@ class RebalancePlanTest : public testing::Test {
 
   Brokers brokers = {.feature_level = kPlacementFeatureLevel};
   std::set<NodeId> dead;
-  std::set<GroupId> leaderless;
+  std::set<GroupId> leaderless;  // other partitions are led by their first replica
   std::vector<std::shared_ptr<TopicEntry>> topics;
   uint64_t last_group = 0;
 };
@@ -110,6 +118,18 @@ TEST_F(RebalancePlanTest, ANewBrokerGetsItsShareOfEachTopicWithTheFewestMoves) {
   EXPECT_THAT(Counts(&first), testing::Each(6));
   EXPECT_THAT(Counts(&second), testing::Each(3));
   EXPECT_THAT(Plan(), testing::IsEmpty());
+}
+
+TEST_F(RebalancePlanTest, NewBrokersGetFollowersOfDifferentPartitions) {
+  AddBrokers(std::vector<std::string>(12));
+  std::vector<std::vector<uint32_t>> assignment(60);
+  for (uint32_t i = 0; i < 60; ++i)
+    assignment[i] = {i % 10 + 1, (i + 1) % 10 + 1, (i + 2) % 10 + 1};
+  AddTopic(assignment);
+  const std::vector<PlannedMove> moves = Plan();
+  for (const PlannedMove& move : moves) EXPECT_EQ(move.to.front(), move.from.front());
+  EXPECT_EQ(moves.size(), 30u);
+  EXPECT_EQ(Apply(moves), 30u);
 }
 
 TEST_F(RebalancePlanTest, PinnedLeaderlessAndMovingPartitionsStay) {

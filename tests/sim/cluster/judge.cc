@@ -95,7 +95,7 @@ std::string Judge::Unbalanced() {
       for (const server::PlacedReplica& placed : placement.replicas)
         led.back().nodes.push_back(placed.replica.node);
     }
-    if (!server::BalanceTopic(std::move(led), live).empty())
+    if (!server::BalanceTopic(led, live).empty())
       return StrCat("the leaders of topic ", topic->name, " are spread unevenly");
   }
   return world_.options.node.rebalance.automatic ? PendingRebalance(broker) : "";

@@ -28,7 +28,9 @@ std::string PendingRebalance(const server::Broker& broker) {
                               placement.nodes(), placement.pinned == true});
     }
   }
-  const auto moves = server::PlanRebalance(topics, brokers, {}, [](GroupId) { return true; });
+  const auto moves = server::PlanRebalance(topics, brokers, {}, [&](GroupId group) {
+    return std::optional(view.LeaderOf(group)->node);
+  });
   if (!moves.empty()) return StrCat("group ", moves.front().group, " is still to move");
   server::BalanceAcrossTopics(&led, brokers.live);
   for (const std::vector<server::LedPartition>& topic : led)

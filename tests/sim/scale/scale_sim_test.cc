@@ -28,6 +28,7 @@ TEST(ScaleSim, AClusterGrowsAndLosesARackWithFewMoves) {
   const ScenarioResult grown = simulation.AddBrokers(5);
   ExpectEvenWithFewMoves(grown);
   EXPECT_EQ(grown.least_replica_moves, 600u);
+  EXPECT_LE(grown.leader_moves, 2 * grown.least_leader_moves);
   EXPECT_LT(grown.first_move_seconds, 5);
   EXPECT_LT(grown.first_leader_seconds, 15) << "leaders do not wait for the last replica";
 
@@ -35,6 +36,16 @@ TEST(ScaleSim, AClusterGrowsAndLosesARackWithFewMoves) {
   ExpectEvenWithFewMoves(shrunk);
   EXPECT_EQ(shrunk.least_replica_moves, 600u);
   EXPECT_GE(shrunk.first_move_seconds, 60);
+}
+
+// Some partitions move two replicas, and such a move needs a free slot on both receivers.
+TEST(ScaleSim, NewBrokersReceiveTheirReplicasSideBySide) {
+  ScaleSimulation simulation({.brokers = 6, .racks = 0, .partitions = 400, .topic_size = 10});
+  simulation.Create();
+  const ScenarioResult grown = simulation.AddBrokers(6);
+  ExpectEvenWithFewMoves(grown);
+  // Each receives 100 replicas, four at a time, and a move takes 2.5 s with its reports.
+  EXPECT_LT(grown.simulated_seconds, 2 * 25 * 2.5);
 }
 
 TEST(ScaleSim, TopicsOfOnePartitionSpreadTheirLeadersToo) {
