@@ -3,4 +3,7 @@ varve_library(varve_scale_sim FOLDERS . DEPS varve_server varve_common_sim varve
 add_executable(varve-scale-sim main.cc)
 target_compile_options(varve-scale-sim PRIVATE ${VARVE_COLD_OPTIONS})
 target_link_libraries(varve-scale-sim PRIVATE varve_scale_sim)
+if(NOT VARVE_SANITIZE)
+  target_link_libraries(varve-scale-sim PRIVATE PkgConfig::JEMALLOC)  # the allocator of varved
+endif()
 varve_test(scale_sim_test SOURCES scale_sim_test.cc DEPS varve_scale_sim LABELS sim)

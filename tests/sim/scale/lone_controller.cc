@@ -1,6 +1,5 @@
 #include "tests/sim/scale/lone_controller.h"
 
-#include <malloc.h>
 #include <time.h>
 
 #include <algorithm>
@@ -9,6 +8,10 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+
+// Null in a program without jemalloc.
+extern "C" [[gnu::weak]] int mallctl(const char* name, void* value, size_t* size, void* next,
+                                     size_t next_size);
 
 namespace varve::scalesim {
 namespace {
@@ -19,9 +22,14 @@ double ThreadSeconds() {
   return static_cast<double>(now.tv_sec) + static_cast<double>(now.tv_nsec) / 1e9;
 }
 
+uint64_t AllocatorCounter(const char* name) {
+  uint64_t value = 0;
+  size_t size = sizeof value;
+  return mallctl != nullptr && mallctl(name, &value, &size, nullptr, 0) == 0 ? value : 0;
+}
+
 size_t HeapBytes() {
-  const struct mallinfo2 heap = mallinfo2();
-  return heap.uordblks + heap.hblkhd;
+  return AllocatorCounter("thread.allocated") - AllocatorCounter("thread.deallocated");
 }
 
 }  // namespace
@@ -31,28 +39,38 @@ LoneController::LoneController(const server::BrokerInfo& self, server::Rebalance
     : store_(storage::OpenMemoryStateStore(storage::NewMemoryStateDisk())) {
   shard_ = NewExecutor("shard");
   OpenMetadataLog(self.node);
-  server::ControllerOptions options;
-  options.self = {self.node, ReplicaEpoch(1)};
-  options.cluster = directory_->identity().cluster;
-  options.directory = directory_->identity().directory;
-  options.addresses = self;
-  options.transfer = std::move(transfer);
-  options.rebalance = settings;
-  options.metrics = &metrics_;
+  options_.self = {self.node, ReplicaEpoch(1)};
+  options_.cluster = directory_->identity().cluster;
+  options_.directory = directory_->identity().directory;
+  options_.addresses = self;
+  options_.transfer = std::move(transfer);
+  options_.rebalance = settings;
+  options_.metrics = &metrics_;
   // The in-memory state store copies all its data at each flush, which a broker's store does not.
-  options.flush_interval = 30 * 24 * 3600 * kSecond;
+  options_.flush_interval = 30 * 24 * 3600 * kSecond;
   view_->SetLive(self.node, true);
-  Executor* flusher = NewExecutor("background");
+  flusher_ = NewExecutor("background");
+  const absl::Status started = Start();
+  VARVE_CHECK(started.ok(), "the controller does not start: ", MessageOf(started));
+}
+
+absl::Status LoneController::Start() {
   std::optional<absl::Status> ready;
   metadata_host_->With(kMetadataGroup, [&](server::Partition* metadata) {
-    controller_ = std::make_unique<server::Controller>(options, *replica_host_, *metadata, *store_,
+    if (controller_) controller_->Stop();
+    controller_.reset();
+    controller_ = std::make_unique<server::Controller>(options_, *replica_host_, *metadata, *store_,
                                                        *catalogue_, *view_, security_, *random_,
-                                                       scheduler_.clock(), *flusher);
+                                                       scheduler_.clock(), *flusher_);
     controller_->Start([&](absl::Status status) { ready = std::move(status); });
   });
   scheduler_.RunUntil([&] { return ready.has_value(); }, 60 * kSecond);
-  VARVE_CHECK(ready && ready->ok(), "the controller does not start");
+  VARVE_CHECK(ready.has_value(), "the controller does not answer");
+  return *ready;
 }
+
+// The start reports that the stopped host refuses this broker's replicas.
+void LoneController::Replace() { Start().IgnoreError(); }
 
 LoneController::~LoneController() {
   Destroy();

@@ -26,6 +26,9 @@ class LoneController {
   void Post(std::function<void(server::Controller&)> use);
   // Advances the simulated time, and adds the processor time that this takes to the two below.
   void RunFor(Nanos span);
+  // Stops the controller and starts another, which knows only the metadata. Loading that is not
+  // timed, because a broker that takes over has it already.
+  void Replace();
   // Destroys the controller, and returns the heap bytes that it and its view of the cluster held.
   size_t Destroy();
 
@@ -40,12 +43,15 @@ class LoneController {
  private:
   Executor* NewExecutor(const char* name);
   void OpenMetadataLog(NodeId self);
+  absl::Status Start();
 
   SimScheduler scheduler_{1};
   std::unique_ptr<Random> random_ = SeededRandom(1);
   SimFileSystem disk_{&scheduler_, {}};
   std::vector<std::unique_ptr<Executor>> executors_;
   Executor* shard_ = nullptr;
+  Executor* flusher_ = nullptr;
+  server::ControllerOptions options_;
   std::unique_ptr<server::Catalogue> catalogue_ = std::make_unique<server::Catalogue>();
   std::unique_ptr<server::ClusterView> view_ = std::make_unique<server::ClusterView>();
   server::SecurityStore security_;

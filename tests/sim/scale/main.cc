@@ -18,7 +18,7 @@ constexpr char kUsage[] =
     "  --racks N       0, or from 3 to the number of brokers; default 5\n"
     "  --partitions N  from 1 to 100000, the default\n"
     "  --topic-size N  partitions of each topic, at most 10000; default 0: a mixture\n"
-    "  --restart N     brokers in the rolling restart, which takes longest; default all\n";
+    "  --restart N     brokers in the rolling restart; default all\n";
 
 void Print(const char* name, const ScenarioResult& result) {
   const auto real = [](uint64_t count) { return static_cast<double>(count); };

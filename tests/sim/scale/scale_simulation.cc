@@ -212,11 +212,12 @@ ScenarioResult ScaleSimulation::Create() {
 
 ScenarioResult ScaleSimulation::Restart(uint32_t count) {
   Begin();
-  for (uint32_t number = 2; number <= brokers_ && number - 2 < count; ++number) {
+  for (uint32_t number = 1; number <= std::min(brokers_, count); ++number) {
     const NodeId node(number);
     if (!controller_.view().IsLive(node)) continue;
     result_.least_leader_moves += options_.partitions / brokers_;
     Kill({node});
+    if (number == 1) controller_.Replace();
     RunFor(10 * kSecond);
     controller_.view().SetLive(node, true, controller_.Now());
     Settle(kQuiet);

@@ -39,8 +39,7 @@ struct ScenarioResult {
 };
 
 // Every partition has three replicas. A modelled broker copies a replica in kCopyTime, elects
-// leaders at once, and obeys every transfer. Node 1 is the controller and never fails. Run Create
-// first, then the others in any order.
+// leaders at once, and obeys every transfer. Run Create first, then the others in any order.
 class ScaleSimulation {
  public:
   static constexpr Nanos kCopyTime = 2 * kSecond;
@@ -48,8 +47,8 @@ class ScaleSimulation {
   explicit ScaleSimulation(const ScaleOptions& options);
 
   ScenarioResult Create();
-  // Stops at most `count` brokers, one at a time and never the controller, for ten seconds each.
-  // Waits for the leaders to settle in between.
+  // Stops at most `count` brokers, one at a time, for ten seconds each. Waits for the leaders to
+  // settle in between. The first is the controller's broker, so a new controller takes over.
   ScenarioResult Restart(uint32_t count);
   ScenarioResult AddBrokers(uint32_t count);
   // The brokers of rack 0 die for good.
