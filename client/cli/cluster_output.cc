@@ -14,8 +14,12 @@ std::string NodeText(uint32_t node) { return node == 0 ? "-" : std::to_string(no
 
 std::string SyncText(const ReplicaStatus& replica) {
   if (replica.membership == "missing") return "missing";
+  // Only voters count as in sync, and a broker beyond the metadata's voters stays a learner.
+  const bool caught_up =
+      replica.membership == "learner" && replica.live && replica.lag_entries == 0;
   std::string text = replica.state == "leader" ? "leader"
                      : replica.in_sync         ? "in sync"
+                     : caught_up               ? "caught up"
                      : replica.live            ? "behind"
                                                : "unresponsive";
   if (replica.membership != "voter") text += " " + replica.membership;

@@ -71,6 +71,7 @@ def test_replicas_spread_to_a_new_broker_and_leave_a_dead_one_under_load():
         write_until("replicas", [6, 6, 6, 6])
         assert metric(cluster, "varve_rebalance_moves_total") == 6
         write_until("leaders", [2, 2, 2, 2])
+        wait_for(lambda: "caught up learner" in cluster.varve("cluster", "describe"), "the fourth copy of the metadata")
 
         controller = json.loads(cluster.varve("cluster", "describe", "-o", "json"))["controller_node"]
         victim = 2 if controller != 2 else 3
