@@ -58,14 +58,22 @@ const std::map<ReplicaId, Progress>& Core::followers() const {
 }
 
 bool Core::quiet() const {
-  if (halted_ || !outstanding_.empty() || commit_index() != log_.last_index()) return false;
+  if (!settled() || !outstanding_.empty() || commit_index() != log_.last_index()) return false;
+  if (!leadership_) return true;
+  return std::all_of(
+      leadership_->followers.begin(), leadership_->followers.end(),
+      [this](const auto& follower) { return follower.second.known_commit == commit_index(); });
+}
+
+bool Core::settled() const {
+  if (halted_) return false;
   if (!pending_.empty()) return false;  // of an earlier leadership: time answers them
   if (role_ == Role::kFollower) return !leader_.empty();
+  if (!outstanding_.empty() || commit_index() != log_.last_index()) return false;
   if (!leadership_ || leadership_->transfer_to) return false;
   if (!leadership_->reads.empty() || !leadership_->early_reads.empty()) return false;
   for (const auto& [id, follower] : leadership_->followers) {
-    if (follower.doubted || follower.outstanding()) return false;
-    if (follower.known_commit != commit_index() || follower.sent_floor != floor_) return false;
+    if (follower.doubted || follower.owes_answer() || follower.sent_floor != floor_) return false;
   }
   return true;
 }

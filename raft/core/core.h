@@ -119,6 +119,10 @@ class Core {
   // follower has a leader and nothing to learn. While the owner would give PeerAlive with each
   // tick, it may leave out both.
   [[nodiscard]] bool quiet() const;
+  // Like quiet, except that the followers may not have been sent the newest commit index, and that
+  // a follower may have entries which it does not know to be durable or committed. While the owner
+  // would give PeerAlive with each tick, a tick can do no more than send that index.
+  [[nodiscard]] bool settled() const;
   // Whether a Tick would change anything; else the owner needs no timer.
   [[nodiscard]] bool needs_tick() const;
   // Hash of all state, of the generator of timeouts what it drew; equal cores have equal

@@ -16,6 +16,8 @@ constexpr Nanos kTickLength = 50 * kMillisecond;
 // So long the packets of a process that is gone may take to arrive; if it lives after all, its
 // groups hear it again then.
 constexpr Nanos kDeafAfterLoss = 200 * kMillisecond;
+// The longest time for which a leader with steady traffic keeps a commit from its followers.
+constexpr Nanos kCommitDeferral = kSecond;
 
 // So many groups of a node tick together: one wake-up and one packet to each peer serve them all.
 // The next ones have the next phase, so that thousands do not hold up their shard at one stroke.
@@ -75,9 +77,10 @@ void Group::Start() {
 // Only while the core waits for time: an idle leader without followers, and a group that is vouched
 // for, cost no timer.
 void Group::ArmTickTimer() {
-  if (!started_ || stopped_ || asleep_ || tick_timer_ != TimerId{} || !core_.needs_tick()) return;
+  if (!started_ || stopped_ || asleep() || tick_timer_ != TimerId{} || !core_.needs_tick()) return;
   const MonoTime now = clock_.Now();
-  const MonoTime when = ticked_ ? NextTick(now, core_.self().node, group_) : now;
+  const MonoTime from = pace_ == Pace::kDeferred ? now + kCommitDeferral : now;
+  const MonoTime when = ticked_ ? NextTick(from, core_.self().node, group_) : now;
   tick_timer_ = shard_.RunAt(when, [self = std::weak_ptr<Group*>(self_)] {
     if (const auto group = self.lock()) (*group)->OnTick();
   });
@@ -97,6 +100,7 @@ ProposalId Group::Propose(FrameBuffer payload, EntryKind kind, uint32_t records,
                           std::optional<Term> expected_term) {
   ++last_proposal_;
   if (stopped_) return last_proposal_;
+  traffic_.NoteProposal(clock_.Now());
   inputs_.emplace_back(raft::Propose{last_proposal_, kind, std::move(payload), records,
                                      expected_term, clock_.Wall()});
   PostFlush();
@@ -268,21 +272,28 @@ bool Group::IsConfirmed(NodeId node) const {
   return std::find(confirmed_.begin(), confirmed_.end(), node) != confirmed_.end();
 }
 
-// Whether all that a tick would bring is the word that the others live.
-bool Group::MaySleep() const {
-  if (!core_.quiet()) return false;
-  if (core_.role() == Role::kFollower)
-    return LeaderIsVouchedFor() && core_.ticks_without_leader() <= 1;
+// A group sleeps when all that a tick would bring is the word that the others live.
+Group::Pace Group::NeededPace() const {
+  if (!core_.settled()) return Pace::kTicking;
+  if (core_.role() == Role::kFollower) {
+    const bool hears_leader = LeaderIsVouchedFor() && core_.ticks_without_leader() <= 1;
+    return hears_leader ? Pace::kAsleep : Pace::kTicking;
+  }
   const auto& followers = core_.followers();
-  return !followers.empty() &&
-         std::all_of(followers.begin(), followers.end(),
-                     [this](const auto& follower) { return IsConfirmed(follower.first.node); });
+  const bool all_confirmed =
+      !followers.empty() && std::all_of(followers.begin(), followers.end(), [this](const auto& f) {
+        return IsConfirmed(f.first.node);
+      });
+  if (!all_confirmed) return Pace::kTicking;
+  if (core_.quiet()) return Pace::kAsleep;
+  return traffic_.steady() ? Pace::kDeferred : Pace::kTicking;
 }
 
 void Group::SleepOrWake() {
-  asleep_ = MaySleep() || (asleep_ && Planted(ShellDefect::kNeverWakes));
-  if (!asleep_) return ArmTickTimer();
-  if (tick_timer_ != TimerId{}) shard_.Cancel(std::exchange(tick_timer_, TimerId{}));
+  const Pace pace = asleep() && Planted(ShellDefect::kNeverWakes) ? Pace::kAsleep : NeededPace();
+  if (std::exchange(pace_, pace) != pace && tick_timer_ != TimerId{})
+    shard_.Cancel(std::exchange(tick_timer_, TimerId{}));
+  ArmTickTimer();
 }
 
 ReplicaId Group::ReplicaOn(NodeId node) const {

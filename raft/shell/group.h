@@ -15,6 +15,7 @@
 #include "raft/log_store.h"
 #include "raft/shell/group_peers.h"
 #include "raft/shell/group_watch.h"
+#include "raft/shell/steady_traffic.h"
 
 namespace varve::raft {
 
@@ -85,9 +86,17 @@ class Group {
 
   [[nodiscard]] const Core& core() const { return core_; }
   // Whether it runs without a timer, because nothing happens.
-  [[nodiscard]] bool asleep() const { return asleep_; }
+  [[nodiscard]] bool asleep() const { return pace_ == Pace::kAsleep; }
 
  private:
+  enum class Pace : uint8_t {
+    kTicking,
+    // The leader's next tick comes late, because the next entry will probably carry the commit
+    // index that the tick would send.
+    kDeferred,
+    kAsleep,
+  };
+
   void PostFlush();
   void Flush();
   void Step(Input input);
@@ -102,7 +111,7 @@ class Group {
   [[nodiscard]] bool IsTold() const;
   [[nodiscard]] bool LeaderIsVouchedFor() const;
   [[nodiscard]] bool IsConfirmed(NodeId node) const;
-  [[nodiscard]] bool MaySleep() const;
+  [[nodiscard]] Pace NeededPace() const;
   void SleepOrWake();
   void OnUnvouched(const PeerNews& news);
   void OnLost(NodeId node);
@@ -126,7 +135,8 @@ class Group {
   bool started_ = false;
   bool stopped_ = false;
   bool ticked_ = false;
-  bool asleep_ = false;
+  Pace pace_ = Pace::kTicking;
+  SteadyTraffic traffic_;
   std::optional<Leadership> told_;  // what the node was told of this leadership
   std::vector<NodeId> confirmed_;   // nodes of followers that live and know that
   // The node whose process was lost last, and until when what it sent before is not listened to.

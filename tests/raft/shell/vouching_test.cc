@@ -52,6 +52,38 @@ TEST_P(VouchingTest, GroupsSendNoHeartbeatsAtAnyLoad) {
     ExpectNoHeartbeatsOfGroups(pause);
 }
 
+TEST_P(VouchingTest, SteadyEntriesCarryTheCommitIndexAndTheLastOneIsSentLater) {
+  const auto propose_steadily = [this](int entries) {
+    for (int entry = 0; entry < entries; ++entry) {
+      Propose(0);
+      RunFor(400 * kMillisecond);
+    }
+  };
+  propose_steadily(5);
+  const uint64_t appends = Delivered(MessageType::kAppend);
+  propose_steadily(10);
+  EXPECT_EQ(Delivered(MessageType::kAppend) - appends, 2u * 10);
+  RunFor(700 * kMillisecond);
+  const Index last = cluster_.node(cluster_.LeaderOf(0).value()).log(0).end().last_index;
+  for (size_t i = 0; i < 3; ++i) EXPECT_EQ(cluster_.node(i).group(0).core().commit_index(), last);
+  EXPECT_TRUE(cluster_.AllAsleep());
+}
+
+TEST_P(VouchingTest, FollowersThatAwaitACommitIndexStillMissTheirLeader) {
+  const size_t cut = cluster_.LeaderOf(0).value();
+  for (int entry = 0; entry < 5; ++entry) {
+    Propose(0);
+    RunFor(400 * kMillisecond);
+  }
+  const Index last = cluster_.node(cut).group(0).core().commit_index();
+  const Core& follower = cluster_.node((cut + 1) % 3).group(0).core();
+  ASSERT_LT(follower.commit_index(), last);
+  cluster_.Isolate(cut);
+  RunFor(3 * kSecond);
+  EXPECT_GT(follower.commit_index(), last);
+  EXPECT_NE(cluster_.node(cut).group(0).core().role(), Role::kLeader);
+}
+
 TEST_P(VouchingTest, NorToTheLivingWhileANodeIsDown) {
   cluster_.Crash(GetParam() % 3);
   ASSERT_TRUE(cluster_.AwaitLeaders().has_value());
