@@ -41,6 +41,11 @@ bool MayWriteEarly(const ReferenceWriter::Target& target) {
          written.point.file == target.end.file && target.end.index <= written.reference_limit;
 }
 
+void ReleaseClaim(ReplicaFiles& replica) {
+  std::lock_guard lock(replica.mutex);
+  replica.claimed_by_reference = false;
+}
+
 }  // namespace
 
 std::optional<ReferenceWriter::Target> ReferenceWriter::TargetOf(const FileWork& work) {
@@ -117,8 +122,10 @@ void ReferenceWriter::Round() {
   const auto others = runs.begin() + static_cast<ptrdiff_t>(chosen);
   Forward({std::make_move_iterator(others), std::make_move_iterator(runs.end())});
   runs.erase(others, runs.end());
+  // All writes come first, so that the device's first cache flush covers them all.
+  for (Run& run : runs) run.written = Write(*run.frames[run.count - 1].target);
   for (Run& run : runs) {
-    if (!WriteAndSync(*run.frames[run.count - 1].target)) continue;
+    if (!run.written || !MakeDurable(*run.frames[run.count - 1].target)) continue;
     for (size_t i = 0; i < run.count; ++i)
       if (run.frames[i].target) ReplaceAppendWithReference(&run.frames[i].frame);
   }
@@ -137,24 +144,34 @@ void ReferenceWriter::Measure(Run* run) {
   }
 }
 
-bool ReferenceWriter::WriteAndSync(const Target& target) {
+bool ReferenceWriter::Write(const Target& target) {
   if (!parts_.writer->health().ok() || parts_.reserve->is_short()) return false;
   uint64_t position = 0;
   const std::vector<Entry> entries = Claim(target, &position);
   if (entries.empty()) return false;
   const DiskWatch::Scope watched(parts_.watch.get());
-  absl::Status status = target.segment->Write(position, entries, /*uncached=*/true);
+  const absl::Status status = target.segment->Write(position, entries, /*uncached=*/true);
+  if (status.ok()) return true;
   // The segment writer knows how to wait for room, and writes the same bytes again.
-  const bool full = ReasonOf(status) == Reason::NO_SPACE;
-  if (status.ok()) status = Sync(target);
-  if (!status.ok() && !full) {
+  if (ReasonOf(status) == Reason::NO_SPACE) {
+    ReleaseClaim(*target.replica);
+  } else {
+    parts_.writer->Fail(status);
+  }
+  return false;
+}
+
+// After a failure the replica stays claimed, so that no pass vouches for its segment.
+bool ReferenceWriter::MakeDurable(const Target& target) {
+  if (!parts_.writer->health().ok()) return false;
+  const DiskWatch::Scope watched(parts_.watch.get());
+  if (const absl::Status status = Sync(target); !status.ok()) {
     parts_.writer->Fail(status);
     return false;
   }
-  if (!full) target.replica->referenced = {target.end, target.truncations};
-  std::lock_guard lock(target.replica->mutex);
-  target.replica->claimed_by_reference = false;
-  return !full;
+  target.replica->referenced = {target.end, target.truncations};
+  ReleaseClaim(*target.replica);
+  return true;
 }
 
 // Earlier appends that are still on their way through the journal are written too, so the file gets

@@ -74,13 +74,16 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
     std::vector<Waiting> frames;
     size_t count = 0;  // the first so many can get references; the last of those has a target
     size_t bytes = 0;  // of their entries
+    bool written = false;
   };
 
   void Enable();
   void Round();
   static void Measure(Run* run);
-  // Whether the segment is durable up to the target now.
-  bool WriteAndSync(const Target& target);
+  // Whether the segment is written up to the target now. If so, the replica is claimed.
+  bool Write(const Target& target);
+  // Follows Write, and releases the claim. Whether the segment is durable up to the target now.
+  bool MakeDurable(const Target& target);
   // The entries from the end of the file to the target, with the replica claimed; or none.
   static std::vector<Entry> Claim(const Target& target, uint64_t* position);
   absl::Status Sync(const Target& target);
