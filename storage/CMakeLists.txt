@@ -11,7 +11,7 @@ varve_library(varve_state_store
 # Journal, segments and the data directory.
 varve_library(varve_storage HOT
   FOLDERS . disk format journal segment log recovery directory
-  DEPS varve_common
+  DEPS varve_common absl::btree
   ALONE format/journal_commit.cc format/journal_frame.cc format/journal_mark.cc)
 
 # Offline inspection and recovery of a data directory.

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/flat_hash_map.h"
 #include "common/base/check.h"
 #include "common/env/executor.h"
 #include "common/env/wake_batch.h"
@@ -57,8 +58,7 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
       const std::lock_guard lock(mutex_);
       if (stopping_) return TimerId{};
       id = ++last_timer_;
-      timers_.emplace(TimerKey{when, id}, std::move(task));
-      timer_times_.emplace(id, when);
+      timers_by_id_.emplace(id, timers_.emplace(TimerKey{when, id}, std::move(task)).first);
       if (when < wakes_at_) wake = std::exchange(asleep_, false);
     }
     if (wake) WakeOrHold();
@@ -68,10 +68,10 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
   bool Cancel(TimerId timer) {
     std::map<TimerKey, Task>::node_type dropped;  // destroyed after the lock is released
     const std::lock_guard lock(mutex_);
-    const auto at = timer_times_.find(timer);
-    if (at == timer_times_.end()) return false;
-    dropped = timers_.extract(TimerKey{at->second, timer});
-    timer_times_.erase(at);
+    const auto at = timers_by_id_.find(timer);
+    if (at == timers_by_id_.end()) return false;
+    dropped = timers_.extract(at->second);
+    timers_by_id_.erase(at);
     return true;
   }
 
@@ -125,7 +125,7 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
     const std::lock_guard lock(mutex_);
     tasks.swap(posted_);
     timers.swap(timers_);
-    timer_times_.clear();
+    timers_by_id_.clear();
   }
 
  private:
@@ -194,7 +194,7 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
         const auto first = timers_.begin();
         if (first->first.first > now || first->first.second > *newest) return;
         task = std::move(first->second);
-        timer_times_.erase(first->first.second);
+        timers_by_id_.erase(first->first.second);
         timers_.erase(first);
       }
       task();
@@ -213,7 +213,7 @@ class TaskLoop : public std::enable_shared_from_this<TaskLoop> {
   std::vector<Task> posted_;
   TimerId last_timer_;
   std::map<TimerKey, Task> timers_;
-  std::map<TimerId, MonoTime> timer_times_;
+  absl::flat_hash_map<TimerId, std::map<TimerKey, Task>::iterator> timers_by_id_;
 };
 
 class Worker final : public Executor {

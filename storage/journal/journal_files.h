@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/container/btree_map.h"
 #include "absl/status/status.h"
 #include "common/env/file_system.h"
 #include "storage/journal.h"
@@ -87,7 +88,7 @@ class JournalFiles {
   [[nodiscard]] uint64_t bytes_written() const { return bytes_written_; }
 
  private:
-  using Pins = std::map<std::pair<GroupId, ReplicaEpoch>, FrameSequence>;
+  using Pins = absl::btree_map<std::pair<GroupId, ReplicaEpoch>, FrameSequence>;
   struct LiveFile {
     JournalFileRef ref;
     std::unique_ptr<File> file;  // null for older ones

@@ -4,9 +4,9 @@
 
 #include <deque>
 #include <list>
-#include <map>
 #include <vector>
 
+#include "absl/container/flat_hash_map.h"
 #include "common/env/clock.h"
 #include "storage/segment/file_work.h"
 
@@ -45,8 +45,8 @@ class TailBuffer {
   void Take(Tails::iterator tail, std::vector<FileWork>* due);
 
   const Limits limits_;
-  Tails tails_;                                                // oldest first
-  std::map<const ReplicaFiles*, Tails::iterator> by_replica_;  // never iterated
+  Tails tails_;                                                           // oldest first
+  absl::flat_hash_map<const ReplicaFiles*, Tails::iterator> by_replica_;  // never iterated
   size_t bytes_ = 0;
   std::deque<MonoTime> arrivals_;  // of the last kBusyWorks works
 };
