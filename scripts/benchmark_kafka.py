@@ -156,9 +156,13 @@ def measure(bench: Bench, system: System) -> Figures:
 
 
 def one_round(bench: Bench, kafka: System, varve: System, cluster: Cluster) -> Figures:
-    figures = measure(bench, kafka) | measure(bench, varve)
+    """Rests after each heavy load: retention then deletes its segments, which stalls the disk for everybody."""
+    figures: Figures = {}
+    for system in (kafka, varve):
+        figures |= measure(bench, system)
+        bench.rest()
     report = produce(bench, cluster, "--topic", "load", seconds=SECONDS)
-    os.sync()
+    bench.rest()
     return figures | {"varve over gRPC: MB/s": report["bytes_per_second"] / 1e6,
                       "varve over gRPC: CPU s/GB": report["broker_cpu_per_gb"],
                       "bare synced stream MB/s": bench.bare_stream()}
@@ -172,6 +176,7 @@ def versus_kafka(bench: Bench) -> Figures:
         create_topic(kafka)
         load(bench, kafka, "transactions", 1, max(WARM_UP_SECONDS // 10, 1))
         load(bench, kafka, "produce", 0, WARM_UP_SECONDS)
+        bench.rest()
         rounds = [one_round(bench, kafka, varve, cluster) for _ in range(ROUNDS)]
         resident = {f"{system.name}: peak resident MiB": system.peak_resident_mib() for system in (kafka, varve)}
     medians = {name: statistics.median(figures[name] for figures in rounds) for name in rounds[0]}

@@ -11,8 +11,6 @@ from benchmark_cluster import RECORD_BYTES
 from benchmark_rows import Row
 
 SECONDS = 5
-# Keeps all partitions busy. By default librdkafka stays with one partition for 10 ms at a time.
-SPREAD = "sticky.partitioning.linger.ms=0"
 TOPIC = "load"
 Figures = dict[str, float]
 
@@ -27,7 +25,7 @@ def throughput(bench: Bench, cluster: Cluster, login: list[str], kafka_login: li
     bootstrap = ",".join(broker.kafka for broker in cluster.brokers.values())
     cpu = cluster.cpu_seconds()
     done = subprocess.run([bench.build / "tests/bench/kafka_load", bootstrap, TOPIC, str(SECONDS), "produce", "0",
-                           SPREAD, *kafka_login], capture_output=True, text=True, timeout=SECONDS + 120, check=False)
+                           *kafka_login], capture_output=True, text=True, timeout=SECONDS + 120, check=False)
     if done.returncode != 0:
         raise BenchmarkError(done.stderr.strip())
     kafka = json.loads(done.stdout)

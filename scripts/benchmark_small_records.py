@@ -21,7 +21,8 @@ def measure(bench: Bench) -> Figures:
         with bench.cluster() as cluster:
             cluster.varve("topic", "create", "t", "-p", str(partitions), "--timeout", "60s")
             load = ("--topic", "t", "--rate", str(RATE), "--linger", "0s", *SPREAD)
-            produce(bench, cluster, *load, seconds=2)  # Opens the segments.
+            produce(bench, cluster, *load, seconds=2)  # Creates the segments.
+            bench.rest()
             cpu, switches, started = cluster.cpu_seconds(), cluster.context_switches(), time.monotonic()
             report = produce(bench, cluster, *load, seconds=SECONDS)
             seconds = time.monotonic() - started

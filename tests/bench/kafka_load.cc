@@ -37,15 +37,30 @@ void Check(rd_kafka_error_t* error) {
   if (error != nullptr) Fail(rd_kafka_error_string(error));
 }
 
+// Gives each partition in turn about one batch, as the Java producer and varve's own do. At
+// saturation, librdkafka's own choice keeps only one or two partitions busy at a time.
+int32_t NextPartitionPerBatch(const rd_kafka_topic_t*, const void*, size_t, int32_t partitions,
+                              void*, void*) {
+  constexpr size_t kRecordsPerBatch = 960;
+  static std::atomic<size_t> records = 0;
+  return static_cast<int32_t>(records++ / kRecordsPerBatch % static_cast<size_t>(partitions));
+}
+
 // A producer whose delivery reports are served by a thread of their own.
 class Load {
  public:
-  Load(const Settings& settings, const std::string& topic) : payloads_(1024 * kRecordBytes, 0) {
+  Load(const Settings& settings, const std::string& topic, bool saturating)
+      : payloads_(1024 * kRecordBytes, 0) {
     std::generate(payloads_.begin(), payloads_.end(), std::mt19937(std::random_device()()));
     rd_kafka_conf_t* conf = rd_kafka_conf_new();
     char error[512];
     for (const auto& [name, value] : settings) {
       if (rd_kafka_conf_set(conf, name.c_str(), value.c_str(), error, sizeof error)) Fail(error);
+    }
+    if (saturating) {
+      rd_kafka_topic_conf_t* topic_conf = rd_kafka_topic_conf_new();
+      rd_kafka_topic_conf_set_partitioner_cb(topic_conf, &NextPartitionPerBatch);
+      rd_kafka_conf_set_default_topic_conf(conf, topic_conf);
     }
     rd_kafka_conf_set_opaque(conf, this);
     rd_kafka_conf_set_dr_msg_cb(conf, &Load::OnDelivery);
@@ -155,7 +170,7 @@ int main(int argc, char** argv) {
     if (equals == std::string::npos) Fail("expected NAME=VALUE, not " + words[at]);
     settings.emplace_back(words[at].substr(0, equals), words[at].substr(equals + 1));
   }
-  Load load(settings, words[1]);
+  Load load(settings, words[1], !transactional && number == 0);
   if (transactional) Check(rd_kafka_init_transactions(load.producer(), kTimeoutMs));
 
   const auto run = transactional ? RunTransactions : Produce;
