@@ -13,6 +13,9 @@ namespace {
 
 // How often a full disk is asked for room.
 constexpr Nanos kSpaceRetry = 100 * kMillisecond;
+// Each replica costs a pass a sync. A timed pass over many is put off until they have waited this
+// long each, but no longer than a tail may wait.
+constexpr Nanos kWaitPerDirtyReplica = 30 * kMillisecond;
 
 // A sync that fails for lack of space has failed like any other: what it covered is unknown.
 absl::Status Synced(const absl::Status& status) {
@@ -265,6 +268,7 @@ void SegmentWriter::MarkDirty(const std::shared_ptr<ReplicaFiles>& replica) {
     if (std::exchange(replica->listed_dirty, true)) return;
   }
   std::lock_guard lock(mutex_);
+  if (dirty_.empty()) dirty_since_ = parts_.clock.Now();
   dirty_.push_back(replica);
   ArmTimer();
 }
@@ -281,9 +285,18 @@ void SegmentWriter::ArmTimer() {
     {
       std::lock_guard lock(self->mutex_);
       self->timer_armed_ = false;
+      if (self->TimedPassMayWait()) return self->ArmTimer();
     }
     self->Pass();
   });
+}
+
+// mutex_ held.
+bool SegmentWriter::TimedPassMayWait() const {
+  const Nanos wait =
+      std::min(static_cast<Nanos>(dirty_.size()) * kWaitPerDirtyReplica, parts_.tails.delay);
+  if (wait < 2 * parts_.sync_interval) return false;
+  return parts_.clock.Now() + parts_.sync_interval <= dirty_since_ + wait;
 }
 
 void SegmentWriter::RequestSync() {

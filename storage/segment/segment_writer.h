@@ -107,6 +107,7 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   static bool ClaimForPass(ReplicaFiles& replica);
   absl::Status SyncReplica(ReplicaFiles& replica);
   void ArmTimer();
+  [[nodiscard]] bool TimedPassMayWait() const;
 
   const Parts parts_;
   // Of the write executor: what is being carried out, or waits.
@@ -122,6 +123,7 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   TailBuffer tails_;
   bool tail_timer_armed_ = false;
   std::vector<std::shared_ptr<ReplicaFiles>> dirty_;
+  MonoTime dirty_since_;  // when `dirty_` was last empty
   bool pass_posted_ = false;
   bool pass_again_ = false;  // asked for while one was posted, which may not cover all
   bool timer_armed_ = false;

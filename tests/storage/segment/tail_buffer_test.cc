@@ -3,6 +3,9 @@
 
 #include <gtest/gtest.h>
 
+#include <deque>
+#include <utility>
+
 #include "tests/support/storage/one_log_test.h"
 
 namespace varve::storage {
@@ -88,6 +91,33 @@ TEST_F(TailTest, AnAppendThatWaitsForTheDirtyBudgetDoesNotWaitForATail) {
   ASSERT_FALSE(
       host.directory->TryReserveDirty(host.options.dirty_budget_bytes, [&] { room = true; }));
   EXPECT_TRUE(host.scheduler.RunUntil([&] { return room; }, 10 * kMillisecond));
+}
+
+TEST_F(TailTest, ATimedSyncOfManyLogsWaitsUpToTheDelayOfATail) {
+  host.options.sync_interval = 100 * kMillisecond;
+  host.options.tail_delay = 600 * kMillisecond;
+  host.options.tail_bytes = 0;
+  ASSERT_TRUE(host.Close().ok());
+  Reopen();
+  std::deque<LogScript> logs;
+  for (uint64_t group = 200; group < 240; ++group) {
+    ASSERT_TRUE(host.Create(GroupId{group}).ok());
+    logs.emplace_back(&host, GroupId{group}).Begin();
+  }
+  host.scheduler.RunFor(5 * kSecond);
+  size_t syncs = 0;
+  host.disk.SetObserver([&syncs](const SimFileOp& op) {
+    if (op.name == "sync" && op.path.ends_with(".log")) ++syncs;
+  });
+  logs.front().Append(1, 10);
+  host.scheduler.RunFor(200 * kMillisecond);
+  EXPECT_EQ(std::exchange(syncs, 0), 1u);
+  for (LogScript& log : logs) log.Append(1, 10);
+  host.scheduler.RunFor(450 * kMillisecond);
+  EXPECT_EQ(syncs, 0u);
+  host.scheduler.RunFor(450 * kMillisecond);
+  EXPECT_EQ(syncs, logs.size());
+  host.disk.SetObserver(nullptr);
 }
 
 // The cache cannot drop anything that is younger than an unwritten entry.
