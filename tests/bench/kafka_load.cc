@@ -165,12 +165,15 @@ int main(int argc, char** argv) {
                        {"queue.buffering.max.kbytes", "32768"},
                        {"linger.ms", linger_ms}};
   if (transactional) settings.emplace_back("transactional.id", "kafka-load");
+  const bool saturating = !transactional && number == 0;
+  // Otherwise librdkafka calls the partitioner only every 10 ms.
+  if (saturating) settings.emplace_back("sticky.partitioning.linger.ms", "0");
   for (size_t at = 5; at < words.size(); ++at) {
     const size_t equals = words[at].find('=');
     if (equals == std::string::npos) Fail("expected NAME=VALUE, not " + words[at]);
     settings.emplace_back(words[at].substr(0, equals), words[at].substr(equals + 1));
   }
-  Load load(settings, words[1], !transactional && number == 0);
+  Load load(settings, words[1], saturating);
   if (transactional) Check(rd_kafka_init_transactions(load.producer(), kTimeoutMs));
 
   const auto run = transactional ? RunTransactions : Produce;
