@@ -23,7 +23,7 @@ class LateUnaryRead {
         &read->operations_, /*can_inline=*/false);
     read->operations_.RecvMessage(&read->message_);
     read->operations_.set_core_cq_tag(&read->tag_);
-    call.call->PerformOps(&read->operations_);
+    read->operations_.FillOps(call.call);
   }
 
  private:
