@@ -163,6 +163,7 @@ def cold(bench):
         rate = reader.read()
         read = broker.disk_read_bytes() - read
         broker.varve("topic", "create", "probe", "-p", "1")
+        bench.rest()
         alone = probe(bench, broker, "probe")
         with reader:
             busy = probe(bench, broker, "probe")
