@@ -56,8 +56,9 @@ void SendAll(PeerNode& from, NodeId to, Lane lane, int count,
 class PeerTransportTest : public ::testing::Test {
  protected:
   void Connect() {
-    one_.transport->SetPeers({{kOne, one_.address()}, {kTwo, two_.address()}});
+    // Node two comes first, so that it does not refuse node one's first attempt as a stranger's.
     two_.transport->SetPeers({{kOne, one_.address()}, {kTwo, two_.address()}});
+    one_.transport->SetPeers({{kOne, one_.address()}, {kTwo, two_.address()}});
     for (const Lane lane : {Lane::kControl, Lane::kBulk}) {
       ASSERT_TRUE(one_.listener.Wait({kTwo, lane}, IsUp));
       ASSERT_TRUE(two_.listener.Wait({kOne, lane}, IsUp));
