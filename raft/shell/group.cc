@@ -16,8 +16,6 @@ constexpr Nanos kTickLength = 50 * kMillisecond;
 // So long the packets of a process that is gone may take to arrive; if it lives after all, its
 // groups hear it again then.
 constexpr Nanos kDeafAfterLoss = 200 * kMillisecond;
-// The longest time for which a leader with steady traffic keeps a commit from its followers.
-constexpr Nanos kCommitDeferral = kSecond;
 
 // So many groups of a node tick together: one wake-up and one packet to each peer serve them all.
 // The next ones have the next phase, so that thousands do not hold up their shard at one stroke.
@@ -79,7 +77,7 @@ void Group::Start() {
 void Group::ArmTickTimer() {
   if (!started_ || stopped_ || asleep() || tick_timer_ != TimerId{} || !core_.needs_tick()) return;
   const MonoTime now = clock_.Now();
-  const MonoTime from = pace_ == Pace::kDeferred ? now + kCommitDeferral : now;
+  const MonoTime from = pace_ == Pace::kDeferred ? std::max(now, traffic_.next_expected_by()) : now;
   const MonoTime when = ticked_ ? NextTick(from, core_.self().node, group_) : now;
   tick_timer_ = shard_.RunAt(when, [self = std::weak_ptr<Group*>(self_)] {
     if (const auto group = self.lock()) (*group)->OnTick();
@@ -100,7 +98,6 @@ ProposalId Group::Propose(FrameBuffer payload, EntryKind kind, uint32_t records,
                           std::optional<Term> expected_term) {
   ++last_proposal_;
   if (stopped_) return last_proposal_;
-  traffic_.NoteProposal(clock_.Now());
   inputs_.emplace_back(raft::Propose{last_proposal_, kind, std::move(payload), records,
                                      expected_term, clock_.Wall()});
   PostFlush();
@@ -156,6 +153,7 @@ void Group::Flush() {
   for (Input& input : std::exchange(inputs_, {})) Step(std::move(input));
   Effects effects = core_.TakeEffects();
   watch_.OnEffects(effects);
+  if (effects.committed && core_.role() == Role::kLeader) traffic_.NoteCommit(clock_.Now());
   if (started_)
     Observe([&](GroupObserver& observer) { observer.OnEffects(group_, core_, effects); });
   Deliver(std::move(effects));
@@ -286,7 +284,7 @@ Group::Pace Group::NeededPace() const {
       });
   if (!all_confirmed) return Pace::kTicking;
   if (core_.quiet()) return Pace::kAsleep;
-  return traffic_.steady() ? Pace::kDeferred : Pace::kTicking;
+  return clock_.Now() < traffic_.next_expected_by() ? Pace::kDeferred : Pace::kTicking;
 }
 
 void Group::SleepOrWake() {

@@ -8,19 +8,22 @@
 
 namespace varve::raft {
 
-// Traffic is steady once proposals have come for kLeastDuration without a gap of kLongestGap. A
-// single proposal or a short burst is not.
+// Traffic is steady once commits have come for kLeastDuration without a gap of kLongestGap. A
+// single commit or a short burst is not.
 class SteadyTraffic {
  public:
   static constexpr Nanos kLeastDuration = kSecond;
   static constexpr Nanos kLongestGap = 2 * kSecond;
+  static constexpr Nanos kPatience = kSecond;
 
-  void NoteProposal(MonoTime now) {
+  void NoteCommit(MonoTime now) {
     if (!first_ || now - last_ >= kLongestGap) first_ = now;
     last_ = now;
   }
-  // As of the last proposal.
-  [[nodiscard]] bool steady() const { return first_ && last_ - *first_ >= kLeastDuration; }
+  // Until when it is worth waiting for the next entry. Only a commit moves this time.
+  [[nodiscard]] MonoTime next_expected_by() const {
+    return first_ && last_ - *first_ >= kLeastDuration ? last_ + kPatience : last_;
+  }
 
  private:
   std::optional<MonoTime> first_;

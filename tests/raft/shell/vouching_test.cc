@@ -69,6 +69,20 @@ TEST_P(VouchingTest, SteadyEntriesCarryTheCommitIndexAndTheLastOneIsSentLater) {
   EXPECT_TRUE(cluster_.AllAsleep());
 }
 
+TEST_P(VouchingTest, ReadBarriersDoNotKeepTheCommitIndexFromFollowers) {
+  for (int entry = 0; entry < 5; ++entry) {
+    Propose(0);
+    RunFor(400 * kMillisecond);
+  }
+  ShellNode& leader = cluster_.node(cluster_.LeaderOf(0).value());
+  for (uint64_t read = 1; read <= 4; ++read) {
+    leader.shard().Post([&leader, read] { leader.group(0).Give(ReadBarrier{ReadId{read}}); });
+    RunFor(300 * kMillisecond);
+  }
+  const Index last = leader.log(0).end().last_index;
+  for (size_t i = 0; i < 3; ++i) EXPECT_EQ(cluster_.node(i).group(0).core().commit_index(), last);
+}
+
 TEST_P(VouchingTest, FollowersThatAwaitACommitIndexStillMissTheirLeader) {
   const size_t cut = cluster_.LeaderOf(0).value();
   for (int entry = 0; entry < 5; ++entry) {
