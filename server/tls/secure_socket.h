@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_TLS_SECURE_SOCKET_H_
 #define VARVE_SERVER_TLS_SECURE_SOCKET_H_
 
+#include <openssl/bio.h>
 #include <openssl/types.h>
 
 #include <memory>
