@@ -97,6 +97,7 @@ TEST_F(TailTest, ATimedSyncOfManyLogsWaitsUpToTheDelayOfATail) {
   host.options.sync_interval = 100 * kMillisecond;
   host.options.tail_delay = 600 * kMillisecond;
   host.options.tail_bytes = 0;
+  host.options.max_unsynced_files = 64;
   ASSERT_TRUE(host.Close().ok());
   Reopen();
   std::deque<LogScript> logs;
