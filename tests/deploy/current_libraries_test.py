@@ -14,8 +14,10 @@ def configured_build(_):
     lines = (SOURCE / "cmake/conda-forge.txt").read_text().splitlines()
     prefix = conda_environment("libraries", *(line for line in lines if line and not line.startswith("#")))
     activated = ("micromamba", "run", "--prefix", prefix)
+    # conda-forge's Abseil lacks Mutex::Dtor, which code that is compiled without NDEBUG calls.
     run(*activated, "cmake", "-S", SOURCE, "-B", DIRECTORY, "-G", "Ninja", f"-DCMAKE_PREFIX_PATH={prefix}",
-        "-DCMAKE_BUILD_TYPE=Dev", "-DVARVE_UNITY=ON", "-DVARVE_PLANTED_DEFECTS=ON", "-DVARVE_BENCH=OFF")
+        "-DCMAKE_BUILD_TYPE=Dev", "-DVARVE_UNITY=ON", "-DVARVE_PLANTED_DEFECTS=ON", "-DVARVE_BENCH=OFF",
+        "-DCMAKE_CXX_FLAGS=-DNDEBUG")
     yield prefix, activated
 
 
