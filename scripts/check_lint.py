@@ -23,7 +23,7 @@ from check_sizes import language
 
 BASELINE = "44a78f8"
 # A commit at which `scripts/check --full lint` finds nothing. Move it forward when the check gets slow.
-LINTED = "076726e2"
+LINTED = "d90f0939"
 # Older versions also search the system's headers, which takes four times as long.
 CLANG_TIDY = "clang-tidy-22"
 RUFF = "ruff==0.14.0"
