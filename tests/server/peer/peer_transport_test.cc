@@ -281,7 +281,7 @@ TEST(PeerKeepalive, AnIdleConnectionStaysAndAFrozenOneEndsOnBothSides) {
   const PeerKeepalive fast{.time = 200 * kMillisecond, .timeout = 1 * kSecond};
   PeerNode one(1, ClusterOf(7), 1, fast);
   PeerNode two(2, ClusterOf(7), 1, fast);
-  Relay relay(two.door->port());
+  FreezingRelay relay(two.door->port());
   two.transport->SetPeers({{kOne, one.address()}});
   one.transport->SetPeers({{kTwo, relay.address()}});
   ASSERT_TRUE(one.listener.Wait({kTwo, Lane::kControl}, IsUp));

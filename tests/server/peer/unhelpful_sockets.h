@@ -69,16 +69,17 @@ class BlackHole {
 // Passes bytes between whoever connects and a port, until it freezes: then it reads and passes
 // nothing more, and all sockets stay open, as when a cable is pulled. (Kernels go on
 // acknowledging.)
-class Relay {
+class FreezingRelay {
  public:
-  explicit Relay(int to) : to_(to), listening_(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {
+  explicit FreezingRelay(int to)
+      : to_(to), listening_(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {
     sockaddr_in address = LoopbackAddress(0);
     EXPECT_EQ(::bind(listening_, reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
     EXPECT_EQ(::listen(listening_, 16), 0);
     port_ = PortOf(listening_);
     thread_ = std::thread([this] { Run(); });
   }
-  ~Relay() {
+  ~FreezingRelay() {
     stop_ = true;
     thread_.join();
     for (const Pair& pair : pairs_) {
@@ -87,8 +88,8 @@ class Relay {
     }
     ::close(listening_);
   }
-  Relay(const Relay&) = delete;
-  Relay& operator=(const Relay&) = delete;
+  FreezingRelay(const FreezingRelay&) = delete;
+  FreezingRelay& operator=(const FreezingRelay&) = delete;
   [[nodiscard]] std::string address() const { return StrCat("127.0.0.1:", port_); }
 
   void Freeze() { frozen_ = true; }
