@@ -108,8 +108,14 @@ void ReplicaRepair::ServeState(const raft::StateRequest& request) {
   replica_.log().LoadState(std::min(request.from, replica_.commit_index()), [this,
                                                                              request](auto loaded) {
     --pieces_being_read_;
+    const bool trimmed = request.from < replica_.log().start().index;
+    if (trimmed) replica_.raft().Give(raft::InstallFailed{request.from_replica});
+    // "There is no state" would make the receiver install a log whose producers it cannot know.
+    if (!loaded.ok() || (trimmed && !*loaded))
+      return parts_.peers->SendPiece(raft::Piece{
+          request.group, request.to_replica, request.from_replica, request.token, request.from});
     raft::StatePiece piece{request.group, request.to_replica, request.from_replica, request.token};
-    if (loaded.ok() && *loaded) {
+    if (*loaded) {
       const std::string& state = (*loaded)->state;
       piece.from = (*loaded)->name.index;
       piece.total = state.size();

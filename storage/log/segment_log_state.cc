@@ -62,7 +62,7 @@ absl::StatusOr<std::optional<LoadedState>> LoadBlocking(const SegmentContext& co
       return out;
     }
     const Reason why = ReasonOf(read.status());
-    if (why == Reason::DISK_FAILED) return read.status();
+    if (why == Reason::DISK_FAILED || why == Reason::OVERLOADED) return read.status();
     out.refused.emplace_back(MessageOf(read.status()));
     std::lock_guard lock(replica.mutex);
     std::erase(replica.states, *state);

@@ -66,7 +66,8 @@ absl::StatusOr<std::string> ReadStateFile(FileSystem& files, const DirectoryIden
                                           const std::string& path, GroupId group,
                                           const SavedState& name, StateSummary* summary) {
   auto bytes = ReadWholeFile(files, path, kFileHeaderBytes + kMaxStateBytes);
-  if (absl::IsResourceExhausted(bytes.status()) && ReasonOf(bytes.status()) == Reason::OK)
+  // A shortage has the same code, but a reason of its own.
+  if (absl::IsResourceExhausted(bytes.status()) && ReasonOf(bytes.status()) == Reason::INTERNAL)
     return MakeError(Reason::DATA_LOSS, "saved state \"", path, "\" exceeds the size limit");
   if (!bytes.ok()) return bytes.status();
   absl::Status status = CheckHeader(*bytes, identity, group, name);

@@ -278,6 +278,43 @@ TEST_F(ClusterIdempotenceTest, AnInstalledReplicaKnowsProducersWhoseRecordsAreGo
   EXPECT_EQ(DigestOn(away).items, 2u);
 }
 
+TEST_F(ClusterIdempotenceTest, ASnapshotIsNotInstalledWhileItsSenderCannotReadTheState) {
+  ASSERT_TRUE(Produce(7, 0, 1).status.ok());
+  const size_t leader = *cluster.LeaderOf("t", 0);
+  const size_t away = (leader + 1) % 3;
+  const GroupId group = *cluster.node(leader).broker().catalogue().FindGroup("t", PartitionId(0));
+  cluster.node(away).Crash();
+  for (int32_t i = 0; i < 40; ++i) ASSERT_TRUE(Produce(8, i, 1, 10'000).status.ok());
+  DeleteRecordsRequest trim;
+  trim.items.push_back({"t", PartitionId(0), Offset{35}});
+  ASSERT_TRUE(cluster.Ask(leader, &BrokerService::DeleteRecords, std::move(trim)).ok());
+  cluster.scheduler.RunFor(2 * kSecond);
+  SimFileSystem& disk = cluster.node(leader).disk();
+  const std::string directory = JoinPath("data/groups", storage::GroupDirectoryName(group));
+  const auto files = disk.List(directory);
+  ASSERT_TRUE(files.ok()) << files.status();
+  for (const DirectoryEntry& file : *files) {
+    if (!storage::ParseStateFileName(file.name).has_value()) continue;
+    disk.AddFault(
+        {.kind = SimFault::Kind::kReadError, .path_prefix = JoinPath(directory, file.name)});
+  }
+
+  cluster.node(away).Start();
+  ASSERT_TRUE(cluster.AwaitReady());
+  cluster.scheduler.RunFor(5 * kSecond);
+  cluster.OnReplica(away, group, [](Partition* partition) {
+    ASSERT_NE(partition, nullptr);
+    EXPECT_LT(partition->log().end().next_offset, Offset{35});
+  });
+
+  disk.ClearFaults();
+  cluster.scheduler.RunFor(10 * kSecond);
+  ASSERT_TRUE(Produce(8, 40, 1).status.ok());
+  cluster.scheduler.RunFor(kSecond);
+  EXPECT_EQ(DigestOn(away), DigestOn(leader));
+  EXPECT_EQ(DigestOn(away).items, 2U);
+}
+
 // The log alone does not tell of its producer any more: a replica needs what it has saved.
 class LostProducersTest : public ClusterIdempotenceTest {
  protected:

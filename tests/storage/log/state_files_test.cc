@@ -191,6 +191,17 @@ TEST_F(StateFilesTest, EveryCutAndFlippedByteIsFound) {
   }
 }
 
+TEST_F(StateFilesTest, AFileAboveTheSizeLimitIsDamaged) {
+  const Index start = SegmentStarts().at(2);
+  ASSERT_TRUE(SaveIndex(start).ok());
+  const auto file = host.disk.Open(PathOf(start), OpenMode::kReadWrite);
+  ASSERT_TRUE(file.ok());
+  ASSERT_TRUE((*file)->Truncate(kFileHeaderBytes + kMaxStateBytes + 1).ok());
+  const auto read = ReadStateFile(host.disk, host.directory->identity(), PathOf(start), kGroup,
+                                  {start, At(start).term}, nullptr);
+  EXPECT_EQ(ReasonOf(read.status()), Reason::DATA_LOSS);
+}
+
 // Whatever stays of the writes of a save: the state is the new one or the one before.
 TEST_F(StateFilesTest, ThePowerMayGoAtEveryWriteOfASave) {
   const Index start = SegmentStarts().at(2);
