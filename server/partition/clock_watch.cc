@@ -69,7 +69,9 @@ std::optional<ClockWatch::Middle> ClockWatch::FindMiddle() const {
   std::sort(leads.begin(), leads.end());
   const int64_t lower = leads[(leads.size() - 1) / 2];
   const int64_t upper = leads[leads.size() / 2];
-  return std::abs(lower) < std::abs(upper) ? Middle{lower, upper} : Middle{upper, lower};
+  const auto agreeing = static_cast<size_t>(
+      std::ranges::count_if(leads, [](int64_t lead) { return std::abs(lead) <= kMostOffMs; }));
+  return Middle{std::abs(lower) < std::abs(upper) ? lower : upper, 2 * agreeing > leads.size()};
 }
 
 // It takes more than half of the brokers to say that a clock is wrong, and as many to say that it
@@ -83,7 +85,7 @@ void ClockWatch::Judge() {
   if (std::abs(lead->nearer) <= kMostOffMs) {
     astray_since_.reset();
     off_ = false;
-    if (!why_.empty() && std::abs(lead->farther) <= kMostOffMs) Trust();
+    if (!why_.empty() && lead->majority_agrees) Trust();
     return;
   }
   lead_ms_ = lead->nearer;

@@ -15,8 +15,8 @@ namespace varve::server {
 
 // Thread-safe. A wall clock that jumped would delete what is young: so deletion by age pauses when
 // the wall clock and the monotonic clock have parted by over a minute, or when the wall clock at
-// the start is over a day beyond the newest append time of the directory. It goes on when the
-// median of the brokers agrees with this clock, an operator confirms it, or a day has passed.
+// the start is over a day beyond the newest append time of the directory. It goes on when a
+// majority of the brokers agrees with this clock, an operator confirms it, or a day has passed.
 //
 // Where three or more brokers live, the median of their clocks judges this one. While that is over
 // kMostOffMs away, nothing is deleted by age, no records of users are taken and stamp_clock() gives
@@ -72,10 +72,9 @@ class ClockWatch {
     MonoTime at;
   };
 
-  // In ms; of an odd number both are the same one.
   struct Middle {
-    int64_t nearer;
-    int64_t farther;
+    int64_t nearer;        // in ms: the median, or of two the one that is nearer to this clock
+    bool majority_agrees;  // with this clock, which may be the median without that
   };
 
   WallTime Stamp();

@@ -78,6 +78,16 @@ TEST_F(MedianTest, HalfOfTheBrokersDoNotConfirmAJump) {
   EXPECT_EQ(watch.Check(), "") << "three of four agree";
 }
 
+TEST_F(MedianTest, AClockInTheMiddleDoesNotConfirmItsOwnJump) {
+  Beat(kSecond);
+  clock.Step(30 * kDayMs);
+  watch.Hear(NodeId(2), scheduler.clock().Wall() + 60 * kDayMs);
+  EXPECT_NE(watch.Check(), "") << "no other broker agrees with it";
+  scheduler.RunFor(ClockWatch::kSampleAge + kSecond);
+  watch.Hear(NodeId(2), clock.Wall());
+  EXPECT_EQ(watch.Check(), "") << "two of three agree";
+}
+
 TEST_F(MedianTest, AClockThatIsOffStaysSoUntilAMedianClearsIt) {
   Beat(kSecond);
   clock.Step(5'000);
