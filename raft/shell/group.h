@@ -55,7 +55,7 @@ class GroupListener {
 //
 // The heartbeats of the leader's node stand in for the group's, busy or not. So a group with
 // nothing under way is asleep: it needs no timer and sends nothing
-// (docs/internals/peer_protocol.md, "Vouching").
+// (docs/internals/peer_protocol.md, "Coalesced heartbeats").
 class Group {
  public:
   // Reads the log's state; everything passed must outlive the group. Without `peers` it reaches no

@@ -1,5 +1,5 @@
 // One heartbeat for each pair of nodes, whatever their groups do: docs/internals/peer_protocol.md,
-// "Vouching".
+// "Coalesced heartbeats".
 #include <gtest/gtest.h>
 
 #include "tests/raft/shell/shell_cluster.h"
