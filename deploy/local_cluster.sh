@@ -57,7 +57,8 @@ start() {
   for node in 1 2 3; do
     tries=0
     while [ ! -f "$directory/$node.ready" ]; do
-      runs $node || fail "broker $node exited; see $directory/$node.log"
+      # A process that was just forked does not have the broker's command line yet, so `runs` would miss it.
+      kill -0 "$(cat "$directory/$node.pid")" 2>/dev/null || fail "broker $node exited; see $directory/$node.log"
       tries=$((tries + 1))
       [ $tries -lt 300 ] || fail "broker $node is not ready after 30 s; see $directory/$node.log"
       sleep 0.1

@@ -8,7 +8,7 @@ cluster=$1/share/varve/local_cluster.sh
 cd "$(mktemp -d)"
 port=${PORT:-9640}
 export VARVE_SERVER="127.0.0.1:$port,127.0.0.1:$((port + 10)),127.0.0.1:$((port + 20))"
-trap '"$cluster" wipe' EXIT
+trap '[ $? = 0 ] || tail -n 20 varve-cluster/*.log >&2 || true; "$cluster" wipe' EXIT
 
 "$cluster" start
 varve topic create lines --partitions 3 --replication 3

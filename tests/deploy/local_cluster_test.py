@@ -1,0 +1,43 @@
+"""How deploy/local_cluster.sh watches its brokers start, with a mock in place of varved."""
+
+import os
+import subprocess
+
+from support.cases import SOURCE, attempt, run, run_cases, wait_until
+
+SCRIPT = SOURCE / "deploy/local_cluster.sh"
+MOCK = """#!/usr/bin/python3
+import pathlib, signal, sys
+pathlib.Path(sys.argv[-1].removeprefix("--ready-file=")).touch()
+signal.pause()
+"""
+
+
+def work_directory(work):
+    yield work
+
+
+def a_broker_that_is_slow_to_be_executed_is_waited_for(work):
+    mock, cluster = work / "varved", work / "slow"
+    mock.write_text(MOCK)
+    mock.chmod(0o755)
+    cluster.mkdir()
+    os.mkfifo(cluster / "1.log")  # The shell's child cannot execute the broker until this has a reader.
+    script = subprocess.Popen([SCRIPT, "start", cluster], env=os.environ | {"VARVED": str(mock)},
+                              stdout=subprocess.DEVNULL)
+    try:
+        wait_until("the last broker", (cluster / "3.ready").exists)
+        with (cluster / "1.log").open():
+            wait_until("the first broker", (cluster / "1.ready").exists)
+        assert script.wait(60) == 0
+    finally:
+        run(SCRIPT, "wipe", cluster)
+
+
+def a_broker_that_exits_is_reported(work):
+    done = attempt(SCRIPT, "start", work / "failing", env=os.environ | {"VARVED": "/bin/false"})
+    assert done.returncode == 1
+    assert "broker 1 exited" in done.stderr, done.stderr
+
+
+run_cases(work_directory, a_broker_that_is_slow_to_be_executed_is_waited_for, a_broker_that_exits_is_reported)
