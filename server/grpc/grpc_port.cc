@@ -1,7 +1,6 @@
 #include "server/grpc/grpc_port.h"
 
 #include <grpcpp/generic/async_generic_service.h>
-#include <grpcpp/security/server_credentials.h>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
@@ -9,13 +8,6 @@
 
 namespace varve::server {
 namespace {
-
-std::unique_ptr<grpc::experimental::ExternalConnectionAcceptor> AddInlet(
-    grpc::ServerBuilder& builder) {
-  return builder.experimental().AddExternalConnectionAcceptor(
-      grpc::ServerBuilder::experimental_type::ExternalConnectionType::FROM_FD,
-      grpc::InsecureServerCredentials());
-}
 
 // What ServerContext::peer() returns for the calls of a relayed connection.
 std::string GrpcPeerOf(const RelayClient& client) { return "unix-abstract:" + client.socket_name; }
@@ -26,7 +18,7 @@ class GrpcPort::PlaintextRefuser final : public grpc::CallbackGenericService {
  public:
   explicit PlaintextRefuser(const GrpcPort& port) : port_(port) {
     grpc::ServerBuilder builder;
-    inlet_ = AddInlet(builder);
+    inlet_ = GrpcInlet::Add(builder);
     builder.RegisterCallbackGenericService(this);
     builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);
     builder.AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE,
@@ -39,7 +31,7 @@ class GrpcPort::PlaintextRefuser final : public grpc::CallbackGenericService {
   }
 
   [[nodiscard]] bool started() const { return server_ != nullptr; }
-  [[nodiscard]] Inlet& inlet() const { return *inlet_; }
+  [[nodiscard]] GrpcInlet& inlet() const { return *inlet_; }
 
   grpc::ServerGenericBidiReactor* CreateReactor(grpc::GenericCallbackServerContext* call) override {
     return port_.Refuse(*call,
@@ -48,7 +40,7 @@ class GrpcPort::PlaintextRefuser final : public grpc::CallbackGenericService {
 
  private:
   const GrpcPort& port_;
-  std::unique_ptr<Inlet> inlet_;
+  std::unique_ptr<GrpcInlet> inlet_;
   std::unique_ptr<grpc::Server> server_;
 };
 
@@ -95,7 +87,7 @@ absl::Status GrpcPort::Open(GrpcPortOptions options, grpc::ServerBuilder& builde
                                          .threads = options_.relay_threads,
                                          .connect = std::bind_front(&GrpcPort::Connect, this)}));
   }
-  inlet_ = AddInlet(builder);
+  inlet_ = GrpcInlet::Add(builder);
   return absl::OkStatus();
 }
 
@@ -140,12 +132,9 @@ std::shared_ptr<RelayedConnection> GrpcPort::Connect(RelayClient client,
   return connection;
 }
 
-void GrpcPort::HandOver(Inlet& inlet, UniqueFd socket) {
+void GrpcPort::HandOver(GrpcInlet& inlet, UniqueFd socket) {
   const std::lock_guard lock(inlet_mutex_);
-  if (stopped_) return;
-  Inlet::NewConnectionParameters connection;
-  connection.fd = socket.Release();
-  inlet.HandleNewConnection(&connection);
+  if (!stopped_) inlet.Accept(std::move(socket));
 }
 
 void GrpcPort::Forget(const GrpcConnection& connection) {

@@ -13,6 +13,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "server/grpc/grpc_inlet.h"
 #include "server/grpc/login_allowance.h"
 #include "server/grpc/raw_service.h"
 #include "server/net/acceptor.h"
@@ -92,15 +93,14 @@ class GrpcPort {
  private:
   friend class GrpcConnection;
   class PlaintextRefuser;
-  using Inlet = grpc::experimental::ExternalConnectionAcceptor;
 
   std::shared_ptr<RelayedConnection> Connect(RelayClient client, std::function<void()> wake);
   [[nodiscard]] bool Refuses(const RelayClient& client) const;
-  void HandOver(Inlet& inlet, UniqueFd socket);
+  void HandOver(GrpcInlet& inlet, UniqueFd socket);
   void Forget(const GrpcConnection& connection);
 
   GrpcPortOptions options_;
-  std::unique_ptr<Inlet> inlet_;
+  std::unique_ptr<GrpcInlet> inlet_;
   std::mutex inlet_mutex_;  // held while a socket is handed over
   bool stopped_ = false;    // guarded by inlet_mutex_
   mutable std::mutex connections_mutex_;

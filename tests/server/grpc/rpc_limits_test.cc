@@ -19,6 +19,7 @@
 
 #include "common/base/error.h"
 #include "server/grpc/request_decoder.h"
+#include "server/net/listening_socket.h"
 #include "tests/server/grpc/rpc_fixture.h"
 #include "varve/internal/v1/health.pb.h"
 #include "varve/internal/v1/reflection.pb.h"
@@ -155,7 +156,9 @@ TEST_F(RpcLimitsTest, AHugeMessageIsCutOffBeforeAllOfItHasArrived) {
   const std::vector<grpc::Slice> gibibyte(1024, grpc::Slice(std::string(limits::kMiB, 'x')));
   const grpc::Status status =
       CallRaw(RowOf(Rpc::kProduce).method, {gibibyte.data(), gibibyte.size()}, GRPC_COMPRESS_NONE);
-  EXPECT_THAT(status.error_message(), HasSubstr("RST_STREAM"));
+  // gRPC 1.51 reaches the port's memory quota; current versions refuse the announced length.
+  EXPECT_THAT(status.error_message(),
+              ::testing::AnyOf(HasSubstr("RST_STREAM"), HasSubstr("larger than max")));
   ProduceBatch(Batch("the connection goes on"));
 }
 
@@ -209,6 +212,26 @@ TEST_F(RpcLimitsTest, StreamsThatAreNotReadShareOneBoundAndStopNobodyElse) {
   for (const auto& stream : streams) EXPECT_FALSE(stream->Finish().ok());
   EXPECT_TRUE(Eventually(
       [&] { return held() == 0 && broker_->gate().memory_used(MemoryUse::kStreams) == 0; }));
+}
+
+TEST_F(RpcLimitsTest, ConnectionsThatAreResetAtOnceLeaveTheServerRunning) {
+  sockaddr_in to{};
+  to.sin_family = AF_INET;
+  to.sin_port = htons(static_cast<uint16_t>(server_->port()));
+  to.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  for (int i = 0; i < 300; ++i) {
+    const UniqueFd client(::socket(AF_INET, SOCK_STREAM, 0));
+    const linger reset{.l_onoff = 1, .l_linger = 0};
+    ASSERT_EQ(::setsockopt(client.get(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset), 0);
+    ASSERT_EQ(::connect(client.get(), reinterpret_cast<sockaddr*>(&to), sizeof to), 0);
+    ASSERT_EQ(::send(client.get(), "PRI ", 4, MSG_NOSIGNAL), 4);
+  }
+  // A new connection is accepted after all of those.
+  grpc::ChannelArguments own_connection;
+  own_connection.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
+  channel_ = grpc::CreateCustomChannel(StrCat("127.0.0.1:", server_->port()),
+                                       grpc::InsecureChannelCredentials(), own_connection);
+  EXPECT_TRUE(CallRaw(RowOf(Rpc::kListTopics).method, "").ok());
 }
 
 // gRPC's own clients refuse to send such metadata, so the call is written as HTTP/2 frames.
