@@ -1,4 +1,5 @@
 // varved: the broker.
+#include <malloc.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -128,6 +129,13 @@ int Main(const std::vector<std::string>& arguments) {
 
 }  // namespace
 }  // namespace varve::server
+
+// Some builds of jemalloc, such as conda-forge's 5.3.0, replace free but not aligned_alloc. Asio
+// would then get blocks from the C library and give them back to jemalloc, which crashes.
+extern "C" [[gnu::visibility("default")]] void* aligned_alloc(size_t alignment,
+                                                              size_t size) noexcept {
+  return ::memalign(alignment, size);
+}
 
 int main(int argc, char** argv) {
   return varve::server::Main(std::vector<std::string>(argv + 1, argv + argc));
