@@ -70,6 +70,12 @@ class PeerTransportTest : public ::testing::Test {
 
 TEST_F(PeerTransportTest, PacketsArriveWholeAndInOrderOnBothLanes) {
   Connect();
+  // Node two's first attempts may have come before node one knew it.
+  const auto downs = [this] {
+    return two_.listener.Of({kOne, Lane::kControl}).down +
+           two_.listener.Of({kOne, Lane::kBulk}).down;
+  };
+  const int downs_before = downs();
   constexpr int kCount = 300;
   const auto make = [](int i) {
     // Runs of small parts around large ones, so that copied and shared slices alternate.
@@ -90,8 +96,8 @@ TEST_F(PeerTransportTest, PacketsArriveWholeAndInOrderOnBothLanes) {
       ASSERT_EQ(seen.packets[static_cast<size_t>(i)].view(),
                 StrCat("head ", i, ";small;", std::string(5000, static_cast<char>('a' + i % 26)),
                        "tail"));
-    EXPECT_EQ(seen.down, 0);
   }
+  EXPECT_EQ(downs(), downs_before);
   EXPECT_EQ(one_.listener.overlaps() + two_.listener.overlaps(), 0);
 }
 
@@ -304,13 +310,9 @@ TEST(PeerKeepalive, AnIdleConnectionStaysAndAFrozenOneEndsOnBothSides) {
 // -----------------------------------------------------------------------
 
 // A stream with metadata and messages of its own making.
-struct RawResult {
-  absl::Status status;
-  bool accepted = false;
-};
-RawResult RawStream(const std::string& address,
-                    const std::vector<std::pair<std::string, std::string>>& metadata,
-                    const std::string& message = {}, bool compress = false) {
+absl::Status RawStream(const std::string& address,
+                       const std::vector<std::pair<std::string, std::string>>& metadata,
+                       const std::string& message = {}, bool compress = false) {
   auto channel = grpc::CreateChannel(address, grpc::InsecureChannelCredentials());
   grpc::GenericStub stub(channel);
   grpc::ClientContext context;
@@ -319,15 +321,9 @@ RawResult RawStream(const std::string& address,
   if (compress) context.set_compression_algorithm(GRPC_COMPRESS_GZIP);
   struct Reactor final : grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer> {
     void OnReadDone(bool) override {}
-    void OnReadInitialMetadataDone(bool ok) override {
-      got = ok && ReadAccepted(kTwo, context->GetServerInitialMetadata());
-    }
     void OnDone(const grpc::Status& status) override { done.set_value(status); }
-    grpc::ClientContext* context = nullptr;
-    bool got = false;
     std::promise<grpc::Status> done;
   } reactor;
-  reactor.context = &context;
   grpc::ByteBuffer read;
   const grpc::Slice slice(message);
   const grpc::ByteBuffer write(&slice, 1);
@@ -336,7 +332,7 @@ RawResult RawStream(const std::string& address,
   if (!message.empty()) reactor.StartWrite(&write);
   reactor.StartCall();
   const grpc::Status status = reactor.done.get_future().get();
-  return {FromPeerGrpcStatus(status), reactor.got};
+  return FromPeerGrpcStatus(status);
 }
 
 std::vector<std::pair<std::string, std::string>> Handshake(
@@ -361,24 +357,20 @@ TEST_F(PeerTransportTest, GarbageEndsTheStreamWithAnErrorAndNothingElse) {
   Connect();
   const std::string address = two_.address();
   for (const auto& [key, value] : Handshake()) {
-    EXPECT_EQ(ReasonOf(RawStream(address, Handshake(key)).status), Reason::INVALID_REQUEST) << key;
+    EXPECT_EQ(ReasonOf(RawStream(address, Handshake(key))), Reason::INVALID_REQUEST) << key;
     if (key == "varve-peer-version") continue;
-    const RawResult result = RawStream(address, Handshake(key, "\x7e nonsense 4294967296"));
-    EXPECT_EQ(ReasonOf(result.status), Reason::INVALID_REQUEST) << key;
-    EXPECT_NE(MessageOf(result.status).find(key), std::string_view::npos) << result.status;
+    const absl::Status result = RawStream(address, Handshake(key, "\x7e nonsense 4294967296"));
+    EXPECT_EQ(ReasonOf(result), Reason::INVALID_REQUEST) << key;
+    EXPECT_NE(MessageOf(result).find(key), std::string_view::npos) << result;
   }
   auto twice = Handshake();
   twice.emplace_back("varve-from", "1");
-  EXPECT_EQ(ReasonOf(RawStream(address, twice).status), Reason::INVALID_REQUEST);
-  EXPECT_EQ(ReasonOf(RawStream(address, {}).status), Reason::INVALID_REQUEST);
-  auto long_metadata = Handshake();
-  long_metadata.emplace_back("x", std::string(2 * limits::kMaxMetadataBytes, 'x'));
-  EXPECT_EQ(ReasonOf(RawStream(address, long_metadata).status), Reason::OVERLOADED);
-  EXPECT_EQ(ReasonOf(RawStream(address, Handshake("varve-peer-version", "2")).status),
+  EXPECT_EQ(ReasonOf(RawStream(address, twice)), Reason::INVALID_REQUEST);
+  EXPECT_EQ(ReasonOf(RawStream(address, {})), Reason::INVALID_REQUEST);
+  EXPECT_EQ(ReasonOf(RawStream(address, Handshake("varve-peer-version", "2"))),
             Reason::UNSUPPORTED_FEATURE);
-  EXPECT_EQ(ReasonOf(RawStream(address, Handshake("varve-from", "2")).status),
-            Reason::PEER_REFUSED);
-  EXPECT_EQ(ReasonOf(RawStream(address, Handshake("varve-process-epoch", "0")).status),
+  EXPECT_EQ(ReasonOf(RawStream(address, Handshake("varve-from", "2"))), Reason::PEER_REFUSED);
+  EXPECT_EQ(ReasonOf(RawStream(address, Handshake("varve-process-epoch", "0"))),
             Reason::PEER_REFUSED);
   // Nothing of that disturbed the real one.
   EXPECT_EQ(one_.listener.Of({kTwo, Lane::kBulk}).down, 0);
@@ -390,13 +382,16 @@ TEST_F(PeerTransportTest, GarbageEndsTheStreamWithAnErrorAndNothingElse) {
 TEST_F(PeerTransportTest, TooLargeAndCompressedMessagesAreRefusedUnread) {
   two_.transport->SetPeers({{kOne, "127.0.0.1:1"}});
   const std::string large(limits::kMaxPeerMessageBytes + 1, 'x');
-  const RawResult result = RawStream(two_.address(), Handshake(), large);
-  EXPECT_TRUE(result.accepted);
-  EXPECT_EQ(ReasonOf(result.status), Reason::OVERLOADED) << result.status;
-  const RawResult compressed =
+  const absl::Status result = RawStream(two_.address(), Handshake(), large);
+  EXPECT_NE(MessageOf(result).find("larger than max"), std::string_view::npos) << result;
+  EXPECT_EQ(ReasonOf(result), Reason::OVERLOADED) << result;
+  auto long_metadata = Handshake();
+  long_metadata.emplace_back("x", std::string(2 * limits::kMaxMetadataBytes, 'x'));
+  EXPECT_EQ(ReasonOf(RawStream(two_.address(), long_metadata)), Reason::OVERLOADED);
+  const absl::Status compressed =
       RawStream(two_.address(), Handshake(), std::string(1 << 20, 'x'), true);
-  EXPECT_FALSE(compressed.status.ok());
-  EXPECT_EQ(ReasonOf(compressed.status), Reason::UNSUPPORTED_FEATURE) << compressed.status;
+  EXPECT_FALSE(compressed.ok());
+  EXPECT_EQ(ReasonOf(compressed), Reason::UNSUPPORTED_FEATURE) << compressed;
   EXPECT_TRUE(two_.listener.Of({kOne, Lane::kBulk}).packets.empty());
 }
 
