@@ -108,10 +108,11 @@ class Broker:
     def command(self, **changes):
         return [VARVED, *[f"--{key}={value}" for key, value in {**self.settings, **changes}.items()]]
 
-    def start(self):
+    def start(self, **variables):
         (self.directory / "ready").unlink(missing_ok=True)
         with open(self.directory / "log", "a") as log:
-            self.process = subprocess.Popen([*self.command(), f"--ready-file={self.directory}/ready"], stderr=log)
+            self.process = subprocess.Popen([*self.command(), f"--ready-file={self.directory}/ready"], stderr=log,
+                                            env={**os.environ, **variables})
 
     def await_ready(self):
         wait_until("a ready broker", lambda: (self.directory / "ready").exists() or self.process.poll() is not None, 40)

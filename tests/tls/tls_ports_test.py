@@ -369,7 +369,7 @@ class ForeignBroker(unittest.TestCase):
         ours, other = cluster.brokers
         foreign = Authority(cluster.directory, "foreign")
         other.use_tls(foreign, foreign.broker())
-        ours.start()
+        ours.start(GRPC_VERBOSITY="INFO")  # current gRPC logs a failed handshake only at this level
         other.start()
         ours.await_log("certificate verify failed")
         ours.await_log("the peer port refused a connection")
