@@ -1,8 +1,10 @@
 // varved: the broker.
-#include <malloc.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <atomic>
+#include <cerrno>
+#include <cstdlib>
 #include <iostream>
 #include <map>
 #include <string>
@@ -134,7 +136,10 @@ int Main(const std::vector<std::string>& arguments) {
 // would then get blocks from the C library and give them back to jemalloc, which crashes.
 extern "C" [[gnu::visibility("default")]] void* aligned_alloc(size_t alignment,
                                                               size_t size) noexcept {
-  return ::memalign(alignment, size);
+  void* block = nullptr;
+  const int error = ::posix_memalign(&block, std::max(alignment, sizeof(void*)), size);
+  if (error != 0) errno = error;
+  return block;
 }
 
 int main(int argc, char** argv) {
