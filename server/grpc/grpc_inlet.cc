@@ -7,8 +7,8 @@ namespace {
 
 #if __has_include(<grpcpp/passive_listener.h>)
 
-// These versions of gRPC still have ExternalConnectionAcceptor, but it drops a connection that comes
-// without a listening socket, and some of them abort if the client has reset the connection.
+// These versions of gRPC still have ExternalConnectionAcceptor, but it drops a connection that
+// comes without a listening socket, and some of them abort if the client has reset the connection.
 class LibraryInlet final : public GrpcInlet {
  public:
   explicit LibraryInlet(grpc::ServerBuilder& builder) {
