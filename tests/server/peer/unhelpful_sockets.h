@@ -11,6 +11,7 @@
 
 #include <array>
 #include <atomic>
+#include <cerrno>
 #include <chrono>
 #include <condition_variable>
 #include <mutex>
@@ -48,7 +49,9 @@ class BlackHole {
     port_ = ntohs(address.sin_port);
     for (int& filler : fillers_) {
       filler = Socket();
-      (void)::connect(filler, reinterpret_cast<sockaddr*>(&address), sizeof address);
+      if (::connect(filler, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0) {
+        EXPECT_EQ(errno, EINPROGRESS);
+      }
     }
   }
   ~BlackHole() {

@@ -42,7 +42,7 @@ class StateFilesTest : public StagedLogTest {
     auto out = std::make_shared<std::optional<LoadedState>>();
     const absl::Status status = Wait(on, [&](PartitionLog::Done done) {
       on.log(kGroup).LoadState(at_most, [out, done = std::move(done)](auto loaded) mutable {
-        if (loaded.ok()) *out = *std::move(loaded);
+        if (loaded.ok()) *out = std::move(*loaded);
         done(loaded.status());
       });
     });
