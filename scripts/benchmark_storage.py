@@ -7,7 +7,7 @@ import subprocess
 import threading
 import time
 
-from benchmark_broker import Broker, BenchmarkError
+from benchmark_broker import Bench, Broker, BenchmarkError
 from benchmark_rows import Row, settle
 
 RECORD_BYTES = 1024
@@ -176,6 +176,20 @@ def cold(bench):
             "bare synced stream MB/s": bench.bare_stream()}
 
 
+def retention(bench: Bench) -> dict[str, float]:
+    """15 MB/s to one partition: while all segments stay, and while retention deletes one every nine seconds."""
+    figures = {}
+    with bench.broker() as broker:
+        for topic, limit in (("kept", "-1"), ("deleted", "128MiB")):
+            broker.varve("topic", "create", topic, "-p", "1", "--config", f"retention.bytes={limit}")
+            load = ("produce", "--topic", topic, "--size", str(RECORD_BYTES))
+            bench.perf(broker, *load, "--records", "250000", "--warmup", "0s")
+            bench.rest()
+            latency = bench.perf(broker, *load, "--rate", "15000", "--duration", "30s")["latency_us"]
+            figures[f"{topic} p99 ms"] = latency["p99"] / 1e3
+    return {**figures, "p99 ratio": figures["deleted p99 ms"] / figures["kept p99 ms"]}
+
+
 def discard(bench):
     """Removes what the rows share."""
     shutil.rmtree(bench.directory / "stock", ignore_errors=True)
@@ -187,4 +201,6 @@ ROWS = [
         lambda figures: figures["after a clean stop s"] <= 2 and figures["after a crash s"] <= 10),
     Row("cold", "a writer's p99 beside the reader at most 5 x that alone; 192 MiB resident", cold,
         lambda figures: figures["p99 ratio"] <= 5 and figures["peak resident MiB"] <= 192),
+    Row("retention", "a writer's p99 at most 2 x that without deletion", retention,
+        lambda figures: figures["p99 ratio"] <= 2),
 ]

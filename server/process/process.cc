@@ -14,6 +14,7 @@
 #include "server/process/fold_store.h"
 #include "server/process/http_access.h"
 #include "server/process/logging.h"
+#include "server/process/paced_deletion.h"
 #include "server/process/processors.h"
 #include "server/process/security_setup.h"
 #include "server/tls/relay.h"
@@ -64,7 +65,8 @@ BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::functio
                                    static_cast<uint32_t>(config_.Number("max_connections")),
                                    DescriptorsPerConnection(config_))),
       shortage_([] { std::this_thread::sleep_for(kShortageRetry); }),
-      files_(WaitingOutShortages(RealFileSystem(), shortage_)),
+      paced_files_(PacingDeletions(RealFileSystem(), ThreadExecutor("deletion"), RealClock())),
+      files_(WaitingOutShortages(*paced_files_, shortage_)),
       view_{.files = RealFileSystem(),
             .data_dir = config_.Text("data_dir"),
             .started = RealClock().Wall(),

@@ -108,6 +108,7 @@ class BrokerProcess {
   std::unique_ptr<Random> random_;
   const DescriptorPlan descriptors_;
   ShortageWaiter shortage_;
+  const std::unique_ptr<FileSystem> paced_files_;
   const std::unique_ptr<FileSystem> files_;  // waits out shortages
 
   std::mutex mutex_;
