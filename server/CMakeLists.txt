@@ -1,11 +1,12 @@
 # The pure state machines of consumer groups, transactions and queues.
 varve_library(varve_groups FOLDERS groups DEPS varve_common varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 varve_library(varve_transactions FOLDERS transactions DEPS varve_common varve_proto_state)
-varve_library(varve_queues FOLDERS queues DEPS varve_common varve_proto_state)
+varve_library(varve_queues FOLDERS queues/core DEPS varve_common varve_proto_state)
 
 # The broker without its listeners; the simulator links this.
 varve_library(varve_server
-  FOLDERS api security cluster partition state_machine controller coordinator service routes queue_service .
+  FOLDERS api security cluster partition state_machine controller coordinator service
+    queues/routes queues/coordinator queues/service .
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
   PRIVATE_DEPS OpenSSL::Crypto varve_value)
 

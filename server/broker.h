@@ -31,7 +31,7 @@
 #include "server/groups/group_limits.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/room_watch.h"
-#include "server/queue_service/queue_host.h"
+#include "server/queues/service/queue_host.h"
 #include "server/security/security_settings.h"
 #include "server/service/group_survey.h"
 #include "server/service/local_transaction_service.h"

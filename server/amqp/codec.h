@@ -6,7 +6,7 @@
 
 #include "common/base/error.h"
 #include "server/amqp/methods.h"
-#include "server/queues/field_codec.h"
+#include "server/queues/core/field_codec.h"
 
 namespace varve::server::amqp {
 

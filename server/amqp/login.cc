@@ -5,7 +5,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/amqp/codec.h"
-#include "server/queues/message.h"
+#include "server/queues/core/message.h"
 
 namespace varve::server::amqp {
 namespace {

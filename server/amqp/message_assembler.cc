@@ -5,7 +5,7 @@
 
 #include "common/base/strings.h"
 #include "server/amqp/content.h"
-#include "server/queues/queue_limits.h"
+#include "server/queues/core/queue_limits.h"
 
 namespace varve::server::amqp {
 

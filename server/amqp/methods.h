@@ -11,7 +11,7 @@
 #include <string_view>
 
 #include "server/amqp/protocol.h"
-#include "server/queues/field_io.h"
+#include "server/queues/core/field_io.h"
 
 namespace varve::server::amqp {
 

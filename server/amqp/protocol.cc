@@ -2,7 +2,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/queues/field_io.h"
+#include "server/queues/core/field_io.h"
 
 namespace varve::server::amqp {
 namespace {

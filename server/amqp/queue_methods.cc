@@ -4,7 +4,7 @@
 
 #include "server/amqp/channel.h"
 #include "server/amqp/codec.h"
-#include "server/queues/message.h"
+#include "server/queues/core/message.h"
 
 namespace varve::server::amqp {
 

@@ -7,8 +7,8 @@
 #include "common/base/text.h"
 #include "server/grpc/queue_convert.h"
 #include "server/grpc/status_codec.h"
-#include "server/queues/queue_limits.h"
-#include "server/queues/queue_settings.h"
+#include "server/queues/core/queue_limits.h"
+#include "server/queues/core/queue_settings.h"
 
 namespace varve::server {
 namespace {

@@ -9,8 +9,8 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/grpc/status_codec.h"
-#include "server/queues/queue_health.h"
-#include "server/queues/queue_limits.h"
+#include "server/queues/core/queue_health.h"
+#include "server/queues/core/queue_limits.h"
 
 namespace varve::server {
 namespace {

@@ -4,7 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/queues/queue_limits.h"
+#include "server/queues/core/queue_limits.h"
 
 namespace varve::server {
 namespace {

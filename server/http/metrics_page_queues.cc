@@ -7,7 +7,7 @@
 
 #include "common/base/text.h"
 #include "server/api/named_cells.h"
-#include "server/queues/queue_health.h"
+#include "server/queues/core/queue_health.h"
 
 namespace varve::server {
 namespace {

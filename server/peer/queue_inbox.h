@@ -14,7 +14,7 @@
 #include "absl/status/statusor.h"
 #include "server/api/queue_link.h"
 #include "server/peer/peer_handshake.h"
-#include "server/queues/link_frames.h"
+#include "server/queues/core/link_frames.h"
 
 namespace varve::server {
 

@@ -12,8 +12,8 @@ varve_test(server_test
   ALONE groups/assignor_test.cc partition/state_keeper_test.cc)
 
 varve_test(security_test FOLDERS security DEPS varve_sim_cluster)
-varve_test(queues_test FOLDERS queues DEPS varve_queues)
-varve_test(queue_service_test FOLDERS routes queue_service DEPS varve_sim_cluster)
+varve_test(queues_test FOLDERS queues/core DEPS varve_queues)
+varve_test(queue_service_test FOLDERS queues/routes queues/service DEPS varve_sim_cluster)
 
 varve_test(kafka_test FOLDERS kafka DEPS varve_kafka varve_sim_cluster)
 varve_test(amqp_test FOLDERS amqp DEPS varve_amqp varve_common_sim)

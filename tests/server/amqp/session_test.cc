@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "server/amqp/content.h"
-#include "server/queues/message.h"
+#include "server/queues/core/message.h"
 #include "tests/support/server/amqp_harness.h"
 
 namespace varve::server::amqp {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "server/api/queue_service.h"
-#include "server/queues/message.h"
+#include "server/queues/core/message.h"
 #include "tests/sim/cluster/world.h"
 
 namespace varve::clustersim {

@@ -1,0 +1,212 @@
+#include "server/queues/core/backlog.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/queues/core/queue_limits.h"
+#include "server/queues/core/stored_keys.h"
+
+namespace varve::server::queues {
+namespace {
+
+// Marks the id of a message that was stored outside the lanes.
+constexpr uint64_t kOverflowedBit = uint64_t{1} << (kPriorityShift - 1);
+// How much one queue asks to have fetched at a time.
+constexpr size_t kReadAheadBytes = 1 * limits::kMiB;
+
+}  // namespace
+
+void Backlog::Restore(const pb::QueueProgressValue& progress) {
+  for (const pb::QueueLaneProgress& lane : progress.lanes())
+    lanes_.try_emplace(PriorityOf(lane.head()), context_, queue_, lane);
+  overflowed_ = progress.overflowed();
+}
+
+void Backlog::Append(const NewMessage& message, bool consumed) {
+  auto lane = lanes_.find(message.priority);
+  if (lane == lanes_.end()) {
+    pb::QueueLaneProgress progress;
+    progress.set_head((uint64_t{message.priority} << kPriorityShift) + 1);
+    progress.set_next(progress.head());
+    lane = lanes_.try_emplace(message.priority, context_, queue_, std::move(progress)).first;
+  }
+  lane->second.Append(message, consumed);
+}
+
+void Backlog::Seal() {
+  for (auto& [priority, lane] : lanes_) lane.Seal();
+}
+
+void Backlog::AppendDead(const NewMessage& message, DeathReason reason) {
+  ChunkBuilder builder;
+  builder.Add(message, context_.step.clock_ms());
+  pb::QueueChunkIndex index;
+  const uint64_t id = kOverflowedBit + ++overflowed_;
+  context_.step.Put(ChunkKey(queue_, id), builder.Finish(&index));
+  std::vector<MessageRef> stored;
+  ListMessages(index, id, id, &stored);
+  taken_.Put({stored.front(), TakenState::kDead, reason});
+}
+
+// A requeued message is older than all that are still in its lane.
+std::optional<Taken> Backlog::Front() const {
+  const Taken* const requeued =
+      taken_.ready().empty() ? nullptr : taken_.Find(*taken_.ready().begin());
+  for (const auto& [priority, lane] : lanes_) {
+    if (requeued != nullptr && PriorityOf(requeued->message.id) >= priority) break;
+    if (lane.size() == 0) continue;
+    if (lane.window().empty()) return std::nullopt;
+    return Taken{lane.window().front()};
+  }
+  if (requeued == nullptr) return std::nullopt;
+  return *requeued;
+}
+
+std::optional<Taken> Backlog::FirstToExpire() const {
+  std::optional<Taken> first;
+  if (!taken_.ready().empty()) first = *taken_.Find(*taken_.ready().begin());
+  for (const auto& [priority, lane] : lanes_) {
+    if (lane.window().empty()) continue;
+    if (!first || lane.window().front().expires_ms < first->message.expires_ms)
+      first = Taken{lane.window().front()};
+  }
+  return first;
+}
+
+bool Backlog::VisitReady(absl::FunctionRef<bool(const Taken&)> visit) {
+  auto requeued = taken_.ready().begin();
+  for (auto& [priority, lane] : lanes_) {
+    for (; requeued != taken_.ready().end() && PriorityOf(*requeued) >= priority; ++requeued)
+      if (!visit(*taken_.Find(*requeued))) return true;
+    for (const MessageRef& message : lane.window())
+      if (!visit(Taken{message})) return true;
+    if (lane.all_in_window()) continue;
+    lane.Widen();
+    return false;
+  }
+  return true;
+}
+
+bool Backlog::IsInLane(uint64_t id) const {
+  const auto lane = lanes_.find(PriorityOf(id));
+  return (id & kOverflowedBit) == 0 && lane != lanes_.end() && id >= lane->second.progress().head();
+}
+
+void Backlog::LeaveLane(uint64_t id) {
+  if (IsInLane(id)) lanes_.at(PriorityOf(id)).Pop();
+}
+
+void Backlog::Put(const Taken& taken) {
+  LeaveLane(taken.message.id);
+  taken_.Put(taken);
+}
+
+void Backlog::Erase(const MessageRef& message) {
+  LeaveLane(message.id);
+  taken_.Erase(message);
+}
+
+bool Backlog::MayTake(const MessageRef& message) const {
+  return MayTakeMore() || !IsInLane(message.id);
+}
+
+bool Backlog::MayTakeMore() const {
+  const size_t taken = taken_.all().size();
+  return taken < kMinTakenPerQueue ||
+         (taken < kMaxTakenPerQueue && context_.taken < kMaxTakenPerPartition);
+}
+
+void Backlog::ClearLanes() {
+  for (auto& [priority, lane] : lanes_) {
+    if (lane.size() == 0) continue;
+    uint64_t from = lane.progress().head();
+    // The chunk at the head stays while a message of it is taken.
+    auto before = taken_.all().lower_bound(from);
+    if (before != taken_.all().begin()) from = std::max(from, (--before)->second.message.chunk + 1);
+    lane.Clear();
+    context_.sweeper.Add(ChunkKey(queue_, from), ChunkKey(queue_, lane.progress().next()));
+  }
+}
+
+std::optional<std::string_view> Backlog::BytesOf(const MessageRef& message) {
+  return context_.chunks.Find(ChunkKey(queue_, message.chunk), message.position, message.size);
+}
+
+void Backlog::Want(const MessageRef& message) {
+  context_.chunks.Want(ChunkKey(queue_, message.chunk), message.chunk_bytes);
+}
+
+bool Backlog::WantChunk(const MessageRef& message, uint64_t* previous, size_t* bytes) {
+  if (std::exchange(*previous, message.chunk) == message.chunk) return true;
+  if (*bytes >= kReadAheadBytes) return false;
+  Want(message);
+  *bytes += message.chunk_bytes + kMessageOverheadBytes;
+  return true;
+}
+
+void Backlog::WantReadyChunks() {
+  uint64_t previous = 0;
+  size_t bytes = 0;
+  VisitReady([&](const Taken& next) { return WantChunk(next.message, &previous, &bytes); });
+}
+
+void Backlog::WantDeadChunks() {
+  uint64_t previous = 0;
+  size_t bytes = 0;
+  for (const uint64_t id : taken_.dead())
+    if (!WantChunk(taken_.Find(id)->message, &previous, &bytes)) return;
+}
+
+bool Backlog::wants_read() const {
+  return std::any_of(lanes_.begin(), lanes_.end(),
+                     [](const auto& lane) { return lane.second.wants_read(); });
+}
+
+void Backlog::PlanReads(std::vector<StoreRead>* reads) {
+  for (auto& [priority, lane] : lanes_) lane.PlanReads(reads);
+}
+
+void Backlog::Save(pb::QueueProgressValue* progress) {
+  Seal();
+  for (const uint64_t chunk : taken_.Save()) {
+    if (IsInLane(chunk)) continue;
+    std::string key = ChunkKey(queue_, chunk);
+    const bool pinned = taken_.Pins(chunk);
+    // Held messages are rarely needed again, so they do not keep their chunk in memory.
+    if (!pinned || (taken_.ready().empty() && taken_.dead().empty())) context_.chunks.Drop(key);
+    if (!pinned) context_.step.Delete(std::move(key));
+  }
+  for (const auto& [priority, lane] : lanes_) *progress->add_lanes() = lane.progress();
+  progress->set_overflowed(overflowed_);
+}
+
+uint64_t Backlog::ready() const {
+  uint64_t sum = taken_.ready().size();
+  for (const auto& [priority, lane] : lanes_) sum += lane.size();
+  return sum;
+}
+
+uint64_t Backlog::ready_bytes() const {
+  uint64_t sum = taken_.ready_bytes();
+  for (const auto& [priority, lane] : lanes_) sum += lane.progress().body_bytes();
+  return sum;
+}
+
+uint64_t Backlog::stored_bytes() const {
+  uint64_t sum = taken_.pinned_bytes() + taken_.all().size() * kMessageOverheadBytes;
+  for (const auto& [priority, lane] : lanes_) sum += lane.progress().stored_bytes();
+  return sum;
+}
+
+int64_t Backlog::oldest_ms() const {
+  int64_t oldest = kNever;
+  for (const auto& [priority, lane] : lanes_) {
+    const auto requeued = taken_.ready().lower_bound(uint64_t{priority} << kPriorityShift);
+    if (requeued != taken_.ready().end())
+      oldest = std::min(oldest, taken_.Find(*requeued)->message.enqueued_ms);
+    if (!lane.window().empty()) oldest = std::min(oldest, lane.window().front().enqueued_ms);
+  }
+  return oldest;
+}
+
+}  // namespace varve::server::queues

@@ -1,0 +1,84 @@
+// Backlog: the stored messages of one queue, in the order of their delivery.
+#ifndef VARVE_SERVER_QUEUES_CORE_BACKLOG_H_
+#define VARVE_SERVER_QUEUES_CORE_BACKLOG_H_
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "server/queues/core/lane.h"
+#include "server/queues/core/taken_messages.h"
+
+namespace varve::server::queues {
+
+// Joins the lanes and the taken messages, and deletes a chunk when its last message is gone. A
+// message that is still in its lane is shown as a Taken in state kReady without deliveries.
+class Backlog {
+ public:
+  Backlog(QueueContext& context, uint64_t queue)
+      : context_(context), queue_(queue), taken_(context, queue) {}
+  void Restore(const pb::QueueProgressValue& progress);
+  absl::Status RestoreTaken(const Row& row) { return taken_.Restore(row); }
+
+  // The message can be found only after Seal. `consumed` is as in Lane.
+  void Append(const NewMessage& message, bool consumed);
+  void Seal();
+  // Stores a message that is a dead letter from the start.
+  void AppendDead(const NewMessage& message, DeathReason reason);
+
+  // The next message to deliver; nullopt if none is ready or its lane has to be read first.
+  [[nodiscard]] std::optional<Taken> Front() const;
+  // Of the messages at the head of a lane and the first requeued one, that which expires first.
+  [[nodiscard]] std::optional<Taken> FirstToExpire() const;
+  // Calls `visit` for the ready messages in order until it returns false. Returns false if it had
+  // to stop because a lane must be read first.
+  bool VisitReady(absl::FunctionRef<bool(const Taken&)> visit);
+
+  // These change a taken message, or take one from the head of its lane.
+  void Put(const Taken& taken);
+  void Erase(const MessageRef& message);
+  // Whether the limits on taken messages allow Put of this message.
+  [[nodiscard]] bool MayTake(const MessageRef& message) const;
+  [[nodiscard]] bool MayTakeMore() const;
+  // Removes the messages that were never delivered.
+  void ClearLanes();
+
+  // The serialized message if its chunk is in memory.
+  std::optional<std::string_view> BytesOf(const MessageRef& message);
+  // Ask for the chunk of a message, of the next ready messages, or of the next dead letters.
+  void Want(const MessageRef& message);
+  void WantReadyChunks();
+  void WantDeadChunks();
+
+  [[nodiscard]] bool wants_read() const;
+  void PlanReads(std::vector<StoreRead>* reads);
+  void Save(pb::QueueProgressValue* progress);
+
+  [[nodiscard]] const TakenMessages& taken() const { return taken_; }
+  [[nodiscard]] uint64_t ready() const;
+  [[nodiscard]] uint64_t ready_bytes() const;
+  [[nodiscard]] uint64_t stored_bytes() const;
+  // When the oldest ready message was enqueued, or kNever.
+  [[nodiscard]] int64_t oldest_ms() const;
+  [[nodiscard]] size_t lanes() const { return lanes_.size(); }
+
+ private:
+  [[nodiscard]] bool IsInLane(uint64_t id) const;
+  void LeaveLane(uint64_t id);
+  // Wants the message's chunk, and returns whether `*bytes` still allows another.
+  bool WantChunk(const MessageRef& message, uint64_t* previous, size_t* bytes);
+
+  QueueContext& context_;
+  const uint64_t queue_;
+  std::map<uint32_t, Lane, std::greater<>> lanes_;  // by priority
+  TakenMessages taken_;
+  uint64_t overflowed_ = 0;
+};
+
+}  // namespace varve::server::queues
+
+#endif  // VARVE_SERVER_QUEUES_CORE_BACKLOG_H_

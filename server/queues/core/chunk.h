@@ -1,0 +1,91 @@
+// A chunk is one record with messages of one queue and priority that were published together.
+#ifndef VARVE_SERVER_QUEUES_CORE_CHUNK_H_
+#define VARVE_SERVER_QUEUES_CORE_CHUNK_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "absl/status/statusor.h"
+#include "common/base/limits.h"
+#include "common/base/types.h"
+#include "server/queues/core/step.h"
+#include "varve/state/v1/queue_store.pb.h"
+
+namespace varve::server::queues {
+
+// A chunk stays in the log until its last message is gone, which is why chunks are small. A larger
+// message has a chunk of its own.
+inline constexpr size_t kMaxChunkMessages = 64;
+inline constexpr size_t kMaxChunkBytes = 64 * limits::kKiB;
+// An estimate of what a message takes in the log besides itself.
+inline constexpr size_t kMessageOverheadBytes = 64;
+
+// A message's id is its priority, in the highest byte, and its number within that priority.
+inline constexpr int kPriorityShift = 56;
+inline uint32_t PriorityOf(uint64_t id) { return static_cast<uint32_t>(id >> kPriorityShift); }
+
+// Everything about a stored message except its bytes.
+struct MessageRef {
+  uint64_t id = 0;
+  uint64_t chunk = 0;  // the id of the chunk's last message
+  int64_t enqueued_ms = 0;
+  int64_t expires_ms = kNever;
+  uint32_t position = 0;  // within the chunk's value
+  uint32_t size = 0;
+  uint32_t body_bytes = 0;
+  uint32_t chunk_bytes = 0;
+};
+
+// A message on its way into a chunk.
+struct NewMessage {
+  std::string_view bytes;
+  uint32_t body_bytes = 0;
+  uint32_t priority = 0;
+  std::optional<int64_t> ttl_ms;
+};
+
+// Builds a chunk's value: the messages, the index, and the size of the index.
+class ChunkBuilder {
+ public:
+  [[nodiscard]] bool empty() const { return index_.sizes().empty(); }
+  [[nodiscard]] size_t message_bytes() const { return bytes_.size(); }
+  [[nodiscard]] bool HasRoomFor(const NewMessage& message) const;
+  void Add(const NewMessage& message, int64_t now_ms);
+  // Returns the value and moves the index to `index`. The builder is empty afterwards.
+  std::string Finish(pb::QueueChunkIndex* index);
+
+ private:
+  std::string bytes_;
+  pb::QueueChunkIndex index_;
+};
+
+// Appends the chunk's messages from `first_id` on to a container of MessageRef.
+template <class Container>
+void ListMessages(const pb::QueueChunkIndex& index, uint64_t last_id, uint64_t first_id,
+                  Container* out) {
+  MessageRef message;
+  message.chunk = last_id;
+  message.id = last_id + 1 - static_cast<uint64_t>(index.sizes_size());
+  message.enqueued_ms = index.enqueued_ms();
+  for (const uint32_t size : index.sizes()) message.chunk_bytes += size;
+  for (int i = 0; i < index.sizes_size(); ++i, ++message.id) {
+    message.position += message.size;
+    message.size = index.sizes(i);
+    message.body_bytes = index.body_bytes(i);
+    const bool expires = i < index.ttl_ms_size() && index.ttl_ms(i) >= 0;
+    message.expires_ms = expires ? index.enqueued_ms() + index.ttl_ms(i) : kNever;
+    if (message.id >= first_id) out->push_back(message);
+  }
+}
+
+// What the state store keeps of a record: its value, or for a chunk its offset and its index.
+absl::StatusOr<std::string> StoredValueOf(std::string_view key, std::string_view value,
+                                          Offset offset);
+absl::StatusOr<Offset> ChunkOffsetIn(const Row& stored);
+absl::StatusOr<pb::QueueChunkIndex> ChunkIndexIn(const Row& stored);
+
+}  // namespace varve::server::queues
+
+#endif  // VARVE_SERVER_QUEUES_CORE_CHUNK_H_

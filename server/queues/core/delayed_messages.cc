@@ -1,0 +1,100 @@
+#include "server/queues/core/delayed_messages.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/queues/core/stored_keys.h"
+
+namespace varve::server::queues {
+namespace {
+
+constexpr size_t kDelayedPerRead = 256;
+
+int64_t DueTimeIn(std::string_view key) {
+  return static_cast<int64_t>(NumberAt(key, kBacklogPrefixBytes + kKeyNumberBytes));
+}
+
+}  // namespace
+
+std::string DelayedMessages::Prefix(uint64_t generation) const {
+  return WithNumber(BacklogKey(queue_, BacklogKind::kDelayed), generation);
+}
+
+void DelayedMessages::Add(const NewMessage& message, int64_t due_ms) {
+  progress_.set_next_due_ms(size() == 0 ? due_ms : std::min(progress_.next_due_ms(), due_ms));
+  progress_.set_count(size() + 1);
+  progress_.set_stored_bytes(stored_bytes() + message.bytes.size() + kMessageOverheadBytes);
+  progress_.set_last_number(progress_.last_number() + 1);
+  ChunkBuilder builder;
+  builder.Add(message, context_.step.clock_ms());
+  pb::QueueChunkIndex index;
+  std::string key = WithNumber(Prefix(progress_.generation()), static_cast<uint64_t>(due_ms));
+  context_.step.Put(WithNumber(std::move(key), progress_.last_number()), builder.Finish(&index));
+}
+
+bool DelayedMessages::Release(absl::FunctionRef<void(const NewMessage&)> enqueue) {
+  Step& step = context_.step;
+  for (; !due_.empty() && step.has_room() && context_.room.ok(); due_.pop_front()) {
+    const auto& [key, index] = due_.front();
+    const std::optional<std::string_view> bytes = context_.chunks.Find(key, 0, index.sizes(0));
+    if (!bytes) {
+      for (const Due& each : due_) context_.chunks.Want(each.key, each.index.sizes(0));
+      return false;
+    }
+    if (!step.MakeRoomFor(bytes->size())) break;
+    NewMessage message{*bytes, index.body_bytes(0), index.priority(), std::nullopt};
+    if (!index.ttl_ms().empty()) message.ttl_ms = index.ttl_ms(0);
+    enqueue(message);
+    progress_.set_count(size() - 1);
+    progress_.set_stored_bytes(stored_bytes() - bytes->size() - kMessageOverheadBytes);
+    context_.chunks.Drop(key);
+    step.Delete(key);
+  }
+  return true;
+}
+
+void DelayedMessages::Clear() {
+  if (size() == 0) return;
+  context_.sweeper.Add(Prefix(progress_.generation()), Prefix(progress_.generation() + 1));
+  progress_.set_generation(progress_.generation() + 1);
+  progress_.clear_count();
+  progress_.clear_stored_bytes();
+  due_.clear();
+}
+
+bool DelayedMessages::wants_read() const {
+  return due_.empty() && next_due_ms() <= context_.step.clock_ms();
+}
+
+void DelayedMessages::PlanReads(std::vector<StoreRead>* reads) {
+  if (!wants_read()) return;
+  const uint64_t generation = progress_.generation();
+  reads->push_back({WithNumber(Prefix(generation), static_cast<uint64_t>(next_due_ms())),
+                    Prefix(generation + 1), kDelayedPerRead,
+                    [this](std::vector<Row> rows) { return AddDue(std::move(rows)); }});
+}
+
+absl::Status DelayedMessages::AddDue(std::vector<Row> rows) {
+  if (rows.empty()) return BadRecord(Prefix(progress_.generation()));
+  for (Row& row : rows) {
+    progress_.set_next_due_ms(DueTimeIn(row.key));
+    if (progress_.next_due_ms() > context_.step.clock_ms()) break;
+    VARVE_ASSIGN_OR_RETURN(pb::QueueChunkIndex index, ChunkIndexIn(row));
+    due_.push_back({std::move(row.key), std::move(index)});
+  }
+  return absl::OkStatus();
+}
+
+int64_t DelayedMessages::next_due_ms() const {
+  if (size() == 0) return kNever;
+  if (due_.empty()) return progress_.next_due_ms();
+  return std::min(progress_.next_due_ms(), DueTimeIn(due_.front().key));
+}
+
+void DelayedMessages::Save(pb::QueueDelayProgress* progress) const {
+  *progress = progress_;
+  progress->set_next_due_ms(size() == 0 ? 0 : next_due_ms());
+}
+
+}  // namespace varve::server::queues

@@ -1,0 +1,344 @@
+#include "server/queues/core/dispatcher.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "server/queues/core/queue_limits.h"
+
+namespace varve::server::queues {
+namespace {
+
+// What the reply to a get or a peek holds, unless its first message is larger.
+constexpr size_t kGetReplyBytes = 1 * limits::kMiB;
+
+}  // namespace
+
+Dispatcher::Dispatcher(const Parts& parts)
+    : parts_(parts),
+      step_(parts.context.step),
+      backlog_(parts.backlog),
+      consumers_(parts.settings.single_active_consumer) {}
+
+bool Dispatcher::DropGets(uint64_t session) {
+  return std::erase_if(gets_, [&](const PendingGet& get) { return get.session == session; }) > 0;
+}
+
+void Dispatcher::AnnounceDeletion(const absl::Status& why) {
+  for (const PendingGet& get : gets_)
+    *step_.AddReply(get.session, get.sequence)->mutable_error() = ToQueueError(why);
+  for (const ConsumerId id : consumers_.List())
+    step_.AddNotice(id.session, id.consumer, pb::QueueConsumerNotice::CANCELLED);
+}
+
+// --- Messages that come back
+
+void Dispatcher::Settle(uint64_t session, const pb::QueueSettle& settle) {
+  for (const uint64_t id : settle.ids()) SettleOne(session, id, settle);
+}
+
+void Dispatcher::SettleOne(uint64_t session, uint64_t id, const pb::QueueSettle& settle) {
+  const Taken* const taken = backlog_.taken().Find(id);
+  if (taken == nullptr || !taken->held() || taken->session != session) return;
+  if (taken->state == TakenState::kHeld) return SettleDelivery(*taken, settle);
+  SettleDeadLetter(*taken, settle);
+}
+
+void Dispatcher::SettleDelivery(Taken taken, const pb::QueueSettle& settle) {
+  pb::QueueCounters& counters = parts_.counters;
+  taken.session = 0;
+  if (settle.outcome() == pb::QueueSettle::ACKNOWLEDGE) {
+    counters.set_acknowledged(counters.acknowledged() + 1);
+    active_ms_ = step_.clock_ms();
+    backlog_.Erase(taken.message);
+  } else if (settle.outcome() == pb::QueueSettle::REJECT) {
+    Kill(taken, DeathReason::kRejected);
+  } else if (settle.outcome() == pb::QueueSettle::UNSEEN) {
+    counters.set_delivered(counters.delivered() - 1);
+    if (--taken.deliveries > 0) counters.set_redelivered(counters.redelivered() - 1);
+    taken.state = TakenState::kReady;
+    backlog_.Put(taken);
+  } else {
+    Requeue(taken, settle.has_delay_ms() ? std::optional(settle.delay_ms()) : std::nullopt);
+  }
+}
+
+void Dispatcher::SettleDeadLetter(Taken taken, const pb::QueueSettle& settle) {
+  const int64_t now_ms = step_.clock_ms();
+  if (settle.outcome() == pb::QueueSettle::ACKNOWLEDGE) {
+    refused_.OnPublished(taken.message.id, now_ms);
+    return backlog_.Erase(taken.message);
+  }
+  const bool waits = settle.outcome() != pb::QueueSettle::UNSEEN;
+  const int64_t wait_ms = settle.refusal().empty()
+                              ? kForwardRetryMs
+                              : refused_.OnRefused(taken.message.id, settle.refusal(), now_ms);
+  taken.state = waits ? TakenState::kDeadWaiting : TakenState::kDead;
+  taken.due_ms = waits ? now_ms + wait_ms : 0;
+  taken.session = 0;
+  backlog_.Put(taken);
+}
+
+void Dispatcher::Requeue(Taken taken, std::optional<int64_t> delay_ms) {
+  const std::optional<int64_t>& limit = parts_.settings.delivery_limit;
+  if (limit && taken.deliveries > *limit) {
+    Kill(taken, DeathReason::kDeliveryLimit);
+    return;
+  }
+  const int64_t wait_ms =
+      std::clamp<int64_t>(delay_ms.value_or(BackoffMs(taken.deliveries)), 0, kMaxQueueDurationMs);
+  taken.state = wait_ms > 0 ? TakenState::kWaiting : TakenState::kReady;
+  taken.due_ms = wait_ms > 0 ? step_.clock_ms() + wait_ms : 0;
+  backlog_.Put(taken);
+}
+
+int64_t Dispatcher::BackoffMs(uint32_t deliveries) const {
+  const QueueSettings& settings = parts_.settings;
+  int64_t wait_ms = settings.backoff_ms;
+  for (uint32_t i = 1; i < deliveries && wait_ms > 0 && wait_ms < settings.backoff_max_ms; ++i)
+    wait_ms *= 2;
+  return std::min(wait_ms, settings.backoff_max_ms);
+}
+
+bool Dispatcher::Kill(Taken taken, DeathReason reason) {
+  pb::QueueCounters& counters = parts_.counters;
+  if (!parts_.settings.dead_letter_exchange) {
+    counters.set_dropped(counters.dropped() + 1);
+    backlog_.Erase(taken.message);
+  } else if (backlog_.MayTake(taken.message)) {
+    counters.set_dead_lettered(counters.dead_lettered() + 1);
+    taken.state = TakenState::kDead;
+    taken.reason = reason;
+    backlog_.Put(taken);
+  } else {
+    waits_.retry = true;
+    return false;
+  }
+  if (reason == DeathReason::kExpired) counters.set_expired(counters.expired() + 1);
+  return true;
+}
+
+std::vector<uint64_t> Dispatcher::HeldBesides(uint64_t session,
+                                              const std::set<uint64_t>& kept) const {
+  std::vector<uint64_t> ids;
+  for (const auto& [id, taken] : backlog_.taken().all())
+    if (taken.held() && taken.session == session && !kept.contains(id)) ids.push_back(id);
+  return ids;
+}
+
+bool Dispatcher::Reclaim(uint64_t session, const std::vector<uint64_t>& ids) {
+  pb::QueueSettle unseen;
+  unseen.set_outcome(pb::QueueSettle::UNSEEN);
+  for (const uint64_t id : ids) {
+    if (!step_.has_room()) return false;
+    SettleOne(session, id, unseen);
+  }
+  return true;
+}
+
+void Dispatcher::Orphan(absl::FunctionRef<bool(uint64_t session)> ended) {
+  for (const auto& [id, taken] : backlog_.taken().all())
+    if (taken.held() && ended(taken.session)) orphans_.emplace_back(taken.session, id);
+}
+
+void Dispatcher::ReleaseOrphans() {
+  if (orphans_.empty()) return;
+  pb::QueueSettle requeue;
+  requeue.set_outcome(pb::QueueSettle::REQUEUE);
+  for (; !orphans_.empty() && step_.has_room(); orphans_.pop_front())
+    SettleOne(orphans_.front().first, orphans_.front().second, requeue);
+}
+
+// --- Time and limits
+
+// A message with a TTL of 0 expires at the time of its publish, but after consumers had their turn.
+QueueWaits Dispatcher::Advance() {
+  waits_ = {};
+  ReleaseOrphans();
+  WakeWaiting();
+  ExpireBefore(step_.clock_ms());
+  ServeGets();
+  ServeConsumers();
+  ExpireBefore(step_.clock_ms() + 1);
+  Trim();
+  ForwardDeadLetters();
+  consumers_.Notify(backlog_.ready() > 0, step_);
+  return waits_;
+}
+
+void Dispatcher::WakeWaiting() {
+  while (step_.has_room()) {
+    const Taken* const first = backlog_.taken().FirstWaiting();
+    if (first == nullptr || first->due_ms > step_.clock_ms()) return;
+    Taken taken = *first;
+    taken.state = taken.state == TakenState::kWaiting ? TakenState::kReady : TakenState::kDead;
+    taken.due_ms = 0;
+    backlog_.Put(taken);
+  }
+}
+
+void Dispatcher::ExpireBefore(int64_t time_ms) {
+  while (step_.has_room()) {
+    const std::optional<Taken> first = backlog_.FirstToExpire();
+    if (!first || first->message.expires_ms >= time_ms || !Kill(*first, DeathReason::kExpired))
+      return;
+  }
+}
+
+bool Dispatcher::Exceeds(uint64_t messages, uint64_t bytes) const {
+  const QueueSettings& settings = parts_.settings;
+  return (settings.max_length &&
+          backlog_.ready() + messages > static_cast<uint64_t>(*settings.max_length)) ||
+         (settings.max_length_bytes &&
+          backlog_.ready_bytes() + bytes > static_cast<uint64_t>(*settings.max_length_bytes));
+}
+
+void Dispatcher::Trim() {
+  if (parts_.settings.overflow != Overflow::kDropHead) return;
+  while (step_.has_room() && Exceeds(0, 0)) {
+    const std::optional<Taken> front = backlog_.Front();
+    if (!front || !Kill(*front, DeathReason::kMaxLength)) return;
+  }
+}
+
+int64_t Dispatcher::next_expiry_ms() const {
+  const std::optional<Taken> first = backlog_.FirstToExpire();
+  return first ? first->message.expires_ms : kNever;
+}
+
+int64_t Dispatcher::next_wake_ms() const {
+  const Taken* const first = backlog_.taken().FirstWaiting();
+  return first != nullptr ? first->due_ms : kNever;
+}
+
+// --- Messages that go out
+
+void Dispatcher::Fill(const Taken& taken, std::string_view bytes, pb::QueueDelivery* delivery) {
+  delivery->set_queue_id(parts_.queue);
+  delivery->set_id(taken.message.id);
+  delivery->set_earlier_deliveries(taken.deliveries);
+  delivery->set_enqueued_ms(step_.clock().WallOf(taken.message.enqueued_ms).value());
+  delivery->set_message(bytes.data(), bytes.size());
+  step_.CountSent(bytes.size() + kMessageOverheadBytes);
+}
+
+bool Dispatcher::Deliver(uint64_t session, absl::FunctionRef<pb::QueueDelivery*()> delivery) {
+  std::optional<Taken> next = backlog_.Front();
+  while (next && step_.has_room() && next->message.expires_ms < step_.clock_ms()) {
+    if (!Kill(*next, DeathReason::kExpired)) return false;
+    next = backlog_.Front();
+  }
+  if (!next || !step_.has_room()) return false;
+  if (!backlog_.MayTake(next->message)) {
+    waits_.retry = true;
+    return false;
+  }
+  const std::optional<std::string_view> bytes = backlog_.BytesOf(next->message);
+  if (!bytes) {
+    backlog_.WantReadyChunks();
+    waits_.chunks = true;
+    return false;
+  }
+  Fill(*next, *bytes, delivery());
+  pb::QueueCounters& counters = parts_.counters;
+  counters.set_delivered(counters.delivered() + 1);
+  if (next->deliveries++ > 0) counters.set_redelivered(counters.redelivered() + 1);
+  active_ms_ = step_.clock_ms();
+  next->state = TakenState::kHeld;
+  next->session = session;
+  backlog_.Put(*next);
+  return true;
+}
+
+void Dispatcher::ServeConsumers() {
+  while (const std::optional<ConsumerId> id = consumers_.Next()) {
+    pb::QueueDelivery* delivery = nullptr;
+    const auto add = [&] { return delivery = step_.EventsFor(id->session).add_deliveries(); };
+    if (!Deliver(id->session, add)) return;
+    delivery->set_consumer(id->consumer);
+    consumers_.Charge(*id, delivery->message().size());
+  }
+}
+
+void Dispatcher::ServeGets() {
+  for (; !gets_.empty() && step_.has_room(); gets_.pop_front())
+    if (!(gets_.front().peek ? ServePeek(gets_.front()) : ServeGet(gets_.front()))) return;
+}
+
+bool Dispatcher::ServeGet(const PendingGet& get) {
+  pb::QueueReply reply;
+  for (size_t bytes = 0, count = 0; count < get.max_messages && bytes < kGetReplyBytes; ++count) {
+    if (!Deliver(get.session, [&] { return reply.add_deliveries(); })) break;
+    bytes += reply.deliveries().rbegin()->message().size();
+  }
+  // At the limit on taken messages the wait could be endless, so the queue then looks empty.
+  const std::optional<Taken> front = backlog_.Front();
+  const bool at_limit = front && !backlog_.MayTake(front->message);
+  if (reply.deliveries().empty() && backlog_.ready() > 0 && !at_limit) return false;
+  reply.set_sequence(get.sequence);
+  reply.set_queue_id(parts_.queue);
+  reply.set_messages(backlog_.ready());
+  *step_.EventsFor(get.session).add_replies() = std::move(reply);
+  return true;
+}
+
+bool Dispatcher::ServePeek(const PendingGet& peek) {
+  std::vector<Taken> shown;
+  size_t chunk_bytes = 0;
+  const bool listed = backlog_.VisitReady([&](const Taken& next) {
+    if (shown.empty() || shown.back().message.chunk != next.message.chunk) {
+      chunk_bytes += next.message.chunk_bytes;
+      if (!shown.empty() && chunk_bytes > kGetReplyBytes) return false;
+    }
+    shown.push_back(next);
+    return shown.size() < peek.max_messages;
+  });
+  if (!listed) return false;
+  bool fetched = true;
+  for (const Taken& each : shown) {
+    if (backlog_.BytesOf(each.message)) continue;
+    backlog_.Want(each.message);
+    fetched = false;
+  }
+  waits_.chunks = waits_.chunks || !fetched;
+  if (!fetched) return false;
+  pb::QueueReply* const reply = step_.AddReply(peek.session, peek.sequence);
+  reply->set_queue_id(parts_.queue);
+  reply->set_messages(backlog_.ready());
+  for (const Taken& each : shown)
+    Fill(each, *backlog_.BytesOf(each.message), reply->add_deliveries());
+  return true;
+}
+
+void Dispatcher::ForwardDeadLetters() {
+  Consumers& forwarders = parts_.context.forwarders;
+  while (!backlog_.taken().dead().empty() && step_.has_room()) {
+    const std::optional<ConsumerId> forwarder = forwarders.Next();
+    if (!forwarder) {
+      waits_.forwarder = true;
+      return;
+    }
+    Taken taken = *backlog_.taken().Find(*backlog_.taken().dead().begin());
+    const std::optional<std::string_view> bytes = backlog_.BytesOf(taken.message);
+    if (!bytes) {
+      backlog_.WantDeadChunks();
+      waits_.chunks = true;
+      return;
+    }
+    pb::QueueDeadLetter* const letter = step_.EventsFor(forwarder->session).add_dead_letters();
+    letter->set_queue_id(parts_.queue);
+    letter->set_id(taken.message.id);
+    letter->set_credit_bytes(taken.message.size);
+    // MakePublish has serialized these bytes, and the log's checksums have covered them since.
+    letter->mutable_message()->ParseFromArray(bytes->data(), static_cast<int>(bytes->size()));
+    RecordDeath({parts_.name, taken.reason, step_.clock().times().wall,
+                 *parts_.settings.dead_letter_exchange, parts_.settings.dead_letter_routing_key},
+                letter->mutable_message());
+    step_.CountSent(bytes->size() + limits::kKiB);
+    forwarders.Charge(*forwarder, bytes->size());
+    taken.state = TakenState::kDeadHeld;
+    taken.session = forwarder->session;
+    backlog_.Put(taken);
+  }
+}
+
+}  // namespace varve::server::queues

@@ -1,0 +1,260 @@
+#include "server/queues/core/queue.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/queues/core/queue_limits.h"
+#include "server/queues/core/stored_keys.h"
+
+namespace varve::server::queues {
+
+Queue::Queue(QueueContext& context, uint64_t id, pb::QueueDefinitionValue stored,
+             QueueSettings settings)
+    : context_(context),
+      id_(id),
+      stored_(std::move(stored)),
+      settings_(std::move(settings)),
+      backlog_(context, id),
+      delayed_(context, id),
+      window_(context.step, id),
+      dispatcher_({context, id, name(), settings_, backlog_, counters_}),
+      used_at_(context.step.now()) {
+  dispatcher_.set_active_ms(context.step.clock_ms());
+}
+
+absl::Status Queue::Restore(const Row& row) {
+  const auto kind = static_cast<KeyKind>(row.key[0]);
+  if (kind == KeyKind::kTaken) return backlog_.RestoreTaken(row);
+  if (kind == KeyKind::kCursor) {
+    pb::QueueTopicCursor cursor;
+    if (!cursor.ParseFromString(row.value)) return BadRecord(row.key);
+    cursors_[cursor.partition()] = cursor;
+    return absl::OkStatus();
+  }
+  pb::QueueProgressValue progress;
+  if (!progress.ParseFromString(row.value)) return BadRecord(row.key);
+  backlog_.Restore(progress);
+  delayed_.Restore(progress.delayed());
+  window_.Restore(progress.deduplication());
+  counters_ = progress.counters();
+  dispatcher_.set_active_ms(progress.active_ms());
+  saved_progress_ = row.value;
+  return absl::OkStatus();
+}
+
+// --- Publishing
+
+DeduplicationWindow* Queue::WindowFor(const pb::QueuePublish& publish) {
+  return settings_.deduplication_ms > 0 && !publish.deduplication_id().empty() ? &window_ : nullptr;
+}
+
+absl::Status Queue::CheckStorable(const pb::QueuePublish& publish) const {
+  if (publish.message().size() > kMaxStoredMessageBytes)
+    return MakeError(Reason::MESSAGE_TOO_LARGE, "the message has ", publish.message().size(),
+                     " bytes; the limit is ", kMaxStoredMessageBytes);
+  return context_.room;
+}
+
+NewMessage Queue::MessageOf(const pb::QueuePublish& publish) const {
+  NewMessage message{publish.message(), publish.body_bytes(),
+                     std::min(publish.priority(), settings_.max_priority),
+                     settings_.message_ttl_ms};
+  if (publish.has_ttl_ms())
+    message.ttl_ms =
+        std::clamp<int64_t>(publish.ttl_ms(), 0, message.ttl_ms.value_or(kMaxQueueDurationMs));
+  return message;
+}
+
+bool Queue::CountIfDuplicate(const pb::QueuePublish& publish) {
+  if (WindowFor(publish) == nullptr || !window_.Contains(publish.deduplication_id())) return false;
+  counters_.set_duplicates(counters_.duplicates() + 1);
+  return true;
+}
+
+absl::Status Queue::CheckLength(const pb::QueuePublish& publish) {
+  const NewMessage message = MessageOf(publish);
+  if (settings_.overflow == Overflow::kDropHead || !dispatcher_.Exceeds(1, message.body_bytes))
+    return absl::OkStatus();
+  // Consumers may have credit for the messages that this step has published.
+  Advance();
+  if (!dispatcher_.Exceeds(1, message.body_bytes)) return absl::OkStatus();
+  counters_.set_refused(counters_.refused() + 1);
+  if (settings_.overflow == Overflow::kRejectPublishDlx && settings_.dead_letter_exchange &&
+      !publish.kept_if_refused() && backlog_.MayTakeMore()) {
+    counters_.set_dead_lettered(counters_.dead_lettered() + 1);
+    backlog_.AppendDead(message, DeathReason::kMaxLength);
+  }
+  return MakeError(Reason::QUEUE_FULL, "queue ", QuoteText(name()), " is at its length limit");
+}
+
+void Queue::Store(const pb::QueuePublish& publish) {
+  const int64_t now_ms = context_.step.clock_ms();
+  if (WindowFor(publish) != nullptr)
+    window_.Add(publish.deduplication_id(), now_ms + settings_.deduplication_ms);
+  counters_.set_published(counters_.published() + 1);
+  // A length limit consumes the head too, and should hold by the time the publish is confirmed.
+  const bool consumed =
+      consumers().size() > 0 || settings_.max_length || settings_.max_length_bytes;
+  if (publish.delay_ms() <= 0) return backlog_.Append(MessageOf(publish), consumed);
+  delayed_.Add(MessageOf(publish), now_ms + std::min(publish.delay_ms(), kMaxQueueDurationMs));
+}
+
+// A refused message does not enter the deduplication window, so its retry is not a duplicate.
+absl::Status Queue::Publish(const pb::QueuePublish& publish) {
+  if (CountIfDuplicate(publish)) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(CheckStorable(publish));
+  VARVE_RETURN_IF_ERROR(CheckLength(publish));
+  Store(publish);
+  return absl::OkStatus();
+}
+
+absl::Status Queue::Feed(const pb::QueueFeed& feed) {
+  const uint32_t partition = feed.cursor().partition();
+  const auto cursor = cursors_.find(partition);
+  const bool matches =
+      cursor == cursors_.end()
+          ? !feed.has_expected_offset()
+          : feed.has_expected_offset() && feed.expected_offset() == cursor->second.next_offset();
+  if (!matches)
+    return MakeError(Reason::STALE_QUEUE_CURSOR, "the cursor of queue ", QuoteText(name()),
+                     " in partition ", partition, " of its topic has moved");
+  for (const pb::QueuePublish& record : feed.records())
+    VARVE_RETURN_IF_ERROR(CheckStorable(record));
+  for (const pb::QueuePublish& record : feed.records())
+    if (!CountIfDuplicate(record)) Store(record);
+  counters_.set_topic_records_lost(counters_.topic_records_lost() + feed.records_lost());
+  cursors_[partition] = feed.cursor();
+  context_.step.Put(Key(KeyKind::kCursor, id_, partition), feed.cursor());
+  return absl::OkStatus();
+}
+
+// --- Removing
+
+bool Queue::Purge(uint64_t* removed) {
+  const std::map<uint64_t, Taken>& taken = backlog_.taken().all();
+  for (auto at = taken.begin(); at != taken.end();) {
+    const Taken each = (at++)->second;
+    if (each.state != TakenState::kReady && each.state != TakenState::kWaiting) continue;
+    if (!context_.step.has_room()) return false;
+    backlog_.Erase(each.message);
+    ++*removed;
+  }
+  *removed += backlog_.ready() + delayed_.size();
+  backlog_.ClearLanes();
+  delayed_.Clear();
+  return true;
+}
+
+void Queue::DeleteRecords() {
+  Step& step = context_.step;
+  step.Delete(Key(KeyKind::kDefinition, id_));
+  if (!saved_progress_.empty()) step.Delete(Key(KeyKind::kProgress, id_));
+  const auto sweep = [&](KeyKind kind) {
+    context_.sweeper.Add(Key(kind, id_), Key(kind, id_ + 1));
+  };
+  if (!cursors_.empty()) sweep(KeyKind::kCursor);
+  if (taken() > 0) sweep(KeyKind::kTaken);
+  if (taken() > 0 || ready() > 0 || delayed_.size() > 0 || window_.stored_bytes() > 0)
+    sweep(KeyKind::kBacklog);
+}
+
+// --- Steps
+
+QueueWaits Queue::Advance() {
+  const bool consumed = consumers().size() > 0;
+  const bool released =
+      delayed_.Release([&](const NewMessage& message) { backlog_.Append(message, consumed); });
+  backlog_.Seal();
+  QueueWaits waits = dispatcher_.Advance();
+  window_.Sweep();
+  waits.chunks = waits.chunks || !released;
+  waits.retry = waits.retry || (delayed_.has_due() && !context_.room.ok());
+  return waits;
+}
+
+bool Queue::wants_read() const {
+  return backlog_.wants_read() || delayed_.wants_read() || window_.wants_read();
+}
+
+void Queue::PlanReads(std::vector<StoreRead>* reads) {
+  backlog_.PlanReads(reads);
+  delayed_.PlanReads(reads);
+  window_.PlanReads(reads);
+}
+
+size_t Queue::progress_bytes() const { return 256 + 48 * backlog_.lanes(); }
+
+void Queue::Save() {
+  pb::QueueProgressValue progress;
+  backlog_.Save(&progress);
+  delayed_.Save(progress.mutable_delayed());
+  window_.Save(progress.mutable_deduplication());
+  window_.EndStep();
+  *progress.mutable_counters() = counters_;
+  progress.set_active_ms(dispatcher_.active_ms());
+  std::string value = progress.SerializeAsString();
+  if (value == saved_progress_) return;
+  saved_progress_ = value;
+  context_.step.Put(Key(KeyKind::kProgress, id_), std::move(value));
+}
+
+// A queue does not expire while it has dead letters to publish.
+std::optional<MonoTime> Queue::ExpiryTime() const {
+  if (!settings_.expires_ms || dispatcher_.consumers().size() > 0 ||
+      backlog_.taken().outbound() > 0)
+    return std::nullopt;
+  return used_at_ + *settings_.expires_ms * kMillisecond;
+}
+
+bool Queue::HasExpired() const {
+  const std::optional<MonoTime> expiry = ExpiryTime();
+  return expiry && *expiry <= context_.step.now();
+}
+
+// What is due already waits for a read, a fetch or a retry, and needs no timer.
+std::optional<MonoTime> Queue::NextDeadline() const {
+  std::optional<MonoTime> next = ExpiryTime();
+  const Step& step = context_.step;
+  for (const int64_t due_ms : {dispatcher_.next_expiry_ms(), dispatcher_.next_wake_ms(),
+                               delayed_.next_due_ms(), window_.next_sweep_ms()}) {
+    if (due_ms == kNever || due_ms <= step.clock_ms()) continue;
+    next = std::min(next.value_or(step.TimeOf(due_ms)), step.TimeOf(due_ms));
+  }
+  return next;
+}
+
+// --- Statistics
+
+uint64_t Queue::delayed() const {
+  return delayed_.size() + backlog_.taken().count(TakenState::kWaiting);
+}
+
+uint64_t Queue::live_bytes() const {
+  return name().size() + progress_bytes() + cursors_.size() * 2 * Step::kRecordBytes +
+         backlog_.stored_bytes() + delayed_.stored_bytes() + window_.stored_bytes();
+}
+
+pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
+  pb::QueueInfo info;
+  info.set_id(id_);
+  info.set_created_ms(stored_.created_ms());
+  *info.mutable_definition() = definition();
+  pb::QueueStatistics* const statistics = info.mutable_statistics();
+  statistics->set_ready(ready());
+  statistics->set_ready_bytes(backlog_.ready_bytes());
+  statistics->set_unacknowledged(backlog_.taken().count(TakenState::kHeld));
+  statistics->set_delayed(delayed());
+  statistics->set_outbound(backlog_.taken().outbound());
+  statistics->set_consumers(static_cast<uint32_t>(dispatcher_.consumers().size()));
+  statistics->set_oldest_age_ms(now_ms - std::min(now_ms, backlog_.oldest_ms()));
+  statistics->set_idle_ms(now_ms - std::min(now_ms, dispatcher_.active_ms()));
+  dispatcher_.refused().Describe(now_ms, statistics);
+  *statistics->mutable_counters() = counters_;
+  if (with_cursors)
+    for (const auto& [partition, cursor] : cursors_) *info.add_cursors() = cursor;
+  return info;
+}
+
+}  // namespace varve::server::queues

@@ -1,0 +1,88 @@
+// Queue: one queue with its messages, its settings and its counters.
+#ifndef VARVE_SERVER_QUEUES_CORE_QUEUE_H_
+#define VARVE_SERVER_QUEUES_CORE_QUEUE_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/queues/core/backlog.h"
+#include "server/queues/core/deduplication_window.h"
+#include "server/queues/core/delayed_messages.h"
+#include "server/queues/core/dispatcher.h"
+#include "server/queues/core/queue_settings.h"
+
+namespace varve::server::queues {
+
+// Every change goes into the context's step. Save must end each step in which the queue was used.
+class Queue {
+ public:
+  Queue(QueueContext& context, uint64_t id, pb::QueueDefinitionValue stored,
+        QueueSettings settings);
+  // Takes a progress, cursor or taken record of this queue.
+  absl::Status Restore(const Row& row);
+
+  [[nodiscard]] uint64_t id() const { return id_; }
+  [[nodiscard]] const pb::QueueDefinitionValue& stored() const { return stored_; }
+  [[nodiscard]] const pb::QueueDefinition& definition() const { return stored_.definition(); }
+  [[nodiscard]] const std::string& name() const { return definition().name(); }
+  [[nodiscard]] const QueueSettings& settings() const { return settings_; }
+  [[nodiscard]] uint64_t ready() const { return backlog_.ready(); }
+  [[nodiscard]] uint64_t delayed() const;
+  [[nodiscard]] size_t taken() const { return backlog_.taken().all().size(); }
+  [[nodiscard]] Dispatcher& dispatcher() { return dispatcher_; }
+  [[nodiscard]] Consumers& consumers() { return dispatcher_.consumers(); }
+
+  // The window if this publish has to be checked against it, else null.
+  [[nodiscard]] DeduplicationWindow* WindowFor(const pb::QueuePublish& publish);
+  absl::Status Publish(const pb::QueuePublish& publish);
+  absl::Status Feed(const pb::QueueFeed& feed);
+  // Removes requeued and waiting messages, and then the rest if the step has room for all of it.
+  // Adds what it removed to `*removed` and returns whether the purge is complete.
+  bool Purge(uint64_t* removed);
+  // Deletes every record of the queue, or leaves it to the sweeper.
+  void DeleteRecords();
+
+  QueueWaits Advance();
+  [[nodiscard]] bool wants_read() const;
+  void PlanReads(std::vector<StoreRead>* reads);
+  void Save();
+  // An upper bound of the record that Save writes besides those that were reserved.
+  [[nodiscard]] size_t progress_bytes() const;
+  // When the queue has work without a command, if ever.
+  [[nodiscard]] std::optional<MonoTime> NextDeadline() const;
+
+  // x-expires counts from the last call.
+  void NoteUse() { used_at_ = context_.step.now(); }
+  [[nodiscard]] bool HasExpired() const;
+
+  [[nodiscard]] uint64_t live_bytes() const;
+  [[nodiscard]] pb::QueueInfo Describe(int64_t now_ms, bool with_cursors) const;
+
+ private:
+  [[nodiscard]] absl::Status CheckStorable(const pb::QueuePublish& publish) const;
+  [[nodiscard]] NewMessage MessageOf(const pb::QueuePublish& publish) const;
+  absl::Status CheckLength(const pb::QueuePublish& publish);
+  bool CountIfDuplicate(const pb::QueuePublish& publish);
+  void Store(const pb::QueuePublish& publish);
+  [[nodiscard]] std::optional<MonoTime> ExpiryTime() const;
+
+  QueueContext& context_;
+  const uint64_t id_;
+  const pb::QueueDefinitionValue stored_;
+  const QueueSettings settings_;
+  pb::QueueCounters counters_;
+  Backlog backlog_;
+  DelayedMessages delayed_;
+  DeduplicationWindow window_;
+  Dispatcher dispatcher_;
+  std::map<uint32_t, pb::QueueTopicCursor> cursors_;
+  std::string saved_progress_;
+  MonoTime used_at_;
+};
+
+}  // namespace varve::server::queues
+
+#endif  // VARVE_SERVER_QUEUES_CORE_QUEUE_H_

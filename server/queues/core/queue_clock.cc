@@ -1,0 +1,36 @@
+#include "server/queues/core/queue_clock.h"
+
+#include <algorithm>
+#include <cstdlib>
+
+namespace varve::server::queues {
+
+void QueueClock::Start(const QueueTimes& times, const state::v1::QueueClockValue& stored) {
+  started_at_ = times.now;
+  ahead_ms_ = stored.ahead_ms();
+  start_ms_ = std::max(times.wall.value() + ahead_ms_, stored.time_ms());
+  Set(times);
+}
+
+void QueueClock::Set(const QueueTimes& times) {
+  times_ = times;
+  time_ms_ = At(times.now);
+  const int64_t ahead_ms = time_ms_ - times.wall.value();
+  if (std::abs(ahead_ms - ahead_ms_) > kToleranceMs) ahead_ms_ = ahead_ms;
+}
+
+int64_t QueueClock::At(MonoTime now) const {
+  return start_ms_ + (now - started_at_) / kMillisecond;
+}
+
+bool QueueClock::Outdates(const state::v1::QueueClockValue& stored, bool step_writes) const {
+  return stored.ahead_ms() != ahead_ms_ ||
+         (step_writes && time_ms_ - stored.time_ms() > kToleranceMs);
+}
+
+void QueueClock::Save(state::v1::QueueClockValue* stored) const {
+  stored->set_time_ms(time_ms_);
+  stored->set_ahead_ms(ahead_ms_);
+}
+
+}  // namespace varve::server::queues

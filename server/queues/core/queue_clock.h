@@ -1,0 +1,50 @@
+// QueueClock: the time by which one partition of @queues measures TTLs, delays and back-offs.
+#ifndef VARVE_SERVER_QUEUES_CORE_QUEUE_CLOCK_H_
+#define VARVE_SERVER_QUEUES_CORE_QUEUE_CLOCK_H_
+
+#include <cstdint>
+
+#include "common/env/clock.h"
+#include "varve/state/v1/queue_store.pb.h"
+
+namespace varve::server::queues {
+
+struct QueueTimes {
+  MonoTime now;
+  WallTime wall;
+};
+
+// Pure. It starts at the wall clock and then runs with the monotonic clock, so setting the wall
+// clock moves no timer. A new leader continues from the stored reading: the wall clock tells it how
+// much time has passed since then, and the result is never earlier than that reading.
+class QueueClock {
+ public:
+  // A smaller difference from the wall clock is ignored, and the stored reading may be this old.
+  static constexpr int64_t kToleranceMs = 1'000;
+
+  void Start(const QueueTimes& times, const state::v1::QueueClockValue& stored = {});
+  // Must precede each step.
+  void Set(const QueueTimes& times);
+
+  [[nodiscard]] const QueueTimes& times() const { return times_; }
+  [[nodiscard]] int64_t time_ms() const { return time_ms_; }
+  [[nodiscard]] int64_t At(MonoTime now) const;
+  // The wall-clock time of a reading, for clients.
+  [[nodiscard]] WallTime WallOf(int64_t time_ms) const { return WallTime{time_ms - ahead_ms_}; }
+
+  // Whether `stored` must be replaced in this step. An idle partition writes nothing unless the
+  // wall clock was set.
+  [[nodiscard]] bool Outdates(const state::v1::QueueClockValue& stored, bool step_writes) const;
+  void Save(state::v1::QueueClockValue* stored) const;
+
+ private:
+  QueueTimes times_;
+  MonoTime started_at_;
+  int64_t start_ms_ = 0;
+  int64_t time_ms_ = 0;
+  int64_t ahead_ms_ = 0;  // of the wall clock
+};
+
+}  // namespace varve::server::queues
+
+#endif  // VARVE_SERVER_QUEUES_CORE_QUEUE_CLOCK_H_

@@ -1,0 +1,25 @@
+// QueueContext: what the queues of one partition share.
+#ifndef VARVE_SERVER_QUEUES_CORE_QUEUE_CONTEXT_H_
+#define VARVE_SERVER_QUEUES_CORE_QUEUE_CONTEXT_H_
+
+#include "absl/status/status.h"
+#include "server/queues/core/chunk_cache.h"
+#include "server/queues/core/consumers.h"
+#include "server/queues/core/step.h"
+#include "server/queues/core/sweeper.h"
+
+namespace varve::server::queues {
+
+struct QueueContext {
+  Step step;
+  ChunkCache chunks;
+  Sweeper sweeper{step};
+  // The sessions that publish dead letters, each as its consumer 0.
+  Consumers forwarders{/*single_active=*/false};
+  size_t taken = 0;   // messages of all queues, for kMaxTakenPerPartition
+  absl::Status room;  // NO_SPACE while no message may be written
+};
+
+}  // namespace varve::server::queues
+
+#endif  // VARVE_SERVER_QUEUES_CORE_QUEUE_CONTEXT_H_

@@ -1,0 +1,119 @@
+#include "server/queues/core/queue_core.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/queues/core/stored_keys.h"
+
+namespace varve::server::queues {
+
+std::string QueueCore::RestoreFrom() { return Key(KeyKind::kTotals); }
+std::string QueueCore::RestoreTo() { return Key(KeyKind::kBacklog); }
+
+QueueCore::QueueCore(PartitionId partition, const QueueTimes& times)
+    : queues_(context_, partition), sessions_(context_.step, partition) {
+  context_.step.clock().Start(times);
+}
+
+absl::Status QueueCore::Restore(const Row& row) {
+  switch (static_cast<KeyKind>(row.key[0])) {
+    case KeyKind::kTotals:
+    case KeyKind::kDefinition:
+    case KeyKind::kProgress:
+    case KeyKind::kCursor:
+    case KeyKind::kTaken:
+      return queues_.Restore(row);
+    case KeyKind::kSession:
+      return sessions_.Restore(row);
+    case KeyKind::kConsumer:
+    case KeyKind::kDeleted:
+      return lifecycle_.Restore(row);
+    case KeyKind::kGarbage: {
+      pb::QueueGarbageValue range;
+      if (!range.ParseFromString(row.value)) break;
+      context_.sweeper.Restore(NumberAt(row.key, 1), std::move(range));
+      return absl::OkStatus();
+    }
+    case KeyKind::kBacklog:
+      break;
+  }
+  return BadRecord(row.key);
+}
+
+bool QueueCore::MayWait(const pb::QueueSessionRequest& request) const {
+  if (request.has_attach() || request.commands().empty()) return false;
+  return std::ranges::all_of(request.commands(), [&](const pb::QueueCommand& command) {
+    const Queue* queue = nullptr;
+    if (command.has_credit() && !command.credit().drain())
+      queue = lifecycle_.QueueOf({request.session(), command.credit().consumer()});
+    if (command.settle().may_wait() && command.settle().outcome() == pb::QueueSettle::ACKNOWLEDGE)
+      queue = queues_.Find(command.queue_id());
+    return queue != nullptr && queue->ready() == 0;
+  });
+}
+
+void QueueCore::Receive(pb::QueueSessionRequest request, const QueueTimes& times) {
+  context_.step.clock().Set(times);
+  if (const Session* const unlinked = sessions_.Receive(std::move(request)))
+    lifecycle_.Unlink(unlinked->id);
+}
+
+std::vector<StoreRead> QueueCore::PlanReads(const QueueTimes& times) {
+  context_.step.clock().Set(times);
+  std::vector<StoreRead> reads;
+  if (!commands_pause_) scheduler_.PlanReads(&reads);
+  queues_.PlanReads(&reads);
+  context_.sweeper.PlanReads(&reads);
+  return reads;
+}
+
+absl::StatusOr<QueueCore::Decision> QueueCore::Decide(const QueueTimes& times,
+                                                      const absl::Status& room) {
+  Step& step = context_.step;
+  step.clock().Set(times);
+  context_.room = room;
+  for (const uint64_t id : sessions_.FindSilent()) lifecycle_.EndSession(*sessions_.Find(id));
+  if (!commands_pause_) scheduler_.Run();
+  const bool filled_by_commands = !commands_pause_ && !step.has_room();
+  lifecycle_.Advance();
+  runner_.RunDeferred();
+  queues_.Advance([this](Queue& queue) { lifecycle_.DeleteQueue(queue); });
+  context_.sweeper.Advance();
+  // Large publishes must not starve deliveries, and a large delayed message needs an empty step.
+  commands_pause_ = filled_by_commands || (step.crowded() && !commands_pause_);
+  queues_.Save();
+  Decision decision;
+  decision.events = sessions_.Save(/*blocked=*/!room.ok());
+  decision.changes = step.TakeChanges();
+  context_.chunks.Shrink();
+  VARVE_RETURN_IF_ERROR(context_.chunks.status());
+  return decision;
+}
+
+void QueueCore::AddChunks(std::vector<Row> found, const std::vector<std::string>& missing) {
+  context_.chunks.AddFetched(std::move(found), missing);
+  queues_.OnChunksFetched();
+}
+
+bool QueueCore::has_work() const {
+  return scheduler_.has_work() || queues_.has_work() || lifecycle_.has_work() ||
+         runner_.has_work() || context_.sweeper.has_work();
+}
+
+std::optional<MonoTime> QueueCore::NextDeadline() const {
+  const std::optional<MonoTime> queues = queues_.NextDeadline();
+  const std::optional<MonoTime> sessions = sessions_.NextDeadline();
+  if (queues && sessions) return std::min(*queues, *sessions);
+  return queues ? queues : sessions;
+}
+
+std::vector<pb::QueueInfo> QueueCore::ListQueues(MonoTime now) const {
+  std::vector<pb::QueueInfo> list;
+  list.reserve(queues_.by_name().size());
+  for (const auto& [name, queue] : queues_.by_name())
+    list.push_back(queue->Describe(context_.step.clock().At(now), /*with_cursors=*/false));
+  return list;
+}
+
+}  // namespace varve::server::queues

@@ -1,0 +1,53 @@
+// The limits of queues. docs/reference/limits.md states them for users.
+#ifndef VARVE_SERVER_QUEUES_CORE_QUEUE_LIMITS_H_
+#define VARVE_SERVER_QUEUES_CORE_QUEUE_LIMITS_H_
+
+#include <cstddef>
+#include <cstdint>
+
+#include "common/base/limits.h"
+#include "common/env/clock.h"
+
+namespace varve::server::queues {
+
+inline constexpr size_t kMaxQueueNameBytes = 255;
+inline constexpr size_t kMaxMessageIdBytes = 255;
+// The arguments of one queue, serialized.
+inline constexpr size_t kMaxQueueArgumentBytes = 4 * limits::kKiB;
+// Nested tables and arrays. A table takes three of the 100 levels that protobuf parses.
+inline constexpr int kMaxFieldDepth = 16;
+
+// A message must fit one record batch, together with the state that its publish changes.
+inline constexpr size_t kMaxMessageBodyBytes = 7 * limits::kMiB;
+// Everything but the body, serialized.
+inline constexpr size_t kMaxMessagePropertyBytes = 256 * limits::kKiB;
+// A serialized message. It leaves room for the history of a dead letter.
+inline constexpr size_t kMaxStoredMessageBytes =
+    kMaxMessageBodyBytes + 2 * kMaxMessagePropertyBytes;
+static_assert(kMaxStoredMessageBytes + 512 * limits::kKiB <= limits::kMaxBatchBytes);
+// TTLs, delays, back-offs, x-expires and the deduplication window: ten years, as in RabbitMQ.
+inline constexpr int64_t kMaxQueueDurationMs = 315'360'000'000;
+
+// Commands that are committed together: their serialized size, and their number.
+inline constexpr size_t kMaxJoinedBytes = 4 * limits::kMiB;
+inline constexpr size_t kMaxJoinedCommands = 10'000;
+inline constexpr size_t kMaxSettleIds = 1'000;
+inline constexpr size_t kMaxGetMessages = 1'000;
+inline constexpr size_t kMaxPeekMessages = 1'000;
+
+// Of one partition of @queues.
+inline constexpr size_t kMaxQueuesPerPartition = 10'000;
+inline constexpr size_t kMaxConsumersPerPartition = 20'000;
+// Messages that were delivered and are not gone yet. The leader keeps about 100 bytes of each in
+// memory. At either limit, a queue delivers only messages that were delivered before, but every
+// queue may have kMinTakenPerQueue.
+inline constexpr size_t kMaxTakenPerQueue = 250'000;
+inline constexpr size_t kMaxTakenPerPartition = 500'000;
+inline constexpr size_t kMinTakenPerQueue = 16;
+
+inline constexpr Nanos kQueueHeartbeatInterval = kSecond;
+inline constexpr Nanos kQueueSessionTimeout = 10 * kSecond;
+
+}  // namespace varve::server::queues
+
+#endif  // VARVE_SERVER_QUEUES_CORE_QUEUE_LIMITS_H_

@@ -1,0 +1,179 @@
+#include "server/queues/core/queue_settings.h"
+
+#include <algorithm>
+#include <initializer_list>
+#include <limits>
+#include <string_view>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/queues/core/queue_limits.h"
+
+namespace varve::server::queues {
+namespace {
+
+constexpr int64_t kDefaultBackoffMaxMs = 3'600'000;
+constexpr int64_t kAnyCount = std::numeric_limits<int64_t>::max();
+
+// The arguments that have an effect, which a redeclaration must repeat.
+constexpr std::string_view kEffectiveArguments[] = {"x-message-ttl",
+                                                    "x-expires",
+                                                    "x-max-length",
+                                                    "x-max-length-bytes",
+                                                    "x-overflow",
+                                                    "x-max-priority",
+                                                    "x-dead-letter-exchange",
+                                                    "x-dead-letter-routing-key",
+                                                    "x-delivery-limit",
+                                                    "x-single-active-consumer",
+                                                    "x-varve-dedup-ms",
+                                                    "x-varve-backoff-ms",
+                                                    "x-varve-backoff-max-ms",
+                                                    "x-varve-topic",
+                                                    "x-varve-topic-start",
+                                                    "x-varve-content-type"};
+
+// Reads typed arguments and remembers the first error. A void value counts as absent.
+class ArgumentReader {
+ public:
+  explicit ArgumentReader(const pb::QueueDefinition& definition) : definition_(definition) {}
+
+  std::optional<int64_t> Number(std::string_view name, int64_t least, int64_t most) {
+    const pb::FieldValue* const value = Find(name);
+    if (value == nullptr) return std::nullopt;
+    if (value->has_integer() && value->integer() >= least && value->integer() <= most)
+      return value->integer();
+    Refuse(name, most == kAnyCount ? StrCat("must be an integer of at least ", least)
+                                   : StrCat("must be an integer from ", least, " to ", most));
+    return std::nullopt;
+  }
+  std::optional<std::string> Text(std::string_view name) {
+    const pb::FieldValue* const value = Find(name);
+    if (value == nullptr) return std::nullopt;
+    if (value->has_text() && value->text().size() <= kMaxQueueNameBytes) return value->text();
+    Refuse(name, StrCat("must be a string of at most ", kMaxQueueNameBytes, " bytes"));
+    return std::nullopt;
+  }
+  // The position of the value among `choices`; 0 if the argument is absent.
+  size_t Choice(std::string_view name, std::initializer_list<std::string_view> choices) {
+    const std::optional<std::string> text = Text(name);
+    if (!text) return 0;
+    const auto* const found = std::find(choices.begin(), choices.end(), *text);
+    if (found != choices.end()) return static_cast<size_t>(found - choices.begin());
+    std::string list;
+    for (const std::string_view choice : choices) list += StrCat(list.empty() ? "" : ", ", choice);
+    Refuse(name, StrCat("is ", QuoteText(*text), " but must be one of ", list));
+    return 0;
+  }
+  bool Flag(std::string_view name) {
+    const pb::FieldValue* const value = Find(name);
+    if (value != nullptr && !value->has_boolean()) Refuse(name, "must be a boolean");
+    return value != nullptr && value->boolean();
+  }
+  void Require(std::string_view name, std::string_view needed) {
+    if (Find(name) != nullptr && Find(needed) == nullptr) Refuse(name, StrCat("needs ", needed));
+  }
+  void Refuse(std::string_view name, std::string_view why) {
+    status_.Update(MakeError(Reason::INVALID_QUEUE_ARGUMENT, "invalid arg '",
+                             EscapeText(name, kMaxQueueNameBytes), "' for queue ",
+                             NameInMessage(definition_.name()), ": it ", why));
+  }
+  [[nodiscard]] const pb::FieldValue* Find(std::string_view name) const {
+    const pb::FieldValue* const value = FindField(definition_.arguments(), name);
+    return value == nullptr || value->kind_case() == pb::FieldValue::KIND_NOT_SET ? nullptr : value;
+  }
+  [[nodiscard]] const absl::Status& status() const { return status_; }
+
+ private:
+  const pb::QueueDefinition& definition_;
+  absl::Status status_;
+};
+
+void ReadRabbitArguments(ArgumentReader& reader, QueueSettings* out) {
+  out->message_ttl_ms = reader.Number("x-message-ttl", 0, kMaxQueueDurationMs);
+  out->expires_ms = reader.Number("x-expires", 1, kMaxQueueDurationMs);
+  out->max_length = reader.Number("x-max-length", 0, kAnyCount);
+  out->max_length_bytes = reader.Number("x-max-length-bytes", 0, kAnyCount);
+  out->overflow = static_cast<Overflow>(
+      reader.Choice("x-overflow", {"drop-head", "reject-publish", "reject-publish-dlx"}));
+  out->max_priority = static_cast<uint32_t>(reader.Number("x-max-priority", 0, 255).value_or(0));
+  out->dead_letter_exchange = reader.Text("x-dead-letter-exchange");
+  out->dead_letter_routing_key = reader.Text("x-dead-letter-routing-key");
+  reader.Require("x-dead-letter-routing-key", "x-dead-letter-exchange");
+  // RabbitMQ 4 takes -1 for no limit.
+  out->delivery_limit = reader.Number("x-delivery-limit", -1, kAnyCount);
+  if (out->delivery_limit == -1) out->delivery_limit.reset();
+  out->single_active_consumer = reader.Flag("x-single-active-consumer");
+  reader.Choice("x-queue-type", {"classic", "quorum"});
+  reader.Choice("x-dead-letter-strategy", {"at-most-once", "at-least-once"});
+}
+
+void ReadVarveArguments(ArgumentReader& reader, QueueSettings* out) {
+  out->deduplication_ms = reader.Number("x-varve-dedup-ms", 0, kMaxQueueDurationMs).value_or(0);
+  out->backoff_ms = reader.Number("x-varve-backoff-ms", 0, kMaxQueueDurationMs).value_or(0);
+  out->backoff_max_ms =
+      reader.Number("x-varve-backoff-max-ms", out->backoff_ms, kMaxQueueDurationMs)
+          .value_or(std::max(out->backoff_ms, kDefaultBackoffMaxMs));
+  reader.Require("x-varve-backoff-max-ms", "x-varve-backoff-ms");
+  const std::optional<std::string> topic = reader.Text("x-varve-topic");
+  if (topic && (topic->empty() || topic->starts_with('@')))
+    reader.Refuse("x-varve-topic", "must name a topic that is not internal");
+  out->topic = topic.value_or("");
+  out->topic_from_latest = reader.Choice("x-varve-topic-start", {"earliest", "latest"}) == 1;
+  out->content_type = reader.Text("x-varve-content-type").value_or("");
+  reader.Require("x-varve-topic-start", "x-varve-topic");
+  reader.Require("x-varve-content-type", "x-varve-topic");
+}
+
+// Integers of different widths are equivalent.
+std::string ShowArgument(const pb::FieldValue* value) {
+  if (value == nullptr) return "none";
+  if (value->has_integer()) return StrCat(value->integer());
+  if (value->has_boolean()) return StrCat(value->boolean());
+  return value->has_text() ? QuoteText(value->text(), std::string::npos) : "another type";
+}
+
+}  // namespace
+
+std::string NameInMessage(std::string_view name) {
+  return StrCat("'", EscapeText(name, kMaxQueueNameBytes), "' in vhost '/'");
+}
+
+absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& definition) {
+  const pb::FieldTable& arguments = definition.arguments();
+  if (!IsWithinFieldDepth(arguments) || arguments.ByteSizeLong() > kMaxQueueArgumentBytes)
+    return MakeError(Reason::INVALID_QUEUE_ARGUMENT, "the arguments of queue ",
+                     QuoteText(definition.name()), " may have at most ", kMaxQueueArgumentBytes,
+                     " bytes and nest at most ", kMaxFieldDepth, " tables or arrays");
+  ArgumentReader reader(definition);
+  QueueSettings out;
+  ReadRabbitArguments(reader, &out);
+  ReadVarveArguments(reader, &out);
+  for (const pb::FieldEntry& entry : arguments.entries()) {
+    const bool known = std::count(std::begin(kEffectiveArguments), std::end(kEffectiveArguments),
+                                  entry.name()) > 0;
+    if (!known && entry.name().starts_with("x-varve-")) reader.Refuse(entry.name(), "is unknown");
+  }
+  VARVE_RETURN_IF_ERROR(reader.status());
+  return out;
+}
+
+absl::Status CheckEquivalent(const pb::QueueDefinition& current,
+                             const pb::QueueDefinition& received) {
+  const auto compare = [&](std::string_view name, const std::string& has, const std::string& got) {
+    if (has == got) return absl::OkStatus();
+    return MakeError(Reason::QUEUE_MISMATCH, "inequivalent arg '", name, "' for queue ",
+                     NameInMessage(current.name()), ": received ", got, " but current is ", has);
+  };
+  VARVE_RETURN_IF_ERROR(compare("durable", StrCat(current.durable()), StrCat(received.durable())));
+  VARVE_RETURN_IF_ERROR(
+      compare("exclusive", StrCat(current.exclusive()), StrCat(received.exclusive())));
+  VARVE_RETURN_IF_ERROR(
+      compare("auto_delete", StrCat(current.auto_delete()), StrCat(received.auto_delete())));
+  for (const std::string_view name : kEffectiveArguments)
+    VARVE_RETURN_IF_ERROR(compare(name, ShowArgument(ArgumentReader(current).Find(name)),
+                                  ShowArgument(ArgumentReader(received).Find(name))));
+  return absl::OkStatus();
+}
+
+}  // namespace varve::server::queues

@@ -1,0 +1,52 @@
+// QueueSettings: what the arguments of a queue's definition mean.
+#ifndef VARVE_SERVER_QUEUES_CORE_QUEUE_SETTINGS_H_
+#define VARVE_SERVER_QUEUES_CORE_QUEUE_SETTINGS_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "absl/status/statusor.h"
+#include "server/queues/core/message.h"
+
+namespace varve::server::queues {
+
+enum class Overflow : uint8_t { kDropHead, kRejectPublish, kRejectPublishDlx };
+
+// Numbers are integer fields, names are text fields. x-queue-type (classic or quorum) and
+// x-dead-letter-strategy are checked and have no effect. Other arguments are kept and ignored,
+// except that an unknown name that begins with x-varve- is refused.
+struct QueueSettings {
+  std::optional<int64_t> message_ttl_ms;            // x-message-ttl
+  std::optional<int64_t> expires_ms;                // x-expires
+  std::optional<int64_t> max_length;                // x-max-length
+  std::optional<int64_t> max_length_bytes;          // x-max-length-bytes
+  Overflow overflow = Overflow::kDropHead;          // x-overflow: drop-head, reject-publish[-dlx]
+  uint32_t max_priority = 0;                        // x-max-priority, up to 255
+  std::optional<std::string> dead_letter_exchange;  // x-dead-letter-exchange
+  std::optional<std::string> dead_letter_routing_key;  // x-dead-letter-routing-key
+  std::optional<int64_t> delivery_limit;  // x-delivery-limit: redeliveries of one message
+  bool single_active_consumer = false;    // x-single-active-consumer, a boolean field
+  int64_t deduplication_ms = 0;           // x-varve-dedup-ms
+  // The wait before the first redelivery, which doubles with each further one up to the maximum.
+  int64_t backoff_ms = 0;      // x-varve-backoff-ms
+  int64_t backoff_max_ms = 0;  // x-varve-backoff-max-ms; by default an hour, or backoff_ms if more
+  std::string topic;           // x-varve-topic
+  bool topic_from_latest = false;  // x-varve-topic-start: earliest (the default) or latest
+  std::string content_type;        // x-varve-content-type, for records of the topic without one
+};
+
+// A queue's name as RabbitMQ writes it in errors, which programs match: 'jobs' in vhost '/'.
+std::string NameInMessage(std::string_view name);
+
+// INVALID_QUEUE_ARGUMENT names the argument that is wrong.
+absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& definition);
+
+// QUEUE_MISMATCH names the first flag or known argument in which a redeclaration differs.
+absl::Status CheckEquivalent(const pb::QueueDefinition& current,
+                             const pb::QueueDefinition& received);
+
+}  // namespace varve::server::queues
+
+#endif  // VARVE_SERVER_QUEUES_CORE_QUEUE_SETTINGS_H_

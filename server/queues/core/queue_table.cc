@@ -1,0 +1,203 @@
+#include "server/queues/core/queue_table.h"
+
+#include <algorithm>
+
+#include "common/base/error.h"
+#include "server/queues/core/queue_limits.h"
+#include "server/queues/core/stored_keys.h"
+
+namespace varve::server::queues {
+namespace {
+
+// The lowest byte of a queue's id is its partition.
+constexpr int kPartitionBits = 8;
+constexpr Nanos kRetryPause = 250 * kMillisecond;
+// Bounds the time for which reads hold up a step.
+constexpr size_t kQueueReadsPerStep = 64;
+// The stored estimate of the live bytes may be off by this much.
+constexpr uint64_t kLiveBytesTolerance = 256 * limits::kKiB;
+
+}  // namespace
+
+// Records of a deleted queue remain until the sweeper reaches them.
+absl::Status QueueTable::Restore(const Row& row) {
+  const auto kind = static_cast<KeyKind>(row.key[0]);
+  const uint64_t id = NumberAt(row.key, 1);
+  if (kind == KeyKind::kTotals) {
+    if (!totals_.ParseFromString(row.value)) return BadRecord(row.key);
+    queues_created_ = totals_.queues_created();
+    QueueClock& clock = context_.step.clock();
+    clock.Start(clock.times(), totals_.clock());
+    return absl::OkStatus();
+  }
+  if (kind == KeyKind::kDefinition) {
+    pb::QueueDefinitionValue stored;
+    if (!stored.ParseFromString(row.value) || !Insert(id, std::move(stored)).ok())
+      return BadRecord(row.key);
+    return absl::OkStatus();
+  }
+  const auto slot = slots_.find(id);
+  if (slot == slots_.end()) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(slot->second.queue->Restore(row));
+  SetLiveBytes(slot->second, slot->second.queue->live_bytes());
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Queue*> QueueTable::Insert(uint64_t id, pb::QueueDefinitionValue stored) {
+  VARVE_ASSIGN_OR_RETURN(QueueSettings settings, ParseQueueSettings(stored.definition()));
+  Slot& slot = slots_[id];
+  slot.queue = std::make_unique<Queue>(context_, id, std::move(stored), std::move(settings));
+  by_name_[slot.queue->name()] = slot.queue.get();
+  Activate(id);
+  return slot.queue.get();
+}
+
+absl::StatusOr<Queue*> QueueTable::Create(pb::QueueDefinitionValue stored) {
+  if (slots_.size() >= kMaxQueuesPerPartition)
+    return MakeError(Reason::QUEUE_LIMIT, "partition ", partition_, " of @queues has ",
+                     slots_.size(), " queues, which is the limit");
+  const uint64_t id = (queues_created_ + 1) << kPartitionBits | partition_.value();
+  VARVE_ASSIGN_OR_RETURN(Queue* const queue, Insert(id, std::move(stored)));
+  ++queues_created_;
+  context_.step.Put(Key(KeyKind::kDefinition, id), queue->stored());
+  Use(*queue);
+  return queue;
+}
+
+// Save writes what the queue has begun in this step, so that DeleteRecords sees all of it.
+void QueueTable::Erase(Queue& queue) {
+  const auto slot = slots_.find(queue.id());
+  if (slot->second.used) queue.Save();
+  queue.DeleteRecords();
+  SetDeadline(slot->second, std::nullopt);
+  SetLiveBytes(slot->second, 0);
+  awaiting_forwarder_.queues.erase(queue.id());
+  by_name_.erase(queue.name());
+  slots_.erase(slot);
+}
+
+Queue* QueueTable::Find(uint64_t id) const {
+  const auto found = slots_.find(id);
+  return found == slots_.end() ? nullptr : found->second.queue.get();
+}
+
+Queue* QueueTable::Find(const std::string& name) const {
+  const auto found = by_name_.find(name);
+  return found == by_name_.end() ? nullptr : found->second;
+}
+
+void QueueTable::MarkUsed(Slot& slot) {
+  if (std::exchange(slot.used, true)) return;
+  used_.push_back(slot.queue->id());
+  context_.step.Reserve(slot.queue->progress_bytes());
+}
+
+void QueueTable::Use(Queue& queue) {
+  Slot& slot = slots_.at(queue.id());
+  MarkUsed(slot);
+  if (!std::exchange(slot.active, true)) active_.push_back(queue.id());
+}
+
+void QueueTable::Activate(uint64_t id) {
+  const auto slot = slots_.find(id);
+  if (slot != slots_.end() && !std::exchange(slot->second.active, true)) active_.push_back(id);
+}
+
+// The first queue may take all that the others wait for, so each is first in its turn.
+void QueueTable::ActivateInTurn(Waiters& waiters) {
+  if (waiters.queues.empty()) return;
+  auto at = waiters.queues.upper_bound(waiters.last_first);
+  waiters.last_first = at == waiters.queues.end() ? *waiters.queues.begin() : *at;
+  for (; !waiters.queues.empty(); at = waiters.queues.erase(at)) {
+    if (at == waiters.queues.end()) at = waiters.queues.begin();
+    Activate(*at);
+  }
+}
+
+void QueueTable::OnChunksFetched() { ActivateInTurn(awaiting_chunks_); }
+
+void QueueTable::OnForwarderCredit() { ActivateInTurn(awaiting_forwarder_); }
+
+void QueueTable::PlanReads(std::vector<StoreRead>* reads) {
+  for (size_t i = 0; i < kQueueReadsPerStep && !reading_.empty(); ++i, reading_.pop_front()) {
+    in_reading_.erase(reading_.front());
+    Activate(reading_.front());
+    if (Queue* const queue = Find(reading_.front())) queue->PlanReads(reads);
+  }
+}
+
+void QueueTable::Advance(absl::FunctionRef<void(Queue&)> expire) {
+  Step& step = context_.step;
+  while (!deadlines_.empty() && deadlines_.begin()->first <= step.now()) {
+    const uint64_t id = deadlines_.begin()->second;
+    SetDeadline(slots_.at(id), std::nullopt);
+    Activate(id);
+  }
+  for (size_t turns = active_.size(); turns > 0 && step.has_room() && !step.crowded(); --turns) {
+    const uint64_t id = active_.front();
+    active_.pop_front();
+    const auto found = slots_.find(id);
+    if (found == slots_.end()) continue;
+    Slot& slot = found->second;
+    MarkUsed(slot);
+    const QueueWaits waits = slot.queue->Advance();
+    slot.retries = waits.retry;
+    if (waits.chunks) awaiting_chunks_.queues.insert(id);
+    if (waits.forwarder) awaiting_forwarder_.queues.insert(id);
+    // A queue that has filled the step goes last. One that needs an empty step goes first.
+    slot.active = step.crowded() || !step.has_room();
+    if (slot.active) {
+      step.crowded() ? active_.push_front(id) : active_.push_back(id);
+    } else if (slot.queue->HasExpired()) {
+      expire(*slot.queue);
+    }
+  }
+}
+
+void QueueTable::Save() {
+  for (const uint64_t id : std::exchange(used_, {})) {
+    const auto found = slots_.find(id);
+    if (found == slots_.end()) continue;
+    Slot& slot = found->second;
+    Queue& queue = *slot.queue;
+    slot.used = false;
+    queue.Save();
+    SetLiveBytes(slot, queue.live_bytes());
+    std::optional<MonoTime> deadline = queue.NextDeadline();
+    const MonoTime retry = context_.step.now() + kRetryPause;
+    SetDeadline(slot, slot.retries ? std::min(deadline.value_or(retry), retry) : deadline);
+    if (queue.wants_read() && in_reading_.insert(id).second) reading_.push_back(id);
+  }
+  SaveTotals();
+}
+
+void QueueTable::SaveTotals() {
+  const QueueClock& clock = context_.step.clock();
+  const bool clock_due =
+      stores_clock_ && clock.Outdates(totals_.clock(), context_.step.has_changes());
+  const uint64_t error =
+      std::max(live_bytes_, totals_.live_bytes()) - std::min(live_bytes_, totals_.live_bytes());
+  if (queues_created_ == totals_.queues_created() && error <= kLiveBytesTolerance && !clock_due)
+    return;
+  if (stores_clock_) clock.Save(totals_.mutable_clock());
+  totals_.set_queues_created(queues_created_);
+  totals_.set_live_bytes(live_bytes_);
+  context_.step.Put(Key(KeyKind::kTotals), totals_);
+}
+
+void QueueTable::SetDeadline(Slot& slot, std::optional<MonoTime> deadline) {
+  if (slot.deadline) deadlines_.erase({*slot.deadline, slot.queue->id()});
+  slot.deadline = deadline;
+  if (deadline) deadlines_.emplace(*deadline, slot.queue->id());
+}
+
+void QueueTable::SetLiveBytes(Slot& slot, uint64_t bytes) {
+  live_bytes_ += bytes - std::exchange(slot.live_bytes, bytes);
+}
+
+std::optional<MonoTime> QueueTable::NextDeadline() const {
+  if (deadlines_.empty()) return std::nullopt;
+  return deadlines_.begin()->first;
+}
+
+}  // namespace varve::server::queues

@@ -1,0 +1,41 @@
+#include "server/queues/core/stored_keys.h"
+
+#include "common/base/bytes.h"
+
+namespace varve::server::queues {
+
+std::string WithNumber(std::string key, uint64_t number) {
+  const size_t at = key.size();
+  key.resize(at + kKeyNumberBytes);
+  StoreBig(key.data() + at, number);
+  return key;
+}
+
+uint64_t NumberAt(std::string_view key, size_t position) {
+  return key.size() < position + kKeyNumberBytes ? 0 : LoadBig<uint64_t>(key.data() + position);
+}
+
+std::string Key(KeyKind kind) { return {static_cast<char>(kind)}; }
+
+std::string Key(KeyKind kind, uint64_t first) { return WithNumber(Key(kind), first); }
+
+std::string Key(KeyKind kind, uint64_t first, uint64_t second) {
+  return WithNumber(Key(kind, first), second);
+}
+
+std::string BacklogKey(uint64_t queue, BacklogKind kind) {
+  return Key(KeyKind::kBacklog, queue) + static_cast<char>(kind);
+}
+
+std::string ChunkKey(uint64_t queue, uint64_t last_id) {
+  return WithNumber(BacklogKey(queue, BacklogKind::kChunk), last_id);
+}
+
+bool IsChunkKey(std::string_view key) {
+  if (key.size() <= kBacklogPrefixBytes || key[0] != static_cast<char>(KeyKind::kBacklog))
+    return false;
+  const auto kind = static_cast<BacklogKind>(key[kBacklogPrefixBytes - 1]);
+  return kind == BacklogKind::kChunk || kind == BacklogKind::kDelayed;
+}
+
+}  // namespace varve::server::queues

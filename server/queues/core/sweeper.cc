@@ -1,0 +1,45 @@
+#include "server/queues/core/sweeper.h"
+
+#include <utility>
+
+#include "server/queues/core/stored_keys.h"
+
+namespace varve::server::queues {
+
+void Sweeper::Restore(uint64_t number, pb::QueueGarbageValue range) {
+  ranges_[number] = std::move(range);
+}
+
+void Sweeper::Add(std::string from, std::string to) {
+  const uint64_t number = ranges_.empty() ? 0 : ranges_.rbegin()->first + 1;
+  pb::QueueGarbageValue& range = ranges_[number];
+  range.set_from(std::move(from));
+  range.set_to(std::move(to));
+  step_.Put(Key(KeyKind::kGarbage, number), range);
+}
+
+void Sweeper::PlanReads(std::vector<StoreRead>* reads) {
+  constexpr size_t kKeysPerRead = 4'096;
+  if (ranges_.empty() || !keys_.empty() || read_to_end_) return;
+  const pb::QueueGarbageValue& range = ranges_.begin()->second;
+  reads->push_back({range.from(), range.to(), kKeysPerRead, [this](std::vector<Row> rows) {
+                      read_to_end_ = rows.size() < kKeysPerRead;
+                      for (Row& row : rows) keys_.push_back(std::move(row.key));
+                      return absl::OkStatus();
+                    }});
+}
+
+void Sweeper::Advance() {
+  if (keys_.empty() && !read_to_end_) return;
+  auto& [number, range] = *ranges_.begin();
+  for (; !keys_.empty() && step_.has_room(); keys_.pop_front()) {
+    range.set_from(keys_.front());
+    step_.Delete(std::move(keys_.front()));
+  }
+  if (!keys_.empty() || !read_to_end_) return step_.Put(Key(KeyKind::kGarbage, number), range);
+  step_.Delete(Key(KeyKind::kGarbage, number));
+  ranges_.erase(ranges_.begin());
+  read_to_end_ = false;
+}
+
+}  // namespace varve::server::queues

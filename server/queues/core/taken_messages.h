@@ -1,0 +1,109 @@
+// TakenMessages: the messages of one queue that have left their lane and are not gone yet.
+#ifndef VARVE_SERVER_QUEUES_CORE_TAKEN_MESSAGES_H_
+#define VARVE_SERVER_QUEUES_CORE_TAKEN_MESSAGES_H_
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "server/queues/core/chunk.h"
+#include "server/queues/core/dead_letter.h"
+#include "server/queues/core/queue_context.h"
+
+namespace varve::server::queues {
+
+// The numbers are stored. docs/internals/queues.md has the transitions.
+enum class TakenState : uint8_t {
+  kHeld = 0,         // delivered to `session`
+  kReady = 1,        // back at its place in the queue
+  kWaiting = 2,      // ready at `due_ms`
+  kDead = 3,         // a dead letter that waits for a session to publish it
+  kDeadHeld = 4,     // `session` is publishing it
+  kDeadWaiting = 5,  // kDead again at `due_ms`
+};
+
+struct Taken {
+  MessageRef message;
+  TakenState state = TakenState::kReady;
+  DeathReason reason = DeathReason::kNone;
+  uint32_t deliveries = 0;
+  uint64_t session = 0;
+  int64_t due_ms = 0;
+
+  [[nodiscard]] bool held() const {
+    return state == TakenState::kHeld || state == TakenState::kDeadHeld;
+  }
+};
+
+// All of them are in memory. They are stored as one record for each chunk.
+class TakenMessages {
+ public:
+  // The most that a message adds to such a record, and the largest record.
+  static constexpr size_t kEntryBytes = 44;
+  static constexpr size_t kMaxRecordBytes =
+      kEntryBytes * kMaxChunkMessages + 2 * Step::kRecordBytes;
+
+  TakenMessages(QueueContext& context, uint64_t queue) : context_(context), queue_(queue) {}
+  TakenMessages(const TakenMessages&) = delete;
+  ~TakenMessages() { context_.taken -= all_.size(); }
+  absl::Status Restore(const Row& row);
+
+  // Adds or replaces the message.
+  void Put(const Taken& taken);
+  // Ends the message, whether or not it was added.
+  void Erase(const MessageRef& message);
+  // Writes the records of the chunks that have changed, and returns those chunks.
+  std::set<uint64_t> Save();
+
+  [[nodiscard]] const Taken* Find(uint64_t id) const;
+  [[nodiscard]] const std::map<uint64_t, Taken>& all() const { return all_; }
+  [[nodiscard]] bool Pins(uint64_t chunk) const { return pinned_.contains(chunk); }
+  // Ids in order of delivery: by descending priority, then by age.
+  struct DeliveryOrder {
+    bool operator()(uint64_t a, uint64_t b) const {
+      return PriorityOf(a) == PriorityOf(b) ? a < b : a > b;
+    }
+  };
+  [[nodiscard]] const std::set<uint64_t, DeliveryOrder>& ready() const { return ready_; }
+  [[nodiscard]] const std::set<uint64_t>& dead() const { return dead_; }
+  // The waiting message with the earliest due time, or null.
+  [[nodiscard]] const Taken* FirstWaiting() const;
+
+  [[nodiscard]] size_t count(TakenState state) const { return counts_[static_cast<int>(state)]; }
+  // Dead letters in any state.
+  [[nodiscard]] size_t outbound() const {
+    return count(TakenState::kDead) + count(TakenState::kDeadHeld) +
+           count(TakenState::kDeadWaiting);
+  }
+  [[nodiscard]] uint64_t ready_bytes() const { return ready_bytes_; }
+  [[nodiscard]] uint64_t pinned_bytes() const { return pinned_bytes_; }
+
+ private:
+  struct Pin {
+    uint32_t messages = 0;
+    bool stored = false;
+  };
+  void Insert(const Taken& taken);
+  void Index(const Taken& taken);
+  void Unindex(const Taken& taken);
+  void Touch(uint64_t chunk);
+  void Write(uint64_t chunk, pb::QueueTakenValue* value);
+
+  QueueContext& context_;
+  const uint64_t queue_;
+  std::map<uint64_t, Taken> all_;
+  std::set<uint64_t, DeliveryOrder> ready_;
+  std::set<uint64_t> dead_;
+  std::set<std::pair<int64_t, uint64_t>> waiting_;  // due time and id
+  std::map<uint64_t, Pin> pinned_;                  // by chunk; unused ones stay until Save
+  std::set<uint64_t> touched_;
+  size_t counts_[static_cast<int>(TakenState::kDeadWaiting) + 1] = {};
+  uint64_t ready_bytes_ = 0;
+  uint64_t pinned_bytes_ = 0;
+};
+
+}  // namespace varve::server::queues
+
+#endif  // VARVE_SERVER_QUEUES_CORE_TAKEN_MESSAGES_H_

@@ -1,0 +1,215 @@
+#include "server/queues/routes/route_core.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/queues/routes/router.h"
+
+namespace varve::server::routes {
+namespace {
+
+constexpr std::string_view kVersionKey = "v";
+constexpr size_t kRecentChanges = 2'000;
+
+bool IsBuiltIn(std::string_view name) {
+  return name.empty() || name.starts_with("amq.") || TopicOfExchange(name);
+}
+
+absl::Status ReservedExchange(std::string_view name, std::string_view action) {
+  if (name.empty())
+    return MakeError(Reason::RESERVED_NAME, "the default exchange cannot be ", action);
+  return MakeError(Reason::RESERVED_NAME, "the exchange name ", QuoteText(name),
+                   " is reserved, so it cannot be ", action);
+}
+
+// Empty if the two are equivalent.
+std::string_view FirstDifference(const pb::RouteExchange& a, const pb::RouteExchange& b) {
+  if (a.type() != b.type()) return "type";
+  if (a.durable() != b.durable()) return "durable";
+  if (a.auto_delete() != b.auto_delete()) return "auto_delete";
+  if (a.internal() != b.internal()) return "internal";
+  if (a.has_alternate() != b.has_alternate() || a.alternate() != b.alternate())
+    return "alternate-exchange";
+  return {};
+}
+
+absl::Status CheckEnds(const pb::RouteBinding& binding) {
+  if (binding.source().empty() || (binding.queue_id() == 0 && binding.destination().empty()))
+    return ReservedExchange("", "bound or unbound");
+  if (TopicOfExchange(binding.source()))
+    return ReservedExchange(binding.source(), "the source of a binding");
+  return absl::OkStatus();
+}
+
+pb::RouteBinding WithSortedArguments(pb::RouteBinding binding) {
+  auto* entries = binding.mutable_arguments()->mutable_entries();
+  std::stable_sort(
+      entries->pointer_begin(), entries->pointer_end(),
+      [](const pb::FieldEntry* a, const pb::FieldEntry* b) { return a->name() < b->name(); });
+  return binding;
+}
+
+}  // namespace
+
+absl::Status RouteCore::Load(std::string_view key, std::string_view value) {
+  pb::RouteVersion stored;
+  pb::RouteChange change;
+  const int size = static_cast<int>(value.size());
+  if (key == kVersionKey && stored.ParseFromArray(value.data(), size)) {
+    version_ = stored.version();
+  } else if (key != kVersionKey && change.ParseFromArray(value.data(), size) &&
+             change.entity_case() != pb::RouteChange::ENTITY_NOT_SET) {
+    table_.Apply(change);
+  } else {
+    return MakeError(Reason::DATA_LOSS, "the route record ", QuoteText(key), " does not parse");
+  }
+  return absl::OkStatus();
+}
+
+absl::Status RouteCore::Execute(const pb::RouteRequest& request) {
+  switch (request.kind_case()) {
+    case pb::RouteRequest::kDeclare:
+      return Declare(request.declare());
+    case pb::RouteRequest::kDeleteExchange:
+      return Delete(request.delete_exchange(), request.if_unused());
+    case pb::RouteRequest::kBind:
+      return Bind(WithSortedArguments(request.bind()));
+    case pb::RouteRequest::kUnbind:
+      return Unbind(WithSortedArguments(request.unbind()));
+    case pb::RouteRequest::kDropQueue:
+      RemoveBindings(table_.BindingsToQueue(request.drop_queue()));
+      return absl::OkStatus();
+    case pb::RouteRequest::KIND_NOT_SET:
+      break;
+  }
+  return MakeError(Reason::UNSUPPORTED_FEATURE, "this broker does not know the route request");
+}
+
+absl::Status RouteCore::Declare(const pb::RouteExchange& exchange) {
+  const std::string& name = exchange.name();
+  if (const RouteTable::Exchange* known = table_.Find(name)) {
+    const std::string_view differs = FirstDifference(known->definition, exchange);
+    if (differs.empty()) return absl::OkStatus();
+    return MakeError(Reason::QUEUE_PRECONDITION_FAILED, "inequivalent arg '", differs,
+                     "' for exchange '", EscapeText(name),
+                     "' in vhost '/': it exists with another value");
+  }
+  if (IsBuiltIn(name)) return ReservedExchange(name, "declared");
+  if (name.size() > kMaxRouteNameBytes || exchange.alternate().size() > kMaxRouteNameBytes)
+    return MakeError(Reason::INVALID_REQUEST, "an exchange name may have at most ",
+                     kMaxRouteNameBytes, " bytes");
+  if (table_.exchange_count() >= kMaxExchanges)
+    return MakeError(Reason::QUEUE_LIMIT, "the cluster has ", kMaxExchanges, " exchanges already");
+  pb::RouteChange change;
+  *change.mutable_exchange() = exchange;
+  Record(std::move(change));
+  return absl::OkStatus();
+}
+
+absl::Status RouteCore::Delete(const std::string& name, bool if_unused) {
+  if (IsBuiltIn(name)) return ReservedExchange(name, "deleted");
+  const RouteTable::Exchange* exchange = table_.Find(name);
+  if (exchange == nullptr) return absl::OkStatus();
+  if (if_unused && !exchange->by_routing_key.empty())
+    return MakeError(Reason::EXCHANGE_IN_USE, "exchange ", QuoteText(name), " has bindings");
+  RemoveBindings(table_.BindingsFrom(name));
+  RemoveBindings(table_.BindingsToExchange(name));
+  if (table_.Find(name) != nullptr) RemoveExchange(name);
+  return absl::OkStatus();
+}
+
+absl::Status RouteCore::Bind(const pb::RouteBinding& binding) {
+  VARVE_RETURN_IF_ERROR(CheckEnds(binding));
+  const RouteTable::Exchange* source = table_.Find(binding.source());
+  if (source == nullptr) return UnknownExchange(binding.source());
+  if (binding.queue_id() == 0 && NeedsTable(binding.destination()) &&
+      table_.Find(binding.destination()) == nullptr)
+    return UnknownExchange(binding.destination());
+  if (table_.Contains(binding)) return absl::OkStatus();
+  if (binding.routing_key().size() > kMaxRouteNameBytes ||
+      binding.arguments().ByteSizeLong() > kMaxBindingArgumentBytes)
+    return MakeError(Reason::INVALID_REQUEST, "a binding may have a routing key of ",
+                     kMaxRouteNameBytes, " bytes and arguments of ", kMaxBindingArgumentBytes);
+  if (source->definition.type() == pb::RouteExchange::HEADERS)
+    VARVE_RETURN_IF_ERROR(CheckHeadersBinding(binding.arguments()));
+  if (table_.binding_count() >= kMaxBindings || table_.binding_bytes() >= kMaxBindingBytes)
+    return MakeError(Reason::QUEUE_LIMIT, "the cluster has ", table_.binding_count(),
+                     " bindings of ", table_.binding_bytes(), " bytes; the limits are ",
+                     kMaxBindings, " and ", kMaxBindingBytes);
+  pb::RouteChange change;
+  *change.mutable_binding() = binding;
+  Record(std::move(change));
+  return absl::OkStatus();
+}
+
+absl::Status RouteCore::Unbind(const pb::RouteBinding& binding) {
+  VARVE_RETURN_IF_ERROR(CheckEnds(binding));
+  RemoveBindings({binding});
+  return absl::OkStatus();
+}
+
+void RouteCore::RemoveBindings(std::vector<pb::RouteBinding> bindings) {
+  std::set<std::string> unused;
+  while (!bindings.empty()) {
+    pb::RouteChange change;
+    *change.mutable_binding() = std::move(bindings.back());
+    bindings.pop_back();
+    if (!table_.Contains(change.binding())) continue;
+    change.set_removed(true);
+    const RouteTable::Exchange& source = *table_.Find(change.binding().source());
+    Record(std::move(change));
+    if (!source.definition.auto_delete() || !source.by_routing_key.empty()) continue;
+    unused.insert(source.definition.name());
+    for (pb::RouteBinding& incoming : table_.BindingsToExchange(source.definition.name()))
+      bindings.push_back(std::move(incoming));
+  }
+  for (const std::string& name : unused) RemoveExchange(name);
+}
+
+void RouteCore::RemoveExchange(const std::string& name) {
+  pb::RouteChange change;
+  change.mutable_exchange()->set_name(name);
+  change.set_removed(true);
+  Record(std::move(change));
+}
+
+void RouteCore::Record(pb::RouteChange change) {
+  table_.Apply(change);
+  ++version_;
+  untaken_.push_back({KeyOf(change), std::nullopt});
+  if (!change.removed()) untaken_.back().value = change.SerializeAsString();
+  recent_.push_back(std::move(change));
+  if (recent_.size() > kRecentChanges) recent_.pop_front();
+}
+
+std::vector<storage::StateBatch::Change> RouteCore::TakeChanges(size_t max_bytes) {
+  std::vector<storage::StateBatch::Change> changes;
+  for (size_t bytes = 0; !untaken_.empty() && bytes < max_bytes; untaken_.pop_front()) {
+    storage::StateBatch::Change& next = untaken_.front();
+    bytes += next.key.size() + (next.value ? next.value->size() : 0);
+    changes.push_back(std::move(next));
+  }
+  if (changes.empty()) return changes;
+  pb::RouteVersion stored;
+  stored.set_version(version_ - untaken_.size());
+  changes.push_back({std::string(kVersionKey), stored.SerializeAsString()});
+  return changes;
+}
+
+pb::RouteUpdate RouteCore::UpdateFrom(uint64_t version) const {
+  pb::RouteUpdate update;
+  update.set_version(version_);
+  if (version > version_ || version_ - version > recent_.size()) {
+    update.set_complete(true);
+    table_.Export(&update);
+    return update;
+  }
+  for (size_t i = recent_.size() - (version_ - version); i < recent_.size(); ++i)
+    *update.add_changes() = recent_[i];
+  return update;
+}
+
+}  // namespace varve::server::routes

@@ -1,0 +1,148 @@
+#include "server/queues/routes/route_table.h"
+
+#include <algorithm>
+
+#include "common/base/bytes.h"
+#include "common/base/error.h"
+#include "common/base/text.h"
+
+namespace varve::server::routes {
+namespace {
+
+constexpr size_t kBytesPerWord = 32;
+
+// Exchanges sort before bindings, so a scan in order of key builds a table.
+std::string BindingKey(const pb::RouteBinding& binding) {
+  std::string key = "r";
+  ByteWriter writer(&key);
+  writer.PutSized(binding.source());
+  writer.PutSized(binding.destination());
+  writer.Put<uint64_t>(binding.queue_id());
+  writer.PutSized(binding.routing_key());
+  writer.PutBytes(binding.arguments().SerializeAsString());
+  return key;
+}
+
+size_t CostOf(const std::string& key, const pb::RouteBinding& binding) {
+  const auto dots = static_cast<size_t>(std::ranges::count(binding.routing_key(), '.'));
+  return key.size() + dots * kBytesPerWord;
+}
+
+std::pair<uint64_t, std::string> DestinationOf(const pb::RouteBinding& binding) {
+  return {binding.queue_id(), binding.queue_id() == 0 ? binding.destination() : std::string()};
+}
+
+}  // namespace
+
+std::optional<std::string_view> TopicOfExchange(std::string_view exchange) {
+  constexpr std::string_view kPrefix = "varve.topic.";
+  if (!exchange.starts_with(kPrefix)) return std::nullopt;
+  return exchange.substr(kPrefix.size());
+}
+
+absl::Status UnknownExchange(std::string_view name) {
+  return MakeError(Reason::UNKNOWN_EXCHANGE, "no exchange '", EscapeText(name, 255),
+                   "' in vhost '/'");
+}
+
+std::string KeyOf(const pb::RouteChange& change) {
+  return change.has_exchange() ? "e" + change.exchange().name() : BindingKey(change.binding());
+}
+
+RouteTable::RouteTable() {
+  for (const auto& [name, type] : {std::pair("amq.direct", pb::RouteExchange::DIRECT),
+                                   std::pair("amq.fanout", pb::RouteExchange::FANOUT),
+                                   std::pair("amq.topic", pb::RouteExchange::TOPIC),
+                                   std::pair("amq.headers", pb::RouteExchange::HEADERS),
+                                   std::pair("amq.match", pb::RouteExchange::HEADERS)}) {
+    pb::RouteExchange& definition = exchanges_[name].definition;
+    definition.set_name(name);
+    definition.set_type(type);
+    definition.set_durable(true);
+  }
+}
+
+void RouteTable::Apply(const pb::RouteChange& change) {
+  if (change.has_binding()) {
+    if (change.removed()) return RemoveBinding(KeyOf(change));
+    return AddBinding(KeyOf(change), change.binding());
+  }
+  const std::string& name = change.exchange().name();
+  const auto known = exchanges_.find(name);
+  if (known == exchanges_.end()) {
+    if (!change.removed()) exchanges_[name].definition = change.exchange();
+  } else if (change.removed() && known->second.by_routing_key.empty()) {
+    exchanges_.erase(known);
+  }
+}
+
+void RouteTable::AddBinding(const std::string& key, const pb::RouteBinding& binding) {
+  const auto source = exchanges_.find(binding.source());
+  if (source == exchanges_.end()) return;
+  const auto [stored, added] = bindings_.try_emplace(key, binding);
+  if (!added) return;
+  binding_bytes_ += CostOf(key, binding);
+  by_destination_[DestinationOf(binding)][key] = &stored->second;
+  Exchange& exchange = source->second;
+  exchange.by_routing_key[binding.routing_key()][key] = &stored->second;
+  if (exchange.definition.type() == pb::RouteExchange::TOPIC)
+    exchange.patterns.Add(binding.routing_key());
+}
+
+void RouteTable::RemoveBinding(const std::string& key) {
+  const auto stored = bindings_.find(key);
+  if (stored == bindings_.end()) return;
+  const pb::RouteBinding& binding = stored->second;
+  binding_bytes_ -= CostOf(key, binding);
+  const auto destination = by_destination_.find(DestinationOf(binding));
+  destination->second.erase(key);
+  if (destination->second.empty()) by_destination_.erase(destination);
+  Exchange& exchange = exchanges_.at(binding.source());
+  const auto same_key = exchange.by_routing_key.find(binding.routing_key());
+  same_key->second.erase(key);
+  if (same_key->second.empty()) {
+    exchange.by_routing_key.erase(same_key);
+    exchange.patterns.Remove(binding.routing_key());
+  }
+  bindings_.erase(stored);
+}
+
+void RouteTable::Export(pb::RouteUpdate* update) const {
+  for (const auto& [name, exchange] : exchanges_)
+    *update->add_changes()->mutable_exchange() = exchange.definition;
+  for (const auto& [key, binding] : bindings_) *update->add_changes()->mutable_binding() = binding;
+}
+
+const RouteTable::Exchange* RouteTable::Find(std::string_view name) const {
+  const auto exchange = exchanges_.find(name);
+  return exchange == exchanges_.end() ? nullptr : &exchange->second;
+}
+
+bool RouteTable::Contains(const pb::RouteBinding& binding) const {
+  return bindings_.contains(BindingKey(binding));
+}
+
+std::vector<pb::RouteBinding> RouteTable::BindingsTo(const Destination& destination) const {
+  std::vector<pb::RouteBinding> found;
+  if (const auto known = by_destination_.find(destination); known != by_destination_.end())
+    for (const auto& [key, binding] : known->second) found.push_back(*binding);
+  return found;
+}
+
+std::vector<pb::RouteBinding> RouteTable::BindingsToQueue(uint64_t queue_id) const {
+  return BindingsTo({queue_id, std::string()});
+}
+
+std::vector<pb::RouteBinding> RouteTable::BindingsToExchange(std::string_view name) const {
+  return BindingsTo({0, std::string(name)});
+}
+
+std::vector<pb::RouteBinding> RouteTable::BindingsFrom(std::string_view source) const {
+  std::vector<pb::RouteBinding> found;
+  if (const Exchange* exchange = Find(source))
+    for (const auto& [routing_key, bindings] : exchange->by_routing_key)
+      for (const auto& [key, binding] : bindings) found.push_back(*binding);
+  return found;
+}
+
+}  // namespace varve::server::routes

@@ -1,0 +1,75 @@
+// RouteTable: the exchanges and bindings of the cluster.
+#ifndef VARVE_SERVER_QUEUES_ROUTES_ROUTE_TABLE_H_
+#define VARVE_SERVER_QUEUES_ROUTES_ROUTE_TABLE_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "server/queues/routes/topic_trie.h"
+#include "varve/state/v1/route.pb.h"
+
+namespace varve::server::routes {
+
+namespace pb = ::varve::state::v1;
+
+// The topic behind an exchange name of the form varve.topic.NAME.
+std::optional<std::string_view> TopicOfExchange(std::string_view exchange);
+absl::Status UnknownExchange(std::string_view name);
+
+// The key of the entity in @routes. Two bindings are the same if their keys are.
+std::string KeyOf(const pb::RouteChange& change);
+
+// The leader of @routes has one, and every broker has a copy. It begins with the amq.* exchanges,
+// which are not stored. The default exchange and varve.topic.* are not in it. Not thread-safe.
+class RouteTable {
+ public:
+  using Bindings = std::map<std::string, const pb::RouteBinding*>;  // by KeyOf
+  struct Exchange {
+    pb::RouteExchange definition;
+    std::map<std::string, Bindings, std::less<>> by_routing_key;
+    TopicTrie patterns;  // the routing keys of a topic exchange
+  };
+
+  RouteTable();
+  RouteTable(RouteTable&&) noexcept = default;
+  RouteTable& operator=(RouteTable&&) noexcept = default;
+
+  // An exchange must be added before its bindings and removed after them. A change that does not
+  // fit the table is ignored.
+  void Apply(const pb::RouteChange& change);
+  // Adds the changes that build this table from a new one.
+  void Export(pb::RouteUpdate* update) const;
+
+  [[nodiscard]] const Exchange* Find(std::string_view name) const;
+  [[nodiscard]] bool Contains(const pb::RouteBinding& binding) const;
+  [[nodiscard]] std::vector<pb::RouteBinding> BindingsToQueue(uint64_t queue_id) const;
+  [[nodiscard]] std::vector<pb::RouteBinding> BindingsToExchange(std::string_view name) const;
+  [[nodiscard]] std::vector<pb::RouteBinding> BindingsFrom(std::string_view source) const;
+
+  [[nodiscard]] size_t exchange_count() const { return exchanges_.size(); }
+  [[nodiscard]] size_t binding_count() const { return bindings_.size(); }
+  // The size of the bindings, with a charge for each word of their routing keys.
+  [[nodiscard]] size_t binding_bytes() const { return binding_bytes_; }
+
+ private:
+  using Destination = std::pair<uint64_t, std::string>;  // a queue id, or 0 and an exchange
+  void AddBinding(const std::string& key, const pb::RouteBinding& binding);
+  void RemoveBinding(const std::string& key);
+  [[nodiscard]] std::vector<pb::RouteBinding> BindingsTo(const Destination& destination) const;
+
+  std::map<std::string, Exchange, std::less<>> exchanges_;
+  std::map<std::string, pb::RouteBinding> bindings_;  // by KeyOf; the indexes point here
+  std::map<Destination, Bindings> by_destination_;
+  size_t binding_bytes_ = 0;
+};
+
+}  // namespace varve::server::routes
+
+#endif  // VARVE_SERVER_QUEUES_ROUTES_ROUTE_TABLE_H_

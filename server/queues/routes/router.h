@@ -1,0 +1,45 @@
+// Finds the queues and topics that a message reaches.
+#ifndef VARVE_SERVER_QUEUES_ROUTES_ROUTER_H_
+#define VARVE_SERVER_QUEUES_ROUTES_ROUTER_H_
+
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "server/queues/routes/route_table.h"
+
+namespace varve::server::routes {
+
+// The routing keys of one message, with those of its headers CC and BCC.
+inline constexpr size_t kMaxRoutingKeys = 256;
+
+struct QueueTarget {
+  std::string name;
+  uint64_t id = 0;  // 0: whichever queue has the name
+  auto operator<=>(const QueueTarget&) const = default;
+};
+// Sorted, with each queue and topic once.
+struct Targets {
+  std::vector<QueueTarget> queues;
+  std::vector<std::string> topics;
+};
+
+// Routes by the message's exchange, routing key and headers. Each exchange is visited once, so
+// cycles of bindings end. The table is not read for the default exchange or for varve.topic.*.
+// UNKNOWN_EXCHANGE, or INVALID_MESSAGE for a header CC or BCC that is not an array or is too long.
+absl::StatusOr<Targets> Route(const RouteTable& table, const pb::QueueMessage& message);
+
+// Whether Route reads the table for a message to this exchange.
+inline bool NeedsTable(std::string_view exchange) {
+  return !exchange.empty() && !TopicOfExchange(exchange);
+}
+
+// QUEUE_PRECONDITION_FAILED if x-match is not all, any, all-with-x or any-with-x.
+absl::Status CheckHeadersBinding(const pb::FieldTable& arguments);
+
+}  // namespace varve::server::routes
+
+#endif  // VARVE_SERVER_QUEUES_ROUTES_ROUTER_H_

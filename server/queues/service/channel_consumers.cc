@@ -1,0 +1,286 @@
+#include "server/queues/service/channel_consumers.h"
+
+#include <algorithm>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/queues/core/queue_limits.h"
+
+namespace varve::server::queueing {
+namespace {
+
+// The name under which reading a queue is authorised.
+std::string_view ReadRightOf(std::string_view queue) {
+  return queue.starts_with(kDirectReplyTo) ? kDirectReplyTo : queue;
+}
+
+}  // namespace
+
+absl::Status ChannelConsumers::CheckConsume(const ConsumeRequest& request) const {
+  VARVE_RETURN_IF_ERROR(scope_->AdmitQueue(Operation::kRead, request.queue));
+  for (const auto& [id, consumer] : consumers_)
+    if (consumer.tag == request.tag)
+      return MakeError(Reason::CONSUMER_TAG_IN_USE, "attempt to reuse consumer tag '",
+                       EscapeText(request.tag, 255), "'");
+  if (consumers_.size() >= kMaxConsumersPerChannel)
+    return MakeError(Reason::QUEUE_LIMIT, "the channel has ", kMaxConsumersPerChannel,
+                     " consumers already");
+  return absl::OkStatus();
+}
+
+void ChannelConsumers::Consume(ConsumeRequest request, QueueReply<std::string> reply) {
+  if (request.tag.empty()) request.tag = scope_->backend.NewName("amq.ctag-");
+  if (absl::Status refusal = CheckConsume(request); !refusal.ok()) return reply(refusal);
+  if (request.queue == kDirectReplyTo) return ConsumeReplies(std::move(request), std::move(reply));
+  Start(std::move(request), std::move(reply));
+}
+
+void ChannelConsumers::ConsumeReplies(ConsumeRequest request, QueueReply<std::string> reply) {
+  if (!request.no_ack)
+    return reply(MakeError(Reason::QUEUE_PRECONDITION_FAILED, "reply consumer cannot acknowledge"));
+  if (!scope_->reply_queue.empty())
+    return reply(MakeError(Reason::QUEUE_PRECONDITION_FAILED, "reply consumer already set"));
+  request.queue = scope_->backend.NewName(StrCat(kDirectReplyTo, "."));
+  pb::QueueCommand command = scope_->CommandFor(request.queue);
+  pb::QueueDefinition& definition = *command.mutable_declare()->mutable_definition();
+  definition.set_name(request.queue);
+  definition.set_exclusive(true);
+  definition.set_auto_delete(true);
+  PartitionSession& session = scope_->SessionOf(request.queue);
+  scope_->connection->exclusive_partitions().set(session.partition());
+  session.Submit(std::move(command),
+                 [self = shared_from_this(), request = std::move(request),
+                  reply = std::move(reply)](const absl::Status& status, pb::QueueReply&) mutable {
+                   if (!status.ok()) return reply(status);
+                   self->scope_->reply_queue = request.queue;
+                   self->Start(std::move(request), std::move(reply));
+                 });
+}
+
+void ChannelConsumers::Start(ConsumeRequest request, QueueReply<std::string> reply) {
+  const uint64_t id = scope_->backend.NewId();
+  pb::QueueCommand command = scope_->CommandFor(request.queue);
+  command.mutable_consume()->set_consumer(id);
+  command.mutable_consume()->set_exclusive(request.exclusive);
+  command.mutable_consume()->set_priority(request.priority);
+  PartitionSession& session = scope_->SessionOf(request.queue);
+  session.Submit(std::move(command), [self = shared_from_this(), &session, id,
+                                      request = std::move(request), reply = std::move(reply)](
+                                         const absl::Status& status, pb::QueueReply&) mutable {
+    if (!status.ok()) return reply(status);
+    self->consumers_[id] = {request.tag, request.queue, session.partition(), request.no_ack};
+    self->planner_.Add(id, self->new_consumer_limit_, !request.no_ack);
+    session.AddConsumer(id, self);
+    self->GrantCredit();
+    reply(request.tag);
+  });
+}
+
+void ChannelConsumers::Cancel(const std::string& tag, StatusDone done) {
+  for (const auto& [id, consumer] : consumers_)
+    if (consumer.tag == tag) return Stop(id, std::move(done));
+  done(absl::OkStatus());
+}
+
+void ChannelConsumers::Stop(uint64_t consumer, StatusDone done) {
+  planner_.Stop(consumer);
+  pb::QueueCommand command;
+  command.mutable_cancel()->set_consumer(consumer);
+  scope_->backend.session(consumers_.at(consumer).partition)
+      .Submit(std::move(command), [self = shared_from_this(), consumer, done = std::move(done)](
+                                      const absl::Status& status, pb::QueueReply&) mutable {
+        self->Remove(consumer);
+        if (done) done(status);
+      });
+}
+
+void ChannelConsumers::Remove(uint64_t consumer) {
+  const auto removed = consumers_.extract(consumer);
+  if (!removed) return;
+  if (removed.mapped().queue == scope_->reply_queue) scope_->reply_queue.clear();
+  planner_.Remove(consumer);
+  scope_->backend.session(removed.mapped().partition).RemoveConsumer(consumer);
+  GrantCredit();
+}
+
+void ChannelConsumers::Get(const GetRequest& request, QueueReply<GetReply> reply) {
+  if (absl::Status refusal = scope_->AdmitQueue(Operation::kRead, request.queue); !refusal.ok())
+    return reply(refusal);
+  pb::QueueCommand command = scope_->CommandFor(request.queue);
+  command.mutable_get()->set_max_messages(
+      std::min<uint32_t>(request.max_messages, queues::kMaxGetMessages));
+  const uint32_t partition = PartitionOfQueue(request.queue);
+  auto finish = [self = shared_from_this(), partition, no_ack = request.no_ack,
+                 reply = std::move(reply)](const absl::Status& status,
+                                           pb::QueueReply& got) mutable {
+    if (!status.ok()) return reply(status);
+    reply(self->TakeFetched(partition, no_ack, got));
+  };
+  Task submit = [scope = scope_, partition, command = std::move(command),
+                 finish = std::move(finish)]() mutable {
+    scope->backend.session(partition).Submit(std::move(command), std::move(finish));
+  };
+  const ServiceParts& parts = scope_->backend.parts();
+  if (parts.clock.Now() >= throttled_until_) return submit();
+  parts.home.RunAt(throttled_until_, std::move(submit));
+}
+
+GetReply ChannelConsumers::TakeFetched(uint32_t partition, bool no_ack,
+                                       const pb::QueueReply& reply) {
+  GetReply out;
+  out.remaining = reply.messages();
+  for (const pb::QueueDelivery& delivery : reply.deliveries()) {
+    const HeldMessage held =
+        scope_->backend.session(partition).Hold(reply.queue_id(), delivery.id());
+    absl::StatusOr<ChannelDelivery> parsed = ToChannelDelivery(delivery);
+    if (!parsed.ok() || scope_->listener() == nullptr) {
+      automatic_.push_back(
+          {0, held, 0, parsed.ok() ? pb::QueueSettle::UNSEEN : pb::QueueSettle::REJECT});
+      continue;
+    }
+    parsed->tag = book_.NextTag();
+    arrived_bytes_ += delivery.message().size();
+    if (no_ack) {
+      automatic_.push_back({parsed->tag, held});
+    } else {
+      book_.Add(parsed->tag, held, 0);
+    }
+    out.deliveries.push_back(*std::move(parsed));
+  }
+  FlushDeliveries();
+  return out;
+}
+
+void ChannelConsumers::SetPrefetch(PrefetchScope prefetch_scope, uint32_t count) {
+  if (prefetch_scope == PrefetchScope::kNewConsumers) {
+    new_consumer_limit_ = count;
+    return;
+  }
+  planner_.SetSharedLimit(count);
+  GrantCredit();
+}
+
+void ChannelConsumers::SetPaused(bool paused) {
+  paused_ = paused;
+  GrantCredit();
+}
+
+// One plan covers all the settlements and deliveries of this turn of the shard.
+void ChannelConsumers::GrantCredit() {
+  if (consumers_.empty() || std::exchange(grant_scheduled_, true)) return;
+  Task grant = [self = shared_from_this()] {
+    self->grant_scheduled_ = false;
+    if (self->paused_ || self->scope_->closing || !self->scope_->refusal().ok()) return;
+    for (pb::QueueCredit& credit : self->planner_.Plan()) {
+      const uint32_t partition = self->consumers_.at(credit.consumer()).partition;
+      self->scope_->backend.session(partition).Grant(std::move(credit));
+    }
+  };
+  const ServiceParts& parts = scope_->backend.parts();
+  if (parts.clock.Now() >= throttled_until_) return parts.home.Post(std::move(grant));
+  parts.home.RunAt(throttled_until_, std::move(grant));
+}
+
+void ChannelConsumers::OnDelivery(const HeldMessage& held, const pb::QueueDelivery& delivery) {
+  const uint64_t id = delivery.consumer();
+  const Consumer& consumer = consumers_.at(id);
+  if (consumer.returns_deliveries || scope_->closing || !scope_->refusal().ok() ||
+      !planner_.OnDelivery(id, delivery.message().size()))
+    return automatic_.push_back({0, held, 0, pb::QueueSettle::UNSEEN});
+  absl::StatusOr<ChannelDelivery> parsed = ToChannelDelivery(delivery);
+  if (!parsed.ok())
+    return automatic_.push_back({0, held, consumer.no_ack ? 0 : id, pb::QueueSettle::REJECT});
+  parsed->tag = book_.NextTag();
+  parsed->consumer = consumer.tag;
+  if (consumer.no_ack) {
+    automatic_.push_back({parsed->tag, held});
+  } else {
+    book_.Add(parsed->tag, held, id);
+  }
+  arrived_bytes_ += delivery.message().size();
+  arrived_.push_back(*std::move(parsed));
+}
+
+void ChannelConsumers::OnNotice(const pb::QueueConsumerNotice& notice) {
+  if (notice.kind() != pb::QueueConsumerNotice::CANCELLED) return planner_.OnNotice(notice);
+  FlushDeliveries();
+  const Consumer& consumer = consumers_.at(notice.consumer());
+  if (QueueChannelEvents* listener = scope_->listener(); listener && !consumer.returns_deliveries)
+    listener->OnConsumerCancelled(consumer.tag, UnknownQueue(consumer.queue));
+  Remove(notice.consumer());
+}
+
+void ChannelConsumers::OnEventsEnd() {
+  FlushDeliveries();
+  GrantCredit();
+}
+
+void ChannelConsumers::FlushDeliveries() {
+  if (arrived_bytes_ > 0) {
+    const Nanos pause = scope_->connection->ChargeDelivered(std::exchange(arrived_bytes_, 0));
+    if (pause > 0) throttled_until_ = scope_->backend.parts().clock.Now() + pause;
+  }
+  std::vector<ChannelDelivery> deliveries = std::exchange(arrived_, {});
+  if (QueueChannelEvents* listener = scope_->listener(); listener && !deliveries.empty())
+    listener->OnDeliveries(std::move(deliveries));
+  if (!automatic_.empty()) Settle(std::exchange(automatic_, {}), nullptr);
+}
+
+void ChannelConsumers::Settle(std::vector<SettledDelivery> settled, StatusDone done) {
+  for (const SettledDelivery& one : settled)
+    if (one.consumer != 0) planner_.OnSettled(one.consumer);
+  // This comes first, so that the credit is there when the session sends the settlements.
+  GrantCredit();
+  ++settling_;
+  // Close waits for the settlements. Its cancel of a consumer ends their wait at the leader.
+  const bool may_wait = !done && !consumers_.empty();
+  SendSettlements(scope_->backend, std::move(settled), may_wait,
+                  [self = shared_from_this(), done = std::move(done)](absl::Status status) mutable {
+                    if (done) done(std::move(status));
+                    if (--self->settling_ == 0 && self->when_settled_)
+                      std::exchange(self->when_settled_, nullptr)();
+                  });
+}
+
+void ChannelConsumers::RequeueAll(StatusDone done) {
+  std::vector<SettledDelivery> all;
+  book_.Take({.kind = Settlement::Kind::kRequeue, .multiple = true}, &all).IgnoreError();
+  Settle(std::move(all), std::move(done));
+}
+
+void ChannelConsumers::Close(StatusDone done) {
+  const Join cancelled(
+      [self = shared_from_this(), done = std::move(done)](absl::Status status) mutable {
+        if (self->settling_ == 0) return done(std::move(status));
+        self->when_settled_ = [done = std::move(done), status = std::move(status)]() mutable {
+          done(std::move(status));
+        };
+      });
+  for (auto& [id, consumer] : consumers_) {
+    consumer.returns_deliveries = true;
+    Stop(id, cancelled.Add());
+  }
+  RequeueAll(nullptr);
+  cancelled.Seal();
+}
+
+void ChannelConsumers::Reauthorize() {
+  for (auto& [id, consumer] : consumers_) {
+    if (consumer.returns_deliveries) continue;
+    const absl::Status right = scope_->AdmitQueue(Operation::kRead, ReadRightOf(consumer.queue));
+    if (right.ok()) continue;
+    consumer.returns_deliveries = true;
+    if (QueueChannelEvents* listener = scope_->listener())
+      listener->OnConsumerCancelled(consumer.tag, right);
+    Stop(id, nullptr);
+  }
+}
+
+bool ChannelConsumers::DependsOn(uint32_t partition) const {
+  return book_.HoldsFrom(partition) ||
+         std::ranges::any_of(consumers_, [partition](const auto& entry) {
+           return entry.second.partition == partition;
+         });
+}
+
+}  // namespace varve::server::queueing

@@ -1,0 +1,82 @@
+// ChannelConsumers: the consumers and deliveries of one channel.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_CHANNEL_CONSUMERS_H_
+#define VARVE_SERVER_QUEUES_SERVICE_CHANNEL_CONSUMERS_H_
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/queues/service/credit_planner.h"
+#include "server/queues/service/delivery_book.h"
+
+namespace varve::server::queueing {
+
+// Confined to the service's shard. The methods are those of QueueChannel, and their replies may run
+// within the call.
+class ChannelConsumers final : public ConsumerSink,
+                               public std::enable_shared_from_this<ChannelConsumers> {
+ public:
+  explicit ChannelConsumers(ScopeRef scope) : scope_(std::move(scope)) {}
+
+  void Consume(ConsumeRequest request, QueueReply<std::string> reply);
+  void Cancel(const std::string& tag, StatusDone done);
+  void Get(const GetRequest& request, QueueReply<GetReply> reply);
+  void SetPrefetch(PrefetchScope prefetch_scope, uint32_t count);
+  void SetPaused(bool paused);
+
+  DeliveryBook& book() { return book_; }
+  // Sends what was taken from the book, which frees prefetch. `done` may be null.
+  void Settle(std::vector<SettledDelivery> settled, StatusDone done);
+  void RequeueAll(StatusDone done);
+  // Cancels the consumers and requeues the deliveries. `done` also waits for earlier settlements.
+  void Close(StatusDone done);
+
+  // Cancels the consumers whose queues the user may no longer read.
+  void Reauthorize();
+  // Whether the end of that partition's session takes a consumer or a delivery away.
+  [[nodiscard]] bool DependsOn(uint32_t partition) const;
+
+  void OnDelivery(const HeldMessage& held, const pb::QueueDelivery& delivery) override;
+  void OnNotice(const pb::QueueConsumerNotice& notice) override;
+  void OnCreditReset(uint64_t consumer) override { planner_.OnCreditReset(consumer); }
+  void OnEventsEnd() override;
+
+ private:
+  struct Consumer {
+    std::string tag;
+    std::string queue;
+    uint32_t partition = 0;
+    bool no_ack = false;
+    bool returns_deliveries = false;  // The client gets no more.
+  };
+  absl::Status CheckConsume(const ConsumeRequest& request) const;
+  void ConsumeReplies(ConsumeRequest request, QueueReply<std::string> reply);
+  void Start(ConsumeRequest request, QueueReply<std::string> reply);
+  void Stop(uint64_t consumer, StatusDone done);
+  void Remove(uint64_t consumer);
+  GetReply TakeFetched(uint32_t partition, bool no_ack, const pb::QueueReply& reply);
+  void FlushDeliveries();
+  void GrantCredit();
+
+  const ScopeRef scope_;
+  std::map<uint64_t, Consumer> consumers_;
+  CreditPlanner planner_;
+  DeliveryBook book_{*scope_->connection->lease()};
+  uint32_t new_consumer_limit_ = 0;
+  bool paused_ = false;
+  bool grant_scheduled_ = false;
+  MonoTime throttled_until_;
+  size_t settling_ = 0;  // calls of Settle that are not committed
+  Task when_settled_;
+
+  // Collected from the events of one packet.
+  std::vector<ChannelDelivery> arrived_;
+  size_t arrived_bytes_ = 0;
+  std::vector<SettledDelivery> automatic_;  // settled without the client
+};
+
+}  // namespace varve::server::queueing
+
+#endif  // VARVE_SERVER_QUEUES_SERVICE_CHANNEL_CONSUMERS_H_

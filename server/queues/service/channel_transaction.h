@@ -1,0 +1,46 @@
+// ChannelTransaction: what a channel has buffered since its last commit or rollback.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_CHANNEL_TRANSACTION_H_
+#define VARVE_SERVER_QUEUES_SERVICE_CHANNEL_TRANSACTION_H_
+
+#include <cstddef>
+#include <memory>
+#include <vector>
+
+#include "server/queues/service/channel_consumers.h"
+#include "server/queues/service/channel_publisher.h"
+
+namespace varve::server::queueing {
+
+// Confined to the service's shard. The channel must keep it alive and call nothing else while a
+// commit runs.
+class ChannelTransaction {
+ public:
+  ChannelTransaction(ScopeRef scope, ChannelPublisher& publisher, ChannelConsumers& consumers)
+      : scope_(std::move(scope)), publisher_(publisher), consumers_(consumers) {}
+
+  // Beyond the limits of a transaction, these drop what they get and make the commit fail.
+  void Add(PublishBatch batch);
+  void Add(std::vector<SettledDelivery> settled);
+  // Applies nothing if a message is invalid or forbidden.
+  void Commit(StatusDone done);
+  void Rollback();
+  [[nodiscard]] bool HoldsFrom(uint32_t partition) const;
+
+ private:
+  void CheckLimits();
+  absl::StatusOr<std::vector<ChannelPublisher::Prepared>> PrepareAll();
+  void Apply(StatusDone done);
+
+  const ScopeRef scope_;
+  ChannelPublisher& publisher_;
+  ChannelConsumers& consumers_;
+  std::vector<PublishRequest> messages_;
+  std::vector<SettledDelivery> settled_;
+  size_t bytes_ = 0;
+  size_t cost_ = 0;  // what the messages count against the broker's limit
+  absl::Status failure_;
+};
+
+}  // namespace varve::server::queueing
+
+#endif  // VARVE_SERVER_QUEUES_SERVICE_CHANNEL_TRANSACTION_H_

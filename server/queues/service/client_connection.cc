@@ -1,0 +1,168 @@
+#include "server/queues/service/client_connection.h"
+
+#include <algorithm>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/api/gate.h"
+#include "server/api/security.h"
+#include "server/queues/core/queue_limits.h"
+#include "server/service/change_audit.h"
+
+namespace varve::server::queueing {
+namespace {
+
+// What the service keeps for a message in flight, besides its bytes.
+constexpr size_t kPublishOverheadBytes = 768;
+
+}  // namespace
+
+void ClientConnection::Register(uint64_t id, std::function<void()> on_lost) {
+  id_ = id;
+  on_lost_ = std::move(on_lost);
+}
+
+void ClientConnection::Lose(const absl::Status& why) {
+  if (!lost_.ok()) return;
+  lost_ = why;
+  if (const auto events = std::exchange(events_, nullptr)) events->OnLost(why);
+  if (on_lost_) parts_.home.Post(on_lost_);
+}
+
+PublishBatch ClientConnection::Admit(std::vector<PublishRequest> messages) {
+  PublishBatch batch;
+  batch.costs.reserve(messages.size());
+  const bool overloaded = broker_bytes_->load() >= kMaxBrokerPublishBytes;
+  size_t bytes = 0;
+  size_t cost = 0;
+  for (PublishRequest& request : messages) {
+    if (overloaded) request = PublishRequest();
+    const size_t size = request.message.ByteSizeLong();
+    bytes += size;
+    // A mandatory message is kept a second time, for its return.
+    batch.costs.push_back(overloaded ? 0
+                                     : kPublishOverheadBytes + size * (request.mandatory ? 2 : 1));
+    cost += batch.costs.back();
+  }
+  batch.messages = std::move(messages);
+  Security* security = parts_.gate.security();
+  const Nanos throttle =
+      security == nullptr ? 0 : security->quotas().Charge(identity(), Traffic::kProduce, bytes);
+  const size_t of_connection = window_bytes_ += cost;
+  const size_t of_broker = *broker_bytes_ += cost;
+  batch.pauses =
+      throttle > 0 || of_connection >= kConnectionPublishBytes || of_broker >= kBrokerPublishBytes;
+  if (throttle > 0) batch.resume_at = parts_.clock.Now() + throttle;
+  return batch;
+}
+
+void ClientConnection::NoteBatch(const PublishBatch& batch) {
+  if (!batch.pauses) return;
+  paused_ = true;
+  if (batch.resume_at > resume_at_) {
+    resume_at_ = batch.resume_at;
+    parts_.home.RunAt(resume_at_, [weak = weak_from_this()] {
+      if (const auto self = weak.lock()) self->ResumeIfDue();
+    });
+  }
+  ResumeIfDue();
+}
+
+void ClientConnection::ReleaseWindow(size_t cost) {
+  window_bytes_ -= cost;
+  ResumeIfDue();
+}
+
+// While the broker is at its limit, each connection has one call of Publish in flight.
+void ClientConnection::ResumeIfDue() {
+  if (!paused_ || events_ == nullptr) return;
+  const size_t most = broker_bytes_->load() < kBrokerPublishBytes ? kConnectionPublishBytes / 2 : 0;
+  if (window_bytes_.load() > most || parts_.clock.Now() < resume_at_) return;
+  paused_ = false;
+  events_->OnResume();
+}
+
+void ClientConnection::NoteWaitingForDisk(bool begins) {
+  const bool changes = begins ? waiting_for_disk_++ == 0 : --waiting_for_disk_ == 0;
+  if (!changes || events_ == nullptr) return;
+  if (begins) return events_->OnBlocked("low on disk");
+  events_->OnUnblocked();
+}
+
+Nanos ClientConnection::ChargeDelivered(size_t bytes) const {
+  Security* security = parts_.gate.security();
+  return security == nullptr ? 0 : security->quotas().Charge(identity(), Traffic::kConsume, bytes);
+}
+
+absl::Status ClientConnection::Authorize(Operation operation, Resource::Kind kind,
+                                         std::string_view name) const {
+  return parts_.gate.Authorize(context_, operation, {kind, name});
+}
+
+absl::Status ClientConnection::AuthorizeSending(std::string_view exchange,
+                                                std::optional<std::string_view> queue) const {
+  if (const auto topic = routes::TopicOfExchange(exchange))
+    return Authorize(Operation::kWrite, Resource::Kind::kTopic, *topic);
+  if (!exchange.empty()) return Authorize(Operation::kWrite, Resource::Kind::kExchange, exchange);
+  if (!queue) return Authorize(Operation::kWrite, Resource::Kind::kExchange, "amq.default");
+  return Authorize(Operation::kWrite, Resource::Kind::kQueue,
+                   queue->starts_with(kDirectReplyTo) ? kDirectReplyTo : *queue);
+}
+
+void ClientConnection::Audit(std::string_view action, Resource::Kind kind,
+                             std::string_view name) const {
+  if (!AuditsChanges(parts_.gate)) return;
+  parts_.gate.security()->Audit(AuditKind::kChange, context_, action,
+                                StrCat("OK: ", NameOf(kind), " ", QuoteText(name)));
+}
+
+bool ClientConnection::MayDescribe(Resource::Kind kind, std::string_view name) const {
+  return parts_.gate.Allows(context_, Operation::kDescribe, {kind, name});
+}
+
+absl::Status ChannelScope::refusal() const {
+  if (!connection->lost().ok()) return connection->lost();
+  if (failed && options.stop_after_error)
+    return MakeError(Reason::CANCELLED, "an earlier operation of the channel has failed");
+  return absl::OkStatus();
+}
+
+pb::QueueCommand ChannelScope::CommandFor(const std::string& queue) const {
+  pb::QueueCommand command;
+  command.set_queue(queue);
+  command.set_connection(connection->id());
+  return command;
+}
+
+absl::Status ChannelScope::AdmitQueue(Operation operation, std::string_view queue) const {
+  if (queue.empty()) return UnknownQueue(queue);
+  if (queue.size() > queues::kMaxQueueNameBytes)
+    return MakeError(Reason::INVALID_QUEUE_NAME, "the queue name has ", queue.size(),
+                     " bytes; the limit is ", queues::kMaxQueueNameBytes);
+  return connection->Authorize(operation, Resource::Kind::kQueue, queue);
+}
+
+absl::Status CheckTopicOfExchange(const Catalogue& catalogue, std::string_view exchange) {
+  const auto topic = routes::TopicOfExchange(exchange);
+  if (!topic || (!IsInternalTopic(*topic) && catalogue.Find(*topic))) return absl::OkStatus();
+  return MakeError(Reason::UNKNOWN_TOPIC, MessageOf(routes::UnknownExchange(exchange)),
+                   ": the topic does not exist");
+}
+
+absl::Status UnknownQueue(std::string_view name) {
+  return MakeError(Reason::UNKNOWN_QUEUE, "no queue '", EscapeText(name, 255), "' in vhost '/'");
+}
+
+absl::StatusOr<ChannelDelivery> ToChannelDelivery(const pb::QueueDelivery& delivery) {
+  ChannelDelivery out;
+  if (!out.message.ParseFromString(delivery.message()))
+    return MakeError(Reason::INVALID_MESSAGE, "stored message ", delivery.id(), " does not parse");
+  out.earlier_deliveries = delivery.earlier_deliveries();
+  out.enqueued_ms = delivery.enqueued_ms();
+  if (out.earlier_deliveries > 0)
+    queues::SetField(out.message.mutable_headers(), "x-delivery-count")
+        ->set_integer(out.earlier_deliveries);
+  return out;
+}
+
+}  // namespace varve::server::queueing

@@ -1,0 +1,134 @@
+// ClientConnection and ChannelScope: what the parts of a client's channels share.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_CLIENT_CONNECTION_H_
+#define VARVE_SERVER_QUEUES_SERVICE_CLIENT_CONNECTION_H_
+
+#include <atomic>
+#include <bitset>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "common/base/limits.h"
+#include "server/api/queue_service.h"
+#include "server/queues/service/queue_backend.h"
+
+namespace varve::server::queueing {
+
+// Publishes that have no outcome yet. Beyond the first two limits a connection stops reading.
+// Beyond the third, which only many connections or open transactions can reach, publishes are
+// refused.
+inline constexpr size_t kConnectionPublishBytes = 4 * limits::kMiB;
+inline constexpr size_t kBrokerPublishBytes = 48 * limits::kMiB;
+inline constexpr size_t kMaxBrokerPublishBytes = 192 * limits::kMiB;
+
+using SharedByteCount = std::shared_ptr<std::atomic<size_t>>;
+
+// A call of QueueChannel::Publish.
+struct PublishBatch {
+  std::vector<PublishRequest> messages;
+  std::vector<size_t> costs;  // what each counts against the limits above; 0: it is refused
+  bool pauses = false;        // The listener waits for OnResume,
+  MonoTime resume_at;         // and because of its quota at least until this time.
+};
+
+// The identity, the publish window and the events of one client connection. Admit and lease may be
+// called on the listener's thread; the rest is confined to the service's shard.
+class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
+ public:
+  ClientConnection(const ServiceParts& parts, RequestContext context,
+                   std::shared_ptr<QueueConnectionEvents> events, SharedByteCount broker_bytes)
+      : parts_(parts),
+        context_(std::move(context)),
+        events_(std::move(events)),
+        broker_bytes_(std::move(broker_bytes)) {}
+
+  // `on_lost` must close the connection.
+  void Register(uint64_t id, std::function<void()> on_lost);
+  // Notifies the listener, and refuses every later operation with `why`.
+  void Lose(const absl::Status& why);
+  void Silence() { events_.reset(); }
+
+  // Counts the messages against the limits and the user's quota.
+  PublishBatch Admit(std::vector<PublishRequest> messages);
+  void NoteBatch(const PublishBatch& batch);
+  // Ends the count of a message. One that a transaction buffers leaves the two counts separately.
+  void ReleaseWindow(size_t cost);
+  void ReleaseMemory(size_t cost) { broker_bytes_->fetch_sub(cost); }
+  void ResumeIfDue();
+  void NoteWaitingForDisk(bool begins);
+  // How long the user's quota pauses deliveries after these bytes.
+  [[nodiscard]] Nanos ChargeDelivered(size_t bytes) const;
+
+  [[nodiscard]] absl::Status Authorize(Operation operation, Resource::Kind kind,
+                                       std::string_view name) const;
+  // The right to send messages to an exchange. Through the default exchange it is the right to
+  // write to the queue, or to the exchange amq.default if the queue is not known yet.
+  [[nodiscard]] absl::Status AuthorizeSending(std::string_view exchange,
+                                              std::optional<std::string_view> queue) const;
+  // Writes a change that was made to the audit log, if clients can log in.
+  void Audit(std::string_view action, Resource::Kind kind, std::string_view name) const;
+  [[nodiscard]] bool MayDescribe(Resource::Kind kind, std::string_view name) const;
+
+  [[nodiscard]] uint64_t id() const { return id_; }
+  [[nodiscard]] const Identity& identity() const { return context_.identity; }
+  [[nodiscard]] const ClientOrigin& origin() const { return context_.origin; }
+  [[nodiscard]] const std::shared_ptr<ConnectionLease>& lease() const { return lease_; }
+  [[nodiscard]] const absl::Status& lost() const { return lost_; }
+  // The partitions in which the connection has declared an exclusive queue.
+  std::bitset<kQueuesPartitions>& exclusive_partitions() { return exclusive_partitions_; }
+
+ private:
+  const ServiceParts& parts_;
+  const RequestContext context_;
+  std::shared_ptr<QueueConnectionEvents> events_;
+  const SharedByteCount broker_bytes_;
+  const std::shared_ptr<ConnectionLease> lease_ =
+      std::make_shared<ConnectionLease>(parts_.clock, parts_.leases);
+  std::atomic<size_t> window_bytes_{0};
+
+  uint64_t id_ = 0;
+  std::function<void()> on_lost_;
+  absl::Status lost_;
+  bool paused_ = false;
+  MonoTime resume_at_;
+  size_t waiting_for_disk_ = 0;
+  std::bitset<kQueuesPartitions> exclusive_partitions_;
+};
+
+// Confined to the service's shard.
+struct ChannelScope {
+  QueueBackend& backend;
+  const std::shared_ptr<ClientConnection> connection;
+  std::shared_ptr<QueueChannelEvents> events;  // null once the channel has closed
+  const ChannelOptions options;
+  bool failed = false;           // An operation has failed.
+  bool closing = false;          // Close was called, perhaps behind operations that still run.
+  std::string reply_queue = {};  // of direct reply-to
+
+  [[nodiscard]] QueueChannelEvents* listener() const {
+    return connection->lost().ok() ? events.get() : nullptr;
+  }
+  // Why the channel takes no more operations, if so.
+  [[nodiscard]] absl::Status refusal() const;
+  // A command of this connection to a queue, and the session that takes it.
+  [[nodiscard]] pb::QueueCommand CommandFor(const std::string& queue) const;
+  [[nodiscard]] PartitionSession& SessionOf(std::string_view queue) const {
+    return backend.session(PartitionOfQueue(queue));
+  }
+  // Checks the length of the name and the user's right.
+  [[nodiscard]] absl::Status AdmitQueue(Operation operation, std::string_view queue) const;
+};
+using ScopeRef = std::shared_ptr<ChannelScope>;
+
+// UNKNOWN_TOPIC if the exchange is varve.topic.NAME and there is no such topic.
+absl::Status CheckTopicOfExchange(const Catalogue& catalogue, std::string_view exchange);
+absl::Status UnknownQueue(std::string_view name);
+// INVALID_MESSAGE if the stored message does not parse.
+absl::StatusOr<ChannelDelivery> ToChannelDelivery(const pb::QueueDelivery& delivery);
+
+}  // namespace varve::server::queueing
+
+#endif  // VARVE_SERVER_QUEUES_SERVICE_CLIENT_CONNECTION_H_

@@ -1,0 +1,49 @@
+// DeadLetterForwarder: publishes the dead letters of the partitions that this broker leads.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_DEAD_LETTER_FORWARDER_H_
+#define VARVE_SERVER_QUEUES_SERVICE_DEAD_LETTER_FORWARDER_H_
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <memory>
+
+#include "server/queues/service/dispatcher.h"
+
+namespace varve::server::queueing {
+
+// A letter is acknowledged when every target has stored it. After a refusal the leader offers it
+// again, and it then goes only to the targets that lack it. That knowledge is not stored, so a new
+// leader sends the letter to all targets once more. Confined to the service's shard.
+class DeadLetterForwarder {
+ public:
+  DeadLetterForwarder(const ServiceParts& parts, Sessions& sessions, RouteCache& routes,
+                      Dispatcher& dispatcher)
+      : parts_(parts), sessions_(sessions), routes_(routes), dispatcher_(dispatcher) {}
+
+  void OnAttached(PartitionSession& session);
+  void Forward(const HeldMessage& held, pb::QueueDeadLetter& letter);
+  void OnQueueDeleted(uint32_t partition, uint64_t queue_id) {
+    reached_[partition].erase(queue_id);
+  }
+
+ private:
+  using TargetsRef = std::shared_ptr<const routes::Targets>;
+  using Letters = std::map<uint64_t, TargetsRef>;  // by id
+
+  void Send(const HeldMessage& held, pb::QueueMessage message, StatusDone done);
+  [[nodiscard]] routes::Targets ReachedBy(const HeldMessage& held) const;
+  void Remember(const HeldMessage& held, routes::Targets reached);
+  void Forget(const HeldMessage& held);
+
+  const ServiceParts& parts_;
+  Sessions& sessions_;
+  RouteCache& routes_;
+  Dispatcher& dispatcher_;
+  // The sorted targets that have stored a letter which another one has refused, by partition and
+  // queue. Neighbouring letters share an equal list.
+  std::array<std::map<uint64_t, Letters>, kQueuesPartitions> reached_;
+};
+
+}  // namespace varve::server::queueing
+
+#endif  // VARVE_SERVER_QUEUES_SERVICE_DEAD_LETTER_FORWARDER_H_

@@ -1,0 +1,84 @@
+#include "server/queues/service/delivery_book.h"
+
+#include <algorithm>
+#include <iterator>
+#include <tuple>
+
+#include "common/base/error.h"
+#include "server/queues/core/queue_limits.h"
+
+namespace varve::server::queueing {
+namespace {
+
+pb::QueueSettle::Outcome OutcomeOf(Settlement::Kind kind) {
+  if (kind == Settlement::Kind::kAcknowledge) return pb::QueueSettle::ACKNOWLEDGE;
+  return kind == Settlement::Kind::kRequeue ? pb::QueueSettle::REQUEUE : pb::QueueSettle::REJECT;
+}
+
+auto CommandKeyOf(const SettledDelivery& one) {
+  return std::tie(one.held.partition, one.held.session, one.held.queue_id, one.outcome,
+                  one.delay_ms);
+}
+
+}  // namespace
+
+void SendSettlements(QueueBackend& backend, std::vector<SettledDelivery> settled, bool may_wait,
+                     StatusDone done) {
+  const auto by_command = [](const SettledDelivery& a, const SettledDelivery& b) {
+    return CommandKeyOf(a) < CommandKeyOf(b);
+  };
+  if (!std::is_sorted(settled.begin(), settled.end(), by_command))
+    std::stable_sort(settled.begin(), settled.end(), by_command);
+  const Join join(std::move(done));
+  std::vector<HeldMessage> run;
+  for (size_t i = 0; i < settled.size(); ++i) {
+    const SettledDelivery& one = settled[i];
+    run.push_back(one.held);
+    if (i + 1 < settled.size() && run.size() < queues::kMaxSettleIds &&
+        !by_command(one, settled[i + 1]))
+      continue;
+    pb::QueueSettle how;
+    how.set_outcome(one.outcome);
+    if (one.delay_ms) how.set_delay_ms(*one.delay_ms);
+    how.set_may_wait(may_wait);
+    backend.session(one.held.partition).Settle(run, std::move(how), join.Add());
+    run.clear();
+  }
+  join.Seal();
+}
+
+void DeliveryBook::Add(uint64_t tag, const HeldMessage& held, uint64_t consumer) {
+  unsettled_.emplace_hint(unsettled_.end(), tag, Unsettled{held, consumer});
+  lease_.OnDelivered(held.partition);
+}
+
+absl::Status DeliveryBook::Take(const Settlement& settlement, std::vector<SettledDelivery>* out) {
+  const int64_t delay = settlement.delay_ms.value_or(0);
+  if (delay < 0 || delay > queues::kMaxQueueDurationMs)
+    return MakeError(Reason::INVALID_REQUEST, "the delay must be 0 to ",
+                     queues::kMaxQueueDurationMs, " ms, not ", delay);
+  auto first = unsettled_.begin();
+  auto end = unsettled_.end();
+  if (settlement.tag != 0 || !settlement.multiple) {
+    const auto named = unsettled_.find(settlement.tag);
+    if (named == end)
+      return MakeError(Reason::UNKNOWN_DELIVERY, "unknown delivery tag ", settlement.tag);
+    if (!settlement.multiple) first = named;
+    end = std::next(named);
+  }
+  for (auto one = first; one != end; ++one) {
+    lease_.OnSettled(one->second.held.partition);
+    out->push_back({one->first, one->second.held, one->second.consumer, OutcomeOf(settlement.kind),
+                    settlement.delay_ms});
+  }
+  unsettled_.erase(first, end);
+  return absl::OkStatus();
+}
+
+bool DeliveryBook::HoldsFrom(uint32_t partition) const {
+  return std::ranges::any_of(unsettled_, [partition](const auto& entry) {
+    return entry.second.held.partition == partition;
+  });
+}
+
+}  // namespace varve::server::queueing

@@ -1,0 +1,90 @@
+#include "server/queues/service/dispatcher.h"
+
+#include "common/base/error.h"
+
+namespace varve::server::queueing {
+
+void Dispatcher::Dispatch::Finish(const absl::Status& status, bool has_stored) {
+  error.Update(status);
+  stored = stored || has_stored;
+  if (--left == 0) std::exchange(done, nullptr)(error, stored);
+}
+
+void Dispatcher::Send(RoutedMessage message, std::shared_ptr<PatientPublisher> publisher,
+                      Done done) {
+  const auto dispatch = std::make_shared<Dispatch>();
+  dispatch->message = std::move(message);
+  dispatch->publisher = std::move(publisher);
+  dispatch->done = std::move(done);
+  dispatch->number = ++last_number_;
+  const routes::Targets& targets = dispatch->message.targets;
+  for (size_t i = 0; i < targets.queues.size(); ++i) {
+    ++dispatch->left;
+    const uint32_t partition = PartitionOfQueue(targets.queues[i].name);
+    if (dispatch->publisher && (sessions_[partition].blocked() || !waiting_[partition].empty())) {
+      Wait(partition, dispatch, i);
+    } else {
+      Submit(partition, dispatch, i);
+    }
+  }
+  for (const std::string& name : targets.topics) {
+    const TopicRef topic = IsInternalTopic(name) ? nullptr : parts_.catalogue.Find(name);
+    if (!topic) continue;
+    ++dispatch->left;
+    topics_.Append(topic, dispatch->message.routing_key, {dispatch, &dispatch->message.publish},
+                   [dispatch, &name](const absl::Status& status) {
+                     if (status.ok() && dispatch->message.stored_in)
+                       dispatch->message.stored_in->topics.push_back(name);
+                     dispatch->Finish(status, status.ok());
+                   });
+  }
+  dispatch->Finish(absl::OkStatus(), false);
+}
+
+void Dispatcher::Submit(uint32_t partition, const DispatchRef& dispatch, size_t target) {
+  const routes::QueueTarget& queue = dispatch->message.targets.queues[target];
+  pb::QueueCommand command;
+  command.set_queue(queue.name);
+  command.set_queue_id(queue.id);
+  sessions_[partition].Submit(
+      std::move(command),
+      [this, dispatch, target](const absl::Status& status, pb::QueueReply&) {
+        OnOutcome(dispatch, target, status);
+      },
+      {dispatch, &dispatch->message.publish});
+}
+
+void Dispatcher::OnOutcome(const DispatchRef& dispatch, size_t target, const absl::Status& status) {
+  const routes::QueueTarget& queue = dispatch->message.targets.queues[target];
+  if (status.ok()) {
+    if (dispatch->message.stored_in) dispatch->message.stored_in->queues.push_back(queue);
+    return dispatch->Finish(status, true);
+  }
+  const Reason reason = ReasonOf(status);
+  if (reason == Reason::NO_SPACE && dispatch->publisher && !dispatch->publisher->gives_up())
+    return Wait(PartitionOfQueue(queue.name), dispatch, target);
+  if (reason != Reason::UNKNOWN_QUEUE) return dispatch->Finish(status, false);
+  if (queue.id != 0) routes_.NoteMissingQueue(queue.id);
+  dispatch->Finish(absl::OkStatus(), false);
+}
+
+void Dispatcher::Wait(uint32_t partition, const DispatchRef& dispatch, size_t target) {
+  waiting_[partition].emplace(std::pair(dispatch->number, target), dispatch);
+  dispatch->publisher->OnWaiting(true);
+}
+
+void Dispatcher::Tick() {
+  for (uint32_t partition = 0; partition < kQueuesPartitions; ++partition) {
+    Waiting& waiting = waiting_[partition];
+    const bool blocked = sessions_[partition].blocked();
+    for (auto next = waiting.begin(); next != waiting.end();) {
+      const auto entry = next++;
+      if (blocked && !entry->second->publisher->gives_up()) continue;
+      const auto released = waiting.extract(entry);
+      released.mapped()->publisher->OnWaiting(false);
+      Submit(partition, released.mapped(), released.key().second);
+    }
+  }
+}
+
+}  // namespace varve::server::queueing

@@ -1,0 +1,140 @@
+#include <optional>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/queues/routes/route_core.h"
+#include "server/queues/service/queue_operations.h"
+
+namespace varve::server::queueing {
+namespace {
+
+absl::StatusOr<pb::RouteExchange> ToExchange(const DeclareExchangeRequest& request) {
+  pb::RouteExchange exchange;
+  if (request.type == "fanout") {
+    exchange.set_type(pb::RouteExchange::FANOUT);
+  } else if (request.type == "topic") {
+    exchange.set_type(pb::RouteExchange::TOPIC);
+  } else if (request.type == "headers") {
+    exchange.set_type(pb::RouteExchange::HEADERS);
+  } else if (request.type != "direct") {
+    return MakeError(Reason::INVALID_EXCHANGE_TYPE, "invalid exchange type '",
+                     EscapeText(request.type, 255), "'");
+  }
+  exchange.set_name(request.name);
+  exchange.set_durable(request.durable);
+  exchange.set_auto_delete(request.auto_delete);
+  exchange.set_internal(request.internal);
+  if (const pb::FieldValue* alternate =
+          queues::FindField(request.arguments, "alternate-exchange")) {
+    if (!alternate->has_text())
+      return MakeError(Reason::QUEUE_PRECONDITION_FAILED,
+                       "invalid arg 'alternate-exchange' for exchange '", EscapeText(request.name),
+                       "' in vhost '/': it must be a string");
+    exchange.set_alternate(alternate->text());
+  }
+  return exchange;
+}
+
+absl::Status AuthorizeExchange(const ChannelScope& scope, Operation operation,
+                               std::string_view name) {
+  if (name.empty())
+    return MakeError(Reason::RESERVED_NAME, "operation not permitted on the default exchange");
+  return scope.connection->Authorize(operation, Resource::Kind::kExchange, name);
+}
+
+absl::Status AuthorizeBinding(const ChannelScope& scope, const BindingSpec& binding) {
+  VARVE_RETURN_IF_ERROR(AuthorizeExchange(scope, Operation::kRead, binding.source));
+  if (!binding.to_exchange) return scope.AdmitQueue(Operation::kWrite, binding.destination);
+  return scope.connection->AuthorizeSending(binding.destination, std::nullopt);
+}
+
+void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDone done) {
+  absl::Status refusal = AuthorizeBinding(*scope, spec);
+  if (binds && spec.to_exchange)
+    refusal.Update(CheckTopicOfExchange(scope->backend.parts().catalogue, spec.destination));
+  if (!refusal.ok()) return done(refusal);
+  pb::RouteRequest request;
+  pb::RouteBinding& binding = binds ? *request.mutable_bind() : *request.mutable_unbind();
+  binding.set_source(spec.source);
+  binding.set_destination(spec.destination);
+  binding.set_routing_key(spec.routing_key);
+  *binding.mutable_arguments() = std::move(spec.arguments);
+  if (spec.to_exchange) return scope->backend.routes().Change(std::move(request), std::move(done));
+  // A passive declaration finds the queue's id, and refuses another connection's exclusive queue.
+  pb::QueueCommand command = scope->CommandFor(spec.destination);
+  command.mutable_declare()->set_passive(true);
+  command.mutable_declare()->mutable_definition()->set_name(spec.destination);
+  scope->SessionOf(spec.destination)
+      .Submit(std::move(command), [scope, binds, request = std::move(request),
+                                   done = std::move(done)](const absl::Status& status,
+                                                           pb::QueueReply& got) mutable {
+        if (!binds && ReasonOf(status) == Reason::UNKNOWN_QUEUE) return done(absl::OkStatus());
+        if (!status.ok()) return done(status);
+        (binds ? request.mutable_bind() : request.mutable_unbind())->set_queue_id(got.queue_id());
+        scope->backend.routes().Change(std::move(request), std::move(done));
+      });
+}
+
+absl::StatusOr<pb::RouteRequest> ToDeclaration(const ChannelScope& scope,
+                                               const DeclareExchangeRequest& request) {
+  pb::RouteRequest change;
+  VARVE_ASSIGN_OR_RETURN(*change.mutable_declare(), ToExchange(request));
+  VARVE_RETURN_IF_ERROR(AuthorizeExchange(scope, Operation::kCreate, request.name));
+  if (!change.declare().has_alternate()) return change;
+  // An alternate exchange is a binding in effect, and needs the same rights.
+  VARVE_RETURN_IF_ERROR(AuthorizeExchange(scope, Operation::kRead, request.name));
+  VARVE_RETURN_IF_ERROR(
+      scope.connection->AuthorizeSending(change.declare().alternate(), std::nullopt));
+  return change;
+}
+
+}  // namespace
+
+void DeclareExchange(const ScopeRef& scope, DeclareExchangeRequest request, QueueDone done) {
+  // Clients such as kombu declare every exchange before they use it.
+  if (const auto topic = routes::TopicOfExchange(request.name)) {
+    absl::Status status =
+        scope->connection->Authorize(Operation::kDescribe, Resource::Kind::kTopic, *topic);
+    status.Update(CheckTopicOfExchange(scope->backend.parts().catalogue, request.name));
+    return done(status);
+  }
+  RouteCache& cache = scope->backend.routes();
+  if (!request.passive) {
+    absl::StatusOr<pb::RouteRequest> change = ToDeclaration(*scope, request);
+    if (!change.ok()) return done(change.status());
+    return cache.Change(*std::move(change), std::move(done));
+  }
+  if (absl::Status right = AuthorizeExchange(*scope, Operation::kDescribe, request.name);
+      !right.ok())
+    return done(right);
+  cache.WhenCurrent([&cache, name = std::move(request.name),
+                     done = std::move(done)](const absl::Status& status) mutable {
+    done(!status.ok() || cache.table().Find(name) ? status : routes::UnknownExchange(name));
+  });
+}
+
+void DeleteExchange(const ScopeRef& scope, DeleteExchangeRequest request, QueueDone done) {
+  if (absl::Status right = AuthorizeExchange(*scope, Operation::kDelete, request.name); !right.ok())
+    return done(right);
+  pb::RouteRequest change;
+  change.set_delete_exchange(request.name);
+  change.set_if_unused(request.if_unused);
+  scope->backend.routes().Change(
+      std::move(change), [scope, name = std::move(request.name),
+                          done = std::move(done)](const absl::Status& status) mutable {
+        if (status.ok())
+          scope->connection->Audit("DeleteExchange", Resource::Kind::kExchange, name);
+        done(status);
+      });
+}
+
+void Bind(const ScopeRef& scope, BindingSpec binding, QueueDone done) {
+  ChangeBinding(scope, std::move(binding), /*binds=*/true, std::move(done));
+}
+
+void Unbind(const ScopeRef& scope, BindingSpec binding, QueueDone done) {
+  ChangeBinding(scope, std::move(binding), /*binds=*/false, std::move(done));
+}
+
+}  // namespace varve::server::queueing

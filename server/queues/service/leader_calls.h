@@ -1,0 +1,45 @@
+// LeaderCalls: requests to the leader of a Raft group, on whichever broker it is.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_LEADER_CALLS_H_
+#define VARVE_SERVER_QUEUES_SERVICE_LEADER_CALLS_H_
+
+#include <cstdint>
+#include <map>
+
+#include "server/queues/service/service_parts.h"
+
+namespace varve::server::queueing {
+
+// Confined to the service's shard. A call is repeated when the leader changes, refuses it for the
+// moment or does not answer, so it must be idempotent.
+class LeaderCalls {
+ public:
+  // Never runs within Call. The result is empty after an error.
+  using Done = absl::AnyInvocable<void(const absl::Status&, pb::LinkResult&)>;
+
+  explicit LeaderCalls(const ServiceParts& parts);
+
+  // Fails with DEADLINE_EXCEEDED after `patience`.
+  void Call(GroupId group, pb::LinkCall call, Nanos patience, Done done);
+  void OnResult(pb::LinkResult& result);
+  void Tick();
+  void FailAll(const absl::Status& why);
+
+ private:
+  struct Pending {
+    GroupId group;
+    pb::LinkCall call;
+    MonoTime deadline;
+    Done done;
+    MonoTime repeat_at = {};
+  };
+  void SendIfDue(Pending& pending);
+  void Finish(uint64_t id, const absl::Status& status, pb::LinkResult& result);
+
+  const ServiceParts& parts_;
+  uint64_t last_id_;
+  std::map<uint64_t, Pending> pending_;
+};
+
+}  // namespace varve::server::queueing
+
+#endif  // VARVE_SERVER_QUEUES_SERVICE_LEADER_CALLS_H_

@@ -1,0 +1,69 @@
+// QueueHost: everything that a broker runs for queues.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_QUEUE_HOST_H_
+#define VARVE_SERVER_QUEUES_SERVICE_QUEUE_HOST_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "common/base/types.h"
+#include "common/env/clock.h"
+#include "common/env/executor.h"
+#include "server/partition/coordinator.h"
+
+namespace varve {
+class FileSystem;
+}
+namespace varve::storage {
+class StateStore;
+}
+
+namespace varve::server {
+
+class BrokerService;
+class Catalogue;
+class ClusterView;
+class Gate;
+class PartitionHost;
+class PeerClient;
+class QueueLink;
+class QueueService;
+
+// The references must outlive the host.
+struct QueueHostParts {
+  const Clock& clock;
+  Gate& gate;
+  const Catalogue& catalogue;
+  const ClusterView& view;
+  PartitionHost& partitions;
+  BrokerService& broker;
+  storage::StateStore& store;
+  Executor& flusher;  // These two may block.
+  Executor& reader;
+  FileSystem& files;
+  std::string data_directory;
+  NodeId self;
+  uint64_t seed = 0;          // of session ids and generated names; different in each process
+  QueueLink* link = nullptr;  // Both are null if the broker is alone.
+  PeerClient* peer_client = nullptr;
+};
+
+// Runs the QueueService on one shard, and passes packets to this broker's replicas of @queues and
+// @routes. It posts no task and arms no timer until a client connects or such a replica is placed
+// here. Thread-safe.
+class QueueHost {
+ public:
+  static std::unique_ptr<QueueHost> Make(const QueueHostParts& parts);
+  virtual ~QueueHost() = default;
+
+  virtual QueueService& service() = 0;
+  // Null unless the partition is one of @queues or @routes. Call it on the partition's shard.
+  virtual std::unique_ptr<Coordinator> MakeCoordinator(Partition& partition) = 0;
+  // Disconnects the clients and gives their deliveries back, for at most two seconds. The Gate must
+  // be closed, and the partitions must still run. `done` runs on a shard or within the call.
+  virtual void Stop(Task done) = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_QUEUES_SERVICE_QUEUE_HOST_H_

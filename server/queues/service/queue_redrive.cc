@@ -1,0 +1,138 @@
+#include <algorithm>
+#include <memory>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "common/base/error.h"
+#include "server/queues/core/dead_letter.h"
+#include "server/queues/service/delivery_book.h"
+#include "server/queues/service/queue_operations.h"
+
+namespace varve::server::queueing {
+namespace {
+
+constexpr uint64_t kRedriveStep = 500;
+// Skipped messages are held until the end, or the redrive would get them again.
+constexpr uint64_t kMaxRedriveSkips = 10'000;
+
+// Takes messages like a consumer, and acknowledges each when its target has committed it.
+class Redrive : public std::enable_shared_from_this<Redrive> {
+ public:
+  Redrive(ScopeRef scope, RedriveRequest request, QueueReply<RedriveReply> reply)
+      : scope_(std::move(scope)),
+        request_(std::move(request)),
+        reply_(std::move(reply)),
+        left_(request_.max_messages == 0 ? UINT64_MAX : request_.max_messages) {}
+
+  void Step() {
+    if (left_ == 0 || result_.skipped >= kMaxRedriveSkips || scope_->closing)
+      return Finish(absl::OkStatus());
+    pb::QueueCommand command = scope_->CommandFor(request_.queue);
+    command.mutable_get()->set_max_messages(static_cast<uint32_t>(std::min(left_, kRedriveStep)));
+    scope_->SessionOf(request_.queue)
+        .Submit(std::move(command),
+                [self = shared_from_this()](const absl::Status& status, pb::QueueReply& got) {
+                  if (!status.ok() || got.deliveries().empty()) return self->Finish(status);
+                  self->MoveAll(got);
+                });
+  }
+
+ private:
+  void MoveAll(const pb::QueueReply& got) {
+    // Messages that die again during the redrive arrive behind these, and stay.
+    left_ = std::min(left_ - static_cast<uint64_t>(got.deliveries_size()), got.messages());
+    const Join join([self = shared_from_this()](const absl::Status&) {
+      SendSettlements(self->scope_->backend, std::exchange(self->moved_, {}), /*may_wait=*/false,
+                      [self](const absl::Status& status) {
+                        status.ok() ? self->Step() : self->Finish(status);
+                      });
+    });
+    for (const pb::QueueDelivery& delivery : got.deliveries()) {
+      const HeldMessage held =
+          scope_->SessionOf(request_.queue).Hold(got.queue_id(), delivery.id());
+      absl::StatusOr<RoutedMessage> routed = Address(delivery);
+      if (!routed.ok()) {
+        Note(held, routed.status());
+        continue;
+      }
+      std::string target = routed->targets.queues.front().name;
+      scope_->backend.dispatcher().Send(
+          *std::move(routed), nullptr,
+          [this, held, target = std::move(target), done = join.Add()](const absl::Status& error,
+                                                                      bool stored) mutable {
+            Note(held, !error.ok() || stored ? error : UnknownQueue(target));
+            done(absl::OkStatus());
+          });
+    }
+    join.Seal();
+  }
+
+  absl::StatusOr<RoutedMessage> Address(const pb::QueueDelivery& delivery) const {
+    pb::QueueMessage message;
+    if (!message.ParseFromString(delivery.message()))
+      return MakeError(Reason::INVALID_MESSAGE, "the stored message does not parse");
+    std::optional<std::string> target = queues::PrepareRedrive(&message);
+    if (!request_.target.empty()) target = request_.target;
+    if (!target)
+      return MakeError(Reason::INVALID_MESSAGE,
+                       "the message has no x-death header, so it needs a target queue");
+    VARVE_RETURN_IF_ERROR(scope_->AdmitQueue(Operation::kWrite, *target));
+    RoutedMessage routed;
+    routed.targets.queues.push_back({*std::move(target), 0});
+    VARVE_ASSIGN_OR_RETURN(routed.publish,
+                           queues::MakePublish(message, queues::PublishOrigin::kBroker));
+    return routed;
+  }
+
+  void Note(const HeldMessage& held, const absl::Status& status) {
+    if (status.ok()) {
+      ++result_.moved;
+      return moved_.push_back({0, held});
+    }
+    ++result_.skipped;
+    result_.first_skip.Update(status);
+    skipped_.push_back({0, held, 0, pb::QueueSettle::UNSEEN});
+  }
+
+  void Finish(absl::Status status) {
+    if (result_.moved > 0)
+      scope_->connection->Audit("Redrive", Resource::Kind::kQueue, request_.queue);
+    SendSettlements(scope_->backend, std::move(skipped_), /*may_wait=*/false,
+                    [self = shared_from_this(), status = std::move(status)](const absl::Status&) {
+                      if (!status.ok()) return self->reply_(status);
+                      self->reply_(self->result_);
+                    });
+  }
+
+  const ScopeRef scope_;
+  const RedriveRequest request_;
+  QueueReply<RedriveReply> reply_;
+  uint64_t left_;
+  RedriveReply result_;
+  std::vector<SettledDelivery> moved_;
+  std::vector<SettledDelivery> skipped_;
+};
+
+}  // namespace
+
+void RedriveQueue(const ScopeRef& scope, RedriveRequest request, QueueReply<RedriveReply> reply) {
+  absl::Status right = scope->AdmitQueue(Operation::kRead, request.queue);
+  if (right.ok() && !request.target.empty())
+    right = scope->AdmitQueue(Operation::kWrite, request.target);
+  if (!right.ok()) return reply(right);
+  if (request.target.empty())
+    return std::make_shared<Redrive>(scope, std::move(request), std::move(reply))->Step();
+  pb::QueueCommand command;
+  command.set_queue(request.target);
+  command.mutable_describe();
+  PartitionSession& session = scope->SessionOf(request.target);
+  session.Submit(std::move(command),
+                 [scope, request = std::move(request), reply = std::move(reply)](
+                     const absl::Status& found, pb::QueueReply&) mutable {
+                   if (!found.ok()) return reply(found);
+                   std::make_shared<Redrive>(scope, std::move(request), std::move(reply))->Step();
+                 });
+}
+
+}  // namespace varve::server::queueing

@@ -1,0 +1,120 @@
+// What the classes of the queue service use of their broker, and small shared helpers.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_SERVICE_PARTS_H_
+#define VARVE_SERVER_QUEUES_SERVICE_SERVICE_PARTS_H_
+
+#include <atomic>
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
+#include "common/base/murmur2.h"
+#include "common/env/clock.h"
+#include "common/env/executor.h"
+#include "server/api/request_context.h"
+#include "server/cluster/catalogue.h"
+#include "server/queues/service/connection_lease.h"
+#include "varve/state/v1/queue_link.pb.h"
+
+namespace varve::server {
+class BrokerService;
+class ClusterView;
+class Gate;
+class OffsetLookup;
+}  // namespace varve::server
+
+namespace varve::server::queueing {
+
+namespace pb = ::varve::state::v1;
+
+using StatusDone = absl::AnyInvocable<void(absl::Status)>;
+
+// An operation fails when it has found no leader for this long.
+inline constexpr Nanos kLeaderPatience = 30 * kSecond;
+
+// The shard on which the service runs. Thread-safe, and copies are equivalent. Tasks are dropped
+// once the service has stopped, so they may point to its objects.
+class Home {
+ public:
+  explicit Home(Executor& executor) : executor_(&executor) {}
+  void Post(Task task) const { executor_->Post(Guarded(std::move(task))); }
+  void RunAt(MonoTime when, Task task) const { executor_->RunAt(when, Guarded(std::move(task))); }
+  void Stop() const { running_->store(false); }
+  [[nodiscard]] bool running() const { return running_->load(); }
+  [[nodiscard]] Executor& executor() const { return *executor_; }
+
+ private:
+  [[nodiscard]] Task Guarded(Task task) const {
+    return [running = running_, task = std::move(task)]() mutable {
+      if (running->load()) task();
+    };
+  }
+
+  Executor* executor_;
+  std::shared_ptr<std::atomic<bool>> running_ = std::make_shared<std::atomic<bool>>(true);
+};
+
+// The references outlive the service.
+struct ServiceParts {
+  Home home;
+  const Clock& clock;
+  Gate& gate;
+  const Catalogue& catalogue;
+  const ClusterView& view;
+  BrokerService& broker;
+  const OffsetLookup& lookup;
+  NodeId self;
+  // Sends to any broker, this one included, as QueueLink describes. Thread-safe.
+  std::function<void(NodeId to, pb::LinkPacket packet)> send;
+  std::shared_ptr<SessionLeases> leases = std::make_shared<SessionLeases>();
+};
+
+// The context of a request that the broker makes for itself.
+inline RequestContext InternalContext(MonoTime deadline) {
+  RequestContext context;
+  context.identity.method = LoginMethod::kInternal;
+  context.listener = "queues";
+  context.deadline = deadline;
+  context.cancellation = std::make_shared<Cancellation>();
+  return context;
+}
+
+inline uint32_t PartitionOfQueue(std::string_view name) {
+  return PartitionForKey(name, kQueuesPartitions);
+}
+
+inline std::string BytesOf(const TopicId& id) { return {id.bytes.begin(), id.bytes.end()}; }
+
+// Waits for several operations. `done` gets the first error, after Seal and after every callback
+// from Add has run. Not thread-safe.
+class Join {
+ public:
+  explicit Join(StatusDone done) : state_(std::make_shared<State>()) {
+    state_->done = std::move(done);
+  }
+  [[nodiscard]] StatusDone Add() const {
+    ++state_->left;
+    return [state = state_](const absl::Status& status) { state->Finish(status); };
+  }
+  void Seal(const absl::Status& status = absl::OkStatus()) const { state_->Finish(status); }
+
+ private:
+  struct State {
+    size_t left = 1;
+    absl::Status status;
+    StatusDone done;
+    void Finish(const absl::Status& one) {
+      status.Update(one);
+      if (--left == 0 && done) std::exchange(done, nullptr)(status);
+    }
+  };
+  std::shared_ptr<State> state_;
+};
+
+}  // namespace varve::server::queueing
+
+#endif  // VARVE_SERVER_QUEUES_SERVICE_SERVICE_PARTS_H_

@@ -1,0 +1,56 @@
+// TopicAppender: appends the messages that reach an exchange varve.topic.NAME.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_TOPIC_APPENDER_H_
+#define VARVE_SERVER_QUEUES_SERVICE_TOPIC_APPENDER_H_
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "server/queues/service/leader_calls.h"
+
+namespace varve::server::queueing {
+
+// Confined to the service's shard. Each partition has an idempotent producer with one batch in
+// flight, so a message is appended once and in order, also across a leader change.
+class TopicAppender {
+ public:
+  TopicAppender(const ServiceParts& parts, LeaderCalls& calls) : parts_(parts), calls_(calls) {}
+
+  // `key` picks the partition as Kafka's producers do. `done` runs when the record is committed,
+  // and never within the call.
+  void Append(const TopicRef& topic, const std::string& key,
+              std::shared_ptr<const pb::QueuePublish> publish, StatusDone done);
+  void Tick();
+
+ private:
+  struct Waiting {
+    std::shared_ptr<const pb::QueuePublish> publish;
+    MonoTime since;
+    bool has_key = false;
+    StatusDone done;
+  };
+  struct Producer {
+    TopicRef topic;
+    uint32_t partition = 0;
+    std::optional<int64_t> id;
+    int32_t next_sequence = 0;
+    std::deque<Waiting> waiting;
+    bool busy = false;
+    MonoTime used;
+  };
+  void Continue(Producer& producer);
+  void TakeId(Producer& producer);
+  void SendBatch(Producer& producer);
+  void Finish(Producer& producer, size_t count, const absl::Status& status);
+
+  const ServiceParts& parts_;
+  LeaderCalls& calls_;
+  std::map<GroupId, Producer> producers_;
+};
+
+}  // namespace varve::server::queueing
+
+#endif  // VARVE_SERVER_QUEUES_SERVICE_TOPIC_APPENDER_H_

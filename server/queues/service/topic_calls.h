@@ -1,0 +1,15 @@
+// The leader's side of the calls that append to a topic and read from it.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_TOPIC_CALLS_H_
+#define VARVE_SERVER_QUEUES_SERVICE_TOPIC_CALLS_H_
+
+#include "server/queues/service/service_parts.h"
+
+namespace varve::server::queueing {
+
+// Runs an `append` or `fetch` call on this broker's partitions, and sends the result to `from`. The
+// caller has authorised it. Thread-safe.
+void ServeTopicCall(const ServiceParts& parts, NodeId from, pb::LinkCall call);
+
+}  // namespace varve::server::queueing
+
+#endif  // VARVE_SERVER_QUEUES_SERVICE_TOPIC_CALLS_H_

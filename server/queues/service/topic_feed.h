@@ -1,0 +1,75 @@
+// TopicFeed: copies the committed records of a topic into one queue.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_TOPIC_FEED_H_
+#define VARVE_SERVER_QUEUES_SERVICE_TOPIC_FEED_H_
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "server/queues/core/queue_settings.h"
+#include "server/queues/service/leader_calls.h"
+#include "server/queues/service/partition_session.h"
+
+namespace varve::server {
+struct LookUpResult;
+}
+
+namespace varve::server::queueing {
+
+// The feed pauses while its queue has this many ready messages, or their bodies this size.
+inline constexpr uint64_t kFeedReadyMessages = 2'000;
+inline constexpr uint64_t kFeedReadyBytes = uint64_t{16} << 20;
+
+// Runs on the broker that leads the queue, and is confined to the service's shard. It keeps nothing
+// durable. The queue commits records together with their cursor and refuses a stale cursor, so each
+// record is copied once even if two brokers feed at the same time. Destroying it stops it.
+class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
+ public:
+  TopicFeed(const ServiceParts& parts, LeaderCalls& calls, PartitionSession& session,
+            const pb::QueueInfo& queue, queues::QueueSettings settings);
+
+  void Tick();
+
+ private:
+  struct Source {  // one partition of the topic
+    std::optional<pb::QueueTopicCursor> cursor;
+    bool out_of_range = false;
+    bool busy = false;
+    MonoTime retry_at;
+  };
+  void Describe();
+  void OnDescribed(const pb::QueueInfo& queue);
+  void Continue();
+  void Locate(const TopicRef& topic, uint32_t partition);
+  void OnLocated(const TopicRef& topic, uint32_t partition, const LookUpResult& found);
+  void Fetch(const TopicRef& topic, std::vector<uint32_t> partitions);
+  void OnFetched(const TopicRef& topic, uint32_t partition, pb::LinkFetched& fetched);
+  void CutToLengthLimits(pb::LinkFetched& fetched);
+  void Commit(const TopicRef& topic, uint32_t partition, int64_t next_offset, pb::QueueFeed feed);
+  void Release(uint32_t partition, Nanos pause);
+  [[nodiscard]] bool IsFull() const;
+  // Whether the queue's creator may still read the topic. The loss of that right is audited.
+  bool MayRead();
+
+  const ServiceParts& parts_;
+  LeaderCalls& calls_;
+  PartitionSession& session_;
+  const pb::QueueInfo queue_;
+  const queues::QueueSettings settings_;
+  std::vector<Source> sources_;
+  uint64_t ready_ = 0;  // These two grow with what is copied, until the queue reports them again.
+  uint64_t ready_bytes_ = 0;
+  uint64_t rights_revision_ = 0;  // of the Security, when may_read_ was set
+  bool may_read_ = true;
+  bool cursors_known_ = false;
+  bool describing_ = false;
+  size_t committing_ = 0;
+  size_t turn_ = 0;  // A fetch favours its first partitions, so their order rotates.
+  MonoTime describe_at_;
+  Nanos describe_pause_ = 0;
+};
+
+}  // namespace varve::server::queueing
+
+#endif  // VARVE_SERVER_QUEUES_SERVICE_TOPIC_FEED_H_

@@ -1,0 +1,133 @@
+// The timers of queues while wall clocks are wrong.
+#include "server/queues/core/queue_clock.h"
+
+#include <gtest/gtest.h>
+
+#include "absl/strings/escaping.h"
+#include "server/queues/core/stored_keys.h"
+#include "tests/server/queues/core/queue_host.h"
+
+namespace varve::server::queues {
+namespace {
+
+constexpr int64_t kMonthMs = int64_t{30} * 86'400'000;
+
+// The parameter is a jump of the wall clock.
+class QueueClockTest : public ::testing::TestWithParam<int64_t> {
+ protected:
+  // Starts a back-off, a TTL, a delay and a deduplication window of 5 s each.
+  void StartTimers() {
+    const uint64_t queue = session_
+                               .Call(DeclareOf("q", {{"x-varve-backoff-ms", "integer: 5000"},
+                                                     {"x-varve-dedup-ms", "integer: 5000"}}))
+                               .queue_id();
+    session_.Call(PublishOf("q", "retried", "message_id: 'id'"));
+    const uint64_t id = session_.Call(CommandFrom("queue: 'q' get {}")).deliveries(0).id();
+    session_.Call(SettleOf(queue, id, pb::QueueSettle::REQUEUE));
+    session_.Call(PublishOf("q", "expires", "expiration: '5000'"));
+    session_.Call(PublishOf("q", "delayed", "", 5'000));
+  }
+  // How many of the four have not ended. It ends the use of the deduplication window.
+  uint64_t RunningTimers() {
+    const uint64_t duplicates = Statistics().counters().duplicates();
+    session_.Call(PublishOf("q", "again", "message_id: 'id'"));
+    const pb::QueueStatistics now = Statistics();
+    return now.delayed() + (1 - now.counters().expired()) +
+           (now.counters().duplicates() - duplicates);
+  }
+  pb::QueueStatistics Statistics() {
+    return session_.Call(CommandFrom("queue: 'q' describe {}")).queues(0).statistics();
+  }
+  void Pass(int64_t ms) {
+    for (; ms > 0; ms -= 500) {
+      host_.Tick(500);
+      session_.Send({});
+      session_.Sync();
+    }
+  }
+  void Jump(int64_t ms) { host_.times.wall = host_.times.wall + ms; }
+  void FailOver() {
+    host_.Restart();
+    session_.Sync();
+  }
+  void ExpectTimersEndAfter(int64_t ms) {
+    Pass(ms - 500);
+    EXPECT_EQ(RunningTimers(), 4U);
+    Pass(500);
+    EXPECT_EQ(RunningTimers(), 0U);
+  }
+
+  QueueHost host_;
+  TestSession session_{host_, 1};
+};
+INSTANTIATE_TEST_SUITE_P(, QueueClockTest, ::testing::Values(kMonthMs, -kMonthMs));
+
+TEST_P(QueueClockTest, AJumpMovesNoTimer) {
+  StartTimers();
+  Jump(GetParam());
+  Pass(1'000);
+  EXPECT_EQ(Statistics().oldest_age_ms(), 1'000);
+  FailOver();
+  ExpectTimersEndAfter(4'000);
+}
+
+TEST_P(QueueClockTest, TimersThatStartUnderAWrongClockEndInTime) {
+  Jump(GetParam());
+  StartTimers();
+  Pass(1'000);
+  Jump(-GetParam());
+  ExpectTimersEndAfter(4'000);
+}
+
+TEST_P(QueueClockTest, TimeWithoutALeaderCounts) {
+  Jump(GetParam());
+  StartTimers();
+  Jump(3'000);
+  FailOver();
+  ExpectTimersEndAfter(2'000);
+}
+
+TEST_P(QueueClockTest, ClientsSeeTheWallClock) {
+  Jump(GetParam());
+  StartTimers();
+  EXPECT_EQ(session_.Call(CommandFrom("queue: 'q' get {}")).deliveries(0).enqueued_ms(),
+            host_.times.wall.value());
+}
+
+TEST_F(QueueClockTest, ALeaderContinuesAfterOneWhoseClockWasAhead) {
+  Jump(kMonthMs);
+  FailOver();
+  StartTimers();
+  Jump(-kMonthMs);
+  FailOver();
+  ExpectTimersEndAfter(5'000);
+}
+
+TEST_F(QueueClockTest, AnIdlePartitionWritesNothing) {
+  StartTimers();
+  const size_t batches = host_.batches;
+  Pass(4'000);
+  EXPECT_EQ(host_.batches, batches);
+}
+
+// This record was written at feature level 5 and must never change: the clock stands at
+// 1,700,000,000,000 and is an hour ahead of the wall clock.
+TEST_F(QueueClockTest, TheStoredClockStaysReadable) {
+  host_.Apply("a", absl::HexStringToBytes("1a0c0880d095ffbc311080bab703"));
+  FailOver();
+  StartTimers();
+  pb::QueueProgressValue progress;
+  ASSERT_TRUE(progress.ParseFromString(host_.records.at(Key(KeyKind::kProgress, 0x103))));
+  EXPECT_EQ(progress.delayed().next_due_ms(), host_.times.wall.value() + 3'600'000 + 5'000);
+}
+
+TEST(QueueClockLevelTest, TheClockIsNotStoredAtFeatureLevel4) {
+  QueueHost host(/*level_5=*/false);
+  TestSession(host, 1).Call(DeclareOf("q"));
+  pb::QueueTotalsValue totals;
+  ASSERT_TRUE(totals.ParseFromString(host.records.at("a")));
+  EXPECT_FALSE(totals.has_clock());
+}
+
+}  // namespace
+}  // namespace varve::server::queues

@@ -1,0 +1,254 @@
+#include "server/queues/routes/route_core.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/env/random.h"
+#include "server/queues/core/message.h"
+#include "server/queues/routes/router.h"
+
+namespace varve::server::routes {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+using Words = std::vector<std::string>;
+
+// The definition of a match, by backtracking.
+bool MatchesSlowly(const Words& pattern, size_t p, const Words& key, size_t k) {
+  if (p == pattern.size()) return k == key.size();
+  if (pattern[p] == "#")
+    return MatchesSlowly(pattern, p + 1, key, k) ||
+           (k < key.size() && MatchesSlowly(pattern, p, key, k + 1));
+  return k < key.size() && (pattern[p] == "*" || pattern[p] == key[k]) &&
+         MatchesSlowly(pattern, p + 1, key, k + 1);
+}
+
+std::string Dotted(const Words& words) {
+  std::string text;
+  for (const std::string& word : words) text += (text.empty() ? "" : ".") + word;
+  return text;
+}
+
+TEST(TopicTrieTest, AgreesWithBacktrackingWhilePatternsComeAndGo) {
+  const auto random = SeededRandom(1);
+  const auto draw = [&random] {
+    const Words alphabet = {"a", "b", "*", "#"};
+    Words words(random->Below(5));
+    for (std::string& word : words) word = alphabet[random->Below(alphabet.size())];
+    return words;
+  };
+  TopicTrie trie;
+  std::map<std::string, Words> patterns;
+  for (int round = 0; round < 2000; ++round) {
+    const Words pattern = draw();
+    if (patterns.erase(Dotted(pattern)) > 0) {
+      trie.Remove(Dotted(pattern));
+    } else {
+      patterns[Dotted(pattern)] = pattern;
+      trie.Add(Dotted(pattern));
+    }
+    const Words key = draw();
+    std::vector<std::string_view> expected;
+    for (const auto& [text, words] : patterns)
+      if (MatchesSlowly(words, 0, key, 0)) expected.emplace_back(text);
+    ASSERT_EQ(trie.Match(Dotted(key)), expected) << Dotted(key);
+  }
+}
+
+TEST(TopicTrieTest, HandlesAPatternThatBacktrackingWouldNeverFinish) {
+  std::string pattern;
+  for (int i = 0; i < 60; ++i) pattern += "#.a.";
+  TopicTrie trie;
+  trie.Add(pattern + "b");
+  const std::string key = Dotted(Words(126, "a"));
+  EXPECT_THAT(trie.Match(key), IsEmpty());
+  EXPECT_EQ(trie.Match(key + ".b").size(), 1U);
+}
+
+class RouteCoreTest : public ::testing::Test {
+ protected:
+  static pb::RouteRequest Declaration(const std::string& name, pb::RouteExchange::Type type) {
+    pb::RouteRequest request;
+    request.mutable_declare()->set_name(name);
+    request.mutable_declare()->set_type(type);
+    return request;
+  }
+  // A destination of the form "qN" is the queue with id N.
+  static pb::RouteRequest Binding(const std::string& source, const std::string& destination,
+                                  const std::string& key = "") {
+    pb::RouteRequest request;
+    pb::RouteBinding& binding = *request.mutable_bind();
+    binding.set_source(source);
+    binding.set_destination(destination);
+    binding.set_routing_key(key);
+    if (destination.starts_with('q')) binding.set_queue_id(std::stoul(destination.substr(1)));
+    return request;
+  }
+  static pb::QueueMessage Message(const std::string& exchange, const std::string& key = "") {
+    pb::QueueMessage message;
+    message.set_exchange(exchange);
+    message.set_routing_key(key);
+    return message;
+  }
+  static Words Reached(const RouteTable& table, const pb::QueueMessage& message) {
+    const Targets targets = Route(table, message).value();
+    Words names = targets.topics;
+    for (const QueueTarget& queue : targets.queues) names.push_back(queue.name);
+    return names;
+  }
+  Words Reached(const pb::QueueMessage& message) const { return Reached(core_.table(), message); }
+  void Do(const pb::RouteRequest& request) { ASSERT_EQ(core_.Execute(request), absl::OkStatus()); }
+  Reason Try(const pb::RouteRequest& request) { return ReasonOf(core_.Execute(request)); }
+
+  RouteCore core_;
+};
+
+TEST_F(RouteCoreTest, RoutesThroughTheBuiltInExchanges) {
+  Do(Binding("amq.direct", "q1", "red"));
+  Do(Binding("amq.fanout", "q2", "ignored"));
+  Do(Binding("amq.topic", "q3", "*.red"));
+  Do(Binding("amq.topic", "q3", "#"));
+  EXPECT_THAT(Reached(Message("", "q9")), ElementsAre("q9"));
+  EXPECT_THAT(Reached(Message("amq.direct", "red")), ElementsAre("q1"));
+  EXPECT_THAT(Reached(Message("amq.direct", "blue")), IsEmpty());
+  EXPECT_THAT(Reached(Message("amq.fanout", "blue")), ElementsAre("q2"));
+  EXPECT_THAT(Reached(Message("amq.topic", "dark.red")), ElementsAre("q3"));
+  EXPECT_THAT(Reached(Message("varve.topic.orders")), ElementsAre("orders"));
+  EXPECT_EQ(ReasonOf(Route(core_.table(), Message("missing")).status()), Reason::UNKNOWN_EXCHANGE);
+}
+
+TEST_F(RouteCoreTest, MatchesAllOrAnyHeaders) {
+  for (const auto& [queue, match] : {std::pair("q1", "all"), {"q2", "any"}, {"q3", "all-with-x"}}) {
+    pb::RouteRequest request = Binding("amq.headers", queue);
+    pb::FieldTable* arguments = request.mutable_bind()->mutable_arguments();
+    queues::SetField(arguments, "x-match")->set_text(match);
+    queues::SetField(arguments, "x-kind")->set_text("pdf");
+    queues::SetField(arguments, "pages")->set_integer(3);
+    queues::SetField(arguments, "present");
+    Do(request);
+  }
+  pb::QueueMessage message = Message("amq.headers");
+  EXPECT_THAT(Reached(message), IsEmpty());
+  pb::FieldValue* pages = queues::SetField(message.mutable_headers(), "pages");
+  pages->set_integer(3);
+  pages->set_wire_type('b');
+  EXPECT_THAT(Reached(message), ElementsAre("q2"));
+  queues::SetField(message.mutable_headers(), "present")->set_boolean(false);
+  EXPECT_THAT(Reached(message), ElementsAre("q1", "q2"));
+  queues::SetField(message.mutable_headers(), "x-kind")->set_text("pdf");
+  EXPECT_THAT(Reached(message), ElementsAre("q1", "q2", "q3"));
+}
+
+TEST_F(RouteCoreTest, ACycleOfExchangesGivesEachTargetOneCopy) {
+  for (const char* name : {"a", "b"}) Do(Declaration(name, pb::RouteExchange::FANOUT));
+  for (const char* to : {"a", "b", "q1", "varve.topic.t"})
+    for (const char* from : {"a", "b"}) Do(Binding(from, to));
+  EXPECT_THAT(Reached(Message("a")), ElementsAre("t", "q1"));
+}
+
+TEST_F(RouteCoreTest, UsesTheAlternateExchangeOnlyWithoutAMatch) {
+  pb::RouteRequest request = Declaration("main", pb::RouteExchange::DIRECT);
+  request.mutable_declare()->set_alternate("amq.fanout");
+  Do(request);
+  Do(Binding("main", "q1", "known"));
+  Do(Binding("amq.fanout", "q2"));
+  EXPECT_THAT(Reached(Message("main", "known")), ElementsAre("q1"));
+  EXPECT_THAT(Reached(Message("main", "other")), ElementsAre("q2"));
+}
+
+TEST_F(RouteCoreTest, FollowsCcAndBcc) {
+  pb::QueueMessage message = Message("", "q1");
+  queues::SetField(message.mutable_headers(), "CC")->mutable_array()->add_values()->set_text("q1");
+  pb::FieldArray* hidden = queues::SetField(message.mutable_headers(), "BCC")->mutable_array();
+  hidden->add_values()->set_text("q2");
+  EXPECT_THAT(Reached(message), ElementsAre("q1", "q2"));
+  for (size_t i = 0; i < kMaxRoutingKeys; ++i) hidden->add_values()->set_text("q3");
+  EXPECT_EQ(ReasonOf(Route(core_.table(), message).status()), Reason::INVALID_MESSAGE);
+}
+
+TEST_F(RouteCoreTest, AutoDeleteExchangesGoWithTheirLastBindingInAChain) {
+  for (const char* name : {"outer", "inner", "never-bound"}) {
+    pb::RouteRequest request = Declaration(name, pb::RouteExchange::FANOUT);
+    request.mutable_declare()->set_auto_delete(true);
+    Do(request);
+  }
+  Do(Binding("outer", "inner"));
+  Do(Binding("inner", "q7"));
+  pb::RouteRequest drop;
+  drop.set_drop_queue(7);
+  Do(drop);
+  EXPECT_EQ(core_.table().Find("inner"), nullptr);
+  EXPECT_EQ(core_.table().Find("outer"), nullptr);
+  EXPECT_NE(core_.table().Find("never-bound"), nullptr);
+  EXPECT_EQ(core_.table().binding_bytes(), 0U);
+}
+
+TEST_F(RouteCoreTest, RefusalsAndRepetitionsChangeNothing) {
+  Do(Declaration("a", pb::RouteExchange::DIRECT));
+  Do(Binding("a", "q1"));
+  const uint64_t version = core_.version();
+  Do(Declaration("a", pb::RouteExchange::DIRECT));
+  Do(Binding("a", "q1"));
+  EXPECT_EQ(Try(Declaration("a", pb::RouteExchange::TOPIC)), Reason::QUEUE_PRECONDITION_FAILED);
+  EXPECT_EQ(Try(Declaration("amq.mine", pb::RouteExchange::TOPIC)), Reason::RESERVED_NAME);
+  EXPECT_EQ(Try(Binding("", "q1")), Reason::RESERVED_NAME);
+  EXPECT_EQ(Try(Binding("a", "missing")), Reason::UNKNOWN_EXCHANGE);
+  EXPECT_EQ(Try(Binding("a", "q1", std::string(256, 'k'))), Reason::INVALID_REQUEST);
+  pb::RouteRequest remove;
+  remove.set_delete_exchange("a");
+  remove.set_if_unused(true);
+  EXPECT_EQ(Try(remove), Reason::EXCHANGE_IN_USE);
+  EXPECT_EQ(core_.version(), version);
+}
+
+TEST_F(RouteCoreTest, StoredRecordsAndUpdatesRebuildTheTable) {
+  for (const char* name : {"a", "b"}) Do(Declaration(name, pb::RouteExchange::TOPIC));
+  for (const char* to : {"b", "q1"}) Do(Binding("a", to, "#"));
+  Do(Binding("b", "q2", "#"));
+  pb::RouteRequest remove;
+  remove.set_delete_exchange("b");
+  Do(remove);
+  std::map<std::string, std::string> stored;
+  for (auto batch = core_.TakeChanges(1); !batch.empty(); batch = core_.TakeChanges(1)) {
+    for (const auto& [key, value] : batch)
+      value ? void(stored[key] = *value) : void(stored.erase(key));
+  }
+  RouteCore loaded;
+  for (const auto& [key, value] : stored) ASSERT_TRUE(loaded.Load(key, value).ok());
+  EXPECT_EQ(loaded.version(), core_.version());
+  EXPECT_FALSE(core_.UpdateFrom(0).complete());
+  EXPECT_TRUE(loaded.UpdateFrom(0).complete());
+  for (const pb::RouteUpdate& update : {core_.UpdateFrom(0), loaded.UpdateFrom(0)}) {
+    RouteTable copy;
+    for (const pb::RouteChange& change : update.changes()) copy.Apply(change);
+    EXPECT_THAT(Reached(copy, Message("a", "x")), ElementsAre("q1"));
+    EXPECT_EQ(copy.Find("b"), nullptr);
+  }
+}
+
+// Records as feature level 4 writes them. They must load in every later release.
+TEST_F(RouteCoreTest, ReadsAndWritesTheStoredSample) {
+  using namespace std::string_literals;
+  const std::map<std::string, std::string> sample = {
+      {"ea", "\x0a\x05\x0a\x01\x61\x10\x02"s},
+      {"r\1\0\0\0a\2\0\0\0q1\1\0\0\0\0\0\0\0\1\0\0\0#"s,
+       "\x12\x0e\x0a\x01\x61\x12\x02q1\x18\x01\x22\x01#\x2a\0"s},
+      {"v", "\x08\x02"s}};
+  RouteCore loaded;
+  for (const auto& [key, value] : sample) ASSERT_TRUE(loaded.Load(key, value).ok());
+  EXPECT_THAT(Reached(loaded.table(), Message("a", "x.y")), ElementsAre("q1"));
+  Do(Declaration("a", pb::RouteExchange::TOPIC));
+  Do(Binding("a", "q1", "#"));
+  std::map<std::string, std::string> written;
+  for (const auto& [key, value] : core_.TakeChanges(1000)) written[key] = value.value_or("");
+  EXPECT_EQ(written, sample);
+}
+
+}  // namespace
+}  // namespace varve::server::routes
