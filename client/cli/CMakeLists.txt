@@ -1,6 +1,6 @@
 # varve: the command line. A library without main, so that its parts are tested; the tests reach the
 # broker through libvarve.so alone, as users do.
-varve_sources_in(cli_sources . ../perf)
+varve_sources_in(cli_sources . core cluster groups queues records security topics transactions ../perf)
 add_library(varve_cli STATIC ${cli_sources})
 varve_group_sources(varve_cli "${cli_sources}" "")
 target_include_directories(varve_cli PUBLIC ${CMAKE_SOURCE_DIR})

@@ -7,13 +7,13 @@
 #include <iterator>
 #include <sstream>
 
-#include "client/cli/arguments.h"
-#include "client/cli/command_options.h"
 #include "client/cli/completion.h"
-#include "client/cli/connection_settings.h"
-#include "client/cli/queue_commands.h"
-#include "client/cli/security_commands.h"
-#include "client/cli/terminal.h"
+#include "client/cli/core/arguments.h"
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/connection_settings.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/queues/queue_commands.h"
+#include "client/cli/security/security_commands.h"
 
 namespace varve::cli {
 namespace {

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "client/cli/command.h"
+#include "client/cli/core/command.h"
 
 namespace CLI {
 class App;

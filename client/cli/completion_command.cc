@@ -6,11 +6,11 @@
 #include <memory>
 
 #include "client/cli/command_line.h"
-#include "client/cli/command_options.h"
 #include "client/cli/completion.h"
-#include "client/cli/connection_settings.h"
-#include "client/cli/profiles.h"
-#include "client/cli/terminal.h"
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/connection_settings.h"
+#include "client/cli/core/profiles.h"
+#include "client/cli/core/terminal.h"
 #include "common/base/text.h"
 #include "varve/queue.h"
 

@@ -2,8 +2,8 @@
 #include <sstream>
 
 #include "client/cli/command_line.h"
-#include "client/cli/command_options.h"
-#include "client/cli/terminal.h"
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/terminal.h"
 
 namespace varve::cli {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <unistd.h>
 
-#include "client/cli/terminal.h"
+#include "client/cli/core/terminal.h"
 
 namespace varve::cli {
 

@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "client/cli/command_options.h"
+#include "client/cli/core/command_options.h"
 #include "client/perf/perf_report.h"
 #include "client/perf/process_cpu.h"
 #include "varve/admin.h"

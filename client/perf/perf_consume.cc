@@ -4,8 +4,8 @@
 #include <memory>
 #include <numeric>
 
-#include "client/cli/position.h"
-#include "client/cli/terminal.h"
+#include "client/cli/core/position.h"
+#include "client/cli/core/terminal.h"
 #include "client/perf/perf_commands.h"
 #include "client/perf/perf_progress.h"
 #include "varve/reader.h"

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "client/cli/cli_error.h"
-#include "client/cli/quantity.h"
-#include "client/cli/terminal.h"
+#include "client/cli/core/cli_error.h"
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/terminal.h"
 
 namespace varve::cli {
 namespace {

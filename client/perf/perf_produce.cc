@@ -10,8 +10,8 @@
 #include <thread>
 #include <vector>
 
-#include "client/cli/quantity.h"
-#include "client/cli/terminal.h"
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/terminal.h"
 #include "client/perf/perf_commands.h"
 #include "client/perf/perf_load.h"
 #include "client/perf/perf_progress.h"

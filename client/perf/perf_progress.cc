@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "client/cli/quantity.h"
-#include "client/cli/terminal.h"
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/terminal.h"
 
 namespace varve::cli {
 namespace {

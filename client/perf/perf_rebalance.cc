@@ -12,9 +12,9 @@
 #include <utility>
 #include <vector>
 
-#include "client/cli/cli_error.h"
-#include "client/cli/quantity.h"
-#include "client/cli/terminal.h"
+#include "client/cli/core/cli_error.h"
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/terminal.h"
 #include "client/perf/perf_commands.h"
 #include "client/perf/perf_load.h"
 #include "client/perf/perf_progress.h"

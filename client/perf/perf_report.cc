@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/cli/quantity.h"
+#include "client/cli/core/quantity.h"
 #include "common/base/table.h"
 
 namespace varve::cli {

@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "client/cli/command.h"
-#include "client/cli/run_context.h"
+#include "client/cli/core/command.h"
+#include "client/cli/core/run_context.h"
 #include "client/perf/histogram.h"
 
 namespace varve::cli {

@@ -6,7 +6,7 @@
 #include <ctime>
 #include <utility>
 
-#include "client/cli/terminal.h"
+#include "client/cli/core/terminal.h"
 
 namespace varve::cli {
 

@@ -12,7 +12,7 @@
 #include <sstream>
 
 #include "absl/strings/escaping.h"
-#include "client/cli/cli_error.h"
+#include "client/cli/core/cli_error.h"
 #include "client/net/blocking_connection.h"
 #include "common/base/error.h"
 

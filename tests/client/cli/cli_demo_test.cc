@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "client/cli/demo_run.h"
+#include "client/cli/cluster/demo_run.h"
 #include "client/demo/load_ledger.h"
 
 namespace varve::cli {

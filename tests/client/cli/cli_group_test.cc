@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "client/cli/group_output.h"
+#include "client/cli/groups/group_output.h"
 
 namespace varve::cli {
 namespace {

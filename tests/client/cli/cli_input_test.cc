@@ -8,10 +8,10 @@
 #include <vector>
 
 #include "client/cli/command_line.h"
-#include "client/cli/json_record.h"
-#include "client/cli/position.h"
-#include "client/cli/record_source.h"
-#include "client/cli/tail_search.h"
+#include "client/cli/core/position.h"
+#include "client/cli/core/record_source.h"
+#include "client/cli/core/tail_search.h"
+#include "client/cli/records/json_record.h"
 
 namespace varve::cli {
 namespace {

@@ -4,10 +4,10 @@
 
 #include <nlohmann/json.hpp>
 
-#include "client/cli/cli_error.h"
-#include "client/cli/delivery_ledger.h"
-#include "client/cli/record_format.h"
-#include "client/cli/topic_output.h"
+#include "client/cli/core/cli_error.h"
+#include "client/cli/core/record_format.h"
+#include "client/cli/records/delivery_ledger.h"
+#include "client/cli/topics/topic_output.h"
 #include "client/perf/perf_progress.h"
 #include "client/perf/perf_report.h"
 #include "common/base/error.h"

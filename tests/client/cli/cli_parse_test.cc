@@ -2,10 +2,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "client/cli/position.h"
-#include "client/cli/quantity.h"
-#include "client/cli/record_source.h"
-#include "client/cli/run_context.h"
+#include "client/cli/core/position.h"
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/record_source.h"
+#include "client/cli/core/run_context.h"
 #include "client/perf/perf_load.h"
 #include "client/perf/process_cpu.h"
 

@@ -4,9 +4,9 @@
 
 #include <nlohmann/json.hpp>
 
-#include "client/cli/cluster_output.h"
-#include "client/cli/doctor_output.h"
-#include "client/cli/topic_output.h"
+#include "client/cli/cluster/doctor_output.h"
+#include "client/cli/core/cluster_output.h"
+#include "client/cli/topics/topic_output.h"
 #include "common/base/condition.h"
 
 namespace varve::cli {

@@ -4,7 +4,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "client/cli/transaction_output.h"
+#include "client/cli/transactions/transaction_output.h"
 
 namespace varve::cli {
 namespace {

@@ -1,0 +1,235 @@
+// varve cluster list | describe, varve broker list | describe, varve partition list | describe,
+// varve doctor
+#include <unistd.h>
+
+#include <algorithm>
+#include <iostream>
+#include <memory>
+
+#include "client/cli/cluster/doctor_output.h"
+#include "client/cli/cluster/kafka_probe.h"
+#include "client/cli/cluster/rebalance_commands.h"
+#include "client/cli/core/cluster_output.h"
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/queues/queue_commands.h"
+
+namespace varve::cli {
+namespace {
+
+struct PartitionOptions {
+  std::string topic;
+  uint32_t partition = 0;
+  bool under_replicated = false;
+  bool leaderless = false;
+};
+
+// Each address is asked by itself: they may lead to different clusters.
+CommandEnd ListClusters(const GlobalOptions& global) {
+  std::vector<ReachedCluster> reached;
+  bool answered = false;
+  size_t begin = 0, comma = 0;
+  do {
+    comma = global.server.find(',', begin);
+    GlobalOptions alone = global;
+    alone.server = global.server.substr(begin, comma - begin);
+    begin = comma + 1;
+    const Result<Client> client = Connect(alone);
+    if (!client.ok()) return client.status();
+    reached.push_back({alone.server, Admin(*client).DescribeCluster()});
+    answered = answered || reached.back().cluster.ok();
+  } while (comma != std::string::npos);
+  if (!answered) return reached.front().cluster.status();
+  return WriteOut(RenderClusterList(reached, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd DescribeCluster(const GlobalOptions& global) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  const Result<ClusterStatus> cluster = admin.DescribeCluster();
+  if (!cluster.ok()) return cluster.status();
+  const Result<PartitionReport> metadata = admin.DescribeMetadata();
+  if (!metadata.ok()) return metadata.status();
+  const Result<std::vector<TopicDescription>> topics = admin.ListTopics(true);
+  if (!topics.ok()) return topics.status();
+  const Result<PartitionSurvey> survey = admin.DescribePartitions("");
+  if (!survey.ok()) return survey.status();
+  const Result<std::vector<BrokerRegistration>> registered = PlacementAdmin(*client).ListBrokers();
+  if (!registered.ok()) return registered.status();
+  return WriteOut(RenderCluster(*cluster, *metadata, JoinPartitions(*topics, *survey),
+                                global.output, UseColour(STDOUT_FILENO), *registered));
+}
+
+CommandEnd ListBrokers(const GlobalOptions& global) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  const Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
+  if (!cluster.ok()) return cluster.status();
+  return WriteOut(RenderBrokerList(*cluster, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd DescribeBroker(const GlobalOptions& global, uint32_t node) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  const Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
+  if (!cluster.ok()) return cluster.status();
+  for (const BrokerStatus& broker : cluster->brokers) {
+    if (broker.node != node) continue;
+    return WriteOut(RenderBroker(*cluster, broker, global.output, UseColour(STDOUT_FILENO)));
+  }
+  return UsageError("the cluster has no node " + std::to_string(node),
+                    "Choose one of 'varve broker list'.");
+}
+
+// Of one topic, or of all.
+Result<std::vector<PartitionView>> LookAtPartitions(const GlobalOptions& global,
+                                                    const std::string& topic) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  Result<std::vector<TopicDescription>> topics = std::vector<TopicDescription>();
+  if (topic.empty()) {
+    topics = admin.ListTopics(true);
+    if (!topics.ok()) return topics.status();
+  } else {
+    Result<TopicDescription> one = admin.GetTopic(topic);
+    if (!one.ok()) return one.status();
+    topics->push_back(std::move(*one));
+  }
+  const Result<PartitionSurvey> survey = admin.DescribePartitions(topic);
+  if (!survey.ok()) return survey.status();
+  WarnUnanswered(global, survey->unanswered);
+  return JoinPartitions(*topics, *survey);
+}
+
+CommandEnd ListPartitions(const GlobalOptions& global, const PartitionOptions& options) {
+  Result<std::vector<PartitionView>> partitions = LookAtPartitions(global, options.topic);
+  if (!partitions.ok()) return partitions.status();
+  std::erase_if(*partitions, [&](const PartitionView& partition) {
+    return (options.under_replicated && !partition.under_replicated()) ||
+           (options.leaderless && !partition.leaderless());
+  });
+  return WriteOut(RenderPartitionList(*partitions, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd DescribePartition(const GlobalOptions& global, const PartitionOptions& options) {
+  const Result<std::vector<PartitionView>> partitions = LookAtPartitions(global, options.topic);
+  if (!partitions.ok()) return partitions.status();
+  for (const PartitionView& partition : *partitions)
+    if (partition.placed.partition == options.partition)
+      return WriteOut(RenderPartition(partition, global.output, UseColour(STDOUT_FILENO)));
+  return Status({.reason = "UNKNOWN_PARTITION",
+                 .message = "topic \"" + options.topic + "\" has " +
+                            std::to_string(partitions->size()) + " partitions, and no partition " +
+                            std::to_string(options.partition),
+                 .advice = "Choose one of 'varve topic describe'.",
+                 .retryable = false,
+                 .outcome = RequestOutcome::kNotApplied});
+}
+
+CommandEnd Doctor(const GlobalOptions& global, size_t shown, std::chrono::nanoseconds queue_wait) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Result<ClusterStatus> cluster = Admin(*client).DescribeCluster();
+  if (!cluster.ok()) return cluster.status();
+  for (const std::string& note : ProbeKafkaAddresses(*cluster, global.security))
+    std::cerr << "note: " << note << "\n";
+  CheckQueues(global, queue_wait, *cluster);
+  const Status written =
+      WriteOut(RenderDoctor(*cluster, shown, global.output, UseColour(STDOUT_FILENO)));
+  if (!written.ok()) return written;
+  return {DoctorExitCode(*cluster), Status()};
+}
+
+void AddPartitionList(CLI::App& partition, CommandContext& context) {
+  auto options = std::make_shared<PartitionOptions>();
+  CLI::App* command =
+      AddCommand(partition, "list", "List partitions with their leader, replicas and problems",
+                 {"varve partition list", "varve partition list --under-replicated",
+                  "varve partition list --topic orders -o jsonl"});
+  command->add_option("--topic", options->topic, "Only this topic")->type_name("NAME");
+  command->add_flag("--under-replicated", options->under_replicated,
+                    "Only partitions with fewer in-sync replicas than their replication factor");
+  command->add_flag("--leaderless", options->leaderless, "Only partitions without a leader");
+  AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return ListPartitions(context.options, *options); };
+  });
+}
+
+void AddPartitionDescribe(CLI::App& partition, CommandContext& context) {
+  auto options = std::make_shared<PartitionOptions>();
+  CLI::App* command = AddCommand(
+      partition, "describe", "Show every replica of a partition, its state and its lag",
+      {"varve partition describe orders 0", "varve partition describe orders 0 -o json"});
+  command->add_option("TOPIC", options->topic, "Name of the topic")->required();
+  command->add_option("PARTITION", options->partition, "Number of the partition")->required();
+  AddCommonOptions(*command, context.options, {"table", "json"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return DescribePartition(context.options, *options); };
+  });
+}
+
+}  // namespace
+
+void AddBrokerViews(CLI::App& broker, CommandContext& context) {
+  CLI::App* list =
+      AddCommand(broker, "list", "List the brokers with their state and replica counts",
+                 {"varve broker list", "varve broker list -o jsonl | jq .leaders"});
+  AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
+  list->callback([&context] { context.action = [&] { return ListBrokers(context.options); }; });
+  auto node = std::make_shared<uint32_t>(0);
+  CLI::App* describe =
+      AddCommand(broker, "describe", "Show one broker and its view of its peers",
+                 {"varve broker describe 2", "varve broker describe 2 -o json | jq .peers"});
+  describe->add_option("NODE", *node, "Node id of the broker")->required();
+  AddCommonOptions(*describe, context.options, {"table", "json"});
+  describe->callback([&context, node] {
+    context.action = [&context, node] { return DescribeBroker(context.options, *node); };
+  });
+}
+
+void AddClusterCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* cluster = root.add_subcommand("cluster", "Inspect and rebalance the cluster");
+  cluster->require_subcommand(1);
+  CLI::App* list = AddCommand(
+      *cluster, "list", "Show the cluster behind each --server address, and its health",
+      {"varve cluster list", "varve cluster list -s db1:9640,db2:9640 -o jsonl | jq .cluster_id"});
+  AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
+  list->callback([&context] { context.action = [&] { return ListClusters(context.options); }; });
+  CLI::App* describe =
+      AddCommand(*cluster, "describe", "Show brokers, controller, metadata group and health",
+                 {"varve cluster describe", "varve cluster describe -o json"});
+  AddCommonOptions(*describe, context.options, {"table", "json"});
+  describe->callback(
+      [&context] { context.action = [&] { return DescribeCluster(context.options); }; });
+  AddClusterRebalance(*cluster, context);
+  CLI::App* partition = root.add_subcommand("partition", "Inspect and move partitions");
+  partition->require_subcommand(1);
+  AddPartitionList(*partition, context);
+  AddPartitionDescribe(*partition, context);
+  AddPartitionMoves(*partition, context);
+  AddPartitionPins(*partition, context);
+}
+
+void AddDoctorCommand(CLI::App& root, CommandContext& context) {
+  auto shown = std::make_shared<size_t>(50);
+  CLI::App* command = AddCommand(
+      root, "doctor", "Report the cluster's problems, their age and what to do about them",
+      {"varve doctor", "varve doctor -o json | jq '.conditions[] | select(.age_ms > 60000)'"});
+  command->add_option("--limit", *shown, "Maximum number of conditions in the table")
+      ->type_name("N")
+      ->capture_default_str();
+  auto queue_wait = std::make_shared<std::chrono::nanoseconds>(std::chrono::minutes(5));
+  AddDuration(*command, "--queue-wait", *queue_wait,
+              "Report a queue whose messages nobody has taken for this long");
+  AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
+  command->callback([&context, shown, queue_wait] {
+    context.action = [&context, shown, queue_wait] {
+      return Doctor(context.options, *shown, *queue_wait);
+    };
+  });
+}
+
+}  // namespace varve::cli

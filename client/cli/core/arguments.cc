@@ -1,0 +1,184 @@
+#include "client/cli/core/arguments.h"
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <charconv>
+#include <cstdint>
+#include <initializer_list>
+#include <numeric>
+#include <string_view>
+
+#include "client/cli/core/cli_error.h"
+#include "common/base/text.h"
+
+namespace varve::cli {
+namespace {
+
+bool IsOneOf(std::string_view word, std::initializer_list<std::string_view> words) {
+  return std::find(words.begin(), words.end(), word) != words.end();
+}
+
+// CLI11 converts with strtol in base 0, which reads 010 as 8, wraps -1 and saturates.
+std::string ToDecimal(std::string& text, bool may_be_negative) {
+  std::string_view digits = text;
+  const bool negative = digits.starts_with('-');
+  if (negative || digits.starts_with('+')) digits.remove_prefix(1);
+  const bool hexadecimal = digits.starts_with("0x") || digits.starts_with("0X");
+  if (hexadecimal) digits.remove_prefix(2);
+  uint64_t value = 0;
+  const char* last = digits.data() + digits.size();
+  const auto [end, error] = std::from_chars(digits.data(), last, value, hexadecimal ? 16 : 10);
+  if (error == std::errc::result_out_of_range) return QuoteText(text) + " is too large";
+  if (error != std::errc() || end != last) return QuoteText(text) + " is not a whole number";
+  if (negative && !may_be_negative) return QuoteText(text) + " is negative";
+  text = (negative ? "-" : "") + std::to_string(value);
+  return "";
+}
+
+void ApplyOptionRules(const CLI::App& command, CLI::Option& option) {
+  if (option.get_items_expected_max() == 0) return;  // a flag
+  const std::string name = option.get_name();
+  if (IsOneOf(name, {"VALUE", "--key", "--format", "--header"})) return;  // any bytes
+  std::string type = option.get_type_name();
+  type = type.substr(0, type.find(':'));
+  if (IsOneOf(type, {"N", "NODE", "NODE,...", "OFFSET", "PID", "INT", "UINT"})) {
+    const bool is_signed = name == "--shift";
+    option.transform(
+        CLI::Validator([is_signed](std::string& text) { return ToDecimal(text, is_signed); }, ""));
+    return;
+  }
+  const bool bytes = IsOneOf(type, {"FILE", "DIR", "PROGRAM", "SEP"});
+  const bool positional = option.get_positional();
+  const auto check = [&command, bytes, positional](const std::string& text) -> std::string {
+    if (text.empty()) return "the value is empty";
+    if (!bytes && !IsUtf8(text)) return QuoteText(text) + " is not UTF-8";
+    if (!positional && text.starts_with('-') && command.get_option_no_throw(text) != nullptr)
+      return "the value is missing before " + text;
+    return "";
+  };
+  // Before the option's own checks, which would quote the value.
+  option.transform(CLI::Validator(check, ""));
+}
+
+std::vector<const CLI::App*> ChildrenOf(const CLI::App& command) {
+  return command.get_subcommands([](const CLI::App*) { return true; });
+}
+
+size_t EditDistance(std::string_view a, std::string_view b) {
+  std::vector<size_t> row(b.size() + 1);
+  std::iota(row.begin(), row.end(), size_t{0});
+  for (const char letter : a) {
+    size_t diagonal = row[0]++;
+    for (size_t j = 1; j <= b.size(); ++j) {
+      const size_t replaced = diagonal + (letter == b[j - 1] ? 0 : 1);
+      diagonal = row[j];
+      row[j] = std::min({replaced, row[j] + 1, row[j - 1] + 1});
+    }
+  }
+  return row.back();
+}
+
+Status UnknownCommand(const CLI::App& parent, const std::string& path, const std::string& word) {
+  const std::vector<const CLI::App*> children = ChildrenOf(parent);
+  const std::string lower = CLI::detail::to_lower(word);
+  const CLI::App* nearest =
+      *std::min_element(children.begin(), children.end(), [&](const auto* a, const auto* b) {
+        return EditDistance(lower, a->get_name()) < EditDistance(lower, b->get_name());
+      });
+  return UsageError(
+      "unknown command " + QuoteText(word) + "; the nearest is " + QuoteText(nearest->get_name()),
+      "See " + path + " --help");
+}
+
+// Follows the command names in `words`, and returns the command that they lead to.
+Result<const CLI::App*> FindCommand(const CLI::App& root, std::vector<std::string>& words) {
+  const CLI::App* at = &root;
+  std::string path = root.get_name();
+  bool help = false;
+  for (size_t i = 0; i < words.size() && !ChildrenOf(*at).empty(); ++i) {
+    const std::string word = words[i];
+    if (word.starts_with('-')) {
+      const CLI::Option* option = root.get_option_no_throw(word);
+      if (option != nullptr && option->get_items_expected_max() > 0) ++i;
+      if (option == nullptr && word.find('=') == std::string::npos) break;  // CLI11 decides
+    } else if (word == "help") {
+      help = true;
+      words.erase(words.begin() + static_cast<ptrdiff_t>(i--));
+    } else if (word == "version" && at == &root) {
+      words[i] = "--version";
+    } else {
+      const auto children = ChildrenOf(*at);
+      const auto child = std::find_if(children.begin(), children.end(),
+                                      [&](const CLI::App* each) { return each->check_name(word); });
+      if (child == children.end()) return UnknownCommand(*at, path, word);
+      at = *child;
+      path += " " + at->get_name();
+    }
+  }
+  if (help) words.emplace_back("--help");
+  return at;
+}
+
+bool IsPasswordOption(const std::string& word) {
+  return word == "--password" || word.starts_with("--password=") ||
+         word.starts_with("--password-stdin=");
+}
+
+bool LooksLikeHeader(const std::string& word) {
+  const size_t end =
+      word.find_first_not_of("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-");
+  return !word.starts_with('-') && end > 0 && end != std::string::npos && word[end] == '=';
+}
+
+}  // namespace
+
+void ApplyArgumentRules(CLI::App& root) {
+  for (CLI::Option* option : root.get_options()) ApplyOptionRules(root, *option);
+  if (root.get_name() == "list") root.alias("ls");
+  for (CLI::App* child : root.get_subcommands([](CLI::App*) { return true; }))
+    ApplyArgumentRules(*child);
+}
+
+void SetListsGreedy(CLI::App& root, bool greedy) {
+  for (CLI::Option* option : root.get_options()) {
+    if (option->get_positional()) continue;
+    if (option->get_name() == "--header") {
+      option->allow_extra_args(false);
+    } else if (option->get_expected_max() > 1) {
+      option->allow_extra_args(greedy);
+    }
+  }
+  for (CLI::App* child : root.get_subcommands([](CLI::App*) { return true; }))
+    SetListsGreedy(*child, greedy);
+}
+
+Result<std::vector<std::string>> PrepareArguments(const CLI::App& root,
+                                                  std::vector<std::string> words) {
+  // CLI11 would repeat the password in its complaint about an unknown option.
+  if (std::any_of(words.begin(), std::find(words.begin(), words.end(), "--"), IsPasswordOption)) {
+    return UsageError(
+        "a password cannot be an argument, because other users can see those",
+        "Log in with VARVE_PASSWORD or --password-file; give a new one with --password-stdin.");
+  }
+  const Result<const CLI::App*> command = FindCommand(root, words);
+  if (!command.ok()) return command.status();
+  for (size_t i = 0; i < words.size() && words[i] != "--"; ++i) {
+    const std::string word = words[i];
+    if (!word.starts_with('-')) continue;
+    // CLI11 would take the next word as the value of "--name=".
+    const std::string name = word.ends_with('=') ? word.substr(0, word.size() - 1) : word;
+    const CLI::Option* option = (*command)->get_option_no_throw(name);
+    if (option == nullptr || option->get_items_expected_max() == 0) continue;
+    if (name != word) {
+      words[i] = name;
+      words.emplace(words.begin() + static_cast<ptrdiff_t>(i) + 1);
+    }
+    ++i;  // its value
+    if (option->get_name() == "--header" && i + 1 < words.size() && LooksLikeHeader(words[i + 1]))
+      return UsageError(QuoteText(words[i + 1]) + " could be a header or a record",
+                        "Repeat -H for each header, and put record values after --.");
+  }
+  return words;
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,72 @@
+// The process's standard streams and signals, as commands use them.
+#ifndef VARVE_CLIENT_CLI_CORE_TERMINAL_H_
+#define VARVE_CLIENT_CLI_CORE_TERMINAL_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "varve/status.h"
+
+namespace varve::cli {
+
+bool IsTerminal(int fd);
+// Whether to colour what goes to `fd`: a terminal that is not dumb, and NO_COLOR is not set.
+bool UseColour(int fd);
+
+// Writes all of it; a failed write is an error to report, a closed pipe ends the process by
+// SIGPIPE.
+Status WriteFd(int fd, std::string_view bytes);
+// Data to standard output; everything else to standard error, where a failure to write is of no
+// use.
+Status WriteOut(std::string_view bytes);
+void WriteErr(std::string_view bytes);
+// Writes one line to standard error, with control and direction characters escaped.
+void WriteErrLine(std::string_view text);
+// Shows `text` in the terminal's last line, on standard error, until the next call or the next
+// WriteErr. Empty text removes it. Thread-safe.
+void ShowStatusLine(std::string_view text);
+
+struct TerminalSize {
+  size_t columns = 80;
+  size_t rows = 24;
+};
+// The defaults, if `fd` does not tell its size.
+TerminalSize SizeOfTerminal(int fd);
+// Whether `fd` is a terminal that can move its cursor, and this process is not in the background.
+bool CanRedraw(int fd);
+// Whether standard output is a pipe, socket or terminal whose other end has been closed.
+[[nodiscard]] bool OutputClosed();
+
+// SIGINT and SIGTERM ask a streaming command to end; a second one ends the process with 130.
+// Idempotent; from the main thread.
+void CatchInterrupts();
+[[nodiscard]] bool Interrupted();
+// Readable once interrupted; for poll(). -1 before CatchInterrupts.
+[[nodiscard]] int InterruptFd();
+
+// Bytes of a file or pipe. Read waits for input or an interrupt, which looks like the end.
+class InputFile {
+ public:
+  // "-" is standard input.
+  static Result<InputFile> Open(const std::string& path);
+  InputFile(InputFile&& other) noexcept;
+  InputFile& operator=(InputFile&&) = delete;
+  ~InputFile();
+  // The number of bytes read; 0 at the end.
+  Result<size_t> Read(char* buffer, size_t size);
+  // The bytes that are left to read; 0 unless it is a regular file.
+  [[nodiscard]] uint64_t BytesLeft() const;
+  [[nodiscard]] bool is_terminal() const { return IsTerminal(fd_); }
+
+ private:
+  InputFile(int fd, bool owned, std::string name);
+  int fd_;
+  bool owned_;
+  std::string name_;
+};
+
+}  // namespace varve::cli
+
+#endif  // VARVE_CLIENT_CLI_CORE_TERMINAL_H_

@@ -1,0 +1,247 @@
+// varve group list | describe | lag | reset | delete
+#include <poll.h>
+#include <unistd.h>
+
+#include <chrono>
+#include <map>
+#include <memory>
+
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/position.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/groups/group_output.h"
+#include "varve/admin.h"
+
+namespace varve::cli {
+namespace {
+
+struct GroupOptions {
+  std::string name;
+  std::vector<std::string> names;
+  std::string topic;
+  std::vector<uint32_t> partitions;
+  std::string to;
+  std::optional<int64_t> shift;
+  bool all_topics = false;
+  bool watch = false;
+  bool dry_run = false;
+  bool yes = false;
+};
+
+CommandEnd ListGroups(const GlobalOptions& global) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  const Result<GroupSurvey> survey = Admin(*client).ListGroups();
+  if (!survey.ok()) return survey.status();
+  WarnUnanswered(global, survey->unanswered);
+  return WriteOut(RenderGroupList(survey->groups, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd Describe(const GlobalOptions& global, const GroupOptions& options) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  const Result<GroupDescription> group = Admin(*client).DescribeGroup(options.name);
+  if (!group.ok()) return group.status();
+  return WriteOut(RenderGroup(*group, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd Lag(const GlobalOptions& global, const GroupOptions& options) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  if (options.watch) CatchInterrupts();
+  while (true) {
+    const Result<GroupDescription> group = Admin(*client).DescribeGroup(options.name);
+    if (!group.ok()) return group.status();
+    const Status written =
+        WriteOut(RenderGroupLag(*group, global.output, UseColour(STDOUT_FILENO)));
+    if (!written.ok() || !options.watch) return written;
+    pollfd interrupt{InterruptFd(), POLLIN, 0};
+    if (::poll(&interrupt, 1, 1'000) != 0) return Status();
+    if (global.output == OutputFormat::kTable) (void)WriteOut("\n");
+  }
+}
+
+// The broker moves an offset that is outside the log to the nearest one inside. That is printed
+// even with --quiet, because the group then skips or repeats records.
+void WarnIfMoved(const OffsetReset& reset, const OffsetResetResult& result) {
+  if (!result.status.ok()) return;
+  if (reset.shift
+          ? result.offset - result.former_offset == *reset.shift
+          : reset.to.kind != StartPosition::Kind::kOffset || result.offset == reset.to.value)
+    return;
+  const std::string asked = reset.shift ? "the offset shifted by " + std::to_string(*reset.shift)
+                                        : "offset " + std::to_string(reset.to.value);
+  constexpr int64_t kLooksLikeTime = 1'000'000'000;
+  WriteErrLine("warning: " + asked + " is outside the log of partition " +
+               std::to_string(result.partition.partition) +
+               (reset.topic.empty() ? " of " + result.partition.topic : "") + " and was moved to " +
+               std::to_string(result.offset) +
+               (!reset.shift && reset.to.value >= kLooksLikeTime
+                    ? "; for a time, write @ and the milliseconds since the epoch"
+                    : ""));
+}
+
+// `reset` for its topic, or without one for each topic in which the group has a committed offset.
+Result<std::vector<OffsetReset>> ResetsOfTopics(Admin& admin, const std::string& name,
+                                                const OffsetReset& reset) {
+  if (!reset.topic.empty()) return std::vector{reset};
+  const Result<GroupDescription> group = admin.DescribeGroup(name);
+  if (!group.ok()) return group.status();
+  std::map<std::string, std::vector<uint32_t>> committed;
+  for (const GroupPartition& each : group->partitions)
+    if (each.committed >= 0) committed[each.partition.topic].push_back(each.partition.partition);
+  if (committed.empty())
+    return UsageError("group \"" + name + "\" has no committed offsets",
+                      "Name a topic with --topic.");
+  std::vector<OffsetReset> resets;
+  for (const auto& [topic, partitions] : committed) {
+    resets.push_back(reset);
+    resets.back().topic = topic;
+    if (reset.shift) resets.back().partitions = partitions;  // the others have nothing to shift
+  }
+  return resets;
+}
+
+CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
+  if (options.topic.empty() != options.all_topics)
+    return UsageError("exactly one of --topic and --all-topics is required", "Give one of them.");
+  if (options.all_topics && !options.partitions.empty())
+    return UsageError("--partition and --all-topics cannot be combined",
+                      "Name the topic with --topic.");
+  if (options.to.empty() == !options.shift)
+    return UsageError("exactly one new position is required", "Give --to or --shift.");
+  OffsetReset reset{.topic = options.topic, .partitions = options.partitions, .to = {}};
+  reset.shift = options.shift;
+  if (!options.to.empty()) {
+    const Result<FromPosition> to = ParsePosition(options.to, UnixTimeMs());
+    if (!to.ok()) return to.status();
+    if (to->kind == FromPosition::Kind::kBeforeEnd)
+      return UsageError("\"" + options.to + "\" is not an absolute position",
+                        "To move back from the committed offset, use --shift " + options.to);
+    reset.to = to->position;
+  }
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  const Result<std::vector<OffsetReset>> resets = ResetsOfTopics(admin, options.name, reset);
+  if (!resets.ok()) return resets.status();
+  const auto results = admin.ResetOffsets(options.name, *resets, options.dry_run);
+  if (!results.ok()) return results.status();
+  if (Status status = WriteOut(RenderResets(*results, global.output, UseColour(STDOUT_FILENO)));
+      !status.ok())
+    return status;
+  for (const OffsetResetResult& result : *results) WarnIfMoved(reset, result);
+  if (options.dry_run) Note(global, "nothing was changed");
+  for (const OffsetResetResult& result : *results)
+    if (!result.status.ok()) return {kExitPartial, result.status};
+  return Status();
+}
+
+// Deletion needs a yes: typed, or --yes where nobody can type.
+Status Confirm(const GroupOptions& options) {
+  if (options.yes || options.dry_run) return Status();
+  std::string question = "Delete";
+  for (const std::string& name : options.names) question += " " + ShellQuote(name);
+  return ConfirmDeletion(question + " with all committed offsets?",
+                         "deleting a group deletes its committed offsets");
+}
+
+CommandEnd Delete(const GlobalOptions& global, const GroupOptions& options) {
+  if (Status status = Confirm(options); !status.ok()) return status;
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  size_t deleted = 0;
+  for (const std::string& name : options.names) {
+    const Status status =
+        options.dry_run ? admin.DescribeGroup(name).status() : admin.DeleteGroup(name);
+    if (!status.ok()) return deleted > 0 ? CommandEnd(kExitPartial, status) : CommandEnd(status);
+    ++deleted;
+    Note(global, "group \"" + name + (options.dry_run ? "\" would be deleted" : "\" deleted"));
+  }
+  return Status();
+}
+
+using Action = CommandEnd (*)(const GlobalOptions&, const GroupOptions&);
+
+void Finish(CLI::App& command, CommandContext& context, std::shared_ptr<GroupOptions> options,
+            Action action) {
+  AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
+  command.callback([&context, options, action] {
+    context.action = [&context, options, action] { return action(context.options, *options); };
+  });
+}
+
+void AddViews(CLI::App& group, CommandContext& context) {
+  CLI::App* list = AddCommand(group, "list", "List the consumer groups by name",
+                              {"varve group list", "varve group list -o jsonl | jq -r .group"});
+  AddCommonOptions(*list, context.options, {"table", "json", "jsonl"});
+  list->callback([&context] { context.action = [&] { return ListGroups(context.options); }; });
+
+  auto described = std::make_shared<GroupOptions>();
+  CLI::App* describe =
+      AddCommand(group, "describe", "Show a group's members, assignments and committed offsets",
+                 {"varve group describe billing",
+                  "varve group describe billing -o json | jq '.members[].member'"});
+  describe->add_option("NAME", described->name, "Name of the group")->required();
+  Finish(*describe, context, described, Describe);
+
+  auto lagging = std::make_shared<GroupOptions>();
+  CLI::App* lag = AddCommand(group, "lag", "Show a group's lag for each partition",
+                             {"varve group lag billing --watch",
+                              "varve group lag billing -o json | jq 'map(.lag_records) | add'"});
+  lag->add_option("NAME", lagging->name, "Name of the group")->required();
+  lag->add_flag("-w,--watch", lagging->watch, "Refresh every second until interrupted");
+  Finish(*lag, context, lagging, Lag);
+}
+
+void AddReset(CLI::App& group, CommandContext& context) {
+  auto options = std::make_shared<GroupOptions>();
+  CLI::App* reset =
+      AddCommand(group, "reset", "Reset the committed offsets of an empty group",
+                 {"varve group reset billing --topic orders --to @2h --dry-run",
+                  "varve group reset billing --all-topics --to earliest",
+                  "varve group reset billing --topic orders --partition 3 --shift -100"});
+  reset->add_option("NAME", options->name, "Name of the group")->required();
+  reset->add_option("--topic", options->topic, "Topic whose offsets are reset")->type_name("NAME");
+  reset->add_flag("--all-topics", options->all_topics,
+                  "Reset every topic in which the group has a committed offset");
+  reset
+      ->add_option("-p,--partition", options->partitions,
+                   "Partition to reset; repeatable; default: all")
+      ->type_name("N");
+  reset
+      ->add_option("--to", options->to,
+                   "New position: start (or earliest), end (or latest), an offset, @2h (two hours "
+                   "ago) or an RFC 3339 time")
+      ->type_name("POSITION");
+  reset
+      ->add_option("--shift", options->shift,
+                   "Move the committed offset by this many offsets; negative moves back")
+      ->type_name("N");
+  reset->add_flag("--dry-run", options->dry_run, "Show the new offsets; change nothing");
+  Finish(*reset, context, options, Reset);
+}
+
+void AddGroupDelete(CLI::App& group, CommandContext& context) {
+  auto options = std::make_shared<GroupOptions>();
+  CLI::App* command = AddCommand(
+      group, "delete", "Delete empty groups and their committed offsets",
+      {"varve group delete billing --dry-run", "varve group delete billing audit --yes"});
+  command->add_option("NAME", options->names, "Names of the groups")->required();
+  command->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
+  command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
+  Finish(*command, context, options, Delete);
+}
+
+}  // namespace
+
+void AddGroupCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* group = root.add_subcommand("group", "Inspect, reset and delete consumer groups");
+  group->require_subcommand(1);
+  AddViews(*group, context);
+  AddReset(*group, context);
+  AddGroupDelete(*group, context);
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,211 @@
+#include "client/cli/groups/group_output.h"
+
+#include <algorithm>
+
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/status_json.h"
+#include "common/base/table.h"
+
+namespace varve::cli {
+namespace {
+
+std::string StateName(GroupState state) {
+  switch (state) {
+    case GroupState::kEmpty:
+      return "empty";
+    case GroupState::kRebalancing:
+      return "rebalancing";
+    case GroupState::kStable:
+      return "stable";
+    case GroupState::kUnknown:
+      break;
+  }
+  return "unknown";
+}
+
+Json SummaryJson(const GroupSummary& group) {
+  Json json;
+  json["group"] = group.group;
+  json["state"] = StateName(group.state);
+  json["members"] = group.members;
+  json["type"] = group.type;
+  return json;
+}
+
+Json PartitionsJson(const std::vector<TopicPartition>& partitions) {
+  Json json = Json::array();
+  for (const TopicPartition& partition : partitions)
+    json.push_back({{"topic", partition.topic}, {"partition", partition.partition}});
+  return json;
+}
+
+Json MemberJson(const GroupMember& member) {
+  Json json;
+  json["member"] = member.member;
+  json["client_id"] = member.client_id;
+  json["instance_id"] = member.instance_id;
+  json["client_host"] = member.client_host;
+  json["epoch"] = member.epoch;
+  json["joined"] = FormatTime(member.joined_ms);
+  json["silent_ms"] = member.silent_ms;
+  json["topics"] = member.topics;
+  json["pattern"] = member.pattern;
+  json["assigned"] = PartitionsJson(member.assigned);
+  json["giving_up"] = PartitionsJson(member.giving_up);
+  json["awaited"] = PartitionsJson(member.awaited);
+  return json;
+}
+
+template <class T>
+Json OrNull(const std::optional<T>& value) {
+  return value ? Json(*value) : Json(nullptr);
+}
+
+Json PartitionJson(const GroupPartition& partition) {
+  Json json;
+  json["topic"] = partition.partition.topic;
+  json["partition"] = partition.partition.partition;
+  json["committed"] = partition.committed < 0 ? Json(nullptr) : Json(partition.committed);
+  json["committed_at"] =
+      partition.committed < 0 ? Json(nullptr) : Json(FormatTime(partition.committed_ms));
+  json["metadata"] = partition.metadata;
+  json["lag_records"] = OrNull(partition.lag_records);
+  json["lag_ms"] = OrNull(partition.lag_ms);
+  json["member"] = partition.member.empty() ? Json(nullptr) : Json(partition.member);
+  json["pending"] = nullptr;
+  if (partition.pending)
+    json["pending"] = {{"offset", partition.pending->offset},
+                       {"transactional_id", partition.pending->transactional_id}};
+  return json;
+}
+
+std::string PartitionsText(const std::vector<TopicPartition>& partitions) {
+  std::string text;
+  std::string topic;
+  for (const TopicPartition& partition : partitions) {
+    if (partition.topic != topic) text += (text.empty() ? "" : " ") + partition.topic + "/";
+    if (partition.topic == topic) text += ",";
+    topic = partition.topic;
+    text += std::to_string(partition.partition);
+  }
+  return text.empty() ? "-" : text;
+}
+
+std::string LagTable(const GroupDescription& group, bool bold) {
+  const bool any_pending =
+      std::any_of(group.partitions.begin(), group.partitions.end(),
+                  [](const GroupPartition& row) { return row.pending.has_value(); });
+  std::vector<Table::Column> columns = {{"TOPIC"},
+                                        {"PARTITION", Align::kRight},
+                                        {"COMMITTED", Align::kRight},
+                                        {"LAG", Align::kRight},
+                                        {"BEHIND", Align::kRight},
+                                        {"MEMBER"}};
+  if (any_pending) columns.push_back({"PENDING"});
+  Table table(std::move(columns));
+  for (const GroupPartition& row : group.partitions) {
+    std::vector<std::string> cells = {
+        row.partition.topic,
+        std::to_string(row.partition.partition),
+        row.committed < 0 ? "-" : std::to_string(row.committed),
+        row.lag_records ? std::to_string(*row.lag_records) : "?",
+        row.lag_ms ? AgeText(static_cast<uint64_t>(*row.lag_ms)) : "?",
+        row.member.empty() ? "-" : row.member};
+    if (any_pending)
+      cells.push_back(row.pending ? std::to_string(row.pending->offset) + " in " +
+                                        row.pending->transactional_id
+                                  : "-");
+    table.AddRow(std::move(cells));
+  }
+  return table.Render(bold);
+}
+
+}  // namespace
+
+std::string RenderGroupList(const std::vector<GroupSummary>& groups, OutputFormat format,
+                            bool bold) {
+  if (format != OutputFormat::kTable) {
+    std::vector<Json> objects;
+    objects.reserve(groups.size());
+    for (const GroupSummary& group : groups) objects.push_back(SummaryJson(group));
+    return DumpJson(objects, format);
+  }
+  Table table({{"GROUP"}, {"STATE"}, {"MEMBERS", Align::kRight}});
+  for (const GroupSummary& group : groups)
+    table.AddRow({group.group, StateName(group.state), std::to_string(group.members)});
+  return table.Render(bold);
+}
+
+std::string RenderGroup(const GroupDescription& group, OutputFormat format, bool bold) {
+  if (format != OutputFormat::kTable) {
+    Json json = SummaryJson(group.summary);
+    json["id"] = group.id;
+    json["epoch"] = group.epoch;
+    json["assignor"] = group.assignor;
+    json["protocol_type"] = group.protocol_type;
+    json["members"] = Json::array();
+    for (const GroupMember& member : group.members) json["members"].push_back(MemberJson(member));
+    json["partitions"] = Json::array();
+    for (const GroupPartition& partition : group.partitions)
+      json["partitions"].push_back(PartitionJson(partition));
+    return DumpJson(json, format == OutputFormat::kJson ? 2 : -1);
+  }
+  Table facts({{"GROUP"}, {group.summary.group}});
+  facts.AddRow({"state", StateName(group.summary.state)});
+  if (!group.summary.type.empty()) facts.AddRow({"type", group.summary.type});
+  if (!group.protocol_type.empty()) facts.AddRow({"protocol type", group.protocol_type});
+  facts.AddRow({"epoch", std::to_string(group.epoch)});
+  facts.AddRow({"assignor", group.assignor});
+  std::string text = facts.Render(bold);
+  if (!group.members.empty()) {
+    Table members(
+        {{"MEMBER"}, {"CLIENT"}, {"SILENT", Align::kRight}, {"READS"}, {"GIVES UP"}, {"AWAITS"}});
+    for (const GroupMember& member : group.members)
+      members.AddRow({member.member, member.client_id, AgeText(member.silent_ms),
+                      PartitionsText(member.assigned), PartitionsText(member.giving_up),
+                      PartitionsText(member.awaited)});
+    text += "\n" + members.Render(bold);
+  }
+  if (!group.partitions.empty()) text += "\n" + LagTable(group, bold);
+  return text;
+}
+
+std::string RenderGroupLag(const GroupDescription& group, OutputFormat format, bool bold) {
+  if (format == OutputFormat::kTable) return LagTable(group, bold);
+  std::vector<Json> objects;
+  objects.reserve(group.partitions.size());
+  for (const GroupPartition& partition : group.partitions)
+    objects.push_back(PartitionJson(partition));
+  return DumpJson(objects, format);
+}
+
+std::string RenderResets(const std::vector<OffsetResetResult>& results, OutputFormat format,
+                         bool bold) {
+  if (format != OutputFormat::kTable) {
+    std::vector<Json> objects;
+    objects.reserve(results.size());
+    for (const OffsetResetResult& result : results) {
+      Json json;
+      json["topic"] = result.partition.topic;
+      json["partition"] = result.partition.partition;
+      json["former_offset"] = result.former_offset < 0 ? Json(nullptr) : Json(result.former_offset);
+      json["offset"] = result.status.ok() ? Json(result.offset) : Json(nullptr);
+      json["error"] = result.status.ok() ? Json(nullptr) : Json(result.status.reason());
+      objects.push_back(std::move(json));
+    }
+    return DumpJson(objects, format);
+  }
+  Table table({{"TOPIC"},
+               {"PARTITION", Align::kRight},
+               {"FROM", Align::kRight},
+               {"TO", Align::kRight},
+               {"ERROR"}});
+  for (const OffsetResetResult& result : results)
+    table.AddRow({result.partition.topic, std::to_string(result.partition.partition),
+                  result.former_offset < 0 ? "-" : std::to_string(result.former_offset),
+                  result.status.ok() ? std::to_string(result.offset) : "-",
+                  std::string(result.status.message())});
+  return table.Render(bold);
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,244 @@
+// varve queue list | describe | purge | delete | redrive
+#include "client/cli/queues/queue_commands.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <memory>
+
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/status_json.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/queues/queue_output.h"
+#include "common/base/text.h"
+#include "varve/queue.h"
+
+namespace varve::cli {
+namespace {
+
+struct QueueOptions {
+  std::vector<std::string> names;
+  std::string name;  // of a command that takes one queue; for list, the prefix
+  DeleteQueueOptions deletion;
+  RedriveOptions redrive;
+  bool if_exists = false;
+  bool dry_run = false;
+  bool yes = false;
+};
+
+CommandEnd ListQueues(const GlobalOptions& global, QueueClient& queues,
+                      const QueueOptions& options) {
+  const Result<std::vector<QueueDescription>> all = queues.List(options.name);
+  if (!all.ok()) return all.status();
+  if (all->empty() && global.output == OutputFormat::kTable) {
+    Note(global, "no queues; create one: varve queue create NAME");
+    return Status();
+  }
+  return WriteOut(RenderQueueList(*all, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd DescribeQueues(const GlobalOptions& global, QueueClient& queues,
+                          const QueueOptions& options) {
+  std::vector<QueueDescription> described;
+  for (const std::string& name : options.names) {
+    Result<QueueDescription> queue = queues.Describe(name);
+    if (!queue.ok()) return queue.status();
+    described.push_back(std::move(*queue));
+  }
+  return WriteOut(RenderQueueDescriptions(described, global.output, UseColour(STDOUT_FILENO)));
+}
+
+// The number of messages that a purge or a deletion would remove, or why it would fail.
+Result<uint64_t> PreviewRemoval(QueueClient& queues, const std::string& name,
+                                const DeleteQueueOptions& conditions) {
+  const Result<QueueDescription> queue = queues.Describe(name);
+  if (!queue.ok()) return queue.status();
+  const auto refused = [&](const char* reason, const char* what) {
+    return Status({.reason = reason,
+                   .message = "queue " + QuoteText(name) + " has " + what,
+                   .advice = "It would not be deleted with this condition.",
+                   .outcome = RequestOutcome::kNotApplied,
+                   .details = {}});
+  };
+  const uint64_t messages = queue->statistics.ready + queue->statistics.delayed;
+  if (conditions.if_unused && queue->statistics.consumers > 0)
+    return refused("QUEUE_IN_USE", "consumers");
+  if (conditions.if_empty && messages > 0) return refused("QUEUE_NOT_EMPTY", "messages");
+  return messages;
+}
+
+struct Removal {
+  const char* question;     // before the names
+  const char* consequence;  // for ConfirmDeletion
+  const char* done;         // after the name
+  std::function<Result<uint64_t>(const std::string&)> run;
+};
+
+CommandEnd RemoveEach(const GlobalOptions& global, QueueClient& queues, const QueueOptions& options,
+                      const Removal& removal) {
+  if (!options.yes && !options.dry_run) {
+    std::string question = removal.question;
+    for (const std::string& name : options.names) question += " " + ShellQuote(name);
+    if (Status status = ConfirmDeletion(question + "?", removal.consequence); !status.ok())
+      return status;
+  }
+  std::vector<Json> removed;
+  CommandEnd end;
+  for (const std::string& name : options.names) {
+    const Result<uint64_t> messages =
+        options.dry_run ? PreviewRemoval(queues, name, options.deletion) : removal.run(name);
+    if (options.if_exists && messages.status().reason() == "UNKNOWN_QUEUE") {
+      Note(global, "queue " + QuoteText(name) + " does not exist");
+      continue;
+    }
+    if (!messages.ok()) {
+      if (removed.empty()) return messages.status();
+      end = CommandEnd(kExitPartial, messages.status());
+      break;
+    }
+    removed.push_back(
+        Json::object({{"name", name}, {"messages", *messages}, {"dry_run", options.dry_run}}));
+    Note(global, "queue " + QuoteText(name) + (options.dry_run ? " would be " : " ") +
+                     removal.done + " (" + MessageCountText(*messages) + ")");
+  }
+  if (global.output == OutputFormat::kTable) return end;
+  const Status written = WriteOut(DumpJson(removed, global.output));
+  return written.ok() ? end : CommandEnd(written);
+}
+
+CommandEnd PurgeQueues(const GlobalOptions& global, QueueClient& queues,
+                       const QueueOptions& options) {
+  return RemoveEach(global, queues, options,
+                    {"Delete the waiting messages of", "purging a queue deletes its messages",
+                     "purged", [&](const std::string& name) { return queues.Purge(name); }});
+}
+
+CommandEnd DeleteQueues(const GlobalOptions& global, QueueClient& queues,
+                        const QueueOptions& options) {
+  const auto run = [&](const std::string& name) { return queues.Delete(name, options.deletion); };
+  return RemoveEach(
+      global, queues, options,
+      {"Delete, with all messages,", "deleting a queue deletes its messages", "deleted", run});
+}
+
+Result<RedriveResult> PreviewRedrive(QueueClient& queues, const QueueOptions& options) {
+  const Result<QueueDescription> queue = queues.Describe(options.name);
+  if (!queue.ok()) return queue.status();
+  if (!options.redrive.target.empty()) {
+    if (Status status = queues.Describe(options.redrive.target).status(); !status.ok())
+      return status;
+  }
+  RedriveResult result;
+  result.moved = queue->statistics.ready;
+  if (options.redrive.max_messages > 0)
+    result.moved = std::min(result.moved, options.redrive.max_messages);
+  return result;
+}
+
+CommandEnd RedriveQueue(const GlobalOptions& global, QueueClient& queues,
+                        const QueueOptions& options) {
+  const Result<RedriveResult> result = options.dry_run
+                                           ? PreviewRedrive(queues, options)
+                                           : queues.Redrive(options.name, options.redrive);
+  if (!result.ok()) return result.status();
+  const std::string& target = options.redrive.target;
+  Note(global, (options.dry_run ? "would move up to " : "moved ") +
+                   MessageCountText(result->moved) + " from " + QuoteText(options.name) +
+                   (target.empty() ? " back" : " to " + QuoteText(target)));
+  if (global.output != OutputFormat::kTable) {
+    const Json json = Json::object({{"name", options.name},
+                                    {"moved", result->moved},
+                                    {"skipped", result->skipped},
+                                    {"dry_run", options.dry_run}});
+    if (Status written = WriteOut(DumpJson(json, -1)); !written.ok()) return written;
+  }
+  if (result->skipped == 0 || result->first_skip.ok()) return Status();
+  const Status why = InContext(MessageCountText(result->skipped) + " stayed", result->first_skip);
+  return result->moved > 0 ? CommandEnd(kExitPartial, why) : CommandEnd(why);
+}
+
+using QueueAction = CommandEnd (*)(const GlobalOptions&, QueueClient&, const QueueOptions&);
+
+// Gives the command its action and its common options, and returns the options that it will get.
+QueueOptions& SetQueueAction(CLI::App& command, CommandContext& context, QueueAction action) {
+  auto options = std::make_shared<QueueOptions>();
+  AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
+  command.callback([&context, options, action] {
+    context.action = [&context, options, action]() -> CommandEnd {
+      const Result<Client> client = Connect(context.options);
+      if (!client.ok()) return client.status();
+      QueueClient queues(*client);
+      return action(context.options, queues, *options);
+    };
+  });
+  return *options;
+}
+
+void AddQueueViews(CLI::App& queue, CommandContext& context) {
+  CLI::App* list =
+      AddCommand(queue, "list", "List the queues with their depth and consumers",
+                 {"varve queue list", "varve queue list --prefix celery -o jsonl | jq .ready"});
+  list->add_option("--prefix", SetQueueAction(*list, context, ListQueues).name,
+                   "Only queues whose name begins with this text")
+      ->type_name("TEXT");
+  CLI::App* describe = AddCommand(
+      queue, "describe", "Show settings, counts and bindings of queues",
+      {"varve queue describe jobs", "varve queue describe jobs -o json | jq '.[0].ready'"});
+  describe
+      ->add_option("NAME", SetQueueAction(*describe, context, DescribeQueues).names,
+                   "Names of the queues")
+      ->required();
+}
+
+QueueOptions& AddRemovalOptions(CLI::App& command, CommandContext& context, QueueAction action) {
+  QueueOptions& options = SetQueueAction(command, context, action);
+  command.add_option("NAME", options.names, "Names of the queues")->required();
+  command.add_flag("-y,--yes", options.yes, "Do not ask; required without a terminal");
+  command.add_flag("--dry-run", options.dry_run, "Show what would be deleted; delete nothing");
+  return options;
+}
+
+void AddQueueRemovals(CLI::App& queue, CommandContext& context) {
+  CLI::App* purge =
+      AddCommand(queue, "purge", "Delete the ready and delayed messages of queues",
+                 {"varve queue purge jobs --dry-run", "varve queue purge jobs --yes"});
+  AddRemovalOptions(*purge, context, PurgeQueues);
+  CLI::App* remove =
+      AddCommand(queue, "delete", "Delete queues with all their messages",
+                 {"varve queue delete jobs --dry-run", "varve queue delete jobs --if-empty --yes"});
+  QueueOptions& options = AddRemovalOptions(*remove, context, DeleteQueues);
+  remove->add_flag("--if-exists", options.if_exists, "Succeed if the queue does not exist");
+  remove->add_flag("--if-empty", options.deletion.if_empty, "Fail if the queue has messages");
+  remove->add_flag("--if-unused", options.deletion.if_unused, "Fail if the queue has consumers");
+}
+
+void AddQueueRedrive(CLI::App& queue, CommandContext& context) {
+  CLI::App* command = AddCommand(
+      queue, "redrive", "Move dead letters back to the queues in which they died",
+      {"varve queue redrive jobs.dead", "varve queue redrive jobs.dead --to jobs -n 10"});
+  QueueOptions& options = SetQueueAction(*command, context, RedriveQueue);
+  command->add_option("NAME", options.name, "Queue that holds the dead letters")->required();
+  command->add_option("--to", options.redrive.target, "Move all of them to this queue")
+      ->type_name("QUEUE");
+  command->add_option("-n,--count", options.redrive.max_messages, "Move at most this many")
+      ->type_name("N")
+      ->check(CLI::Range(uint64_t{1}, uint64_t{UINT64_MAX}).description(""));
+  command->add_flag("--dry-run", options.dry_run, "Show how many would be moved; move nothing");
+}
+
+}  // namespace
+
+void AddQueueCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* queue =
+      root.add_subcommand("queue", "Manage work queues, and send and receive messages");
+  queue->require_subcommand(1);
+  AddQueueCreate(*queue, context);
+  AddQueueViews(*queue, context);
+  AddQueueSend(*queue, context);
+  AddQueueReceive(*queue, context);
+  AddQueuePeek(*queue, context);
+  AddQueueRemovals(*queue, context);
+  AddQueueRedrive(*queue, context);
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,28 @@
+// The commands below `varve queue`, and the check of queues that `varve doctor` makes.
+#ifndef VARVE_CLIENT_CLI_QUEUES_QUEUE_COMMANDS_H_
+#define VARVE_CLIENT_CLI_QUEUES_QUEUE_COMMANDS_H_
+
+#include <chrono>
+
+#include "client/cli/core/command.h"
+
+namespace CLI {
+class App;
+}
+
+namespace varve::cli {
+
+void AddQueueCommands(CLI::App& root, CommandContext& context);
+void AddQueueCreate(CLI::App& queue, CommandContext& context);
+void AddQueueSend(CLI::App& queue, CommandContext& context);
+void AddQueueReceive(CLI::App& queue, CommandContext& context);
+void AddQueuePeek(CLI::App& queue, CommandContext& context);
+
+// Adds a condition for each queue whose messages nobody has taken for `patience`. If the queues
+// cannot be listed, it says so on standard error and adds none.
+void CheckQueues(const GlobalOptions& global, std::chrono::nanoseconds patience,
+                 ClusterStatus& cluster);
+
+}  // namespace varve::cli
+
+#endif  // VARVE_CLIENT_CLI_QUEUES_QUEUE_COMMANDS_H_

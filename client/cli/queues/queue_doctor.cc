@@ -1,0 +1,43 @@
+// The part of `varve doctor` that names queues that nobody drains or whose dead letters are
+// refused.
+#include <algorithm>
+
+#include "client/cli/queues/queue_commands.h"
+#include "common/base/findings.h"
+#include "common/base/strings.h"
+#include "varve/queue.h"
+
+namespace varve::cli {
+namespace {
+
+// As long as doctor waits for one broker.
+constexpr std::chrono::seconds kQueueCheckTimeout{3};
+
+}  // namespace
+
+void CheckQueues(const GlobalOptions& global, std::chrono::nanoseconds patience,
+                 ClusterStatus& cluster) {
+  if (!CanListQueues(cluster.conditions)) return;
+  GlobalOptions quick = global;
+  quick.timeout = std::min<std::chrono::nanoseconds>(global.timeout, kQueueCheckTimeout);
+  const Result<Client> client = Connect(quick);
+  if (!client.ok()) return;
+  const Result<std::vector<QueueDescription>> queues = QueueClient(*client).List();
+  if (!queues.ok()) {
+    if (queues.status().reason() != "UNSUPPORTED_FEATURE")
+      Note(global, StrCat("note: queues were not checked: ", queues.status().message()));
+    return;
+  }
+  for (const QueueDescription& queue : *queues) {
+    const QueueStatistics& now = queue.statistics;
+    CheckBacklog({queue.name, now.ready, now.unacknowledged, now.consumers,
+                  std::chrono::milliseconds(now.stalled_ms)},
+                 patience, cluster.conditions);
+    CheckDeadLetters(
+        {queue.name, now.refused_dead_letters,
+         std::chrono::milliseconds(now.refused_dead_letters_ms), now.dead_letter_refusal},
+        patience, cluster.conditions);
+  }
+}
+
+}  // namespace varve::cli

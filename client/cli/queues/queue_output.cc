@@ -1,0 +1,222 @@
+#include "client/cli/queues/queue_output.h"
+
+#include <utility>
+
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/record_format.h"
+#include "client/cli/core/status_json.h"
+#include "common/base/table.h"
+#include "common/base/text.h"
+
+namespace varve::cli {
+namespace {
+
+std::string QueueBase64(std::string_view bytes) {
+  std::string text;
+  AppendBase64(bytes, text);
+  return text;
+}
+
+Json QueueTableJson(const QueueTable& table);
+
+Json QueueValueJson(const QueueValue& value) {
+  if (const auto* text = std::get_if<std::string>(&value))
+    return IsUtf8(*text) ? Json(*text) : Json::object({{"base64", QueueBase64(*text)}});
+  if (const auto* integer = std::get_if<int64_t>(&value)) return *integer;
+  if (const auto* boolean = std::get_if<bool>(&value)) return *boolean;
+  if (const auto* real = std::get_if<double>(&value)) return *real;
+  if (const auto* table = std::get_if<QueueTable>(&value)) return QueueTableJson(*table);
+  const auto* items = std::get_if<QueueArray>(&value);
+  if (items == nullptr) return nullptr;
+  Json array = Json::array();
+  for (const QueueValue& item : *items) array.push_back(QueueValueJson(item));
+  return array;
+}
+
+Json QueueTableJson(const QueueTable& table) {
+  // The names differ, and inserting by name would search the object each time.
+  Json::object_t object;
+  object.reserve(table.size());
+  for (const QueueField& field : table)
+    object.emplace_back(field.name, QueueValueJson(field.value));
+  return object;
+}
+
+using QueueCount = std::pair<const char*, uint64_t QueueStatistics::*>;
+constexpr QueueCount kQueueGauges[] = {
+    {"ready", &QueueStatistics::ready},
+    {"ready_bytes", &QueueStatistics::ready_bytes},
+    {"unacknowledged", &QueueStatistics::unacknowledged},
+    {"delayed", &QueueStatistics::delayed},
+    {"consumers", &QueueStatistics::consumers},
+    {"oldest_age_ms", &QueueStatistics::oldest_age_ms},
+    {"stalled_ms", &QueueStatistics::stalled_ms},
+    {"refused_dead_letters", &QueueStatistics::refused_dead_letters},
+    {"refused_dead_letters_ms", &QueueStatistics::refused_dead_letters_ms}};
+constexpr QueueCount kQueueTotals[] = {
+    {"published", &QueueStatistics::published},
+    {"delivered", &QueueStatistics::delivered},
+    {"redelivered", &QueueStatistics::redelivered},
+    {"acknowledged", &QueueStatistics::acknowledged},
+    {"dead_lettered", &QueueStatistics::dead_lettered},
+    {"dropped", &QueueStatistics::dropped},
+    {"expired", &QueueStatistics::expired},
+    {"duplicates", &QueueStatistics::duplicates},
+    {"refused", &QueueStatistics::refused},
+    {"topic_records_lost", &QueueStatistics::topic_records_lost}};
+
+Json QueueJson(const QueueDescription& queue, bool described) {
+  Json json;
+  json["name"] = queue.name;
+  json["created"] = FormatTime(queue.created_ms);
+  json["durable"] = queue.durable;
+  json["exclusive"] = queue.exclusive;
+  json["auto_delete"] = queue.auto_delete;
+  json["arguments"] = QueueTableJson(queue.arguments);
+  for (const auto& [name, field] : kQueueGauges) json[name] = queue.statistics.*field;
+  json["dead_letter_refusal"] = queue.statistics.dead_letter_refusal;
+  for (const auto& [name, field] : kQueueTotals) json[name] = queue.statistics.*field;
+  if (!described) return json;
+  json["partition"] = queue.partition;
+  json["leader_node"] = NodeJson(queue.leader_node);
+  json["binding_count"] = queue.binding_count;
+  json["bindings"] = Json::array();
+  for (const QueueBinding& binding : queue.bindings) {
+    json["bindings"].push_back(Json::object({{"exchange", binding.exchange},
+                                             {"routing_key", binding.routing_key},
+                                             {"arguments", QueueTableJson(binding.arguments)}}));
+  }
+  return json;
+}
+
+std::string QueuesJson(const std::vector<QueueDescription>& queues, bool described,
+                       OutputFormat format) {
+  std::vector<Json> objects;
+  objects.reserve(queues.size());
+  for (const QueueDescription& queue : queues) objects.push_back(QueueJson(queue, described));
+  return DumpJson(objects, format);
+}
+
+std::string QueueFlagsText(const QueueDescription& queue) {
+  std::string text = queue.durable ? "durable" : "transient";
+  if (queue.exclusive) text += ", exclusive";
+  if (queue.auto_delete) text += ", auto-delete";
+  return text;
+}
+
+std::string OldestText(const QueueStatistics& now) {
+  return now.ready == 0 ? "-" : AgeText(now.oldest_age_ms);
+}
+
+std::string QueueText(const QueueDescription& queue, bool colour) {
+  const QueueStatistics& now = queue.statistics;
+  Table facts({{"QUEUE"}, {queue.name}});
+  facts.AddRow({"created", FormatTime(queue.created_ms)});
+  facts.AddRow({"flags", QueueFlagsText(queue)});
+  facts.AddRow({"leader", "node " + std::to_string(queue.leader_node) + " (@queues/" +
+                              std::to_string(queue.partition) + ")"});
+  for (const QueueField& argument : queue.arguments)
+    facts.AddRow({argument.name, QueueValueJson(argument.value).dump()});
+  facts.AddRow({"ready", std::to_string(now.ready) + " (" + HumanSize(now.ready_bytes) + ")"});
+  facts.AddRow({"oldest", OldestText(now)});
+  facts.AddRow({"unacknowledged", std::to_string(now.unacknowledged)});
+  facts.AddRow({"delayed", std::to_string(now.delayed)});
+  facts.AddRow({"consumers", std::to_string(now.consumers)});
+  if (now.refused_dead_letters > 0) {
+    facts.AddRow({"refused dead letters", std::to_string(now.refused_dead_letters) + " (for " +
+                                              AgeText(now.refused_dead_letters_ms) + ")"});
+    facts.AddRow({"last refusal", now.dead_letter_refusal});
+  }
+  Table totals({{"SINCE CREATION"}, {"MESSAGES", Align::kRight}});
+  for (const auto& [name, field] : kQueueTotals) totals.AddRow({name, std::to_string(now.*field)});
+  std::string text = facts.Render(colour) + "\n" + totals.Render(colour);
+  if (queue.bindings.empty()) return text;
+  Table bindings({{"BOUND TO EXCHANGE"}, {"ROUTING KEY"}, {"ARGUMENTS"}});
+  for (const QueueBinding& binding : queue.bindings) {
+    bindings.AddRow({binding.exchange, binding.routing_key,
+                     binding.arguments.empty() ? "" : QueueTableJson(binding.arguments).dump()});
+  }
+  text += "\n" + bindings.Render(colour);
+  if (queue.binding_count > queue.bindings.size())
+    text += "and " + std::to_string(queue.binding_count - queue.bindings.size()) + " more\n";
+  return text;
+}
+
+Json DeliveryJson(const QueueDelivery& delivery) {
+  const QueueMessage& message = delivery.message;
+  Json json;
+  if (IsUtf8(message.body)) {
+    json["body"] = message.body;
+  } else {
+    json["body_base64"] = QueueBase64(message.body);
+  }
+  json["headers"] = QueueTableJson(message.headers);
+  const auto add = [&json](const char* name, const std::string& text) {
+    if (!text.empty()) json[name] = text;
+  };
+  add("message_id", message.message_id);
+  add("content_type", message.content_type);
+  add("content_encoding", message.content_encoding);
+  add("correlation_id", message.correlation_id);
+  add("reply_to", message.reply_to);
+  add("type", message.type);
+  add("app_id", message.app_id);
+  add("user_id", message.user_id);
+  if (message.timestamp != 0) json["timestamp"] = message.timestamp;
+  if (message.ttl) json["ttl_ms"] = message.ttl->count();
+  json["priority"] = message.priority;
+  json["exchange"] = delivery.exchange;
+  json["routing_key"] = message.routing_key;
+  json["earlier_deliveries"] = delivery.earlier_deliveries;
+  json["enqueued"] = FormatTime(delivery.enqueued_ms);
+  return json;
+}
+
+}  // namespace
+
+std::string RenderQueueList(const std::vector<QueueDescription>& queues, OutputFormat format,
+                            bool colour) {
+  if (format != OutputFormat::kTable) return QueuesJson(queues, false, format);
+  Table table({{"NAME"},
+               {"READY", Align::kRight},
+               {"UNACKNOWLEDGED", Align::kRight},
+               {"DELAYED", Align::kRight},
+               {"CONSUMERS", Align::kRight},
+               {"OLDEST", Align::kRight},
+               {"FLAGS"}});
+  for (const QueueDescription& queue : queues) {
+    const QueueStatistics& now = queue.statistics;
+    table.AddRow({queue.name, std::to_string(now.ready), std::to_string(now.unacknowledged),
+                  std::to_string(now.delayed), std::to_string(now.consumers), OldestText(now),
+                  QueueFlagsText(queue)});
+  }
+  return table.Render(colour);
+}
+
+std::string RenderQueueDescriptions(const std::vector<QueueDescription>& queues,
+                                    OutputFormat format, bool colour) {
+  if (format != OutputFormat::kTable) return QueuesJson(queues, true, format);
+  std::string text;
+  for (const QueueDescription& queue : queues)
+    text += (text.empty() ? "" : "\n") + QueueText(queue, colour);
+  return text;
+}
+
+std::string RenderDeliveries(const std::vector<QueueDelivery>& deliveries, bool json, bool escape) {
+  std::string text;
+  for (const QueueDelivery& delivery : deliveries) {
+    if (json) {
+      text += DumpJson(DeliveryJson(delivery), -1);
+    } else {
+      text += escape ? EscapeText(delivery.message.body) : delivery.message.body;
+      text += '\n';
+    }
+  }
+  return text;
+}
+
+std::string MessageCountText(uint64_t count) {
+  return std::to_string(count) + (count == 1 ? " message" : " messages");
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,25 @@
+// How `varve queue` prints queues and messages. docs/reference/cli.md lists the JSON keys.
+#ifndef VARVE_CLIENT_CLI_QUEUES_QUEUE_OUTPUT_H_
+#define VARVE_CLIENT_CLI_QUEUES_QUEUE_OUTPUT_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "client/cli/core/command.h"
+#include "varve/queue_types.h"
+
+namespace varve::cli {
+
+std::string RenderQueueList(const std::vector<QueueDescription>& queues, OutputFormat format,
+                            bool colour);
+std::string RenderQueueDescriptions(const std::vector<QueueDescription>& queues,
+                                    OutputFormat format, bool colour);
+// One line for each: a JSON object, or the body. With `escape`, a body cannot steer a terminal.
+std::string RenderDeliveries(const std::vector<QueueDelivery>& deliveries, bool json, bool escape);
+// "1 message", "2 messages".
+std::string MessageCountText(uint64_t count);
+
+}  // namespace varve::cli
+
+#endif  // VARVE_CLIENT_CLI_QUEUES_QUEUE_OUTPUT_H_

@@ -1,0 +1,157 @@
+// varve consume TOPIC...
+#include <algorithm>
+#include <chrono>
+#include <memory>
+
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/records/consume.h"
+#include "client/cli/records/consume_printer.h"
+
+namespace varve::cli {
+namespace {
+
+Status CheckConsumeOptions(const ConsumeOptions& options, bool json) {
+  if (json && options.format_given)
+    return UsageError("--format and -o jsonl cannot be combined", "Give one of them.");
+  if (options.pretty && (json || options.decode.empty()))
+    return UsageError("--pretty needs --decode, and no -o jsonl", "Try --decode auto --pretty.");
+  if (options.group.empty() && options.redelivery.probability > 0)
+    return UsageError("--redeliver needs --group",
+                      "Only a group has committed offsets to return to.");
+  if (options.group.empty() && !options.member.empty())
+    return UsageError("--member needs --group", "Name the group that the member belongs to.");
+  return CheckTopicPatterns(options);
+}
+
+// Absent without --to.
+Result<std::optional<StartPosition>> ParseStop(const std::string& text, int64_t now_ms) {
+  if (text.empty()) return std::optional<StartPosition>();
+  const Result<FromPosition> to = ParsePosition(text, now_ms);
+  if (!to.ok()) return to.status();
+  if (to->kind == FromPosition::Kind::kBeforeEnd)
+    return UsageError("--to " + text + " is not an absolute position",
+                      "Write end, an offset, @2h (two hours ago) or a time.");
+  return std::optional(to->position);
+}
+
+CommandEnd Consume(const GlobalOptions& global, const ConsumeOptions& options) {
+  if (Status status = CheckConsumeOptions(options, global.output == OutputFormat::kJsonLines);
+      !status.ok())
+    return status;
+  const Result<RecordFormat> format = RecordFormat::Parse(options.format);
+  if (!format.ok()) return format.status();
+  const int64_t now_ms = UnixTimeMs();
+  const Result<FromPosition> from = ParsePosition(options.from, now_ms);
+  if (!from.ok()) return from.status();
+  const Result<std::optional<StartPosition>> to = ParseStop(options.to, now_ms);
+  if (!to.ok()) return to.status();
+
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  ConsumePrinter printer(global, options, *client, *format, *to);
+  const CommandEnd end = options.group.empty()
+                             ? ConsumeAlone(global, options, *client, *from, printer)
+                             : ConsumeAsMember(global, options, *client, *from, printer);
+  if (Interrupted() || (IsTerminal(2) && !OutputClosed())) Note(global, printer.Summary());
+  return end;
+}
+
+// Which records are read.
+void AddRangeOptions(CLI::App& command, ConsumeOptions& options) {
+  command.add_option("TOPIC", options.topics, "Topics to read")->required();
+  command.add_flag("-r,--regex", options.regex,
+                   "Each TOPIC is a regular expression (RE2) that must match a whole name");
+  command.add_option("-p,--partition", options.partition, "Partition, or all")
+      ->type_name("N|all")
+      ->capture_default_str();
+  command
+      .add_option("--from", options.from,
+                  "Where to start: start (or earliest), end (or latest), an offset, -N (the last N "
+                  "records of each partition), @2h (two hours ago) or an RFC 3339 time")
+      ->type_name("POSITION")
+      ->capture_default_str();
+  command
+      .add_option("--to", options.to,
+                  "Stop before this offset or time in each partition, or at end")
+      ->type_name("POSITION");
+  command.add_option("-n,--count", options.count, "Stop after this many records; 0 means no limit")
+      ->type_name("N");
+  command.add_flag("-e,--exit", options.exit_at_end,
+                   "Exit at the end of the topic instead of waiting for new records");
+}
+
+// What is printed, and how.
+void AddPrintOptions(CLI::App& command, const std::shared_ptr<ConsumeOptions>& options) {
+  command
+      .add_option_function<std::string>(
+          "--isolation",
+          [options](const std::string& isolation) {
+            options->isolation =
+                isolation == "committed" ? ReadIsolation::kCommitted : ReadIsolation::kUncommitted;
+          },
+          "committed hides the records of open and aborted transactions")
+      ->check(CLI::IsMember({"committed", "uncommitted"}))
+      ->type_name("committed|uncommitted")
+      ->default_str("committed");
+  command
+      .add_option_function<std::string>(
+          "-f,--format",
+          [options](const std::string& format) {
+            options->format = format;
+            options->format_given = true;
+          },
+          "%k key, %v value, %h headers, %t topic, %p partition, %o offset, %T timestamp in ms, %D "
+          "timestamp, %K and %V lengths, \\n \\t \\xHH")
+      ->type_name("FORMAT")
+      ->default_str("%v\\n");
+  command
+      .add_option("--decode", options->decode,
+                  "Show values readably, and warn of those that do not parse")
+      ->type_name("FORMAT")
+      ->check(CLI::IsMember({"auto", "json", "msgpack", "hex"}));
+  command.add_flag("--pretty", options->pretty,
+                   "With --decode: indent values, as is the default on a terminal");
+}
+
+}  // namespace
+
+void AddConsumeCommand(CLI::App& root, CommandContext& context) {
+  auto options = std::make_shared<ConsumeOptions>();
+  CLI::App* command =
+      AddCommand(root, "consume", "Print records of topics, and follow them until interrupted",
+                 {"varve consume orders --from -10 -e",
+                  "varve consume orders --from @2h -n 100 -f '%p %o %k=%v\\n'",
+                  "varve consume --regex 'orders.*' --from @2h --to @1h --decode auto",
+                  "varve consume orders refunds -g billing",
+                  "varve consume orders -e -o jsonl | jq -r .value"});
+  AddRangeOptions(*command, *options);
+  command
+      ->add_option("-g,--group", options->group,
+                   "Consume as a member of this group, and commit the records that are printed")
+      ->type_name("NAME");
+  command
+      ->add_option("--member", options->member,
+                   "With --group: a static member name, which keeps its partitions across restarts")
+      ->type_name("NAME");
+  AddDuration(*command, "--session-timeout", options->session_timeout,
+              "With --group: how long the group waits for an unresponsive member");
+  command
+      ->add_option("--redeliver", options->redelivery.probability,
+                   "With --group, for tests: after this share of the records, return to the "
+                   "committed offset as if the member had crashed")
+      ->type_name("PROBABILITY")
+      ->check(CLI::Range(0.0, 1.0));
+  command
+      ->add_option("--redeliver-seed", options->redelivery.seed,
+                   "With --redeliver: the same seed chooses the same records")
+      ->type_name("N")
+      ->capture_default_str();
+  AddPrintOptions(*command, options);
+  AddCommonOptions(*command, context.options, {"table", "jsonl"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return Consume(context.options, *options); };
+  });
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,196 @@
+#include "client/cli/records/consume_printer.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/terminal.h"
+#include "common/base/strings.h"
+
+namespace varve::cli {
+
+ConsumePrinter::ConsumePrinter(const GlobalOptions& global, const ConsumeOptions& options,
+                               const Client& client, RecordFormat format,
+                               std::optional<StartPosition> to)
+    : global_(global),
+      options_(options),
+      format_(std::move(format)),
+      json_(global.output == OutputFormat::kJsonLines),
+      terminal_(IsTerminal(STDOUT_FILENO)) {
+  if (to) stops_.emplace(client, *to, options.exit_at_end, options.isolation);
+  const bool indented = options.pretty || (terminal_ && !json_ && !options.format_given);
+  if (!options.decode.empty())
+    decoder_.emplace(client, options.decode,
+                     indented ? ValueLayout::kIndented : ValueLayout::kOneLine);
+}
+
+CommandEnd ConsumePrinter::Run(const ConsumeSource& source) {
+  const Progress progress(WantsProgress(), "consumed", [this] {
+    const std::lock_guard lock(progress_mutex_);
+    return progress_;
+  });
+  while (!CountReached() && !Interrupted() && !OutputClosed()) {
+    const Result<Records> records = source.poll();
+    if (!records.ok()) {
+      if (!GoOnAfter(records.status(), source)) break;
+      continue;
+    }
+    if (!records->empty()) silent_since_ = {};
+    if (Status status = LookUpStops(*records, source); !status.ok()) {
+      failure_ = std::move(status);
+      break;
+    }
+    reached_end_ = records->empty() && AtEnd(source);
+    if (reached_end_) break;
+    if (Status status = Print(*records, source); !status.ok()) return status;
+    if (progress.active() && !records->empty()) PublishProgress(source);
+  }
+  if (failure_.ok()) return Status();
+  return printed_ > 0 ? CommandEnd(kExitPartial, failure_) : CommandEnd(failure_);
+}
+
+std::string ConsumePrinter::Summary() const {
+  std::string text = StrCat("consumed ", printed_, printed_ == 1 ? " record, " : " records, ",
+                            HumanSize(bytes_), ", from ");
+  for (const std::string& topic : options_.topics)
+    text.append(&topic == &options_.topics.front() ? "" : ", ") += topic;
+  if (malformed_ > 0) text += StrCat("; ", malformed_, " did not parse");
+  return text;
+}
+
+// Records on the terminal show the progress themselves, and so does the next program of a pipe that
+// follows a topic.
+bool ConsumePrinter::WantsProgress() const {
+  if (global_.quiet || terminal_) return false;
+  struct stat output {};
+  const bool pipe = fstat(STDOUT_FILENO, &output) == 0 && S_ISFIFO(output.st_mode);
+  return !pipe || options_.bounded() || options_.count > 0;
+}
+
+std::optional<std::vector<ReaderPosition>> ConsumePrinter::LivePositions(
+    const ConsumeSource& source) const {
+  auto positions = source.positions();
+  if (positions)
+    std::erase_if(*positions, [&](const ReaderPosition& at) {
+      return failed_partitions_.contains(at.partition);
+    });
+  return positions;
+}
+
+Status ConsumePrinter::LookUpStops(const Records& records, const ConsumeSource& source) {
+  if (!stops_) return Status();
+  std::set<TopicPartition> partitions;
+  if (const auto positions = LivePositions(source))
+    for (const ReaderPosition& at : *positions) partitions.insert(at.partition);
+  // A member may have records of a partition that it has lost since.
+  for (const ReadRecord& record : records)
+    partitions.insert({std::string(record.topic), record.partition});
+  return stops_->LookUp({partitions.begin(), partitions.end()}, UnixTimeMs());
+}
+
+bool ConsumePrinter::AtEnd(const ConsumeSource& source) const {
+  if (!stops_) return options_.exit_at_end && source.at_end();
+  const auto positions = LivePositions(source);
+  return positions &&
+         std::all_of(positions->begin(), positions->end(), [&](const ReaderPosition& at) {
+           return at.next_offset >= stops_->StopOf(at.partition);
+         });
+}
+
+// Connection trouble causes one warning and is retried, with --exit or --to for at most --timeout.
+// The failure of one partition leaves the others.
+bool ConsumePrinter::GoOnAfter(const Status& status, const ConsumeSource& source) {
+  if (status.retryable()) {
+    const auto now = std::chrono::steady_clock::now();
+    if (silent_since_ == std::chrono::steady_clock::time_point()) {
+      silent_since_ = now;
+      Note(global_, "warning: " + std::string(status.message()) + "; retrying");
+    }
+    if (!options_.bounded() || now - silent_since_ < global_.timeout) return true;
+    failure_ = status;
+    return false;
+  }
+  const Result<uint64_t> number = ParseCount(status.Detail("partition"));
+  if (failure_.ok()) failure_ = status;
+  if (!number.ok()) return false;
+  const bool several = options_.regex || options_.topics.size() > 1;
+  const TopicPartition partition{
+      several ? std::string(status.Detail("topic")) : options_.topics.front(),
+      static_cast<uint32_t>(*number)};
+  const bool continues = source.recover(partition, status);
+  // A pattern outlives its topics, and one of them may be created again.
+  if (!options_.regex || options_.bounded()) {
+    if (!continues) failed_partitions_.insert(partition);
+    if (const auto live = LivePositions(source); live && live->empty()) return false;
+  }
+  // Printed at once and even with --quiet: a command that follows a topic may never end.
+  WriteErrLine(
+      StrCat("warning: partition ", *number, several ? " of " + partition.topic : "", ": ",
+             status.message(),
+             continues ? "; continuing after the gap" : "; continuing with the other partitions"));
+  return true;
+}
+
+Status ConsumePrinter::Print(const Records& records, const ConsumeSource& source) {
+  out_.clear();
+  std::vector<const ReadRecord*> taken;
+  std::set<TopicPartition> stopped;
+  for (const ReadRecord& record : records) {
+    if (CountReached()) break;
+    if (stops_) {
+      TopicPartition partition{std::string(record.topic), record.partition};
+      if (record.offset >= stops_->StopOf(partition)) {
+        stopped.insert(std::move(partition));
+        continue;
+      }
+    }
+    Format(record);
+    if (source.printed) taken.push_back(&record);
+    ++printed_;
+    bytes_ += record.key.value_or("").size() + record.value.value_or("").size();
+  }
+  for (const TopicPartition& partition : stopped) source.pause(partition);
+  if (Status status = json_ && terminal_ ? WriteOut(EscapeJson(out_)) : WriteOut(out_);
+      !status.ok())
+    return status;
+  for (const ReadRecord* record : taken) source.printed(*record);
+  return Status();
+}
+
+void ConsumePrinter::Format(const ReadRecord& record) {
+  std::optional<DecodedValue> decoded;
+  if (decoder_ && record.value) decoded = decoder_->Decode(record.topic, *record.value);
+  if (decoded && !decoded->error.empty()) {
+    ++malformed_;
+    WriteErrLine(StrCat("warning: the value at offset ", record.offset, " of ", record.topic, "/",
+                        record.partition, " is ", decoded->error));
+  }
+  if (!json_) return format_.Append(record, out_, terminal_, decoded ? &decoded->text : nullptr);
+  AppendJson(record, out_);
+  if (decoded) AppendDecodedFields(*decoded, out_);
+  out_ += '\n';
+}
+
+void ConsumePrinter::PublishProgress(const ConsumeSource& source) {
+  ProgressSample sample{.records = printed_, .bytes = bytes_};
+  const auto printed = static_cast<double>(printed_);
+  if (options_.count > 0) sample.done = printed / static_cast<double>(options_.count);
+  // A member is not told where its partitions end.
+  if (options_.bounded() && options_.group.empty()) {
+    double left = 0;
+    for (const ReaderPosition& at : LivePositions(source).value_or(std::vector<ReaderPosition>())) {
+      const int64_t end =
+          std::min(at.high_watermark, stops_ ? stops_->StopOf(at.partition) : INT64_MAX);
+      if (at.next_offset >= 0 && end > at.next_offset)
+        left += static_cast<double>(end - at.next_offset);
+    }
+    sample.done = std::max(sample.done.value_or(0), printed / std::max(1.0, printed + left));
+  }
+  const std::lock_guard lock(progress_mutex_);
+  progress_ = sample;
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,88 @@
+// ConsumePrinter: the loop of `varve consume`, from polled records to standard output.
+#ifndef VARVE_CLIENT_CLI_RECORDS_CONSUME_PRINTER_H_
+#define VARVE_CLIENT_CLI_RECORDS_CONSUME_PRINTER_H_
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "client/cli/core/progress.h"
+#include "client/cli/core/record_format.h"
+#include "client/cli/records/consume.h"
+#include "client/cli/records/stop_offsets.h"
+#include "client/cli/records/value_decoder.h"
+
+namespace varve::cli {
+
+// Where records come from: a reader, or a member of a group.
+struct ConsumeSource {
+  std::function<Result<Records>()> poll;
+  // For --exit without --to.
+  std::function<bool()> at_end;
+  // Absent while the partitions are not known.
+  std::function<std::optional<std::vector<ReaderPosition>>()> positions;
+  std::function<void(const TopicPartition&)> pause;
+  // Is called for each record that was written; may be empty.
+  std::function<void(const ReadRecord&)> printed;
+  // Handles the error of one partition, and returns whether reading it continues elsewhere.
+  std::function<bool(const TopicPartition&, const Status&)> recover;
+};
+
+// Prints records until the count, the end, the position `to` or an interrupt. Not thread-safe.
+class ConsumePrinter {
+ public:
+  ConsumePrinter(const GlobalOptions& global, const ConsumeOptions& options, const Client& client,
+                 RecordFormat format, std::optional<StartPosition> to);
+
+  // The error of one partition does not stop the others; the first one is how the command ends.
+  CommandEnd Run(const ConsumeSource& source);
+
+  [[nodiscard]] bool reached_end() const { return reached_end_; }
+  // Whether --to lets all records below `offset` be printed.
+  [[nodiscard]] bool IsWithinRange(const TopicPartition& partition, int64_t offset) const {
+    return !stops_ || offset <= stops_->StopOf(partition);
+  }
+  [[nodiscard]] std::string Summary() const;
+
+ private:
+  [[nodiscard]] bool CountReached() const {
+    return options_.count > 0 && printed_ >= options_.count;
+  }
+  [[nodiscard]] bool WantsProgress() const;
+  // The positions of the partitions that have not failed.
+  [[nodiscard]] std::optional<std::vector<ReaderPosition>> LivePositions(
+      const ConsumeSource& source) const;
+  Status LookUpStops(const Records& records, const ConsumeSource& source);
+  [[nodiscard]] bool AtEnd(const ConsumeSource& source) const;
+  bool GoOnAfter(const Status& status, const ConsumeSource& source);
+  Status Print(const Records& records, const ConsumeSource& source);
+  void Format(const ReadRecord& record);
+  void PublishProgress(const ConsumeSource& source);
+
+  const GlobalOptions& global_;
+  const ConsumeOptions& options_;
+  const RecordFormat format_;
+  const bool json_;
+  const bool terminal_;
+  std::optional<StopOffsets> stops_;
+  std::optional<ValueDecoder> decoder_;
+  std::string out_;
+  uint64_t printed_ = 0;
+  uint64_t bytes_ = 0;
+  uint64_t malformed_ = 0;
+  std::set<TopicPartition> failed_partitions_;
+  bool reached_end_ = false;
+  Status failure_;
+  std::chrono::steady_clock::time_point silent_since_;  // the epoch: not silent
+  std::mutex progress_mutex_;
+  ProgressSample progress_;  // read by the thread that draws it
+};
+
+}  // namespace varve::cli
+
+#endif  // VARVE_CLIENT_CLI_RECORDS_CONSUME_PRINTER_H_

@@ -1,0 +1,386 @@
+// varve produce TOPIC [VALUE...]
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <atomic>
+#include <functional>
+#include <memory>
+#include <optional>
+
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/record_format.h"
+#include "client/cli/core/record_source.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/records/delivery_ledger.h"
+#include "client/cli/records/json_record.h"
+#include "client/cli/records/value_decoder.h"
+#include "common/base/strings.h"
+#include "varve/admin.h"
+#include "varve/producer.h"
+#include "varve/transaction.h"
+
+namespace varve::cli {
+namespace {
+
+struct ProduceOptions {
+  std::string topic;
+  std::vector<std::string> values;
+  std::string file = "-";
+  std::string key;
+  bool key_given = false;
+  std::string key_separator;
+  std::vector<std::string> headers;
+  int64_t partition = -1;
+  std::string records = "lines";
+  bool keep_partitions = false;
+  bool tombstones = false;
+  Compression compression = Compression::kNone;
+  uint64_t batch_bytes = 128 * 1024;
+  std::chrono::nanoseconds linger = std::chrono::milliseconds(2);
+  std::chrono::nanoseconds delivery_timeout = std::chrono::seconds(30);
+  bool delivery_timeout_given = false;
+  std::string transactional_id;
+  bool abort = false;
+
+  [[nodiscard]] std::chrono::milliseconds patience() const {
+    return std::chrono::duration_cast<std::chrono::milliseconds>(delivery_timeout);
+  }
+};
+
+using SendRecord = std::function<Status(const ProducerRecord&, DeliveryCallback)>;
+
+// "k=v" to views into `texts`; "k" alone is a header without value.
+Result<std::vector<HeaderView>> ParseHeaders(const std::vector<std::string>& texts) {
+  std::vector<HeaderView> headers;
+  for (const std::string& text : texts) {
+    const size_t equals = text.find('=');
+    if (equals == 0 || text.empty())
+      return UsageError("header \"" + text + "\" has no name", "Write -H name=value.");
+    HeaderView header{.key = std::string_view(text).substr(0, equals)};
+    if (equals != std::string::npos) header.value = std::string_view(text).substr(equals + 1);
+    headers.push_back(header);
+  }
+  return headers;
+}
+
+// Sends what a source yields, until it ends, something fails or the user interrupts.
+class Sender {
+ public:
+  Sender(const ProduceOptions& options, std::string separator, std::vector<HeaderView> headers,
+         std::optional<ValueFormat> format, SendRecord send, DeliveryLedger& ledger)
+      : options_(options),
+        separator_(std::move(separator)),
+        headers_(std::move(headers)),
+        format_(format),
+        send_(std::move(send)),
+        ledger_(ledger) {}
+
+  // Sends one record of the input, or the value of one argument with `line` 0. False: stop.
+  bool Send(std::string_view text, uint64_t line) {
+    const bool json = options_.records == "jsonl";
+    // Where lines have a structure, a blank one is not a record.
+    if (line > 0 && (json || !separator_.empty()) &&
+        text.find_first_not_of(" \t") == std::string_view::npos &&
+        (json || text.find(separator_) == std::string_view::npos))
+      return true;
+    if (json) return SendJson(text, line);
+    const KeyedValue split = SplitKey(text, separator_);
+    ProducerRecord record{.key = split.key, .value = split.value, .headers = headers_};
+    if (options_.key_given) record.key = options_.key;
+    return Submit(record, line);
+  }
+
+  void SendAll(RecordSource& source) {
+    while (true) {
+      const Result<std::optional<std::string_view>> record = source.Next();
+      // The input may have been cut within a record by the interrupt.
+      if (Interrupted()) return;
+      if (!record.ok()) return ledger_.AddRefused(record.status());
+      if (!record->has_value() || !Send(**record, source.line())) return;
+    }
+  }
+
+  // May be called from any thread.
+  [[nodiscard]] uint64_t submitted() const { return submitted_; }
+
+ private:
+  bool SendJson(std::string_view text, uint64_t line) {
+    const Result<JsonRecord> parsed = ParseJsonRecord(text);
+    if (!parsed.ok()) {
+      ledger_.AddRefused(parsed.status(), line);
+      return false;
+    }
+    std::vector<HeaderView> headers;
+    for (const JsonRecord::Header& header : parsed->headers)
+      headers.push_back({header.key, header.value});
+    headers.insert(headers.end(), headers_.begin(), headers_.end());
+    return Submit({.partition = options_.keep_partitions ? parsed->partition : std::nullopt,
+                   .key = parsed->key,
+                   .value = parsed->value,
+                   .headers = headers,
+                   .timestamp_ms = parsed->timestamp_ms},
+                  line);
+  }
+
+  // The broker would refuse the whole batch, and could not name the line.
+  [[nodiscard]] Status CheckFormat(const ProducerRecord& record, uint64_t line) const {
+    if (!format_ || !record.value) return Status();
+    const absl::Status why = CheckValue(*format_, *record.value);
+    if (why.ok()) return Status();
+    return Status({.reason = "INVALID_VALUE",
+                   .message = StrCat(line > 0 ? "the value" : StrCat("value ", submitted()), " is ",
+                                     MessageOf(why)),
+                   .advice = "Send values in the format that the topic's value.format names.",
+                   .retryable = false,
+                   .outcome = RequestOutcome::kNotApplied});
+  }
+
+  bool Submit(ProducerRecord record, uint64_t line) {
+    record.topic = options_.topic;
+    if (options_.tombstones && record.value == "") record.value = std::nullopt;
+    ++submitted_;
+    if (const Status status = CheckFormat(record, line); !status.ok()) {
+      ledger_.AddRefused(status, line);
+      return false;
+    }
+    if (options_.partition >= 0) record.partition = static_cast<uint32_t>(options_.partition);
+    const uint64_t bytes = record.key.value_or("").size() + record.value.value_or("").size();
+    // Two words, so that the callback needs no allocation. No record has 2^27 bytes.
+    constexpr int kSizeBits = 27;
+    const uint64_t packed = line << kSizeBits | bytes;
+    const Status status = send_(record, [ledger = &ledger_, packed](const DeliveryReport& report) {
+      ledger->Add(report, packed % (uint64_t{1} << kSizeBits), packed >> kSizeBits);
+    });
+    if (!status.ok()) ledger_.AddRefused(status, line);
+    return status.ok() && ledger_.failed() == 0;
+  }
+
+  const ProduceOptions& options_;
+  const std::string separator_;
+  const std::vector<HeaderView> headers_;
+  const std::optional<ValueFormat> format_;
+  const SendRecord send_;
+  DeliveryLedger& ledger_;
+  std::atomic<uint64_t> submitted_ = 0;
+};
+
+Status SendInput(const ProduceOptions& options, bool quiet, const DeliveryLedger& ledger,
+                 Sender& sender) {
+  if (!options.values.empty()) {
+    for (const std::string& value : options.values) {
+      if (!sender.Send(value, 0)) break;
+    }
+    return Status();
+  }
+  const Result<RecordCut> cut = ParseRecordCut(options.records);
+  if (!cut.ok()) return cut.status();
+  Result<InputFile> input = InputFile::Open(options.file);
+  if (!input.ok()) return input.status();
+  RecordSource source(*cut, [&](char* buffer, size_t size) { return input->Read(buffer, size); });
+  const auto sample = [&, total = static_cast<double>(input->BytesLeft())] {
+    ProgressSample now = ledger.Delivered();
+    // Records that were read may still wait in the producer's buffer.
+    const double delivered = static_cast<double>(now.records) /
+                             static_cast<double>(std::max<uint64_t>(1, sender.submitted()));
+    if (total > 0) now.done = delivered * (1 - static_cast<double>(input->BytesLeft()) / total);
+    return now;
+  };
+  const Progress progress(!quiet && !input->is_terminal(), "delivered", sample);
+  sender.SendAll(source);
+  return Status();
+}
+
+ProducerOptions OptionsOf(const ProduceOptions& options) {
+  ProducerOptions producer;
+  producer.batch_bytes = options.batch_bytes;
+  producer.batch_max_bytes = std::max(producer.batch_max_bytes, producer.batch_bytes);
+  producer.compression = options.compression;
+  producer.linger = std::chrono::duration_cast<std::chrono::microseconds>(options.linger);
+  producer.delivery_timeout = options.patience();
+  return producer;
+}
+
+// Sends what `input` has, and waits until it is reported.
+using Input = std::function<Status(SendRecord)>;
+
+Status SendPlainly(const Client& client, const ProduceOptions& options, const Input& input) {
+  Result<Producer> producer = Producer::Create(client, OptionsOf(options));
+  if (!producer.ok()) return producer.status();
+  const Status sent = input([&](const ProducerRecord& record, DeliveryCallback callback) {
+    return producer->Send(record, std::move(callback));
+  });
+  const Status closed = producer->Close(options.patience());
+  return sent.ok() ? closed : sent;
+}
+
+// All of it is one transaction: committed when nothing failed, nor the user interrupted.
+Status SendInTransaction(const Client& client, const ProduceOptions& options, bool quiet,
+                         const DeliveryLedger& ledger, const Input& input) {
+  Result<TransactionalProducer> producer = TransactionalProducer::Create(
+      client, {.transactional_id = options.transactional_id, .producer = OptionsOf(options)});
+  if (!producer.ok()) return producer.status();
+  if (Status status = producer->Begin(options.patience()); !status.ok()) return status;
+  Status status = input([&](const ProducerRecord& record, DeliveryCallback callback) {
+    return producer->Send(record, std::move(callback));
+  });
+  if (status.ok()) status = producer->Flush(options.patience());
+  if (status.ok() && ledger.failed() == 0 && !options.abort && !Interrupted())
+    return producer->Commit(options.patience());
+  const Status aborted = producer->Abort(options.patience());
+  if (!status.ok() || !aborted.ok()) return status.ok() ? aborted : status;
+  if (ledger.failed() == 0 && !options.abort)
+    return LocalError("interrupted: the transaction was aborted", 0, "Send the whole input again.");
+  if (!quiet) WriteErr("the transaction was aborted\n");
+  return Status();
+}
+
+Status CheckProduceOptions(const ProduceOptions& options) {
+  if (const Result<RecordCut> cut = ParseRecordCut(options.records); !cut.ok()) return cut.status();
+  const bool json = options.records == "jsonl";
+  if (options.key_given && !options.key_separator.empty())
+    return UsageError("--key and --key-separator cannot be combined", "Give one of them.");
+  if (json && (options.key_given || !options.key_separator.empty()))
+    return UsageError("with --records jsonl each line has its own key",
+                      "Remove --key and --key-separator.");
+  if (options.keep_partitions && (!json || options.partition >= 0))
+    return UsageError("--keep-partitions needs --records jsonl, and no --partition",
+                      "Only JSON lines name their partition.");
+  if (!options.values.empty() && options.file != "-")
+    return UsageError("values and --file cannot be combined", "Give one of them.");
+  if (options.abort && options.transactional_id.empty())
+    return UsageError("--abort needs a transaction", "Give --transactional-id as well.");
+  return Status();
+}
+
+// Fails if no broker answers within --timeout, before any input is consumed. A delivery timeout
+// that was given explicitly takes its place.
+Status AwaitBroker(const GlobalOptions& global, const ProduceOptions& options,
+                   const Client& client) {
+  using std::chrono::steady_clock;
+  auto limit = global.timeout;
+  if (options.delivery_timeout_given)
+    limit = global.timeout_given ? std::min(global.timeout, options.delivery_timeout)
+                                 : options.delivery_timeout;
+  const auto deadline = steady_clock::now() + limit;
+  while (true) {
+    Status status = Admin(client).GetFeatures().status();
+    if (status.ok() || (!status.retryable() && status.reason() != "DEADLINE_EXCEEDED"))
+      return status;
+    if (steady_clock::now() >= deadline)
+      return Status({.reason = std::string(status.reason()),
+                     .message = std::string(status.message()),
+                     .advice = std::string(status.advice()),
+                     .retryable = true,
+                     .outcome = RequestOutcome::kNotApplied});
+    poll(nullptr, 0, 50);
+  }
+}
+
+CommandEnd Produce(const GlobalOptions& global, const ProduceOptions& options) {
+  const Result<std::vector<HeaderView>> headers = ParseHeaders(options.headers);
+  if (!headers.ok()) return headers.status();
+  const Result<std::string> separator = Unescape(options.key_separator);
+  if (!separator.ok()) return separator.status();
+  if (Status status = CheckProduceOptions(options); !status.ok()) return status;
+  if (options.file != "-" && access(options.file.c_str(), R_OK) != 0)
+    return InputFile::Open(options.file).status();
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  if (Status status = AwaitBroker(global, options, *client); !status.ok()) return status;
+  const std::optional<ValueFormat> format = ValueFormatOfTopic(*client, options.topic);
+  DeliveryLedger ledger(options.topic);
+  CatchInterrupts();
+  const Input input = [&](SendRecord send) {
+    Sender sender(options, *separator, *headers, format, std::move(send), ledger);
+    return SendInput(options, global.quiet, ledger, sender);
+  };
+  const Status sent = options.transactional_id.empty()
+                          ? SendPlainly(*client, options, input)
+                          : SendInTransaction(*client, options, global.quiet, ledger, input);
+  if (!sent.ok() && ledger.empty()) return sent;
+  if (global.output == OutputFormat::kJson) {
+    if (Status status = WriteOut(ledger.Json() + "\n"); !status.ok()) return status;
+  } else if (!global.quiet) {
+    WriteErrLine(ledger.Text());
+  }
+  const CommandEnd end = ledger.End();
+  return sent.ok() || !end.error.ok() ? end : sent;
+}
+
+void AddInputOptions(CLI::App& command, ProduceOptions& options) {
+  command.add_option("TOPIC", options.topic, "Topic to produce to")->required();
+  command.add_option("VALUE", options.values,
+                     "Record values; without any, records are read from --file");
+  command.add_option("--file", options.file, "Input file; - is standard input")
+      ->type_name("FILE")
+      ->capture_default_str();
+  command
+      .add_option(
+          "--records", options.records,
+          "Input format: lines, raw-lines (bytes unchanged), jsonl (from consume -o jsonl), "
+          "length-prefixed (4 bytes, big endian) or whole-file-chunks:SIZE")
+      ->type_name("FORMAT")
+      ->capture_default_str();
+  command.add_flag("--keep-partitions", options.keep_partitions,
+                   "With --records jsonl: send each record to the partition that it names");
+  command
+      .add_option_function<std::string>(
+          "-k,--key",
+          [&options](const std::string& key) {
+            options.key = key;
+            options.key_given = true;
+          },
+          "Key of every record")
+      ->type_name("KEY");
+  command
+      .add_option("--key-separator", options.key_separator,
+                  "Separator between key and value; \\t and \\xHH escapes are allowed")
+      ->type_name("SEP");
+  command.add_option("-H,--header", options.headers, "Header of every record; repeatable")
+      ->type_name("NAME=VALUE")
+      ->expected(1)
+      ->take_all();
+  command.add_flag("--tombstones", options.tombstones,
+                   "Send empty values as tombstones, which delete their key in a compacted topic");
+}
+
+void AddSendOptions(CLI::App& command, ProduceOptions& options) {
+  command
+      .add_option("-p,--partition", options.partition,
+                  "Partition; default: chosen by key, or in rotation for records without a key")
+      ->type_name("N")
+      ->check(CLI::Range(int64_t{0}, int64_t{UINT32_MAX}));
+  AddCompression(command, options.compression);
+  AddSize(command, "--batch-bytes", options.batch_bytes, "Size at which a batch is sent at once");
+  AddDuration(command, "--linger", options.linger, "How long a batch waits for more records");
+  AddDuration(command, "--delivery-timeout", options.delivery_timeout,
+              "Time limit for each record, including retries")
+      ->each([&options](const std::string&) { options.delivery_timeout_given = true; });
+  command
+      .add_option("--transactional-id", options.transactional_id,
+                  "Send all records in one transaction under this id")
+      ->type_name("ID");
+  command.add_flag("--abort", options.abort,
+                   "With --transactional-id: abort the transaction at the end, to test readers");
+}
+
+}  // namespace
+
+void AddProduceCommand(CLI::App& root, CommandContext& context) {
+  auto options = std::make_shared<ProduceOptions>();
+  CLI::App* command =
+      AddCommand(root, "produce", "Send records and wait until they are durable",
+                 {"varve produce orders 'first order' 'second order'",
+                  "varve produce orders --key-separator : -H source=till < orders.txt",
+                  "varve produce orders --records jsonl --keep-partitions --file orders.jsonl",
+                  "varve produce images --file photo.tar --records whole-file-chunks:64KiB"});
+  AddInputOptions(*command, *options);
+  AddSendOptions(*command, *options);
+  AddCommonOptions(*command, context.options, {"table", "json"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return Produce(context.options, *options); };
+  });
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,190 @@
+// varve profile set | use | list | delete
+#include <unistd.h>
+
+#include <cerrno>
+
+#include "client/cli/core/local_files.h"
+#include "client/cli/core/password_input.h"
+#include "client/cli/core/profiles.h"
+#include "client/cli/core/status_json.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/security/security_commands.h"
+#include "common/base/table.h"
+#include "common/base/text.h"
+
+namespace varve::cli {
+namespace {
+
+struct ProfileOptions {
+  std::string name;
+  bool password_stdin = false;
+  bool none = false;
+  bool dry_run = false;
+};
+
+// Sets in `saved` what `given` has. A password belongs to its user, and has one source.
+void MergeProfile(Profile given, Profile& saved) {
+  const bool other_user =
+      !given.security.user.empty() && given.security.user != saved.security.user;
+  if (other_user || !given.security.password.empty() || !given.password_file.empty()) {
+    saved.security.password.clear();
+    saved.password_file.clear();
+  }
+  const std::vector<ProfileField> from = FieldsOf(given);
+  const std::vector<ProfileField> to = FieldsOf(saved);
+  for (size_t i = 0; i < from.size(); ++i) {
+    if (!from[i].value->empty())
+      *to[i].value = from[i].is_path ? AbsolutePath(*from[i].value) : *from[i].value;
+  }
+  saved.security.tls = saved.security.tls || given.security.tls;
+}
+
+Status CheckProfile(Profile& profile) {
+  const SecurityOptions& security = profile.security;
+  if (security.user.find(':') != std::string::npos)
+    return UsageError("the user name contains a colon", "Give the password with --password-stdin.");
+  if (security.user.empty() && (!security.password.empty() || !profile.password_file.empty()))
+    return UsageError("there is a password, but no user", "Add --user.");
+  if (security.tls_cert.empty() != security.tls_key.empty())
+    return UsageError("a client certificate requires its key", "Give --tls-cert and --tls-key.");
+  for (const ProfileField& field : FieldsOf(profile)) {
+    if (!IsUtf8(*field.value))
+      return UsageError(std::string(field.key) + " is not UTF-8", "Rename the file.");
+  }
+  return {};
+}
+
+CommandEnd RunProfileSet(const GlobalOptions& global, const ProfileOptions& options) {
+  Profile given{global.server_given ? global.server : "", global.password_file, global.security};
+  for (const ProfileField& field : FieldsOf(given)) {
+    if (!field.is_path || field.value->empty() || ::access(field.value->c_str(), R_OK) == 0)
+      continue;
+    const int error = errno;
+    return LocalError("cannot read " + *field.value, error, "Check the file's name.");
+  }
+  if (options.password_stdin) {
+    const Result<std::string> password = ReadPasswordFile("-");
+    if (!password.ok()) return password.status();
+    given.security.password = *password;
+  }
+  const std::string path = ProfilesPath();
+  Status status = UpdateProfiles(path, [&](Profiles& profiles) {
+    Profile& saved = profiles.by_name[options.name];
+    MergeProfile(given, saved);
+    return CheckProfile(saved);
+  });
+  if (status.ok()) Note(global, "profile " + QuoteText(options.name) + " saved in " + path);
+  return status;
+}
+
+CommandEnd RunProfileUse(const GlobalOptions& global, const ProfileOptions& options) {
+  if (options.name.empty() != options.none)
+    return UsageError("either a profile or --none is required", "See varve profile use --help");
+  const std::string path = ProfilesPath();
+  Status status = UpdateProfiles(path, [&](Profiles& profiles) {
+    if (!options.none && !profiles.by_name.contains(options.name))
+      return UnknownProfile(options.name, path);
+    profiles.default_name = options.name;
+    return Status();
+  });
+  if (!status.ok()) return status;
+  Note(global, options.none ? "there is no default profile now"
+                            : "the default profile is " + QuoteText(options.name));
+  if (!options.none && !Environment("VARVE_SERVER").empty())
+    Note(global, "warning: it is not used while VARVE_SERVER is set");
+  return status;
+}
+
+Json ProfileJson(const std::string& name, Profile& profile, bool is_default) {
+  Json json;
+  json["name"] = name;
+  json["default"] = is_default;
+  json["tls"] = profile.security.UsesTls();
+  json["password_saved"] = !profile.security.password.empty();
+  for (const ProfileField& field : FieldsOf(profile)) {
+    if (field.key == "password") continue;
+    json[std::string(field.key)] = field.value->empty() ? Json(nullptr) : Json(*field.value);
+  }
+  return json;
+}
+
+CommandEnd RunProfileList(const GlobalOptions& global, const ProfileOptions&) {
+  Result<Profiles> profiles = LoadProfiles(ProfilesPath());
+  if (!profiles.ok()) return profiles.status();
+  if (!profiles->default_name.empty() && !profiles->by_name.contains(profiles->default_name))
+    Note(global,
+         "warning: the default profile " + QuoteText(profiles->default_name) + " does not exist");
+  std::vector<Json> objects;
+  Table table(
+      {{"PROFILE"}, {"DEFAULT"}, {"SERVER"}, {"USER"}, {"PASSWORD"}, {"TLS"}, {"CERTIFICATE"}});
+  const auto shown = [](const std::string& text) { return text.empty() ? "-" : text; };
+  for (auto& [name, profile] : profiles->by_name) {
+    const SecurityOptions& security = profile.security;
+    const bool is_default = name == profiles->default_name;
+    objects.push_back(ProfileJson(name, profile, is_default));
+    table.AddRow({name, is_default ? "yes" : "no", shown(profile.server), shown(security.user),
+                  security.password.empty() ? shown(profile.password_file) : "saved",
+                  security.UsesTls() ? "yes" : "no", shown(security.tls_cert)});
+  }
+  if (global.output != OutputFormat::kTable) return WriteOut(DumpJson(objects, global.output));
+  if (!objects.empty()) return WriteOut(table.Render(UseColour(STDOUT_FILENO)));
+  Note(global, "no profiles; save one: varve profile set NAME --server HOST:PORT");
+  return Status();
+}
+
+CommandEnd RunProfileDelete(const GlobalOptions& global, const ProfileOptions& options) {
+  const std::string path = ProfilesPath();
+  const auto remove = [&](Profiles& profiles) {
+    if (profiles.default_name == options.name) profiles.default_name.clear();
+    return profiles.by_name.erase(options.name) > 0 ? Status() : UnknownProfile(options.name, path);
+  };
+  Result<Profiles> preview = LoadProfiles(path);
+  if (!preview.ok()) return preview.status();
+  Status status = options.dry_run ? remove(*preview) : UpdateProfiles(path, remove);
+  if (status.ok()) {
+    Note(global, "profile " + QuoteText(options.name) +
+                     (options.dry_run ? " would be deleted" : " deleted"));
+  }
+  return status;
+}
+
+}  // namespace
+
+void AddProfileCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* profile = root.add_subcommand("profile", "Save servers, TLS files and logins by name");
+  profile->require_subcommand(1);
+  auto options = std::make_shared<ProfileOptions>();
+
+  CLI::App* set = AddCommand(
+      *profile, "set", "Create a profile, or change the settings that are given",
+      {"varve profile set prod -s db1:9640 --tls-ca ca.crt --user alice --password-stdin",
+       "varve profile set prod --tls-cert user-alice.crt --tls-key user-alice.key"});
+  set->add_option("NAME", options->name, "Name of the profile")->required();
+  AddCommonOptions(*set, context.options, {});
+  set->add_flag("--password-stdin", options->password_stdin,
+                "Read a password from standard input, and save it")
+      ->excludes("--password-file");
+  RunLocally(*set, context, options, RunProfileSet);
+
+  CLI::App* use = AddCommand(*profile, "use", "Choose the profile for commands that name no server",
+                             {"varve profile use prod", "varve profile use --none"});
+  use->add_option("NAME", options->name, "Name of the profile");
+  use->add_flag("--none", options->none, "Use no profile by default");
+  AddOutputOptions(*use, context.options, {});
+  RunLocally(*use, context, options, RunProfileUse);
+
+  CLI::App* list = AddCommand(*profile, "list", "List the profiles, without their passwords",
+                              {"varve profile list", "varve profile list -o json"});
+  AddOutputOptions(*list, context.options, {"table", "json", "jsonl"});
+  RunLocally(*list, context, options, RunProfileList);
+
+  CLI::App* remove =
+      AddCommand(*profile, "delete", "Delete a profile",
+                 {"varve profile delete prod", "varve profile delete prod --dry-run"});
+  remove->add_option("NAME", options->name, "Name of the profile")->required();
+  remove->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
+  AddOutputOptions(*remove, context.options, {});
+  RunLocally(*remove, context, options, RunProfileDelete);
+}
+
+}  // namespace varve::cli

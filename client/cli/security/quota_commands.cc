@@ -1,0 +1,125 @@
+// varve quota set | list | delete
+#include <unistd.h>
+
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/security/security_commands.h"
+#include "client/cli/security/security_output.h"
+#include "common/base/text.h"
+
+namespace varve::cli {
+namespace {
+
+struct QuotaOptions {
+  std::string user;
+  std::string produce_rate;
+  std::string consume_rate;
+  std::optional<uint64_t> connections;
+  bool if_exists = false;
+  bool dry_run = false;
+};
+
+// "10MiB" or "10MiB/s". An empty text leaves `rate` absent.
+Status ParseQuotaRate(const std::string& flag, std::string_view text,
+                      std::optional<uint64_t>& rate) {
+  if (text.empty()) return {};
+  if (text.ends_with("/s")) text.remove_suffix(2);
+  const Result<uint64_t> bytes = ParseSize(text);
+  if (!bytes.ok()) return InContext(flag, bytes.status());
+  rate = *bytes;
+  return {};
+}
+
+CommandEnd ShowQuotas(const GlobalOptions& global, const std::vector<UserQuota>& quotas) {
+  if (quotas.empty() && global.output == OutputFormat::kTable) {
+    Note(global, "no quotas");
+    return Status();
+  }
+  return WriteOut(RenderQuotas(quotas, global.output, UseColour(STDOUT_FILENO)));
+}
+
+Result<std::vector<UserQuota>> FindQuotas(SecurityAdmin& admin, const std::string& user) {
+  Result<std::vector<UserQuota>> quotas = admin.ListQuotas();
+  if (quotas.ok() && !user.empty())
+    std::erase_if(*quotas, [&](const UserQuota& quota) { return quota.user != user; });
+  return quotas;
+}
+
+CommandEnd RunQuotaSet(SecurityAdmin& admin, const GlobalOptions& global,
+                       const QuotaOptions& options) {
+  QuotaChange change{.connections = options.connections, .validate_only = options.dry_run};
+  for (const Status& status :
+       {ParseQuotaRate("--produce-rate", options.produce_rate, change.produce_bytes_per_second),
+        ParseQuotaRate("--consume-rate", options.consume_rate, change.consume_bytes_per_second)})
+    if (!status.ok()) return status;
+  if (!change.produce_bytes_per_second && !change.consume_bytes_per_second && !change.connections)
+    return UsageError("no limit was given", "Add --produce-rate, --consume-rate or --connections.");
+  const Result<UserQuota> quota = admin.AlterQuota(options.user, change);
+  if (!quota.ok()) return quota.status();
+  WarnIfUnknownUser(admin, global, options.user);
+  if (options.dry_run) Note(global, "nothing was changed");
+  return ShowQuotas(global, {*quota});
+}
+
+CommandEnd RunQuotaList(SecurityAdmin& admin, const GlobalOptions& global,
+                        const QuotaOptions& options) {
+  const Result<std::vector<UserQuota>> quotas = FindQuotas(admin, options.user);
+  if (!quotas.ok()) return quotas.status();
+  return ShowQuotas(global, *quotas);
+}
+
+CommandEnd RunQuotaDelete(SecurityAdmin& admin, const GlobalOptions& global,
+                          const QuotaOptions& options) {
+  const Result<std::vector<UserQuota>> quotas = FindQuotas(admin, options.user);
+  if (!quotas.ok()) return quotas.status();
+  if (quotas->empty() && options.if_exists) return ShowQuotas(global, {});
+  if (quotas->empty()) {
+    return NothingMatched("user " + QuoteText(options.user) + " has no quota",
+                          "Choose one of 'varve quota list'.");
+  }
+  Status status = admin.AlterQuota(options.user, {0, 0, 0, options.dry_run}).status();
+  if (!status.ok()) return status;
+  Note(global, options.dry_run ? "nothing was changed; this quota would be deleted"
+                               : "this quota was deleted");
+  return ShowQuotas(global, *quotas);
+}
+
+}  // namespace
+
+void AddQuotaCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* quota = root.add_subcommand("quota", "Limit the traffic and connections of users");
+  quota->require_subcommand(1);
+  auto options = std::make_shared<QuotaOptions>();
+  constexpr const char* kUser = "Name of the user, or '*' for the default quota";
+
+  CLI::App* set = AddCommand(*quota, "set", "Set limits of a user on each broker; 0 removes one",
+                             {"varve quota set alice --produce-rate 10MiB --consume-rate 50MiB",
+                              "varve quota set '*' --connections 100"});
+  set->add_option("NAME", options->user, kUser)->required();
+  set->add_option("--produce-rate", options->produce_rate,
+                  "Bytes per second that the user may send")
+      ->type_name("SIZE");
+  set->add_option("--consume-rate", options->consume_rate,
+                  "Bytes per second that the user may receive")
+      ->type_name("SIZE");
+  set->add_option_function<uint64_t>(
+         "--connections", [options](const uint64_t& count) { options->connections = count; },
+         "Connections that the user may have open")
+      ->type_name("N");
+  set->add_flag("--dry-run", options->dry_run, "Show the resulting quota; change nothing");
+  RunWithSecurityAdmin(*set, context, options, RunQuotaSet);
+
+  CLI::App* list = AddCommand(*quota, "list", "List the quotas",
+                              {"varve quota list", "varve quota list alice -o json"});
+  list->add_option("NAME", options->user, kUser);
+  RunWithSecurityAdmin(*list, context, options, RunQuotaList);
+
+  CLI::App* remove = AddCommand(*quota, "delete", "Delete all limits of a user",
+                                {"varve quota delete alice", "varve quota delete '*' --dry-run"});
+  remove->add_option("NAME", options->user, kUser)->required();
+  remove->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
+  remove->add_flag("--if-exists", options->if_exists, "Succeed if the user has no quota");
+  RunWithSecurityAdmin(*remove, context, options, RunQuotaDelete);
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,145 @@
+#include "client/cli/security/security_output.h"
+
+#include <iterator>
+
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/status_json.h"
+#include "common/base/table.h"
+
+namespace varve::cli {
+namespace {
+
+Json UserJson(const UserDescription& user) {
+  Json json;
+  json["name"] = user.name;
+  json["super_user"] = user.super_user;
+  json["created"] = FormatTime(user.created_ms);
+  json["passwords"] = Json::array();
+  for (const UserDescription::Credential& credential : user.credentials) {
+    Json password;
+    password["id"] = credential.id;
+    password["created"] = FormatTime(credential.created_ms);
+    password["mechanisms"] = credential.mechanisms;
+    json["passwords"].push_back(std::move(password));
+  }
+  return json;
+}
+
+Json AclJson(const AclEntry& acl) {
+  Json json;
+  json["user"] = acl.user;
+  json["permission"] = acl.deny ? "deny" : "allow";
+  json["operation"] = AclOperationName(acl.operation);
+  json["resource"] = AclResourceName(acl.resource);
+  json["name"] = acl.name;
+  json["pattern"] = acl.prefixed ? "prefixed" : "literal";
+  json["host"] = acl.host;
+  return json;
+}
+
+Json UnlessZero(uint64_t value) { return value == 0 ? Json(nullptr) : Json(value); }
+
+Json QuotaJson(const UserQuota& quota) {
+  Json json;
+  json["user"] = quota.user;
+  json["produce_bytes_per_second"] = UnlessZero(quota.produce_bytes_per_second);
+  json["consume_bytes_per_second"] = UnlessZero(quota.consume_bytes_per_second);
+  json["connections"] = UnlessZero(quota.connections);
+  return json;
+}
+
+template <class Item>
+std::string DumpEach(const std::vector<Item>& items, Json (*convert)(const Item&),
+                     OutputFormat format) {
+  std::vector<Json> objects;
+  objects.reserve(items.size());
+  for (const Item& item : items) objects.push_back(convert(item));
+  return DumpJson(objects, format);
+}
+
+}  // namespace
+
+std::string AclResourceName(AclResource resource) {
+  constexpr const char* kNames[] = {"topic",   "group", "transactional_id",
+                                    "cluster", "queue", "exchange"};
+  const size_t index = static_cast<size_t>(resource) - static_cast<size_t>(AclResource::kTopic);
+  return index < std::size(kNames) ? kNames[index] : "unknown";
+}
+
+std::string AclOperationName(AclOperation operation) {
+  constexpr const char* kNames[] = {"all",
+                                    "read",
+                                    "write",
+                                    "create",
+                                    "delete",
+                                    "alter",
+                                    "describe",
+                                    "cluster_action",
+                                    "describe_configs",
+                                    "alter_configs",
+                                    "idempotent_write"};
+  const size_t index = static_cast<size_t>(operation) - static_cast<size_t>(AclOperation::kAll);
+  return index < std::size(kNames) ? kNames[index] : "unknown";
+}
+
+std::string RenderUsers(const std::vector<UserDescription>& users, OutputFormat format, bool bold) {
+  if (format != OutputFormat::kTable) return DumpEach(users, UserJson, format);
+  Table table({{"USER"}, {"SUPER USER"}, {"PASSWORDS"}});
+  for (const UserDescription& user : users) {
+    std::string passwords;
+    for (const UserDescription::Credential& credential : user.credentials) {
+      passwords += (passwords.empty() ? "id " : ", id ") + std::to_string(credential.id) +
+                   " since " + FormatTime(credential.created_ms);
+    }
+    table.AddRow({user.name, user.super_user ? "yes" : "no", passwords.empty() ? "-" : passwords});
+  }
+  return table.Render(bold);
+}
+
+std::string RenderAcls(const std::vector<AclEntry>& acls, OutputFormat format, bool bold) {
+  if (format != OutputFormat::kTable) return DumpEach(acls, AclJson, format);
+  Table table(
+      {{"USER"}, {"PERMISSION"}, {"OPERATION"}, {"RESOURCE"}, {"NAME"}, {"PATTERN"}, {"HOST"}});
+  for (const AclEntry& acl : acls) {
+    table.AddRow({acl.user, acl.deny ? "deny" : "allow", AclOperationName(acl.operation),
+                  AclResourceName(acl.resource),
+                  acl.resource == AclResource::kCluster ? "-" : acl.name,
+                  acl.prefixed ? "prefixed" : "literal", acl.host});
+  }
+  return table.Render(bold);
+}
+
+std::string RenderQuotas(const std::vector<UserQuota>& quotas, OutputFormat format, bool bold) {
+  if (format != OutputFormat::kTable) return DumpEach(quotas, QuotaJson, format);
+  const auto rate = [](uint64_t bytes) { return bytes == 0 ? "-" : HumanSize(bytes) + "/s"; };
+  Table table({{"USER"},
+               {"PRODUCE", Align::kRight},
+               {"CONSUME", Align::kRight},
+               {"CONNECTIONS", Align::kRight}});
+  for (const UserQuota& quota : quotas) {
+    table.AddRow({quota.user, rate(quota.produce_bytes_per_second),
+                  rate(quota.consume_bytes_per_second),
+                  quota.connections == 0 ? "-" : std::to_string(quota.connections)});
+  }
+  return table.Render(bold);
+}
+
+std::string RenderLogin(const LoginDescription& login, OutputFormat format, bool bold) {
+  if (format != OutputFormat::kTable) {
+    Json json;
+    json["user"] = login.user;
+    json["method"] = login.method;
+    json["password_id"] = UnlessZero(login.credential_id);
+    json["super_user"] = login.super_user;
+    json["authentication"] = login.authentication;
+    return DumpJson(json, format == OutputFormat::kJson ? 2 : -1);
+  }
+  Table table({{"USER"}, {"LOGIN"}, {"SUPER USER"}, {"AUTHENTICATION"}});
+  const std::string id =
+      login.credential_id == 0 ? "" : " id " + std::to_string(login.credential_id);
+  table.AddRow(
+      {login.user, login.method + id, login.super_user ? "yes" : "no", login.authentication});
+  return table.Render(bold);
+}
+
+}  // namespace varve::cli

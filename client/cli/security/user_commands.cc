@@ -1,0 +1,257 @@
+// varve user create | list | delete | alter | set-password | add-password | remove-password |
+// whoami
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "client/cli/core/password_input.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/security/security_commands.h"
+#include "client/cli/security/security_output.h"
+#include "common/base/text.h"
+
+namespace varve::cli {
+namespace {
+
+struct UserOptions {
+  std::string name;
+  std::vector<std::string> names;
+  bool password_stdin = false;
+  bool no_password = false;
+  bool super_user = false;
+  bool no_super_user = false;
+  bool old = false;
+  uint64_t id = 0;
+  bool ignore_conflict = false;  // --if-exists, --if-not-exists
+  bool yes = false;
+  bool dry_run = false;
+};
+
+Result<std::string> NewPassword(const UserOptions& options) {
+  if (!IsTerminal(STDIN_FILENO)) {
+    if (options.password_stdin) return ReadPasswordFile("-");
+    return UsageError("there is no terminal to ask for the new password",
+                      "Add --password-stdin, and pipe the password in.");
+  }
+  Result<std::string> password = PromptForPassword("New password of " + options.name + ": ");
+  if (!password.ok()) return password;
+  const Result<std::string> again = PromptForPassword("Repeat it: ");
+  if (again.ok() && *again == *password) return password;
+  return UsageError("the two passwords differ", "Run the command again.");
+}
+
+CommandEnd ShowUser(const GlobalOptions& global, const Result<UserDescription>& user) {
+  if (!user.ok()) return user.status();
+  return WriteOut(RenderUsers({*user}, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd RunUserCreate(SecurityAdmin& admin, const GlobalOptions& global,
+                         const UserOptions& options) {
+  NewUser user{.name = options.name, .super_user = options.super_user};
+  if (!options.no_password) {
+    const Result<std::string> password = NewPassword(options);
+    if (!password.ok()) return password.status();
+    user.password = *password;
+  }
+  const Result<UserDescription> created = admin.CreateUser(user);
+  if (!options.ignore_conflict || created.status().reason() != "USER_EXISTS")
+    return ShowUser(global, created);
+  Note(global, "user " + QuoteText(options.name) + " exists already and was not changed");
+  return ShowUser(global, admin.GetUser(options.name));
+}
+
+CommandEnd RunUserList(SecurityAdmin& admin, const GlobalOptions& global,
+                       const UserOptions& options) {
+  if (!options.name.empty()) return ShowUser(global, admin.GetUser(options.name));
+  const Result<std::vector<UserDescription>> users = admin.ListUsers();
+  if (!users.ok()) return users.status();
+  if (users->empty() && global.output == OutputFormat::kTable) {
+    Note(global, "no users; create one: varve user create NAME");
+    return Status();
+  }
+  return WriteOut(RenderUsers(*users, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd RunUserDelete(SecurityAdmin& admin, const GlobalOptions& global,
+                         const UserOptions& options) {
+  if (!options.yes && !options.dry_run) {
+    std::string question = "Delete";
+    for (const std::string& name : options.names) question += " " + ShellQuote(name);
+    Status status = ConfirmDeletion(question + " with all passwords, ACLs and quotas?",
+                                    "deleting a user deletes its ACLs and quota");
+    if (!status.ok()) return status;
+  }
+  for (const std::string& name : options.names) {
+    Status status = options.dry_run ? admin.GetUser(name).status() : admin.DeleteUser(name);
+    if (options.ignore_conflict && status.reason() == "UNKNOWN_USER") continue;
+    if (!status.ok()) return status;
+    Note(global, "user " + QuoteText(name) + (options.dry_run ? " would be deleted" : " deleted"));
+  }
+  return Status();
+}
+
+CommandEnd RunUserAlter(SecurityAdmin& admin, const GlobalOptions& global,
+                        const UserOptions& options) {
+  if (options.super_user == options.no_super_user)
+    return UsageError("there is nothing to change", "Add --super-user or --no-super-user.");
+  return ShowUser(global, admin.AlterUser(options.name, {.super_user = options.super_user}));
+}
+
+CommandEnd RunSetPassword(SecurityAdmin& admin, const GlobalOptions& global,
+                          const UserOptions& options) {
+  const Result<std::string> password = NewPassword(options);
+  if (!password.ok()) return password.status();
+  return ShowUser(global, admin.AlterUser(options.name, {.set_password = *password}));
+}
+
+CommandEnd RunAddPassword(SecurityAdmin& admin, const GlobalOptions& global,
+                          const UserOptions& options) {
+  const Result<std::string> password = NewPassword(options);
+  if (!password.ok()) return password.status();
+  return ShowUser(global, admin.AlterUser(options.name, {.add_password = *password}));
+}
+
+CommandEnd PreviewPasswordRemoval(SecurityAdmin& admin, const GlobalOptions& global,
+                                  const UserOptions& options) {
+  Result<UserDescription> user = admin.GetUser(options.name);
+  if (!user.ok()) return user.status();
+  const uint64_t newest = user->credentials.empty() ? 0 : user->credentials.back().id;
+  const size_t removed = std::erase_if(user->credentials, [&](const auto& credential) {
+    return options.old ? credential.id != newest : credential.id == options.id;
+  });
+  if (removed == 0 && !options.old) {
+    return NothingMatched("the user has no password with id " + std::to_string(options.id),
+                          "'varve user list' shows the ids.");
+  }
+  Note(global, "nothing was changed; these passwords would remain");
+  return ShowUser(global, user);
+}
+
+CommandEnd RunRemovePassword(SecurityAdmin& admin, const GlobalOptions& global,
+                             const UserOptions& options) {
+  if (!options.old && options.id == 0)
+    return UsageError("no password was chosen", "Add --old, or --id from 'varve user list'.");
+  if (options.dry_run) return PreviewPasswordRemoval(admin, global, options);
+  UserChange change{.remove_old_credentials = options.old};
+  if (!options.old) change.remove_credential = options.id;
+  return ShowUser(global, admin.AlterUser(options.name, change));
+}
+
+CommandEnd RunWhoAmI(SecurityAdmin& admin, const GlobalOptions& global, const UserOptions&) {
+  const Result<LoginDescription> login = admin.WhoAmI();
+  if (!login.ok()) return login.status();
+  return WriteOut(RenderLogin(*login, global.output, UseColour(STDOUT_FILENO)));
+}
+
+void AddUserName(CLI::App& command, UserOptions& options) {
+  command.add_option("NAME", options.name, "Name of the user")->required();
+}
+
+CLI::Option* AddPasswordStdin(CLI::App& command, UserOptions& options) {
+  return command.add_flag("--password-stdin", options.password_stdin,
+                          "Read the new password from standard input; required without a terminal");
+}
+
+void AddUserCreate(CLI::App& user, CommandContext& context) {
+  auto options = std::make_shared<UserOptions>();
+  CLI::App* command = AddCommand(user, "create", "Create a user, who has no rights yet",
+                                 {"varve user create alice --password-stdin < alice.password",
+                                  "varve user create billing --no-password"});
+  AddUserName(*command, *options);
+  CLI::Option* from_stdin = AddPasswordStdin(*command, *options);
+  command
+      ->add_flag("--no-password", options->no_password,
+                 "The user logs in with a client certificate")
+      ->excludes(from_stdin);
+  command->add_flag("--super-user", options->super_user, "Give every right, whatever the ACLs say");
+  command->add_flag("--if-not-exists", options->ignore_conflict,
+                    "Succeed if the user exists already");
+  RunWithSecurityAdmin(*command, context, options, RunUserCreate);
+}
+
+void AddUserList(CLI::App& user, CommandContext& context) {
+  auto options = std::make_shared<UserOptions>();
+  CLI::App* command = AddCommand(user, "list", "List the users and the ids of their passwords",
+                                 {"varve user list", "varve user list alice -o json"});
+  command->add_option("NAME", options->name, "Only this user");
+  RunWithSecurityAdmin(*command, context, options, RunUserList);
+}
+
+void AddUserDelete(CLI::App& user, CommandContext& context) {
+  auto options = std::make_shared<UserOptions>();
+  CLI::App* command =
+      AddCommand(user, "delete", "Delete users with their ACLs and quotas, and disconnect them",
+                 {"varve user delete alice --dry-run", "varve user delete alice bob --yes"});
+  command->add_option("NAME", options->names, "Names of the users")->required();
+  command->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
+  command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
+  command->add_flag("--if-exists", options->ignore_conflict, "Succeed if a user does not exist");
+  RunWithSecurityAdmin(*command, context, options, RunUserDelete);
+}
+
+void AddUserAlter(CLI::App& user, CommandContext& context) {
+  auto options = std::make_shared<UserOptions>();
+  CLI::App* command =
+      AddCommand(user, "alter", "Make a user a super user, or an ordinary one",
+                 {"varve user alter alice --super-user", "varve user alter alice --no-super-user"});
+  AddUserName(*command, *options);
+  CLI::Option* grant = command->add_flag("--super-user", options->super_user,
+                                         "Give every right, whatever the ACLs say");
+  command->add_flag("--no-super-user", options->no_super_user, "Hold the user to its ACLs")
+      ->excludes(grant);
+  RunWithSecurityAdmin(*command, context, options, RunUserAlter);
+}
+
+void AddPasswordCommands(CLI::App& user, CommandContext& context) {
+  auto options = std::make_shared<UserOptions>();
+  CLI::App* set = AddCommand(user, "set-password", "Replace all passwords of a user at once",
+                             {"varve user set-password alice",
+                              "varve user set-password alice --password-stdin < new.password"});
+  AddUserName(*set, *options);
+  AddPasswordStdin(*set, *options);
+  RunWithSecurityAdmin(*set, context, options, RunSetPassword);
+
+  CLI::App* add =
+      AddCommand(user, "add-password", "Add a second password, so that clients can switch to it",
+                 {"varve user add-password alice",
+                  "varve user add-password alice --password-stdin < new.password"});
+  AddUserName(*add, *options);
+  AddPasswordStdin(*add, *options);
+  RunWithSecurityAdmin(*add, context, options, RunAddPassword);
+
+  CLI::App* remove = AddCommand(user, "remove-password",
+                                "Remove a password, and disconnect the clients that use it",
+                                {"varve user remove-password alice --old",
+                                 "varve user remove-password alice --id 17 --dry-run"});
+  AddUserName(*remove, *options);
+  CLI::Option* old = remove->add_flag("--old", options->old, "Keep only the newest password");
+  remove->add_option("--id", options->id, "Id of the password, from 'varve user list'")
+      ->type_name("N")
+      ->excludes(old);
+  remove->add_flag("--dry-run", options->dry_run, "Show what would remain; change nothing");
+  RunWithSecurityAdmin(*remove, context, options, RunRemovePassword);
+}
+
+}  // namespace
+
+void WarnIfUnknownUser(SecurityAdmin& admin, const GlobalOptions& global, const std::string& user) {
+  if (user != "*" && admin.GetUser(user).status().reason() == "UNKNOWN_USER")
+    Note(global, "warning: user " + QuoteText(user) + " does not exist yet");
+}
+
+void AddUserCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* user = root.add_subcommand("user", "Manage users and their passwords");
+  user->require_subcommand(1);
+  AddUserCreate(*user, context);
+  AddUserList(*user, context);
+  AddUserDelete(*user, context);
+  AddUserAlter(*user, context);
+  AddPasswordCommands(*user, context);
+  constexpr const char* kWhoAmI = "Show as which user the cluster sees this command";
+  for (CLI::App* command :
+       {AddCommand(*user, "whoami", kWhoAmI, {"varve user whoami", "varve user whoami -o json"}),
+        AddCommand(root, "whoami", kWhoAmI, {"varve whoami", "varve whoami --profile prod"})})
+    RunWithSecurityAdmin(*command, context, std::make_shared<UserOptions>(), RunWhoAmI);
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,148 @@
+// varve topic alter | compact, varve broker confirm-clock
+#include <unistd.h>
+
+#include <memory>
+
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/topics/topic_output.h"
+
+namespace varve::cli {
+namespace {
+
+struct AlterOptions {
+  std::string name;
+  std::vector<std::string> set, unset;
+  uint32_t replication = 0;
+  bool dry_run = false;
+};
+
+// Plain integers go as they are: the broker knows what it takes.
+Result<std::string> ValueOf(const std::string& name, const std::string& text) {
+  if (text == "unlimited") return std::string("-1");
+  if (text == "-1" || text == "-2" || ParseCount(text).ok()) return text;
+  if (name.ends_with(".bytes")) {
+    const Result<uint64_t> bytes = ParseSize(text);
+    if (!bytes.ok()) return bytes.status();
+    return std::to_string(*bytes);
+  }
+  if (name.ends_with(".ms")) {
+    const Result<std::chrono::nanoseconds> duration = ParseDuration(text);
+    if (!duration.ok()) return duration.status();
+    if (duration->count() % 1'000'000 != 0)
+      return UsageError(name + " must be a whole number of milliseconds, not " + text,
+                        "Write a duration such as 500ms or 7d.");
+    return std::to_string(duration->count() / 1'000'000);
+  }
+  return text;
+}
+
+CommandEnd Alter(const GlobalOptions& global, const AlterOptions& options) {
+  const Result<std::vector<TopicSetting>> set = ParseTopicSettings(options.set);
+  if (!set.ok()) return set.status();
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  if (options.replication != 0 && (options.dry_run || !set->empty() || !options.unset.empty()))
+    return UsageError("--replication cannot be combined with --set, --unset or --dry-run",
+                      "Change the replication factor in a separate command.");
+  const Result<TopicDescription> altered =
+      options.replication != 0
+          ? Admin(*client).SetReplication(options.name, options.replication)
+          : Admin(*client).AlterTopic(options.name, *set, options.unset, options.dry_run);
+  if (!altered.ok()) return altered.status();
+  return WriteOut(
+      RenderTopicDescriptions({*altered}, nullptr, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd ConfirmClock(const GlobalOptions& global) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  const Result<std::string> paused = Admin(*client).ConfirmClock();
+  if (!paused.ok()) return paused.status();
+  Note(global, paused->empty() ? "deletion by age was not paused"
+                               : "deletion by age resumes; it was paused because " + *paused);
+  return Status();
+}
+
+CommandEnd Compact(const GlobalOptions& global, const std::string& name) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  const Result<CompactionSurvey> asked = Admin(*client).CompactTopic(name);
+  if (!asked.ok()) return asked.status();
+  if (!global.quiet)
+    WriteErr(std::to_string(asked->replicas) + " replicas are compacting; not yet compacted: " +
+             HumanSize(asked->waiting_bytes) + "\n");
+  if (asked->unanswered.empty()) return Status();
+  const BrokerStatus& first = asked->unanswered.front();
+  WriteErr("no response from node " + std::to_string(first.node) +
+           (asked->unanswered.size() > 1 ? " and others" : "") + "\n");
+  return first.status;
+}
+
+}  // namespace
+
+Result<std::vector<TopicSetting>> ParseTopicSettings(const std::vector<std::string>& texts) {
+  std::vector<TopicSetting> out;
+  out.reserve(texts.size());
+  for (const std::string& text : texts) {
+    const size_t equals = text.find('=');
+    if (equals == std::string::npos)
+      return UsageError("setting \"" + text + "\" has no value", "Write it as NAME=VALUE.");
+    std::string name = text.substr(0, equals);
+    const Result<std::string> value = ValueOf(name, text.substr(equals + 1));
+    if (!value.ok()) return value.status();
+    out.push_back({std::move(name), *value});
+  }
+  return out;
+}
+
+void AddTopicAlter(CLI::App& topic, CommandContext& context) {
+  auto options = std::make_shared<AlterOptions>();
+  CLI::App* command = AddCommand(topic, "alter", "Change settings of a topic",
+                                 {"varve topic alter orders --set retention.ms=7d",
+                                  "varve topic alter orders --unset retention.bytes",
+                                  "varve topic alter orders --replication 3"});
+  command->add_option("NAME", options->name, "Name of the topic")->required();
+  command
+      ->add_option("--config,--set", options->set,
+                   "A setting, such as retention.ms=7d; may be repeated")
+      ->type_name("NAME=VALUE");
+  command
+      ->add_option("--unset", options->unset, "Restore the default of a setting; may be repeated")
+      ->type_name("NAME");
+  command->add_option("--replication", options->replication, "Replicas of each partition")
+      ->type_name("N");
+  command->add_flag("--dry-run", options->dry_run, "Validate the request; change nothing");
+  AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return Alter(context.options, *options); };
+  });
+}
+
+void AddTopicCompact(CLI::App& topic, CommandContext& context) {
+  auto name = std::make_shared<std::string>();
+  CLI::App* command =
+      AddCommand(topic, "compact", "Compact a topic now, without waiting for the usual threshold",
+                 {"varve topic compact prices", "varve topic compact prices --server db2:9640"});
+  command->add_option("NAME", *name, "Name of the topic")->required();
+  AddCommonOptions(*command, context.options, {});
+  command->callback([&context, name] {
+    context.action = [&context, name] { return Compact(context.options, *name); };
+  });
+}
+
+void AddBrokerCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* broker = root.add_subcommand("broker", "Inspect and manage brokers");
+  broker->require_subcommand(1);
+  AddBrokerViews(*broker, context);
+  AddBrokerMoves(*broker, context);
+  CLI::App* command = AddCommand(
+      *broker, "confirm-clock",
+      "Confirm that the broker's clock is correct, so that deletion by age resumes",
+      {"varve broker confirm-clock", "varve broker confirm-clock --server localhost:9640"});
+  AddCommonOptions(*command, context.options, {});
+  command->callback([&context] { context.action = [&] { return ConfirmClock(context.options); }; });
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,210 @@
+// varve topic create | list | describe | delete
+#include <unistd.h>
+
+#include <algorithm>
+#include <memory>
+
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/topics/topic_output.h"
+#include "varve/admin.h"
+
+namespace varve::cli {
+namespace {
+
+struct TopicOptions {
+  std::vector<std::string> names;
+  uint32_t partitions = 1;
+  uint32_t replication = 0;
+  uint64_t max_batch_bytes = 0;
+  uint64_t segment_bytes = 0;
+  std::vector<std::string> set;
+  bool if_not_exists = false;
+  bool if_exists = false;
+  bool dry_run = false;
+  bool yes = false;
+};
+
+// No topic name has an equals sign, so in "--set a=1 b=2" the second word is a setting too.
+void MoveSettingsFromNames(TopicOptions& options) {
+  if (options.set.empty()) return;
+  const auto settings = std::stable_partition(
+      options.names.begin(), options.names.end(),
+      [](const std::string& name) { return name.find('=') == std::string::npos; });
+  options.set.insert(options.set.end(), settings, options.names.end());
+  options.names.erase(settings, options.names.end());
+}
+
+CommandEnd Create(const GlobalOptions& global, TopicOptions options) {
+  MoveSettingsFromNames(options);
+  if (options.names.empty()) return UsageError("no topic is named", "Give the topic's name.");
+  if (options.max_batch_bytes > UINT32_MAX)
+    return UsageError("--max-batch-bytes is larger than 4 GiB", "Choose a smaller size.");
+  const Result<std::vector<TopicSetting>> settings = ParseTopicSettings(options.set);
+  if (!settings.ok()) return settings.status();
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  std::vector<TopicDescription> created;
+  for (const std::string& name : options.names) {
+    NewTopic topic{
+        .name = name,
+        .partitions = options.partitions,
+        .replication_factor = options.replication,
+        .settings = {static_cast<uint32_t>(options.max_batch_bytes), options.segment_bytes},
+        .validate_only = options.dry_run,
+        .named_settings = *settings};
+    Result<TopicDescription> result = admin.CreateTopic(topic);
+    if (!result.ok() && options.if_not_exists && result.status().reason() == "TOPIC_EXISTS") {
+      Note(global, "topic \"" + name + "\" already exists");
+      result = admin.GetTopic(name);
+    }
+    if (!result.ok()) return result.status();
+    created.push_back(std::move(*result));
+    if (options.dry_run) Note(global, "topic \"" + name + "\" would be created");
+  }
+  if (options.dry_run) return Status();
+  return WriteOut(RenderTopicList(created, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd List(const GlobalOptions& global) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  const Result<std::vector<TopicDescription>> topics = Admin(*client).ListTopics();
+  if (!topics.ok()) return topics.status();
+  if (topics->empty() && global.output == OutputFormat::kTable) {
+    Note(global, "no topics; create one: varve topic create NAME");
+    return Status();
+  }
+  return WriteOut(RenderTopicList(*topics, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd Describe(const GlobalOptions& global, const TopicOptions& options) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  std::vector<TopicDescription> topics;
+  for (const std::string& name : options.names) {
+    Result<TopicDescription> topic = admin.GetTopic(name);
+    if (!topic.ok()) return topic.status();
+    topics.push_back(std::move(*topic));
+  }
+  // Each leader knows its partitions best; what does not answer is left to those who do.
+  PartitionSurvey all;
+  for (const std::string& name : options.names) {
+    Result<PartitionSurvey> survey = admin.DescribePartitions(name);
+    if (!survey.ok()) return survey.status();
+    WarnUnanswered(global, survey->unanswered);
+    std::move(survey->partitions.begin(), survey->partitions.end(),
+              std::back_inserter(all.partitions));
+  }
+  return WriteOut(RenderTopicDescriptions(topics, &all, global.output, UseColour(STDOUT_FILENO)));
+}
+
+// Deletion needs a yes: typed, or --yes where nobody can type.
+Status Confirm(const TopicOptions& options) {
+  if (options.yes || options.dry_run) return Status();
+  std::string question = "Delete";
+  for (const std::string& name : options.names) question += " " + ShellQuote(name);
+  return ConfirmDeletion(question + " with all records?", "deleting a topic deletes its records");
+}
+
+CommandEnd Delete(const GlobalOptions& global, const TopicOptions& options) {
+  if (Status status = Confirm(options); !status.ok()) return status;
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  size_t deleted = 0;
+  for (const std::string& name : options.names) {
+    const Status status = options.dry_run ? admin.GetTopic(name).status() : admin.DeleteTopic(name);
+    if (options.if_exists && status.reason() == "UNKNOWN_TOPIC") {
+      Note(global, "topic \"" + name + "\" does not exist");
+      continue;
+    }
+    if (!status.ok()) return deleted > 0 ? CommandEnd(kExitPartial, status) : CommandEnd(status);
+    ++deleted;
+    Note(global, "topic \"" + name + (options.dry_run ? "\" would be deleted" : "\" deleted"));
+  }
+  return Status();
+}
+
+void AddCreate(CLI::App& topic, CommandContext& context) {
+  auto options = std::make_shared<TopicOptions>();
+  CLI::App* command = AddCommand(topic, "create", "Create topics",
+                                 {"varve topic create orders --partitions 8",
+                                  "varve topic create audit --config retention.ms=7d -o json"});
+  command->add_option("NAME", options->names, "Names of the topics")->required();
+  command->add_option("-p,--partitions", options->partitions, "Partitions of each topic")
+      ->type_name("N")
+      ->capture_default_str();
+  command
+      ->add_option("-r,--replication", options->replication,
+                   "Replicas of each partition; default: the cluster's")
+      ->type_name("N");
+  AddSize(*command, "--max-batch-bytes", options->max_batch_bytes,
+          "Largest batch accepted; default 1 MiB");
+  AddSize(*command, "--segment-bytes", options->segment_bytes, "Segment size; default 128 MiB");
+  command
+      ->add_option("--config,--set", options->set,
+                   "A setting, such as retention.ms=7d; may be repeated")
+      ->type_name("NAME=VALUE");
+  command->add_flag("--if-not-exists", options->if_not_exists,
+                    "Succeed if the topic already exists");
+  command->add_flag("--dry-run", options->dry_run, "Validate the request; create nothing");
+  AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return Create(context.options, *options); };
+  });
+}
+
+void AddList(CLI::App& topic, CommandContext& context) {
+  CLI::App* command = AddCommand(topic, "list", "List the topics by name",
+                                 {"varve topic list", "varve topic list -o jsonl | jq -r .name"});
+  AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
+  command->callback([&context] { context.action = [&] { return List(context.options); }; });
+}
+
+void AddDescribe(CLI::App& topic, CommandContext& context) {
+  auto options = std::make_shared<TopicOptions>();
+  CLI::App* command =
+      AddCommand(topic, "describe", "Show settings, leaders and offsets of topics",
+                 {"varve topic describe orders",
+                  "varve topic describe orders -o json | jq '.[0].partitions[].high_watermark'"});
+  command->add_option("NAME", options->names, "Names of the topics")->required();
+  AddCommonOptions(*command, context.options, {"table", "json", "jsonl"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return Describe(context.options, *options); };
+  });
+}
+
+void AddDelete(CLI::App& topic, CommandContext& context) {
+  auto options = std::make_shared<TopicOptions>();
+  CLI::App* command =
+      AddCommand(topic, "delete", "Delete topics with all their records",
+                 {"varve topic delete orders --dry-run", "varve topic delete orders audit --yes"});
+  command->add_option("NAME", options->names, "Names of the topics")->required();
+  command->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
+  command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
+  command->add_flag("--if-exists", options->if_exists, "Succeed if the topic does not exist");
+  AddCommonOptions(*command, context.options, {"table", "json"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return Delete(context.options, *options); };
+  });
+}
+
+}  // namespace
+
+void AddTopicCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* topic = root.add_subcommand("topic", "Create, list, describe and delete topics");
+  topic->require_subcommand(1);
+  AddCreate(*topic, context);
+  AddList(*topic, context);
+  AddDescribe(*topic, context);
+  AddTopicAlter(*topic, context);
+  AddTopicAddPartitions(*topic, context);
+  AddTopicCompact(*topic, context);
+  AddTopicDeleteRecords(*topic, context);
+  AddDelete(*topic, context);
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,145 @@
+// varve topic trim
+#include <algorithm>
+#include <memory>
+#include <numeric>
+
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/status_json.h"
+#include "client/cli/core/terminal.h"
+
+namespace varve::cli {
+namespace {
+
+struct TrimOptions {
+  std::string name;
+  uint32_t partition = 0;
+  bool all_partitions = false;
+  int64_t before = 0;
+  bool all = false;
+  bool dry_run = false;
+  bool yes = false;
+};
+
+struct Trimmed {
+  uint32_t partition = 0;
+  int64_t log_start = 0;
+};
+
+// The log start that trimming would leave.
+Result<int64_t> PreviewTrim(const GlobalOptions& global, Admin& admin, const TrimOptions& options,
+                            uint32_t number) {
+  const TopicPartition partition{options.name, number};
+  const auto bounds =
+      admin.ListOffsets({{partition, StartPosition::Start()}, {partition, StartPosition::End()}},
+                        ReadIsolation::kUncommitted);
+  if (!bounds.ok()) return bounds.status();
+  for (const OffsetAnswer& bound : *bounds)
+    if (!bound.status.ok()) return bound.status;
+  const int64_t start = (*bounds)[0].offset;
+  const int64_t end = (*bounds)[1].offset;
+  const std::string where = "partition " + std::to_string(number);
+  if (options.before > end)
+    return Status({.reason = "OFFSET_OUT_OF_RANGE",
+                   .message = "offset " + std::to_string(options.before) +
+                              " is beyond the end of " + where + ", " + std::to_string(end),
+                   .advice = "Give a lower offset, or use --all.",
+                   .outcome = RequestOutcome::kNotApplied});
+  const int64_t after = options.all ? end : std::max(start, options.before);
+  Note(global, where + (after == start ? ": nothing would be deleted"
+                                       : ": offsets " + std::to_string(start) + " to " +
+                                             std::to_string(after - 1) + " would be deleted"));
+  return after;
+}
+
+std::string RenderTrimmed(const std::vector<Trimmed>& trimmed, const TrimOptions& options,
+                          OutputFormat format) {
+  std::string text;
+  Json rows = Json::array();
+  for (const Trimmed& each : trimmed) {
+    if (options.all_partitions) text += "partition " + std::to_string(each.partition) + ": ";
+    text += "log start " + std::to_string(each.log_start) + "\n";
+    rows.push_back({{"log_start", each.log_start}, {"partition", each.partition}});
+  }
+  if (format == OutputFormat::kTable) return text;
+  Json json = options.all_partitions ? Json{{"partitions", rows}}
+                                     : Json{{"log_start", trimmed.front().log_start}};
+  if (options.dry_run) json["dry_run"] = true;
+  return DumpJson(json, -1);
+}
+
+std::string TrimScope(const TrimOptions& options, uint32_t partitions) {
+  std::string text = "partition " + std::to_string(options.partition) + " of topic \"" +
+                     options.name + (options.dry_run ? "\" would be trimmed" : "\" was trimmed");
+  if (partitions == 1) return text;
+  return text + "; the other " +
+         (partitions == 2 ? "partition is" : std::to_string(partitions - 1) + " partitions are") +
+         " left alone (use --all-partitions to trim every partition)";
+}
+
+Status ConfirmTrim(const TrimOptions& options) {
+  if (options.yes || options.dry_run) return Status();
+  const std::string scope =
+      options.all_partitions ? "all partitions" : "partition " + std::to_string(options.partition);
+  return ConfirmDeletion("Delete records from " + scope + " of " + ShellQuote(options.name) + "?",
+                         "deleting records cannot be undone");
+}
+
+CommandEnd Trim(const GlobalOptions& global, const TrimOptions& options) {
+  if (options.all == (options.before > 0))
+    return UsageError("it is not clear which records to delete",
+                      "Give either --before OFFSET, above 0, or --all.");
+  if (Status status = ConfirmTrim(options); !status.ok()) return status;
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  const Result<TopicDescription> topic = admin.GetTopic(options.name);
+  if (!topic.ok()) return topic.status();
+  std::vector<uint32_t> partitions(options.all_partitions ? topic->partition_count : 1);
+  std::iota(partitions.begin(), partitions.end(), options.partition);
+  std::vector<Trimmed> trimmed;
+  Status failure;
+  for (const uint32_t partition : partitions) {
+    const Result<int64_t> start =
+        options.dry_run
+            ? PreviewTrim(global, admin, options, partition)
+            : admin.DeleteRecords({options.name, partition}, options.all ? -1 : options.before);
+    if (start.ok()) {
+      trimmed.push_back({partition, *start});
+    } else if (failure.ok()) {
+      failure = InContext("partition " + std::to_string(partition), start.status());
+    }
+  }
+  if (trimmed.empty()) return failure;
+  if (Status status = WriteOut(RenderTrimmed(trimmed, options, global.output)); !status.ok())
+    return status;
+  if (!options.all_partitions) Note(global, TrimScope(options, topic->partition_count));
+  return failure.ok() ? CommandEnd() : CommandEnd(kExitPartial, failure);
+}
+
+}  // namespace
+
+void AddTopicDeleteRecords(CLI::App& topic, CommandContext& context) {
+  auto options = std::make_shared<TrimOptions>();
+  CLI::App* command = AddCommand(topic, "trim", "Permanently delete the oldest records of a topic",
+                                 {"varve topic trim orders --partition 0 --before 1000 --yes",
+                                  "varve topic trim orders --all-partitions --all --dry-run"});
+  command->alias("delete-records");
+  command->add_option("NAME", options->name, "Name of the topic")->required();
+  CLI::Option* partition =
+      command->add_option("--partition", options->partition, "Partition to trim")
+          ->type_name("N")
+          ->capture_default_str();
+  command->add_flag("--all-partitions", options->all_partitions, "Trim every partition")
+      ->excludes(partition);
+  command->add_option("--before", options->before, "Delete the records below this offset")
+      ->type_name("OFFSET");
+  command->add_flag("--all", options->all, "Delete all records up to the high watermark");
+  command->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
+  command->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
+  AddCommonOptions(*command, context.options, {"table", "json"});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return Trim(context.options, *options); };
+  });
+}
+
+}  // namespace varve::cli
