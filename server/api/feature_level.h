@@ -24,8 +24,10 @@ inline constexpr uint32_t kValueFormatFeatureLevel = 5;
 inline constexpr uint32_t kQueueClockFeatureLevel = 5;
 // Adds the user on whose behalf a subscription pattern is matched or a queue reads a topic.
 inline constexpr uint32_t kDelegationFeatureLevel = 5;
+// Adds the formats of release 0.2.0.
+inline constexpr uint32_t kFeatureLevel6 = 6;
 // The highest level that this build supports.
-inline constexpr uint32_t kMaxFeatureLevel = 5;
+extern const uint32_t kMaxFeatureLevel;
 
 }  // namespace varve::server
 
