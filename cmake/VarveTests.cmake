@@ -133,6 +133,15 @@ function(varve_script_test name)
   varve_set_test_rules(${name} ${A_TIMEOUT} ${A_LABELS})
 endfunction()
 
+# varve_pytest(NAME FILE [LABELS process ...] [TIMEOUT seconds])
+# A pytest file that starts its brokers with tests/support/varve_harness.
+function(varve_pytest name file)
+  get_filename_component(file ${file} ABSOLUTE)
+  varve_script_test(${name} ${ARGN}
+    COMMAND env VARVED=$<TARGET_FILE:varved> VARVE=$<TARGET_FILE:varve>
+      /usr/bin/python3 -B -m pytest --verbose ${file})
+endfunction()
+
 # varve_bench(NAME SOURCES a_bench.cc DEPS target ...)   Google Benchmark; never a timed test
 function(varve_bench name)
   if(NOT VARVE_BENCH)

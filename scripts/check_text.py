@@ -97,7 +97,7 @@ def _names_folder(text, lists, path):
 
 def check_tests_are_named(tree):
     """A file of tests is named, with or without its ending, by the CMakeLists.txt that is nearest above it;
-    a C++ file may also lie in a folder that it names."""
+    a C++ file may also lie in a folder that it names, and a Python file may match its glob."""
     problems = []
     for path in tree.files:
         test = re.fullmatch(r"tests/(?:.*/)?(\w+_test)\.(?:cc|py|sh)", path)
@@ -106,6 +106,9 @@ def check_tests_are_named(tree):
         above = (str(folder / "CMakeLists.txt") for folder in PurePosixPath(path).parents)
         lists = next((name for name in above if name in tree.files), None)
         if lists and path.endswith(".cc") and _names_folder(tree.text(lists), lists, path):
+            continue
+        if lists and PurePosixPath(path).match(lists.replace("CMakeLists.txt", "*.py")) \
+                and "CONFIGURE_DEPENDS *_test.py" in tree.text(lists):
             continue
         if lists is None or not re.search(rf"\b{test.group(1)}\b", tree.text(lists)):
             problems.append(Problem(path, 1, "tests", f"nothing runs it; name it in {lists or 'a CMakeLists.txt'}"))

@@ -16,7 +16,7 @@ import time
 from bare_sync import BareSync
 from local_cluster import SEEDS, LocalCluster
 from overlapping_faults import OverlappingFaults
-from peer_relay import PeerRelay
+from varve_harness.peer_relay import PeerRelay
 from recorded_load import RecordedLoad, acknowledged_writes, judge, percentile
 from replica_sequences import compare_replicas
 

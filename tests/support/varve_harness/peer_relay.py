@@ -27,13 +27,16 @@ class PeerRelay:
     def __init__(self, ways):
         self.process = subprocess.Popen([sys.executable, __file__], text=True,
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.add(ways)
+
+    def add(self, ways):
         self._say({"ways": ways})
 
     def _say(self, command):
         self.process.stdin.write(json.dumps(command) + "\n")
         self.process.stdin.flush()
         answer = self.process.stdout.readline()
-        assert answer == "done\n", "the relay died: %r" % answer
+        assert answer == "done\n", f"the relay died: {answer!r}"
 
     def know(self, node, pid):
         self._say({"node": node, "pid": pid})
@@ -57,14 +60,14 @@ def split(address):
 def opener_of(peer, pids):
     """The node whose process holds the other end of a connection from `peer`; 0 for others."""
     host, port = peer
-    local = "%08X:%04X" % (struct.unpack("=I", socket.inet_aton(host))[0], port)
+    local = f"{struct.unpack('=I', socket.inet_aton(host))[0]:08X}:{port:04X}"
     wanted = set()
     for name in ("tcp", "tcp6"):  # gRPC's sockets are of the latter family, with mapped addresses
         with open("/proc/net/" + name) as table:
-            wanted |= {"socket:[%s]" % row[9] for row in map(str.split, table)
+            wanted |= {f"socket:[{row[9]}]" for row in map(str.split, table)
                        if row[1].endswith(local)}
     for node, pid in pids.items():
-        fds = "/proc/%d/fd" % pid
+        fds = f"/proc/{pid}/fd"
         try:
             names = os.listdir(fds)
         except OSError:
@@ -81,8 +84,8 @@ def opener_of(peer, pids):
 class Link:
     """One connection: its two ends, and the bytes that wait for each."""
 
-    def __init__(self, near, far, way):
-        self.near, self.far = near, far
+    def __init__(self, near, far, peer, way):
+        self.near, self.far, self.peer = near, far, peer
         self.way = way  # (node that opened it, node that it goes to)
         self.waiting = {near: bytearray(), far: bytearray()}
         self.interest = {near: 0, far: 0}
@@ -136,7 +139,7 @@ class Relay:
         for end in (near, far):
             end.setblocking(False)
             end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        link = Link(near, far, (opener_of(peer, self.pids), node))
+        link = Link(near, far, peer, (opener_of(peer, self.pids), node))
         self.links.add(link)
         far.connect_ex(split(self.ways[node][1]))
         self.update(link)
@@ -214,11 +217,15 @@ class Relay:
 
     def obey(self, command):
         if "ways" in command:
-            self.ways = {int(node): way for node, way in command["ways"].items()}
+            self.ways |= {int(node): way for node, way in command["ways"].items()}
             for node in self.ways:
                 self.look(node)
         elif "pid" in command:
             self.pids[command["node"]] = command["pid"]
+            for link in self.links:  # The process may have connected already.
+                if not link.way[0]:
+                    link.way = (opener_of(link.peer, self.pids), link.way[1])
+                    self.update(link)
         else:
             self.cuts = {tuple(way) for way in command["cut"]}
             for link in self.links:

@@ -1,0 +1,6 @@
+# Every *_test.py file here is a pytest file that uses tests/support/varve_harness.
+file(GLOB files CONFIGURE_DEPENDS *_test.py)
+foreach(file IN LISTS files)
+  get_filename_component(name ${file} NAME_WE)
+  varve_pytest(process.${name} ${file} LABELS process TIMEOUT 600)
+endforeach()

@@ -1,0 +1,37 @@
+"""Starts real brokers for process tests and benchmarks. Importing it needs only the standard library.
+
+A test is a pytest function in tests/process/AREA_test.py, and gets its brokers from a fixture:
+
+    from varve_harness import wait_for
+
+    def test_a_record_outlives_its_leader(make_cluster):
+        cluster = make_cluster(3, {"rebalance.auto": False})
+        cluster.create_topic("orders", settings={"retention.ms": 60_000})
+        cluster.varve("produce", "orders", stdin="first\\n")
+        cluster.api.leader("orders").kill()
+        assert cluster.api.read("orders") == [(0, "first")]
+
+    VARVED=build/dev/server/varved VARVE=build/dev/client/cli/varve \\
+        /usr/bin/python3 -m pytest tests/process/AREA_test.py
+
+A benchmark writes `with Cluster(3, varved=..., varve=..., small=False) as cluster:` instead.
+
+    plugin.py        the fixtures make_cluster, cluster, shared_cluster and name
+    cluster.py       Cluster: addresses, the command line, AMQP connections, TLS and logins, link cuts
+    broker.py        Broker: settings, program, environment, kill, freeze, restart, wipe, log, HTTP, metrics
+    api.py           cluster.api and broker.call: any gRPC method by name, and short forms for records
+    certificates.py  Authority and Pair
+    waiting.py       wait_for
+
+Tests can also import wire_client (raw Kafka requests) and raw_amqp (raw AMQP frames).
+"""
+from .broker import Broker
+from .certificates import Authority, Pair, openssl
+from .cluster import ADMIN_PASSWORD, Cluster
+from .errors import Refused, Skip
+from .ports import HOST, reserved_address, reserved_ports
+from .programs import SOURCE, CommandLine, clean_environment, program, run
+from .waiting import wait_for
+
+__all__ = ["ADMIN_PASSWORD", "HOST", "SOURCE", "Authority", "Broker", "Cluster", "CommandLine", "Pair", "Refused",
+           "Skip", "clean_environment", "openssl", "program", "reserved_address", "reserved_ports", "run", "wait_for"]

@@ -1,0 +1,219 @@
+"""Brokers that form a cluster, and the clients that tests use with them."""
+import contextlib
+import functools
+import pathlib
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Self
+
+from .broker import Broker
+from .certificates import Authority
+from .errors import Refused, Skip
+from .peer_relay import PeerRelay
+from .ports import reserved_address
+from .programs import CommandLine, program, run
+from .waiting import wait_for
+
+if TYPE_CHECKING:
+    from .api import Api
+
+ADMIN_PASSWORD = "the admin's password"
+SMALL = {"shards": 2, "journal.file_bytes": "8MiB", "storage.reserve_bytes": "1MiB"}
+
+
+class Cluster:
+    """`with Cluster(3) as cluster:` runs `cluster[1]` to `cluster[3]`, each with all listeners on loopback.
+
+    start     False leaves the brokers stopped, so that the caller can change them before `start()`.
+    tls       All ports require TLS, with certificates of `authority`.
+    login     All ports require a login. The clients of this class log in as admin.
+    cuttable  Brokers reach each other through a relay, which `cut` and `isolate` need.
+    small     False keeps the broker's default sizes, as a benchmark should.
+    varved, varve  The programs, which otherwise come from the variables VARVED and VARVE.
+    parent    The directory in which the cluster makes its temporary directory.
+    """
+
+    def __init__(self, size: int = 1, settings: Mapping[str, object] | None = None, start: bool = True, *,
+                 tls: bool = False, login: bool = False, cuttable: bool = False, small: bool = True,
+                 varved: str | None = None, varve: str | None = None, parent: pathlib.Path | None = None) -> None:
+        self._varved, self._varve = varved or program("VARVED"), varve
+        self._start, self._tls = start, tls
+        self._login = ("admin", ADMIN_PASSWORD) if login else None
+        self._cleanup = contextlib.ExitStack()
+        self.directory = pathlib.Path(
+            self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="varve-", dir=parent)))
+        self._relay = self._cleanup.enter_context(contextlib.closing(PeerRelay({}))) if cuttable else None
+        self._cuts: set[tuple[int, int]] = set()
+        self._settings: dict[str, object] = dict(SMALL) if small else {}
+        if login:
+            password = self.directory / "admin-password"
+            password.write_text(ADMIN_PASSWORD + "\n")
+            self._settings |= {"security.authentication": "required", "security.admin_password_file": password}
+        self.brokers: dict[int, Broker] = {}
+        for _ in range(size):
+            self.add_broker()
+        if size == 1:
+            self[1].settings.update({"peer.address": None, "peer.advertise": None})
+        else:
+            self.configure({"bootstrap.nodes": ",".join(
+                f"{each.node}@{each.settings.get('peer.advertise', each.peer)}" for each in self)})
+        self.configure(settings or {})
+
+    def __getitem__(self, node: int) -> Broker:
+        return self.brokers[node]
+
+    def __iter__(self) -> Iterator[Broker]:
+        return iter(list(self.brokers.values()))
+
+    def __enter__(self) -> Self:
+        try:
+            if self._start:
+                self.start()
+        except BaseException as error:
+            self.__exit__(type(error), error, None)
+            raise
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        if error and not isinstance(error, Skip) and not (isinstance(error, SystemExit) and not error.code):
+            print(self.logs(), file=sys.stderr)
+        self.close()
+
+    def close(self) -> None:
+        """Ends all processes and deletes all files. Fails if a broker has crashed."""
+        with self._cleanup:
+            for broker in self:
+                broker.kill()
+            crashes = [f"{crash}\n{broker.log()[-3000:]}" for broker in self if (crash := broker.crash())]
+        assert not crashes, "\n".join(crashes)
+
+    def logs(self) -> str:
+        return "\n".join(f"--- log of {broker}\n{broker.log()[-4000:]}" for broker in self)
+
+    def add_broker(self) -> Broker:
+        """Returns a stopped broker with the next node ID. It can join a cluster of two or more."""
+        broker = Broker(self.directory, max(self.brokers, default=0) + 1, self._varved)
+        self.brokers[broker.node] = broker
+        self._cleanup.callback(broker.kill)
+        broker.login = self._login
+        if self._tls:
+            broker.use_tls(self.authority, self.authority.broker())
+        broker.settings.update({"peer.address": broker.peer, **self._settings})
+        if self._relay:
+            broker.settings["peer.advertise"] = reserved_address()
+            broker.on_launch = self._relay.know
+            self._relay.add({broker.node: (broker.settings["peer.advertise"], broker.peer)})
+        return broker
+
+    def configure(self, settings: Mapping[str, object]) -> None:
+        """Changes the settings that every broker has at its next launch."""
+        self._settings.update(settings)
+        for broker in self:
+            broker.settings.update(settings)
+
+    def start(self) -> None:
+        """Starts the brokers that are not running."""
+        stopped = [broker for broker in self if not broker.alive()]
+        for broker in stopped:
+            broker.launch()
+        for broker in stopped:
+            broker.await_ready()
+
+    def running(self) -> list[Broker]:
+        return [broker for broker in self if broker.alive() and not broker.frozen]
+
+    def await_healthy(self, seconds: float = 60) -> None:
+        self.cli.await_success("doctor", seconds=seconds)
+
+    def cut(self, node: int, other: int) -> None:
+        """Holds back all traffic between two brokers until `heal`. Clients still reach both."""
+        self._set_cuts(self._cuts | {(node, other), (other, node)})
+
+    def isolate(self, node: int) -> None:
+        for other in self.brokers.keys() - {node}:
+            self.cut(node, other)
+
+    def heal(self) -> None:
+        self._set_cuts(set())
+
+    def _set_cuts(self, cuts: set[tuple[int, int]]) -> None:
+        assert self._relay, "link cuts need a cluster with cuttable=True"
+        self._cuts = cuts
+        self._relay.cut(sorted(cuts))
+
+    @functools.cached_property
+    def authority(self) -> Authority:
+        return Authority(self.directory, "authority")
+
+    @property
+    def bootstrap(self) -> str:
+        """The addresses for Kafka clients."""
+        return ",".join(broker.kafka for broker in self)
+
+    @property
+    def servers(self) -> str:
+        """The addresses for gRPC clients."""
+        return ",".join(broker.grpc for broker in self)
+
+    def command_line(self, login: tuple[str, str] | None = None, node: int | None = None) -> CommandLine:
+        """The command line for another user and password, or with the address of only one broker."""
+        variables = {"VARVE_SERVER": self[node].grpc if node else self.servers, "HOME": str(self.directory),
+                     "XDG_CONFIG_HOME": str(self.directory / ".config")}
+        if login := login or self._login:
+            variables |= {"VARVE_USER": login[0], "VARVE_PASSWORD": login[1]}
+        if self._tls:
+            variables["VARVE_TLS_CA"] = str(self.authority.cert)
+        return CommandLine(self._varve or program("VARVE"), variables)
+
+    @property
+    def cli(self) -> CommandLine:
+        """Offers `attempt`, `run`, `json` and `await_success`."""
+        return self.command_line()
+
+    def varve(self, *arguments: object, stdin: str | None = None, code: int = 0) -> str:
+        """Runs the command line, which must exit with `code`, and returns its output."""
+        return self.cli.run(*arguments, stdin=stdin, code=code)
+
+    def kcat(self, *arguments: object, stdin: str | None = None, code: int = 0) -> str:
+        return run(["kcat", "-b", self.bootstrap, *arguments], stdin, code)
+
+    def spawn(self, command: Sequence[object], **options: Any) -> subprocess.Popen[Any]:
+        """Starts a process that has the command line's environment and is killed with the cluster."""
+        options.setdefault("env", self.cli.environment)
+        process = subprocess.Popen([str(word) for word in command], **options)
+        self._cleanup.callback(process.wait)
+        self._cleanup.callback(process.kill)
+        return process
+
+    def amqp(self, node: int = 1, **parameters: Any) -> Any:
+        """A new pika.BlockingConnection."""
+        import pika
+        host, port = self[node].amqp.rsplit(":", 1)
+        defaults = {"socket_timeout": 30, "stack_timeout": 60,
+                    "credentials": pika.PlainCredentials(*(self._login or ("guest", "guest"))),
+                    "ssl_options": pika.SSLOptions(self.authority.context(), host) if self._tls else None}
+        return pika.BlockingConnection(pika.ConnectionParameters(host, int(port), **(defaults | parameters)))
+
+    @functools.cached_property
+    def api(self) -> "Api":
+        from .api import Api
+        return Api(self.running)
+
+    def create_topic(self, name: str, partitions: int = 1, replicas: int = 0,
+                     settings: Mapping[str, object] | None = None) -> None:
+        """Creates a topic unless it exists, and waits until every running broker knows it."""
+        def knows(broker: Broker) -> bool:
+            try:
+                return bool(broker.call("GetTopic", name=name))
+            except Refused:
+                return False
+
+        try:
+            self.api.call("CreateTopic", name=name, partitions=partitions, replication_factor=replicas,
+                          settings=[{"name": key, "value": str(value)} for key, value in (settings or {}).items()])
+        except Refused as error:
+            if error.reason != "TOPIC_EXISTS":
+                raise
+        wait_for(lambda: all(map(knows, self.running())), f"every broker to know the topic {name}")

@@ -1,0 +1,64 @@
+"""Finds and runs programs, above all the command line."""
+import json
+import os
+import pathlib
+import subprocess
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from .waiting import wait_for
+
+SOURCE = pathlib.Path(__file__).resolve().parents[3]
+
+
+def program(variable: str) -> str:
+    """The program that an environment variable, such as VARVED or VARVE, names."""
+    path = os.environ.get(variable, "")
+    if not os.access(path, os.X_OK):
+        raise RuntimeError(f"set {variable} to the path of the built program; it is now {path!r}")
+    return os.path.abspath(path)
+
+
+def clean_environment() -> dict[str, str]:
+    """This process's environment without varve's settings and without proxies."""
+    return {name: value for name, value in os.environ.items()
+            if not name.startswith("VARVE_") and not name.lower().endswith("_proxy")}
+
+
+def _attempt(command: Sequence[object], stdin: str | None, environment: Mapping[str, str] | None,
+             seconds: float) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([str(word) for word in command], input=stdin or "", env=environment, text=True,
+                          errors="replace", capture_output=True, timeout=seconds, check=False)
+
+
+def run(command: Sequence[object], stdin: str | None = None, code: int = 0,
+        environment: Mapping[str, str] | None = None) -> str:
+    """Returns the output of a command, which must exit with `code`."""
+    done = _attempt(command, stdin, environment, 120)
+    assert done.returncode == code, f"{done.args} exited {done.returncode}:\n{done.stdout[-2000:]}{done.stderr[-2000:]}"
+    return done.stdout
+
+
+class CommandLine:
+    """The `varve` program with the variables that name its brokers and its login."""
+
+    def __init__(self, varve: str, variables: Mapping[str, str]) -> None:
+        self.program = varve
+        self.environment = {**clean_environment(), **variables}
+
+    def attempt(self, *arguments: object, stdin: str | None = None,
+                seconds: float = 120) -> subprocess.CompletedProcess[str]:
+        """Returns the exit code and both outputs, whether or not the command succeeds."""
+        return _attempt([self.program, *arguments], stdin, self.environment, seconds)
+
+    def run(self, *arguments: object, stdin: str | None = None, code: int = 0) -> str:
+        return run([self.program, *arguments], stdin, code, self.environment)
+
+    def json(self, *arguments: object, code: int = 0) -> Any:
+        return json.loads(self.run(*arguments, "-o", "json", code=code))
+
+    def await_success(self, *arguments: object, seconds: float = 60) -> None:
+        try:
+            wait_for(lambda: self.attempt(*arguments).returncode == 0, "the command", seconds, pause=0.3)
+        except AssertionError:
+            self.run(*arguments)  # This failure shows the command's output.

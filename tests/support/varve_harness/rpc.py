@@ -1,0 +1,59 @@
+"""Calls the public gRPC methods by name. It compiles the protos of this tree, and needs grpcio, protobuf and protoc."""
+import importlib
+import os
+import subprocess
+import sys
+import tempfile
+from typing import Any
+
+from .certificates import Authority
+from .errors import Refused
+from .programs import SOURCE
+
+os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")  # Child processes only execute other programs.
+import grpc  # noqa: E402
+
+CHANNEL_OPTIONS = [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0),
+                   ("grpc.use_local_subchannel_pool", 1), ("grpc.initial_reconnect_backoff_ms", 100),
+                   ("grpc.max_reconnect_backoff_ms", 300)]
+
+
+def _compile_protos() -> list[Any]:
+    protos = sorted(SOURCE.glob("proto/varve/v1/*.proto"))
+    with tempfile.TemporaryDirectory() as generated:
+        subprocess.run(["protoc", f"-I{SOURCE}/proto", f"--python_out={generated}", *protos], check=True)
+        sys.path.insert(0, generated)
+        modules = [importlib.import_module(f"varve.v1.{proto.stem}_pb2") for proto in protos]
+        sys.path.remove(generated)
+    return modules
+
+
+_MODULES = _compile_protos()
+MESSAGES = {name: getattr(module, name) for module in _MODULES for name in module.DESCRIPTOR.message_types_by_name}
+METHODS = {method.name: method for module in _MODULES
+           for service in module.DESCRIPTOR.services_by_name.values() for method in service.methods}
+
+
+def open_channel(address: str, authority: Authority | None) -> Any:
+    if authority:
+        return grpc.secure_channel(address, grpc.ssl_channel_credentials(authority.cert.read_bytes()), CHANNEL_OPTIONS)
+    return grpc.insecure_channel(address, CHANNEL_OPTIONS)
+
+
+def refusal(status: Any) -> Refused:
+    """The exception for a varve.v1.Status."""
+    info = MESSAGES["ErrorInfo"].FromString(status.details[0].value if status.details else b"")
+    return Refused(info.reason, status.message, dict(info.metadata))
+
+
+def call(channel: Any, name: str, fields: dict[str, Any], headers: dict[str, str], seconds: float) -> Any:
+    method = METHODS[name]
+    request = MESSAGES[method.input_type.name](**fields).SerializeToString()
+    try:
+        reply = channel.unary_unary(f"/{method.containing_service.full_name}/{name}")(
+            request, timeout=seconds, metadata=list(headers.items()))
+    except grpc.RpcError as error:
+        if details := dict(error.trailing_metadata() or ()).get("grpc-status-details-bin"):
+            raise refusal(MESSAGES["Status"].FromString(details)) from None
+        raise Refused("grpc:" + error.code().name, error.details() or "") from None
+    return MESSAGES[method.output_type.name].FromString(reply)

@@ -1,0 +1,16 @@
+"""Waiting for a condition, which tests do instead of sleeping."""
+import time
+from collections.abc import Callable
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+def wait_for(condition: Callable[[], T | None], what: str, seconds: float = 60, pause: float = 0.05) -> T:
+    """Returns the first true result of `condition`, or fails with "timed out waiting for WHAT"."""
+    deadline = time.monotonic() + seconds
+    while not (result := condition()):
+        if time.monotonic() >= deadline:
+            raise AssertionError(f"timed out waiting for {what}")
+        time.sleep(pause)
+    return result
