@@ -261,8 +261,10 @@ void PartitionHost::ForEach(std::function<void(Partition&)> use, Task done) {
   auto left = std::make_shared<std::atomic<size_t>>(shards_.size());
   auto finish = std::make_shared<Task>(std::move(done));
   for (auto& shard : shards_) {
-    shard->executor->Post([&shard = *shard, use, left, finish] {
-      for (auto& [group, partition] : shard.partitions) use(*partition);
+    shard->executor->Post([weak = std::weak_ptr<Shard>(shard), use, left, finish] {
+      const auto alive = weak.lock();  // A caller with a timeout may have let the host go.
+      if (alive == nullptr) return;
+      for (auto& [group, partition] : alive->partitions) use(*partition);
       if (left->fetch_sub(1) == 1) (*finish)();
     });
   }

@@ -12,6 +12,7 @@
 #include "common/base/units.h"
 #include "server/http/metrics_page.h"
 #include "server/process/metrics_source.h"
+#include "server/process/replica_sync_probe.h"
 
 namespace varve::server {
 namespace {
@@ -43,6 +44,19 @@ HttpResponse Ready(AdminView& view) {
   if (const std::string why = broker->partitions().clock_watch().Check(); !why.empty())
     response.body += StrCat("deletion by age is paused: ", why, "\n");
   return response;
+}
+
+HttpResponse ReadyPage(AdminView& view, ReplicaSyncProbe& probe, const HttpQuery& query) {
+  HttpResponse response = Ready(view);
+  const auto replicas = query.find("replicas");
+  if (replicas == query.end()) return response;
+  if (replicas->second != "in-sync")
+    return {.status = 400, .body = "the only value of replicas is in-sync\n"};
+  if (response.status != 200) return response;
+  Broker* broker = view.broker.load(std::memory_order_acquire);
+  const std::string problem =
+      broker != nullptr ? probe.FindProblem(broker->partitions()) : "draining";
+  return problem.empty() ? response : Unavailable(problem);
 }
 
 struct FoldView {
@@ -140,7 +154,8 @@ std::map<std::string, HttpHandler> AdminPages(AdminView& view) {
       {"/metrics", [source = std::make_shared<MetricsSource>(view)](
                        const HttpQuery&) { return Metrics(*source); }},
       {"/healthz", [&view](const HttpQuery&) { return Health(view); }},
-      {"/readyz", [&view](const HttpQuery&) { return Ready(view); }},
+      {"/readyz", [&view, probe = std::make_shared<ReplicaSyncProbe>()](
+                      const HttpQuery& query) { return ReadyPage(view, *probe, query); }},
       {"/admin/fold", [&view](const HttpQuery& query) { return Fold(view, query); }},
       {"/admin/peers", [&view](const HttpQuery&) { return Peers(view); }},
   };
