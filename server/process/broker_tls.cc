@@ -6,6 +6,7 @@
 #include <condition_variable>
 #include <mutex>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "common/base/error.h"
@@ -112,15 +113,31 @@ absl::Status BrokerTls::Open(const Config& config) {
       {{"mode", config.Text("tls.mode")},
        {"expires", FormatUnixTime(store_->Report().certificate_expiry)}});
   WarnOfUncoveredHosts(config, *store_);
-  reloader_ = std::jthread([store = store_.get()](const std::stop_token& stop) {
-    ::pthread_setname_np(::pthread_self(), "tls-reload");
-    std::mutex mutex;
-    std::condition_variable_any stopped;
-    std::unique_lock lock(mutex);
-    while (!stopped.wait_for(lock, stop, kTlsReloadInterval, [&] { return stop.stop_requested(); }))
-      store->Reload();
-  });
+  reloader_ = std::jthread([this](const std::stop_token& stop) { ReloadUntil(stop); });
   return absl::OkStatus();
+}
+
+void BrokerTls::RequestReload(const Config& config) {
+  if (config.Text("tls.cert").empty())
+    return LogTls(false, "nothing to reload: TLS is off, and changed settings need a restart");
+  const std::lock_guard lock(mutex_);
+  reload_requested_ = true;
+  wake_.notify_one();
+}
+
+void BrokerTls::ReloadUntil(const std::stop_token& stop) {
+  ::pthread_setname_np(::pthread_self(), "tls-reload");
+  while (true) {
+    std::unique_lock lock(mutex_);
+    wake_.wait_for(lock, stop, kTlsReloadInterval, [this] { return reload_requested_; });
+    if (stop.stop_requested()) return;
+    const bool requested = std::exchange(reload_requested_, false);
+    lock.unlock();
+    if (requested)
+      store_->ReloadNow();
+    else
+      store_->Reload();
+  }
 }
 
 void BrokerTls::Describe(BrokerSight& sight) const {

@@ -2,7 +2,9 @@
 #ifndef VARVE_SERVER_PROCESS_BROKER_TLS_H_
 #define VARVE_SERVER_PROCESS_BROKER_TLS_H_
 
+#include <condition_variable>
 #include <memory>
+#include <mutex>
 #include <thread>
 
 #include "absl/status/status.h"
@@ -24,8 +26,15 @@ class BrokerTls {
   [[nodiscard]] CertificateStore* get() const { return store_.get(); }
   // Adds the causes of the conditions about certificates.
   void Describe(BrokerSight& sight) const;
+  // Has the files read at once and the outcome logged. Any thread may call it, also during Open.
+  void RequestReload(const Config& config);
 
  private:
+  void ReloadUntil(const std::stop_token& stop);
+
+  std::mutex mutex_;
+  std::condition_variable_any wake_;
+  bool reload_requested_ = false;  // guarded by mutex_
   std::unique_ptr<CertificateStore> store_;
   // A thread of its own, because reading a file may block, and because a broker that waits for its
   // cluster must pick up a corrected file too.

@@ -116,6 +116,7 @@ std::string HelpText() {
       "Settings, each also as a line of the file and as an environment variable (grpc.address is\n"
       "VARVE_GRPC_ADDRESS), with their defaults:\n",
       FormatConfigHelp(),
+      "\nSIGHUP reloads the TLS files."
       "\nSIGTERM or SIGINT drains and ends with 0; a second one ends at once. Exit codes: 4 port "
       "or\n"
       "directory in use, 5 not permitted, 6 disk, 10 damage, 11 directory of another cluster or\n"

@@ -71,11 +71,14 @@ int RunProcess(Config config, const std::string& ready_file) {
   // Debian's Abseil looks for deadlocks at each lock that gRPC takes: some 3 % of a busy broker.
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
   static std::atomic<BrokerProcess*> running{nullptr};
-  WatchSignals([](int signal) {
+  const auto stop = [](int signal) {
     BrokerProcess* process = running.load();
     // Before it serves, nothing was acknowledged and recovery begins anew next time.
     if (process == nullptr || !process->RequestStop()) ::_exit(128 + signal);
     Log(LogLevel::kInfo, "varved", "asked to stop", {{"signal", signal}});
+  };
+  WatchSignals(stop, [] {
+    if (BrokerProcess* process = running.load()) process->RequestReload();
   });
   const std::string directory = config.Text("data_dir");
   const bool has_peers = !config.Text("peer.address").empty();

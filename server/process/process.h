@@ -53,6 +53,8 @@ class BrokerProcess {
   // False, and nothing happens, before Run is ready: then there is nothing to drain. `abruptly`: to
   // clients and other brokers it is as if the process were killed.
   bool RequestStop(bool abruptly = false);
+  // Has the TLS files read again in the background. Thread-safe.
+  void RequestReload() { tls_.RequestReload(config_); }
 
  private:
   absl::Status StartDoorsAndBroker();

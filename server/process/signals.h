@@ -6,10 +6,11 @@
 
 namespace varve::server {
 
-// Call before any thread exists: SIGTERM and SIGINT are blocked everywhere from here on, SIGPIPE is
-// ignored. `on_stop` runs once, on a thread of its own, for the first of them; the second ends the
-// process at once with 128 + its number. The thread lives as long as the process.
-void WatchSignals(std::function<void(int signal)> on_stop);
+// Call before any thread exists. It blocks SIGTERM, SIGINT and SIGHUP everywhere, and ignores
+// SIGPIPE. The callbacks run on a thread that lives as long as the process. The first SIGTERM or
+// SIGINT calls `on_stop`, and the second ends the process at once with 128 + its number. SIGHUP
+// calls `on_reload`, and is ignored once the process is stopping.
+void WatchSignals(std::function<void(int signal)> on_stop, std::function<void()> on_reload);
 
 }  // namespace varve::server
 

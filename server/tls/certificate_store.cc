@@ -83,9 +83,10 @@ class FileCertificateStore final : public CertificateStore {
   void NoteRefusal(std::string_view listener, std::string_view client,
                    std::string_view cause) override;
   void Reload() override;
+  void ReloadNow() override;
 
  private:
-  absl::Status UseChangedFiles();
+  absl::Status UseChangedFiles(bool known_complete);
   // Returns whether the error is another than before.
   bool SetReloadError(std::string_view error) {
     const std::lock_guard lock(mutex_);
@@ -94,7 +95,7 @@ class FileCertificateStore final : public CertificateStore {
 
   const TlsOptions options_;
   const Logger log_;
-  // Only Reload touches these three.
+  // Only Reload and ReloadNow touch these three.
   TlsPem in_use_;
   TlsPem last_seen_;
   int failures_ = 0;  // in a row
@@ -122,14 +123,14 @@ void FileCertificateStore::NoteRefusal(std::string_view listener, std::string_vi
   log_(true, StrCat("the ", listener, " port refused a connection from ", client, ": ", cause));
 }
 
-absl::Status FileCertificateStore::UseChangedFiles() {
+absl::Status FileCertificateStore::UseChangedFiles(bool known_complete) {
   VARVE_ASSIGN_OR_RETURN(const TlsPem files, ReadPemFiles(options_));
   const bool settled = SameFiles(std::exchange(last_seen_, files), files);
   if (SameFiles(files, in_use_)) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(TlsContexts contexts, MakeTlsContexts(options_, files));
   VARVE_RETURN_IF_ERROR(contexts.validity);
   // A file that is still being written may be valid and yet lack its last certificates.
-  if (!settled) return absl::OkStatus();
+  if (!settled && !known_complete) return absl::OkStatus();
   in_use_ = files;
   const int64_t expiry = contexts.certificate_expiry;
   {
@@ -143,12 +144,26 @@ absl::Status FileCertificateStore::UseChangedFiles() {
 }
 
 void FileCertificateStore::Reload() {
-  const absl::Status status = UseChangedFiles();
+  const absl::Status status = UseChangedFiles(/*known_complete=*/false);
   if (status.ok()) {
     failures_ = 0;
     if (SetReloadError("")) log_(false, "the TLS files are valid again");
   } else if (++failures_ >= kReloadsBeforeReport && SetReloadError(MessageOf(status))) {
     log_(true, StrCat(MessageOf(status), "; the previous TLS files stay in use"));
+  }
+}
+
+void FileCertificateStore::ReloadNow() {
+  const absl::Status status = UseChangedFiles(/*known_complete=*/true);
+  if (status.ok()) {
+    failures_ = 0;
+    SetReloadError("");
+    log_(false,
+         "reload complete: the current TLS files are in use; changed settings need a restart");
+  } else {
+    SetReloadError(MessageOf(status));
+    log_(true,
+         StrCat("reload failed: ", MessageOf(status), "; the previous TLS files stay in use"));
   }
 }
 

@@ -70,6 +70,9 @@ class CertificateStore {
   // at a time.
   virtual void Reload() = 0;
   [[nodiscard]] virtual TlsReport Report() const = 0;
+  // Like Reload, for an operator who says that the files are complete. It uses or rejects them at
+  // once, and always logs the outcome.
+  virtual void ReloadNow() = 0;
 };
 
 }  // namespace varve::server
