@@ -15,6 +15,7 @@ from support.control_plane import ControlPlane
 from support.image import Image, isolate_network
 from support.kubelet import Kubelet, variables_of
 from support.network import PublishedPort, with_hosts
+from support.rollout import Rollout
 
 CHART = SOURCE / "deploy/helm/varve"
 ZONE = "topology.kubernetes.io/zone"
@@ -238,7 +239,8 @@ def load_balancers(test):
 def an_update_gives_outside_clients_their_addresses(test):
     before = addresses_of(test)
     upgrade(test, "external.type=LoadBalancer", "external.domain=example.com", "settings.log.format=json")
-    test.kubelet.wait_for("the rolling update", lambda: len(addresses_of(test) - before) == 4, seconds=600)
+    with Rollout(test.api, "varve"):
+        test.kubelet.wait_for("the rolling update", lambda: len(addresses_of(test) - before) == 4, seconds=600)
     wait_for_healthy_cluster(test, brokers=4)
     assert (test.pods["varve-1"].directory / "log").read_text().splitlines()[-1].startswith("{")
     records = ["fifth", "first", "fourth", "second", "third"]

@@ -1,6 +1,6 @@
 # docs/operations/kubernetes.md explains how to install this chart.
 
-# The number of brokers. Pod NAME-1 is broker 1. Decommission a broker before you lower the number.
+# The number of brokers. Pod NAME-1 is broker 1. Decommission a broker before you lower the number by one.
 replicas: 3
 
 image:
@@ -73,9 +73,9 @@ resources:
     cpu: "1"
     memory: 1Gi
 
-# How long a restarted broker must be ready before an update restarts the next one. It should suffice to catch up.
+# How long a restarted broker must be ready before an update restarts the next one.
 minReadySeconds: 30
-# RollingUpdate, or OnDelete to restart each broker yourself.
+# With RollingUpdate, the pod NAME-rollout restarts one broker at a time. With OnDelete, you delete each pod yourself.
 updateStrategy: RollingUpdate
 # It must exceed the setting drain_timeout (30s) by enough time to sync the data.
 terminationGracePeriodSeconds: 90

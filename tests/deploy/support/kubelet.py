@@ -9,6 +9,7 @@ import os
 import re
 import signal
 import ssl
+import time
 import urllib.request
 from pathlib import Path
 
@@ -161,7 +162,9 @@ class Kubelet:
         if (ready := pod.probe("readiness")) != pod.ready:
             pod.ready = ready
             self.api.call("PATCH", path + "/status", {"status": {
-                "phase": "Running", "conditions": [{"type": "Ready", "status": str(ready)}]}})
+                "phase": "Running", "podIP": pod.network.address,
+                "conditions": [{"type": "Ready", "status": str(ready),
+                                "lastTransitionTime": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())}]}})
 
     def publish_names(self):
         """Gives pods the names that the services ask of cluster DNS. Names from outside do not resolve in a pod."""

@@ -12,6 +12,17 @@ app.kubernetes.io/name: varve
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
+{{/* The services and the disruption budget must not select the rollout pod. */}}
+{{- define "varve.rolloutSelector" -}}
+app.kubernetes.io/name: varve-rollout
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{/* Each change of the release gets a new rollout pod, which acts only while the StatefulSet has the same checksum. */}}
+{{- define "varve.releaseChecksum" -}}
+{{ list .Values .Chart.Version .Chart.AppVersion (include "varve.rackFrom" .) (.Files.Get "files/rollout.sh") | toJson | sha256sum }}
+{{- end -}}
+
 {{- define "varve.labels" -}}
 {{ include "varve.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}

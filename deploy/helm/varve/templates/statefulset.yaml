@@ -8,17 +8,20 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "varve.labels" . | nindent 4 }}
+  annotations:
+    checksum/release: {{ include "varve.releaseChecksum" . | quote }}
 spec:
   serviceName: {{ $name }}-brokers
   replicas: {{ .Values.replicas }}
   # Node ids begin at 1.
   ordinals:
     start: 1
-  # No broker is ready before a majority runs.
+  # No broker is ready before a majority runs, and a lost pod must be created again while another one is down.
   podManagementPolicy: Parallel
   minReadySeconds: {{ .Values.minReadySeconds }}
+  # Kubernetes' own rolling update of parallel pods stops a broker while another one is down. See rollout.yaml.
   updateStrategy:
-    type: {{ .Values.updateStrategy }}
+    type: OnDelete
   selector:
     matchLabels: {{- include "varve.selector" . | nindent 6 }}
   template:
@@ -36,22 +39,7 @@ spec:
       # A service named varve would add variables that look like settings.
       enableServiceLinks: false
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
-      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ quote . }}
-        {{- end }}
-      {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ quote . }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "varve.pod" . | nindent 6 }}
       topologySpreadConstraints:
         - topologyKey: {{ .Values.zones.label | quote }}
           maxSkew: 1
@@ -70,6 +58,7 @@ spec:
       initContainers:
         - name: rack
           {{- include "varve.container" . | nindent 10 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
           command:
             - sh
             - /chart/add-rack.sh
@@ -91,6 +80,7 @@ spec:
       containers:
         - name: varved
           {{- include "varve.container" . | nindent 10 }}
+          resources: {{- toYaml .Values.resources | nindent 12 }}
           command: [varved]
           env: {{- include "varve.environment" . | nindent 12 }}
           ports:

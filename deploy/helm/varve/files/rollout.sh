@@ -1,0 +1,124 @@
+#!/bin/bash
+# Replaces the outdated pods of a StatefulSet of brokers; see docs/operations/kubernetes.md#updates.
+# It replaces a pod only while all the others are available. It keeps no state, so it may be restarted at any time.
+# templates/rollout.yaml sets the variables.
+set -u -o pipefail
+: "${API_SERVER:?}" "${ACCOUNT:?}" "${NAMESPACE:?}" "${STATEFUL_SET:?}" "${CHECKSUM:?}" "${DONE_FILE:?}" "${INTERVAL:?}"
+pods=api/v1/namespaces/$NAMESPACE/pods
+
+# Sends a request to the API server and sets `object` to its answer. Usage: api PATH [CURL_OPTION...]
+api() {
+  object=$(printf 'Authorization: Bearer %s\n' "$(<"$ACCOUNT/token")" |
+    curl --silent --show-error --fail-with-body --noproxy '*' --max-time 10 --cacert "$ACCOUNT/ca.crt" --header @- \
+      --header 'Accept: application/yaml' --header 'Content-Type: application/json' "${@:2}" "$API_SERVER/$1") && return
+  echo "waiting: the request for $1 failed: $(sed -n 's/^message: //p' <<<"$object")"
+  return 1
+}
+
+# Prints a scalar of `object`, such as status.podIP. The API server indents each level of its YAML by two spaces.
+field() {
+  awk -v wanted=".$1" '
+    match($0, /^[ -]*/) {
+      level = RLENGTH / 2
+      split(substr($0, RLENGTH + 1), words, /:( |$)/)
+      path[level] = path[level - 1] "." words[1]
+      if (path[level] == wanted) { gsub(/"/, "", words[2]); print words[2]; exit }
+    }' <<<"$object"
+}
+
+# Prints the Unix time since which the pod in `object` has been ready, and fails if it is not ready.
+ready_since() {
+  local since
+  since=$(awk '
+    /^ ? ?[a-z]/ { inside = $0 == "  conditions:" }
+    inside { gsub(/"/, ""); value[$(NF - 1)] = $NF }
+    inside && $0 == "    type: Ready" && value["status:"] == "True" { print value["lastTransitionTime:"] }' <<<"$object")
+  [ -n "$since" ] && date --date="$since" +%s
+}
+
+read_stateful_set() {
+  api "apis/apps/v1/namespaces/$NAMESPACE/statefulsets/$STATEFUL_SET" || return
+  if [ "$(field metadata.annotations.checksum/release)" != "$CHECKSUM" ] ||
+    [ "$(field metadata.generation)" != "$(field status.observedGeneration)" ]; then
+    echo "waiting: the StatefulSet does not show this release yet"
+    return 1
+  fi
+  replicas=$(field spec.replicas) revision=$(field status.updateRevision) min_ready=$(field spec.minReadySeconds)
+}
+
+# Fills the arrays `outdated`, `unready`, `unavailable` and `urls`, whose indexes are node ids.
+read_pods() {
+  local id since host scheme
+  outdated=() unready=() unavailable=() urls=()
+  for ((id = 1; id <= replicas; ++id)); do
+    api "$pods/$STATEFUL_SET-$id" || return
+    if [ -n "$(field metadata.deletionTimestamp)" ]; then
+      echo "waiting: $STATEFUL_SET-$id is terminating"
+      return 1
+    fi
+    [ "$(field metadata.labels.controller-revision-hash)" = "$revision" ] || outdated[id]=$(field metadata.uid)
+    if ! since=$(ready_since); then
+      unready[id]=yes unavailable[id]="is not ready"
+    elif ((EPOCHSECONDS < since + min_ready)); then
+      unavailable[id]="has not been ready for minReadySeconds"
+    fi
+    host=$(field status.podIP) scheme=$(field spec.containers.readinessProbe.httpGet.scheme)
+    [[ $host != *:* ]] || host="[$host]"
+    urls[id]=${scheme,,}://$host:9644
+  done
+}
+
+replicas_are_in_sync() {
+  local id answer
+  for id in "${!urls[@]}"; do
+    # Like the kubelet's probes, this request carries no secret, and the certificate does not name the pod's address.
+    answer=$(curl --silent --show-error --fail-with-body --insecure --globoff --noproxy '*' --max-time 5 \
+      "${urls[id]}/readyz?replicas=in-sync" 2>&1) && continue
+    echo "waiting: $STATEFUL_SET-$id does not report its replicas in sync: $answer"
+    return 1
+  done
+}
+
+replace() {
+  local name=$STATEFUL_SET-$1 options="{\"preconditions\": {\"uid\": \"${outdated[$1]}\"}}"
+  if [ -n "${unready[$1]:-}" ]; then
+    # The disruption budget of a single broker would never allow this eviction.
+    api "$pods/$name" --request DELETE --data "$options"
+  else
+    # An eviction shares the disruption budget with node drains.
+    replicas_are_in_sync && api "$pods/$name/eviction" --data "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\",
+      \"metadata\": {\"name\": \"$name\"}, \"deleteOptions\": $options}"
+  fi && echo "replacing $name"
+}
+
+# Replaces at most one pod, and prints what it did. It succeeds if the rollout is complete.
+step() {
+  local id next=
+  read_stateful_set || return
+  if [ "$(field status.updatedReplicas)" = "$replicas" ] && [ "$(field status.readyReplicas)" = "$replicas" ]; then
+    echo "all brokers are ready at revision $revision"
+    return
+  fi
+  read_pods || return
+  # A pod that is down goes first, because the update may be what repairs it.
+  for id in "${!outdated[@]}"; do
+    next=$id
+    [ -z "${unready[id]:-}" ] || break
+  done
+  for id in "${!unavailable[@]}"; do
+    [ "$id" != "$next" ] || continue
+    echo "waiting: $STATEFUL_SET-$id ${unavailable[id]}"
+    return 1
+  done
+  [ -z "$next" ] || replace "$next"
+  return 1
+}
+
+trap 'exit 0' TERM
+previous=
+while true; do
+  if report=$(step 2>&1); then touch "$DONE_FILE"; else rm -f "$DONE_FILE"; fi
+  [ "$report" = "$previous" ] || [ -z "$report" ] || echo "${report//$'\n'/ }"
+  previous=$report
+  sleep "$INTERVAL"
+done

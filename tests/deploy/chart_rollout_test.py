@@ -1,0 +1,156 @@
+"""Updates of the Helm chart on a real Kubernetes control plane: no pod is replaced while another one is unavailable.
+
+The test reports the pods' status in place of a kubelet, and a mock answers for the brokers. The cases build on each
+other. KUBERNETES_VERSION selects the control plane.
+"""
+
+import http.server
+import os
+import threading
+import time
+
+from support.cases import SOURCE, Skip, attempt, conda_environment, require_namespaces, run, run_cases, wait_until
+from support.control_plane import ControlPlane
+from support.image import isolate_network
+from support.rollout import Rollout
+
+CHART = "deploy/helm/varve"
+RELEASE_0_1_0 = "2c1085e7"
+PODS = "/api/v1/namespaces/default/pods"
+BUDGET = "/apis/policy/v1/namespaces/default/poddisruptionbudgets/varve"
+MIN_READY = 3600
+
+
+class MockBroker(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        lags = self.path == "/readyz?replicas=in-sync" and self.connection.getsockname()[0] == self.server.lagging
+        self.send_response(503 if lags else 200)
+        self.end_headers()
+
+    def log_message(self, *_):
+        pass
+
+
+class Release:
+    def __init__(self, api, brokers):
+        self.api, self.brokers, self.known = api, brokers, {}
+
+    def helm(self, *values, chart=SOURCE / CHART):
+        return self.api.run_tool("helm", "upgrade", "--install", "--reuse-values", "varve", chart,
+                                 *(f"--set={value}" for value in values))
+
+    def upgrade(self, *values):
+        done = self.helm(*values)
+        assert done.returncode == 0, done.stderr
+        return Rollout(self.api, "default")
+
+    def pods(self):
+        return {int(pod["metadata"]["name"][-1]): pod["metadata"]["uid"] for pod in self.api.call("GET", PODS)["items"]}
+
+    def report(self, node, ready=True, age=2 * MIN_READY):
+        since = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() - age))
+        self.api.call("PATCH", f"{PODS}/varve-{node}/status", {"status": {
+            "phase": "Running", "podIP": f"127.0.0.{node}", "conditions": [
+                {"type": "Initialized", "status": "True", "lastTransitionTime": "2020-01-01T00:00:00Z"},
+                {"type": "Ready", "status": str(ready), "lastTransitionTime": since}]}})
+
+    def expect_new_pod(self, node):
+        wait_until(f"a new pod {node}", lambda: self.pods().get(node, self.known[node]) != self.known[node], 60)
+        self.known[node] = self.pods()[node]
+        assert self.pods() == self.known
+
+    def expect_wait(self, rollout, reason):
+        wait_until(reason, lambda: rollout.says(reason), 60)
+        assert self.pods() == self.known
+        assert not rollout.done.exists()
+
+    def finish(self, rollout, *order):
+        for node in order:
+            self.expect_new_pod(node)
+            self.expect_wait(rollout, f"varve-{node} is not ready")
+            self.report(node)
+        wait_until("the end of the rollout", rollout.done.exists)
+        assert self.pods() == self.known
+
+
+def release_0_1_0(work):
+    require_namespaces()
+    if attempt("git", "-C", SOURCE, "archive", "--output", work / "old.tar", RELEASE_0_1_0, CHART).returncode:
+        raise Skip("needs release 0.1.0 in the git history")
+    run("tar", "-xf", "old.tar", cwd=work)
+    version = os.environ.get("KUBERNETES_VERSION", "1.33")
+    tools = conda_environment(f"kubernetes-{version}", f"kubernetes-server={version}", "kubernetes-helm", "etcd")
+    isolate_network()
+    with ControlPlane(work, tools) as api, http.server.HTTPServer(("", 9644), MockBroker) as brokers:
+        brokers.lagging = None
+        threading.Thread(target=brokers.serve_forever, daemon=True).start()
+        release = Release(api, brokers)
+        done = release.helm("auth.allowAnonymous=true", f"minReadySeconds={MIN_READY}", chart=work / CHART)
+        assert done.returncode == 0, done.stderr
+        wait_until("the pods", lambda: len(release.pods()) == 3)
+        release.known = release.pods()
+        for node in release.known:
+            release.report(node)
+        yield release
+        brokers.shutdown()
+
+
+def an_upgrade_from_0_1_0_while_a_pod_is_down_stops_no_other(release):
+    release.report(1, ready=False)
+    with release.upgrade("image.tag=second") as rollout:
+        release.finish(rollout, 1, 3, 2)
+
+
+def each_step_waits_for_min_ready_seconds_replicas_and_the_budget(release):
+    with release.upgrade("settings.log.level=warn") as rollout:
+        release.expect_new_pod(3)
+        release.report(3, age=0)
+        release.expect_wait(rollout, "varve-3 has not been ready for minReadySeconds")
+        release.brokers.lagging = "127.0.0.1"
+        release.report(3)
+        release.expect_wait(rollout, "varve-1 does not report its replicas in sync")
+        release.api.call("PATCH", BUDGET, {"spec": {"maxUnavailable": 0}})
+        release.brokers.lagging = None
+        release.expect_wait(rollout, "disruption budget")
+        release.api.call("PATCH", BUDGET + "?fieldManager=helm", {"spec": {"maxUnavailable": 1}})
+        release.finish(rollout, 2, 1)
+
+
+def a_broken_update_stops_at_one_pod_and_can_be_undone(release):
+    with release.upgrade("image.tag=broken") as first:
+        release.expect_new_pod(3)
+        release.report(1, ready=False)
+        release.expect_wait(first, "varve-3 is not ready")
+        with release.upgrade("image.tag=second") as second:
+            release.expect_wait(first, "does not show this release")
+            release.expect_wait(second, "varve-1 is not ready")
+            release.report(1)
+            release.finish(second, 3)
+
+
+def a_lost_pod_returns_while_another_is_down(release):
+    release.report(1, ready=False)
+    release.api.call("DELETE", PODS + "/varve-2")
+    release.expect_new_pod(2)
+
+
+def the_rollout_pod_is_restricted_and_is_no_broker(release):
+    api = release.api
+    pod = api.call("GET", "/apis/apps/v1/namespaces/default/deployments/varve-rollout")["spec"]["template"]
+    assert not api.call("GET", BUDGET)["spec"]["selector"]["matchLabels"].items() <= pod["metadata"]["labels"].items()
+    api.call("PATCH", "/api/v1/namespaces/default",
+             {"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
+    api.call("POST", PODS + "?dryRun=All", {"metadata": {"name": "rollout"}, "spec": pod["spec"]})
+
+
+def one_upgrade_removes_at_most_one_broker(release):
+    done = release.helm("replicas=1")
+    assert done.returncode != 0 and "from 3 to 1" in done.stderr, done.stderr
+    assert release.pods() == release.known
+    assert release.helm("replicas=2").returncode == 0
+
+
+run_cases(release_0_1_0, an_upgrade_from_0_1_0_while_a_pod_is_down_stops_no_other,
+          each_step_waits_for_min_ready_seconds_replicas_and_the_budget,
+          a_broken_update_stops_at_one_pod_and_can_be_undone, a_lost_pod_returns_while_another_is_down,
+          the_rollout_pod_is_restricted_and_is_no_broker, one_upgrade_removes_at_most_one_broker)
