@@ -29,9 +29,17 @@ fail() {
 }
 
 # Checks the command line, because the process id may have been reused. A zombie has no command line.
+# The broker may have been started with another spelling of the directory, or from another working directory.
 runs() {
-  [ -f "$directory/$1.pid" ] &&
-    grep -qsaF -e "--data_dir=$directory/data$1" "/proc/$(cat "$directory/$1.pid")/cmdline"
+  [ -f "$directory/$1.pid" ] || return 1
+  process=/proc/$(cat "$directory/$1.pid")
+  data=$(sed -zn 's/^--data_dir=//p' "$process/cmdline" 2>/dev/null | tr -d '\0')
+  case $data in
+    '') return 1 ;;
+    /*) ;;
+    *) data=$process/cwd/$data ;;
+  esac
+  [ "$(realpath -m "$data")" = "$(realpath -m "$directory/data$1")" ]
 }
 
 start_node() {
@@ -99,6 +107,10 @@ case "$command" in
   stop) stop ;;
   status) status ;;
   wipe)
+    for node in 1 2 3; do
+      [ ! -e "$directory/data$node" ] || [ -e "$directory/$node.log" ] ||
+        fail "$directory has data$node but no $node.log, so it may not be a local cluster; nothing was removed"
+    done
     stop
     for node in 1 2 3; do rm -rf "$directory/data$node" "$directory/$node.log"; done
     rmdir "$directory" 2>/dev/null || true

@@ -40,4 +40,24 @@ def a_broker_that_exits_is_reported(work):
     assert "broker 1 exited" in done.stderr, done.stderr
 
 
-run_cases(work_directory, a_broker_that_is_slow_to_be_executed_is_waited_for, a_broker_that_exits_is_reported)
+def brokers_are_found_under_any_spelling_of_their_directory(work):
+    mock = work / "varved"
+    mock.write_text(MOCK)
+    mock.chmod(0o755)
+    subprocess.run([SCRIPT, "start", "spelt"], cwd=work, env=os.environ | {"VARVED": str(mock)},
+                   stdout=subprocess.DEVNULL, check=True)
+    try:
+        assert run(SCRIPT, "status", f"{work}/spelt/").count(" runs, ") == 3
+    finally:
+        run(SCRIPT, "wipe", "spelt", cwd=work)
+
+
+def wipe_spares_a_directory_that_is_no_cluster(work):
+    (work / "disks/data1").mkdir(parents=True)
+    done = attempt(SCRIPT, "wipe", work / "disks")
+    assert (work / "disks/data1").exists()
+    assert done.returncode == 1 and "nothing was removed" in done.stderr, done.stderr
+
+
+run_cases(work_directory, a_broker_that_is_slow_to_be_executed_is_waited_for, a_broker_that_exits_is_reported,
+          brokers_are_found_under_any_spelling_of_their_directory, wipe_spares_a_directory_that_is_no_cluster)

@@ -255,6 +255,9 @@ def check_hosts():
         assert user[6].strip().endswith("nologin"), user
         with open(os.path.join(root, "tmp/varved.log")) as log:
             assert "ready" in log.read()
+    assert "reload complete" in pathlib.Path(DIRECTORY, "1/tmp/varved.log").read_text()
+    left = [path for pattern in ("*.key", "*.password") for path in pathlib.Path(DIRECTORY).glob("?/tmp/" + pattern)]
+    assert not left, "secrets were left in /tmp: %s" % left
 
 
 def main():
