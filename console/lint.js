@@ -1,4 +1,4 @@
-// Runs ESLint on the TypeScript files among the arguments, and prints `path:line: text` for each finding.
+// Runs ESLint on the TypeScript and JavaScript files it is given, and prints `path:line: text` for each finding.
 //
 // Debian 12's ESLint cannot parse TypeScript. It therefore reads the JavaScript that remains of
 // each file without its types, and a source map leads back to the original lines.
@@ -37,6 +37,14 @@ const CONFIG = {
   },
 };
 
+// tsc does not check JavaScript files.
+const JAVASCRIPT_CONFIG = {
+  ...CONFIG,
+  env: { ...CONFIG.env, node: true },
+  globals: { BigInt: 'readonly', globalThis: 'readonly' },
+  rules: { ...CONFIG.rules, 'no-undef': 'error', 'no-unused-vars': 'error' },
+};
+
 function lint(linter, path) {
   const { outputText, sourceMapText } = ts.transpileModule(fs.readFileSync(path, 'utf8'), {
     fileName: path,
@@ -44,8 +52,9 @@ function lint(linter, path) {
     compilerOptions: { target: 'ES2019', module: 'ES2020', jsx: 'preserve', sourceMap: true },
   });
   const map = new SourceMap(JSON.parse(sourceMapText));
+  const config = /\.[cm]?js$/.test(path) ? JAVASCRIPT_CONFIG : CONFIG;
   // tsc replaces ?. and ?? with temporary variables named _a, _b and so on.
-  const own = linter.verify(outputText, CONFIG).filter(({ message }) => !/'_[a-z0-9]'/.test(message));
+  const own = linter.verify(outputText, config).filter(({ message }) => !/'_[a-z0-9]'/.test(message));
   return own.map(({ line, column, ruleId, message }) =>
     `${path}:${(map.findEntry(line - 1, column - 1).originalLine || 0) + 1}: ${ruleId}: ${message}`);
 }

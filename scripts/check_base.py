@@ -11,6 +11,10 @@ from pathlib import Path
 CPP = (".h", ".cc", ".inc")
 
 
+class Unavailable(Exception):
+    """A check lacks the git history, or a tool that apt does not provide. It is reported as skipped."""
+
+
 @dataclass(frozen=True)
 class Problem:
     """One finding: where, which rule, what is wrong and what to do instead."""
@@ -52,7 +56,7 @@ class Tree:
 
     def git(self, *arguments):
         """Output of a git command, or None when it fails."""
-        done = subprocess.run(["git", *arguments], cwd=self.root, capture_output=True, text=True)
+        done = subprocess.run(["git", *arguments], cwd=self.root, capture_output=True, text=True, errors="replace")
         return done.stdout if done.returncode == 0 else None
 
     def base_commit(self):

@@ -67,7 +67,7 @@ def check_format(tree):
 def ensure_commands(tree, build):
     """Configures a build and generates its headers; returns its commands."""
     database = build / "compile_commands.json"
-    done = subprocess.run(["cmake", "--preset", "ci", "-B", build, "-DVARVE_BENCH=ON"], cwd=tree.root,
+    done = subprocess.run(["cmake", "--fresh", "--preset", "ci", "-B", build, "-DVARVE_BENCH=ON"], cwd=tree.root,
                           stdout=subprocess.DEVNULL)
     if done.returncode or not database.exists():
         raise MissingTool("cmake --preset ci failed; its message is above")
@@ -137,8 +137,7 @@ def _cache_key(tree, seen, flags):
 
 
 def check_headers(tree, commands, cache, changed):
-    """Headers with something of `changed` in them compile alone. One that did is remembered by the
-    content it depends on."""
+    """The headers among `changed` compile alone. One that did is remembered by the content it depends on."""
     cache.mkdir(parents=True, exist_ok=True)
     by_directory = _flags_by_directory(tree, commands)
     compiler = os.environ.get("CXX", "g++")
@@ -147,7 +146,7 @@ def check_headers(tree, commands, cache, changed):
         flags = by_directory.get(path.split("/")[0], ["-std=c++20", "-I", str(tree.root)])
         seen = closure(tree, [path])
         mark = cache / _cache_key(tree, seen, flags)
-        if not seen & changed or mark.exists():
+        if mark.exists():
             return None
         done = subprocess.run([compiler, "-fsyntax-only", "-w", "-x", "c++", *flags, path],
                               cwd=tree.root, capture_output=True, text=True)
@@ -160,13 +159,5 @@ def check_headers(tree, commands, cache, changed):
         return Problem(path, int(found.group("line")) if found else 1, "self-contained",
                        f"does not compile alone{where}: {text}; include what it uses")
 
-    headers = [name for name in tree.files if name.endswith(".h")]
+    headers = [name for name in tree.files if name.endswith(".h") and name in changed]
     return [problem for problem in in_parallel(one, headers) if problem]
-
-
-def changed_files(tree):
-    """Files that differ from where this change began, committed or not."""
-    base = tree.base_commit()
-    names = set((tree.git("diff", "--name-only", base, "--") or "").split("\n")) if base else set(tree.files)
-    names |= set((tree.git("ls-files", "--others", "--exclude-standard") or "").split("\n"))
-    return names

@@ -1,12 +1,14 @@
-"""The type checker and the linter of the console's TypeScript, both from Debian's packages."""
+"""The console's type checker, and the linter of all TypeScript and JavaScript, both from Debian's packages."""
 
 import os
 import re
 import subprocess
+from pathlib import Path
 
 from check_base import Problem, Tree
 from check_compiled import tool
 
+LINTER = Path(__file__).resolve().parents[1] / "console/lint.js"
 MODULES = "/usr/share/nodejs"
 # tsc writes `path(line,column): text`, and console/lint.js `path:line: text`.
 FINDING = re.compile(r"^(?P<path>[^:(\n]+)[:(](?P<line>\d+)(?:,\d+\))?: (?P<text>.*)$", re.MULTILINE)
@@ -29,5 +31,5 @@ def check_types(tree: Tree) -> list[Problem]:
 
 
 def check_lint(tree: Tree) -> list[Problem]:
-    sources = [name for name in tree.files if name.startswith("console/src/") and name.endswith((".ts", ".tsx"))]
-    return _run(tree, "eslint", [tool("node"), "console/lint.js", *sources])
+    sources = [name for name in tree.files if name.endswith((".ts", ".tsx", ".js", ".jsx", ".mjs", ".cjs"))]
+    return _run(tree, "eslint", [tool("node"), str(LINTER), *sources])

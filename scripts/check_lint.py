@@ -1,11 +1,4 @@
-"""The linters and the type checker: clang-tidy, ruff, mypy and shellcheck.
-
-They read what was added after the commit BASELINE. clang-tidy also reads C++ files that changed
-since then. Older Python and shell files are exempt.
-
-clang-tidy needs about 25 CPU minutes for all those files, so by default it leaves out the ones that
-are unchanged since the commit LINTED.
-"""
+"""The linters of C++, Python, shell, Go and Java. check_history.py chooses the files that they read."""
 
 import hashlib
 import json
@@ -17,22 +10,15 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from check_base import Problem, Tree
+from check_base import Problem, Tree, Unavailable
 from check_compiled import PLACE, closure, in_parallel, plain_flags, relative, tool
 from check_sizes import language
 
-BASELINE = "44a78f8"
-# A commit at which `scripts/check --full lint` finds nothing. Move it forward when the check gets slow.
-LINTED = "d90f0939"
 # Older versions also search the system's headers, which takes four times as long.
 CLANG_TIDY = "clang-tidy-22"
 RUFF = "ruff==0.14.0"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "varve"
-FINDING = re.compile(r"^(?P<path>[^:\n]+):(?P<line>\d+):(?:\d+:)? (?P<text>.*)$", re.MULTILINE)
-
-
-class Unavailable(Exception):
-    """A tool from a registry other than apt is out of reach, so its check is skipped."""
+FINDING = re.compile(r"^(?:\[ERROR\] )?(?P<path>[^:\n]+):(?P<line>\d+):(?:\d+:)? (?P<text>.*)$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -41,26 +27,6 @@ class Unit:
 
     sources: tuple[str, ...]
     flags: tuple[str, ...]
-
-
-def files_since(tree: Tree, commit: str, *, changed_too: bool) -> set[str]:
-    """Returns the new files, and on request the changed ones. Moving a file changes nothing."""
-    listing = tree.git("diff", "--name-status", "--find-renames", commit, "--")
-    if listing is None:  # a checkout without history
-        return set(tree.files) if changed_too else set()
-    names = set((tree.git("ls-files", "--others", "--exclude-standard") or "").splitlines())
-    for line in listing.splitlines():
-        status, *paths = line.split("\t")
-        if status == "A" or (changed_too and status != "R100"):
-            names.add(paths[-1])
-    return names & set(tree.files)
-
-
-def cpp_files_to_lint(tree: Tree, *, full: bool) -> set[str]:
-    """Returns the files for clang-tidy. A change of its rules makes it read all of them again."""
-    since_baseline = files_since(tree, BASELINE, changed_too=True)
-    recent = files_since(tree, LINTED, changed_too=True)
-    return since_baseline if full or ".clang-tidy" in recent else since_baseline & recent
 
 
 def _units(tree: Tree, commands: list[dict[str, str]]) -> list[Unit]:
@@ -132,7 +98,7 @@ def _run(tree: Tree, rule: str, command: list[str], files: list[str]) -> list[Pr
     done = subprocess.run([*command, *files], cwd=tree.root, capture_output=True, text=True, check=False)
     if done.returncode == 0:
         return []
-    found = [Problem(match["path"], int(match["line"]), rule, match["text"])
+    found = [Problem(relative(tree, tree.root / match["path"]), int(match["line"]), rule, match["text"])
              for match in FINDING.finditer(done.stdout)]
     return found or [Problem(files[0], 1, rule, (done.stdout + done.stderr).strip()[-300:])]
 
@@ -171,3 +137,33 @@ def check_types(tree: Tree, chosen: set[str]) -> list[Problem]:
 def check_shell(tree: Tree, chosen: set[str]) -> list[Problem]:
     command = [tool("shellcheck"), "--external-sources", "--format=gcc"]
     return _run(tree, "shellcheck", command, _written_in(tree, chosen, "shell"))
+
+
+def check_java(tree: Tree, chosen: set[str]) -> list[Problem]:
+    command = [tool("checkstyle"), "-c", str(Path(__file__).with_name("checkstyle.xml"))]
+    return _run(tree, "checkstyle", command, sorted(name for name in chosen if name.endswith(".java")))
+
+
+def _go(directory: Path, *command: str) -> subprocess.CompletedProcess[str]:
+    if not shutil.which(command[0]):
+        raise Unavailable("needs a Go toolchain")
+    return subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
+
+
+def check_go_format(tree: Tree, chosen: set[str]) -> list[Problem]:
+    results = {name: _go(tree.root, "gofmt", "-l", name) for name in sorted(chosen) if name.endswith(".go")}
+    return [Problem(name, 1, "gofmt", done.stderr.strip() or f"not formatted; run: gofmt -w {name}")
+            for name, done in results.items() if done.stdout or done.returncode]
+
+
+def check_go(tree: Tree, chosen: set[str]) -> list[Problem]:
+    """Runs go vet on the package of each chosen file. That compiles the package's dependencies."""
+    problems = []
+    for package, name in {Path(name).parent: name for name in sorted(chosen) if name.endswith(".go")}.items():
+        fetched = _go(tree.root / package, "go", "mod", "download")
+        if fetched.returncode:
+            raise Unavailable(f"needs the Go modules of {package}: {' '.join(fetched.stderr.split())[-200:]}")
+        done = _go(tree.root / package, "go", "vet", ".")
+        if done.returncode:
+            problems.append(Problem(name, 1, "go-vet", done.stderr.strip()))
+    return problems

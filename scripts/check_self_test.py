@@ -9,12 +9,14 @@ import tempfile
 from pathlib import Path
 
 import check_compiled
+import check_console
+import check_history
 import check_layers
 import check_lint
 import check_sizes
 import check_text
 import check_traps
-from check_base import Problem, Tree
+from check_base import Problem, Tree, Unavailable
 
 HERE = Path(__file__).resolve().parent
 
@@ -33,6 +35,7 @@ CLEAN = {
     "storage/log.h": GUARDED.format('#include "common/base/types.h"\n'),
     "client/examples/send.cc": "int a;\n" * 60,
     "tests/storage/log_test.cc": '#include <thread>\n\n#include "storage/log.h"\n',
+    "tests/go/go.mod": "module a\n\ngo 1.19\n",
     "docs/a.md": "[b](b.md), see the last stable offset\n",
     "docs/b.md": "the log end offset\n",
     "docs/internals/architecture.md": "cited by the table of layers\n",
@@ -111,6 +114,11 @@ PLANTED = [
     ("ruff", "scripts/a.py", "import os\n", "unused"),
     ("mypy", "scripts/a.py", "def f(a):\n    return a\n", "annotation"),
     ("shellcheck", "scripts/a.sh", "#!/bin/sh\nrm $1\n", "SC2086"),
+    ("gofmt", "tests/go/a.go", "package   a\n"),
+    ("go-vet", "tests/go/a.go", "package a\n\nfunc F(a int) { a = a }\n", "self-assignment"),
+    ("checkstyle", "tests/A.java", "import java.util.List;\n\nclass A {}\n", "Unused"),
+    ("eslint", "tests/a.js", "missing();\n", "no-undef"),
+    ("eslint", "tests/a.ts", "export const same = (a: number) => a == 1;\n", "eqeqeq"),
 ]
 
 
@@ -161,7 +169,9 @@ def _all_problems(root, rule, work):
         problems += check_lint.check_cpp(tree, _commands(root), {"storage/log.cc"}, work / "tidy",
                                          work / "tidy-cache")
     for name, check in (("ruff", check_lint.check_python), ("mypy", check_lint.check_types),
-                        ("shellcheck", check_lint.check_shell)):
+                        ("shellcheck", check_lint.check_shell), ("gofmt", check_lint.check_go_format),
+                        ("go-vet", check_lint.check_go), ("checkstyle", check_lint.check_java),
+                        ("eslint", lambda tree, _: check_console.check_lint(tree))):
         if rule == name:
             problems += check(tree, set(tree.files))
     return problems
@@ -174,7 +184,7 @@ def _plant(root, work, rule, name, text, says=""):
     _write(root, name, (before + "\n" if before else "") + text)
     try:
         found = _all_problems(root, rule, work)
-    except check_lint.Unavailable:
+    except Unavailable:
         return None  # the rule's own check reports the skip
     finally:
         if before is None:
@@ -187,6 +197,24 @@ def _plant(root, work, rule, name, text, says=""):
                    f" (but: {', '.join(map(str, found)) or 'nothing'})")
 
 
+def _history_problems(root):
+    """A move is no edit, even with new includes and guards, and a missing commit is never an empty selection."""
+    subprocess.run(["git", "-C", root, "mv", "raft/core/defect.h", "raft/moved.h"], check=True)
+    _write(root, "raft/moved.h", CLEAN["raft/core/defect.h"].replace("<cstdint>", "<stdint.h>"))
+    _write(root, "storage/log.h", CLEAN["storage/log.h"].replace("_X_", "_Y_"))
+    _write(root, "common/base/types.cc", "int edited;\n")
+    _write(root, "storage/new.cc", "int added;\n")
+    tree = Tree(root)
+    chosen = check_history.added_since(tree, "HEAD"), check_history.edited_since(tree, "HEAD")
+    if chosen != ({"storage/new.cc"}, {"storage/new.cc", "common/base/types.cc"}):
+        return [Problem("history", 0, "self-test", f"chose the wrong added and edited files: {chosen}")]
+    try:
+        check_history.added_since(tree, check_history.BASELINE)
+    except Unavailable:
+        return []
+    return [Problem("history", 0, "self-test", "did not report a missing commit")]
+
+
 def run():
     failures = []
     with tempfile.TemporaryDirectory(prefix="varve check ") as directory:
@@ -197,5 +225,6 @@ def run():
         for planted in PLANTED:
             failure = _plant(root, work, *planted)
             failures += [failure] if failure else []
+        failures += _history_problems(root)
     print(f"self-test: {len(PLANTED)} violations planted, {len(failures)} problems")
     return failures
