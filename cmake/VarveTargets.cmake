@@ -110,3 +110,10 @@ function(varve_library name)
   endif()
   varve_group_sources(${name} "${sources}" "${A_ALONE}")
 endfunction()
+
+# varve_cold_target(NAME)
+# Compiles a program or a shared library like a COLD module, with the same precompiled header.
+function(varve_cold_target name)
+  target_compile_options(${name} PRIVATE -fPIC ${VARVE_LIBRARY_OPTIONS} ${VARVE_COLD_OPTIONS})
+  target_precompile_headers(${name} REUSE_FROM varve_cold_pch)
+endfunction()

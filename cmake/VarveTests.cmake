@@ -1,18 +1,17 @@
 # varve_test, varve_script_test, varve_bench and varve_fuzzer: one call per target, the same rules for all.
 
 # Optimising the code of tests takes longer than it saves, except for simulators and tests marked OPTIMISED.
-# ThreadSanitizer makes unoptimised tests too slow.
-if(NOT VARVE_SANITIZE STREQUAL "thread")
-  set(VARVE_TEST_OPTIONS ${VARVE_COLD_OPTIONS})
-endif()
 varve_pch(varve_test_pch executable HEADERS ${VARVE_PCH} ${VARVE_GRPC_PCH} <gtest/gtest.h> <gmock/gmock.h>
-  OPTIONS ${VARVE_TEST_OPTIONS})
+  OPTIONS ${VARVE_COLD_OPTIONS})
 target_link_libraries(varve_test_pch PRIVATE GTest::gmock)
 add_library(varve_test_main STATIC EXCLUDE_FROM_ALL ${CMAKE_SOURCE_DIR}/tests/support/test_main.cc)
 target_link_libraries(varve_test_main PUBLIC GTest::gmock GTest::gtest)
 target_compile_options(varve_test_main PRIVATE ${VARVE_COLD_OPTIONS})
 
-# Rules for every ctest entry. Labels: unit, sim, process, fuzz. In addition, slow keeps an entry out of the
+# ctest starts the longest tests first. A test that tests/durations.txt does not list is ranked by its timeout.
+file(STRINGS ${CMAKE_SOURCE_DIR}/tests/durations.txt VARVE_TEST_DURATIONS REGEX "^[^#]")
+
+# Rules for every ctest entry. docs/development/testing.md lists the labels: slow keeps an entry out of the
 # default run, and serial keeps other tests off the machine while it runs. Temporary files stay inside the build
 # directory. A script that cannot run here exits with 77 and prints "SKIP: reason".
 # Brokers take free Kafka and AMQP ports, so that tests do not compete for 9092 and 5672.
@@ -20,11 +19,18 @@ function(varve_set_test_rules name timeout)
   set(free_ports "VARVE_KAFKA_ADDRESS=127.0.0.1:0;VARVE_AMQP_ADDRESS=127.0.0.1:0")
   set_tests_properties(${name} PROPERTIES LABELS "${ARGN}" TIMEOUT ${timeout} SKIP_RETURN_CODE 77
     ENVIRONMENT "TMPDIR=${CMAKE_BINARY_DIR}/tmp;TEST_TMPDIR=${CMAKE_BINARY_DIR}/tmp;${free_ports}")
+  math(EXPR seconds "${timeout} / 100")
+  if(";${VARVE_TEST_DURATIONS}" MATCHES ";${name} ([0-9]+)")
+    set(seconds ${CMAKE_MATCH_1})
+  endif()
+  set_tests_properties(${name} PROPERTIES COST ${seconds})
   if("serial" IN_LIST ARGN)
     set_tests_properties(${name} PROPERTIES RUN_SERIAL TRUE)
   endif()
 endfunction()
 file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/tmp ${CMAKE_BINARY_DIR}/reports)
+
+add_custom_target(varve_unit_tests)
 
 # One program of a varve_test call, whose A_* variables it reads.
 function(varve_test_program name sources)
@@ -34,24 +40,22 @@ function(varve_test_program name sources)
   target_link_libraries(${name} PRIVATE ${A_DEPS} varve_test_main)
   target_compile_definitions(${name} PRIVATE VARVE_SOURCE_DIR="${CMAKE_SOURCE_DIR}" ${A_DEFINES})
   if(VARVE_EDIT_LOOP OR NOT A_OPTIMISED)
-    target_compile_options(${name} PRIVATE ${VARVE_TEST_OPTIONS})
+    target_compile_options(${name} PRIVATE ${VARVE_COLD_OPTIONS})
     target_precompile_headers(${name} REUSE_FROM varve_test_pch)
   endif()
   if(A_NEEDS)
     add_dependencies(${name} ${A_NEEDS})
   endif()
-  if(elsewhere)
-    set_target_properties(${name} PROPERTIES EXCLUDE_FROM_ALL ON)
+  if(A_LABELS STREQUAL "unit")
+    add_dependencies(varve_unit_tests ${name})
   endif()
 endfunction()
 
 # One ctest entry of a varve_test call. scripts/test adds up the cases from build/<preset>/reports/NAME.xml
 # (XML, because the JSON of GoogleTest 1.12 leaves out why a case was skipped).
 function(varve_test_entry name program)
-  if(NOT elsewhere)
-    add_test(NAME ${name} COMMAND ${program} ${ARGN} --gtest_output=xml:${CMAKE_BINARY_DIR}/reports/${name}.xml)
-    varve_set_test_rules(${name} ${A_TIMEOUT} ${A_LABELS})
-  endif()
+  add_test(NAME ${name} COMMAND ${program} ${ARGN} --gtest_output=xml:${CMAKE_BINARY_DIR}/reports/${name}.xml)
+  varve_set_test_rules(${name} ${A_TIMEOUT} ${A_LABELS})
 endfunction()
 
 # varve_test(NAME [FOLDERS folder ...] [SOURCES a_test.cc ...] [EXCEPT a.cc ...] [ALONE a_test.cc ...]
@@ -60,8 +64,7 @@ endfunction()
 # Builds one GoogleTest program. Each *_test.cc is a ctest entry of its own, named after its path:
 # tests/server/service/retention_test.cc is server.service.retention_test. With VARVE_EDIT_LOOP each is also a
 # program of that name, so that it builds without its neighbours.
-# PLAIN: never built with sanitizers, because it links gRPC or tests that a checker notices a defect.
-#   VARVE_SANITIZED_APART leaves all other unit tests to the build with sanitizers.
+# PLAIN: never built with sanitizers, because it tests that a checker notices a defect.
 # WHOLE: always one program and one ctest entry.
 function(varve_test name)
   cmake_parse_arguments(A "PLAIN;OPTIMISED;WHOLE" "TIMEOUT" "FOLDERS;SOURCES;EXCEPT;ALONE;DEPS;NEEDS;DEFINES;LABELS"
@@ -74,10 +77,6 @@ function(varve_test name)
   endif()
   if(NOT A_TIMEOUT)
     set(A_TIMEOUT 900)
-  endif()
-  set(elsewhere OFF)
-  if(VARVE_SANITIZED_APART AND NOT A_PLAIN AND A_LABELS STREQUAL "unit")
-    set(elsewhere ON)
   endif()
   varve_sources_in(sources ${A_FOLDERS})
   if(A_EXCEPT)
@@ -153,29 +152,23 @@ function(varve_bench name)
   target_link_libraries(${name} PRIVATE ${A_DEPS} benchmark::benchmark_main)
 endfunction()
 
-# varve_fuzzer(NAME SOURCES a_fuzz.cc DEPS target ... [PLAIN])
+# varve_fuzzer(NAME SOURCES a_fuzz.cc DEPS target ...)
 # LLVMFuzzerTestOneInput; with VARVE_FUZZ a libFuzzer binary in fuzzers/ of the build directory, else a
 # test that replays tests/fuzz/corpus/NAME. The target varve_fuzzers builds all of them.
-if(NOT TARGET varve_fuzzers)
-  add_custom_target(varve_fuzzers)
-endif()
+add_custom_target(varve_fuzzers)
+add_library(varve_replay_corpus OBJECT EXCLUDE_FROM_ALL ${CMAKE_SOURCE_DIR}/tests/fuzz/replay_corpus_main.cc)
+target_compile_options(varve_replay_corpus PRIVATE ${VARVE_COLD_OPTIONS})
 function(varve_fuzzer name)
-  cmake_parse_arguments(A "PLAIN" "" "SOURCES;DEPS" ${ARGN})
-  set(corpus ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/${name})
+  cmake_parse_arguments(A "" "" "SOURCES;DEPS" ${ARGN})
+  add_executable(${name} ${A_SOURCES})
+  varve_cold_target(${name})
   if(VARVE_FUZZ)
-    add_executable(${name} ${A_SOURCES})
-    # Code in headers is compiled here, and libFuzzer refuses to run without coverage feedback.
-    target_compile_options(${name} PRIVATE ${VARVE_LIBRARY_OPTIONS})
     target_link_options(${name} PRIVATE -fsanitize=fuzzer)
     set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/fuzzers)
   else()
-    add_executable(${name} ${A_SOURCES} ${CMAKE_SOURCE_DIR}/tests/fuzz/replay_corpus_main.cc)
-    if(VARVE_SANITIZED_APART AND NOT A_PLAIN)
-      set_target_properties(${name} PROPERTIES EXCLUDE_FROM_ALL ON)
-    else()
-      add_test(NAME ${name} COMMAND ${name} ${corpus})
-      varve_set_test_rules(${name} 120 fuzz)
-    endif()
+    target_link_libraries(${name} PRIVATE varve_replay_corpus)
+    add_test(NAME ${name} COMMAND ${name} ${CMAKE_SOURCE_DIR}/tests/fuzz/corpus/${name})
+    varve_set_test_rules(${name} 120 fuzz)
   endif()
   add_dependencies(varve_fuzzers ${name})
   target_include_directories(${name} PRIVATE ${CMAKE_SOURCE_DIR})

@@ -12,6 +12,9 @@ if(NOT CMAKE_BUILD_TYPE)
 endif()
 # Dev: fast to compile, assertions on. Release and Quick keep VARVE_CHECK (it is not assert()).
 set(CMAKE_CXX_FLAGS_DEV "-O1 -g1")
+if(VARVE_UNOPTIMISED)
+  set(CMAKE_CXX_FLAGS_DEV "-O0 -g1")
+endif()
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -g1 -DNDEBUG")
 set(CMAKE_CXX_FLAGS_QUICK "-O1 -DNDEBUG")
 
@@ -32,9 +35,17 @@ endif()
 if(VARVE_SANITIZE)
   add_compile_options(-fsanitize=${VARVE_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${VARVE_SANITIZE})
+  # Under a sanitizer, gRPC's headers would change the layout of types that they share with the installed library.
+  add_compile_definitions(GRPC_ASAN_SUPPRESSED GRPC_TSAN_SUPPRESSED)
+  if(VARVE_SANITIZE MATCHES address)
+    # AddressSanitizer sees neither an index beyond a view into a larger buffer, nor memory that Asio reuses.
+    add_compile_definitions(_GLIBCXX_ASSERTIONS ASIO_DISABLE_SMALL_BLOCK_RECYCLING)
+  endif()
   if(VARVE_SANITIZE MATCHES undefined)
     # A third of the compiler's time, for what AddressSanitizer stops at as well.
     add_compile_options(-fno-sanitize=null,object-size,vptr)
+    # This check compares the addresses of type information, of which libvarve.so has its own hidden copy.
+    add_compile_options($<$<CXX_COMPILER_ID:Clang>:-fno-sanitize=function>)
   endif()
 endif()
 

@@ -2,26 +2,22 @@
 
 import argparse
 import os
+import random
 import re
 import subprocess
 import sys
 import time
+import xml.etree.ElementTree as ET
 from pathlib import Path
 
+import deep_stages
 import test_report
 from test_report import Report
 
 ROOT = Path(__file__).resolve().parent.parent
 BUILD = ROOT / "build"
 
-# Rows of the time table, in minutes on 2 cores from a clean checkout without a compiler cache.
-BUDGETS = {"install": 2, "build": 12, "processes": 6, "check": 5, "unit": 4, "simulator": 3, "fuzz": 1,
-           "clients": 8}
-# Where the sources of each label live: a label without a test is an error once there are any.
-SOURCES = {"unit": "tests/*/*/*_test.cc", "sim": "tests/sim/*.cc", "process": "tests/integration/*",
-           "fuzz": "tests/fuzz/*_fuzz.cc", "clients": "tests/kafka/clients/*_test.py"}
-FUZZ_SECONDS_IN_TOTAL = 30
-FUZZ_SECONDS_IN_TOTAL_SLOW = 1800
+FIXED_SEED = 1
 
 
 class Run:
@@ -30,10 +26,10 @@ class Run:
     def __init__(self, options):
         self.options = options
         self.report = Report()
-        self.begun = time.monotonic()
         self.minutes = {}
         self.failed_builds = set()
-        self.background = None
+        self.durations = {}
+        self.seed = FIXED_SEED
 
     # --- pieces that stages are made of
 
@@ -49,28 +45,32 @@ class Run:
         print(f"FAILED: {name}: {reason}", flush=True)
         self.report.failures.append((name, reason))
 
+    def wants(self, test):
+        return re.search(self.options.only, test) is not None
+
     def build(self, preset, targets=()):
-        """Configures and builds one preset. A failure counts as one failed test."""
+        """Configures and builds one preset, and says whether that worked. A failure counts as one failed test."""
         self.headline(f"build {preset}: {' '.join(targets) or 'everything'}")
         environment = dict(os.environ, NINJA_STATUS=f"[{preset} %f/%t %es] ")
-        command = ["cmake", "--build", BUILD / preset, "--parallel", str(self.options.jobs)]
-        command += ["--target", *targets] if targets else []
-        if not self.call(self.configure_command(preset), stdout=subprocess.DEVNULL) or not self.call(command, env=environment):
-            self.failed_builds.add(preset)
-            self.fail(f"build-{preset}", "the build failed; the compiler's message is above")
+        command = ["ninja", "-C", BUILD / preset, "-j", str(self.options.jobs), "-k", "0", *targets]
+        if self.configure(preset) and self.call(command, env=environment):
+            self.failed_builds.discard(preset)
+            return True
+        self.failed_builds.add(preset)
+        self.fail(f"build-{preset}", "the build failed; the compiler's message is above")
+        return False
 
-    def configure_command(self, preset):
+    def configure(self, preset):
         """Only the slow run builds the benchmarks, and fuzzers that trace comparisons."""
         option = {"ci": "VARVE_BENCH", "asan": "VARVE_FUZZ_COMPARISONS"}.get(preset)
         options = [f"-D{option}={'ON' if self.options.slow else 'OFF'}"] if option else []
-        return ["cmake", "--preset", preset, "--log-level=NOTICE", *options]
-
-    def begin_in_background(self, preset):
-        """Builds with the processor time that nothing else wants. The preset's own stage reports any error."""
-        quiet = {"cwd": ROOT, "stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
-        if subprocess.run(self.configure_command(preset), **quiet).returncode == 0:
-            self.background = subprocess.Popen(["chrt", "--idle", "0", "cmake", "--build", BUILD / preset,
-                                                "--parallel", str(self.options.jobs)], **quiet)
+        done = subprocess.run(["cmake", "--preset", preset, "--log-level=NOTICE", *options], cwd=ROOT, text=True,
+                              stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+        print(done.stderr, end="", flush=True)
+        # When the compiler changes, CMake starts again without the preset's other variables.
+        if "require your cache to be deleted" in done.stderr:
+            return self.call(["cmake", "--fresh", "--preset", preset, *options], stdout=subprocess.DEVNULL)
+        return done.returncode == 0
 
     def built(self, preset):
         if preset in self.failed_builds:
@@ -81,31 +81,47 @@ class Run:
             return False
         return True
 
-    def ctest(self, preset, labels, only=None, jobs=None):
-        """Runs the ctest entries of some labels and adds up their cases. Returns how many ran."""
+    def ctest(self, preset, labels, names=None, jobs=None, variables=None):
+        """Runs the ctest entries of some labels, or the named ones among them, and adds up their cases."""
         if not self.built(preset):
-            return 0
+            return
         directory = BUILD / preset
         reports = directory / "reports"
         junit = directory / f"ctest-{'-'.join(labels)}.xml"
         select = ["--label-regex", f"^({'|'.join(labels)})$"]
         select += [] if self.options.slow else ["--label-exclude", "^slow$"]
-        select += ["--tests-regex", f"^({'|'.join(map(re.escape, only))})$"] if only else []
+        known = self.entries(directory, select)
+        for name in set(names or []) - set(known):
+            self.fail(name, f"the preset {preset} has no such test")
+        if not known:
+            self.fail(f"{labels[0]}-tests", f"the preset {preset} has no test with this label")
+        chosen = [name for name in names or known if self.wants(name)]
+        if not chosen:
+            return
+        if chosen != known:
+            select += ["--tests-regex", f"^({'|'.join(map(re.escape, chosen))})$"]
         # A report of an earlier run must never stand in for a test that crashed in this one.
         junit.unlink(missing_ok=True)
-        for name in self.entries(directory, select):
+        for name in chosen:
             (reports / f"{name}.xml").unlink(missing_ok=True)
-        self.call(["ctest", "--test-dir", directory, *select, "--no-tests=ignore",
-                   "--parallel", str(jobs or self.options.jobs), "--output-on-failure",
-                   "--output-junit", junit, "--test-output-size-passed", "1000000",
-                   "--test-output-size-failed", "1000000"], env=self.test_environment())
+        self.call(["ctest", "--test-dir", directory, *select, "--parallel", str(jobs or self.options.jobs),
+                   "--output-on-failure", "--output-junit", junit, "--test-output-size-passed", "1000000",
+                   "--test-output-size-failed", "1000000"], env=self.test_environment() | (variables or {}))
         if not junit.exists():
-            return 0
-        prefix = "" if preset == "ci" else f"{preset}/"
-        ran = test_report.read_ctest(junit, reports, prefix)
+            self.fail(f"{labels[0]}-tests", "ctest wrote no report")
+            return
+        ran = test_report.read_ctest(junit, reports, "" if preset == "ci" else f"{preset}/")
         print(f"{preset}, {' and '.join(labels)}: {ran.summary()}", flush=True)
         self.report.add(ran)
-        return ran.total()
+        if preset == "ci" and not self.options.only:
+            self.record_durations(junit)
+
+    def record_durations(self, junit):
+        """Writes the times of this run in the format of tests/durations.txt."""
+        self.durations |= {case.get("name"): float(case.get("time")) for case in ET.parse(junit).iter("testcase")}
+        lines = (ROOT / "tests/durations.txt").read_text().splitlines()[:1]
+        lines += [f"{name} {seconds:.0f}" for name, seconds in sorted(self.durations.items()) if seconds >= 10]
+        (BUILD / "ci/durations.txt").write_text("\n".join(lines) + "\n")
 
     def entries(self, directory, select):
         listing = subprocess.run(["ctest", "--test-dir", directory, *select, "--show-only"],
@@ -113,25 +129,11 @@ class Run:
         return re.findall(r"^\s*Test\s+#\d+: (\S+)", listing, re.MULTILINE)
 
     def test_environment(self):
-        """Default seeds derive from the commit, so each commit explores others, repeatably."""
-        environment = dict(os.environ)
-        if "VARVE_SEED" not in environment:
-            commit = subprocess.run(["git", "rev-parse", "HEAD"], cwd=ROOT, capture_output=True,
-                                    text=True).stdout.strip()
-            environment["VARVE_SEED"] = str(int(commit[:8], 16) if commit else 1)
+        environment = dict(os.environ, VARVE_SEED=str(self.seed), PYTHONHASHSEED="0")
+        environment.setdefault("RC_PARAMS", f"seed={self.seed}")  # RapidCheck
         if self.options.slow:
             environment["VARVE_SLOW"] = "1"
-        else:  # Long allocation stacks and a large quarantine cost more time than the checks themselves.
-            environment.setdefault("ASAN_OPTIONS", "malloc_context_size=2:quarantine_size_mb=16")
         return environment
-
-    def expect_some(self, ran, label):
-        """Nothing to run is fine only while nothing was written."""
-        sources = [path for path in ROOT.glob(SOURCES[label]) if path.name != "CMakeLists.txt"]
-        if ran == 0 and not sources:
-            print(f"nothing to run: {SOURCES[label]} matches no file yet")
-        elif ran == 0 and not self.failed_builds:
-            self.fail(f"{label}-tests", f"{len(sources)} files match {SOURCES[label]}, none ran")
 
     def run_counted(self, name, command):
         """A program that may print its own counts; everything it prints is shown as it comes."""
@@ -151,139 +153,101 @@ class Run:
         if not self.call(["scripts/install-packages"]):
             sys.exit("scripts/test: packages are missing; see above")
 
-    def build_ci(self):
-        self.build("ci")
-
-    def build_asan(self):
-        if self.background:
-            self.background.wait()
-        self.build("asan")
-
-    def build_tsan(self):
-        if self.options.slow:
-            self.build("tsan", sorted({program for program, _ in tsan_targets()}))
-
-    def unit(self):
-        """Each test once: with sanitizers unless it links gRPC."""
-        self.expect_some(self.ctest("ci", ["unit"]), "unit")
-        self.expect_some(self.ctest("asan", ["unit"]), "unit")
-        if self.options.slow:
-            self.expect_some(self.ctest("tsan", ["unit"], [entry for _, entry in tsan_targets()]), "unit")
-
-    def simulator(self):
-        self.expect_some(self.ctest("ci", ["sim"]), "sim")
-        if self.options.slow:
-            self.ctest("asan", ["sim"])
-        compare = ROOT / "scripts/compare-sim-hashes"
-        if not compare.exists():
-            print("no hashes to compare: scripts/compare-sim-hashes does not exist yet")
-        elif self.built("ci") and self.built("asan"):
-            self.run_counted("sim-hashes", [compare, BUILD / "ci", BUILD / "asan"])
-
     def processes(self):
-        """These tests mostly wait, so two run at a time, and the next build runs beside them."""
-        if "build-asan" in self.options.stages and not self.options.slow:
-            self.begin_in_background("asan")
-        self.expect_some(self.ctest("ci", ["process"], jobs=1 if self.options.slow else 2), "process")
-
-    def clients(self):
-        """Kafka clients from the language registries, one test at a time because Java needs both cores."""
-        self.expect_some(self.ctest("ci", ["clients"], jobs=1), "clients")
-
-    def fuzz(self):
-        ran = self.ctest("ci", ["fuzz"])
-        self.expect_some(ran, "fuzz")
-        if not list(ROOT.glob(SOURCES["fuzz"])) or not self.built("asan"):
-            return
-        fuzzers = sorted(path for path in (BUILD / "asan/fuzzers").iterdir()
-                         if path.is_file() and os.access(path, os.X_OK))
-        total = FUZZ_SECONDS_IN_TOTAL_SLOW if self.options.slow else FUZZ_SECONDS_IN_TOTAL
-        for fuzzer in fuzzers:
-            self.fuzz_one(fuzzer, max(2, total // len(fuzzers)))
-        if not fuzzers:
-            self.fail("fuzzers", "the asan preset built no fuzzer")
-
-    def fuzz_one(self, fuzzer, seconds):
-        """Mutates from the kept corpus on every core; what breaks the target is kept in build/."""
-        kept = ROOT / "tests/fuzz/corpus" / fuzzer.name
-        found = BUILD / "asan/corpus" / fuzzer.name
-        crashes = BUILD / "asan/crashes"
-        found.mkdir(parents=True, exist_ok=True)
-        crashes.mkdir(parents=True, exist_ok=True)
-        # Relative: with -fork, libFuzzer splits paths at spaces.
-        fuzzer, found, crashes = (path.relative_to(ROOT) for path in (fuzzer, found, crashes))
-        command = [fuzzer, f"-fork={self.options.jobs}", f"-max_total_time={seconds}",
-                   "-timeout=10", "-rss_limit_mb=2048", "-max_len=65536", "-print_funcs=0",
-                   f"-artifact_prefix={crashes}/{fuzzer.name}-", found]
-        command += [kept.relative_to(ROOT)] if kept.is_dir() else []
-        if self.call(command, env=dict(os.environ, TMPDIR="build/asan/tmp")):
-            self.report.passed += 1
-        else:
-            self.fail(f"fuzz/{fuzzer.name}", f"found a defect; the input is in {crashes}; "
-                      f"when fixed, keep it in tests/fuzz/corpus/{fuzzer.name}")
+        """These tests mostly wait, so three of them share two cores."""
+        self.ctest("ci", ["process"], jobs=1 if self.options.slow else min(4, self.options.jobs * 3 // 2))
 
     def check(self):
-        self.run_counted("check", ["scripts/check", *(["--full"] if self.options.slow else [])])
+        self.run_counted("check", ["scripts/check", *(["--full"] if self.options.slow else ["--without", "headers"])])
 
 
-# Stage -> (row of the time table, what it does), in the order in which they run.
-STAGES = {
-    "install": ("install", Run.install),
-    "build-ci": ("build", Run.build_ci),
-    "process": ("processes", Run.processes),
-    "build-asan": ("build", Run.build_asan),
-    "build-tsan": ("build", Run.build_tsan),
-    "check": ("check", Run.check),
-    "unit": ("unit", Run.unit),
-    "sim": ("simulator", Run.simulator),
-    "fuzz": ("fuzz", Run.fuzz),
-    "clients": ("clients", Run.clients),
+# Stage -> (budget, what it does). A budget is in minutes on two cores, without a compiler cache.
+DEFAULT_STAGES = {
+    "install": (2, Run.install),
+    "build-ci": (18, lambda run: run.build("ci")),
+    "unit": (4, lambda run: run.ctest("ci", ["unit", "compile"])),
+    "sim": (3, lambda run: run.ctest("ci", ["sim"])),
+    "fuzz": (1, lambda run: run.ctest("ci", ["fuzz"])),
+    "process": (8, Run.processes),
+    "check": (4, Run.check),
 }
+BUILD_STAGES = {
+    "build-asan": (35, lambda run: run.build("asan")),
+    "build-tsan": (7, deep_stages.build_tsan),
+}
+DEEP_STAGES = {
+    "asan": (18, deep_stages.asan),
+    "mutate": (6, deep_stages.mutate),
+    "asan-unit": (20, deep_stages.asan_unit),
+    "tsan": (6, deep_stages.tsan),
+    "tsan-unit": (3, deep_stages.tsan_unit),
+    "seeds": (5, deep_stages.seeds),
+    "gcc": (10, deep_stages.gcc),
+    "clients": (8, deep_stages.clients),
+    "differential": (8, deep_stages.differential),
+    "upgrade": (12, deep_stages.upgrade),
+}
+STAGES = DEFAULT_STAGES | BUILD_STAGES | DEEP_STAGES
 
 
-def tsan_targets():
-    text = (ROOT / "scripts/tsan_targets.txt").read_text()
-    lines = (line.split("#")[0].strip() for line in text.splitlines())
-    return [line.split() for line in lines if line]
+def chosen_stages(options):
+    if options.stage:
+        chosen = list(options.stage)
+    elif options.deep:
+        chosen = ["install", *DEEP_STAGES]
+    elif options.clients:
+        chosen = ["install"]
+    else:
+        chosen = [*DEFAULT_STAGES, *(["mutate", "asan-unit", "tsan-unit", "upgrade"] if options.slow else [])]
+    if options.clients:
+        chosen.append("clients")
+    if "build" in chosen:
+        chosen += ["build-ci", *(BUILD_STAGES if options.slow or options.deep else [])]
+    if "fuzz" in chosen and (options.slow or options.deep):
+        chosen.append("mutate")
+    return [name for name in STAGES if name in chosen]
 
 
 def parse_options(arguments):
     parser = argparse.ArgumentParser(
         prog="scripts/test", formatter_class=argparse.RawDescriptionHelpFormatter,
         description="Installs what is missing, builds, runs every default test, prints the counts.",
-        epilog="stages, in order: " + ", ".join(STAGES) + "\n'build' stands for all builds.\n"
+        epilog=f"default stages: {', '.join(DEFAULT_STAGES)}\nstages of --deep: {', '.join(DEEP_STAGES)}\n"
+        f"'build' means build-ci, and with --deep or --slow also {' and '.join(BUILD_STAGES)}.\n"
         "Exit code 0: nothing failed, something ran, and no skip that this machine refutes.")
+    parser.add_argument("--deep", action="store_true",
+                        help="search for new faults with sanitizers, fuzzers and a fresh seed instead")
     parser.add_argument("--slow", action="store_true", help="the long tests too")
     parser.add_argument("--clients", action="store_true",
-                        help="test Kafka clients from the language registries instead of the default tests")
+                        help="test Kafka and AMQP clients from the language registries instead of the default tests")
     parser.add_argument("--stage", nargs="+", default=[], metavar="NAME", action="extend",
                         choices=[*STAGES, "build"], help="only these stages")
+    parser.add_argument("--only", default="", metavar="REGEX", help="only the tests and fuzzers whose names match")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), metavar="N",
-                        help="how many programs at once (default: one per core)")
+                        help="how many cores to use (default: all)")
     options = parser.parse_args(arguments)
     if options.jobs < 1:
         parser.error("--jobs must be at least 1")
-    if options.clients:
-        chosen = [*(options.stage or ["install", "build-ci"]), "clients"]
-    else:
-        chosen = options.stage or [name for name in STAGES if name != "clients"]
-    options.stages = [name for name in STAGES
-                      if name in chosen or ("build" in chosen and name.startswith("build-"))]
+    if not os.environ.get("VARVE_SEED", "1").isdecimal():
+        parser.error("VARVE_SEED must be a whole number")
+    try:
+        re.compile(options.only)
+    except re.error as error:
+        parser.error(f"--only needs a regular expression: {error}")
+    options.stages = chosen_stages(options)
     return options
 
 
 def print_times(minutes, slow):
     print(f"\n{'stage':<22}{'minutes':>8}{'budget':>8}")
-    for row, budget in BUDGETS.items():
-        if row in minutes:
-            # The slow tests have no line in the table.
-            overrun = "  OVERRUN" if minutes[row] > budget and not slow else ""
-            print(f"{row:<22}{minutes[row]:>8.1f}{budget:>8}{overrun}")
-    total = f"{sum(minutes.values()):>8.1f}{sum(BUDGETS[row] for row in minutes):>8}"
-    print(f"{'total':<22}{total}", flush=True)
+    for name, taken in minutes.items():
+        budget = STAGES[name][0]
+        # The slow tests have no budget.
+        print(f"{name:<22}{taken:>8.1f}{budget:>8}{'  OVERRUN' if taken > budget and not slow else ''}")
+    print(f"{'total':<22}{sum(minutes.values()):>8.1f}{sum(STAGES[name][0] for name in minutes):>8}", flush=True)
 
 
-def print_report(report):
+def print_report(report, expects_tests):
     """Skips and failures by name; the counts are the last line, alone."""
     offered = test_report.capabilities() if report.skips else {}
     for name, text in report.notes:
@@ -293,7 +257,7 @@ def print_report(report):
     for name, reason in test_report.forbidden_skips(report.skips, offered):
         report.skips = [skip for skip in report.skips if skip[0] != name]
         report.failures.append((name, reason))
-    if report.total() == 0:
+    if expects_tests and report.total() == 0:
         report.failures.append(("scripts/test", "nothing ran"))
     for name, reason in report.failures:
         print(f"FAILED {name}: {reason}")
@@ -302,14 +266,19 @@ def print_report(report):
 
 def main():
     run = Run(parse_options(sys.argv[1:]))
+    fresh_seed = random.randrange(2, 2**31)
     for name in run.options.stages:
-        row, stage = STAGES[name]
-        run.headline(f"stage {name}")
-        start = time.monotonic()
-        stage(run)
-        run.minutes[row] = run.minutes.get(row, 0) + (time.monotonic() - start) / 60
+        searches = run.options.deep or name in DEEP_STAGES
+        run.seed = int(os.environ.get("VARVE_SEED", fresh_seed if searches else FIXED_SEED))
+        run.headline(f"stage {name}, VARVE_SEED={run.seed}")
+        start, failures = time.monotonic(), len(run.report.failures)
+        STAGES[name][1](run)
+        run.minutes[name] = (time.monotonic() - start) / 60
+        if len(run.report.failures) > failures:
+            again = f"VARVE_SEED={run.seed} scripts/test{' --slow' * run.options.slow} --stage {name}"
+            run.report.notes.append((f"stage {name} failed; repeat it with", again))
     print_times(run.minutes, run.options.slow)
-    print_report(run.report)
+    print_report(run.report, any(not name.startswith(("install", "build-")) for name in run.options.stages))
     return 1 if run.report.failures else 0
 
 

@@ -13,12 +13,12 @@ varve_library(varve_server
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
-varve_library(varve_kafka FOLDERS kafka SOURCES ${kafka_messages} DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
-varve_library(varve_kafka_listener FOLDERS kafka/net DEPS varve_kafka varve_server_asio)
+varve_library(varve_kafka COLD FOLDERS kafka SOURCES ${kafka_messages} DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
+varve_library(varve_kafka_listener COLD FOLDERS kafka/net DEPS varve_kafka varve_server_asio)
 
 # AMQP 0-9-1 without sockets: codec, sessions and channels.
-varve_library(varve_amqp FOLDERS amqp DEPS varve_server)
-varve_library(varve_amqp_listener FOLDERS amqp/net DEPS varve_amqp varve_server_asio)
+varve_library(varve_amqp COLD FOLDERS amqp DEPS varve_server)
+varve_library(varve_amqp_listener COLD FOLDERS amqp/net DEPS varve_amqp varve_server_asio)
 
 # Settings of the process: table, YAML file, environment, flags.
 varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
@@ -30,7 +30,7 @@ varve_library(varve_server_net COLD FOLDERS net DEPS varve_common)
 varve_library(varve_server_tls COLD FOLDERS tls DEPS varve_server_net OpenSSL::SSL PRIVATE_DEPS Threads::Threads)
 
 # Threads, sockets and TLS streams for the Kafka and AMQP listeners, and for direct connections between brokers.
-varve_library(varve_server_asio FOLDERS asio DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads)
+varve_library(varve_server_asio COLD FOLDERS asio DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads)
 
 # The HTTP listener: metrics, health, admin.
 varve_library(varve_server_http COLD
@@ -61,7 +61,7 @@ if(VARVE_GRPC)
     target_link_libraries(varve_server_process PRIVATE absl::log_globals absl::log_initialize absl::log_sink_registry)
   endif()
   add_executable(varved process/main.cc)
-  target_compile_options(varved PRIVATE ${VARVE_COLD_OPTIONS})
+  varve_cold_target(varved)
   target_link_libraries(varved PRIVATE varve_server_process varve_inspect absl::synchronization)
   if(NOT VARVE_SANITIZE)
     target_link_libraries(varved PRIVATE PkgConfig::JEMALLOC)  # takes the place of the C library's allocator

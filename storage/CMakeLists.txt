@@ -3,7 +3,7 @@ varve_library(varve_state_store_memory HOT
   FOLDERS state_store EXCEPT state_store/state_store_rocksdb.cc state_store/state_store_rocksdb_env.cc
   DEPS varve_common absl::function_ref
   PRIVATE_DEPS absl::synchronization)
-varve_library(varve_state_store
+varve_library(varve_state_store COLD
   SOURCES state_store/state_store_rocksdb.cc state_store/state_store_rocksdb_env.cc
   DEPS varve_state_store_memory
   PRIVATE_DEPS absl::synchronization RocksDB::rocksdb-shared)

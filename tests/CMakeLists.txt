@@ -1,4 +1,4 @@
-# Tests mirror the modules. Labels: unit, sim, process, fuzz, slow, serial.
+# Tests mirror the modules. docs/development/testing.md lists the labels.
 add_subdirectory(support)
 add_subdirectory(common)
 add_subdirectory(storage)

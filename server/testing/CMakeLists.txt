@@ -1,7 +1,7 @@
 # libvarve-testing.so: brokers within the process of a user's test. Exports its API alone, as libvarve.so does, and
 # takes Status from there.
 add_library(varve_testing SHARED local_broker.cc local_cluster.cc test_cluster.cc)
-target_compile_options(varve_testing PRIVATE ${VARVE_COLD_OPTIONS})
+varve_cold_target(varve_testing)
 add_library(varve::testing ALIAS varve_testing)
 target_link_libraries(varve_testing PUBLIC varve::client PRIVATE varve_server_process)
 set_target_properties(varve_testing PROPERTIES OUTPUT_NAME varve-testing VERSION ${PROJECT_VERSION} SOVERSION 0

@@ -5,6 +5,7 @@ varve_library(varve_history
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
 add_executable(varve-history-check history_check_main.cc)
+varve_cold_target(varve-history-check)
 target_include_directories(varve-history-check PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(varve-history-check PRIVATE varve_history)
 

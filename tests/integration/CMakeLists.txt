@@ -24,6 +24,7 @@ varve_test(integration_test
 
 # docs/reference/errors.md comes from the error table; the test compares.
 add_executable(error_docs error_docs.cc)
+varve_cold_target(error_docs)
 target_include_directories(error_docs PRIVATE ${CMAKE_SOURCE_DIR})
 target_link_libraries(error_docs PRIVATE varve_common)
 varve_script_test(error_docs_test LABELS unit TIMEOUT 10

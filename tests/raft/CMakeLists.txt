@@ -2,7 +2,7 @@
 varve_library(varve_raft_script COLD FOLDERS script DEPS varve_raft_test_support nlohmann_json::nlohmann_json)
 add_executable(varve-raft-script script/main.cc)
 target_link_libraries(varve-raft-script PRIVATE varve_raft_script GTest::gtest)
-set_target_properties(varve-raft-script PROPERTIES EXCLUDE_FROM_ALL "${VARVE_SANITIZED_APART}")
+varve_cold_target(varve-raft-script)
 
 set(raft_sources script/scenario_test.cc)
 if(VARVE_PLANTED_DEFECTS)

@@ -26,7 +26,7 @@ if(VARVE_PLANTED_DEFECTS)
 endif()
 
 if(VARVE_GRPC)
-  varve_test(grpc_test PLAIN TIMEOUT 180
+  varve_test(grpc_test TIMEOUT 180
     FOLDERS grpc peer process
     DEPS varve_server_process varve_sim_cluster)
   varve_script_test(varved_process_test LABELS process COMMAND python3

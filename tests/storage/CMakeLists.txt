@@ -10,7 +10,7 @@ if(VARVE_PLANTED_DEFECTS AND NOT VARVE_SANITIZE)
 
   # Real power cuts; they need root and loop mounts.
   add_executable(power_cut_writer power_cut/power_cut_writer.cc)
-  target_compile_options(power_cut_writer PRIVATE ${VARVE_COLD_OPTIONS})
+  varve_cold_target(power_cut_writer)
   target_link_libraries(power_cut_writer PRIVATE varve_storage_test_support)
   varve_script_test(power_cut_test LABELS process TIMEOUT 900 COMMAND python3 -B
     ${CMAKE_CURRENT_SOURCE_DIR}/power_cut/power_cut_test.py $<TARGET_FILE:power_cut_writer>

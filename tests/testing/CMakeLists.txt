@@ -5,4 +5,4 @@ varve_test(varve_testing_test SOURCES client_faults_test.cc test_cluster_test.cc
 varve_script_test(varve_example_test_cluster_test COMMAND $<TARGET_FILE:varve_example_test_cluster> LABELS process
   TIMEOUT 60)
 varve_script_test(varve_testing_install_test
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR} LABELS process)
+  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR} LABELS compile)

@@ -3,7 +3,7 @@ varve_library(varve_raft_sim_world HOT
   FOLDERS . EXCEPT defect_names.cc
   DEPS varve_raft_defect_names varve_common_sim)
 add_executable(varve_raft_sim main.cc)
-target_compile_options(varve_raft_sim PRIVATE ${VARVE_COLD_OPTIONS})
+varve_cold_target(varve_raft_sim)
 target_link_libraries(varve_raft_sim PRIVATE varve_raft_sim_world)
 
 set(tests checker_test.cc raft_sim_test.cc)

@@ -1,4 +1,5 @@
 // One suite for every StateStore.
+#include <cstdlib>
 #include <random>
 
 #include "storage/state_store/state_store.h"
@@ -377,8 +378,9 @@ class TwinTest : public testing::Test {
 };
 
 TEST_F(TwinTest, BothStoresFollowANaiveTwinThroughCrashes) {
-  const uint64_t seed = std::random_device{}();
-  SCOPED_TRACE("seed " + std::to_string(seed));
+  const char* given = std::getenv("VARVE_SEED");
+  const uint64_t seed = given != nullptr ? std::strtoull(given, nullptr, 10) : 1;
+  SCOPED_TRACE("VARVE_SEED=" + std::to_string(seed));
   std::mt19937_64 random(seed);
   constexpr uint64_t kGroups = 4;
   MemoryHost memory_host;

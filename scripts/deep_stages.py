@@ -1,0 +1,138 @@
+"""The stages of scripts/test --deep. Each one builds what it needs, so it can run alone."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from run_tests import Run
+
+ROOT = Path(__file__).resolve().parent.parent
+BUILD = ROOT / "build"
+PROGRAMS = ["varved", "varve", "varve-history-check"]
+SECONDS_PER_FUZZER = 20
+SECONDS_PER_FUZZER_SLOW = 160
+# Long allocation stacks and a large quarantine cost more time than the checks themselves.
+ASAN_OPTIONS = "malloc_context_size=12:quarantine_size_mb=64"
+
+
+def listed_tests(section: str) -> list[str]:
+    """Returns the ctest entries in one section of sanitized_tests.txt."""
+    text = re.sub(r"#.*", "", (ROOT / "scripts/sanitized_tests.txt").read_text())
+    return text.split(f"[{section}]")[1].split("[")[0].split()
+
+
+def _sanitizer_variables(shared: str = "") -> dict[str, str]:
+    options = {"ASAN_OPTIONS": ASAN_OPTIONS, "UBSAN_OPTIONS": "print_stacktrace=1",
+               "TSAN_OPTIONS": f"history_size=4:suppressions='{ROOT}/scripts/tsan_suppressions.txt'"}
+    return {name: ":".join(filter(None, (value, os.environ.get(name), shared))) for name, value in options.items()}
+
+
+def _run_sanitized_brokers(run: Run, preset: str) -> None:
+    """Collects the reports of all processes in files, because a test may not notice that one broker has died."""
+    reports = BUILD / preset / "sanitizer-reports"
+    shutil.rmtree(reports, ignore_errors=True)
+    reports.mkdir()
+    variables = _sanitizer_variables(f"log_path='{reports}/report':log_exe_name=1:handle_abort=1")
+    run.ctest(preset, ["process"], listed_tests(preset), variables=variables)
+    for path in sorted(reports.iterdir()):
+        text = path.read_text(errors="replace")
+        print(text[:8000], flush=True)
+        summary = re.search(r"SUMMARY: .*", text)
+        run.fail(str(path.relative_to(ROOT)), summary[0][:300] if summary else "a sanitizer began this report")
+
+
+def asan(run: Run) -> None:
+    if run.build("asan", PROGRAMS):
+        _run_sanitized_brokers(run, "asan")
+
+
+def asan_unit(run: Run) -> None:
+    slow = run.options.slow
+    if run.build("asan", [] if slow else ["varve_unit_tests", "error_docs"]):
+        run.ctest("asan", ["unit", "sim"] if slow else ["unit"], variables=_sanitizer_variables())
+
+
+def build_tsan(run: Run) -> None:
+    run.build("tsan", ["varved", *listed_tests("tsan-unit")])
+
+
+def tsan(run: Run) -> None:
+    if run.build("tsan", ["varved"]):
+        _run_sanitized_brokers(run, "tsan")
+
+
+def tsan_unit(run: Run) -> None:
+    tests = listed_tests("tsan-unit")
+    if run.build("tsan", tests):
+        run.ctest("tsan", ["unit"], tests)
+
+
+def _mutate_one(name: str, seconds: int, seed: int) -> str | None:
+    """Runs one fuzzer, and returns why it failed. New inputs stay in the build directory for the next run."""
+    found, crashes = BUILD / "asan/corpus" / name, BUILD / "asan/crashes"
+    found.mkdir(parents=True, exist_ok=True)
+    crashes.mkdir(exist_ok=True)
+    done = subprocess.run(
+        [BUILD / "asan/fuzzers" / name, f"-max_total_time={seconds}", f"-seed={seed}", "-timeout=60",
+         "-rss_limit_mb=2048", "-max_len=65536", "-print_funcs=0", f"-artifact_prefix={crashes}/{name}-",
+         found, ROOT / "tests/fuzz/corpus" / name],
+        env={**os.environ, **_sanitizer_variables(), "TMPDIR": str(BUILD / "asan/tmp")},
+        capture_output=True, text=True, errors="replace", check=False)
+    if done.returncode:
+        print(re.sub(r"(?m)^#\d+\t.*\n", "", done.stderr)[:8000], flush=True)
+        return f"found a defect; commit the input from {crashes} to tests/fuzz/corpus/{name} with the fix"
+    counts = [int(count) for count in re.findall(r"(?m)^#(\d+)\s+(?:INITED|DONE)", done.stderr)]
+    if len(counts) < 2 or counts[0] == counts[1]:
+        return f"mutated no input, because reading the corpus took all its time; delete {found}"
+    print(f"{name}: {counts[1] - counts[0]} mutated inputs", flush=True)
+    return None
+
+
+def mutate(run: Run) -> None:
+    if not run.build("asan", ["varve_fuzzers"]):
+        return
+    names = sorted(path.stem for path in ROOT.glob("tests/fuzz/*_fuzz.cc") if run.wants(path.stem))
+    seconds = SECONDS_PER_FUZZER_SLOW if run.options.slow else SECONDS_PER_FUZZER
+    with ThreadPoolExecutor(run.options.jobs) as pool:
+        failures = list(pool.map(lambda name: _mutate_one(name, seconds, run.seed), names))
+    for name, failure in zip(names, failures, strict=True):
+        if failure:
+            run.fail(f"fuzz/{name}", failure)
+        else:
+            run.report.passed += 1
+
+
+def seeds(run: Run) -> None:
+    if run.build("ci"):
+        run.ctest("ci", ["sim"])
+        run.ctest("ci", ["process"], ["storm_test", "exactly_once_test", "group_process_test", "broker_moves_test"])
+
+
+def gcc(run: Run) -> None:
+    """gcc must compile the product without a warning, and simulate the same runs as clang."""
+    if run.build("gcc", ["varved", "varve", "varve_testing", "varve_sim_test"]) and run.build("ci", ["varve_sim_test"]):
+        run.run_counted("sim-hashes", ["scripts/compare-sim-hashes", BUILD / "ci", BUILD / "gcc"])
+    run.run_counted("check", ["scripts/check", "headers"])
+
+
+def clients(run: Run) -> None:
+    """One test runs at a time, because Java needs both cores."""
+    if run.build("ci", PROGRAMS):
+        run.ctest("ci", ["clients"], jobs=1)
+
+
+def differential(run: Run) -> None:
+    if run.build("ci", PROGRAMS):
+        run.ctest("ci", ["differential"], jobs=1)
+
+
+def upgrade(run: Run) -> None:
+    if run.build("ci", [*PROGRAMS, "varve-history-record"]):
+        run.ctest("ci", ["upgrade"], jobs=1)
