@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "common/base/check.h"
 #include "server/asio/link_frame.h"
@@ -18,9 +19,12 @@ constexpr size_t kFuzzFrameLimit = 64 << 10;
 void DecodePayload(const LinkFrame& frame) {
   (void)DecodePacketOpening(frame);
   (void)DecodeCallsOpening(frame);
-  (void)DecodeDirectCall(frame.payload.view());
-  (void)DecodeDirectReply(frame.payload.view());
-  const absl::Status error = DecodeDirectError(frame.payload.view());
+  // The frame lies inside the reader's larger buffer, where a sanitizer would miss an overread.
+  const std::vector<char> exact(frame.payload.view().begin(), frame.payload.view().end());
+  const std::string_view payload(exact.data(), exact.size());
+  (void)DecodeDirectCall(payload);
+  (void)DecodeDirectReply(payload);
+  const absl::Status error = DecodeDirectError(payload);
   VARVE_CHECK(!error.ok() && EncodeDirectError(error).size() < kMaxOpeningFrameBytes);
 }
 
