@@ -147,7 +147,8 @@ void Broker::MakeQueues() {
                              .self = identity.node,
                              .seed = seed,
                              .link = options_.queue_link,
-                             .peer_client = options_.peer_client});
+                             .peer_client = options_.peer_client,
+                             .report_drop = options_.report_drop});
 }
 
 void Broker::MakeServices() {

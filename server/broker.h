@@ -92,6 +92,8 @@ struct BrokerOptions {
   std::function<void(const raft::ExecutorStall& stall)> report_stall;
   // For the log: this broker was taken out of the cluster; it serves nobody from now on.
   std::function<void()> report_left;
+  // For the log, at a limited rate: queue messages were dropped. Called on a shard.
+  std::function<void(const queues::Drop&)> report_drop;
   // Adds what only the process knows, such as the state of its certificates. Called on a shard.
   std::function<void(BrokerSight&)> complete_sight;
 };

@@ -303,6 +303,12 @@ groups:
         annotations:
           summary: "messages of queue {{ $labels.queue }} keep becoming dead letters"
           runbook: "docs/operations/alerts.md#varvequeuedeadletters"
+      - alert: VarveQueueDeadLettersDropped
+        expr: sum by (instance, reason) (increase(varve_queue_discarded_messages_total{reason=~"dead_letter_.*"}[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has dropped dead letters ({{ $labels.reason }})"
+          runbook: "docs/operations/alerts.md#varvequeuedeadlettersdropped"
       - alert: VarveQueueDeadLettersRefused
         expr: sum by (queue) (max_over_time(varve_queue_refused_dead_letters[1m])) > 0
         for: 15m

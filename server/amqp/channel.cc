@@ -185,6 +185,7 @@ void Channel::Fail(Failure failure) {
   awaiting_ = false;
   if (std::exchange(getting_, false)) host_.flow.EndGet();
   host_.metrics.channel_errors.Add();
+  host_.on_channel_error(number_, failure);
   Send(ChannelClose{{}, static_cast<uint16_t>(failure.code), failure.ReplyText(), failure.method});
   // A client whose channel.close is still unanswered learns in this way that earlier work failed.
   const bool client_closes = state_ == State::kClosing;

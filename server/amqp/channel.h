@@ -35,6 +35,8 @@ struct ChannelHost {
   std::string user = {};  // The name that the client logged in with.
   // Runs after a channel has handled a reply or an event of the service.
   std::function<void()> after_event = {};
+  // Runs when the broker closes a channel because of an error.
+  std::function<void(uint16_t channel, const Failure&)> on_channel_error = {};
   // The channels on which the session must call Resume.
   std::set<uint16_t> touched = {};
   // Set by a channel to make the session close the connection.

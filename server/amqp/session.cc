@@ -55,6 +55,12 @@ Session::Session(SessionShared& shared, std::shared_ptr<Executor> executor, Sess
       liveness_(peer_.accepted_at),
       host_{std::move(executor), shared.metrics, writer_, flow_, handshake_.negotiated()} {
   host_.after_event = [this] { Advance(); };
+  host_.on_channel_error = [this](uint16_t channel, const Failure& failure) {
+    if (!shared_.report_channel_error) return;
+    const bool drops = failure.method == BasicPublish::kId || failure.method == TxCommit::kId;
+    shared_.report_channel_error(
+        {peer_.origin.address, host_.user, channel, failure.ReplyText(), drops});
+  };
   context_.origin = peer_.origin;
   context_.listener = "amqp";
   context_.deadline = peer_.accepted_at + kHandshakeTimeout;

@@ -14,6 +14,7 @@
 
 #include "absl/status/status.h"
 #include "server/amqp/channel.h"
+#include "server/amqp/channel_error.h"
 #include "server/amqp/liveness.h"
 #include "server/api/security.h"
 
@@ -30,6 +31,7 @@ struct SessionShared {
   const Clock& clock;
   AmqpMetrics metrics = {};
   const Gate* gate = nullptr;  // Null: a connection outlives the rights that it has used.
+  ChannelErrorReporter report_channel_error = nullptr;
 };
 
 struct SessionPeer {

@@ -13,6 +13,7 @@
 #include "server/api/delivery_lease.h"
 #include "server/api/queue_requests.h"
 #include "server/api/request_context.h"
+#include "server/queues/core/drops.h"
 
 namespace varve::server {
 
@@ -108,7 +109,8 @@ class QueueChannel {
 
   // From now on publishes and settlements are buffered until Commit or Rollback. OnPublished
   // reports committed publishes before the reply to Commit, and never those that were rolled back.
-  // A commit is atomic within each partition. It fails if any publish is refused. Without
+  // If a publish is refused, the commit fails, that partition stores none of the messages, and no
+  // settlement takes effect: each delivery is requeued at once or when the channel closes. Without
   // SelectTransactions, Commit and Rollback fail with QUEUE_PRECONDITION_FAILED.
   virtual void SelectTransactions() = 0;
   virtual void Commit(QueueDone done) = 0;
@@ -147,6 +149,8 @@ class QueueService {
       RequestContext context, std::shared_ptr<QueueConnectionEvents> events) = 0;
   // The queues that this broker leads, for metrics. They are surveyed every 0.5 to 10 seconds.
   [[nodiscard]] virtual std::vector<state::v1::QueueInfo> LedQueues() const = 0;
+  // The messages that this broker has dropped since it started.
+  [[nodiscard]] virtual queues::DropCounts Drops() const = 0;
 };
 
 }  // namespace varve::server

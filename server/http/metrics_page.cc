@@ -274,6 +274,7 @@ std::string RenderMetrics(const MetricsInput& input) {
   }
   if (input.security != nullptr) AddSecurity(page, *input.security);
   if (input.queues != nullptr) AddQueues(page, input.queues->LedQueues());
+  if (input.queues != nullptr) AddQueueDrops(page, input.queues->Drops());
   if (input.kafka != nullptr) AddKafka(page, *input.kafka);
   if (input.amqp != nullptr) AddAmqp(page, *input.amqp);
   return page.Text();

@@ -106,7 +106,7 @@ void AddQueueCounters(MetricFamilies& page, const QueueSeriesByLabel& series) {
       &Counts::acknowledged);
   add("varve_queue_dead_letters_total", "Messages passed to the dead-letter exchange.",
       &Counts::dead_lettered);
-  add("varve_queue_dropped_total", "Messages discarded for lack of a dead-letter exchange.",
+  add("varve_queue_dropped_total", "Messages discarded for lack of a dead-letter target.",
       &Counts::dropped);
   add("varve_queue_duplicates_total", "Messages that deduplication dropped.", &Counts::duplicates);
   add("varve_queue_refused_total", "Messages that a length limit refused.", &Counts::refused);
@@ -122,6 +122,15 @@ void AddQueues(MetricFamilies& page, const std::vector<state::v1::QueueInfo>& le
   const QueueSeriesByLabel series = GroupQueues(led);
   AddQueueGauges(page, series);
   AddQueueCounters(page, series);
+}
+
+void AddQueueDrops(MetricFamilies& page, const queues::DropCounts& counts) {
+  prometheus::MetricFamily& family =
+      page.Add("varve_queue_discarded_messages_total", prometheus::MetricType::Counter,
+               "Messages that this broker dropped or refused, in all queues and exchanges.");
+  for (size_t i = 0; i < counts.size(); ++i)
+    MetricFamilies::AddCounter(family, static_cast<double>(counts[i]),
+                               {{"reason", std::string(queues::kDropReasons[i].name)}});
 }
 
 }  // namespace varve::server

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "server/http/metric_families.h"
+#include "server/queues/core/drops.h"
 #include "varve/state/v1/queue.pb.h"
 
 namespace varve::server {
@@ -17,6 +18,7 @@ inline constexpr size_t kMaxQueueSeries = 1000;
 // and those beyond kMaxQueueSeries the gauges of "_other". Neither has counters, because a sum
 // would fall whenever one of its queues is deleted or moves to another broker.
 void AddQueues(MetricFamilies& page, const std::vector<state::v1::QueueInfo>& led);
+void AddQueueDrops(MetricFamilies& page, const queues::DropCounts& counts);
 
 }  // namespace varve::server
 

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "server/process/protocol_port.h"
+#include "server/process/queue_logs.h"
 
 namespace varve::server {
 
@@ -17,8 +18,8 @@ absl::StatusOr<AmqpPort> OpenAmqpPort(const Config& config, Services services, s
   if (bound.acceptor == nullptr) return port;
   port.address = bound.address;
   bound.server.tls = tls;
-  port.listener =
-      amqp::Listener::Start(std::move(bound.acceptor), services, std::move(bound.server));
+  port.listener = amqp::Listener::Start(std::move(bound.acceptor), services,
+                                        std::move(bound.server), MakeChannelErrorLog());
   return port;
 }
 

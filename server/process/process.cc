@@ -16,6 +16,7 @@
 #include "server/process/logging.h"
 #include "server/process/paced_deletion.h"
 #include "server/process/processors.h"
+#include "server/process/queue_logs.h"
 #include "server/process/security_setup.h"
 #include "server/tls/relay.h"
 #include "storage/directory/set_aside.h"
@@ -126,6 +127,7 @@ size_t BrokerProcess::RelayThreads() const {
 BrokerOptions BrokerProcess::MakeOptions() const {
   BrokerOptions options;
   options.complete_sight = [this](BrokerSight& sight) { tls_.Describe(sight); };
+  options.report_drop = LogQueueDrop;
   options.advertised_address = config_.Text("advertise");
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
   options.rack = config_.Text("rack");

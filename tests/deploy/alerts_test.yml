@@ -838,6 +838,26 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueNotDrained
         exp_alerts: []
+  - name: VarveQueueDeadLettersDropped fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_discarded_messages_total{job="varve", instance="b1:9644", reason="dead_letter_cycle"}', values: '0x10 1x20'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueDeadLettersDropped
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', reason: dead_letter_cycle, severity: warning}
+            exp_annotations:
+              summary: 'b1:9644 has dropped dead letters (dead_letter_cycle)'
+              runbook: docs/operations/alerts.md#varvequeuedeadlettersdropped
+  - name: VarveQueueDeadLettersDropped is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_discarded_messages_total{job="varve", instance="b1:9644", reason="expired"}', values: '0+10x30'}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: VarveQueueDeadLettersDropped
+        exp_alerts: []
   - name: VarveQueueDeadLettersRefused fires
     interval: 1m
     input_series:

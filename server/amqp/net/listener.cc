@@ -111,9 +111,11 @@ bool AdviseAmqps(std::string_view* /*input*/, std::string* output) {
 
 class StreamListener final : public Listener {
  public:
-  StreamListener(std::unique_ptr<Acceptor> acceptor, Services services, StreamServerOptions options)
+  StreamListener(std::unique_ptr<Acceptor> acceptor, Services services, StreamServerOptions options,
+                 ChannelErrorReporter report)
       : shared_{*services.queues, services.security, RealClock()} {
     shared_.gate = &services.gate;
+    shared_.report_channel_error = std::move(report);
     AmqpMetrics& metrics = shared_.metrics;
     options.tick = kTick;
     options.explain_plaintext = AdviseAmqps;
@@ -142,8 +144,10 @@ class StreamListener final : public Listener {
 }  // namespace
 
 std::unique_ptr<Listener> Listener::Start(std::unique_ptr<Acceptor> acceptor, Services services,
-                                          StreamServerOptions options) {
-  return std::make_unique<StreamListener>(std::move(acceptor), services, std::move(options));
+                                          StreamServerOptions options,
+                                          ChannelErrorReporter report) {
+  return std::make_unique<StreamListener>(std::move(acceptor), services, std::move(options),
+                                          std::move(report));
 }
 
 }  // namespace varve::server::amqp

@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "common/env/clock.h"
+#include "server/amqp/channel_error.h"
 #include "server/api/amqp_metrics.h"
 #include "server/api/services.h"
 #include "server/asio/stream_server.h"
@@ -19,7 +20,7 @@ class Listener {
   // Serves the connections of `acceptor`. The services must include the queue service, and must
   // outlive the listener. The listener sets the tick and the metric callbacks of `options`.
   static std::unique_ptr<Listener> Start(std::unique_ptr<Acceptor> acceptor, Services services,
-                                         StreamServerOptions options);
+                                         StreamServerOptions options, ChannelErrorReporter report);
   virtual ~Listener() = default;  // As Shutdown(0).
 
   [[nodiscard]] virtual const AmqpMetrics& metrics() const = 0;

@@ -229,6 +229,7 @@ void QueueLeader::StartFetch() {
 void QueueLeader::Decide() {
   const queues::QueueTimes times = Times();
   if (parts_.feature_level() >= kQueueClockFeatureLevel) core_->StoreClock();
+  if (parts_.feature_level() >= kFeatureLevel6) core_->KeepLettersOfDeletedQueues();
   absl::StatusOr<queues::QueueCore::Decision> decision = core_->Decide(
       times, headroom_.CheckAll(times.now, partition_.core().log().configuration().voters));
   if (!decision.ok()) return Abort(decision.status());
@@ -240,8 +241,10 @@ void QueueLeader::Decide() {
   if (bytes > limits::kMaxBatchBytes)
     return Abort(MakeError(Reason::OVERLOADED, "one step of the queues has ", bytes, " bytes"));
   auto done = InCycle<absl::Status>(
-      [this, events = std::move(decision->events)](const absl::Status& status) mutable {
+      [this, events = std::move(decision->events),
+       drops = std::move(decision->drops)](const absl::Status& status) mutable {
         if (!status.ok()) return Abort(status);
+        if (!drops.empty()) parts_.count_drops(std::move(drops));
         Send(std::move(events));
         EndCycle();
       });

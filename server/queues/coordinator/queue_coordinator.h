@@ -11,6 +11,7 @@
 #include "common/env/executor.h"
 #include "common/env/file_system.h"
 #include "server/partition/coordinator.h"
+#include "server/queues/core/drops.h"
 #include "storage/state_store/state_store.h"
 #include "varve/state/v1/queue_session.pb.h"
 
@@ -29,6 +30,8 @@ struct QueueCoordinatorParts {
   // Publishes are refused while the disk of `directory` is nearly full. Null: they never are.
   FileSystem* files = nullptr;
   std::string directory = {};
+  // Gets the drops of each step once it is committed. It is called on the shard.
+  std::function<void(std::vector<queues::Drop>)> count_drops;
   std::function<WallTime()> wall;  // the best estimate of the true time
   std::function<uint32_t()> feature_level;
 };

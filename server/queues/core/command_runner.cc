@@ -1,6 +1,7 @@
 #include "server/queues/core/command_runner.h"
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "common/base/error.h"
@@ -58,6 +59,24 @@ Queue* CommandRunner::QueueOf(const pb::QueueCommand& command) const {
   return queue != nullptr && (name.empty() || name == queue->name()) ? queue : nullptr;
 }
 
+// A publish to a missing queue is unroutable, which fails no transaction.
+absl::Status CommandRunner::Admit(const Session& session, size_t count) {
+  std::map<uint64_t, std::vector<const pb::QueuePublish*>> by_queue;
+  for (size_t i = 0; i < count; ++i) {
+    const pb::QueueCommand& command = session.commands[i];
+    if (!command.has_publish() || command.sequence() <= session.sequence) continue;
+    Queue* const queue = QueueOf(command);
+    if (queue == nullptr) continue;
+    queues_.Use(*queue);
+    const pb::QueuePublish* const publish = &command.publish();
+    if (count == 1) return queue->Admit({&publish, 1});  // The common case allocates nothing.
+    by_queue[queue->id()].push_back(publish);
+  }
+  for (const auto& [id, publishes] : by_queue)
+    VARVE_RETURN_IF_ERROR(queues_.Find(id)->Admit(publishes));
+  return absl::OkStatus();
+}
+
 CommandRunner::Result CommandRunner::Run(Session& session, const pb::QueueCommand& command) {
   if (command.has_credit()) {
     lifecycle_.Grant(session.id, command.credit());
@@ -73,7 +92,13 @@ CommandRunner::Result CommandRunner::Run(Session& session, const pb::QueueComman
 void CommandRunner::Refuse(Session& session, const pb::QueueCommand& command,
                            const absl::Status& why) {
   if (command.has_credit()) return lifecycle_.Grant(session.id, command.credit());
-  if (!Replay(session, command)) Commit(session, command, why);
+  if (!Replay(session, command)) {
+    Commit(session, command, why);
+    if (Queue* const queue = command.has_settle() ? QueueOf(command) : nullptr) {
+      queue->dispatcher().GiveBack(session.id, command.settle());
+      queues_.Activate(queue->id());
+    }
+  }
   session.committed_through = command.sequence();
   context_.step.EventsFor(session.id);
 }
@@ -184,15 +209,13 @@ absl::StatusOr<Queue*> CommandRunner::Open(const Session& session,
 void CommandRunner::Publish(Session& session, const pb::QueueCommand& command) {
   Queue* const queue = QueueOf(command);
   if (queue == nullptr) return Commit(session, command, NoSuchQueue(command.queue()));
-  queues_.Use(*queue);
-  if (absl::Status status = queue->Publish(command.publish()); !status.ok())
-    return Commit(session, command, std::move(status));
+  queue->Publish(command.publish());
   NoteApplied(session, command);
 }
 
 void CommandRunner::Settle(Session& session, const pb::QueueCommand& command) {
   NoteApplied(session, command);
-  Queue* const queue = QueueOf(command);
+  Queue* const queue = queues_.FindEvenIfDeleted(command.queue_id());
   if (queue == nullptr) return;
   queues_.Use(*queue);
   queue->dispatcher().Settle(session.id, command.settle());
@@ -225,7 +248,11 @@ CommandRunner::Result CommandRunner::Purge(Session& session, const pb::QueueComm
     Commit(session, command, queue.status());
     return Result::kDone;
   }
-  if (!(*queue)->Purge(&session.purged)) return Result::kUnfinished;
+  uint64_t removed = 0;
+  const bool complete = (*queue)->Purge(&removed);
+  context_.drops.Add(DropReason::kPurged, (*queue)->name(), removed);
+  session.purged += removed;
+  if (!complete) return Result::kUnfinished;
   pb::QueueReply reply = CountsOf(**queue);
   reply.set_messages(std::exchange(session.purged, 0));
   Commit(session, command, std::move(reply));

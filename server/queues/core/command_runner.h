@@ -23,8 +23,11 @@ class CommandRunner {
     kUnfinished,  // The step is full, and the command must run again in the next one.
     kEndsSession,
   };
+  // Whether the queues take every publish among the session's next `count` commands. If so, Run
+  // must follow for each of these commands, and otherwise Refuse.
+  absl::Status Admit(const Session& session, size_t count);
   Result Run(Session& session, const pb::QueueCommand& command);
-  // Answers the command with an error instead.
+  // Answers the command with an error, and requeues the deliveries that it would have settled.
   void Refuse(Session& session, const pb::QueueCommand& command, const absl::Status& why);
   // Runs the declares that have waited for the owner of an exclusive queue.
   void RunDeferred();

@@ -21,6 +21,12 @@ size_t BytesOfPublish(const pb::QueuePublish& publish) {
          (id == 0 ? 0 : 4 * id + kCommandOverheadBytes);
 }
 
+absl::Status GroupTooLarge() {
+  return MakeError(
+      Reason::REQUEST_TOO_LARGE,
+      "the transaction has too many messages and acknowledgements to be committed at once");
+}
+
 bool IsRunnable(const Session& session) {
   return session.attach.has_value() ||
          (!session.commands.empty() && (session.replies.size() < kMaxStoredReplies ||
@@ -125,12 +131,11 @@ void CommandScheduler::RunSession(Session& session) {
     const Group group = GroupAt(session, 0);
     if (!MayStart(session, group)) return;
     taken_bytes_ += group.bytes;
+    const absl::Status refusal =
+        group.bound > kMaxGroupBytes ? GroupTooLarge() : runner_.Admit(session, group.commands);
     for (size_t i = 0; i < group.commands; ++i, session.commands.pop_front()) {
-      if (group.bound > kMaxGroupBytes) {
-        runner_.Refuse(session, session.commands.front(),
-                       MakeError(Reason::REQUEST_TOO_LARGE,
-                                 "the transaction has too many messages and acknowledgements to be "
-                                 "committed at once"));
+      if (!refusal.ok()) {
+        runner_.Refuse(session, session.commands.front(), refusal);
         continue;
       }
       const CommandRunner::Result result = runner_.Run(session, session.commands.front());

@@ -80,6 +80,13 @@ std::optional<ConsumerId> Consumers::Next() const {
   return active;
 }
 
+uint64_t Consumers::MessageCredit() const {
+  uint64_t sum = 0;
+  for (const auto& [turn, id] : with_credit_)
+    if (IsActive(id)) sum += all_.at(id).messages;
+  return sum;
+}
+
 void Consumers::Charge(ConsumerId id, size_t bytes) {
   Consumer& consumer = all_.at(id);
   Unlist(id, consumer);

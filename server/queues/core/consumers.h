@@ -41,6 +41,8 @@ class Consumers {
 
   // The consumer with credit that has the highest priority and has waited longest.
   [[nodiscard]] std::optional<ConsumerId> Next() const;
+  // How many messages the consumers can take now, if their byte credit lasts.
+  [[nodiscard]] uint64_t MessageCredit() const;
   // Pays for one delivery.
   void Charge(ConsumerId id, size_t bytes);
   // Sends DRAINED and READY after the queue has delivered what it could.

@@ -46,13 +46,29 @@ pb::FieldValue NewDeathEntry(const Death& death, const pb::QueueMessage& message
   return entry;
 }
 
+bool IsSameDeath(const Death& death, const pb::FieldValue& entry) {
+  return TextIn(entry, "queue") == death.queue && TextIn(entry, "reason") == NameOf(death.reason);
+}
+
+int VerifiedEntriesOf(const pb::QueueMessage& message) {
+  return static_cast<int>(
+      std::min<int64_t>(message.verified_deaths(), HistoryOf(message).values_size()));
+}
+
+uint32_t VerifiedEntriesWith(const Death& death, const pb::QueueMessage& message) {
+  const auto first = HistoryOf(message).values().begin();
+  const auto differs = [&](const pb::FieldValue& entry) { return !IsSameDeath(death, entry); };
+  return 1 +
+         static_cast<uint32_t>(std::count_if(first, first + VerifiedEntriesOf(message), differs));
+}
+
 // The newest death comes first. A repeated one only counts up its earlier entry.
 pb::FieldArray HistoryWith(const Death& death, const pb::QueueMessage& message) {
   pb::FieldArray history;
   pb::FieldValue* const newest = history.add_values();
   *newest = NewDeathEntry(death, message);
   for (const pb::FieldValue& entry : HistoryOf(message).values()) {
-    if (TextIn(entry, "queue") == death.queue && TextIn(entry, "reason") == NameOf(death.reason)) {
+    if (IsSameDeath(death, entry)) {
       const pb::FieldValue* const count = FindField(entry.table(), "count");
       const int64_t before = count == nullptr ? 1 : count->integer();
       *newest = entry;
@@ -77,6 +93,7 @@ void NameDeath(std::string_view prefix, const Death& death, pb::QueueMessage* me
 
 void RecordDeath(const Death& death, pb::QueueMessage* message) {
   pb::FieldArray history = HistoryWith(death, *message);
+  message->set_verified_deaths(VerifiedEntriesWith(death, *message));
   pb::FieldTable* const headers = message->mutable_headers();
   *SetField(headers, "x-death")->mutable_array() = std::move(history);
   if (FindField(*headers, "x-first-death-queue") == nullptr)
@@ -90,7 +107,9 @@ void RecordDeath(const Death& death, pb::QueueMessage* message) {
 }
 
 bool IsDeadLetterCycle(const pb::QueueMessage& message, std::string_view target) {
-  for (const pb::FieldValue& entry : HistoryOf(message).values()) {
+  const pb::FieldArray& history = HistoryOf(message);
+  for (int i = 0, verified = VerifiedEntriesOf(message); i < verified; ++i) {
+    const pb::FieldValue& entry = history.values(i);
     if (TextIn(entry, "reason") == "rejected") return false;
     if (TextIn(entry, "queue") == target) return true;
   }
@@ -109,6 +128,7 @@ std::optional<std::string> PrepareRedrive(pb::QueueMessage* message) {
     message->set_routing_key(keys->array().values(0).text());
   pb::FieldTable* const headers = message->mutable_headers();
   EraseField(headers, "x-death");
+  message->clear_verified_deaths();
   for (const char* const prefix : {"x-first-death-", "x-last-death-"})
     for (const char* const field : {"exchange", "queue", "reason"})
       EraseField(headers, StrCat(prefix, field));

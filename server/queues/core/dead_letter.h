@@ -32,8 +32,8 @@ struct Death {
 // dead-letter exchange.
 void RecordDeath(const Death& death, pb::QueueMessage* message);
 
-// Whether the dead letter has died in `target` before, with no rejection since. It would circle
-// forever, so it is not published to that queue.
+// Whether the dead letter has died in `target` before, with no rejection and no client's
+// publish since. It would circle forever, so it is not published to that queue.
 bool IsDeadLetterCycle(const pb::QueueMessage& message, std::string_view target);
 
 // Prepares a dead letter for a redrive, and returns the queue in which it died last. The message

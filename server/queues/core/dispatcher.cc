@@ -11,6 +11,18 @@ namespace {
 // What the reply to a get or a peek holds, unless its first message is larger.
 constexpr size_t kGetReplyBytes = 1 * limits::kMiB;
 
+DropReason DropReasonOf(DeathReason reason) {
+  if (reason == DeathReason::kExpired) return DropReason::kExpired;
+  if (reason == DeathReason::kMaxLength) return DropReason::kMaxLength;
+  return reason == DeathReason::kDeliveryLimit ? DropReason::kDeliveryLimit : DropReason::kRejected;
+}
+
+DropReason DropReasonOf(pb::QueueSettle::Loss loss) {
+  if (loss == pb::QueueSettle::UNROUTABLE) return DropReason::kDeadLetterUnroutable;
+  return loss == pb::QueueSettle::CYCLE ? DropReason::kDeadLetterCycle
+                                        : DropReason::kDeadLetterAbandoned;
+}
+
 }  // namespace
 
 Dispatcher::Dispatcher(const Parts& parts)
@@ -39,8 +51,8 @@ void Dispatcher::Settle(uint64_t session, const pb::QueueSettle& settle) {
 void Dispatcher::SettleOne(uint64_t session, uint64_t id, const pb::QueueSettle& settle) {
   const Taken* const taken = backlog_.taken().Find(id);
   if (taken == nullptr || !taken->held() || taken->session != session) return;
-  if (taken->state == TakenState::kHeld) return SettleDelivery(*taken, settle);
-  SettleDeadLetter(*taken, settle);
+  if (taken->state == TakenState::kDeadHeld) return SettleDeadLetter(*taken, settle);
+  if (!deleted()) SettleDelivery(*taken, settle);
 }
 
 void Dispatcher::SettleDelivery(Taken taken, const pb::QueueSettle& settle) {
@@ -66,6 +78,8 @@ void Dispatcher::SettleDeadLetter(Taken taken, const pb::QueueSettle& settle) {
   const int64_t now_ms = step_.clock_ms();
   if (settle.outcome() == pb::QueueSettle::ACKNOWLEDGE) {
     refused_.OnPublished(taken.message.id, now_ms);
+    if (settle.loss() != pb::QueueSettle::NONE)
+      CountDrop(DropReasonOf(settle.loss()), settle.refusal());
     return backlog_.Erase(taken.message);
   }
   const bool waits = settle.outcome() != pb::QueueSettle::UNSEEN;
@@ -102,7 +116,7 @@ int64_t Dispatcher::BackoffMs(uint32_t deliveries) const {
 bool Dispatcher::Kill(Taken taken, DeathReason reason) {
   pb::QueueCounters& counters = parts_.counters;
   if (!parts_.settings.dead_letter_exchange) {
-    counters.set_dropped(counters.dropped() + 1);
+    CountDrop(DropReasonOf(reason));
     backlog_.Erase(taken.message);
   } else if (backlog_.MayTake(taken.message)) {
     counters.set_dead_lettered(counters.dead_lettered() + 1);
@@ -115,6 +129,20 @@ bool Dispatcher::Kill(Taken taken, DeathReason reason) {
   }
   if (reason == DeathReason::kExpired) counters.set_expired(counters.expired() + 1);
   return true;
+}
+
+void Dispatcher::CountDrop(DropReason reason, std::string_view cause) {
+  parts_.counters.set_dropped(parts_.counters.dropped() + 1);
+  parts_.context.drops.Add(reason, parts_.name, 1, cause);
+}
+
+// The deletion has counted these messages already.
+void Dispatcher::EraseAllButDeadLetters() {
+  const TakenMessages& taken = backlog_.taken();
+  for (auto at = taken.all().begin(); taken.all().size() > taken.outbound() && step_.has_room();) {
+    const Taken each = (at++)->second;
+    if (each.state < TakenState::kDead) backlog_.Erase(each.message);
+  }
 }
 
 std::vector<uint64_t> Dispatcher::HeldBesides(uint64_t session,
@@ -140,6 +168,10 @@ void Dispatcher::Orphan(absl::FunctionRef<bool(uint64_t session)> ended) {
     if (taken.held() && ended(taken.session)) orphans_.emplace_back(taken.session, id);
 }
 
+void Dispatcher::GiveBack(uint64_t session, const pb::QueueSettle& settle) {
+  for (const uint64_t id : settle.ids()) orphans_.emplace_back(session, id);
+}
+
 void Dispatcher::ReleaseOrphans() {
   if (orphans_.empty()) return;
   pb::QueueSettle requeue;
@@ -155,6 +187,11 @@ QueueWaits Dispatcher::Advance() {
   waits_ = {};
   ReleaseOrphans();
   WakeWaiting();
+  if (deleted()) {
+    EraseAllButDeadLetters();
+    ForwardDeadLetters();
+    return waits_;
+  }
   ExpireBefore(step_.clock_ms());
   ServeGets();
   ServeConsumers();
@@ -328,6 +365,9 @@ void Dispatcher::ForwardDeadLetters() {
     letter->set_queue_id(parts_.queue);
     letter->set_id(taken.message.id);
     letter->set_credit_bytes(taken.message.size);
+    letter->set_needs_target(parts_.settings.dead_letters_need_target);
+    letter->set_last_attempt(deleted() && refused_.contains(taken.message.id) &&
+                             step_.clock_ms() - parts_.stored.deleted_ms() >= kDeletedQueueRetryMs);
     // MakePublish has serialized these bytes, and the log's checksums have covered them since.
     letter->mutable_message()->ParseFromArray(bytes->data(), static_cast<int>(bytes->size()));
     RecordDeath({parts_.name, taken.reason, step_.clock().times().wall,

@@ -38,6 +38,7 @@ class Dispatcher {
     QueueContext& context;
     uint64_t queue;
     const std::string& name;
+    const pb::QueueDefinitionValue& stored;
     const QueueSettings& settings;
     Backlog& backlog;
     pb::QueueCounters& counters;
@@ -60,6 +61,8 @@ class Dispatcher {
   bool Reclaim(uint64_t session, const std::vector<uint64_t>& ids);
   // Requeues, over the next steps, what sessions hold for which `ended` is true.
   void Orphan(absl::FunctionRef<bool(uint64_t session)> ended);
+  // Requeues, over the next steps, the deliveries whose settlement was refused.
+  void GiveBack(uint64_t session, const pb::QueueSettle& settle);
 
   // Delivers, expires, trims and forwards as far as the step has room.
   QueueWaits Advance();
@@ -81,6 +84,9 @@ class Dispatcher {
   [[nodiscard]] int64_t BackoffMs(uint32_t deliveries) const;
   // Dead-letters or drops the message. Returns false if the limit on taken messages prevents it.
   bool Kill(Taken taken, DeathReason reason);
+  void CountDrop(DropReason reason, std::string_view cause = {});
+  [[nodiscard]] bool deleted() const { return parts_.stored.has_deleted_ms(); }
+  void EraseAllButDeadLetters();
 
   void ReleaseOrphans();
   void WakeWaiting();

@@ -1,6 +1,7 @@
 #include "server/queues/core/queue.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "common/base/error.h"
@@ -19,7 +20,7 @@ Queue::Queue(QueueContext& context, uint64_t id, pb::QueueDefinitionValue stored
       backlog_(context, id),
       delayed_(context, id),
       window_(context.step, id),
-      dispatcher_({context, id, name(), settings_, backlog_, counters_}),
+      dispatcher_({context, id, name(), stored_, settings_, backlog_, counters_}),
       used_at_(context.step.now()) {
   dispatcher_.set_active_ms(context.step.clock_ms());
 }
@@ -70,21 +71,24 @@ NewMessage Queue::MessageOf(const pb::QueuePublish& publish) const {
 bool Queue::CountIfDuplicate(const pb::QueuePublish& publish) {
   if (WindowFor(publish) == nullptr || !window_.Contains(publish.deduplication_id())) return false;
   counters_.set_duplicates(counters_.duplicates() + 1);
+  context_.drops.Add(DropReason::kDuplicate, name());
   return true;
 }
 
-absl::Status Queue::CheckLength(const pb::QueuePublish& publish) {
-  const NewMessage message = MessageOf(publish);
-  if (settings_.overflow == Overflow::kDropHead || !dispatcher_.Exceeds(1, message.body_bytes))
-    return absl::OkStatus();
+bool Queue::HasRoomFor(uint64_t messages, uint64_t bytes) {
+  if (!dispatcher_.Exceeds(messages, bytes)) return true;
   // Consumers may have credit for the messages that this step has published.
-  Advance();
-  if (!dispatcher_.Exceeds(1, message.body_bytes)) return absl::OkStatus();
+  backlog_.Seal();
+  dispatcher_.Advance();
+  return !dispatcher_.Exceeds(messages, bytes);
+}
+
+absl::Status Queue::RefuseAtLimit(const pb::QueuePublish& publish) {
   counters_.set_refused(counters_.refused() + 1);
   if (settings_.overflow == Overflow::kRejectPublishDlx && settings_.dead_letter_exchange &&
       !publish.kept_if_refused() && backlog_.MayTakeMore()) {
     counters_.set_dead_lettered(counters_.dead_lettered() + 1);
-    backlog_.AppendDead(message, DeathReason::kMaxLength);
+    backlog_.AppendDead(MessageOf(publish), DeathReason::kMaxLength);
   }
   return MakeError(Reason::QUEUE_FULL, "queue ", QuoteText(name()), " is at its length limit");
 }
@@ -102,12 +106,37 @@ void Queue::Store(const pb::QueuePublish& publish) {
 }
 
 // A refused message does not enter the deduplication window, so its retry is not a duplicate.
-absl::Status Queue::Publish(const pb::QueuePublish& publish) {
-  if (CountIfDuplicate(publish)) return absl::OkStatus();
-  VARVE_RETURN_IF_ERROR(CheckStorable(publish));
-  VARVE_RETURN_IF_ERROR(CheckLength(publish));
-  Store(publish);
-  return absl::OkStatus();
+absl::Status Queue::Admit(std::span<const pb::QueuePublish* const> publishes) {
+  const bool limited = settings_.overflow != Overflow::kDropHead;
+  // Messages that go straight to a consumer take no room.
+  uint64_t credit = limited && publishes.size() > 1 ? consumers().MessageCredit() : 0;
+  credit -= std::min(credit, ready());
+  uint64_t messages = 0;
+  uint64_t bytes = 0;
+  std::set<std::string_view> ids;
+  absl::Status refusal;
+  for (const pb::QueuePublish* const publish : publishes) {
+    const std::string& id = publish->deduplication_id();
+    if (WindowFor(*publish) != nullptr && (window_.Contains(id) || !ids.insert(id).second))
+      continue;
+    VARVE_RETURN_IF_ERROR(CheckStorable(*publish));
+    if (limited && !HasRoomFor(messages + 1, bytes + publish->body_bytes())) {
+      refusal = RefuseAtLimit(*publish);
+      continue;
+    }
+    if (publish->delay_ms() > 0) continue;
+    if (credit > 0) {
+      --credit;
+    } else {
+      ++messages;
+      bytes += publish->body_bytes();
+    }
+  }
+  return refusal;
+}
+
+void Queue::Publish(const pb::QueuePublish& publish) {
+  if (!CountIfDuplicate(publish)) Store(publish);
 }
 
 absl::Status Queue::Feed(const pb::QueueFeed& feed) {
@@ -127,6 +156,7 @@ absl::Status Queue::Feed(const pb::QueueFeed& feed) {
   counters_.set_topic_records_lost(counters_.topic_records_lost() + feed.records_lost());
   cursors_[partition] = feed.cursor();
   context_.step.Put(Key(KeyKind::kCursor, id_, partition), feed.cursor());
+  context_.drops.Add(DropReason::kTopicRecordLost, name(), feed.records_lost());
   return absl::OkStatus();
 }
 
@@ -145,6 +175,13 @@ bool Queue::Purge(uint64_t* removed) {
   backlog_.ClearLanes();
   delayed_.Clear();
   return true;
+}
+
+void Queue::MarkDeleted() {
+  stored_.set_deleted_ms(context_.step.clock_ms());
+  context_.step.Put(Key(KeyKind::kDefinition, id_), stored_);
+  backlog_.ClearLanes();
+  delayed_.Clear();
 }
 
 void Queue::DeleteRecords() {

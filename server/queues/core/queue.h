@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -31,17 +32,26 @@ class Queue {
   [[nodiscard]] const QueueSettings& settings() const { return settings_; }
   [[nodiscard]] uint64_t ready() const { return backlog_.ready(); }
   [[nodiscard]] uint64_t delayed() const;
+  [[nodiscard]] size_t unacknowledged() const { return backlog_.taken().count(TakenState::kHeld); }
   [[nodiscard]] size_t taken() const { return backlog_.taken().all().size(); }
+  [[nodiscard]] size_t dead_letters() const { return backlog_.taken().outbound(); }
+  [[nodiscard]] bool deleted() const { return stored_.has_deleted_ms(); }
   [[nodiscard]] Dispatcher& dispatcher() { return dispatcher_; }
   [[nodiscard]] Consumers& consumers() { return dispatcher_.consumers(); }
 
   // The window if this publish has to be checked against it, else null.
   [[nodiscard]] DeduplicationWindow* WindowFor(const pb::QueuePublish& publish);
-  absl::Status Publish(const pb::QueuePublish& publish);
+  // Whether the queue takes all of these messages. Those over a length limit are counted as
+  // refused, and become dead letters with reject-publish-dlx.
+  absl::Status Admit(std::span<const pb::QueuePublish* const> publishes);
+  // Admit must have accepted the message in this step.
+  void Publish(const pb::QueuePublish& publish);
   absl::Status Feed(const pb::QueueFeed& feed);
   // Removes requeued and waiting messages, and then the rest if the step has room for all of it.
   // Adds what it removed to `*removed` and returns whether the purge is complete.
   bool Purge(uint64_t* removed);
+  // Ends every message but the dead letters, which the queue goes on offering.
+  void MarkDeleted();
   // Deletes every record of the queue, or leaves it to the sweeper.
   void DeleteRecords();
 
@@ -64,14 +74,15 @@ class Queue {
  private:
   [[nodiscard]] absl::Status CheckStorable(const pb::QueuePublish& publish) const;
   [[nodiscard]] NewMessage MessageOf(const pb::QueuePublish& publish) const;
-  absl::Status CheckLength(const pb::QueuePublish& publish);
+  bool HasRoomFor(uint64_t messages, uint64_t bytes);
+  absl::Status RefuseAtLimit(const pb::QueuePublish& publish);
   bool CountIfDuplicate(const pb::QueuePublish& publish);
   void Store(const pb::QueuePublish& publish);
   [[nodiscard]] std::optional<MonoTime> ExpiryTime() const;
 
   QueueContext& context_;
   const uint64_t id_;
-  const pb::QueueDefinitionValue stored_;
+  pb::QueueDefinitionValue stored_;
   const QueueSettings settings_;
   pb::QueueCounters counters_;
   Backlog backlog_;

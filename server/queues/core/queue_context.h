@@ -5,6 +5,7 @@
 #include "absl/status/status.h"
 #include "server/queues/core/chunk_cache.h"
 #include "server/queues/core/consumers.h"
+#include "server/queues/core/drops.h"
 #include "server/queues/core/step.h"
 #include "server/queues/core/sweeper.h"
 
@@ -12,12 +13,14 @@ namespace varve::server::queues {
 
 struct QueueContext {
   Step step;
+  DropList drops;
   ChunkCache chunks;
   Sweeper sweeper{step};
   // The sessions that publish dead letters, each as its consumer 0.
   Consumers forwarders{/*single_active=*/false};
-  size_t taken = 0;   // messages of all queues, for kMaxTakenPerPartition
-  absl::Status room;  // NO_SPACE while no message may be written
+  size_t taken = 0;                       // messages of all queues, for kMaxTakenPerPartition
+  absl::Status room;                      // NO_SPACE while no message may be written
+  bool keeps_letters_of_deleted = false;  // from feature level 6
 };
 
 }  // namespace varve::server::queues

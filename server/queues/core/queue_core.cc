@@ -86,6 +86,7 @@ absl::StatusOr<QueueCore::Decision> QueueCore::Decide(const QueueTimes& times,
   Decision decision;
   decision.events = sessions_.Save(/*blocked=*/!room.ok());
   decision.changes = step.TakeChanges();
+  decision.drops = context_.drops.Take();
   context_.chunks.Shrink();
   VARVE_RETURN_IF_ERROR(context_.chunks.status());
   return decision;

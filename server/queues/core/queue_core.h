@@ -23,6 +23,7 @@ class QueueCore {
   struct Decision {
     Changes changes;
     std::vector<AddressedEvents> events;
+    std::vector<Drop> drops;  // Like the events, they hold once the changes are committed.
   };
 
   // The keys of the records that Restore takes. The backlog is not among them.
@@ -35,6 +36,8 @@ class QueueCore {
   void FinishRestore() { lifecycle_.FindOrphans(); }
   // From feature level 5. Until then, a new leader starts its queue clock at its wall clock.
   void StoreClock() { queues_.StoreClock(); }
+  // From feature level 6. Until then, a queue's unsent dead letters are dropped with it.
+  void KeepLettersOfDeletedQueues() { context_.keeps_letters_of_deleted = true; }
 
   // Whether the request has only acknowledgements that no client waits for and credit, for queues
   // without a ready message. It then causes no delivery and no reply, so it may wait for a cycle

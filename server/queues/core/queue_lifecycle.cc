@@ -35,7 +35,8 @@ void QueueLifecycle::FindOrphans() {
   for (const auto& [name, queue] : queues_.by_name()) {
     if (queue->definition().exclusive() && ended(queue->stored().owner_session()))
       orphaned_queues_.insert(queue->id());
-    if (queue->taken() == 0) continue;
+  }
+  for (Queue* const queue : queues_.WithTakenMessages()) {
     queue->dispatcher().Orphan(ended);
     queues_.Activate(queue->id());
   }
@@ -117,12 +118,18 @@ void QueueLifecycle::ResetCredit(uint64_t session, bool attached) {
 // --- Queues
 
 void QueueLifecycle::DeleteQueue(Queue& queue) {
+  // Messages that have expired or overflowed in this step are dead letters, and must not be
+  // dropped.
+  if (queue.settings().dead_letter_exchange) {
+    queues_.Use(queue);
+    queue.Advance();
+  }
   queue.dispatcher().AnnounceDeletion(NoSuchQueue(queue.name()));
   for (const ConsumerId id : queue.consumers().List()) orphaned_consumers_.insert(id);
   deleted_[queue.id()].name = queue.name();
   unreported_.insert(queue.id());
   context_.step.Put(Key(KeyKind::kDeleted, queue.id()), queue.name());
-  queues_.Erase(queue);
+  queues_.Delete(queue);
 }
 
 bool QueueLifecycle::DeleteQueuesOf(uint64_t session, uint64_t connection) {
@@ -172,8 +179,7 @@ bool QueueLifecycle::Attach(Session& session) {
   for (const pb::QueueMessageIds& held : session.attach->held())
     if (held.settle_sequence() == 0 || held.settle_sequence() > session.sequence)
       kept[held.queue_id()].insert(held.ids().begin(), held.ids().end());
-  for (const auto& [name, queue] : queues_.by_name()) {
-    if (queue->taken() == 0) continue;
+  for (Queue* const queue : queues_.WithTakenMessages()) {
     const std::vector<uint64_t> lost =
         queue->dispatcher().HeldBesides(session.id, kept[queue->id()]);
     if (lost.empty()) continue;

@@ -45,6 +45,9 @@ inline constexpr size_t kMaxTakenPerQueue = 250'000;
 inline constexpr size_t kMaxTakenPerPartition = 500'000;
 inline constexpr size_t kMinTakenPerQueue = 16;
 
+// After this time, a dead letter of a deleted queue is dropped if its next attempt fails too.
+inline constexpr int64_t kDeletedQueueRetryMs = 3'600'000;
+
 inline constexpr Nanos kQueueHeartbeatInterval = kSecond;
 inline constexpr Nanos kQueueSessionTimeout = 10 * kSecond;
 

@@ -15,7 +15,8 @@ namespace {
 constexpr int64_t kDefaultBackoffMaxMs = 3'600'000;
 constexpr int64_t kAnyCount = std::numeric_limits<int64_t>::max();
 
-// The arguments that have an effect, which a redeclaration must repeat.
+// The arguments that have an effect, which a redeclaration must repeat. Release 0.1.0 let
+// x-dead-letter-strategy differ, so it is not among them.
 constexpr std::string_view kEffectiveArguments[] = {"x-message-ttl",
                                                     "x-expires",
                                                     "x-max-length",
@@ -105,7 +106,8 @@ void ReadRabbitArguments(ArgumentReader& reader, QueueSettings* out) {
   if (out->delivery_limit == -1) out->delivery_limit.reset();
   out->single_active_consumer = reader.Flag("x-single-active-consumer");
   reader.Choice("x-queue-type", {"classic", "quorum"});
-  reader.Choice("x-dead-letter-strategy", {"at-most-once", "at-least-once"});
+  out->dead_letters_need_target =
+      reader.Choice("x-dead-letter-strategy", {"at-most-once", "at-least-once"}) == 1;
 }
 
 void ReadVarveArguments(ArgumentReader& reader, QueueSettings* out) {

@@ -14,8 +14,8 @@ namespace varve::server::queues {
 
 enum class Overflow : uint8_t { kDropHead, kRejectPublish, kRejectPublishDlx };
 
-// Numbers are integer fields, names are text fields. x-queue-type (classic or quorum) and
-// x-dead-letter-strategy are checked and have no effect. Other arguments are kept and ignored,
+// Numbers are integer fields, names are text fields. x-queue-type (classic or quorum) is
+// checked and has no effect. Other arguments are kept and ignored,
 // except that an unknown name that begins with x-varve- is refused.
 struct QueueSettings {
   std::optional<int64_t> message_ttl_ms;            // x-message-ttl
@@ -26,6 +26,7 @@ struct QueueSettings {
   uint32_t max_priority = 0;                        // x-max-priority, up to 255
   std::optional<std::string> dead_letter_exchange;  // x-dead-letter-exchange
   std::optional<std::string> dead_letter_routing_key;  // x-dead-letter-routing-key
+  bool dead_letters_need_target = false;               // x-dead-letter-strategy: at-least-once
   std::optional<int64_t> delivery_limit;  // x-delivery-limit: redeliveries of one message
   bool single_active_consumer = false;    // x-single-active-consumer, a boolean field
   int64_t deduplication_ms = 0;           // x-varve-dedup-ms

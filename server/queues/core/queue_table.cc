@@ -47,7 +47,7 @@ absl::StatusOr<Queue*> QueueTable::Insert(uint64_t id, pb::QueueDefinitionValue 
   VARVE_ASSIGN_OR_RETURN(QueueSettings settings, ParseQueueSettings(stored.definition()));
   Slot& slot = slots_[id];
   slot.queue = std::make_unique<Queue>(context_, id, std::move(stored), std::move(settings));
-  by_name_[slot.queue->name()] = slot.queue.get();
+  if (!slot.queue->deleted()) by_name_[slot.queue->name()] = slot.queue.get();
   Activate(id);
   return slot.queue.get();
 }
@@ -64,6 +64,19 @@ absl::StatusOr<Queue*> QueueTable::Create(pb::QueueDefinitionValue stored) {
   return queue;
 }
 
+void QueueTable::Delete(Queue& queue) {
+  by_name_.erase(queue.name());
+  context_.drops.Add(DropReason::kQueueDeleted, queue.name(),
+                     queue.ready() + queue.delayed() + queue.unacknowledged());
+  if (queue.dead_letters() > 0 && context_.keeps_letters_of_deleted) {
+    Use(queue);
+    return queue.MarkDeleted();
+  }
+  context_.drops.Add(DropReason::kDeadLetterAbandoned, queue.name(), queue.dead_letters(),
+                     "the cluster is below feature level 6");
+  Erase(queue);
+}
+
 // Save writes what the queue has begun in this step, so that DeleteRecords sees all of it.
 void QueueTable::Erase(Queue& queue) {
   const auto slot = slots_.find(queue.id());
@@ -72,11 +85,22 @@ void QueueTable::Erase(Queue& queue) {
   SetDeadline(slot->second, std::nullopt);
   SetLiveBytes(slot->second, 0);
   awaiting_forwarder_.queues.erase(queue.id());
-  by_name_.erase(queue.name());
   slots_.erase(slot);
 }
 
+std::vector<Queue*> QueueTable::WithTakenMessages() const {
+  std::vector<Queue*> queues;
+  for (const auto& [id, slot] : slots_)
+    if (slot.queue->taken() > 0) queues.push_back(slot.queue.get());
+  return queues;
+}
+
 Queue* QueueTable::Find(uint64_t id) const {
+  Queue* const queue = FindEvenIfDeleted(id);
+  return queue == nullptr || queue->deleted() ? nullptr : queue;
+}
+
+Queue* QueueTable::FindEvenIfDeleted(uint64_t id) const {
   const auto found = slots_.find(id);
   return found == slots_.end() ? nullptr : found->second.queue.get();
 }
@@ -122,7 +146,7 @@ void QueueTable::PlanReads(std::vector<StoreRead>* reads) {
   for (size_t i = 0; i < kQueueReadsPerStep && !reading_.empty(); ++i, reading_.pop_front()) {
     in_reading_.erase(reading_.front());
     Activate(reading_.front());
-    if (Queue* const queue = Find(reading_.front())) queue->PlanReads(reads);
+    if (Queue* const queue = FindEvenIfDeleted(reading_.front())) queue->PlanReads(reads);
   }
 }
 
@@ -148,6 +172,8 @@ void QueueTable::Advance(absl::FunctionRef<void(Queue&)> expire) {
     slot.active = step.crowded() || !step.has_room();
     if (slot.active) {
       step.crowded() ? active_.push_front(id) : active_.push_back(id);
+    } else if (slot.queue->deleted()) {
+      if (slot.queue->dead_letters() == 0) Erase(*slot.queue);
     } else if (slot.queue->HasExpired()) {
       expire(*slot.queue);
     }

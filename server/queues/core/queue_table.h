@@ -26,7 +26,11 @@ class QueueTable {
   absl::Status Restore(const Row& row);
 
   absl::StatusOr<Queue*> Create(pb::QueueDefinitionValue stored);
-  void Erase(Queue& queue);
+  // Frees the name and drops the messages. A queue that has dead letters stays until they are
+  // published, but only FindEvenIfDeleted and WithTakenMessages return it.
+  void Delete(Queue& queue);
+  [[nodiscard]] Queue* FindEvenIfDeleted(uint64_t id) const;
+  [[nodiscard]] std::vector<Queue*> WithTakenMessages() const;
   [[nodiscard]] Queue* Find(uint64_t id) const;
   [[nodiscard]] Queue* Find(const std::string& name) const;
   [[nodiscard]] const std::map<std::string, Queue*>& by_name() const { return by_name_; }
@@ -40,7 +44,7 @@ class QueueTable {
   void OnForwarderCredit();
 
   void PlanReads(std::vector<StoreRead>* reads);
-  // Advances active queues in turn. `expire` must erase a queue whose x-expires has passed.
+  // Advances active queues in turn. `expire` must delete a queue whose x-expires has passed.
   void Advance(absl::FunctionRef<void(Queue&)> expire);
   // Ends the step.
   void Save();
@@ -65,6 +69,7 @@ class QueueTable {
   };
   void ActivateInTurn(Waiters& waiters);
   absl::StatusOr<Queue*> Insert(uint64_t id, pb::QueueDefinitionValue stored);
+  void Erase(Queue& queue);
   void MarkUsed(Slot& slot);
   void SetDeadline(Slot& slot, std::optional<MonoTime> deadline);
   void SetLiveBytes(Slot& slot, uint64_t bytes);

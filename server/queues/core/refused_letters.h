@@ -23,6 +23,7 @@ class RefusedLetters {
   // Returns how long the letter must wait.
   int64_t OnRefused(uint64_t id, const std::string& refusal, int64_t now_ms);
   void OnPublished(uint64_t id, int64_t now_ms);
+  [[nodiscard]] bool contains(uint64_t id) const { return ids_.contains(id); }
   void Describe(int64_t now_ms, pb::QueueStatistics* statistics) const;
 
  private:

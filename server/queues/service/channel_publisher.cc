@@ -16,6 +16,13 @@ absl::Status BrokerPublishLimit() {
                    " MiB of unconfirmed publishes");
 }
 
+// A name that is too long fails the publish, and is cut here.
+queues::DropPlace PlaceOfPublish(const pb::QueueMessage& message) {
+  const bool is_exchange = !message.exchange().empty();
+  const std::string& name = is_exchange ? message.exchange() : message.routing_key();
+  return {name.substr(0, routes::kMaxRouteNameBytes), is_exchange};
+}
+
 // The topic would refuse the message too, but a publisher without confirms would never know.
 absl::Status CheckTopicTargets(const Catalogue& catalogue, const RoutedMessage& message,
                                std::string_view body) {
@@ -47,7 +54,8 @@ void ChannelPublisher::Publish(PublishBatch batch, Task dispatched) {
 }
 
 void ChannelPublisher::Refuse(const PublishBatch& batch, const absl::Status& why) {
-  for (const size_t cost : batch.costs) AddFailure(why, cost);
+  for (size_t i = 0; i < batch.messages.size(); ++i)
+    AddFailure(batch.messages[i].message, why, batch.costs[i]);
 }
 
 void ChannelPublisher::Continue() {
@@ -76,9 +84,9 @@ void ChannelPublisher::PublishNext() {
   absl::Status refusal = scope_->refusal();
   refusal.Update(routes_error_);
   if (cost == 0) refusal.Update(BrokerPublishLimit());
-  if (!refusal.ok()) return AddFailure(refusal, cost);
-  absl::StatusOr<Prepared> prepared = Prepare(std::move(request));
-  if (!prepared.ok()) return AddFailure(prepared.status(), cost);
+  if (!refusal.ok()) return AddFailure(request.message, refusal, cost);
+  absl::StatusOr<Prepared> prepared = Prepare(request);
+  if (!prepared.ok()) return AddFailure(request.message, prepared.status(), cost);
   const uint64_t number = AddSlot(*prepared, cost);
   scope_->backend.dispatcher().Send(
       std::move(prepared->routed), shared_from_this(),
@@ -131,7 +139,8 @@ absl::Status ChannelPublisher::AuthorizeTargets(const pb::QueueMessage& message,
   return absl::OkStatus();
 }
 
-absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(PublishRequest request) const {
+absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
+    PublishRequest& request) const {
   pb::QueueMessage& message = request.message;
   VARVE_RETURN_IF_ERROR(CheckMessage(message));
   if (!message.exchange().empty())
@@ -145,7 +154,9 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(PublishRequ
   VARVE_RETURN_IF_ERROR(
       CheckTopicTargets(scope_->backend.parts().catalogue, routed, message.body()));
   if (!routed.targets.topics.empty()) routed.routing_key = message.routing_key();
-  if (request.mandatory) prepared.returned = std::make_unique<pb::QueueMessage>(std::move(message));
+  prepared.place = PlaceOfPublish(message);
+  pb::QueueMessage taken = std::move(message);
+  if (request.mandatory) prepared.returned = std::make_unique<pb::QueueMessage>(std::move(taken));
   return prepared;
 }
 
@@ -153,14 +164,18 @@ uint64_t ChannelPublisher::AddSlot(Prepared& prepared, size_t cost) {
   Slot& slot = slots_.emplace_back();
   slot.outcome.returned = std::move(prepared.returned);
   slot.cost = cost;
+  slot.place = std::move(prepared.place);
   slot.targets = prepared.routed.targets.queues.size() + prepared.routed.targets.topics.size();
   targets_in_flight_ += slot.targets;
   return first_slot_ + slots_.size() - 1;
 }
 
 // A publisher that does not use confirms would miss a refusal, so this is an error of the channel.
-void ChannelPublisher::AddFailure(const absl::Status& why, size_t cost) {
+void ChannelPublisher::AddFailure(const pb::QueueMessage& message, const absl::Status& why,
+                                  size_t cost) {
   scope_->failed = true;
+  scope_->backend.parts().count_drop({queues::DropReason::kPublishRefused, PlaceOfPublish(message),
+                                      1, std::string(MessageOf(why))});
   slots_.push_back({{PublishOutcome::Kind::kFailed, why, nullptr}, cost, 0, true});
   ScheduleReport();
 }
@@ -173,6 +188,12 @@ void ChannelPublisher::OnOutcome(uint64_t number, const absl::Status& error, boo
   slot.outcome.error = error;
   if (slot.outcome.kind != Kind::kUnroutable) slot.outcome.returned.reset();
   targets_in_flight_ -= slot.targets;
+  if (slot.outcome.kind != Kind::kStored && slot.outcome.returned == nullptr) {
+    const auto reason =
+        error.ok() ? queues::DropReason::kPublishUnroutable : queues::DropReason::kPublishRefused;
+    scope_->backend.parts().count_drop(
+        {reason, std::move(slot.place), 1, std::string(MessageOf(error))});
+  }
   // The message may have been stored or not, and the client must find out even without confirms.
   if (!error.ok() && ReasonOf(error) == Reason::QUEUE_SESSION_ENDED)
     scope_->connection->Lose(error);

@@ -21,6 +21,7 @@ class ChannelPublisher final : public PatientPublisher,
   struct Prepared {
     RoutedMessage routed;
     std::unique_ptr<pb::QueueMessage> returned;  // if the message is mandatory
+    queues::DropPlace place;
   };
 
   explicit ChannelPublisher(ScopeRef scope) : scope_(std::move(scope)) {}
@@ -31,9 +32,10 @@ class ChannelPublisher final : public PatientPublisher,
   // Reports the error for each message.
   void Refuse(const PublishBatch& batch, const absl::Status& why);
 
-  // The two steps of a publish, for transactions. The route table must be current for Prepare.
+  // The two steps of a publish, for transactions. The route table must be current for Prepare,
+  // which takes the message if it succeeds.
   // `done` gets the refusal, after the outcome is recorded. A full disk refuses the message.
-  absl::StatusOr<Prepared> Prepare(PublishRequest request) const;
+  absl::StatusOr<Prepared> Prepare(PublishRequest& request) const;
   void SendAtOnce(Prepared prepared, StatusDone done);
 
   // Runs `done` when every outcome so far has been reported. One may wait at a time.
@@ -48,6 +50,7 @@ class ChannelPublisher final : public PatientPublisher,
     size_t cost = 0;
     size_t targets = 0;
     bool decided = false;
+    queues::DropPlace place = {};
   };
   void Continue();
   void PublishNext();
@@ -55,7 +58,7 @@ class ChannelPublisher final : public PatientPublisher,
   absl::Status AuthorizeTargets(const pb::QueueMessage& message,
                                 const routes::Targets& targets) const;
   uint64_t AddSlot(Prepared& prepared, size_t cost);
-  void AddFailure(const absl::Status& why, size_t cost);
+  void AddFailure(const pb::QueueMessage& message, const absl::Status& why, size_t cost);
   void OnOutcome(uint64_t number, const absl::Status& error, bool stored);
   void ScheduleReport();
   void Report();

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "common/base/error.h"
+#include "server/api/feature_level.h"
 #include "server/queues/core/queue_limits.h"
 
 namespace varve::server::queueing {
@@ -11,6 +12,7 @@ namespace {
 
 // More than the numbers and field tags of one command take.
 constexpr size_t kJoinedCommandBytes = 64;
+constexpr Nanos kBlockedCommitPause = 50 * kMillisecond;
 
 absl::Status TransactionTooLarge() {
   return MakeError(Reason::REQUEST_TOO_LARGE, "a transaction may have ", kMaxTransactionOperations,
@@ -69,46 +71,90 @@ void ChannelTransaction::Commit(StatusDone done) {
       });
 }
 
-absl::StatusOr<std::vector<ChannelPublisher::Prepared>> ChannelTransaction::PrepareAll() {
+absl::StatusOr<ChannelTransaction::Plan> ChannelTransaction::PrepareAll() {
   VARVE_RETURN_IF_ERROR(failure_);
   VARVE_RETURN_IF_ERROR(scope_->refusal());
   size_t commands = settled_.size();
   std::array<size_t, kQueuesPartitions> bytes{};
   for (const SettledDelivery& one : settled_) bytes[one.held.partition] += kJoinedCommandBytes;
-  std::vector<ChannelPublisher::Prepared> all;
-  all.reserve(messages_.size());
+  Plan plan;
+  plan.messages.reserve(messages_.size());
   for (PublishRequest& request : messages_) {
-    VARVE_ASSIGN_OR_RETURN(all.emplace_back(), publisher_.Prepare(std::move(request)));
-    const RoutedMessage& routed = all.back().routed;
+    VARVE_ASSIGN_OR_RETURN(plan.messages.emplace_back(), publisher_.Prepare(request));
+    const RoutedMessage& routed = plan.messages.back().routed;
     const size_t size = routed.publish.ByteSizeLong() + kJoinedCommandBytes;
-    for (const routes::QueueTarget& queue : routed.targets.queues)
-      bytes[PartitionOfQueue(queue.name)] += size + queue.name.size();
+    for (const routes::QueueTarget& queue : routed.targets.queues) {
+      const uint32_t partition = PartitionOfQueue(queue.name);
+      bytes[partition] += size + queue.name.size();
+      plan.partitions.insert(partition);
+    }
+    plan.reaches_topic = plan.reaches_topic || !routed.targets.topics.empty();
     commands += routed.targets.queues.size();
     if (commands > queues::kMaxJoinedCommands || std::ranges::max(bytes) > queues::kMaxJoinedBytes)
       return TransactionTooLarge();
   }
-  return all;
+  return plan;
 }
 
 void ChannelTransaction::Apply(StatusDone done) {
-  auto prepared = PrepareAll();
-  if (!prepared.ok()) {
-    Rollback();
-    return done(prepared.status());
-  }
-  const Join join([this, done = std::move(done)](absl::Status status) mutable {
-    Rollback();  // Only the counts are left to reset.
-    publisher_.WhenReported([done = std::move(done), status = std::move(status)]() mutable {
-      done(std::move(status));
-    });
-  });
+  absl::StatusOr<Plan> plan = PrepareAll();
+  if (!plan.ok()) return Finish(plan.status(), std::move(done));
   messages_.clear();
+  AwaitDiskSpace(*std::move(plan), std::move(done));
+}
+
+void ChannelTransaction::AwaitDiskSpace(Plan plan, StatusDone done) {
+  const bool blocked = std::ranges::any_of(plan.partitions, [this](uint32_t partition) {
+    return scope_->backend.session(partition).blocked();
+  });
+  const bool waits = blocked && !publisher_.gives_up();
+  if (std::exchange(plan.waits, waits) != waits) publisher_.OnWaiting(waits);
+  if (waits) {
+    const ServiceParts& parts = scope_->backend.parts();
+    return parts.home.RunAt(parts.clock.Now() + kBlockedCommitPause,
+                            [this, plan = std::move(plan), done = std::move(done)]() mutable {
+                              AwaitDiskSpace(std::move(plan), std::move(done));
+                            });
+  }
+  absl::Status refusal = scope_->refusal();
+  if (blocked)
+    refusal.Update(MakeError(Reason::NO_SPACE, "the channel closed while a disk was low"));
+  if (!refusal.ok()) return Finish(std::move(refusal), std::move(done));
+  std::vector<SettledDelivery> joined = TakeJoinedSettlements(plan);
+  Send(std::move(plan.messages), std::move(joined), std::move(done));
+}
+
+// Only a leader that gets every message can tie settlements to their outcome, and leaders of older
+// releases do not.
+std::vector<SettledDelivery> ChannelTransaction::TakeJoinedSettlements(const Plan& plan) {
+  if (plan.partitions.size() != 1 || plan.reaches_topic ||
+      scope_->backend.parts().catalogue.feature_level() < kFeatureLevel6)
+    return {};
+  std::vector<SettledDelivery> joined;
+  for (const SettledDelivery& one : std::exchange(settled_, {}))
+    (plan.partitions.contains(one.held.partition) ? joined : settled_).push_back(one);
+  return joined;
+}
+
+// Each partition gets one group. The settlements that are left follow if all groups succeed.
+void ChannelTransaction::Send(std::vector<ChannelPublisher::Prepared> messages,
+                              std::vector<SettledDelivery> settled, StatusDone done) {
+  const Join join([this, done = std::move(done)](absl::Status status) mutable {
+    if (!status.ok() || settled_.empty()) return Finish(std::move(status), std::move(done));
+    Send({}, std::exchange(settled_, {}), std::move(done));
+  });
   for (uint32_t i = 0; i < kQueuesPartitions; ++i) scope_->backend.session(i).BeginGroup();
-  for (ChannelPublisher::Prepared& one : *prepared)
+  for (ChannelPublisher::Prepared& one : messages)
     publisher_.SendAtOnce(std::move(one), join.Add());
-  consumers_.Settle(std::exchange(settled_, {}), join.Add());
+  if (!settled.empty()) consumers_.Settle(std::move(settled), join.Add());
   for (uint32_t i = 0; i < kQueuesPartitions; ++i) scope_->backend.session(i).EndGroup();
   join.Seal();
+}
+
+void ChannelTransaction::Finish(absl::Status status, StatusDone done) {
+  Rollback();  // After a success, only the counts are left to reset.
+  publisher_.WhenReported(
+      [done = std::move(done), status = std::move(status)]() mutable { done(std::move(status)); });
 }
 
 bool ChannelTransaction::HoldsFrom(uint32_t partition) const {

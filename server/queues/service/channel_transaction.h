@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "server/queues/service/channel_consumers.h"
@@ -21,15 +22,27 @@ class ChannelTransaction {
   // Beyond the limits of a transaction, these drop what they get and make the commit fail.
   void Add(PublishBatch batch);
   void Add(std::vector<SettledDelivery> settled);
-  // Applies nothing if a message is invalid or forbidden.
+  // Applies nothing if a message is invalid or forbidden, and no settlement unless every message is
+  // stored. It waits while a partition that gets a message reports a low disk.
   void Commit(StatusDone done);
   void Rollback();
   [[nodiscard]] bool HoldsFrom(uint32_t partition) const;
 
  private:
+  struct Plan {
+    std::vector<ChannelPublisher::Prepared> messages;
+    std::set<uint32_t> partitions;  // that get a message
+    bool reaches_topic = false;
+    bool waits = false;  // The connection was told that it is blocked.
+  };
   void CheckLimits();
-  absl::StatusOr<std::vector<ChannelPublisher::Prepared>> PrepareAll();
+  absl::StatusOr<Plan> PrepareAll();
   void Apply(StatusDone done);
+  void AwaitDiskSpace(Plan plan, StatusDone done);
+  std::vector<SettledDelivery> TakeJoinedSettlements(const Plan& plan);
+  void Send(std::vector<ChannelPublisher::Prepared> messages, std::vector<SettledDelivery> settled,
+            StatusDone done);
+  void Finish(absl::Status status, StatusDone done);
 
   const ScopeRef scope_;
   ChannelPublisher& publisher_;

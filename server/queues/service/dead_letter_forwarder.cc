@@ -8,6 +8,8 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "common/base/text.h"
+#include "server/api/feature_level.h"
 #include "server/queues/core/dead_letter.h"
 #include "server/queues/core/message.h"
 #include "server/service/batch_intake.h"
@@ -53,6 +55,11 @@ absl::Status RemoveRefusingTopics(const Catalogue& catalogue, std::string_view b
   return refusal;
 }
 
+std::string WhyNoTarget(std::string_view exchange, std::string_view routing_key) {
+  if (exchange.empty()) return StrCat("queue ", QuoteText(routing_key), " does not exist");
+  return StrCat("exchange ", QuoteText(exchange), " routes the letter to no queue or topic");
+}
+
 }  // namespace
 
 void DeadLetterForwarder::OnAttached(PartitionSession& session) {
@@ -60,13 +67,25 @@ void DeadLetterForwarder::OnAttached(PartitionSession& session) {
   session.Grant(DeadLetterCredit(kDeadLetterCredit, kDeadLetterCreditBytes));
 }
 
+// From feature level 6 the queue's letters outlive it, and each is forgotten when it is settled.
+void DeadLetterForwarder::OnQueueDeleted(uint32_t partition, uint64_t queue_id) {
+  if (parts_.catalogue.feature_level() < kFeatureLevel6) reached_[partition].erase(queue_id);
+}
+
 void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& letter) {
-  StatusDone settle = [this, held, bytes = letter.credit_bytes()](const absl::Status& status) {
-    if (status.ok()) Forget(held);
-    PartitionSession& session = sessions_[held.partition];
+  Done settle = [this, held, bytes = letter.credit_bytes(), needs_target = letter.needs_target(),
+                 last = letter.last_attempt()](pb::QueueSettle::Loss loss, std::string_view why) {
     pb::QueueSettle how;
-    how.set_outcome(status.ok() ? pb::QueueSettle::ACKNOWLEDGE : pb::QueueSettle::REQUEUE);
-    if (!status.ok()) how.set_refusal(std::string(MessageOf(status)));
+    how.set_refusal(std::string(why));
+    if (loss != pb::QueueSettle::NONE && !last &&
+        (needs_target || loss == pb::QueueSettle::ABANDONED)) {
+      how.set_outcome(pb::QueueSettle::REQUEUE);
+    } else {
+      how.set_outcome(pb::QueueSettle::ACKNOWLEDGE);
+      how.set_loss(loss);
+      Forget(held);
+    }
+    PartitionSession& session = sessions_[held.partition];
     session.Settle({&held, 1}, std::move(how), nullptr);
     if (session.leader() == parts_.self) session.Grant(DeadLetterCredit(1, bytes));
   };
@@ -74,33 +93,56 @@ void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& 
     return Send(held, std::move(*letter.mutable_message()), std::move(settle));
   routes_.WhenCurrent([this, held, message = std::move(*letter.mutable_message()),
                        settle = std::move(settle)](const absl::Status& status) mutable {
-    if (!status.ok()) return settle(status);
+    if (!status.ok()) return settle(pb::QueueSettle::ABANDONED, MessageOf(status));
     Send(held, std::move(message), std::move(settle));
   });
 }
 
-// As in RabbitMQ, a dead letter whose exchange does not exist is dropped.
-void DeadLetterForwarder::Send(const HeldMessage& held, pb::QueueMessage message, StatusDone done) {
-  auto targets = RouteDeadLetter(routes_.table(), &message);
-  auto publish = queues::MakePublish(message, queues::PublishOrigin::kBroker);
-  if (!targets.ok() || !publish.ok()) return done(absl::OkStatus());
-  const auto reached = std::make_shared<routes::Targets>(ReachedBy(held));
+// Below feature level 6 the number of verified deaths must not be stored, so all entries count.
+std::string DeadLetterForwarder::RemoveCycles(pb::QueueMessage* message,
+                                              routes::Targets* targets) const {
+  const bool verifies = parts_.catalogue.feature_level() >= kFeatureLevel6;
+  if (!verifies) message->set_verified_deaths(UINT32_MAX);
+  std::string removed;
   std::erase_if(targets->queues, [&](const routes::QueueTarget& queue) {
-    return queues::IsDeadLetterCycle(message, queue.name) ||
-           std::binary_search(reached->queues.begin(), reached->queues.end(), queue);
+    if (!queues::IsDeadLetterCycle(*message, queue.name)) return false;
+    removed = queue.name;
+    return true;
+  });
+  if (!verifies) message->clear_verified_deaths();
+  return removed;
+}
+
+void DeadLetterForwarder::Send(const HeldMessage& held, pb::QueueMessage message, Done done) {
+  auto targets = RouteDeadLetter(routes_.table(), &message);
+  if (!targets.ok()) return done(pb::QueueSettle::UNROUTABLE, MessageOf(targets.status()));
+  std::string cycle = RemoveCycles(&message, &*targets);
+  auto publish = queues::MakePublish(message, queues::PublishOrigin::kBroker);
+  if (!publish.ok()) return done(pb::QueueSettle::ABANDONED, MessageOf(publish.status()));
+  const auto reached = std::make_shared<routes::Targets>(ReachedBy(held));
+  std::erase_if(targets->queues, [&reached](const routes::QueueTarget& queue) {
+    return std::binary_search(reached->queues.begin(), reached->queues.end(), queue);
   });
   std::erase_if(targets->topics, [&reached](const std::string& topic) {
     return std::binary_search(reached->topics.begin(), reached->topics.end(), topic);
   });
   absl::Status refusal = RemoveRefusingTopics(parts_.catalogue, message.body(), targets->topics);
+  auto finish = [this, held, reached, error = std::move(refusal), cycle = std::move(cycle),
+                 exchange = message.exchange(), key = message.routing_key(),
+                 done = std::move(done)](const absl::Status& sent, bool stored) mutable {
+    error.Update(sent);
+    if (!error.ok()) {
+      if (stored) Remember(held, std::move(*reached));
+      return done(pb::QueueSettle::ABANDONED, MessageOf(error));
+    }
+    if (!reached->queues.empty() || !reached->topics.empty())
+      return done(pb::QueueSettle::NONE, "");
+    if (cycle.empty()) return done(pb::QueueSettle::UNROUTABLE, WhyNoTarget(exchange, key));
+    done(pb::QueueSettle::CYCLE,
+         StrCat("the letter is in a cycle that leads back to queue ", QuoteText(cycle)));
+  };
   dispatcher_.Send({*std::move(publish), *std::move(targets), message.routing_key(), reached},
-                   nullptr,
-                   [this, held, reached, error = std::move(refusal), done = std::move(done)](
-                       const absl::Status& sent, bool stored) mutable {
-                     error.Update(sent);
-                     if (!error.ok() && stored) Remember(held, std::move(*reached));
-                     done(error);
-                   });
+                   nullptr, std::move(finish));
 }
 
 routes::Targets DeadLetterForwarder::ReachedBy(const HeldMessage& held) const {

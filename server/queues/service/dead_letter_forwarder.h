@@ -6,6 +6,8 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <string>
+#include <string_view>
 
 #include "server/queues/service/dispatcher.h"
 
@@ -13,7 +15,8 @@ namespace varve::server::queueing {
 
 // A letter is acknowledged when every target has stored it. After a refusal the leader offers it
 // again, and it then goes only to the targets that lack it. That knowledge is not stored, so a new
-// leader sends the letter to all targets once more. Confined to the service's shard.
+// leader sends the letter to all targets once more. A letter without a target is dropped, unless
+// its queue asks for at-least-once. Confined to the service's shard.
 class DeadLetterForwarder {
  public:
   DeadLetterForwarder(const ServiceParts& parts, Sessions& sessions, RouteCache& routes,
@@ -22,15 +25,17 @@ class DeadLetterForwarder {
 
   void OnAttached(PartitionSession& session);
   void Forward(const HeldMessage& held, pb::QueueDeadLetter& letter);
-  void OnQueueDeleted(uint32_t partition, uint64_t queue_id) {
-    reached_[partition].erase(queue_id);
-  }
+  void OnQueueDeleted(uint32_t partition, uint64_t queue_id);
 
  private:
   using TargetsRef = std::shared_ptr<const routes::Targets>;
   using Letters = std::map<uint64_t, TargetsRef>;  // by id
+  // `loss` is what the failure counts as if the letter is not tried again.
+  using Done = absl::AnyInvocable<void(pb::QueueSettle::Loss loss, std::string_view why)>;
 
-  void Send(const HeldMessage& held, pb::QueueMessage message, StatusDone done);
+  void Send(const HeldMessage& held, pb::QueueMessage message, Done done);
+  // Returns the name of one of the queues that it has removed, or an empty string.
+  std::string RemoveCycles(pb::QueueMessage* message, routes::Targets* targets) const;
   [[nodiscard]] routes::Targets ReachedBy(const HeldMessage& held) const;
   void Remember(const HeldMessage& held, routes::Targets reached);
   void Forget(const HeldMessage& held);

@@ -6,12 +6,14 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/env/metric_cells.h"
 #include "server/api/gate.h"
 #include "server/api/queue_link.h"
 #include "server/api/security.h"
 #include "server/partition/partition_host.h"
 #include "server/queues/coordinator/disk_headroom.h"
 #include "server/queues/coordinator/queue_coordinator.h"
+#include "server/queues/core/drop_summary.h"
 #include "server/queues/service/client_handles.h"
 #include "server/queues/service/route_coordinator.h"
 #include "server/queues/service/topic_calls.h"
@@ -44,6 +46,7 @@ class LocalQueueHost final : public QueueHost, private QueueService {
   absl::StatusOr<std::unique_ptr<QueueConnection>> Connect(
       RequestContext context, std::shared_ptr<QueueConnectionEvents> events) override;
   [[nodiscard]] std::vector<pb::QueueInfo> LedQueues() const override;
+  [[nodiscard]] queues::DropCounts Drops() const override;
 
   // On any thread.
   void Activate();
@@ -55,6 +58,8 @@ class LocalQueueHost final : public QueueHost, private QueueService {
 
   // On the service's shard.
   void Tick();
+  void CountDrop(queues::Drop drop);
+  void ReportDrops(MonoTime due);
   void ReportLowDisk(MonoTime now);
   void Survey(uint32_t partition);
   void AwaitClosed(MonoTime deadline, bool leaving, Task done);
@@ -67,6 +72,8 @@ class LocalQueueHost final : public QueueHost, private QueueService {
   const SharedByteCount publish_bytes_ = std::make_shared<std::atomic<size_t>>(0);
   std::atomic<bool> active_{false};
   uint64_t security_revision_ = 0;
+  std::array<Counter, std::size(queues::kDropReasons)> drop_counts_;
+  queues::DropSummary drop_summary_;
   DiskHeadroom headroom_{&host_.files, host_.data_directory, parts_.home.executor(), host_.reader};
   MonoTime report_disk_at_;
   std::array<MonoTime, kQueuesPartitions> survey_at_{};
@@ -86,6 +93,7 @@ LocalQueueHost::LocalQueueHost(const QueueHostParts& host)
              .broker = host.broker,
              .lookup = lookup_,
              .self = host.self,
+             .count_drop = [this](queues::Drop drop) { CountDrop(std::move(drop)); },
              .send = [this](NodeId to, pb::LinkPacket packet) { Send(to, std::move(packet)); }},
       backend_(parts_, host.seed, [this](uint32_t partition, const absl::Status& why) {
         registry_.OnSessionEnded(partition, why);
@@ -112,6 +120,21 @@ std::vector<pb::QueueInfo> LocalQueueHost::LedQueues() const {
   return all;
 }
 
+queues::DropCounts LocalQueueHost::Drops() const {
+  queues::DropCounts counts{};
+  std::ranges::transform(drop_counts_, counts.begin(), &Counter::value);
+  return counts;
+}
+
+void LocalQueueHost::CountDrop(queues::Drop drop) {
+  drop_counts_[static_cast<size_t>(drop.reason)].Add(drop.messages);
+  if (host_.report_drop) drop_summary_.Add(std::move(drop), host_.clock.Now());
+}
+
+void LocalQueueHost::ReportDrops(MonoTime due) {
+  for (const queues::Drop& drop : drop_summary_.TakeDue(due)) host_.report_drop(drop);
+}
+
 std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partition) {
   const GroupId group = partition.group();
   if (group == kRoutesPartition) {
@@ -129,6 +152,11 @@ std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partitio
     *packet.mutable_events() = std::move(events);
     Send(node, std::move(packet));
   };
+  const auto count_drops = [this](std::vector<queues::Drop> drops) {
+    parts_.home.Post([this, drops = std::move(drops)]() mutable {
+      for (queues::Drop& drop : drops) CountDrop(std::move(drop));
+    });
+  };
   const PartitionId number(static_cast<uint32_t>(group - kFirstQueuesPartition));
   return StartQueueCoordinator(
       partition, {.partition = number,
@@ -139,6 +167,7 @@ std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partitio
                   .send = send,
                   .files = &host_.files,
                   .directory = host_.data_directory,
+                  .count_drops = count_drops,
                   .wall = [this] { return host_.partitions.clock_watch().BestWall(); },
                   .feature_level = [this] { return host_.catalogue.feature_level(); }});
 }
@@ -231,6 +260,7 @@ void LocalQueueHost::Tick() {
     const uint64_t revision = security->revision();
     if (std::exchange(security_revision_, revision) != revision) registry_.Reauthorize();
   }
+  ReportDrops(now);
   if (!backend_.is_open()) return;
   backend_.Tick();
   ReportLowDisk(now);
@@ -277,6 +307,7 @@ void LocalQueueHost::AwaitClosed(MonoTime deadline, bool leaving, Task done) {
   if (leaving && (backend_.has_left() || now >= deadline)) {
     backend_.FailAll(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
     return parts_.home.Post([this, done = std::move(done)]() mutable {
+      ReportDrops(host_.clock.Now() + queues::DropSummary::kInterval);
       parts_.home.Stop();
       done();
     });

@@ -3,6 +3,7 @@
 #define VARVE_SERVER_QUEUES_SERVICE_QUEUE_HOST_H_
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -10,6 +11,7 @@
 #include "common/env/clock.h"
 #include "common/env/executor.h"
 #include "server/partition/coordinator.h"
+#include "server/queues/core/drops.h"
 
 namespace varve {
 class FileSystem;
@@ -46,6 +48,7 @@ struct QueueHostParts {
   uint64_t seed = 0;          // of session ids and generated names; different in each process
   QueueLink* link = nullptr;  // Both are null if the broker is alone.
   PeerClient* peer_client = nullptr;
+  std::function<void(const queues::Drop&)> report_drop = nullptr;  // as in BrokerOptions
 };
 
 // Runs the QueueService on one shard, and passes packets to this broker's replicas of @queues and

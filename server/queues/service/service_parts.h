@@ -17,6 +17,7 @@
 #include "common/env/executor.h"
 #include "server/api/request_context.h"
 #include "server/cluster/catalogue.h"
+#include "server/queues/core/drops.h"
 #include "server/queues/service/connection_lease.h"
 #include "varve/state/v1/queue_link.pb.h"
 
@@ -68,6 +69,7 @@ struct ServiceParts {
   BrokerService& broker;
   const OffsetLookup& lookup;
   NodeId self;
+  std::function<void(queues::Drop)> count_drop;  // for metrics and the log; on the service's shard
   // Sends to any broker, this one included, as QueueLink describes. Thread-safe.
   std::function<void(NodeId to, pb::LinkPacket packet)> send;
   std::shared_ptr<SessionLeases> leases = std::make_shared<SessionLeases>();

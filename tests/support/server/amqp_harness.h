@@ -26,6 +26,7 @@ class ScriptedQueues final : public QueueService {
     return std::make_unique<Connection>(*this);
   }
   std::vector<pb::QueueInfo> LedQueues() const override { return {}; }
+  queues::DropCounts Drops() const override { return {}; }
 
   void Answer() {
     for (Task& answer : std::exchange(answers, {})) answer();

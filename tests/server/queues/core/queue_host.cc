@@ -22,6 +22,7 @@ void QueueHost::Restart() {
         }});
   core_->FinishRestore();
   if (stores_clock) core_->StoreClock();
+  if (level_6) core_->KeepLettersOfDeletedQueues();
 }
 
 void QueueHost::Read(StoreRead read) {
@@ -63,6 +64,7 @@ void QueueHost::Cycle(bool commit) {
     Apply(key, value);
   }
   VARVE_CHECK(bytes <= limits::kMaxBatchBytes, "a step of ", bytes, " bytes");
+  for (const Drop& drop : decision->drops) drops[DescribeDrop(drop.reason).name] += drop.messages;
   batches += decision->changes.empty() ? 0 : 1;
   for (AddressedEvents& each : decision->events)
     events[each.events.session()].push_back(std::move(each.events));

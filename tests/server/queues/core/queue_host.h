@@ -34,8 +34,10 @@ class QueueHost {
   QueueTimes times{MonoTime{kSecond}, WallTime{1'700'000'000'000}};
   absl::Status room;
   const bool stores_clock;
+  bool level_6 = stores_clock;                 // takes effect at Restart
   std::map<std::string, std::string> records;  // what compaction would leave of the log
   std::map<uint64_t, std::vector<pb::QueueSessionEvents>> events;  // by session
+  std::map<std::string_view, uint64_t> drops;  // committed, by the name of their reason
   size_t batches = 0;
   size_t rows_read = 0;
 

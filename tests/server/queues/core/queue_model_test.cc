@@ -1,105 +1,63 @@
-// Random commands with lost batches, lost events and leader changes, compared with a simple model.
+// Random commands with lost batches, lost events, leader changes and low disks, compared with a
+// simple model. After each action, every message that the queue has accepted is still stored, was
+// acknowledged or forwarded, or was dropped and counted for the reason that the model gives.
+#include "tests/server/queues/core/queue_model.h"
+
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <map>
-#include <set>
+#include <optional>
 
 #include "common/env/xoshiro.h"
 #include "tests/server/queues/core/queue_host.h"
 
-namespace varve::server::queues {
+namespace varve::server::queues::model {
 namespace {
 
-constexpr int64_t kModelWindowMs = 700;
-constexpr uint32_t kModelDeliveryLimit = 2;
-constexpr size_t kModelMaxLength = 300;
-
-// One queue without storage, batches or failures.
-struct QueueModel {
-  struct Message {
-    std::string body;
-    int priority = 0;
-    int place = 0;
-    uint32_t deliveries = 0;
-    auto operator<(const Message& other) const {
-      return std::pair(-priority, place) < std::pair(-other.priority, other.place);
-    }
-  };
-
-  void Publish(Message message, const std::string& id, int64_t delay_ms, int64_t now_ms) {
-    if (!id.empty() && seen[id] > now_ms) return;
-    if (!id.empty()) seen[id] = now_ms + kModelWindowMs;
-    if (delay_ms == 0) message.place = ++places;
-    delay_ms == 0 ? void(ready.insert(message)) : void(waiting.emplace(now_ms + delay_ms, message));
-  }
-  void Requeue(const Message& message, int64_t delay_ms, int64_t now_ms) {
-    if (message.deliveries > kModelDeliveryLimit) return void(dead.insert(message.body));
-    waiting.emplace(now_ms + delay_ms, message);
-  }
-  void Advance(int64_t now_ms) {
-    for (; !waiting.empty() && waiting.begin()->first <= now_ms; waiting.erase(waiting.begin())) {
-      Message& message = waiting.begin()->second;
-      if (message.place == 0) message.place = ++places;
-      ready.insert(message);
-    }
-    while (ready.size() > kModelMaxLength) dead.insert(ready.extract(ready.begin()).value().body);
-  }
-
-  std::set<Message> ready;
-  std::multimap<int64_t, Message> waiting;
-  std::map<uint64_t, Message> held;
-  std::multiset<std::string> dead;
-  std::map<std::string, int64_t> seen;
-  int places = 0;
-};
+using Commands = std::vector<pb::QueueCommand>;
+using Coverage = std::set<std::string_view>;
 
 class ModelRun {
  public:
-  explicit ModelRun(uint64_t seed) : random_(seed) {
-    queue_ =
-        session_
-            ->Call(DeclareOf("q", {{"x-max-priority", "integer: 2"},
-                                   {"x-max-length", StrCat("integer: ", kModelMaxLength)},
-                                   {"x-delivery-limit", StrCat("integer: ", kModelDeliveryLimit)},
-                                   {"x-varve-dedup-ms", StrCat("integer: ", kModelWindowMs)},
-                                   {"x-dead-letter-exchange", "text: ''"}}))
-            .queue_id();
-  }
+  ModelRun(uint64_t seed, Coverage& covered) : random_(seed), covered_(covered) { Declare(); }
 
   void Act() {
+    constexpr std::pair<uint64_t, void (ModelRun::*)()> kActionsBelow[] = {
+        {20, &ModelRun::Publish},    {44, &ModelRun::Get},         {58, &ModelRun::Settle},
+        {72, &ModelRun::Transact},   {77, &ModelRun::Feed},        {86, &ModelRun::Wait},
+        {91, &ModelRun::ChangeDisk}, {95, &ModelRun::ForwardSome}, {97, &ModelRun::ReplaceSession},
+        {99, &ModelRun::Recreate},   {100, &ModelRun::Purge}};
     const uint64_t choice = Below(100);
-    if (choice < 30) {
-      Publish();
-    } else if (choice < 55) {
-      Get();
-    } else if (choice < 80) {
-      Settle();
-    } else if (choice < 92) {
-      host_.Tick(static_cast<int64_t>(Below(400)));
-    } else if (choice < 97) {
-      ForwardDeadLetters();
-    } else {
-      choice < 99 ? ReplaceSession() : Purge();
-    }
-    model_.Advance(Now());
+    const auto* const action = std::ranges::find_if(
+        kActionsBelow, [choice](const auto& each) { return choice < each.first; });
+    (this->*action->second)();
+    model_.Advance();
     Compare();
   }
 
-  // Nothing of an empty queue may stay in the log but its definition and its progress.
+  // The log keeps only the totals, the session, and the new queue's definition and progress.
   void Finish() {
-    ReplaceSession();
-    Purge();
-    ForwardDeadLetters();
-    host_.Tick(2'000);
+    Recreate();
+    Forward(/*with_failures=*/false);
+    Compare();
     EXPECT_EQ(host_.records.size(), 4U);
+    for (const auto& [reason, count] : host_.drops) covered_.insert(reason);
   }
 
  private:
-  uint64_t Below(uint64_t bound) { return random_.Next() % bound; }
-  [[nodiscard]] int64_t Now() const { return host_.times.wall.value(); }
+  enum class Lifetime { kUntilDeleted, kAutoDelete, kExclusive };
 
-  pb::QueueReply Call(std::vector<pb::QueueCommand> commands) {
+  uint64_t Below(uint64_t bound) { return random_.Next() % bound; }
+  void Pass(int64_t ms) {
+    host_.Tick(ms);
+    model_.now_ms += ms;
+    model_.Advance();
+  }
+  void Wait() { Pass(static_cast<int64_t>(Below(400))); }
+
+  // Each command must succeed, unless `expected` has the reasons of all of them.
+  pb::QueueReply Call(Commands commands, std::vector<Reason> expected = {}) {
+    expected.resize(commands.size(), Reason::OK);
     const uint64_t last = session_->Send(std::move(commands));
     const uint64_t fault = Below(8);
     if (fault == 0) host_.Cycle(/*commit=*/false);
@@ -110,22 +68,86 @@ class ModelRun {
     }
     if (fault <= 2) session_->Reattach();
     session_->Sync();
+    uint64_t sequence = last - expected.size();
+    for (const Reason reason : expected) EXPECT_EQ(ReasonIn(session_->replies[++sequence]), reason);
     return session_->replies[last];
   }
 
-  void Publish() {
-    std::vector<pb::QueueCommand> commands;
-    const uint64_t count = 1 + Below(Below(5) == 0 ? 150 : 4);
-    const int priority = static_cast<int>(Below(4));
-    for (uint64_t i = 0; i < count; ++i) {
-      const std::string body = StrCat(++published_, std::string(Below(20) == 0 ? 20'000 : 0, '.'));
-      const std::string id = Below(3) == 0 ? StrCat("id", Below(30)) : "";
-      const int64_t delay_ms = Below(6) == 0 ? 1 + static_cast<int64_t>(Below(900)) : 0;
-      commands.push_back(PublishOf(
-          "q", body, StrCat("priority: ", priority, " message_id: '", id, "'"), delay_ms));
-      model_.Publish({body, std::min(priority, 2)}, id, delay_ms, Now());
-    }
+  void Declare() {
+    constexpr const char* kOverflows[] = {"drop-head", "reject-publish", "reject-publish-dlx"};
+    model_.settings = {Below(2) == 0 ? 20U : 300U, kOverflows[Below(3)], Below(3) > 0};
+    TestArguments arguments = {{"x-max-priority", "integer: 2"},
+                               {"x-max-length", StrCat("integer: ", model_.settings.max_length)},
+                               {"x-overflow", StrCat("text: '", model_.settings.overflow, "'")},
+                               {"x-delivery-limit", StrCat("integer: ", kDeliveryLimit)},
+                               {"x-varve-dedup-ms", StrCat("integer: ", kWindowMs)}};
+    if (model_.settings.dead_letters) arguments.emplace_back("x-dead-letter-exchange", "text: ''");
+    pb::QueueCommand command = DeclareOf("q", arguments);
+    command.set_connection(7);
+    lifetime_ = static_cast<Lifetime>(Below(3));
+    pb::QueueDefinition* const definition = command.mutable_declare()->mutable_definition();
+    definition->set_auto_delete(lifetime_ == Lifetime::kAutoDelete);
+    definition->set_exclusive(lifetime_ == Lifetime::kExclusive);
+    queue_ = Call({command}).queue_id();
+    cursor_.reset();
+  }
+
+  // The last rejections share their step with the deletion.
+  void Delete() {
+    Commands commands;
+    for (const auto& [id, message] : model_.held)
+      if (Below(2) == 0) commands.push_back(SettleOf(queue_, id, pb::QueueSettle::REJECT));
+    for (const pb::QueueCommand& command : commands) Apply(command.settle());
+    if (lifetime_ == Lifetime::kAutoDelete)
+      Call({CommandFrom("queue: 'q' consume { consumer: 1 }")});
+    constexpr const char* kEnds[] = {"queue: 'q' remove {}", "cancel { consumer: 1 }",
+                                     "connection: 7 close_connection {}"};
+    commands.push_back(CommandFrom(kEnds[static_cast<int>(lifetime_)]));
     Call(std::move(commands));
+    Call({CommandFrom(StrCat("queue_id: ", queue_, " forget_deleted {}"))});
+    if (!model_.dead.empty()) covered_.insert("deleted with dead letters");
+    model_.Delete();
+  }
+  void Recreate() {
+    Delete();
+    Declare();
+  }
+
+  std::vector<Message> AddPublishes(Commands* commands) {
+    std::vector<Message> messages(1 + Below(Below(5) == 0 ? 150 : 4));
+    const int priority = static_cast<int>(Below(4));
+    for (Message& each : messages) {
+      each.body = StrCat(++published_, std::string(Below(20) == 0 ? 20'000 : 0, '.'));
+      each.priority = std::min(priority, 2);
+      each.id = Below(3) == 0 ? StrCat("id", Below(30)) : "";
+      each.delay_ms = Below(6) == 0 ? 1 + static_cast<int64_t>(Below(900)) : 0;
+      commands->push_back(PublishOf("q", each.body,
+                                    StrCat("priority: ", priority, " message_id: '", each.id, "'"),
+                                    each.delay_ms));
+    }
+    return messages;
+  }
+
+  void Publish() {
+    Commands commands;
+    std::vector<Reason> expected;
+    for (const Message& each : AddPublishes(&commands)) expected.push_back(model_.Publish({each}));
+    Call(std::move(commands), std::move(expected));
+  }
+
+  void Feed() {
+    Commands records;
+    const std::vector<Message> messages = AddPublishes(&records);
+    pb::QueueCommand command = CommandFrom("queue: 'q'");
+    pb::QueueFeed* const feed = command.mutable_feed();
+    for (const pb::QueueCommand& record : records) *feed->add_records() = record.publish();
+    if (cursor_) feed->set_expected_offset(*cursor_);
+    feed->mutable_cursor()->set_next_offset(published_);
+    Call({command}, {model_.low_disk ? Reason::NO_SPACE : Reason::OK});
+    if (model_.low_disk) return;
+    model_.Store(messages);
+    cursor_ = published_;
+    Call({command}, {Reason::STALE_QUEUE_CURSOR});
   }
 
   void Get() {
@@ -134,63 +156,107 @@ class ModelRun {
     ASSERT_EQ(reply.deliveries().empty(), model_.ready.empty());
     for (const pb::QueueDelivery& delivery : reply.deliveries()) {
       ASSERT_FALSE(model_.ready.empty());
-      QueueModel::Message next = model_.ready.extract(model_.ready.begin()).value();
+      Message next = model_.ready.extract(model_.ready.begin()).value();
       ASSERT_EQ(BodyOf(delivery), next.body);
       ASSERT_EQ(delivery.earlier_deliveries(), next.deliveries++);
       model_.held[delivery.id()] = next;
     }
   }
 
-  void Settle() {
-    std::vector<pb::QueueCommand> commands;
-    for (auto& [id, message] : std::exchange(model_.held, {})) {
+  Commands SomeSettlements() {
+    Commands commands;
+    for (const auto& [id, message] : model_.held) {
       const uint64_t choice = Below(6);
-      if (choice >= 4) {
-        model_.held[id] = message;
-        continue;
-      }
-      const auto outcome = static_cast<pb::QueueSettle::Outcome>(choice);
-      const int64_t delay_ms = static_cast<int64_t>(Below(2) * Below(500));
-      commands.push_back(SettleOf(queue_, id, outcome));
-      commands.back().mutable_settle()->set_delay_ms(delay_ms);
-      if (outcome == pb::QueueSettle::REQUEUE) model_.Requeue(message, delay_ms, Now());
-      if (outcome == pb::QueueSettle::REJECT) model_.dead.insert(message.body);
-      if (outcome != pb::QueueSettle::UNSEEN) continue;
-      --message.deliveries;
-      model_.ready.insert(message);
+      if (choice >= 4) continue;
+      commands.push_back(SettleOf(queue_, id, static_cast<pb::QueueSettle::Outcome>(choice)));
+      if (Below(2) == 0)
+        commands.back().mutable_settle()->set_delay_ms(static_cast<int64_t>(Below(500)));
     }
-    Call(std::move(commands));
+    return commands;
   }
 
-  void ForwardDeadLetters() {
-    host_.Tick(1'000);
-    model_.Advance(Now());
-    session_->Call(CreditOf(0, 100'000));
-    std::multiset<std::string> bodies;
-    std::vector<pb::QueueCommand> commands;
-    for (const pb::QueueDeadLetter& letter : std::exchange(session_->dead_letters, {})) {
-      bodies.insert(letter.message().body());
-      commands.push_back(SettleOf(queue_, letter.id(), pb::QueueSettle::ACKNOWLEDGE));
+  void Apply(const pb::QueueSettle& settle) {
+    Message message = model_.held.extract(settle.ids(0)).mapped();
+    if (settle.outcome() == pb::QueueSettle::ACKNOWLEDGE) ++model_.completed;
+    if (settle.outcome() == pb::QueueSettle::REQUEUE) model_.Requeue(message, settle.delay_ms());
+    if (settle.outcome() == pb::QueueSettle::REJECT) model_.Kill(message, "rejected");
+    if (settle.outcome() != pb::QueueSettle::UNSEEN) return;
+    --message.deliveries;
+    model_.ready.insert(message);
+  }
+
+  void Settle() {
+    const Commands commands = SomeSettlements();
+    for (const pb::QueueCommand& command : commands) Apply(command.settle());
+    Call(commands);
+  }
+
+  void Transact() {
+    Commands commands;
+    const Reason outcome = model_.Publish(AddPublishes(&commands));
+    for (const pb::QueueCommand& command : SomeSettlements()) {
+      commands.push_back(command);
+      covered_.insert(outcome == Reason::OK ? "OK" : InfoOf(outcome).name);
+      if (outcome == Reason::OK) {
+        Apply(command.settle());
+      } else {
+        model_.Requeue(model_.held.extract(command.settle().ids(0)).mapped(), 0);
+      }
     }
-    ASSERT_EQ(bodies, std::exchange(model_.dead, {}));
+    for (size_t i = 0; i + 1 < commands.size(); ++i) commands[i].set_joined(true);
+    Call(commands, std::vector(commands.size(), outcome));
+  }
+
+  void ChangeDisk() {
+    model_.low_disk = !model_.low_disk && Below(2) == 0;
+    host_.room = model_.low_disk ? MakeError(Reason::NO_SPACE, "low") : absl::OkStatus();
+    Pass(250);
+  }
+
+  void ForwardSome() { Forward(/*with_failures=*/true); }
+  void Forward(bool with_failures) {
+    Pass(kMaxForwardRetryMs);
+    session_->Call(CreditOf(0, 100'000));
+    ASSERT_EQ(session_->dead_letters.size(), model_.dead.size() + model_.dead_of_deleted.size());
+    Commands commands;
+    for (const pb::QueueDeadLetter& letter : std::exchange(session_->dead_letters, {})) {
+      auto& letters = letter.queue_id() == queue_ ? model_.dead : model_.dead_of_deleted;
+      ASSERT_TRUE(letters.contains(letter.message().body()));
+      const uint64_t choice = with_failures ? Below(4) : 3;
+      commands.push_back(SettleOf(letter.queue_id(), letter.id(), pb::QueueSettle::ACKNOWLEDGE));
+      pb::QueueSettle* const settle = commands.back().mutable_settle();
+      if (choice == 0) {
+        settle->set_outcome(pb::QueueSettle::REQUEUE);
+        settle->set_refusal("the target is full");
+        continue;
+      }
+      letters.erase(letter.message().body());
+      if (choice == 1) {
+        settle->set_loss(pb::QueueSettle::UNROUTABLE);
+        model_.Drop("dead_letter_unroutable");
+      } else {
+        ++model_.completed;
+      }
+    }
     Call(std::move(commands));
     session_->Reattach();  // This takes the remaining credit away.
   }
 
   void ReplaceSession() {
+    const bool exclusive = lifetime_ == Lifetime::kExclusive;
+    if (exclusive) Delete();
+    session_->Call(CreditOf(0, 5));  // The session ends while it holds dead letters.
     Call({CommandFrom("end_session {}")});
     ASSERT_TRUE(session_->ended);
     session_ = std::make_unique<TestSession>(host_, ++sessions_);
-    for (const auto& [id, message] : std::exchange(model_.held, {}))
-      model_.Requeue(message, 0, Now());
-    model_.Advance(Now());
+    for (const auto& [id, message] : std::exchange(model_.held, {})) model_.Requeue(message, 0);
+    if (exclusive) Declare();
   }
 
   void Purge() {
     EXPECT_EQ(Call({CommandFrom("queue: 'q' purge {}")}).messages(),
               model_.ready.size() + model_.waiting.size());
-    model_.ready.clear();
-    model_.waiting.clear();
+    model_.Clear("purged");
   }
 
   void Compare() {
@@ -198,31 +264,47 @@ class ModelRun {
     ASSERT_EQ(reply.queues_size(), 1);
     const pb::QueueStatistics& statistics = reply.queues(0).statistics();
     uint64_t bytes = 0;
-    for (const QueueModel::Message& message : model_.ready) bytes += message.body.size();
+    for (const Message& message : model_.ready) bytes += message.body.size();
     ASSERT_EQ(statistics.ready(), model_.ready.size());
     ASSERT_EQ(statistics.ready_bytes(), bytes);
     ASSERT_EQ(statistics.delayed(), model_.waiting.size());
     ASSERT_EQ(statistics.unacknowledged(), model_.held.size());
     ASSERT_EQ(statistics.outbound(), model_.dead.size());
+    ASSERT_EQ(host_.drops, model_.drops);
+    uint64_t accounted = statistics.ready() + statistics.delayed() + statistics.unacknowledged() +
+                         statistics.outbound() + model_.dead_of_deleted.size() + model_.completed;
+    for (const auto& [reason, count] : host_.drops) accounted += count;
+    ASSERT_EQ(accounted, model_.accepted);
   }
 
   SplitMix64 random_;
+  Coverage& covered_;
   QueueHost host_;
   uint64_t sessions_ = 1;
   std::unique_ptr<TestSession> session_ = std::make_unique<TestSession>(host_, sessions_);
   QueueModel model_;
   uint64_t queue_ = 0;
+  Lifetime lifetime_ = Lifetime::kUntilDeleted;
+  std::optional<int64_t> cursor_;
   int published_ = 0;
 };
 
-TEST(QueueModelTest, FailuresChangeNothingThatClientsSee) {
-  for (uint64_t seed = 1; seed <= 10; ++seed) {
-    ModelRun run(seed);
-    for (int action = 0; action < 300; ++action)
-      ASSERT_NO_FATAL_FAILURE(run.Act()) << "seed " << seed << ", action " << action;
+TEST(QueueModelTest, EveryMessageIsAccountedForDespiteFailures) {
+  Coverage covered;
+  for (uint64_t seed = 1; seed <= 20; ++seed) {
+    SCOPED_TRACE(StrCat("seed ", seed));
+    ModelRun run(seed, covered);
+    for (int action = 0; action < 300; ++action) {
+      run.Act();
+      ASSERT_FALSE(HasFailure()) << "action " << action;
+    }
     run.Finish();
   }
+  // The names in capitals are the outcomes of transactions that had settlements.
+  EXPECT_EQ(covered, (Coverage{"OK", "NO_SPACE", "QUEUE_FULL", "deleted with dead letters",
+                               "rejected", "maxlen", "delivery_limit", "duplicate", "purged",
+                               "queue_deleted", "dead_letter_unroutable"}));
 }
 
 }  // namespace
-}  // namespace varve::server::queues
+}  // namespace varve::server::queues::model

@@ -1,0 +1,18 @@
+// The log lines about dropped queue messages and AMQP channel errors.
+#ifndef VARVE_SERVER_PROCESS_QUEUE_LOGS_H_
+#define VARVE_SERVER_PROCESS_QUEUE_LOGS_H_
+
+#include "server/amqp/channel_error.h"
+#include "server/queues/core/drops.h"
+
+namespace varve::server {
+
+void LogQueueDrop(const queues::Drop& drop);
+
+// The result logs 20 errors at once and then one a second, and says how many it has omitted. Errors
+// that drop messages have a limit of their own, because clients cause others routinely.
+amqp::ChannelErrorReporter MakeChannelErrorLog();
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PROCESS_QUEUE_LOGS_H_
