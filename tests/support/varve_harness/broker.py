@@ -144,7 +144,11 @@ class Broker:
         return self.log_file.read_text(errors="replace") if self.log_file.exists() else ""
 
     def await_log(self, text: str, seconds: float = 60) -> None:
-        wait_for(lambda: text in self.log(), f"{self} to log: {text}", seconds)
+        try:
+            wait_for(lambda: text in self.log(), f"{self} to log: {text}", seconds)
+        except AssertionError as error:
+            error.add_note(self.log()[-3000:])
+            raise
 
     def memory_mib(self, field: str = "VmRSS") -> int:
         return int(pathlib.Path(f"/proc/{self.pid}/status").read_text().split(field + ":")[1].split()[0]) // 1024

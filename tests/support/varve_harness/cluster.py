@@ -25,6 +25,7 @@ SMALL = {"shards": 2, "journal.file_bytes": "8MiB", "storage.reserve_bytes": "1M
 
 class Cluster:
     """`with Cluster(3) as cluster:` runs `cluster[1]` to `cluster[3]`, each with all listeners on loopback.
+    Kafka clients connect to `bootstrap`, and gRPC clients to `servers`.
 
     start     False leaves the brokers stopped, so that the caller can change them before `start()`.
     tls       All ports require TLS, with certificates of `authority`.
@@ -96,7 +97,8 @@ class Cluster:
         """Returns a stopped broker with the next node ID. It can join a cluster of two or more."""
         broker = Broker(self.directory, max(self.brokers, default=0) + 1, self._varved)
         self.brokers[broker.node] = broker
-        self._cleanup.callback(broker.kill)
+        self.bootstrap = ",".join(each.kafka for each in self)
+        self.servers = ",".join(each.grpc for each in self)
         broker.login = self._login
         if self._tls:
             broker.use_tls(self.authority, self.authority.broker())
@@ -146,16 +148,6 @@ class Cluster:
     @functools.cached_property
     def authority(self) -> Authority:
         return Authority(self.directory, "authority")
-
-    @property
-    def bootstrap(self) -> str:
-        """The addresses for Kafka clients."""
-        return ",".join(broker.kafka for broker in self)
-
-    @property
-    def servers(self) -> str:
-        """The addresses for gRPC clients."""
-        return ",".join(broker.grpc for broker in self)
 
     def command_line(self, login: tuple[str, str] | None = None, node: int | None = None) -> CommandLine:
         """The command line for another user and password, or with the address of only one broker."""
