@@ -56,7 +56,8 @@ class Cluster:
         for _ in range(size):
             self.add_broker()
         if size == 1:
-            self[1].settings.update({"peer.address": None, "peer.advertise": None})
+            del self[1].settings["peer.address"]
+            self[1].settings.pop("peer.advertise", None)
         else:
             self.configure({"bootstrap.nodes": ",".join(
                 f"{each.node}@{each.settings.get('peer.advertise', each.peer)}" for each in self)})

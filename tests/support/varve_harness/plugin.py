@@ -62,7 +62,7 @@ def pytest_runtest_makereport() -> Generator[None, Any, None]:
 
 def _reason(report: Any) -> str:
     if hasattr(report, "wasxfail"):
-        return f"known fault: {report.wasxfail}"
+        return f"known fault: {report.wasxfail.removeprefix('reason: ')}"
     if report.skipped:
         return " ".join(report.longrepr[2].removeprefix("Skipped").lstrip(": ").split()) or "no reason given"
     crash = getattr(report.longrepr, "reprcrash", None)
