@@ -1,0 +1,5 @@
+# varve against real Kafka and RabbitMQ: docs/development/process-tests.md
+varve_pytest(differential.kafka_test kafka_test.py LABELS differential TIMEOUT 1800)
+varve_pytest(differential.rabbitmq_test rabbitmq_test.py LABELS differential TIMEOUT 1800)
+# This one needs neither of them.
+varve_pytest(differential.comparison_test comparison_test.py LABELS process)

@@ -1,0 +1,31 @@
+"""Fixtures for the tests against both references."""
+import contextlib
+import pathlib
+import tempfile
+
+import pytest
+
+from varve_harness import Skip
+
+
+@pytest.fixture(scope="module")
+def start_reference():
+    """Takes a function of references.py. Returns the broker's address and directory, or skips the file's tests."""
+    with tempfile.TemporaryDirectory(prefix="varve-reference-") as name, contextlib.ExitStack() as cleanup:
+        def start(reference):
+            try:
+                return cleanup.enter_context(reference(pathlib.Path(name))), pathlib.Path(name)
+            except Skip as reason:
+                pytest.skip(str(reason))
+
+        yield start
+
+
+@pytest.fixture
+def say(capsys):
+    """Prints lines even if the test passes."""
+    def write(*lines):
+        with capsys.disabled():
+            print("", *lines, sep="\n")
+
+    return write

@@ -1,0 +1,46 @@
+"""The intended differences. Each text is a quotation from "Differences" in the reference's "Coming from" guide."""
+from comparison import Difference, Op
+
+INTENDED = {
+    "kafka": {
+        "leader_epoch": Difference(
+            "The leader epoch is the Raft term.",
+            lambda m: m.kind == "leader_epoch" and m.reference == 0 and (m.varve or 0) > 0,
+            [Op("create"), Op("leader_epoch")]),
+        "delete_records_when_compacted": Difference(
+            "DeleteRecords also works on topics that are only compacted.",
+            lambda m: m.signature in {("delete_records", "error", 0, 44), ("delete_records", "error", 1, 44)},
+            [Op("create", policy="compact"), Op("delete_records")], diverges=True),
+        "offsets_partition": Difference(
+            "DescribeTransactions does not list the internal partition that holds a group's offsets.",
+            lambda m: (m.kind, m.varve, m.reference) == ("other_topics", [], ["__consumer_offsets"]),
+            [Op("create"), Op("init", transactional=True), Op("commit", producer="p"), Op("describe", producer="p")]),
+    },
+    "rabbitmq": {
+        "delivery_count": Difference(
+            "Every redelivered message has the header `x-delivery-count`",
+            lambda m: m.kind == "x-delivery-count" and m.reference is None
+            and (m.context.get(m.key.replace(m.kind, "redelivered")) or m.after("republish")),
+            [Op("declare"), Op("publish"), Op("get"), Op("nack", requeue=True), Op("get")]),
+        "order_of_requeues": Difference(
+            "returns to its original place",
+            lambda m: m.kind in ("received", "bounced") and m.after("declare", quorum=True)
+            and len(m.varve) == len(m.reference) and m.varve < m.reference and m.after("nack", requeue=True),
+            [Op("declare", quorum=True), Op("publish"), Op("publish"), Op("get"), Op("get"),
+             Op("nack", index=1, requeue=True), Op("nack", requeue=True), Op("get")], diverges=True),
+        "published_deaths": Difference(
+            "Later deaths add to its entries and counts, whereas RabbitMQ 4 replaces it.",
+            lambda m: m.kind.startswith(("x-death", "x-first-death")) and m.varve and m.reference
+            and m.after("republish"),
+            [Op("declare", queue="b"), Op("declare", dead_to="b"), Op("publish"), Op("get"), Op("nack"),
+             Op("get", queue="b"), Op("republish"), Op("get"), Op("nack", index=1), Op("get", queue="b")]),
+        "refused_dead_letter": Difference(
+            "A target at its length limit that refuses one is offered it again",
+            lambda m: m.after("declare", queue="b", dead_to="a") and m.after("get", queue="b") and m.after("nack")
+            and any(op["overflow"] for op in m.ops)
+            and (m.key == "ready a" and m.varve > m.reference or m.key == "ready b" and m.varve < m.reference),
+            [Op("declare", queue="b", dead_to="a"),
+             Op("declare", dead_to="b", max_length=0, overflow="reject-publish-dlx"), Op("publish"),
+             Op("get", queue="b"), Op("nack")], diverges=True),
+    },
+}

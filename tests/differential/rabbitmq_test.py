@@ -1,0 +1,38 @@
+"""varve against a real RabbitMQ broker."""
+import pytest
+
+import references
+from amqp_driver import AmqpDriver
+from comparison import Comparison
+from intended import INTENDED
+from known_faults import KNOWN_FAULTS
+from search import search, show
+from sequences import AMQP_AREAS
+
+
+@pytest.fixture(scope="module")
+def reference(start_reference):
+    return start_reference(references.rabbitmq)
+
+
+@pytest.fixture
+def comparison(reference, shared_cluster):
+    return Comparison(lambda: AmqpDriver(shared_cluster[1].amqp), lambda: AmqpDriver(reference[0]),
+                      [*INTENDED["rabbitmq"].values(), *KNOWN_FAULTS["rabbitmq"].values()])
+
+
+@pytest.mark.parametrize("area", AMQP_AREAS)
+def test_clients_see_the_same(comparison, area, say):
+    say(*search(comparison, AMQP_AREAS[area]))
+
+
+@pytest.mark.parametrize("name", INTENDED["rabbitmq"])
+def test_an_intended_difference_exists(comparison, name):
+    assert show(comparison, INTENDED["rabbitmq"][name]), "remove it from intended.py and from the guide"
+
+
+@pytest.mark.parametrize("name", KNOWN_FAULTS["rabbitmq"])
+def test_a_known_fault(comparison, name, say):
+    if show(comparison, KNOWN_FAULTS["rabbitmq"][name]):
+        pytest.xfail(KNOWN_FAULTS["rabbitmq"][name].text)
+    say(f"NOTE: {name} is fixed; remove it from known_faults.py")

@@ -1,0 +1,76 @@
+"""Installs and runs one real Kafka or RabbitMQ broker on loopback. Raises Skip if it cannot be installed."""
+import contextlib
+import os
+import pathlib
+import signal
+import subprocess
+from collections.abc import Iterator, Sequence
+
+import java_programs
+import registry_clients
+from varve_harness import HOST, reserved_address, reserved_ports, run, wait_for
+
+KAFKA_ROLL_MS = 300_000  # Kafka starts a segment for a record that is this much newer than the segment's first.
+
+
+@contextlib.contextmanager
+def _server(command: Sequence[object], log: pathlib.Path, ready: str,
+            environment: dict[str, str] | None = None) -> Iterator[None]:
+    """Runs a process group. The block starts when the log contains `ready`."""
+    with log.open("w") as output:
+        process = subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, stdout=output,
+                                   stderr=output, cwd=log.parent, env=environment, start_new_session=True)
+    try:
+        wait_for(lambda: ready in log.read_text() or process.poll() is not None, f"'{ready}' in {log}", 300, 0.3)
+        assert process.poll() is None, log.read_text()[-3000:]
+        yield
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+@contextlib.contextmanager
+def kafka(directory: pathlib.Path) -> Iterator[str]:
+    """Yields the address. The logs of the partitions are in `directory`/data."""
+    address, controller = reserved_address(), reserved_address()
+    settings = java_programs.write_properties(directory / "kafka.properties", {
+        "process.roles": "broker,controller", "node.id": 1, "log.dirs": directory / "data",
+        "listeners": f"PLAINTEXT://{address},CONTROLLER://{controller}",
+        "controller.listener.names": "CONTROLLER", "controller.quorum.voters": f"1@{controller}",
+        "offsets.topic.replication.factor": 1, "offsets.topic.num.partitions": 1,
+        "transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1,
+        "transaction.state.log.num.partitions": 1, "broker.session.timeout.ms": 600_000,
+        "log.roll.ms": KAFKA_ROLL_MS, "log.cleaner.backoff.ms": 200, "log.cleaner.min.cleanable.ratio": 0,
+        "log.cleaner.dedupe.buffer.size": 2 << 20, "log.index.size.max.bytes": 1 << 16})
+    run(java_programs.java("kafka.tools.StorageTool", "format", "--config", settings, "--cluster-id", "A" * 20 + "BA"))
+    command = java_programs.java("-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info", "kafka.Kafka",
+                                 settings)
+    with _server(command, directory / "kafka.log", "Kafka Server started"):
+        yield address
+
+
+@contextlib.contextmanager
+def rabbitmq(directory: pathlib.Path) -> Iterator[str]:
+    """Yields the address."""
+    registry_clients.need("micromamba")
+    packages = pathlib.Path(__file__).with_name("rabbitmq_packages.txt")
+    prefix = registry_clients.install("conda-forge", [packages], [
+        "micromamba", "create", "--yes", "--quiet", "--prefix", "./env", "--override-channels",
+        "--channel", "conda-forge", "--file", packages.name]) / "env"
+    address, (epmd, distribution) = reserved_address(), reserved_ports(2)
+    (directory / "rabbitmq.conf").write_text(
+        f"listeners.tcp.1 = {address}\nlog.console = true\nlog.file = false\nlog.connection.level = none\n"
+        f"log.channel.level = none\ndistribution.listener.interface = {HOST}\n")
+    environment = {
+        "PATH": f"{prefix}/bin:{os.environ['PATH']}", "HOME": str(directory), "LANG": "C.UTF-8",
+        "ERL_EPMD_PORT": str(epmd), "ERL_EPMD_ADDRESS": HOST, "RABBITMQ_DIST_PORT": str(distribution),
+        "ERL_FLAGS": "-kernel inet_dist_use_interface {127,0,0,1}",
+        "RABBITMQ_NODENAME": "reference@localhost", "RABBITMQ_CONFIG_FILE": f"{directory}/rabbitmq.conf",
+        "RABBITMQ_CONF_ENV_FILE": f"{directory}/none", "RABBITMQ_ENABLED_PLUGINS_FILE": f"{directory}/plugins",
+        "RABBITMQ_MNESIA_BASE": f"{directory}/data", "RABBITMQ_LOG_BASE": str(directory),
+        "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false"}
+    with (_server([prefix / "bin/epmd", "-d"], directory / "epmd.log", "epmd running", environment),
+          _server([prefix / "lib/rabbitmq/sbin/rabbitmq-server"], directory / "rabbitmq.log",
+                  "Server startup complete", environment)):
+        yield address
