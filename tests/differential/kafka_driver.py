@@ -156,14 +156,15 @@ class KafkaDriver:
         return outcome(result, "base_offset", "log_start_offset") | {"record_errors": blamed}
 
     def fetch(self, partition: int = 0, offset: int = 0, committed: bool = False, max_bytes: int = 1 << 20) -> View:
-        """Reads to the end. "stale" has the offsets of returned records whose whole batch lay below `offset`."""
+        """Reads to the end. "stale" has the offsets at which a Fetch returned only records of earlier batches."""
         records, stale = [], []
         while True:
             wanted = [{"partition": partition, "fetch_offset": offset, "partition_max_bytes": max_bytes}]
             result = self._ask("Fetch", 12, isolation_level=int(committed), topics=[
                 {"topic": self._name, "partitions": wanted}])["responses"][0]["partitions"][0]
             found, position = visible_records(result, offset)
-            stale += [each.offset for each in found if self._batch_ends[partition].get(each.offset, position) <= offset]
+            if found and self._batch_ends[partition].get(found[-1].offset, position) <= offset:
+                stale.append(offset)
             records += [(each.offset, each.key, each.value and each.value.rstrip(), each.timestamp - self._origin,
                          *each.headers) for each in found if each.offset >= offset]
             at_end = position >= result["last_stable_offset" if committed else "high_watermark"]

@@ -27,10 +27,10 @@ KAFKA = {
         lambda m: (m.kind, m.varve) == ("record_errors", []) and None in list(m.op["keys"] or ()),
         [Op("create", policy="compact"), Op("produce", keys=["a", None])]),
     "compacted_gap": Difference(
-        "A Fetch at an offset that compaction removed returns an earlier batch.",
+        "A Fetch at an offset that compaction removed can return only an earlier batch.",
         lambda m: (m.kind, m.reference) == ("stale", []) and m.after("compact"),
         [Op("create", policy="compact"), Op("produce", keys="b"), Op("produce"), Op("produce"), Op("compact"),
-         Op("fetch", offset=1)]),
+         Op("fetch", offset=1, max_bytes=1)]),
     "empty_commit": Difference(
         "EndTxn succeeds without a transaction, where Kafka answers INVALID_TXN_STATE.",
         lambda m: m.signature == ("end", "error", 0, 48) and m.op["even_empty"],
