@@ -10,6 +10,7 @@
 #include "server/groups/group_defect.h"
 #include "server/groups/group_limits.h"
 #include "server/groups/pattern_cost.h"
+#include "server/groups/reconciliation.h"
 
 namespace varve::server {
 namespace {
@@ -116,7 +117,7 @@ absl::StatusOr<MemberAnswer> GroupCore::Heartbeat(const GroupTimes& times,
     MembersChanged(&group);
   }
   GiveUp(beat, &group, member);
-  Settle(times.now, &group);
+  Settle(times.now, &group, member);
   return Answer(*member, beat.epoch);
 }
 
@@ -143,7 +144,7 @@ absl::StatusOr<MemberAnswer> GroupCore::Join(const GroupTimes& times, const Memb
     Resolve(&member);
     MembersChanged(&group);
   }
-  Settle(times.now, &group);
+  Settle(times.now, &group, &member);
   return Answer(member, GroupEpoch{});
 }
 
@@ -183,37 +184,19 @@ void GroupCore::BeginSession(const GroupTimes& times, const MemberHeartbeat& bea
   member->joined = times.wall;
   member->epoch = member->joined_epoch = group->epoch;
   member->asked.reset();
-  for (auto at = member->held.begin(); at != member->held.end();) {
-    if (at->second.revoked != GroupEpoch{}) {
-      group->holders.erase(at->first);
-      at = member->held.erase(at);
-    } else {
-      at->second.since = group->epoch;
-      ++at;
-    }
-  }
+  if (beat.consumer) member->acknowledged.emplace();
+  ReleaseSurplus(group, member);
+  for (auto& [partition, holding] : member->held) holding.since = group->epoch;
   changed_[group->id].group = true;
   changed_[group->id].members.insert(beat.member);
   changed_[group->id].assignments.insert(beat.member);
   news_.emplace_back(beat.group, beat.member);
 }
 
-// The epoch shows that the member has seen the reply without the partition, so that none under way
-// can give it back.
 void GroupCore::GiveUp(const MemberHeartbeat& beat, Group* group, GroupMember* member) {
-  if (!beat.held) return;
-  for (auto at = member->held.begin(); at != member->held.end();) {
-    const GroupEpoch revoked = at->second.revoked;
-    const bool heard = beat.epoch >= revoked || Planted(GroupDefect::kRevocationUnheard);
-    if (revoked == GroupEpoch{} || !heard || beat.held->contains(at->first)) {
-      ++at;
-      continue;
-    }
-    group->holders.erase(at->first);
-    at = member->held.erase(at);
-    if (!Planted(GroupDefect::kHoldingUnwritten))
-      changed_[group->id].assignments.insert(beat.member);
-  }
+  NoteAcknowledged(beat, member);
+  if (ReleaseRevoked(beat, *topics_, group, member) && !Planted(GroupDefect::kHoldingUnwritten))
+    changed_[group->id].assignments.insert(beat.member);
 }
 
 absl::Status GroupCore::Leave(MonoTime now, const std::string& group, const std::string& member,
@@ -348,7 +331,11 @@ void GroupCore::Retarget(Group* group) {
   Assignment former;
   for (const auto& [name, member] : group->members) {
     subscriptions.emplace(name, member.topics);
-    former.emplace(name, member.target);
+    std::set<TopicPartition>& stays = former.emplace(name, member.target).first->second;
+    // Free partitions that only wait for the member's heartbeat should move before those it reads.
+    if (member.consumer)
+      std::erase_if(stays,
+                    [&](const TopicPartition& one) { return !group->holders.contains(one); });
   }
   Assignment next = Assign(AssignorOf(*group), group->topics, subscriptions, former);
   bool changed = false;
@@ -363,25 +350,16 @@ void GroupCore::Retarget(Group* group) {
   if (changed) ++counts_[names_.at(group->id)].rebalances;
 }
 
-// Takes from members what is not meant for them, and gives what is and nobody holds.
-void GroupCore::Settle(MonoTime now, Group* group) {
+// The assignment of a running KIP-848 member changes only in the reply to its own heartbeat.
+void GroupCore::Settle(MonoTime now, Group* group, const GroupMember* caller) {
+  for (auto& [name, member] : group->members)
+    if (member.consumer && member.consumer->away && ReleaseSurplus(group, &member))
+      changed_[group->id].assignments.insert(name);
   const GroupEpoch next = group->epoch + 1;
   for (auto& [name, member] : group->members) {
-    bool gives_up = false;
-    for (auto& [partition, holding] : member.held) {
-      if (holding.revoked == GroupEpoch{} && !member.target.contains(partition)) {
-        holding.revoked = next;
-        member.epoch = next;
-      }
-      gives_up = gives_up || holding.revoked != GroupEpoch{};
-    }
-    for (const TopicPartition& partition : member.target) {
-      if (!group->holders.emplace(partition, name).second &&
-          !(Planted(GroupDefect::kGivenTwice) && !member.held.contains(partition)))
-        continue;
-      member.held[partition] = {next, GroupEpoch{}};
-      member.epoch = next;
-    }
+    if (!member.consumer || member.consumer->away || &member == caller)
+      Reconcile(name, next, group, &member);
+    const bool gives_up = HasSurplus(member);
     if (!gives_up) member.asked.reset();
     if (gives_up && !member.asked) member.asked = now;
     if (member.epoch != next) continue;

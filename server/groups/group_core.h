@@ -100,7 +100,7 @@ struct GroupCounts {
 // Between two calls, of each group:
 //   - a partition is held by at most one member;
 //   - a partition that some member subscribes to is the target of exactly one;
-//   - a target that nobody else holds is held.
+//   - a target that nobody else holds is held, or waits for the heartbeat of a KIP-848 member.
 class GroupCore {
  public:
   using Times = GroupTimes;
@@ -232,7 +232,8 @@ class GroupCore {
   [[nodiscard]] std::map<TopicId, uint32_t> SubscribedTopics(const Group& group) const;
   void MembersChanged(Group* group);
   void Retarget(Group* group);
-  void Settle(MonoTime now, Group* group);
+  // `caller` is the member whose heartbeat is being answered, if any.
+  void Settle(MonoTime now, Group* group, const GroupMember* caller = nullptr);
   [[nodiscard]] MemberAnswer Answer(const GroupMember& member, GroupEpoch known) const;
 
   const uint32_t partition_;

@@ -20,7 +20,7 @@ absl::Status BehindTheMetadata() {
   return MakeError(Reason::STARTING, "the group's coordinator is reading the metadata");
 }
 
-// The coordinator raises a member's epoch without waiting for its heartbeat. An older epoch is
+// A commit can cross the heartbeat reply that raises the member's epoch. An older epoch is
 // therefore good for the partitions that the member has held since then.
 absl::Status AdmitConsumerCommit(const Group& group, const KafkaCommit& commit) {
   VARVE_ASSIGN_OR_RETURN(const GroupMember* member, FindConsumer(group, commit.id));

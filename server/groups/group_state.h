@@ -98,6 +98,9 @@ struct GroupMember {
   MonoTime progressed;
   uint64_t progress = 0;
   std::optional<MonoTime> asked;  // since when it has something to give up
+  // The held partitions that a KIP-848 member has reported as its own. Absent if this coordinator
+  // has seen neither its join nor a report.
+  std::optional<std::set<TopicPartition>> acknowledged;
 };
 
 struct CommittedOffset {

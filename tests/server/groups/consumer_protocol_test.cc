@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include <random>
+
 #include "tests/server/groups/classic_host.h"
 
 namespace varve::server {
@@ -49,6 +51,7 @@ class ConsumerProtocolTest : public testing::Test, protected ClassicHost {
 TEST_F(ConsumerProtocolTest, APartitionMovesWhenItsOwnerHasAcknowledgedTheRevocation) {
   ASSERT_EQ(Poll(a), Reason::OK);
   EXPECT_EQ(a.assigned.size(), 4u);
+  Acknowledge(a);
   for (Consumer* member : {&b, &a, &a, &b}) ASSERT_EQ(Poll(*member), Reason::OK);
   EXPECT_EQ(a.assigned.size(), 2u);
   EXPECT_TRUE(b.assigned.empty());
@@ -64,6 +67,7 @@ TEST_F(ConsumerProtocolTest, APartitionMovesWhenItsOwnerHasAcknowledgedTheRevoca
 
 TEST_F(ConsumerProtocolTest, AnOlderEpochCommitsOnlyWhatTheMemberStillHolds) {
   Poll(a);
+  Acknowledge(a);
   const int32_t first = a.epoch;
   Poll(b);
   EXPECT_EQ(Commit(a.id, first, At(1, 3), 1), Reason::OK) << "revoked, and not given up yet";
@@ -91,7 +95,7 @@ TEST_F(ConsumerProtocolTest, AMemberEndsBySilenceOrByKeepingRevokedPartitions) {
 
 TEST_F(ConsumerProtocolTest, AStaticMemberHandsItsPartitionsToItsSuccessor) {
   a.id.instance = "i";
-  for (Consumer* member : {&a, &b, &a}) Poll(*member);
+  for (Consumer* member : {&a, &b, &a}) Acknowledge(*member);
   Acknowledge(a);
   Poll(b);
   Consumer next{{"next", "i"}};
@@ -108,6 +112,169 @@ TEST_F(ConsumerProtocolTest, AStaticMemberHandsItsPartitionsToItsSuccessor) {
   EXPECT_EQ(b.epoch, epoch_of_b);
   a.epoch = 1;
   EXPECT_EQ(Poll(a), Reason::MEMBER_FENCED);
+}
+
+TEST_F(ConsumerProtocolTest, AQuickRestartDoesNotInvolveTheOtherMember) {
+  for (Consumer* member : {&a, &b, &a, &a, &b, &b}) Acknowledge(*member);
+  const int32_t epoch_of_a = a.epoch;
+  b.epoch = kLeaveEpoch;
+  Poll(b);
+  Consumer next{{"next", ""}};
+  Poll(next);
+  Poll(a);
+  EXPECT_EQ(next.assigned.size(), 2u);
+  EXPECT_EQ(a.epoch, epoch_of_a);
+}
+
+TEST_F(ConsumerProtocolTest, AGrantStandsUntilItIsAcknowledged) {
+  for (Consumer* member : {&a, &b, &a, &a, &b}) Poll(*member);
+  EXPECT_EQ(a.assigned.size(), 4u);
+  EXPECT_TRUE(b.assigned.empty());
+  Acknowledge(a);
+  EXPECT_EQ(a.assigned.size(), 2u);
+}
+
+TEST_F(ConsumerProtocolTest, NobodyWaitsForAStaticMemberThatHasLeft) {
+  a.id.instance = "i";
+  Poll(a);
+  a.epoch = kStaticLeaveEpoch;
+  Poll(a);
+  Poll(b);
+  EXPECT_EQ(b.assigned.size(), 2u);
+}
+
+TEST_F(ConsumerProtocolTest, ADeletedTopicNeedsNoReport) {
+  Poll(a);
+  SetTopic(1, 0);
+  Poll(a);
+  Poll(a);
+  EXPECT_TRUE(GroupCore::IsStable(group()));
+}
+
+// Sends only what librdkafka sends: its partitions once after it has applied a different
+// assignment, and every field after an error. The application applies assignments when it likes,
+// and one that has not been started is replaced by the next.
+class ModelConsumer {
+ public:
+  using Partitions = std::set<TopicPartition>;
+  explicit ModelConsumer(KafkaMemberId id) : id_(std::move(id)) {}
+
+  void Beat(GroupHost& host, bool reply_is_lost = false) {
+    ConsumerHeartbeatRequest request = Request(epoch_);
+    if (full_) {
+      request.rebalance_timeout = 300 * kSecond;
+      request.topics = {"t1"};
+      request.owned = reported_;
+    }
+    const bool acknowledges = applying_ == reading_;
+    if (acknowledges) request.owned = reading_;
+    const auto reply = HandleConsumerHeartbeat(*host.core, host.times, request, "");
+    host.Fold();
+    ASSERT_TRUE(reply.ok()) << reply.status();
+    full_ = reply_is_lost;
+    if (reply_is_lost) return;
+    epoch_ = reply->epoch;
+    if (reply->assignment) newest_ = {reply->assignment->begin(), reply->assignment->end()};
+    if (acknowledges) reported_ = *std::exchange(applying_, std::nullopt);
+  }
+  void Work() {
+    if (applying_) {
+      reading_ = *applying_;
+    } else if (newest_ != reported_) {
+      applying_ = newest_;
+    }
+  }
+  void Close(GroupHost& host) const {
+    const int32_t epoch = id_.instance.empty() ? kLeaveEpoch : kStaticLeaveEpoch;
+    EXPECT_TRUE(HandleConsumerHeartbeat(*host.core, host.times, Request(epoch), "").ok());
+    host.Fold();
+  }
+  void LoseCoordinator() { full_ = true; }
+  [[nodiscard]] const Partitions& reading() const { return reading_; }
+
+ private:
+  [[nodiscard]] ConsumerHeartbeatRequest Request(int32_t epoch) const {
+    ConsumerHeartbeatRequest request;
+    request.group = "g";
+    request.id = id_;
+    request.epoch = epoch;
+    return request;
+  }
+
+  KafkaMemberId id_;
+  int32_t epoch_ = 0;
+  bool full_ = true;
+  Partitions newest_, reading_, reported_;
+  std::optional<Partitions> applying_;
+};
+
+// Up to four model consumers, of which the first is static. No time passes, so no timeout helps.
+class ModelConsumerGroup {
+ public:
+  explicit ModelConsumerGroup(uint32_t seed) : random_(seed) {}
+
+  void Disturb() {
+    const size_t slot = random_() % 4;
+    const size_t choice = random_() % 40;
+    const auto at = members_.find(slot);
+    if (at == members_.end()) {
+      if (choice < 20) Start(slot);
+    } else if (choice < 4) {
+      at->second.Close(host_);
+      members_.erase(at);
+    } else if (choice == 4) {
+      host_.Failover();
+      for (auto& [number, member] : members_) member.LoseCoordinator();
+    } else if (choice == 5) {
+      host_.SetTopic(1, ++partitions_);
+    } else if (choice < 24) {
+      at->second.Beat(host_, /*reply_is_lost=*/choice < 10);
+    } else {
+      at->second.Work();
+    }
+    CountReadPartitions();
+  }
+  void ExpectConvergence() {
+    if (!members_.contains(0)) Start(0);
+    for (int round = 0; round < 12; ++round) {
+      for (auto& [number, member] : members_) {
+        member.Beat(host_);
+        member.Work();
+        CountReadPartitions();
+      }
+    }
+    EXPECT_EQ(CountReadPartitions(), partitions_);
+    EXPECT_TRUE(GroupCore::IsStable(host_.group()));
+  }
+
+ private:
+  void Start(size_t slot) {
+    const KafkaMemberId id{std::to_string(random_()), slot == 0 ? "static" : ""};
+    members_.emplace(slot, ModelConsumer(id)).first->second.Beat(host_, random_() % 8 == 0);
+  }
+  size_t CountReadPartitions() {
+    ModelConsumer::Partitions read;
+    for (const auto& [number, member] : members_) {
+      for (const TopicPartition& partition : member.reading()) {
+        EXPECT_TRUE(read.insert(partition).second) << "two members read one partition";
+      }
+    }
+    return read.size();
+  }
+
+  ClassicHost host_;
+  std::mt19937 random_;
+  std::map<size_t, ModelConsumer> members_;
+  uint32_t partitions_ = 4;
+};
+
+TEST(ConsumerModelTest, NoPartitionHasTwoReadersAndEachGetsOneWithinAFewHeartbeats) {
+  for (uint32_t seed = 1; seed <= 300 && !HasFailure(); ++seed) {
+    SCOPED_TRACE(seed);
+    ModelConsumerGroup model(seed);
+    for (int step = 0; step < 100; ++step) model.Disturb();
+    model.ExpectConvergence();
+  }
 }
 
 TEST_F(ConsumerProtocolTest, APatternFollowsNewTopics) {
