@@ -11,6 +11,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
+#include "common/env/clock.h"
 #include "server/api/messages.h"
 #include "server/api/request_context.h"
 
@@ -37,6 +38,7 @@ struct BrokerRoute {
   bool live = false;
   std::string rack = {};                    // Empty for a broker without one.
   std::string external_kafka_address = {};  // As kafka_address, for the external listener.
+  std::optional<MonoTime> lost_since = {};  // Absent if it is live or has never been heard.
 };
 
 struct ClusterRoutes {

@@ -54,6 +54,7 @@ const std::string& Call::client_host() const { return login().context().origin.a
 const std::string& Call::advertised_address() const { return session_->advertised_address_; }
 bool Call::external() const { return session_->external_; }
 const Services& Call::services() const { return session_->shared_->services; }
+std::atomic<MonoTime>& Call::last_cut_off() const { return session_->shared_->last_cut_off; }
 const HandlerOptions& Call::options() const { return session_->shared_->options; }
 const Clock& Call::clock() const { return session_->shared_->clock; }
 const std::shared_ptr<Executor>& Call::executor() const { return session_->executor_; }

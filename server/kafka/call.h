@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_KAFKA_CALL_H_
 #define VARVE_SERVER_KAFKA_CALL_H_
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -60,6 +61,8 @@ class Call : public std::enable_shared_from_this<Call> {
 
   [[nodiscard]] Login& login() const;
   [[nodiscard]] ProduceWindow& produce_window() const;
+  // See SessionShared::last_cut_off.
+  [[nodiscard]] std::atomic<MonoTime>& last_cut_off() const;
 
   // Asks the Gate for this API's right on the resource, as the table of rights has it. A denial is
   // audited.

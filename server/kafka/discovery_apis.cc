@@ -7,6 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "server/api/broker_service.h"
 #include "server/kafka/api_table.h"
+#include "server/kafka/client_redirect.h"
 #include "server/kafka/endpoints.h"
 #include "server/kafka/metadata_api.h"
 #include "server/kafka/wire/api_versions.h"
@@ -82,6 +83,10 @@ void RespondCoordinators(Call& call, const wire::FindCoordinatorRequest& request
     found.error_message = node.ok() ? StrCat("broker ", *node, " has no Kafka listener")
                                     : ErrorMessage(node.status());
   }
+  const bool all_found = std::none_of(
+      response.coordinators.begin(), response.coordinators.end(),
+      [](const auto& one) { return one.error_code == ErrorCode::COORDINATOR_NOT_AVAILABLE; });
+  call.ConnectionState<ClientRedirect>()->NoteCoordinator(call, endpoints, all_found);
   if (call.version() < 4) {
     const auto& only = response.coordinators.front();
     response.error_code = only.error_code;

@@ -21,16 +21,40 @@ Endpoint SplitEndpoint(std::string_view address) {
 
 }  // namespace
 
-Endpoints::Endpoints(const Call& call) : cluster_(call.services().topology.Cluster()) {
+Endpoints::Endpoints(const Call& call)
+    : cluster_(call.services().topology.Cluster()), now_(call.clock().Now()) {
+  size_t live = 0;
   for (const BrokerRoute& broker : cluster_.brokers) {
-    const std::string& address =
+    if (broker.live) ++live;
+    const std::string& known =
         call.external() ? broker.external_kafka_address : broker.kafka_address;
-    if (broker.live && !address.empty()) reachable_[broker.node] = SplitEndpoint(address);
+    const std::string& address = broker.node == cluster_.self ? call.advertised_address() : known;
+    if (address.empty()) continue;
+    Endpoint& endpoint = (broker.live ? reachable_ : silent_)[broker.node];
+    endpoint = SplitEndpoint(address);
+    if (!broker.rack.empty()) endpoint.rack = broker.rack;
   }
-  reachable_[cluster_.self] = SplitEndpoint(call.advertised_address());
-  for (const BrokerRoute& broker : cluster_.brokers)
-    if (!broker.rack.empty() && reachable_.contains(broker.node))
-      reachable_[broker.node].rack = broker.rack;
+  cut_off_ = 2 * live <= cluster_.brokers.size() && !IsLive(cluster_.controller);
+  if (cut_off_) call.last_cut_off() = now_;
+  last_cut_off_ = call.last_cut_off();
+}
+
+std::map<NodeId, Endpoint> Endpoints::Listed() const {
+  std::map<NodeId, Endpoint> listed = reachable_;
+  for (const BrokerRoute& broker : cluster_.brokers) {
+    const auto silent = silent_.find(broker.node);
+    const MonoTime since = std::max(broker.lost_since.value_or(last_cut_off_), last_cut_off_);
+    if (silent != silent_.end() && now_ - since < kSilentBrokerListedFor) listed.insert(*silent);
+  }
+  return listed;
+}
+
+// The replicas that this broker hears would elect a leader if they did not have one.
+bool Endpoints::MayMissLeaderAmong(const std::vector<int32_t>& replicas) const {
+  size_t live = 0;
+  for (const int32_t replica : replicas)
+    if (IsLive(NodeId(static_cast<uint32_t>(replica)))) ++live;
+  return live < replicas.size() && 2 * live > replicas.size();
 }
 
 bool Endpoints::IsLive(NodeId node) const {

@@ -6,6 +6,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "server/api/topology.h"
 #include "server/kafka/call.h"
@@ -18,6 +19,12 @@ struct Endpoint {
   std::optional<std::string> rack = {};
 };
 
+// How long Metadata goes on listing a silent broker. librdkafka destroys its handle of a broker
+// that is not listed, and a TxnOffsetCommit that waits for that handle never looks for a new
+// coordinator. But admin clients ask every listed broker for its groups, so a dead one must go
+// eventually.
+inline constexpr Nanos kSilentBrokerListedFor = 30 * kSecond;
+
 // A snapshot of the cluster for one response. Not thread-safe.
 class Endpoints {
  public:
@@ -26,7 +33,15 @@ class Endpoints {
   // The live brokers that have the Kafka listener through which the client came, with their
   // addresses for that listener. This broker is always among them.
   [[nodiscard]] const std::map<NodeId, Endpoint>& reachable() const { return reachable_; }
+  // Those, and the silent brokers that clients should not forget yet.
+  [[nodiscard]] std::map<NodeId, Endpoint> Listed() const;
+  // The other brokers that have this listener.
+  [[nodiscard]] const std::map<NodeId, Endpoint>& silent() const { return silent_; }
   [[nodiscard]] bool IsLive(NodeId node) const;
+  // Whether this broker hears neither the controller nor a majority of the brokers.
+  [[nodiscard]] bool cut_off() const { return cut_off_; }
+  // Whether a partition without a known leader probably has one that this broker does not hear.
+  [[nodiscard]] bool MayMissLeaderAmong(const std::vector<int32_t>& replicas) const;
   // The controller if clients can reach it, otherwise this broker.
   [[nodiscard]] int32_t controller_id() const;
   // In Kafka's notation: 22 characters of URL-safe base64.
@@ -35,6 +50,10 @@ class Endpoints {
  private:
   ClusterRoutes cluster_;
   std::map<NodeId, Endpoint> reachable_;
+  std::map<NodeId, Endpoint> silent_;
+  bool cut_off_ = false;
+  MonoTime now_;
+  MonoTime last_cut_off_;
 };
 
 // Kafka's broker id for a node; -1 for none.

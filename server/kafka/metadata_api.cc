@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "server/api/broker_service.h"
+#include "server/kafka/client_redirect.h"
 #include "server/kafka/endpoints.h"
 #include "server/kafka/wire/describe_cluster.h"
 #include "server/kafka/wire/describe_topic_partitions.h"
@@ -103,7 +104,7 @@ void RespondMetadata(Call& call, const wire::MetadataRequest& request,
                      const PendingTopics& pending) {
   const Endpoints endpoints(call);
   wire::MetadataResponse response;
-  for (const auto& [node, endpoint] : endpoints.reachable())
+  for (const auto& [node, endpoint] : endpoints.Listed())
     response.brokers.push_back({BrokerId(node), endpoint.host, endpoint.port, endpoint.rack});
   response.cluster_id = endpoints.cluster_id();
   response.controller_id = endpoints.controller_id();
@@ -114,6 +115,7 @@ void RespondMetadata(Call& call, const wire::MetadataRequest& request,
           call.AuthorizedOperations({Resource::Kind::kTopic, *topic.name});
   if (request.include_cluster_authorized_operations)
     response.cluster_authorized_operations = ClusterOperations(call);
+  call.ConnectionState<ClientRedirect>()->NoteMetadata(call, endpoints, response);
   call.Respond(std::move(response));
 }
 
@@ -173,6 +175,10 @@ void HandleDescribeCluster(const CallPtr& call, const wire::DescribeClusterReque
   response.controller_id = endpoints.controller_id();
   for (const auto& [node, endpoint] : endpoints.reachable())
     response.brokers.push_back({BrokerId(node), endpoint.host, endpoint.port, endpoint.rack});
+  if (request.include_fenced_brokers)
+    for (const auto& [node, endpoint] : endpoints.silent())
+      response.brokers.push_back(
+          {BrokerId(node), endpoint.host, endpoint.port, endpoint.rack, /*is_fenced=*/true});
   if (request.include_cluster_authorized_operations)
     response.cluster_authorized_operations = ClusterOperations(*call);
   call->Respond(std::move(response));

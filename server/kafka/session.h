@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_KAFKA_SESSION_H_
 #define VARVE_SERVER_KAFKA_SESSION_H_
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -35,6 +36,9 @@ struct SessionShared {
   const HandlerOptions options;
   KafkaMetrics metrics;
   ProduceWindow produce_window;
+  // When the listener started, or last found this broker cut off. Until then, the silence of
+  // another broker said nothing about that broker.
+  std::atomic<MonoTime> last_cut_off{clock.Now()};
 };
 
 struct SessionPeer {

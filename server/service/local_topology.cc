@@ -28,7 +28,8 @@ ClusterRoutes LocalTopology::Cluster() const {
       cluster.brokers.front().rack = broker.rack;
     } else {
       cluster.brokers.push_back({broker.node, broker.kafka_address, parts_.view.IsLive(broker.node),
-                                 broker.rack, broker.external.kafka});
+                                 broker.rack, broker.external.kafka,
+                                 parts_.view.LostSince(broker.node)});
     }
   }
   std::sort(cluster.brokers.begin(), cluster.brokers.end(),
