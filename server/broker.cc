@@ -190,6 +190,7 @@ void Broker::MakeServices() {
       .cluster = directory_->identity().cluster,
       .self = directory_->identity().node,
       .storage = [this] { return DescribeStorage(); },
+      .lag = peers_ == nullptr ? nullptr : &peers_->replica_lag(),
   });
   const OffsetLookup lookup(*host_, view_, directory_->identity().node, options_.peer_client);
   group_survey_ = std::make_unique<GroupSurvey>(clock_, catalogue_, *host_, lookup);
@@ -471,6 +472,7 @@ void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
     reporter_->Stop();
     room_watch_.reset();
     producer_ids_->Stop();
+    if (peers_) peers_->StopLagSurvey();
     if (first_admin_) first_admin_->Stop();
     controller_client_->Stop();
     if (controller_) controller_->Stop();

@@ -46,6 +46,9 @@ void BrokerPeers::Start() {
   UpdatePeers();
   ArmAddressReview();
   ArmRegistration(0);
+  lag_survey_ =
+      std::make_shared<LagSurvey>(parts_.self.node, parts_.host, parts_.clock, replica_lag_);
+  lag_survey_->Start();
 }
 
 void BrokerPeers::Stop(Task done) {
@@ -108,6 +111,7 @@ void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat)
   if (!note.ok()) return;
   parts_.view.NoteRunningLevel(from, note->max_feature_level);
   NoteAddress(from, note->peer_address);
+  replica_lag_.Set(from, note->lag);
   directories_[from] = note->said.now.directory;
   if (heartbeat.recovery_number > parts_.directory.recovery_number())
     return StopForGood(
@@ -156,6 +160,7 @@ std::string BrokerPeers::NoteFor(NodeId node) {
   MarkNote note;
   note.max_feature_level = parts_.self.max_feature_level;
   note.peer_address = parts_.self.peer_address;
+  note.lag = replica_lag_.ReportOf(parts_.self.node);
   note.said = parts_.directory.own_marks();
   if (const auto at = directories_.find(node); at != directories_.end())
     note.remembered = parts_.directory.MarkOf(node, at->second);

@@ -18,6 +18,7 @@
 #include "server/cluster/peer_address_book.h"
 #include "server/controller/controller.h"
 #include "server/coordinator/transaction_links.h"
+#include "server/partition/lag_survey.h"
 #include "server/partition/partition_host.h"
 #include "server/service/offset_lookup.h"
 #include "storage/data_directory.h"
@@ -65,6 +66,9 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   [[nodiscard]] raft::PeerHub& hub() { return hub_; }
   // The metadata names other brokers than before.
   void UpdatePeers();
+  [[nodiscard]] const ReplicaLag& replica_lag() const { return replica_lag_; }
+  // On the metadata partition's shard, before the partitions stop.
+  void StopLagSurvey() { lag_survey_.reset(); }
 
   void Hello(HelloRequest request, Reply<HelloReply> reply) override;
   void Join(JoinRequest request, Reply<JoinReply> reply) override;
@@ -127,6 +131,8 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   bool stopped_ = false;
   // Tasks of the metadata partition's shard hold it; null from Stop on.
   std::shared_ptr<BrokerPeers*> self_;
+  ReplicaLag replica_lag_;
+  std::shared_ptr<LagSurvey> lag_survey_;
 };
 
 }  // namespace varve::server

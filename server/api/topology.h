@@ -30,6 +30,7 @@ struct PartitionRoute {
   // Those of `replicas` that a pending reassignment adds and removes.
   std::vector<NodeId> adding = {};
   std::vector<NodeId> removing = {};
+  std::vector<NodeId> lagging = {};  // Those of `replicas` that have not caught up with the leader.
 };
 
 struct BrokerRoute {

@@ -30,6 +30,23 @@ storage::PeerMark GetMark(NodeId node, ByteReader* in) {
   return mark;
 }
 
+void PutLagReport(const LagReport& report, ByteWriter* out) {
+  out->Put(static_cast<uint8_t>(report.size()));
+  for (const LagRange& range : report) {
+    out->Put<uint32_t>(range.follower.value());
+    out->Put<uint64_t>(range.first.value());
+    out->Put<uint64_t>(range.last.value());
+  }
+}
+
+// Older releases send none.
+LagReport GetLagReport(ByteReader in) {
+  LagReport report(std::min<size_t>(in.Get<uint8_t>(), kMaxLagRanges));
+  for (LagRange& range : report)
+    range = {NodeId{in.Get<uint32_t>()}, GroupId{in.Get<uint64_t>()}, GroupId{in.Get<uint64_t>()}};
+  return in.ok() ? report : LagReport{};
+}
+
 }  // namespace
 
 std::string EncodeMarkNote(const MarkNote& note) {
@@ -42,12 +59,14 @@ std::string EncodeMarkNote(const MarkNote& note) {
   out.Put(note.said.settled_epoch);
   PutMark(note.remembered, &out);
   // The first release's note ends here, and its readers ignore the rest.
-  if (note.max_feature_level == kBaseFeatureLevel && note.peer_address.empty()) return bytes;
+  if (note.max_feature_level == kBaseFeatureLevel && note.peer_address.empty() && note.lag.empty())
+    return bytes;
   out.Put(note.max_feature_level);
   const std::string_view address =
       note.peer_address.size() <= kMaxNoteAddressBytes ? note.peer_address : std::string_view();
   out.Put(static_cast<uint16_t>(address.size()));
   out.PutBytes(address);
+  if (!note.lag.empty()) PutLagReport(note.lag, &out);
   return bytes;
 }
 
@@ -64,8 +83,10 @@ absl::StatusOr<MarkNote> DecodeMarkNote(std::string_view bytes, NodeId from, Nod
   if (in.ok() && in.remaining() >= sizeof(uint32_t) + sizeof(uint16_t)) {
     note.max_feature_level = in.Get<uint32_t>();
     const auto size = in.Get<uint16_t>();
-    if (size <= std::min(kMaxNoteAddressBytes, in.remaining()))
+    if (size <= std::min(kMaxNoteAddressBytes, in.remaining())) {
       note.peer_address = in.GetBytes(size);
+      note.lag = GetLagReport(in);
+    }
   }
   if (!in.ok() || version != kVersion || recovered > 1)
     return MakeError(Reason::DATA_LOSS, "a note of ", bytes.size(), " bytes and version ",

@@ -9,6 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/api/feature_level.h"
+#include "server/cluster/replica_lag.h"
 #include "storage/restored_image.h"
 
 namespace varve::server {
@@ -18,6 +19,7 @@ struct MarkNote {
   storage::PeerMark remembered;                    // of the receiver's; incomplete: nothing
   uint32_t max_feature_level = kBaseFeatureLevel;  // of the sender
   std::string peer_address = {};                   // of the sender; empty: it does not say
+  LagReport lag = {};                              // in the groups that the sender leads
 };
 
 std::string EncodeMarkNote(const MarkNote& note);

@@ -43,8 +43,11 @@ MetadataTopic DescribeRoutes(const Topology& topology, const Endpoints& endpoint
       partition.leader_epoch = static_cast<int32_t>(route.leader_epoch.value());
     for (const NodeId node : route.replicas) {
       partition.replica_nodes.push_back(BrokerId(node));
-      auto& list = endpoints.IsLive(node) ? partition.isr_nodes : partition.offline_replicas;
-      list.push_back(BrokerId(node));
+      if (!endpoints.IsLive(node)) {
+        partition.offline_replicas.push_back(BrokerId(node));
+      } else if (std::count(route.lagging.begin(), route.lagging.end(), node) == 0) {
+        partition.isr_nodes.push_back(BrokerId(node));
+      }
     }
   }
   return topic;

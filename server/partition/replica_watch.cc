@@ -7,6 +7,9 @@ namespace {
 
 // A follower that does not answer for so long is behind, whatever it had: 3 s of ticks.
 constexpr uint64_t kSilentTicks = 60;
+// A follower that has been behind for this long must reach a recent commit index. It would
+// otherwise count as current as soon as it has the first entries that it missed.
+constexpr Nanos kTargetLifetime = 2 * kSecond;
 
 }  // namespace
 
@@ -23,6 +26,8 @@ bool ReplicaWatch::Look(const raft::Core& core, MonoTime now) {
       seen = {core.commit_index(), std::nullopt};
     } else if (!seen.behind_since) {
       seen.behind_since = now;
+    } else if (now - *seen.behind_since > kTargetLifetime) {
+      seen.target = core.commit_index();
     }
     behind = behind || !current || progress.match < core.commit_index();
   }

@@ -83,6 +83,13 @@ PartitionRoute LocalTopology::RouteOf(const PartitionPlacement& placement) const
     route.leader_epoch = leader->term;
     if (parts_.view.IsLive(leader->node)) route.leader = leader->node;
   }
+  for (const NodeId node : route.replicas) {
+    // The leader may not have heard of a new replica yet.
+    const bool is_new =
+        node != route.leader && std::count(route.adding.begin(), route.adding.end(), node) > 0;
+    if (is_new || (parts_.lag != nullptr && parts_.lag->Lags(route.leader, placement.group, node)))
+      route.lagging.push_back(node);
+  }
   return route;
 }
 

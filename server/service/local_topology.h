@@ -12,6 +12,7 @@
 #include "server/api/topology.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
+#include "server/cluster/replica_lag.h"
 
 namespace varve::server {
 
@@ -23,6 +24,7 @@ struct LocalTopologyParts {
   ClusterId cluster;
   NodeId self;
   std::function<StorageSummary()> storage;
+  const ReplicaLag* lag = nullptr;  // Null for a broker without peers.
 };
 
 // Thread-safe. It has no state of its own.
