@@ -101,7 +101,8 @@ void WriteOffset(const FetchedOffset& in, v1::CommittedOffset* out) {
   if (!in.id.empty()) out->set_topic_id(IdBytes(in.id));
   out->set_partition(in.partition.value());
   if (!in.status.ok()) EncodeStatus(in.status, out->mutable_error());
-  out->set_offset(in.committed ? in.committed->offset.value() : -1);
+  // Kafka clients may commit any negative number; this API has only -1 for "no position".
+  out->set_offset(in.committed ? std::max<int64_t>(in.committed->offset.value(), -1) : -1);
   if (!in.committed) return;
   out->set_metadata(in.committed->metadata);
   out->set_leader_epoch(in.committed->leader_epoch);

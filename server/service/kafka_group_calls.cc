@@ -114,8 +114,8 @@ absl::StatusOr<CommitOffsetsReply> CommitForKafka(const Catalogue& catalogue, Gr
     const auto partition = FindKafkaPartition(catalogue, item.topic, item.partition);
     absl::Status status = partition.ok() ? CheckKafkaMetadata(item.metadata) : partition.status();
     if (status.ok())
-      commit.offsets.push_back({*partition, std::max(item.offset, Offset(-1)),
-                                std::move(item.metadata), item.leader_epoch});
+      commit.offsets.push_back(
+          {*partition, item.offset, std::move(item.metadata), item.leader_epoch});
     reply.results.push_back({std::move(item.topic), item.partition, std::move(status)});
   }
   VARVE_RETURN_IF_ERROR(core.CommitKafka(times, commit));
