@@ -55,6 +55,19 @@ ErrorCode ProduceError(const Call& call, const absl::Status& status) {
   }
 }
 
+// Returns nothing unless the batch is from an idempotent producer.
+std::optional<ProducePipeline::SequencedBatch> SequenceOf(
+    const wire::ProduceRequest::TopicProduceData& data, int32_t partition,
+    const RecordBatchView& batch) {
+  if (batch.producer_id() == kNoProducerId || batch.base_sequence() < 0) return std::nullopt;
+  const auto& id = data.topic_id.bytes;
+  return ProducePipeline::SequencedBatch{
+      data.topic_id.empty() ? data.name : std::string(id.begin(), id.end()),
+      PartitionId(static_cast<uint32_t>(partition)),
+      {batch.producer_id(), batch.producer_epoch()},
+      batch.base_sequence()};
+}
+
 // One Produce request, on the connection's executor. The service calls own it.
 class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
  public:
@@ -127,31 +140,26 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
       out.base_offset = -1;
       const bool acks_valid = acks_ >= -1 && acks_ <= 1;
       out.error_code = acks_valid ? topic.ErrorOf(out.index) : ErrorCode::INVALID_REQUIRED_ACKS;
-      if (out.error_code != ErrorCode::NONE) continue;
       const auto batch = ParseProducedBatch(data.partition_data[i].records, call_->version());
+      const auto sequenced = batch.ok() ? SequenceOf(data, out.index, *batch) : std::nullopt;
+      if (out.error_code != ErrorCode::NONE) {
+        if (sequenced) pipeline_->RefuseBatch(*sequenced);
+        continue;
+      }
       if (!batch.ok()) {
         Fail(produce.topic, batch.status(), &out);
         continue;
       }
       if (batch->is_transactional())
         produce.transactional_id = request.transactional_id.value_or("");
-      submitted.push_back(AddItem(topic.summary.id, *batch, &out, &produce));
+      ProduceItem& item = produce.items.emplace_back();
+      item.partition = PartitionId(static_cast<uint32_t>(out.index));
+      item.data = FrameBuffer::Copy(batch->bytes());
+      item.may_resume = sequenced && pipeline_->BeginBatch(*sequenced);
+      bytes_ += batch->bytes().size();
+      submitted.push_back({&out, sequenced});
     }
     if (!submitted.empty()) Submit(context, std::move(produce), std::move(submitted));
-  }
-
-  Submitted AddItem(TopicId topic, const RecordBatchView& batch, PartitionResponse* out,
-                    ProduceRequest* produce) {
-    const PartitionId partition(static_cast<uint32_t>(out->index));
-    ProduceItem& item = produce->items.emplace_back();
-    item.partition = partition;
-    item.data = FrameBuffer::Copy(batch.bytes());
-    bytes_ += batch.bytes().size();
-    if (batch.producer_id() == kNoProducerId || batch.base_sequence() < 0) return {out, {}};
-    const ProducePipeline::SequencedBatch sequenced{
-        topic, partition, {batch.producer_id(), batch.producer_epoch()}, batch.base_sequence()};
-    item.may_resume = pipeline_->BeginBatch(sequenced);
-    return {out, sequenced};
   }
 
   void Submit(const RequestContext& context, ProduceRequest produce,

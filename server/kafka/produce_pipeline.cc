@@ -43,4 +43,13 @@ void ProducePipeline::EndBatch(const SequencedBatch& batch, bool appended) {
   if (--queue.in_flight == 0 && !queue.failed) queues_.erase(found);
 }
 
+void ProducePipeline::RefuseBatch(const SequencedBatch& batch) {
+  // The client chooses these names, so their memory needs a limit.
+  constexpr size_t kMaxRefusedPartitions = 1024;
+  if (queues_.size() >= kMaxRefusedPartitions || batch.topic.size() > limits::kMaxTopicNameBytes)
+    return;
+  BeginBatch(batch);
+  EndBatch(batch, /*appended=*/false);
+}
+
 }  // namespace varve::server::kafka

@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 
 #include "common/base/limits.h"
@@ -25,7 +26,7 @@ class ProducePipeline {
   static constexpr size_t kWindowBytes = 4 * limits::kMiB;
 
   struct SequencedBatch {
-    TopicId topic;
+    std::string topic;  // Its name or id, as in the request. The topic need not exist.
     PartitionId partition;
     ProducerPair producer;
     int32_t first_sequence = 0;
@@ -38,6 +39,8 @@ class ProducePipeline {
   // earlier one may still be sent again: that one could then never be appended.
   bool BeginBatch(const SequencedBatch& batch);
   void EndBatch(const SequencedBatch& batch, bool appended);
+  // Notes a batch for a partition that this broker may not have heard of yet.
+  void RefuseBatch(const SequencedBatch& batch);
 
  private:
   struct PartitionQueue {
@@ -47,7 +50,7 @@ class ProducePipeline {
 
   size_t bytes_ = 0;
   std::weak_ptr<Call> blocking_;  // the request that filled the window
-  std::map<std::pair<TopicId, PartitionId>, PartitionQueue> queues_;
+  std::map<std::pair<std::string, PartitionId>, PartitionQueue> queues_;
 };
 
 }  // namespace varve::server::kafka

@@ -38,14 +38,7 @@ Appender::Admission Appender::AdmitProducer(Waiting* next) {
           next);
     }
   }
-  if (!next->options.any_first_sequence) return Act(ledger_.Judge(next->produced), next);
-  // No producer can have expired from a log that never had records: its first batch is missing.
-  const bool had_records = parts_.log.end().next_offset > Offset{0};
-  ProducerLedger::Verdict verdict = ledger_.Judge(next->produced, had_records);
-  if (const auto* refused = std::get_if<absl::Status>(&verdict);
-      refused != nullptr && ReasonOf(*refused) == Reason::PRODUCER_STATE_LOST)
-    verdict = MakeError(Reason::OUT_OF_ORDER_SEQUENCE, MessageOf(*refused));
-  return Act(verdict, next);
+  return Act(ledger_.Judge(next->produced, next->options.any_first_sequence), next);
 }
 
 Appender::Admission Appender::Act(const ProducerLedger::Verdict& verdict, Waiting* next) {

@@ -201,7 +201,6 @@ TEST_F(KafkaRecordsTest, LogAppendTimeIsStampedAndRepeatedForDuplicates) {
 
 TEST_F(KafkaRecordsTest, AForgottenProducerResumesButNeverOvertakesAFailedBatch) {
   Create({{"max.batch.bytes", "1024"}});
-  EXPECT_EQ(Produce(Sequenced(40)).error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
   sim.Append("t", 0, "another producer's");
   const auto failed = kafka->Send(9, ProduceOf("t", Sequenced(40, std::string(2000, 'x'))));
   EXPECT_EQ(Produce(Sequenced(41)).error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
@@ -212,6 +211,14 @@ TEST_F(KafkaRecordsTest, AForgottenProducerResumesButNeverOvertakesAFailedBatch)
   EXPECT_EQ(Produce(Sequenced(41)).base_offset, 2);
   EXPECT_EQ(Produce(Sequenced(40)).base_offset, 1);
   EXPECT_EQ(Produce(Sequenced(39)).error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+}
+
+TEST_F(KafkaRecordsTest, AProducerResumesInANewTopicWithTheBatchThatCameTooEarly) {
+  EXPECT_EQ(Produce(Sequenced(40)).error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+  Create();
+  EXPECT_EQ(Produce(Sequenced(41)).error_code, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
+  EXPECT_EQ(Produce(Sequenced(40)).base_offset, 0);
+  EXPECT_EQ(Produce(Sequenced(41)).base_offset, 1);
 }
 
 TEST_F(KafkaRecordsTest, FetchWaitsForRecordsAndReportsErrorsAtOnce) {
