@@ -1,5 +1,6 @@
 #include "server/kafka/errors.h"
 
+#include "common/base/error_detail.h"
 #include "server/api/gate.h"
 
 namespace varve::server::kafka {
@@ -119,6 +120,8 @@ ErrorCode ErrorFor(int16_t api_key, int16_t version, const absl::Status& status,
                    std::initializer_list<ErrorOverride> overrides) {
   if (status.ok()) return ErrorCode::NONE;
   const Reason reason = ReasonOf(status);
+  if (reason == Reason::PRODUCER_FENCED && !ErrorDetail("foreign_producer", status).empty())
+    return ErrorCode::INVALID_PRODUCER_ID_MAPPING;
   for (const ErrorOverride& entry : overrides)
     if (entry.reason == reason) return entry.code;
   if (reason == Reason::PERMISSION_DENIED) return DenialCode(status);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "server/transactions/transaction_defect.h"
 
 namespace varve::server {
@@ -13,6 +14,14 @@ absl::Status Fenced(const std::string& id, const ProducerPair& pair) {
   return MakeError(Reason::PRODUCER_FENCED, "transactional id \"", id, "\": producer ",
                    pair.producer, " epoch ", pair.epoch,
                    " is not the current producer id and epoch");
+}
+
+// Kafka has a separate code for a producer id that does not belong to the transactional id.
+absl::Status NotCurrent(const std::string& id, const ProducerPair& pair,
+                        const ProducerPair& current) {
+  absl::Status why = Fenced(id, pair);
+  if (pair.producer != current.producer) SetErrorDetail("foreign_producer", "true", &why);
+  return why;
 }
 
 absl::Status Unfinished(const std::string& id) {
@@ -35,7 +44,8 @@ absl::Status Ended(const std::string& id, const DecidedTransaction& decided) {
 absl::Status WhyFormer(const std::string& id, const TransactionalId& known,
                        const ProducerPair& pair) {
   const DecidedTransaction* over = known.Find(pair);
-  if (over == nullptr || over->by == TransactionDecider::kSuccessor) return Fenced(id, pair);
+  if (over == nullptr) return NotCurrent(id, pair, known.pair);
+  if (over->by == TransactionDecider::kSuccessor) return Fenced(id, pair);
   return Ended(id, *over);
 }
 
@@ -147,7 +157,7 @@ absl::StatusOr<ProducerPair> TransactionCore::Open(const TransactionTimes& times
 
 absl::Status TransactionCore::Enlist(const TransactionTimes& times, const EnlistRequest& request) {
   const auto at = ids_.find(request.id);
-  if (at == ids_.end()) return Fenced(request.id, request.pair);
+  if (at == ids_.end()) return NotCurrent(request.id, request.pair, {});
   TransactionalId& known = at->second;
   if (request.pair != known.pair) {
     absl::Status why = WhyFormer(request.id, known, request.pair);
@@ -250,7 +260,7 @@ absl::StatusOr<ProducerPair> TransactionCore::End(const TransactionTimes& times,
   if (pair != at->second.pair && !counts) {
     // Another producer id is a former one too; nobody has had a later epoch.
     if (pair.producer != at->second.pair.producer || pair < at->second.pair)
-      return Fenced(id, pair);
+      return NotCurrent(id, pair, at->second.pair);
     return MakeError(Reason::UNKNOWN_TRANSACTION, "transactional id \"", id,
                      "\" remembers no transaction of producer ", pair.producer, " epoch ",
                      pair.epoch);
@@ -265,7 +275,7 @@ absl::Status TransactionCore::EndClassic(const TransactionTimes& times, const st
   if (at == ids_.end()) return UnknownId(id);
   const TransactionalId& known = at->second;
   // Not even an abort succeeds after a timeout: the answer could not carry the new epoch.
-  if (pair != known.pair) return Fenced(id, pair);
+  if (pair != known.pair) return NotCurrent(id, pair, known.pair);
   if (known.ongoing()) {
     Record(times, *at, outcome, TransactionDecider::kProducer, pair);
     return absl::OkStatus();
