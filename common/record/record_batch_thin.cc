@@ -101,6 +101,13 @@ std::string WidenRecordBatch(std::string batch, int32_t last_offset_delta) {
   return batch;
 }
 
+std::string WithoutLastOffset(std::string batch) {
+  char* const delta = batch.data() + kLastOffsetDeltaAt;
+  StoreBig(delta, LoadBig<int32_t>(delta) - 1);
+  SealBatch(&batch);
+  return batch;
+}
+
 std::string EmptyRecordBatch(int32_t last_offset_delta) {
   std::string out(kBatchHeaderBytes, '\0');
   StoreBig(out.data() + kMagicAt, kBatchMagic);

@@ -33,6 +33,8 @@ std::optional<WallTime> DeleteHorizonOf(const RecordBatchView& batch);
 
 // The same batch, reaching to this offset delta, which is not below its own.
 std::string WidenRecordBatch(std::string batch, int32_t last_offset_delta);
+// The same batch, ending one offset earlier. It must have no record at its last offset.
+std::string WithoutLastOffset(std::string batch);
 // A batch without records that stands for the offsets 0 to `last_offset_delta`.
 std::string EmptyRecordBatch(int32_t last_offset_delta);
 

@@ -10,6 +10,7 @@
 #include "common/log/transaction_state.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
+#include "server/partition/offset_gaps.h"
 #include "server/partition/state_keeper.h"
 
 namespace varve::server {
@@ -19,22 +20,6 @@ std::vector<EpochStart>::const_iterator FirstEpochAfter(const std::vector<EpochS
                                                         Term term) {
   return std::upper_bound(epochs.begin(), epochs.end(), term,
                           [](Term epoch, const EpochStart& start) { return epoch < start.term; });
-}
-
-bool IsBareHeader(const Entry& entry) {
-  const auto batch = RecordBatchView::Parse(entry.payload());
-  return batch.ok() && batch->record_count() == 0;
-}
-
-// Returns an abort marker at the last offset of an aborted batch. It is never stored.
-Entry MarkerInPlaceOf(const Entry& aborted) {
-  const RecordBatchView batch = *RecordBatchView::Parse(aborted.payload());
-  TransactionMarker marker;
-  marker.pair = {batch.producer_id(), batch.producer_epoch()};
-  marker.outcome = TransactionOutcome::kAborted;
-  EntryHeader header = aborted.header;
-  header.base_offset = header.last_offset;
-  return FrameBuffer::Copy(EncodeMarker(marker, header.append_time)).Seal(header);
 }
 
 // A read-committed read must neither show nor skip a transactional batch whose outcome is unknown.
@@ -227,13 +212,15 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
     if (hidden == nullptr) out.entries.push_back(std::move(entry));
   }
   if (hidden != nullptr && pending.markers == Markers::kShown)
-    out.entries.push_back(MarkerInPlaceOf(*hidden));
-  // Compaction can empty a whole segment, and some Kafka clients fail on a response that has
-  // batches but no record.
-  if (pending.markers == Markers::kShown && !out.entries.empty() && out.next_offset < pending.end &&
-      std::all_of(out.entries.begin(), out.entries.end(), IsBareHeader)) {
-    return Read({out.next_offset, pending.from.leader_epoch}, pending.max_bytes, pending.isolation,
-                pending.markers, std::move(pending.done));
+    out.entries.push_back(MarkerAtEndOf(*hidden));
+  if (pending.markers == Markers::kShown && !out.entries.empty()) {
+    if (out.next_offset >= pending.end) {
+      MarkRemovedEnd(pending.isolation, &out.entries);
+    } else if (!HasRecordFrom(out.entries, pending.from.offset)) {
+      // Some Kafka clients fail on such a response, and others advance by a single offset.
+      return Read({out.next_offset, pending.from.leader_epoch}, pending.max_bytes,
+                  pending.isolation, pending.markers, std::move(pending.done));
+    }
   }
   pending.done(std::move(out));
 }

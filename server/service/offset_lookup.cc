@@ -8,7 +8,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
-#include "common/record/record_batch.h"
+#include "server/partition/offset_gaps.h"
 #include "server/service/local_service.h"
 
 namespace varve::server {
@@ -43,17 +43,6 @@ std::shared_ptr<LookUpGathering> Gather(size_t items, OffsetLookup::Done done) {
   return gathering;
 }
 
-// Whether there is a record at or behind the offset: a batch of a compacted log also stands for
-// offsets whose records are gone. One that does not decode is somebody's to read all the same.
-bool HasRecordFrom(Offset offset, const Entry& entry) {
-  const auto batch = RecordBatchView::Parse(entry.payload());
-  if (!batch.ok() || batch->record_count() > batch->last_offset_delta()) return true;
-  RecordBatchReader reader(*batch);
-  while (const RecordView* record = reader.Next())
-    if (record->offset >= offset) return true;
-  return !reader.status().ok();
-}
-
 // Tells when the first record at or behind `from` was appended, if there is one. It may lie behind
 // markers, which nobody gets.
 void AddAppendTime(Partition& partition, Offset from, size_t max_bytes, LookUpResult result,
@@ -65,7 +54,7 @@ void AddAppendTime(Partition& partition, Offset from, size_t max_bytes, LookUpRe
                    result.status = read.status();
                    if (!read.ok()) return done(std::move(result));
                    for (const Entry& entry : read->entries) {
-                     if (!HasRecordFrom(from, entry)) continue;
+                     if (!BatchHasRecordFrom(entry, from)) continue;
                      result.append_time = entry.header.append_time;
                      return done(std::move(result));
                    }
