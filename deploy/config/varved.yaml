@@ -38,6 +38,8 @@ kafka:
   idle_timeout: 10m
   # A SASL login must be repeated within this time; 0s: never.
   reauthenticate_after: 0s
+  # The longest transaction.timeout.ms that a producer may ask for.
+  max_transaction_timeout: 1h
   # The broker deletes a group that only Kafka clients have used after this long without members or commits.
   offsets_retention: 168h
 amqp:

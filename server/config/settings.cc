@@ -100,6 +100,13 @@ constexpr auto kSettings = std::to_array<Setting>({
      .max = 365 * 24 * 3600 * kS,
      .description = "A Kafka client must repeat its SASL login within this time, or its next "
                     "request closes the connection. 0s: never."},
+    {.key = "kafka.max_transaction_timeout",
+     .type = SettingType::kDuration,
+     .initial = "1h",
+     .min = kS,
+     .max = 24 * 3600 * kS,
+     .description = "The longest transaction.timeout.ms that a Kafka producer may ask for. An open "
+                    "transaction holds back read-committed consumers for up to this time."},
     {.key = "kafka.offsets_retention",
      .type = SettingType::kDuration,
      .initial = "168h",

@@ -12,6 +12,10 @@ struct HandlerOptions {
   bool auto_create_topics = true;
   uint32_t auto_create_partitions = 1;
   Nanos session_lifetime = 0;  // Of a SASL login; 0: unlimited.
+  Nanos max_transaction_timeout = 3600 * kSecond;
+  // A connection without requests is closed after this time.
+  Nanos idle_timeout = 600 * kSecond;
+  Nanos offsets_retention = 7 * (86'400 * kSecond);  // The group coordinators enforce it.
 };
 
 }  // namespace varve::server::kafka

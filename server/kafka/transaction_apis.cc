@@ -70,7 +70,7 @@ void HandleInitProducerId(const CallPtr& call, wire::InitProducerIdRequest reque
   if (!request.transactional_id) return InitIdempotentProducer(call);
   if (request.transactional_id->empty()) return RefuseInit(*call, ErrorCode::INVALID_REQUEST);
   const Nanos timeout = request.transaction_timeout_ms * kMillisecond;
-  if (timeout <= 0 || timeout > kMaxTransactionTimeout)
+  if (timeout <= 0 || timeout > call->options().max_transaction_timeout)
     return RefuseInit(*call, ErrorCode::INVALID_TRANSACTION_TIMEOUT);
   call->services().transactions.InitTransactions(
       call->Context(),

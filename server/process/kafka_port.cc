@@ -54,7 +54,9 @@ absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services,
   options.handlers.auto_create_partitions =
       static_cast<uint32_t>(config.Number("kafka.auto_create_partitions"));
   options.handlers.session_lifetime = config.Number("kafka.reauthenticate_after");
-  options.idle_timeout = config.Number("kafka.idle_timeout");
+  options.handlers.max_transaction_timeout = config.Number("kafka.max_transaction_timeout");
+  options.handlers.offsets_retention = config.Number("kafka.offsets_retention");
+  options.handlers.idle_timeout = config.Number("kafka.idle_timeout");
   port.listener = kafka::Listener::Start(std::move(ports), services, options);
   return port;
 }

@@ -77,6 +77,12 @@ void LocalTransactionService::Open(const InitProducerRequest& request,
   const Nanos timeout = request.transaction_timeout_ms == 0
                             ? kDefaultTransactionTimeout
                             : request.transaction_timeout_ms * kMillisecond;
+  if (timeout < kMinTransactionTimeout || timeout > kMaxNativeTransactionTimeout)
+    return AnswerLater<InitProducerReply>(
+        std::move(pending),
+        MakeError(Reason::INVALID_REQUEST, "transaction_timeout_ms is ", timeout / kMillisecond,
+                  "; it must be ", kMinTransactionTimeout / kMillisecond, " to ",
+                  kMaxNativeTransactionTimeout / kMillisecond));
   route_.With(request.transactional_id, std::move(pending),
               [id = request.transactional_id, timeout](
                   TransactionCoordinator& coordinator,

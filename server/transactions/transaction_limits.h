@@ -22,7 +22,9 @@ inline constexpr int16_t kLastTransactionEpoch = 32'000;
 // What is open longer is aborted.
 inline constexpr Nanos kMinTransactionTimeout = 1 * kSecond;
 inline constexpr Nanos kDefaultTransactionTimeout = 60 * kSecond;
-inline constexpr Nanos kMaxTransactionTimeout = 900 * kSecond;
+inline constexpr Nanos kMaxNativeTransactionTimeout = 900 * kSecond;
+// The highest value of kafka.max_transaction_timeout.
+inline constexpr Nanos kMaxTransactionTimeout = 86'400 * kSecond;
 // Ids that nobody used for so long are forgotten.
 inline constexpr int64_t kTransactionalIdIdleMs = 7 * 24 * 3'600'000ll;
 

@@ -154,7 +154,8 @@ void Connection::OnTick(MonoTime now) {
     if (now - last_written_ > limit)
       Close(MakeError(Reason::DEADLINE_EXCEEDED, "the client has read no response for ",
                       limit / kMillisecond, " ms"));
-  } else if (session_->idle() && !awaiting_rest_ && now - last_active_ > options.idle_timeout) {
+  } else if (session_->idle() && !awaiting_rest_ &&
+             now - last_active_ > options.handlers.idle_timeout) {
     Close(absl::OkStatus());  // Kafka clients expect this and reconnect when they need to.
   }
 }

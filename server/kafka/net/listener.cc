@@ -33,7 +33,8 @@ class StreamListener final : public Listener {
   std::unique_ptr<StreamServer> Serve(ListenerPort port) {
     const ListenerOptions& options = shared_.options;
     StreamServerOptions& server = port.server;
-    server.tick = std::min(kSecond, std::min(options.idle_timeout, options.stall_timeout) / 2);
+    server.tick =
+        std::min(kSecond, std::min(options.handlers.idle_timeout, options.stall_timeout) / 2);
     server.explain_plaintext = AdviseTls;
     KafkaMetrics& counted = shared_.sessions->metrics;
     // The gauge is the sum over the ports. A server makes one such call at a time.

@@ -28,8 +28,6 @@ struct ListenerPort {
 
 struct ListenerOptions {
   HandlerOptions handlers;
-  // A connection without requests is closed after this time.
-  Nanos idle_timeout = 600 * kSecond;
   // A client must send a whole request within this time, and must not stop reading for longer.
   Nanos stall_timeout = 60 * kSecond;
   // While requests hold more memory than this, only one connection reads a large request.

@@ -108,7 +108,7 @@ TEST_F(KafkaTransactions, InitRefusesWhatKafkaRefuses) {
   EXPECT_EQ(code({"\xff", 1'000}), ErrorCode::INVALID_REQUEST);
   EXPECT_EQ(code({"x", 1'000, 5, -1}), ErrorCode::INVALID_REQUEST);
   EXPECT_EQ(code({"x", 0}), ErrorCode::INVALID_TRANSACTION_TIMEOUT);
-  EXPECT_EQ(code({"x", 900'001}), ErrorCode::INVALID_TRANSACTION_TIMEOUT);
+  EXPECT_EQ(code({"x", 3'600'001}), ErrorCode::INVALID_TRANSACTION_TIMEOUT);
   const ProducerPair former = Init();
   Init();
   EXPECT_EQ(code({"x", 1'000, former.producer, former.epoch}), ErrorCode::PRODUCER_FENCED);
