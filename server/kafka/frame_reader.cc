@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/kafka/wire/produce.h"
 
 namespace varve::server::kafka {
 
@@ -21,7 +22,7 @@ class FrameReader::Frame {
 
   std::span<char> Space() {
     if (filled_ == capacity_) {
-      // Two steps reach the largest frame, and a default-sized batch needs only one.
+      // Three steps reach the largest frame, and a default-sized batch needs only one.
       capacity_ = std::min(length_, std::max(80 * limits::kKiB, 16 * capacity_));
       std::unique_ptr<char[]> larger(new char[capacity_]);
       std::copy_n(bytes_.get(), filled_, larger.get());
@@ -33,6 +34,7 @@ class FrameReader::Frame {
     filled_ += bytes;
     used_->fetch_add(bytes, std::memory_order_relaxed);
   }
+  [[nodiscard]] size_t length() const { return length_; }
   [[nodiscard]] bool complete() const { return filled_ == length_; }
   [[nodiscard]] std::string_view view() const { return {bytes_.get(), filled_}; }
 
@@ -71,6 +73,12 @@ absl::StatusOr<std::optional<SharedBytes>> FrameReader::Next(size_t max_bytes) {
   if (frame_ == nullptr) {
     if (end_ - begin_ < 4) return std::nullopt;
     const size_t length = LoadBig<uint32_t>(buffer_.data() + begin_);
+    if (length > max_bytes && max_bytes == limits::kMaxRequestBytes) {
+      if (length > kMaxProduceRequestBytes) return RefuseLength(kMaxProduceRequestBytes);
+      if (end_ - begin_ < 4 + sizeof(int16_t)) return std::nullopt;
+      if (LoadBig<int16_t>(buffer_.data() + begin_ + 4) == wire::kProduceApi.key)
+        max_bytes = kMaxProduceRequestBytes;
+    }
     if (length > max_bytes) return RefuseLength(max_bytes);
     const size_t present = std::min(length, end_ - begin_ - 4);
     if (present < length && length <= kBufferBytes - 4) return std::nullopt;
@@ -90,6 +98,10 @@ std::span<char> FrameReader::Space() {
   std::memmove(buffer_.data(), buffer_.data() + begin_, end_ - begin_);
   end_ -= std::exchange(begin_, 0);
   return std::span(buffer_).subspan(end_);
+}
+
+bool FrameReader::in_huge_frame() const {
+  return frame_ != nullptr && frame_->length() > limits::kMaxRequestBytes;
 }
 
 void FrameReader::Commit(size_t bytes) {

@@ -15,6 +15,10 @@
 
 namespace varve::server::kafka {
 
+// Kafka's default limit for a request. A producer learns that a record is too large only from a
+// response, and repeats a request that closes the connection.
+inline constexpr size_t kMaxProduceRequestBytes = 100 * limits::kMiB;
+
 // Small frames pass through a fixed buffer, and the rest of a larger one is read into its own
 // memory. That memory grows with the bytes that arrive, not with the length that the client
 // announces. Not thread-safe.
@@ -27,6 +31,7 @@ class FrameReader {
 
   // Returns the next whole frame without its length prefix, or nothing if more bytes are needed.
   // Fails for a length beyond `max_bytes`, naming HTTP, gRPC or TLS if the first bytes are theirs.
+  // With the default limit, a Produce request may have kMaxProduceRequestBytes.
   absl::StatusOr<std::optional<SharedBytes>> Next(size_t max_bytes = limits::kMaxRequestBytes);
   // Where to put more bytes after Next returned nothing. Never empty.
   std::span<char> Space();
@@ -36,6 +41,8 @@ class FrameReader {
   [[nodiscard]] bool has_partial_frame() const { return frame_ != nullptr || begin_ < end_; }
   // Whether Space() is in a frame that is too large for the fixed buffer.
   [[nodiscard]] bool in_large_frame() const { return frame_ != nullptr; }
+  // Whether that frame exceeds limits::kMaxRequestBytes.
+  [[nodiscard]] bool in_huge_frame() const;
   [[nodiscard]] bool saw_http() const { return saw_http_; }
 
  private:

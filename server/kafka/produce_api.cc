@@ -28,6 +28,9 @@ absl::StatusOr<RecordBatchView> ParseProducedBatch(const Records& records, int16
   const std::string_view bytes = records.chunks.front().view();
   if (bytes.size() > batch_layout::kMagicAt && bytes[batch_layout::kMagicAt] != kBatchMagic)
     return MakeError(Reason::INVALID_BATCH, "only record batches of format version 2 are accepted");
+  if (bytes.size() > limits::kMaxBatchBytes)
+    return MakeError(Reason::BATCH_TOO_LARGE, "the batch has ", bytes.size(),
+                     " bytes, and no topic accepts more than ", limits::kMaxBatchBytes);
   VARVE_ASSIGN_OR_RETURN(const RecordBatchView batch, RecordBatchView::ParsePrefix(bytes));
   if (batch.bytes().size() != bytes.size())
     return MakeError(Reason::INVALID_BATCH, "the partition's data must be exactly one batch");
@@ -91,7 +94,7 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
         const size_t bytes =
             partition.records.chunks.empty() ? 0 : partition.records.chunks.front().size();
         received += bytes;
-        if (topic.ErrorOf(partition.index) == ErrorCode::NONE)
+        if (topic.ErrorOf(partition.index) == ErrorCode::NONE && bytes <= limits::kMaxBatchBytes)
           claim_->Add({topic.summary.id, PartitionId(static_cast<uint32_t>(partition.index))},
                       bytes);
       }

@@ -57,8 +57,12 @@ void Connection::Pump() {
 
 bool Connection::HasMemoryToRead() {
   if (!reader_.in_large_frame() || has_overdraft_) return true;
-  if (shared_.sessions->metrics.request_bytes->load() < shared_.options.request_memory_bytes)
-    return true;
+  const size_t used = shared_.sessions->metrics.request_bytes->load();
+  if (used < shared_.options.request_memory_bytes) return true;
+  // Complete frames may wait for their turn, and huge ones must not pile up meanwhile.
+  if (reader_.in_huge_frame() &&
+      used > shared_.options.request_memory_bytes + kMaxProduceRequestBytes)
+    return false;
   has_overdraft_ = !shared_.overdraft.exchange(true);
   return has_overdraft_;
 }
