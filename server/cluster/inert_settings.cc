@@ -39,7 +39,7 @@ constexpr auto kInertSettings = std::to_array<InertSetting>({
     {"max.compaction.lag.ms", Type::kLong, kLongMax, 1},
     {"message.downconversion.enable", Type::kBoolean, ""},
     {"message.format.version", Type::kString, ""},
-    {"message.timestamp.after.max.ms", Type::kLong, kLongMax},
+    {"message.timestamp.after.max.ms", Type::kLong, "3600000"},
     {"message.timestamp.before.max.ms", Type::kLong, kLongMax},
     {"message.timestamp.difference.max.ms", Type::kLong, ""},
     {"min.cleanable.dirty.ratio", Type::kDouble, "0.5"},

@@ -1,4 +1,5 @@
-// Kafka's topic settings that varve checks, stores and returns, but that have no effect.
+// Kafka's topic settings that varve checks, stores as text and returns. They have no effect, except
+// for those that are read with StoredInteger or StoredRatio (topic_settings.h).
 #ifndef VARVE_SERVER_CLUSTER_INERT_SETTINGS_H_
 #define VARVE_SERVER_CLUSTER_INERT_SETTINGS_H_
 

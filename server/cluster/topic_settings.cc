@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
@@ -96,8 +97,7 @@ absl::Status Unknown(std::string_view name) {
   std::string known;
   for (const TopicSettingRow& row : kRows) known += StrCat(known.empty() ? "" : ", ", row.name);
   return MakeError(Reason::INVALID_CONFIG, "there is no topic setting ", QuotedSetting(name),
-                   "; there are ", known,
-                   ", and Kafka's other topic settings, which have no effect");
+                   "; there are ", known, ", and Kafka's other topic settings");
 }
 
 absl::Status CheckRange(const TopicSettingRow& row, int64_t value) {
@@ -295,6 +295,20 @@ int64_t EffectiveSetting(std::string_view name, const TopicConfig& config) {
   const TopicSettingRow* row = FindRow(name);
   VARVE_CHECK(row != nullptr, "no topic setting ", name);
   return Get(name, config).value_or(row->default_value);
+}
+
+std::optional<int64_t> StoredInteger(std::string_view name, const TopicConfig& config) {
+  const auto at = config.texts.find(name);
+  int64_t value = 0;
+  if (at == config.texts.end() || !absl::SimpleAtoi(at->second, &value)) return std::nullopt;
+  return value;
+}
+
+std::optional<double> StoredRatio(std::string_view name, const TopicConfig& config) {
+  const auto at = config.texts.find(name);
+  double value = 0;
+  if (at == config.texts.end() || !absl::SimpleAtod(at->second, &value)) return std::nullopt;
+  return value;
 }
 
 std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config) {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_split.h"
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/record/record_batch.h"
@@ -192,6 +193,10 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
     out->error_message = ErrorMessage(why);
     if (int32_t record = 0; absl::SimpleAtoi(ErrorDetail("record", why), &record))
       out->record_errors.push_back({record, out->error_message});
+    const std::string more = ErrorDetail("more_records", why);
+    for (const absl::string_view text : absl::StrSplit(more, ','))
+      if (int32_t record = 0; absl::SimpleAtoi(text, &record))
+        out->record_errors.push_back({record, std::nullopt});
     if (call_->version() >= 10)
       hints_.Add(topic, out->index, out->error_code, &out->current_leader);
   }

@@ -1,7 +1,11 @@
 #include "server/service/batch_intake.h"
 
+#include <algorithm>
 #include <string>
+#include <vector>
 
+#include "absl/functional/function_ref.h"
+#include "absl/strings/str_join.h"
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
@@ -13,7 +17,7 @@
 namespace varve::server {
 namespace {
 
-// A record timestamp may be ahead of the broker's clock by so much: beyond it is a unit mistake.
+// The default of message.timestamp.after.max.ms.
 constexpr int64_t kMaxTimestampAheadMs = 3'600'000;
 // With a value.format, a record is held in memory as a whole, however well it was compressed.
 constexpr size_t kMaxCheckedRecordBytes = limits::kMaxBatchBytes;
@@ -28,10 +32,62 @@ std::optional<std::string_view> View(const std::optional<std::string>& s) {
   return std::string_view(*s);
 }
 
+// Returns the indices of the first records of a valid batch that break a rule.
+std::vector<uint32_t> FindBadRecords(
+    std::string_view batch, absl::FunctionRef<bool(const RecordView&, bool whole)> is_bad) {
+  constexpr size_t kMaxNamedRecords = 100;
+  const RecordBatchView view = *RecordBatchView::Parse(batch);
+  RecordBatchReader reader(view);
+  reader.SkipRecordsAbove(kMaxCheckedRecordBytes);
+  std::vector<uint32_t> found;
+  for (uint32_t number = 0; const RecordView* record = reader.Next(); ++number) {
+    if (is_bad(*record, reader.skipped_bytes() == 0)) found.push_back(number);
+    if (found.size() == kMaxNamedRecords) break;
+  }
+  return found;
+}
+
+absl::Status RefuseRecords(Reason reason, const std::vector<uint32_t>& records,
+                           const std::string& fault) {
+  if (records.empty()) return MakeError(reason, "a record of the batch ", fault);
+  absl::Status refusal = MakeError(reason, "record ", records.front(), " of the batch ", fault);
+  SetErrorDetail("record", StrCat(records.front()), &refusal);
+  if (records.size() > 1)
+    SetErrorDetail("more_records", absl::StrJoin(records.begin() + 1, records.end(), ","),
+                   &refusal);
+  return refusal;
+}
+
 // Nothing would ever take its place, and no tombstone could delete it.
-absl::Status NoKey(const TopicEntry& topic) {
-  return MakeError(Reason::INVALID_BATCH, "a record without a key, in topic \"", topic.name,
-                   "\", which keeps the newest record of each key (cleanup.policy)");
+absl::Status NoKey(const TopicEntry& topic, std::string_view batch) {
+  const auto keyless = [](const RecordView& record, bool whole) { return whole && !record.key; };
+  return RefuseRecords(Reason::INVALID_BATCH, FindBadRecords(batch, keyless),
+                       StrCat("has no key, and topic \"", topic.name,
+                              "\" keeps the newest record of each key (cleanup.policy)"));
+}
+
+// The records are read again only if one is too new, or the topic limits their age.
+absl::Status CheckRecordTimes(const TopicConfig& config, std::string_view batch, WallTime newest,
+                              WallTime now) {
+  const int64_t ahead =
+      StoredInteger("message.timestamp.after.max.ms", config).value_or(kMaxTimestampAheadMs);
+  const auto too_new = [&](WallTime time) { return time > now && time - now > ahead; };
+  if (too_new(newest))
+    return RefuseRecords(Reason::INVALID_TIMESTAMP,
+                         FindBadRecords(batch, [&](const RecordView& record,
+                                                   bool) { return too_new(record.timestamp); }),
+                         StrCat("has a timestamp more than ", ahead, " ms after the broker's time ",
+                                now, " (message.timestamp.after.max.ms)"));
+  const int64_t behind =
+      StoredInteger("message.timestamp.before.max.ms", config).value_or(INT64_MAX);
+  if (behind == INT64_MAX) return absl::OkStatus();
+  const std::vector<uint32_t> old = FindBadRecords(batch, [&](const RecordView& record, bool) {
+    return record.timestamp != WallTime{-1} && record.timestamp < now - behind;  // -1: it has none
+  });
+  if (old.empty()) return absl::OkStatus();
+  return RefuseRecords(Reason::INVALID_TIMESTAMP, old,
+                       StrCat("has a timestamp more than ", behind, " ms before the broker's time ",
+                              now, " (message.timestamp.before.max.ms)"));
 }
 
 // Refuses the first malformed value of a batch that is otherwise valid.
@@ -70,7 +126,6 @@ absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_vie
                                         WallTime now, bool transactional) {
   BatchLimits limits;
   limits.max_batch_bytes = MaxBatchBytes(topic);
-  if (!UsesLogAppendTime(topic.config)) limits.latest_timestamp = now + kMaxTimestampAheadMs;
   limits.accept_loose_timestamps = true;
   limits.accept_producer_id = true;
   limits.accept_transactional = true;
@@ -80,7 +135,10 @@ absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_vie
     return MakeError(Reason::INVALID_BATCH, "the batch is ", transactional ? "not " : "",
                      "transactional, and the request names ", transactional ? "a" : "no",
                      " transactional_id");
-  if (summary.ok() && summary->null_keys > 0 && IsCompacted(topic.config)) return NoKey(topic);
+  if (summary.ok() && summary->null_keys > 0 && IsCompacted(topic.config))
+    return NoKey(topic, batch);
+  if (summary.ok() && !UsesLogAppendTime(topic.config))
+    VARVE_RETURN_IF_ERROR(CheckRecordTimes(topic.config, batch, summary->max_timestamp, now));
   if (summary.ok() && ChecksValues(topic))
     VARVE_RETURN_IF_ERROR(CheckValues(topic, *RecordBatchView::Parse(batch)));
   return summary;
