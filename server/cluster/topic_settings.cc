@@ -311,6 +311,12 @@ std::optional<double> StoredRatio(std::string_view name, const TopicConfig& conf
   return value;
 }
 
+int64_t MaxCompactionLag(const TopicConfig& config) {
+  const int64_t lag = StoredInteger("max.compaction.lag.ms", config).value_or(kLargest);
+  if (lag > kTenYearsMs) return kUnlimited;
+  return std::max({lag, kSecondMs, EffectiveSetting("min.compaction.lag.ms", config)});
+}
+
 std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config) {
   std::vector<TopicSetting> out;
   out.reserve(kRows.size() + config.texts.size());

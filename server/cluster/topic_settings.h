@@ -54,6 +54,8 @@ int64_t EffectiveSetting(std::string_view name, const TopicConfig& config);
 // The value of a numeric setting that is stored as text, if it is set.
 std::optional<int64_t> StoredInteger(std::string_view name, const TopicConfig& config);
 std::optional<double> StoredRatio(std::string_view name, const TopicConfig& config);
+// The max.compaction.lag.ms that acts, or kUnlimited.
+int64_t MaxCompactionLag(const TopicConfig& config);
 CleanupPolicy PolicyIn(const TopicConfig& config);
 // Its records have keys, and the newest of each stays.
 bool IsCompacted(const TopicConfig& config);

@@ -42,6 +42,9 @@ LogPolicy PolicyOf(const TopicConfig& config) {
   }
   policy.delete_retention_ms = EffectiveSetting("delete.retention.ms", config);
   policy.min_compaction_lag_ms = EffectiveSetting("min.compaction.lag.ms", config);
+  policy.min_dirty_ratio =
+      StoredRatio("min.cleanable.dirty.ratio", config).value_or(policy.min_dirty_ratio);
+  if (policy.compacts) policy.max_compaction_lag_ms = MaxCompactionLag(config);
   return policy;
 }
 

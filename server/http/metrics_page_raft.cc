@@ -80,7 +80,7 @@ void AddGroups(MetricFamilies& page, const PartitionCensus& census) {
         census.installs_under_way);
   gauge("varve_compaction_waiting_bytes", "Bytes in closed segments that wait for compaction.",
         census.compaction_waiting_bytes);
-  gauge("varve_compactions_due", "Compacted logs here that are at least half uncompacted.",
+  gauge("varve_compactions_due", "Compacted logs here that are due for a pass.",
         census.compactions_due);
   gauge("varve_raft_configuration_changes",
         "Partitions led here with a membership change in progress.", census.configuration_changes);

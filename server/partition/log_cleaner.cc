@@ -29,6 +29,15 @@ constexpr uint64_t kCompactionBytesPerSecond = 1024 * limits::kMiB;
 constexpr uint64_t kToleratedGarbageBytes = 4 * limits::kMiB;
 constexpr Nanos kGarbageReviewInterval = 5 * kSecond;
 
+// Retention and compaction act only on closed segments, so their time limits end a segment too.
+int64_t LongestSegmentMs(const LogPolicy& policy, bool ages_count) {
+  int64_t longest = policy.segment_ms;
+  for (const int64_t limit : {policy.retention_ms, policy.max_compaction_lag_ms})
+    if (ages_count && limit != kUnbounded && (longest == kUnbounded || limit < longest))
+      longest = limit;
+  return longest;
+}
+
 }  // namespace
 
 LogCleaner::LogCleaner(const LocalReplica& replica, Appender& appender, ClockWatch& clock_watch,
@@ -160,10 +169,8 @@ bool LogCleaner::RollIsDue(WallTime now) const {
   if (replica_.log().end().next_offset <= active.base_offset) return false;
   if (replica_.log().end().next_offset <= replica_.log().start().offset)
     return true;  // Lets the file be deleted.
-  if (policy_.segment_ms != kUnbounded && now - active.begin_time >= policy_.segment_ms)
-    return true;
-  return ages_count_ && policy_.retention_ms != kUnbounded &&
-         now - active.max_append_time >= policy_.retention_ms;
+  const int64_t longest = LongestSegmentMs(policy_, ages_count_);
+  return longest != kUnbounded && now - active.begin_time >= longest;
 }
 
 // Returns the base offset of the first segment that must stay.
@@ -191,7 +198,8 @@ Offset LogCleaner::RetainedFrom(WallTime now) const {
 std::optional<WallTime> LogCleaner::NextReview() const {
   std::optional<WallTime> next;
   const auto at = [&](WallTime time) { next = next ? std::min(*next, time) : time; };
-  if (policy_.retention_ms == kUnbounded && policy_.segment_ms == kUnbounded) return next;
+  const int64_t longest = LongestSegmentMs(policy_, /*ages_count=*/true);
+  if (longest == kUnbounded) return next;
   const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
   if (segments.empty() || replica_.log().end().next_offset <= replica_.log().start().offset)
     return next;
@@ -201,9 +209,8 @@ std::optional<WallTime> LogCleaner::NextReview() const {
     at(segments[i].max_append_time + policy_.retention_ms);
     break;
   }
-  if (policy_.segment_ms != kUnbounded &&
-      replica_.log().end().next_offset > segments.back().base_offset)
-    at(segments.back().begin_time + policy_.segment_ms);
+  if (replica_.log().end().next_offset > segments.back().base_offset)
+    at(segments.back().begin_time + longest);
   return next;
 }
 
@@ -296,6 +303,24 @@ void LogCleaner::ArmCompaction() {
   compaction_timer_.Arm(compaction_wait_, [this] { ReviewCompaction(); });
 }
 
+std::optional<WallTime> LogCleaner::CompactionDeadline() const {
+  if (policy_.max_compaction_lag_ms == kUnbounded) return std::nullopt;
+  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  for (size_t i = 0; i + 1 < segments.size(); ++i)
+    if (segments[i + 1].first_index > replica_.log().compacted_through() + 1)
+      return segments[i].begin_time + policy_.max_compaction_lag_ms;
+  return std::nullopt;
+}
+
+void LogCleaner::ArmCompactionDeadline() {
+  const std::optional<WallTime> deadline = CompactionDeadline();
+  if (!deadline) return;
+  const int64_t wait_ms = std::clamp<int64_t>(*deadline - replica_.clock().Wall(), kLeastReviewMs,
+                                              kLongestCompactionWait / kMillisecond);
+  compaction_timer_.Cancel();
+  compaction_timer_.Arm(wait_ms * kMillisecond, [this] { ReviewCompaction(); });
+}
+
 CompactionBacklog LogCleaner::compaction_backlog() const {
   CompactionBacklog out;
   if (!policy_.compacts) return out;
@@ -304,6 +329,9 @@ CompactionBacklog LogCleaner::compaction_backlog() const {
   for (size_t i = 0; i + 1 < segments.size(); ++i)
     (segments[i + 1].first_index > done + 1 ? out.waiting : out.compacted) += segments[i].bytes;
   if (live_bytes_) out.mostly_garbage = IsMostlyGarbage();
+  const std::optional<WallTime> deadline = CompactionDeadline();
+  out.min_dirty_ratio =
+      deadline && *deadline <= replica_.clock().Wall() ? 0 : policy_.min_dirty_ratio;
   return out;
 }
 
@@ -313,7 +341,7 @@ void LogCleaner::ReviewCompaction() {
   const CompactionBacklog backlog = compaction_backlog();
   const bool asked = backlog.waiting > 0 && replica_.log().compacted_through() < asked_through_;
   const bool again = tombstones_wait_ && backlog.waiting == 0 && IsMostlyGarbage();
-  if (!asked && !again && !IsDue(backlog)) return;
+  if (!asked && !again && !IsDue(backlog)) return ArmCompactionDeadline();
   // Followers report their applied index once, and that message may have been lost.
   if (replica_.serving()) replica_.raft().Give(raft::HeartbeatNow{});
   StateKeeper& state = replica_.state();
@@ -330,8 +358,10 @@ void LogCleaner::ReviewCompaction() {
   options.transactions = VerdictsIn(state.items());
   const WallTime newest = replica_.log().ends().front().append_time;
   options.now = std::min(newest, replica_.clock().Wall());  // docs/internals/design-notes.md
+  // A deadline must also hold in a log that gets no more writes.
+  const WallTime aged_to = CompactionDeadline() ? replica_.clock().Wall() : options.now;
   options.newest =
-      policy_.min_compaction_lag_ms == 0 ? newest : options.now - policy_.min_compaction_lag_ms;
+      policy_.min_compaction_lag_ms == 0 ? newest : aged_to - policy_.min_compaction_lag_ms;
   options.delete_retention_ms = policy_.delete_retention_ms;
   // Retention requires equal segment boundaries on all replicas, which rules out merging.
   options.segment_bytes = policy_.retains_all ? policy_.segment_bytes : 0;

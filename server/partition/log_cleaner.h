@@ -65,6 +65,9 @@ class LogCleaner {
   [[nodiscard]] bool IsMostlyGarbage() const;
   void ArmGarbageReview();
   void ReviewGarbage();
+  // When max.compaction.lag.ms ends for the oldest closed segment that awaits its first pass.
+  [[nodiscard]] std::optional<WallTime> CompactionDeadline() const;
+  void ArmCompactionDeadline();
   void ArmCompaction();
   void ReviewCompaction();
   void FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report, bool rewrote);

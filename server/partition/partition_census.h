@@ -10,10 +10,12 @@
 
 namespace varve::server {
 
-// A pass of compaction reads everything: it is worth it when as much is new as is not.
+// A pass of compaction reads everything: it is worth it when enough of the log is new.
 inline bool IsDue(const CompactionBacklog& backlog) {
+  const double least =
+      backlog.min_dirty_ratio * static_cast<double>(backlog.waiting + backlog.compacted);
   return backlog.waiting > 0 &&
-         backlog.mostly_garbage.value_or(backlog.waiting >= backlog.compacted);
+         backlog.mostly_garbage.value_or(static_cast<double>(backlog.waiting) >= least);
 }
 
 struct PartitionCensus {

@@ -26,6 +26,8 @@ struct LogPolicy {
   bool is_folded = false;    // its owner says how far: NoteFolded
   int64_t delete_retention_ms = 0;
   int64_t min_compaction_lag_ms = 0;
+  int64_t max_compaction_lag_ms = -1;  // a pass starts when uncompacted records are this old
+  double min_dirty_ratio = 0.5;        // or are this share of the closed segments
   bool operator==(const LogPolicy&) const = default;
 };
 
@@ -35,6 +37,7 @@ struct CompactionBacklog {
   uint64_t compacted = 0;  // the others
   // Whether most of the log is garbage, if its owner says how much of it is live.
   std::optional<bool> mostly_garbage = std::nullopt;
+  double min_dirty_ratio = 0.5;  // 0 once the oldest uncompacted record is overdue
 };
 
 // Where the replicas of a partition are to be, as the metadata says. Its leader brings the group
