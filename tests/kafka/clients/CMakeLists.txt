@@ -12,3 +12,5 @@ varve_script_test(clients.examples_test LABELS clients TIMEOUT 1200
   COMMAND ${python} ${here}/with_current_python.py ${here}/../examples_test.py ${programs} producer)
 varve_script_test(clients.kip848_test LABELS clients TIMEOUT 1200
   COMMAND ${python} ${here}/with_current_python.py ${here}/../groups_test.py ${programs} kip848)
+varve_script_test(clients.librdkafka_faults_test LABELS clients TIMEOUT 1200
+  COMMAND ${python} ${here}/with_current_python.py ${here}/librdkafka_faults_test.py ${programs})

@@ -39,6 +39,26 @@ def scenario(*program):
             cluster.varve("produce", "events", "aborted", "-p", str(partition), "--transactional-id", "g", "--abort")
             cluster.varve("produce", "events", value, "-p", str(partition))
         assert client("consume", str(len(later))) == later
+        read_across_gaps(cluster, client)
+
+
+def read_across_gaps(cluster, client):
+    """The log has a long gap between two records, and ends in removed markers and aborted records."""
+    def produce(key, *arguments):
+        cluster.varve("produce", "events", "--key", key, *arguments)
+
+    cluster.varve("topic", "delete", "events", "--yes")
+    cluster.varve("topic", "create", "events", "--partitions", "1", "--set", "cleanup.policy=compact",
+                  "--set", "max.compaction.lag.ms=1000")
+    produce("cold", "first")
+    produce("hot", *["replaced"] * 5000)
+    produce("hot", "second", "--transactional-id", "g")
+    produce("hot", "aborted", "--transactional-id", "g", "--abort")
+    wait_for(lambda: cluster.varve("consume", "events", "-e", "--isolation", "uncommitted").split()
+             == ["first", "second"], "compaction")
+    assert client("consume", "2") == ["first", "second"]
+    produce("hot", "third")
+    assert client("consume", "1") == ["third"]
 
 
 def go_scenario(package):
