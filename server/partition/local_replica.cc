@@ -43,7 +43,7 @@ LogBounds LocalReplica::bounds() const {
   // Read-committed readers wait until the state is current, so a stale value never reaches them.
   if (state().current() && !Planted(Defect::kOpenShown)) {
     if (const auto first = FirstOpenTransaction(state().items()))
-      last_stable = std::min(last_stable, first->first_offset);
+      last_stable = std::min(last_stable, std::max(first->first_offset, log().start().offset));
   }
   return {log().start().offset, last_stable, high_watermark};
 }

@@ -91,6 +91,17 @@ def test_an_idempotent_producer_outlives_its_topic(shared_cluster, name):
         shared_cluster.api.call("DeleteTopic", name=name)
 
 
+def test_the_last_stable_offset_is_never_below_the_log_start(shared_cluster, client, name):
+    shared_cluster.create_topic(name)
+    producer = confluent_kafka.Producer({"bootstrap.servers": shared_cluster.bootstrap, "transactional.id": name})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    assert deliver(producer, name, b"open", b"still open") == [None, None]
+    shared_cluster.api.call("DeleteRecords", items=[{"topic": name, "offset": 1}])
+    found = client.ask("ListOffsets", 2, isolation_level=1, topics=[{"name": name, "partitions": [{"timestamp": -1}]}])
+    assert found["topics"][0]["partitions"][0]["offset"] == 1
+
+
 def test_an_oversized_record_fails_alone(shared_cluster, name):
     shared_cluster.create_topic(name)
     producer = confluent_kafka.Producer({"bootstrap.servers": shared_cluster.bootstrap, "message.max.bytes": 50 << 20})
