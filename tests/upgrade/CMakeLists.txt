@@ -2,8 +2,8 @@
 varve_script_test(upgrade.samples_test LABELS process TIMEOUT 300
   COMMAND /usr/bin/python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/samples_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve> -)
 
-# It first builds the old version, unless VARVE_OLD_BUILD names a build directory of it.
-varve_script_test(upgrade.rolling_upgrade_test LABELS process slow TIMEOUT 3600
-  COMMAND python3 -B ${CMAKE_CURRENT_SOURCE_DIR}/rolling_upgrade_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
-    $<TARGET_FILE:varve-history-record> $<TARGET_FILE:varve-history-check> ${CMAKE_BINARY_DIR}/tmp/rolling_upgrade
-    ${CMAKE_BINARY_DIR}/old_version)
+# It first builds the earlier releases.
+varve_pytest(upgrade.rolling_upgrade_test rolling_upgrade_test.py LABELS upgrade TIMEOUT 3600)
+set_property(TEST upgrade.rolling_upgrade_test APPEND PROPERTY ENVIRONMENT
+  VARVE_RECORDER=$<TARGET_FILE:varve-history-record> VARVE_CHECKER=$<TARGET_FILE:varve-history-check>
+  VARVE_RELEASE_BUILDS=${CMAKE_BINARY_DIR}/releases PYTHONPATH=${CMAKE_SOURCE_DIR}/tests/integration)

@@ -1,63 +1,63 @@
-"""Three brokers of the first version are upgraded one at a time under load, and one is rolled back on the way.
+"""Three brokers of each release are upgraded one at a time under load. One is rolled back, and some are killed.
 
-    rolling_upgrade_test.py VARVED VARVE RECORDER CHECKER SCRATCH_DIRECTORY BUILD_DIRECTORY
-
-It builds the old version from the git history in BUILD_DIRECTORY, unless VARVE_OLD_BUILD names a build of it.
+The test builds each release from the git history, in VARVE_RELEASE_BUILDS. VARVE_OLD_BUILD_0_0_1 (or VARVE_OLD_BUILD)
+and VARVE_OLD_BUILD_0_1_0 name existing build directories instead.
 """
 import contextlib
-import json
 import os
 import pathlib
 import subprocess
-import sys
-import time
+from typing import NamedTuple
 
-SOURCE = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(SOURCE / "tests/integration"))
-from local_cluster import SEEDS, LocalCluster  # noqa: E402
-from recorded_load import RecordedLoad, figures, judge  # noqa: E402
+import pytest
+from protocol_loads import AmqpLoad, KafkaLoad
+from recorded_load import RecordedLoad, figures, judge
+from varve_harness import SOURCE, CommandLine, program, run, wait_for
 
-OLD_COMMIT = "e095f45"
-VARVED, VARVE, RECORDER, CHECKER, DIRECTORY, BUILD_DIRECTORY = sys.argv[1:7]
+
+class Release(NamedTuple):
+    version: str
+    commit: str
+    feature_level: int
+    has_kafka_and_amqp: bool
+
+
+RELEASES = [Release("0.0.1", "e095f45", 1, False), Release("0.1.0", "2c1085e7", 5, True)]
 PARTITIONS = 6
-# One command for each later feature level that the command line can reach.
+# Commands that need a feature level from 2 to 5.
 NEW_FEATURES = [("user", "create", "ann", "--no-password"), ("queue", "create", "jobs"),
                 ("topic", "create", "checked", "--set", "value.format=json")]
 
 
-def old_build():
-    """Returns the build directory of the old version, or None if this checkout lacks its commit."""
-    if "VARVE_OLD_BUILD" in os.environ:
-        return pathlib.Path(os.environ.pop("VARVE_OLD_BUILD"))
-    source = pathlib.Path(BUILD_DIRECTORY) / OLD_COMMIT
-    archive = subprocess.run(["git", "-C", SOURCE, "archive", OLD_COMMIT], stdout=subprocess.PIPE, check=False)
+def build_of(release):
+    given = os.environ.get("VARVE_OLD_BUILD_" + release.version.replace(".", "_"))
+    if given := given or (release == RELEASES[0] and os.environ.get("VARVE_OLD_BUILD")):
+        return pathlib.Path(given)
+    source = pathlib.Path(os.environ["VARVE_RELEASE_BUILDS"], release.commit)
+    archive = subprocess.run(["git", "-C", SOURCE, "archive", release.commit], stdout=subprocess.PIPE, check=False)
     if archive.returncode:
-        return None
+        pytest.skip(f"needs commit {release.commit}; run git fetch --unshallow")
     source.mkdir(parents=True, exist_ok=True)
     # The files get the time of the commit, so a second run builds nothing.
     subprocess.run(["tar", "-x", "-C", source], input=archive.stdout, check=True)
-    subprocess.run(["cmake", "--preset", "quick"], cwd=source, check=True)
+    # Both releases set their flags in this file, so an option cannot turn optimisation off.
+    toolchain = source / "cmake/VarveToolchain.cmake"
+    toolchain.write_text(toolchain.read_text().replace("-O1", "-O0"))
+    subprocess.run(["cmake", "--preset", "quick", "-DCMAKE_CXX_COMPILER=clang++-14"], cwd=source, check=True)
     subprocess.run(["cmake", "--build", "--preset", "quick", "--parallel", str(len(os.sched_getaffinity(0))),
                     "--target", "varved", "varve"], cwd=source, check=True)
     return source / "build/quick"
-
-
-def wait_for(condition, what, seconds=60):
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.1)
 
 
 class GroupLoad:
     """Two members of one consumer group. They are the old version's command line."""
 
     def __init__(self, varve, cluster, topic):
-        self.outputs = [pathlib.Path(DIRECTORY, f"member{number}") for number in range(2)]
+        self.outputs = [cluster.directory / f"member{number}" for number in range(2)]
         self.members = []
         for path in self.outputs:
             with path.open("w") as output, path.with_suffix(".errors").open("w") as errors:
-                self.members.append(subprocess.Popen(
+                self.members.append(cluster.spawn(
                     [varve, "-q", "consume", topic, "-g", "readers", "--from", "start", "-f", "%p %o\\n",
                      "--server", cluster.servers], stdout=output, stderr=errors))
 
@@ -81,117 +81,120 @@ class GroupLoad:
             assert member.wait(60) == 0, self.errors()
         assert not self.errors(), self.errors()
 
-    def kill(self):
-        for member in self.members:
-            member.kill()
-            member.wait()
-
 
 class Upgrade:
-    def __init__(self, old, cleanup):
-        self.old_varved, old_varve = str(old / "server/varved"), str(old / "client/cli/varve")
-        self.cluster = cluster = LocalCluster(self.old_varved, old_varve, DIRECTORY)
-        cleanup.callback(cluster.kill)
-        self.start(self.old_varved, *SEEDS)
-        for node in SEEDS:
-            cluster.brokers[node].await_ready()
-        self.create_transaction_log()
-        self.recorded = []
+    def __init__(self, release, old, cluster, cleanup):
+        self.release, self.cluster, self.cleanup = release, cluster, cleanup
+        self.old, self.new = str(old / "server/varved"), program("VARVED")
+        old_cli = CommandLine(str(old / "client/cli/varve"), {"VARVE_SERVER": cluster.servers})
+        for node in cluster.brokers:
+            self.install(node, self.old)
+        cluster.start()
+        self.create_transaction_log(old_cli)
+        self.recorded, self.protocol_loads = [], []
         for topic, options in (("plain", ["--writers", "1"]), ("payments", ["--transactions", "2"])):
-            cluster.varve("topic", "create", topic, "--partitions", str(PARTITIONS))
-            cluster.await_leaders(topic)
-            self.recorded.append(RecordedLoad(RECORDER, cluster.servers, f"{DIRECTORY}/{topic}.jsonl", topic,
-                                              PARTITIONS, [*options, "--readers", "1", "--rate", "200"]))
+            old_cli.run("topic", "create", topic, "--partitions", PARTITIONS)
+            self.await_leaders(topic)
+            self.recorded.append(RecordedLoad(
+                program("VARVE_RECORDER"), cluster.servers, f"{cluster.directory}/{topic}.jsonl", topic, PARTITIONS,
+                [*options, "--readers", "1", "--rate", "50"]))
             cleanup.callback(self.recorded[-1].kill)
-        self.group = GroupLoad(old_varve, cluster, "plain")
-        cleanup.callback(self.group.kill)
-        cluster.varve_path = VARVE
+        self.group = GroupLoad(old_cli.program, cluster, "plain")
+        if release.has_kafka_and_amqp:
+            self.start_protocol_loads()
         self.await_progress()
 
-    def create_transaction_log(self):
-        """The first request about a transaction creates @transactions. If a producer's request waits 3 s for that,
-        the producer sends another, and the old version may run the first one last and so fence the producer."""
-        done = subprocess.run([self.cluster.varve_path, "txn", "describe", "nobody", "--server", self.cluster.servers],
-                              text=True, capture_output=True, timeout=60, check=False)
-        assert "nobody uses transactional id" in done.stderr, done.stderr
-        self.cluster.await_leaders("@transactions")
+    def start_protocol_loads(self):
+        self.protocol_loads = [self.cleanup.enter_context(load(self.cluster, name))
+                               for load, name in ((KafkaLoad, "kafka-load"), (AmqpLoad, "amqp-load"))]
 
-    def start(self, varved, *nodes):
-        # The old version refuses variables for settings that it does not have.
-        for name in ("VARVE_KAFKA_ADDRESS", "VARVE_AMQP_ADDRESS"):
-            os.environ.pop(name, None)
-            if varved == VARVED:
-                os.environ[name] = "127.0.0.1:0"
-        self.cluster.varved = varved
-        for node in nodes:
-            self.cluster.brokers[node].start()
+    def create_transaction_log(self, old_cli):
+        """The first request about a transaction creates @transactions. If a producer's request waits 3 s for that,
+        the producer sends another, and 0.0.1 may run the first one last and so fence the producer."""
+        wait_for(lambda: "transactional id" in old_cli.attempt("txn", "describe", "nobody").stderr, "a coordinator")
+        self.await_leaders("@transactions")
+
+    def await_leaders(self, topic):
+        wait_for(lambda: all(each["leader_node"] for each in
+                             self.cluster.cli.json("topic", "describe", topic)[0]["partitions"]), f"leaders of {topic}")
+
+    def install(self, node, varved):
+        broker = self.cluster[node]
+        broker.program = varved
+        known = varved == self.new or self.release.has_kafka_and_amqp
+        broker.settings["kafka.address"] = broker.kafka if known else None
+        broker.settings["amqp.address"] = broker.amqp if known else None
 
     def await_progress(self):
-        for load in (*self.recorded, self.group):
+        for load in self.recorded:
+            load.await_progress(seconds=60)
+        for load in (self.group, *self.protocol_loads):
             load.await_progress()
 
-    def stop(self, node):
-        process = self.cluster.brokers[node].process
-        process.terminate()
-        assert process.wait(60) == 0
-
     def resume(self, node, varved):
-        self.start(varved, node)
-        self.cluster.brokers[node].await_ready()
-        began = time.monotonic()
+        self.install(node, varved)
+        self.cluster[node].start()
+        print(f"broker {node} runs the {'new' if varved == self.new else 'old'} version", flush=True)
         self.await_progress()
-        print(f"broker {node} runs the {'new' if varved == VARVED else 'old'} version; "
-              f"every client had made progress after {time.monotonic() - began:.1f} s", flush=True)
         self.cluster.await_healthy(120)
 
     def replace(self, node, varved):
-        self.stop(node)
+        self.cluster[node].stop()
+        self.resume(node, varved)
+
+    def kill_and_replace(self, node, varved):
+        """The other two brokers carry the load, and then `varved` recovers what the killed one left."""
+        self.cluster[node].kill()
+        self.await_progress()
         self.resume(node, varved)
 
     def describe(self, node):
-        return json.loads(self.cluster.varve("cluster", "describe", "-o", "json", servers=self.cluster.clients[node]))
+        return self.cluster.command_line(node=node).json("cluster", "describe")
 
     def check_description(self, node, upgraded):
         """`varve cluster describe` tells the brokers in `upgraded` from the others."""
-        def shown():
-            brokers = self.describe(node)["brokers"]
-            new = {broker["version"] for broker in brokers if broker["node"] in upgraded}
-            return ({broker["node"] for broker in brokers if broker["max_feature_level"] > 1} == upgraded ==
-                    {broker["node"] for broker in brokers if broker["version"] in new})
-
-        wait_for(shown, "the version and the highest level of each broker")
-        print(self.cluster.varve("cluster", "describe", servers=self.cluster.clients[node]), flush=True)
+        version = run([self.new, "--version"]).split()[1]
+        wait_for(lambda: dict.fromkeys(upgraded, version) == {
+            broker["node"]: broker["version"] for broker in self.describe(node)["brokers"]
+            if broker["max_feature_level"] > self.release.feature_level}, "the version and level of each broker")
 
     def check_features_are_off(self, node):
-        assert self.describe(node)["feature_level"] == 1
-        for command in NEW_FEATURES:
-            done = subprocess.run([VARVE, *command, "--server", self.cluster.clients[node]], text=True,
-                                  capture_output=True, timeout=60, check=False)
+        assert self.describe(node)["feature_level"] == self.release.feature_level
+        for command in NEW_FEATURES if self.release.feature_level == 1 else []:
+            done = self.cluster.command_line(node=node).attempt(*command)
             # A controller of the old version calls the setting unknown.
             named = "feature level" in done.stderr or "value.format" in done.stderr
             assert done.returncode != 0 and named, (command, done.stderr)
 
     def check_features_are_on(self):
-        wait_for(lambda: all(self.describe(node)["feature_level"] >= 5 for node in SEEDS), "the feature level to rise")
+        highest = max(broker["max_feature_level"] for broker in self.describe(1)["brokers"])
+        wait_for(lambda: all(self.describe(node)["feature_level"] == highest for node in self.cluster.brokers),
+                 "the feature level to rise")
         for command in NEW_FEATURES:
             self.cluster.varve(*command, "--timeout", "50s")  # The first queue creates two internal topics.
         self.cluster.varve("queue", "send", "jobs", "work")
         assert self.cluster.varve("queue", "receive", "jobs") == "work\n"
+        if not self.protocol_loads:
+            self.start_protocol_loads()
         self.await_progress()
 
     def check_the_way_back_is_closed(self, node):
         """The old version must stop, and leave the directory fit for the new one."""
-        self.stop(node)
-        self.start(self.old_varved, node)
-        assert self.cluster.brokers[node].process.wait(60) != 0
-        self.resume(node, VARVED)
+        self.cluster[node].stop()
+        self.install(node, self.old)
+        self.cluster[node].launch()
+        assert self.cluster[node].await_exit() != 0
+        self.resume(node, self.new)
 
     def check_clients(self):
+        checker = program("VARVE_CHECKER")
+        for load in self.protocol_loads:
+            load.finish()
         for load in self.recorded:
             load.finish()
             assert not load.told["problems"], load.told
-            judge(CHECKER, load.path)
-        plain, payments = (figures(CHECKER, load.path) for load in self.recorded)
+            judge(checker, load.path)
+        plain, payments = (figures(checker, load.path) for load in self.recorded)
         assert plain["final_read"] and plain["acknowledged"] and not plain["failed"], plain
         assert not self.recorded[0].told["unknown"], self.recorded[0].told
         # The load aborts one transaction in eight without waiting for its records, so those count as failed or
@@ -200,26 +203,21 @@ class Upgrade:
         self.group.finish(self.cluster.varve("consume", "plain", "-e", "-f", "%p %o\\n").splitlines())
 
 
-def main():
-    old = old_build()
-    if old is None:
-        print(f"SKIP: the git history lacks commit {OLD_COMMIT}\n0 passed, 0 failed, 1 skipped")
-        return
+@pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.version)
+def test_rolling_upgrade(make_cluster, release):
     with contextlib.ExitStack() as cleanup:
-        upgrade = Upgrade(old, cleanup)
-        upgrade.replace(1, VARVED)
-        upgrade.replace(2, VARVED)
+        upgrade = Upgrade(release, build_of(release), make_cluster(3, start=False), cleanup)
+        upgrade.replace(1, upgrade.new)
+        upgrade.kill_and_replace(2, upgrade.new)
         upgrade.check_description(2, {1, 2})
         upgrade.check_features_are_off(2)
-        upgrade.replace(1, upgrade.old_varved)
-        upgrade.replace(3, VARVED)
+        upgrade.replace(1, upgrade.old)
+        upgrade.replace(3, upgrade.new)
         # Each broker has run the new version by now, but never all three at once.
         upgrade.check_features_are_off(3)
-        upgrade.replace(1, VARVED)
+        upgrade.replace(1, upgrade.new)
         upgrade.check_features_are_on()
         upgrade.check_description(1, {1, 2, 3})
+        upgrade.kill_and_replace(3, upgrade.new)
         upgrade.check_the_way_back_is_closed(2)
         upgrade.check_clients()
-
-
-main()
