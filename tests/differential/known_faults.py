@@ -7,12 +7,6 @@ RECREATED_IN_TRANSACTION = [TOPIC, TRANSACTIONAL, Op("produce", producer="p"), O
 QUEUE, PUBLISH = Op("declare"), Op("publish")
 
 KAFKA = {
-    "unknown_producer": Difference(
-        "A partition refuses a producer that it does not know, unless its first sequence number is 0.",
-        lambda m: m.op.name in ("produce", "resend") and m.signature[1:] == ("error", 45, 0)
-        and (m.op["skip"] or m.after("delete")),
-        [TOPIC, Op("init"), Op("produce", producer="p"), Op("delete"), TOPIC, Op("produce", producer="p")],
-        diverges=True),
     "recreated_transaction_sequence": Difference(
         "A KIP-890 transaction continues its sequence in a recreated topic, where Kafka demands a start at 0.",
         lambda m: m.signature == ("produce", "error", 0, 45) and m.after("delete")
@@ -22,35 +16,17 @@ KAFKA = {
         "A transaction writes no marker into a topic that was recreated while it was open.",
         lambda m: m.signature == ("end", "high_watermark") and m.varve == m.reference - 1 and m.after("delete"),
         [*RECREATED_IN_TRANSACTION, Op("end", producer="p")], diverges=True),
-    "keyless_record": Difference(
-        "record_errors does not name a record without a key in a compacted topic.",
-        lambda m: (m.kind, m.varve) == ("record_errors", []) and None in list(m.op["keys"] or ()),
-        [Op("create", policy="compact"), Op("produce", keys=["a", None])]),
-    "compacted_gap": Difference(
-        "A Fetch at an offset that compaction removed can return only an earlier batch.",
-        lambda m: (m.kind, m.reference) == ("stale", []) and m.after("compact"),
-        [Op("create", policy="compact"), Op("produce", keys="b"), Op("produce"), Op("produce"), Op("compact"),
-         Op("fetch", offset=1, max_bytes=1)]),
     "empty_commit": Difference(
         "EndTxn succeeds without a transaction, where Kafka answers INVALID_TXN_STATE.",
         lambda m: m.signature == ("end", "error", 0, 48) and m.op["even_empty"],
         [TRANSACTIONAL, Op("end", producer="p", even_empty=True)], diverges=True),
-    "stable_offset_below_start": Difference(
-        "DeleteRecords within an open transaction leaves the last stable offset below the log start offset.",
-        lambda m: m.kind == "last_stable_offset" and m.op.name == "delete_records"
-        and m.varve < m.reference <= m.context[m.key.replace(m.kind, "start")],
-        [TOPIC, TRANSACTIONAL, Op("produce", producer="p"), Op("delete_records")], diverges=True),
     "committed_epoch_0": Difference(
         "An offset that was committed with the leader epoch 0 reads back with -1.",
         lambda m: (m.kind, m.varve, m.reference) == ("committed_leader_epoch", -1, 0),
         [TOPIC, Op("commit", epoch=0)]),
-    "committed_negative_offset": Difference(
-        "The committed offset -2 reads back as -1.",
-        lambda m: m.kind == "committed_offset" and m.reference in (-1, -2) and m.varve in (None, -1),
-        [TOPIC, Op("commit", offset=-2)], diverges=True),
     "commit_error_order": Difference(
-        "OffsetCommit reports an unknown member before an unknown partition.",
-        lambda m: m.signature == ("commit", "error", 25, 3),
+        "OffsetCommit reports an unknown member or generation before an unknown partition.",
+        lambda m: m.signature in {("commit", "error", 25, 3), ("commit", "error", 22, 3)} and m.op["generation"],
         [TOPIC, Op("commit"), Op("commit", partition=2, generation=3)]),
     "create_error_order": Difference(
         "CreateTopics reports an invalid partition count before it reports that the topic exists.",
