@@ -304,6 +304,7 @@ void Scrubber::Report(const Place& place, const absl::Status& why) {
       finding.range.last = std::next(at)->segment->first_index() - 1;
       counted = named_.erase(file) > 0;
       at->damage = why;
+      at->end_before_damage = at->written_end;
       at->end = at->written_end = place.next.position;
       NoteDamage(finding.range, place.replica.get());
     }

@@ -56,6 +56,7 @@ struct FilePlace {
   WalkStart start;
   Index last_in_file;   // entries beyond lie in the next segment or in memory
   absl::Status damage;  // why the file ends early, if it does
+  uint64_t end_before_damage = 0;
 };
 
 // The segment with the entry at `index`, or with `offset`. The mutex is held.
@@ -66,6 +67,7 @@ FilePlace Locate(const ReplicaFiles& files, std::optional<Offset> offset, Index 
     --i;
   const PlacedSegment& placed = files.segments[i];
   FilePlace out{placed.segment, placed.written_end, {}, files.written_index, placed.damage};
+  out.end_before_damage = placed.end_before_damage;
   if (i + 1 < files.segments.size())
     out.last_in_file = std::min(out.last_in_file, files.segments[i + 1].segment->first_index() - 1);
   out.start = offset ? placed.segment->Before(*offset) : placed.segment->Before(index);
@@ -95,6 +97,22 @@ absl::Status CheckTerms(const ReplicaFiles& files, const FilePlace& place,
   return absl::OkStatus();
 }
 
+// A reader that asks for an offset behind a damaged entry gets it if it verifies, so that one bad
+// batch does not hide the rest of its segment. It never gets a later entry in place of its own.
+absl::StatusOr<std::vector<Entry>> ReadPlace(const FilePlace& place, Index from, Index through,
+                                             std::optional<Offset> offset, size_t max_bytes) {
+  const auto read = [&](uint64_t end) {
+    return place.segment->Read(place.start, end, from, std::min(through, place.last_in_file),
+                               offset, max_bytes);
+  };
+  auto entries = read(place.end);
+  if (!entries.ok() || !entries->empty() || !offset || place.end_before_damage == 0) return entries;
+  auto behind = read(place.end_before_damage);
+  if (behind.ok() && !behind->empty() && behind->front().header.base_offset <= *offset)
+    return behind;
+  return entries;
+}
+
 // One read: memory, then file after file until something is found. On the reader's executor. A
 // truncation or trim under way may change what is being read: then it begins again.
 absl::StatusOr<ReadResult> ReadBlocking(const std::shared_ptr<ReplicaFiles>& replica,
@@ -122,8 +140,7 @@ absl::StatusOr<ReadResult> ReadBlocking(const std::shared_ptr<ReplicaFiles>& rep
       truncations = files.truncations;
       trims = files.trims;
     }
-    auto entries = place.segment->Read(place.start, place.end, from,
-                                       std::min(through, place.last_in_file), offset, max_bytes);
+    auto entries = ReadPlace(place, from, through, offset, max_bytes);
     if (ReasonOf(entries.status()) == Reason::DATA_LOSS)
       scrubber.Examine(replica, place.segment->file());
     std::lock_guard lock(files.mutex);

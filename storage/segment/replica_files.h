@@ -23,10 +23,11 @@ namespace varve::storage {
 // A segment of the log and how far it goes.
 struct PlacedSegment {
   std::shared_ptr<Segment> segment;
-  uint64_t end = 0;          // position behind the last entry that was given to the journal
-  uint64_t written_end = 0;  // position behind the last entry in the file
-  WallTime begin_time;       // append time of the segment start; 0: not read
-  absl::Status damage;       // entries at `end` and beyond are damaged, and why; OK: none
+  uint64_t end = 0;                // position behind the last entry that was given to the journal
+  uint64_t written_end = 0;        // position behind the last entry in the file
+  WallTime begin_time;             // append time of the segment start; 0: not read
+  absl::Status damage;             // entries at `end` and beyond are damaged, and why; OK: none
+  uint64_t end_before_damage = 0;  // `written_end` until the scrubber found the damage; else 0
 };
 
 // Where segments stand after the writer has carried out a frame.

@@ -70,6 +70,19 @@ TEST_F(ScrubberTest, DamageIsNamedOnceAndRefusedFromThenOn) {
   Settle();
 }
 
+TEST_F(ScrubberTest, OffsetsBehindADamagedBatchStayReadable) {
+  const auto spans = log().Segments();
+  ASSERT_TRUE(host.disk.Corrupt(GroupFiles(".log").at(1), kFileHeaderBytes + 600, "damage").ok());
+  host.scheduler.RunFor(3 * kPeriod);
+  ASSERT_EQ(findings.size(), 1u);
+  const Index last = log().end().last_index;
+  EXPECT_EQ(ReasonOf(host.ReadOffset(kGroup, spans[1].base_offset, last, 1).status()),
+            Reason::DATA_LOSS);
+  const auto behind = host.ReadOffset(kGroup, spans[2].base_offset - 1, last, 1);
+  ASSERT_TRUE(behind.ok()) << behind.status();
+  EXPECT_EQ(behind->entries.at(0).header.next_offset(), spans[2].base_offset);
+}
+
 // The active segment goes on, so that nothing of it is given up; what is bad does not verify.
 TEST_F(ScrubberTest, DamageBelowTheSyncPointOfTheActiveSegmentIsNamedOnce) {
   const std::string path = GroupFiles(".log").back();
