@@ -139,6 +139,7 @@ void Broker::MakeQueues() {
                              .view = view_,
                              .partitions = *host_,
                              .broker = *service_,
+                             .workers = workers_,
                              .store = *store_,
                              .flusher = *executors_.background,
                              .reader = *executors_.storage.reader,

@@ -132,6 +132,15 @@ QueueMessage QueueMessageFromWire(wire::QueueMessage& from) {
   return message;
 }
 
+std::vector<QueueProblem> QueueProblemsFromWire(const wire::QueueStatistics& from) {
+  std::vector<QueueProblem> problems;
+  problems.reserve(static_cast<size_t>(from.problems_size()));
+  for (const wire::QueueProblem& problem : from.problems())
+    problems.push_back({problem.code(), problem.cause(),
+                        static_cast<uint64_t>(std::max<int64_t>(0, problem.age_ms()))});
+  return problems;
+}
+
 QueueStatistics QueueStatisticsFromWire(const wire::QueueStatistics& from) {
   return {.ready = from.ready(),
           .ready_bytes = from.ready_bytes(),
@@ -153,7 +162,10 @@ QueueStatistics QueueStatisticsFromWire(const wire::QueueStatistics& from) {
           .refused_dead_letters = from.refused_dead_letters(),
           .refused_dead_letters_ms =
               static_cast<uint64_t>(std::max<int64_t>(0, from.refused_dead_letters_ms())),
-          .dead_letter_refusal = from.dead_letter_refusal()};
+          .dead_letter_refusal = from.dead_letter_refusal(),
+          .topic_lag = from.topic_lag(),
+          .topic_lag_ms = static_cast<uint64_t>(std::max<int64_t>(0, from.topic_lag_ms())),
+          .problems = QueueProblemsFromWire(from)};
 }
 
 }  // namespace

@@ -123,6 +123,40 @@ void CheckDeadLetters(const RefusedDeadLetters& letters, std::chrono::nanosecond
       "They are kept, and retried at least every 30 s.";
 }
 
+struct ReportedQueueProblem {
+  std::string_view queue;
+  std::string_view code;
+  std::string_view cause;
+  uint64_t age_ms = 0;
+};
+
+// Adds a problem that the queue's leader has reported. A low disk blocks many queues at once, so
+// it is added once and without a queue's name.
+template <class Finding>
+void AddQueueProblem(const ReportedQueueProblem& problem, std::vector<Finding>& findings) {
+  // A newer broker may report a code that this program does not know.
+  const ConditionCode code = ConditionNamed(problem.code).value_or(ConditionCode::kQueueNotDrained);
+  std::string cause(problem.cause);
+  const auto same = [&cause](const Finding& finding) { return finding.cause == cause; };
+  if (code != ConditionCode::kQueuePublishersBlocked) {
+    cause = "queue " + QuoteText(problem.queue) + ": " + cause;
+  } else if (std::any_of(findings.begin(), findings.end(), same)) {
+    return;
+  }
+  findings.push_back(MakeFinding<Finding>(code, cause));
+  findings.back().age_ms = problem.age_ms;
+}
+
+// Adds queues_unavailable for a listing that got no answer, unless a critical finding explains it.
+template <class Finding>
+void AddUnlistedQueues(std::string_view reason, std::vector<Finding>& findings) {
+  if (reason != "DEADLINE_EXCEEDED" && reason != "QUEUE_SESSION_ENDED") return;
+  for (const Finding& finding : findings)
+    if (finding.severity == NameOf(Severity::kCritical)) return;
+  findings.push_back(MakeFinding<Finding>(ConditionCode::kQueuesUnavailable,
+                                          "listing the queues failed with " + std::string(reason)));
+}
+
 }  // namespace varve
 
 #endif  // VARVE_COMMON_BASE_FINDINGS_H_

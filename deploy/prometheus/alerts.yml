@@ -275,6 +275,13 @@ groups:
         annotations:
           summary: "nobody has taken a message from queue {{ $labels.queue }} for {{ $value | humanizeDuration }}"
           runbook: "docs/operations/alerts.md#varvequeuenotdrained"
+      - alert: VarveQueueStuck
+        expr: max by (queue) (max_over_time(varve_queue_problems[1m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "clients of queue {{ $labels.queue }} cannot make progress"
+          runbook: "docs/operations/alerts.md#varvequeuestuck"
       - alert: VarveQueueBehind
         expr: >-
           max by (queue) (varve_queue_oldest_age_seconds) > 1800

@@ -94,12 +94,18 @@ absl::Status CheckQueueBacklogs(ConsoleRouter& router, const RequestContext& cal
   varve::v1::ListQueuesRequest request;
   do {
     varve::v1::ListQueuesReply page;
-    VARVE_RETURN_IF_ERROR(
+    const absl::Status listed =
         ParseAnswer(router.Call(NodeId(), RowOf(Rpc::kListQueues).method,
                                 request.SerializeAsString(), caller, deadline - RealClock().Now()),
-                    &page));
+                    &page);
+    AddUnlistedQueues(InfoOf(ReasonOf(listed)).name, findings);
+    VARVE_RETURN_IF_ERROR(listed);
     for (const varve::v1::Queue& queue : page.queues()) {
       const varve::v1::QueueStatistics& now = queue.statistics();
+      for (const varve::v1::QueueProblem& problem : now.problems())
+        AddQueueProblem({queue.name(), problem.code(), problem.cause(),
+                         static_cast<uint64_t>(problem.age_ms())},
+                        findings);
       CheckBacklog({queue.name(), now.ready(), now.unacknowledged(), now.consumers(),
                     std::chrono::milliseconds(now.stalled_ms())},
                    kQueueWait, findings);

@@ -167,6 +167,14 @@ void StatisticsToProto(const state::v1::QueueStatistics& from, varve::v1::QueueS
   out->set_delayed(from.delayed());
   out->set_consumers(from.consumers());
   out->set_oldest_age_ms(from.oldest_age_ms());
+  out->set_topic_lag(from.topic_lag());
+  out->set_topic_lag_ms(from.topic_lag_ms());
+  for (const state::v1::QueueProblem& problem : from.problems()) {
+    varve::v1::QueueProblem* const added = out->add_problems();
+    added->set_code(problem.code());
+    added->set_cause(ToValidUtf8(problem.cause()));
+    added->set_age_ms(problem.age_ms());
+  }
   out->set_refused_dead_letters(from.refused_dead_letters());
   out->set_refused_dead_letters_ms(from.refused_dead_letters_ms());
   out->set_dead_letter_refusal(ToValidUtf8(from.dead_letter_refusal()));

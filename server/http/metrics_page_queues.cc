@@ -17,6 +17,7 @@ constexpr char kTemporarySeries[] = "_temporary";
 struct QueueSeries {
   double ready = 0, ready_bytes = 0, unacknowledged = 0, delayed = 0, consumers = 0;
   double oldest_age_seconds = 0, stalled_seconds = 0, refused_dead_letters = 0;
+  double topic_lag = 0, topic_lag_seconds = 0, problems = 0;
   const state::v1::QueueCounters* counters = nullptr;  // null if queues share the series
 
   void Add(const state::v1::QueueInfo& queue) {
@@ -26,6 +27,9 @@ struct QueueSeries {
     unacknowledged += static_cast<double>(now.unacknowledged());
     delayed += static_cast<double>(now.delayed());
     consumers += now.consumers();
+    problems += now.problems_size();
+    topic_lag += static_cast<double>(now.topic_lag());
+    topic_lag_seconds = std::max(topic_lag_seconds, static_cast<double>(now.topic_lag_ms()) / 1e3);
     refused_dead_letters += static_cast<double>(now.refused_dead_letters());
     oldest_age_seconds =
         std::max(oldest_age_seconds, static_cast<double>(now.oldest_age_ms()) / 1e3);
@@ -83,6 +87,13 @@ void AddQueueGauges(MetricFamilies& page, const QueueSeriesByLabel& series) {
   add("varve_queue_stalled_seconds",
       "How long messages have been ready without a delivery or an acknowledgement.",
       &QueueSeries::stalled_seconds);
+  add("varve_queue_topic_lag_records", "Offsets of the queue's topic that it has not copied yet.",
+      &QueueSeries::topic_lag);
+  add("varve_queue_topic_lag_seconds",
+      "Age of the oldest record that the queue has not copied yet.",
+      &QueueSeries::topic_lag_seconds);
+  add("varve_queue_problems", "Reasons why clients of the queue cannot make progress.",
+      &QueueSeries::problems);
   add("varve_queue_refused_dead_letters",
       "Dead letters that a target refuses, and that wait for another attempt.",
       &QueueSeries::refused_dead_letters);

@@ -39,19 +39,6 @@ size_t PlainBytes(const RecordView& record) {
   return bytes;
 }
 
-PlainRecord ToPlain(const RecordView& record) {
-  PlainRecord out;
-  out.offset = record.offset;
-  out.timestamp_ms = record.timestamp.value();
-  if (record.key) out.key = std::string(*record.key);
-  if (record.value) out.value = std::string(*record.value);
-  for (const RecordHeaderView& header : record.headers)
-    out.headers.emplace_back(
-        std::string(header.key),
-        header.value ? std::optional(std::string(*header.value)) : std::nullopt);
-  return out;
-}
-
 absl::Status CheckPlainForm(const RecordView& record, size_t bytes, size_t max_bytes) {
   if (bytes > max_bytes)
     return MakeError(Reason::RECORD_UNREADABLE, "the record at offset ", record.offset, " takes ",
@@ -81,6 +68,19 @@ bool StopAtDamage(const Entry& entry, const absl::Status& why, FetchResult* resu
 }
 
 }  // namespace
+
+PlainRecord ToPlain(const RecordView& record) {
+  PlainRecord out;
+  out.offset = record.offset;
+  out.timestamp_ms = record.timestamp.value();
+  if (record.key) out.key = std::string(*record.key);
+  if (record.value) out.value = std::string(*record.value);
+  for (const RecordHeaderView& header : record.headers)
+    out.headers.emplace_back(
+        std::string(header.key),
+        header.value ? std::optional(std::string(*header.value)) : std::nullopt);
+  return out;
+}
 
 PlainDecoder::PlainDecoder(const FetchRequest& request, size_t max_bytes, const FetchReply& reply)
     : max_bytes_(max_bytes),

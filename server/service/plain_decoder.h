@@ -6,9 +6,12 @@
 
 #include "absl/status/status.h"
 #include "common/log/entry.h"
+#include "common/record/record_view.h"
 #include "server/api/messages.h"
 
 namespace varve::server {
+
+PlainRecord ToPlain(const RecordView& record);
 
 // One for each reply; not thread-safe. It decompresses, so it must run on the WorkPool.
 //

@@ -878,6 +878,26 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueDeadLettersRefused
         exp_alerts: []
+  - name: VarveQueueStuck fires
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_problems{job="varve", instance="b1:9644", queue="jobs"}', values: '1x20'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: VarveQueueStuck
+        exp_alerts:
+          - exp_labels: {queue: jobs, severity: warning}
+            exp_annotations:
+              summary: 'clients of queue jobs cannot make progress'
+              runbook: docs/operations/alerts.md#varvequeuestuck
+  - name: VarveQueueStuck is silent
+    interval: 1m
+    input_series:
+      - {series: 'varve_queue_problems{job="varve", instance="b1:9644", queue="jobs"}', values: '0x7 1x3 0x10'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: VarveQueueStuck
+        exp_alerts: []
   - name: VarveQueueBehind fires
     interval: 1m
     input_series:

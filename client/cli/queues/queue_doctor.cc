@@ -1,5 +1,4 @@
-// The part of `varve doctor` that names queues that nobody drains or whose dead letters are
-// refused.
+// The part of `varve doctor` that checks the queues.
 #include <algorithm>
 
 #include "client/cli/queues/queue_commands.h"
@@ -24,12 +23,16 @@ void CheckQueues(const GlobalOptions& global, std::chrono::nanoseconds patience,
   if (!client.ok()) return;
   const Result<std::vector<QueueDescription>> queues = QueueClient(*client).List();
   if (!queues.ok()) {
+    AddUnlistedQueues(queues.status().reason(), cluster.conditions);
     if (queues.status().reason() != "UNSUPPORTED_FEATURE")
       Note(global, StrCat("note: queues were not checked: ", queues.status().message()));
     return;
   }
   for (const QueueDescription& queue : *queues) {
     const QueueStatistics& now = queue.statistics;
+    for (const QueueProblem& problem : now.problems)
+      AddQueueProblem({queue.name, problem.code, problem.cause, problem.age_ms},
+                      cluster.conditions);
     CheckBacklog({queue.name, now.ready, now.unacknowledged, now.consumers,
                   std::chrono::milliseconds(now.stalled_ms)},
                  patience, cluster.conditions);

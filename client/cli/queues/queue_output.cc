@@ -51,6 +51,8 @@ constexpr QueueCount kQueueGauges[] = {
     {"consumers", &QueueStatistics::consumers},
     {"oldest_age_ms", &QueueStatistics::oldest_age_ms},
     {"stalled_ms", &QueueStatistics::stalled_ms},
+    {"topic_lag", &QueueStatistics::topic_lag},
+    {"topic_lag_ms", &QueueStatistics::topic_lag_ms},
     {"refused_dead_letters", &QueueStatistics::refused_dead_letters},
     {"refused_dead_letters_ms", &QueueStatistics::refused_dead_letters_ms}};
 constexpr QueueCount kQueueTotals[] = {
@@ -74,6 +76,11 @@ Json QueueJson(const QueueDescription& queue, bool described) {
   json["auto_delete"] = queue.auto_delete;
   json["arguments"] = QueueTableJson(queue.arguments);
   for (const auto& [name, field] : kQueueGauges) json[name] = queue.statistics.*field;
+  json["problems"] = Json::array();
+  for (const QueueProblem& problem : queue.statistics.problems) {
+    json["problems"].push_back(Json::object(
+        {{"code", problem.code}, {"cause", problem.cause}, {"age_ms", problem.age_ms}}));
+  }
   json["dead_letter_refusal"] = queue.statistics.dead_letter_refusal;
   for (const auto& [name, field] : kQueueTotals) json[name] = queue.statistics.*field;
   if (!described) return json;
@@ -122,6 +129,10 @@ std::string QueueText(const QueueDescription& queue, bool colour) {
   facts.AddRow({"unacknowledged", std::to_string(now.unacknowledged)});
   facts.AddRow({"delayed", std::to_string(now.delayed)});
   facts.AddRow({"consumers", std::to_string(now.consumers)});
+  if (now.topic_lag > 0)
+    facts.AddRow(
+        {"topic lag", std::to_string(now.topic_lag) + " (" + AgeText(now.topic_lag_ms) + ")"});
+  for (const QueueProblem& problem : now.problems) facts.AddRow({problem.code, problem.cause});
   if (now.refused_dead_letters > 0) {
     facts.AddRow({"refused dead letters", std::to_string(now.refused_dead_letters) + " (for " +
                                               AgeText(now.refused_dead_letters_ms) + ")"});

@@ -108,6 +108,13 @@ struct NewQueue {
   bool validate_only = false;  // The result is the same, but nothing is created.
 };
 
+// A reason why clients of a queue cannot make progress.
+struct QueueProblem {
+  std::string code;  // of docs/reference/conditions.md
+  std::string cause;
+  uint64_t age_ms = 0;
+};
+
 struct QueueStatistics {
   uint64_t ready = 0;        // the queue's depth
   uint64_t ready_bytes = 0;  // of bodies
@@ -135,6 +142,12 @@ struct QueueStatistics {
   uint64_t refused_dead_letters = 0;
   uint64_t refused_dead_letters_ms = 0;
   std::string dead_letter_refusal = {};
+
+  // For a queue that works off a topic: the offsets that it has not copied yet, and the age of the
+  // oldest record among them.
+  uint64_t topic_lag = 0;
+  uint64_t topic_lag_ms = 0;
+  std::vector<QueueProblem> problems = {};
 };
 
 struct QueueBinding {

@@ -25,20 +25,28 @@ void ChunkFetch::Start(Done done) {
   ReadNext();
 }
 
-// A chunk that is far from the next one is read with its batch alone.
+// A chunk that is far from the next one is read with its batch alone. So is each chunk after a
+// read has met damage, because one damaged batch fails a whole read.
 void ChunkFetch::ReadNext() {
   constexpr int64_t kNearOffsets = 256;
   constexpr size_t kRunBytes = 512 * limits::kKiB;
   if (wanted_.empty()) return std::exchange(done_, nullptr)(absl::OkStatus());
   const Offset from = wanted_.begin()->first;
-  const bool near = wanted_.size() > 1 && std::next(wanted_.begin())->first - from <= kNearOffsets;
-  partition_.Read({from, Term{}}, near ? kRunBytes : 1, Isolation::kReadUncommitted,
-                  [this, alive = std::weak_ptr(alive_)](const absl::StatusOr<ReadOutcome>& read) {
-                    if (alive.expired()) return;
-                    const absl::Status status = read.ok() ? Take(*read) : read.status();
-                    if (!status.ok()) return std::exchange(done_, nullptr)(status);
-                    ReadNext();
-                  });
+  const bool near = !met_damage_ && wanted_.size() > 1 &&
+                    std::next(wanted_.begin())->first - from <= kNearOffsets;
+  partition_.Read(
+      {from, Term{}}, near ? kRunBytes : 1, Isolation::kReadUncommitted,
+      [this, near, alive = std::weak_ptr(alive_)](const absl::StatusOr<ReadOutcome>& read) {
+        if (alive.expired()) return;
+        const absl::Status status = read.ok() ? Take(*read) : read.status();
+        if (ReasonOf(read.status()) == Reason::DATA_LOSS) {
+          met_damage_ = true;
+          if (!near) unreadable_.push_back(std::move(wanted_.extract(wanted_.begin()).mapped()));
+        } else if (!status.ok()) {
+          return std::exchange(done_, nullptr)(status);
+        }
+        ReadNext();
+      });
 }
 
 absl::Status ChunkFetch::Take(const ReadOutcome& read) {

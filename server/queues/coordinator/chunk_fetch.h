@@ -29,6 +29,8 @@ class ChunkFetch {
 
   std::vector<queues::Row> TakeFound() { return std::move(found_); }
   [[nodiscard]] const std::vector<std::string>& missing() const { return missing_; }
+  // The chunks whose batches are damaged.
+  [[nodiscard]] const std::vector<std::string>& unreadable() const { return unreadable_; }
 
  private:
   void ReadNext();
@@ -38,6 +40,8 @@ class ChunkFetch {
   std::map<Offset, std::string> wanted_;
   std::vector<queues::Row> found_;
   std::vector<std::string> missing_;
+  std::vector<std::string> unreadable_;
+  bool met_damage_ = false;
   Done done_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
 };

@@ -18,8 +18,13 @@ absl::Status HeadroomOf(const absl::StatusOr<SpaceInfo>& space) {
   if (!space.ok()) return absl::OkStatus();
   const uint64_t needed = std::min(kHeadroomBytes, space->total_bytes / 4);
   if (space->free_bytes >= needed) return absl::OkStatus();
-  return MakeError(Reason::NO_SPACE, "the disk of the queue's leader has ", space->free_bytes,
-                   " bytes free, and queues take messages only above ", needed);
+  return MakeError(Reason::NO_SPACE, "the disk is nearly full");
+}
+
+absl::Status LowDiskOn(NodeId node) {
+  return MakeError(Reason::NO_SPACE, "the disk of broker ", node, " is nearly full; queues need ",
+                   kHeadroomBytes / limits::kMiB,
+                   " MiB of free space, or a quarter of a small disk");
 }
 
 }  // namespace
@@ -39,13 +44,13 @@ const absl::Status& DiskHeadroom::Check(MonoTime now) {
   return state_->room;
 }
 
-absl::Status DiskHeadroom::CheckAll(MonoTime now, const std::vector<ReplicaId>& replicas) {
-  VARVE_RETURN_IF_ERROR(Check(now));
+absl::Status DiskHeadroom::CheckAll(MonoTime now, NodeId self,
+                                    const std::vector<ReplicaId>& replicas) {
+  if (!Check(now).ok()) return LowDiskOn(self);
   for (const ReplicaId& replica : replicas) {
     const auto low = low_at_.find(replica.node);
     if (low != low_at_.end() && now - low->second <= 3 * kLowDiskReportInterval)
-      return MakeError(Reason::NO_SPACE, "the disk of broker ", replica.node,
-                       ", which has a replica of the queue, is nearly full");
+      return LowDiskOn(replica.node);
   }
   return absl::OkStatus();
 }

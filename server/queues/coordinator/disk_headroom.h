@@ -32,8 +32,9 @@ class DiskHeadroom {
 
   // Takes the report of another broker, which holds until three more are overdue.
   void NoteLow(NodeId node, MonoTime now) { low_at_[node] = now; }
-  // As Check, and also NO_SPACE while one of the replicas reports a nearly full disk.
-  absl::Status CheckAll(MonoTime now, const std::vector<ReplicaId>& replicas);
+  // As Check, and also NO_SPACE while one of the replicas reports a nearly full disk. The error
+  // names the broker, and is the same for every partition.
+  absl::Status CheckAll(MonoTime now, NodeId self, const std::vector<ReplicaId>& replicas);
 
  private:
   struct State {

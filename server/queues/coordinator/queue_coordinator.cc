@@ -211,10 +211,12 @@ void QueueLeader::PlanFetch(std::vector<queues::StoreRead>* reads) {
                       }});
 }
 
-// A damaged log is repaired from another replica, which leads meanwhile.
+// A damaged log is repaired from another replica, which leads meanwhile. Damage that is not
+// repaired holds back only its own messages.
 void QueueLeader::StartFetch() {
   fetch_->Start([this](const absl::Status& status) {
     if (status.ok()) {
+      core_->AddUnreadableChunks(fetch_->unreadable());
       core_->AddChunks(fetch_->TakeFound(), fetch_->missing());
       fetch_.reset();
     } else {
@@ -230,8 +232,9 @@ void QueueLeader::Decide() {
   const queues::QueueTimes times = Times();
   if (parts_.feature_level() >= kQueueClockFeatureLevel) core_->StoreClock();
   if (parts_.feature_level() >= kFeatureLevel6) core_->KeepLettersOfDeletedQueues();
-  absl::StatusOr<queues::QueueCore::Decision> decision = core_->Decide(
-      times, headroom_.CheckAll(times.now, partition_.core().log().configuration().voters));
+  absl::StatusOr<queues::QueueCore::Decision> decision =
+      core_->Decide(times, headroom_.CheckAll(times.now, partition_.self().node,
+                                              partition_.core().log().configuration().voters));
   if (!decision.ok()) return Abort(decision.status());
   if (decision->changes.empty() && decision->events.empty()) return EndCycle();
   size_t bytes = 0;

@@ -132,6 +132,20 @@ std::optional<std::string_view> Backlog::BytesOf(const MessageRef& message) {
   return context_.chunks.Find(ChunkKey(queue_, message.chunk), message.position, message.size);
 }
 
+bool Backlog::IsUnreadable(const MessageRef& message) const {
+  return context_.chunks.has_unreadable() &&
+         context_.chunks.IsUnreadable(ChunkKey(queue_, message.chunk));
+}
+
+bool Backlog::PostponeIfUnreadable(Taken taken) {
+  if (!IsUnreadable(taken.message) || !MayTake(taken.message)) return false;
+  taken.state = taken.state == TakenState::kDead ? TakenState::kDeadWaiting : TakenState::kWaiting;
+  taken.due_ms = context_.step.clock_ms() + ChunkCache::kUnreadableRetryMs;
+  taken.unreadable = true;
+  Put(taken);
+  return true;
+}
+
 void Backlog::Want(const MessageRef& message) {
   context_.chunks.Want(ChunkKey(queue_, message.chunk), message.chunk_bytes);
 }

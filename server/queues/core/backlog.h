@@ -49,6 +49,10 @@ class Backlog {
 
   // The serialized message if its chunk is in memory.
   std::optional<std::string_view> BytesOf(const MessageRef& message);
+  [[nodiscard]] bool IsUnreadable(const MessageRef& message) const;
+  // If the chunk of this ready message or dead letter is damaged, makes it wait for another attempt
+  // so that the messages behind it can pass. Returns whether it did.
+  bool PostponeIfUnreadable(Taken taken);
   // Ask for the chunk of a message, of the next ready messages, or of the next dead letters.
   void Want(const MessageRef& message);
   void WantReadyChunks();

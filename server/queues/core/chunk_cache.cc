@@ -46,7 +46,7 @@ void ChunkCache::Shrink() {
 
 void ChunkCache::Want(std::string key, size_t bytes) {
   if (missing_.contains(key)) status_.Update(BadRecord(key));
-  if (wanted_bytes_ >= kBytes || chunks_.contains(key)) return;
+  if (wanted_bytes_ >= kBytes || chunks_.contains(key) || IsUnreadable(key)) return;
   if (wanted_.insert(std::move(key)).second) wanted_bytes_ += bytes + Step::kRecordBytes;
 }
 
@@ -61,6 +61,16 @@ std::vector<std::string> ChunkCache::TakeWanted() {
 void ChunkCache::AddFetched(std::vector<Row> found, const std::vector<std::string>& missing) {
   for (Row& row : found) Add(std::move(row.key), std::move(row.value));
   missing_ = {missing.begin(), missing.end()};
+}
+
+void ChunkCache::AddUnreadable(const std::vector<std::string>& keys, int64_t now_ms) {
+  // The keys must be forgotten by the time that their messages are due again.
+  if (unreadable_.empty()) forget_unreadable_ms_ = now_ms + kUnreadableRetryMs / 2;
+  unreadable_.insert(keys.begin(), keys.end());
+}
+
+void ChunkCache::ForgetUnreadable(int64_t now_ms) {
+  if (now_ms >= forget_unreadable_ms_) unreadable_.clear();
 }
 
 }  // namespace varve::server::queues

@@ -20,6 +20,8 @@ namespace varve::server::queues {
 class ChunkCache {
  public:
   static constexpr size_t kBytes = 4 * limits::kMiB;
+  // A damaged chunk is fetched again after this time, because the log may have been repaired.
+  static constexpr int64_t kUnreadableRetryMs = 30'000;
 
   void Add(std::string key, std::string value);
   void Drop(const std::string& key);
@@ -36,6 +38,13 @@ class ChunkCache {
   std::vector<std::string> TakeWanted();
   // The result of a fetch. A chunk is missing if it was deleted after it was wanted.
   void AddFetched(std::vector<Row> found, const std::vector<std::string>& missing);
+  // These chunks are damaged in the log. Want ignores them until ForgetUnreadable finds them due.
+  void AddUnreadable(const std::vector<std::string>& keys, int64_t now_ms);
+  void ForgetUnreadable(int64_t now_ms);
+  [[nodiscard]] bool has_unreadable() const { return !unreadable_.empty(); }
+  [[nodiscard]] bool IsUnreadable(const std::string& key) const {
+    return unreadable_.contains(key);
+  }
   // DATA_LOSS if a chunk that is still in use is missing or too short.
   [[nodiscard]] const absl::Status& status() const { return status_; }
 
@@ -52,6 +61,8 @@ class ChunkCache {
   std::set<std::string> wanted_;
   size_t wanted_bytes_ = 0;
   std::set<std::string> missing_;  // in the last fetch
+  std::set<std::string> unreadable_;
+  int64_t forget_unreadable_ms_ = 0;
   absl::Status status_;
 };
 

@@ -328,6 +328,7 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Create(const Session& session,
     stored.set_owner_connection(command.connection());
   }
   VARVE_ASSIGN_OR_RETURN(Queue* const queue, queues_.Create(std::move(stored)));
+  for (const pb::QueueTopicCursor& cursor : command.declare().cursors()) queue->SetCursor(cursor);
   pb::QueueReply reply = CountsOf(*queue);
   reply.set_created(true);
   return reply;
@@ -358,6 +359,10 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Consume(const Session& session,
 absl::StatusOr<pb::QueueReply> CommandRunner::Describe(const pb::QueueCommand& command) {
   Queue* const queue = QueueOf(command);
   if (queue == nullptr) return NoSuchQueue(command.queue());
+  if (command.describe().has_feed_status()) {
+    queue->SetFeedStatus(command.describe().feed_status());
+    return pb::QueueReply();
+  }
   queues_.Use(*queue);
   queue->Advance();
   pb::QueueReply reply = CountsOf(*queue);

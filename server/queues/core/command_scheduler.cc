@@ -47,6 +47,8 @@ CommandScheduler::Group CommandScheduler::GroupAt(const Session& session, size_t
         command.has_publish() ? BytesOfPublish(command.publish()) : kCommandOverheadBytes;
     for (const pb::QueuePublish& record : command.feed().records())
       group.bytes += BytesOfPublish(record);
+    for (const pb::QueueTopicCursor& cursor : command.declare().cursors())
+      group.bytes += Step::kRecordBytes + cursor.ByteSizeLong();
     settled += static_cast<size_t>(command.settle().ids_size());
   }
   const size_t settle_bytes =

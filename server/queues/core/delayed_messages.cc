@@ -33,11 +33,23 @@ void DelayedMessages::Add(const NewMessage& message, int64_t due_ms) {
   context_.step.Put(WithNumber(std::move(key), progress_.last_number()), builder.Finish(&index));
 }
 
+void DelayedMessages::RetryUnreadable() {
+  if (unreadable_.empty() || !due_.empty() || context_.chunks.IsUnreadable(*unreadable_.begin()))
+    return;
+  progress_.set_next_due_ms(std::min(progress_.next_due_ms(), DueTimeIn(*unreadable_.begin())));
+  unreadable_.clear();
+}
+
 bool DelayedMessages::Release(absl::FunctionRef<void(const NewMessage&)> enqueue) {
   Step& step = context_.step;
+  RetryUnreadable();
   for (; !due_.empty() && step.has_room() && context_.room.ok(); due_.pop_front()) {
     const auto& [key, index] = due_.front();
     const std::optional<std::string_view> bytes = context_.chunks.Find(key, 0, index.sizes(0));
+    if (!bytes && context_.chunks.IsUnreadable(key)) {
+      unreadable_.insert(key);
+      continue;
+    }
     if (!bytes) {
       for (const Due& each : due_) context_.chunks.Want(each.key, each.index.sizes(0));
       return false;
@@ -61,6 +73,7 @@ void DelayedMessages::Clear() {
   progress_.clear_count();
   progress_.clear_stored_bytes();
   due_.clear();
+  unreadable_.clear();
 }
 
 bool DelayedMessages::wants_read() const {
@@ -71,13 +84,14 @@ void DelayedMessages::PlanReads(std::vector<StoreRead>* reads) {
   if (!wants_read()) return;
   const uint64_t generation = progress_.generation();
   reads->push_back({WithNumber(Prefix(generation), static_cast<uint64_t>(next_due_ms())),
-                    Prefix(generation + 1), kDelayedPerRead,
+                    Prefix(generation + 1), kDelayedPerRead + unreadable_.size(),
                     [this](std::vector<Row> rows) { return AddDue(std::move(rows)); }});
 }
 
 absl::Status DelayedMessages::AddDue(std::vector<Row> rows) {
   if (rows.empty()) return BadRecord(Prefix(progress_.generation()));
   for (Row& row : rows) {
+    if (unreadable_.contains(row.key)) continue;
     progress_.set_next_due_ms(DueTimeIn(row.key));
     if (progress_.next_due_ms() > context_.step.clock_ms()) break;
     VARVE_ASSIGN_OR_RETURN(pb::QueueChunkIndex index, ChunkIndexIn(row));
@@ -87,7 +101,7 @@ absl::Status DelayedMessages::AddDue(std::vector<Row> rows) {
 }
 
 int64_t DelayedMessages::next_due_ms() const {
-  if (size() == 0) return kNever;
+  if (size() == unreadable_.size()) return kNever;
   if (due_.empty()) return progress_.next_due_ms();
   return std::min(progress_.next_due_ms(), DueTimeIn(due_.front().key));
 }
@@ -95,6 +109,8 @@ int64_t DelayedMessages::next_due_ms() const {
 void DelayedMessages::Save(pb::QueueDelayProgress* progress) const {
   *progress = progress_;
   progress->set_next_due_ms(size() == 0 ? 0 : next_due_ms());
+  if (!unreadable_.empty())
+    progress->set_next_due_ms(std::min(next_due_ms(), DueTimeIn(*unreadable_.begin())));
 }
 
 }  // namespace varve::server::queues

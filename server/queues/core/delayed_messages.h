@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -31,6 +32,8 @@ class DelayedMessages {
 
   [[nodiscard]] uint64_t size() const { return progress_.count(); }
   [[nodiscard]] bool has_due() const { return !due_.empty(); }
+  // The due messages whose chunks are damaged. Release tries them again from time to time.
+  [[nodiscard]] size_t unreadable() const { return unreadable_.size(); }
   [[nodiscard]] uint64_t stored_bytes() const { return progress_.stored_bytes(); }
   // No message is due earlier; kNever if there is none.
   [[nodiscard]] int64_t next_due_ms() const;
@@ -41,12 +44,14 @@ class DelayedMessages {
     pb::QueueChunkIndex index;
   };
   [[nodiscard]] std::string Prefix(uint64_t generation) const;
+  void RetryUnreadable();
   absl::Status AddDue(std::vector<Row> rows);
 
   QueueContext& context_;
   const uint64_t queue_;
   pb::QueueDelayProgress progress_;  // Its next_due_ms leaves out those in due_.
   std::deque<Due> due_;
+  std::set<std::string> unreadable_;  // keys that reads pass over
 };
 
 }  // namespace varve::server::queues

@@ -229,7 +229,9 @@ bool Dispatcher::Exceeds(uint64_t messages, uint64_t bytes) const {
           backlog_.ready_bytes() + bytes > static_cast<uint64_t>(*settings.max_length_bytes));
 }
 
+// In a queue that works off a topic, the length limits pace the feed and discard nothing.
 void Dispatcher::Trim() {
+  if (!parts_.settings.topic.empty()) return;
   if (parts_.settings.overflow != Overflow::kDropHead) return;
   while (step_.has_room() && Exceeds(0, 0)) {
     const std::optional<Taken> front = backlog_.Front();
@@ -260,9 +262,12 @@ void Dispatcher::Fill(const Taken& taken, std::string_view bytes, pb::QueueDeliv
 
 bool Dispatcher::Deliver(uint64_t session, absl::FunctionRef<pb::QueueDelivery*()> delivery) {
   std::optional<Taken> next = backlog_.Front();
-  while (next && step_.has_room() && next->message.expires_ms < step_.clock_ms()) {
-    if (!Kill(*next, DeathReason::kExpired)) return false;
-    next = backlog_.Front();
+  for (; next && step_.has_room(); next = backlog_.Front()) {
+    if (next->message.expires_ms < step_.clock_ms()) {
+      if (!Kill(*next, DeathReason::kExpired)) return false;
+    } else if (!backlog_.PostponeIfUnreadable(*next)) {
+      break;
+    }
   }
   if (!next || !step_.has_room()) return false;
   if (!backlog_.MayTake(next->message)) {
@@ -282,6 +287,7 @@ bool Dispatcher::Deliver(uint64_t session, absl::FunctionRef<pb::QueueDelivery*(
   active_ms_ = step_.clock_ms();
   next->state = TakenState::kHeld;
   next->session = session;
+  next->unreadable = false;
   backlog_.Put(*next);
   return true;
 }
@@ -321,7 +327,9 @@ bool Dispatcher::ServeGet(const PendingGet& get) {
 bool Dispatcher::ServePeek(const PendingGet& peek) {
   std::vector<Taken> shown;
   size_t chunk_bytes = 0;
+  size_t unreadable = 0;
   const bool listed = backlog_.VisitReady([&](const Taken& next) {
+    if (backlog_.IsUnreadable(next.message)) return ++unreadable < kMaxPeekMessages;
     if (shown.empty() || shown.back().message.chunk != next.message.chunk) {
       chunk_bytes += next.message.chunk_bytes;
       if (!shown.empty() && chunk_bytes > kGetReplyBytes) return false;
@@ -346,6 +354,16 @@ bool Dispatcher::ServePeek(const PendingGet& peek) {
   return true;
 }
 
+// Nobody can purge a deleted queue, so it gives up a damaged letter as it does a refused one.
+bool Dispatcher::AbandonIfUnreadable(const Taken& letter) {
+  if (!deleted() || !backlog_.IsUnreadable(letter.message) ||
+      step_.clock_ms() - parts_.stored.deleted_ms() < kDeletedQueueRetryMs)
+    return false;
+  CountDrop(DropReason::kDeadLetterAbandoned, "the message is damaged on disk");
+  backlog_.Erase(letter.message);
+  return true;
+}
+
 void Dispatcher::ForwardDeadLetters() {
   Consumers& forwarders = parts_.context.forwarders;
   while (!backlog_.taken().dead().empty() && step_.has_room()) {
@@ -357,6 +375,7 @@ void Dispatcher::ForwardDeadLetters() {
     Taken taken = *backlog_.taken().Find(*backlog_.taken().dead().begin());
     const std::optional<std::string_view> bytes = backlog_.BytesOf(taken.message);
     if (!bytes) {
+      if (AbandonIfUnreadable(taken) || backlog_.PostponeIfUnreadable(taken)) continue;
       backlog_.WantDeadChunks();
       waits_.chunks = true;
       return;
@@ -377,6 +396,7 @@ void Dispatcher::ForwardDeadLetters() {
     forwarders.Charge(*forwarder, bytes->size());
     taken.state = TakenState::kDeadHeld;
     taken.session = forwarder->session;
+    taken.unreadable = false;
     backlog_.Put(taken);
   }
 }

@@ -99,6 +99,7 @@ class Dispatcher {
   void ServeGets();
   bool ServeGet(const PendingGet& get);
   bool ServePeek(const PendingGet& peek);
+  bool AbandonIfUnreadable(const Taken& letter);
   void ForwardDeadLetters();
 
   const Parts parts_;

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/queues/core/queue_limits.h"
+#include "server/queues/core/queue_problems.h"
 #include "server/queues/core/stored_keys.h"
 
 namespace varve::server::queues {
@@ -154,10 +155,14 @@ absl::Status Queue::Feed(const pb::QueueFeed& feed) {
   for (const pb::QueuePublish& record : feed.records())
     if (!CountIfDuplicate(record)) Store(record);
   counters_.set_topic_records_lost(counters_.topic_records_lost() + feed.records_lost());
-  cursors_[partition] = feed.cursor();
-  context_.step.Put(Key(KeyKind::kCursor, id_, partition), feed.cursor());
   context_.drops.Add(DropReason::kTopicRecordLost, name(), feed.records_lost());
+  SetCursor(feed.cursor());
   return absl::OkStatus();
+}
+
+void Queue::SetCursor(const pb::QueueTopicCursor& cursor) {
+  cursors_[cursor.partition()] = cursor;
+  context_.step.Put(Key(KeyKind::kCursor, id_, cursor.partition()), cursor);
 }
 
 // --- Removing
@@ -166,7 +171,8 @@ bool Queue::Purge(uint64_t* removed) {
   const std::map<uint64_t, Taken>& taken = backlog_.taken().all();
   for (auto at = taken.begin(); at != taken.end();) {
     const Taken each = (at++)->second;
-    if (each.state != TakenState::kReady && each.state != TakenState::kWaiting) continue;
+    if (each.state != TakenState::kReady && each.state != TakenState::kWaiting && !each.unreadable)
+      continue;
     if (!context_.step.has_room()) return false;
     backlog_.Erase(each.message);
     ++*removed;
@@ -207,7 +213,8 @@ QueueWaits Queue::Advance() {
   QueueWaits waits = dispatcher_.Advance();
   window_.Sweep();
   waits.chunks = waits.chunks || !released;
-  waits.retry = waits.retry || (delayed_.has_due() && !context_.room.ok());
+  waits.retry =
+      waits.retry || (delayed_.has_due() && !context_.room.ok()) || delayed_.unreadable() > 0;
   return waits;
 }
 
@@ -289,6 +296,7 @@ pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
   statistics->set_idle_ms(now_ms - std::min(now_ms, dispatcher_.active_ms()));
   dispatcher_.refused().Describe(now_ms, statistics);
   *statistics->mutable_counters() = counters_;
+  DescribeProblems({context_, settings_, backlog_, delayed_, feed_status_}, now_ms, statistics);
   if (with_cursors)
     for (const auto& [partition, cursor] : cursors_) *info.add_cursors() = cursor;
   return info;

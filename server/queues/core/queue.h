@@ -47,6 +47,8 @@ class Queue {
   // Admit must have accepted the message in this step.
   void Publish(const pb::QueuePublish& publish);
   absl::Status Feed(const pb::QueueFeed& feed);
+  void SetCursor(const pb::QueueTopicCursor& cursor);
+  void SetFeedStatus(const pb::QueueFeedStatus& status) { feed_status_ = status; }
   // Removes requeued and waiting messages, and then the rest if the step has room for all of it.
   // Adds what it removed to `*removed` and returns whether the purge is complete.
   bool Purge(uint64_t* removed);
@@ -90,6 +92,7 @@ class Queue {
   DeduplicationWindow window_;
   Dispatcher dispatcher_;
   std::map<uint32_t, pb::QueueTopicCursor> cursors_;
+  pb::QueueFeedStatus feed_status_;
   std::string saved_progress_;
   MonoTime used_at_;
 };

@@ -16,6 +16,7 @@ struct QueueContext {
   DropList drops;
   ChunkCache chunks;
   Sweeper sweeper{step};
+  int64_t blocked_since_ms = 0;  // while `room` is an error
   // The sessions that publish dead letters, each as its consumer 0.
   Consumers forwarders{/*single_active=*/false};
   size_t taken = 0;                       // messages of all queues, for kMaxTakenPerPartition

@@ -72,6 +72,7 @@ absl::StatusOr<QueueCore::Decision> QueueCore::Decide(const QueueTimes& times,
                                                       const absl::Status& room) {
   Step& step = context_.step;
   step.clock().Set(times);
+  if (context_.room.ok()) context_.blocked_since_ms = step.clock_ms();
   context_.room = room;
   for (const uint64_t id : sessions_.FindSilent()) lifecycle_.EndSession(*sessions_.Find(id));
   if (!commands_pause_) scheduler_.Run();
@@ -88,6 +89,7 @@ absl::StatusOr<QueueCore::Decision> QueueCore::Decide(const QueueTimes& times,
   decision.changes = step.TakeChanges();
   decision.drops = context_.drops.Take();
   context_.chunks.Shrink();
+  context_.chunks.ForgetUnreadable(step.clock_ms());
   VARVE_RETURN_IF_ERROR(context_.chunks.status());
   return decision;
 }

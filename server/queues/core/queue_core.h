@@ -52,6 +52,10 @@ class QueueCore {
   [[nodiscard]] bool wants_chunks() const { return queues_.awaits_chunks(); }
   std::vector<std::string> TakeWantedChunks() { return context_.chunks.TakeWanted(); }
   void AddChunks(std::vector<Row> found, const std::vector<std::string>& missing);
+  // Reports the wanted chunks that are damaged in the log. Call it before AddChunks.
+  void AddUnreadableChunks(const std::vector<std::string>& keys) {
+    context_.chunks.AddUnreadable(keys, context_.step.clock_ms());
+  }
 
   // Whether another cycle has work at once, and when it has at the latest.
   [[nodiscard]] bool has_work() const;

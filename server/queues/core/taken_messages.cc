@@ -61,6 +61,9 @@ void TakenMessages::Erase(const MessageRef& message) {
 
 void TakenMessages::Index(const Taken& taken) {
   ++counts_[static_cast<int>(taken.state)];
+  if (taken.unreadable) ++unreadable_;
+  if (taken.deliveries >= kLoopingDeliveries && taken.reason == DeathReason::kNone)
+    looping_.insert(taken.message.id);
   if (taken.state == TakenState::kReady) {
     ready_.insert(taken.message.id);
     ready_bytes_ += taken.message.body_bytes;
@@ -73,6 +76,8 @@ void TakenMessages::Index(const Taken& taken) {
 
 void TakenMessages::Unindex(const Taken& taken) {
   --counts_[static_cast<int>(taken.state)];
+  if (taken.unreadable) --unreadable_;
+  if (taken.deliveries >= kLoopingDeliveries) looping_.erase(taken.message.id);
   if (taken.state == TakenState::kReady) {
     ready_.erase(taken.message.id);
     ready_bytes_ -= taken.message.body_bytes;

@@ -31,6 +31,7 @@ struct Taken {
   uint32_t deliveries = 0;
   uint64_t session = 0;
   int64_t due_ms = 0;
+  bool unreadable = false;  // Its chunk was damaged at the last attempt. This is not stored.
 
   [[nodiscard]] bool held() const {
     return state == TakenState::kHeld || state == TakenState::kDeadHeld;
@@ -44,6 +45,8 @@ class TakenMessages {
   static constexpr size_t kEntryBytes = 44;
   static constexpr size_t kMaxRecordBytes =
       kEntryBytes * kMaxChunkMessages + 2 * Step::kRecordBytes;
+  // A message counts as looping from this many deliveries on.
+  static constexpr uint32_t kLoopingDeliveries = 20;
 
   TakenMessages(QueueContext& context, uint64_t queue) : context_(context), queue_(queue) {}
   TakenMessages(const TakenMessages&) = delete;
@@ -68,6 +71,8 @@ class TakenMessages {
   };
   [[nodiscard]] const std::set<uint64_t, DeliveryOrder>& ready() const { return ready_; }
   [[nodiscard]] const std::set<uint64_t>& dead() const { return dead_; }
+  [[nodiscard]] const std::set<uint64_t>& looping() const { return looping_; }
+  [[nodiscard]] size_t unreadable() const { return unreadable_; }
   // The waiting message with the earliest due time, or null.
   [[nodiscard]] const Taken* FirstWaiting() const;
 
@@ -99,6 +104,8 @@ class TakenMessages {
   std::set<std::pair<int64_t, uint64_t>> waiting_;  // due time and id
   std::map<uint64_t, Pin> pinned_;                  // by chunk; unused ones stay until Save
   std::set<uint64_t> touched_;
+  std::set<uint64_t> looping_;
+  size_t unreadable_ = 0;
   size_t counts_[static_cast<int>(TakenState::kDeadWaiting) + 1] = {};
   uint64_t ready_bytes_ = 0;
   uint64_t pinned_bytes_ = 0;

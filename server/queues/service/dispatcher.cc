@@ -32,7 +32,7 @@ void Dispatcher::Send(RoutedMessage message, std::shared_ptr<PatientPublisher> p
     if (!topic) continue;
     ++dispatch->left;
     topics_.Append(topic, dispatch->message.routing_key, {dispatch, &dispatch->message.publish},
-                   [dispatch, &name](const absl::Status& status) {
+                   dispatch->publisher, [dispatch, &name](const absl::Status& status) {
                      if (status.ok() && dispatch->message.stored_in)
                        dispatch->message.stored_in->topics.push_back(name);
                      dispatch->Finish(status, status.ok());

@@ -43,6 +43,7 @@ class QueueBackend final : private SessionObserver {
 
   [[nodiscard]] const ServiceParts& parts() const { return parts_; }
   PartitionSession& session(uint32_t partition) { return sessions_[partition]; }
+  LeaderCalls& calls() { return calls_; }
   RouteCache& routes() { return routes_; }
   Dispatcher& dispatcher() { return dispatcher_; }
   // For connections and consumers; never 0.

@@ -189,7 +189,7 @@ void LocalQueueHost::Receive(NodeId from, pb::LinkPacket& packet) {
   if (call.has_change_routes() || call.has_sync_routes())
     return ReceiveRouteCall(from, std::move(call));
   parts_.home.Post([this, from, call = std::move(call)]() mutable {
-    ServeTopicCall(parts_, from, std::move(call));
+    ServeTopicCall(parts_, host_.partitions, host_.workers, from, std::move(call));
   });
 }
 

@@ -30,6 +30,7 @@ class PartitionHost;
 class PeerClient;
 class QueueLink;
 class QueueService;
+class WorkPool;
 
 // The references must outlive the host.
 struct QueueHostParts {
@@ -39,6 +40,7 @@ struct QueueHostParts {
   const ClusterView& view;
   PartitionHost& partitions;
   BrokerService& broker;
+  WorkPool& workers;
   storage::StateStore& store;
   Executor& flusher;  // These two may block.
   Executor& reader;

@@ -7,6 +7,7 @@
 #include "common/base/text.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/queue_settings.h"
+#include "server/queues/service/feed_start.h"
 #include "server/service/delegation.h"
 
 namespace varve::server::queueing {
@@ -110,17 +111,17 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
   // Clients make temporary queues all the time.
   const bool audited = !definition.exclusive() && !definition.auto_delete();
   *command.mutable_declare()->mutable_definition() = std::move(definition);
-  scope->SessionOf(name).Submit(
-      std::move(command), [scope, name, reserved, audited, reply = std::move(reply)](
-                              const absl::Status& status, pb::QueueReply& got) mutable {
-        if (reserved && ReasonOf(status) == Reason::UNKNOWN_QUEUE)
-          return reply(MakeError(Reason::RESERVED_NAME, "queue name '", EscapeText(name),
-                                 "' contains reserved prefix 'amq.*'"));
-        if (!status.ok()) return reply(status);
-        if (audited && got.created())
-          scope->connection->Audit("CreateQueue", Resource::Kind::kQueue, name);
-        reply(DeclareQueueReply{name, got.messages(), got.consumers(), got.created()});
-      });
+  SubmitDeclare(scope->backend, std::move(command),
+                [scope, name, reserved, audited, reply = std::move(reply)](
+                    const absl::Status& status, pb::QueueReply& got) mutable {
+                  if (reserved && ReasonOf(status) == Reason::UNKNOWN_QUEUE)
+                    return reply(MakeError(Reason::RESERVED_NAME, "queue name '", EscapeText(name),
+                                           "' contains reserved prefix 'amq.*'"));
+                  if (!status.ok()) return reply(status);
+                  if (audited && got.created())
+                    scope->connection->Audit("CreateQueue", Resource::Kind::kQueue, name);
+                  reply(DeclareQueueReply{name, got.messages(), got.consumers(), got.created()});
+                });
 }
 
 void DeleteQueue(const ScopeRef& scope, DeleteQueueRequest request, QueueReply<uint64_t> reply) {

@@ -13,6 +13,8 @@
 
 namespace varve::server::queueing {
 
+class PatientPublisher;
+
 // Confined to the service's shard. Each partition has an idempotent producer with one batch in
 // flight, so a message is appended once and in order, also across a leader change.
 class TopicAppender {
@@ -20,9 +22,10 @@ class TopicAppender {
   TopicAppender(const ServiceParts& parts, LeaderCalls& calls) : parts_(parts), calls_(calls) {}
 
   // `key` picks the partition as Kafka's producers do. `done` runs when the record is committed,
-  // and never within the call.
+  // and never within the call. Without a `publisher`, a full disk refuses the message.
   void Append(const TopicRef& topic, const std::string& key,
-              std::shared_ptr<const pb::QueuePublish> publish, StatusDone done);
+              std::shared_ptr<const pb::QueuePublish> publish,
+              std::shared_ptr<PatientPublisher> publisher, StatusDone done);
   void Tick();
 
  private:
@@ -30,7 +33,10 @@ class TopicAppender {
     std::shared_ptr<const pb::QueuePublish> publish;
     MonoTime since;
     bool has_key = false;
-    StatusDone done;
+    std::shared_ptr<PatientPublisher> publisher;
+    StatusDone done;  // null once the message has its outcome
+    bool blocked = false;
+    void Answer(const absl::Status& status);
   };
   struct Producer {
     TopicRef topic;
@@ -38,12 +44,14 @@ class TopicAppender {
     std::optional<int64_t> id;
     int32_t next_sequence = 0;
     std::deque<Waiting> waiting;
+    size_t batch = 0;  // the first messages, if they were sent with `next_sequence`
     bool busy = false;
     MonoTime used;
   };
   void Continue(Producer& producer);
   void TakeId(Producer& producer);
   void SendBatch(Producer& producer);
+  void AwaitSpace(Producer& producer, const absl::Status& why);
   void Finish(Producer& producer, size_t count, const absl::Status& status);
 
   const ServiceParts& parts_;

@@ -6,8 +6,12 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/broker_service.h"
+#include "server/api/gate.h"
+#include "server/api/work_pool.h"
+#include "server/partition/partition_host.h"
+#include "server/partition/state_keeper.h"
 #include "server/queues/core/message.h"
-#include "server/queues/core/queue_limits.h"
+#include "server/queues/service/feed_decoder.h"
 #include "server/queues/service/record_mapping.h"
 
 namespace varve::server::queueing {
@@ -15,12 +19,7 @@ namespace {
 
 constexpr Nanos kTopicCallTimeout = 2500 * kMillisecond;
 constexpr uint32_t kFeedWaitMs = 1'000;
-// A message gains up to 1 KiB of names and headers over its record. Together, these two limits
-// keep the messages of one fetch within one QueueFeed.
 constexpr uint32_t kFeedFetchBytes = 160 * limits::kKiB;
-constexpr size_t kFeedFetchRecords = 1'000;
-static_assert(8 * kFeedFetchBytes + kFeedFetchRecords * 2 * limits::kKiB <=
-              queues::kMaxJoinedBytes);
 
 using ResultSender = absl::AnyInvocable<void(const absl::Status&, pb::LinkResult)>;
 
@@ -47,72 +46,97 @@ void ServeAppend(const ServiceParts& parts, const TopicEntry& topic, const pb::L
   request.items.push_back({.partition = PartitionId(append.partition()),
                            .data = std::move(records),
                            .producer = {append.producer_id(), 0},
-                           .first_sequence = append.first_sequence()});
+                           .first_sequence = append.first_sequence(),
+                           .may_resume = true});
   parts.broker.Produce(InternalContext(parts.clock.Now() + kTopicCallTimeout), std::move(request),
                        [send = std::move(send)](absl::StatusOr<ProduceReply> reply) mutable {
                          send(reply.ok() ? reply->results.front().status : reply.status(), {});
                        });
 }
 
-// The partitions that have records share the limit equally.
-void LimitRecordCount(std::vector<FetchResult>& results) {
-  const auto sharing = std::ranges::count_if(
-      results, [](const FetchResult& result) { return !result.records.empty(); });
-  if (sharing == 0) return;
-  const size_t share = std::max<size_t>(1, kFeedFetchRecords / static_cast<size_t>(sharing));
-  for (FetchResult& result : results) {
-    if (result.records.size() <= share) continue;
-    result.next_offset = result.records[share].offset;
-    result.records.resize(share);
-  }
-}
-
-void AddFetched(FetchResult& result, const pb::LinkFetch& fetch, pb::LinkFetched* out) {
-  out->set_next_offset(result.next_offset.value());
-  if (ReasonOf(result.status) == Reason::RECORD_UNREADABLE) return out->set_skipped(1);
-  if (!result.status.ok()) *out->mutable_error() = queues::ToQueueError(result.status);
-  const RecordOrigin origin{result.topic, result.partition.value(), fetch.queue(),
-                            fetch.content_type()};
-  for (PlainRecord& record : result.records) {
-    const pb::QueueMessage message = ToMessage(std::move(record), origin);
-    auto publish = queues::MakePublish(message);
-    // A record cannot be refused, so an invalid x-delay is ignored.
-    if (!publish.ok()) publish = queues::MakePublish(message, queues::PublishOrigin::kBroker);
-    if (publish.ok()) {
-      *out->add_records() = *std::move(publish);
-    } else {
-      out->set_skipped(out->skipped() + 1);
-    }
-  }
-}
-
-void ServeFetch(const ServiceParts& parts, const TopicEntry& topic, pb::LinkFetch fetch,
-                ResultSender send) {
+FetchRequest FeedFetchRequest(const TopicEntry& topic, const pb::LinkFetch& fetch) {
   FetchRequest request;
   request.partitions.reserve(static_cast<size_t>(fetch.from_size()));
   for (const pb::LinkFetch::From& from : fetch.from())
-    request.partitions.push_back(
-        {topic.name, PartitionId(from.partition()), Offset(from.offset())});
+    request.partitions.push_back({topic.name, PartitionId(from.partition()), Offset(from.offset()),
+                                  from.one_batch() ? 1U : 0U, Term(from.leader_epoch())});
   request.max_bytes = kFeedFetchBytes;
   request.min_bytes = 1;
   request.max_wait_ms = kFeedWaitMs;
   request.isolation = Isolation::kReadCommitted;
-  request.plain_records = true;
-  parts.broker.Fetch(
-      InternalContext(parts.clock.Now() + kTopicCallTimeout), std::move(request),
-      [fetch = std::move(fetch), send = std::move(send)](absl::StatusOr<FetchReply> reply) mutable {
-        pb::LinkResult out;
-        if (reply.ok()) {
-          LimitRecordCount(reply->results);
-          for (FetchResult& result : reply->results) AddFetched(result, fetch, out.add_fetched());
-        }
-        send(reply.status(), std::move(out));
-      });
+  return request;
+}
+
+void ServeFetch(const ServiceParts& parts, WorkPool& workers, const TopicEntry& topic,
+                pb::LinkFetch fetch, ResultSender send) {
+  FetchRequest request = FeedFetchRequest(topic, fetch);
+  auto decode = [&parts, &workers, home = parts.home, fetch = std::move(fetch),
+                 send = std::move(send)](absl::StatusOr<FetchReply> reply) mutable {
+    if (!reply.ok() || !home.running()) return send(reply.status(), {});
+    // A fetch finds its topic by name, and the topic may have been created again while it waited.
+    if (const auto same = TopicWithId(parts.catalogue, fetch.topic_id()); !same.ok())
+      return send(same.status(), {});
+    size_t bytes = 0;
+    for (const FetchResult& result : reply->results)
+      for (const Entry& entry : result.entries) bytes += entry.header.payload_bytes;
+    if (bytes == 0) return send(absl::OkStatus(), DecodeForFeed(fetch, reply->results));
+    const auto client = std::make_shared<ClientShare>();
+    workers.Post(client, [memory = parts.gate.Charge(client, MemoryUse::kReplies, bytes),
+                          fetch = std::move(fetch), results = std::move(reply->results),
+                          send = std::move(send)]() mutable {
+      send(absl::OkStatus(), DecodeForFeed(fetch, results));
+    });
+  };
+  parts.broker.Fetch(InternalContext(parts.clock.Now() + kTopicCallTimeout), std::move(request),
+                     std::move(decode));
+}
+
+// The partition's transaction state must be current.
+pb::QueueTopicCursor CursorAtEnd(const Partition& partition, const pb::LinkFindEnd& asked) {
+  const LogBounds bounds = partition.bounds();
+  pb::QueueTopicCursor cursor;
+  cursor.set_topic_id(asked.topic_id());
+  cursor.set_partition(asked.partition());
+  cursor.set_next_offset(bounds.last_stable.value());
+  cursor.set_leader_epoch(partition.leader_epoch().value());
+  if (bounds.last_stable == bounds.high_watermark) return cursor;
+  pb::QueueTopicEnd& end = *cursor.mutable_end();
+  end.set_high_watermark(bounds.high_watermark.value());
+  end.set_leader_epoch(cursor.leader_epoch());
+  for (const OpenTransaction& open : OpenTransactionsIn(partition.state().items())) {
+    pb::QueueTopicEnd::Transaction& added = *end.add_open();
+    added.set_producer_id(open.pair.producer);
+    added.set_first_offset(open.first_offset.value());
+  }
+  return cursor;
+}
+
+void ServeFindEnd(const ServiceParts& parts, PartitionHost& host, const pb::LinkFindEnd& asked,
+                  ResultSender send) {
+  const auto topic = TopicWithId(parts.catalogue, asked.topic_id());
+  if (!topic.ok() || asked.partition() >= (*topic)->partitions.size())
+    return send(MakeError(Reason::LEADER_UNKNOWN, "this broker does not know the partition"), {});
+  const GroupId group = (*topic)->partitions[asked.partition()].group;
+  host.With(group, [&host, group, asked, send = std::move(send)](Partition* partition) mutable {
+    if (partition == nullptr) return send(host.WhyMissing(group), {});
+    // This loads the transaction state. The caller repeats its call until that is done.
+    partition->FindBounds(Isolation::kReadCommitted, [](const absl::StatusOr<LogBounds>&) {});
+    partition->ConfirmLeading([partition, asked,
+                               send = std::move(send)](const absl::Status& leads) mutable {
+      if (!leads.ok()) return send(leads, {});
+      if (!partition->serving() || !partition->state().current())
+        return send(MakeError(Reason::OFFSET_NOT_AVAILABLE, "the partition is being loaded"), {});
+      pb::LinkResult result;
+      *result.mutable_cursor() = CursorAtEnd(*partition, asked);
+      send(absl::OkStatus(), std::move(result));
+    });
+  });
 }
 
 }  // namespace
 
-void ServeTopicCall(const ServiceParts& parts, NodeId from, pb::LinkCall call) {
+void ServeTopicCall(const ServiceParts& parts, PartitionHost& host, WorkPool& workers, NodeId from,
+                    pb::LinkCall call) {
   ResultSender send = [&parts, home = parts.home, from, id = call.id()](const absl::Status& status,
                                                                         pb::LinkResult result) {
     result.set_id(id);
@@ -123,13 +147,14 @@ void ServeTopicCall(const ServiceParts& parts, NodeId from, pb::LinkCall call) {
       parts.send(from, std::move(packet));
     });
   };
+  if (call.has_find_end()) return ServeFindEnd(parts, host, call.find_end(), std::move(send));
   if (!call.has_append() && !call.has_fetch())
     return send(MakeError(Reason::UNSUPPORTED_FEATURE, "this broker does not know the call"), {});
   const auto topic = TopicWithId(
       parts.catalogue, call.has_append() ? call.append().topic_id() : call.fetch().topic_id());
   if (!topic.ok()) return send(topic.status(), {});
   if (call.has_append()) return ServeAppend(parts, **topic, call.append(), std::move(send));
-  ServeFetch(parts, **topic, std::move(*call.mutable_fetch()), std::move(send));
+  ServeFetch(parts, workers, **topic, std::move(*call.mutable_fetch()), std::move(send));
 }
 
 }  // namespace varve::server::queueing

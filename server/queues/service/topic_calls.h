@@ -4,11 +4,17 @@
 
 #include "server/queues/service/service_parts.h"
 
+namespace varve::server {
+class PartitionHost;
+class WorkPool;
+}  // namespace varve::server
+
 namespace varve::server::queueing {
 
-// Runs an `append` or `fetch` call on this broker's partitions, and sends the result to `from`. The
-// caller has authorised it. Thread-safe.
-void ServeTopicCall(const ServiceParts& parts, NodeId from, pb::LinkCall call);
+// Runs an `append`, `fetch` or `find_end` call on this broker's partitions, and sends the result to
+// `from`. The caller has authorised it. Thread-safe.
+void ServeTopicCall(const ServiceParts& parts, PartitionHost& host, WorkPool& workers, NodeId from,
+                    pb::LinkCall call);
 
 }  // namespace varve::server::queueing
 

@@ -5,9 +5,11 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/feature_level.h"
 #include "server/api/gate.h"
 #include "server/api/security.h"
 #include "server/cluster/cluster_view.h"
+#include "server/queues/service/feed_monitor.h"
 #include "server/service/offset_lookup.h"
 
 namespace varve::server::queueing {
@@ -15,6 +17,11 @@ namespace {
 
 constexpr Nanos kFeedRetryPause = 200 * kMillisecond;
 constexpr Nanos kFeedCallPatience = 4 * kSecond;
+constexpr Nanos kLongestFeedPause = 5 * kSecond;
+// An obstacle that usually passes by itself, such as an election, is reported after this time.
+constexpr Nanos kFeedObstacleGrace = 10 * kSecond;
+// Longer than the default transaction timeout.
+constexpr Nanos kOpenTransactionGrace = 90 * kSecond;
 constexpr size_t kPartitionsPerFetch = 500;
 
 }  // namespace
@@ -25,7 +32,8 @@ TopicFeed::TopicFeed(const ServiceParts& parts, LeaderCalls& calls, PartitionSes
       calls_(calls),
       session_(session),
       queue_(queue),
-      settings_(std::move(settings)) {}
+      settings_(std::move(settings)),
+      monitor_(std::make_shared<FeedMonitor>(parts, session, queue.id())) {}
 
 bool TopicFeed::IsFull() const {
   const auto limit = [](std::optional<int64_t> own, uint64_t most) {
@@ -56,7 +64,37 @@ bool TopicFeed::MayRead() {
   return allowed;
 }
 
+TopicRef TopicFeed::ReadableTopic() {
+  TopicRef topic = parts_.catalogue.Find(settings_.topic);
+  monitor_->SetPartitionCount(topic ? std::ssize(topic->partitions) : 0);
+  if (!topic) {
+    monitor_->NoteObstacle(FeedMonitor::kWholeTopic,
+                           StrCat("its topic ", QuoteText(settings_.topic), " does not exist"),
+                           kFeedObstacleGrace);
+    return nullptr;
+  }
+  if (!MayRead()) {
+    monitor_->NoteObstacle(FeedMonitor::kWholeTopic,
+                           StrCat("its creator ", QuoteText(queue_.definition().creator()),
+                                  " may not read topic ", QuoteText(settings_.topic)),
+                           0);
+    return nullptr;
+  }
+  monitor_->ClearObstacle(FeedMonitor::kWholeTopic);
+  return topic;
+}
+
+void TopicFeed::MeasureLag() {
+  const TopicRef topic = parts_.catalogue.Find(settings_.topic);
+  std::vector<LookUpItem> cursors;
+  for (uint32_t partition = 0; topic && partition < topic->partitions.size(); ++partition)
+    cursors.push_back({topic->partitions[partition].group, PositionIn(*topic, partition)});
+  monitor_->MeasureLag(cursors);
+}
+
 void TopicFeed::Tick() {
+  if (cursors_known_ && monitor_->wants_measurement()) MeasureLag();
+  monitor_->ReportIfDue();
   if (cursors_known_ && !IsFull()) return Continue();
   if (!describing_ && committing_ == 0 && parts_.clock.Now() >= describe_at_) Describe();
 }
@@ -84,6 +122,8 @@ void TopicFeed::OnDescribed(const pb::QueueInfo& queue) {
   ready_ = queue.statistics().ready();
   ready_bytes_ = queue.statistics().ready_bytes();
   if (!std::exchange(cursors_known_, true)) {
+    for (Source& source : sources_)
+      if (!source.busy) source.cursor.reset();
     for (const pb::QueueTopicCursor& cursor : queue.cursors()) {
       sources_.resize(std::max<size_t>(sources_.size(), cursor.partition() + 1));
       // What is in flight for a busy partition was read at the cursor that it has now.
@@ -93,22 +133,25 @@ void TopicFeed::OnDescribed(const pb::QueueInfo& queue) {
   Continue();
 }
 
+// A full queue still tries the partitions that had an obstacle, to learn when that is gone.
 void TopicFeed::Continue() {
-  const TopicRef topic = parts_.catalogue.Find(settings_.topic);
-  if (!topic || !cursors_known_ || IsFull() || session_.blocked() || !MayRead()) return;
-  const size_t count = topic->partitions.size();
-  sources_.resize(std::max(sources_.size(), count));
-  const std::string topic_id = BytesOf(topic->id);
+  const TopicRef topic = ReadableTopic();
+  if (!topic || !cursors_known_ || session_.blocked()) return;
+  sources_.resize(std::max(sources_.size(), topic->partitions.size()));
   const MonoTime now = parts_.clock.Now();
+  const bool full = IsFull();
   std::map<NodeId, std::vector<uint32_t>> by_leader;
-  for (size_t i = 0; i < count; ++i) {
-    const auto partition = static_cast<uint32_t>((turn_ + i) % count);
+  for (uint32_t partition = 0; partition < topic->partitions.size(); ++partition) {
     Source& source = sources_[partition];
-    if (source.busy || now < source.retry_at) continue;
+    if (source.busy || now < source.retry_at || (full && !monitor_->HasObstacle(partition)))
+      continue;
     const auto leader = parts_.view.LeaderOf(topic->partitions[partition].group);
-    if (!leader) continue;
+    if (!leader) {
+      Stall(partition, MakeError(Reason::LEADER_UNKNOWN, "the partition has no leader"));
+      continue;
+    }
     source.busy = true;
-    if (!source.cursor || source.cursor->topic_id() != topic_id || source.out_of_range) {
+    if (!HasCursor(*topic, partition) || source.failure == Reason::OFFSET_OUT_OF_RANGE) {
       Locate(topic, partition);
       continue;
     }
@@ -120,15 +163,23 @@ void TopicFeed::Continue() {
     if (!partitions.empty()) Fetch(topic, std::move(partitions));
 }
 
-// "Latest" means the time at which the queue was created, however late its feed starts.
-void TopicFeed::Locate(const TopicRef& topic, uint32_t partition) {
+bool TopicFeed::HasCursor(const TopicEntry& topic, uint32_t partition) const {
+  if (partition >= sources_.size()) return false;
   const Source& source = sources_[partition];
-  Position position = StartPosition{};
-  if (source.cursor && source.cursor->topic_id() == BytesOf(topic->id)) {
-    position = Offset(source.cursor->next_offset());
-  } else if (settings_.topic_from_latest) {
-    position = TimePosition{WallTime(queue_.created_ms())};
-  }
+  return source.cursor && source.cursor->topic_id() == BytesOf(topic.id) &&
+         source.failure != Reason::LOG_DIVERGED;
+}
+
+// A queue that was created below feature level 6 has only its time of creation to go by.
+Position TopicFeed::PositionIn(const TopicEntry& topic, uint32_t partition) const {
+  if (HasCursor(topic, partition)) return Offset(sources_[partition].cursor->next_offset());
+  if (settings_.topic_from_latest && !queue_.definition().topic_end_recorded())
+    return TimePosition{WallTime(queue_.created_ms())};
+  return Offset(0);  // A look-up moves this to the log start.
+}
+
+void TopicFeed::Locate(const TopicRef& topic, uint32_t partition) {
+  const Position position = PositionIn(*topic, partition);
   parts_.lookup.Find({{topic->partitions[partition].group, position}}, kFeedCallPatience,
                      [home = parts_.home, weak = weak_from_this(), topic,
                       partition](std::vector<LookUpResult> results) {
@@ -140,11 +191,10 @@ void TopicFeed::Locate(const TopicRef& topic, uint32_t partition) {
 }
 
 void TopicFeed::OnLocated(const TopicRef& topic, uint32_t partition, const LookUpResult& found) {
-  if (!found.status.ok()) return Release(partition, kFeedRetryPause);
+  if (!found.status.ok()) return Stall(partition, found.status);
   Source& source = sources_[partition];
-  source.out_of_range = false;
   pb::QueueFeed feed;
-  if (source.cursor && source.cursor->topic_id() == BytesOf(topic->id)) {
+  if (HasCursor(*topic, partition)) {
     const int64_t lost = found.offset.value() - source.cursor->next_offset();
     feed.set_records_lost(static_cast<uint64_t>(std::max<int64_t>(lost, 0)));
   }
@@ -152,7 +202,8 @@ void TopicFeed::OnLocated(const TopicRef& topic, uint32_t partition, const LookU
 }
 
 void TopicFeed::Fetch(const TopicRef& topic, std::vector<uint32_t> partitions) {
-  ++turn_;
+  // Only the first batch and the first record of a reply may be large, so partitions take turns.
+  std::ranges::stable_sort(partitions, {}, [this](uint32_t each) { return sources_[each].turn; });
   pb::LinkCall call;
   pb::LinkFetch& fetch = *call.mutable_fetch();
   fetch.set_topic_id(BytesOf(topic->id));
@@ -161,12 +212,16 @@ void TopicFeed::Fetch(const TopicRef& topic, std::vector<uint32_t> partitions) {
   for (const uint32_t partition : partitions) {
     pb::LinkFetch::From& from = *fetch.add_from();
     from.set_partition(partition);
-    from.set_offset(sources_[partition].cursor->next_offset());
+    const Source& source = sources_[partition];
+    from.set_offset(source.cursor->next_offset());
+    from.set_leader_epoch(source.cursor->leader_epoch());
+    if (source.cursor->has_end()) *from.mutable_end() = source.cursor->end();
+    from.set_one_batch(source.failure == Reason::DATA_LOSS);
   }
   const GroupId group = topic->partitions[partitions.front()].group;
   calls_.Call(group, std::move(call), kFeedCallPatience,
               [weak = weak_from_this(), topic, partitions = std::move(partitions)](
-                  const absl::Status&, pb::LinkResult& result) {
+                  const absl::Status& status, pb::LinkResult& result) {
                 const auto self = weak.lock();
                 if (!self) return;
                 int next = 0;
@@ -174,7 +229,7 @@ void TopicFeed::Fetch(const TopicRef& topic, std::vector<uint32_t> partitions) {
                   if (next < result.fetched_size()) {
                     self->OnFetched(topic, partition, *result.mutable_fetched(next++));
                   } else {
-                    self->Release(partition, kFeedRetryPause);
+                    self->Stall(partition, status);
                   }
                 }
                 if (self->committing_ == 0) self->Continue();
@@ -182,22 +237,43 @@ void TopicFeed::Fetch(const TopicRef& topic, std::vector<uint32_t> partitions) {
 }
 
 void TopicFeed::OnFetched(const TopicRef& topic, uint32_t partition, pb::LinkFetched& fetched) {
-  Source& source = sources_[partition];
-  if (fetched.has_error()) {
-    source.out_of_range =
-        ReasonOf(queues::FromQueueError(fetched.error())) == Reason::OFFSET_OUT_OF_RANGE;
-    return Release(partition, kFeedRetryPause);
-  }
+  if (fetched.has_error()) return OnFetchError(topic, partition, fetched);
+  if (fetched.skipped() > 0)
+    return Stall(partition,
+                 MakeError(Reason::MESSAGE_TOO_LARGE,
+                           "its leader runs an older release, which cannot pass on a record"));
   if (!MayRead()) return Release(partition, 0);  // The fetch may have waited.
+  const int64_t offset = sources_[partition].cursor->next_offset();
+  const bool held_back = fetched.transaction_open() && fetched.next_offset() <= offset;
   CutToLengthLimits(fetched);
-  if (fetched.next_offset() <= source.cursor->next_offset()) return Release(partition, 0);
-  pb::QueueFeed feed;
-  feed.mutable_records()->Swap(fetched.mutable_records());
-  feed.set_records_lost(fetched.skipped());
-  Commit(topic, partition, fetched.next_offset(), std::move(feed));
+  if (fetched.next_offset() > offset) {
+    pb::QueueFeed feed;
+    feed.mutable_records()->Swap(fetched.mutable_records());
+    feed.mutable_cursor()->set_leader_epoch(fetched.leader_epoch());
+    return Commit(topic, partition, fetched.next_offset(), std::move(feed));
+  }
+  if (held_back) {
+    monitor_->NoteObstacle(partition,
+                           StrCat("it waits for an open transaction in ", PlaceOf(partition)),
+                           kOpenTransactionGrace);
+  } else if (!fetched.postponed()) {
+    monitor_->ClearObstacle(partition);
+  }
+  Release(partition, 0);
 }
 
-// The queue would drop its head for records beyond its length limits, so they stay in the topic.
+// After LOG_DIVERGED, other records have offsets that the feed has passed, so it goes back: to the
+// first of them if the leader knows it, and otherwise to the start.
+void TopicFeed::OnFetchError(const TopicRef& topic, uint32_t partition,
+                             const pb::LinkFetched& fetched) {
+  if (fetched.has_divergent_offset())
+    return Commit(topic, partition, fetched.divergent_offset(), {});
+  const absl::Status why = queues::FromQueueError(fetched.error());
+  sources_[partition].failure = ReasonOf(why);
+  Stall(partition, why);
+}
+
+// Records beyond the length limits stay in the topic. An empty queue takes one of any size.
 void TopicFeed::CutToLengthLimits(pb::LinkFetched& fetched) {
   const auto exceeds = [](uint64_t amount, std::optional<int64_t> limit) {
     return limit && amount > static_cast<uint64_t>(*limit);
@@ -223,13 +299,19 @@ void TopicFeed::CutToLengthLimits(pb::LinkFetched& fetched) {
 
 void TopicFeed::Commit(const TopicRef& topic, uint32_t partition, int64_t next_offset,
                        pb::QueueFeed feed) {
-  pb::QueueTopicCursor cursor;
+  Source& source = sources_[partition];
+  pb::QueueTopicCursor cursor = feed.cursor();
   cursor.set_partition(partition);
   cursor.set_next_offset(next_offset);
   cursor.set_topic_id(BytesOf(topic->id));
+  if (HasCursor(*topic, partition) && next_offset < source.cursor->end().high_watermark())
+    *cursor.mutable_end() = source.cursor->end();
   *feed.mutable_cursor() = cursor;
-  if (const auto& known = sources_[partition].cursor)
-    feed.set_expected_offset(known->next_offset());
+  if (parts_.catalogue.feature_level() < kFeatureLevel6)
+    feed.mutable_cursor()->clear_leader_epoch();
+  if (source.cursor) feed.set_expected_offset(source.cursor->next_offset());
+  source.failure = Reason::OK;
+  source.turn = ++turn_;
   pb::QueueCommand command;
   command.set_queue_id(queue_.id());
   *command.mutable_feed() = std::move(feed);
@@ -238,15 +320,33 @@ void TopicFeed::Commit(const TopicRef& topic, uint32_t partition, int64_t next_o
                                           const absl::Status& status, pb::QueueReply& reply) {
     const auto self = weak.lock();
     if (!self) return;
-    self->Release(cursor.partition(), status.ok() ? 0 : kFeedRetryPause);
     if (status.ok()) {
+      self->Release(cursor.partition(), 0);
+      self->monitor_->ClearObstacle(cursor.partition());
       self->sources_[cursor.partition()].cursor = cursor;
       if (self->committing_ == 1) self->ready_ = reply.messages();
     } else {
+      self->Stall(cursor.partition(), status);
       self->cursors_known_ = false;
     }
     if (--self->committing_ == 0) self->Tick();
   });
+}
+
+std::string TopicFeed::PlaceOf(uint32_t partition) const {
+  const auto& cursor = sources_[partition].cursor;
+  return StrCat("partition ", partition, " of topic ", QuoteText(settings_.topic),
+                cursor ? StrCat(" at offset ", cursor->next_offset()) : std::string());
+}
+
+void TopicFeed::Stall(uint32_t partition, const absl::Status& why) {
+  const bool lasts =
+      ReasonOf(why) == Reason::MESSAGE_TOO_LARGE || ReasonOf(why) == Reason::DATA_LOSS;
+  const Nanos age = monitor_->NoteObstacle(
+      partition, StrCat("it cannot copy ", PlaceOf(partition), ": ", MessageOf(why)),
+      lasts ? 0 : kFeedObstacleGrace);
+  sources_[partition].turn = ++turn_;
+  Release(partition, lasts ? std::min(age, kLongestFeedPause) : kFeedRetryPause);
 }
 
 void TopicFeed::Release(uint32_t partition, Nanos pause) {

@@ -7,6 +7,7 @@
 #include <optional>
 #include <vector>
 
+#include "common/base/error.h"
 #include "server/queues/core/queue_settings.h"
 #include "server/queues/service/leader_calls.h"
 #include "server/queues/service/partition_session.h"
@@ -16,6 +17,8 @@ struct LookUpResult;
 }
 
 namespace varve::server::queueing {
+
+class FeedMonitor;
 
 // The feed pauses while its queue has this many ready messages, or their bodies this size.
 inline constexpr uint64_t kFeedReadyMessages = 2'000;
@@ -34,19 +37,30 @@ class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
  private:
   struct Source {  // one partition of the topic
     std::optional<pb::QueueTopicCursor> cursor;
-    bool out_of_range = false;
+    Reason failure = Reason::OK;  // of the last fetch
+    uint64_t turn = 0;            // when it last had records or an error
     bool busy = false;
     MonoTime retry_at;
   };
   void Describe();
   void OnDescribed(const pb::QueueInfo& queue);
+  // The topic if it exists and may be read. Otherwise the monitor learns why not.
+  TopicRef ReadableTopic();
+  void MeasureLag();
   void Continue();
+  [[nodiscard]] bool HasCursor(const TopicEntry& topic, uint32_t partition) const;
+  // The cursor's offset, or where the queue starts in a partition without a valid cursor.
+  [[nodiscard]] Position PositionIn(const TopicEntry& topic, uint32_t partition) const;
   void Locate(const TopicRef& topic, uint32_t partition);
   void OnLocated(const TopicRef& topic, uint32_t partition, const LookUpResult& found);
   void Fetch(const TopicRef& topic, std::vector<uint32_t> partitions);
   void OnFetched(const TopicRef& topic, uint32_t partition, pb::LinkFetched& fetched);
+  void OnFetchError(const TopicRef& topic, uint32_t partition, const pb::LinkFetched& fetched);
   void CutToLengthLimits(pb::LinkFetched& fetched);
   void Commit(const TopicRef& topic, uint32_t partition, int64_t next_offset, pb::QueueFeed feed);
+  // Reports why the partition cannot be copied now, and tries again after a pause.
+  void Stall(uint32_t partition, const absl::Status& why);
+  [[nodiscard]] std::string PlaceOf(uint32_t partition) const;
   void Release(uint32_t partition, Nanos pause);
   [[nodiscard]] bool IsFull() const;
   // Whether the queue's creator may still read the topic. The loss of that right is audited.
@@ -57,6 +71,7 @@ class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
   PartitionSession& session_;
   const pb::QueueInfo queue_;
   const queues::QueueSettings settings_;
+  const std::shared_ptr<FeedMonitor> monitor_;
   std::vector<Source> sources_;
   uint64_t ready_ = 0;  // These two grow with what is copied, until the queue reports them again.
   uint64_t ready_bytes_ = 0;
@@ -65,7 +80,7 @@ class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
   bool cursors_known_ = false;
   bool describing_ = false;
   size_t committing_ = 0;
-  size_t turn_ = 0;  // A fetch favours its first partitions, so their order rotates.
+  uint64_t turn_ = 0;
   MonoTime describe_at_;
   Nanos describe_pause_ = 0;
 };

@@ -50,8 +50,13 @@ void QueueHost::Cycle(bool commit) {
   if (core_->wants_chunks()) {
     std::vector<Row> found;
     std::vector<std::string> missing;
-    for (const std::string& key : core_->TakeWantedChunks())
+    for (const std::string& key : core_->TakeWantedChunks()) {
+      if (damaged.contains(key)) {
+        core_->AddUnreadableChunks({key});
+        continue;
+      }
       records.contains(key) ? found.push_back({key, records[key]}) : missing.push_back(key);
+    }
     core_->AddChunks(std::move(found), missing);
   }
   for (StoreRead& read : core_->PlanReads(times)) Read(std::move(read));

@@ -4,6 +4,7 @@
 
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -33,6 +34,7 @@ class QueueHost {
 
   QueueTimes times{MonoTime{kSecond}, WallTime{1'700'000'000'000}};
   absl::Status room;
+  std::set<std::string> damaged;  // the keys of chunks that cannot be read
   const bool stores_clock;
   bool level_6 = stores_clock;                 // takes effect at Restart
   std::map<std::string, std::string> records;  // what compaction would leave of the log

@@ -1,0 +1,125 @@
+"""Damage stays confined to its messages, and `varve doctor` names what holds a queue's clients up."""
+import contextlib
+import json
+import os
+
+import confluent_kafka
+from varve_harness import run, wait_for
+
+SHORT_JOURNAL = {"journal.file_bytes": "1MiB", "storage.sync_interval": "500ms"}
+
+
+def cause(cluster, code):
+    lines = cluster.cli.attempt("doctor", "-o", "jsonl").stdout.splitlines()
+    return " ".join(found["cause"] for found in map(json.loads, lines) if found["code"] == code)
+
+
+def describe(cluster, queue):
+    return json.loads(cluster.varve("queue", "describe", queue, "-o", "jsonl"))
+
+
+def receive(cluster, queue):
+    return cluster.varve("queue", "receive", queue, "--all").split()
+
+
+def files_with(broker, pattern, text):
+    found = []
+    for path in broker.data_dir.glob(pattern):
+        with contextlib.suppress(FileNotFoundError):
+            if text in path.read_bytes():
+                found.append(path)
+    return found
+
+
+def stop_with_only_copy(cluster, text):
+    """Pushes `text` out of the journal, stops the broker, and returns the segment that has it."""
+    def pushed_out():
+        cluster.varve("produce", "filler", stdin="".join(os.urandom(5_000).hex() + "\n" for _ in range(100)))
+        return not files_with(cluster[1], "journal/*", text)
+
+    assert files_with(cluster[1], "journal/*", text)
+    cluster.create_topic("filler")
+    wait_for(pushed_out, "the journal to be reused", pause=0.3)
+    cluster[1].stop()
+    (segment,) = files_with(cluster[1], "groups/*/*.log", text)
+    return segment
+
+
+def test_a_damaged_message_holds_back_no_other(make_cluster):
+    cluster = make_cluster(1, SHORT_JOURNAL)
+    bodies = [f"payload-{i}" for i in range(9)]
+    with cluster.amqp() as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        for queue, messages in (("jobs", bodies), ("other11", ["hello"])):
+            channel.queue_declare(queue, durable=True)
+            for body in messages:
+                channel.basic_publish("", queue, body)
+    assert describe(cluster, "jobs")["partition"] == describe(cluster, "other11")["partition"]
+    segment = stop_with_only_copy(cluster, b"payload-4")
+    segment.write_bytes(segment.read_bytes().replace(b"payload-4", b"qayload-4"))
+    cluster.start()
+
+    assert receive(cluster, "jobs") == bodies[:4] + bodies[5:]
+    assert receive(cluster, "other11") == ["hello"]
+    assert 'queue "jobs": 1 message' in wait_for(lambda: cause(cluster, "queue_messages_unreadable"), "doctor")
+    cluster.varve("queue", "purge", "jobs", "--yes")
+    cluster[1].restart()
+    cluster.varve("queue", "send", "jobs", "new")
+    assert receive(cluster, "jobs") == ["new"]
+    assert describe(cluster, "jobs")["problems"] == []
+
+
+def test_a_feed_goes_back_for_offsets_that_are_used_again(make_cluster):
+    cluster = make_cluster(1, SHORT_JOURNAL)
+    cluster.create_topic("orders")
+    for value in ("kept", "lost"):
+        cluster.kcat("-P", "-t", "orders", stdin=value + "\n")
+    segment = stop_with_only_copy(cluster, b"\x08lost")
+    cluster.start()
+    # The queue is full, so its feed reads again only when the new log is longer than the old one.
+    cluster.varve("queue", "create", "jobs", "--topic", "orders", "--max-length", 2)
+    wait_for(lambda: describe(cluster, "jobs")["ready"] == 2, "the copy")
+    cluster[1].stop()
+    os.truncate(segment, segment.read_bytes().index(b"\x08lost"))
+    run([cluster[1].program, "recover", cluster[1].data_dir, "--accept-loss"])
+    cluster.start()
+    cluster.varve("produce", "orders", stdin="new1\nnew2\n")
+    assert cluster.api.read("orders") == [(0, "kept"), (1, "new1"), (2, "new2")]
+
+    got = []
+    wait_for(lambda: got.extend(receive(cluster, "jobs")) or "new2" in got, "the last record")
+    assert got == ["kept", "lost", "new1", "new2"]
+
+
+def test_a_stopped_feed_shows_its_cause_and_lag(cluster):
+    cluster.create_topic("orders")
+    cluster.varve("queue", "create", "jobs", "--topic", "orders")
+    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "compression.type": "zstd",
+                                         "message.max.bytes": 16 << 20})
+    for value in (b"first", b"x" * (9 << 20), b"last"):
+        producer.produce("orders", value)
+        assert producer.flush(60) == 0
+
+    assert 'partition 0 of topic "orders" at offset 1' in wait_for(
+        lambda: cause(cluster, "queue_feed_stopped"), "doctor", pause=0.3)
+    wait_for(lambda: cluster[1].metric("varve_queue_topic_lag_records", queue="jobs") == 2, "the lag", pause=0.3)
+    wait_for(lambda: cluster[1].metric("varve_queue_problems", queue="jobs") == 1, "the metric")
+    assert describe(cluster, "jobs")["topic_lag"] == 2
+    assert "queue_feed_stopped" in cluster.varve("queue", "describe", "jobs")
+    cluster.varve("topic", "trim", "orders", "--before", 2, "--yes")
+    wait_for(lambda: describe(cluster, "jobs")["ready"] == 2, "the copy to go on", pause=0.3)
+    assert receive(cluster, "jobs") == ["first", "last"]
+    cluster.await_healthy()
+
+
+def test_doctor_names_a_redelivery_loop(cluster):
+    cluster.varve("queue", "create", "jobs")
+    cluster.varve("queue", "send", "jobs", "poison")
+    with cluster.amqp() as connection:
+        channel = connection.channel()
+        for _ in range(20):
+            channel.basic_nack(channel.basic_get("jobs")[0].delivery_tag)
+    assert "delivered 20 times" in wait_for(lambda: cause(cluster, "queue_redelivery_loop"), "doctor")
+    assert receive(cluster, "jobs") == ["poison"]
+    cluster.await_healthy()
