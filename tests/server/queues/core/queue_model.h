@@ -33,6 +33,7 @@ struct Settings {
   size_t max_length = 0;
   std::string overflow;
   bool dead_letters = false;
+  bool reads_topic = false;  // Its length limit paces the feed, and discards nothing.
 };
 
 // The queue may be deleted and created again with other settings.
@@ -95,6 +96,7 @@ struct QueueModel {
       ready.insert(message);
       at = waiting.erase(at);
     }
+    if (settings.reads_topic) return;
     while (settings.overflow == "drop-head" && ready.size() > settings.max_length)
       Kill(ready.extract(ready.begin()).value(), "maxlen");
   }

@@ -75,13 +75,15 @@ class ModelRun {
 
   void Declare() {
     constexpr const char* kOverflows[] = {"drop-head", "reject-publish", "reject-publish-dlx"};
-    model_.settings = {Below(2) == 0 ? 20U : 300U, kOverflows[Below(3)], Below(3) > 0};
+    model_.settings = {Below(2) == 0 ? 20U : 300U, kOverflows[Below(3)], Below(3) > 0,
+                       Below(3) == 0};
     TestArguments arguments = {{"x-max-priority", "integer: 2"},
                                {"x-max-length", StrCat("integer: ", model_.settings.max_length)},
                                {"x-overflow", StrCat("text: '", model_.settings.overflow, "'")},
                                {"x-delivery-limit", StrCat("integer: ", kDeliveryLimit)},
                                {"x-varve-dedup-ms", StrCat("integer: ", kWindowMs)}};
     if (model_.settings.dead_letters) arguments.emplace_back("x-dead-letter-exchange", "text: ''");
+    if (model_.settings.reads_topic) arguments.emplace_back("x-varve-topic", "text: 't'");
     pb::QueueCommand command = DeclareOf("q", arguments);
     command.set_connection(7);
     lifetime_ = static_cast<Lifetime>(Below(3));
