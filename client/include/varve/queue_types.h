@@ -131,7 +131,7 @@ struct QueueStatistics {
   uint64_t redelivered = 0;
   uint64_t acknowledged = 0;
   uint64_t dead_lettered = 0;
-  uint64_t dropped = 0;             // for lack of a dead-letter exchange
+  uint64_t dropped = 0;             // for lack of a dead-letter target
   uint64_t expired = 0;             // also counted in one of the two above
   uint64_t duplicates = 0;          // dropped by deduplication
   uint64_t refused = 0;             // by a length limit
