@@ -209,6 +209,7 @@ class Core {
   void AskAgain();
   void CountVotes();
   void CountOwnVote();
+  void CountLateVote(ReplicaId voter);
   [[nodiscard]] bool HasWon() const;
   [[nodiscard]] bool HasLost() const;
   void On(const Message& message, const VoteRequest& request);
@@ -386,6 +387,9 @@ class Core {
   DiskSequence taken_through_;       // operations that the owner has seen
   size_t last_operation_bytes_ = 0;  // frames in effects_.disk.back()
   Effects effects_;
+
+  // The votes of a candidacy in this term that has timed out, until the term has a leader.
+  std::set<ReplicaId> late_votes_;
 };
 
 }  // namespace varve::raft

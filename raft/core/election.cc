@@ -63,6 +63,15 @@ void Core::CountOwnVote() {
   CountVotes();
 }
 
+// Votes wait for the voters' disks, which may take longer than any election timeout. Asking for
+// pre-votes changes neither term nor vote, so the candidacy is still valid.
+void Core::CountLateVote(ReplicaId voter) {
+  if (!late_votes_.contains(options_.self) || !MayCampaign()) return;
+  late_votes_.insert(voter);
+  if (HasMajority(log_.configuration(), [this](ReplicaId id) { return late_votes_.contains(id); }))
+    BecomeLeader();
+}
+
 // A candidate needs its own vote, too, even when the others are enough: one that leads, crashes and
 // has forgotten the term could lead it a second time (trap 9).
 bool Core::HasWon() const {
@@ -108,6 +117,8 @@ void Core::AnswerPreVote(const Message& message, const VoteRequest& request) {
   const bool held_up = HearsLeader() && !request.forced;
   const bool granted = message.term > hard_state_.term && !held_up && IsUpToDate(request);
   if (Planted(Defect::kPreVoteResetsTimer)) DrawElectionTimeout();
+  // The election of this term is open until the vote is durable. The sender will ask again.
+  if (granted && !vote().empty() && !HardStateIsDurable()) return;
   if (granted) MakeWayFor(message.from, request);
   Send(message.from, VoteReply{true, granted, message.term});
   if (granted || Planted(Defect::kPreVoteRefusalBringsTerm)) {
@@ -169,7 +180,11 @@ void Core::On(const Message& message, const VoteReply& reply) {
   const Role asking = reply.pre ? Role::kPreCandidate : Role::kCandidate;
   const Term asked = reply.pre ? hard_state_.term + 1 : hard_state_.term;
   const bool current = reply.asked == asked || Planted(Defect::kOldReplyCounts);
-  if (role_ != asking || !current) return;
+  if (!current) return;
+  if (role_ != asking) {
+    if (!reply.pre && reply.granted) CountLateVote(message.from);
+    return;
+  }
   if (reply.granted) rejections_.erase(message.from);  // when it was asked before
   (reply.granted ? votes_ : rejections_).insert(message.from);
   CountVotes();

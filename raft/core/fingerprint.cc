@@ -149,6 +149,7 @@ void AddProgress(const Progress& progress, FingerprintHasher* hasher) {
   }
   hasher->Add(progress.ticks_silent);
   hasher->Add(progress.ticks_no_news);
+  hasher->Add(progress.ticks_not_syncing);
   hasher->Add(progress.ticks_owed);
   hasher->Add(progress.read_context);
   if (progress.offered) AddPoint(*progress.offered, hasher);
@@ -244,6 +245,8 @@ void Core::AddElection(FingerprintHasher* hasher) const {
   for (const ReplicaId& vote : votes_) hasher->Add(vote);
   hasher->Add(rejections_.size());
   for (const ReplicaId& rejection : rejections_) hasher->Add(rejection);
+  hasher->Add(late_votes_.size());
+  for (const ReplicaId& vote : late_votes_) hasher->Add(vote);
   hasher->Add(forced_);
   hasher->Add(proven_);
   hasher->Add(acknowledged_);

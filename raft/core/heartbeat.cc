@@ -13,10 +13,11 @@ void Core::On(const HeartbeatNow& /*now*/) {
   if (leadership_) SendHeartbeats(/*to_all=*/true);
 }
 
-// A leader whose entries vanish must not keep its followers.
+// A leader whose entries vanish must not keep its followers. A follower that has received them and
+// waits for its disk would gain nothing from another leader.
 bool Core::GetsEntries(const Progress& follower) const {
   return !follower.outstanding() ||
-         std::min(follower.ticks_owed, follower.ticks_no_news) < options_.election_ticks;
+         std::min(follower.ticks_owed, follower.ticks_undelivered()) < options_.election_ticks;
 }
 
 // A heartbeat would tell and find out nothing that appends and their answers do not.

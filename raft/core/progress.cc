@@ -4,6 +4,10 @@
 
 namespace varve::raft {
 
+uint64_t Progress::ticks_undelivered() const {
+  return std::min<uint64_t>(ticks_no_news, ticks_not_syncing);
+}
+
 void Progress::Probe(Index from) {
   state = ProgressState::kProbe;
   next = std::max(from, match + 1);
@@ -41,6 +45,8 @@ bool Progress::Take(const FollowerReport& report) {
   doubted = false;
   window.FreeThrough(match);
   if (news) ticks_no_news = 0;
+  const bool has_all = state == ProgressState::kReplicate && report.received + 1 >= next;
+  if (has_all && match < report.received) ticks_not_syncing = 0;
   return news;
 }
 

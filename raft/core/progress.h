@@ -70,15 +70,16 @@ struct Progress {
   Room room = Room::kFree;  // what it last said
   bool reported = false;    // whether it has, to this leadership
   Window window;
-  bool probe_sent = false;     // and not answered
-  bool loading = false;        // LoadEntries under way
-  bool active = false;         // heard of since the last check of the quorum
-  uint64_t ticks_silent = 0;   // since it was heard of
-  uint64_t ticks_no_news = 0;  // since it acknowledged or took anything
-  uint64_t ticks_owed = 0;     // for which it owes an answer, and has told nothing new
-  uint64_t read_context = 0;   // newest that it answered
-  bool vouched = false;        // its node's heartbeat stands in for the next one of the group
-  bool doubted = false;        // it has to report before its node is believed again
+  bool probe_sent = false;         // and not answered
+  bool loading = false;            // LoadEntries under way
+  bool active = false;             // heard of since the last check of the quorum
+  uint32_t ticks_not_syncing = 0;  // since it reported that only its disk is behind
+  uint64_t ticks_silent = 0;       // since it was heard of
+  uint64_t ticks_no_news = 0;      // since it acknowledged or took anything
+  uint64_t ticks_owed = 0;         // for which it owes an answer, and has told nothing new
+  uint64_t read_context = 0;       // newest that it answered
+  bool vouched = false;            // its node's heartbeat stands in for the next one of the group
+  bool doubted = false;            // it has to report before its node is believed again
   // Install: the point offered, once it is known.
   bool preparing = false;
   std::optional<InstallPoint> offered;
@@ -100,6 +101,8 @@ struct Progress {
     return state == ProgressState::kInstall || probe_sent || match + 1 < next;
   }
   [[nodiscard]] bool owes_answer() const { return outstanding() || known_commit < sent_commit; }
+  // Since entries were last known to reach it, however long its disk takes for them.
+  [[nodiscard]] uint64_t ticks_undelivered() const;
   void Probe(Index from);
   void Replicate();
   void Install();

@@ -9,6 +9,7 @@ namespace varve::raft {
 // Keeps term and vote unless the term is a new one: a vote is never forgotten within its term.
 void Core::BecomeFollower(Term term, ReplicaId leader) {
   const bool changed = role_ != Role::kFollower || leader_ != leader || term != hard_state_.term;
+  if (term > hard_state_.term || !leader.empty()) late_votes_.clear();
   if (term > hard_state_.term) {
     hard_state_ = {term, {}};
     deaf_ticks_ = 0;
@@ -40,6 +41,7 @@ void Core::BecomeFollower(Term term, ReplicaId leader) {
 
 // Asks for nothing that binds, so nothing is written (Ongaro's thesis, 9.6).
 void Core::BecomePreCandidate() {
+  if (role_ == Role::kCandidate) late_votes_ = votes_;
   role_ = Role::kPreCandidate;
   leader_ = {};
   votes_ = {options_.self};
@@ -54,6 +56,7 @@ void Core::BecomeCandidate() {
   role_ = Role::kCandidate;
   leader_ = {};
   votes_.clear();
+  late_votes_.clear();
   rejections_.clear();
   ForgetLeader();
   hard_state_ = {hard_state_.term + 1, options_.self};
@@ -73,6 +76,7 @@ void Core::BecomeLeader() {
   role_ = Role::kLeader;
   leader_ = options_.self;
   votes_.clear();
+  late_votes_.clear();
   rejections_.clear();
   staging_.reset();
   leadership_.emplace();

@@ -37,7 +37,9 @@ void Core::On(const Tick& tick) {
   TickPendingAside(tick.n);
   if (leadership_) return TickLeader(tick.n);
   const uint64_t before = election_elapsed_;
-  election_elapsed_ += tick.n;
+  // A candidate cannot win with a vote that is still on its way to the voter's disk.
+  const bool is_voting = role_ == Role::kFollower && !vote().empty() && !HardStateIsDurable();
+  if (!is_voting) election_elapsed_ += tick.n;
   ticks_without_leader_ += tick.n;
   deaf_ticks_ -= std::min(deaf_ticks_, tick.n);
   if (Planted(Defect::kTimersOf32Bits)) {
@@ -60,6 +62,8 @@ void Core::TickLeader(uint64_t n) {
   for (auto& [id, follower] : leadership_->followers) {
     follower.ticks_silent += n;
     follower.ticks_no_news += n;
+    follower.ticks_not_syncing =
+        static_cast<uint32_t>(std::min<uint64_t>(follower.ticks_not_syncing + n, UINT32_MAX));
     follower.ticks_owed = follower.owes_answer() ? follower.ticks_owed + n : 0;
   }
   if (LeadershipHasFailed(n)) {
@@ -86,9 +90,9 @@ void Core::TickLeader(uint64_t n) {
 }
 
 // Two ways to lose the right to lead: no majority is heard of; or entries wait and for two silence
-// timeouts, nothing was committed and no majority took anything, though it may well answer
-// heartbeats (raft traps 5 and 41). The latter only where the others could go on alone: they lack
-// those entries, so that none of them gets this replica's vote. It would lead again, behind a
+// timeouts, nothing was committed and no majority took or was syncing anything, though it may well
+// answer heartbeats (raft traps 5 and 41). The latter only where the others could go on alone: they
+// lack those entries, so that none of them gets this replica's vote. It would lead again, behind a
 // barrier that waits as well, and serve no reads.
 bool Core::LeadershipHasFailed(uint64_t n) {
   const uint64_t long_silence = uint64_t{4} * options_.election_ticks;
@@ -106,7 +110,7 @@ bool Core::LeadershipHasFailed(uint64_t n) {
   const bool waiting = commit_index() < log_.last_index();
   leadership_->ticks_no_commit = waiting ? leadership_->ticks_no_commit + n : 0;
   if (leadership_->ticks_no_commit >= long_silence && !Planted(Defect::kStalledEntriesUnnoticed) &&
-      !majority_where([&](const Progress& p) { return p.ticks_no_news < long_silence; }) &&
+      !majority_where([&](const Progress& p) { return p.ticks_undelivered() < long_silence; }) &&
       others_where(false,
                    [&](const Progress& p) { return p.ticks_silent < options_.election_ticks; })) {
     return true;

@@ -269,5 +269,45 @@ TEST(CoreLivenessTest, AReplicaWithASlowDiskLeadsWhenNobodyElseCan) {
   EXPECT_GT(ticks, 4 * kElectionTicks) << "others go first";
 }
 
+void TickAll(CoreCluster& cluster, uint64_t ticks) {
+  for (uint64_t i = 0; i < ticks; ++i) {
+    for (const auto& [id, node] : cluster.nodes()) cluster.Step(id, Tick{});
+    cluster.Stabilize();
+  }
+}
+
+TEST(CoreLivenessTest, FollowersThatWaitForTheirDisksKeepTheirLeader) {
+  CoreCluster cluster(Elections());
+  cluster.Elect(1);
+  const Term term = cluster.core(1).term();
+  for (const uint64_t id : {1, 2, 3}) cluster.HoldDisk(id, true);
+  cluster.Propose(1);
+  TickAll(cluster, 20 * kElectionTicks);
+  EXPECT_EQ(cluster.core(1).role(), Role::kLeader);
+  EXPECT_EQ(cluster.core(1).term(), term);
+  EXPECT_TRUE(cluster.core(1).vouchable());
+}
+
+TEST(CoreLivenessTest, AVoteThatTakesManyTimeoutsStillElectsButOnlyOnce) {
+  CoreCluster cluster(Elections());
+  cluster.Isolate(3);
+  cluster.HoldDisk(2, true);
+  cluster.Step(1, Campaign{});
+  cluster.Stabilize();
+  const Term term = cluster.core(1).term();
+  TickAll(cluster, 20 * kElectionTicks);
+  cluster.FinishDisk(2, 2);
+  ASSERT_FALSE(cluster.messages().empty());
+  const Message vote = cluster.messages().front();
+  cluster.Stabilize();
+  EXPECT_EQ(cluster.core(1).role(), Role::kLeader);
+  EXPECT_EQ(cluster.core(1).term(), term);
+
+  cluster.Isolate(2);
+  TickAll(cluster, 10 * kElectionTicks);
+  cluster.Step(1, Receive{vote});
+  EXPECT_EQ(cluster.core(1).role(), Role::kPreCandidate);
+}
+
 }  // namespace
 }  // namespace varve::raft

@@ -10,8 +10,10 @@ namespace varve::raftsim {
 namespace {
 
 constexpr const char* kUsage =
-    "usage: varve_raft_sim --seed N [--steps M] [--defect NAME] [--shrink] [--hash] [--report "
+    "usage: varve_raft_sim --seed N [--steps M] [--defect NAME] [--lasting] [--shrink] [--hash] "
+    "[--report "
     "COUNT]\n"
+    "  --lasting       one fault stays, and the group must make progress\n"
     "  --steps M       no fault begins after M events\n"
     "  --shrink        look for fewer faults with a violation of the same invariant\n"
     "  --hash          print the hash of the run and no more\n"
@@ -22,16 +24,36 @@ int Print(const RunResult& result) {
   return result.violation.empty() ? 0 : 1;
 }
 
+int RunMany(SimOptions (*draw)(uint64_t), uint64_t first, uint64_t count, Defect defect) {
+  const bool lasting = draw == DrawLastingOptions;
+  Report total;
+  for (uint64_t seed = first; seed < first + count; ++seed) {
+    const RunResult result = RunCores(draw(seed), defect, &total.sites);
+    total.Add(result);
+    if (result.violation.empty()) continue;
+    const std::string text =
+        lasting ? StrCat("seed ", seed, ": ", result.violation) : Failure(seed, result, defect);
+    std::printf("%s\n", text.c_str());
+  }
+  std::printf("%s", total.Text().c_str());
+  return total.violations == 0 && (lasting || total.NeverReached().empty()) ? 0 : 1;
+}
+
 int Main(int argc, char** argv) {
   SimOptions options;
   Defect defect = Defect::kNone;
   uint64_t seed = 0, steps = UINT64_MAX, report = 0;
   bool shrink = false, hash = false;
+  SimOptions (*draw)(uint64_t) = DrawOptions;
   for (int i = 1; i < argc; ++i) {
     const std::string_view flag = argv[i];
     const char* value = i + 1 < argc ? argv[i + 1] : "";
     if (flag == "--shrink") {
       shrink = true;
+      continue;
+    }
+    if (flag == "--lasting") {
+      draw = DrawLastingOptions;
       continue;
     }
     if (flag == "--hash") {
@@ -53,17 +75,8 @@ int Main(int argc, char** argv) {
       return 2;
     }
   }
-  if (report > 0) {
-    Report total;
-    for (uint64_t i = 0; i < report; ++i) {
-      const RunResult result = RunCores(DrawOptions(seed + i), defect, &total.sites);
-      total.Add(result);
-      if (!result.violation.empty()) std::printf("%s\n", Failure(seed + i, result, defect).c_str());
-    }
-    std::printf("%s", total.Text().c_str());
-    return total.violations == 0 && total.NeverReached().empty() ? 0 : 1;
-  }
-  options = DrawOptions(seed);
+  if (report > 0) return RunMany(draw, seed, report, defect);
+  options = draw(seed);
   options.fault_steps = steps;
   if (shrink) options = Shrink(options, defect);
   options.tell = !hash;

@@ -37,4 +37,15 @@ SimOptions DrawOptions(uint64_t seed) {
   return options;
 }
 
+SimOptions DrawLastingOptions(uint64_t seed) {
+  SimOptions options = DrawOptions(seed);
+  options.lasting = static_cast<LastingFault>(seed % kLastingFaults);
+  options.nodes = options.voters = options.voters == 5 ? 5 : 3;
+  options.on = {};
+  options.pre_vote = true;
+  options.between_proposals = 80 * kMillis;
+  options.fault_span = 200 * kSeconds;
+  return options;
+}
+
 }  // namespace varve::raftsim

@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cstdint>
+#include <optional>
 #include <string_view>
 
 namespace varve::raftsim {
@@ -36,6 +37,20 @@ enum class Fault : uint8_t {
 inline constexpr size_t kFaults = 18;
 std::string_view NameOf(Fault fault);
 
+// A fault that stays while the group must make progress.
+enum class LastingFault : uint8_t {
+  kSlowDisks,                // every sync takes seconds
+  kSlowDisksAndDeadLeader,   // the election needs such syncs too
+  kSlowVotersAndDeadLeader,  // the same, but one disk is fast
+  kStalledDiskAndTransfer,   // the replica that is told to campaign cannot write its vote
+  kCutLink,                  // between the leader and one follower
+  kCutFromLeader,            // one direction of that link
+  kCutToLeader,
+  kDeafLeader,  // it sends to all and receives nothing
+  kMuteLeader,
+};
+inline constexpr size_t kLastingFaults = 9;
+
 struct SimOptions {
   uint64_t seed = 1;
   uint32_t nodes = 5;
@@ -60,9 +75,12 @@ struct SimOptions {
   // No fault begins at or after this event; bisection over it finds the shortest story.
   uint64_t fault_steps = UINT64_MAX;
   bool tell = false;  // keep the story; costs time
+  std::optional<LastingFault> lasting;
 };
 
 SimOptions DrawOptions(uint64_t seed);
+// One lasting fault in place of the passing ones.
+SimOptions DrawLastingOptions(uint64_t seed);
 
 }  // namespace varve::raftsim
 

@@ -30,6 +30,14 @@ TEST(RaftSim, KeepsEveryInvariant) {
   EXPECT_EQ(report.NeverReached(), std::vector<std::string>());
 }
 
+TEST(RaftSim, MakesProgressUnderLastingFaults) {
+  for (uint64_t run = 0; run < (Slow() ? 100 : 4) * kLastingFaults; ++run) {
+    const uint64_t seed = FirstSeed() + run;
+    ASSERT_EQ(RunCores(DrawLastingOptions(seed), Defect::kNone, nullptr).violation, "")
+        << "varve_raft_sim --lasting --seed " << seed;
+  }
+}
+
 // Seeds that failed once, whoever was to blame.
 TEST(RaftSim, Corpus) {
   std::ifstream corpus(VARVE_RAFT_SIM_CORPUS);

@@ -68,6 +68,7 @@ RunResult World::Run() {
 }
 
 RunResult World::RunPhases() {
+  if (options_.lasting) RunLastingFault();
   RunUntil(options_.fault_span);
   committed_before_healing_ = ledger_.last();
   HealAll();
@@ -268,7 +269,7 @@ void World::WriteTo(Node& node, DiskWrite write) {
 // One sync at a time; it covers what was asked before it began.
 void World::StartSync(Node& node) {
   node.syncing = node.pending.size();
-  const SimTime begins = std::max(now_, node.stalled_until);
+  const SimTime begins = std::max(now_, node.stalled_until) + node.sync_delay;
   Add(begins + options_.disk + random_->Below(options_.disk_spread), Kind::kDisk, Number(node));
 }
 

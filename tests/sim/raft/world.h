@@ -84,6 +84,7 @@ class World final : public Disks {
     uint64_t life = 0;
     SimTime paused_until = 0;
     SimTime stalled_until = 0;  // the disk
+    SimTime sync_delay = 0;     // added to every sync
     size_t syncing = 0;         // writes that the sync under way covers
     bool disk_failed = false;
     bool disk_slow = false;
@@ -124,6 +125,12 @@ class World final : public Disks {
   [[nodiscard]] bool MayWipe(const Node& node) const;
   [[nodiscard]] bool Exists(ReplicaId replica) const { return !wiped_.contains(replica); }
   void HealAll();
+
+  // lasting_faults.cc
+  void RunLastingFault();
+  // Returns the time that the slowest sync of a majority may take.
+  SimTime BeginLastingFault(Node& leader);
+  SimTime SlowDownDisks();
 
   // operations.cc
   void ProposeSome();
