@@ -10,9 +10,7 @@
 namespace varve::server::queueing {
 namespace {
 
-constexpr Nanos kAttachTimeout = kSecond;
 constexpr Nanos kAttachRetryPause = 20 * kMillisecond;
-constexpr Nanos kLinkSilence = 2500 * kMillisecond;
 constexpr Nanos kSessionHeartbeat = queues::kQueueHeartbeatInterval * 9 / 10;
 // The leader stops at 4,096 replies that it has not heard were received, so a request follows
 // these.
@@ -77,6 +75,8 @@ void PartitionSession::Begin() {
 void PartitionSession::Detach(Nanos pause) {
   state_ = State::kAttaching;
   ++link_;
+  next_request_ = next_event_ = 0;
+  unconfirmed_.clear();
   credits_.clear();
   commands_.Rewind();
   attach_at_ = parts_.clock.Now() + pause;
@@ -85,14 +85,13 @@ void PartitionSession::Detach(Nanos pause) {
 void PartitionSession::AttachIfDue() {
   const auto leader = parts_.view.LeaderOf(kFirstQueuesPartition + partition_);
   if (parts_.clock.Now() < first_attach_at_) return;
-  if (!leader || (leader->term == leader_term_ && parts_.clock.Now() < attach_at_)) return;
-  // Each attach voids the answer to the one before, so a slow leader must get more time.
-  if (leader->term != leader_term_) slow_attaches_ = 0;
-  Detach(kAttachTimeout << std::min(slow_attaches_++, 2));
+  // Silence is no reason to attach again: each attach costs a commit and voids the answers under
+  // way, so a slow leader would never catch up. Heartbeats reveal a lost packet by its number.
+  const bool is_due = next_request_ == 0 && parts_.clock.Now() >= attach_at_;
+  if (!leader || (leader->term == leader_term_ && !is_due)) return;
+  Detach(0);
   leader_ = leader->node;
   leader_term_ = leader->term;
-  next_request_ = next_event_ = 0;
-  unconfirmed_.clear();
   pb::LinkPacket packet;
   pb::QueueAttach& attach = *packet.mutable_request()->mutable_attach();
   attach.set_resume(was_attached_);
@@ -148,12 +147,13 @@ bool PartitionSession::Accept(const pb::QueueSessionEvents& events) {
   if (state_ == State::kUnused || events.session() != session_ || events.link() != link_)
     return false;
   const absl::Status error = queues::FromQueueError(events.error());
-  if (ReasonOf(error) == Reason::QUEUE_SESSION_ENDED) {
+  // If the first attach was lost, the heartbeat behind it finds no session.
+  const bool may_be_unknown = !was_attached_ && next_request_ > 1;
+  if (ReasonOf(error) == Reason::QUEUE_SESSION_ENDED && !may_be_unknown) {
     End(error);
     return false;
   }
   if (!error.ok() || events.number() != next_event_++) {
-    slow_attaches_ = 0;
     Detach(kAttachRetryPause);
     return false;
   }
@@ -168,7 +168,6 @@ bool PartitionSession::Accept(const pb::QueueSessionEvents& events) {
     Detach(0);
     return false;
   }
-  attach_at_ = parts_.clock.Now() + kLinkSilence;
   return true;
 }
 
@@ -179,7 +178,6 @@ void PartitionSession::OnEvents(pb::QueueSessionEvents& events) {
   if (new_link) {
     state_ = State::kAttached;
     was_attached_ = true;
-    slow_attaches_ = 0;
     for (const auto& [consumer, sink] : consumers_) sink->OnCreditReset(consumer);
     observer_.OnAttached(*this);
   }
@@ -241,7 +239,7 @@ void PartitionSession::Tick() {
   // Only a heartbeat is sure to be answered.
   const MonoTime now = parts_.clock.Now();
   const bool due = now - contact_ >= kSessionHeartbeat && now - last_sent_ >= kSessionHeartbeat / 2;
-  if (attached() && due) Send(pb::LinkPacket());
+  if (next_request_ > 0 && due) Send(pb::LinkPacket());
 }
 
 void PartitionSession::Leave() {

@@ -130,8 +130,7 @@ class PartitionSession {
   std::vector<pb::QueueCredit> credits_;
   MonoTime last_sent_;
   int unreported_replies_ = 0;  // that have come since the last request
-  int slow_attaches_ = 0;       // in a row, without an answer
-  MonoTime attach_at_;          // The session attaches again unless the leader answers before.
+  MonoTime attach_at_;          // when the attach of this link is due
 };
 
 }  // namespace varve::server::queueing
