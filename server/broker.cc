@@ -9,6 +9,9 @@
 #include "common/base/limits.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/coordinator/transaction_coordinator.h"
+#include "server/relay/relay_calls.h"
+#include "server/relay/relay_queue_link.h"
+#include "server/relay/relay_transport.h"
 #include "server/security/broker_security.h"
 #include "server/service/first_admin.h"
 #include "server/service/local_group_service.h"
@@ -78,6 +81,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   broker->host_ =
       std::make_unique<PartitionHost>(*broker->directory_, broker->executors_.shards, clock,
                                       broker->view_, broker->catalogue_, random.Next());
+  if (broker->options_.make_transport) broker->MakeRelay();
   broker->transaction_links_ = std::make_unique<TransactionLinks>(
       TransactionLinksParts{*broker->host_, broker->catalogue_, broker->view_,
                             broker->directory_->identity().node, broker->options_.peer_client});
@@ -112,14 +116,9 @@ void Broker::MakeControllerClients() {
                             options_.peer_client, controller});
 }
 
-// A disk that stalls is no place for a leader; what is damaged is fetched from others. Events end
-// with the directory's last I/O, before the host goes.
+// What is damaged is fetched from others. Events end with the directory's last I/O, before the host
+// goes.
 void Broker::WatchDisk() {
-  directory_->AddDiskListener([host = host_.get()](const storage::DiskEvent& event) {
-    if (event.kind == storage::DiskEvent::Kind::kBrief) return;
-    const bool slow = event.kind == storage::DiskEvent::Kind::kSlow;
-    host->ForEach([slow](Partition& partition) { partition.SetDiskSlow(slow); });
-  });
   directory_->AddScrubListener([host = host_.get()](const storage::ScrubFinding& finding) {
     host->With(finding.group, [](Partition* partition) {
       if (partition != nullptr) partition->RepairDamage();
@@ -281,9 +280,21 @@ void Broker::OnLeft() {
   if (options_.report_left) options_.report_left();
 }
 
+// All parts that are made later reach other brokers through these wrappers.
+void Broker::MakeRelay() {
+  VARVE_CHECK(options_.peer_client != nullptr && options_.call_codec != nullptr &&
+              executors_.peers != nullptr);
+  transport_ = std::make_unique<RelayTransport>(
+      directory_->identity().node, options_.make_transport(*directory_), *executors_.peers, clock_);
+  relay_calls_ = RelayCalls::Make({*options_.peer_client, *transport_, *options_.call_codec, view_,
+                                   *executors_.peers, clock_, random_.Next()});
+  options_.peer_client = relay_calls_.get();
+  if (options_.queue_link == nullptr) return;
+  relay_queue_link_ = std::make_unique<RelayQueueLink>(*options_.queue_link, *transport_);
+  options_.queue_link = relay_queue_link_.get();
+}
+
 void Broker::MakePeers() {
-  VARVE_CHECK(options_.peer_client != nullptr && executors_.peers != nullptr);
-  transport_ = options_.make_transport(*directory_);
   peers_ = std::make_unique<BrokerPeers>(BrokerPeersParts{
       .directory = *directory_,
       .host = *host_,
@@ -303,6 +314,7 @@ void Broker::MakePeers() {
       .on_left = [this] { OnLeft(); },
   });
   host_->SetPeers(&peers_->hub());
+  relay_calls_->Serve(*peers_);
 }
 
 void Broker::SetEntry(ClusterEntry entry) {
@@ -411,6 +423,7 @@ void Broker::Look(absl::AnyInvocable<void(BrokerSight)> use) {
           return !view_.FindBroker(peer.node).has_value();
         });
       sight.peers = std::move(peers);
+      if (transport_ != nullptr) sight.relays = transport_->relays();
       if (options_.complete_sight) options_.complete_sight(sight);
       use(std::move(sight));
     });
@@ -476,6 +489,7 @@ void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
     if (peers_) peers_->StopLagSurvey();
     if (first_admin_) first_admin_->Stop();
     controller_client_->Stop();
+    if (relay_calls_) relay_calls_->Stop();
     if (controller_) controller_->Stop();
     auto close = [this, done = std::move(done)]() mutable {
       directory_->Close(

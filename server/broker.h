@@ -40,6 +40,9 @@
 
 namespace varve::server {
 
+class PeerCallCodec;
+class RelayCalls;
+
 class BrokerSecurity;
 class FirstAdmin;
 
@@ -81,10 +84,11 @@ struct BrokerOptions {
   Nanos offsets_retention = kDefaultOffsetsRetention;
   SecuritySettings security;
   ClusterEntry entry;
-  // The ways to other brokers; both or neither. Without, this broker stays alone. The transport is
-  // made once the directory is open, and owned by the broker.
+  // The ways to other brokers; all three or none. Without, this broker stays alone. The transport
+  // is made once the directory is open, and owned by the broker.
   std::function<std::unique_ptr<raft::Transport>(const storage::DataDirectory&)> make_transport;
   PeerClient* peer_client = nullptr;
+  PeerCallCodec* call_codec = nullptr;
   QueueLink* queue_link = nullptr;  // null: clients reach only the queues that this broker leads
   // For the log: a directory, this one or another node's, is found to be a restored image.
   std::function<void(NodeId node, const std::string& why)> report_image;
@@ -158,7 +162,7 @@ class Broker {
   [[nodiscard]] const ClusterView& cluster_view() const { return view_; }
   // What other brokers may ask, and how packets reach them; null when this broker stays alone.
   [[nodiscard]] BrokerPeers* peers() { return peers_.get(); }
-  [[nodiscard]] raft::Transport* transport() { return transport_.get(); }
+  [[nodiscard]] RelayTransport* transport() { return transport_.get(); }
   // Whether Start has succeeded and Stop was not called.
   [[nodiscard]] bool ready() const { return ready_.load(std::memory_order_acquire); }
   // OK, or why this broker cannot do its work.
@@ -171,6 +175,7 @@ class Broker {
   Broker(const Clock& clock, Random& random, BrokerOptions options, BrokerExecutors executors);
   void MakeControllerClients();
   void WatchDisk();
+  void MakeRelay();
   void MakePeers();
   void MakeQueues();
   void MakeServices();
@@ -201,7 +206,9 @@ class Broker {
   std::unique_ptr<BrokerSecurity> security_;
   std::unique_ptr<storage::StateStore> store_;
   std::unique_ptr<storage::DataDirectory> directory_;
-  std::unique_ptr<raft::Transport> transport_;
+  std::unique_ptr<RelayTransport> transport_;
+  std::unique_ptr<RelayCalls> relay_calls_;
+  std::unique_ptr<QueueLink> relay_queue_link_;
   std::unique_ptr<ReplicaReporter> reporter_;  // partitions tell it until they are gone
   std::unique_ptr<BrokerPeers> peers_;         // partitions, which go first, tell it what they led
   TopicTables topic_tables_{catalogue_};

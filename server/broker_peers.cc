@@ -6,8 +6,10 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "raft/core/quorum.h"
 #include "server/cluster/mark_note.h"
 #include "server/controller/controller_client.h"
+#include "server/relay/relay_transport.h"
 
 namespace varve::server {
 namespace {
@@ -85,8 +87,7 @@ void BrokerPeers::ArmAddressReview() {
   const auto review = [this](const std::vector<raft::PeerState>& peers, const raft::PeerHubStats&) {
     std::vector<NodeId> unreachable;
     for (const raft::PeerState& peer : peers)
-      if (!peer.lanes_up[static_cast<size_t>(raft::Lane::kControl)])
-        unreachable.push_back(peer.node);
+      if (!parts_.transport.IsConnected(peer.node)) unreachable.push_back(peer.node);
     OnMetadataShard([unreachable = std::move(unreachable)](BrokerPeers& me) {
       const auto before = me.addresses_.Addresses();
       me.addresses_.RetryUnreachable(unreachable);
@@ -110,6 +111,10 @@ void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat)
   const auto note = DecodeMarkNote(heartbeat.note, from, parts_.self.node);
   if (!note.ok()) return;
   parts_.view.NoteRunningLevel(from, note->max_feature_level);
+  parts_.transport.SetSupported(
+      from, std::min(note->max_feature_level, parts_.self.max_feature_level) >= kFeatureLevel6);
+  disks_.NotePeer(from, note->disk_latency_ms);
+  CompareDisks();
   NoteAddress(from, note->peer_address);
   replica_lag_.Set(from, note->lag);
   directories_[from] = note->said.now.directory;
@@ -134,6 +139,17 @@ void BrokerPeers::JudgeClock() {
   if (now < next_hand_over_ || parts_.host.clock_watch().Off().empty()) return;
   next_hand_over_ = now + kHandOverInterval;
   parts_.host.ForEach([](Partition& partition) { partition.HandOver(); });
+}
+
+// A stalled disk is no place for a leader, provided that a majority can commit faster without it.
+void BrokerPeers::CompareDisks() {
+  const storage::DiskWatchStats disk = parts_.directory.disk_watch_stats();
+  if (!disks_.Update(disk.slow, disk.latency_ms)) return;
+  parts_.host.ForEach([faster = disks_.faster()](Partition& partition) {
+    partition.SetDiskSlow(
+        raft::HasMajority(partition.core().log().configuration(),
+                          [&](ReplicaId voter) { return faster.contains(voter.node); }));
+  });
 }
 
 // The first peer that remembers more than this directory has ends the trust in it.
@@ -161,6 +177,7 @@ std::string BrokerPeers::NoteFor(NodeId node) {
   note.max_feature_level = parts_.self.max_feature_level;
   note.peer_address = parts_.self.peer_address;
   note.lag = replica_lag_.ReportOf(parts_.self.node);
+  note.disk_latency_ms = parts_.directory.disk_watch_stats().latency_ms;
   note.said = parts_.directory.own_marks();
   if (const auto at = directories_.find(node); at != directories_.end())
     note.remembered = parts_.directory.MarkOf(node, at->second);
@@ -177,6 +194,8 @@ void BrokerPeers::OnLiveness(NodeId node, bool live) {
   if (live) return;
   parts_.host.clock_watch().Forget(node);
   announced_.erase(node);
+  disks_.ForgetPeer(node);
+  CompareDisks();
 }
 
 // --- Questions of others

@@ -15,6 +15,7 @@
 #include "raft/transport.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/cluster_view.h"
+#include "server/cluster/disk_comparison.h"
 #include "server/cluster/peer_address_book.h"
 #include "server/controller/controller.h"
 #include "server/coordinator/transaction_links.h"
@@ -25,11 +26,13 @@
 
 namespace varve::server {
 
+class RelayTransport;
+
 struct BrokerPeersParts {
   storage::DataDirectory& directory;
   PartitionHost& host;
   ClusterView& view;
-  raft::Transport& transport;
+  RelayTransport& transport;
   PeerClient& client;
   TransactionLinks& transactions;
   Executor& home;  // of the hub
@@ -98,6 +101,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
     if (parts_.report_stall) parts_.report_stall(stall);
   }
   void JudgeClock();
+  void CompareDisks();
   void StopForGood(const std::string& why, const storage::PeerMark& evidence);
   void JudgeSelf(NodeId from, const storage::PeerMark& remembered);
 
@@ -123,6 +127,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   std::map<NodeId, std::string> announced_;    // addresses of the live nodes; on `home`
   std::set<NodeId> accused_;                   // said less than is remembered of them; on `home`
   MonoTime next_hand_over_;                    // while the clock is off; on `home`
+  DiskComparison disks_;                       // on `home`
   bool suspect_ = false;
   // On the metadata partition's shard: whom to ask for this broker's place.
   size_t asked_ = 0;

@@ -44,6 +44,11 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
   if (!sight.certificate_not_reloaded.empty())
     add(ConditionCode::kCertificateNotReloaded, sight.certificate_not_reloaded);
   for (const raft::PeerState& peer : sight.peers) {
+    if (const auto relay = sight.relays.find(peer.node); peer.live && relay != sight.relays.end())
+      out.push_back(
+          {ConditionCode::kLinkRelayed, 0,
+           StrCat("node ", self_, " reaches node ", peer.node, " through node ", relay->second),
+           peer.node, GroupId{}});
     if (peer.live) continue;
     const Nanos silent = now - std::max(started_, peer.last_heard.value_or(started_));
     if (silent <= kSilencePatience) continue;

@@ -28,6 +28,7 @@ struct BrokerSight {
   // The causes of the conditions of these names; empty if they do not hold.
   std::string certificate_expiring;
   std::string certificate_not_reloaded;
+  std::map<NodeId, NodeId> relays;  // of the peers that are reached through one
 };
 
 // Thread-safe. Remembers when each condition was first seen: whoever wants exact ages looks often

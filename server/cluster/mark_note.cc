@@ -66,6 +66,7 @@ std::string EncodeMarkNote(const MarkNote& note) {
       note.peer_address.size() <= kMaxNoteAddressBytes ? note.peer_address : std::string_view();
   out.Put(static_cast<uint16_t>(address.size()));
   out.PutBytes(address);
+  if (note.disk_latency_ms > 0 || !note.lag.empty()) out.Put(note.disk_latency_ms);
   if (!note.lag.empty()) PutLagReport(note.lag, &out);
   return bytes;
 }
@@ -85,6 +86,7 @@ absl::StatusOr<MarkNote> DecodeMarkNote(std::string_view bytes, NodeId from, Nod
     const auto size = in.Get<uint16_t>();
     if (size <= std::min(kMaxNoteAddressBytes, in.remaining())) {
       note.peer_address = in.GetBytes(size);
+      if (in.remaining() >= sizeof(uint32_t)) note.disk_latency_ms = in.Get<uint32_t>();
       note.lag = GetLagReport(in);
     }
   }

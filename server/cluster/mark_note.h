@@ -20,6 +20,7 @@ struct MarkNote {
   uint32_t max_feature_level = kBaseFeatureLevel;  // of the sender
   std::string peer_address = {};                   // of the sender; empty: it does not say
   LagReport lag = {};                              // in the groups that the sender leads
+  uint32_t disk_latency_ms = 0;                    // of the sender; 0 from an older one
 };
 
 std::string EncodeMarkNote(const MarkNote& note);

@@ -291,7 +291,7 @@ constexpr auto kSettings = std::to_array<Setting>({
      .min = 100 * kMs,
      .max = 3600 * kS,
      .description = "If a journal write or sync takes this long, the broker gives up its "
-                    "leaderships until the disk responds."},
+                    "leaderships, unless the other disks are slow too."},
     {.key = "storage.scrub_period",
      .type = SettingType::kDuration,
      .initial = "7d",

@@ -6,6 +6,7 @@
 #include "server/controller/damaged_directory.h"
 #include "server/peer/peer_client.h"
 #include "server/peer/peer_transport.h"
+#include "server/peer/relayed_call_codec.h"
 #include "server/process/logging.h"
 #include "server/process/process.h"
 
@@ -95,6 +96,7 @@ absl::StatusOr<bool> BrokerProcess::EnterCluster(BrokerOptions* options) {
                          ParseSeeds(config_.Text("bootstrap.nodes")));
   options->seeds = BrokersOf(seeds);
   options->peer_client = peer_client_.get();
+  options->call_codec = &ProtoPeerCallCodec();
   options->queue_link = queue_link_.get();
   options->make_transport = [this](const storage::DataDirectory& directory) {
     return MakeTransport(directory);

@@ -37,6 +37,7 @@ void DiskWatch::End(MonoTime begun) {
   under_way_.erase(std::find(under_way_.begin(), under_way_.end(), begun));
   if (executor_ == nullptr) return;
   const MonoTime now = clock_.Now();
+  Remember(now, (now - begun) / kMillisecond);
   if (!under_way_.empty()) {
     const MonoTime overdue = under_way_.front() + stall_after_;
     if (now >= overdue) return;  // the stall goes on
@@ -52,6 +53,15 @@ void DiskWatch::End(MonoTime begun) {
   if (!stats_.slow) Report(DiskEvent::Kind::kSlow);
   Report(DiskEvent::Kind::kOk);
   stats_.stalled += duration;
+}
+
+// mutex_ held.
+void DiskWatch::Remember(MonoTime now, int64_t duration_ms) {
+  if (duration_ms == 0) return;
+  std::erase_if(recent_ms_, [&](const auto& call) {
+    return call.second <= duration_ms || now - call.first > stall_after_;
+  });
+  recent_ms_.emplace_back(now, duration_ms);
 }
 
 void DiskWatch::Detach() {
@@ -95,7 +105,12 @@ void DiskWatch::Tell(const DiskEvent& event) {
 DiskWatchStats DiskWatch::stats() const {
   const std::lock_guard lock(mutex_);
   DiskWatchStats stats = stats_;
-  if (stats.slow) stats.stalled += clock_.Now() - begun_;
+  const MonoTime now = clock_.Now();
+  if (stats.slow) stats.stalled += now - begun_;
+  int64_t longest = under_way_.empty() ? 0 : (now - under_way_.front()) / kMillisecond;
+  for (const auto& [end, duration] : recent_ms_)
+    if (now - end <= stall_after_) longest = std::max(longest, duration);
+  stats.latency_ms = static_cast<uint32_t>(std::min<int64_t>(longest, UINT32_MAX));
   return stats;
 }
 

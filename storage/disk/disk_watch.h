@@ -6,6 +6,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
@@ -32,6 +33,8 @@ struct DiskEvent {
 struct DiskWatchStats {
   uint64_t stalls = 0;
   bool slow = false;
+  // The longest call that is under way or has ended within the last `stall_after`.
+  uint32_t latency_ms = 0;
   Nanos stalled = 0;     // time that the stalls lasted, the present one included
   uint64_t notable = 0;  // all that took kNotableStall or longer, once they are over
 };
@@ -77,6 +80,7 @@ class DiskWatch : public std::enable_shared_from_this<DiskWatch> {
  private:
   void Arm(MonoTime when);
   void Look();
+  void Remember(MonoTime now, int64_t duration_ms);
   void Report(DiskEvent::Kind kind);
   void Tell(const DiskEvent& event);
 
@@ -90,6 +94,8 @@ class DiskWatch : public std::enable_shared_from_this<DiskWatch> {
   bool armed_ = false;
   MonoTime begun_;  // of the call that is being reported
   DiskWatchStats stats_;
+  // End and duration of recent calls of a millisecond or more. Each is longer than all later ones.
+  std::vector<std::pair<MonoTime, int64_t>> recent_ms_;
 };
 
 }  // namespace varve::storage

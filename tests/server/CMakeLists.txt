@@ -5,7 +5,7 @@ if(NOT VARVE_PLANTED_DEFECTS)
   set(needs_defects groups/group_defects_test.cc)
 endif()
 varve_test(server_test
-  FOLDERS groups transactions cluster partition state_machine controller coordinator service . net http config
+  FOLDERS groups transactions cluster relay partition state_machine controller coordinator service . net http config
   EXCEPT ${explorer} ${needs_defects}
   DEPS varve_sim_cluster varve_storage_test_support varve_raft_test_support varve_server_config varve_server_http
     varve_inspect

@@ -73,10 +73,11 @@ TEST_F(InstallTest, ATrimMeanwhileIsFollowedByAnotherOffer) {
   cluster.network.CutLane(from, to, raft::Lane::kBulk);
   cluster.node(away).Start();
   ASSERT_TRUE(cluster.AwaitReady());
+  cluster.network.Cut(to, cluster.node((leader + 2) % 3).id());  // or that broker would relay
   cluster.scheduler.RunFor(2 * kSecond);
   ASSERT_EQ(cluster.LeaderOf("t", 0), leader);
   Trim(Offset{39});
-  cluster.network.Mend(from, to);
+  cluster.network.Heal();
   ExpectInstalled(Offset{39});
 }
 

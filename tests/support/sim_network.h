@@ -46,6 +46,10 @@ class SimNetwork {
   // Nodes in different sets do not hear each other.
   void Isolate(NodeId node, const std::vector<NodeId>& others);
 
+  // Whether both lanes are cut in this direction.
+  [[nodiscard]] bool IsCut(NodeId from, NodeId to) const {
+    return IsCut({{from, to}, raft::Lane::kControl}) && IsCut({{from, to}, raft::Lane::kBulk});
+  }
   // Identifies the working connection of the bulk lane; 0 if there is none.
   [[nodiscard]] uint64_t ConnectionOf(NodeId from, NodeId to) const;
   [[nodiscard]] Nanos Delay();

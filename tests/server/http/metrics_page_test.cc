@@ -22,7 +22,7 @@ MetricsInput Input(BrokerMetrics& metrics) {
   input.broker->journal.live_files = 2;
   input.broker->journal.spare_files = 1;
   input.broker->space = {100, 200, 30, 4, true};
-  input.broker->disk_watch = {5, true, 2'500'000'000, 8};
+  input.broker->disk_watch = {5, true, 0, 2'500'000'000, 8};
   input.broker->links.stalls = 9;
   input.broker->scrub = {4096, 2, 1, 3, 5'000'000'000};
   input.broker->trimmed_segments = 6;

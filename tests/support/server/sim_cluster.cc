@@ -15,7 +15,7 @@ constexpr uint64_t kLatest = 6 * kSecond;
 
 class SimPeerCalls::Client final : public PeerClient {
  public:
-  explicit Client(SimPeerCalls& calls) : calls_(calls) {}
+  Client(SimPeerCalls& calls, NodeId node) : calls_(calls), node_(node) {}
   // Whose process died hears nothing any more.
   ~Client() override { *lives_ = false; }
   void Hello(const std::string& address, HelloRequest request, Nanos timeout,
@@ -73,6 +73,7 @@ class SimPeerCalls::Client final : public PeerClient {
     };
     executor.RunAt(calls_.scheduler_.Now() + timeout,
                    [answer] { answer(MakeError(Reason::DEADLINE_EXCEEDED, "no answer in time")); });
+    if (IsCut(address)) return;
     executor.RunAt(calls_.scheduler_.Now() + kCallDelay, [&calls = calls_, &executor, address,
                                                           method, request = std::move(request),
                                                           answer]() mutable {
@@ -90,6 +91,7 @@ class SimPeerCalls::Client final : public PeerClient {
              const Request& request) {
     Random& random = calls_.scheduler_.random();
     if (calls_.again_one_in_ == 0 || !random.OneIn(calls_.again_one_in_)) return;
+    if (IsCut(address)) return;
     ++calls_.delivered_again_;
     calls_.executor_->RunAt(calls_.scheduler_.Now() + static_cast<Nanos>(random.Below(kLatest)),
                             [&calls = calls_, address, method, request] {
@@ -98,11 +100,20 @@ class SimPeerCalls::Client final : public PeerClient {
                               (at->second->*method)(request, [](const absl::StatusOr<Answer>&) {});
                             });
   }
+  [[nodiscard]] bool IsCut(const std::string& address) const {
+    if (calls_.network_ == nullptr) return false;
+    const NodeId to(
+        static_cast<uint32_t>(std::stoul(address.substr(address.find_first_of("123456789")))));
+    return calls_.network_->IsCut(node_, to) || calls_.network_->IsCut(to, node_);
+  }
   SimPeerCalls& calls_;
+  const NodeId node_;
   const std::shared_ptr<bool> lives_ = std::make_shared<bool>(true);
 };
 
-std::unique_ptr<PeerClient> SimPeerCalls::NewClient() { return std::make_unique<Client>(*this); }
+std::unique_ptr<PeerClient> SimPeerCalls::NewClient(NodeId node) {
+  return std::make_unique<Client>(*this, node);
+}
 
 std::string SimNode::PeerAddress(NodeId id) { return StrCat("node", id, ":9641"); }
 std::string SimNode::ClientAddress(NodeId id) { return StrCat("node", id, ":9640"); }
@@ -151,7 +162,7 @@ void SimNode::Start() {
   failure_ = absl::OkStatus();
   waits_for_.clear();
   home_ = Make("home");
-  client_ = calls_.NewClient();
+  client_ = calls_.NewClient(id_);
   queue_link_ = calls_.NewQueueLink(id_, network_);
   const auto glance = storage::GlanceAtDirectory(*disk_, "data");
   ASSERT_TRUE(glance.ok()) << glance.status();
@@ -183,7 +194,7 @@ void SimNode::Form(ClusterId wanted, std::function<void(const Formed&)> then) {
 void SimNode::OpenBroker(const Formed* formed) {
   BrokerExecutors executors;
   for (uint32_t i = 0; i < options_.shards; ++i) executors.shards.push_back(Make("shard"));
-  executors.storage.journal = Make("journal");
+  executors.storage.journal = journal_ = Make("journal");
   executors.storage.segments = Make("segments");
   executors.storage.sync = Make("sync");
   executors.storage.reader = Make("reader");
@@ -209,6 +220,7 @@ void SimNode::OpenBroker(const Formed* formed) {
     return network_.NewTransport(id_);
   };
   options.peer_client = client_.get();
+  options.call_codec = &calls_.codec();
   options.queue_link = queue_link_.get();
   options.entry.known = BrokersOf(options_.seeds);
   storage::RecoveryTrace trace;

@@ -35,7 +35,10 @@ class SimPeerCalls {
   // From now on one in so many enlistments and markers arrives once more, seconds later; 0: none.
   void DeliverAgain(uint32_t one_in) { again_one_in_ = one_in; }
   [[nodiscard]] uint64_t delivered_again() const { return delivered_again_; }
-  std::unique_ptr<PeerClient> NewClient();
+  // From now on a call is lost if either direction between the two brokers is cut.
+  void ObeyCuts(const sim::SimNetwork& network) { network_ = &network; }
+  std::unique_ptr<PeerClient> NewClient(NodeId node);
+  PeerCallCodec& codec();
   // Its packets share the delays, cuts and breaks of the network's bulk lane.
   std::unique_ptr<QueueLink> NewQueueLink(NodeId node, sim::SimNetwork& network);
 
@@ -48,6 +51,8 @@ class SimPeerCalls {
   std::map<std::string, PeerService*> services_;
   uint32_t again_one_in_ = 0;
   uint64_t delivered_again_ = 0;
+  const sim::SimNetwork* network_ = nullptr;
+  std::shared_ptr<PeerCallCodec> codec_;
 };
 
 // A machine's clock: the wall may be wrong on one node alone.
@@ -106,6 +111,8 @@ class SimNode {
   // The process runs nothing, as after SIGSTOP; what is sent to it waits.
   void Freeze();
   void Thaw();
+  // While a broker runs: the executor that writes and syncs its journal.
+  Executor& journal() { return *journal_; }
   // Its wall clock, also while it is down.
   void StepWall(int64_t ms) { clock_.Step(ms); }
   // Upgrades or downgrades the node's program; takes effect at the next start.
@@ -144,6 +151,7 @@ class SimNode {
   std::shared_ptr<storage::MemoryStateDisk> state_disk_;
   std::vector<std::unique_ptr<Executor>> executors_;
   Executor* home_ = nullptr;
+  Executor* journal_ = nullptr;
   std::unique_ptr<PeerClient> client_;
   std::unique_ptr<QueueLink> queue_link_;
   std::vector<std::function<void()>> at_exit_;
