@@ -135,6 +135,14 @@ TEST(ClusterSim, QueueSeedsThatFoundDefects) {
   }
 }
 
+TEST(ClusterSim, ClientsMakeProgressUnderLastingFaults) {
+  const uint64_t wanted = Slow() ? 200 : 4;
+  const RunResult sum = RunSeeds(LastingOptions, "--lasting ",
+                                 [&](uint64_t runs, const RunResult&) { return runs < wanted; });
+  EXPECT_GT(sum.committed, wanted);
+  EXPECT_GT(sum.confirmed, wanted * 20);
+}
+
 TEST(ClusterSim, RebalancingLosesNothingAndComesToRest) {
   const uint64_t wanted = Slow() ? 500 : 4;
   const RunResult sum =

@@ -14,7 +14,7 @@ namespace {
 
 constexpr const char* kUsage =
     "usage: varve-sim --seed N [--report COUNT] [--hash] "
-    "[--transactions | --group | --classic-group | --queues | --damage | --speed] "
+    "[--transactions | --group | --classic-group | --queues | --damage | --lasting | --speed] "
     "[--defect NAME]\n"
     "  --report COUNT  run COUNT seeds from N on and print what they reached\n"
     "  --hash          print the hash of the run and no more\n"
@@ -25,6 +25,7 @@ constexpr const char* kUsage =
     "  --queues        clients publish to queues and consume from them\n"
     "  --damage        one broker's files are damaged, too\n"
     "  --rebalance     the controller moves replicas by itself, also off dead brokers\n"
+    "  --lasting       slow disks or a cut link stay, and all clients must make progress\n"
     "  --speed         a run without faults, three brokers and eight partitions\n"
     "  --defect NAME   of brokers that are wrong in this way; `--defect list` names the ways\n";
 
@@ -55,6 +56,8 @@ int Main(int argc, char** argv) {
       options = SpeedOptions;
     } else if (flag == "--transactions") {
       options = TransactionOptions;
+    } else if (flag == "--lasting") {
+      options = LastingOptions;
     } else if (flag == "--damage") {
       options = DamageOptions;
     } else if (flag == "--rebalance") {

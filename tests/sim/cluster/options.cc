@@ -120,6 +120,21 @@ ClusterOptions RebalanceOptions(uint64_t seed) {
   return out;
 }
 
+ClusterOptions LastingOptions(uint64_t seed) {
+  ClusterOptions out;
+  out.seed = seed;
+  out.brokers = seed % 3 == 0 ? 4 : 3;
+  out.topics = out.readers = 1;
+  out.partitions = 3;
+  out.storm = 6 * kSecond;
+  out.fault_gap = 0;
+  out.think = 150 * kMillisecond;
+  out.writers = 2;
+  out.transactional_writers = 3;
+  out.queues = out.lasting_fault = true;
+  return out;
+}
+
 ClusterOptions SpeedOptions(uint64_t seed) {
   ClusterOptions out;
   out.seed = seed;

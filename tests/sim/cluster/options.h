@@ -39,6 +39,7 @@ struct ClusterOptions {
   uint32_t move_one_in = 0;          // of the writers' actions: replicas, leaders and partitions
   bool compacts = false;             // varve's own logs, again and again
   bool fills_disks = false;          // those of a majority, when the faults are over
+  bool lasting_fault = false;        // one follows the passing faults
   sim::SimNetworkOptions links;
   server::SimNodeOptions node;
 };
@@ -59,6 +60,8 @@ ClusterOptions QueueOptions(uint64_t seed);
 // The same faults, some so long that a broker counts as dead. The controller rebalances, in half of
 // the runs over racks, and the operator releases partitions that it has moved.
 ClusterOptions RebalanceOptions(uint64_t seed);
+// No passing faults, but one that stays while writers, transactions and queue clients must go on.
+ClusterOptions LastingOptions(uint64_t seed);
 // Three brokers, eight partitions, 100 operations per second, no faults: what speed is told of.
 ClusterOptions SpeedOptions(uint64_t seed);
 

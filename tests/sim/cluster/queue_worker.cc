@@ -127,6 +127,8 @@ class QueueWorker::Client final : public server::QueueConnectionEvents,
       if (outcome.kind == Kind::kStored)
         for (const QueueBook::Message& copy : unconfirmed_.front()) world_.queues.OnConfirmed(copy);
       broken_ = broken_ || outcome.kind == Kind::kFailed;
+      if (outcome.kind == Kind::kStored)
+        world_.progress_at[StrCat("the publisher on broker ", node_ + 1)] = world_.Now();
       unconfirmed_.pop_front();
     }
   }

@@ -1,6 +1,7 @@
 #include "tests/sim/cluster/runner.h"
 
 #include "tests/sim/cluster/judge.h"
+#include "tests/sim/cluster/lasting_fault.h"
 
 namespace varve::clustersim {
 namespace {
@@ -56,6 +57,10 @@ void Simulation::Finish() {
   if (world_.damaged) world_.cluster.scheduler.RunFor(kScrubbing);
   if (!judge_.AwaitSettled(kPatience)) return;
   world_.damaged.reset();
+  if (world_.options.lasting_fault) {
+    CheckProgressUnderLastingFault(world_, checker_);
+    if (!judge_.AwaitSettled(kPatience)) return;
+  }
   // Late requests arrive for some seconds more. A coordinator confirms its leadership for each.
   if (world_.options.late_one_in > 0) world_.cluster.scheduler.RunFor(7 * kSecond);
   judge_.CheckCalm();

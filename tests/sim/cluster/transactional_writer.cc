@@ -16,7 +16,8 @@ constexpr Nanos kLatest = 6 * kSecond;
 
 void TransactionalWriter::Act(bool more) {
   if (asking_) return;
-  if (more && world_.random->OneIn(30)) world_.TransferAny(server::kTransactionsTopic);
+  if (more && !world_.options.lasting_fault && world_.random->OneIn(30))
+    world_.TransferAny(server::kTransactionsTopic);
   if (stage_ != Stage::kNew && world_.random->OneIn(200)) return BeginAnew();
   if (more && pair_.exists() && world_.random->OneIn(40)) Misuse();
   switch (stage_) {
@@ -218,6 +219,7 @@ void TransactionalWriter::OnEnded(bool commit,
   if (classic_ && (reason == Reason::OUTCOME_UNKNOWN || reason == Reason::DEADLINE_EXCEEDED))
     end_may_arrive_ = true;
   if (reply.ok()) {
+    if (transaction_ != 0) world_.progress_at[StrCat("transactional writer ", id_)] = world_.Now();
     // An abort that follows a refused commit gives the next pair alone.
     if (transaction_ != 0)
       commit ? world_.transactions.Committed(transaction_)

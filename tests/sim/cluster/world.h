@@ -50,6 +50,8 @@ class World {
   std::unique_ptr<Executor> executor;  // on which clients act
   std::map<std::string, KnownTopic> topics;
   std::map<Place, MonoTime> acknowledged_at;  // the last write
+  // When each transactional writer last ended a transaction, and each queue client got a confirm.
+  std::map<std::string, MonoTime> progress_at;
   // Whose files were damaged; it is judged when all has healed.
   std::optional<size_t> damaged;
   std::set<size_t> failing;  // whose disks fail, until they are replaced

@@ -134,6 +134,10 @@ class Cluster:
         """Holds back all traffic between two brokers until `heal`. Clients still reach both."""
         self._set_cuts(self._cuts | {(node, other), (other, node)})
 
+    def cut_one_way(self, node: int, other: int) -> None:
+        """Holds back only the connections that `node` opens to `other`."""
+        self._set_cuts(self._cuts | {(node, other)})
+
     def isolate(self, node: int) -> None:
         for other in self.brokers.keys() - {node}:
             self.cut(node, other)
