@@ -160,6 +160,8 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
       item.partition = PartitionId(static_cast<uint32_t>(out.index));
       item.data = FrameBuffer::Copy(batch->bytes());
       item.may_resume = sequenced && pipeline_->BeginBatch(*sequenced);
+      // With KIP-890 every transaction has its own epoch, so it starts at sequence 0.
+      if (batch->is_transactional() && !produce.verify_only) item.may_resume = false;
       bytes_ += batch->bytes().size();
       submitted.push_back({&out, sequenced});
     }

@@ -3,13 +3,14 @@ import time
 
 import confluent_kafka
 import pytest
+from kafka.record.default_records import DefaultRecordBatchBuilder
 from kafka.record.memory_records import MemoryRecordsBuilder
 from varve_harness import wait_for
 from wire_client import WireClient, error_codes
 
 HOUR_MS = 3_600_000
 INVALID_TIMESTAMP, INVALID_PRODUCER_EPOCH, INVALID_PRODUCER_ID_MAPPING = 32, 47, 49
-INVALID_TRANSACTION_TIMEOUT, INVALID_RECORD = 50, 87
+OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_TRANSACTION_TIMEOUT, INVALID_RECORD = 45, 50, 87
 
 
 @pytest.fixture
@@ -89,6 +90,18 @@ def test_an_idempotent_producer_outlives_its_topic(shared_cluster, name):
         shared_cluster.create_topic(name)
         assert deliver(producer, name, b"value") == [None]
         shared_cluster.api.call("DeleteTopic", name=name)
+
+
+def test_a_kip890_transaction_must_start_at_sequence_0(shared_cluster, client, name):
+    shared_cluster.create_topic(name)
+    producer = init_producer(client, name)
+    for sequence, expected in ((1, {OUT_OF_ORDER_SEQUENCE_NUMBER}), (0, set())):
+        builder = DefaultRecordBatchBuilder(2, 0, True, producer["producer_id"], producer["producer_epoch"],
+                                            sequence, 1024)
+        builder.append(0, None, None, b"value", [])
+        topics = [{"name": name, "partition_data": [{"records": bytes(builder.build())}]}]
+        response = client.ask("Produce", 12, transactional_id=name, acks=-1, timeout_ms=30_000, topic_data=topics)
+        assert error_codes(response) == expected
 
 
 def test_the_last_stable_offset_is_never_below_the_log_start(shared_cluster, client, name):
