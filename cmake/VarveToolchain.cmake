@@ -38,8 +38,8 @@ if(VARVE_SANITIZE)
   # Under a sanitizer, gRPC's headers would change the layout of types that they share with the installed library.
   add_compile_definitions(GRPC_ASAN_SUPPRESSED GRPC_TSAN_SUPPRESSED)
   if(VARVE_SANITIZE MATCHES address)
-    # AddressSanitizer sees neither an index beyond a view into a larger buffer, nor memory that Asio reuses.
-    add_compile_definitions(_GLIBCXX_ASSERTIONS ASIO_DISABLE_SMALL_BLOCK_RECYCLING)
+    # AddressSanitizer does not see an index beyond a view into a larger buffer.
+    add_compile_definitions(_GLIBCXX_ASSERTIONS)
   endif()
   if(VARVE_SANITIZE MATCHES undefined)
     # A third of the compiler's time, for what AddressSanitizer stops at as well.
