@@ -223,7 +223,11 @@ absl::Status WriteSuspicions(FileSystem& files, const OfflineDirectory& director
     checkpoint->replicas.Put(std::move(record));
   }
   VARVE_RETURN_IF_ERROR(WriteCheckpoint(files, directory, journal_bytes, checkpoint));
-  ++checkpoint->recovery_number;
+  // A higher number stops all other brokers, which the loss of a sole replica must not do.
+  const auto drops_others = [](const Acceptance& accepted) {
+    return accepted.loss->survives() || accepted.loss->group == kMetadataGroup;
+  };
+  if (std::any_of(plan.begin(), plan.end(), drops_others)) ++checkpoint->recovery_number;
   return absl::OkStatus();
 }
 
