@@ -47,15 +47,16 @@ MetadataFold::MetadataFold(storage::StateStore& store, Catalogue& catalogue, Clu
       security_(security),
       max_feature_level_(max_feature_level) {}
 
+// A state that is rebuilt while the broker runs stays hidden until it is as new as the one shown.
 absl::Status MetadataFold::Load(Index complete_from) {
   VARVE_RETURN_IF_ERROR(stored_.Load());
-  if (position().applied < complete_from) return absl::OkStatus();
+  if (position().applied < std::max(complete_from, catalogue_.revision())) return absl::OkStatus();
   return ShowAll().status();
 }
 
 absl::Status MetadataFold::Restart(Index complete_from) {
   VARVE_RETURN_IF_ERROR(stored_.Restart());
-  if (complete_from > Index{}) return absl::OkStatus();
+  if (std::max(complete_from, catalogue_.revision()) > Index{}) return absl::OkStatus();
   return ShowAll().status();
 }
 
@@ -86,6 +87,7 @@ absl::StatusOr<MetadataChanges> MetadataFold::ShowAll() {
 
 absl::StatusOr<MetadataChanges> MetadataFold::Apply(const Entry& entry, Index complete_from) {
   VARVE_ASSIGN_OR_RETURN(std::vector<KeyedChange> records, DecodeKeyedEntry(entry));
+  complete_from = std::max(complete_from, catalogue_.revision());
   if (position().applied < complete_from) {
     VARVE_RETURN_IF_ERROR(stored_.Apply(entry, std::move(records)));
     if (position().applied < complete_from) return MetadataChanges{};

@@ -11,8 +11,8 @@
 
 namespace varve::server {
 
-// RocksDB in DATA_DIR/fold. It is a derived cache: one that does not open is removed and an empty
-// one begun, which the logs then fill. The caller holds the directory's lock. Blocks.
+// RocksDB in DATA_DIR/fold. It is a derived cache: one that is damaged, now or later, is removed
+// and an empty one begun, which the logs then fill. The caller holds the directory's lock. Blocks.
 absl::StatusOr<std::unique_ptr<storage::StateStore>> OpenFoldStore(
     FileSystem& files, const std::string& data_dir, ShortageWaiter* waiter = nullptr);
 

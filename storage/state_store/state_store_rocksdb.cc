@@ -366,7 +366,10 @@ absl::StatusOr<std::unique_ptr<StateStore>> OpenRocksDbStateStore(const std::str
   OpenedDb db = nullptr;
   const rocksdb::Status opened = rocksdb::DB::Open(options, path, &db);
   VARVE_RETURN_IF_ERROR(FromRocksDb(opened, path, "open"));
-  auto store = std::make_unique<RocksDbStateStore>(path, Owned(db), std::move(env));
+  std::unique_ptr<rocksdb::DB> owned = Owned(db);
+  // Damage that a later compaction finds makes RocksDB refuse every write.
+  VARVE_RETURN_IF_ERROR(FromRocksDb(owned->VerifyChecksum(), path, "verify"));
+  auto store = std::make_unique<RocksDbStateStore>(path, std::move(owned), std::move(env));
   VARVE_RETURN_IF_ERROR(store->Load());
   return store;
 }
