@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/defect.h"
+#include "server/cluster/cluster_view.h"
 #include "server/partition/appender.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/partition_census.h"
@@ -244,10 +245,23 @@ uint64_t LogCleaner::apply_lag() const {
   return replica_.commit_index() - applied_;
 }
 
+// A replica below the compaction floor must copy the whole log. In the log of a queue partition,
+// the floor therefore passes an absent replica only when a pass would free most of the space.
+bool LogCleaner::KeepsEntriesForAbsentReplica() const {
+  if (!live_bytes_ || IsMostlyGarbage()) return false;
+  for (const auto& [id, follower] : replica_.core().followers())
+    if (follower.ticks_silent >= kQueueFloorSilenceTicks) return true;
+  const auto& voters = replica_.core().log().configuration().voters;
+  return std::any_of(voters.begin(), voters.end(), [this](const ReplicaId& voter) {
+    return !replica_.view().IsLive(voter.node);
+  });
+}
+
 void LogCleaner::NoteClosedSegments() {
   if (!policy_.compacts) return;
   const Index closed = replica_.log().active_first_index() - 1;
   if (closed <= closed_reported_ || closed > dispensable_index()) return;
+  if (KeepsEntriesForAbsentReplica()) return;
   closed_reported_ = closed;
   replica_.raft().Give(raft::Folded{closed});
   compaction_wait_ = 0;
@@ -284,6 +298,7 @@ void LogCleaner::ArmGarbageReview() {
 // therefore closes the active segment when no closed one waits for a pass.
 void LogCleaner::ReviewGarbage() {
   if (!IsMostlyGarbage()) return;
+  NoteClosedSegments();
   const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
   const bool has_records =
       !segments.empty() && replica_.log().end().next_offset > segments.back().base_offset;

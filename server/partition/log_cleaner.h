@@ -24,6 +24,9 @@ struct PartitionMetrics;
 class LogCleaner {
  public:
   using TrimDone = absl::AnyInvocable<void(absl::StatusOr<Offset>)>;
+  // All traffic of a queue passes through its log, so a silent follower may hold back compaction
+  // for only 3 s.
+  static constexpr uint64_t kQueueFloorSilenceTicks = 60;
 
   // The references must outlive the cleaner. `metrics` may be null.
   LogCleaner(const LocalReplica& replica, Appender& appender, ClockWatch& clock_watch,
@@ -63,6 +66,7 @@ class LogCleaner {
   [[nodiscard]] std::optional<WallTime> NextReview() const;
   [[nodiscard]] Index dispensable_index() const;
   [[nodiscard]] bool IsMostlyGarbage() const;
+  [[nodiscard]] bool KeepsEntriesForAbsentReplica() const;
   void ArmGarbageReview();
   void ReviewGarbage();
   // When max.compaction.lag.ms ends for the oldest closed segment that awaits its first pass.

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/defect.h"
+#include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/partition/appender.h"
 #include "server/partition/clock_watch.h"
@@ -43,6 +44,9 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
   core.seed = options_.seed;
   core.start_grace = true;
   core.prompt_commits = options_.group == kMetadataGroup;  // every broker acts on it
+  if (options_.group >= kFirstQueuesPartition &&
+      options_.group < kFirstQueuesPartition + kQueuesPartitions)
+    core.floor_silence_ticks = LogCleaner::kQueueFloorSilenceTicks;
   raft_ =
       std::make_unique<raft::Group>(core, *log_store_, shard_, context.clock_watch.stamp_clock(),
                                     static_cast<raft::GroupListener&>(*this), context.peers,
