@@ -42,6 +42,8 @@ BrokerPeers::~BrokerPeers() {
 
 void BrokerPeers::Start() {
   parts_.view.SetLive(parts_.self.node, true);
+  caller_ = std::make_unique<AbsentBrokerCaller>(parts_.self, parts_.view, parts_.client,
+                                                 parts_.host.ShardOf(kMetadataGroup), parts_.clock);
   hub_.Start();
   addresses_.SetSeeds(parts_.seeds);
   addresses_.SetIntroduced(parts_.known);
@@ -57,6 +59,7 @@ void BrokerPeers::Stop(Task done) {
   parts_.host.ShardOf(kMetadataGroup).Post([self = self_, done = std::move(done)]() mutable {
     BrokerPeers* me = std::exchange(*self, nullptr);
     me->stopped_ = true;
+    me->caller_.reset();
     me->hub_.Stop(std::move(done));
   });
 }
@@ -64,6 +67,7 @@ void BrokerPeers::Stop(Task done) {
 void BrokerPeers::UpdatePeers() {
   addresses_.SetMetadata(parts_.view.brokers());
   hub_.SetPeers(addresses_.Addresses());
+  if (caller_ != nullptr) caller_->Review();
 }
 
 void BrokerPeers::OnMetadataShard(absl::AnyInvocable<void(BrokerPeers&)> use) {
@@ -196,6 +200,7 @@ void BrokerPeers::OnLiveness(NodeId node, bool live) {
   announced_.erase(node);
   disks_.ForgetPeer(node);
   CompareDisks();
+  OnMetadataShard([](BrokerPeers& me) { me.caller_->Review(); });
 }
 
 // --- Questions of others

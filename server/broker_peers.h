@@ -17,6 +17,7 @@
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/disk_comparison.h"
 #include "server/cluster/peer_address_book.h"
+#include "server/controller/absent_broker_caller.h"
 #include "server/controller/controller.h"
 #include "server/coordinator/transaction_links.h"
 #include "server/partition/lag_survey.h"
@@ -138,6 +139,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   std::shared_ptr<BrokerPeers*> self_;
   ReplicaLag replica_lag_;
   std::shared_ptr<LagSurvey> lag_survey_;
+  std::unique_ptr<AbsentBrokerCaller> caller_;  // on that shard, from Start to Stop
 };
 
 }  // namespace varve::server

@@ -109,7 +109,8 @@ absl::Status DamagedDirectory::Prepare() {
   known_ = BrokersOf(options_.seeds);
   if (std::all_of(known_.begin(), known_.end(),
                   [&](const BrokerInfo& broker) { return broker.node == options_.node; }))
-    return MakeError(Reason::UNAVAILABLE, "bootstrap.nodes names no other broker");
+    return MakeError(Reason::UNAVAILABLE,
+                     "bootstrap.nodes names no other broker; if the cluster has others, add them");
   return absl::OkStatus();
 }
 

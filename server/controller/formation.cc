@@ -12,6 +12,11 @@ namespace varve::server {
 namespace {
 
 constexpr int kMostRedirects = 3;
+constexpr size_t kMostCallers = 16;
+// How long a node waits for a call before it creates a cluster. Other seeds that are empty too are
+// good evidence that there is none; a node without them has only the silence.
+constexpr Nanos kCallerWait = 750 * kMillisecond;
+constexpr Nanos kLoneCallerWait = 3 * kSecond;
 
 std::string_view Trimmed(std::string_view text) {
   while (!text.empty() && text.front() == ' ') text.remove_prefix(1);
@@ -123,19 +128,21 @@ Formation::~Formation() { *self_ = nullptr; }
 void Formation::Run(Progress progress, Done done) {
   progress_ = std::move(progress);
   done_ = std::move(done);
-  if (options_.seeds.empty()) return std::exchange(done_, nullptr)(Formed{.founds = true});
+  const Nanos wait = options_.seeds.size() > 1 ? kCallerWait : kLoneCallerWait;
+  founds_from_ = clock_.Now() + (options_.awaits_callers ? wait : 0);
   Ask();
 }
 
 void Formation::Ask() {
   ++round_;
   answers_.clear();
-  missing_ = 0;
+  asked_.clear();
   for (const SeedNode& seed : options_.seeds)
-    if (seed.node != options_.self.node) ++missing_;
+    if (seed.node != options_.self.node && !callers_.contains(seed.node)) asked_.push_back(seed);
+  for (const auto& [node, address] : callers_) asked_.push_back({node, address});
+  missing_ = asked_.size();
   if (missing_ == 0) return Judge();
-  for (const SeedNode& seed : options_.seeds) {
-    if (seed.node == options_.self.node) continue;
+  for (const SeedNode& seed : asked_) {
     client_.Hello(seed.address, {options_.self.node, options_.cluster}, options_.ask_timeout,
                   [self = self_, &home = home_, round = round_,
                    node = seed.node](absl::StatusOr<HelloReply> answer) {
@@ -155,9 +162,8 @@ void Formation::OnAnswer(uint64_t round, NodeId node, absl::StatusOr<HelloReply>
 // All other seeds have answered, or failed to.
 void Formation::Judge() {
   std::string silent;
-  for (const SeedNode& seed : options_.seeds) {
+  for (const SeedNode& seed : asked_) {
     const auto at = answers_.find(seed.node);
-    if (at == answers_.end()) continue;  // this node
     if (!at->second.ok()) {
       silent += StrCat(silent.empty() ? "" : ", ", seed.address, " (",
                        MessageOf(at->second.status()), ")");
@@ -171,6 +177,8 @@ void Formation::Judge() {
                          ", not node ", seed.node, ")");
       else if (!known.directory_empty)
         silent += StrCat(silent.empty() ? "" : ", ", seed.address, " (its directory is not empty)");
+      else
+        callers_.erase(seed.node);  // It is looking for a cluster itself.
       continue;
     }
     // Before the join, which would take the place of that cluster's node of this number.
@@ -180,10 +188,22 @@ void Formation::Judge() {
       if (broker.node == known.controller) address = broker.peer_address;
     return JoinThrough(std::move(address), 0);
   }
-  const bool first = options_.seeds.front().node == options_.self.node;
-  if (first && silent.empty()) return std::exchange(done_, nullptr)(Formed{.founds = true});
   if (!silent.empty()) return Again(StrCat("no answer yet from ", silent));
+  if (options_.seeds.empty() || options_.seeds.front().node == options_.self.node)
+    return FoundUnlessCalled();
   Again(StrCat("node ", options_.seeds.front().node, " has not created the cluster yet"));
+}
+
+void Formation::FoundUnlessCalled() {
+  if (!callers_.empty() || clock_.Now() < founds_from_)
+    return Again("a running cluster may still call this broker as one of its members");
+  std::exchange(done_, nullptr)(Formed{.founds = true});
+}
+
+void Formation::NoteCaller(const BrokerInfo& caller) {
+  if (caller.node == options_.self.node || caller.peer_address.empty()) return;
+  if (callers_.size() < kMostCallers || callers_.contains(caller.node))
+    callers_[caller.node] = caller.peer_address;
 }
 
 bool Formation::RefuseIfForeign(const ClusterId& cluster) {
@@ -238,7 +258,13 @@ void Formation::Hello(HelloRequest /*request*/, Reply<HelloReply> reply) {
   home_.Post([reply = std::move(reply), out = std::move(out)]() mutable { reply(std::move(out)); });
 }
 
-void Formation::Join(JoinRequest /*request*/, Reply<JoinReply> reply) { Refuse(std::move(reply)); }
+void Formation::Join(JoinRequest request, Reply<JoinReply> reply) {
+  home_.Post([self = self_, caller = std::move(request.broker)] {
+    if (*self != nullptr) (*self)->NoteCaller(caller);
+  });
+  Refuse(std::move(reply));
+}
+
 void Formation::Report(ReportRequest /*request*/, Reply<ReportReply> reply) {
   Refuse(std::move(reply));
 }

@@ -50,6 +50,9 @@ struct FormationOptions {
   Nanos retry = 200 * kMillisecond;
   // So long a refusal of this directory is asked for again: its node may have died just now.
   Nanos foreign_patience = 2 * kSecond;
+  // Whether a running cluster may know this node's address. The node then waits for a call from
+  // that cluster before it creates another one.
+  bool awaits_callers = true;
 };
 
 struct Formed {
@@ -63,6 +66,9 @@ struct Formed {
 // Without seeds a node founds a cluster by itself. With seeds only the first of
 // them founds one, and only after every other has answered that it is empty; when one knows a
 // cluster, the node joins that. It asks until one of both holds: nodes start in any order.
+//
+// The seeds may be outdated, so members of a cluster that call this node (AbsentBrokerCaller) are
+// asked like seeds. After such a call, the node never creates a cluster.
 //
 // Confined to `home`, where `done` runs, once, unless it is destroyed before. Answers Hello
 // meanwhile, thread-safe.
@@ -78,7 +84,7 @@ class Formation final : public PeerService {
   void Run(Progress progress, Done done);
 
   void Hello(HelloRequest request, Reply<HelloReply> reply) override;
-  // STARTING: nobody decides here yet.
+  // STARTING: nobody decides here yet. The caller of Join is remembered.
   void Join(JoinRequest request, Reply<JoinReply> reply) override;
   void Report(ReportRequest request, Reply<ReportReply> reply) override;
   void Transfer(TransferRequest request, Reply<TransferReply> reply) override;
@@ -99,6 +105,8 @@ class Formation final : public PeerService {
   void Ask();
   void OnAnswer(uint64_t round, NodeId node, absl::StatusOr<HelloReply> answer);
   void Judge();
+  void FoundUnlessCalled();
+  void NoteCaller(const BrokerInfo& caller);
   bool RefuseIfForeign(const ClusterId& cluster);
   void JoinThrough(std::string address, int redirects);
   void OnJoined(absl::StatusOr<JoinReply> reply, int redirects);
@@ -110,6 +118,9 @@ class Formation final : public PeerService {
   const Clock& clock_;
   Progress progress_;
   Done done_;
+  std::map<NodeId, std::string> callers_;  // with their addresses
+  std::vector<SeedNode> asked_;            // in this round
+  MonoTime founds_from_;
   uint64_t round_ = 0;
   size_t missing_ = 0;
   std::map<NodeId, absl::StatusOr<HelloReply>> answers_;

@@ -186,6 +186,8 @@ absl::StatusOr<Formed> BrokerProcess::FormCluster(const storage::DirectoryGlance
   options.self.rack = config_.Text("rack");
   options.directory_empty = glance.empty;
   options.cluster = wanted;
+  // No cluster knows a port that the system has just chosen.
+  options.awaits_callers = config_.Address("peer.address").port != 0;
   formation_ = std::make_unique<Formation>(std::move(options), *peer_client_, *executors_.peers,
                                            RealClock());
   peer_door_->SetService(formation_.get());

@@ -176,8 +176,9 @@ void SimNode::Start() {
 
 void SimNode::Form(ClusterId wanted, std::function<void(const Formed&)> then) {
   formation_ = std::make_unique<Formation>(
-      FormationOptions{.self = self_, .seeds = options_.seeds, .cluster = wanted}, *client_, *home_,
-      clock_);
+      FormationOptions{
+          .self = self_, .seeds = options_.seeds, .cluster = wanted, .awaits_callers = ran_before_},
+      *client_, *home_, clock_);
   calls_.Serve(PeerAddress(id_), formation_.get());
   home_->Post([this, then = std::move(then)]() mutable {
     formation_->Run([this](const std::string& what) { waits_for_ = what; },
@@ -294,6 +295,7 @@ void SimNode::Crash(bool power_loss) {
     disk_->ProcessCrash();
   }
   running_ = ready_ = frozen_ = false;
+  ran_before_ = true;
 }
 
 void SimNode::Freeze() {

@@ -162,6 +162,7 @@ class SimNode {
   bool running_ = false;
   bool ready_ = false;
   bool frozen_ = false;
+  bool ran_before_ = false;
   absl::Status failure_;
   std::string waits_for_;
 };
