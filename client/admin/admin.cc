@@ -201,6 +201,15 @@ void Admin::MovePartitionAsync(const TopicPartition& partition, const std::vecto
                                 std::move(request), std::move(done));
 }
 
+void Admin::RecoverPartitionAsync(const TopicPartition& partition, StatusCallback done) {
+  wire::MovePartitionRequest request;
+  request.set_topic(partition.topic);
+  request.set_partition(partition.partition);
+  request.set_accept_loss(true);
+  Ask<wire::MovePartitionReply>(*core_, CallKind::kWrite, "/varve.v1.TopicService/MovePartition",
+                                std::move(request), std::move(done));
+}
+
 void Admin::TransferLeaderAsync(const TopicPartition& partition, uint32_t node,
                                 StatusCallback done) {
   wire::TransferLeaderRequest request;
@@ -335,6 +344,9 @@ Result<TopicDescription> Admin::AddPartitions(std::string_view name, uint32_t pa
 }
 Status Admin::MovePartition(const TopicPartition& partition, const std::vector<uint32_t>& nodes) {
   return Await(*core_, *this, &Admin::MovePartitionAsync, partition, nodes);
+}
+Status Admin::RecoverPartition(const TopicPartition& partition) {
+  return Await(*core_, *this, &Admin::RecoverPartitionAsync, partition);
 }
 Status Admin::TransferLeader(const TopicPartition& partition, uint32_t node) {
   return Await(*core_, *this, &Admin::TransferLeaderAsync, partition, node);

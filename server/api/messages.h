@@ -304,6 +304,8 @@ struct MovePartitionRequest {
   std::vector<std::string> required_features;
   bool any_count = false;  // `nodes` may change the partition's number of replicas
   bool cancel = false;     // instead of `nodes`: back to the replicas before the pending move
+  // Instead of `nodes`: continue without the lost majority of the replicas. It is not forwarded.
+  bool accept_loss = false;
 };
 struct MovePartitionReply {};
 struct TransferLeaderRequest {

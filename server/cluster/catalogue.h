@@ -40,6 +40,11 @@ struct PartitionPlacement {
   std::vector<NodeId> moved_from = {};  // the nodes before a requested move that is still pending
   // Whether rebalancing leaves it alone. Absent if it was last written below feature level 5.
   std::optional<bool> pinned = {};
+  // An operator gave up the replicas up to this epoch, except the only founder; 0: never.
+  ReplicaEpoch abandoned_through{};
+  [[nodiscard]] bool IsAbandoned(ReplicaId replica) const {
+    return replica.epoch <= abandoned_through && !founders.empty() && replica != founders.front();
+  }
   [[nodiscard]] std::vector<ReplicaId> goal() const;
   [[nodiscard]] const PlacedReplica* OnNode(NodeId node) const;  // of the goal; null: none
   // Whether the node has a replica, is to have one, or has one that leaves.

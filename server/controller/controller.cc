@@ -282,6 +282,7 @@ Placement Controller::PlacementHere(const TopicEntry& topic, const PartitionPlac
   auto& voters = place.bootstrap->configuration.voters;
   std::sort(voters.begin(), voters.end());
   place.bootstrap->append_time = p.created;
+  place.abandoned_through = p.abandoned_through;
   return place;
 }
 

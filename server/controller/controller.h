@@ -12,6 +12,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "common/env/random.h"
+#include "server/api/status_messages.h"
 #include "server/controller/leader_balance.h"
 #include "server/controller/metadata_fold.h"
 #include "server/controller/rebalancer.h"
@@ -78,6 +79,10 @@ class Controller final : private KeyedState {
   using LossDone = absl::AnyInvocable<void(absl::StatusOr<std::vector<GroupCopies>>)>;
   void CheckLoss(const CheckLossRequest& request, LossDone done) const;
 
+  // The partitions whose replicas were lost and are not replaced yet; none unless this broker
+  // decides.
+  [[nodiscard]] std::vector<Condition> DescribeLostReplicas() const;
+
   // What brokers tell of their replicas; answered when what follows is decided.
   void TakeReports(const std::vector<ReplicaReport>& reports, Done done);
   // Moves all replicas of a broker to others (to `replacement`, where that is not empty), or calls
@@ -140,6 +145,10 @@ class Controller final : private KeyedState {
   // controller_loss.cc
   [[nodiscard]] absl::Status CheckReturn(const CheckLossRequest& request) const;
   [[nodiscard]] std::map<GroupId, GroupCopies> GroupsOn(NodeId node) const;
+  // controller_recovery.cc
+  void AcceptLoss(const TopicEntry& topic, PartitionId partition, Done done);
+  // After `varved recover --only-survivor`. Returns whether that work is unfinished.
+  bool RestartLostPartitions();
   // controller_brokers.cc
   // The live ones if those are enough for so many replicas, else all; by node.
   [[nodiscard]] std::vector<NodeId> BrokersForReplicas(size_t wanted) const;

@@ -145,6 +145,7 @@ void Controller::ArmMembership() {
 void Controller::ReviewMembership() {
   if (!CheckDeciding().ok()) return rebalancer_.End();
   ArmMembership();
+  if (RestartLostPartitions()) return;
   const auto busy = [this](TopicId topic) { return IsBusy(topic); };
   mover_->Review(busy);
   rebalancer_.Review(busy);

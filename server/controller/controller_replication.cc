@@ -107,6 +107,9 @@ void Controller::MovePartition(MovePartitionRequest request, Done done) {
   TopicEntry topic = **found;
   if (absl::Status status = CheckPartition(topic, request.partition); !status.ok())
     return done(std::move(status));
+  if (request.accept_loss && !request.nodes.empty())
+    return done(MakeError(Reason::INVALID_REQUEST, "accept_loss excludes replica_nodes"));
+  if (request.accept_loss) return AcceptLoss(topic, request.partition, std::move(done));
   PartitionPlacement& placement = topic.partitions[request.partition.value()];
   if (request.cancel && placement.moved_from.empty())
     return done(MakeError(Reason::INVALID_REQUEST, "partition ", request.partition, " of topic \"",

@@ -95,6 +95,7 @@ EntityChange PartitionChange(TopicId topic, PartitionId partition,
   for (const PlacedReplica& placed : placement.leaving) Write(placed, value.add_leaving());
   for (const NodeId node : placement.moved_from) value.add_moved_from(node.value());
   if (placement.pinned.has_value()) value.set_pinned(*placement.pinned);
+  value.set_abandoned_through(placement.abandoned_through.value());
   return {PartitionKey(std::string(kNamespace), topic, partition), value.SerializeAsString()};
 }
 
@@ -178,6 +179,7 @@ absl::StatusOr<PartitionPlacement> ReadPartitionValue(std::string_view value) {
     out.last_epoch = std::max(out.last_epoch, placed.replica.epoch);
   for (const uint32_t node : in.moved_from()) out.moved_from.emplace_back(node);
   if (in.has_pinned()) out.pinned = in.pinned();
+  out.abandoned_through = ReplicaEpoch(in.abandoned_through());
   out.founders = in.founders().empty() ? out.goal() : ReadReplicas(in.founders());
   return out;
 }

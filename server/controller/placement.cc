@@ -14,16 +14,6 @@ ReplicaEpoch DirectoryOf(NodeId node, const Brokers& brokers) {
   return at == brokers.records.end() ? ReplicaEpoch(1) : at->second.metadata_epoch;
 }
 
-PlacedReplica NewReplica(NodeId node, const Brokers& brokers, PartitionPlacement* placement) {
-  ++placement->last_epoch;
-  return {{node, placement->last_epoch}, DirectoryOf(node, brokers)};
-}
-
-// Whether the replica was given to another directory than the node has now.
-bool IsOfFormerDirectory(const PlacedReplica& placed, const Brokers& brokers) {
-  return placed.broker_epoch < DirectoryOf(placed.replica.node, brokers);
-}
-
 // Gives the goal's replica on the node another epoch.
 void BeginAnew(NodeId node, const Brokers& brokers, PartitionPlacement* placement) {
   for (PlacedReplica& placed : placement->replicas) {
@@ -53,6 +43,15 @@ bool MoveFromLeaving(Brokers* brokers, std::vector<NodeId>* nodes) {
 }
 
 }  // namespace
+
+PlacedReplica NewReplica(NodeId node, const Brokers& brokers, PartitionPlacement* placement) {
+  ++placement->last_epoch;
+  return {{node, placement->last_epoch}, DirectoryOf(node, brokers)};
+}
+
+bool IsOfFormerDirectory(const PlacedReplica& placed, const Brokers& brokers) {
+  return placed.broker_epoch < DirectoryOf(placed.replica.node, brokers);
+}
 
 bool Brokers::IsActive(NodeId node) const {
   const auto at = records.find(node);
@@ -206,7 +205,8 @@ PartitionPlacement WithReplicasOn(PartitionPlacement now, const std::vector<Node
     const auto back =
         std::find_if(now.leaving.rbegin(), now.leaving.rend(),
                      [&](const PlacedReplica& placed) { return placed.replica.node == node; });
-    if (back == now.leaving.rend() || IsOfFormerDirectory(*back, brokers)) {
+    if (back == now.leaving.rend() || IsOfFormerDirectory(*back, brokers) ||
+        now.IsAbandoned(back->replica)) {
       goal.push_back(NewReplica(node, brokers, &now));
     } else {
       goal.push_back(*back);

@@ -62,6 +62,12 @@ class TopicSpread {
   std::vector<size_t> rack_replicas_;
 };
 
+// A replica in the node's present directory, with the partition's next epoch.
+PlacedReplica NewReplica(NodeId node, const Brokers& brokers, PartitionPlacement* placement);
+
+// Whether the replica was given to another directory than the node has now.
+bool IsOfFormerDirectory(const PlacedReplica& placed, const Brokers& brokers);
+
 // The first `count` of `nodes` that are spread over the most racks, in their order.
 std::vector<NodeId> KeptNodes(std::vector<NodeId> nodes, size_t count, const Racks& racks);
 

@@ -53,6 +53,7 @@ class ReplicaMover {
                    const std::function<bool(TopicId)>& busy, Done done);
   // Brokers as a choice looks at them.
   [[nodiscard]] Brokers LookAtBrokers() const;
+  [[nodiscard]] const SuspectReplicas& suspects() const { return suspects_; }
 
  private:
   [[nodiscard]] bool CanLose(GroupId group, ReplicaId replica) const;

@@ -28,6 +28,7 @@ absl::StatusOr<MovePartitionRequest> FromProto(const v1::MovePartitionRequest& i
     return MakeError(Reason::REQUEST_TOO_LARGE, "replica_nodes has ", in.replica_nodes_size(),
                      " items, more than ", limits::kMaxRequestItems);
   for (const uint32_t node : in.replica_nodes()) out.nodes.push_back(NodeId(node));
+  out.accept_loss = in.accept_loss();
   out.required_features = Features(in.required_features());
   return out;
 }

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/env/wake_batch.h"
 #include "server/api/defect.h"
+#include "server/partition/forced_voter.h"
 
 namespace varve::server {
 
@@ -109,9 +110,48 @@ void PartitionHost::PlaceOnShard(Shard& shard, Placement placement,
     shard.changing.insert(group);
     return Create(shard, std::move(placement), std::move(done));
   }
+  if (MustForceSoleVoter(Find(group)->log(), placement.options.self, placement.abandoned_through))
+    return ForceSoleVoter(shard, std::move(placement), std::move(done));
   if (placement.create && Find(group)->self().epoch < epoch)
     shard.successors.emplace(group, std::move(placement));
   done(absl::OkStatus());
+}
+
+// Raft cannot drop voters without their majority, so the log is changed while the replica is
+// closed.
+void PartitionHost::ForceSoleVoter(Shard& shard, Placement placement,
+                                   absl::AnyInvocable<void(absl::Status)> done) {
+  const GroupId group = placement.options.group;
+  const bool empty = Find(group)->log().end().last_index == Index{};
+  ClosePartition(shard, group);
+  shard.changing.insert(group);
+  if (!empty) {
+    auto log = directory_.OpenLog(group, *shard.executor);
+    if (!log.ok()) return OnCreated(shard, placement.options, log.status(), std::move(done));
+    return OpenAsSoleVoter(shard, placement, *std::move(log), std::move(done));
+  }
+  // A learner that has received nothing lacks even the bootstrap entry.
+  RemoveData(shard, group,
+             [this, &shard, placement = std::move(placement),
+              done = std::move(done)](const absl::Status& removed) mutable {
+               if (!removed.ok())
+                 return OnCreated(shard, placement.options, removed, std::move(done));
+               Create(shard, std::move(placement), std::move(done));
+             });
+}
+
+void PartitionHost::OpenAsSoleVoter(Shard& shard, const Placement& placement,
+                                    std::unique_ptr<storage::PartitionLog> log,
+                                    absl::AnyInvocable<void(absl::Status)> done) {
+  storage::PartitionLog& target = *log;
+  target.Write(SoleVoterWrite(target, placement.options.self, placement.abandoned_through),
+               [this, &shard, options = placement.options, log = std::move(log),
+                done = std::move(done)](const absl::Status& written) mutable {
+                 if (written.ok())
+                   return OnCreated(shard, options, std::move(log), std::move(done));
+                 log.reset();
+                 OnCreated(shard, options, written, std::move(done));
+               });
 }
 
 // The leader repeats what is not answered, so what fails here is tried again.
@@ -146,11 +186,16 @@ void PartitionHost::Create(Shard& shard, Placement placement,
                            absl::AnyInvocable<void(absl::Status)> done) {
   const GroupId group = placement.options.group;
   const ReplicaEpoch epoch = placement.options.self.epoch;
-  directory_.CreateLog(group, epoch, std::move(placement.bootstrap), *shard.executor,
-                       [this, &shard, options = placement.options, done = std::move(done)](
-                           absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log) mutable {
-                         OnCreated(shard, std::move(options), std::move(log), std::move(done));
-                       });
+  std::optional<storage::Bootstrap> bootstrap = std::exchange(placement.bootstrap, {});
+  directory_.CreateLog(
+      group, epoch, std::move(bootstrap), *shard.executor,
+      [this, &shard, placement = std::move(placement),
+       done = std::move(done)](absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log) mutable {
+        if (log.ok() && !stopping_.load() &&
+            MustForceSoleVoter(**log, placement.options.self, placement.abandoned_through))
+          return OpenAsSoleVoter(shard, placement, *std::move(log), std::move(done));
+        OnCreated(shard, std::move(placement.options), std::move(log), std::move(done));
+      });
 }
 
 void PartitionHost::OnCreated(Shard& shard, PartitionOptions options,

@@ -33,6 +33,8 @@ struct Placement {
   std::optional<storage::Bootstrap> bootstrap;
   // False: only if it is here; a replica that goes away soon.
   bool create = true;
+  // Not 0: the other replicas up to this epoch were given up, and this one continues without them.
+  ReplicaEpoch abandoned_through{};
 };
 
 // Thread-safe; every callback runs on the shard of the group it is about. A group's shard is a
@@ -93,6 +95,7 @@ class PartitionHost final : public raft::GroupRouter {
   // Stops and closes every partition; `done` runs (on some shard) when all logs are destroyed.
   void StopAll(Task done);
   [[nodiscard]] ClockWatch& clock_watch() { return clock_watch_; }
+  [[nodiscard]] uint64_t recovery_number() const { return directory_.recovery_number(); }
   [[nodiscard]] RecoveryPace& recovery_pace() { return recovery_pace_; }
   // Counts what is here now, shard by shard: `take` runs on each shard with its number. A shard
   // that stands still answers when it runs again; one whose partitions were stopped may not answer.
@@ -118,6 +121,11 @@ class PartitionHost final : public raft::GroupRouter {
   };
   [[nodiscard]] Shard& ShardFor(GroupId group) const;
   void PlaceOnShard(Shard& shard, Placement placement, absl::AnyInvocable<void(absl::Status)> done);
+  void ForceSoleVoter(Shard& shard, Placement placement,
+                      absl::AnyInvocable<void(absl::Status)> done);
+  void OpenAsSoleVoter(Shard& shard, const Placement& placement,
+                       std::unique_ptr<storage::PartitionLog> log,
+                       absl::AnyInvocable<void(absl::Status)> done);
   void BeginSuccessorIfCalled(Shard& shard, GroupId group,
                               const std::vector<raft::Message>& messages);
   void Create(Shard& shard, Placement placement, absl::AnyInvocable<void(absl::Status)> done);

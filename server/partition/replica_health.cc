@@ -59,6 +59,22 @@ std::string WhyNotInSync(const ReplicaStatus& replica) {
   return StrCat(replica.lag_entries, " entries behind");
 }
 
+// No coordinator ends a transaction whose state was lost. A consumer that waits for one keeps the
+// partition's state loaded.
+void AddHangingTransaction(const LocalReplica& replica, std::vector<Condition>* out) {
+  // A minute more than the longest timeout that a producer may set by default.
+  constexpr int64_t kHangingMs = 16 * 60'000LL;
+  if (!replica.serving() || !replica.state().current()) return;
+  const auto open = FirstOpenTransaction(replica.state().items());
+  if (!open) return;
+  const int64_t age_ms = replica.clock().Wall() - open->begun;
+  if (age_ms <= kHangingMs) return;
+  out->push_back({ConditionCode::kTransactionHanging, age_ms * kMillisecond,
+                  StrCat("the transaction of producer ", open->pair.producer,
+                         " is open from offset ", open->first_offset),
+                  NodeId{}, replica.group()});
+}
+
 }  // namespace
 
 ReplicaHealth::ReplicaHealth(const LocalReplica& replica, bool has_peers)
@@ -274,6 +290,7 @@ void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
   if (const auto since = LeaderlessSince(); since && now - *since > kLeaderlessPatience)
     add(ConditionCode::kLeaderless, *since, WhyLeaderless(), NodeId{});
   if (replica_.core().role() == raft::Role::kLeader) AddReplicationConditions(now, out);
+  AddHangingTransaction(replica_, out);
 }
 
 void ReplicaHealth::AddReplicationConditions(MonoTime now, std::vector<Condition>* out) {

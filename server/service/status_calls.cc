@@ -3,6 +3,7 @@
 #include <charconv>
 #include <map>
 #include <mutex>
+#include <set>
 #include <utility>
 
 #include "common/base/error.h"
@@ -55,6 +56,43 @@ void AddAbandoned(const LocalServiceParts& parts, MonoTime now, std::vector<Cond
                       placement.group, topic->name, PartitionId(static_cast<uint32_t>(i))});
     }
     return true;
+  });
+}
+
+// Partitions without a leader whose replica here is not open, and so cannot report that itself.
+void AddMissingReplicas(const LocalServiceParts& parts, std::vector<GroupId> open,
+                        std::vector<Condition>* out) {
+  constexpr int64_t kCreationPatienceMs = 10'000;
+  // One of the open groups is the metadata.
+  if (!parts.gate.open() || open.size() > parts.catalogue.CountReplicas(parts.self)) return;
+  std::sort(open.begin(), open.end());
+  ForEachTopic(parts.catalogue, "", [&](const TopicRef& topic) {
+    for (const PartitionPlacement& placement : topic->partitions) {
+      if (placement.OnNode(parts.self) == nullptr ||
+          std::binary_search(open.begin(), open.end(), placement.group) ||
+          parts.clock.Wall() - placement.created < kCreationPatienceMs)
+        continue;
+      if (const auto leader = parts.view.LeaderOf(placement.group);
+          leader && parts.view.IsLive(leader->node))
+        continue;
+      out->push_back(
+          {ConditionCode::kLeaderless, 0,
+           StrCat(
+               "node ", parts.self,
+               " lacks its replica, which was in a former data directory or could not be created"),
+           NodeId{}, placement.group});
+    }
+    return true;
+  });
+}
+
+// The limit on conditions must not hide the cause behind its effect.
+void DropLeaderlessOfLost(std::vector<Condition>* conditions) {
+  std::set<GroupId> lost;
+  for (const Condition& condition : *conditions)
+    if (condition.code == ConditionCode::kReplicasLost) lost.insert(condition.group);
+  std::erase_if(*conditions, [&](const Condition& condition) {
+    return condition.code == ConditionCode::kLeaderless && lost.contains(condition.group);
   });
 }
 
@@ -181,23 +219,29 @@ void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest 
     struct Gathered {
       std::mutex mutex;
       DescribeBrokerReply reply;
+      std::vector<GroupId> open;
     };
     auto out = std::make_shared<Gathered>();
     out->reply = DescribeSelf(sight);
     out->reply.conditions = parts_.watch.Look(sight);
+    if (const Controller* controller = parts_.controller())
+      for (Condition& lost : controller->DescribeLostReplicas())
+        out->reply.conditions.push_back(std::move(lost));
     const bool somebody_silent = std::any_of(sight.peers.begin(), sight.peers.end(),
                                              [](const auto& peer) { return !peer.live; });
     parts_.host.ForEach(
         [out](Partition& partition) {
           std::vector<Condition> conditions;
           partition.AddConditions(&conditions);
-          if (conditions.empty()) return;
           std::lock_guard lock(out->mutex);
+          out->open.push_back(partition.group());
           auto& all = out->reply.conditions;
           std::move(conditions.begin(), conditions.end(), std::back_inserter(all));
         },
         [this, out, pending, most, somebody_silent] {
           if (somebody_silent) AddAbandoned(parts_, parts_.clock.Now(), &out->reply.conditions);
+          AddMissingReplicas(parts_, std::move(out->open), &out->reply.conditions);
+          DropLeaderlessOfLost(&out->reply.conditions);
           if (out->reply.controller == parts_.self) {
             AddBelowDefaultReplication(parts_, &out->reply.conditions);
             AddSharedRacks(parts_.catalogue, parts_.view, &out->reply.conditions);

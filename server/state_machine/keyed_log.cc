@@ -78,6 +78,8 @@ absl::Status KeyedLog::OpenFold() {
   VARVE_RETURN_IF_ERROR(loaded);
   const storage::FoldPosition at = state_.position();
   const LogEnd end = partition_.log().end();
+  // The partition has started again after a loss, and a former replica has left its state here.
+  if (at.applied > end.last_index && at.term < end.last_term && alone()) return state_.Restart();
   if (at.applied > end.last_index)
     return MakeError(Reason::DATA_LOSS, "the cached state of ", what_, " is at index ", at.applied,
                      ", beyond the end of its log at ", end.last_index,

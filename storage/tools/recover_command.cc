@@ -102,6 +102,8 @@ int RunRecover(FileSystem& files, std::span<const std::string> arguments, std::o
       files, parsed.directory, only_survivor ? LossScope::kOnlySurvivor : LossScope::kSoleVoters);
   if (!report.ok()) return Fail(report.status(), err);
   for (const ReplicaLoss& loss : report->losses) Print(loss, out);
+  if (Count(*report, &ReplicaLoss::survives) > 0)
+    out << "partitions without a replica here are lost, and start again empty\n";
   const size_t suspect = Count(*report, &ReplicaLoss::suspect);
   const size_t survivors = Count(*report, &ReplicaLoss::survives);
   const size_t acceptable = Count(*report, &ReplicaLoss::acceptable);

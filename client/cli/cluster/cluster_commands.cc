@@ -211,6 +211,7 @@ void AddClusterCommands(CLI::App& root, CommandContext& context) {
   AddPartitionDescribe(*partition, context);
   AddPartitionMoves(*partition, context);
   AddPartitionPins(*partition, context);
+  AddPartitionRecover(*partition, context);
 }
 
 void AddDoctorCommand(CLI::App& root, CommandContext& context) {

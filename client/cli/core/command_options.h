@@ -50,6 +50,7 @@ void AddTopicDeleteRecords(CLI::App& topic, CommandContext& context);
 void AddBrokerCommands(CLI::App& root, CommandContext& context);
 void AddBrokerMoves(CLI::App& broker, CommandContext& context);
 void AddPartitionMoves(CLI::App& partition, CommandContext& context);
+void AddPartitionRecover(CLI::App& partition, CommandContext& context);
 void AddBrokerViews(CLI::App& broker, CommandContext& context);
 void AddClusterCommands(CLI::App& root, CommandContext& context);
 void AddDemoCommand(CLI::App& root, CommandContext& context);

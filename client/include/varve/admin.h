@@ -142,6 +142,10 @@ class VARVE_API Admin {
   // Where the replicas of a partition are to be, the preferred leader first; answers at once.
   // INVALID_REPLICATION, UNKNOWN_BROKER.
   Status MovePartition(const TopicPartition& partition, const std::vector<uint32_t>& nodes);
+  // Lets a partition with the condition "replicas_lost" continue from a remaining replica, or
+  // empty. Records that only the lost replicas held are gone. INVALID_REQUEST for any other
+  // partition.
+  Status RecoverPartition(const TopicPartition& partition);
   // Hands leadership to the replica on the node, which has to keep up (else OVERLOADED).
   Status TransferLeader(const TopicPartition& partition, uint32_t node);
   // Moves all replicas of the broker to others (0: to whoever has the fewest) and takes it out of
@@ -219,6 +223,7 @@ class VARVE_API Admin {
                           Callback<TopicDescription> done);
   void MovePartitionAsync(const TopicPartition& partition, const std::vector<uint32_t>& nodes,
                           StatusCallback done);
+  void RecoverPartitionAsync(const TopicPartition& partition, StatusCallback done);
   void TransferLeaderAsync(const TopicPartition& partition, uint32_t node, StatusCallback done);
   void RemoveBrokerAsync(uint32_t node, uint32_t replacement_node, StatusCallback done);
   void KeepBrokerAsync(uint32_t node, StatusCallback done);

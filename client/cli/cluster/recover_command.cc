@@ -1,0 +1,68 @@
+// varve partition recover
+#include <memory>
+#include <string>
+
+#include "client/cli/cluster/doctor_output.h"
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/terminal.h"
+#include "common/base/condition.h"
+#include "common/base/table.h"
+
+namespace varve::cli {
+namespace {
+
+struct RecoverOptions {
+  std::string topic;
+  bool accept_loss = false;
+};
+
+CommandEnd RecoverPartitions(const GlobalOptions& global, const RecoverOptions& options) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  Admin admin(*client);
+  const Result<ClusterStatus> cluster = admin.DescribeCluster();
+  if (!cluster.ok()) return cluster.status();
+  Table table({{"PARTITION"}, {"STATE"}, {"LOSS"}});
+  bool found = false;
+  Status failure;
+  for (const Condition& condition : cluster->conditions) {
+    if (condition.code != InfoOf(ConditionCode::kReplicasLost).name) continue;
+    if (!options.topic.empty() && condition.topic != options.topic) continue;
+    found = true;
+    std::string state = "stopped";
+    if (options.accept_loss) {
+      const Status status = admin.RecoverPartition({condition.topic, condition.partition});
+      state = status.ok() ? "recovered" : "failed";
+      if (failure.ok()) failure = status;
+    }
+    table.AddRow({SubjectText(condition), state, condition.cause});
+  }
+  if (!found) {
+    Note(global,
+         "no such partition is reported as replicas_lost; 'varve doctor' shows other causes");
+    return Status();
+  }
+  if (Status written = WriteOut(table.Render(UseColour(STDOUT_FILENO))); !written.ok())
+    return written;
+  if (!options.accept_loss)
+    Note(global, "nothing was changed; --accept-loss lets these partitions continue");
+  return failure;
+}
+
+}  // namespace
+
+void AddPartitionRecover(CLI::App& partition, CommandContext& context) {
+  auto options = std::make_shared<RecoverOptions>();
+  CLI::App* command =
+      AddCommand(partition, "recover", "Continue partitions whose replicas are lost",
+                 {"varve partition recover", "varve partition recover orders --accept-loss"});
+  command->add_option("TOPIC", options->topic, "Only the partitions of this topic");
+  command->add_flag("--accept-loss", options->accept_loss,
+                    "Give up the records that only the lost replicas held");
+  AddCommonOptions(*command, context.options, {});
+  command->callback([&context, options] {
+    context.action = [&context, options] { return RecoverPartitions(context.options, *options); };
+  });
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,89 @@
+"""The recovery procedures of docs/operations, with real brokers and the real commands."""
+import itertools
+import os
+
+import pytest
+from varve_harness import run, wait_for
+
+
+def test_the_replaced_first_broker_of_a_grown_cluster_rejoins(make_cluster):
+    cluster = make_cluster(3, start=False)
+    cluster.configure({"bootstrap.nodes": f"1@{cluster[1].peer}"})
+    cluster.start()
+    cluster.create_topic("orders", replicas=3)
+    cluster.create_topic("logs", partitions=3, replicas=1)
+    cluster.varve("produce", "orders", stdin="old\n")
+    cluster.await_healthy()
+    lost = next(number for number in range(3) if cluster.api.leader("logs", number) is cluster[1])
+    wait_for(lambda: any(
+        len(state.replicas) == 3 and all(replica.in_sync for replica in state.replicas)
+        for broker in cluster for state in broker.call("DescribePartitions", metadata=True).partitions),
+        "three voters of the metadata")
+    cluster[1].wipe()
+    cluster[1].start()
+    cluster.command_line(node=1).run("produce", "orders", stdin="new\n")
+    assert cluster.api.read("orders") == [(0, "old"), (1, "new")]
+
+    wait_for(lambda: f"logs/{lost}" in cluster.varve("partition", "recover"), "the lost partition to be listed")
+    assert cluster.varve("partition", "recover", "orders", "--accept-loss") == ""
+    doctor = cluster.cli.attempt("doctor")
+    assert doctor.returncode != 0 and "replicas_lost" in doctor.stdout
+    assert "recovered" in cluster.varve("partition", "recover", "--accept-loss")
+    cluster.await_healthy()
+    cluster.varve("produce", "logs", "--partition", lost, stdin="again\n")
+    assert cluster.api.read("logs", lost) == [(0, "again")]
+
+
+def test_the_only_survivor_of_four_keeps_its_users_and_serves_every_queue(make_cluster):
+    cluster = make_cluster(4, login=True)
+    cluster.varve("queue", "create", "jobs")
+    cluster.await_healthy()
+    cluster.configure({"security.admin_password_file": None})
+    survivor = cluster[4]
+    survivor.kill()
+    for node in (1, 2, 3):
+        cluster[node].wipe()
+    run([survivor.program, "recover", survivor.data_dir, "--only-survivor", "--accept-loss"])
+    survivor.start()
+    cluster.start()
+    cluster.await_healthy()
+    with cluster.amqp() as connection:
+        channel = connection.channel()
+        for number in range(32):
+            assert channel.queue_declare(f"new{number}", durable=True).method.message_count == 0
+
+
+@pytest.mark.parametrize("running", [False, True])
+def test_a_damaged_cache_is_rebuilt(make_cluster, running):
+    import pika
+    cluster = make_cluster(1)
+    broker = cluster[1]
+    cluster.create_topic("orders")
+    cluster.varve("produce", "orders", stdin="kept\n")
+    with cluster.amqp() as connection:
+        channel = connection.channel()
+        channel.queue_declare("jobs", durable=True, arguments={"x-varve-dedup-ms": 3_600_000})
+        for _ in range(1000):
+            channel.basic_publish("", "jobs", b"m", pika.BasicProperties(message_id=os.urandom(100).hex()))
+        channel.queue_declare("jobs", passive=True)
+    broker.stop()
+    if running:
+        broker.start()
+    with max((broker.data_dir / "fold").glob("*.sst"), key=os.path.getsize).open("r+b") as table:
+        table.seek(table.seek(0, os.SEEK_END) * 7 // 10)
+        table.write(b"damage")
+    if not running:
+        broker.start()
+    numbers = itertools.count()
+
+    def writes_until_rebuilt():
+        # RocksDB meets the damage when it merges the files that these changes add.
+        cluster.cli.attempt("queue", "create", f"q{next(numbers)}")
+        return "rebuilt from the logs" in broker.log()
+
+    wait_for(writes_until_rebuilt, "the cache to be replaced")
+    cluster.create_topic("later")
+    with cluster.amqp() as connection:
+        assert connection.channel().queue_declare("jobs", passive=True).method.message_count == 1000
+    assert cluster.api.read("orders") == [(0, "kept")]
+    cluster.await_healthy()
