@@ -114,6 +114,7 @@ void CheckProgressUnderLastingFault(World& world, Checker& checker) {
   // The clients go on while the traffic returns to the direct link.
   world.cluster.scheduler.RunFor(10 * kSecond);
   world.Rest();
+  world.cluster.scheduler.RunFor(world.options.request_timeout);  // abandoned transactions end
 }
 
 }  // namespace varve::clustersim

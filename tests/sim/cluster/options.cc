@@ -129,6 +129,7 @@ ClusterOptions LastingOptions(uint64_t seed) {
   out.storm = 6 * kSecond;
   out.fault_gap = 0;
   out.think = 150 * kMillisecond;
+  out.request_timeout = 15 * kSecond;  // a request may need several slow commits
   out.writers = 2;
   out.transactional_writers = 3;
   out.queues = out.lasting_fault = true;

@@ -31,7 +31,8 @@ struct ClusterOptions {
   bool queues = false;         // each broker has a client that publishes and consumes
   uint32_t fault_stretch = 1;  // faults last up to this many times as long
   uint32_t readers = 2;
-  Nanos think = 10 * kMillisecond;  // of each client, on average
+  Nanos think = 10 * kMillisecond;      // of each client, on average
+  Nanos request_timeout = 3 * kSecond;  // also of transactions
   uint32_t max_batch_records = 8;
   uint32_t max_value_bytes = 200;
   uint32_t topic_change_one_in = 0;  // of the writers' actions; 0: topics stay

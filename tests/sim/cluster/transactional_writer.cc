@@ -9,7 +9,6 @@ using server::TransactionService;
 
 namespace {
 
-constexpr uint32_t kTimeoutMs = 3'000;
 constexpr Nanos kLatest = 6 * kSecond;
 
 }  // namespace
@@ -74,14 +73,16 @@ void TransactionalWriter::Open() {
     stage_ = Stage::kReady;
   };
   if (!classic_)
-    return world_.Call<server::InitProducerReply>(node, &BrokerService::InitProducer,
-                                                  server::InitProducerRequest{id_, kTimeoutMs, {}},
-                                                  opened);
+    return world_.Call<server::InitProducerReply>(
+        node, &BrokerService::InitProducer,
+        server::InitProducerRequest{
+            id_, static_cast<uint32_t>(world_.options.request_timeout / kMillisecond), {}},
+        opened);
   // Half of the instances ask for the next epoch of the former one; a refusal ends that.
   const ProducerPair current = world_.random->OneIn(2) ? pair_ : ProducerPair{};
   world_.CallAt<server::InitProducerReply>(
       node, &server::Broker::transactions, &TransactionService::InitTransactions,
-      server::InitTransactionsRequest{id_, kTimeoutMs * kMillisecond, current}, opened);
+      server::InitTransactionsRequest{id_, world_.options.request_timeout, current}, opened);
 }
 
 void TransactionalWriter::AddPartitions() {

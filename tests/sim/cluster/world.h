@@ -95,8 +95,8 @@ class World {
     ++operations;
     const uint64_t id = ++last_request_;
     requests_[id] = {node, [use](const absl::Status& lost) { use(lost); }};
-    executor->RunAt(Now() + kPatience + kSecond, [this, id] { Lose(id); });
-    server::RequestContext context = cluster.Context(kPatience);
+    executor->RunAt(Now() + options.request_timeout + kSecond, [this, id] { Lose(id); });
+    server::RequestContext context = cluster.Context(options.request_timeout);
     ((cluster.node(node).broker().*service)().*method)(
         std::move(context), std::move(request),
         [this, id, use = std::move(use)](absl::StatusOr<Answer> answer) mutable {
@@ -130,7 +130,6 @@ class World {
   void CheckCommitted(size_t node, const Place& place, Offset end);
 
  private:
-  static constexpr Nanos kPatience = 3 * kSecond;
   static constexpr Nanos kReplyDelay = 100 * kMicrosecond;
   struct Request {
     size_t node;
