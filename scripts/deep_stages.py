@@ -18,6 +18,7 @@ BUILD = ROOT / "build"
 PROGRAMS = ["varved", "varve", "varve-history-check"]
 SECONDS_PER_FUZZER = 20
 SECONDS_PER_FUZZER_SLOW = 160
+FEWEST_MUTATIONS = 200
 # Long allocation stacks and a large quarantine cost more time than the checks themselves.
 ASAN_OPTIONS = "malloc_context_size=12:quarantine_size_mb=64"
 
@@ -74,13 +75,13 @@ def tsan_unit(run: Run) -> None:
         run.ctest("tsan", ["unit"], tests)
 
 
-def _mutate_one(name: str, seconds: int, seed: int) -> str | None:
+def _mutate_one(name: str, limit: str, seed: int) -> str | None:
     """Runs one fuzzer, and returns why it failed. New inputs stay in the build directory for the next run."""
     found, crashes = BUILD / "asan/corpus" / name, BUILD / "asan/crashes"
     found.mkdir(parents=True, exist_ok=True)
     crashes.mkdir(exist_ok=True)
     done = subprocess.run(
-        [BUILD / "asan/fuzzers" / name, f"-max_total_time={seconds}", f"-seed={seed}", "-timeout=60",
+        [BUILD / "asan/fuzzers" / name, limit, f"-seed={seed}", "-timeout=60",
          "-rss_limit_mb=2048", "-max_len=65536", "-print_funcs=0", f"-artifact_prefix={crashes}/{name}-",
          found, ROOT / "tests/fuzz/corpus" / name],
         env={**os.environ, **_sanitizer_variables(), "TMPDIR": str(BUILD / "asan/tmp")},
@@ -89,8 +90,11 @@ def _mutate_one(name: str, seconds: int, seed: int) -> str | None:
         print(re.sub(r"(?m)^#\d+\t.*\n", "", done.stderr)[:8000], flush=True)
         return f"found a defect; commit the input from {crashes} to tests/fuzz/corpus/{name} with the fix"
     counts = [int(count) for count in re.findall(r"(?m)^#(\d+)\s+(?:INITED|DONE)", done.stderr)]
-    if len(counts) < 2 or counts[0] == counts[1]:
-        return f"mutated no input, because reading the corpus took all its time; delete {found}"
+    if len(counts) < 2:
+        return "did not report how many inputs it ran"
+    if counts[1] - counts[0] < FEWEST_MUTATIONS and not limit.startswith("-runs"):
+        # Reading the corpus counts against the time limit, and can use it up.
+        return _mutate_one(name, f"-runs={counts[1] + FEWEST_MUTATIONS}", seed)
     print(f"{name}: {counts[1] - counts[0]} mutated inputs", flush=True)
     return None
 
@@ -101,7 +105,7 @@ def mutate(run: Run) -> None:
     names = sorted(path.stem for path in ROOT.glob("tests/fuzz/*_fuzz.cc") if run.wants(path.stem))
     seconds = SECONDS_PER_FUZZER_SLOW if run.options.slow else SECONDS_PER_FUZZER
     with ThreadPoolExecutor(run.options.jobs) as pool:
-        failures = list(pool.map(lambda name: _mutate_one(name, seconds, run.seed), names))
+        failures = list(pool.map(lambda name: _mutate_one(name, f"-max_total_time={seconds}", run.seed), names))
     for name, failure in zip(names, failures, strict=True):
         if failure:
             run.fail(f"fuzz/{name}", failure)
