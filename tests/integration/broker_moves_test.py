@@ -3,6 +3,7 @@ killed meanwhile: no client sees anything but its own writes, nothing acknowledg
 equal sequences of entries."""
 import json
 import os
+import pathlib
 import random
 import subprocess
 import sys
@@ -10,6 +11,7 @@ import tarfile
 import time
 
 from local_cluster import LocalCluster
+from outcome_cluster import await_true
 from recorded_load import RecordedLoad, judge
 from replica_sequences import compare_replicas
 
@@ -101,8 +103,10 @@ def leave_under_load(cluster, draw, begin_leaving, nodes):
 
 def refuse_who_left(cluster, node, nodes):
     """The one that left is not let in again with its directory."""
+    log = pathlib.Path(DIRECTORY, "log%d" % node)
+    earlier = log.stat().st_size
     cluster.brokers[node].start()
-    time.sleep(2)  # it would come back within this time
+    await_true("the broker learns of its removal", lambda: b"was removed from" in log.read_bytes()[earlier:], 60)
     assert cluster.nodes() == nodes, cluster.nodes()
     cluster.brokers[node].kill()
 

@@ -9,6 +9,7 @@ VARVE_SLOW=1 runs for ten minutes."""
 import contextlib
 import json
 import os
+import pathlib
 import random
 import signal
 import subprocess
@@ -17,6 +18,7 @@ import threading
 import time
 
 from local_cluster import LocalCluster
+from outcome_cluster import await_true
 from recorded_load import RecordedLoad, judge
 from replica_sequences import compare_replicas
 
@@ -326,7 +328,7 @@ def main():
             reader = subprocess.Popen([VARVE, "consume", "out", "-o", "jsonl", "--server", CLUSTER.servers],
                                       stdout=out, stderr=log)
         run(workers, load, transfers, recorded, watched)
-        time.sleep(2)  # for the reader, a process that says nothing
+        await_true("the reader reaches the end", lambda: pathlib.Path(watched).read_text().count("\n") >= load.sent, 60)
         check(watched)
         reader.kill()
         for worker in workers:

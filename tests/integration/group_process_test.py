@@ -14,6 +14,7 @@ import threading
 import time
 
 from local_cluster import LocalCluster
+from outcome_cluster import await_true
 from recorded_load import RecordedLoad, add_to_history, figures, judge, operation_lines
 from replica_sequences import compare_replicas
 
@@ -250,7 +251,7 @@ def take_over_from_killed():
                                     stdout=nowhere, stderr=nowhere) for _ in range(2)]
     try:
         await_members("h", 2, 20)
-        time.sleep(2)  # until the rebalance is over, and a heartbeat waits: the end of that is what tells
+        await_true("the rebalance is over", lambda: heartbeats_wait("h"), 60)
         members[0].kill()
         members[0].wait()
         killed = time.monotonic()
@@ -261,6 +262,13 @@ def take_over_from_killed():
         for member in members:
             member.kill()
             member.wait()
+
+
+def heartbeats_wait(group):
+    """The coordinator notices a kill only while it holds a heartbeat, during which a settled member is silent."""
+    members = json.loads(CLUSTER.varve("group", "describe", group, "-o", "json"))["members"]
+    return all(member["assigned"] and not member["giving_up"] and not member["awaited"] and member["silent_ms"] >= 100
+               for member in members)
 
 
 def await_members(group, wanted, seconds):
