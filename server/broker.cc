@@ -497,7 +497,10 @@ void Broker::StopParts(absl::AnyInvocable<void(absl::Status)> done) {
     };
     host_->StopAll([this, close = std::move(close)]() mutable {
       if (peers_ == nullptr) return close();
-      peers_->Stop(std::move(close));
+      // Peers post tasks to the shards until they stop. The second pass waits for those tasks,
+      // which would otherwise outlive the host.
+      peers_->Stop(
+          [this, close = std::move(close)]() mutable { host_->StopAll(std::move(close)); });
     });
   });
 }
