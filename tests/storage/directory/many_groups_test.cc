@@ -191,7 +191,7 @@ TEST_F(ManyGroups, AllAtOnceShareTheNextCommits) {
         LogWrite write;
         write.entries.push_back(BarrierEntry(IdleGroup(i), log.end(), Term{1}));
         if (times == 1) write.hard_state = HardState{Term{1}, {}};
-        log.Write(std::move(write), [&, times, group = IdleGroup(i),
+        log.Write(std::move(write), [&, group = IdleGroup(i),
                                      end = log.end()](const absl::Status& status) {
           ASSERT_TRUE(status.ok()) << status;
           EXPECT_EQ(host.log(group).durable_index(), end.last_index + 1) << "out of order";
