@@ -2,9 +2,11 @@
 import contextlib
 import json
 import os
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import confluent_kafka
-from varve_harness import run, wait_for
+from varve_harness import reserved_address, rpc, run, wait_for
 
 SHORT_JOURNAL = {"journal.file_bytes": "1MiB", "storage.sync_interval": "500ms"}
 
@@ -123,3 +125,33 @@ def test_doctor_names_a_redelivery_loop(cluster):
     assert "delivered 20 times" in wait_for(lambda: cause(cluster, "queue_redelivery_loop"), "doctor")
     assert receive(cluster, "jobs") == ["poison"]
     cluster.await_healthy()
+
+
+class ProxyThatListsNoQueues(rpc.grpc.GenericRpcHandler):
+    def __init__(self, broker):
+        self.broker, self.released = broker, threading.Event()
+
+    def service(self, details):
+        def forward(request, _context):
+            if details.method.endswith("/ListQueues"):
+                self.released.wait()
+            return self.broker.channel.unary_unary(details.method)(request, timeout=20)
+
+        return rpc.grpc.unary_unary_rpc_method_handler(forward)
+
+
+def test_doctor_is_not_healthy_while_the_queues_do_not_answer(make_cluster):
+    address = reserved_address()
+    cluster = make_cluster(1, {"advertise": address})
+    proxy = ProxyThatListsNoQueues(cluster[1])
+    server = rpc.grpc.server(ThreadPoolExecutor(16), [proxy])
+    server.add_insecure_port(address)
+    server.start()
+    cluster.servers = address
+    try:
+        assert "DEADLINE_EXCEEDED" in wait_for(lambda: cause(cluster, "queues_unavailable"), "doctor")
+        proxy.released.set()
+        cluster.await_healthy()
+    finally:
+        proxy.released.set()
+        server.stop(None)
