@@ -21,6 +21,7 @@ import time
 READ, WRITE = selectors.EVENT_READ, selectors.EVENT_WRITE
 LIMIT = 256 * 1024  # bytes waiting for one end
 PROBE_SECONDS = 0.02
+NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST = 4, 20, 1
 
 
 class PeerRelay:
@@ -57,15 +58,21 @@ def split(address):
     return host, int(port)
 
 
-def opener_of(peer, pids):
-    """The node whose process holds the other end of a connection from `peer`; 0 for others."""
-    host, port = peer
-    local = f"{struct.unpack('=I', socket.inet_aton(host))[0]:08X}:{port:04X}"
-    wanted = set()
-    for name in ("tcp", "tcp6"):  # gRPC's sockets are of the latter family, with mapped addresses
-        with open("/proc/net/" + name) as table:
-            wanted |= {f"socket:[{row[9]}]" for row in map(str.split, table)
-                       if row[1].endswith(local)}
+def socket_inode(local: tuple[str, int], remote: tuple[str, int]) -> int:
+    """The inode of a TCP socket, or 0 if it is closed; see sock_diag(7). Reading /proc/net/tcp for every
+    connection would hold up all links for so long that the brokers lose each other."""
+    request = struct.pack("=BBxxi", socket.AF_INET, socket.IPPROTO_TCP, -1) + struct.pack(
+        "!HH16s16sIq", local[1], remote[1], socket.inet_aton(local[0]), socket.inet_aton(remote[0]), 0, -1)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_SOCK_DIAG) as kernel:
+        kernel.send(struct.pack("=IHH8x", 16 + len(request), SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST) + request)
+        reply = kernel.recv(4096)
+    kind, inode = struct.unpack_from("=4xH78xI", reply)  # nlmsg_type and idiag_inode
+    return int(inode) if kind == SOCK_DIAG_BY_FAMILY else 0
+
+
+def opener_of(near, peer, pids):
+    """The node whose process holds the other end of the connection `near` from `peer`; 0 for others."""
+    wanted = f"socket:[{socket_inode(peer, near.getsockname())}]"
     for node, pid in pids.items():
         fds = f"/proc/{pid}/fd"
         try:
@@ -74,7 +81,7 @@ def opener_of(peer, pids):
             continue
         for name in names:
             try:
-                if os.readlink(os.path.join(fds, name)) in wanted:
+                if os.readlink(os.path.join(fds, name)) == wanted:
                     return node
             except OSError:
                 pass  # closed meanwhile
@@ -139,7 +146,7 @@ class Relay:
         for end in (near, far):
             end.setblocking(False)
             end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        link = Link(near, far, peer, (opener_of(peer, self.pids), node))
+        link = Link(near, far, peer, (opener_of(near, peer, self.pids), node))
         self.links.add(link)
         far.connect_ex(split(self.ways[node][1]))
         self.update(link)
@@ -224,7 +231,7 @@ class Relay:
             self.pids[command["node"]] = command["pid"]
             for link in self.links:  # The process may have connected already.
                 if not link.way[0]:
-                    link.way = (opener_of(link.peer, self.pids), link.way[1])
+                    link.way = (opener_of(link.near, link.peer, self.pids), link.way[1])
                     self.update(link)
         else:
             self.cuts = {tuple(way) for way in command["cut"]}
