@@ -44,9 +44,10 @@ class RecentMessages {
 
 void LogForGrpc(bool is_error, const std::string& message) {
   static auto* const recent = new RecentMessages();  // gRPC's threads may log during the exit
+  // An error ends with attributes in braces, whose time and order differ in every repetition.
   if (!is_error)
     Log(LogLevel::kInfo, "grpc", message);
-  else if (recent->IsNew(message))
+  else if (recent->IsNew(message.substr(0, message.find(" {"))))
     Log(LogLevel::kWarn, "grpc", message);
 }
 

@@ -137,3 +137,17 @@ def test_a_cut_link_stalls_no_client(make_cluster, cut):
     work()
     assert [channels[2].queue_declare(queue, passive=True).method.message_count for queue in queues] == [12] * 8
     wait_for(lambda: all(len(cluster.api.read("orders", p, isolation=2)) == 16 for p in range(3)), "every transaction")
+
+
+def test_a_cut_link_is_relayed_over_tls_without_flooding_the_log(make_cluster):
+    cluster = make_cluster(3, tls=True, cuttable=True)
+    cluster.create_topic("orders", replicas=3)
+    cluster.await_healthy()
+    cluster.cut(1, 2)
+    wait_for(lambda: [relayed(broker) for broker in cluster] == [[2], [1], []], "both ends to report the link")
+    for node in (1, 2):
+        cluster.api.move_leader("orders", node)
+        cluster.api.produce("orders", [str(node)])
+    assert {value for _, value in cluster.api.read("orders")} == {"1", "2"}
+    cluster[1].await_log("has sent nothing")
+    assert cluster[1].log().count("Subchannel disconnected") <= 2
