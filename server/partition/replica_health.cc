@@ -62,7 +62,8 @@ std::string WhyNotInSync(const ReplicaStatus& replica) {
 // No coordinator ends a transaction whose state was lost. A consumer that waits for one keeps the
 // partition's state loaded.
 void AddHangingTransaction(const LocalReplica& replica, std::vector<Condition>* out) {
-  // A minute more than the longest timeout that a producer may set by default.
+  // A minute more than the longest native timeout. A Kafka producer may have a longer one, but its
+  // transaction holds back consumers just the same.
   constexpr int64_t kHangingMs = 16 * 60'000LL;
   if (!replica.serving() || !replica.state().current()) return;
   const auto open = FirstOpenTransaction(replica.state().items());
@@ -71,7 +72,9 @@ void AddHangingTransaction(const LocalReplica& replica, std::vector<Condition>* 
   if (age_ms <= kHangingMs) return;
   out->push_back({ConditionCode::kTransactionHanging, age_ms * kMillisecond,
                   StrCat("the transaction of producer ", open->pair.producer,
-                         " is open from offset ", open->first_offset),
+                         " is open from offset ", open->first_offset,
+                         "; if 'varve txn list' shows it, its producer may still commit, and an "
+                         "abort discards its records"),
                   NodeId{}, replica.group()});
 }
 
