@@ -42,6 +42,7 @@ TransactionCoordinator::TransactionCoordinator(Partition& partition,
                     }));
                 VARVE_RETURN_IF_ERROR(core->Begin(parts_.clock.Now()));
                 sent_.clear();
+                holds_.Reset(partition_.leader_epoch());
                 return core;
               },
               .prepare = [](TransactionCore& core,
@@ -185,12 +186,24 @@ void TransactionCoordinator::OnSettled(TransactionCore* core) {
   });
 }
 
+void TransactionCoordinator::HoldMarkers(TopicId topic, MarkerHolds::Holder holder, Nanos duration,
+                                         Answer<uint64_t> answer) {
+  AskCurrent<uint64_t>(
+      0,
+      [this, topic, holder, duration](TransactionCore& core,
+                                      const TransactionTimes& times) -> absl::StatusOr<uint64_t> {
+        if (duration == 0) return holds_.Release(times.now, topic, holder);
+        return holds_.Hold(times.now, topic, holder, duration, core.MissingMarkers());
+      },
+      std::move(answer));
+}
+
 void TransactionCoordinator::SendMarkers(const TransactionCore& core) {
   const MonoTime now = parts_.clock.Now();
   for (const MissingMarker& missing : core.MissingMarkers()) {
     const auto [at, first] =
         sent_.try_emplace({missing.marker.pair, missing.marker.decision, missing.partition}, now);
-    if (!first && at->second > now) continue;
+    if ((!first && at->second > now) || holds_.Delays(now, missing)) continue;
     at->second = kUnderWay;
     Send(missing);
   }

@@ -19,6 +19,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/partition/coordinator.h"
 #include "server/state_machine/decision_log.h"
+#include "server/transactions/marker_holds.h"
 #include "server/transactions/transaction_core.h"
 
 namespace varve::server {
@@ -92,6 +93,9 @@ class TransactionCoordinator final : public Coordinator {
   // Runs `step`, and for a while runs it again whenever it answers CONCURRENT_TRANSACTIONS and the
   // id's previous transaction has become complete. `bytes` as in Ask.
   void AskPatiently(std::string id, size_t bytes, Step step, Answer<EnlistReply> answer);
+  // As MarkerHolds::Hold, or as MarkerHolds::Release if `duration` is 0.
+  void HoldMarkers(TopicId topic, MarkerHolds::Holder holder, Nanos duration,
+                   Answer<uint64_t> answer);
 
  private:
   struct Waiting {
@@ -117,6 +121,7 @@ class TransactionCoordinator final : public Coordinator {
   std::vector<Waiting> waiting_;  // for transactions that are being completed
   using Receiver = std::tuple<ProducerPair, uint64_t, TopicPartition>;  // with the decision number
   std::map<Receiver, MonoTime> sent_;  // markers: under way, or not to be sent again before
+  MarkerHolds holds_;
   TimerId timer_;
   bool fetching_ = false;  // a producer id to keep
   std::shared_ptr<TransactionCoordinator*> self_;

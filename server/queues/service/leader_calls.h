@@ -20,6 +20,8 @@ class LeaderCalls {
 
   // Fails with DEADLINE_EXCEEDED after `patience`.
   void Call(GroupId group, pb::LinkCall call, Nanos patience, Done done);
+  // Returns a number that this broker has not used before.
+  uint64_t TakeId() { return ++last_id_; }
   void OnResult(pb::LinkResult& result);
   void Tick();
   void FailAll(const absl::Status& why);

@@ -8,6 +8,7 @@
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
 #include "server/api/work_pool.h"
+#include "server/coordinator/transaction_coordinator.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/state_keeper.h"
 #include "server/queues/core/message.h"
@@ -133,6 +134,27 @@ void ServeFindEnd(const ServiceParts& parts, PartitionHost& host, const pb::Link
   });
 }
 
+void ServeHoldMarkers(const ServiceParts& parts, PartitionHost& host, NodeId from,
+                      const pb::LinkHoldMarkers& asked, ResultSender send) {
+  const auto topic = TopicWithId(parts.catalogue, asked.topic_id());
+  const TopicRef coordinators = parts.catalogue.Find(kTransactionsTopic);
+  if (!topic.ok() || !coordinators || asked.coordinator() >= coordinators->partitions.size())
+    return send(MakeError(Reason::LEADER_UNKNOWN, "this broker does not know the topic"), {});
+  const GroupId group = coordinators->partitions[asked.coordinator()].group;
+  auto answer = [send = std::move(send)](const absl::StatusOr<uint64_t>& hold) mutable {
+    pb::LinkResult result;
+    result.set_hold(hold.value_or(0));
+    send(hold.status(), std::move(result));
+  };
+  host.With(group, [&host, group, from, asked, id = (*topic)->id,
+                    answer = std::move(answer)](Partition*) mutable {
+    auto* coordinator = static_cast<TransactionCoordinator*>(host.FindCoordinator(group));
+    if (coordinator == nullptr) return answer(host.WhyMissing(group));
+    coordinator->HoldMarkers(id, {from, asked.holder()}, asked.duration_ms() * kMillisecond,
+                             std::move(answer));
+  });
+}
+
 }  // namespace
 
 void ServeTopicCall(const ServiceParts& parts, PartitionHost& host, WorkPool& workers, NodeId from,
@@ -148,6 +170,8 @@ void ServeTopicCall(const ServiceParts& parts, PartitionHost& host, WorkPool& wo
     });
   };
   if (call.has_find_end()) return ServeFindEnd(parts, host, call.find_end(), std::move(send));
+  if (call.has_hold_markers())
+    return ServeHoldMarkers(parts, host, from, call.hold_markers(), std::move(send));
   if (!call.has_append() && !call.has_fetch())
     return send(MakeError(Reason::UNSUPPORTED_FEATURE, "this broker does not know the call"), {});
   const auto topic = TopicWithId(
