@@ -97,7 +97,8 @@ void ChannelPublisher::PublishNext() {
 
 void ChannelPublisher::SendAtOnce(Prepared prepared, StatusDone done) {
   const uint64_t number = AddSlot(prepared, 0);
-  scope_->backend.dispatcher().Send(std::move(prepared.routed), nullptr,
+  prepared.routed.joined = true;
+  scope_->backend.dispatcher().Send(std::move(prepared.routed), shared_from_this(),
                                     [self = shared_from_this(), number, done = std::move(done)](
                                         const absl::Status& error, bool stored) mutable {
                                       self->OnOutcome(number, error, stored);

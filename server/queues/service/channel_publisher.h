@@ -34,7 +34,7 @@ class ChannelPublisher final : public PatientPublisher,
 
   // The two steps of a publish, for transactions. The route table must be current for Prepare,
   // which takes the message if it succeeds.
-  // `done` gets the refusal, after the outcome is recorded. A full disk refuses the message.
+  // `done` gets the refusal, after the outcome is recorded. Only topics wait for disk space.
   absl::StatusOr<Prepared> Prepare(PublishRequest& request) const;
   void SendAtOnce(Prepared prepared, StatusDone done);
 

@@ -14,7 +14,7 @@ void Dispatcher::Send(RoutedMessage message, std::shared_ptr<PatientPublisher> p
                       Done done) {
   const auto dispatch = std::make_shared<Dispatch>();
   dispatch->message = std::move(message);
-  dispatch->publisher = std::move(publisher);
+  if (!dispatch->message.joined) dispatch->publisher = publisher;
   dispatch->done = std::move(done);
   dispatch->number = ++last_number_;
   const routes::Targets& targets = dispatch->message.targets;
@@ -32,7 +32,7 @@ void Dispatcher::Send(RoutedMessage message, std::shared_ptr<PatientPublisher> p
     if (!topic) continue;
     ++dispatch->left;
     topics_.Append(topic, dispatch->message.routing_key, {dispatch, &dispatch->message.publish},
-                   dispatch->publisher, [dispatch, &name](const absl::Status& status) {
+                   publisher, [dispatch, &name](const absl::Status& status) {
                      if (status.ok() && dispatch->message.stored_in)
                        dispatch->message.stored_in->topics.push_back(name);
                      dispatch->Finish(status, status.ok());

@@ -31,6 +31,8 @@ struct RoutedMessage {
   routes::Targets targets;
   std::string routing_key;  // set if there are topics among the targets
   std::shared_ptr<routes::Targets> stored_in = nullptr;  // if set, gets each target that stores it
+  bool joined =
+      false;  // Its queue commands are part of a group, so they cannot wait for disk space.
 };
 
 // Confined to the service's shard. Messages reach each queue in the order of the calls.

@@ -303,4 +303,24 @@ TEST_F(TopicFeedTest, AFullDiskBlocksAPublishToATopic) {
   EXPECT_EQ(Problems("q"), "");
 }
 
+TEST_F(TopicFeedTest, AFullDiskBlocksACommitToATopic) {
+  Start(1, {"t", "filler"});
+  Declare("q");
+  SimQueueClient client(*cluster_, 0);
+  client.channel().SelectTransactions();
+  FillDisks();
+  client.Send("varve.topic.t", "", "a");
+  std::optional<absl::Status> outcome;
+  client.channel().Commit([&outcome](const absl::Status& status) { outcome = status; });
+  Pass(5 * kSecond);
+  EXPECT_TRUE(client.seen->blocked);
+  EXPECT_FALSE(outcome.has_value());
+
+  cluster_->node(0).disk().SetCapacity(uint64_t{1} << 40);
+  ASSERT_TRUE(client.Await([&] { return outcome.has_value(); }));
+  EXPECT_EQ(*outcome, absl::OkStatus());
+  client.Consume("q");
+  EXPECT_THAT(client.Received(1), ElementsAre("a"));
+}
+
 }  // namespace varve::server::topic_feed_test
