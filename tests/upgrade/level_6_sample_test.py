@@ -1,0 +1,149 @@
+"""The data directory of feature level 6 stays readable.
+
+The sample is what the only survivor of three brokers left when it was killed after `write_sample`.
+docs/internals/formats.md names its commit. Never write it again with a newer broker. It was written with:
+
+    VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_6_sample_test.py
+"""
+import pathlib
+import tarfile
+
+import pytest
+from varve_harness import Cluster, run, wait_for
+
+SAMPLE = pathlib.Path(__file__).resolve().parent / "golden/feature_level_6.tar.xz"
+SETTINGS = {"journal.file_bytes": "4MiB", "rebalance.auto": False}
+FOREVER = {"retention.ms": -1}
+
+
+def dead_letters_to(queue):
+    return {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": queue}
+
+
+def ready(channel, queue):
+    return channel.queue_declare(queue, passive=True).method.message_count
+
+
+def take(channel, queue):
+    return wait_for(lambda: channel.basic_get(queue, auto_ack=True)[2], f"a message in {queue}")
+
+
+def discarded(cluster, reason):
+    return cluster[1].metric("varve_queue_discarded_messages_total", reason=reason)
+
+
+def write_abandoned_replicas(cluster):
+    """Each broker has one partition of `single`, and only broker 1 survives."""
+    # Internal topics are created on first use, which needs the other brokers.
+    cluster.varve("queue", "create", "early")
+    cluster.api.init_producer("early")
+    with cluster.amqp() as connection:
+        connection.channel().exchange_declare("early", durable=True)
+    cluster.await_healthy()
+    cluster.create_topic("single", partitions=3, replicas=1, settings=FOREVER)
+    for partition in range(3):
+        cluster.api.produce("single", ["before"], partition)
+    for broker in cluster:
+        broker.kill()
+    run([cluster[1].program, "recover", cluster[1].data_dir, "--only-survivor", "--accept-loss"])
+    cluster[1].start()
+    for partition in range(3):
+        cluster.api.produce("single", ["after"], partition)
+    # Otherwise a broker that opens the sample would connect to their old ports.
+    for node in (2, 3):
+        cluster.command_line(node=1).run("broker", "decommission", node)
+    wait_for(lambda: len(cluster[1].call("GetCluster").brokers) == 1, "the dead brokers to leave")
+
+
+def write_topic_cursor(cluster, channel):
+    """The queue `fed` starts at the end of `events`, where two transactions are open.
+
+    One then commits. The other stays open, so the cursor cannot pass the recorded end."""
+    api = cluster.api
+    cluster.create_topic("events", replicas=1, settings=FOREVER)
+    producers = {name: api.init_producer(name) for name in ("open", "committed")}
+    for name, producer in producers.items():
+        api.produce("events", [name], producer=producer, transactional_id=name)
+    api.produce("events", ["before"])
+    cluster.command_line(node=1).run("queue", "create", "fed", "--topic", "events", "--topic-from-latest")
+    api.end_transaction("committed", producers["committed"], commit=True)
+    api.produce("events", ["after"])
+    assert ready(channel, "fed") == 0
+
+
+def write_dead_letters(channel):
+    """`second` has a letter that died in `first`, and the deleted queue `gone` has one for the queue `missing`."""
+    for queue, target in (("first", "second"), ("second", "first")):
+        channel.queue_declare(queue, durable=True, arguments={"x-max-length": 1, **dead_letters_to(target)})
+    channel.basic_publish("", "first", "displaced")
+    channel.basic_publish("", "first", "kept")
+    wait_for(lambda: ready(channel, "second"), "the dead letter")
+    channel.queue_declare("gone", durable=True, arguments={
+        "x-message-ttl": 0, "x-dead-letter-strategy": "at-least-once", **dead_letters_to("missing")})
+    channel.basic_publish("", "gone", "orphan")
+
+
+def write_sample():
+    with Cluster(3, SETTINGS) as cluster:
+        assert cluster.cli.json("cluster", "describe")["feature_level"] == 6
+        write_abandoned_replicas(cluster)
+        with cluster.amqp() as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            write_dead_letters(channel)
+            wait_for(lambda: cluster[1].metric("varve_queue_refused_dead_letters", queue="gone"), "the refusal")
+            channel.queue_delete("gone")
+            write_topic_cursor(cluster, channel)
+        cluster[1].kill()
+        with tarfile.open(SAMPLE, "x:xz") as archive:
+            archive.add(cluster[1].data_dir, "data1")
+
+
+@pytest.fixture(scope="module")
+def sample(make_shared_cluster):
+    cluster = make_shared_cluster(1, SETTINGS, start=False)
+    cluster.configure({"peer.address": cluster[1].peer})
+    with tarfile.open(SAMPLE) as archive:
+        archive.extractall(cluster.directory)
+    cluster.start()
+    return cluster
+
+
+@pytest.fixture
+def channel(sample):
+    with sample.amqp() as connection:
+        yield connection.channel()
+
+
+def test_recovered_partitions_keep_their_records_and_accept_more(sample):
+    for partition in range(3):
+        sample.api.produce("single", ["new"], partition)
+    assert sorted([value for _, value in sample.api.read("single", partition)] for partition in range(3)) == [
+        ["after", "new"], ["after", "new"], ["before", "after", "new"]]
+
+
+def test_a_queue_starts_at_the_recorded_end_of_its_topic(sample, channel):
+    sample.api.init_producer("open")  # This aborts the transaction, unless it has timed out already.
+    assert [take(channel, "fed"), take(channel, "fed")] == [b"committed", b"after"]
+
+
+def test_a_stored_death_counts_towards_a_cycle(sample, channel):
+    channel.basic_publish("", "second", "new")
+    wait_for(lambda: discarded(sample, "dead_letter_cycle"), "the cycle to be detected")
+    assert [take(channel, "first"), take(channel, "second")] == [b"kept", b"new"]
+
+
+def test_the_letter_of_a_deleted_queue_is_delivered_or_counted(sample, channel):
+    """The sample's age decides which, because the broker may give up on an old letter before its target exists."""
+    def dropped():
+        return discarded(sample, "dead_letter_unroutable") + discarded(sample, "dead_letter_abandoned")
+
+    # Other arguments than before would be refused if the queue still existed.
+    assert channel.queue_declare("gone", durable=True).method.message_count == 0
+    channel.queue_declare("missing", durable=True)
+    wait_for(lambda: ready(channel, "missing") or dropped(), "the letter to be delivered or counted")
+    assert (channel.basic_get("missing", auto_ack=True)[2], dropped()) in ((b"orphan", 0), (None, 1))
+
+
+if __name__ == "__main__":
+    write_sample()
