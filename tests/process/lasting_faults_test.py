@@ -88,6 +88,19 @@ def test_queues_work_on_slow_disks(slowable):
     assert channels[1].basic_get("jobs", auto_ack=True)[2] == b"job"
 
 
+def test_a_consumer_keeps_its_message_through_a_sync_longer_than_its_lease(slowable):
+    channel = slowable.amqp(heartbeat=0).channel()
+    channel.confirm_delivery()
+    channel.queue_declare("jobs", durable=True)
+    channel.basic_publish("", "jobs", b"held")
+    held = channel.basic_get("jobs")[0]
+    delay_syncs(slowable, 11_000)
+    channel.basic_publish("", "jobs", b"slow")
+    delay_syncs(slowable, 0)
+    channel.basic_ack(held.delivery_tag)
+    assert channel.basic_get("jobs", auto_ack=True)[2] == b"slow"
+
+
 def test_one_stalled_disk_loses_its_leaderships(slowable):
     stalled = slowable.api.leader("orders")
     delay_syncs([stalled], 600_000)

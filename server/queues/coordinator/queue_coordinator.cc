@@ -19,6 +19,8 @@ namespace {
 // Acknowledgements wait this long for another commit. A commit of their own would double the syncs
 // of a queue whose consumers keep up, and the next publish might have to wait for it.
 constexpr Nanos kAcknowledgementWait = 20 * kMillisecond;
+// Once a cycle has taken this long, leases are renewed without waiting for its end.
+constexpr Nanos kSlowCycle = kSecond;
 
 // Runs QueueCore's cycle: read, decide, commit, send. One cycle is under way at a time, and the
 // requests that arrive meanwhile make the next batch. The core does not outlive its term, nor a
@@ -59,6 +61,7 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   template <class Result>
   absl::AnyInvocable<void(Result)> InCycle(absl::AnyInvocable<void(Result)> next);
 
+  void RenewLease(const state::v1::QueueSessionRequest& request);
   void Schedule();
   // Begins a cycle for the requests from this one on, unless they may wait.
   void ScheduleRequests(size_t first);
@@ -88,6 +91,7 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   uint64_t discards_ = 0;
   std::unique_ptr<ChunkFetch> fetch_;
   std::vector<state::v1::QueueSessionRequest> requests_;
+  MonoTime cycle_begun_;
   bool busy_ = false;  // A cycle is posted or under way.
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
 };
@@ -113,8 +117,23 @@ void QueueLeader::Receive(state::v1::QueueSessionRequest request) {
     Discard(status);
     return Send({queues::RefuseRequest(request, status)});
   }
+  RenewLease(request);
   requests_.push_back(std::move(request));
   ScheduleRequests(requests_.size() - 1);
+}
+
+// Confirming the leadership needs no disk, so slow disks end no session.
+void QueueLeader::RenewLease(const state::v1::QueueSessionRequest& request) {
+  const MonoTime now = parts_.clock.Now();
+  if (!busy_ || now - cycle_begun_ < kSlowCycle || core_ == nullptr || !CheckCore().ok() ||
+      parts_.feature_level() < kFeatureLevel6)
+    return;
+  std::optional<queues::AddressedEvents> renewal = core_->RenewLease(request, now);
+  if (!renewal) return;
+  partition_.ConfirmLeading([this, alive = std::weak_ptr(alive_),
+                             renewal = *std::move(renewal)](const absl::Status& leads) {
+    if (leads.ok() && !alive.expired()) Send({renewal});
+  });
 }
 
 std::vector<state::v1::QueueInfo> QueueLeader::ListQueues() const {
@@ -141,6 +160,7 @@ absl::AnyInvocable<void(Result)> QueueLeader::InCycle(absl::AnyInvocable<void(Re
 
 void QueueLeader::Schedule() {
   if (std::exchange(busy_, true)) return;
+  cycle_begun_ = parts_.clock.Now();
   partition_.shard().Post([this, alive = std::weak_ptr(alive_)] {
     if (!alive.expired()) BeginCycle();
   });

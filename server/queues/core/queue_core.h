@@ -44,6 +44,11 @@ class QueueCore {
   // that something else begins. Call it between cycles.
   [[nodiscard]] bool MayWait(const pb::QueueSessionRequest& request) const;
   void Receive(pb::QueueSessionRequest request, const QueueTimes& times);
+  // As SessionTable::RenewLease. It may be called while a decision is being committed. Send the
+  // event once a majority has confirmed the leadership.
+  std::optional<AddressedEvents> RenewLease(const pb::QueueSessionRequest& request, MonoTime now) {
+    return sessions_.RenewLease(request, now);
+  }
   std::vector<StoreRead> PlanReads(const QueueTimes& times);
   // `room` is NO_SPACE while the disk takes no messages.
   absl::StatusOr<Decision> Decide(const QueueTimes& times, const absl::Status& room);

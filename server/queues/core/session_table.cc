@@ -20,13 +20,18 @@ absl::Status LinkBroken() {
   return MakeError(Reason::UNAVAILABLE, "the queue leader has no such link; attach again");
 }
 
-}  // namespace
-
-AddressedEvents RefuseRequest(const pb::QueueSessionRequest& request, const absl::Status& why) {
+AddressedEvents AnswerTo(const pb::QueueSessionRequest& request) {
   AddressedEvents out{NodeId{request.node()}, {}};
   out.events.set_session(request.session());
   out.events.set_partition(request.partition());
   out.events.set_link(request.link());
+  return out;
+}
+
+}  // namespace
+
+AddressedEvents RefuseRequest(const pb::QueueSessionRequest& request, const absl::Status& why) {
+  AddressedEvents out = AnswerTo(request);
   *out.events.mutable_error() = ToQueueError(why);
   return out;
 }
@@ -76,6 +81,19 @@ Session* SessionTable::Receive(pb::QueueSessionRequest request) {
   session->attach.reset();
   session->commands.clear();
   return session;
+}
+
+std::optional<AddressedEvents> SessionTable::RenewLease(const pb::QueueSessionRequest& request,
+                                                        MonoTime now) {
+  Session* const session = Find(request.session());
+  if (session == nullptr || !session->linked || session->link != request.link() ||
+      now - session->heard_at < kLongestUnanswered)
+    return std::nullopt;
+  session->heard_at = now;
+  AddressedEvents out = AnswerTo(request);
+  out.events.set_received(request.number());
+  out.events.set_lease_only(true);
+  return out;
 }
 
 // An attach that is repeated or late lists deliveries that are out of date, so it has no effect.

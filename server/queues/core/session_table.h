@@ -52,6 +52,9 @@ class SessionTable {
   // Queues the request's attach and commands, or answers it with an error. Returns the session if
   // its former link is gone now.
   Session* Receive(pb::QueueSessionRequest request);
+  // Restarts the timeout of the request's session ahead of Receive, and returns the event that
+  // says so. Returns nothing if the link is not current, or if the timeout has just been restarted.
+  std::optional<AddressedEvents> RenewLease(const pb::QueueSessionRequest& request, MonoTime now);
   [[nodiscard]] Session* Find(uint64_t id);
   [[nodiscard]] std::map<uint64_t, Session>& all() { return sessions_; }
   [[nodiscard]] const std::map<uint64_t, Session>& all() const { return sessions_; }

@@ -153,7 +153,7 @@ bool PartitionSession::Accept(const pb::QueueSessionEvents& events) {
     End(error);
     return false;
   }
-  if (!error.ok() || events.number() != next_event_++) {
+  if (!error.ok() || (!events.lease_only() && events.number() != next_event_++)) {
     Detach(kAttachRetryPause);
     return false;
   }
@@ -172,7 +172,7 @@ bool PartitionSession::Accept(const pb::QueueSessionEvents& events) {
 }
 
 void PartitionSession::OnEvents(pb::QueueSessionEvents& events) {
-  if (!Accept(events)) return;
+  if (!Accept(events) || events.lease_only()) return;
   blocked_ = events.blocked();
   const bool new_link = events.attached() && !attached();
   if (new_link) {
