@@ -73,9 +73,22 @@ class RoutedCalls final : public RelayCalls {
              Reply<HelloReply> reply) override {
     Call(&PeerClient::Hello, address, request, timeout, std::move(reply));
   }
+  // A controller ignores the relayed frames of a broker that it has removed, so that broker can
+  // learn of its removal only directly.
   void Join(const std::string& address, JoinRequest request, Nanos timeout,
             Reply<JoinReply> reply) override {
-    Call(&PeerClient::Join, address, std::move(request), timeout, std::move(reply));
+    if (!RelayedBrokerAt(address))
+      return parts_.direct.Join(address, std::move(request), timeout, std::move(reply));
+    auto or_relayed = [this, &home = parts_.home, running = running_, address, request, timeout,
+                       done = std::move(reply)](absl::StatusOr<JoinReply> answer) mutable {
+      if (answer.ok() || ReasonOf(answer.status()) == Reason::BROKER_LEFT)
+        return done(std::move(answer));
+      home.Post([this, running, address, request, timeout, done = std::move(done)]() mutable {
+        if (!running->load()) return done(RelayStopped());
+        Call(&PeerClient::Join, address, std::move(request), timeout / 2, std::move(done));
+      });
+    };
+    parts_.direct.Join(address, std::move(request), timeout / 2, std::move(or_relayed));
   }
   void Report(const std::string& address, ReportRequest request, Nanos timeout,
               Reply<ReportReply> reply) override {
