@@ -346,7 +346,11 @@ void BrokerPeers::ArmRegistration(Nanos wait) {
 // entered while this one was away cannot be answered before its address is known.
 void BrokerPeers::Register() {
   const bool lost = HearsNobody() || !KnowsController();
-  if (parts_.view.FindBroker(parts_.self.node) == parts_.self && !lost)
+  // Heartbeats prove no membership: a controller may still send them to a broker that was removed.
+  const auto controller = parts_.view.LeaderOf(kMetadataGroup);
+  const bool leads = controller && controller->node == parts_.self.node;
+  membership_in_doubt_ = lost || (membership_in_doubt_ && !leads);
+  if (parts_.view.FindBroker(parts_.self.node) == parts_.self && !membership_in_doubt_)
     return ArmRegistration(kSilenceInterval);
   const std::string address = RegistrarAddress(lost);
   if (address.empty()) return ArmRegistration(kRegistrationInterval);
@@ -392,6 +396,7 @@ std::string BrokerPeers::RegistrarAddress(bool lost) {
 void BrokerPeers::OnRegistered(const absl::StatusOr<JoinReply>& reply) {
   const absl::Status& status = reply.status();
   if (reply.ok()) {
+    membership_in_doubt_ = false;
     addresses_.SetIntroduced(reply->brokers);
     UpdatePeers();
   }

@@ -132,6 +132,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   bool suspect_ = false;
   // On the metadata partition's shard: whom to ask for this broker's place.
   size_t asked_ = 0;
+  bool membership_in_doubt_ = false;  // from a loss of contact until the controller has answered
   std::string redirect_;
   PeerAddressBook addresses_;
   bool stopped_ = false;

@@ -6,6 +6,12 @@ import pytest
 from varve_harness import run, wait_for
 
 
+def has_three_metadata_voters(cluster):
+    return any(
+        len(state.replicas) == 3 and all(replica.in_sync for replica in state.replicas)
+        for broker in cluster for state in broker.call("DescribePartitions", metadata=True).partitions)
+
+
 def test_the_replaced_first_broker_of_a_grown_cluster_rejoins(make_cluster):
     cluster = make_cluster(3, start=False)
     cluster.configure({"bootstrap.nodes": f"1@{cluster[1].peer}"})
@@ -15,10 +21,7 @@ def test_the_replaced_first_broker_of_a_grown_cluster_rejoins(make_cluster):
     cluster.varve("produce", "orders", stdin="old\n")
     cluster.await_healthy()
     lost = next(number for number in range(3) if cluster.api.leader("logs", number) is cluster[1])
-    wait_for(lambda: any(
-        len(state.replicas) == 3 and all(replica.in_sync for replica in state.replicas)
-        for broker in cluster for state in broker.call("DescribePartitions", metadata=True).partitions),
-        "three voters of the metadata")
+    wait_for(lambda: has_three_metadata_voters(cluster), "three voters of the metadata")
     cluster[1].wipe()
     cluster[1].start()
     cluster.command_line(node=1).run("produce", "orders", stdin="new\n")
@@ -87,3 +90,12 @@ def test_a_damaged_cache_is_rebuilt(make_cluster, running):
         assert connection.channel().queue_declare("jobs", passive=True).method.message_count == 1000
     assert cluster.api.read("orders") == [(0, "kept")]
     cluster.await_healthy()
+
+
+def test_the_removed_first_broker_learns_of_its_removal(make_cluster):
+    cluster = make_cluster(3)
+    wait_for(lambda: has_three_metadata_voters(cluster), "three voters of the metadata")
+    cluster[1].stop()
+    cluster.command_line(node=2).run("broker", "decommission", 1, "--wait")
+    cluster[1].launch()
+    cluster[1].await_log("this broker was removed from the cluster", seconds=30)
