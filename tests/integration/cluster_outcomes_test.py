@@ -164,10 +164,17 @@ def foreign_cluster(cluster):
     broker.stop()
     os.rename(broker.data, broker.data + ".own")
     seeds, cluster.seeds = cluster.seeds, "3@" + cluster.peers[3]
+    others = [cluster.brokers[1], cluster.brokers[2]]
+    for other in others:  # While they run, an empty broker at this address joins them.
+        other.kill()
     broker.start()
     assert broker.await_ready() is None  # a cluster of its own
     broker.stop()
     cluster.seeds = seeds
+    for other in others:
+        other.start()
+    for other in others:
+        assert other.await_ready() is None, other.log()[-2000:]
     broker.forget_log()
     broker.start()
     assert broker.await_ready() == FOREIGN, broker.log()
