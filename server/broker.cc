@@ -275,9 +275,9 @@ std::function<void(TransferRequest, Reply<TransferReply>)> Broker::AskToLead() {
 
 // What it knows of the cluster grows old, so it sends clients away.
 void Broker::OnLeft() {
-  if (!ready_.exchange(false)) return;
-  gate_.Leave();
-  if (options_.report_left) options_.report_left();
+  if (ready_.exchange(false)) gate_.Leave();
+  // A broker whose own metadata records the removal never becomes ready, and must say why too.
+  if (const auto report = std::exchange(options_.report_left, nullptr)) report();
 }
 
 // All parts that are made later reach other brokers through these wrappers.
