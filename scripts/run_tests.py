@@ -164,12 +164,12 @@ class Run:
 # Stage -> (budget, what it does). A budget is in minutes on two cores, without a compiler cache.
 DEFAULT_STAGES = {
     "install": (2, Run.install),
-    "build-ci": (18, lambda run: run.build("ci")),
-    "unit": (4, lambda run: run.ctest("ci", ["unit", "compile"])),
+    "build-ci": (15, lambda run: run.build("ci")),
+    "unit": (5, lambda run: run.ctest("ci", ["unit", "compile"])),
     "sim": (3, lambda run: run.ctest("ci", ["sim"])),
     "fuzz": (1, lambda run: run.ctest("ci", ["fuzz"])),
-    "process": (8, Run.processes),
-    "check": (4, Run.check),
+    "process": (10, Run.processes),
+    "check": (8, Run.check),
 }
 BUILD_STAGES = {
     "build-asan": (35, lambda run: run.build("asan")),
