@@ -39,6 +39,14 @@ int64_t LongestSegmentMs(const LogPolicy& policy, bool ages_count) {
   return longest;
 }
 
+// An idle log learns of a commit only through this empty write. Nothing waits for the write,
+// because the same entry is committed again after a crash.
+void TellLogOfCommit(storage::PartitionLog& log, Index committed) {
+  LogWrite write;
+  write.commit_index = committed;
+  log.Write(std::move(write), [](const absl::Status&) {});
+}
+
 }  // namespace
 
 LogCleaner::LogCleaner(const LocalReplica& replica, Appender& appender, ClockWatch& clock_watch,
@@ -131,15 +139,9 @@ void LogCleaner::FinishTrim(TrimDone done, const raft::ProposalResult& result) {
                                        "stopped leading"));
 }
 
-// An idle log learns of a commit only through this empty write. Nothing waits for the write,
-// because the same entry is committed again after a crash.
 void LogCleaner::ApplyTrims(Index committed) {
   if (Planted(Defect::kTrimmedBeforeCommitted)) committed = replica_.log().end().last_index;
-  if (replica_.log().TrimDue(committed)) {
-    LogWrite write;
-    write.commit_index = committed;
-    replica_.log().Write(std::move(write), [](const absl::Status&) {});
-  }
+  if (replica_.log().TrimDue(committed)) TellLogOfCommit(replica_.log(), committed);
   const LogStart start = replica_.log().start();
   if (start.index <= replica_.core().log().start().index) return;
   replica_.raft().Give(raft::LogStartMoved{start});
@@ -368,6 +370,8 @@ void LogCleaner::ReviewCompaction() {
   if ((options.through <= replica_.log().compacted_through() && !again) ||
       !clock_watch_.Check().empty() || !state.current())
     return ArmCompaction();
+  if (replica_.log().commit_index() < options.through)
+    TellLogOfCommit(replica_.log(), options.through);
   options.again = again;
   tombstones_wait_ = !again;
   options.transactions = VerdictsIn(state.items());

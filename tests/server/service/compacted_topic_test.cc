@@ -124,6 +124,34 @@ TEST_F(CompactedTopicTest, KeepsTheNewestRecordOfEachKey) {
   EXPECT_EQ(read, wanted);
 }
 
+// The last write of a burst carries a commit index from before the segments that the burst closed.
+TEST_F(CompactedTopicTest, CompactsABurstThatNoWriteFollows) {
+  ASSERT_NO_FATAL_FAILURE(Start(3));
+  ASSERT_TRUE(Put("a", "first").ok());
+  int stored = 0;
+  for (int i = 0; i < 4; ++i) {
+    ProduceRequest request;
+    request.topic = kTopic;
+    PlainRecord record;
+    record.key = "a";
+    record.value = std::string(40'000, 'x');
+    request.items.push_back({PartitionId(0), std::vector<PlainRecord>{record}});
+    cluster->node(*cluster->LeaderOf(kTopic, 0))
+        .broker()
+        .service()
+        .Produce(cluster->Context(), std::move(request),
+                 [&](const absl::StatusOr<ProduceReply>& reply) {
+                   stored += reply.ok() && reply->results[0].status.ok() ? 1 : 0;
+                 });
+  }
+  cluster->scheduler.RunFor(60 * kSecond);
+  ASSERT_EQ(stored, 4);
+  for (size_t node = 0; node < 3; ++node) {
+    EXPECT_GT(CompactedAt(node), Index{});
+    EXPECT_EQ(backlog.waiting, 0u) << "node " << node;
+  }
+}
+
 TEST_F(CompactedTopicTest, RefusesRecordsWithoutAKey) {
   ASSERT_NO_FATAL_FAILURE(Start(1));
   const absl::Status refused = Put(std::nullopt, "x");
