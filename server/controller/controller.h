@@ -152,6 +152,8 @@ class Controller final : private KeyedState {
   // controller_brokers.cc
   // The live ones if those are enough for so many replicas, else all; by node.
   [[nodiscard]] std::vector<NodeId> BrokersForReplicas(size_t wanted) const;
+  // The replication factor with which a topic begins unless its creator names one.
+  [[nodiscard]] uint32_t InitialReplication() const;
   [[nodiscard]] ReplicaEpoch EpochOf(NodeId node) const;
   // The replication factor of a topic that names none, once all seeds have joined.
   [[nodiscard]] uint32_t DefaultReplication() const;

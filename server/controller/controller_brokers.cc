@@ -41,7 +41,21 @@ std::vector<NodeId> Controller::BrokersForReplicas(size_t wanted) const {
   }
   for (const NodeId node : all)
     if (node == options_.self.node || view_.IsLive(node)) live.push_back(node);
-  return live.size() >= wanted ? live : all;
+  if (wanted >= all.size()) return all;
+  // A partition that needs dead brokers still gets every live one, and so a majority if possible.
+  for (const NodeId node : all)
+    if (live.size() < wanted && std::find(live.begin(), live.end(), node) == live.end())
+      live.push_back(node);
+  std::sort(live.begin(), live.end());
+  return live;
+}
+
+// The only survivor of a disaster could not elect a leader together with the lost brokers.
+// ReviewReplication adds the replicas when they are replaced.
+uint32_t Controller::InitialReplication() const {
+  const bool survivor = host_.recovery_number() > 0 && BrokersForReplicas(1).size() == 1;
+  return static_cast<uint32_t>(
+      survivor ? 1 : std::min(BrokersForReplicas(SIZE_MAX).size(), kMaxDefaultReplicas));
 }
 
 BrokerInfo Controller::Storable(BrokerInfo broker) const {

@@ -62,7 +62,11 @@ absl::Status Controller::ChangeReplication(uint32_t replicas, TopicEntry* topic,
   brokers.CountTopic(*topic);
   for (size_t i = 0; i < topic->partitions.size(); ++i) {
     PartitionPlacement& placement = topic->partitions[i];
-    std::vector<NodeId> nodes = KeptNodes(placement.nodes(), replicas, brokers.racks);
+    std::vector<NodeId> nodes = placement.nodes();
+    // A smaller set that kept a dead broker in place of a live one could never be reached.
+    for (const NodeId node : placement.nodes())
+      if (nodes.size() > replicas && !brokers.live.contains(node)) std::erase(nodes, node);
+    nodes = KeptNodes(std::move(nodes), replicas, brokers.racks);
     while (nodes.size() < replicas) {
       const auto node = brokers.LeastLoaded(nodes);
       if (!node)

@@ -69,7 +69,7 @@ absl::Status Controller::CheckCreate(CreateTopicRequest* request, uint32_t* prom
   if (request->partitions == 0) request->partitions = 1;
   const size_t brokers = BrokersForReplicas(SIZE_MAX).size();
   if (request->replication_factor == 0) {
-    request->replication_factor = static_cast<uint32_t>(std::min(brokers, kMaxDefaultReplicas));
+    request->replication_factor = InitialReplication();
     if (request->replication_factor < DefaultReplication() &&
         catalogue_.feature_level() >= kKafkaFeatureLevel)
       *promised = DefaultReplication();
@@ -220,8 +220,7 @@ void Controller::OpenInternalTopic(const InternalTopic& internal, TopicDone done
   CreateTopicRequest request;
   request.name = std::string(internal.name);
   request.partitions = internal.partitions;
-  request.replication_factor =
-      static_cast<uint32_t>(std::min(BrokersForReplicas(SIZE_MAX).size(), kMaxDefaultReplicas));
+  request.replication_factor = InitialReplication();
   request.config = InternalConfig();
   // Message bodies pass through these logs.
   if (internal.name == kQueuesTopic) request.config.segment_bytes = 32 * limits::kMiB;

@@ -56,6 +56,26 @@ def test_the_only_survivor_of_four_keeps_its_users_and_serves_every_queue(make_c
             assert channel.queue_declare(f"new{number}", durable=True).method.message_count == 0
 
 
+def test_the_only_survivor_works_alone_and_removes_the_lost_brokers(make_cluster):
+    cluster = make_cluster(3)
+    cluster.create_topic("orders", partitions=3, replicas=3)
+    cluster.await_healthy()
+    for broker in cluster:
+        broker.kill()
+    survivor, cli = cluster[3], cluster.command_line(node=3)
+    run([survivor.program, "recover", survivor.data_dir, "--only-survivor", "--accept-loss"])
+    survivor.start()
+    cli.run("queue", "create", "jobs")
+    cli.run("queue", "send", "jobs", "first")
+    cli.run("topic", "create", "later")
+    cli.run("produce", "later", stdin="written\n")
+    cli.run("topic", "alter", "orders", "--replication", 1)
+    assert "broker 2 does not answer" in cli.attempt("broker", "decommission", 1, "--wait").stderr
+    cli.run("broker", "decommission", 2, "--wait")
+    wait_for(lambda: cli.attempt("doctor").returncode == 0, "a healthy cluster of one")
+    assert "first" in cli.run("queue", "receive", "jobs")
+
+
 @pytest.mark.parametrize("running", [False, True])
 def test_a_damaged_cache_is_rebuilt(make_cluster, running):
     import pika

@@ -57,6 +57,17 @@ CommandEnd Transfer(const GlobalOptions& global, const MoveOptions& options) {
   return Admin(*client).TransferLeader({options.topic, options.partition}, options.nodes.front());
 }
 
+// A move finishes only when all of the partition's remaining replicas are live.
+void NoteOtherBrokersDown(const GlobalOptions& global, Admin& admin, uint32_t leaving) {
+  const Result<ClusterStatus> cluster = admin.DescribeCluster();
+  if (!cluster.ok()) return;
+  for (const BrokerStatus& broker : cluster->brokers)
+    if (broker.node != leaving && !broker.status.ok())
+      Note(global, "broker " + std::to_string(broker.node) +
+                       " does not answer; partitions with a replica there wait until it is "
+                       "started, replaced or decommissioned too");
+}
+
 // Until the broker is not in the cluster any more; a broker that cannot be asked is asked again.
 Status AwaitLeft(const GlobalOptions& global, Admin& admin, const LeaveOptions& options) {
   const auto end = steady_clock::now() + options.patience;
@@ -100,6 +111,7 @@ CommandEnd Leave(const GlobalOptions& global, const LeaveOptions& options) {
           "broker list'\n");
     return Status();
   }
+  NoteOtherBrokersDown(global, admin, options.node);
   if (Status status = AwaitLeft(global, admin, options); !status.ok()) return status;
   if (!global.quiet)
     WriteErr("node " + std::to_string(options.node) + " has left; it can be stopped\n");
