@@ -47,6 +47,8 @@ struct ClusterRoutes {
   NodeId self;
   NodeId controller;                 // 0 while none is known.
   std::vector<BrokerRoute> brokers;  // In order of node, this broker included.
+  // When another broker last began or ceased to be live.
+  std::optional<MonoTime> liveness_changed = {};
 };
 
 // This broker's data directory.

@@ -100,11 +100,17 @@ void ClusterView::SetLive(NodeId node, bool live, MonoTime now) {
   const bool changed = live ? live_.insert(node).second : live_.erase(node) > 0;
   if (!changed) return;
   ++changes_;
+  if (now != MonoTime{}) liveness_changed_ = now;
   if (live) {
     lost_since_.erase(node);
   } else {
     lost_since_[node] = now;
   }
+}
+
+std::optional<MonoTime> ClusterView::liveness_changed() const {
+  std::shared_lock lock(mutex_);
+  return liveness_changed_;
 }
 
 uint64_t ClusterView::changes() const {

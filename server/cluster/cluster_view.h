@@ -50,6 +50,8 @@ class ClusterView {
   [[nodiscard]] bool IsLive(NodeId node) const;
   // When it ceased to live, as far as that was seen here.
   [[nodiscard]] std::optional<MonoTime> LostSince(NodeId node) const;
+  // When another node last began or ceased to live.
+  [[nodiscard]] std::optional<MonoTime> liveness_changed() const;
   // Grows whenever a group gets another leader, a doubt of one ends, or a node begins or ceases to
   // live.
   [[nodiscard]] uint64_t changes() const;
@@ -76,6 +78,7 @@ class ClusterView {
   std::map<NodeId, MonoTime> lost_since_;
   std::map<NodeId, uint32_t> running_levels_;
   uint64_t changes_ = 0;
+  std::optional<MonoTime> liveness_changed_;
 };
 
 }  // namespace varve::server

@@ -10,6 +10,7 @@
 #include "server/kafka/client_redirect.h"
 #include "server/kafka/endpoints.h"
 #include "server/kafka/metadata_api.h"
+#include "server/kafka/offset_commit_watch.h"
 #include "server/kafka/wire/api_versions.h"
 #include "server/kafka/wire/find_coordinator.h"
 
@@ -33,6 +34,7 @@ void HandleApiVersions(const ApiTable& table, Call& call, const wire::ApiVersion
   }
   for (const auto& [key, row] : table.rows())
     response.api_keys.push_back({key, row.min_version, row.max_version});
+  call.ConnectionState<OffsetCommitWatch>()->NoteSoftware(request.client_software_name);
   for (const Feature& feature : table.features()) {
     // Clients older than version 4 fail on a feature whose minimum level is 0.
     if (call.version() >= 4)

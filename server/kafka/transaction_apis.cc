@@ -9,6 +9,7 @@
 #include "server/api/topology.h"
 #include "server/api/transaction_service.h"
 #include "server/kafka/api_table.h"
+#include "server/kafka/offset_commit_watch.h"
 #include "server/kafka/transaction_admin_apis.h"
 #include "server/kafka/wire/add_offsets_to_txn.h"
 #include "server/kafka/wire/add_partitions_to_txn.h"
@@ -149,6 +150,7 @@ void HandleAddPartitionsToTxn(const CallPtr& call, wire::AddPartitionsToTxnReque
 // groups may have to be created first.
 void AddGroupToTransaction(const CallPtr& call, const AddToTransactionRequest& add, bool created) {
   auto on_added = [call, add, created](const absl::StatusOr<AddToTransactionReply>& got) {
+    if (got.ok()) call->ConnectionState<OffsetCommitWatch>()->NoteGroupAdded(call);
     if (ReasonOf(got.status()) != Reason::UNKNOWN_TOPIC)
       return call->Respond(
           wire::AddOffsetsToTxnResponse{.error_code = AddError(*call, got.status())});
@@ -182,6 +184,7 @@ void HandleAddOffsetsToTxn(const CallPtr& call, wire::AddOffsetsToTxnRequest req
 }
 
 void HandleEndTxn(const CallPtr& call, wire::EndTxnRequest request) {
+  call->ConnectionState<OffsetCommitWatch>()->NoteProgress();
   const bool classic = call->version() < kEndTxnAdvancesEpoch;
   call->services().transactions.EndTransaction(
       call->Context(),

@@ -21,6 +21,7 @@ absl::Status LocalTopology::Admit(const RequestContext& context) const {
 
 ClusterRoutes LocalTopology::Cluster() const {
   ClusterRoutes cluster{parts_.cluster, parts_.self, NodeId{}, {{parts_.self, "", true}}};
+  cluster.liveness_changed = parts_.view.liveness_changed();
   if (const auto controller = parts_.view.LeaderOf(kMetadataGroup))
     cluster.controller = controller->node;
   for (const BrokerInfo& broker : parts_.view.brokers()) {

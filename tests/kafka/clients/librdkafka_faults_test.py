@@ -63,6 +63,18 @@ def test_a_transaction_outlives_the_group_coordinator():
     transact_across(lambda cluster, node: cluster[node].kill())
 
 
+def test_an_idle_producer_outlives_a_coordinator_that_has_left_the_metadata():
+    def lists(broker, node):
+        with WireClient(broker.kafka) as client:
+            return node in [each["node_id"] for each in client.ask("Metadata", 9, topics=[])["brokers"]]
+
+    def kill_and_wait(cluster, node):
+        cluster[node].kill()
+        wait_for(lambda: not any(lists(each, node) for each in cluster.running()), "Metadata to omit the broker", 90)
+
+    transact_across(kill_and_wait)
+
+
 def test_a_transaction_leaves_a_cut_off_group_coordinator():
     transact_across(Cluster.isolate)
 
