@@ -108,7 +108,15 @@ struct FetchPartition {
 };
 // Whether a read returns transaction markers. They are for readers that advance only over the
 // batches that they receive: with kShown, the last batch of a read always ends at `next_offset`.
-enum class Markers : uint8_t { kHidden, kShown };
+// The other values differ from kShown only at a log end that compaction has removed.
+enum class Markers : uint8_t {
+  kHidden,
+  kShown,
+  // The client may show markers as records, so it gets them only with transactional batches.
+  kShownWithTransactions,
+  // The same for a client that may also fail on a response whose batches are all empty.
+  kShownWithoutEmptyReads,
+};
 struct FetchRequest {
   std::vector<FetchPartition> partitions;
   uint32_t max_bytes = 0;  // 0: 1 MiB

@@ -24,6 +24,12 @@ struct FetchRotation {
 // The service takes 0 as its default; Kafka returns one batch.
 uint32_t FetchByteLimit(int32_t bytes) { return static_cast<uint32_t>(std::max(bytes, 1)); }
 
+// kafka-go (up to version 10 of Fetch) and kafka-python 2.0 (version 4) show markers as records.
+Markers MarkersFor(int version, Isolation isolation) {
+  if (version > 10 || isolation == Isolation::kReadCommitted) return Markers::kShown;
+  return version > 4 ? Markers::kShownWithTransactions : Markers::kShownWithoutEmptyReads;
+}
+
 // One Fetch request, on the connection's executor. The service call owns it.
 class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
  public:
@@ -40,10 +46,10 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     FetchRequest fetch;
     fetch.max_bytes = FetchByteLimit(request.max_bytes);
     fetch.min_bytes = static_cast<uint32_t>(std::max(request.min_bytes, 0));
+    fetch.markers = MarkersFor(call_->version(), IsolationOfLevel(request.isolation_level));
     // Like Kafka, the broker reports an error at once.
     fetch.max_wait_ms = failed_ ? 0 : static_cast<uint32_t>(std::max(request.max_wait_ms, 0));
     fetch.isolation = IsolationOfLevel(request.isolation_level);
-    fetch.markers = Markers::kShown;
     if (slots_.size() > limits::kMaxRequestItems) TakeTurns(&fetch);
     for (const Slot& slot : slots_) fetch.partitions.push_back(slot.asked);
     if (slots_.empty()) return Finish();

@@ -49,10 +49,21 @@ bool HasRecordFrom(const std::vector<Entry>& entries, Offset from) {
                      [from](const Entry& entry) { return BatchHasRecordFrom(entry, from); });
 }
 
-void MarkRemovedEnd(Isolation isolation, std::vector<Entry>* entries) {
-  if (isolation == Isolation::kReadUncommitted &&
-      std::none_of(entries->begin(), entries->end(), HoldsTransactionalBatch))
+void DropLeadingGap(Offset from, std::vector<Entry>* entries) {
+  if (entries->size() < 2) return;
+  const auto first = std::find_if(entries->begin(), entries->end(), [from](const Entry& entry) {
+    return BatchHasRecordFrom(entry, from);
+  });
+  if (first != entries->end()) entries->erase(entries->begin(), first);
+}
+
+void MarkRemovedEnd(Markers markers, std::vector<Entry>* entries) {
+  if (markers != Markers::kShown &&
+      std::none_of(entries->begin(), entries->end(), HoldsTransactionalBatch)) {
+    if (markers == Markers::kShownWithoutEmptyReads && !HasRecordFrom(*entries, Offset{}))
+      entries->clear();
     return;
+  }
   Entry& last = entries->back();
   if (BatchHasRecordFrom(last, last.header.last_offset)) return;
   Entry marker = MarkerAtEndOf(last);

@@ -22,9 +22,12 @@ bool BatchHasRecordFrom(const Entry& entry, Offset from);
 bool HasRecordFrom(const std::vector<Entry>& entries, Offset from);
 
 // For entries that reach the end of the log: if compaction has removed the last offset, puts a
-// marker there. Clients that know no transactions would show a marker as a record, so a
-// read-uncommitted read gets it only with transactional batches.
-void MarkRemovedEnd(Isolation isolation, std::vector<Entry>* entries);
+// marker there. Older clients get less, as `markers` says.
+void MarkRemovedEnd(Markers markers, std::vector<Entry>* entries);
+
+// Removes the entries before the first that has a record or marker at `from` or later. sarama
+// advances by one offset for such an entry, and so can get beyond the end of the log.
+void DropLeadingGap(Offset from, std::vector<Entry>* entries);
 
 }  // namespace varve::server
 

@@ -211,16 +211,17 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
     hidden = IsHidden(entry, pending.isolation, pending.markers) ? &entry : nullptr;
     if (hidden == nullptr) out.entries.push_back(std::move(entry));
   }
-  if (hidden != nullptr && pending.markers == Markers::kShown)
+  if (hidden != nullptr && pending.markers != Markers::kHidden)
     out.entries.push_back(MarkerAtEndOf(*hidden));
-  if (pending.markers == Markers::kShown && !out.entries.empty()) {
+  if (pending.markers != Markers::kHidden && !out.entries.empty()) {
     if (out.next_offset >= pending.end) {
-      MarkRemovedEnd(pending.isolation, &out.entries);
+      MarkRemovedEnd(pending.markers, &out.entries);
     } else if (!HasRecordFrom(out.entries, pending.from.offset)) {
       // Some Kafka clients fail on such a response, and others advance by a single offset.
       return Read({out.next_offset, pending.from.leader_epoch}, pending.max_bytes,
                   pending.isolation, pending.markers, std::move(pending.done));
     }
+    DropLeadingGap(pending.from.offset, &out.entries);
   }
   pending.done(std::move(out));
 }

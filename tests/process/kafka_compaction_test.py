@@ -11,16 +11,17 @@ from wire_client import WireClient
 COMPACT_SOON = {"cleanup.policy": "compact", "max.compaction.lag.ms": 1000}
 
 
-def fetch(cluster, topic, offset, committed=False, max_bytes=1 << 20):
+def fetch(cluster, topic, offset, committed=False, max_bytes=1 << 20, version=4):
     """Returns the offsets of the records and markers in one response."""
     with WireClient(cluster.bootstrap) as client:
         partitions = [{"fetch_offset": offset, "partition_max_bytes": max_bytes}]
-        response = client.ask("Fetch", 4, max_bytes=max_bytes, isolation_level=int(committed),
+        response = client.ask("Fetch", version, max_bytes=max_bytes, isolation_level=int(committed),
                               topics=[{"topic": topic, "partitions": partitions}])
-    offsets = []
-    for batch in iter(MemoryRecords(response["responses"][0]["partitions"][0]["records"]).next_batch, None):
+    offsets, data = [], response["responses"][0]["partitions"][0]["records"]
+    for batch in iter(MemoryRecords(data).next_batch, None):
         assert batch.validate_crc()
         offsets += [record.offset for record in batch]
+    assert offsets or not data, "kafka-python 2.0 fails on a response whose batches are all empty"
     return offsets
 
 
@@ -31,6 +32,7 @@ def test_a_fetch_in_a_gap_returns_a_later_record(shared_cluster, name):
         shared_cluster.api.produce(name, ["update"] * 3, key=b"hot")
     wait_for(lambda: len(shared_cluster.api.read(name)) == 2, "compaction")
     assert [fetch(shared_cluster, name, offset, max_bytes=1) for offset in range(10)] == [[0]] + [[9]] * 9
+    assert fetch(shared_cluster, name, 1) == [9]
     with contextlib.closing(kafka.KafkaConsumer(name, bootstrap_servers=shared_cluster.bootstrap, api_version=(2, 0),
                                                 auto_offset_reset="earliest", consumer_timeout_ms=60_000)) as consumer:
         assert [next(consumer).offset for _ in range(2)] == [0, 9]
@@ -61,6 +63,26 @@ def test_a_consumer_reaches_an_end_that_was_compacted_away(shared_cluster, name,
         consumer.assign([partition])
         wait_for(at_end, "the consumer's position to reach the end")
     assert values == [b"value"] * sum(commits)
+
+
+def test_only_clients_that_hide_markers_get_one_for_an_expired_tombstone(cluster):
+    topics = {"empty": [], "kept": [(0, "value")]}
+    for topic, kept in topics.items():
+        cluster.create_topic(topic, settings={"cleanup.policy": "compact", "delete.retention.ms": 0})
+        cluster.api.produce(topic, ["value"], key=b"kept" if kept else b"deleted")
+        cluster.api.produce(topic, [None], key=b"deleted")
+        cluster.varve("topic", "compact", topic)
+    wait_for(lambda: cluster[1].metric("varve_compactions_total") >= 2, "the first passes")
+    cluster[1].restart()  # The entry of the new term lets the tombstones expire.
+
+    def expired():
+        for topic in topics:
+            cluster.varve("topic", "compact", topic)
+        return {topic: cluster.api.read(topic) for topic in topics} == topics
+
+    wait_for(expired, "the tombstones to expire", pause=0.5)
+    assert [fetch(cluster, "kept", 0, version=version) for version in (4, 10, 11)] == [[0], [0], [0, 1]]
+    assert [fetch(cluster, "empty", 0, version=version) for version in (4, 11)] == [[], [1]]
 
 
 @pytest.mark.parametrize("settings", [
