@@ -86,6 +86,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
       TransactionLinksParts{*broker->host_, broker->catalogue_, broker->view_,
                             broker->directory_->identity().node, broker->options_.peer_client});
   broker->host_->SetEnlister(broker->transaction_links_.get());
+  broker->host_->SetClientLimits(std::make_shared<ClientLimits>(broker->options_.client_limits));
   broker->MakeControllerClients();
   broker->WatchDisk();
   broker->host_->recovery_pace().SetLimit(broker->options_.recovery_rate);
@@ -245,7 +246,8 @@ std::unique_ptr<Coordinator> Broker::MakeTransactionCoordinator(Partition& parti
       partition,
       TransactionCoordinatorParts{*store_, clock_, *executors_.background, catalogue_,
                                   *transaction_links_, metrics_.transactions,
-                                  std::move(take_producer_id), options_.last_transaction_epoch});
+                                  std::move(take_producer_id), options_.last_transaction_epoch,
+                                  &host_->clock_watch(), options_.transactional_id_expiration});
   coordinator->Start();
   return coordinator;
 }

@@ -29,6 +29,7 @@
 #include "server/coordinator/topic_tables.h"
 #include "server/coordinator/transaction_links.h"
 #include "server/groups/group_limits.h"
+#include "server/partition/client_limits.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/room_watch.h"
 #include "server/queues/service/queue_host.h"
@@ -82,6 +83,8 @@ struct BrokerOptions {
   uint64_t recovery_rate = 0;
   // A group that only Kafka clients have used is deleted after being idle for this long.
   Nanos offsets_retention = kDefaultOffsetsRetention;
+  Nanos transactional_id_expiration = kDefaultTransactionalIdExpiration;
+  ClientLimitOptions client_limits;
   SecuritySettings security;
   ClusterEntry entry;
   // The ways to other brokers; all three or none. Without, this broker stays alone. The transport

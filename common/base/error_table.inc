@@ -77,7 +77,7 @@ VARVE_ERROR(71, REBALANCE_IN_PROGRESS, ADMISSION, NOT_APPLIED, false, kAborted, 
 VARVE_ERROR(72, INCONSISTENT_GROUP_PROTOCOL, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, 23, 4, "The group's members use another protocol: configure this client like them, or use another group.")
 VARVE_ERROR(73, INVALID_SESSION_TIMEOUT, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 26, 2, "Choose a session timeout of 1 second to 30 minutes.")
 VARVE_ERROR(74, GROUP_FULL, ADMISSION, NOT_APPLIED, false, kResourceExhausted, 81, 1, "The group is at the limit that the message names: use fewer members, or split the group.")
-VARVE_ERROR(75, INVALID_GROUP_NAME, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 24, 2, "Use a group name of 1 to 249 bytes of UTF-8.")
+VARVE_ERROR(75, INVALID_GROUP_NAME, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 24, 2, "Use a group name of 1 to 32,767 bytes of UTF-8.")
 VARVE_ERROR(76, GROUP_SUBSCRIBED_TO_TOPIC, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, 86, 4, "Stop the members that subscribe to the topic before you delete its offsets.")
 VARVE_ERROR(77, OFFSET_METADATA_TOO_LARGE, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 12, 2, "Commit at most 4,096 bytes of metadata with an offset.")
 VARVE_ERROR(78, FENCED_MEMBER_EPOCH, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, 110, 1, "The coordinator did not give the member this epoch: give up all partitions and join again.")

@@ -33,9 +33,9 @@ inline constexpr size_t kMaxMetadataBytes = 16 * kKiB;
 
 // Names.
 inline constexpr size_t kMaxTopicNameBytes = 249;
-inline constexpr size_t kMaxClientIdBytes = 255;
-// The name of a consumer group, and a transactional id.
-inline constexpr size_t kMaxResourceNameBytes = 249;
+inline constexpr size_t kMaxClientIdBytes = 1'024;
+// The name of a consumer group, and a transactional id: the longest string of Kafka's protocol.
+inline constexpr size_t kMaxResourceNameBytes = 32'767;
 // Partitions.
 inline constexpr uint32_t kMaxPartitionsPerTopic = 10'000;
 inline constexpr uint32_t kMaxPartitionsPerBroker = 100'000;
@@ -81,9 +81,6 @@ inline constexpr size_t kTransportMemoryBytes = 256 * kMiB;
 // Proposals of one partition that are not yet committed.
 inline constexpr size_t kMaxUncommittedBytes = 32 * kMiB;
 static_assert(kMaxUncommittedBytes >= 2 * kMaxBatchBytes);
-
-// Idempotent producers that one partition remembers, about 300 bytes each.
-inline constexpr size_t kMaxProducersPerPartition = 20'000;
 
 // Voters and learners of one group.
 inline constexpr size_t kMaxReplicas = 32;

@@ -94,12 +94,13 @@ class StateReader {
     in_ = ByteReader(bytes_.substr(0, bytes_.size() - kTailBytes));
     VARVE_RETURN_IF_ERROR(ReadHead());
     StateItems found;
-    for (uint32_t i = 0; i < sections_; ++i) VARVE_RETURN_IF_ERROR(ReadSection(&found));
+    for (uint32_t i = 0; i < sections_; ++i)
+      VARVE_RETURN_IF_ERROR(ReadSection(items == nullptr ? nullptr : &found));
     if (in_.remaining() != 0) {
       return Wrong(in_.remaining(), " bytes after the last section, at byte ", in_.position());
     }
-    if (found.digest() != out_.digest) {
-      return Wrong("the digest of the ", found.digest().items, " items is not the one stated");
+    if (digest_ != out_.digest) {
+      return Wrong("the digest of the ", digest_.items, " items is not the one stated");
     }
     if (items != nullptr) *items = std::move(found);
     return out_;
@@ -184,13 +185,15 @@ class StateReader {
     }
     if (*before && **before >= key) return Wrong("keys are out of order at byte ", begin);
     *before = key;
-    items->Put(section, key, value);
+    AddItem(HashItem(section, key, value), &digest_);
+    if (items != nullptr) items->Put(section, key, value);
     return absl::OkStatus();
   }
 
   const std::string_view bytes_;
   ByteReader in_;
   StateSummary out_;
+  StateDigest digest_ = EmptyStateDigest();  // of the items read so far
   uint32_t sections_ = 0;
   uint16_t last_type_ = 0;
 };

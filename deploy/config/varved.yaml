@@ -40,7 +40,7 @@ kafka:
   reauthenticate_after: 0s
   # The longest transaction.timeout.ms that a producer may ask for.
   max_transaction_timeout: 1h
-  # The broker deletes a group that only Kafka clients have used after this long without members or commits.
+  # A Kafka group's offset is deleted this long after its commit, unless a member subscribes to its topic.
   offsets_retention: 168h
 amqp:
   # The listener for AMQP 0-9-1 clients; "off" disables it. Cluster: use this host's address.
@@ -131,6 +131,16 @@ log:
 
 # The maximum bytes per second copied for replicas that are moving or have lost their data. 0 means no limit.
 recovery_rate: 100MiB
+
+producers:
+  # A partition forgets a producer that has not written to it for this time.
+  id_expiration: 168h
+  # How many producers the replicas of this broker remember together.
+  max_remembered: 1200000
+
+transactions:
+  # A transactional id is forgotten after this time without a transaction.
+  id_expiration: 168h
 
 rebalance:
   # Whether replicas move by themselves: to new brokers, off dead ones and out of shared racks.

@@ -15,6 +15,8 @@ namespace varve::server {
 
 // The name under which the others are shown.
 inline constexpr char kOtherSeries[] = "_other";
+// A longer name gets no series, because each of its samples would repeat it.
+inline constexpr size_t kMaxSeriesNameBytes = 1024;
 
 // Thread-safe; the cells are, too. A name that comes while `most` others have their own cells is
 // counted in shared ones until it is forgotten: no count ever falls or moves to another series.
@@ -28,7 +30,8 @@ class NamedCells {
   std::shared_ptr<Cells> Of(const std::string& name) {
     const std::lock_guard lock(mutex_);
     if (const auto at = own_.find(name); at != own_.end()) return at->second;
-    if (!other_names_.contains(name) && own_.size() < most_ && name != kOtherSeries)
+    if (!other_names_.contains(name) && own_.size() < most_ && name != kOtherSeries &&
+        name.size() <= kMaxSeriesNameBytes)
       return own_.emplace(name, std::make_shared<Cells>()).first->second;
     other_names_.insert(name);
     if (!other_) other_ = std::make_shared<Cells>();

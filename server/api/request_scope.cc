@@ -36,14 +36,14 @@ RequestScope TransactionScope(std::string_view id) { return RequestScope().AddTr
 
 // A token is a name, at most with a partition number.
 RequestScope PageScope(std::string_view token) {
-  return {.texts = {{"the page token", token, 2 * limits::kMaxTopicNameBytes}},
+  return {.texts = {{"the page token", token, limits::kMaxResourceNameBytes}},
           .bytes = kPageBytes,
           .use = MemoryUse::kStreams};
 }
 
 RequestScope MemberScope(std::string_view group, std::string_view member) {
   RequestScope scope = GroupScope(group);
-  scope.texts.push_back({"the member name", member, kMaxGroupNameBytes});
+  scope.texts.push_back({"the member name", member, kMaxMemberNameBytes});
   return scope;
 }
 

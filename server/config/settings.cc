@@ -112,8 +112,9 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "168h",
      .min = 60 * kS,
      .max = 3650 * 24 * 3600 * kS,
-     .description = "A group that only Kafka clients have used is deleted, with its offsets, after "
-                    "this time without members or commits. Give every broker the same value."},
+     .description = "In a group that only Kafka clients have used, an offset is deleted after this "
+                    "time without a commit, unless a member subscribes to its topic. Give every "
+                    "broker the same value."},
     {.key = "amqp.address",
      .type = SettingType::kAddress,
      .initial = "127.0.0.1:5672",
@@ -324,6 +325,30 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "Maximum bytes per second that this broker fetches or serves for replicas that "
                     "are moving or have lost their data. It must exceed the write rate of those "
                     "partitions, or they never catch up. 0: no limit."},
+    {.key = "producers.id_expiration",
+     .type = SettingType::kDuration,
+     .initial = "168h",
+     .min = kS,
+     .max = 3650 * 24 * 3600 * kS,
+     .description = "A partition forgets a producer that has not written to it for this time. Keep "
+                    "it above the producers' delivery timeout, or a retry may be stored twice."},
+    {.key = "producers.max_remembered",
+     .type = SettingType::kCount,
+     .initial = "1200000",
+     .min = 20'000,
+     .max = 1'000'000'000,
+     .description =
+         "How many producers the replicas of this broker remember together, at 160 to 260 bytes "
+         "each. Above half of it, producers that have been idle for 15 minutes are forgotten "
+         "early. At the limit, partitions with 20,000 producers refuse new ones."},
+    {.key = "transactions.id_expiration",
+     .type = SettingType::kDuration,
+     .initial = "168h",
+     .min = kS,
+     .max = 3650 * 24 * 3600 * kS,
+     .description = "A transactional id is forgotten after this time without a transaction. An "
+                    "application that repeats its last commit after a restore, as Flink does, must "
+                    "return within it. Give every broker the same value."},
     {.key = "rebalance.auto",
      .type = SettingType::kFlag,
      .initial = "true",

@@ -20,6 +20,7 @@ constexpr size_t kNameBytes = 4;
 size_t BytesToWrite(const MemberHeartbeat& beat) {
   size_t bytes = kHeartbeatBytes + beat.client_id.size();
   if (!beat.subscription) return bytes;
+  if (beat.epoch == GroupEpoch{}) bytes += kJoinWeightBytes;
   bytes += beat.subscription->pattern.size();
   for (const std::string& topic : beat.subscription->topics) bytes += kNameBytes + topic.size();
   return bytes;
@@ -58,9 +59,7 @@ GroupCoordinator::Log::Owner GroupCoordinator::MakeOwner() {
       .load = [this](StoredFold& fold) -> absl::StatusOr<std::unique_ptr<GroupCore>> {
         classic_.FailAccepted(TermEnded());
         auto core = std::make_unique<GroupCore>(number_);
-        VARVE_RETURN_IF_ERROR(fold.ForEach([&core](std::string_view key, std::string_view value) {
-          return core->Load(key, value);
-        }));
+        VARVE_RETURN_IF_ERROR(core->Attach(fold.NewReader()));
         Advance(*core, {parts_.clock.Now(), parts_.clock.Wall()});
         VARVE_RETURN_IF_ERROR(core->Begin(parts_.clock.Now(), parts_.topics.Now()));
         return core;
@@ -149,6 +148,7 @@ void GroupCoordinator::AwaitClassic(size_t bytes, EnterBarrier enter,
         return true;
       },
       [this, ticket](const absl::StatusOr<bool>& entered) {
+        partition_.NoteIfLimitReached(entered.status());
         if (!entered.ok()) classic_.Deliver({ticket, entered.status()});
       });
 }
@@ -182,8 +182,8 @@ void GroupCoordinator::Heartbeat(MemberHeartbeat beat, Nanos max_wait, uint64_t 
 // The client needs the answer in time to send the next one before its session ends.
 Nanos GroupCoordinator::LongestWait(const std::string& group, const std::string& member) const {
   const GroupCore* core = log_.core();
-  const Group* known = core == nullptr ? nullptr : core->Find(group);
-  if (known == nullptr) return 0;
+  if (core == nullptr || !core->groups().contains(group)) return 0;
+  const Group* known = &core->groups().at(group);
   const auto at = known->members.find(member);
   return at == known->members.end() ? 0 : at->second.subscription.session_timeout / 3;
 }
@@ -238,7 +238,8 @@ void GroupCoordinator::ArmTimer() {
   const GroupCore* core = log_.core();
   const bool waited_for =
       !waiting_.empty() || !classic_.empty() || !waiting_for_transaction_.empty();
-  if (timer_ != TimerId{} || (!waited_for && (core == nullptr || !core->has_members()))) return;
+  if (timer_ != TimerId{}) return;
+  if (!waited_for && (core == nullptr || (!core->has_members() && !core->expiring()))) return;
   const Nanos interval = waited_for ? kWaitingInterval : kReviewInterval;
   timer_ = partition_.shard().RunAt(parts_.clock.Now() + interval, [self = self_] {
     if (*self == nullptr) return;
@@ -271,7 +272,7 @@ void GroupCoordinator::Review() {
 // Called when what is counted is durable.
 void GroupCoordinator::Count(GroupCore& core) {
   for (const auto& [name, counts] : core.TakeCounts()) {
-    if (core.Find(name) == nullptr) {
+    if (!core.groups().contains(name)) {
       counted_.erase(name);
       ForgetCounts({name});
       continue;

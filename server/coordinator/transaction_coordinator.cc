@@ -36,17 +36,14 @@ TransactionCoordinator::TransactionCoordinator(Partition& partition,
           Log::Owner{
               .load = [this](StoredFold& fold) -> absl::StatusOr<std::unique_ptr<TransactionCore>> {
                 auto core = std::make_unique<TransactionCore>(parts_.last_epoch);
-                VARVE_RETURN_IF_ERROR(
-                    fold.ForEach([&core](std::string_view key, std::string_view value) {
-                      return core->Load(key, value);
-                    }));
+                VARVE_RETURN_IF_ERROR(core->Attach(fold.NewReader()));
                 VARVE_RETURN_IF_ERROR(core->Begin(parts_.clock.Now()));
                 sent_.clear();
                 holds_.Reset(partition_.leader_epoch());
                 return core;
               },
-              .prepare = [](TransactionCore& core,
-                            const TransactionTimes& times) { core.EndOverdue(times); },
+              .prepare = [this](TransactionCore& core,
+                                const TransactionTimes& times) { Prepare(core, times); },
               .settled = [this](TransactionCore* core) { OnSettled(core); },
               .refused =
                   [this](const absl::Status& why) {
@@ -59,6 +56,14 @@ TransactionCoordinator::~TransactionCoordinator() { *self_ = nullptr; }
 void TransactionCoordinator::Stop() {
   partition_.shard().Cancel(timer_);
   log_.Stop(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+}
+
+void TransactionCoordinator::Prepare(TransactionCore& core, const TransactionTimes& times) const {
+  core.UnloadIdle();
+  core.EndOverdue(times);
+  core.ExpireIdle(times, parts_.id_expiration, [watch = parts_.clock_watch] {
+    return watch == nullptr || watch->Check().empty();
+  });
 }
 
 // --- Producers
@@ -108,10 +113,16 @@ void TransactionCoordinator::Open(std::string id, Nanos timeout, ProducerPair cu
     return core.Open(times, id, timeout, current);
   };
   auto open = [this, decide = std::move(decide), answer = std::move(answer)]() mutable {
-    AskCurrent<ProducerPair>(kRequestBytes, std::move(decide), std::move(answer));
+    ++opening_;
+    AskCurrent<ProducerPair>(
+        kRequestBytes, std::move(decide),
+        [self = self_, answer = std::move(answer)](absl::StatusOr<ProducerPair> pair) mutable {
+          if (*self != nullptr) --(*self)->opening_;
+          answer(std::move(pair));
+        });
   };
   // Who does not decide here takes none.
-  const bool has_one = log_.core() != nullptr && !log_.core()->needs_producer_id();
+  const bool has_one = log_.core() != nullptr && log_.core()->spare_producer_ids() > opening_;
   if (has_one || !partition_.serving()) return open();
   FetchProducerId(std::move(open));
 }
@@ -250,9 +261,9 @@ void TransactionCoordinator::OnMarked(const MissingMarker& missing, const absl::
 // A coordinator without open transactions has no timer.
 void TransactionCoordinator::ArmTimer(const TransactionCore* core) {
   if (timer_ != TimerId{}) return;
-  const bool completing = !waiting_.empty() || !sent_.empty();
-  if (!completing && (core == nullptr || !core->has_open())) return;
-  const Nanos interval = completing ? kCompletingInterval : kOverdueInterval;
+  const bool busy = !waiting_.empty() || !sent_.empty() || (core != nullptr && core->expiring());
+  if (!busy && (core == nullptr || !core->has_open())) return;
+  const Nanos interval = busy ? kCompletingInterval : kOverdueInterval;
   timer_ = partition_.shard().RunAt(parts_.clock.Now() + interval, [self = self_] {
     if (*self == nullptr) return;
     (*self)->timer_ = {};

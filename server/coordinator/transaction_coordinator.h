@@ -17,6 +17,7 @@
 #include "server/api/broker_metrics.h"
 #include "server/api/peer_service.h"
 #include "server/cluster/catalogue.h"
+#include "server/partition/clock_watch.h"
 #include "server/partition/coordinator.h"
 #include "server/state_machine/decision_log.h"
 #include "server/transactions/marker_holds.h"
@@ -36,7 +37,9 @@ struct TransactionCoordinatorParts {
   // Answers an id that nobody had before, on any thread.
   std::function<void(absl::AnyInvocable<void(absl::StatusOr<int64_t>)>)> take_producer_id;
   int16_t last_epoch = kLastTransactionEpoch;  // as TransactionCore
-  Nanos flush_interval = 5 * kSecond;          // of the fold, when it changed
+  ClockWatch* clock_watch = nullptr;           // pauses the expiry of ids; null: nothing does
+  Nanos id_expiration = kDefaultTransactionalIdExpiration;
+  Nanos flush_interval = 5 * kSecond;  // of the fold, when it changed
 };
 
 // Confined to the partition's shard. Sends markers until every partition has its own: at once, and
@@ -106,6 +109,7 @@ class TransactionCoordinator final : public Coordinator {
     Answer<EnlistReply> answer;
   };
   void Confirm(absl::AnyInvocable<void(absl::Status)> done);
+  void Prepare(TransactionCore& core, const TransactionTimes& times) const;
   void OnSettled(TransactionCore* core);
   void Attempt(Waiting request);
   void AttemptAgain(const TransactionCore& core);
@@ -123,6 +127,7 @@ class TransactionCoordinator final : public Coordinator {
   std::map<Receiver, MonoTime> sent_;  // markers: under way, or not to be sent again before
   MarkerHolds holds_;
   TimerId timer_;
+  size_t opening_ = 0;     // unanswered calls of Open, each of which may take a producer id
   bool fetching_ = false;  // a producer id to keep
   std::shared_ptr<TransactionCoordinator*> self_;
   Log log_;

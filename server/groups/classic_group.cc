@@ -79,9 +79,9 @@ absl::Status ClassicGroup::Join(MonoTime now, WallTime wall, const ClassicJoinRe
 
 absl::Status ClassicGroup::CheckFits(const ClassicJoinRequest& request,
                                      const ClassicMember* replaced) const {
-  size_t bytes = ClassicMemberBytes(request.protocols);
+  size_t bytes = NamedClassicMemberBytes(request);
   VARVE_RETURN_IF_ERROR(
-      CheckGrowth(replaced == nullptr ? 0 : ClassicMemberBytes(replaced->protocols), bytes));
+      CheckGrowth(replaced == nullptr ? 0 : NamedClassicMemberBytes(*replaced), bytes));
   if (members_.empty()) return absl::OkStatus();
   if (request.protocol_type != header_.protocol_type)
     return MakeError(Reason::INCONSISTENT_GROUP_PROTOCOL,
@@ -93,7 +93,7 @@ absl::Status ClassicGroup::CheckFits(const ClassicJoinRequest& request,
   if (replaced == nullptr && members_.size() >= kMaxGroupMembers)
     return MakeError(Reason::GROUP_FULL, "the group has ", kMaxGroupMembers, " members already");
   for (const auto& [id, member] : members_)
-    if (&member != replaced) bytes += ClassicMemberBytes(member.protocols);
+    if (&member != replaced) bytes += NamedClassicMemberBytes(member);
   if (bytes <= kMaxClassicGroupBytes) return absl::OkStatus();
   return MakeError(Reason::GROUP_FULL, "the metadata of the group's members may take ",
                    kMaxClassicGroupBytes, " bytes, not ", bytes);
@@ -464,7 +464,7 @@ ClassicGroup::Effects ClassicGroup::TakeEffects() {
   if (std::exchange(resized_, false)) {
     bytes_ = offered_ids_.size() * ClassicMemberBytes({});
     for (const auto& [id, member] : members_)
-      bytes_ += ClassicMemberBytes(member.protocols) + member.assignment.size();
+      bytes_ += NamedClassicMemberBytes(member) + member.assignment.size();
   }
   return std::exchange(effects_, {});
 }

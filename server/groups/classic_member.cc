@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "common/base/text.h"
 #include "server/groups/group_limits.h"
 #include "varve/state/v1/group.pb.h"
 
@@ -15,9 +16,25 @@ const std::string* ClassicMember::MetadataFor(std::string_view protocol) const {
 }
 
 size_t ClassicMemberBytes(const std::vector<ClassicProtocol>& protocols) {
-  size_t bytes = 1'280;  // member id, instance id, client id, host and framing
+  size_t bytes = 160;  // the UUID in the member id, host and framing
   for (const ClassicProtocol& one : protocols) bytes += 16 + one.name.size() + one.metadata.size();
   return bytes;
+}
+
+// The member id repeats one of the names.
+size_t NamedClassicMemberBytes(const ClassicMember& member) {
+  return ClassicMemberBytes(member.protocols) +
+         2 * (member.instance.size() + member.client_id.size());
+}
+
+size_t NamedClassicMemberBytes(const ClassicJoinRequest& request) {
+  return ClassicMemberBytes(request.protocols) +
+         2 * (request.id.instance.size() + request.client_id.size());
+}
+
+std::string NewClassicMemberId(const ClassicJoinRequest& request, const std::string& uuid) {
+  const std::string& name = request.id.instance.empty() ? request.client_id : request.id.instance;
+  return ToValidUtf8(name, kMaxMemberNameBytes - uuid.size() - 1) + "-" + uuid;
 }
 
 absl::Status CheckClassicJoin(const ClassicJoinRequest& request) {

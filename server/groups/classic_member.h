@@ -43,8 +43,14 @@ struct ClassicMember {
 // Checks the limits of a join that do not depend on the group. INVALID_SESSION_TIMEOUT,
 // INCONSISTENT_GROUP_PROTOCOL, INVALID_REQUEST.
 absl::Status CheckClassicJoin(const ClassicJoinRequest& request);
-// An upper bound of what a member with these protocols takes in the log.
+// An upper bound of what a member with these protocols takes in the log, without the names that its
+// client has chosen.
 size_t ClassicMemberBytes(const std::vector<ClassicProtocol>& protocols);
+// The same with those names.
+size_t NamedClassicMemberBytes(const ClassicMember& member);
+size_t NamedClassicMemberBytes(const ClassicJoinRequest& request);
+// A new member's id: the start of its instance id or client id, and then `uuid`.
+std::string NewClassicMemberId(const ClassicJoinRequest& request, const std::string& uuid);
 
 // Reading fails with DATA_LOSS when the bytes are not such a value.
 std::string ClassicMemberValue(const ClassicMember& member);

@@ -22,10 +22,10 @@ RE2::Options PatternOptions() {
   return options;
 }
 
-absl::Status CheckName(std::string_view what, std::string_view name) {
-  if (!name.empty() && name.size() <= kMaxGroupNameBytes) return absl::OkStatus();
-  return MakeError(Reason::INVALID_REQUEST, "the name of a ", what, " has 1 to ",
-                   kMaxGroupNameBytes, " bytes, not ", name.size());
+absl::Status CheckName(std::string_view what, std::string_view name, size_t max_bytes) {
+  if (!name.empty() && name.size() <= max_bytes) return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, "the name of a ", what, " has 1 to ", max_bytes,
+                   " bytes, not ", name.size());
 }
 
 // A member of Kafka's consumer protocol may subscribe to nothing, and reports no progress.
@@ -122,8 +122,8 @@ absl::StatusOr<MemberAnswer> GroupCore::Heartbeat(const GroupTimes& times,
 }
 
 absl::StatusOr<MemberAnswer> GroupCore::Join(const GroupTimes& times, const MemberHeartbeat& beat) {
-  VARVE_RETURN_IF_ERROR(CheckName("group", beat.group));
-  VARVE_RETURN_IF_ERROR(CheckName("member", beat.member));
+  VARVE_RETURN_IF_ERROR(CheckName("group", beat.group, kMaxGroupNameBytes));
+  VARVE_RETURN_IF_ERROR(CheckName("member", beat.member, kMaxMemberNameBytes));
   if (beat.session == 0) return MakeError(Reason::INVALID_REQUEST, "the session is 0");
   if (!beat.subscription)
     return MakeError(Reason::INVALID_REQUEST, "a member joins with a subscription");

@@ -1,7 +1,7 @@
 // GroupCore: decides for the consumer groups of one coordinator. docs/internals/groups.md has its
 // rules.
 //
-//   core.Load(key, value) for each entity; core.Begin(now, topics)
+//   core.Attach(state), or core.Load(key, value) for each entity; core.Begin(now, topics)
 //   core.Heartbeat(now, ...), core.Commit(now, ...), ...   answers are kept back
 //   core.TakeChanges()                                     one batch: append it
 //   committed and folded: send the answers. Lost or refused: drop this core, load another one.
@@ -22,6 +22,7 @@
 #include "absl/status/statusor.h"
 #include "server/groups/classic_group.h"
 #include "server/groups/group_state.h"
+#include "storage/state_store/applied_state.h"
 #include "storage/state_store/state_store.h"
 
 namespace varve::server {
@@ -109,16 +110,24 @@ class GroupCore {
 
   // One entity of the fold, before Begin. DATA_LOSS, UNSUPPORTED_FEATURE.
   absl::Status Load(std::string_view key, std::string_view value);
+  // Instead of Load: leaves the idle groups that are indexed in `stored` until they are used.
+  absl::Status Attach(std::shared_ptr<storage::AppliedState> stored);
+  [[nodiscard]] absl::Status read_failure() const {
+    return stored_ ? stored_->failure() : absl::OkStatus();
+  }
   // Sessions of all members begin now: they live as long as they would have after a heartbeat.
   absl::Status Begin(MonoTime now, std::shared_ptr<const TopicTable> topics);
 
   // Members of topics that are new, grew or went get another target, and the offsets of deleted
   // topics go. An older table than the one before is not looked at.
   void SetTopics(MonoTime now, std::shared_ptr<const TopicTable> topics);
-  // Call before each round of requests. Now and then it deletes the Kafka groups that have been
-  // idle for `retention`, unless the wall clock is in doubt.
+  // Call before each round of requests, when all changes taken so far have been applied. Now and
+  // then it unloads idle groups, and deletes the Kafka groups and offsets that have been unused for
+  // `retention`, unless the wall clock is in doubt.
   void Advance(const GroupTimes& times, Nanos retention,
                absl::FunctionRef<bool()> clock_is_trusted);
+  // Whether a pass over the unloaded groups needs further calls of Advance.
+  [[nodiscard]] bool expiring() const { return expired_through_.has_value(); }
   [[nodiscard]] Index topics_revision() const { return topics_->revision; }
   // Nobody hears the member's answer any more: unless it is heard again soon, its session ends.
   void Disconnected(MonoTime now, const std::string& group, const std::string& member,
@@ -146,7 +155,7 @@ class GroupCore {
   // What somebody hears who wants the committed offset now.
   [[nodiscard]] static absl::Status Undecided(const PendingOffset& pending);
   // Whether its offsets may be set. UNKNOWN_GROUP, GROUP_NOT_EMPTY, UNSTABLE_OFFSET_COMMIT.
-  [[nodiscard]] absl::Status CheckReset(const std::string& group) const;
+  [[nodiscard]] absl::Status CheckReset(const std::string& group);
   // Sets offsets as nobody's. Errors: those of CheckReset.
   absl::Status Reset(const GroupTimes& times, const std::string& group,
                      const std::vector<OffsetToCommit>& offsets);
@@ -181,7 +190,13 @@ class GroupCore {
 
   // Adds a change that changes nothing: when it is committed, what is read now was the newest.
   void Confirm() { coordinator_changed_ = true; }
-  [[nodiscard]] const Group* Find(const std::string& name) const;
+  // Loads the group if necessary. Null if it does not exist.
+  [[nodiscard]] const Group* Find(const std::string& name);
+  // Visits the groups after `after` by name, until `visit` returns false. Idle groups may come
+  // without their offsets.
+  void ForEachGroup(const std::string& after,
+                    absl::FunctionRef<bool(const std::string&, const Group&)> visit) const;
+  // The groups in memory, which include all with members or pending offsets.
   [[nodiscard]] const std::map<std::string, Group>& groups() const { return groups_; }
   // UNSUPPORTED_FEATURE for a group whose members are of a type that this version does not know. Of
   // such a one the offsets alone are here, and whoever would change it is answered so.
@@ -195,7 +210,7 @@ class GroupCore {
   std::vector<storage::StateBatch::Change> TakeChanges(size_t max_bytes = SIZE_MAX);
   // Members whose epoch changed since the last call, and those who are no more: group, member.
   std::vector<std::pair<std::string, std::string>> TakeNews() { return std::exchange(news_, {}); }
-  // By name, since the last call; a deleted group is among them.
+  // By name, since the last call; a deleted or unloaded group is among them.
   std::map<std::string, GroupCounts> TakeCounts() { return std::exchange(counts_, {}); }
 
  private:
@@ -236,6 +251,19 @@ class GroupCore {
   void Settle(MonoTime now, Group* group, const GroupMember* caller = nullptr);
   [[nodiscard]] MemberAnswer Answer(const GroupMember& member, GroupEpoch known) const;
 
+  // group_core_idle.cc
+  using Groups = std::map<std::string, Group>;
+  // As groups_.find, after loading the group if necessary.
+  Groups::iterator LookUp(const std::string& name);
+  Groups::iterator LoadIdle(ConsumerGroupId id);
+  void LoadOffsets(ConsumerGroupId id);
+  [[nodiscard]] bool IsIdle(const Group& group) const;
+  [[nodiscard]] bool IsUnloaded(ConsumerGroupId id) const;
+  void UnloadIdle(MonoTime now);
+  void Unload(Groups::iterator at);
+  void Expire(Groups::iterator at, Nanos retention);
+  void ExpireUnloaded(MonoTime now, Nanos retention, bool clock_is_trusted);
+
   const uint32_t partition_;
   std::shared_ptr<const TopicTable> topics_ = std::make_shared<TopicTable>();
   uint64_t next_group_ = 1;
@@ -248,10 +276,16 @@ class GroupCore {
   std::vector<ClassicAnswer> classic_answers_;
   WallTime wall_;  // as of Advance
   MonoTime next_expiry_;
+  std::shared_ptr<storage::AppliedState> stored_;  // null: all groups are in memory
+  size_t added_bytes_ = 0;  // of the groups created or loaded since UnloadIdle last looked
+  MonoTime next_unloading_;
+  std::optional<std::string> expired_through_;  // the position of the pass over unloaded groups
+  MonoTime next_unloaded_expiry_;
 
   // Changed since TakeChanges; what is not there any more gets a tombstone.
   struct Changed {
     bool group = false;
+    std::string indexed_name;  // empty: the index stays as it is
     std::set<std::string> members;
     std::set<std::string> assignments;
     std::set<TopicPartition> offsets;

@@ -53,16 +53,6 @@ absl::Status CheckStacking(const Group& group, const KafkaCommit& commit) {
                    " bytes of offsets for the same partitions");
 }
 
-bool HasExpired(const Group& group, WallTime now, Nanos retention) {
-  if (!group.idle_since || group.type != GroupType::kNone || !group.pending.empty()) return false;
-  if (group.offsets.empty()) retention = std::min(retention, kBareGroupRetention);
-  const int64_t cutoff = now.value() - retention / kMillisecond;
-  return group.idle_since->value() <= cutoff &&
-         std::all_of(group.offsets.begin(), group.offsets.end(), [cutoff](const auto& entry) {
-           return entry.second.committed.value() <= cutoff;
-         });
-}
-
 }  // namespace
 
 absl::Status GroupCore::CheckKafkaGroups() const {
@@ -100,6 +90,8 @@ absl::Status GroupCore::WithClassic(const std::string& name,
                          std::min(classic_bytes_, kMaxClassicCoordinatorBytes));
   absl::Status status = use(at->second);
   Absorb(at);
+  if (ReasonOf(status) == Reason::GROUP_FULL)
+    return AddContext(status, StrCat("group \"", name, "\""));
   return status;
 }
 
@@ -216,7 +208,7 @@ absl::StatusOr<std::set<TopicId>> GroupCore::TopicsInUse(const std::string& name
 absl::StatusOr<std::vector<absl::Status>> GroupCore::DeleteOffsets(
     const std::string& name, const std::vector<TopicPartition>& partitions) {
   VARVE_RETURN_IF_ERROR(CheckKafkaGroups());
-  const auto at = groups_.find(name);
+  const auto at = LookUp(name);
   if (at == groups_.end())
     return MakeError(Reason::UNKNOWN_GROUP, "group \"", name, "\" does not exist");
   Group& group = at->second;
@@ -235,21 +227,6 @@ absl::StatusOr<std::vector<absl::Status>> GroupCore::DeleteOffsets(
     results.emplace_back();
   }
   return results;
-}
-
-// --- Expiry
-
-void GroupCore::Advance(const GroupTimes& times, Nanos retention,
-                        absl::FunctionRef<bool()> clock_is_trusted) {
-  wall_ = times.wall;
-  if (times.now < next_expiry_) return;
-  next_expiry_ = times.now + kExpiryInterval;
-  if (!clock_is_trusted()) return;
-  std::vector<std::string> expired;
-  for (const auto& [name, group] : groups_)
-    if (!classic_.contains(group.id) && HasExpired(group, times.wall, retention))
-      expired.push_back(name);
-  for (const std::string& name : expired) Delete(name).IgnoreError();  // it is empty
 }
 
 }  // namespace varve::server

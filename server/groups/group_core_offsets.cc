@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_defect.h"
+#include "server/groups/group_index.h"
 #include "server/groups/group_limits.h"
 #include "server/groups/pending_offsets.h"
 
@@ -85,6 +86,8 @@ CommittedOffset GroupCore::NewOffset(const OffsetToCommit& item, WallTime now) c
   CommittedOffset out{item.offset, item.metadata, item.leader_epoch, now, GroupEpoch{}, 0};
   if (CheckKafkaGroups().ok() && topics_->partitions.contains(item.partition.topic))
     out.metadata_index = topics_->revision;
+  if (out.leader_epoch == kKafkaLeaderEpochZero && topics_->feature_level < kGroupIndexFeatureLevel)
+    out.leader_epoch = 0;
   return out;
 }
 
@@ -164,7 +167,7 @@ bool GroupCore::EndTransaction(const GroupTimes& times, const ProducerPair& pair
   return true;
 }
 
-absl::Status GroupCore::CheckReset(const std::string& group) const {
+absl::Status GroupCore::CheckReset(const std::string& group) {
   const Group* known = Find(group);
   if (known == nullptr) return NoGroup(group);
   VARVE_RETURN_IF_ERROR(CheckEmpty(group, *known));
@@ -185,8 +188,8 @@ absl::Status GroupCore::Reset(const GroupTimes& times, const std::string& group,
 // --- Groups
 // ---------------------------------------------------------------------------------------
 
-const Group* GroupCore::Find(const std::string& name) const {
-  const auto at = groups_.find(name);
+const Group* GroupCore::Find(const std::string& name) {
+  const auto at = LookUp(name);
   return at == groups_.end() ? nullptr : &at->second;
 }
 
@@ -207,7 +210,12 @@ absl::Status GroupCore::CheckJoinable(const std::string& name, const Group& grou
 // A group that a native client has used is kept until it is deleted.
 absl::StatusOr<GroupCore::NamedGroup*> GroupCore::FindOrCreate(const std::string& name,
                                                                WallTime now, bool by_kafka) {
-  if (const auto at = groups_.find(name); at != groups_.end()) {
+  const auto at = LookUp(name);
+  const bool in_use = at != groups_.end() && !IsIdle(at->second);
+  if (!in_use && groups_.size() - groups_.count(name) >= kMaxGroupsPerCoordinator)
+    return MakeError(Reason::OVERLOADED, "the coordinator has its limit of ",
+                     kMaxGroupsPerCoordinator, " groups in use");
+  if (at != groups_.end()) {
     if (!by_kafka && std::exchange(at->second.idle_since, std::nullopt))
       changed_[at->second.id].group = true;
     return &*at;
@@ -215,13 +223,11 @@ absl::StatusOr<GroupCore::NamedGroup*> GroupCore::FindOrCreate(const std::string
   if (name.empty() || name.size() > kMaxGroupNameBytes)
     return MakeError(Reason::INVALID_REQUEST, "the name of a group has 1 to ", kMaxGroupNameBytes,
                      " bytes, not ", name.size());
-  if (groups_.size() >= kMaxGroupsPerCoordinator)
-    return MakeError(Reason::OVERLOADED, "the coordinator has ", kMaxGroupsPerCoordinator,
-                     " groups already");
   Group group;
   group.id = ConsumerGroupId(next_group_++ << kCoordinatorBits | partition_);
   group.created = now;
   if (by_kafka) group.idle_since = now;
+  added_bytes_ += kIdleGroupBytes + name.size();
   coordinator_changed_ = true;
   changed_[group.id].group = true;
   names_.emplace(group.id, name);
@@ -229,13 +235,15 @@ absl::StatusOr<GroupCore::NamedGroup*> GroupCore::FindOrCreate(const std::string
 }
 
 absl::Status GroupCore::Delete(const std::string& name) {
-  const auto at = groups_.find(name);
+  const auto at = LookUp(name);
   if (at == groups_.end()) return NoGroup(name);
   VARVE_RETURN_IF_ERROR(CheckEmpty(name, at->second));
   const ConsumerGroupId id = at->second.id;
   for (const auto& [partition, offset] : at->second.offsets) changed_[id].offsets.insert(partition);
   for (const auto& [partition, offset] : at->second.pending) changed_[id].pending.insert(partition);
   changed_[id].group = true;
+  if (stored_ != nullptr && FindIndexedGroup(*stored_, name) == id)
+    changed_[id].indexed_name = name;
   counts_[name];
   if (const auto offers = classic_.extract(id)) classic_bytes_ -= offers.mapped().bytes();
   names_.erase(id);
@@ -363,6 +371,9 @@ void GroupCore::AddChanges(ConsumerGroupId id, const Changed& changed,
   if (changed.group)
     out->push_back({EncodeGroupKey({GroupEntity::kGroup, id, {}, {}}),
                     group == nullptr ? Value() : GroupValue(name->second, *group)});
+  if (!changed.indexed_name.empty())
+    out->push_back(
+        {GroupIndexKey(changed.indexed_name), group == nullptr ? Value() : GroupIndexValue(id)});
   for (const std::string& member : changed.members)
     out->push_back({EncodeGroupKey({GroupEntity::kMember, id, member, {}}),
                     StoredMember(group, GroupEntity::kMember, member)});

@@ -7,12 +7,21 @@
 
 namespace varve::server {
 
-// Names of groups and members; they are parts of keys.
-inline constexpr size_t kMaxGroupNameBytes = 249;
+// Names of groups, and instance ids.
+inline constexpr size_t kMaxGroupNameBytes = limits::kMaxResourceNameBytes;
+// A member's name is a part of its keys.
+inline constexpr size_t kMaxMemberNameBytes = 249;
 // Each member is looked at when another joins.
-inline constexpr size_t kMaxGroupMembers = 1'000;
-// All of one coordinator are read when it begins.
-inline constexpr size_t kMaxGroupsPerCoordinator = 10'000;
+inline constexpr size_t kMaxGroupMembers = 10'000;
+// A join computes a new assignment. It counts as this many bytes, so that few are handled in a row.
+inline constexpr size_t kJoinWeightBytes = 32 * limits::kKiB;
+// Groups in memory. Idle ones are unloaded, so this limits those with members or pending offsets.
+inline constexpr size_t kMaxGroupsPerCoordinator = 12'000;
+// The memory of a coordinator's idle groups, and the least that one of them counts as.
+inline constexpr size_t kIdleGroupCacheBytes = 4 * limits::kMiB;
+inline constexpr size_t kIdleGroupBytes = 4 * limits::kKiB;
+// The feature level from which group names are indexed and kKafkaLeaderEpochZero is stored.
+inline constexpr uint32_t kGroupIndexFeatureLevel = 6;
 // A group's id holds the number of its coordinator in so many bits.
 inline constexpr int kCoordinatorBits = 16;
 // Sessions before a member's own whose joins are known to be late.

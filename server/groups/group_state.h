@@ -103,6 +103,10 @@ struct GroupMember {
   std::optional<std::set<TopicPartition>> acknowledged;
 };
 
+// No partition has the leader epoch 0, so 0 means "unknown". A Kafka client may commit it all the
+// same, and this value, which is above every term, stands for it.
+inline constexpr uint32_t kKafkaLeaderEpochZero = uint32_t{1} << 31;
+
 struct CommittedOffset {
   Offset offset;
   std::string metadata;
@@ -168,6 +172,7 @@ enum class GroupEntity : uint8_t {
   kAssignment = 4,
   kOffset = 5,
   kPendingOffset = 6,
+  kNameIndex = 7,  // feature level 6; see group_index.h
 };
 // Only the fields that belong to the type are set.
 struct GroupKey {

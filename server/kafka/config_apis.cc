@@ -116,6 +116,10 @@ std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const Clust
   add("offsets.retention.minutes", StrCat(options.offsets_retention / (60 * kSecond)), Type::kInt);
   add("offsets.topic.num.partitions", StrCat(kGroupsPartitions), Type::kInt);
   add("offsets.topic.replication.factor", replicas, Type::kInt);
+  add("producer.id.expiration.ms", StrCat(options.producer_id_expiration / kMillisecond),
+      Type::kLong);
+  add("transactional.id.expiration.ms", StrCat(options.transactional_id_expiration / kMillisecond),
+      Type::kLong);
   add("transaction.max.timeout.ms", StrCat(options.max_transaction_timeout / kMillisecond),
       Type::kInt);
   add("transaction.state.log.num.partitions", StrCat(kTransactionsPartitions), Type::kInt);

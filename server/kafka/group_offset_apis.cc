@@ -28,6 +28,10 @@ std::string BoundedTopicName(const std::string& name) {
 PartitionId OffsetPartitionOf(int32_t index) { return PartitionId(static_cast<uint32_t>(index)); }
 
 // Kafka's unknown leader epoch is -1, and varve's is 0.
+uint32_t StoredLeaderEpoch(int32_t epoch) {
+  return epoch == 0 ? kKafkaLeaderEpochZero : static_cast<uint32_t>(std::max(0, epoch));
+}
+
 template <class Topics>
 std::vector<CommitOffsetsRequest::Item> CommitItemsOf(Topics& topics) {
   std::vector<CommitOffsetsRequest::Item> items;
@@ -36,7 +40,7 @@ std::vector<CommitOffsetsRequest::Item> CommitItemsOf(Topics& topics) {
       items.push_back({BoundedTopicName(topic.name), std::nullopt,
                        OffsetPartitionOf(one.partition_index), Offset(one.committed_offset),
                        std::move(one.committed_metadata).value_or(""),
-                       static_cast<uint32_t>(std::max(0, one.committed_leader_epoch))});
+                       StoredLeaderEpoch(one.committed_leader_epoch)});
   return items;
 }
 
@@ -205,7 +209,8 @@ void AddFetchedOffsets(const Call& call, absl::StatusOr<FetchOffsetsReply> reply
     out.committed_offset = one.committed ? one.committed->offset.value() : -1;
     out.metadata = one.committed ? std::move(one.committed->metadata) : "";
     if (one.committed && one.committed->leader_epoch != 0)
-      out.committed_leader_epoch = static_cast<int32_t>(one.committed->leader_epoch);
+      out.committed_leader_epoch =
+          static_cast<int32_t>(one.committed->leader_epoch & ~kKafkaLeaderEpochZero);
   }
 }
 

@@ -16,6 +16,9 @@ struct HandlerOptions {
   // A connection without requests is closed after this time.
   Nanos idle_timeout = 600 * kSecond;
   Nanos offsets_retention = 7 * (86'400 * kSecond);  // The group coordinators enforce it.
+  // These two are only described here, too.
+  Nanos transactional_id_expiration = 7 * (86'400 * kSecond);
+  Nanos producer_id_expiration = 7 * (86'400 * kSecond);
 };
 
 }  // namespace varve::server::kafka

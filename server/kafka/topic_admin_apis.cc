@@ -72,6 +72,13 @@ bool ReadCreatableTopic(const CreatableTopic& topic, CreateTopicRequest* out,
   return true;
 }
 
+// Kafka reports that a topic exists before it looks at the rest of the request.
+void PreferTopicExists(const Call& call, CreatedTopic* result) {
+  if (call.Allows(Operation::kDescribe, {Resource::Kind::kTopic, result->name}) &&
+      call.services().topology.FindTopic(result->name).ok())
+    SetAdminError(ErrorCode::TOPIC_ALREADY_EXISTS, "the topic already exists", result);
+}
+
 void DescribeCreatedTopic(const Call& call, const TopicInfo& topic, CreatedTopic* result) {
   result->topic_id = topic.id;
   if (!call.Allows(Operation::kDescribeConfigs, {Resource::Kind::kTopic, result->name})) {
@@ -99,8 +106,11 @@ void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) 
     create.kafka_ranges = true;
     if (repeated.contains(topic.name))
       SetAdminError(ErrorCode::INVALID_REQUEST, kRepeatedTopic, result);
-    if (result->error_code != ErrorCode::NONE || !ReadCreatableTopic(topic, &create, result))
+    if (result->error_code != ErrorCode::NONE) return done();
+    if (!ReadCreatableTopic(topic, &create, result)) {
+      PreferTopicExists(*call, result);
       return done();
+    }
     const ErrorCode bad_replicas = topic.assignments.empty()
                                        ? ErrorCode::INVALID_REPLICATION_FACTOR
                                        : ErrorCode::INVALID_REPLICA_ASSIGNMENT;

@@ -36,6 +36,8 @@ Appender::Appender(AppenderParts parts)
 Appender::~Appender() { *self_ = nullptr; }
 
 void Appender::Stop() {
+  stopped_ = true;
+  expiry_timer_.Cancel();
   segment_wanted_ = false;
   const absl::Status unknown = MakeError(
       Reason::OUTCOME_UNKNOWN, "the broker stopped before the batch was known to be committed");
@@ -198,7 +200,6 @@ void Appender::OnProposal(const raft::ProposalResult& result) {
   }
   if (expiry_ == result.id) {
     expiry_.reset();
-    expiry_refused_ = refused;
   } else if (roll_ == result.id) {
     OnSegmentDecided(result);
   } else if (auto append = proposed_.extract(result.id); !append.empty()) {

@@ -21,7 +21,10 @@
 #include "server/partition/append_outcome.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/partition_metrics.h"
+#include "server/partition/producer_budget.h"
 #include "server/partition/producer_ledger.h"
+#include "server/partition/reached_limit.h"
+#include "server/partition/shard_timer.h"
 #include "server/partition/state_keeper.h"
 #include "server/partition/transaction_gate.h"
 #include "storage/data_directory.h"
@@ -42,6 +45,7 @@ struct AppenderParts {
   std::function<void(bool refused)> segment_decided;
   // More of the log is folded or saved, or its state has failed.
   std::function<void()> state_changed;
+  std::shared_ptr<ClientLimits> client_limits;
 };
 
 // Proposes batches in the order of the calls: each takes its room from the dirty budget, a batch of
@@ -81,6 +85,7 @@ class Appender {
   void DescribeProducer(int64_t producer, ProducerDone done);
   [[nodiscard]] const StateKeeper& state() const { return state_; }
   [[nodiscard]] StateKeeper& state() { return state_; }
+  [[nodiscard]] ReachedLimit& reached_limit() { return reached_limit_; }
 
   // News of the group, as its listener gets them.
   void OnProposal(const raft::ProposalResult& result);
@@ -93,10 +98,6 @@ class Appender {
   void OnCommitted(Index index) { state_.Advance(index); }
   // Answers everything that is left; afterwards nothing may be asked.
   void Stop();
-
-  // Idle producers are forgotten after so long, and never within the shorter time.
-  static constexpr int64_t kProducerIdleMs = 7 * 24 * 3'600'000ll;
-  static constexpr int64_t kProducerLiveMs = 15 * 60'000;
 
  private:
   struct Waiting {
@@ -131,9 +132,9 @@ class Appender {
   Admission Act(const ProducerLedger::Verdict& verdict, Waiting* next);
   [[nodiscard]] std::optional<ProducerPair> FindStranded(const ProducerPair& later) const;
   void ResolveStranded(const std::string& transactional_id, const ProducerPair& stranded);
-  bool ExpireOldest();
+  absl::Status AdmitNewProducer();
+  void CountProducers();
   void ExpireIdle();
-  bool Expire(const std::vector<WallTime>& appends, WallTime idle_since);
   [[nodiscard]] std::vector<WallTime> LastAppends() const;
   void AnswerQuestions();
   void OnStateChanged();
@@ -158,7 +159,10 @@ class Appender {
   bool asked_for_segment_ = false;        // since the last batch: not for ever, if it is refused
   std::optional<raft::ProposalId> roll_;  // a segment start under way
   std::optional<raft::ProposalId> expiry_;
-  bool expiry_refused_ = false;
+  ProducerBudget producer_budget_{parts_.client_limits};
+  ShardTimer expiry_timer_{parts_.shard, parts_.clock};
+  ReachedLimit reached_limit_{parts_.group, parts_.clock, parts_.client_limits};
+  bool stopped_ = false;
   // Guards posted tasks against an appender that is gone.
   std::shared_ptr<Appender*> self_;
 };

@@ -4,7 +4,6 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
-#include "common/base/limits.h"
 #include "common/log/meta_entry.h"
 #include "server/api/defect.h"
 #include "server/partition/appender.h"
@@ -24,21 +23,22 @@ Appender::Admission Appender::AdmitProducer(Waiting* next) {
     state_.Wake();
     return Admission::kWait;
   }
-  if (!next->produced.is_marker() && ledger_.IsOneTooMany(next->produced.producer)) {
-    if (expiry_) return Admission::kWait;
-    // After a step of the clock, producers at work would look idle.
-    const std::string doubt = parts_.clock_watch.Check();
-    if (doubt.empty()) {
-      if (!std::exchange(expiry_refused_, false) && ExpireOldest()) return Admission::kWait;
-    } else if (next->produced.first_sequence == 0 || next->options.any_first_sequence) {
-      return Act(
-          MakeError(Reason::OVERLOADED, "the partition remembers ",
-                    limits::kMaxProducersPerPartition, " producers and can expire none, because ",
-                    doubt, "; if the clock is right: varve broker confirm-clock"),
-          next);
-    }
+  ProducerLedger::Verdict verdict = ledger_.Judge(next->produced, next->options.any_first_sequence);
+  if (std::holds_alternative<ProducerLedger::Append>(verdict) && !next->produced.is_marker() &&
+      ledger_.IsNew(next->produced.producer)) {
+    if (absl::Status admitted = AdmitNewProducer(); !admitted.ok()) verdict = std::move(admitted);
   }
-  return Act(ledger_.Judge(next->produced, next->options.any_first_sequence), next);
+  return Act(verdict, next);
+}
+
+absl::Status Appender::AdmitNewProducer() {
+  absl::Status status = producer_budget_.AdmitNew();
+  if (status.ok()) return status;
+  if (const std::string doubt = parts_.clock_watch.Check(); !doubt.empty())
+    status = MakeError(Reason::OVERLOADED, MessageOf(status), ", and can expire none, because ",
+                       doubt, "; if the clock is right: varve broker confirm-clock");
+  reached_limit_.Note(status);
+  return status;
 }
 
 Appender::Admission Appender::Act(const ProducerLedger::Verdict& verdict, Waiting* next) {
@@ -167,36 +167,34 @@ std::vector<WallTime> Appender::LastAppends() const {
   return out;
 }
 
-// Forgets who has appended nothing since then; false when that is nobody. A producer whose
-// transaction is open is at work, whenever it appended last.
-bool Appender::Expire(const std::vector<WallTime>& appends, WallTime idle_since) {
-  if (const auto open = FirstOpenTransaction(state_.items()))
-    idle_since = std::min(idle_since, open->begun);
-  const auto idle = [idle_since](WallTime last) { return last < idle_since; };
-  if (std::none_of(appends.begin(), appends.end(), idle)) return false;
-  expiry_ = raft_->Propose(FrameBuffer::Copy(EncodeMeta(ProducerExpiry{idle_since})),
-                           EntryKind::kMeta, 0, raft_->core().term());
-  return true;
-}
-
-// Makes room for newcomers; false when all producers are at work. The end of the log is no clock:
-// one entry of a leader whose clock was ahead would make all others look idle.
-bool Appender::ExpireOldest() {
-  const WallTime now = parts_.clock_watch.stamp_clock().Wall();
-  std::vector<WallTime> times = LastAppends();
-  if (times.empty()) return false;
-  const auto eighth = times.begin() + static_cast<ptrdiff_t>(times.size() / 8);
-  std::nth_element(times.begin(), eighth, times.end());
-  return Expire(times, std::min(*eighth + 1, now - kProducerLiveMs));
-}
-
+// After a step of the clock, active producers would look idle. A producer whose transaction is open
+// is active, whenever it appended last.
 void Appender::ExpireIdle() {
-  if (expiry_ || !state_.current() || !parts_.clock_watch.Check().empty()) return;
-  Expire(LastAppends(), parts_.clock_watch.stamp_clock().Wall() - kProducerIdleMs);
+  if (expiry_ || !raft_->core().leadership_confirmed() || !state_.current() ||
+      !parts_.clock_watch.Check().empty())
+    return;
+  const std::vector<WallTime> appends = LastAppends();
+  WallTime cutoff = producer_budget_.Cutoff(appends, parts_.clock_watch.stamp_clock().Wall());
+  if (const auto open = FirstOpenTransaction(state_.items()))
+    cutoff = std::min(cutoff, open->begun);
+  if (appends.empty() || *std::min_element(appends.begin(), appends.end()) >= cutoff) return;
+  expiry_ = raft_->Propose(FrameBuffer::Copy(EncodeMeta(ProducerExpiry{cutoff})), EntryKind::kMeta,
+                           0, raft_->core().term());
+}
+
+// The timer frees the space of a partition that is no longer written to.
+void Appender::CountProducers() {
+  producer_budget_.SetCount(state_.items().table(StateSection::kProducers).size());
+  if (producer_budget_.count() == 0 || expiry_timer_.armed() || stopped_) return;
+  expiry_timer_.Arm(producer_budget_.review_interval(), [this] {
+    ExpireIdle();
+    CountProducers();
+  });
 }
 
 void Appender::OnStateChanged() {
   ledger_.Folded(state_.folded());
+  CountProducers();
   parts_.state_changed();
   AnswerQuestions();
   gate_.Review();

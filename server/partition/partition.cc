@@ -35,11 +35,12 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
       first_election_(shard, context.clock),
       commit_written_(log_->commit_index()) {
   PartitionMetrics* const metrics = context.metrics;
-  appender_ = std::make_unique<Appender>(
-      AppenderParts{options_.group, *log_, context.directory, shard_, context.clock,
-                    context.clock_watch, view_, metrics, context.enlister,
-                    [this](bool refused) { refused ? cleaner_->ArmReview() : ReviewRetention(); },
-                    [this] { OnStateChanged(); }});
+  appender_ = std::make_unique<Appender>(AppenderParts{
+      options_.group, *log_, context.directory, shard_, context.clock, context.clock_watch, view_,
+      metrics, context.enlister,
+      [this](bool refused) { refused ? cleaner_->ArmReview() : ReviewRetention(); },
+      [this] { OnStateChanged(); },
+      context.client_limits ? context.client_limits : std::make_shared<ClientLimits>()});
   raft::CoreOptions core{options_.group, options_.self, limits::kMaxUncommittedBytes};
   core.seed = options_.seed;
   core.start_grace = true;
@@ -348,7 +349,13 @@ PartitionStatus Partition::Describe(const std::vector<ReplicaId>& placed) {
   return health_->Describe(placed);
 }
 size_t Partition::VotersOutOfSync() const { return health_->VotersOutOfSync(); }
-void Partition::AddConditions(std::vector<Condition>* out) { health_->AddConditions(out); }
+void Partition::AddConditions(std::vector<Condition>* out) {
+  health_->AddConditions(out);
+  appender_->reached_limit().AddCondition(out);
+}
+void Partition::NoteIfLimitReached(const absl::Status& result) {
+  appender_->reached_limit().Note(result);
+}
 
 void Partition::HandOver() { replica_->HandOver(); }
 const StateKeeper& Partition::state() const { return replica_->state(); }

@@ -37,6 +37,7 @@ class ReplicaRepair;
 class ReplicaReports;
 class ReplicaSpace;
 class StateKeeper;
+struct ClientLimits;
 struct PartitionMetrics;
 
 struct PartitionOptions {
@@ -55,11 +56,12 @@ struct PartitionContext {
   const Clock& clock;
   ClockWatch& clock_watch;
   ClusterView& view;
-  raft::GroupPeers* peers = nullptr;    // null: no other node can be reached
-  PartitionMetrics* metrics = nullptr;  // of its shard; null: nothing is counted
-  ReplicaReports* reports = nullptr;    // null: nobody listens
-  RecoveryPace* recovery = nullptr;     // of all partitions together; null: no limit
-  Enlister* enlister = nullptr;         // null: transactions are refused
+  raft::GroupPeers* peers = nullptr;                 // null: no other node can be reached
+  PartitionMetrics* metrics = nullptr;               // of its shard; null: nothing is counted
+  ReplicaReports* reports = nullptr;                 // null: nobody listens
+  RecoveryPace* recovery = nullptr;                  // of all partitions together; null: no limit
+  Enlister* enlister = nullptr;                      // null: transactions are refused
+  std::shared_ptr<ClientLimits> client_limits = {};  // null: the defaults, for this partition alone
 };
 
 // Owns the log and the Raft group, and routes calls and Raft events to the components that do the
@@ -223,6 +225,8 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] size_t VotersOutOfSync() const;
   // What is wrong or stuck about this replica, and, if it leads, about the others.
   void AddConditions(std::vector<Condition>* out);
+  // Takes the results of the coordinator, and reports those that are refusals at a limit.
+  void NoteIfLimitReached(const absl::Status& result);
 
  private:
   void OnCommitted(Index index, Offset high_watermark) override;

@@ -63,6 +63,7 @@ class PartitionHost final : public raft::GroupRouter {
 
   // Whom leaders of partitions ask about transactions. Before the first partition is placed.
   void SetEnlister(Enlister* enlister) { enlister_ = enlister; }
+  void SetClientLimits(std::shared_ptr<ClientLimits> limits) { client_limits_ = std::move(limits); }
   // Before the first partition is placed.
   void SetCoordinators(MakeCoordinator make) { make_coordinator_ = std::move(make); }
   // Of that partition, on its shard; null when it is not here or has none.
@@ -158,6 +159,7 @@ class PartitionHost final : public raft::GroupRouter {
   std::atomic<uint64_t> size_{0};
   std::atomic<bool> stopping_{false};
   std::atomic<bool> draining_{false};
+  std::shared_ptr<ClientLimits> client_limits_;
 };
 
 }  // namespace varve::server

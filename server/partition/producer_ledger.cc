@@ -6,7 +6,6 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
-#include "common/base/limits.h"
 #include "server/api/defect.h"
 #include "server/transactions/transaction_defect.h"
 
@@ -34,14 +33,9 @@ absl::Status WhyNotInTransaction(const ProducedBatch& batch) {
 
 }  // namespace
 
-bool ProducerLedger::IsOneTooMany(int64_t producer) const {
-  const auto& table = folded_.table(StateSection::kProducers);
-  if (table.size() + under_way_.size() < limits::kMaxProducersPerPartition) return false;
-  const auto is_new = [&](int64_t id) { return !table.contains(ProducerKey(id)); };
-  const auto newcomers = std::count_if(under_way_.begin(), under_way_.end(),
-                                       [&](const auto& items) { return is_new(items.first); });
-  return table.size() + static_cast<size_t>(newcomers) >= limits::kMaxProducersPerPartition &&
-         !under_way_.contains(producer) && is_new(producer);
+bool ProducerLedger::IsNew(int64_t producer) const {
+  return !under_way_.contains(producer) &&
+         folded_.Find(StateSection::kProducers, ProducerKey(producer)) == nullptr;
 }
 
 const ProducerLedger::Item* ProducerLedger::FindEqual(const Items& items,
@@ -156,13 +150,10 @@ ProducerLedger::Verdict ProducerLedger::JudgeDuplicate(const ProducedBatch& batc
 }
 
 ProducerLedger::Verdict ProducerLedger::JudgeNewcomer(const ProducedBatch& batch,
-                                                      bool any_first_sequence) const {
+                                                      bool any_first_sequence) {
   if (batch.first_sequence != 0 && !any_first_sequence)
     return MakeError(Reason::PRODUCER_STATE_LOST, NameOf(batch),
                      " do not start at 0, and this partition has no state for the producer");
-  if (IsOneTooMany(batch.producer))
-    return MakeError(Reason::OVERLOADED, "the partition remembers ",
-                     limits::kMaxProducersPerPartition, " producers, and all are at work");
   return Append{};
 }
 

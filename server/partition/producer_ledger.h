@@ -41,14 +41,13 @@ class ProducerLedger {
   // `folded` must outlive the ledger.
   explicit ProducerLedger(const StateItems& folded) : folded_(folded) {}
 
-  // Errors as docs/internals/idempotence.md says; OVERLOADED for a newcomer beyond the bound, too:
-  // then expiries may help. With `any_first_sequence` an unknown producer need not begin at
-  // sequence 0.
+  // Errors as docs/internals/idempotence.md says. With `any_first_sequence` an unknown producer
+  // need not begin at sequence 0.
   [[nodiscard]] Verdict Judge(const ProducedBatch& batch, bool any_first_sequence = false) const;
   // The epoch of the producer's open transaction, after everything in flight.
   [[nodiscard]] std::optional<int16_t> OpenEpoch(int64_t producer) const;
-  // Whether the producer would be one more than a partition remembers.
-  [[nodiscard]] bool IsOneTooMany(int64_t producer) const;
+  // Whether neither the log nor a batch in flight knows the producer.
+  [[nodiscard]] bool IsNew(int64_t producer) const;
 
   // The batch was proposed after Judge said Append.
   void Proposed(raft::ProposalId id, const ProducedBatch& batch);
@@ -99,7 +98,7 @@ class ProducerLedger {
                                                      const Standing& standing);
   [[nodiscard]] static Verdict JudgeDuplicate(const ProducedBatch& batch, const Standing& standing,
                                               const Appended& original);
-  [[nodiscard]] Verdict JudgeNewcomer(const ProducedBatch& batch, bool any_first_sequence) const;
+  [[nodiscard]] static Verdict JudgeNewcomer(const ProducedBatch& batch, bool any_first_sequence);
   [[nodiscard]] static const Item* FindEqual(const Items& items, const ProducedBatch& batch);
   [[nodiscard]] static Verdict JudgeNext(const Items* items);
   [[nodiscard]] Verdict JudgeMarker(const ProducedBatch& marker) const;

@@ -16,6 +16,8 @@ namespace {
 
 constexpr size_t kCachedBytes = 256 * limits::kKiB;
 constexpr size_t kReadBytes = 1 * limits::kMiB;
+// A large state is saved less often, so that saving it costs less than writing the log.
+constexpr uint64_t kLogBytesPerSavedItem = 256;
 
 }  // namespace
 
@@ -222,7 +224,8 @@ bool StateKeeper::Fold(const std::vector<Entry>& entries) {
     unsaved_bytes_ += entry.frame.size();
     if (segment_start) {
       NoteSegmentStart(entry.header.first_index);
-    } else if (unsaved_bytes_ >= kSaveInterval) {
+    } else if (unsaved_bytes_ >=
+               std::max(kSaveInterval, state_.digest().items * kLogBytesPerSavedItem)) {
       QueueSave(/*segment_start=*/false);
     }
   }

@@ -56,6 +56,8 @@ absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services,
   options.handlers.session_lifetime = config.Number("kafka.reauthenticate_after");
   options.handlers.max_transaction_timeout = config.Number("kafka.max_transaction_timeout");
   options.handlers.offsets_retention = config.Number("kafka.offsets_retention");
+  options.handlers.transactional_id_expiration = config.Number("transactions.id_expiration");
+  options.handlers.producer_id_expiration = config.Number("producers.id_expiration");
   options.handlers.idle_timeout = config.Number("kafka.idle_timeout");
   port.listener = kafka::Listener::Start(std::move(ports), services, options);
   return port;

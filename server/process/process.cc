@@ -134,6 +134,13 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.rebalance = {config_.Flag("rebalance.auto"), config_.Number("rebalance.dead_after"),
                        static_cast<size_t>(config_.Number("rebalance.moves_per_broker"))};
   options.offsets_retention = config_.Number("kafka.offsets_retention");
+  options.transactional_id_expiration = config_.Number("transactions.id_expiration");
+  options.client_limits = {config_.Number("producers.id_expiration"),
+                           static_cast<size_t>(config_.Number("producers.max_remembered")),
+                           [](GroupId partition, const std::string& cause) {
+                             Log(LogLevel::kWarn, "limits", "refused a request: " + cause,
+                                 {{"group", partition.value()}});
+                           }};
   storage::DataDirectoryOptions& directory = options.directory;
   directory.path = config_.Text("data_dir");
   directory.node = NodeId(static_cast<decltype(NodeId().value())>(config_.Number("node_id")));

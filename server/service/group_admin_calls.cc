@@ -1,60 +1,29 @@
 // LocalGroupService: groups as a whole.
 #include <algorithm>
-#include <mutex>
 
 #include "common/base/error.h"
 #include "server/groups/consumer_blobs.h"
+#include "server/service/coordinator_listing.h"
 #include "server/service/local_group_service.h"
 #include "server/service/visibility.h"
 
 namespace varve::server {
 namespace {
 
-constexpr uint32_t kMaxGroupPage = 1'000;
-
 GroupSummary Summarise(const std::string& name, const Group& group) {
   return {name,       group.member_count(), GroupCore::IsStable(group),
           group.type, group.classic,        group.epoch != GroupEpoch{}};
 }
 
-// The groups of several coordinators. The status of one that should have answered is that of all.
-struct GroupsGathering {
-  std::mutex mutex;
-  size_t left = 0;
-  absl::Status status;
-  std::vector<GroupSummary> groups;
-  std::shared_ptr<PendingReply<ListGroupsReply>> pending;
-  uint32_t page = 0;
+using GroupsGathering = CoordinatorListing<ListGroupsReply, GroupSummary, &ListGroupsReply::groups>;
 
-  void Add(absl::StatusOr<std::vector<GroupSummary>> more) {
-    std::unique_lock lock(mutex);
-    if (more.ok()) {
-      groups.insert(groups.end(), more->begin(), more->end());
-    } else if (ReasonOf(more.status()) != Reason::NOT_LEADER) {
-      status.Update(more.status());
-    }
-    if (--left > 0) return;
-    lock.unlock();
-    if (!status.ok()) return pending->Answer(status);
-    std::sort(groups.begin(), groups.end(),
-              [](const GroupSummary& a, const GroupSummary& b) { return a.group < b.group; });
-    ListGroupsReply reply;
-    if (groups.size() > page) {
-      groups.resize(page);
-      reply.next_page_token = groups.back().group;
-    }
-    reply.groups = std::move(groups);
-    pending->Answer(std::move(reply));
-  }
-};
-
-std::vector<GroupSummary> GroupsAfter(const GroupCore& core, const std::string& after,
-                                      const Visibility& visible, size_t limit) {
-  std::vector<GroupSummary> out;
-  for (auto at = core.groups().upper_bound(after); at != core.groups().end() && out.size() < limit;
-       ++at)
-    if (visible.Shows({Resource::Kind::kGroup, at->first}))
-      out.push_back(Summarise(at->first, at->second));
+ListedRows<GroupSummary> GroupsAfter(const GroupCore& core, const std::string& after,
+                                     const Visibility& visible, size_t limit) {
+  ListedRows<GroupSummary> out;
+  core.ForEachGroup(after, [&](const std::string& name, const Group& group) {
+    return !visible.Shows({Resource::Kind::kGroup, name}) ||
+           out.Add(name, Summarise(name, group), limit);
+  });
   return out;
 }
 
@@ -140,13 +109,10 @@ void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest req
   auto pending = Admit(context, Rpc::kListGroups, request, std::move(reply));
   if (!pending) return;
   const TopicRef topic = parts_.catalogue.Find(kGroupsTopic);
-  auto gathering = std::make_shared<GroupsGathering>();
-  gathering->pending = std::move(pending);
-  gathering->left = 1 + (topic ? topic->partitions.size() : 0);
-  gathering->page =
-      request.page_size == 0 ? kMaxGroupPage : std::min(request.page_size, kMaxGroupPage);
+  auto gathering = std::make_shared<GroupsGathering>(
+      std::move(pending), 1 + (topic ? topic->partitions.size() : 0), request.page_size);
   parts_.host.ShardOf(kMetadataGroup).Post([gathering] {
-    gathering->Add(std::vector<GroupSummary>{});
+    gathering->Add(ListedRows<GroupSummary>{});
   });
   if (!topic) return;
   const Visibility visible(parts_.gate, context);
@@ -154,13 +120,13 @@ void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest req
     const GroupId at = placement.group;
     parts_.host.With(at, [this, at, gathering, visible, after = request.page_token](Partition*) {
       auto* coordinator = static_cast<GroupCoordinator*>(parts_.host.FindCoordinator(at));
-      if (coordinator == nullptr) return gathering->Add(std::vector<GroupSummary>{});
-      coordinator->Ask<std::vector<GroupSummary>>(
+      if (coordinator == nullptr) return gathering->Add(ListedRows<GroupSummary>{});
+      coordinator->Ask<ListedRows<GroupSummary>>(
           0,
-          [after, visible, limit = gathering->page + 1](GroupCore& core, const GroupTimes&) {
+          [after, visible, limit = gathering->page_size()](GroupCore& core, const GroupTimes&) {
             return GroupsAfter(core, after, visible, limit);
           },
-          [gathering](absl::StatusOr<std::vector<GroupSummary>> got) {
+          [gathering](absl::StatusOr<ListedRows<GroupSummary>> got) {
             gathering->Add(std::move(got));
           });
     });

@@ -11,6 +11,7 @@ namespace {
 
 // Who asks for offsets waits so long for the transactions that have a say in them.
 constexpr Nanos kLongestWaitForTransactions = 2 * kSecond;
+constexpr size_t kUncountedIdBytes = 249;
 
 absl::Status CheckOffset(const CommitOffsetsRequest::Item& item) {
   if (item.offset < Offset(0))
@@ -55,6 +56,11 @@ Commit ToCommit(const Catalogue& catalogue, CommitOffsetsRequest request) {
   return out;
 }
 
+CommittedOffset ForNativeClient(CommittedOffset offset) {
+  if (offset.leader_epoch == kKafkaLeaderEpochZero) offset.leader_epoch = 0;
+  return offset;
+}
+
 bool HasUndecided(const FetchOffsetsReply& reply) {
   return std::any_of(reply.offsets.begin(), reply.offsets.end(), [](const FetchedOffset& one) {
     return ReasonOf(one.status) == Reason::UNSTABLE_OFFSET_COMMIT;
@@ -91,6 +97,9 @@ void LocalGroupService::CommitOffsets(RequestContext context, CommitOffsetsReque
                                       Reply<CommitOffsetsReply> reply) {
   size_t bytes = 0;
   for (const auto& item : request.offsets) bytes += kOffsetBytes + item.metadata.size();
+  // Each pending offset repeats the id. A batch has space to spare for short ones.
+  if (request.transaction && request.transaction->id.size() > kUncountedIdBytes)
+    bytes += request.offsets.size() * request.transaction->id.size();
   auto pending = Admit(context, Rpc::kCommitOffsets, request, std::move(reply));
   if (!pending) return;
   absl::Status refused = CheckItemCount(request.offsets.size());
@@ -131,7 +140,7 @@ FetchedOffset LocalGroupService::NameOffset(const TopicPartition& partition,
   if (const TopicRef topic = parts_.catalogue.FindById(partition.topic)) out.topic = topic->name;
   out.id = partition.topic;
   out.partition = partition.partition;
-  if (committed != nullptr) out.committed = *committed;
+  if (committed != nullptr) out.committed = ForNativeClient(*committed);
   return out;
 }
 
@@ -214,7 +223,7 @@ FetchOffsetsReply LocalGroupService::LookUpOffsets(const Group* group,
     if (pending != group->pending.end()) {
       one.status = GroupCore::Undecided(pending->second);
     } else if (committed != group->offsets.end()) {
-      one.committed = committed->second;
+      one.committed = ForNativeClient(committed->second);
     }
   }
   return out;

@@ -118,7 +118,15 @@ absl::StatusOr<CommitOffsetsReply> CommitForKafka(const Catalogue& catalogue, Gr
           {*partition, item.offset, std::move(item.metadata), item.leader_epoch});
     reply.results.push_back({std::move(item.topic), item.partition, std::move(status)});
   }
-  VARVE_RETURN_IF_ERROR(core.CommitKafka(times, commit));
+  const absl::Status status = core.CommitKafka(times, commit);
+  if (status.ok()) return reply;
+  if (commit.offsets.size() == reply.results.size() || ReasonOf(status) == Reason::STARTING)
+    return status;
+  // Kafka reports an unknown partition even if the group refuses the commit.
+  for (auto& result : reply.results) {
+    const Reason own = ReasonOf(result.status);
+    if (own != Reason::UNKNOWN_TOPIC && own != Reason::UNKNOWN_PARTITION) result.status = status;
+  }
   return reply;
 }
 
@@ -132,7 +140,7 @@ void FillKafkaOffset(const Group& group, bool require_stable, FetchedOffset* out
   }
 }
 
-absl::StatusOr<FetchOffsetsReply> FetchForKafka(const Catalogue& catalogue, const GroupCore& core,
+absl::StatusOr<FetchOffsetsReply> FetchForKafka(const Catalogue& catalogue, GroupCore& core,
                                                 const KafkaFetchOffsetsRequest& request) {
   FetchOffsetsReply reply;
   const Group* group = core.Find(request.group);
@@ -201,7 +209,7 @@ void KafkaGroupCalls::Route(const RequestContext& context, KafkaGroupCall call, 
 void KafkaGroupCalls::Join(RequestContext context, ClassicJoinRequest request,
                            Reply<ClassicJoinReply> reply) {
   request.client_id = context.client_id;
-  const size_t bytes = ClassicMemberBytes(request.protocols);
+  const size_t bytes = NamedClassicMemberBytes(request);
   KafkaGroupCall call{Rpc::kHeartbeat, request.group, bytes, CheckClassicJoin(request)};
   call.valid.Update(CheckKafkaText({request.id.instance, request.protocol_type}));
   for (const ClassicProtocol& one : request.protocols)
@@ -212,10 +220,8 @@ void KafkaGroupCalls::Join(RequestContext context, ClassicJoinRequest request,
               bytes,
               [&coordinator, request = std::move(request)](GroupCore& core, const GroupTimes& times,
                                                            ClassicTicket ticket) {
-                const std::string& prefix =
-                    request.id.instance.empty() ? request.client_id : request.id.instance;
-                return core.JoinClassic(times, request,
-                                        StrCat(prefix, "-", coordinator.NewMemberId()), ticket);
+                return core.JoinClassic(
+                    times, request, NewClassicMemberId(request, coordinator.NewMemberId()), ticket);
               },
               AsClassicAnswer<ClassicJoinReply>(std::move(answer)));
         });
@@ -298,7 +304,9 @@ void KafkaGroupCalls::ConsumerHeartbeat(RequestContext context, ConsumerHeartbea
                        return known && !visible.Topic(known->name);
                      });
                    });
-  const size_t bytes = call.bytes;
+  call.bytes +=
+      request.client_id.size() + request.id.instance.size() + request.rack.value_or("").size();
+  const size_t bytes = call.bytes + (request.epoch == 0 ? kJoinWeightBytes : 0);
   Route(
       context, std::move(call), std::move(reply),
       [bytes, request = std::move(request)](GroupCoordinator& coordinator, auto answer) mutable {

@@ -1,16 +1,14 @@
 // LocalTransactionService: producers end their transactions, operators look at them.
 #include <algorithm>
-#include <mutex>
 
 #include "common/base/error.h"
+#include "server/service/coordinator_listing.h"
 #include "server/service/local_group_service.h"
 #include "server/service/local_transaction_service.h"
 #include "server/service/visibility.h"
 
 namespace varve::server {
 namespace {
-
-constexpr uint32_t kMaxTransactionPage = 1'000;
 
 TransactionState StateOf(const TransactionalId& id) {
   if (id.ongoing()) return TransactionState::kOngoing;
@@ -29,45 +27,27 @@ TransactionSummary SummaryOf(const std::string& name, const TransactionalId& id)
   return out;
 }
 
-using Summaries = std::vector<TransactionSummary>;
-
-// The ids of several coordinators. The status of one that should have answered is that of all.
-struct TransactionsGathering {
-  std::mutex mutex;
-  size_t left = 0;
-  absl::Status status;
-  Summaries found;
-  std::shared_ptr<PendingReply<ListTransactionsReply>> pending;
-  uint32_t page = 0;
-
-  void Add(absl::StatusOr<Summaries> more) {
-    std::unique_lock lock(mutex);
-    if (more.ok()) {
-      found.insert(found.end(), more->begin(), more->end());
-    } else if (ReasonOf(more.status()) != Reason::NOT_LEADER) {
-      status.Update(more.status());
-    }
-    if (--left > 0) return;
-    lock.unlock();
-    if (!status.ok()) return pending->Answer(status);
-    std::sort(found.begin(), found.end(), [](const auto& a, const auto& b) { return a.id < b.id; });
-    ListTransactionsReply reply;
-    if (found.size() > page) {
-      found.resize(page);
-      reply.next_page_token = found.back().id;
-    }
-    reply.transactions = std::move(found);
-    pending->Answer(std::move(reply));
-  }
-};
+using Summaries = ListedRows<TransactionSummary>;
+using TransactionsGathering = CoordinatorListing<ListTransactionsReply, TransactionSummary,
+                                                 &ListTransactionsReply::transactions>;
 
 Summaries TransactionsAfter(const TransactionCore& core, const std::string& after,
                             const Visibility& visible, size_t limit) {
   Summaries out;
-  for (auto at = core.ids().upper_bound(after); at != core.ids().end() && out.size() < limit; ++at)
-    if (visible.Shows({Resource::Kind::kTransactionalId, at->first}))
-      out.push_back(SummaryOf(at->first, at->second));
+  core.ForEachId(after, [&](const std::string& id, const TransactionalId& known) {
+    return !visible.Shows({Resource::Kind::kTransactionalId, id}) ||
+           out.Add(id, SummaryOf(id, known), limit);
+  });
   return out;
+}
+
+// Kafka lets a producer abort an empty transaction, but not commit one.
+absl::Status CheckKafkaCommit(TransactionCore& core, const std::string& id,
+                              const ProducerPair& pair) {
+  const TransactionalId* known = core.Find(id);
+  if (known == nullptr || known->pair != pair || !known->idle()) return absl::OkStatus();
+  return MakeError(Reason::INVALID_TRANSACTION_STATE, "transactional id \"", id,
+                   "\" has no open transaction");
 }
 
 }  // namespace
@@ -107,13 +87,15 @@ void LocalTransactionService::EndTransaction(RequestContext context, EndTransact
     return AnswerLater<EndTransactionReply>(std::move(pending), std::move(allowed));
   DecideThere<EndTransactionReply>(
       request.id, std::move(pending),
-      [id = request.id, pair = request.pair, outcome, classic = request.keeps_epoch](
+      [id = request.id, pair = request.pair, outcome, classic = request.keeps_epoch,
+       kafka_commit = request.commit && context.listener == "kafka"](
           TransactionCore& core,
           const TransactionTimes& times) -> absl::StatusOr<EndTransactionReply> {
         if (classic) {
           VARVE_RETURN_IF_ERROR(core.EndClassic(times, id, pair, outcome));
           return EndTransactionReply{pair};
         }
+        if (kafka_commit) VARVE_RETURN_IF_ERROR(CheckKafkaCommit(core, id, pair));
         VARVE_ASSIGN_OR_RETURN(const ProducerPair next, core.End(times, id, pair, outcome));
         return EndTransactionReply{next};
       });
@@ -139,11 +121,8 @@ void LocalTransactionService::ListTransactions(RequestContext context,
   auto pending = Admit(context, Rpc::kListTransactions, request, std::move(reply));
   if (!pending) return;
   const TopicRef topic = parts_.catalogue.Find(kTransactionsTopic);
-  auto gathering = std::make_shared<TransactionsGathering>();
-  gathering->pending = std::move(pending);
-  gathering->left = 1 + (topic ? topic->partitions.size() : 0);
-  gathering->page = request.page_size == 0 ? kMaxTransactionPage
-                                           : std::min(request.page_size, kMaxTransactionPage);
+  auto gathering = std::make_shared<TransactionsGathering>(
+      std::move(pending), 1 + (topic ? topic->partitions.size() : 0), request.page_size);
   parts_.host.ShardOf(kMetadataGroup).Post([gathering] { gathering->Add(Summaries{}); });
   if (!topic) return;
   const Visibility visible(parts_.gate, context);
@@ -154,8 +133,8 @@ void LocalTransactionService::ListTransactions(RequestContext context,
       if (coordinator == nullptr) return gathering->Add(Summaries{});
       coordinator->Ask<Summaries>(
           0,
-          [after, visible, limit = gathering->page + 1](TransactionCore& core,
-                                                        const TransactionTimes&) {
+          [after, visible, limit = gathering->page_size()](TransactionCore& core,
+                                                           const TransactionTimes&) {
             return TransactionsAfter(core, after, visible, limit);
           },
           [gathering](absl::StatusOr<Summaries> got) { gathering->Add(std::move(got)); });
@@ -177,16 +156,16 @@ void LocalTransactionService::DescribeTransaction(RequestContext context,
       [this, id = request.id](TransactionCore& core,
                               const TransactionTimes&) -> absl::StatusOr<DescribeTransactionReply> {
         core.Confirm(id);
-        const auto at = core.ids().find(id);
-        if (at == core.ids().end())
+        const TransactionalId* known = core.Find(id);
+        if (known == nullptr)
           return MakeError(Reason::UNKNOWN_TRANSACTION, "no producer uses transactional id \"", id,
                            "\"");
-        const auto& partitions = at->second.ongoing() ? at->second.enlisted : at->second.unmarked;
+        const auto& partitions = known->ongoing() ? known->enlisted : known->unmarked;
         std::vector<TopicPartition> names;
         names.reserve(partitions.size());
         for (const auto& [partition, since] : partitions) names.push_back(partition);
-        return DescribeTransactionReply{
-            SummaryOf(id, at->second), NamePartitions(parts_.catalogue, names), at->second.decided};
+        return DescribeTransactionReply{SummaryOf(id, *known),
+                                        NamePartitions(parts_.catalogue, names), known->decided};
       });
 }
 

@@ -86,10 +86,15 @@ class DecisionLog final : private KeyedState {
       std::unique_ptr<Request> next = std::move(queue_.front());
       queue_.pop_front();
       bytes += next->bytes();
-      next->Run(*core_, times);
+      partition_.NoteIfLimitReached(next->Run(*core_, times));
       decided_.push_back(std::move(next));
     }
     at_work_ = false;
+    // What was decided on a failed read is void.
+    if constexpr (requires(Core & core) { core.read_failure(); }) {
+      if (const absl::Status failed = core_->read_failure(); !failed.ok())
+        return Finish(GiveUpFold(failed));
+    }
     Write();
   }
   // Term in which it decides; who decides elsewhere, or why nobody does, when it does not.
@@ -113,7 +118,7 @@ class DecisionLog final : private KeyedState {
    public:
     explicit Request(size_t bytes) : bytes_(bytes) {}
     virtual ~Request() = default;
-    virtual void Run(Core& core, const Times& times) = 0;
+    virtual const absl::Status& Run(Core& core, const Times& times) = 0;
     virtual void Finish(const absl::Status& durable) = 0;
     [[nodiscard]] size_t bytes() const { return bytes_; }
 
@@ -125,7 +130,10 @@ class DecisionLog final : private KeyedState {
    public:
     RequestOf(size_t bytes, Decide<T> decide, Answer<T> answer)
         : Request(bytes), decide_(std::move(decide)), answer_(std::move(answer)) {}
-    void Run(Core& core, const Times& times) override { result_ = decide_(core, times); }
+    const absl::Status& Run(Core& core, const Times& times) override {
+      result_ = decide_(core, times);
+      return result_.status();
+    }
     void Finish(const absl::Status& durable) override {
       answer_(durable.ok() ? std::move(result_) : durable);
     }
@@ -192,7 +200,10 @@ class DecisionLog final : private KeyedState {
   // What was not committed was not decided: the core that believes it is void.
   void Finish(const absl::Status& durable) {
     if (!durable.ok()) core_.reset();
+    // An answer may ask again. That has to wait, or `settled` would act on uncommitted decisions.
+    at_work_ = true;
     for (auto& request : std::exchange(decided_, {})) request->Finish(durable);
+    at_work_ = false;
     owner_.settled(core_.get());
     if (!queue_.empty()) Work();
   }
@@ -210,7 +221,7 @@ class DecisionLog final : private KeyedState {
   KeyedLog log_;
   std::unique_ptr<Core> core_;
   Term core_term_;
-  bool at_work_ = false;  // deciding
+  bool at_work_ = false;  // deciding or answering
   bool writing_ = false;
   std::deque<std::unique_ptr<Request>> queue_;
   std::vector<std::unique_ptr<Request>> decided_;  // answered when durable

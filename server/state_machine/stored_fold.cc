@@ -63,21 +63,55 @@ absl::Status StoredFold::Store() {
 absl::Status StoredFold::ForEach(
     absl::FunctionRef<absl::Status(std::string_view key, std::string_view value)> visit) {
   absl::Status status;
-  auto newer = unstored_.begin();
-  const auto visit_newer = [&](std::optional<std::string_view> before) {
-    for (; status.ok() && newer != unstored_.end() && (!before || newer->first < *before); ++newer)
-      if (newer->second) status = visit(newer->first, *newer->second);
+  VARVE_RETURN_IF_ERROR(Scan("", "", [&](std::string_view key, std::string_view value) {
+    status = visit(key, value);
     return status.ok();
-  };
-  VARVE_RETURN_IF_ERROR(
-      store_.Scan(group_, generation_, "", [&](std::string_view key, std::string_view value) {
-        if (!visit_newer(key)) return false;
-        if (newer != unstored_.end() && newer->first == key) return true;  // superseded
-        status = visit(key, value);
-        return status.ok();
-      }));
-  visit_newer(std::nullopt);
+  }));
   return status;
+}
+
+absl::Status StoredFold::Scan(const std::string& from, const std::string& to,
+                              storage::AppliedState::Visit visit) {
+  bool more = true;
+  auto newer = unstored_.lower_bound(from);
+  const auto end = to.empty() ? unstored_.end() : unstored_.lower_bound(to);
+  const auto visit_newer = [&](std::optional<std::string_view> before) {
+    for (; more && newer != end && (!before || newer->first < *before); ++newer)
+      if (newer->second) more = visit(newer->first, *newer->second);
+    return more;
+  };
+  const auto visit_stored = [&](std::string_view key, std::string_view value) {
+    if (!visit_newer(key)) return false;
+    const bool superseded = newer != end && newer->first == key;
+    if (!superseded) more = visit(key, value);
+    return more;
+  };
+  VARVE_RETURN_IF_ERROR(to.empty() ? store_.Scan(group_, generation_, "", visit_stored)
+                                   : store_.ScanRange(group_, generation_, from, to, visit_stored));
+  visit_newer(std::nullopt);
+  return absl::OkStatus();
+}
+
+class StoredFold::Reader final : public storage::AppliedState {
+ public:
+  explicit Reader(StoredFold& fold) : fold_(fold) {}
+
+  std::optional<std::string> Get(const std::string& key) override {
+    if (const auto at = fold_.unstored_.find(key); at != fold_.unstored_.end()) return at->second;
+    auto value = fold_.store_.Get(fold_.group_, fold_.generation_, key);
+    if (!Check(value.status())) return std::nullopt;
+    return *std::move(value);
+  }
+  void Scan(const std::string& from, const std::string& to, Visit visit) override {
+    Check(fold_.Scan(from, to, visit));
+  }
+
+ private:
+  StoredFold& fold_;
+};
+
+std::shared_ptr<storage::AppliedState> StoredFold::NewReader() {
+  return std::make_shared<Reader>(*this);
 }
 
 }  // namespace varve::server

@@ -3,6 +3,7 @@
 #define VARVE_SERVER_STATE_MACHINE_STORED_FOLD_H_
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -12,6 +13,7 @@
 #include "absl/status/status.h"
 #include "common/log/entry.h"
 #include "server/state_machine/keyed_log.h"
+#include "storage/state_store/applied_state.h"
 #include "storage/state_store/state_store.h"
 
 namespace varve::server {
@@ -39,8 +41,15 @@ class StoredFold {
   // store.
   absl::Status ForEach(
       absl::FunctionRef<absl::Status(std::string_view key, std::string_view value)> visit);
+  // Reads whatever has been applied at the time of each read. It must not outlive this object.
+  std::shared_ptr<storage::AppliedState> NewReader();
 
  private:
+  class Reader;
+
+  // An empty `to` stands for all keys.
+  absl::Status Scan(const std::string& from, const std::string& to,
+                    storage::AppliedState::Visit visit);
   void ForgetUnstored();
 
   storage::StateStore& store_;

@@ -117,9 +117,6 @@ absl::StatusOr<ProducerPair> TransactionCore::NextPair(const ProducerPair& pair)
 
 absl::StatusOr<ProducerPair> TransactionCore::Create(const TransactionTimes& times,
                                                      const std::string& id, Nanos timeout) {
-  if (ids_.size() >= kMaxTransactionalIds)
-    return MakeError(Reason::OVERLOADED, "the coordinator has ", ids_.size(),
-                     " transactional ids; unused ones expire after a week");
   VARVE_ASSIGN_OR_RETURN(const ProducerPair pair, NextPair({}));
   TransactionalId made;
   made.pair = pair;
@@ -134,7 +131,7 @@ absl::StatusOr<ProducerPair> TransactionCore::Open(const TransactionTimes& times
                                                    const std::string& id, Nanos timeout,
                                                    const ProducerPair& current) {
   VARVE_RETURN_IF_ERROR(CheckOpen(id, timeout));
-  const auto at = ids_.find(id);
+  const auto at = LookUp(id);
   if (at == ids_.end()) return Create(times, id, timeout);
   TransactionalId& known = at->second;
   if (current.exists() && current != known.pair) {
@@ -156,7 +153,7 @@ absl::StatusOr<ProducerPair> TransactionCore::Open(const TransactionTimes& times
 }
 
 absl::Status TransactionCore::Enlist(const TransactionTimes& times, const EnlistRequest& request) {
-  const auto at = ids_.find(request.id);
+  const auto at = LookUp(request.id);
   if (at == ids_.end()) return NotCurrent(request.id, request.pair, {});
   TransactionalId& known = at->second;
   if (request.pair != known.pair) {
@@ -177,7 +174,7 @@ absl::Status TransactionCore::AddPartitions(const TransactionTimes& times, const
                                             const ProducerPair& pair,
                                             const std::set<TopicPartition>& partitions,
                                             Index metadata) {
-  const auto at = ids_.find(id);
+  const auto at = LookUp(id);
   if (at == ids_.end()) return UnknownId(id);
   if (pair != at->second.pair) return WhyFormer(id, at->second, pair);
   return Add(times, *at, partitions, metadata);
@@ -252,7 +249,7 @@ absl::StatusOr<ProducerPair> TransactionCore::Repeat(const std::string& id,
 absl::StatusOr<ProducerPair> TransactionCore::End(const TransactionTimes& times,
                                                   const std::string& id, const ProducerPair& pair,
                                                   TransactionOutcome outcome) {
-  const auto at = ids_.find(id);
+  const auto at = LookUp(id);
   if (at == ids_.end()) return UnknownId(id);
   const bool counts = Planted(TransactionDefect::kLateEndCounts) && at->second.ongoing();
   const DecidedTransaction* const over = counts ? nullptr : at->second.Find(pair);
@@ -271,7 +268,7 @@ absl::StatusOr<ProducerPair> TransactionCore::End(const TransactionTimes& times,
 
 absl::Status TransactionCore::EndClassic(const TransactionTimes& times, const std::string& id,
                                          const ProducerPair& pair, TransactionOutcome outcome) {
-  const auto at = ids_.find(id);
+  const auto at = LookUp(id);
   if (at == ids_.end()) return UnknownId(id);
   const TransactionalId& known = at->second;
   // Not even an abort succeeds after a timeout: the answer could not carry the new epoch.
@@ -286,7 +283,7 @@ absl::Status TransactionCore::EndClassic(const TransactionTimes& times, const st
 }
 
 absl::Status TransactionCore::Abort(const TransactionTimes& times, const std::string& id) {
-  const auto at = ids_.find(id);
+  const auto at = LookUp(id);
   if (at == ids_.end() || !at->second.ongoing())
     return MakeError(Reason::UNKNOWN_TRANSACTION, "transactional id \"", id,
                      "\" has no open transaction");
@@ -294,7 +291,6 @@ absl::Status TransactionCore::Abort(const TransactionTimes& times, const std::st
 }
 
 void TransactionCore::EndOverdue(const TransactionTimes& times) {
-  std::vector<std::string> idle;
   for (Named& named : ids_) {
     const TransactionalId& known = named.second;
     if (known.ongoing() && known.deadline <= times.now) {
@@ -302,14 +298,7 @@ void TransactionCore::EndOverdue(const TransactionTimes& times) {
       Decide(times, named, TransactionOutcome::kAborted, TransactionDecider::kTimeout)
           .status()
           .IgnoreError();
-    } else if (!known.ongoing() && !known.completing() &&
-               times.wall - known.changed >= kTransactionalIdIdleMs) {
-      idle.push_back(named.first);
     }
-  }
-  for (const std::string& id : idle) {
-    ids_.erase(id);
-    changed_[id];
   }
 }
 
@@ -352,7 +341,7 @@ bool TransactionCore::has_open() const {
 // --------------------------------------------------------------------------------------
 
 void TransactionCore::Confirm(const std::string& id) {
-  if (ids_.contains(id)) changed_[id];
+  if (Find(id) != nullptr) changed_[id];
 }
 
 void TransactionCore::AddChanges(const std::string& id, const Changed& changed,

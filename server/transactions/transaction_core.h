@@ -1,7 +1,7 @@
 // TransactionCore: decides for the transactional ids of one coordinator.
 // docs/internals/transactions.md has its rules.
 //
-//   core.Load(key, value) for each entity; core.Begin(now)
+//   core.Attach(state), or core.Load(key, value) for each entity; core.Begin(now)
 //   core.Open(now, ...), core.Enlist(now, ...), ...   answers are kept back
 //   core.TakeChanges()                                one batch: append it
 //   committed and folded: send the answers. Lost or refused: drop this core, load another one.
@@ -11,16 +11,20 @@
 #include <array>
 #include <cstdint>
 #include <map>
+#include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "server/transactions/transaction_limits.h"
 #include "server/transactions/transactional_id.h"
+#include "storage/state_store/applied_state.h"
 #include "storage/state_store/state_store.h"
 
 namespace varve::server {
@@ -69,6 +73,12 @@ class TransactionCore {
 
   // One entity of the fold, before Begin. DATA_LOSS, UNSUPPORTED_FEATURE.
   absl::Status Load(std::string_view key, std::string_view value);
+  // Instead of Load: loads only the ids with an unfinished transaction, and reads the others from
+  // `stored` when they are used.
+  absl::Status Attach(std::shared_ptr<storage::AppliedState> stored);
+  [[nodiscard]] absl::Status read_failure() const {
+    return stored_ ? stored_->failure() : absl::OkStatus();
+  }
   // Open transactions get their whole timeout from now on. DATA_LOSS when entities contradict each
   // other.
   absl::Status Begin(MonoTime now);
@@ -77,9 +87,10 @@ class TransactionCore {
   // their last epoch have to wait.
   void AddProducerId(int64_t producer) { producer_ids_.push_back(producer); }
   [[nodiscard]] bool needs_producer_id() const { return producer_ids_.empty(); }
+  [[nodiscard]] size_t spare_producer_ids() const { return producer_ids_.size(); }
 
   // The pair for the next transaction of a producer that begins now: whoever used the id before is
-  // fenced, and what it left open is aborted. INVALID_REQUEST; OVERLOADED at a bound; STARTING
+  // fenced, and what it left open is aborted. INVALID_REQUEST; STARTING
   // without a producer id.
   // A producer that names its `current` pair asks for a new epoch (KIP-360). It gets the same
   // answer when it asks again, and PRODUCER_FENCED when another instance has taken over.
@@ -107,8 +118,15 @@ class TransactionCore {
                           const ProducerPair& pair, TransactionOutcome outcome);
   // An operator's. UNKNOWN_TRANSACTION when none is open.
   absl::Status Abort(const TransactionTimes& times, const std::string& id);
-  // Aborts what is open beyond its timeout, and forgets ids that nobody uses.
+  // Aborts what is open beyond its timeout.
   void EndOverdue(const TransactionTimes& times);
+  // Now and then begins a pass that deletes the ids that have been idle for `expiration`, unless
+  // the wall clock is in doubt. Each call does a bounded part of the pass.
+  void ExpireIdle(const TransactionTimes& times, Nanos expiration,
+                  absl::FunctionRef<bool()> clock_is_trusted);
+  [[nodiscard]] bool expiring() const { return expired_through_.has_value(); }
+  // Drops idle ids from memory if there are many. All changes taken so far must have been applied.
+  void UnloadIdle();
 
   // What is to be sent until it is marked. Of committed decisions alone, if the core is asked after
   // its changes are.
@@ -119,6 +137,12 @@ class TransactionCore {
   // What was decided since the last call.
   [[nodiscard]] TransactionCounts TakeCounts() { return std::exchange(counts_, {}); }
 
+  // Null if the id does not exist.
+  [[nodiscard]] const TransactionalId* Find(const std::string& id);
+  // Visits the ids after `after` in order, until `visit` returns false.
+  void ForEachId(const std::string& after,
+                 absl::FunctionRef<bool(const std::string&, const TransactionalId&)> visit) const;
+  // The ids in memory, which include all with an unfinished transaction.
   [[nodiscard]] const std::map<std::string, TransactionalId>& ids() const { return ids_; }
   // Whether time alone may change something soon.
   [[nodiscard]] bool has_open() const;
@@ -137,6 +161,8 @@ class TransactionCore {
     std::set<Enlistment> enlistments;
   };
 
+  // As ids_.find, after loading the id if necessary.
+  std::map<std::string, TransactionalId>::iterator LookUp(const std::string& id);
   [[nodiscard]] absl::StatusOr<ProducerPair> NextPair(const ProducerPair& pair);
   absl::StatusOr<ProducerPair> Create(const TransactionTimes& times, const std::string& id,
                                       Nanos timeout);
@@ -154,6 +180,9 @@ class TransactionCore {
   int16_t last_epoch_;
   std::vector<int64_t> producer_ids_;
   std::map<std::string, TransactionalId> ids_;
+  std::shared_ptr<storage::AppliedState> stored_;  // null: all ids are in memory
+  std::optional<std::string> expired_through_;     // the position of the current pass
+  MonoTime next_expiry_;
   std::set<std::string> completing_;
   std::map<Enlistment, WallTime> loaded_;   // until Begin
   std::map<std::string, Changed> changed_;  // since TakeChanges

@@ -2,15 +2,16 @@
 #ifndef VARVE_SERVER_TRANSACTIONS_TRANSACTION_LIMITS_H_
 #define VARVE_SERVER_TRANSACTIONS_TRANSACTION_LIMITS_H_
 
+#include "common/base/limits.h"
 #include "common/base/types.h"
 #include "common/env/clock.h"
 
 namespace varve::server {
 
 // A transactional id is part of a key.
-inline constexpr size_t kMaxTransactionalIdBytes = 249;
-// All of one coordinator are read when it begins.
-inline constexpr size_t kMaxTransactionalIds = 10'000;
+inline constexpr size_t kMaxTransactionalIdBytes = limits::kMaxResourceNameBytes;
+// A coordinator keeps about this many ids without an unfinished transaction in memory.
+inline constexpr size_t kCachedTransactionalIds = 128;
 // Each gets a marker.
 inline constexpr size_t kMaxTransactionPartitions = 10'000;
 // Outcomes that an id remembers.
@@ -25,8 +26,8 @@ inline constexpr Nanos kDefaultTransactionTimeout = 60 * kSecond;
 inline constexpr Nanos kMaxNativeTransactionTimeout = 900 * kSecond;
 // The highest value of kafka.max_transaction_timeout.
 inline constexpr Nanos kMaxTransactionTimeout = 86'400 * kSecond;
-// Ids that nobody used for so long are forgotten.
-inline constexpr int64_t kTransactionalIdIdleMs = 7 * 24 * 3'600'000ll;
+// By default, an id is forgotten after this long without use.
+inline constexpr Nanos kDefaultTransactionalIdExpiration = 7 * 86'400 * kSecond;
 
 }  // namespace varve::server
 

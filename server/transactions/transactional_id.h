@@ -58,6 +58,7 @@ struct TransactionalId {
 
   [[nodiscard]] bool ongoing() const { return !enlisted.empty(); }
   [[nodiscard]] bool completing() const { return !unmarked.empty(); }
+  [[nodiscard]] bool idle() const { return !ongoing() && !completing(); }
   // Whether a classic transaction has ended under the current pair.
   [[nodiscard]] bool shares_pair() const { return !decided.empty() && decided.back().pair == pair; }
   // Tells the current transaction from earlier ones under the same pair: their markers have lower

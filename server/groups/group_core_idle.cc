@@ -1,0 +1,211 @@
+// GroupCore: idle groups, which stay in the store until they are used, and the expiry of offsets.
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/groups/group_core.h"
+#include "server/groups/group_index.h"
+#include "server/groups/group_limits.h"
+
+namespace varve::server {
+namespace {
+
+constexpr Nanos kUnloadingInterval = kSecond;
+constexpr size_t kLoadedOffsetBytes = 160;
+// Passes over the unloaded groups, and their steps.
+constexpr Nanos kUnloadedExpiryInterval = 3'600 * kSecond;
+constexpr Nanos kUnloadedExpiryPause = 100 * kMillisecond;
+constexpr size_t kUnloadedExpiryStepBytes = limits::kMiB;
+
+size_t IdleGroupMemory(const std::string& name, const Group& group) {
+  size_t bytes = kIdleGroupBytes + 2 * name.size() + group.classic.protocol_type.size();
+  for (const auto& [partition, offset] : group.offsets)
+    bytes += kLoadedOffsetBytes + offset.metadata.size();
+  return bytes;
+}
+
+WallTime LastUseOf(const Group& group) {
+  WallTime last = group.idle_since.value_or(group.created);
+  for (const auto& [partition, offset] : group.offsets) last = std::max(last, offset.committed);
+  return last;
+}
+
+}  // namespace
+
+// --- Loading
+
+absl::Status GroupCore::Attach(std::shared_ptr<storage::AppliedState> stored) {
+  using storage::FirstKeyOf;
+  stored_ = std::move(stored);
+  std::set<ConsumerGroupId> may_stay;  // indexed, and without pending offsets
+  ForEachIndexedGroup(*stored_, "", [&](const std::string&, ConsumerGroupId id) {
+    may_stay.insert(id);
+    return true;
+  });
+  const auto id_in = [](std::string_view key) {
+    return DecodeGroupKey(key).value_or(GroupKey{}).group;
+  };
+  const auto load = [this](std::string_view key, std::string_view value) {
+    return stored_->Check(Load(key, value));
+  };
+  const std::string pending = FirstKeyOf(GroupEntity::kPendingOffset);
+  const std::string index = FirstKeyOf(GroupEntity::kNameIndex);
+  stored_->Scan(pending, index, [&](std::string_view key, std::string_view) {
+    may_stay.erase(id_in(key));
+    return true;
+  });
+  stored_->Scan("", FirstKeyOf(GroupEntity::kMember),
+                [&](std::string_view key, std::string_view value) {
+                  std::string name;
+                  Group group;
+                  const bool stays = may_stay.contains(id_in(key)) &&
+                                     ReadGroupValue(value, &name, &group).ok() && IsIdle(group);
+                  return stays || load(key, value);
+                });
+  stored_->Scan(FirstKeyOf(GroupEntity::kMember), FirstKeyOf(GroupEntity::kOffset), load);
+  for (const auto& [id, name] : names_) LoadOffsets(id);
+  stored_->Scan(pending, index, load);
+  // Load refuses the types of a newer version.
+  stored_->Scan(FirstKeyOf(index.front() + 1), storage::kAfterAllKeys, load);
+  return read_failure();
+}
+
+void GroupCore::LoadOffsets(ConsumerGroupId id) {
+  stored_->Scan(EncodeGroupKey({GroupEntity::kOffset, id, {}, {}}),
+                EncodeGroupKey({GroupEntity::kOffset, ConsumerGroupId(id.value() + 1), {}, {}}),
+                [this](std::string_view key, std::string_view value) {
+                  return stored_->Check(Load(key, value));
+                });
+}
+
+// A group that has changed and is not in memory was deleted, though the index still has it.
+bool GroupCore::IsUnloaded(ConsumerGroupId id) const {
+  return !names_.contains(id) && !changed_.contains(id);
+}
+
+GroupCore::Groups::iterator GroupCore::LookUp(const std::string& name) {
+  const auto at = groups_.find(name);
+  if (at != groups_.end() || stored_ == nullptr) return at;
+  const std::optional<ConsumerGroupId> id = FindIndexedGroup(*stored_, name);
+  return id && IsUnloaded(*id) ? LoadIdle(*id) : at;
+}
+
+GroupCore::Groups::iterator GroupCore::LoadIdle(ConsumerGroupId id) {
+  std::string name;
+  std::optional<Group> group = ReadStoredGroup(*stored_, id, &name);
+  if (!group) return groups_.end();
+  names_.emplace(id, name);
+  const auto at = groups_.emplace(name, *std::move(group)).first;
+  LoadOffsets(id);
+  if (CheckTopics(at->second).ok()) DropDeletedTopics(*topics_, &at->second);
+  added_bytes_ += IdleGroupMemory(name, at->second);
+  return at;
+}
+
+void GroupCore::ForEachGroup(
+    const std::string& after,
+    absl::FunctionRef<bool(const std::string&, const Group&)> visit) const {
+  bool more = true;
+  auto next = groups_.upper_bound(after);
+  if (stored_ != nullptr) {
+    ForEachIndexedGroup(*stored_, after, [&](const std::string& name, ConsumerGroupId id) {
+      for (; more && next != groups_.end() && next->first <= name; ++next)
+        more = visit(next->first, next->second);
+      if (!more || !IsUnloaded(id)) return more;
+      std::string stored_name;
+      const std::optional<Group> group = ReadStoredGroup(*stored_, id, &stored_name);
+      more = group && visit(stored_name, *group);
+      return more;
+    });
+  }
+  for (; more && next != groups_.end(); ++next) more = visit(next->first, next->second);
+}
+
+// --- Unloading
+
+bool GroupCore::IsIdle(const Group& group) const {
+  return group.type == GroupType::kNone && group.pending.empty() && !classic_.contains(group.id);
+}
+
+// The most recently used groups stay, so that the metrics show the lag of a stopped application.
+void GroupCore::UnloadIdle(MonoTime now) {
+  if (now < next_unloading_ && added_bytes_ < kIdleGroupCacheBytes / 8) return;
+  next_unloading_ = now + kUnloadingInterval;
+  added_bytes_ = 0;
+  std::multimap<WallTime, Groups::iterator, std::greater<>> idle;
+  for (auto at = groups_.begin(); at != groups_.end(); ++at)
+    if (IsIdle(at->second)) idle.emplace(LastUseOf(at->second), at);
+  size_t bytes = 0;
+  for (const auto& [used, at] : idle) {
+    if (bytes < kIdleGroupCacheBytes) {
+      bytes += IdleGroupMemory(at->first, at->second);
+    } else if (FindIndexedGroup(*stored_, at->first) == at->second.id) {
+      Unload(at);
+    } else {
+      changed_[at->second.id].indexed_name = at->first;  // The next call unloads it.
+    }
+  }
+}
+
+void GroupCore::Unload(Groups::iterator at) {
+  if (changed_.contains(at->second.id)) return;
+  counts_[at->first];
+  names_.erase(at->second.id);
+  groups_.erase(at);
+}
+
+// --- Expiry
+
+void GroupCore::Advance(const GroupTimes& times, Nanos retention,
+                        absl::FunctionRef<bool()> clock_is_trusted) {
+  wall_ = times.wall;
+  // This also holds before Begin, when it is not yet known which topics the members use.
+  if (!CheckKafkaGroups().ok()) return;
+  if (times.now >= next_expiry_) {
+    next_expiry_ = times.now + kExpiryInterval;
+    if (clock_is_trusted())
+      for (auto at = groups_.begin(); at != groups_.end();) Expire(at++, retention);
+  }
+  if (stored_ == nullptr || topics_->feature_level < kGroupIndexFeatureLevel) return;
+  UnloadIdle(times.now);
+  if (times.now >= next_unloaded_expiry_) ExpireUnloaded(times.now, retention, clock_is_trusted());
+}
+
+// Deletes the old offsets of topics that no member subscribes to, and then the group if nothing is
+// left of it. When the last member leaves, all offsets get the full retention again.
+void GroupCore::Expire(Groups::iterator at, Nanos retention) {
+  Group& group = at->second;
+  if (!group.idle_since || !IsStable(group) || !CheckOffsetsReadable(group).ok()) return;
+  if (group.offsets.empty()) retention = std::min(retention, kBareGroupRetention);
+  const WallTime cutoff = wall_ - retention / kMillisecond;
+  if (group.type == GroupType::kNone && (*group.idle_since > cutoff || classic_.contains(group.id)))
+    return;
+  const absl::StatusOr<std::set<TopicId>> in_use = TopicsInUse(at->first, group);
+  if (!in_use.ok()) return;
+  std::erase_if(group.offsets, [&](const auto& entry) {
+    if (entry.second.committed > cutoff || in_use->contains(entry.first.topic) ||
+        group.pending.contains(entry.first))
+      return false;
+    changed_[group.id].offsets.insert(entry.first);
+    return true;
+  });
+  if (group.offsets.empty() && IsIdle(group)) Delete(std::string(at->first)).IgnoreError();
+}
+
+void GroupCore::ExpireUnloaded(MonoTime now, Nanos retention, bool clock_is_trusted) {
+  next_unloaded_expiry_ = now + std::min(retention, kUnloadedExpiryInterval);
+  const std::string after = std::exchange(expired_through_, std::nullopt).value_or("");
+  if (!clock_is_trusted) return;
+  const size_t enough = added_bytes_ + kUnloadedExpiryStepBytes;
+  ForEachIndexedGroup(*stored_, after, [&](const std::string& name, ConsumerGroupId id) {
+    if (!IsUnloaded(id)) return true;
+    if (const auto at = LoadIdle(id); at != groups_.end()) Expire(at, retention);
+    if (const auto at = groups_.find(name); at != groups_.end()) Unload(at);
+    if (added_bytes_ >= enough) expired_through_ = name;
+    return !expiring();
+  });
+  if (expiring()) next_unloaded_expiry_ = now + kUnloadedExpiryPause;
+}
+
+}  // namespace varve::server

@@ -1,0 +1,92 @@
+// CoordinatorListing: merges what a broker's coordinators list into one page, ordered by name.
+#ifndef VARVE_SERVER_SERVICE_COORDINATOR_LISTING_H_
+#define VARVE_SERVER_SERVICE_COORDINATOR_LISTING_H_
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "server/service/pending_reply.h"
+
+namespace varve::server {
+
+// The first rows of one coordinator. Most come from disk, and those beyond the page are read again
+// for the next one, so a coordinator gives only a part of a large page.
+template <class Row>
+struct ListedRows {
+  // Returns false when it has no space for the row.
+  bool Add(const std::string& name, Row row, size_t page_size) {
+    constexpr size_t kMaxRows = 200;
+    constexpr size_t kMaxNameBytes = 64 * limits::kKiB;
+    cut = rows.size() >= std::min(page_size, kMaxRows) || name_bytes >= kMaxNameBytes;
+    if (cut) return false;
+    name_bytes += name.size();
+    rows.emplace(name, std::move(row));
+    return true;
+  }
+
+  std::map<std::string, Row> rows;
+  size_t name_bytes = 0;
+  bool cut = false;  // the coordinator has more
+};
+
+// Thread-safe. It answers after `parts` calls of Add. An error other than NOT_LEADER fails the
+// page.
+template <class Page, class Row, std::vector<Row> Page::*kRows>
+class CoordinatorListing {
+ public:
+  CoordinatorListing(std::shared_ptr<PendingReply<Page>> pending, size_t parts, uint32_t page_size)
+      : pending_(std::move(pending)),
+        page_size_(page_size == 0 ? kMaxPageSize : std::min(page_size, kMaxPageSize)),
+        left_(parts) {}
+
+  [[nodiscard]] size_t page_size() const { return page_size_; }
+  void Add(absl::StatusOr<ListedRows<Row>> part) {
+    std::unique_lock lock(mutex_);
+    if (part.ok()) {
+      if (part->cut && (!complete_through_ || part->rows.rbegin()->first < *complete_through_))
+        complete_through_ = part->rows.rbegin()->first;
+      rows_.merge(part->rows);
+    } else if (ReasonOf(part.status()) != Reason::NOT_LEADER) {
+      status_.Update(part.status());
+    }
+    if (--left_ > 0) return;
+    lock.unlock();
+    if (!status_.ok()) return pending_->Answer(status_);
+    pending_->Answer(TakePage());
+  }
+
+ private:
+  static constexpr uint32_t kMaxPageSize = 1'000;
+
+  Page TakePage() {
+    Page page;
+    for (auto& [name, row] : rows_) {
+      (page.*kRows).push_back(std::move(row));
+      const bool full = (page.*kRows).size() == page_size_ && rows_.size() > page_size_;
+      if (!full && name != complete_through_) continue;
+      page.next_page_token = name;
+      break;
+    }
+    return page;
+  }
+
+  const std::shared_ptr<PendingReply<Page>> pending_;
+  const size_t page_size_;
+  std::mutex mutex_;
+  size_t left_;
+  absl::Status status_;
+  std::map<std::string, Row> rows_;
+  std::optional<std::string> complete_through_;  // later names may be missing
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_SERVICE_COORDINATOR_LISTING_H_
