@@ -278,9 +278,12 @@ void SegmentLog::Submit(Draft draft, bool urgent, Done done) {
                       end.last_index, end.next_offset};
   draft.work.disk_bytes = DiskBytesOf(draft.work);
   parts_.reserve->Charge(draft.work.disk_bytes);
+  // An entry in the cache also takes its decoded header, a reference count and a place in two
+  // queues. For the small entries of internal partitions, that is more than the frame.
+  constexpr size_t kCachedEntryOverheadBytes = 224;
   bool cache_fits = true;
   for (const auto& [last, bytes] : draft.cached)
-    cache_fits = parts_.cache.Added(files_, last, bytes);
+    cache_fits = parts_.cache.Added(files_, last, bytes + kCachedEntryOverheadBytes);
   if (!cache_fits) parts_.writer->FlushTails();
   std::optional<ReferenceWriter::Target> target = ReferenceWriter::TargetOf(draft.work);
   // On the journal's executor: hand over to the writer first, so that nothing that was acknowledged
