@@ -96,6 +96,11 @@ shards: 0
 # The maximum number of client connections. The broker accepts fewer if its limit of open files is too low.
 max_connections: 50000
 
+memory:
+  # The memory of the process, such as 512MiB. Empty: the limit of the cgroup, if there is one. A limit lowers
+  # max_connections, storage.dirty_budget_bytes and storage.cache_bytes, unless you change them.
+  limit: ""
+
 journal:
   # A restart replays at most file_bytes times max_live_files. The journal also keeps up to three spare files.
   file_bytes: 64MiB

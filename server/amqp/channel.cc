@@ -21,8 +21,14 @@ Failure NotTransactional() {
 // channel is gone. Thread-safe.
 class Channel::Events final : public QueueChannelEvents {
  public:
-  Events(std::shared_ptr<Executor> executor, std::weak_ptr<Channel> channel)
-      : executor_(std::move(executor)), channel_(std::move(channel)) {}
+  Events(const ChannelHost& host, std::weak_ptr<Channel> channel)
+      : executor_(host.executor), charge_(host.charge_output), channel_(std::move(channel)) {}
+
+  [[nodiscard]] MemoryPermit Charge(const std::vector<ChannelDelivery>& deliveries) const {
+    size_t bytes = 0;
+    for (const ChannelDelivery& delivery : deliveries) bytes += delivery.message.body().size();
+    return charge_(bytes);
+  }
 
   void Post(absl::AnyInvocable<void(Channel&)> handle) {
     executor_->Post([weak = channel_, handle = std::move(handle)]() mutable {
@@ -35,11 +41,14 @@ class Channel::Events final : public QueueChannelEvents {
   }
 
   void OnDeliveries(std::vector<ChannelDelivery> deliveries) override {
-    Post(
-        [batch = std::move(deliveries)](Channel& channel) mutable { channel.OnDeliveries(batch); });
+    MemoryPermit charged = Charge(deliveries);
+    Post([batch = std::move(deliveries), memory = std::move(charged)](Channel& channel) mutable {
+      channel.OnDeliveries(batch);
+    });
   }
   void OnPublished(std::vector<PublishOutcome> outcomes) override {
     Post([batch = std::move(outcomes)](Channel& channel) mutable {
+      channel.host_.flow.ClearOverflow();
       if (MaybeFailure failure = channel.reporter_.Report(batch)) channel.Fail(*std::move(failure));
     });
   }
@@ -54,6 +63,7 @@ class Channel::Events final : public QueueChannelEvents {
 
  private:
   const std::shared_ptr<Executor> executor_;
+  const std::function<MemoryPermit(size_t)> charge_;
   const std::weak_ptr<Channel> channel_;
 };
 
@@ -72,8 +82,9 @@ Channel::~Channel() {
   while (!backlog_.empty()) PopBacklog();
 }
 
-void Channel::Open(QueueConnection& connection) {
-  events_ = std::make_shared<Events>(host_.executor, weak_from_this());
+void Channel::Open(QueueConnection& connection, MemoryPermit memory) {
+  memory_ = std::move(memory);
+  events_ = std::make_shared<Events>(host_, weak_from_this());
   service_ = connection.OpenChannel({.stop_after_error = true}, events_);
   if (host_.flow.deliveries_paused()) SetPaused(true);
   Send(ChannelOpenOk{});
@@ -110,7 +121,7 @@ void Channel::PopBacklog() {
 bool Channel::MayHandle(const Frame& frame) const {
   if (state_ != State::kOpen) return true;
   if (awaiting_) return false;
-  if (frame.type == FrameType::kHeader) return host_.flow.MayBeginBody(BodySizeOf(frame.payload));
+  if (frame.type == FrameType::kHeader) return true;
   return assembler_.active() || host_.flow.MayStartMethod();
 }
 
@@ -155,6 +166,7 @@ MaybeFailure Channel::HandleContent(const Frame& frame) {
     return Failure{ReplyCode::kUnexpectedFrame, "expected method frame, got content instead"};
   if (MaybeFailure failure = assembler_.Add(frame)) return failure;
   if (!assembler_.complete()) return std::nullopt;
+  publish_bytes_ += assembler_.held();
   PublishRequest request = assembler_.Take();
   if (request.message.has_user_id() && request.message.user_id() != host_.user)
     return Failure{ReplyCode::kPreconditionFailed,
@@ -181,6 +193,7 @@ void Channel::Fail(Failure failure) {
   // What the client sent before the failing method still takes effect.
   Submit();
   service_.reset();
+  host_.flow.ClearOverflow();
   assembler_.Take();
   awaiting_ = false;
   if (std::exchange(getting_, false)) host_.flow.EndGet();
@@ -200,7 +213,10 @@ void Channel::Submit() {
 
 void Channel::SubmitPublishes() {
   if (publishes_.empty()) return;
-  if (!service_->Publish(std::exchange(publishes_, {}))) host_.flow.set_service_full(true);
+  const size_t bytes = std::exchange(publish_bytes_, 0);
+  if (service_->Publish(std::exchange(publishes_, {}))) return;
+  host_.flow.set_service_full(true);
+  if (!transactional_) host_.flow.AddOverflow(bytes);
 }
 
 void Channel::SubmitSettlements() {
@@ -301,7 +317,13 @@ MaybeFailure Channel::On(const BasicGet& method) {
   request.no_ack = method.no_ack;
   getting_ = true;
   host_.flow.BeginGet();
-  Service().Get(std::move(request), Await<GetReply>([this](GetReply& reply) { OnGot(reply); }));
+  const auto memory = std::make_shared<MemoryPermit>();
+  QueueReply<GetReply> send = Await<GetReply>([this, memory](GetReply& reply) { OnGot(reply); });
+  Service().Get(std::move(request), [events = events_, memory, send = std::move(send)](
+                                        absl::StatusOr<GetReply> reply) mutable {
+    if (reply.ok()) *memory = events->Charge(reply->deliveries);
+    send(std::move(reply));
+  });
   return std::nullopt;
 }
 

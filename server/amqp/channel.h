@@ -21,6 +21,7 @@
 #include "server/amqp/publish_reporter.h"
 #include "server/amqp/queue_methods.h"
 #include "server/api/amqp_metrics.h"
+#include "server/api/gate.h"
 #include "server/api/queue_service.h"
 
 namespace varve::server::amqp {
@@ -41,6 +42,8 @@ struct ChannelHost {
   std::set<uint16_t> touched = {};
   // Set by a channel to make the session close the connection.
   MaybeFailure failure = {};
+  // Counts deliveries on their way to the executor. It may be copied to, and called on, any thread.
+  std::function<MemoryPermit(size_t bytes)> charge_output = {};
 };
 
 // A method that needs the service's reply holds back the channel's later frames, so replies keep
@@ -51,7 +54,7 @@ class Channel : public std::enable_shared_from_this<Channel> {
   Channel(ChannelHost& host, uint16_t number);
   ~Channel();
 
-  void Open(QueueConnection& connection);
+  void Open(QueueConnection& connection, MemoryPermit memory);
   void Receive(const Frame& frame);
   // Handles the frames that were held back, as far as possible, then calls Submit.
   void Resume();
@@ -124,6 +127,8 @@ class Channel : public std::enable_shared_from_this<Channel> {
   const uint16_t number_;
   std::shared_ptr<Events> events_;
   std::unique_ptr<QueueChannel> service_;  // Null after a failure.
+  MemoryPermit memory_;
+  size_t publish_bytes_ = 0;  // The memory of `publishes_`.
   State state_ = State::kOpen;
   MethodId method_ = 0;  // The method that was started last.
   bool awaiting_ = false;

@@ -2,11 +2,11 @@
 #ifndef VARVE_SERVER_AMQP_FLOW_CONTROL_H_
 #define VARVE_SERVER_AMQP_FLOW_CONTROL_H_
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 
 #include "common/base/limits.h"
+#include "server/api/input_pool.h"
 
 namespace varve::server::amqp {
 
@@ -21,22 +21,18 @@ inline constexpr size_t kMaxBacklogBytes = limits::kMiB;
 // Each basic.get may bring a message of the largest size.
 inline constexpr size_t kMaxGetsInFlight = 8;
 
-// A body above this size is counted from its header until its last frame.
+// A body above this size must arrive within the stall timeout.
 inline constexpr size_t kLargeBodyBytes = 16 * limits::kKiB;
 inline constexpr size_t kMaxArrivingBytesPerConnection = 64 * limits::kMiB;
-inline constexpr size_t kMaxArrivingBytesPerBroker = 128 * limits::kMiB;
 
 // Not thread-safe.
 class FlowControl {
  public:
-  // All connections of the listener share `broker_arriving_bytes`.
-  explicit FlowControl(std::atomic<size_t>& broker_arriving_bytes)
-      : broker_arriving_bytes_(broker_arriving_bytes) {}
-
   // Whether a channel may start its next method.
   [[nodiscard]] bool MayStartMethod() const {
     return !service_full_ && gets_ < kMaxGetsInFlight &&
-           (!paused_ || reply_bytes_ - reply_bytes_at_pause_ <= kMaxUnreadReplyBytes);
+           (!paused_ || reply_bytes_ - reply_bytes_at_pause_ <=
+                            (memory_short_ ? limits::kUncountedCallBytes : kMaxUnreadReplyBytes));
   }
   // Whether the session may take another frame from the socket.
   [[nodiscard]] bool MayTakeFrame() const { return backlog_bytes_ <= kMaxBacklogBytes; }
@@ -45,6 +41,8 @@ class FlowControl {
   // The arguments count from the start of the connection. Returns whether deliveries_paused() has
   // changed.
   bool UpdateOutput(uint64_t written_bytes, uint64_t sent_bytes);
+  // While the broker lacks memory for replies, less output may be unsent.
+  void set_memory_short(bool is_short) { memory_short_ = is_short; }
   void AddDeliveredBytes(uint64_t bytes) { delivered_bytes_ += bytes; }
   // The next UpdateOutput pauses deliveries for good.
   void StopDeliveries() { stopped_ = true; }
@@ -54,9 +52,23 @@ class FlowControl {
   void AddBacklog(size_t bytes) { backlog_bytes_ += bytes; }
   void RemoveBacklog(size_t bytes) { backlog_bytes_ -= bytes; }
 
-  // A connection that is in the middle of a large body never waits, or two connections could wait
-  // for each other.
-  [[nodiscard]] bool MayBeginBody(uint64_t bytes) const;
+  // The memory of unfinished messages, and the bytes that they still lack.
+  void AddUnfinished(size_t held, size_t missing) {
+    level_.unfinished += held;
+    level_.missing += missing;
+  }
+  void RemoveUnfinished(size_t held, size_t missing) {
+    level_.unfinished -= held;
+    level_.missing -= missing;
+  }
+  void CountMessage() { ++level_.finished; }
+  // Publishes that the service has taken beyond its limit still count as input. Many connections
+  // with one large message each therefore wait instead of being refused.
+  void AddOverflow(size_t bytes) { level_.complete += bytes; }
+  void ClearOverflow() { level_.complete = 0; }
+  // The arguments describe the frame that is arriving.
+  [[nodiscard]] InputLevel Level(size_t frame_held, size_t frame_missing) const;
+
   // False if the connection would exceed its limit. The body is then not counted.
   [[nodiscard]] bool BeginBody(size_t bytes);
   void EndBody(size_t bytes);
@@ -64,7 +76,7 @@ class FlowControl {
   [[nodiscard]] uint64_t large_bodies_ended() const { return large_bodies_ended_; }
 
  private:
-  std::atomic<size_t>& broker_arriving_bytes_;
+  InputLevel level_;
   size_t arriving_bytes_ = 0;
   uint64_t large_bodies_ended_ = 0;
   size_t backlog_bytes_ = 0;
@@ -74,6 +86,7 @@ class FlowControl {
   uint64_t reply_bytes_at_pause_ = 0;
   bool paused_ = false;
   bool stopped_ = false;
+  bool memory_short_ = false;
   bool service_full_ = false;
 };
 

@@ -10,7 +10,8 @@
 namespace varve::server::amqp {
 namespace {
 
-constexpr int kSmallReadsBeforeShrinking = 16;
+// A read that did not fill its space may be the last for a long time, so the next one gets little.
+constexpr size_t kIdleReadBytes = 16 * 1024;
 
 bool IsFrameType(FrameType type) {
   return type == FrameType::kMethod || type == FrameType::kHeader || type == FrameType::kBody ||
@@ -19,30 +20,43 @@ bool IsFrameType(FrameType type) {
 
 }  // namespace
 
-std::span<char> FrameReader::Space() {
+void FrameReader::MoveTo(size_t size) {
   const std::string_view kept = unread();
-  size_t size = buffer_.size();
-  if (end_ == size)
-    size = std::clamp(2 * size, kMinBufferBytes, kMaxBufferBytes);
-  else if (kept.empty() && small_reads_ >= kSmallReadsBeforeShrinking)
-    size = kMinBufferBytes;
   if (size != buffer_.size()) {
     std::vector<char> resized(size);
     std::copy(kept.begin(), kept.end(), resized.begin());
     buffer_ = std::move(resized);
-    small_reads_ = 0;
   } else if (begin_ > 0) {
     std::copy(kept.begin(), kept.end(), buffer_.begin());
   }
   begin_ = 0;
   end_ = kept.size();
-  return std::span(buffer_).subspan(end_);
+}
+
+std::span<char> FrameReader::Space(size_t most) {
+  offered_ = std::clamp<size_t>(most, 1, next_read_);
+  const size_t needed = unread().size() + offered_;
+  const bool fits = buffer_.size() >= needed && buffer_.size() <= 2 * needed;
+  MoveTo(fits ? buffer_.size() : needed + unread().size() / 8);
+  return std::span(buffer_).subspan(end_, offered_);
 }
 
 void FrameReader::Commit(size_t bytes) {
   end_ += bytes;
-  small_reads_ =
-      end_ < kMinBufferBytes ? std::min(small_reads_ + 1, kSmallReadsBeforeShrinking) : 0;
+  const bool filled = bytes == std::exchange(offered_, 0);
+  next_read_ = std::clamp(filled ? 2 * bytes : bytes, kMinBufferBytes,
+                          filled ? kMaxBufferBytes : kIdleReadBytes);
+}
+
+void FrameReader::Shrink() {
+  if (offered_ == 0 && buffer_.size() > unread().size() + kIdleReadBytes) MoveTo(unread().size());
+}
+
+size_t FrameReader::missing() const {
+  const std::string_view bytes = unread();
+  if (bytes.size() < kFrameHeaderBytes) return 1;
+  const size_t size = size_t{LoadBig<uint32_t>(&bytes[3])} + kFrameOverhead;
+  return size > bytes.size() ? size - bytes.size() : 1;
 }
 
 std::optional<Frame> FrameReader::Next(uint32_t max_bytes) {

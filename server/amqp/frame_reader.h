@@ -20,7 +20,7 @@ struct Frame {
   std::string_view payload;
 };
 
-// One read may bring many frames. The buffer starts small and doubles when a read fills it, so its
+// One read may bring many frames. The buffer starts small and grows when a read fills it, so its
 // size follows the bytes that arrive and never a size that the client announces. Not thread-safe.
 class FrameReader {
  public:
@@ -29,8 +29,12 @@ class FrameReader {
 
   // Where to put more bytes once Next has returned nothing. Never empty. It invalidates the views
   // that were returned before.
-  std::span<char> Space();
+  std::span<char> Space(size_t most = SIZE_MAX);
   void Commit(size_t bytes);
+  // Frees the unused part of the buffer, unless a read is in flight. It invalidates views too.
+  void Shrink();
+  // The bytes that the next frame lacks, as far as they are known. At least 1.
+  [[nodiscard]] size_t missing() const;
 
   // The bytes that have arrived and were not consumed.
   [[nodiscard]] std::string_view unread() const { return {buffer_.data() + begin_, end_ - begin_}; }
@@ -43,10 +47,13 @@ class FrameReader {
   [[nodiscard]] const MaybeFailure& failure() const { return failure_; }
 
  private:
+  void MoveTo(size_t size);
+
   std::vector<char> buffer_;
   size_t begin_ = 0;
   size_t end_ = 0;
-  int small_reads_ = 0;  // Consecutive reads that would have fitted the smallest buffer.
+  size_t offered_ = 0;  // To the read in flight.
+  size_t next_read_ = kMinBufferBytes;
   MaybeFailure failure_;
 };
 

@@ -1,5 +1,6 @@
 #include "server/amqp/message_assembler.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -26,8 +27,10 @@ MaybeFailure MessageAssembler::Add(const Frame& frame) {
   if (frame.payload.size() > body_bytes_ - body.size())
     return Failure{ReplyCode::kFrameError, StrCat("the body is longer than the ", body_bytes_,
                                                   " bytes that its header announced")};
-  if (body.empty()) body.reserve(body_bytes_);
+  if (const size_t size = body.size() + frame.payload.size(); size > body.capacity())
+    body.reserve(std::min(body_bytes_, 16 * size));
   body.append(frame.payload);
+  Recount(held_ + frame.payload.size(), body_bytes_ - body.size());
   return std::nullopt;
 }
 
@@ -44,10 +47,22 @@ MaybeFailure MessageAssembler::AddHeader(std::string_view header) {
                           kMaxArrivingBytesPerConnection, " bytes")};
   body_bytes_ = bytes;
   expected_ = FrameType::kBody;
+  // A table of tiny fields takes many times its encoded size. Measuring it is slow.
+  constexpr size_t kMeasuredHeaderBytes = 512;
+  Recount(
+      header.size() > kMeasuredHeaderBytes ? request_.message.SpaceUsedLong() : 8 * header.size(),
+      bytes);
   return std::nullopt;
 }
 
+void MessageAssembler::Recount(size_t held, size_t missing) {
+  flow_.RemoveUnfinished(std::exchange(held_, held), std::exchange(missing_, missing));
+  flow_.AddUnfinished(held, missing);
+}
+
 PublishRequest MessageAssembler::Take() {
+  Recount(0, 0);
+  flow_.CountMessage();
   flow_.EndBody(std::exchange(body_bytes_, 0));
   expected_ = FrameType::kMethod;
   return std::exchange(request_, {});

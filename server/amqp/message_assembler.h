@@ -13,12 +13,12 @@
 
 namespace varve::server::amqp {
 
-// Each channel has one, because the frames of channels interleave. It counts the body in `flow`,
+// Each channel has one, because the frames of channels interleave. It counts the message in `flow`,
 // which must outlive it. Not thread-safe.
 class MessageAssembler {
  public:
   explicit MessageAssembler(FlowControl& flow) : flow_(flow) {}
-  ~MessageAssembler() { flow_.EndBody(body_bytes_); }
+  ~MessageAssembler() { Take(); }
   MessageAssembler(const MessageAssembler&) = delete;
   MessageAssembler& operator=(const MessageAssembler&) = delete;
 
@@ -29,15 +29,20 @@ class MessageAssembler {
   [[nodiscard]] bool complete() const {
     return expected_ == FrameType::kBody && request_.message.body().size() == body_bytes_;
   }
+  // The memory of the message so far.
+  [[nodiscard]] size_t held() const { return held_; }
   // Returns the message, complete or not, and becomes inactive.
   PublishRequest Take();
 
  private:
   MaybeFailure AddHeader(std::string_view header);
+  void Recount(size_t held, size_t missing);
 
   FlowControl& flow_;
   FrameType expected_ = FrameType::kMethod;
   size_t body_bytes_ = 0;  // As announced.
+  size_t held_ = 0;
+  size_t missing_ = 0;
   PublishRequest request_;
 };
 

@@ -25,7 +25,10 @@ class Session::Events final : public QueueConnectionEvents {
   }
 
   void OnResume() override {
-    Post([](Session& session) { session.flow_.set_service_full(false); });
+    Post([](Session& session) {
+      session.flow_.set_service_full(false);
+      session.flow_.ClearOverflow();
+    });
   }
   void OnBlocked(const std::string& reason) override {
     Post([reason](Session& session) { session.SetBlocked(&reason); });
@@ -50,10 +53,12 @@ Session::Session(SessionShared& shared, std::shared_ptr<Executor> executor, Sess
     : shared_(shared),
       peer_(std::move(peer)),
       on_change_(std::move(on_change)),
-      flow_(shared.metrics.arriving_bytes),
       handshake_(writer_),
       liveness_(peer_.accepted_at),
-      host_{std::move(executor), shared.metrics, writer_, flow_, handshake_.negotiated()} {
+      host_{std::move(executor), shared.metrics, writer_, flow_, handshake_.negotiated()},
+      memory_(
+          shared.gate, [this] { return TenantOf(context_); },
+          [this] { events_->Post([](Session& /*advances*/) {}); }) {
   host_.after_event = [this] { Advance(); };
   host_.on_channel_error = [this](uint16_t channel, const Failure& failure) {
     if (!shared_.report_channel_error) return;
@@ -66,6 +71,10 @@ Session::Session(SessionShared& shared, std::shared_ptr<Executor> executor, Sess
   context_.deadline = peer_.accepted_at + kHandshakeTimeout;
   context_.cancellation = std::make_shared<Cancellation>();
   context_.client = std::make_shared<ClientShare>();
+  memory_.ShowIn(context_.client);
+  host_.charge_output = [gate = shared.gate, client = context_.client](size_t bytes) {
+    return gate == nullptr ? MemoryPermit() : gate->Charge(client, MemoryUse::kReplies, bytes);
+  };
 }
 
 Session::~Session() {
@@ -132,6 +141,13 @@ void Session::OnTick(MonoTime now) {
                              wants_input_ && state_ <= State::kOpen};
   if (const absl::Status alive = liveness_.Check(now, sample, heartbeat); !alive.ok())
     return Abort(alive);
+  const bool unfinished = flow_.Level(0, 1).missing > 0;
+  if (const absl::Status fair = memory_.Check(
+          now, {received_bytes_, sent_bytes_, charged_output_, wants_input_ && unfinished});
+      !fair.ok()) {
+    if (charged_output_ > 0) return Abort(fair);
+    Fail({ReplyCode::kResourceError, std::string(MessageOf(fair))}, fair);
+  }
   if (liveness_.HeartbeatDue(now, heartbeat))
     writer_.Write(FrameType::kHeartbeat, 0, [](FieldWriter& /*empty*/) {});
   Advance();
@@ -155,10 +171,30 @@ void Session::Advance() {
     });
   }
   if (input_ended_ && state_ > State::kFinishing) Release(State::kEnded);
+  UpdateMemory();
   on_change_();
 }
 
+void Session::UpdateMemory() {
+  if (const size_t unsent = writer_.total_bytes() - sent_bytes_; unsent != charged_output_) {
+    output_memory_ = MemoryPermit();
+    output_memory_ = host_.charge_output(unsent);
+    charged_output_ = unsent;
+  }
+  if (!opened_) return;
+  // A full disk may last, and must not take the memory that other listeners read into.
+  if (blocked_) flow_.ClearOverflow();
+  InputLevel level = flow_.Level(reader_.unread().size(), reader_.missing());
+  if (!wants_input_) level.missing = 0;
+  allowance_ = memory_.Allowance(level);
+  if (allowance_ == 0) wants_input_ = false;
+  if (!wants_input_) reader_.Shrink();
+}
+
 void Session::UpdateOutput() {
+  if (const Gate* gate = shared_.gate)
+    flow_.set_memory_short(gate->memory_used(MemoryUse::kReplies) >
+                           gate->memory_limit(MemoryUse::kReplies));
   if (!flow_.UpdateOutput(writer_.total_bytes(), sent_bytes_)) return;
   for (const auto& [number, channel] : channels_) channel->SetPaused(flow_.deliveries_paused());
 }
@@ -271,9 +307,17 @@ MaybeFailure Session::OnChannelFrame(const Frame& frame) {
         ReplyCode::kNotAllowed,
         StrCat("channel ", frame.channel, " is above the negotiated channel_max (", limit, ")"),
         id};
+  constexpr size_t kChannelBytes = 6 * limits::kKiB;  // In the listener and in the service.
+  absl::StatusOr<MemoryPermit> memory = MemoryPermit();
+  if (shared_.gate != nullptr && !channels_.empty())
+    memory = shared_.gate->Reserve(context_.client, MemoryUse::kStreams, kChannelBytes);
+  if (!memory.ok())
+    return Failure{ReplyCode::kResourceError,
+                   StrCat("there is no memory for another channel: ", MessageOf(memory.status())),
+                   id};
   std::shared_ptr<Channel>& channel = channels_[frame.channel];
   channel = std::make_shared<Channel>(host_, frame.channel);
-  channel->Open(*service_);
+  channel->Open(*service_, *std::move(memory));
   return std::nullopt;
 }
 
@@ -381,6 +425,7 @@ void Session::Release(State next) {
   for (const auto& [number, channel] : channels_) channel->Submit();
   channels_.clear();
   host_.touched.clear();
+  memory_.Close();
   service_.reset();
   connection_quota_.reset();
 }

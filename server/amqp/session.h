@@ -16,11 +16,8 @@
 #include "server/amqp/channel.h"
 #include "server/amqp/channel_error.h"
 #include "server/amqp/liveness.h"
+#include "server/api/connection_memory.h"
 #include "server/api/security.h"
-
-namespace varve::server {
-class Gate;
-}
 
 namespace varve::server::amqp {
 
@@ -30,7 +27,8 @@ struct SessionShared {
   Security* security;  // Null: as if authentication were off.
   const Clock& clock;
   AmqpMetrics metrics = {};
-  const Gate* gate = nullptr;  // Null: a connection outlives the rights that it has used.
+  // Null: memory is not limited, and a connection outlives the rights that it has used.
+  Gate* gate = nullptr;
   ChannelErrorReporter report_channel_error = nullptr;
 };
 
@@ -51,7 +49,7 @@ class Session : public std::enable_shared_from_this<Session> {
 
   // While it is false the owner must not read, so that TCP slows the client down.
   [[nodiscard]] bool wants_input() const { return wants_input_; }
-  std::span<char> InputSpace() { return reader_.Space(); }
+  std::span<char> InputSpace() { return reader_.Space(allowance_); }
   // Zero means that the client has closed its side. What it sent before still takes effect.
   void OnInput(size_t bytes);
   std::vector<SharedBytes> TakeOutput() { return writer_.Take(); }
@@ -95,6 +93,7 @@ class Session : public std::enable_shared_from_this<Session> {
   MaybeFailure OnChannelFrame(const Frame& frame);
   void ResumeChannels();
   void UpdateOutput();
+  void UpdateMemory();
 
   void StartLogin();
   void OnLogin(const absl::StatusOr<Identity>& identity);
@@ -123,6 +122,11 @@ class Session : public std::enable_shared_from_this<Session> {
   std::unique_ptr<QueueConnection> service_;
   std::shared_ptr<DeliveryLease> lease_;
   std::map<uint16_t, std::shared_ptr<Channel>> channels_;
+
+  ConnectionMemory memory_;
+  size_t allowance_ = kGuaranteedInputBytes;  // For the next read.
+  MemoryPermit output_memory_;
+  size_t charged_output_ = 0;
 
   State state_ = State::kHandshake;
   MonoTime close_deadline_;  // Of kAwaitingOk and kEnded.

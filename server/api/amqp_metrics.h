@@ -3,7 +3,6 @@
 #define VARVE_SERVER_API_AMQP_METRICS_H_
 
 #include <atomic>
-#include <cstddef>
 #include <cstdint>
 
 #include "common/env/metric_cells.h"
@@ -18,8 +17,6 @@ struct AmqpMetrics {
   // Connections that the broker closed, by cause.
   Counter closed_error, closed_stalled;
   Counter channel_errors;
-  // The announced sizes of the large messages that are arriving.
-  std::atomic<size_t> arriving_bytes{0};
 };
 
 }  // namespace varve::server

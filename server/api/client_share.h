@@ -29,10 +29,12 @@ class ClientShare {
  private:
   friend class Gate;
   friend class WorkPool;
+  friend class ConnectionMemory;
 
   MemoryCounters memory_{};
   std::list<Task> tasks_;          // guarded by the WorkPool's mutex
   std::atomic<size_t> queued_{0};  // tasks that wait or run
+  std::atomic<size_t> input_{0};   // bytes that the listener holds of arriving requests
 };
 using ClientRef = std::shared_ptr<ClientShare>;
 

@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/broker_memory.h"
 #include "server/api/security.h"
 #include "server/api/used_rights.h"
 
@@ -21,9 +22,20 @@ constexpr auto kFeatures = std::to_array<std::string_view>(
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};
 
-// A connection that holds less than this for replies reads them. Stalled readers elsewhere must not
-// stop it, so it may overdraw the budget for replies, up to twice its size.
-constexpr size_t kPromptReaderBytes = 256 * limits::kKiB;
+constexpr size_t kModestHolderBytes = 256 * limits::kKiB;
+
+// Whether a client that holds `held` may have `bytes` more, although the budget is used up. The
+// overdraft is half of the budget. A client gets at most a quarter of what is left of it, so there
+// is always room for one that needs less. One request or reply that is too large for that rule
+// passes on top, and small ones pass beside it.
+bool MayOverdraw(MemoryUse use, size_t budget, size_t used, size_t held, size_t bytes) {
+  const size_t top = budget + budget / 2;
+  if (use == MemoryUse::kStreams) return used + 4 * (held + bytes) <= top;
+  if (held >= kModestHolderBytes) return false;
+  if (used + 4 * bytes <= top) return true;
+  if (held + bytes <= kModestHolderBytes) return used <= top + kLargestTransferBytes;
+  return bytes > budget / 16 && bytes <= kLargestTransferBytes && used <= top;
+}
 
 absl::Status CheckText(const RequestScope::Text& text, Reason reason = Reason::INVALID_REQUEST) {
   if (text.text.size() > text.max_bytes)
@@ -82,8 +94,25 @@ MemoryPermit::~MemoryPermit() {
 }
 
 Gate::Gate(const Clock& clock, size_t memory_bytes)
-    : clock_(clock),
-      budgets_{memory_bytes, limits::kReplyMemoryBytes, limits::kStreamMemoryBytes} {}
+    : clock_(clock), memory_(std::make_shared<BrokerMemory>()) {
+  MemoryPlan plan = PlanMemory();
+  plan.requests = memory_bytes;
+  SetMemoryPlan(plan);
+}
+
+void Gate::SetMemoryPlan(const MemoryPlan& plan) {
+  memory_->plan = plan;
+  memory_->input.set_size(plan.input);
+  budgets_ = {plan.requests, plan.replies, plan.streams};
+}
+
+size_t Gate::memory_used(MemoryUse use) const {
+  return memory_->used[static_cast<size_t>(use)].load(std::memory_order_relaxed);
+}
+
+size_t Gate::memory_used(const ClientShare& client, MemoryUse use) {
+  return client.memory_[static_cast<size_t>(use)].load(std::memory_order_relaxed);
+}
 
 void Gate::Open() { phase_.store(Phase::kOpen, std::memory_order_release); }
 void Gate::Leave() {
@@ -165,7 +194,7 @@ std::optional<Resource::Kind> DeniedKind(const absl::Status& status) {
 
 MemoryPermit Gate::Charge(const ClientRef& client, MemoryUse use, size_t bytes) {
   const auto index = static_cast<size_t>(use);
-  MemoryPermit::Counter used(used_, &(*used_)[index]);
+  MemoryPermit::Counter used(memory_, &memory_->used[index]);
   used->fetch_add(bytes, std::memory_order_relaxed);
   if (!client) return {std::move(used), nullptr, bytes};
   MemoryPermit::Counter used_by_client(client, &client->memory_[index]);
@@ -179,11 +208,14 @@ absl::StatusOr<MemoryPermit> Gate::Reserve(const ClientRef& client, MemoryUse us
   const size_t budget = budgets_[index];
   MemoryPermit permit = Charge(client, use, bytes);
   const size_t held = client ? client->memory_[index].load(std::memory_order_relaxed) : 0;
-  const bool prompt = client && use == MemoryUse::kReplies && held - bytes < kPromptReaderBytes;
-  if (const size_t all = memory_used(use); all > (prompt ? 2 * budget : budget))
+  const size_t all = memory_used(use);
+  // The broker's own work has no client, and may exceed a budget that is too small for it.
+  if (all > budget &&
+      !(client ? MayOverdraw(use, budget, all - bytes, held - bytes, bytes)
+               : bytes > budget / 2 && MayOverdraw(use, budget, all - bytes, 0, bytes)))
     return MakeError(Reason::OVERLOADED, kMemoryUseNames[index], " hold ", all - bytes,
                      " bytes, and ", bytes, " more would exceed ", budget);
-  if (held > bytes && held > budget / 2)
+  if (held - std::min(held, bytes) >= kModestHolderBytes && held > budget / 2)
     return MakeError(Reason::OVERLOADED, kMemoryUseNames[index], " of this connection hold ",
                      held - bytes, " bytes, and ", bytes, " more would exceed ", budget / 2);
   return permit;
@@ -193,7 +225,7 @@ bool Gate::Exhausted(const ClientRef& client, MemoryUse use) const {
   const auto index = static_cast<size_t>(use);
   const size_t held = client->memory_[index].load(std::memory_order_relaxed);
   return held > budgets_[index] / 4 * 3 ||
-         (held >= kPromptReaderBytes && memory_used(use) > 2 * budgets_[index]);
+         (held >= kModestHolderBytes && memory_used(use) > budgets_[index] / 2 * 3);
 }
 
 std::span<const std::string_view> SupportedFeatures() { return kFeatures; }

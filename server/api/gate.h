@@ -22,6 +22,8 @@
 namespace varve::server {
 
 class Security;
+struct BrokerMemory;
+struct MemoryPlan;
 
 // Every request there is. A test fails when an RPC of varve.v1 has no value here, or a value no
 // row.
@@ -151,6 +153,9 @@ class MemoryPermit {
 class Gate {
  public:
   explicit Gate(const Clock& clock, size_t memory_bytes = limits::kRequestMemoryBytes);
+  // Call it before any request. Until then the shares are those of a broker without a limit.
+  void SetMemoryPlan(const MemoryPlan& plan);
+  [[nodiscard]] BrokerMemory& memory() const { return *memory_; }
 
   // Refusals: STARTING before Open, SHUTTING_DOWN after Close, BROKER_LEFT after Leave,
   // those of Authorize, DEADLINE_EXCEEDED for a deadline that has passed, INVALID_REQUEST for a
@@ -178,8 +183,8 @@ class Gate {
 
   // Memory that an admitted request needs later. OVERLOADED when `bytes` more would exceed the
   // broker's budget for that use, or when the client (may be null) holds something already and
-  // would get more than half of the budget. A client that reads its replies promptly may overdraw
-  // the budget for replies to twice its size.
+  // would get more than half of the budget. A client that holds little may overdraw the
+  // budget, so that those who hold much cannot stop it.
   absl::StatusOr<MemoryPermit> Reserve(const ClientRef& client, MemoryUse use, size_t bytes);
   // Counts memory that is allocated already, also beyond the budget.
   MemoryPermit Charge(const ClientRef& client, MemoryUse use, size_t bytes);
@@ -193,9 +198,8 @@ class Gate {
   void Leave();
   [[nodiscard]] bool open() const { return phase_.load() == Phase::kOpen; }
   [[nodiscard]] bool closed() const { return phase_.load() == Phase::kClosed; }
-  [[nodiscard]] size_t memory_used(MemoryUse use = MemoryUse::kRequests) const {
-    return (*used_)[static_cast<size_t>(use)].load(std::memory_order_relaxed);
-  }
+  [[nodiscard]] size_t memory_used(MemoryUse use = MemoryUse::kRequests) const;
+  [[nodiscard]] static size_t memory_used(const ClientShare& client, MemoryUse use);
   [[nodiscard]] size_t memory_limit(MemoryUse use = MemoryUse::kRequests) const {
     return budgets_[static_cast<size_t>(use)];
   }
@@ -204,9 +208,9 @@ class Gate {
   enum class Phase : uint8_t { kStarting, kOpen, kLeft, kClosed };
   const Clock& clock_;
   Security* security_ = nullptr;
-  const std::array<size_t, kMemoryUseCount> budgets_;
+  std::array<size_t, kMemoryUseCount> budgets_{};
   std::atomic<Phase> phase_{Phase::kStarting};
-  const std::shared_ptr<MemoryCounters> used_ = std::make_shared<MemoryCounters>();
+  const std::shared_ptr<BrokerMemory> memory_;
 };
 
 // Refuses the first feature of `required` that this version does not have: UNSUPPORTED_FEATURE.

@@ -137,6 +137,8 @@ absl::StatusOr<SettingValue> ParseSetting(const Setting& setting, std::string_vi
                      " is longer than 4096 bytes or holds control characters, such as a line end");
   if (const absl::Status form = CheckForm(setting, text); !form.ok())
     return MakeError(Reason::CONFIG_FILE_INVALID, MessageOf(refuse()), "; ", MessageOf(form));
+  if (setting.type == SettingType::kBytes && text.empty() && setting.initial.empty())
+    return SettingValue{};
   const std::optional<int64_t> number = ParseNumber(setting, text);
   if (!number) return refuse();
   if (HasRange(setting) && (*number < setting.min || *number > setting.max)) return refuse();

@@ -227,6 +227,15 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "Client connections that the broker holds at a time, on all client ports "
                     "together. The broker takes fewer if its limit of open files is too low, and "
                     "logs the number at the start. Further connections are closed at once."},
+    {.key = "memory.limit",
+     .type = SettingType::kBytes,
+     .initial = "",
+     .min = 256 * kMiB,
+     .max = 16384 * kGiB,
+     .description =
+         "Memory of the broker process, from which every budget for clients is derived. "
+         "It also lowers the defaults of max_connections, storage.dirty_budget_bytes and "
+         "storage.cache_bytes. Empty: the limit of the cgroup, if there is one."},
     {.key = "journal.file_bytes",
      .type = SettingType::kBytes,
      .initial = "64MiB",

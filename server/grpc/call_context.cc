@@ -35,8 +35,7 @@ ClientOrigin OriginOfPeer(const std::string& peer) {
 
 }  // namespace
 
-ClientRef ClientShares::Of(const grpc::CallbackServerContext& call) {
-  const std::string peer = call.peer();
+ClientRef ClientShares::Of(const std::string& peer) {
   const std::lock_guard lock(mutex_);
   if (shares_.size() >= sweep_at_) {
     std::erase_if(shares_, [](const auto& entry) { return entry.second.expired(); });
@@ -56,7 +55,7 @@ RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorPart
   else
     context.origin = OriginOfPeer(call.peer());
   context.cancellation = std::make_shared<Cancellation>();
-  context.client = parts.clients.Of(call);
+  context.client = parts.clients.Of(call.peer());
   const auto left = call.deadline() - std::chrono::system_clock::now();
   const auto nanos = std::chrono::duration_cast<std::chrono::nanoseconds>(left).count();
   // No deadline is one of centuries.

@@ -71,7 +71,7 @@ class OpenStreams {
 // they are told apart by the peer's address and port. Thread-safe.
 class ClientShares {
  public:
-  ClientRef Of(const grpc::CallbackServerContext& call);
+  ClientRef Of(const std::string& peer);
 
  private:
   std::mutex mutex_;

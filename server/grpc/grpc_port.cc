@@ -7,12 +7,8 @@
 #include "server/grpc/status_codec.h"
 
 namespace varve::server {
-namespace {
 
-// What ServerContext::peer() returns for the calls of a relayed connection.
 std::string GrpcPeerOf(const RelayClient& client) { return "unix-abstract:" + client.socket_name; }
-
-}  // namespace
 
 class GrpcPort::PlaintextRefuser final : public grpc::CallbackGenericService {
  public:
@@ -85,7 +81,8 @@ absl::Status GrpcPort::Open(GrpcPortOptions options, grpc::ServerBuilder& builde
                                          .tls = options_.tls,
                                          .port = options_.kind,
                                          .threads = options_.relay_threads,
-                                         .connect = std::bind_front(&GrpcPort::Connect, this)}));
+                                         .connect = std::bind_front(&GrpcPort::Connect, this),
+                                         .meter = options_.meter}));
   }
   inlet_ = GrpcInlet::Add(builder);
   return absl::OkStatus();

@@ -23,6 +23,9 @@ namespace varve::server {
 
 class GrpcPort;
 
+// What ServerContext::peer() returns for the calls of a relayed connection.
+std::string GrpcPeerOf(const RelayClient& client);
+
 // A connection that reaches gRPC through the relay.
 class GrpcConnection final : public RelayedConnection {
  public:
@@ -63,6 +66,7 @@ struct GrpcPortOptions {
   std::function<void(const GrpcConnection&)> on_end = {};
   // Called on a thread of the relay when GrpcConnection::call_waits becomes true.
   std::function<void(const GrpcConnection&)> on_call_waits = {};
+  RelayMeterFactory meter = {};
 };
 
 // gRPC's own listener has no connection limit, binds 0.0.0.0 to IPv6 as well, and stops for good at

@@ -10,8 +10,10 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/broker_memory.h"
 #include "server/grpc/call_context.h"
 #include "server/grpc/grpc_port.h"
+#include "server/grpc/http2_meter.h"
 #include "server/grpc/local_calls.h"
 #include "server/grpc/login_handler.h"
 #include "server/grpc/public_api.h"
@@ -74,7 +76,7 @@ class GrpcServerImpl final : public GrpcServer {
   std::unique_ptr<RawService> queue_api_;
   StandardServices standard_;
   std::unique_ptr<RawService> security_api_;
-  std::unique_ptr<CallLogins> logins_;  // null without TLS and authentication
+  std::unique_ptr<CallLogins> logins_;  // null unless connections are relayed
   UnknownMethods unknown_{port_};
   std::unique_ptr<grpc::Server> server_;
   GrpcPort port_;
@@ -85,9 +87,13 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
                                       grpc::ServerBuilder& builder) {
   Security* security = parts_.gate.security();
   if (security != nullptr && security->mode() == AuthenticationMode::kOff) security = nullptr;
-  if (security != nullptr || options.tls != nullptr)
+  if (security != nullptr || options.tls != nullptr || parts_.gate.memory().plan.meters_plain_grpc)
     logins_ = std::make_unique<CallLogins>(port_, security, streams_, parts_.clock, parts_.timers);
   parts_.logins = logins_.get();
+  const auto meter = [this](const RelayClient& client, std::function<void()> wake) {
+    return NewHttp2Meter(parts_.gate, parts_.clock, clients_.Of(GrpcPeerOf(client)),
+                         client.address.host, std::move(wake));
+  };
   return port_.Open(
       {.acceptor = {.name = options.external != nullptr ? "external_grpc" : "grpc",
                     .address = options.address,
@@ -98,7 +104,8 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
        .relay_all = logins_ != nullptr,
        .needs_login = security != nullptr && security->mode() == AuthenticationMode::kRequired,
        .on_end = [this](const GrpcConnection& ended) { logins_->OnConnectionEnd(ended); },
-       .on_call_waits = [this](const GrpcConnection& busy) { logins_->OnCallWaits(busy); }},
+       .on_call_waits = [this](const GrpcConnection& busy) { logins_->OnCallWaits(busy); },
+       .meter = meter},
       builder);
 }
 
@@ -120,12 +127,15 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   // The library checks the size of a message only when it holds all of it, decompressed. So
   // DecodeRequest decompresses, and the quota cancels calls when received bytes pile up.
   builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);
-  builder.SetResourceQuota(grpc::ResourceQuota().Resize(limits::kTransportMemoryBytes));
+  const MemoryPlan& memory = parts_.gate.memory().plan;
+  builder.SetResourceQuota(grpc::ResourceQuota().Resize(memory.grpc_transport));
   builder.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxRequestBytes));
   builder.SetMaxSendMessageSize(static_cast<int>(limits::kMaxRequestBytes));
   builder.AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE,
                              static_cast<int>(limits::kMaxMetadataBytes));
-  builder.AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, 1000);
+  builder.AddChannelArgument(
+      GRPC_ARG_MAX_CONCURRENT_STREAMS,
+      static_cast<int>(std::min<size_t>(1000, memory.streams / 4 / kGrpcCallBytes)));
   builder.AddChannelArgument(GRPC_ARG_ENABLE_CHANNELZ, 0);  // nobody reads its counts
   builder.AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, 20'000);
   // Clients may ping (the library's default punishes that).

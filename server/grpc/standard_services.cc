@@ -141,7 +141,7 @@ StandardServices::StandardServices(const DoorParts& parts) : parts_(parts) {
     AddStream<grpc::ByteBuffer>(
         row.method,
         [this, kind = row.kind](grpc::CallbackServerContext* call) -> Stream<grpc::ByteBuffer>* {
-          const ClientRef client = parts_.clients.Of(*call);
+          const ClientRef client = parts_.clients.Of(call->peer());
           if (kind == Kind::kReflection) return (new ReflectionCall(parts_, client))->Start();
           return (new HealthCall(*this, client, kind == Kind::kWatch))->Start();
         });

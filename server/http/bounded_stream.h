@@ -1,29 +1,25 @@
-// BoundedStream: one accepted connection with a byte limit on what is read and a deadline on all of
-// it.
+// BoundedStream: gives the HTTP library one request head, and collects its response.
 #ifndef VARVE_SERVER_HTTP_BOUNDED_STREAM_H_
 #define VARVE_SERVER_HTTP_BOUNDED_STREAM_H_
 
 #include <httplib.h>
 
-#include <chrono>
-#include <optional>
 #include <string>
+#include <string_view>
+#include <utility>
 
 namespace varve::server {
 
-// The library bounds single lines and single waits, not their number; a client that sends one byte
-// a second would hold a thread for hours. The library gets the request line by line,
-// without the headers that would multiply the cost of a response. Does not own the socket.
+// The library would block a thread on a slow client, so it never reads or writes the socket. It
+// gets the head line by line, without the headers that would multiply the cost of a response.
 class BoundedStream final : public httplib::Stream {
  public:
-  BoundedStream(socket_t socket, size_t max_read_bytes, std::chrono::milliseconds deadline)
-      : socket_(socket),
-        left_(max_read_bytes),
-        deadline_(std::chrono::steady_clock::now() + deadline) {}
+  // `head` must outlive the stream.
+  BoundedStream(socket_t socket, std::string_view head) : socket_(socket), head_(head) {}
 
-  [[nodiscard]] bool is_readable() const override { return left_ > 0; }
+  [[nodiscard]] bool is_readable() const override { return true; }
 #ifdef CPPHTTPLIB_VERSION_NUM  // Debian 12's cpp-httplib 0.11 does not define it.
-  [[nodiscard]] bool wait_readable() const override { return left_ > 0; }
+  [[nodiscard]] bool wait_readable() const override { return true; }
   [[nodiscard]] bool wait_writable() const override { return true; }
   [[nodiscard]] time_t duration() const override { return 0; }
 #else
@@ -35,25 +31,12 @@ class BoundedStream final : public httplib::Stream {
   void get_local_ip_and_port(std::string& ip, int& port) const override { ip.clear(), port = 0; }
   [[nodiscard]] socket_t socket() const override { return socket_; }
 
-  // Reads the bytes behind the head, which do not count against the limit. Nothing if they do not
-  // arrive by the deadline.
-  std::optional<std::string> ReadBody(size_t bytes);
-  // Makes every later read fail at once, so that the library waits for no body.
-  void EndReading();
-  void RestartDeadline(std::chrono::milliseconds deadline) {
-    deadline_ = std::chrono::steady_clock::now() + deadline;
-  }
+  std::string TakeOutput() { return std::exchange(output_, {}); }
 
  private:
-  // Lets the next receive or send (`option`) wait until the deadline; false when it has passed.
-  [[nodiscard]] bool Arm(int option) const;
-  // Makes the next line of the request the current one; false when there is none.
-  bool ReceiveLine();
-
   const socket_t socket_;
-  size_t left_;
-  std::chrono::steady_clock::time_point deadline_;
-  std::string received_;  // behind the current line
+  std::string_view head_;  // behind the current line
+  std::string output_;
   std::string line_;
   size_t taken_ = 0;  // of line_
 };

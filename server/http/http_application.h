@@ -22,8 +22,9 @@ struct HttpRequest {
   std::string path;
   HttpQuery query;
   HttpCaller caller;
-  // Reads a body of so many bytes; nothing if it does not arrive in time. Call it at most once,
-  // and only for a caller that has been admitted: it lifts the limits of an unknown client.
+  // Returns a body of so many bytes. If it has not arrived yet, it returns nothing; the server then
+  // discards the answer, and asks again when the body is there. Call it at most once, and only for
+  // a caller that has been admitted: it lifts the limits of an unknown client.
   std::function<std::optional<std::string>(size_t bytes)> read_body;
 };
 

@@ -1,6 +1,5 @@
 #include "server/http/http_server.h"
 
-#include <fcntl.h>
 #include <httplib.h>
 
 #include <algorithm>
@@ -14,6 +13,7 @@
 #include "common/base/host_port.h"
 #include "server/http/bounded_stream.h"
 #include "server/http/http_application.h"
+#include "server/http/slow_transfers.h"
 #include "server/net/acceptor.h"
 #include "server/net/remote_address.h"
 #include "server/tls/relay.h"
@@ -23,36 +23,40 @@ namespace {
 
 constexpr size_t kMaxHeadBytes = 8192;
 
-// Workers take a connection only when its head has arrived, so slow senders occupy none of them.
-bool IsWholeHead(std::string_view bytes) {
-  return bytes.find("\n\r\n") != std::string_view::npos ||
-         bytes.find("\n\n") != std::string_view::npos;
+// The size of the head with its empty line, or 0 if that has not arrived.
+size_t HeadSize(std::string_view bytes) {
+  const size_t end = std::min(bytes.find("\n\r\n"), bytes.find("\n\n"));
+  return end == std::string_view::npos ? 0 : bytes.find('\n', end + 1) + 1;
 }
 
-// The path in the first line of a request.
-std::string_view PathInHead(std::string_view head) {
+// Workers take a connection only when its head has arrived, so slow senders occupy none of them.
+bool IsWholeHead(std::string_view bytes) { return HeadSize(bytes) > 0; }
+
+// The path and the query in the first line of a request.
+std::string_view TargetInHead(std::string_view head) {
   head.remove_prefix(std::min(head.find(' '), head.size()));
   if (!head.empty()) head.remove_prefix(1);
-  return head.substr(0, head.find_first_of(" ?\r\n"));
+  return head.substr(0, head.find_first_of(" \r\n"));
 }
 
 // Which threads serve a request, and how.
-enum class HttpLane : uint8_t { kPages, kApplication, kApplicationBusy };
+enum class HttpLane : uint8_t { kProbes, kPages, kPagesBusy, kApplication, kApplicationBusy };
 
 // One connection with its one request.
 struct HttpExchange {
-  int socket = -1;
   HttpCaller caller;
   std::weak_ptr<RelayedConnection> relayed = {};  // with TLS
   HttpLane lane = HttpLane::kPages;
-  BoundedStream* stream = nullptr;  // while it is served
+  std::shared_ptr<HttpTransfer> transfer = {};  // Its input is the body.
+  std::string head = {};
+  bool awaits_body = false;
 };
 
 // The relay collects the head of a TLS connection, so a slow handshake occupies no worker either.
 class HttpsConnection final : public RelayedConnection,
                               public std::enable_shared_from_this<HttpsConnection> {
  public:
-  using Server = std::function<void(HttpExchange, std::string_view head)>;
+  using Server = std::function<void(UniqueFd, HttpExchange)>;
   HttpsConnection(RelayClient client, std::function<void()> wake, Server serve)
       : RelayedConnection(std::move(client), std::move(wake)), serve_(std::move(serve)) {}
 
@@ -65,11 +69,9 @@ class HttpsConnection final : public RelayedConnection,
     return Allowance() == 0 || IsWholeHead(head_);
   }
   void Serve(UniqueFd socket) override {
-    serve_({.socket = socket.Release(),
-            .caller = {client().address.host, client().tls, client().has_certificate,
-                       client().certificate_user},
-            .relayed = weak_from_this()},
-           head_);
+    serve_(std::move(socket), {.caller = {client().address.host, client().tls,
+                                          client().has_certificate, client().certificate_user},
+                               .relayed = weak_from_this()});
   }
 
  private:
@@ -83,15 +85,10 @@ thread_local HttpExchange* current_http_exchange = nullptr;
 // The library's server, for connections that were accepted elsewhere.
 class BoundedServer final : public httplib::Server {
  public:
-  // Answers one request, and closes the socket.
-  void Serve(HttpExchange exchange, std::chrono::steady_clock::time_point deadline) {
-    const int socket = exchange.socket;
-    ::fcntl(socket, F_SETFL, ::fcntl(socket, F_GETFL) & ~O_NONBLOCK);
-    BoundedStream stream(
-        socket, kMaxHeadBytes,
-        std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now()));
+  // Returns the bytes of the response.
+  std::string Respond(HttpExchange& exchange) {
+    BoundedStream stream(exchange.transfer->socket.get(), exchange.head);
     bool closed = false;
-    exchange.stream = &stream;
     current_http_exchange = &exchange;
 #ifdef CPPHTTPLIB_VERSION_NUM
     process_request(stream, "", 0, "", 0, /*close_connection=*/true, closed, nullptr);
@@ -99,14 +96,17 @@ class BoundedServer final : public httplib::Server {
     process_request(stream, /*close_connection=*/true, closed, nullptr);
 #endif
     current_http_exchange = nullptr;
-    ::shutdown(socket, SHUT_WR);
-    // Closing over unread bytes resets the connection, and the client may lose the answer.
-    std::array<char, 4096> rest;
-    for (int i = 0; i < 16 && ::recv(socket, rest.data(), rest.size(), MSG_DONTWAIT) > 0; ++i) {
-    }
-    ::close(socket);
+    return stream.TakeOutput();
   }
 };
+
+void EndHttpConnection(int socket) {
+  ::shutdown(socket, SHUT_WR);
+  // Closing over unread bytes resets the connection, and the client may lose the answer.
+  std::array<char, 4096> rest;
+  for (int i = 0; i < 16 && ::recv(socket, rest.data(), rest.size(), MSG_DONTWAIT) > 0; ++i) {
+  }
+}
 
 HttpQuery QueryOf(const httplib::Request& request) {
   HttpQuery query;
@@ -126,13 +126,13 @@ class HttpServerImpl final : public HttpServer {
   HttpServerImpl(HttpServerOptions options, std::map<std::string, HttpHandler> handlers)
       : options_(std::move(options)),
         handlers_(std::move(handlers)),
+        transfers_(connections() / 4, options_.memory_bytes / 2, options_.memory_used),
         workers_(static_cast<size_t>(options_.threads)),
         application_workers_(options_.application != nullptr ? kApplicationThreads : 1) {
     server_.set_payload_max_length(0);
     server_.set_pre_routing_handler(
         [this](const httplib::Request& request, httplib::Response& response) {
           Write(Answer(request, *current_http_exchange), response);
-          current_http_exchange->stream->EndReading();
           return httplib::Server::HandlerResponse::Handled;
         });
   }
@@ -140,6 +140,8 @@ class HttpServerImpl final : public HttpServer {
     acceptor_.reset();
     if (relay_ != nullptr) relay_->AwaitEmpty(kLastAnswersTime);
     relay_.reset();
+    transfers_.Stop();
+    probe_worker_.shutdown();
     workers_.shutdown();
     application_workers_.shutdown();
   }
@@ -153,8 +155,13 @@ class HttpServerImpl final : public HttpServer {
   static constexpr std::chrono::seconds kTransferTime{20};
 
   absl::Status StartRelay();
-  HttpLane ChooseLane(std::string_view head);
-  void Enqueue(HttpExchange exchange, std::string_view head);
+  [[nodiscard]] size_t connections() const {
+    return options_.budget != nullptr ? options_.budget->limit() : 256;
+  }
+  HttpLane ChooseLane(const HttpExchange& exchange);
+  void Begin(UniqueFd socket, HttpExchange exchange);
+  void Enqueue(HttpExchange exchange);
+  void Serve(HttpExchange exchange);
   [[nodiscard]] HttpResponse Answer(const httplib::Request& request, HttpExchange& exchange) const;
   [[nodiscard]] HttpResponse AnswerPage(const httplib::Request& request,
                                         const HttpCaller& caller) const;
@@ -165,17 +172,19 @@ class HttpServerImpl final : public HttpServer {
   const HttpServerOptions options_;
   const std::map<std::string, HttpHandler> handlers_;
   BoundedServer server_;
-  httplib::ThreadPool workers_;  // the connection budget bounds its queue
+  SlowTransfers transfers_;
+  httplib::ThreadPool probe_worker_{1};  // also refuses the requests that find their lane full
+  httplib::ThreadPool workers_;
   httplib::ThreadPool application_workers_;
-  std::atomic<size_t> application_requests_{0};  // served or waiting
-  std::unique_ptr<Relay> relay_;                 // null without TLS
+  std::atomic<size_t> page_requests_{0}, application_requests_{0};  // served or waiting
+  std::unique_ptr<Relay> relay_;                                    // null without TLS
   std::unique_ptr<Acceptor> acceptor_;
 };
 
 absl::Status HttpServerImpl::StartRelay() {
   const auto connect = [this](RelayClient client, std::function<void()> wake) {
     return std::make_shared<HttpsConnection>(std::move(client), std::move(wake),
-                                             std::bind_front(&HttpServerImpl::Enqueue, this));
+                                             std::bind_front(&HttpServerImpl::Begin, this));
   };
   VARVE_ASSIGN_OR_RETURN(relay_, Relay::Start({.name = "http",
                                                .tls = options_.tls,
@@ -196,7 +205,8 @@ absl::Status HttpServerImpl::Listen() {
                                            .budget = options_.budget,
                                            .is_opening = is_opening,
                                            .opening_timeout = options_.deadline,
-                                           .keep_spare_descriptor = true}));
+                                           .keep_spare_descriptor = true,
+                                           .replace_oldest = true}));
   acceptor_->Start([this](int socket) {
     if (BeginsWithTls(socket)) {
       UniqueFd owned(socket);  // without TLS it is closed at once, so the client does not wait
@@ -206,37 +216,68 @@ absl::Status HttpServerImpl::Listen() {
     const HostPort from = RemoteAddressOf(socket);
     if (options_.tls != nullptr && !options_.tls->accepts_plaintext())
       options_.tls->NoteRefusal("http", FormatHostPort(from.host, from.port), kPlaintextOnTlsPort);
-    std::array<char, 256> start{};
-    const ssize_t peeked = ::recv(socket, start.data(), start.size(), MSG_PEEK | MSG_DONTWAIT);
-    Enqueue({.socket = socket, .caller = {.address = from.host}},
-            {start.data(), static_cast<size_t>(std::max<ssize_t>(peeked, 0))});
+    Begin(UniqueFd(socket), {.caller = {.address = from.host}});
   });
   return absl::OkStatus();
 }
 
-HttpLane HttpServerImpl::ChooseLane(std::string_view head) {
-  if (options_.application == nullptr || !options_.application->Owns(PathInHead(head)))
-    return HttpLane::kPages;
-  size_t most = kMaxApplicationRequests;
-  if (options_.budget != nullptr) most = std::min(most, options_.budget->limit() / 2);
-  if (application_requests_.fetch_add(1) < most) return HttpLane::kApplication;
-  application_requests_.fetch_sub(1);
-  return HttpLane::kApplicationBusy;
+// The lanes leave some of the port's connections to probes.
+HttpLane HttpServerImpl::ChooseLane(const HttpExchange& exchange) {
+  const auto enter = [](std::atomic<size_t>& requests, size_t most) {
+    if (requests.fetch_add(1) < most) return true;
+    requests.fetch_sub(1);
+    return false;
+  };
+  const std::string_view target = TargetInHead(exchange.head);
+  if (options_.probes.contains(target)) return HttpLane::kProbes;
+  if (options_.application == nullptr ||
+      !options_.application->Owns(target.substr(0, target.find('?'))))
+    return enter(page_requests_, std::max<size_t>(connections() / 4, 4)) ? HttpLane::kPages
+                                                                         : HttpLane::kPagesBusy;
+  const bool fits = exchange.transfer->input.size() <= kMaxHeadBytes ||
+                    options_.memory_used->load() <= options_.memory_bytes;
+  return fits && enter(application_requests_, std::min(kMaxApplicationRequests, connections() / 2))
+             ? HttpLane::kApplication
+             : HttpLane::kApplicationBusy;
 }
 
-void HttpServerImpl::Enqueue(HttpExchange exchange, std::string_view head) {
-  exchange.lane = ChooseLane(head);
-  if (exchange.lane == HttpLane::kApplication) {
-    application_workers_.enqueue([this, exchange = std::move(exchange)] {
-      server_.Serve(exchange, std::chrono::steady_clock::now() + options_.deadline);
-      application_requests_.fetch_sub(1);
-    });
-    return;
+void HttpServerImpl::Begin(UniqueFd socket, HttpExchange exchange) {
+  exchange.transfer = std::make_shared<HttpTransfer>();
+  HttpTransfer& transfer = *exchange.transfer;
+  transfer.socket = std::move(socket);
+  transfer.wanted = kMaxHeadBytes;
+  transfer.Advance();
+  const size_t size = HeadSize(transfer.input);
+  exchange.head = transfer.input.substr(0, size > 0 ? size : kMaxHeadBytes);
+  transfer.input.erase(0, exchange.head.size());
+  Enqueue(std::move(exchange));
+}
+
+void HttpServerImpl::Enqueue(HttpExchange exchange) {
+  const HttpLane lane = exchange.lane = ChooseLane(exchange);
+  httplib::ThreadPool& pool = lane == HttpLane::kApplication ? application_workers_
+                              : lane == HttpLane::kPages     ? workers_
+                                                             : probe_worker_;
+  pool.enqueue([this, queued = std::move(exchange)]() mutable { Serve(std::move(queued)); });
+}
+
+void HttpServerImpl::Serve(HttpExchange exchange) {
+  const std::shared_ptr<HttpTransfer> transfer = exchange.transfer;
+  transfer->output = server_.Respond(exchange);
+  transfer->sent = 0;
+  if (exchange.lane == HttpLane::kApplication) --application_requests_;
+  if (exchange.lane == HttpLane::kPages) --page_requests_;
+  if (std::exchange(exchange.awaits_body, false)) {
+    // Only the answer to "Expect: 100-continue" goes out now.
+    transfer->output.resize(
+        transfer->output.starts_with("HTTP/1.1 100") ? HeadSize(transfer->output) : 0);
+    exchange.caller.headers.clear();
+    return transfers_.Finish(transfer, kTransferTime, [this, exchange] { Enqueue(exchange); });
   }
-  workers_.enqueue([this, exchange = std::move(exchange),
-                    deadline = std::chrono::steady_clock::now() + options_.deadline] {
-    server_.Serve(exchange, deadline);
-  });
+  transfer->wanted = 0;
+  transfers_.Finish(transfer,
+                    exchange.lane == HttpLane::kApplication ? kTransferTime : options_.deadline,
+                    [socket = transfer->socket.get()] { EndHttpConnection(socket); });
 }
 
 HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpExchange& exchange) const {
@@ -244,6 +285,8 @@ HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpExchang
     return {.status = 400,
             .body = "this port requires TLS, and the request was plaintext; use https://\n"};
   if (exchange.lane == HttpLane::kApplicationBusy) return options_.application->Busy();
+  if (exchange.lane == HttpLane::kPagesBusy)
+    return {.status = 503, .body = "too many requests are waiting; try again\n"};
   CopyHeaders(request, exchange.caller);
   return exchange.lane == HttpLane::kApplication ? AnswerApplication(request, exchange)
                                                  : AnswerPage(request, exchange.caller);
@@ -251,17 +294,17 @@ HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpExchang
 
 HttpResponse HttpServerImpl::AnswerApplication(const httplib::Request& request,
                                                HttpExchange& exchange) const {
-  bool admitted = false;
-  const auto read_body = [&](size_t bytes) {
-    admitted = true;
+  const auto read_body = [&exchange](size_t bytes) -> std::optional<std::string> {
     if (const auto relayed = exchange.relayed.lock()) relayed->Admit();
-    exchange.stream->RestartDeadline(kTransferTime);
-    return exchange.stream->ReadBody(bytes);
+    HttpTransfer& transfer = *exchange.transfer;
+    transfer.wanted = bytes;
+    exchange.awaits_body = transfer.input.size() < bytes;
+    if (exchange.awaits_body) return std::nullopt;
+    transfer.input.resize(bytes);
+    return std::exchange(transfer.input, {});
   };
-  HttpResponse answer = options_.application->Answer(
+  return options_.application->Answer(
       {request.method, request.path, QueryOf(request), exchange.caller, read_body});
-  if (admitted) exchange.stream->RestartDeadline(kTransferTime);
-  return answer;
 }
 
 HttpResponse HttpServerImpl::AnswerPage(const httplib::Request& request,

@@ -2,15 +2,18 @@
 #ifndef VARVE_SERVER_HTTP_HTTP_SERVER_H_
 #define VARVE_SERVER_HTTP_HTTP_SERVER_H_
 
+#include <atomic>
 #include <chrono>
 #include <functional>
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "server/api/memory_plan.h"
 #include "server/net/connection_budget.h"
 
 namespace varve::server {
@@ -58,6 +61,11 @@ struct HttpServerOptions {
   CertificateStore* tls = nullptr;           // null: plaintext
   HttpAccessCheck check_access = {};         // null: every page is open
   HttpApplication* application = nullptr;    // must outlive the server
+  // Paths that have a thread of their own, unless there is a query. Their handlers must not block.
+  std::set<std::string, std::less<>> probes = {};
+  // For bodies and responses that wait for their clients.
+  size_t memory_bytes = PlanMemory().http;
+  std::shared_ptr<std::atomic<size_t>> memory_used = std::make_shared<std::atomic<size_t>>(0);
 };
 
 // Limits against hostile clients: heads of at most 8 KiB in all, one request per connection, a

@@ -254,6 +254,22 @@ void AddListeners(Page& page, const std::vector<ListenerReport>& listeners) {
     Page::AddCounter(refused, static_cast<double>(row.refused), {{"listener", row.name}});
 }
 
+void AddMemory(Page& page, const MetricsInput::BrokerPart& broker) {
+  page.Gauge("varve_memory_limit_bytes",
+             "The memory limit from the setting or the cgroup; 0 if there is none.",
+             static_cast<double>(broker.memory_limit_bytes));
+  auto& used = page.Add("varve_memory_used_bytes", prometheus::MetricType::Gauge,
+                        "Memory in use, by share.");
+  for (const auto& share : broker.memory_shares)
+    Page::AddGauge(used, static_cast<double>(share.used), {{"share", share.name}});
+  auto& sizes = page.Add("varve_memory_share_bytes", prometheus::MetricType::Gauge,
+                         "The size of each share of the memory limit.");
+  for (const auto& share : broker.memory_shares)
+    Page::AddGauge(sizes, static_cast<double>(share.size), {{"share", share.name}});
+  page.Counter("varve_memory_evictions_total", "Connections that the broker closed to free memory.",
+               broker.memory_evictions);
+}
+
 }  // namespace
 
 std::string RenderMetrics(const MetricsInput& input) {
@@ -264,6 +280,7 @@ std::string RenderMetrics(const MetricsInput& input) {
   if (input.broker) {
     AddTopics(page, *input.broker->metrics);
     AddRequests(page, *input.broker);
+    AddMemory(page, *input.broker);
     AddStorage(page, *input.broker);
     AddLogs(page, *input.broker);
     AddRaft(page, *input.broker);

@@ -80,6 +80,13 @@ struct MetricsInput {
     uint64_t other_log_bytes = 0, other_log_segments = 0;
     size_t dirty_bytes = 0, dirty_budget_bytes = 0;
     size_t request_memory_bytes = 0, request_memory_limit_bytes = 0;
+    struct MemoryShare {
+      std::string name;
+      size_t used = 0, size = 0;
+    };
+    std::vector<MemoryShare> memory_shares = {};
+    size_t memory_limit_bytes = 0;
+    uint64_t memory_evictions = 0;
     uint64_t topics = 0, partitions = 0;
     bool disk_failed = false;
     bool retention_paused = false;

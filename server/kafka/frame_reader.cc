@@ -14,16 +14,21 @@ namespace varve::server::kafka {
 // The memory of one frame.
 class FrameReader::Frame {
  public:
-  Frame(std::shared_ptr<std::atomic<size_t>> used, size_t length)
-      : used_(std::move(used)), length_(length) {}
-  ~Frame() { used_->fetch_sub(filled_, std::memory_order_relaxed); }
+  Frame(const FrameReader& reader, size_t length)
+      : used_(reader.used_), own_(reader.own_), length_(length) {}
+  ~Frame() {
+    used_->fetch_sub(filled_, std::memory_order_relaxed);
+    own_->fetch_sub(filled_, std::memory_order_relaxed);
+  }
   Frame(const Frame&) = delete;
   Frame& operator=(const Frame&) = delete;
 
   std::span<char> Space() {
     if (filled_ == capacity_) {
-      // Three steps reach the largest frame, and a default-sized batch needs only one.
-      capacity_ = std::min(length_, std::max(80 * limits::kKiB, 16 * capacity_));
+      // The last step copies little, and a default-sized batch needs only one.
+      capacity_ = capacity_ > limits::kMiB
+                      ? length_
+                      : std::min(length_, std::max(80 * limits::kKiB, 16 * capacity_));
       std::unique_ptr<char[]> larger(new char[capacity_]);
       std::copy_n(bytes_.get(), filled_, larger.get());
       bytes_ = std::move(larger);
@@ -33,13 +38,14 @@ class FrameReader::Frame {
   void Commit(size_t bytes) {
     filled_ += bytes;
     used_->fetch_add(bytes, std::memory_order_relaxed);
+    own_->fetch_add(bytes, std::memory_order_relaxed);
   }
   [[nodiscard]] size_t length() const { return length_; }
   [[nodiscard]] bool complete() const { return filled_ == length_; }
   [[nodiscard]] std::string_view view() const { return {bytes_.get(), filled_}; }
 
  private:
-  const std::shared_ptr<std::atomic<size_t>> used_;
+  const std::shared_ptr<std::atomic<size_t>> used_, own_;
   const size_t length_;
   std::unique_ptr<char[]> bytes_;
   size_t capacity_ = 0;
@@ -83,12 +89,13 @@ absl::StatusOr<std::optional<SharedBytes>> FrameReader::Next(size_t max_bytes) {
     const size_t present = std::min(length, end_ - begin_ - 4);
     if (present < length && length <= kBufferBytes - 4) return std::nullopt;
     first_ = false;
-    frame_ = std::make_shared<Frame>(used_, length);
+    frame_ = std::make_shared<Frame>(*this, length);
     std::copy_n(buffer_.data() + begin_ + 4, present, frame_->Space().data());
     frame_->Commit(present);
     begin_ += 4 + present;
   }
   if (!frame_->complete()) return std::nullopt;
+  ++finished_;
   const std::string_view bytes = frame_->view();
   return SharedBytes(std::exchange(frame_, nullptr), bytes);
 }
@@ -100,8 +107,12 @@ std::span<char> FrameReader::Space() {
   return std::span(buffer_).subspan(end_);
 }
 
-bool FrameReader::in_huge_frame() const {
-  return frame_ != nullptr && frame_->length() > limits::kMaxRequestBytes;
+InputLevel FrameReader::level() const {
+  const size_t arrived = frame_ != nullptr ? frame_->view().size() : 0;
+  return {.unfinished = arrived,
+          .complete = own_->load(std::memory_order_relaxed) - arrived,
+          .missing = frame_ != nullptr ? frame_->length() - arrived : 0,
+          .finished = finished_};
 }
 
 void FrameReader::Commit(size_t bytes) {

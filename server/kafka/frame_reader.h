@@ -12,6 +12,7 @@
 #include "absl/status/statusor.h"
 #include "common/base/bytes.h"
 #include "common/base/limits.h"
+#include "server/api/input_pool.h"
 
 namespace varve::server::kafka {
 
@@ -41,8 +42,8 @@ class FrameReader {
   [[nodiscard]] bool has_partial_frame() const { return frame_ != nullptr || begin_ < end_; }
   // Whether Space() is in a frame that is too large for the fixed buffer.
   [[nodiscard]] bool in_large_frame() const { return frame_ != nullptr; }
-  // Whether that frame exceeds limits::kMaxRequestBytes.
-  [[nodiscard]] bool in_huge_frame() const;
+  // The frames of this reader that still exist.
+  [[nodiscard]] InputLevel level() const;
   [[nodiscard]] bool saw_http() const { return saw_http_; }
 
  private:
@@ -50,6 +51,8 @@ class FrameReader {
   absl::Status RefuseLength(size_t max_bytes);
 
   const std::shared_ptr<std::atomic<size_t>> used_;
+  const std::shared_ptr<std::atomic<size_t>> own_ = std::make_shared<std::atomic<size_t>>(0);
+  uint64_t finished_ = 0;
   std::array<char, kBufferBytes> buffer_{};
   size_t begin_ = 0;
   size_t end_ = 0;

@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "server/api/connection_memory.h"
 #include "server/kafka/wire/api_versions.h"
 #include "server/kafka/wire/fetch.h"
 #include "server/kafka/wire/produce.h"
@@ -103,6 +104,12 @@ void Session::ResumeIfDue() {
   });
 }
 
+bool Session::holds_back() const {
+  return paused_until_ || (!in_flight_.empty() && IsLongPoll(in_flight_.back().api_key));
+}
+
+std::string Session::tenant() const { return TenantOf(login_.context()); }
+
 bool Session::MayStart(int16_t api_key) const {
   if (paused_until_ || !refusal_.ok()) return false;
   if (in_flight_.empty()) return true;
@@ -139,14 +146,19 @@ absl::Status Session::Start(Waiting request) {
   if (!decoder.status().ok())
     return AddContext(decoder.status(),
                       StrCat("cannot decode ", row.api->name, " version ", header.version));
+  // A decoded request may be far larger than its frame, and may wait for long.
+  MemoryPermit memory;
+  if (const size_t bytes = decoder.allocated_bytes(); bytes > limits::kUncountedCallBytes) {
+    VARVE_ASSIGN_OR_RETURN(memory,
+                           shared_->services.gate.Reserve(client_, MemoryUse::kStreams, bytes));
+  }
   const auto call = std::make_shared<Call>(shared_from_this(), first_number_ + in_flight_.size(),
                                            *row.api, row.rights->rights, std::move(request.header));
   InFlight& entry = in_flight_.emplace_back();
   entry.api_key = row.api->key;
   entry.began = shared_->clock.Now();
   entry.cancellation = call->cancellation_;
-  shared_->metrics.request_bytes->fetch_add(decoder.allocated_bytes());
-  entry.memory = MemoryPermit(shared_->metrics.request_bytes, nullptr, decoder.allocated_bytes());
+  entry.memory = std::move(memory);
   if (long_polls_ended_ && IsLongPoll(entry.api_key)) entry.cancellation->Cancel();
   start(call);
   return absl::OkStatus();

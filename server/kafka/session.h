@@ -71,6 +71,10 @@ class Session : public std::enable_shared_from_this<Session> {
   [[nodiscard]] bool ready() const {
     return !closed() && !waiting_ && !checking_token_ && refusal_.ok();
   }
+  // Whether the next request would wait for a long poll or a quota, and so possibly for minutes.
+  [[nodiscard]] bool holds_back() const;
+  [[nodiscard]] std::string tenant() const;
+  [[nodiscard]] const ClientRef& share() const { return client_; }
   // Whether every request received so far has ended.
   [[nodiscard]] bool idle() const { return !waiting_ && in_flight_.empty(); }
   [[nodiscard]] bool closed() const { return output_ == nullptr; }

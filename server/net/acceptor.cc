@@ -175,6 +175,7 @@ void EpollAcceptor::TakeSpare() {
 }
 
 void EpollAcceptor::Hold(UniqueFd socket) {
+  if (options_.replace_oldest) options_.budget->MakeRoom();
   if (!options_.budget->Admit(id_, socket.get())) return;
   const int yes = 1;
   ::setsockopt(socket.get(), IPPROTO_TCP, TCP_NODELAY, &yes, sizeof(yes));

@@ -30,6 +30,9 @@ struct AcceptorOptions {
   std::chrono::milliseconds unacknowledged_timeout{0};
   // Holds one descriptor back, so that a health check is answered when the process has no other.
   bool keep_spare_descriptor = false;
+  // For a port whose connections are short: when the budget is used up, the oldest one has stalled,
+  // and a new one replaces it.
+  bool replace_oldest = false;
 };
 
 // Every port of the broker accepts through this class, on a thread that the acceptor owns.

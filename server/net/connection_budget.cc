@@ -4,7 +4,10 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <utility>
+
+#include "server/net/listening_socket.h"
 
 namespace varve::server {
 namespace {
@@ -46,6 +49,23 @@ bool ConnectionBudget::Admit(size_t listener, int socket) {
   connections_[socket] = {listener, SocketInode(socket), next_sequence_};
   silent_[next_sequence_++] = socket;
   return true;
+}
+
+void ConnectionBudget::MakeRoom() {
+  const std::lock_guard lock(mutex_);
+  if (connections_.size() < limit_) return;
+  next_check_ = {};
+  DropClosed();
+  if (connections_.empty() || connections_.size() < limit_ || silent_.size() > limit_ / 4) return;
+  const auto oldest = std::ranges::min_element(
+      connections_, {}, [](const auto& entry) { return entry.second.sequence; });
+  // The owner may close the descriptor at any time. A duplicate keeps referring to one socket.
+  const UniqueFd socket(::fcntl(oldest->first, F_DUPFD_CLOEXEC, 0));
+  if (SocketInode(socket.get()) != oldest->second.inode) return;
+  ::shutdown(socket.get(), SHUT_RDWR);
+  ++listeners_[oldest->second.listener].refused;
+  silent_.erase(oldest->second.sequence);
+  connections_.erase(oldest);
 }
 
 bool ConnectionBudget::EndSilence(int socket) {

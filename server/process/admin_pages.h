@@ -31,6 +31,7 @@ struct AdminView {
   std::atomic<const KafkaMetrics*> kafka{nullptr};  // the same, if Kafka is served
   std::atomic<const AmqpMetrics*> amqp{nullptr};    // the same, if AMQP is served
   std::atomic<bool> draining{false};
+  std::shared_ptr<std::atomic<size_t>> http_memory = std::make_shared<std::atomic<size_t>>(0);
 };
 
 // The shortage of connections, descriptors or memory that keeps the broker from serving for now;

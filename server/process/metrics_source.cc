@@ -4,6 +4,7 @@
 #include <map>
 #include <utility>
 
+#include "server/api/broker_memory.h"
 #include "server/api/version.h"
 #include "server/process/logging.h"
 
@@ -29,6 +30,20 @@ void AddLogs(Broker& broker, MetricsInput::BrokerPart* part) {
     part->other_log_bytes += log.bytes;
     part->other_log_segments += log.segments;
   }
+}
+
+void AddMemoryShares(const Gate& gate, size_t http_bytes, MetricsInput::BrokerPart* part) {
+  const BrokerMemory& memory = gate.memory();
+  const MemoryPlan& plan = memory.plan;
+  part->memory_limit_bytes = plan.limit;
+  part->memory_evictions = memory.evictions.load();
+  part->memory_shares = {{"input", memory.input.used(), plan.input},
+                         {"requests", gate.memory_used(MemoryUse::kRequests), plan.requests},
+                         {"replies", gate.memory_used(MemoryUse::kReplies), plan.replies},
+                         {"streams", gate.memory_used(MemoryUse::kStreams), plan.streams},
+                         {"publishes", memory.publishes.load(), plan.publishes},
+                         {"http", http_bytes, plan.http},
+                         {"dirty", part->dirty_bytes, plan.dirty}};
 }
 
 MetricsInput::ClusterPart DescribeCluster(Broker& broker) {
@@ -139,6 +154,7 @@ MetricsInput::BrokerPart MetricsSource::CollectBroker(Broker& broker) const {
   };
   AskThreads(broker, &part);
   AddLogs(broker, &part);
+  AddMemoryShares(broker.gate(), view_.http_memory->load(), &part);
   return part;
 }
 

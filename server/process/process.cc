@@ -35,9 +35,9 @@ std::string ShardName(size_t i) { return StrCat("shard-", i); }
 
 constexpr size_t kMaxRelayThreads = 8;
 
-uint32_t DescriptorsPerConnection(const Config& config) {
-  const bool relayed =
-      !config.Text("tls.cert").empty() || config.Text("security.authentication") != "off";
+uint32_t DescriptorsPerConnection(const Config& config, const MemoryPlan& memory) {
+  const bool relayed = memory.meters_plain_grpc || !config.Text("tls.cert").empty() ||
+                       config.Text("security.authentication") != "off";
   return relayed ? kDescriptorsPerRelayedConnection : 1;
 }
 
@@ -61,17 +61,17 @@ BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::functio
       faults_(faults),
       begun_(RealClock().Now()),
       random_(SystemRandom()),
-      descriptors_(PlanDescriptors(RaiseOpenFiles(),
-                                   static_cast<uint32_t>(config_.Number("storage.max_open_files")),
-                                   static_cast<uint32_t>(config_.Number("max_connections")),
-                                   DescriptorsPerConnection(config_))),
+      memory_(PlanProcessMemory(config_)),
+      descriptors_(PlanDescriptors(
+          RaiseOpenFiles(), static_cast<uint32_t>(config_.Number("storage.max_open_files")),
+          static_cast<uint32_t>(memory_.connections), DescriptorsPerConnection(config_, memory_))),
       shortage_([] { std::this_thread::sleep_for(kShortageRetry); }),
       paced_files_(PacingDeletions(RealFileSystem(), ThreadExecutor("deletion"), RealClock())),
       files_(WaitingOutShortages(*paced_files_, shortage_)),
       view_{.files = RealFileSystem(),
             .data_dir = config_.Text("data_dir"),
             .started = RealClock().Wall(),
-            .dirty_budget_bytes = static_cast<size_t>(config_.Number("storage.dirty_budget_bytes")),
+            .dirty_budget_bytes = memory_.dirty,
             .connections = ConnectionBudgets(descriptors_),
             .shortage = &shortage_} {}
 
@@ -118,6 +118,8 @@ void BrokerProcess::MakeExecutors() {
   executors_.background = AddExecutor("background");
   timers_ = AddExecutor("timers");
   executors_.storage.watch = timers_;
+  LogMemoryPlan(memory_);
+  if (memory_.limit != 0) ReturnFreedPages(*AddExecutor("memory"), memory_.limit);
 }
 
 size_t BrokerProcess::RelayThreads() const {
@@ -149,7 +151,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
       static_cast<uint32_t>(config_.Number("journal.max_live_files"));
   directory.dirty_budget_bytes = view_.dirty_budget_bytes;
   directory.reserve_bytes = static_cast<uint64_t>(config_.Number("storage.reserve_bytes"));
-  directory.cache_bytes = static_cast<size_t>(config_.Number("storage.cache_bytes"));
+  directory.cache_bytes = memory_.cache;
   directory.max_open_files = descriptors_.open_segments;
   directory.max_unsynced_files = descriptors_.unsynced_segments;
   directory.sync_interval = config_.Number("storage.sync_interval");
@@ -180,7 +182,10 @@ absl::Status BrokerProcess::OpenHttp() {
                                             .budget = view_.connections.http,
                                             .tls = tls_.get(),
                                             .check_access = MakeHttpAccessCheck(config_, view_),
-                                            .application = console},
+                                            .application = console,
+                                            .probes = {"/healthz", "/readyz"},
+                                            .memory_bytes = memory_.http,
+                                            .memory_used = view_.http_memory},
                                            AdminPages(view_)));
   return absl::OkStatus();
 }
@@ -241,6 +246,7 @@ absl::Status BrokerProcess::OpenDirectory(bool* formed, storage::RecoveryTrace* 
       std::move(options), executors_);
   if (!opened.ok()) return AsOperatorsError(opened.status());
   broker_ = *std::move(opened);
+  broker_->gate().SetMemoryPlan(memory_);
   return absl::OkStatus();
 }
 

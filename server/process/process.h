@@ -29,6 +29,7 @@
 #include "server/process/descriptor_budget.h"
 #include "server/process/external_grpc_port.h"
 #include "server/process/kafka_port.h"
+#include "server/process/memory_setup.h"
 #include "server/process/stall_log.h"
 
 namespace varve::server {
@@ -108,6 +109,7 @@ class BrokerProcess {
   AnswerFaults* const faults_;
   const MonoTime begun_;
   std::unique_ptr<Random> random_;
+  const MemoryPlan memory_;
   const DescriptorPlan descriptors_;
   ShortageWaiter shortage_;
   const std::unique_ptr<FileSystem> paced_files_;

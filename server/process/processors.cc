@@ -20,15 +20,17 @@ std::vector<std::string> FieldsOf(const std::string& text, char separator) {
   return absl::StrSplit(text, separator, absl::SkipEmpty());
 }
 
-bool ListsCpu(const std::string& controllers) {
-  return absl::StrContains("," + controllers + ",", ",cpu,");
+bool ListsController(const std::string& controllers, const std::string& name) {
+  return absl::StrContains("," + controllers + ",", "," + name + ",");
 }
 
 // Lines of /proc/self/cgroup are "id:controllers:path"; that of version 2 has no controllers.
-std::optional<std::string> OwnCgroup(const std::string& cgroups, bool version2) {
+std::optional<std::string> OwnCgroup(const std::string& cgroups, const std::string& controller,
+                                     bool version2) {
   for (const std::string& line : FieldsOf(cgroups, '\n')) {
     const std::vector<std::string> fields = absl::StrSplit(line, absl::MaxSplits(':', 2));
-    if (fields.size() == 3 && (version2 ? fields[1].empty() : ListsCpu(fields[1])))
+    if (fields.size() == 3 &&
+        (version2 ? fields[1].empty() : ListsController(fields[1], controller)))
       return fields[2];
   }
   return std::nullopt;
@@ -44,6 +46,22 @@ std::optional<size_t> QuotaOf(const TextReader& read, const std::string& directo
   return static_cast<size_t>((quota - 1) / period + 1);
 }
 
+// Without a limit, version 2 says "max" and version 1 gives a number near 2^63. Above memory.high
+// the kernel throttles the process.
+std::optional<size_t> MemoryLimitOf(const TextReader& read, const std::string& directory,
+                                    bool version2) {
+  constexpr int64_t kUnlimited = int64_t{1} << 60;
+  const auto number = [&](const char* file) {
+    int64_t bytes = 0;
+    std::istringstream(read(directory + file)) >> bytes;
+    return bytes > 0 ? bytes : int64_t{kUnlimited};
+  };
+  const int64_t bytes = version2 ? std::min(number("/memory.max"), number("/memory.high"))
+                                 : number("/memory.limit_in_bytes");
+  if (bytes >= kUnlimited) return std::nullopt;
+  return static_cast<size_t>(bytes);
+}
+
 // mountinfo writes blanks and backslashes in paths as octal escapes.
 std::string Unescaped(const std::string& path) {
   std::string plain;
@@ -56,9 +74,8 @@ std::string ReadText(const std::string& path) {
   return text.str();
 }
 
-}  // namespace
-
-std::optional<size_t> CgroupProcessors(const TextReader& read) {
+std::optional<size_t> TightestCgroupLimit(const TextReader& read, const std::string& controller,
+                                          decltype(&QuotaOf) limit_of) {
   const std::string cgroups = read("/proc/self/cgroup");
   std::optional<size_t> least;
   // "id parent device root mount-point options [optional...] - type source super-options"
@@ -67,19 +84,31 @@ std::optional<size_t> CgroupProcessors(const TextReader& read) {
     const auto dash = std::find(fields.begin(), fields.end(), "-");
     if (dash - fields.begin() < 6 || fields.end() - dash < 3) continue;
     const bool version2 = dash[1] == "cgroup2";
-    if (!version2 && !(dash[1] == "cgroup" && ListsCpu(fields.back()))) continue;
-    const std::optional<std::string> own = OwnCgroup(cgroups, version2);
+    if (!version2 && !(dash[1] == "cgroup" && ListsController(fields.back(), controller))) continue;
+    const std::optional<std::string> own = OwnCgroup(cgroups, controller, version2);
     // A container may have only its own part of the hierarchy mounted.
     const std::string root = fields[3] == "/" ? "" : Unescaped(fields[3]);
     if (!own || !(*own + "/").starts_with(root + "/")) continue;
     for (std::string path = own->substr(root.size());; path.resize(path.rfind('/'))) {
-      const auto quota = QuotaOf(read, Unescaped(fields[4]) + path, version2);
+      const auto quota = limit_of(read, Unescaped(fields[4]) + path, version2);
       if (quota && (!least || *quota < *least)) least = quota;
       if (path.empty()) break;
     }
   }
   return least;
 }
+
+}  // namespace
+
+std::optional<size_t> CgroupProcessors(const TextReader& read) {
+  return TightestCgroupLimit(read, "cpu", QuotaOf);
+}
+
+std::optional<size_t> CgroupMemory(const TextReader& read) {
+  return TightestCgroupLimit(read, "memory", MemoryLimitOf);
+}
+
+std::optional<size_t> CgroupMemory() { return CgroupMemory(ReadText); }
 
 size_t UsableProcessors() {
   std::array<cpu_set_t, 8> mask{};  // the kernel supports up to 8,192 processors

@@ -1,4 +1,4 @@
-// How many processors this process can keep busy.
+// How many processors and how much memory this process can use.
 #ifndef VARVE_SERVER_PROCESS_PROCESSORS_H_
 #define VARVE_SERVER_PROCESS_PROCESSORS_H_
 
@@ -15,6 +15,10 @@ using TextReader = std::function<std::string(const std::string& path)>;
 // The tightest CPU quota of the process's cgroup and its ancestors, version 1 or 2, in processors
 // and rounded up; nullopt if there is none.
 std::optional<size_t> CgroupProcessors(const TextReader& read);
+
+// The tightest memory limit of the same cgroups, in bytes; nullopt if there is none.
+std::optional<size_t> CgroupMemory(const TextReader& read);
+std::optional<size_t> CgroupMemory();
 
 // The processors of the CPU affinity mask, or the cgroup quota if that is less. At least 1.
 size_t UsableProcessors();

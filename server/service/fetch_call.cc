@@ -26,6 +26,8 @@ constexpr Nanos kAnswerMargin = 50 * kMillisecond;
 constexpr Nanos kRoundInterval = 10 * kMillisecond;
 // A fetch that finds no memory tries again at growing intervals, up to this one.
 constexpr Nanos kLongestMemoryPause = 200 * kMillisecond;
+// A fetch that has found no memory settles for this much, which is seldom refused.
+constexpr size_t kFetchBytesUnderPressure = 48 * limits::kKiB;
 // Small records take several times their size on the wire once they are decoded.
 constexpr size_t kPlainMemoryFactor = 4;
 
@@ -103,6 +105,9 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     results_.clear();
     reply_ = {};
     Hold(0);
+    const size_t smaller = std::min(max_bytes_, kFetchBytesUnderPressure);
+    if (needed_ == max_bytes_ * kPlainMemoryFactor) needed_ = smaller * kPlainMemoryFactor;
+    max_bytes_ = smaller;
     memory_pause_ = std::clamp(2 * memory_pause_, kMillisecond, kLongestMemoryPause);
     const MonoTime next = parts_.clock.Now() + memory_pause_;
     if (next >= answer_by_) return pending_->Answer(refusal);
@@ -290,7 +295,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   const LocalServiceParts& parts_;
   const ClientRef client_;
   const FetchRequest request_;
-  const size_t max_bytes_;
+  size_t max_bytes_;
   const std::shared_ptr<PendingReply<FetchReply>> pending_;
   size_t needed_;  // the memory that a round reserves before it reads
   MonoTime give_up_;

@@ -16,6 +16,7 @@
 #include "server/net/listening_socket.h"
 #include "server/tls/certificate_store.h"
 #include "server/tls/handshake.h"
+#include "server/tls/relay_meter.h"
 
 namespace varve::server {
 
@@ -79,6 +80,9 @@ class RelayedConnection {
   std::atomic<bool> closed_{false};
 };
 
+using RelayMeterFactory =
+    std::function<std::unique_ptr<RelayMeter>(const RelayClient&, std::function<void()> wake)>;
+
 struct RelayOptions {
   std::string name;                 // of the listener: "grpc"
   CertificateStore* tls = nullptr;  // null: every connection is plaintext
@@ -89,6 +93,7 @@ struct RelayOptions {
   // Called after the handshake, or at once for plaintext, which the listener refuses or serves.
   std::function<std::shared_ptr<RelayedConnection>(RelayClient, std::function<void()> wake)>
       connect;
+  RelayMeterFactory meter = {};  // null: connections are not metered
 };
 
 // The library gets one end of a Unix socket pair, and the relay's threads copy between the other

@@ -63,6 +63,8 @@ RelayPipe::~RelayPipe() { EndConnection(); }
 void RelayPipe::EndConnection() {
   if (connection_ != nullptr) std::exchange(connection_, nullptr)->OnEnd();
   library_.reset();
+  meter_.reset();
+  next_tick_ = Time::max();
 }
 
 void RelayPipe::NoteEvent(uint64_t key, uint32_t events) {
@@ -73,7 +75,18 @@ void RelayPipe::NoteEvent(uint64_t key, uint32_t events) {
   if (hung_up) CloseWithin(kFinalWriteTime);
 }
 
-RelayPipe::Time RelayPipe::deadline() const {
+RelayPipe::Time RelayPipe::deadline() const { return std::min(end_time(), next_tick_); }
+
+void RelayPipe::TickMeter() {
+  const Time now = std::chrono::steady_clock::now();
+  if (now >= next_tick_) {
+    meter_->OnTick(!library_->socket.has_unsent());
+    next_tick_ = Time::max();
+  }
+  if (next_tick_ == Time::max() && meter_->busy()) next_tick_ = now + std::chrono::seconds(1);
+}
+
+RelayPipe::Time RelayPipe::end_time() const {
   const bool waits_for_login = !closing_ && (connection_ == nullptr || !connection_->admitted());
   return waits_for_login ? std::min(login_deadline_, close_deadline_) : close_deadline_;
 }
@@ -98,7 +111,7 @@ bool RelayPipe::Watch(Side& side, uint64_t key) const {
 }
 
 RelayPipe::Next RelayPipe::Pump(std::span<char> buffer) {
-  if (const Time end = deadline(); end != Time::max() && std::chrono::steady_clock::now() >= end) {
+  if (const Time end = end_time(); end != Time::max() && std::chrono::steady_clock::now() >= end) {
     if (connection_ == nullptr && !closing_ && context_ != nullptr)
       NoteRefusal("the client did not complete the TLS handshake in time");
     return Next::kDestroy;
@@ -120,6 +133,11 @@ RelayPipe::Next RelayPipe::Step(std::span<char> buffer) {
     return client_.socket.ended() ? Next::kDestroy : Next::kWait;
   }
   const bool more_to_client = MoveToClient(buffer);
+  if (meter_ != nullptr) TickMeter();
+  if (meter_ != nullptr && meter_->failed()) {
+    if (const std::string last = meter_->Farewell(); !last.empty()) client_.socket.Write(last);
+    return BeginClosing();
+  }
   if (library_->socket.ended() && !client_.socket.has_unsent()) return BeginClosing();
   if (!connection_->admitted() && connection_->Spent()) {
     // The library answers the end of its input by closing its socket, after what it has written.
@@ -143,6 +161,7 @@ RelayPipe::Next RelayPipe::Handshake() {
     client.certificate_user = CertificateUser(session);
   }
   connection_ = options_.connect(std::move(client), wake_);
+  if (options_.meter) meter_ = options_.meter(connection_->client(), wake_);
   return Next::kAgain;
 }
 
@@ -159,6 +178,8 @@ bool RelayPipe::ConnectLibrary() {
 }
 
 void RelayPipe::Forward(std::string_view bytes) {
+  if (meter_ != nullptr) meter_->OnInput(bytes);
+  if (meter_ != nullptr && meter_->failed()) return;
   if (!library_)
     opening_.append(bytes);
   else if (!bytes.empty())
@@ -179,6 +200,10 @@ bool RelayPipe::MoveFromClient(std::span<char> buffer) {
     admitted_ = true;
     Forward(connection_->PassAll());
   }
+  if (admitted_ && meter_ != nullptr && client_.socket.readable()) {
+    buffer = buffer.first(std::min(buffer.size(), meter_->Allowance()));
+    if (buffer.empty()) return false;
+  }
   if (admitted_ && client_.socket.readable()) Forward({buffer.data(), client_.socket.Read(buffer)});
   const bool more = admitted_ ? client_.socket.readable() : MoveBeforeLogin(buffer);
   if (!library_) return more;
@@ -193,8 +218,10 @@ bool RelayPipe::MoveFromClient(std::span<char> buffer) {
 bool RelayPipe::MoveToClient(std::span<char> buffer) {
   if (client_.socket.has_unsent() || !library_->socket.readable()) return false;
   if (!admitted_) buffer = buffer.first(std::min(buffer.size(), kReplyBytesBeforeLogin));
-  if (const size_t size = library_->socket.Read(buffer); size > 0)
+  if (const size_t size = library_->socket.Read(buffer); size > 0) {
+    if (meter_ != nullptr) meter_->OnOutput({buffer.data(), size});
     client_.socket.Write({buffer.data(), size});
+  }
   return !client_.socket.has_unsent() && library_->socket.readable();
 }
 

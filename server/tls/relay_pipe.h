@@ -40,6 +40,8 @@ class RelayPipe {
     uint32_t watched = 0;
   };
 
+  [[nodiscard]] Time end_time() const;
+  void TickMeter();
   Next Step(std::span<char> buffer);
   Next Handshake();
   bool ConnectLibrary();
@@ -65,6 +67,8 @@ class RelayPipe {
   std::optional<Side> library_;
   std::shared_ptr<RelayedConnection> connection_;  // from the handshake until closing begins
   std::string opening_;                            // what was read before there was a library_
+  std::unique_ptr<RelayMeter> meter_;              // may be null
+  Time next_tick_ = Time::max();
   const Time login_deadline_;
   Time close_deadline_ = Time::max();
   bool admitted_ = false;  // and the library has got all that waited

@@ -139,6 +139,12 @@ def newer_kubernetes_needs_no_cluster_role_for_the_rack(test):
     assert variables_of({"metadata": {"labels": {ZONE: "zone-b"}}}, container)["VARVE_RACK"] == "zone-b"
 
 
+def the_memory_limit_reaches_the_broker(test):
+    items = render(test, *SECURE, "resources.limits.memory=2Gi")
+    (container,) = items["StatefulSet", "other-varve"]["spec"]["template"]["spec"]["containers"]
+    assert {"name": "VARVE_MEMORY_LIMIT", "value": "2Gi"} in container["env"]
+
+
 def three_brokers_form_a_secure_cluster(test):
     run_page(test, "secrets")
     test.api.call("PATCH", test.kubelet.namespace,
@@ -260,7 +266,8 @@ def an_update_gives_outside_clients_their_addresses(test):
 
 
 run_cases(empty_cluster, wrong_values_are_refused_with_their_cause, the_api_server_accepts_every_variant,
-          newer_kubernetes_needs_no_cluster_role_for_the_rack, three_brokers_form_a_secure_cluster,
+          newer_kubernetes_needs_no_cluster_role_for_the_rack, the_memory_limit_reaches_the_broker,
+          three_brokers_form_a_secure_cluster,
           brokers_spread_over_zones_and_know_their_rack, the_service_monitor_describes_a_working_scrape,
           the_disruption_budget_allows_one_eviction, the_cluster_returns_after_all_addresses_change,
           a_fourth_broker_joins_without_a_restart_of_the_others, an_update_gives_outside_clients_their_addresses)

@@ -68,8 +68,7 @@ void RunSession(uint8_t mode, std::string_view input) {
   }
   CheckFraming(harness.Receive());
   const AmqpMetrics& metrics = harness.shared.metrics;
-  VARVE_CHECK(harness.queues.open_channels == 0 && metrics.channels == 0 &&
-              metrics.arriving_bytes == 0);
+  VARVE_CHECK(harness.queues.open_channels == 0 && metrics.channels == 0);
 }
 
 }  // namespace

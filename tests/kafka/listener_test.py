@@ -106,34 +106,6 @@ def test_a_client_that_does_not_read_is_paused():
         assert all(correlation_id(connection) == 7 for _ in range(sent))
 
 
-def test_unfinished_requests_hold_bounded_memory_and_none_starves():
-    # Together the requests exceed the 128 MiB that the listener may hold.
-    whole = memoryview(request(18, 0, 5, bytes(2**24 - 10)))
-    with Cluster() as cluster, contextlib.ExitStack() as stack:
-        sent = {stack.enter_context(connect(cluster.bootstrap)): 0 for _ in range(12)}
-        for connection in sent:
-            connection.setblocking(False)
-
-        def push(goal):
-            for connection, at in sent.items():
-                with contextlib.suppress(BlockingIOError):
-                    while at < goal:
-                        at = sent[connection] = at + connection.send(whole[at:goal])
-            return all(at == goal for at in sent.values())
-
-        def held_mib():
-            return metric(cluster.brokers[1], "varve_kafka_request_memory_bytes") / 2**20
-
-        wait_for(lambda: push(len(whole) - 1) or held_mib() >= 128, "the memory to fill")
-        assert "1 brokers" in cluster.kcat("-L", "-m", "60")
-        push(len(whole) - 1)
-        assert held_mib() < 180
-        wait_for(lambda: push(len(whole)), "all requests to be read")
-        for connection in sent:
-            connection.settimeout(60)
-            assert correlation_id(connection) == 5
-
-
 def test_idle_connections_are_cheap():
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     if most < 8192:

@@ -11,6 +11,7 @@ varve_test(server_test
     varve_inspect
   ALONE groups/assignor_test.cc partition/state_keeper_test.cc)
 
+varve_test(server_api_test FOLDERS api DEPS varve_server)
 varve_test(security_test FOLDERS security DEPS varve_sim_cluster)
 varve_test(queues_test FOLDERS queues/core DEPS varve_queues)
 varve_test(queue_service_test FOLDERS queues/routes queues/service DEPS varve_sim_cluster)

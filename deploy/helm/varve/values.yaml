@@ -68,6 +68,7 @@ serviceMonitor:
   # With logins: a secret with the keys "username" and "password" of a user that may describe the cluster.
   loginSecret: ""
 
+# limits.memory becomes the broker's memory.limit, unless the settings have one. Give at least 256Mi.
 resources:
   requests:
     cpu: "1"

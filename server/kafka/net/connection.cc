@@ -12,9 +12,6 @@ namespace {
 
 // A client with more unsent responses than this is not read from.
 constexpr size_t kMaxUnsentBytes = limits::kMiB;
-constexpr Nanos kMemoryRetry = 5 * kMillisecond;
-// The stall timeout while the broker's memory for responses is used up.
-constexpr Nanos kStallTimeoutUnderPressure = 5 * kSecond;
 
 }  // namespace
 
@@ -23,6 +20,13 @@ Connection::Connection(AcceptedStream accepted, ConnectionShared& shared,
     : accepted_(std::move(accepted)),
       shared_(shared),
       reader_(shared.sessions->metrics.request_bytes),
+      memory_(
+          &shared.sessions->services.gate, [this] { return session_->tenant(); },
+          [this] {
+            accepted_.executor->Post([weak = weak_from_this()] {
+              if (const auto self = weak.lock()) self->Pump();
+            });
+          }),
       last_active_(RealClock().Now()) {
   const StreamPeer& client = accepted_.stream->peer();
   SessionPeer peer{{{client.host, client.tls, client.loopback},
@@ -32,11 +36,15 @@ Connection::Connection(AcceptedStream accepted, ConnectionShared& shared,
                    external};
   session_ = std::make_shared<Session>(shared.sessions, accepted_.executor, std::move(peer),
                                        static_cast<SessionOutput&>(*this));
+  memory_.ShowIn(session_->share());
 }
 
 bool Connection::TakesRequests() const {
-  return !input_ended_ && session_->ready() &&
-         unsent_bytes_ <= (session_->trusted() ? kMaxUnsentBytes : 0);
+  if (input_ended_ || !session_->ready()) return false;
+  const Gate& gate = shared_.sessions->services.gate;
+  const bool ample =
+      gate.memory_used(MemoryUse::kReplies) <= gate.memory_limit(MemoryUse::kReplies);
+  return unsent_bytes_ <= (ample && session_->trusted() ? kMaxUnsentBytes : 0);
 }
 
 void Connection::Pump() {
@@ -46,59 +54,49 @@ void Connection::Pump() {
         reader_.Next(session_->trusted() ? limits::kMaxRequestBytes : kMaxRequestBytesBeforeLogin);
     if (!frame.ok()) return Close(frame.status());
     if (!frame->has_value()) return Read();
-    ReturnOverdraft();
     awaiting_rest_.reset();
     last_active_ = RealClock().Now();
     session_->Receive(**std::move(frame));
   }
+  UpdateMemory();
   const absl::Status refusal = session_->refusal();
   if ((input_ended_ || !refusal.ok()) && session_->idle() && unsent_.empty()) Close(refusal);
 }
 
-bool Connection::HasMemoryToRead() {
-  if (!reader_.in_large_frame() || has_overdraft_) return true;
-  const size_t used = shared_.sessions->metrics.request_bytes->load();
-  if (used < shared_.options.request_memory_bytes) return true;
-  // Complete frames may wait for their turn, and huge ones must not pile up meanwhile.
-  if (reader_.in_huge_frame() &&
-      used > shared_.options.request_memory_bytes + kMaxProduceRequestBytes)
-    return false;
-  has_overdraft_ = !shared_.overdraft.exchange(true);
-  return has_overdraft_;
-}
-
-void Connection::ReturnOverdraft() {
-  if (std::exchange(has_overdraft_, false)) shared_.overdraft = false;
+size_t Connection::UpdateMemory() {
+  InputLevel level = reader_.level();
+  const bool wanted = TakesRequests() && !session_->holds_back();
+  if (!wanted) level.missing = 0;
+  const size_t allowed = memory_.Allowance(level);
+  return wanted ? allowed : 0;
 }
 
 void Connection::Read() {
-  reading_ = true;
-  if (!HasMemoryToRead()) {
+  const size_t allowed = UpdateMemory();
+  if (reader_.in_large_frame() && allowed == 0) {
     awaiting_rest_.reset();  // The delay is not the client's fault.
     last_active_ = RealClock().Now();
-    accepted_.executor->RunAt(last_active_ + kMemoryRetry, [self = shared_from_this()] {
-      self->reading_ = false;
-      self->Pump();
-    });
     return;
   }
+  reading_ = true;
+  std::span<char> space = reader_.Space();
+  if (reader_.in_large_frame()) space = space.first(std::min(space.size(), allowed));
   if (reader_.has_partial_frame() && !awaiting_rest_) awaiting_rest_ = RealClock().Now();
-  accepted_.stream->Read(reader_.Space(),
-                         [self = shared_from_this()](absl::StatusOr<size_t> bytes) {
-                           self->reading_ = false;
-                           if (!bytes.ok()) return self->Close(bytes.status());
-                           // Requests that need no response must still take effect.
-                           if (*bytes == 0) return self->Drain();
-                           self->shared_.sessions->metrics.bytes_received.Add(*bytes);
-                           self->reader_.Commit(*bytes);
-                           self->Pump();
-                         });
+  accepted_.stream->Read(space, [self = shared_from_this()](absl::StatusOr<size_t> bytes) {
+    self->reading_ = false;
+    if (!bytes.ok()) return self->Close(bytes.status());
+    // Requests that need no response must still take effect.
+    if (*bytes == 0) return self->Drain();
+    self->shared_.sessions->metrics.bytes_received.Add(*bytes);
+    self->reader_.Commit(*bytes);
+    self->progress_.received += *bytes;
+    self->Pump();
+  });
 }
 
 void Connection::Drain() {
   input_ended_ = true;
   awaiting_rest_.reset();
-  ReturnOverdraft();
   session_->EndLongPolls();
   Pump();
 }
@@ -130,6 +128,7 @@ void Connection::OnWritten(size_t bytes) {
   shared_.sessions->metrics.bytes_sent.Add(bytes);
   last_active_ = last_written_ = RealClock().Now();
   unsent_bytes_ -= bytes;
+  progress_.sent += bytes;
   while (!unsent_.empty() && unsent_.front().bytes.size() <= bytes) {
     bytes -= unsent_.front().bytes.size();
     unsent_.pop_front();
@@ -144,20 +143,20 @@ void Connection::OnWritten(size_t bytes) {
 
 void Connection::OnTick(MonoTime now) {
   session_->CheckLogin(now);
+  if (reader_.level().held() > 0) Pump();  // A frame may have been freed without an event.
   if (session_->closed()) return;
+  progress_.unsent = unsent_bytes_;
+  progress_.awaits_client =
+      reader_.in_large_frame() ? reading_ || !unsent_.empty() : session_->holds_back();
+  if (const absl::Status fair = memory_.Check(now, progress_); !fair.ok()) return Close(fair);
   const ListenerOptions& options = shared_.options;
   if (awaiting_rest_ && now - *awaiting_rest_ > options.stall_timeout)
     return Close(MakeError(Reason::DEADLINE_EXCEEDED, "the client did not finish a request within ",
                            options.stall_timeout / kMillisecond, " ms"));
   if (!unsent_.empty()) {
-    const Gate& gate = shared_.sessions->services.gate;
-    const bool pressure =
-        gate.memory_used(MemoryUse::kReplies) > gate.memory_limit(MemoryUse::kReplies);
-    const Nanos limit = pressure ? std::min(options.stall_timeout, kStallTimeoutUnderPressure)
-                                 : options.stall_timeout;
-    if (now - last_written_ > limit)
+    if (now - last_written_ > options.stall_timeout)
       Close(MakeError(Reason::DEADLINE_EXCEEDED, "the client has read no response for ",
-                      limit / kMillisecond, " ms"));
+                      options.stall_timeout / kMillisecond, " ms"));
   } else if (session_->idle() && !awaiting_rest_ &&
              now - last_active_ > options.handlers.idle_timeout) {
     Close(absl::OkStatus());  // Kafka clients expect this and reconnect when they need to.
@@ -169,7 +168,7 @@ void Connection::OnClosed(const absl::Status& why) {
       "HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Type: text/plain\r\n\r\n"
       "This is varve's Kafka port. It does not serve HTTP; use http.address.\n";
   accepted_.stream->Close(reader_.saw_http() ? kPage : "");
-  ReturnOverdraft();
+  memory_.Close();
   accepted_.on_closed(why);
 }
 

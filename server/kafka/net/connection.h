@@ -3,13 +3,13 @@
 #ifndef VARVE_SERVER_KAFKA_NET_CONNECTION_H_
 #define VARVE_SERVER_KAFKA_NET_CONNECTION_H_
 
-#include <atomic>
 #include <deque>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "server/api/connection_memory.h"
 #include "server/kafka/frame_reader.h"
 #include "server/kafka/net/listener.h"
 #include "server/kafka/session.h"
@@ -20,9 +20,6 @@ namespace varve::server::kafka {
 struct ConnectionShared {
   const ListenerOptions options;
   const std::shared_ptr<SessionShared> sessions;
-  // Set by the one connection that may finish its request while the memory is used up. Without
-  // it, half-read requests could wait for each other for ever.
-  std::atomic<bool> overdraft{false};
 };
 
 // It reads only while the session takes requests and the client reads its responses, so TCP slows
@@ -54,8 +51,8 @@ class Connection final : public StreamConnection,
 
   void Pump();
   [[nodiscard]] bool TakesRequests() const;
-  bool HasMemoryToRead();
-  void ReturnOverdraft();
+  // Reports what the connection holds, and returns how much of a large frame it may read.
+  size_t UpdateMemory();
   void Read();
   void Write();
   void OnWritten(size_t bytes);
@@ -64,6 +61,8 @@ class Connection final : public StreamConnection,
   ConnectionShared& shared_;
   std::shared_ptr<Session> session_;
   FrameReader reader_;
+  ConnectionMemory memory_;
+  ConnectionMemory::Progress progress_;
   std::deque<Unsent> unsent_;
   size_t unsent_bytes_ = 0;
   MonoTime last_active_;  // When a request last arrived, or a response last moved.
@@ -72,7 +71,6 @@ class Connection final : public StreamConnection,
   bool reading_ = false;
   bool writing_ = false;
   bool input_ended_ = false;
-  bool has_overdraft_ = false;
 };
 
 }  // namespace varve::server::kafka

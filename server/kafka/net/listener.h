@@ -30,8 +30,6 @@ struct ListenerOptions {
   HandlerOptions handlers;
   // A client must send a whole request within this time, and must not stop reading for longer.
   Nanos stall_timeout = 60 * kSecond;
-  // While requests hold more memory than this, only one connection reads a large request.
-  size_t request_memory_bytes = limits::kRequestMemoryBytes;
 };
 
 // Each connection belongs to one of the listener's threads, which reads, decodes, runs the

@@ -9,6 +9,10 @@
 namespace varve::server::queueing {
 namespace {
 
+// What this broker and the leader keep for a consumer.
+constexpr size_t kQueueConsumerBytes = limits::kKiB;
+constexpr Nanos kDeliveryMemoryRetry = 100 * kMillisecond;
+
 // The name under which reading a queue is authorised.
 std::string_view ReadRightOf(std::string_view queue) {
   return queue.starts_with(kDirectReplyTo) ? kDirectReplyTo : queue;
@@ -58,22 +62,26 @@ void ChannelConsumers::ConsumeReplies(ConsumeRequest request, QueueReply<std::st
 }
 
 void ChannelConsumers::Start(ConsumeRequest request, QueueReply<std::string> reply) {
+  auto reserved = scope_->connection->Reserve(MemoryUse::kStreams, kQueueConsumerBytes);
+  if (!reserved.ok()) return reply(reserved.status());
   const uint64_t id = scope_->backend.NewId();
   pb::QueueCommand command = scope_->CommandFor(request.queue);
   command.mutable_consume()->set_consumer(id);
   command.mutable_consume()->set_exclusive(request.exclusive);
   command.mutable_consume()->set_priority(request.priority);
   PartitionSession& session = scope_->SessionOf(request.queue);
-  session.Submit(std::move(command), [self = shared_from_this(), &session, id,
-                                      request = std::move(request), reply = std::move(reply)](
-                                         const absl::Status& status, pb::QueueReply&) mutable {
-    if (!status.ok()) return reply(status);
-    self->consumers_[id] = {request.tag, request.queue, session.partition(), request.no_ack};
-    self->planner_.Add(id, self->new_consumer_limit_, !request.no_ack);
-    session.AddConsumer(id, self);
-    self->GrantCredit();
-    reply(request.tag);
-  });
+  session.Submit(
+      std::move(command), [self = shared_from_this(), &session, id, memory = *std::move(reserved),
+                           request = std::move(request), reply = std::move(reply)](
+                              const absl::Status& status, pb::QueueReply&) mutable {
+        if (!status.ok()) return reply(status);
+        self->consumers_[id] = {request.tag, request.queue, session.partition(), request.no_ack};
+        self->consumers_[id].memory = std::move(memory);
+        self->planner_.Add(id, self->new_consumer_limit_, !request.no_ack);
+        session.AddConsumer(id, self);
+        self->GrantCredit();
+        reply(request.tag);
+      });
 }
 
 void ChannelConsumers::Cancel(const std::string& tag, StatusDone done) {
@@ -110,11 +118,15 @@ void ChannelConsumers::Get(const GetRequest& request, QueueReply<GetReply> reply
   command.mutable_get()->set_max_messages(
       std::min<uint32_t>(request.max_messages, queues::kMaxGetMessages));
   const uint32_t partition = PartitionOfQueue(request.queue);
-  auto finish = [self = shared_from_this(), partition, no_ack = request.no_ack,
-                 reply = std::move(reply)](const absl::Status& status,
-                                           pb::QueueReply& got) mutable {
+  auto finish = [self = shared_from_this(), partition, request, reply = std::move(reply)](
+                    const absl::Status& status, pb::QueueReply& got) mutable {
     if (!status.ok()) return reply(status);
-    reply(self->TakeFetched(partition, no_ack, got));
+    if (self->ReserveFetched(partition, got))
+      return reply(self->TakeFetched(partition, request.no_ack, got));
+    self->AwaitMemory([self, request, later = std::move(reply)]() mutable {
+      if (self->scope_->closing || !self->scope_->refusal().ok()) return later(GetReply());
+      self->Get(request, std::move(later));
+    });
   };
   Task submit = [scope = scope_, partition, command = std::move(command),
                  finish = std::move(finish)]() mutable {
@@ -123,6 +135,38 @@ void ChannelConsumers::Get(const GetRequest& request, QueueReply<GetReply> reply
   const ServiceParts& parts = scope_->backend.parts();
   if (parts.clock.Now() >= throttled_until_) return submit();
   parts.home.RunAt(throttled_until_, std::move(submit));
+}
+
+bool ChannelConsumers::ReserveDelivery(size_t bytes) {
+  if (bytes <= limits::kUncountedCallBytes) return true;
+  absl::StatusOr<MemoryPermit> memory = scope_->connection->Reserve(MemoryUse::kReplies, bytes);
+  if (!memory.ok()) {
+    refused_bytes_ = bytes;
+    return false;
+  }
+  arrived_memory_.push_back(*std::move(memory));
+  return true;
+}
+
+bool ChannelConsumers::ReserveFetched(uint32_t partition, const pb::QueueReply& reply) {
+  if (ReserveDelivery(reply.ByteSizeLong())) return true;
+  for (const pb::QueueDelivery& delivery : reply.deliveries())
+    automatic_.push_back({0,
+                          scope_->backend.session(partition).Hold(reply.queue_id(), delivery.id()),
+                          0, pb::QueueSettle::UNSEEN});
+  FlushDeliveries();
+  return false;
+}
+
+void ChannelConsumers::AwaitMemory(Task task) {
+  const ServiceParts& parts = scope_->backend.parts();
+  parts.home.RunAt(parts.clock.Now() + kDeliveryMemoryRetry, [self = shared_from_this(),
+                                                              task = std::move(task)]() mutable {
+    const ChannelScope& scope = *self->scope_;
+    const bool fits = scope.connection->Reserve(MemoryUse::kReplies, self->refused_bytes_).ok();
+    if (fits || scope.closing || !scope.refusal().ok()) return task();
+    self->AwaitMemory(std::move(task));
+  });
 }
 
 GetReply ChannelConsumers::TakeFetched(uint32_t partition, bool no_ack,
@@ -171,14 +215,22 @@ void ChannelConsumers::GrantCredit() {
   Task grant = [self = shared_from_this()] {
     self->grant_scheduled_ = false;
     if (self->paused_ || self->scope_->closing || !self->scope_->refusal().ok()) return;
-    for (pb::QueueCredit& credit : self->planner_.Plan()) {
-      const uint32_t partition = self->consumers_.at(credit.consumer()).partition;
-      self->scope_->backend.session(partition).Grant(std::move(credit));
-    }
+    self->SendCredit();
   };
   const ServiceParts& parts = scope_->backend.parts();
   if (parts.clock.Now() >= throttled_until_) return parts.home.Post(std::move(grant));
   parts.home.RunAt(throttled_until_, std::move(grant));
+}
+
+void ChannelConsumers::SendCredit() {
+  if (awaits_memory_) return;
+  const ServiceParts& parts = scope_->backend.parts();
+  const size_t window = scope_->backend.delivery_windows().Next(
+      parts.clock.Now(), parts.gate.memory_limit(MemoryUse::kReplies) / 4, &window_period_);
+  for (pb::QueueCredit& credit : planner_.Plan(window)) {
+    const uint32_t partition = consumers_.at(credit.consumer()).partition;
+    scope_->backend.session(partition).Grant(std::move(credit));
+  }
 }
 
 void ChannelConsumers::OnDelivery(const HeldMessage& held, const pb::QueueDelivery& delivery) {
@@ -187,6 +239,16 @@ void ChannelConsumers::OnDelivery(const HeldMessage& held, const pb::QueueDelive
   if (consumer.returns_deliveries || scope_->closing || !scope_->refusal().ok() ||
       !planner_.OnDelivery(id, delivery.message().size()))
     return automatic_.push_back({0, held, 0, pb::QueueSettle::UNSEEN});
+  // The last message of a window may have any size. None follows it, so it can go back to its queue
+  // without changing the order.
+  if (planner_.Spent(id) && !ReserveDelivery(delivery.message().size())) {
+    if (!std::exchange(awaits_memory_, true))
+      AwaitMemory([this] {
+        awaits_memory_ = false;
+        GrantCredit();
+      });
+    return automatic_.push_back({0, held, consumer.no_ack ? 0 : id, pb::QueueSettle::UNSEEN});
+  }
   absl::StatusOr<ChannelDelivery> parsed = ToChannelDelivery(delivery);
   if (!parsed.ok())
     return automatic_.push_back({0, held, consumer.no_ack ? 0 : id, pb::QueueSettle::REJECT});
@@ -223,6 +285,7 @@ void ChannelConsumers::FlushDeliveries() {
   std::vector<ChannelDelivery> deliveries = std::exchange(arrived_, {});
   if (QueueChannelEvents* listener = scope_->listener(); listener && !deliveries.empty())
     listener->OnDeliveries(std::move(deliveries));
+  arrived_memory_.clear();
   if (!automatic_.empty()) Settle(std::exchange(automatic_, {}), nullptr);
 }
 

@@ -50,6 +50,7 @@ class ChannelConsumers final : public ConsumerSink,
     uint32_t partition = 0;
     bool no_ack = false;
     bool returns_deliveries = false;  // The client gets no more.
+    MemoryPermit memory = {};
   };
   absl::Status CheckConsume(const ConsumeRequest& request) const;
   void ConsumeReplies(ConsumeRequest request, QueueReply<std::string> reply);
@@ -59,6 +60,13 @@ class ChannelConsumers final : public ConsumerSink,
   GetReply TakeFetched(uint32_t partition, bool no_ack, const pb::QueueReply& reply);
   void FlushDeliveries();
   void GrantCredit();
+  void SendCredit();
+  // Reserves memory until the next FlushDeliveries, after which the listener counts it.
+  bool ReserveDelivery(size_t bytes);
+  // Returns the messages to their queue if there is no memory for them.
+  bool ReserveFetched(uint32_t partition, const pb::QueueReply& reply);
+  // Runs `task` once the delivery that was last refused would fit, or the channel closes.
+  void AwaitMemory(Task task);
 
   const ScopeRef scope_;
   std::map<uint64_t, Consumer> consumers_;
@@ -70,10 +78,14 @@ class ChannelConsumers final : public ConsumerSink,
   MonoTime throttled_until_;
   size_t settling_ = 0;  // calls of Settle that are not committed
   Task when_settled_;
+  uint64_t window_period_ = 0;  // for DeliveryWindows
+  size_t refused_bytes_ = 0;
+  bool awaits_memory_ = false;
 
   // Collected from the events of one packet.
   std::vector<ChannelDelivery> arrived_;
   size_t arrived_bytes_ = 0;
+  std::vector<MemoryPermit> arrived_memory_;
   std::vector<SettledDelivery> automatic_;  // settled without the client
 };
 

@@ -12,8 +12,7 @@ namespace {
 constexpr size_t kMaxTargetsInFlight = 20'000;
 
 absl::Status BrokerPublishLimit() {
-  return MakeError(Reason::OVERLOADED, "the broker holds ", kMaxBrokerPublishBytes / limits::kMiB,
-                   " MiB of unconfirmed publishes");
+  return MakeError(Reason::OVERLOADED, "the broker's memory for unconfirmed publishes is used up");
 }
 
 // A name that is too long fails the publish, and is cut here.

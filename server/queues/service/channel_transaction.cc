@@ -24,15 +24,23 @@ absl::Status TransactionTooLarge() {
 
 void ChannelTransaction::Add(PublishBatch batch) {
   size_t cost = 0;
+  size_t held = 0;
   for (size_t i = 0; i < batch.messages.size(); ++i) {
     if (batch.costs[i] == 0)
       failure_.Update(MakeError(Reason::OVERLOADED, "the broker holds too many publishes"));
     cost += batch.costs[i];
     bytes_ += batch.messages[i].message.ByteSizeLong();
+    held += batch.messages[i].message.SpaceUsedLong();
     messages_.push_back(std::move(batch.messages[i]));
   }
-  cost_ += cost;
   CheckLimits();
+  // A transaction may stay open for ever, so it must not use the share that other publishers need.
+  if (failure_.ok()) {
+    absl::StatusOr<MemoryPermit> memory = scope_->connection->Reserve(MemoryUse::kStreams, held);
+    failure_ = memory.status();
+    memory.ok() ? memory_.push_back(*std::move(memory)) : CheckLimits();
+  }
+  scope_->connection->ReleaseMemory(cost);
   scope_->connection->ReleaseWindow(cost);
 }
 
@@ -47,7 +55,7 @@ void ChannelTransaction::CheckLimits() {
     failure_.Update(TransactionTooLarge());
   if (failure_.ok()) return;
   messages_.clear();
-  scope_->connection->ReleaseMemory(std::exchange(cost_, 0));
+  memory_.clear();
 }
 
 void ChannelTransaction::Rollback() {
@@ -56,7 +64,7 @@ void ChannelTransaction::Rollback() {
   messages_.clear();
   bytes_ = 0;
   failure_ = absl::OkStatus();
-  scope_->connection->ReleaseMemory(std::exchange(cost_, 0));
+  memory_.clear();
 }
 
 void ChannelTransaction::Commit(StatusDone done) {

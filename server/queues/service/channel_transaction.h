@@ -50,7 +50,7 @@ class ChannelTransaction {
   std::vector<PublishRequest> messages_;
   std::vector<SettledDelivery> settled_;
   size_t bytes_ = 0;
-  size_t cost_ = 0;  // what the messages count against the broker's limit
+  std::vector<MemoryPermit> memory_;  // of the messages
   absl::Status failure_;
 };
 

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/broker_memory.h"
 #include "server/api/gate.h"
 #include "server/api/security.h"
 #include "server/queues/core/queue_limits.h"
@@ -32,7 +33,8 @@ void ClientConnection::Lose(const absl::Status& why) {
 PublishBatch ClientConnection::Admit(std::vector<PublishRequest> messages) {
   PublishBatch batch;
   batch.costs.reserve(messages.size());
-  const bool overloaded = broker_bytes_->load() >= kMaxBrokerPublishBytes;
+  BrokerMemory& memory = parts_.gate.memory();
+  const bool overloaded = memory.publishes.load() >= memory.plan.max_publishes;
   size_t bytes = 0;
   size_t cost = 0;
   for (PublishRequest& request : messages) {
@@ -49,9 +51,9 @@ PublishBatch ClientConnection::Admit(std::vector<PublishRequest> messages) {
   const Nanos throttle =
       security == nullptr ? 0 : security->quotas().Charge(identity(), Traffic::kProduce, bytes);
   const size_t of_connection = window_bytes_ += cost;
-  const size_t of_broker = *broker_bytes_ += cost;
-  batch.pauses =
-      throttle > 0 || of_connection >= kConnectionPublishBytes || of_broker >= kBrokerPublishBytes;
+  const size_t of_broker = memory.publishes += cost;
+  batch.pauses = throttle > 0 || of_connection >= kConnectionPublishBytes ||
+                 of_broker >= memory.plan.publishes;
   if (throttle > 0) batch.resume_at = parts_.clock.Now() + throttle;
   return batch;
 }
@@ -68,6 +70,8 @@ void ClientConnection::NoteBatch(const PublishBatch& batch) {
   ResumeIfDue();
 }
 
+void ClientConnection::ReleaseMemory(size_t cost) { parts_.gate.memory().publishes -= cost; }
+
 void ClientConnection::ReleaseWindow(size_t cost) {
   window_bytes_ -= cost;
   ResumeIfDue();
@@ -76,7 +80,9 @@ void ClientConnection::ReleaseWindow(size_t cost) {
 // While the broker is at its limit, each connection has one call of Publish in flight.
 void ClientConnection::ResumeIfDue() {
   if (!paused_ || events_ == nullptr) return;
-  const size_t most = broker_bytes_->load() < kBrokerPublishBytes ? kConnectionPublishBytes / 2 : 0;
+  const BrokerMemory& memory = parts_.gate.memory();
+  const size_t most =
+      memory.publishes.load() < memory.plan.publishes ? kConnectionPublishBytes / 2 : 0;
   if (window_bytes_.load() > most || parts_.clock.Now() < resume_at_) return;
   paused_ = false;
   events_->OnResume();

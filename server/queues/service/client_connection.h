@@ -12,19 +12,15 @@
 #include <vector>
 
 #include "common/base/limits.h"
+#include "server/api/gate.h"
 #include "server/api/queue_service.h"
 #include "server/queues/service/queue_backend.h"
 
 namespace varve::server::queueing {
 
-// Publishes that have no outcome yet. Beyond the first two limits a connection stops reading.
-// Beyond the third, which only many connections or open transactions can reach, publishes are
-// refused.
+// Publishes that have no outcome yet. Beyond this limit, or the broker's in its MemoryPlan, a
+// connection stops reading.
 inline constexpr size_t kConnectionPublishBytes = 4 * limits::kMiB;
-inline constexpr size_t kBrokerPublishBytes = 48 * limits::kMiB;
-inline constexpr size_t kMaxBrokerPublishBytes = 192 * limits::kMiB;
-
-using SharedByteCount = std::shared_ptr<std::atomic<size_t>>;
 
 // A call of QueueChannel::Publish.
 struct PublishBatch {
@@ -39,11 +35,8 @@ struct PublishBatch {
 class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
  public:
   ClientConnection(const ServiceParts& parts, RequestContext context,
-                   std::shared_ptr<QueueConnectionEvents> events, SharedByteCount broker_bytes)
-      : parts_(parts),
-        context_(std::move(context)),
-        events_(std::move(events)),
-        broker_bytes_(std::move(broker_bytes)) {}
+                   std::shared_ptr<QueueConnectionEvents> events)
+      : parts_(parts), context_(std::move(context)), events_(std::move(events)) {}
 
   // `on_lost` must close the connection.
   void Register(uint64_t id, std::function<void()> on_lost);
@@ -54,9 +47,13 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   // Counts the messages against the limits and the user's quota.
   PublishBatch Admit(std::vector<PublishRequest> messages);
   void NoteBatch(const PublishBatch& batch);
-  // Ends the count of a message. One that a transaction buffers leaves the two counts separately.
+  // Ends the count of a message.
   void ReleaseWindow(size_t cost);
-  void ReleaseMemory(size_t cost) { broker_bytes_->fetch_sub(cost); }
+  void ReleaseMemory(size_t cost);
+  // As Gate::Reserve, for this connection.
+  [[nodiscard]] absl::StatusOr<MemoryPermit> Reserve(MemoryUse use, size_t bytes) const {
+    return parts_.gate.Reserve(context_.client, use, bytes);
+  }
   void ResumeIfDue();
   void NoteWaitingForDisk(bool begins);
   // How long the user's quota pauses deliveries after these bytes.
@@ -84,7 +81,6 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   const ServiceParts& parts_;
   const RequestContext context_;
   std::shared_ptr<QueueConnectionEvents> events_;
-  const SharedByteCount broker_bytes_;
   const std::shared_ptr<ConnectionLease> lease_ =
       std::make_shared<ConnectionLease>(parts_.clock, parts_.leases);
   std::atomic<size_t> window_bytes_{0};

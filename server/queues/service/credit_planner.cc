@@ -8,10 +8,8 @@
 namespace varve::server::queueing {
 namespace {
 
-// What may be on its way to one consumer, and to all consumers of a channel together. A consumer
-// with any byte credit gets a whole message.
+// What may be on its way to one consumer. A consumer with any byte credit gets a whole message.
 constexpr uint32_t kMaxMessageCredit = 2'000;
-constexpr int64_t kChannelByteCredit = limits::kMiB;
 constexpr int64_t kMinByteCredit = 4 * limits::kKiB;
 
 }  // namespace
@@ -71,7 +69,7 @@ uint32_t CreditPlanner::Wanted(const Account& account) {
                   account.limit - std::min(account.limit, account.unsettled + account.credit));
 }
 
-std::vector<state::v1::QueueCredit> CreditPlanner::Plan() {
+std::vector<state::v1::QueueCredit> CreditPlanner::Plan(size_t channel_bytes) {
   uint64_t used = unsettled_;
   uint64_t sharing = 0;
   uint64_t hungry = 0;
@@ -87,7 +85,8 @@ std::vector<state::v1::QueueCredit> CreditPlanner::Plan() {
   const uint64_t share =
       draining ? std::max<uint64_t>(1, free / std::max<uint64_t>(1, hungry)) : free;
   const int64_t byte_window =
-      std::max(kMinByteCredit, kChannelByteCredit / std::max<int64_t>(1, std::ssize(accounts_)));
+      std::max(kMinByteCredit,
+               static_cast<int64_t>(channel_bytes) / std::max<int64_t>(1, std::ssize(accounts_)));
   std::vector<state::v1::QueueCredit> plan;
   auto next = accounts_.upper_bound(last_served_);
   for (size_t i = 0; i < accounts_.size(); ++i, ++next) {

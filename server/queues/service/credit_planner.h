@@ -6,6 +6,7 @@
 #include <map>
 #include <vector>
 
+#include "common/base/limits.h"
 #include "varve/state/v1/queue_session.pb.h"
 
 namespace varve::server::queueing {
@@ -30,8 +31,13 @@ class CreditPlanner {
   void OnNotice(const state::v1::QueueConsumerNotice& notice);
   void OnCreditReset(uint64_t consumer);
 
-  // The credit to send now, which then counts as granted.
-  std::vector<state::v1::QueueCredit> Plan();
+  // The credit to send now, which then counts as granted. The consumers share `channel_bytes`.
+  std::vector<state::v1::QueueCredit> Plan(size_t channel_bytes = limits::kMiB);
+  // Whether the leader sends nothing more to the consumer before the next Plan.
+  [[nodiscard]] bool Spent(uint64_t consumer) const {
+    const Account& account = accounts_.at(consumer);
+    return account.byte_credit <= 0 || account.credit == 0;
+  }
 
  private:
   struct Account {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "server/queues/service/dead_letter_forwarder.h"
+#include "server/queues/service/delivery_windows.h"
 #include "server/queues/service/dispatcher.h"
 #include "server/queues/service/topic_feed.h"
 
@@ -46,6 +47,7 @@ class QueueBackend final : private SessionObserver {
   LeaderCalls& calls() { return calls_; }
   RouteCache& routes() { return routes_; }
   Dispatcher& dispatcher() { return dispatcher_; }
+  DeliveryWindows& delivery_windows() { return delivery_windows_; }
   // For connections and consumers; never 0.
   uint64_t NewId() { return ++last_id_; }
   // `prefix` and 22 random characters.
@@ -68,6 +70,7 @@ class QueueBackend final : private SessionObserver {
   Dispatcher dispatcher_;
   DeadLetterForwarder dead_letters_;
   std::array<std::map<uint64_t, std::shared_ptr<TopicFeed>>, kQueuesPartitions> feeds_;  // by queue
+  DeliveryWindows delivery_windows_;
   uint64_t last_id_ = 0;
   bool open_ = false;
   bool leaving_ = false;

@@ -69,7 +69,6 @@ class LocalQueueHost final : public QueueHost, private QueueService {
   const ServiceParts parts_;
   QueueBackend backend_;
   ClientRegistry registry_{backend_};
-  const SharedByteCount publish_bytes_ = std::make_shared<std::atomic<size_t>>(0);
   std::atomic<bool> active_{false};
   uint64_t security_revision_ = 0;
   std::array<Counter, std::size(queues::kDropReasons)> drop_counts_;
@@ -108,9 +107,9 @@ absl::StatusOr<std::unique_ptr<QueueConnection>> LocalQueueHost::Connect(
   if (!host_.gate.open()) return MakeError(Reason::STARTING, "the broker is not ready");
   VARVE_RETURN_IF_ERROR(host_.gate.Authorize(context, Operation::kNone, kClusterResource));
   Activate();
-  return NewConnectionHandle(parts_.home, registry_,
-                             std::make_shared<ClientConnection>(parts_, std::move(context),
-                                                                std::move(events), publish_bytes_));
+  return NewConnectionHandle(
+      parts_.home, registry_,
+      std::make_shared<ClientConnection>(parts_, std::move(context), std::move(events)));
 }
 
 std::vector<pb::QueueInfo> LocalQueueHost::LedQueues() const {

@@ -149,18 +149,6 @@ TEST_F(AmqpSession, RepliesThatNobodyReadsAreBounded) {
   EXPECT_THAT(std::string(MessageOf(session->why())), HasSubstr("has read nothing"));
 }
 
-TEST_F(AmqpSession, ALargeMessageWaitsWhileTheBrokersBudgetIsUsedUp) {
-  Open();
-  shared.metrics.arriving_bytes = kMaxArrivingBytesPerBroker;
-  Publish(1);
-  Publish(1, kLargeBodyBytes + 1);
-  EXPECT_EQ(queues.published.size(), 1U);
-  shared.metrics.arriving_bytes = 0;
-  Wait(kSecond);
-  EXPECT_EQ(queues.published.size(), 2U);
-  EXPECT_EQ(shared.metrics.arriving_bytes.load(), 0U);
-}
-
 TEST_F(AmqpSession, AnUnfinishedLargeMessageTimesOut) {
   Open();
   client.WriteMethod(1, BasicPublish{});
@@ -170,7 +158,6 @@ TEST_F(AmqpSession, AnUnfinishedLargeMessageTimesOut) {
   Feed();
   Wait(kStallTimeout + kSecond);
   EXPECT_THAT(std::string(MessageOf(session->why())), HasSubstr("did not finish a message"));
-  EXPECT_EQ(shared.metrics.arriving_bytes.load(), 0U);
 }
 
 TEST_F(AmqpSession, ABlockedClientThatHasGoneDoesNotKeepItsDeliveries) {

@@ -33,6 +33,24 @@ std::optional<size_t> QuotaIn(const std::string& mounts, const std::string& cgro
   return CgroupProcessors([&](const std::string& path) { return files[path]; });
 }
 
+TEST(CgroupMemoryLimit, IsTheTightestOfAllAncestorsInBothVersions) {
+  std::map<std::string, std::string> files = {
+      {"/proc/self/mountinfo",
+       "30 20 0:26 / /v2 rw - cgroup2 cgroup2 rw\n"
+       "31 20 0:27 / /v1 rw - cgroup cgroup rw,memory\n"},
+      {"/proc/self/cgroup", "4:memory:/job\n0::/pod/c\n"},
+      {"/v2/pod/c/memory.max", "max\n"},
+      {"/v1/job/memory.limit_in_bytes", "9223372036854771712\n"}};
+  const TextReader read = [&](const std::string& path) { return files[path]; };
+  EXPECT_EQ(CgroupMemory(read), std::nullopt);
+  files["/v2/pod/memory.max"] = "3000\n";
+  EXPECT_EQ(CgroupMemory(read), 3000U);
+  files["/v2/pod/c/memory.high"] = "2000\n";
+  EXPECT_EQ(CgroupMemory(read), 2000U);
+  files["/v1/job/memory.limit_in_bytes"] = "1000\n";
+  EXPECT_EQ(CgroupMemory(read), 1000U);
+}
+
 TEST(CgroupQuota, Version2TakesTheTightestAncestorAndRoundsUp) {
   const std::string mounts = "30 20 0:26 / /cg rw shared:4 - cgroup2 cgroup2 rw\n";
   EXPECT_EQ(

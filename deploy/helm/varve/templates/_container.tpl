@@ -55,6 +55,13 @@ securityContext:
 - {name: VARVE_AMQP_ADDRESS, value: "{{ .Values.listenHost }}:5672"}
 - {name: VARVE_PEER_ADVERTISE, value: "{{ include "varve.name" . }}-$(VARVE_NODE_ID).{{ include "varve.podDomain" . }}:9641"}
 - {name: VARVE_BOOTSTRAP_NODES, value: {{ include "varve.bootstrapNodes" . | quote }}}
+{{- /* The broker reads a limit in another notation, or below 256Mi, from its cgroup. */}}
+{{- $memory := ((.Values.resources).limits).memory | default "" | toString }}
+{{- $settings := .Values.settings | default dict }}
+{{- $valid := or (regexMatch "^[1-9][0-9]*Gi$" $memory) (and (hasSuffix "Mi" $memory) (ge (trimSuffix "Mi" $memory | atoi) 256)) }}
+{{- if and $valid (not (hasKey $settings "memory.limit")) (not (hasKey $settings "memory")) }}
+- {name: VARVE_MEMORY_LIMIT, value: {{ $memory | quote }}}
+{{- end }}
 {{- if .Values.tls.secretName }}
 - {name: VARVE_TLS_CERT, value: /etc/varve/tls/tls.crt}
 - {name: VARVE_TLS_KEY, value: /etc/varve/tls/tls.key}

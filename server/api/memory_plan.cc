@@ -1,0 +1,28 @@
+#include "server/api/memory_plan.h"
+
+#include <algorithm>
+#include <cstdint>
+
+namespace varve::server {
+
+MemoryPlan PlanMemory(size_t configured, size_t of_cgroup) {
+  using limits::kMiB;
+  MemoryPlan plan;
+  plan.limit = configured != 0 ? configured : of_cgroup;
+  size_t total = plan.limit == 0 ? kStandardMemoryLimit : std::max(plan.limit, kMinMemoryLimit);
+  plan.connections = plan.limit == 0 ? SIZE_MAX : total / (128 * limits::kKiB);
+  // The rest of a large cgroup is more useful as page cache.
+  if (configured == 0) total = std::min(total, kStandardMemoryLimit);
+  plan.meters_plain_grpc = configured != 0 || total < kStandardMemoryLimit;
+  plan.input = plan.requests = plan.replies = plan.streams = total / 16;
+  plan.connection_input = std::clamp(total / 16, kLargestTransferBytes, 128 * kMiB);
+  plan.publishes = total / 128 * 3;
+  plan.max_publishes = plan.publishes + plan.input + 2 * kLargestTransferBytes;
+  plan.http = total / 32;
+  plan.grpc_transport = std::max(total / 8, 160 * kMiB);
+  plan.dirty = total / 16;
+  plan.cache = total / 32;
+  return plan;
+}
+
+}  // namespace varve::server

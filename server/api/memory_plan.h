@@ -1,0 +1,44 @@
+// MemoryPlan: how the broker divides its memory limit.
+#ifndef VARVE_SERVER_API_MEMORY_PLAN_H_
+#define VARVE_SERVER_API_MEMORY_PLAN_H_
+
+#include <cstddef>
+
+#include "common/base/limits.h"
+
+namespace varve::server {
+
+inline constexpr size_t kMinMemoryLimit = 256 * limits::kMiB;
+// A broker without a limit has the shares of this one.
+inline constexpr size_t kStandardMemoryLimit = 2048 * limits::kMiB;
+// A request or reply of up to this size can pass, however small its share is.
+inline constexpr size_t kLargestTransferBytes = 40 * limits::kMiB;
+
+// The shares are separate, so that replies that nobody reads cannot stop producers.
+// docs/operations/sizing.md describes them. Sizes are in bytes.
+struct MemoryPlan {
+  size_t limit = 0;             // 0: the process has none.
+  size_t input = 0;             // Requests that are arriving, on all listeners.
+  size_t connection_input = 0;  // What one connection may have unfinished.
+  size_t requests = 0;
+  size_t replies = 0;
+  size_t streams = 0;
+  size_t publishes = 0;      // Beyond it, the queue service pauses publishers.
+  size_t max_publishes = 0;  // Beyond it, the queue service refuses them.
+  size_t http = 0;
+  size_t grpc_transport = 0;  // The library's own quota. It overlaps with `input`.
+  // These lower the defaults of storage.dirty_budget_bytes, storage.cache_bytes and
+  // max_connections.
+  size_t dirty = 0;
+  size_t cache = 0;
+  size_t connections = 0;
+  // Whether gRPC connections are metered even without TLS and authentication, which costs a copy.
+  bool meters_plain_grpc = false;
+};
+
+// `configured` is memory.limit, and `of_cgroup` applies without it. Either is 0 if there is none.
+MemoryPlan PlanMemory(size_t configured = 0, size_t of_cgroup = 0);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_MEMORY_PLAN_H_
