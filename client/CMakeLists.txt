@@ -39,9 +39,13 @@ endfunction()
 
 varve_hidden_objects(varve_client_common HOT SOURCES ${common_sources})
 target_link_libraries(varve_client_common PRIVATE ZLIB::ZLIB PkgConfig::ZSTD PkgConfig::LZ4 Snappy::snappy)
+if(NOT TARGET varve_credentials)
+  add_subdirectory(${common_dir}/credentials credentials)
+endif()
 # Static, because the command line needs its own copy: libvarve.so does not export it.
 varve_library(varve_client_net COLD FOLDERS net DEPS OpenSSL::SSL ${client_deps})
 target_include_directories(varve_client_net PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
+target_link_libraries(varve_client_net PRIVATE varve_credentials)
 varve_hidden_objects(varve_client_wire COLD SOURCES ${wire_sources})
 if(NOT VARVE_PROTO_UNITY)
   set_target_properties(varve_client_wire PROPERTIES UNITY_BUILD OFF)

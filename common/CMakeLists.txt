@@ -8,3 +8,5 @@ varve_library(varve_common HOT
 find_path(MSGPACK_INCLUDE_DIR msgpack.hpp REQUIRED)
 varve_library(varve_value HOT FOLDERS value DEPS varve_common PRIVATE_DEPS nlohmann_json::nlohmann_json)
 target_include_directories(varve_value SYSTEM PRIVATE ${MSGPACK_INCLUDE_DIR})
+
+add_subdirectory(credentials)

@@ -27,7 +27,8 @@ varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_
 varve_library(varve_server_net COLD FOLDERS net DEPS varve_common)
 
 # Certificates, TLS sessions, and the relay that ends TLS for gRPC and HTTP.
-varve_library(varve_server_tls COLD FOLDERS tls DEPS varve_server_net OpenSSL::SSL PRIVATE_DEPS Threads::Threads)
+varve_library(varve_server_tls COLD FOLDERS tls DEPS varve_server_net OpenSSL::SSL
+  PRIVATE_DEPS Threads::Threads PkgConfig::RE2 varve_credentials)
 
 # Threads, sockets and TLS streams for the Kafka and AMQP listeners, and for direct connections between brokers.
 varve_library(varve_server_asio COLD FOLDERS asio DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads)

@@ -113,6 +113,9 @@ class CountedContext {
 struct Destination {
   std::shared_ptr<grpc::Channel> channel;
   std::shared_ptr<grpc::GenericStub> stub;
+  std::shared_ptr<const ClientTls> renewed;  // the channel's TLS files, unless they are the first
+  // It is kept so that a callback thread never destroys the last channel that has made calls.
+  std::shared_ptr<grpc::Channel> replaced;
 };
 using Destinations = std::map<std::string, Destination>;
 
@@ -303,9 +306,9 @@ class Connector : public RpcConnector {
       context.AddMetadata("authorization", login);
   }
 
-  [[nodiscard]] std::shared_ptr<grpc::Channel> NewChannel(const std::string& address) const {
+  [[nodiscard]] std::shared_ptr<grpc::Channel> NewChannel(const std::string& address,
+                                                          const ClientTls* tls) const {
     grpc::ChannelArguments arguments = arguments_;
-    const ClientTls* tls = credentials_->tls();
     if (tls == nullptr) {
       // A proxy named in the environment would carry a password off this machine.
       if (IsLocalAddress(address)) arguments.SetInt(GRPC_ARG_ENABLE_HTTP_PROXY, 0);
@@ -322,8 +325,13 @@ class Connector : public RpcConnector {
   std::shared_ptr<grpc::GenericStub> StubOf(const std::string& address) {
     std::lock_guard lock(mutex_);
     Destination& to = destinations_[address];
-    if (to.stub == nullptr) {
-      to.channel = NewChannel(address);
+    if (to.stub != nullptr && to.channel->GetState(false) == GRPC_CHANNEL_READY) return to.stub;
+    // The call needs a new connection, and a channel keeps the certificate that it was made with.
+    const ClientTls* tls = credentials_->tls();
+    const auto renewed = tls == nullptr ? nullptr : tls->Renewed();
+    if (to.stub == nullptr || to.renewed != renewed) {
+      to.renewed = renewed;
+      to.replaced = std::exchange(to.channel, NewChannel(address, renewed ? renewed.get() : tls));
       to.stub = std::make_shared<grpc::GenericStub>(to.channel);
     } else if (to.channel->GetState(false) == GRPC_CHANNEL_TRANSIENT_FAILURE) {
       grpc::experimental::ChannelResetConnectionBackoff(to.channel.get());

@@ -5,14 +5,25 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <filesystem>
+#include <mutex>
 #include <system_error>
+#include <utility>
 #include <vector>
 
-#include "client/net/openssl_handle.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/credentials/pem.h"
 
 namespace varve::client {
+
+struct TlsFileTexts {
+  std::string ca;
+  std::string certificate;
+  std::string key;
+  bool operator==(const TlsFileTexts&) const = default;
+};
+
 namespace {
 
 constexpr size_t kMaxPemFileBytes = 4 << 20;
@@ -28,57 +39,94 @@ std::shared_ptr<SSL_CTX> NewClientContext() {
   return context;
 }
 
-std::vector<CertificateHandle> CertificatesIn(std::string_view pem) {
-  std::vector<CertificateHandle> certificates;
-  const BioHandle bio = BioOver(pem);
-  while (CertificateHandle next = NextCertificate(bio.get()))
-    certificates.push_back(std::move(next));
-  ERR_clear_error();  // the end of the text counts as an error
-  return certificates;
-}
-
-absl::Status LoadAuthorities(ClientTls& tls) {
+absl::StatusOr<std::vector<Certificate>> LoadAuthorities(const TlsFileTexts& files,
+                                                         ClientTls& tls) {
   SSL_CTX_set_verify(tls.context.get(), SSL_VERIFY_PEER, nullptr);
   X509_STORE* store = SSL_CTX_get_cert_store(tls.context.get());
   X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
   if (tls.ca_file.empty()) {
     SSL_CTX_set_default_verify_paths(tls.context.get());
-    return absl::OkStatus();
+    return std::vector<Certificate>();
   }
-  VARVE_ASSIGN_OR_RETURN(tls.ca_pem, ReadPemFile("CA", tls.ca_file));
-  const std::vector<CertificateHandle> authorities = CertificatesIn(tls.ca_pem);
-  if (authorities.empty()) return BadPemFile("CA", tls.ca_file, "holds no PEM certificate");
-  for (const CertificateHandle& authority : authorities)
-    X509_STORE_add_cert(store, authority.get());
-  return absl::OkStatus();
+  auto authorities = ParseCertificates(files.ca);
+  if (!authorities.ok()) return BadPemFile("CA", tls.ca_file, MessageOf(authorities.status()));
+  for (const Certificate& authority : *authorities) X509_STORE_add_cert(store, authority.get());
+  tls.ca_pem = ToTrustedPem(*authorities);
+  return authorities;
 }
 
-absl::Status LoadIdentity(const SecurityOptions& options, ClientTls& tls) {
-  VARVE_ASSIGN_OR_RETURN(tls.certificate_pem, ReadPemFile("certificate", options.tls_cert));
-  VARVE_ASSIGN_OR_RETURN(tls.key_pem, ReadPemFile("key", options.tls_key));
-  const std::vector<CertificateHandle> chain = CertificatesIn(tls.certificate_pem);
-  if (chain.empty()) return BadPemFile("certificate", options.tls_cert, "holds no PEM certificate");
-  const KeyHandle key = NextPrivateKey(BioOver(tls.key_pem).get());
-  if (key == nullptr) {
-    return BadPemFile("key", options.tls_key,
-                      tls.key_pem.find("ENCRYPTED") != std::string::npos
-                          ? "is encrypted; decrypt it with 'openssl pkey'"
-                          : "holds no PEM private key");
-  }
-  if (X509_check_private_key(chain[0].get(), key.get()) != 1) {
+absl::Status LoadIdentity(const SecurityOptions& options, const TlsFileTexts& files,
+                          const std::vector<Certificate>& authorities, ClientTls& tls) {
+  const auto own = ParseCertificates(files.certificate);
+  if (!own.ok()) return BadPemFile("certificate", options.tls_cert, MessageOf(own.status()));
+  const auto key = ParsePrivateKey(files.key);
+  if (!key.ok()) return BadPemFile("key", options.tls_key, MessageOf(key.status()));
+  const std::vector<Certificate> chain = ChainToPresent(*key, *own, authorities);
+  if (chain.empty()) {
     return BadPemFile("key", options.tls_key,
                       StrCat("does not match the certificate ", QuoteText(options.tls_cert)));
   }
+  tls.certificate_pem = ToPem(chain);
+  tls.key_pem = ToPem(*key);
   SSL_CTX* context = tls.context.get();
   bool usable = SSL_CTX_use_certificate(context, chain[0].get()) == 1 &&
-                SSL_CTX_use_PrivateKey(context, key.get()) == 1;
+                SSL_CTX_use_PrivateKey(context, key->get()) == 1;
   for (size_t i = 1; i < chain.size(); ++i)
     usable = usable && SSL_CTX_add1_chain_cert(context, chain[i].get()) == 1;
   if (usable) return absl::OkStatus();
   return BadPemFile("certificate", options.tls_cert, "has a key or signature that is too weak");
 }
 
+absl::StatusOr<std::shared_ptr<ClientTls>> MakeClientTls(const SecurityOptions& options,
+                                                         const TlsFileTexts& files) {
+  auto tls = std::make_shared<ClientTls>();
+  tls->ca_file = options.tls_ca;
+  tls->server_name = options.tls_server_name;
+  tls->context = NewClientContext();
+  if (tls->context == nullptr) return MakeError(Reason::INTERNAL, "OpenSSL cannot be initialized");
+  VARVE_ASSIGN_OR_RETURN(const auto authorities, LoadAuthorities(files, *tls));
+  if (!options.tls_cert.empty())
+    VARVE_RETURN_IF_ERROR(LoadIdentity(options, files, authorities, *tls));
+  return tls;
+}
+
 }  // namespace
+
+// Remembers what the files held last. Thread-safe.
+class TlsFileWatch {
+ public:
+  TlsFileWatch(SecurityOptions options, TlsFileTexts files)
+      : options_(std::move(options)), seen_(std::move(files)) {
+    std::error_code ignored;
+    directory_ = std::filesystem::current_path(ignored);
+  }
+
+  // Files that are replaced one after the other do not match for a moment, so errors are ignored.
+  std::shared_ptr<const ClientTls> Check() {
+    const std::lock_guard lock(mutex_);
+    const TlsFileTexts before = seen_;
+    Reread(options_.tls_ca, seen_.ca);
+    Reread(options_.tls_cert, seen_.certificate);
+    Reread(options_.tls_key, seen_.key);
+    if (seen_ == before) return renewed_;
+    if (auto made = MakeClientTls(options_, seen_); made.ok()) renewed_ = *std::move(made);
+    return renewed_;
+  }
+
+ private:
+  // A pipe can be read only once.
+  void Reread(const std::string& name, std::string& text) const {
+    const std::filesystem::path path = directory_ / name;
+    if (std::error_code ignored; !std::filesystem::is_regular_file(path, ignored)) return;
+    if (auto read = ReadPemFile("TLS", path.string()); read.ok()) text = *std::move(read);
+  }
+
+  const SecurityOptions options_;
+  std::filesystem::path directory_;  // The program may change its working directory later.
+  std::mutex mutex_;
+  TlsFileTexts seen_;
+  std::shared_ptr<const ClientTls> renewed_;
+};
 
 absl::StatusOr<std::string> ReadPemFile(const std::string& what, const std::string& path) {
   // Errors quote the path, so a key that was given in its place must not get that far.
@@ -106,14 +154,21 @@ absl::StatusOr<std::shared_ptr<const ClientTls>> ClientTls::Load(const SecurityO
   if (!options.UsesTls()) return std::shared_ptr<const ClientTls>();
   if (options.tls_cert.empty() != options.tls_key.empty())
     return MakeError(Reason::INVALID_CONFIG, "a client certificate and its key must both be given");
-  auto tls = std::make_shared<ClientTls>();
-  tls->ca_file = options.tls_ca;
-  tls->server_name = options.tls_server_name;
-  tls->context = NewClientContext();
-  if (tls->context == nullptr) return MakeError(Reason::INTERNAL, "OpenSSL cannot be initialized");
-  VARVE_RETURN_IF_ERROR(LoadAuthorities(*tls));
-  if (!options.tls_cert.empty()) VARVE_RETURN_IF_ERROR(LoadIdentity(options, *tls));
+  TlsFileTexts files;
+  if (!options.tls_ca.empty()) {
+    VARVE_ASSIGN_OR_RETURN(files.ca, ReadPemFile("CA", options.tls_ca));
+  }
+  if (!options.tls_cert.empty()) {
+    VARVE_ASSIGN_OR_RETURN(files.certificate, ReadPemFile("certificate", options.tls_cert));
+    VARVE_ASSIGN_OR_RETURN(files.key, ReadPemFile("key", options.tls_key));
+  }
+  VARVE_ASSIGN_OR_RETURN(std::shared_ptr<ClientTls> tls, MakeClientTls(options, files));
+  tls->watch = std::make_shared<TlsFileWatch>(options, std::move(files));
   return std::shared_ptr<const ClientTls>(std::move(tls));
+}
+
+std::shared_ptr<const ClientTls> ClientTls::Renewed() const {
+  return watch == nullptr ? nullptr : watch->Check();
 }
 
 std::shared_ptr<const ClientTls> ClientTls::Unverified() {

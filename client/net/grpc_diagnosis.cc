@@ -40,6 +40,8 @@ Greeting Greet(const HostPort& address, const ClientTls* tls,
 }  // namespace
 
 std::string DiagnoseGrpcPort(const HostPort& address, const ClientTls* tls) {
+  const auto renewed = tls == nullptr ? nullptr : tls->Renewed();
+  if (renewed != nullptr) tls = renewed.get();
   const auto deadline = std::chrono::steady_clock::now() + kDiagnosisTimeout;
   const Greeting first = Greet(address, tls, deadline);
   if (!first.cause.empty()) return first.cause;

@@ -189,6 +189,11 @@ absl::Status Config::CheckTls() const {
     return MakeError(Reason::CONFIG_FILE_INVALID,
                      "tls.cert and peer.address are set, and tls.ca, with which brokers verify "
                      "each other, is not");
+  if (Text("tls.user_rules") != "cn" &&
+      (!on || !has_ca || Text("tls.client_certificates") == "none"))
+    return MakeError(Reason::CONFIG_FILE_INVALID,
+                     "tls.user_rules is set, which needs tls.cert, tls.key and tls.ca, and "
+                     "tls.client_certificates other than none");
   if (on && Text("tls.broker_unit").empty())
     return MakeError(Reason::CONFIG_FILE_INVALID, "tls.broker_unit is empty");
   return absl::OkStatus();

@@ -32,7 +32,8 @@ std::string DescribeUnknown(const std::string& key) {
 std::optional<std::string> TextOf(const Setting& setting, const YAML::Node& value) {
   if (value.IsScalar()) return value.Scalar();
   if (value.IsNull() && !setting.required && setting.initial.empty()) return "";
-  if (!value.IsSequence() || setting.type != SettingType::kNodes) return std::nullopt;
+  const bool is_list = setting.type == SettingType::kNodes || setting.type == SettingType::kList;
+  if (!value.IsSequence() || !is_list) return std::nullopt;
   std::string list;
   for (const auto& item : value) {
     if (!item.IsScalar()) return std::nullopt;

@@ -33,6 +33,8 @@ std::string_view NameOf(SettingType type) {
       return "duration";
     case SettingType::kChoice:
       return "choice";
+    case SettingType::kList:
+      return "list";
   }
   return "";
 }
@@ -90,7 +92,7 @@ std::string FormatConfigDocs() {
       "checks and exits. Sizes take B, KiB, MiB, GiB and TiB (also Ki, Mi, Gi and Ti), or kB, MB, "
       "GB\n"
       "and TB. Durations take ns, us, ms, s, m, h and d. Fractions (`1.5GiB`) and sums (`1h30m`)\n"
-      "work as on the command line. In the file, `bootstrap.nodes` may be a list, and an IPv6\n"
+      "work as on the command line. In the file, every list may be a YAML list, and an IPv6\n"
       "address needs quotes. `0.0.0.0` listens on IPv4 only, `[::]` on IPv4 and IPv6. A change "
       "takes\n"
       "effect at the next start unless the table says otherwise.\n\n"

@@ -98,6 +98,8 @@ std::string DescribeAllowed(const Setting& setting) {
   switch (setting.type) {
     case SettingType::kText:
       return "a text";
+    case SettingType::kList:
+      return "a list of texts, in YAML or separated by commas";
     case SettingType::kPath:
       return "a path";
     case SettingType::kAddress:

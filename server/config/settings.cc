@@ -53,7 +53,7 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description =
          "Whether the HTTP port serves the web console, which can do what a client can."},
     {.key = "http.allowed_hosts",
-     .type = SettingType::kText,
+     .type = SettingType::kList,
      .initial = "",
      .description = "Further host names, separated by commas, under which browsers may open the "
                     "HTTP port without TLS; * allows all. IP addresses, localhost, and the hosts "
@@ -182,7 +182,7 @@ constexpr auto kSettings = std::to_array<Setting>({
     {.key = "tls.cert",
      .type = SettingType::kPath,
      .initial = "",
-     .description = "PEM file with this broker's certificate, followed by any intermediate ones. "
+     .description = "PEM file with this broker's certificate and any intermediate ones. "
                     "It turns on TLS for every port. The broker picks up changes to this file, "
                     "tls.key and tls.ca within seconds."},
     {.key = "tls.key",
@@ -198,8 +198,14 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kChoice,
      .initial = "optional",
      .choices = "none|optional|required",
-     .description = "Whether clients present a certificate that tls.ca has signed. Its common name "
-                    "(CN) is the user. /healthz and /readyz never need one."},
+     .description = "Whether clients present a certificate that tls.ca has signed. "
+                    "/healthz and /readyz never need one."},
+    {.key = "tls.user_rules",
+     .type = SettingType::kList,
+     .initial = "cn",
+     .description = "How a client certificate names its user. The first rule that gives one name "
+                    "wins. A rule is cn, dn, dns, email, upn, uri or spiffe, optionally followed "
+                    "by :PATTERN/REPLACEMENT/. Kafka's RULE: and DEFAULT work too."},
     {.key = "tls.mode",
      .type = SettingType::kChoice,
      .initial = "required",
@@ -325,7 +331,7 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kChoice,
      .initial = "info",
      .choices = "debug|info|warn|error",
-     .description = "The lowest level that is logged."},
+     .description = "The lowest level that is logged. Audit events are logged at every level."},
     {.key = "recovery_rate",
      .type = SettingType::kBytes,
      .initial = "100MiB",

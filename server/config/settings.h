@@ -24,6 +24,7 @@ enum class SettingType : uint8_t {
   kBytes,       // 64MiB
   kDuration,    // 5s; kept in nanoseconds
   kChoice,      // one of a list
+  kList,        // texts, separated by commas
 };
 
 struct Setting {

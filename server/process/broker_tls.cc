@@ -27,6 +27,8 @@ TlsOptions TlsOptionsOf(const Config& config) {
   options.key_file = config.Text("tls.key");
   options.ca_file = config.Text("tls.ca");
   options.broker_unit = config.Text("tls.broker_unit");
+  options.user_rules = config.Text("tls.user_rules");
+  options.login_required = config.Text("security.authentication") == "required";
   if (config.Text("tls.mode") == "allowed") options.mode = TlsMode::kAllowed;
   if (config.Text("tls.mode") == "preferred") options.mode = TlsMode::kPreferred;
   const std::string& certificates = config.Text("tls.client_certificates");
@@ -142,14 +144,9 @@ void BrokerTls::ReloadUntil(const std::stop_token& stop) {
 
 void BrokerTls::Describe(BrokerSight& sight) const {
   if (store_ == nullptr) return;
-  const TlsReport report = store_->Report();
-  const TlsOptions& options = store_->options();
-  sight.certificate_not_reloaded = report.reload_error;
-  sight.certificate_expiring =
-      DescribeExpiry(StrCat("tls.cert ", options.cert_file), report.certificate_expiry);
-  if (sight.certificate_expiring.empty())
-    sight.certificate_expiring =
-        DescribeExpiry(StrCat("tls.ca ", options.ca_file), report.ca_expiry);
+  sight.certificate_not_reloaded = store_->Report().reload_error;
+  const ExpiringCertificate first = store_->FirstToExpire();
+  sight.certificate_expiring = DescribeExpiry(first.description, first.expiry);
 }
 
 }  // namespace varve::server

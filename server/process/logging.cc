@@ -142,13 +142,18 @@ std::string FormatJsonLine(std::string_view timestamp, LogLevel level, std::stri
 
 void Log(LogLevel level, std::string_view module, std::string_view message,
          std::initializer_list<LogField> fields) {
+  if (TheState().logger->should_log(ToSpdlog(level))) LogAlways(level, module, message, fields);
+}
+
+void LogAlways(LogLevel level, std::string_view module, std::string_view message,
+               std::initializer_list<LogField> fields) {
   State& state = TheState();
-  if (!state.logger->should_log(ToSpdlog(level))) return;
+  if (!state.logger->should_log(spdlog::level::critical)) return;
   const std::string timestamp = Timestamp();
   const std::string line =
       state.json ? FormatJsonLine(timestamp, level, module, message, fields)
                  : StrCat(timestamp, " ", FormatTextLine(level, module, message, fields));
-  state.logger->log(ToSpdlog(level), spdlog::string_view_t(line.data(), line.size()));
+  state.logger->log(spdlog::level::critical, spdlog::string_view_t(line.data(), line.size()));
   state.written[static_cast<size_t>(level)].Add();
 }
 

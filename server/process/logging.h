@@ -34,6 +34,10 @@ void ConfigureLogging(std::string_view format, std::string_view level);
 void Log(LogLevel level, std::string_view module, std::string_view message,
          std::initializer_list<LogField> fields = {});
 
+// Like Log, whatever log.level says. Only the level "off" of in-process test brokers silences it.
+void LogAlways(LogLevel level, std::string_view module, std::string_view message,
+               std::initializer_list<LogField> fields);
+
 // How many messages were written, by the name of their level. Thread-safe.
 std::vector<std::pair<std::string_view, uint64_t>> CountMessages();
 

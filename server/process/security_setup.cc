@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/credentials/password_file.h"
 #include "server/process/logging.h"
 
 namespace varve::server {
@@ -13,31 +14,29 @@ namespace {
 void LogAuditEvent(const AuditEvent& event) {
   const bool change = event.kind == AuditKind::kChange;
   const char* refusal = event.kind == AuditKind::kDenied ? "denied" : "login failed";
-  Log(change ? LogLevel::kInfo : LogLevel::kWarn, "audit", change ? "change" : refusal,
-      {{"user", event.user},
-       {"address", event.address},
-       {"listener", event.listener},
-       {"action", event.action},
-       {"detail", event.detail},
-       {"dropped", event.dropped}});
+  LogAlways(change ? LogLevel::kInfo : LogLevel::kWarn, "audit", change ? "change" : refusal,
+            {{"user", event.user},
+             {"address", event.address},
+             {"listener", event.listener},
+             {"action", event.action},
+             {"detail", event.detail},
+             {"dropped", event.dropped}});
 }
 
 absl::StatusOr<std::string> ReadAdminPassword(const std::string& path, FileSystem& files) {
-  constexpr size_t kMaxFileBytes = size_t{64} << 10;
-  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
   const std::string setting = StrCat("security.admin_password_file ", QuoteText(path));
-  const absl::StatusOr<std::string> text = ReadWholeFile(files, path, kMaxFileBytes);
+  const absl::StatusOr<std::string> text = ReadWholeFile(files, path, kMaxPasswordFileBytes);
   if (!text.ok())
     return MakeError(Reason::CONFIG_FILE_INVALID, setting,
                      " cannot be read: ", MessageOf(text.status()));
-  std::string_view line = *text;
-  if (line.starts_with(kByteOrderMark)) line.remove_prefix(kByteOrderMark.size());
-  line = line.substr(0, line.find_first_of("\r\n"));
-  if (line.empty() || line.size() > kMaxPasswordBytes || line.find('\0') != std::string_view::npos)
-    return MakeError(Reason::CONFIG_FILE_INVALID, "the first line of ", setting,
-                     " must be a password of 1 to ", kMaxPasswordBytes,
-                     " bytes, in UTF-8 rather than UTF-16");
-  return std::string(line);
+  const absl::StatusOr<PasswordFile> file = ParsePasswordFile(*text);
+  if (!file.ok())
+    return MakeError(Reason::CONFIG_FILE_INVALID, "the password from ", setting, " ",
+                     MessageOf(file.status()));
+  if (file->has_more_text)
+    Log(LogLevel::kWarn, "varved",
+        StrCat(setting, " has several lines, and only the first is the password"));
+  return file->password;
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/credentials/certificate_user.h"
 #include "server/security/crypto.h"
 #include "server/security/scram.h"
 
@@ -205,6 +206,9 @@ std::unique_ptr<ScramExchange> StoreAuthenticator::StartScram(const RequestConte
 absl::StatusOr<Identity> StoreAuthenticator::CheckCertificate(const RequestContext& connection,
                                                               std::string_view name) {
   VARVE_RETURN_IF_ERROR(CheckOpen());
+  if (name.starts_with(kNoCertificateUser))
+    return Fail(connection, {"", LoginMethod::kCertificate, 0},
+                MakeError(Reason::UNAUTHENTICATED, name.substr(kNoCertificateUser.size())));
   const uint64_t id = store_.Read([name](const SecurityData& data) {
     const UserValue* user = data.FindUser(name);
     return user == nullptr ? 0 : user->id();

@@ -84,6 +84,10 @@ class FileCertificateStore final : public CertificateStore {
                    std::string_view cause) override;
   void Reload() override;
   void ReloadNow() override;
+  [[nodiscard]] ExpiringCertificate FirstToExpire() const override {
+    const std::lock_guard lock(mutex_);
+    return contexts_.first_to_expire;
+  }
 
  private:
   absl::Status UseChangedFiles(bool known_complete);

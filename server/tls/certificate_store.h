@@ -32,10 +32,15 @@ struct TlsPem {
 
 struct TlsReport {
   int64_t certificate_expiry = 0;  // Unix seconds; the earliest in the chain
-  int64_t ca_expiry = 0;           // of the CA that signed it, else the latest in tls.ca; or 0
+  int64_t ca_expiry = 0;           // the earliest of the watched CAs in tls.ca, or 0
   std::string reload_error;        // why the files on disk are not in use; empty if they are
   uint64_t reloads = 0;
   uint64_t refused_connections = 0;
+};
+
+struct ExpiringCertificate {
+  std::string description;  // the setting, the file and the subject
+  int64_t expiry = 0;       // Unix seconds
 };
 
 // Thread-safe. Connections keep the certificate with which they began. A listener gets a null
@@ -73,6 +78,8 @@ class CertificateStore {
   // Like Reload, for an operator who says that the files are complete. It uses or rejects them at
   // once, and always logs the outcome.
   virtual void ReloadNow() = 0;
+  // Of the certificates whose expiry the report covers.
+  [[nodiscard]] virtual ExpiringCertificate FirstToExpire() const = 0;
 };
 
 }  // namespace varve::server

@@ -1,7 +1,5 @@
 #include "server/tls/certificates.h"
 
-#include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/x509v3.h>
 
 #include <ctime>
@@ -11,25 +9,15 @@
 #include "common/base/text.h"
 
 namespace varve::server {
-namespace {
 
-using Bio = std::unique_ptr<BIO, decltype(&BIO_free)>;
-
-Bio ReaderOf(std::string_view text) {
-  return {BIO_new_mem_buf(text.empty() ? "" : text.data(), static_cast<int>(text.size())),
-          BIO_free};
+int64_t ExpiryOf(const X509& certificate) {
+  std::tm time{};
+  return ASN1_TIME_to_tm(X509_get0_notAfter(&certificate), &time) == 1 ? ::timegm(&time) : 0;
 }
 
-std::string ContentsOf(const Bio& bio) {
-  char* data = nullptr;
-  const auto size = BIO_get_mem_data(bio.get(), &data);
-  return size > 0 ? std::string(data, static_cast<size_t>(size)) : std::string();
-}
-
-// Without a callback, OpenSSL would prompt on the terminal. `asked` is a bool.
-int RefusePassphrase(char* /*buffer*/, int /*size*/, int /*writing*/, void* asked) {
-  *static_cast<bool*>(asked) = true;
-  return -1;
+std::string FormatUnixTime(int64_t seconds) {
+  return absl::FormatTime("%Y-%m-%d %H:%M:%S UTC", absl::FromUnixSeconds(seconds),
+                          absl::UTCTimeZone());
 }
 
 std::vector<std::string> SubjectValues(const X509& certificate, int attribute) {
@@ -46,64 +34,13 @@ std::vector<std::string> SubjectValues(const X509& certificate, int attribute) {
   return values;
 }
 
-}  // namespace
-
-absl::StatusOr<std::vector<Certificate>> ParseCertificates(std::string_view pem) {
-  const Bio reader = ReaderOf(pem);
-  std::vector<Certificate> certificates;
-  bool asked = false;
-  ERR_clear_error();
-  while (X509* next = PEM_read_bio_X509(reader.get(), nullptr, RefusePassphrase, &asked))
-    certificates.emplace_back(next, X509_free);
-  const bool at_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
-  const std::string reason = TakeOpenSslError();
-  if (!at_end)
-    return MakeError(Reason::CONFIG_FILE_INVALID, "is cut off or damaged in certificate ",
-                     certificates.size() + 1, " (", reason, ")");
-  if (certificates.empty())
-    return MakeError(Reason::CONFIG_FILE_INVALID,
-                     "holds no certificate in PEM format (-----BEGIN CERTIFICATE-----)");
-  return certificates;
-}
-
-absl::StatusOr<PrivateKey> ParsePrivateKey(std::string_view pem) {
-  bool asked = false;
-  EVP_PKEY* key = PEM_read_bio_PrivateKey(ReaderOf(pem).get(), nullptr, RefusePassphrase, &asked);
-  ERR_clear_error();
-  if (key != nullptr) return PrivateKey(key, EVP_PKEY_free);
-  if (asked)
-    return MakeError(Reason::CONFIG_FILE_INVALID,
-                     "is protected by a passphrase; remove it with 'openssl pkey'");
-  return MakeError(Reason::CONFIG_FILE_INVALID,
-                   "holds no complete private key in PEM format (-----BEGIN PRIVATE KEY-----)");
-}
-
-std::string ToPem(const std::vector<Certificate>& certificates) {
-  const Bio writer(BIO_new(BIO_s_mem()), BIO_free);
-  for (const Certificate& certificate : certificates)
-    PEM_write_bio_X509(writer.get(), certificate.get());
-  return ContentsOf(writer);
-}
-
-std::string ToPem(const PrivateKey& key) {
-  const Bio writer(BIO_new(BIO_s_secmem()), BIO_free);
-  PEM_write_bio_PrivateKey(writer.get(), key.get(), nullptr, nullptr, 0, nullptr, nullptr);
-  return ContentsOf(writer);
-}
-
-int64_t ExpiryOf(const X509& certificate) {
-  std::tm time{};
-  return ASN1_TIME_to_tm(X509_get0_notAfter(&certificate), &time) == 1 ? ::timegm(&time) : 0;
-}
-
-std::string FormatUnixTime(int64_t seconds) {
-  return absl::FormatTime("%Y-%m-%d %H:%M:%S UTC", absl::FromUnixSeconds(seconds),
-                          absl::UTCTimeZone());
-}
-
-std::string CommonNameOf(const X509& certificate) {
-  const std::vector<std::string> names = SubjectValues(certificate, NID_commonName);
-  return names.size() == 1 ? names.front() : "";
+std::string SubjectOf(const X509& certificate) {
+  const std::unique_ptr<BIO, decltype(&BIO_free)> writer(BIO_new(BIO_s_mem()), BIO_free);
+  X509_NAME_print_ex(writer.get(), X509_get_subject_name(&certificate), 0,
+                     XN_FLAG_RFC2253 & ~ASN1_STRFLGS_ESC_MSB);
+  char* data = nullptr;
+  const auto size = BIO_get_mem_data(writer.get(), &data);
+  return size > 0 ? std::string(data, static_cast<size_t>(size)) : std::string();
 }
 
 bool HasUnit(const X509& certificate, std::string_view unit) {
@@ -130,12 +67,6 @@ absl::Status CheckBrokerCertificate(X509& certificate, std::string_view unit,
     return MakeError(Reason::PEER_REFUSED, "is not valid for the host name ", EscapeText(host),
                      ", under which other brokers reach that broker");
   return absl::OkStatus();
-}
-
-std::string TakeOpenSslError() {
-  const char* reason = ERR_reason_error_string(ERR_peek_error());
-  ERR_clear_error();
-  return reason != nullptr ? reason : "unknown error";
 }
 
 }  // namespace varve::server

@@ -4,7 +4,9 @@
 #include <openssl/ssl.h>
 #include <sys/socket.h>
 
+#include "common/base/error.h"
 #include "common/base/strings.h"
+#include "common/credentials/certificate_user.h"
 #include "server/tls/certificates.h"
 #include "server/tls/tls_contexts.h"
 
@@ -14,7 +16,7 @@ namespace {
 std::string DescribeClientCertificate(const SSL* session, int64_t result) {
   switch (result) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
-      return "the client's certificate has expired";
+      return "the client's certificate has expired, or that of a CA above it";
     case X509_V_ERR_CERT_NOT_YET_VALID:
       return "the client's certificate is not valid yet";
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
@@ -77,10 +79,15 @@ bool BeginsWithTls(std::string_view first_bytes) {
 
 std::string CertificateUser(const SSL* session) {
   const X509* certificate = SSL_get0_peer_certificate(session);
-  if (certificate == nullptr || SSL_get_verify_result(session) != X509_V_OK ||
-      HasUnit(*certificate, BrokerUnitOf(session)))
-    return "";
-  return CommonNameOf(*certificate);
+  if (certificate == nullptr || SSL_get_verify_result(session) != X509_V_OK) return "";
+  const NamingPolicy& policy = NamingPolicyOf(session);
+  absl::StatusOr<std::string> user = policy.user_rules.UserOf(*certificate);
+  if (HasUnit(*certificate, policy.broker_unit))
+    user = MakeError(Reason::UNAUTHENTICATED,
+                     "the client certificate names no user: OU=", policy.broker_unit,
+                     " marks it as a broker's");
+  if (user.ok()) return *user;
+  return policy.login_required ? StrCat(kNoCertificateUser, MessageOf(user.status())) : "";
 }
 
 std::string DescribeHandshakeFailure(const SSL* session, uint64_t error) {

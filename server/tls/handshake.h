@@ -26,8 +26,9 @@ inline constexpr std::string_view kTlsOnPlaintextPort =
 bool BeginsWithTls(int socket);
 bool BeginsWithTls(std::string_view first_bytes);
 
-// The user that the client's verified certificate names: the common name (CN) of its subject.
-// Empty if there is no certificate, if it has no or several common names, or if it is a broker's.
+// The user that the client's verified certificate names by tls.user_rules; empty if there is no
+// certificate. One that names no user, such as a broker's, gives kNoCertificateUser and the cause
+// where a login is required, and otherwise counts as no certificate.
 // Call it after the handshake, on a session of CertificateStore::Context.
 std::string CertificateUser(const SSL* session);
 

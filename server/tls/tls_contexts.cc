@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "common/base/text.h"
 #include "server/tls/certificates.h"
 
 namespace varve::server {
@@ -17,9 +18,12 @@ namespace {
 
 // A client's chain is held before it is verified. OpenSSL's default is 100 KiB.
 constexpr int kMaxClientChainBytes = 32 << 10;
+// Java refuses a handshake message of more than 32 KiB.
+constexpr int kMaxAuthorityNameBytes = 24 << 10;
 
 struct ParsedFiles {
-  std::vector<Certificate> chain;
+  std::vector<Certificate> own;    // of tls.cert
+  std::vector<Certificate> chain;  // as it is sent
   PrivateKey key;
   std::vector<Certificate> authorities;
   std::shared_ptr<X509_STORE> trusted;
@@ -29,11 +33,11 @@ absl::Status InvalidFile(std::string_view setting, const std::string& path, std:
   return MakeError(Reason::CONFIG_FILE_INVALID, setting, " ", path, " ", what);
 }
 
-// A context may outlive its store, so it owns a copy of the broker unit.
-int BrokerUnitIndex() {
+// A context may outlive its store, so it owns a copy of the policy.
+int NamingPolicyIndex() {
   static const int index = SSL_CTX_get_ex_new_index(
-      0, nullptr, nullptr, nullptr, [](void*, void* unit, CRYPTO_EX_DATA*, int, int64_t, void*) {
-        delete static_cast<std::string*>(unit);
+      0, nullptr, nullptr, nullptr, [](void*, void* policy, CRYPTO_EX_DATA*, int, int64_t, void*) {
+        delete static_cast<NamingPolicy*>(policy);
       });
   return index;
 }
@@ -74,24 +78,27 @@ absl::StatusOr<ParsedFiles> ParseFiles(const TlsOptions& options, const TlsPem& 
   if (!chain.ok()) return InvalidFile("tls.cert", options.cert_file, MessageOf(chain.status()));
   auto key = ParsePrivateKey(files.private_key);
   if (!key.ok()) return InvalidFile("tls.key", options.key_file, MessageOf(key.status()));
-  ParsedFiles parsed{*std::move(chain), *std::move(key), {}, {X509_STORE_new(), X509_STORE_free}};
-  if (X509_check_private_key(parsed.chain.front().get(), parsed.key.get()) != 1) {
-    ERR_clear_error();
-    return InvalidFile("tls.key", options.key_file,
-                       StrCat("is not the key of the first certificate in ", options.cert_file));
+  ParsedFiles parsed{
+      *std::move(chain), {}, *std::move(key), {}, {X509_STORE_new(), X509_STORE_free}};
+  if (!options.ca_file.empty()) {
+    auto authorities = ParseCertificates(files.ca);
+    if (!authorities.ok())
+      return InvalidFile("tls.ca", options.ca_file, MessageOf(authorities.status()));
+    parsed.authorities = *std::move(authorities);
   }
-  if (options.ca_file.empty()) return parsed;
-  auto authorities = ParseCertificates(files.ca);
-  if (!authorities.ok())
-    return InvalidFile("tls.ca", options.ca_file, MessageOf(authorities.status()));
-  parsed.authorities = *std::move(authorities);
+  parsed.chain = ChainToPresent(parsed.key, parsed.own, parsed.authorities);
+  if (parsed.chain.empty())
+    return InvalidFile("tls.key", options.key_file,
+                       StrCat("is not the key of any certificate in ", options.cert_file));
+  // An issuing CA is trusted without its root, which would admit the root's other CAs too.
+  X509_STORE_set_flags(parsed.trusted.get(), X509_V_FLAG_PARTIAL_CHAIN);
   for (const Certificate& authority : parsed.authorities)
     X509_STORE_add_cert(parsed.trusted.get(), authority.get());
   return parsed;
 }
 
-// Verifies the broker's own certificate, whatever its dates. Returns the expiry of its root CA.
-absl::StatusOr<int64_t> VerifyOwnChain(const ParsedFiles& files, int purpose) {
+// Verifies the broker's own certificate, whatever its dates.
+absl::Status VerifyOwnChain(const ParsedFiles& files, int purpose) {
   const std::shared_ptr<STACK_OF(X509)> sent(sk_X509_new_null(),
                                              [](STACK_OF(X509) * stack) { sk_X509_free(stack); });
   for (const Certificate& certificate : files.chain) sk_X509_push(sent.get(), certificate.get());
@@ -99,10 +106,7 @@ absl::StatusOr<int64_t> VerifyOwnChain(const ParsedFiles& files, int purpose) {
   X509_STORE_CTX_init(check.get(), files.trusted.get(), files.chain.front().get(), sent.get());
   X509_STORE_CTX_set_flags(check.get(), X509_V_FLAG_NO_CHECK_TIME);
   X509_STORE_CTX_set_purpose(check.get(), purpose);
-  if (X509_verify_cert(check.get()) == 1) {
-    const STACK_OF(X509)* built = X509_STORE_CTX_get0_chain(check.get());
-    return ExpiryOf(*sk_X509_value(built, sk_X509_num(built) - 1));
-  }
+  if (X509_verify_cert(check.get()) == 1) return absl::OkStatus();
   ERR_clear_error();
   const int error = X509_STORE_CTX_get_error(check.get());
   if (error == X509_V_ERR_INVALID_PURPOSE)
@@ -117,17 +121,27 @@ absl::Status CheckForPeers(const TlsOptions& options, const ParsedFiles& files) 
   absl::Status status =
       CheckBrokerCertificate(*files.chain.front(), options.broker_unit, options.peer_host);
   for (const int purpose : {X509_PURPOSE_SSL_SERVER, X509_PURPOSE_SSL_CLIENT})
-    status.Update(VerifyOwnChain(files, purpose).status());
+    status.Update(VerifyOwnChain(files, purpose));
   return status.ok() ? status : InvalidFile("tls.cert", options.cert_file, MessageOf(status));
 }
 
-absl::Status CheckDates(const TlsOptions& options, const std::vector<Certificate>& chain) {
-  for (const Certificate& certificate : chain) {
+ExpiringCertificate DescribeCertificate(const TlsOptions& options, const ParsedFiles& files,
+                                        const Certificate& certificate) {
+  const bool own = std::find(files.own.begin(), files.own.end(), certificate) != files.own.end();
+  std::string place =
+      own ? StrCat("tls.cert ", options.cert_file) : StrCat("tls.ca ", options.ca_file);
+  if (certificate != files.chain.front())
+    place = StrCat("the CA ", QuoteText(SubjectOf(*certificate)), " in ", place);
+  return {std::move(place), ExpiryOf(*certificate)};
+}
+
+absl::Status CheckDates(const TlsOptions& options, const ParsedFiles& files) {
+  for (const Certificate& certificate : files.chain) {
+    const auto [what, expiry] = DescribeCertificate(options, files, certificate);
     if (X509_cmp_current_time(X509_get0_notAfter(certificate.get())) < 0)
-      return InvalidFile("tls.cert", options.cert_file,
-                         StrCat("expired on ", FormatUnixTime(ExpiryOf(*certificate))));
+      return MakeError(Reason::CONFIG_FILE_INVALID, what, " expired on ", FormatUnixTime(expiry));
     if (X509_cmp_current_time(X509_get0_notBefore(certificate.get())) > 0)
-      return InvalidFile("tls.cert", options.cert_file, "is not valid yet");
+      return MakeError(Reason::CONFIG_FILE_INVALID, what, " is not valid yet");
   }
   return absl::OkStatus();
 }
@@ -158,7 +172,18 @@ void SetProtocolRules(SSL_CTX* context) {
   SSL_CTX_set_max_cert_list(context, kMaxClientChainBytes);
 }
 
+// Java clients and browsers choose their certificate by these names. A partial list would hide
+// valid certificates, so a list that is too long is left out.
+void NameAuthorities(SSL_CTX* context, const std::vector<Certificate>& authorities) {
+  int bytes = 0;
+  for (const Certificate& authority : authorities)
+    bytes += 2 + i2d_X509_NAME(X509_get_subject_name(authority.get()), nullptr);
+  if (bytes > kMaxAuthorityNameBytes) return;
+  for (const Certificate& authority : authorities) SSL_CTX_add_client_CA(context, authority.get());
+}
+
 absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeContext(const TlsOptions& options,
+                                                     const UserRules& rules,
                                                      const ParsedFiles& files, TlsPort port) {
   std::shared_ptr<SSL_CTX> owner(SSL_CTX_new(TLS_server_method()), SSL_CTX_free);
   SSL_CTX* context = owner.get();
@@ -173,7 +198,9 @@ absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeContext(const TlsOptions& options,
     return InvalidFile("tls.cert", options.cert_file,
                        StrCat("cannot be used: ", TakeOpenSslError()));
   SSL_CTX_set1_cert_store(context, files.trusted.get());
-  SSL_CTX_set_ex_data(context, BrokerUnitIndex(), new std::string(options.broker_unit));
+  SSL_CTX_set_ex_data(context, NamingPolicyIndex(),
+                      new NamingPolicy{options.broker_unit, rules, options.login_required});
+  if (port != TlsPort::kPeer) NameAuthorities(context, files.authorities);
   SSL_CTX_set_verify(context, VerifyModeOf(options, port),
                      port == TlsPort::kPeer ? VerifyBroker : nullptr);
   if (port == TlsPort::kGrpc) SSL_CTX_set_alpn_select_cb(context, SelectHttp2, nullptr);
@@ -181,12 +208,42 @@ absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeContext(const TlsOptions& options,
   return owner;
 }
 
-int64_t AuthorityExpiry(const ParsedFiles& files) {
-  if (const auto own = VerifyOwnChain(files, X509_PURPOSE_SSL_SERVER); own.ok()) return *own;
-  int64_t latest = 0;
-  for (const Certificate& authority : files.authorities)
-    latest = std::max(latest, ExpiryOf(*authority));
-  return latest;
+bool ExpiresBefore(const Certificate& a, const Certificate& b) {
+  return ExpiryOf(*a) < ExpiryOf(*b);
+}
+
+// The CAs of tls.ca above the broker's certificate, and each issuing CA with those above it, unless
+// the file also has its successor. Any other root may be left over from a change of the CA.
+std::vector<Certificate> WatchedAuthorities(const ParsedFiles& files) {
+  const std::vector<Certificate>& all = files.authorities;
+  std::vector<Certificate> watched;
+  for (const Certificate& sent : files.chain) {
+    const std::vector<Certificate> path = PathFrom(sent, all);
+    watched.insert(watched.end(), path.begin() + 1, path.end());
+  }
+  for (const Certificate& authority : all) {
+    const auto succeeds = [&](const Certificate& other) {
+      return X509_subject_name_cmp(authority.get(), other.get()) == 0 &&
+             ExpiresBefore(authority, other);
+    };
+    if (IsSelfSigned(authority) || std::any_of(all.begin(), all.end(), succeeds)) continue;
+    const std::vector<Certificate> path = PathFrom(authority, all);
+    watched.insert(watched.end(), path.begin(), path.end());
+  }
+  if (watched.empty() && !all.empty())
+    watched.push_back(*std::max_element(all.begin(), all.end(), ExpiresBefore));
+  return watched;
+}
+
+void NoteExpiries(const TlsOptions& options, const ParsedFiles& files, TlsContexts& contexts) {
+  Certificate first = *std::min_element(files.own.begin(), files.own.end(), ExpiresBefore);
+  contexts.certificate_expiry = ExpiryOf(*first);
+  if (const std::vector<Certificate> watched = WatchedAuthorities(files); !watched.empty()) {
+    const Certificate& authority = *std::min_element(watched.begin(), watched.end(), ExpiresBefore);
+    contexts.ca_expiry = ExpiryOf(*authority);
+    if (ExpiresBefore(authority, first)) first = authority;
+  }
+  contexts.first_to_expire = DescribeCertificate(options, files, first);
 }
 
 }  // namespace
@@ -194,25 +251,24 @@ int64_t AuthorityExpiry(const ParsedFiles& files) {
 absl::StatusOr<TlsContexts> MakeTlsContexts(const TlsOptions& options, const TlsPem& files) {
   VARVE_ASSIGN_OR_RETURN(const ParsedFiles parsed, ParseFiles(options, files));
   if (!options.peer_host.empty()) VARVE_RETURN_IF_ERROR(CheckForPeers(options, parsed));
+  VARVE_ASSIGN_OR_RETURN(const UserRules rules, UserRules::Parse(options.user_rules));
   TlsContexts contexts;
   for (size_t port = 0; port < contexts.by_port.size(); ++port) {
     VARVE_ASSIGN_OR_RETURN(contexts.by_port[port],
-                           MakeContext(options, parsed, static_cast<TlsPort>(port)));
+                           MakeContext(options, rules, parsed, static_cast<TlsPort>(port)));
   }
   contexts.pem = std::make_shared<const TlsPem>(
-      TlsPem{ToPem(parsed.chain), ToPem(parsed.key), ToPem(parsed.authorities)});
-  contexts.certificate_expiry = INT64_MAX;
-  for (const Certificate& certificate : parsed.chain)
-    contexts.certificate_expiry = std::min(contexts.certificate_expiry, ExpiryOf(*certificate));
-  contexts.ca_expiry = AuthorityExpiry(parsed);
-  contexts.validity = CheckDates(options, parsed.chain);
+      TlsPem{ToPem(parsed.chain), ToPem(parsed.key), ToTrustedPem(parsed.authorities)});
+  NoteExpiries(options, parsed, contexts);
+  contexts.validity = CheckDates(options, parsed);
   return contexts;
 }
 
-std::string_view BrokerUnitOf(const SSL* session) {
-  const auto* unit =
-      static_cast<std::string*>(SSL_CTX_get_ex_data(SSL_get_SSL_CTX(session), BrokerUnitIndex()));
-  return unit != nullptr ? std::string_view(*unit) : std::string_view();
+const NamingPolicy& NamingPolicyOf(const SSL* session) {
+  return *static_cast<NamingPolicy*>(
+      SSL_CTX_get_ex_data(SSL_get_SSL_CTX(session), NamingPolicyIndex()));
 }
+
+std::string_view BrokerUnitOf(const SSL* session) { return NamingPolicyOf(session).broker_unit; }
 
 }  // namespace varve::server

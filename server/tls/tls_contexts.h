@@ -5,10 +5,12 @@
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
 #include "server/tls/certificate_store.h"
+#include "server/tls/user_rules.h"
 
 namespace varve::server {
 
@@ -17,13 +19,21 @@ struct TlsContexts {
   std::shared_ptr<const TlsPem> pem;                // written anew, without the files' other text
   int64_t certificate_expiry = 0;
   int64_t ca_expiry = 0;
+  ExpiringCertificate first_to_expire;
   absl::Status validity;  // an error if the certificate has expired or is not valid yet
 };
 
 // `files` holds the contents of the files that `options` names. Fails with CONFIG_FILE_INVALID.
 absl::StatusOr<TlsContexts> MakeTlsContexts(const TlsOptions& options, const TlsPem& files);
 
-// The tls.broker_unit with which the context of `session` was made.
+// How the certificate of a connection's other end is read.
+struct NamingPolicy {
+  std::string broker_unit;
+  UserRules user_rules;
+  bool login_required = false;
+};
+// `session` must have one of the contexts above.
+const NamingPolicy& NamingPolicyOf(const SSL* session);
 std::string_view BrokerUnitOf(const SSL* session);
 
 }  // namespace varve::server

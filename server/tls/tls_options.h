@@ -17,7 +17,7 @@ enum class TlsMode : uint8_t {
 enum class ClientCertificates : uint8_t { kNone, kOptional, kRequired };
 
 struct TlsOptions {
-  std::string cert_file;  // the broker's certificate, followed by any intermediate ones
+  std::string cert_file;  // the broker's certificate and any intermediate ones, in any order
   std::string key_file;
   std::string ca_file;  // empty: no certificate of a client or broker can be verified
   TlsMode mode = TlsMode::kRequired;
@@ -27,6 +27,9 @@ struct TlsOptions {
   // The host under which other brokers reach this one; empty if it runs alone. With it, the files
   // are valid only if other brokers would accept the certificate.
   std::string peer_host;
+  std::string user_rules = "cn";  // see UserRules
+  // Otherwise a client whose certificate names no user is anonymous.
+  bool login_required = false;
 };
 
 }  // namespace varve::server

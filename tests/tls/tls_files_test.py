@@ -51,7 +51,7 @@ class CheckConfig(unittest.TestCase):
         self.refused({"tls.cert": self.file(b"")}, "holds no certificate")
         self.refused({"tls.cert": self.broker.key}, "holds no certificate")
         self.refused({"tls.cert": self.file(certificate + certificate[:200])}, "cut off or damaged in certificate 2")
-        self.refused({"tls.key": self.authority.key}, "is not the key of the first certificate")
+        self.refused({"tls.key": self.authority.key}, "is not the key of any certificate")
         encrypted = openssl("pkey", "-in", self.broker.key, "-aes128", "-passout", "pass:secret")
         self.refused({"tls.key": self.file(encrypted)}, "passphrase")
 
@@ -110,7 +110,7 @@ class Reload(RunningCluster):
             os.replace(linked.directory / "link", path)
         damaged.cert.write_bytes(good[:300])
 
-        in_turn.await_log("is not the key of the first certificate")
+        in_turn.await_log("is not the key of any certificate")
         damaged.await_log("the previous TLS files stay in use")
         self.assertEqual((self.served(in_turn, "grpc"), self.served(damaged, "grpc")), before)
         self.assertEqual(self.metric(damaged, "varve_tls_reload_failed"), 1)

@@ -7,7 +7,9 @@
 #include "client/cli/core/cli_error.h"
 #include "client/cli/core/local_files.h"
 #include "client/cli/core/terminal.h"
+#include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/credentials/password_file.h"
 
 namespace varve::cli {
 namespace {
@@ -21,27 +23,30 @@ void RestoreEchoAndExit(int) {
   ::_exit(kExitInterrupted);
 }
 
+Status BadPassword(const std::string& source, std::string_view problem) {
+  return UsageError(StrCat("the password from ", source, " ", problem),
+                    "Give one line of UTF-8 with the password.");
+}
+
 }  // namespace
 
 Result<std::string> PasswordIn(std::string_view text, const std::string& source) {
-  if (text.starts_with("\xef\xbb\xbf")) text.remove_prefix(3);
-  // Blank lines may follow. Spaces on the password's own line belong to it.
-  const size_t end = text.find_first_of("\r\n");
-  if (text.find_first_not_of("\r\n \t", end) == std::string_view::npos) text = text.substr(0, end);
-  const std::string subject = "the password from " + source;
-  if (text.empty()) return UsageError(subject + " is empty", "Give one line with the password.");
-  if (!IsUtf8(text) || text.find('\0') != std::string_view::npos)
-    return UsageError(subject + " is not UTF-8 text", "Save it as UTF-8.");
-  if (text.find_first_of("\r\n") != std::string_view::npos)
-    return UsageError(subject + " has several lines", "Give one line with the password.");
-  return std::string(text);
+  const absl::StatusOr<PasswordFile> input = ParsePasswordFile(text);
+  if (!input.ok()) return BadPassword(source, MessageOf(input.status()));
+  if (!IsUtf8(input->password)) return BadPassword(source, "is not UTF-8 text");
+  if (input->has_more_text) return BadPassword(source, "has several lines");
+  return input->password;
 }
 
 Result<std::string> ReadPasswordFile(const std::string& path) {
   if (path == "-" && IsTerminal(STDIN_FILENO)) return PromptForPassword("Password: ");
-  const Result<std::string> text = ReadSmallFile(path, kMaxPasswordInputBytes);
+  const Result<std::string> text = ReadSmallFile(path, kMaxPasswordFileBytes);
   if (!text.ok()) return text.status();
-  return PasswordIn(*text, path == "-" ? "standard input" : path);
+  // Further lines of standard input were meant for the command, and would be lost.
+  if (path == "-") return PasswordIn(*text, "standard input");
+  const absl::StatusOr<PasswordFile> file = ParsePasswordFile(*text);
+  if (!file.ok()) return BadPassword(path, MessageOf(file.status()));
+  return file->password;
 }
 
 Result<std::string> PromptForPassword(const std::string& prompt) {

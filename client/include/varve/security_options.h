@@ -10,14 +10,15 @@ namespace varve {
 inline namespace v0 {
 
 // They apply to every call and stream of the Client. The defaults mean plaintext and no login.
-// Client::Create reads the files, which are in PEM format.
+// Client::Create reads the files, which are in PEM format. The client reads them again for each new
+// connection, and keeps the previous ones while the new ones are not valid.
 struct VARVE_API SecurityOptions {
   // Use TLS. Each of the tls_ fields below implies it.
   bool tls = false;
   // File with the certificate authorities that sign the brokers' certificates. Default: those of
   // the operating system.
   std::string tls_ca = {};
-  // Files with a client certificate and its unencrypted key. The certificate's common name is the
+  // Files with a client certificate and its unencrypted key. The certificate names the
   // user, unless `user` is set.
   std::string tls_cert = {};
   std::string tls_key = {};

@@ -139,7 +139,7 @@ class Mistakes(LocalTest):
         openssl("pkey", "-in", self.directory / "tls/a.key", "-aes128", "-passout", "pass:x", "-out",
                 self.directory / "locked.key")
         self.shell.fails("topic list --tls-ca nowhere", 2, "No such file")
-        self.shell.fails("topic list --tls-ca tls/ca.key", 2, "no PEM certificate")
+        self.shell.fails("topic list --tls-ca tls/ca.key", 2, "no certificate in PEM format")
         self.shell.fails("topic list --tls-cert tls/a.crt", 2, "must both be given")
         self.shell.fails("topic list --tls-cert tls/a.crt --tls-key tls/b.key", 2, "does not match")
         self.shell.fails("topic list --tls-cert tls/a.crt --tls-key locked.key", 2, "is encrypted")

@@ -26,12 +26,13 @@ class Pair:
 
 
 class Authority(Pair):
-    """A self-signed certificate authority."""
+    """A certificate authority, which is self-signed unless it has a `parent`."""
 
-    def __init__(self, directory: pathlib.Path, name: str) -> None:
+    def __init__(self, directory: pathlib.Path, name: str, parent: Pair | None = None, days: int = 3650) -> None:
         super().__init__(directory / name)
         self.issued = 0
-        self.request("/CN=" + name, "-x509", "-days", 3650, "-out", self.cert)
+        signer = ("-CA", parent.cert, "-CAkey", parent.key) if parent else ()
+        self.request("/CN=" + name, "-x509", "-days", days, "-out", self.cert, *signer)
 
     def issue(self, subject: str, extensions: Sequence[str], days: int) -> Pair:
         self.issued += 1
