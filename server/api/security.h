@@ -105,7 +105,14 @@ class Quotas {
 };
 inline constexpr Nanos kMaxThrottle = 10 * kSecond;
 
-enum class AuditKind : uint8_t { kLoginFailed, kDenied, kChange };
+enum class AuditKind : uint8_t {
+  kLoginFailed,
+  kDenied,
+  kChange,
+  // A change that tools make, and that applications also make all the time. It is written as
+  // kChange, and equal events only once a minute.
+  kRoutineChange,
+};
 
 struct SecurityMetrics {
   Counter logins;  // Password checks that derived a key, SCRAM exchanges and certificates.
@@ -145,11 +152,18 @@ class Security {
   // Gate::Authorize for what is open. The Registration's destructor waits for a running call.
   [[nodiscard]] virtual std::unique_ptr<Registration> Watch(Task changed) = 0;
 
-  // Writes an event with the context's user, address and listener, unless too many were written
-  // lately. The Authenticator, the Gate and the services audit what they see, so a listener needs
+  // Writes an event with the context's user, address and listener, unless it is one of too many
+  // refusals. The Authenticator, the Gate and the services audit what they see, so a listener needs
   // this only for a failure of its own, such as a TLS handshake. The texts are escaped here.
   virtual void Audit(AuditKind kind, const RequestContext& context, std::string_view action,
                      std::string_view detail) = 0;
+
+  // Whether an ACL denies the operation to a user as DelegatingUser stores it, or to one of its
+  // groups. A missing right is no deny. For the user "*", any user's deny counts. Audits nothing.
+  [[nodiscard]] virtual bool DeniesUser(std::string_view user, std::string_view address,
+                                        Operation operation, const Resource& resource) const = 0;
+  // Shortens such a user by the groups that no ACL names.
+  [[nodiscard]] virtual std::string WithoutUnusedGroups(std::string_view user) const = 0;
 };
 
 }  // namespace varve::server

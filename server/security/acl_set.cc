@@ -135,6 +135,18 @@ bool AclSet::AllowsAny(AccessRequest request) const {
   return false;
 }
 
+bool AclSet::NamesUser(std::string_view user) const {
+  const auto at = acls_.lower_bound(Key(user, Resource::Kind::kTopic, PatternType::kLiteral, ""));
+  return at != acls_.end() && at->user == user;
+}
+
+bool AclSet::DeniesAnyone(Operation operation, const Resource& resource) const {
+  const AclFilter filter{.kind = resource.kind, .name = std::string(resource.name), .match = true};
+  return std::any_of(acls_.begin(), acls_.end(), [&](const Acl& acl) {
+    return !acl.allow && CoversOperation(acl, operation) && FilterSelects(filter, acl);
+  });
+}
+
 std::vector<Acl> AclSet::Find(const AclFilter& filter) const {
   std::vector<Acl> found;
   auto at =

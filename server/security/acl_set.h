@@ -35,6 +35,9 @@ class AclSet {
   [[nodiscard]] AclVerdict Decide(const AccessRequest& request) const;
   // Whether Decide allows the operation on some resource of the request's kind.
   [[nodiscard]] bool AllowsAny(AccessRequest request) const;
+  [[nodiscard]] bool NamesUser(std::string_view user) const;
+  // Whether some user is denied the operation. It visits every ACL.
+  [[nodiscard]] bool DeniesAnyone(Operation operation, const Resource& resource) const;
   // Sorted. A filter without a user visits every ACL.
   [[nodiscard]] std::vector<Acl> Find(const AclFilter& filter) const;
 

@@ -1,9 +1,12 @@
-// AuditLog: passes audit events to a sink, at a bounded rate.
+// AuditLog: passes audit events to a sink.
 #ifndef VARVE_SERVER_SECURITY_AUDIT_LOG_H_
 #define VARVE_SERVER_SECURITY_AUDIT_LOG_H_
 
 #include <array>
 #include <mutex>
+#include <optional>
+#include <set>
+#include <string>
 #include <string_view>
 
 #include "server/api/security.h"
@@ -12,12 +15,11 @@
 
 namespace varve::server {
 
-// Each kind has its own limit, so a flood of failed logins cannot hide a change. Events over the
-// limit are counted, not queued. Thread-safe.
+// Every change is written. Failed logins and denials each have a rate limit, and events over it are
+// counted, not queued. Thread-safe.
 class AuditLog {
  public:
   static constexpr RateLimit kRefusalLimit = {.burst = 200, .interval = 50 * kMillisecond};
-  static constexpr RateLimit kChangeLimit = {.burst = 10'000, .interval = kMillisecond};
 
   AuditLog(const Clock& clock, SecurityMetrics& metrics, AuditSink sink);
 
@@ -30,11 +32,18 @@ class AuditLog {
     MonoTime full_at;
     uint64_t dropped = 0;
   };
+  // The number of events dropped before this one, or nullopt if it is dropped too.
+  std::optional<uint64_t> AdmitRefusal(AuditKind kind);
+  bool IsRepetition(std::string event);
+
   const Clock& clock_;
   SecurityMetrics& metrics_;
   const AuditSink sink_;
   std::mutex mutex_;
-  std::array<Bucket, 3> buckets_;  // by AuditKind
+  std::array<Bucket, 2> buckets_;  // by AuditKind
+  std::set<std::string> routine_;  // the routine changes of the current period
+  size_t routine_bytes_ = 0;
+  MonoTime routine_until_;
 };
 
 }  // namespace varve::server

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/str_split.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
 
@@ -64,6 +65,30 @@ bool BrokerSecurity::AllowsAny(const RequestContext& context, Operation operatio
                                Resource::Kind kind) const {
   return Decide(context.identity, [&](const AclSet& acls) {
     return acls.AllowsAny({context.identity.user, context.origin.address, operation, {kind, ""}});
+  });
+}
+
+bool BrokerSecurity::DeniesUser(std::string_view user, std::string_view address,
+                                Operation operation, const Resource& resource) const {
+  if (mode_ == AuthenticationMode::kOff) return false;
+  return store_.Read([&](const SecurityData& data) {
+    if (user == kWildcard) return data.acls.DeniesAnyone(operation, resource);
+    const UserValue* known = data.FindUser(user);
+    if (known != nullptr && known->super_user()) return false;
+    for (const absl::string_view principal : absl::StrSplit(ToAbsl(user), '\n'))
+      if (data.acls.Decide({ToStd(principal), address, operation, resource}) == AclVerdict::kDeny)
+        return true;
+    return false;
+  });
+}
+
+std::string BrokerSecurity::WithoutUnusedGroups(std::string_view user) const {
+  return store_.Read([user](const SecurityData& data) {
+    std::string kept;
+    for (const absl::string_view principal : absl::StrSplit(ToAbsl(user), '\n'))
+      if (kept.empty() || data.acls.NamesUser(ToStd(principal)))
+        kept.append(kept.empty() ? "" : "\n").append(ToStd(principal));
+    return kept;
   });
 }
 

@@ -39,6 +39,9 @@ class BrokerSecurity final : public Security, public RightsHistory {
                                Resource::Kind kind) const override;
   [[nodiscard]] bool AllowsUser(std::string_view user, std::string_view address,
                                 Operation operation, const Resource& resource) const override;
+  [[nodiscard]] bool DeniesUser(std::string_view user, std::string_view address,
+                                Operation operation, const Resource& resource) const override;
+  [[nodiscard]] std::string WithoutUnusedGroups(std::string_view user) const override;
   // Whether the identity has every right: a super user, or an anonymous client that is admitted.
   [[nodiscard]] bool IsUnrestricted(const Identity& identity) const;
 

@@ -26,11 +26,12 @@ struct Admission {
                                          const Request& request, Reply<T> reply) const {
     const RequestScope scope = ScopeOf(request);
     auto permit = gate.Admit(context, rpc, scope);
-    bool changes = audits;
+    bool changes = audits && (RowOf(rpc).kind == RpcKind::kChange || IsRoutineChange(request));
     if constexpr (requires { request.validate_only; }) changes = changes && !request.validate_only;
     if constexpr (requires { request.dry_run; }) changes = changes && !request.dry_run;
-    if (permit.ok() && changes && RowOf(rpc).kind == RpcKind::kChange && AuditsChanges(gate))
-      reply = Audited(gate, context, rpc, DescribeScope(scope), std::move(reply));
+    if (permit.ok() && changes && AuditsChanges(gate))
+      reply = Audited(gate, context, rpc, DescribeScope(scope) + ChangeDetails(request),
+                      std::move(reply));
     absl::Status status = permit.ok() ? CheckFeatures(request.required_features) : permit.status();
     auto pending =
         std::make_shared<PendingReply<T>>(gate, context.client, metrics, clock, rpc,

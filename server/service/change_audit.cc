@@ -5,32 +5,41 @@
 #include "server/api/security.h"
 
 namespace varve::server {
+namespace {
+
+void AuditOutcome(const Gate& gate, AuditKind kind, const RequestContext& context,
+                  std::string_view action, const std::string& what, const absl::Status& outcome) {
+  const ErrorInfo& error = InfoOf(ReasonOf(outcome));
+  const bool denied = ReasonOf(outcome) == Reason::PERMISSION_DENIED;
+  // Any user can cause refusals cheaply, and changes have no rate limit.
+  if (!outcome.ok() && !denied && error.outcome == Outcome::NOT_APPLIED) return;
+  gate.security()->Audit(denied ? AuditKind::kDenied : kind, context, action,
+                         StrCat(outcome.ok() ? std::string_view("OK") : error.name, ": ", what));
+}
+
+}  // namespace
 
 bool AuditsChanges(const Gate& gate) {
   return gate.security() != nullptr && gate.security()->mode() != AuthenticationMode::kOff;
 }
 
 std::string DescribeScope(const RequestScope& scope) {
-  constexpr size_t kMostNamed = 3;
   std::string text;
-  for (size_t i = 0; i < scope.resources.size() && i < kMostNamed; ++i)
-    text += StrCat(i == 0 ? "" : ", ", NameOf(scope.resources[i].kind), " ",
-                   QuoteText(scope.resources[i].name));
-  if (scope.resources.size() > kMostNamed)
-    text += StrCat(" and ", scope.resources.size() - kMostNamed, " more");
+  for (const Resource& resource : scope.resources)
+    text += StrCat(text.empty() ? "" : ", ", NameOf(resource.kind), " ", QuoteText(resource.name));
   return text.empty() ? "the cluster" : text;
 }
 
 void AuditChange(const Gate& gate, const RequestContext& context, Rpc rpc, const std::string& what,
                  const absl::Status& outcome) {
-  const ErrorInfo& error = InfoOf(ReasonOf(outcome));
-  const bool denied = ReasonOf(outcome) == Reason::PERMISSION_DENIED;
-  // Any user can cause refusals cheaply, and could use up the rate limit of changes with them.
-  if (!outcome.ok() && !denied && error.outcome == Outcome::NOT_APPLIED) return;
-  const std::string_view method = RowOf(rpc).method;
-  gate.security()->Audit(denied ? AuditKind::kDenied : AuditKind::kChange, context,
-                         method.substr(method.find('/') + 1),
-                         StrCat(outcome.ok() ? std::string_view("OK") : error.name, ": ", what));
+  const RpcRow& row = RowOf(rpc);
+  AuditOutcome(gate, row.kind == RpcKind::kChange ? AuditKind::kChange : AuditKind::kRoutineChange,
+               context, row.method.substr(row.method.find('/') + 1), what, outcome);
+}
+
+void AuditChange(const Gate& gate, const RequestContext& context, std::string_view action,
+                 const std::string& what, const absl::Status& outcome) {
+  AuditOutcome(gate, AuditKind::kChange, context, action, what, outcome);
 }
 
 }  // namespace varve::server

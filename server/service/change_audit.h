@@ -3,10 +3,12 @@
 #define VARVE_SERVER_SERVICE_CHANGE_AUDIT_H_
 
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "server/api/broker_service.h"
 #include "server/api/gate.h"
+#include "server/service/change_details.h"
 
 namespace varve::server {
 
@@ -17,6 +19,9 @@ std::string DescribeScope(const RequestScope& scope);
 // Leaves out a request that is known to have changed nothing, unless it was denied.
 void AuditChange(const Gate& gate, const RequestContext& context, Rpc rpc, const std::string& what,
                  const absl::Status& outcome);
+// The same for an operation that has no Rpc.
+void AuditChange(const Gate& gate, const RequestContext& context, std::string_view action,
+                 const std::string& what, const absl::Status& outcome);
 
 template <class T>
 Reply<T> Audited(const Gate& gate, const RequestContext& context, Rpc rpc, std::string what,
@@ -27,6 +32,7 @@ Reply<T> Audited(const Gate& gate, const RequestContext& context, Rpc rpc, std::
   caller.listener = context.listener;
   return [&gate, caller = std::move(caller), rpc, what = std::move(what),
           reply = std::move(reply)](absl::StatusOr<T> answer) mutable {
+    if (answer.ok() && RowOf(rpc).kind == RpcKind::kChange) what += ChangeDetails(*answer);
     AuditChange(gate, caller, rpc, what, answer.status());
     reply(std::move(answer));
   };

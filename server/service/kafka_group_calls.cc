@@ -29,7 +29,16 @@ struct KafkaGroupCall {
   std::string transactional_id = {};
   std::vector<std::string> required_features = {};
   std::set<std::string> topics = {};
+  bool commits_from_outside = false;
 };
+
+static bool IsRoutineChange(const KafkaGroupCall& call) {
+  return call.rpc == Rpc::kLeaveGroup || call.commits_from_outside;
+}
+
+static std::string ChangeDetails(const KafkaGroupCall& call) {
+  return call.rpc == Rpc::kResetOffsets ? ", delete offsets" : "";
+}
 
 // A request that is about to be refused holds nothing, and gets its own error instead of the
 // gate's.
@@ -333,6 +342,7 @@ void KafkaGroupCalls::CommitOffsets(RequestContext context, KafkaCommitRequest r
     call.valid = MakeError(Reason::REQUEST_TOO_LARGE, "the commit would take ", bytes,
                            " bytes, more than ", limits::kMaxOffsetCommitBytes);
   for (const auto& item : request.offsets) call.topics.insert(item.topic);
+  call.commits_from_outside = request.id.member.empty() && !transaction;
   const bool verify_only = !request.joins_transaction;
   auto decide = [&catalogue = parts_.catalogue, request = std::move(request)](
                     GroupCore& core, const GroupTimes& times, uint64_t number = 0) mutable {

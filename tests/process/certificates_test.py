@@ -195,7 +195,8 @@ def test_a_running_client_connects_with_its_renewed_files(make_cluster):
     lambda text: text.replace("-\n-", "--").encode()])
 def test_broker_and_client_read_pem_as_it_is_saved(company, tmp_path, save):
     pair = company.authority.client("admin")
-    (path := tmp_path / "all.pem").write_bytes(save(join(path, company.authority, pair).read_text() + pair.key.read_text()))
+    path = join(tmp_path / "all.pem", company.authority, pair)
+    path.write_bytes(save(path.read_text() + pair.key.read_text()))
     done = check_config(company[1], {"tls.cert": path, "tls.key": path, "tls.ca": path})
     assert done.returncode == 0, done.stderr
     assert "admin" in command_line(company, path).run("whoami", "--tls-cert", path, "--tls-key", path)

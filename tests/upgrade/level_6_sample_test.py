@@ -8,11 +8,12 @@ docs/internals/formats.md names its commit. Never write it again with a newer br
 import pathlib
 import tarfile
 
+import pika
 import pytest
 from varve_harness import Cluster, run, wait_for
 
 SAMPLE = pathlib.Path(__file__).resolve().parent / "golden/feature_level_6.tar.xz"
-SETTINGS = {"journal.file_bytes": "4MiB", "rebalance.auto": False}
+SETTINGS = {"journal.file_bytes": "4MiB", "rebalance.auto": False, "security.authentication": "optional"}
 FOREVER = {"retention.ms": -1}
 
 
@@ -71,6 +72,26 @@ def write_topic_cursor(cluster, channel):
     assert ready(channel, "fed") == 0
 
 
+def write_users_of_letters(cluster, channel):
+    """Each queue has a message that `mover` has addressed to `closed` in another way."""
+    cluster.api.call("CreateUser", user="mover", password="secret")
+    cluster.command_line(node=1).run("acl", "allow", "mover", "--queue", "*", "--exchange", "*", "--create", "--read",
+                                     "--write")
+    for queue in ("by-publisher", "by-earlier-queue"):
+        channel.queue_declare(queue, durable=True, arguments={"x-dead-letter-exchange": ""})
+        channel.exchange_declare(queue, "fanout", durable=True)
+        channel.queue_bind(queue, queue)
+    with cluster.amqp(credentials=pika.PlainCredentials("mover", "secret")) as connection:
+        mover = connection.channel()
+        mover.basic_publish("by-publisher", "closed", "letter")
+        mover.queue_declare("by-creator", durable=True, arguments=dead_letters_to("closed"))
+        mover.queue_declare("earlier", durable=True, arguments={
+            **dead_letters_to("closed"), "x-dead-letter-exchange": "by-earlier-queue", "x-message-ttl": 0})
+    for queue in ("by-creator", "earlier"):
+        channel.basic_publish("", queue, "letter")
+    wait_for(lambda: ready(channel, "by-earlier-queue") and ready(channel, "by-publisher"), "the messages")
+
+
 def write_dead_letters(channel):
     """`second` has a letter that died in `first`, and the deleted queue `gone` has one for the queue `missing`."""
     for queue, target in (("first", "second"), ("second", "first")):
@@ -90,6 +111,7 @@ def write_sample():
         with cluster.amqp() as connection:
             channel = connection.channel()
             channel.confirm_delivery()
+            write_users_of_letters(cluster, channel)
             write_dead_letters(channel)
             wait_for(lambda: cluster[1].metric("varve_queue_refused_dead_letters", queue="gone"), "the refusal")
             channel.queue_delete("gone")
@@ -125,6 +147,13 @@ def test_recovered_partitions_keep_their_records_and_accept_more(sample):
 def test_a_queue_starts_at_the_recorded_end_of_its_topic(sample, channel):
     sample.api.init_producer("open")  # This aborts the transaction, unless it has timed out already.
     assert [take(channel, "fed"), take(channel, "fed")] == [b"committed", b"after"]
+
+
+def test_stored_users_are_held_to_a_new_deny(sample, channel):
+    sample.varve("acl", "deny", "mover", "--queue", "closed", "--write")
+    for queue in ("by-creator", "by-publisher", "by-earlier-queue"):
+        channel.basic_reject(channel.basic_get(queue)[0].delivery_tag, requeue=False)
+        wait_for(lambda queue=queue: '"mover" is denied' in sample.varve("queue", "describe", queue), "the refusal")
 
 
 def test_a_stored_death_counts_towards_a_cycle(sample, channel):

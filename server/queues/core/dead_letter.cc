@@ -62,16 +62,22 @@ uint32_t VerifiedEntriesWith(const Death& death, const pb::QueueMessage& message
          static_cast<uint32_t>(std::count_if(first, first + VerifiedEntriesOf(message), differs));
 }
 
-// The newest death comes first. A repeated one only counts up its earlier entry.
+// The newest death comes first. A repeated one only counts up its earlier entry. A redrive reads
+// the address in that entry, so an address that a client may have written is replaced.
 pb::FieldArray HistoryWith(const Death& death, const pb::QueueMessage& message) {
   pb::FieldArray history;
   pb::FieldValue* const newest = history.add_values();
   *newest = NewDeathEntry(death, message);
+  int verified_left = VerifiedEntriesOf(message);
   for (const pb::FieldValue& entry : HistoryOf(message).values()) {
+    const bool verified = verified_left-- > 0;
     if (IsSameDeath(death, entry)) {
       const pb::FieldValue* const count = FindField(entry.table(), "count");
       const int64_t before = count == nullptr ? 1 : count->integer();
-      *newest = entry;
+      const pb::FieldValue actual = std::exchange(*newest, entry);
+      for (const std::string_view field : {"exchange", "routing-keys"})
+        if (!verified)
+          *SetField(newest->mutable_table(), field) = *FindField(actual.table(), field);
       SetField(newest->mutable_table(), "count")
           ->set_integer(std::clamp<int64_t>(before, 0, std::numeric_limits<int64_t>::max() - 1) +
                         1);
@@ -124,8 +130,11 @@ std::optional<std::string> PrepareRedrive(pb::QueueMessage* message) {
   if (queue.empty()) return std::nullopt;
   message->set_exchange(std::string(TextIn(last, "exchange")));
   const pb::FieldValue* const keys = FindField(last.table(), "routing-keys");
-  if (keys != nullptr && !keys->array().values().empty())
-    message->set_routing_key(keys->array().values(0).text());
+  if (keys != nullptr && !keys->array().values().empty()) {
+    const std::string& key = keys->array().values(0).text();
+    if (key != message->routing_key()) message->clear_readdressed_by();
+    message->set_routing_key(key);
+  }
   pb::FieldTable* const headers = message->mutable_headers();
   EraseField(headers, "x-death");
   message->clear_verified_deaths();

@@ -384,6 +384,7 @@ void Dispatcher::ForwardDeadLetters() {
     letter->set_queue_id(parts_.queue);
     letter->set_id(taken.message.id);
     letter->set_credit_bytes(taken.message.size);
+    *letter->mutable_queue() = parts_.stored.definition();
     letter->set_needs_target(parts_.settings.dead_letters_need_target);
     letter->set_last_attempt(deleted() && refused_.contains(taken.message.id) &&
                              step_.clock_ms() - parts_.stored.deleted_ms() >= kDeletedQueueRetryMs);
@@ -392,7 +393,7 @@ void Dispatcher::ForwardDeadLetters() {
     RecordDeath({parts_.name, taken.reason, step_.clock().times().wall,
                  *parts_.settings.dead_letter_exchange, parts_.settings.dead_letter_routing_key},
                 letter->mutable_message());
-    step_.CountSent(bytes->size() + limits::kKiB);
+    step_.CountSent(bytes->size() + letter->queue().ByteSizeLong() + limits::kKiB);
     forwarders.Charge(*forwarder, bytes->size());
     taken.state = TakenState::kDeadHeld;
     taken.session = forwarder->session;

@@ -3,6 +3,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/queues/routes/route_core.h"
+#include "server/queues/service/move_rights.h"
 #include "server/service/batch_intake.h"
 
 namespace varve::server::queueing {
@@ -135,6 +136,9 @@ absl::Status ChannelPublisher::AuthorizeTargets(const pb::QueueMessage& message,
   } else if (scope_->backend.routes().table().Find(exchange)->definition.internal()) {
     return MakeError(Reason::INTERNAL_EXCHANGE, "cannot publish to internal exchange '",
                      EscapeText(exchange), "' in vhost '/'");
+  } else {
+    return CheckNamedTargets(scope_->backend.parts(), scope_->connection->identity(),
+                             scope_->connection->origin(), targets);
   }
   return absl::OkStatus();
 }
@@ -154,6 +158,9 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   VARVE_RETURN_IF_ERROR(
       CheckTopicTargets(scope_->backend.parts().catalogue, routed, message.body()));
   if (!routed.targets.topics.empty()) routed.routing_key = message.routing_key();
+  if (!routed.targets.queues.empty())
+    RecordPublisher(scope_->backend.parts(), scope_->connection->identity(),
+                    scope_->connection->origin(), &routed.publish);
   prepared.place = PlaceOfPublish(message);
   pb::QueueMessage taken = std::move(message);
   if (request.mandatory) prepared.returned = std::make_unique<pb::QueueMessage>(std::move(taken));

@@ -115,11 +115,9 @@ absl::Status ClientConnection::AuthorizeSending(std::string_view exchange,
                    queue->starts_with(kDirectReplyTo) ? kDirectReplyTo : *queue);
 }
 
-void ClientConnection::Audit(std::string_view action, Resource::Kind kind,
-                             std::string_view name) const {
-  if (!AuditsChanges(parts_.gate)) return;
-  parts_.gate.security()->Audit(AuditKind::kChange, context_, action,
-                                StrCat("OK: ", NameOf(kind), " ", QuoteText(name)));
+void ClientConnection::Audit(std::string_view action, const std::string& what,
+                             const absl::Status& outcome) const {
+  if (AuditsChanges(parts_.gate)) AuditChange(parts_.gate, context_, action, what, outcome);
 }
 
 bool ClientConnection::MayDescribe(Resource::Kind kind, std::string_view name) const {

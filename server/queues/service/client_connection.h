@@ -65,8 +65,8 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   // write to the queue, or to the exchange amq.default if the queue is not known yet.
   [[nodiscard]] absl::Status AuthorizeSending(std::string_view exchange,
                                               std::optional<std::string_view> queue) const;
-  // Writes a change that was made to the audit log, if clients can log in.
-  void Audit(std::string_view action, Resource::Kind kind, std::string_view name) const;
+  // Writes a change to the audit log as AuditChange does, if clients can log in.
+  void Audit(std::string_view action, const std::string& what, const absl::Status& outcome) const;
   [[nodiscard]] bool MayDescribe(Resource::Kind kind, std::string_view name) const;
 
   [[nodiscard]] uint64_t id() const { return id_; }

@@ -12,6 +12,7 @@
 #include "server/api/feature_level.h"
 #include "server/queues/core/dead_letter.h"
 #include "server/queues/core/message.h"
+#include "server/queues/service/move_rights.h"
 #include "server/service/batch_intake.h"
 
 namespace varve::server::queueing {
@@ -89,12 +90,14 @@ void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& 
     session.Settle({&held, 1}, std::move(how), nullptr);
     if (session.leader() == parts_.self) session.Grant(DeadLetterCredit(1, bytes));
   };
+  RecordAddresser(parts_, &letter);
+  const pb::QueueUser creator = CreatorOf(letter.queue());
   if (!routes::NeedsTable(letter.message().exchange()))
-    return Send(held, std::move(*letter.mutable_message()), std::move(settle));
-  routes_.WhenCurrent([this, held, message = std::move(*letter.mutable_message()),
+    return Send(held, creator, std::move(*letter.mutable_message()), std::move(settle));
+  routes_.WhenCurrent([this, held, creator, message = std::move(*letter.mutable_message()),
                        settle = std::move(settle)](const absl::Status& status) mutable {
     if (!status.ok()) return settle(pb::QueueSettle::ABANDONED, MessageOf(status));
-    Send(held, std::move(message), std::move(settle));
+    Send(held, creator, std::move(message), std::move(settle));
   });
 }
 
@@ -113,7 +116,22 @@ std::string DeadLetterForwarder::RemoveCycles(pb::QueueMessage* message,
   return removed;
 }
 
-void DeadLetterForwarder::Send(const HeldMessage& held, pb::QueueMessage message, Done done) {
+absl::Status DeadLetterForwarder::ApplyDenies(const pb::QueueUser& creator,
+                                              const pb::QueueMessage& message,
+                                              routes::Targets* targets) {
+  constexpr size_t kMaxRemembered = 256;
+  const DeniedMove denied = RemoveDeniedTargets(parts_, creator, message, targets);
+  if (denied.error.ok()) return denied.error;
+  if (parts_.clock.Now() >= audited_until_ || audited_.size() >= kMaxRemembered) {
+    audited_.clear();
+    audited_until_ = parts_.clock.Now() + 60 * kSecond;
+  }
+  if (audited_.emplace(MessageOf(denied.error)).second) AuditDeniedMove(parts_, denied);
+  return denied.error;
+}
+
+void DeadLetterForwarder::Send(const HeldMessage& held, const pb::QueueUser& creator,
+                               pb::QueueMessage message, Done done) {
   auto targets = RouteDeadLetter(routes_.table(), &message);
   if (!targets.ok()) return done(pb::QueueSettle::UNROUTABLE, MessageOf(targets.status()));
   std::string cycle = RemoveCycles(&message, &*targets);
@@ -126,7 +144,8 @@ void DeadLetterForwarder::Send(const HeldMessage& held, pb::QueueMessage message
   std::erase_if(targets->topics, [&reached](const std::string& topic) {
     return std::binary_search(reached->topics.begin(), reached->topics.end(), topic);
   });
-  absl::Status refusal = RemoveRefusingTopics(parts_.catalogue, message.body(), targets->topics);
+  absl::Status refusal = ApplyDenies(creator, message, &*targets);
+  refusal.Update(RemoveRefusingTopics(parts_.catalogue, message.body(), targets->topics));
   auto finish = [this, held, reached, error = std::move(refusal), cycle = std::move(cycle),
                  exchange = message.exchange(), key = message.routing_key(),
                  done = std::move(done)](const absl::Status& sent, bool stored) mutable {

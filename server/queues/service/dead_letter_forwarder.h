@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -33,7 +34,10 @@ class DeadLetterForwarder {
   // `loss` is what the failure counts as if the letter is not tried again.
   using Done = absl::AnyInvocable<void(pb::QueueSettle::Loss loss, std::string_view why)>;
 
-  void Send(const HeldMessage& held, pb::QueueMessage message, Done done);
+  void Send(const HeldMessage& held, const pb::QueueUser& creator, pb::QueueMessage message,
+            Done done);
+  absl::Status ApplyDenies(const pb::QueueUser& creator, const pb::QueueMessage& message,
+                           routes::Targets* targets);
   // Returns the name of one of the queues that it has removed, or an empty string.
   std::string RemoveCycles(pb::QueueMessage* message, routes::Targets* targets) const;
   [[nodiscard]] routes::Targets ReachedBy(const HeldMessage& held) const;
@@ -47,6 +51,9 @@ class DeadLetterForwarder {
   // The sorted targets that have stored a letter which another one has refused, by partition and
   // queue. Neighbouring letters share an equal list.
   std::array<std::map<uint64_t, Letters>, kQueuesPartitions> reached_;
+  // The denies audited lately. Retries would otherwise use up the rate limit of the audit log.
+  std::set<std::string> audited_;
+  MonoTime audited_until_;
 };
 
 }  // namespace varve::server::queueing

@@ -4,6 +4,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/queues/routes/route_core.h"
+#include "server/queues/service/queue_audit.h"
 #include "server/queues/service/queue_operations.h"
 
 namespace varve::server::queueing {
@@ -49,6 +50,15 @@ absl::Status AuthorizeBinding(const ChannelScope& scope, const BindingSpec& bind
   return scope.connection->AuthorizeSending(binding.destination, std::nullopt);
 }
 
+void ChangeRoutes(const ScopeRef& scope, pb::RouteRequest request, QueueDone done) {
+  auto audited = [scope, change = AuditedRouteRequest(request),
+                  done = std::move(done)](const absl::Status& status) mutable {
+    scope->connection->Audit(change.action, change.what, status);
+    done(status);
+  };
+  scope->backend.routes().Change(std::move(request), std::move(audited));
+}
+
 void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDone done) {
   absl::Status refusal = AuthorizeBinding(*scope, spec);
   if (binds && spec.to_exchange)
@@ -60,7 +70,7 @@ void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDon
   binding.set_destination(spec.destination);
   binding.set_routing_key(spec.routing_key);
   *binding.mutable_arguments() = std::move(spec.arguments);
-  if (spec.to_exchange) return scope->backend.routes().Change(std::move(request), std::move(done));
+  if (spec.to_exchange) return ChangeRoutes(scope, std::move(request), std::move(done));
   // A passive declaration finds the queue's id, and refuses another connection's exclusive queue.
   pb::QueueCommand command = scope->CommandFor(spec.destination);
   command.mutable_declare()->set_passive(true);
@@ -72,7 +82,7 @@ void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDon
         if (!binds && ReasonOf(status) == Reason::UNKNOWN_QUEUE) return done(absl::OkStatus());
         if (!status.ok()) return done(status);
         (binds ? request.mutable_bind() : request.mutable_unbind())->set_queue_id(got.queue_id());
-        scope->backend.routes().Change(std::move(request), std::move(done));
+        ChangeRoutes(scope, std::move(request), std::move(done));
       });
 }
 
@@ -103,7 +113,7 @@ void DeclareExchange(const ScopeRef& scope, DeclareExchangeRequest request, Queu
   if (!request.passive) {
     absl::StatusOr<pb::RouteRequest> change = ToDeclaration(*scope, request);
     if (!change.ok()) return done(change.status());
-    return cache.Change(*std::move(change), std::move(done));
+    return ChangeRoutes(scope, *std::move(change), std::move(done));
   }
   if (absl::Status right = AuthorizeExchange(*scope, Operation::kDescribe, request.name);
       !right.ok())
@@ -120,13 +130,7 @@ void DeleteExchange(const ScopeRef& scope, DeleteExchangeRequest request, QueueD
   pb::RouteRequest change;
   change.set_delete_exchange(request.name);
   change.set_if_unused(request.if_unused);
-  scope->backend.routes().Change(
-      std::move(change), [scope, name = std::move(request.name),
-                          done = std::move(done)](const absl::Status& status) mutable {
-        if (status.ok())
-          scope->connection->Audit("DeleteExchange", Resource::Kind::kExchange, name);
-        done(status);
-      });
+  ChangeRoutes(scope, std::move(change), std::move(done));
 }
 
 void Bind(const ScopeRef& scope, BindingSpec binding, QueueDone done) {

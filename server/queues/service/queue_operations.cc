@@ -8,6 +8,7 @@
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/queue_settings.h"
 #include "server/queues/service/feed_start.h"
+#include "server/queues/service/queue_audit.h"
 #include "server/service/delegation.h"
 
 namespace varve::server::queueing {
@@ -30,9 +31,13 @@ absl::Status AuthorizeDefinition(const ChannelScope& scope, const pb::QueueDefin
   return scope.connection->Authorize(Operation::kRead, Resource::Kind::kTopic, settings.topic);
 }
 
-// TopicFeed reads the topic with the rights of this user.
+// TopicFeed reads the topic with the rights of this user, and dead letters obey its denies.
 void RecordCreator(const ChannelScope& scope, pb::QueueDefinition* definition) {
-  if (queues::FindField(definition->arguments(), "x-varve-topic") == nullptr) return;
+  const auto has = [&](std::string_view name) {
+    return queues::FindField(definition->arguments(), name) != nullptr;
+  };
+  const bool at_level_6 = scope.backend.parts().catalogue.feature_level() >= kFeatureLevel6;
+  if (!has("x-varve-topic") && !(at_level_6 && has("x-dead-letter-exchange"))) return;
   definition->set_creator(
       DelegatingUser(scope.backend.parts().catalogue, scope.connection->identity()));
   if (!definition->creator().empty())
@@ -108,18 +113,17 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
   command.mutable_declare()->set_passive(request.passive || reserved);
   if (definition.exclusive() && !command.declare().passive())
     scope->connection->exclusive_partitions().set(PartitionOfQueue(name));
-  // Clients make temporary queues all the time.
-  const bool audited = !definition.exclusive() && !definition.auto_delete();
+  std::string audited = command.declare().passive() ? "" : AuditedDefinition(definition);
   *command.mutable_declare()->mutable_definition() = std::move(definition);
   SubmitDeclare(scope->backend, std::move(command),
-                [scope, name, reserved, audited, reply = std::move(reply)](
+                [scope, name, reserved, audited = std::move(audited), reply = std::move(reply)](
                     const absl::Status& status, pb::QueueReply& got) mutable {
                   if (reserved && ReasonOf(status) == Reason::UNKNOWN_QUEUE)
                     return reply(MakeError(Reason::RESERVED_NAME, "queue name '", EscapeText(name),
                                            "' contains reserved prefix 'amq.*'"));
+                  if (!audited.empty() && (!status.ok() || got.created()))
+                    scope->connection->Audit("CreateQueue", audited, status);
                   if (!status.ok()) return reply(status);
-                  if (audited && got.created())
-                    scope->connection->Audit("CreateQueue", Resource::Kind::kQueue, name);
                   reply(DeclareQueueReply{name, got.messages(), got.consumers(), got.created()});
                 });
 }
@@ -135,8 +139,8 @@ void DeleteQueue(const ScopeRef& scope, DeleteQueueRequest request, QueueReply<u
                                       const absl::Status& status, pb::QueueReply& got) mutable {
         if (ReasonOf(status) == Reason::UNKNOWN_QUEUE && !request.must_exist)
           return reply(uint64_t{0});
+        scope->connection->Audit("DeleteQueue", AuditedQueue(request.queue), status);
         if (!status.ok()) return reply(status);
-        scope->connection->Audit("DeleteQueue", Resource::Kind::kQueue, request.queue);
         // The client's next operation must not see the bindings. If this fails, the queue's
         // leader still removes them.
         scope->backend.routes().DropQueue(got.queue_id(),
@@ -153,8 +157,8 @@ void PurgeQueue(const ScopeRef& scope, std::string queue, QueueReply<uint64_t> r
   scope->SessionOf(queue).Submit(
       std::move(command), [scope, queue, reply = std::move(reply)](const absl::Status& status,
                                                                    pb::QueueReply& got) mutable {
+        scope->connection->Audit("PurgeQueue", AuditedQueue(queue), status);
         if (!status.ok()) return reply(status);
-        scope->connection->Audit("PurgeQueue", Resource::Kind::kQueue, queue);
         reply(got.messages());
       });
 }

@@ -198,7 +198,8 @@ TEST_F(RightsTest, AFloodOfDenialsIsCountedAndHidesNoChange) {
   ASSERT_EQ(audited_.size(), burst);
   EXPECT_EQ(audited_.back().detail, "group \"a\\nb\"");
   EXPECT_EQ(audited_.back().address, "10.0.0.1");
-  security_.Audit(AuditKind::kChange, ann, "DeleteTopic", "");
+  for (int i = 0; i < 20'000; ++i) security_.Audit(AuditKind::kChange, ann, "DeleteTopic", "");
+  EXPECT_EQ(audited_.size(), burst + 20'000) << "changes have no limit";
   EXPECT_EQ(audited_.back().kind, AuditKind::kChange);
   scheduler_.RunFor(kSecond);
   deny();

@@ -1,0 +1,170 @@
+#include "server/queues/service/move_rights.h"
+
+#include <string_view>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/api/gate.h"
+#include "server/api/queue_service.h"
+#include "server/api/security.h"
+#include "server/queues/core/message.h"
+#include "server/service/delegation.h"
+
+namespace varve::server::queueing {
+namespace {
+
+// A topic does not record who has produced a record.
+constexpr char kAnyProducer[] = "*";
+// A token may have hundreds of groups, and every message would carry them.
+constexpr size_t kMaxWholePublisherBytes = 256;
+
+Security* SecurityInForce(const ServiceParts& parts) {
+  Security* security = parts.gate.security();
+  return security != nullptr && security->mode() != AuthenticationMode::kOff ? security : nullptr;
+}
+
+bool RecordsUsers(const ServiceParts& parts) {
+  return SecurityInForce(parts) != nullptr && parts.catalogue.feature_level() >= kFeatureLevel6;
+}
+
+pb::QueueUser QueueUserOf(const ServiceParts& parts, const Identity& identity,
+                          const ClientOrigin& origin) {
+  pb::QueueUser user;
+  user.set_name(DelegatingUser(parts.catalogue, identity));
+  if (!user.name().empty()) user.set_address(origin.address);
+  return user;
+}
+
+std::string NameWithoutGroups(const pb::QueueUser& user) {
+  return user.name().substr(0, user.name().find('\n'));
+}
+
+Resource QueueResource(std::string_view name) {
+  return {Resource::Kind::kQueue, name.starts_with(kDirectReplyTo) ? kDirectReplyTo : name};
+}
+
+Resource ExchangeResource(std::string_view name) {
+  if (const auto topic = routes::TopicOfExchange(name)) return {Resource::Kind::kTopic, *topic};
+  return {Resource::Kind::kExchange, name};
+}
+
+// Fills `denied` if the answer is yes.
+bool IsWriteDenied(const Security& security, const pb::QueueUser& user, const Resource& target,
+                   DeniedMove* denied) {
+  if (user.name().empty() ||
+      !security.DeniesUser(user.name(), user.address(), Operation::kWrite, target))
+    return false;
+  const std::string who = user.name() == kAnyProducer
+                              ? "a user who may have produced the message to its topic"
+                              : "user " + QuoteText(NameWithoutGroups(user));
+  *denied = {user, MakeError(Reason::PERMISSION_DENIED, who, " is denied the right write on ",
+                             NameOf(target.kind), " ", QuoteText(target.name))};
+  return true;
+}
+
+}  // namespace
+
+void RecordPublisher(const ServiceParts& parts, const Identity& identity,
+                     const ClientOrigin& origin, pb::QueuePublish* publish) {
+  if (!RecordsUsers(parts)) return;
+  pb::QueueMessage addition;
+  pb::QueueUser& user = *addition.mutable_publisher() = QueueUserOf(parts, identity, origin);
+  if (user.name().size() > kMaxWholePublisherBytes)
+    user.set_name(parts.gate.security()->WithoutUnusedGroups(user.name()));
+  // Appending merges the field, which thus does not count against the client's size limits. Growing
+  // the string in place would double its capacity.
+  std::string whole = addition.SerializeAsString();
+  whole.insert(0, publish->message());
+  publish->mutable_message()->swap(whole);
+}
+
+void RecordAddresser(const ServiceParts& parts, pb::QueueDeadLetter* letter) {
+  if (!RecordsUsers(parts)) return;
+  const pb::QueueDefinition& queue = letter->queue();
+  pb::QueueMessage& message = *letter->mutable_message();
+  if (queues::FindField(queue.arguments(), "x-dead-letter-routing-key") != nullptr) {
+    *message.mutable_readdressed_by() = CreatorOf(queue);
+    return;
+  }
+  const bool from_topic =
+      !message.has_publisher() && queues::FindField(queue.arguments(), "x-varve-topic") != nullptr;
+  const bool has_own_keys = message.routing_key() != queue.name() ||
+                            queues::FindField(message.headers(), "CC") != nullptr;
+  if (from_topic && has_own_keys) message.mutable_publisher()->set_name(kAnyProducer);
+}
+
+pb::QueueUser CreatorOf(const pb::QueueDefinition& queue) {
+  pb::QueueUser creator;
+  creator.set_name(queue.creator());
+  creator.set_address(queue.creator_address());
+  return creator;
+}
+
+absl::Status CheckNamedTargets(const ServiceParts& parts, const Identity& identity,
+                               const ClientOrigin& origin, const routes::Targets& targets) {
+  const Security* security = SecurityInForce(parts);
+  for (const routes::QueueTarget& queue : targets.queues) {
+    if (security == nullptr || queue.id != 0) continue;
+    DeniedMove denied;
+    if (!IsWriteDenied(*security, QueueUserOf(parts, identity, origin), QueueResource(queue.name),
+                       &denied))
+      continue;
+    AuditDeniedMove(parts, denied);
+    return denied.error;
+  }
+  return absl::OkStatus();
+}
+
+DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& creator,
+                               const pb::QueueMessage& letter, routes::Targets* targets) {
+  DeniedMove denied;
+  const Security* security = SecurityInForce(parts);
+  if (security == nullptr) return denied;
+  if (!letter.exchange().empty() &&
+      IsWriteDenied(*security, creator, ExchangeResource(letter.exchange()), &denied))
+    *targets = {};
+  const pb::QueueUser& addresser =
+      letter.has_readdressed_by() ? letter.readdressed_by() : letter.publisher();
+  // A target with an id comes from a binding, whose creator has chosen it.
+  std::erase_if(targets->queues, [&](const routes::QueueTarget& queue) {
+    return queue.id == 0 &&
+           (IsWriteDenied(*security, creator, QueueResource(queue.name), &denied) ||
+            IsWriteDenied(*security, addresser, QueueResource(queue.name), &denied));
+  });
+  return denied;
+}
+
+DeniedMove CheckReturn(const ServiceParts& parts, const pb::QueueMessage& message, bool verified,
+                       const std::string& queue) {
+  DeniedMove denied;
+  const Security* security = SecurityInForce(parts);
+  const pb::QueueUser& user = message.publisher();
+  if (security == nullptr || (message.has_publisher() && user.name().empty())) return denied;
+  const bool known = message.has_publisher() && user.name() != kAnyProducer;
+  if (verified) {
+    if (known && message.exchange().empty())
+      IsWriteDenied(*security, user, QueueResource(queue), &denied);
+    return denied;
+  }
+  if (known &&
+      security->AllowsUser(user.name(), user.address(), Operation::kWrite, QueueResource(queue)))
+    return denied;
+  return {user, MakeError(Reason::PERMISSION_DENIED,
+                          "a client may have written the x-death header that names queue ",
+                          QuoteText(queue), ", and the message's publisher ",
+                          known ? QuoteText(NameWithoutGroups(user)) + " may not write there"
+                                : "is not known",
+                          ", so the redrive needs a target queue")};
+}
+
+void AuditDeniedMove(const ServiceParts& parts, const DeniedMove& move) {
+  RequestContext context;
+  context.identity.user = NameWithoutGroups(move.user);
+  context.origin.address = move.user.address();
+  context.listener = "queues";
+  parts.gate.security()->Audit(AuditKind::kDenied, context, NameOf(Operation::kWrite),
+                               MessageOf(move.error));
+}
+
+}  // namespace varve::server::queueing

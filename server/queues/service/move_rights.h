@@ -1,0 +1,43 @@
+// The rights of the users on whose behalf the broker moves a message.
+// docs/internals/security.md has the rules. All functions run on the service's shard.
+#ifndef VARVE_SERVER_QUEUES_SERVICE_MOVE_RIGHTS_H_
+#define VARVE_SERVER_QUEUES_SERVICE_MOVE_RIGHTS_H_
+
+#include <string>
+
+#include "server/queues/routes/router.h"
+#include "server/queues/service/service_parts.h"
+
+namespace varve::server::queueing {
+
+// Stores the publisher in the message, from feature level 6 and if clients can log in.
+void RecordPublisher(const ServiceParts& parts, const Identity& identity,
+                     const ClientOrigin& origin, pb::QueuePublish* publish);
+// Stores in a dead letter who has chosen its routing keys.
+void RecordAddresser(const ServiceParts& parts, pb::QueueDeadLetter* letter);
+pb::QueueUser CreatorOf(const pb::QueueDefinition& queue);
+
+// The following return PERMISSION_DENIED, which names the user and the target.
+
+// For a publish to an exchange whose alternate is the default exchange, where a key names a queue.
+absl::Status CheckNamedTargets(const ServiceParts& parts, const Identity& identity,
+                               const ClientOrigin& origin, const routes::Targets& targets);
+
+// A move that an ACL denies.
+struct DeniedMove {
+  pb::QueueUser user;
+  absl::Status error;
+};
+// Removes the targets that are denied to a user who has named them, and returns one such deny. The
+// error is OK if there is none. `creator` is that of the queue in which the message died.
+DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& creator,
+                               const pb::QueueMessage& letter, routes::Targets* targets);
+// For a message after PrepareRedrive, whose history names `queue`. Unless the broker has written
+// that history (`verified`), it counts as the publisher's own request to send the message there.
+DeniedMove CheckReturn(const ServiceParts& parts, const pb::QueueMessage& message, bool verified,
+                       const std::string& queue);
+void AuditDeniedMove(const ServiceParts& parts, const DeniedMove& move);
+
+}  // namespace varve::server::queueing
+
+#endif  // VARVE_SERVER_QUEUES_SERVICE_MOVE_RIGHTS_H_

@@ -1,0 +1,58 @@
+#include "server/queues/service/queue_audit.h"
+
+#include "absl/strings/ascii.h"
+#include "common/base/strings.h"
+#include "common/base/text.h"
+
+namespace varve::server::queueing {
+namespace {
+
+std::string AuditedValue(const state::v1::FieldValue& value) {
+  if (value.has_text()) return value.text();
+  if (value.has_integer()) return StrCat(value.integer());
+  if (value.has_boolean()) return value.boolean() ? "true" : "false";
+  return value.has_real() ? std::to_string(value.real()) : "...";
+}
+
+std::string AuditedArguments(const state::v1::FieldTable& arguments) {
+  constexpr size_t kMaxShownBytes = 512;
+  std::string text;
+  for (const auto& entry : arguments.entries())
+    text +=
+        ", " + QuoteText(StrCat(entry.name(), "=", AuditedValue(entry.value())), kMaxShownBytes);
+  return text;
+}
+
+std::string AuditedBinding(const state::v1::RouteBinding& binding) {
+  return StrCat("exchange ", QuoteText(binding.source()),
+                binding.queue_id() == 0 ? " to exchange " : " to queue ",
+                QuoteText(binding.destination()), ", key ", QuoteText(binding.routing_key()),
+                AuditedArguments(binding.arguments()));
+}
+
+std::string AuditedExchange(const state::v1::RouteExchange& exchange) {
+  return StrCat("exchange ", QuoteText(exchange.name()), ", ",
+                absl::AsciiStrToLower(state::v1::RouteExchange::Type_Name(exchange.type())),
+                exchange.auto_delete() ? ", auto-delete" : "",
+                exchange.internal() ? ", internal" : "",
+                exchange.has_alternate() ? ", alternate " + QuoteText(exchange.alternate()) : "");
+}
+
+}  // namespace
+
+std::string AuditedQueue(std::string_view name) { return "queue " + QuoteText(name); }
+
+std::string AuditedDefinition(const state::v1::QueueDefinition& definition) {
+  return StrCat(AuditedQueue(definition.name()), definition.exclusive() ? ", exclusive" : "",
+                definition.auto_delete() ? ", auto-delete" : "",
+                AuditedArguments(definition.arguments()));
+}
+
+AuditedChange AuditedRouteRequest(const state::v1::RouteRequest& request) {
+  if (request.has_declare()) return {"DeclareExchange", AuditedExchange(request.declare())};
+  if (request.has_bind()) return {"Bind", AuditedBinding(request.bind())};
+  if (request.has_unbind()) return {"Unbind", AuditedBinding(request.unbind())};
+  return {"DeleteExchange", "exchange " + QuoteText(request.delete_exchange())};
+}
+
+}  // namespace varve::server::queueing
