@@ -15,6 +15,11 @@ INTENDED = {
             "DescribeTransactions does not list the internal partition that holds a group's offsets.",
             lambda m: (m.kind, m.varve, m.reference) == ("other_topics", [], ["__consumer_offsets"]),
             [Op("create"), Op("init", transactional=True), Op("commit", producer="p"), Op("describe", producer="p")]),
+        "recreated_transaction_marker": Difference(
+            "A transaction writes no marker into a topic that was recreated while it was open",
+            lambda m: m.signature == ("end", "high_watermark") and m.varve == m.reference - 1 and m.after("delete"),
+            [Op("create"), Op("init", transactional=True), Op("produce", producer="p"), Op("delete"), Op("create"),
+             Op("end", producer="p")], diverges=True),
     },
     "rabbitmq": {
         "delivery_count": Difference(

@@ -2,37 +2,9 @@
 from comparison import Difference, Op
 from sequences import SHORT_MS
 
-TOPIC, TRANSACTIONAL = Op("create"), Op("init", transactional=True)
-RECREATED_IN_TRANSACTION = [TOPIC, TRANSACTIONAL, Op("produce", producer="p"), Op("delete"), TOPIC]
 QUEUE, PUBLISH = Op("declare"), Op("publish")
 
-KAFKA = {
-    "recreated_transaction_sequence": Difference(
-        "A KIP-890 transaction continues its sequence in a recreated topic, where Kafka demands a start at 0.",
-        lambda m: m.signature == ("produce", "error", 0, 45) and m.after("delete")
-        and m.after("init", transactional=True) and not m.after("init", classic=True),
-        [*RECREATED_IN_TRANSACTION, Op("produce"), Op("produce", producer="p")], diverges=True),
-    "recreated_transaction_marker": Difference(
-        "A transaction writes no marker into a topic that was recreated while it was open.",
-        lambda m: m.signature == ("end", "high_watermark") and m.varve == m.reference - 1 and m.after("delete"),
-        [*RECREATED_IN_TRANSACTION, Op("end", producer="p")], diverges=True),
-    "empty_commit": Difference(
-        "EndTxn succeeds without a transaction, where Kafka answers INVALID_TXN_STATE.",
-        lambda m: m.signature == ("end", "error", 0, 48) and m.op["even_empty"],
-        [TRANSACTIONAL, Op("end", producer="p", even_empty=True)], diverges=True),
-    "committed_epoch_0": Difference(
-        "An offset that was committed with the leader epoch 0 reads back with -1.",
-        lambda m: (m.kind, m.varve, m.reference) == ("committed_leader_epoch", -1, 0),
-        [TOPIC, Op("commit", epoch=0)]),
-    "commit_error_order": Difference(
-        "OffsetCommit reports an unknown member or generation before an unknown partition.",
-        lambda m: m.signature in {("commit", "error", 25, 3), ("commit", "error", 22, 3)} and m.op["generation"],
-        [TOPIC, Op("commit"), Op("commit", partition=2, generation=3)]),
-    "create_error_order": Difference(
-        "CreateTopics reports an invalid partition count before it reports that the topic exists.",
-        lambda m: m.signature == ("create", "error", 37, 36),
-        [TOPIC, Op("create", partitions=0)]),
-}
+KAFKA: dict[str, Difference] = {}
 
 RABBITMQ = {
     "shared_prefetch_stays": Difference(

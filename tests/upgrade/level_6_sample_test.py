@@ -3,14 +3,16 @@
 The sample is what the only survivor of three brokers left when it was killed after `write_sample`.
 docs/internals/formats.md names its commit. Never write it again with a newer broker. It was written with:
 
-    VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_6_sample_test.py
+    VARVED=... VARVE=... PYTHONPATH=tests/support:tests/kafka python3 tests/upgrade/level_6_sample_test.py
 """
 import pathlib
 import tarfile
 
 import pika
 import pytest
+from kafka.partitioner.default import murmur2
 from varve_harness import Cluster, run, wait_for
+from wire_client import WireClient, error_codes
 
 SAMPLE = pathlib.Path(__file__).resolve().parent / "golden/feature_level_6.tar.xz"
 SETTINGS = {"journal.file_bytes": "4MiB", "rebalance.auto": False, "security.authentication": "optional"}
@@ -54,6 +56,23 @@ def write_abandoned_replicas(cluster):
     for node in (2, 3):
         cluster.command_line(node=1).run("broker", "decommission", node)
     wait_for(lambda: len(cluster[1].call("GetCluster").brokers) == 1, "the dead brokers to leave")
+
+
+def write_idle_group(cluster):
+    """The group `idle` has an offset with the leader epoch 0, and newer groups displace it from memory."""
+    def commit_natively(group, partitions, metadata=""):
+        cluster.api.call("CommitOffsets", group=group, offsets=[
+            {"topic": "single", "partition": each, "offset": 1, "metadata": metadata} for each in partitions])
+
+    commit_natively("idle", [0])  # Such a group never expires.
+    with WireClient(cluster[1].kafka) as client:
+        offset = {"partition_index": 0, "committed_offset": 2, "committed_leader_epoch": 0}
+        assert not error_codes(client.ask("OffsetCommit", 8, group_id="idle", generation_id_or_member_epoch=-1,
+                                          topics=[{"name": "single", "partitions": [offset]}]))
+    newer = [name for name in map(str, range(5000)) if murmur2(name.encode()) % 16 == murmur2(b"idle") % 16]
+    for name in newer:
+        commit_natively(name, range(3), "m" * 4096)
+    wait_for(lambda: 0 < cluster[1].metric("varve_groups") < len(newer), "groups to be unloaded")
 
 
 def write_topic_cursor(cluster, channel):
@@ -108,6 +127,7 @@ def write_sample():
     with Cluster(3, SETTINGS) as cluster:
         assert cluster.cli.json("cluster", "describe")["feature_level"] == 6
         write_abandoned_replicas(cluster)
+        write_idle_group(cluster)
         with cluster.amqp() as connection:
             channel = connection.channel()
             channel.confirm_delivery()
@@ -142,6 +162,13 @@ def test_recovered_partitions_keep_their_records_and_accept_more(sample):
         sample.api.produce("single", ["new"], partition)
     assert sorted([value for _, value in sample.api.read("single", partition)] for partition in range(3)) == [
         ["after", "new"], ["after", "new"], ["before", "after", "new"]]
+
+
+def test_an_unloaded_group_keeps_its_offset_and_epoch(sample):
+    assert [each.offset for each in sample.api.call("FetchOffsets", group="idle").offsets] == [2]
+    with WireClient(sample.bootstrap) as client:
+        fetched = client.ask("OffsetFetch", 7, group_id="idle")["topics"][0]["partitions"][0]
+    assert fetched["committed_leader_epoch"] == 0
 
 
 def test_a_queue_starts_at_the_recorded_end_of_its_topic(sample, channel):

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/base/error.h"
-#include "common/base/limits.h"
+#include "server/partition/client_limits.h"
 #include "tests/support/server/sim_broker.h"
 #include "tests/support/server/transaction_cluster.h"
 
@@ -90,19 +90,19 @@ TEST_F(ProducerExpiryTest, AWeekOfSilenceIsForgottenWhenASegmentBegins) {
 }
 
 TEST_F(ProducerExpiryTest, TheOldestMakeRoomButNobodyWhoIsAtWork) {
-  constexpr int64_t kAll = limits::kMaxProducersPerPartition;
+  constexpr int64_t kAll = kUsualProducersPerPartition;
   constexpr int64_t kRecent = 100;  // of them: the first ones
   ProduceByAll(0, kAll, 0);
-  EXPECT_EQ(ReasonOf(Produce(kAll, 0)), Reason::OVERLOADED);
-  EXPECT_TRUE(Produce(kAll - 1, 1).ok()) << "it is no newcomer";
+  EXPECT_TRUE(Produce(kAll, 0).ok());
+  broker.scheduler.RunFor(61 * kSecond);
+  EXPECT_TRUE(Remembers(kRecent)) << "it may still retry";
 
   broker.scheduler.StepWall(16 * kMinuteMs);
-  ASSERT_EQ(ReasonOf(Produce(kAll, 0)), Reason::OVERLOADED) << "by a clock that nobody trusts";
-  EXPECT_EQ(ReasonOf(Produce(kAll, 1)), Reason::PRODUCER_STATE_LOST) << "waiting would not help it";
+  broker.scheduler.RunFor(61 * kSecond);
+  EXPECT_TRUE(Remembers(kRecent)) << "by a clock that nobody trusts";
   ASSERT_TRUE(broker.broker().partitions().clock_watch().Confirm());
   ProduceByAll(0, kRecent, 1);
-  const absl::Status newcomer = Produce(kAll, 0);
-  EXPECT_TRUE(newcomer.ok()) << newcomer;
+  broker.scheduler.RunFor(61 * kSecond);
   EXPECT_TRUE(Remembers(0));
   EXPECT_TRUE(Remembers(kRecent - 1));
   EXPECT_FALSE(Remembers(kRecent));

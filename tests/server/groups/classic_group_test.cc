@@ -220,6 +220,13 @@ TEST_F(ClassicGroupTest, BlobsAndTimeoutsAreBounded) {
             Reason::GROUP_FULL);
 }
 
+TEST_F(ClassicGroupTest, AGroupHasMoreThanAThousandMembers) {
+  const auto leader = Join(JoinOf());
+  for (int i = 1; i < 1'100; ++i) Join(JoinOf());
+  Wait(kSecond);
+  EXPECT_EQ(Joined(leader).members.size(), 1'100u);
+}
+
 TEST_F(ClassicGroupTest, AllGroupsOfACoordinatorShareOneMemoryLimit) {
   ClassicJoinRequest request = JoinOf();
   request.protocols[0].metadata.resize(kMaxClassicMemberBytes -

@@ -113,11 +113,14 @@ TEST_F(GroupCoreTest, RequestsThatMakeNoSenseAreRefused) {
 }
 
 TEST_F(GroupCoreTest, AGroupHasABoundedNumberOfMembers) {
-  for (size_t i = 0; i < kMaxGroupMembers; ++i) {
-    MemberHeartbeat join = GroupClient(host, "m" + std::to_string(i)).beat;
-    join.subscription = Subscription{{"t9"}, "", Assignor::kSticky, 10 * kSecond, 60 * kSecond};
-    ASSERT_TRUE(host.core->Heartbeat(host.times, join).ok());
-  }
+  // Storing the members is much quicker than letting each join.
+  ASSERT_EQ(GroupClient(host, "m0", 1, {"t9"}).BeatReason(), Reason::OK);
+  const Group& group = *host.core->Find("g");
+  for (size_t i = 2; i < kMaxGroupMembers; ++i)
+    host.fold[EncodeGroupKey({GroupEntity::kMember, group.id, StrCat("m", i), {}})] =
+        MemberValue(group.members.at("m0"));
+  host.Failover();
+  EXPECT_EQ(GroupClient(host, "m1").BeatReason(), Reason::OK);
   EXPECT_EQ(GroupClient(host, "one more").BeatReason(), Reason::OVERLOADED);
   EXPECT_EQ(GroupClient(host, "m0").BeatReason(), Reason::OK);
 }

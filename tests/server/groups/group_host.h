@@ -14,6 +14,7 @@
 #include "common/base/error.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
+#include "tests/support/storage/map_state.h"
 
 namespace varve::server {
 
@@ -65,8 +66,7 @@ class GroupHost {
   // Another coordinator goes on from the fold, knowing these topics.
   absl::Status Failover(std::shared_ptr<const TopicTable> known) {
     core = std::make_unique<GroupCore>(3);
-    for (const auto& [key, value] : fold)
-      if (absl::Status status = core->Load(key, value); !status.ok()) return status;
+    VARVE_RETURN_IF_ERROR(core->Attach(std::make_shared<storage::MapState>(fold)));
     absl::Status begun = core->Begin(times.now, std::move(known));
     Fold();
     return begun;

@@ -127,15 +127,31 @@ TEST_F(KafkaOffsetsTest, AKafkaGroupExpiresAWeekAfterItsLastMemberAndCommit) {
   Wait(6 * kDay);
   Failover();
   ASSERT_EQ(Commit({}, -1, At(1, 1), 1), Reason::OK);
-  Wait(6 * kDay);
   EXPECT_EQ(Committed(p), 7);
+  Wait(6 * kDay);
+  EXPECT_EQ(Committed(p), -1);
   clock_is_trusted = false;
   Wait(2 * kDay);
-  EXPECT_EQ(Committed(p), 7);
+  EXPECT_EQ(Committed(At(1, 1)), 1);
   clock_is_trusted = true;
   Wait(kExpiryInterval);
   EXPECT_EQ(core->Find("g"), nullptr);
   EXPECT_EQ(fold.size(), 1u);
+}
+
+TEST_F(KafkaOffsetsTest, OffsetsOfATopicThatTheMembersHaveLeftExpire) {
+  SetTopic(2, 2);
+  FormAlone();
+  for (const TopicPartition& one : {p, At(2, 0), At(2, 1)}) Commit(m1, 1, one, 7);
+  Commit(m1, 1, At(2, 1), 8, OffsetTransaction{"x", {1, 0}});
+  for (const int64_t left : {7, -1}) {
+    times.wall = times.wall + 4 * kDay / kMillisecond;
+    Failover();
+    Wait(kSecond);
+    EXPECT_EQ(Committed(At(2, 0)), left);
+  }
+  EXPECT_EQ(Committed(p), 7) << "subscribed";
+  EXPECT_EQ(Committed(At(2, 1)), 7) << "in a transaction";
 }
 
 TEST_F(KafkaOffsetsTest, AKafkaGroupWithoutOffsetsExpiresInMinutes) {

@@ -222,17 +222,5 @@ TEST_F(ProducerLedgerTest, TheDigestAheadIsThatOfTheFold) {
   EXPECT_EQ(ledger.DigestAhead(), folded.digest());
 }
 
-TEST_F(ProducerLedgerTest, ANewcomerBeyondTheBoundWaitsForAnExpiry) {
-  const std::string value = EncodeProducer(ProducerState{});
-  for (size_t i = 0; i < limits::kMaxProducersPerPartition; ++i)
-    folded.Put(StateSection::kProducers, ProducerKey(static_cast<int64_t>(1'000 + i)), value);
-  EXPECT_TRUE(ledger.IsOneTooMany(kProducer));
-  EXPECT_EQ(Judge(0, 0, 0), "OVERLOADED");
-  EXPECT_FALSE(ledger.IsOneTooMany(1'000)) << "it is known";
-  folded.Erase(StateSection::kProducers, ProducerKey(1'000));
-  EXPECT_FALSE(ledger.IsOneTooMany(kProducer));
-  EXPECT_EQ(Judge(0, 0, 0), "append");
-}
-
 }  // namespace
 }  // namespace varve::server

@@ -307,6 +307,51 @@ TEST_F(KeyedLogTest, AFoldWithoutRoomIsTriedOnceASecond) {
   EXPECT_EQ(values.position().applied, partition->commit_index());
 }
 
+struct WritingCore {
+  using Times = IdleCore::Times;
+  std::vector<KeyedChange> TakeChanges(size_t /*bytes*/) { return std::exchange(changes, {}); }
+  [[nodiscard]] absl::Status read_failure() const { return failure; }
+  std::vector<KeyedChange> changes;
+  absl::Status failure;
+};
+
+TEST_F(KeyedLogTest, ACoordinatorActsOnlyOnCommittedDecisionsAndSoundReads) {
+  StoreThrough(Index{5});
+  Lead();
+  int decided = 0;
+  int answered = 0;
+  DecisionLog<WritingCore>::Owner owner;
+  owner.load = [](StoredFold&) { return std::make_unique<WritingCore>(); };
+  owner.prepare = [](WritingCore&, const IdleCore::Times&) {};
+  owner.settled = [&](WritingCore*) { EXPECT_EQ(decided, answered); };
+  owner.refused = [](const absl::Status&) {};
+  DecisionLog<WritingCore> log("the values", *partition, *store, host.scheduler.clock(),
+                               *host.shard, 5 * kSecond, std::move(owner));
+  absl::Status last;
+  // Each answer asks again, and the third decision rests on a failed read.
+  std::function<void()> ask = [&] {
+    log.Ask<int>(
+        1,
+        [&](WritingCore& core, const IdleCore::Times&) {
+          core.changes.push_back({"key", "value"});
+          if (++decided == 3)
+            core.failure = MakeError(Reason::DATA_LOSS, "a block does not verify");
+          return decided;
+        },
+        [&](const absl::StatusOr<int>& result) {
+          last = result.status();
+          if (++answered < 3) ask();
+        });
+  };
+  host.OnShard([&] { log.Start(); });
+  host.scheduler.RunFor(100 * kMillisecond);
+  const Index before = partition->commit_index();
+  host.OnShard([&] { ask(); });
+  host.scheduler.RunFor(500 * kMillisecond);
+  EXPECT_EQ(ReasonOf(last), Reason::LEADER_UNKNOWN);
+  EXPECT_EQ(partition->commit_index(), before + 2);
+}
+
 // Only who decides reads all of the store.
 TEST_F(KeyedLogTest, ACoordinatorFoldsAnewWhatTheStoreHasLost) {
   StoreThrough(Index{5});

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "tests/support/storage/map_state.h"
 #include "varve/state/v1/transaction.pb.h"
 
 namespace varve::server {
@@ -43,7 +44,7 @@ class TransactionCoreTest : public testing::Test {
       }
     }
     core = TransactionCore(3);
-    for (const auto& [key, value] : fold_) ASSERT_TRUE(core.Load(key, value).ok());
+    ASSERT_TRUE(core.Attach(std::make_shared<storage::MapState>(fold_)).ok());
     ASSERT_TRUE(core.Begin(times.now).ok());
   }
 
@@ -94,7 +95,7 @@ TEST_F(TransactionCoreTest, TwoTransactionsInOneBatchLeaveOnlyWhatIsMissing) {
   ASSERT_TRUE(Enlist(pair).ok());
   ASSERT_TRUE(core.Abort(times, kPay).ok());
   MarkAll();
-  const ProducerPair next = core.ids().at(kPay).pair;
+  const ProducerPair next = core.Find(kPay)->pair;
   ASSERT_TRUE(Enlist(next).ok());
   ASSERT_TRUE(core.Abort(times, kPay).ok());
   Reload();
@@ -103,7 +104,7 @@ TEST_F(TransactionCoreTest, TwoTransactionsInOneBatchLeaveOnlyWhatIsMissing) {
   MarkAll();
   for (int64_t id = 10; id < 14; ++id) core.AddProducerId(id);
   for (size_t i = 0; i < kRememberedTransactions; ++i)
-    ASSERT_TRUE(core.End(times, kPay, core.ids().at(kPay).pair, kAbort).ok());
+    ASSERT_TRUE(core.End(times, kPay, core.Find(kPay)->pair, kAbort).ok());
   Reload();
 }
 
@@ -158,7 +159,7 @@ TEST_F(TransactionCoreTest, TimeoutsAndOperatorsAbortWhatIsOpen) {
   EXPECT_EQ(ReasonOf(core.Abort(times, kPay)), Reason::UNKNOWN_TRANSACTION) << "nothing is open";
   ASSERT_TRUE(Enlist(next).ok());
   EXPECT_TRUE(core.Abort(times, kPay).ok());
-  EXPECT_EQ(core.ids().at(kPay).Find(next)->by, TransactionDecider::kOperator);
+  EXPECT_EQ(core.Find(kPay)->Find(next)->by, TransactionDecider::kOperator);
 }
 
 TEST_F(TransactionCoreTest, CountsWhatWasDecidedAndByWhom) {
@@ -183,17 +184,29 @@ TEST_F(TransactionCoreTest, CountsWhatWasDecidedAndByWhom) {
 
 TEST_F(TransactionCoreTest, WhoeverIsNotHeardOfForAWeekIsForgotten) {
   const ProducerPair pair = Open();
-  times.wall = times.wall + kTransactionalIdIdleMs;
-  core.EndOverdue(times);
+  const auto survives_a_week = [&](bool clock_is_trusted) {
+    Reload();
+    times.wall = times.wall + kDefaultTransactionalIdExpiration / kMillisecond;
+    core.ExpireIdle(times, kDefaultTransactionalIdExpiration, [&] { return clock_is_trusted; });
+    return core.Find(kPay) != nullptr;
+  };
+  ASSERT_TRUE(Enlist(pair).ok());
+  EXPECT_TRUE(survives_a_week(true)) << "open";
+  ASSERT_TRUE(core.End(times, kPay, pair, kCommit).ok());
+  EXPECT_TRUE(survives_a_week(true)) << "without its marker";
+  MarkAll();
+  EXPECT_TRUE(survives_a_week(false));
+  EXPECT_FALSE(survives_a_week(true));
   Reload();
-  EXPECT_TRUE(core.ids().empty());
   EXPECT_EQ(WhyNotEnd(pair, kCommit), Reason::UNKNOWN_TRANSACTION);
 }
 
 TEST_F(TransactionCoreTest, NonsenseIsRefused) {
   EXPECT_EQ(ReasonOf(core.Open(times, "", 10 * kSecond).status()), Reason::INVALID_REQUEST);
-  EXPECT_EQ(ReasonOf(core.Open(times, std::string(250, 'x'), 10 * kSecond).status()),
-            Reason::INVALID_REQUEST);
+  EXPECT_EQ(
+      ReasonOf(
+          core.Open(times, std::string(kMaxTransactionalIdBytes + 1, 'x'), 10 * kSecond).status()),
+      Reason::INVALID_REQUEST);
   EXPECT_EQ(ReasonOf(core.Open(times, "x", 1).status()), Reason::INVALID_REQUEST);
   EXPECT_EQ(ReasonOf(core.Load("", "")), Reason::UNSUPPORTED_FEATURE);
   EXPECT_EQ(ReasonOf(core.Load(std::string("\1\1\7default", 10), "")), Reason::DATA_LOSS);
@@ -208,7 +221,7 @@ TEST_F(TransactionCoreTest, ClassicTransactionsShareAPair) {
     ASSERT_TRUE(Add(pair).ok());
     Reload();
     EXPECT_TRUE(Verify(pair).ok());
-    EXPECT_EQ(core.ids().at(kPay).current_number(), number == 1 ? 0 : number);
+    EXPECT_EQ(core.Find(kPay)->current_number(), number == 1 ? 0 : number);
     ASSERT_TRUE(core.EndClassic(times, kPay, pair, kCommit).ok());
     Reload();
     ASSERT_EQ(core.MissingMarkers().size(), 1u);
