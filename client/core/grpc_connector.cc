@@ -230,8 +230,8 @@ class Connector : public RpcConnector {
   Connector(std::string client_id, Nanos first_backoff, Nanos most_backoff,
             std::shared_ptr<const Credentials> credentials)
       : client_id_(std::move(client_id)), credentials_(std::move(credentials)) {
-    arguments_.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxRequestBytes));
-    arguments_.SetMaxSendMessageSize(static_cast<int>(limits::kMaxRequestBytes));
+    arguments_.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxGrpcReplyBytes));
+    arguments_.SetMaxSendMessageSize(static_cast<int>(limits::kMaxGrpcRequestBytes));
     arguments_.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, kKeepaliveMs);
     arguments_.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kKeepaliveTimeoutMs);
     arguments_.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);

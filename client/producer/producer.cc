@@ -45,7 +45,7 @@ Status ProducerOptions::Validate() const {
   if (batch_bytes < 1024) return bad("batch_bytes", "must be at least 1024");
   if (batch_max_bytes < batch_bytes) return bad("batch_max_bytes", "must be at least batch_bytes");
   if (batch_max_bytes > limits::kMaxBatchBytes)
-    return bad("batch_max_bytes", "must be at most 8 MiB");
+    return bad("batch_max_bytes", "must be at most 32 MiB");
   if (linger.count() < 0) return bad("linger", "must not be negative");
   if (buffer_bytes < batch_max_bytes)
     return bad("buffer_bytes", "must be at least batch_max_bytes");

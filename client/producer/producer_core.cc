@@ -69,7 +69,8 @@ Status ProducerCore::Send(const ProducerRecord& record, DeliveryCallback callbac
                  " bytes");
   }
   const size_t bytes = RecordBound(record) + kRecordOverhead;
-  if (bytes > options_.buffer_bytes) {
+  // The overhead is left out, so that the default buffer takes the largest record.
+  if (bytes - kRecordOverhead > options_.buffer_bytes) {
     return Error(Reason::BATCH_TOO_LARGE, "the record needs about ", bytes,
                  " bytes, but the producer's buffer_bytes is ", options_.buffer_bytes);
   }

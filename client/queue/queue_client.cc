@@ -128,9 +128,9 @@ Status SendToWire(const QueueTarget& target, std::vector<QueueMessage> messages,
     if (Status status = QueueMessageToWire(std::move(message), out->add_messages()); !status.ok())
       return status;
   const size_t bytes = out->ByteSizeLong();
-  if (bytes <= limits::kMaxRequestBytes) return {};
+  if (bytes <= limits::kMaxGrpcRequestBytes) return {};
   return Error(messages.size() == 1 ? Reason::MESSAGE_TOO_LARGE : Reason::REQUEST_TOO_LARGE,
-               "the request has ", bytes, " bytes, more than ", limits::kMaxRequestBytes);
+               "the request has ", bytes, " bytes, more than ", limits::kMaxGrpcRequestBytes);
 }
 
 Status SettleAt(ClientCore& core, const std::string& broker,

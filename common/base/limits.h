@@ -14,20 +14,26 @@ inline constexpr size_t kMiB = 1024 * kKiB;
 // ceiling, which bounds every buffer that must hold one whole batch.
 // The default equals Kafka's, which does not count the 12 bytes of base offset and length.
 inline constexpr size_t kDefaultBatchBytes = 1 * kMiB + 12;
-inline constexpr size_t kMaxBatchBytes = 8 * kMiB;
+inline constexpr size_t kMaxBatchBytes = 32 * kMiB;
 // What a batch may decompress to while it is validated: a streaming bound, never allocated at once.
 inline constexpr size_t kMaxDecompressedBatchBytes = 128 * kMiB;
 // Records in one batch: a record is at least 7 bytes, so this bounds loops, not real traffic.
 inline constexpr uint32_t kMaxBatchRecords = 1'000'000;
 // Headers of one record.
-inline constexpr uint32_t kMaxRecordHeaders = 1'000;
-// Payload of one entry: the largest batch, or a zero-width body.
-inline constexpr size_t kMaxEntryPayloadBytes = kMaxBatchBytes;
-// One gRPC message: the largest batch and what surrounds it. Checked before parsing.
+inline constexpr uint32_t kMaxRecordHeaders = 100'000;
+// Brokers below feature level 6 take a larger entry, or a record with more headers, for damage.
+inline constexpr size_t kLevel5BatchBytes = 8 * kMiB;
+inline constexpr uint32_t kLevel5RecordHeaders = 1'000;
+// Payload of one entry. A queue stores the largest record together with its own state.
+inline constexpr size_t kMaxEntryPayloadBytes = kMaxBatchBytes + 1 * kMiB;
+// One gRPC request: the largest batch and what surrounds it. Checked before parsing.
+inline constexpr size_t kMaxGrpcRequestBytes = kMaxBatchBytes + 1 * kMiB;
+// One gRPC reply. The largest record may come with smaller ones, or with many partitions' results.
+inline constexpr size_t kMaxGrpcReplyBytes = kMaxBatchBytes + 8 * kMiB;
+// One Kafka request other than Produce.
 inline constexpr size_t kMaxRequestBytes = 16 * kMiB;
-static_assert(kMaxRequestBytes >= kMaxBatchBytes + 64 * kKiB);
 // One packet between brokers: the largest entry and what surrounds it. Checked before parsing.
-inline constexpr size_t kMaxPeerMessageBytes = kMaxBatchBytes + 1 * kMiB;
+inline constexpr size_t kMaxPeerMessageBytes = kMaxEntryPayloadBytes + 1 * kMiB;
 // Metadata (headers) of one gRPC call.
 inline constexpr size_t kMaxMetadataBytes = 16 * kKiB;
 
@@ -55,7 +61,7 @@ inline constexpr size_t kMaxCommitBytes = 1 * kMiB;
 inline constexpr size_t kBlockBytes = 4096;
 // Entries accepted by the journal but not yet written to segments, per data directory.
 inline constexpr size_t kDirtyBudgetBytes = 64 * kMiB;
-static_assert(kDirtyBudgetBytes >= 4 * kMaxBatchBytes);
+static_assert(kDirtyBudgetBytes >= 2 * kMaxBatchBytes);
 // Segment size that a topic may ask for.
 inline constexpr uint64_t kMinSegmentBytes = 64 * kKiB;
 inline constexpr uint64_t kDefaultSegmentBytes = 128 * kMiB;
@@ -79,7 +85,7 @@ inline constexpr size_t kUncountedCallBytes = 16 * kKiB;
 // Bytes that the gRPC library has received on one port and not yet handed over.
 inline constexpr size_t kTransportMemoryBytes = 256 * kMiB;
 // Proposals of one partition that are not yet committed.
-inline constexpr size_t kMaxUncommittedBytes = 32 * kMiB;
+inline constexpr size_t kMaxUncommittedBytes = 64 * kMiB;
 static_assert(kMaxUncommittedBytes >= 2 * kMaxBatchBytes);
 
 // Voters and learners of one group.

@@ -78,11 +78,9 @@ absl::StatusOr<std::string> CompressLz4(std::string_view input, int level) {
 }
 
 absl::StatusOr<std::string> CompressZstd(std::string_view input, int level) {
-  // Above 19 the window grows beyond the 8 MiB that decoders must support.
-  constexpr int kHighestLevel = 19;
   const int chosen = level == kDefaultCompressionLevel
                          ? ZSTD_CLEVEL_DEFAULT
-                         : std::clamp(level, ZSTD_minCLevel(), kHighestLevel);
+                         : std::clamp(level, ZSTD_minCLevel(), kMaxZstdLevel);
   std::string out(ZSTD_compressBound(input.size()), '\0');
   const size_t written = ZSTD_compress(out.data(), out.size(), input.data(), input.size(), chosen);
   if (ZSTD_isError(written) != 0) return Refused(Codec::kZstd, ZSTD_getErrorName(written));

@@ -28,6 +28,8 @@ std::optional<Codec> CodecNamed(std::string_view name);
 
 // Each codec's own default level; snappy and none have no levels.
 inline constexpr int kDefaultCompressionLevel = -1000;
+// Above this level the window grows beyond the 8 MiB that decoders must support.
+inline constexpr int kMaxZstdLevel = 19;
 
 // Exactly one gzip member, xerial-framed snappy (as Java clients write it), lz4 frame or zstd
 // frame; the input itself for kNone. A level outside the codec's range is clamped. INTERNAL when

@@ -79,14 +79,18 @@ absl::StatusOr<ThinnedBatch> ThinRecordBatch(const RecordBatchView& batch, WallT
     const auto attributes = static_cast<uint16_t>(batch.attributes() | kDeleteHorizonBit);
     StoreBig(out.bytes.data() + kAttributesAt, attributes);
   }
+  // Only a large batch proves that the cluster's feature level allows large entries.
+  const size_t limit = batch.bytes().size() > limits::kLevel5BatchBytes
+                           ? limits::kMaxEntryPayloadBytes
+                           : limits::kLevel5BatchBytes;
   // Other timestamp deltas may take more room. Without a time the tombstones stay, which harms
   // nobody.
-  if (out.bytes.empty() || out.bytes.size() > limits::kMaxEntryPayloadBytes) {
+  if (out.bytes.empty() || out.bytes.size() > limit) {
     out.bytes.clear();
     if (out.removed == 0) return out;
     VARVE_ASSIGN_OR_RETURN(out.bytes, Rebuild(batch, kept, batch.base_timestamp()));
   }
-  if (out.bytes.size() > limits::kMaxEntryPayloadBytes)
+  if (out.bytes.size() > limit)
     return MakeError(Reason::BATCH_TOO_LARGE, "a batch of ", batch.bytes().size(), " bytes takes ",
                      out.bytes.size(), " without ", out.removed,
                      " of its records, compressed again");

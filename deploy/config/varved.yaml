@@ -45,6 +45,8 @@ kafka:
 amqp:
   # The listener for AMQP 0-9-1 clients; "off" disables it. Cluster: use this host's address.
   address: 127.0.0.1:5672
+  # The largest message body that a client may publish, up to 32MiB.
+  max_message_bytes: 16MiB
 external:
   # Second listeners, for clients outside the cluster's network. If an address is empty, there is no such listener.
   # Their clients are told the "advertise" of each broker, or its "address" if that is empty.

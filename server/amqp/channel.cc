@@ -71,7 +71,7 @@ Channel::Channel(ChannelHost& host, uint16_t number)
     : host_(host),
       number_(number),
       queue_methods_(*this),
-      assembler_(host.flow),
+      assembler_(host.flow, host.max_body_bytes),
       reporter_(host.writer, number) {
   ++host_.metrics.channels;
 }

@@ -33,6 +33,7 @@ struct ChannelHost {
   FrameWriter& writer;
   FlowControl& flow;
   const Negotiated& client;
+  const size_t max_body_bytes;
   std::string user = {};  // The name that the client logged in with.
   // Runs after a channel has handled a reply or an event of the service.
   std::function<void()> after_event = {};

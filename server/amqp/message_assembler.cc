@@ -6,7 +6,6 @@
 
 #include "common/base/strings.h"
 #include "server/amqp/content.h"
-#include "server/queues/core/queue_limits.h"
 
 namespace varve::server::amqp {
 
@@ -37,10 +36,10 @@ MaybeFailure MessageAssembler::Add(const Frame& frame) {
 MaybeFailure MessageAssembler::AddHeader(std::string_view header) {
   if (MaybeFailure failure = DecodeContentHeader(header, request_.message)) return failure;
   const uint64_t bytes = BodySizeOf(header);
-  if (bytes > queues::kMaxMessageBodyBytes)
-    return Failure{
-        ReplyCode::kPreconditionFailed,
-        StrCat("message size ", bytes, " is larger than max size ", queues::kMaxMessageBodyBytes)};
+  if (bytes > max_body_bytes_)
+    return Failure{ReplyCode::kPreconditionFailed,
+                   StrCat("message size ", bytes, " is larger than max size ", max_body_bytes_,
+                          " (amqp.max_message_bytes)")};
   if (!flow_.BeginBody(bytes))
     return Failure{ReplyCode::kResourceError,
                    StrCat("the unfinished messages of this connection exceed ",

@@ -17,7 +17,8 @@ namespace varve::server::amqp {
 // which must outlive it. Not thread-safe.
 class MessageAssembler {
  public:
-  explicit MessageAssembler(FlowControl& flow) : flow_(flow) {}
+  MessageAssembler(FlowControl& flow, size_t max_body_bytes)
+      : flow_(flow), max_body_bytes_(max_body_bytes) {}
   ~MessageAssembler() { Take(); }
   MessageAssembler(const MessageAssembler&) = delete;
   MessageAssembler& operator=(const MessageAssembler&) = delete;
@@ -39,6 +40,7 @@ class MessageAssembler {
   void Recount(size_t held, size_t missing);
 
   FlowControl& flow_;
+  const size_t max_body_bytes_;
   FrameType expected_ = FrameType::kMethod;
   size_t body_bytes_ = 0;  // As announced.
   size_t held_ = 0;

@@ -55,7 +55,8 @@ Session::Session(SessionShared& shared, std::shared_ptr<Executor> executor, Sess
       on_change_(std::move(on_change)),
       handshake_(writer_),
       liveness_(peer_.accepted_at),
-      host_{std::move(executor), shared.metrics, writer_, flow_, handshake_.negotiated()},
+      host_{std::move(executor),     shared.metrics,       writer_, flow_,
+            handshake_.negotiated(), shared.max_body_bytes},
       memory_(
           shared.gate, [this] { return TenantOf(context_); },
           [this] { events_->Post([](Session& /*advances*/) {}); }) {

@@ -30,6 +30,7 @@ struct SessionShared {
   // Null: memory is not limited, and a connection outlives the rights that it has used.
   Gate* gate = nullptr;
   ChannelErrorReporter report_channel_error = nullptr;
+  size_t max_body_bytes = 16 * limits::kMiB;  // of a publish
 };
 
 struct SessionPeer {

@@ -1,5 +1,5 @@
 // Kafka's topic settings that varve checks, stores as text and returns. They have no effect, except
-// for those that are read with StoredInteger or StoredRatio (topic_settings.h).
+// for those that the functions of topic_settings.h read.
 #ifndef VARVE_SERVER_CLUSTER_INERT_SETTINGS_H_
 #define VARVE_SERVER_CLUSTER_INERT_SETTINGS_H_
 

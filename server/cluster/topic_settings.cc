@@ -265,15 +265,12 @@ absl::Status ApplySettings(const AlterTopicRequest& request, TopicConfig* config
   return absl::OkStatus();
 }
 
-absl::Status CheckMinInsyncReplicas(const TopicConfig& config, uint32_t replicas) {
-  const int64_t wanted = config.min_insync_replicas.value_or(1);
-  const uint32_t majority = replicas / 2 + 1;
-  if (wanted <= majority) return absl::OkStatus();
-  return MakeError(
-      Reason::INVALID_CONFIG, "min.insync.replicas ", wanted,
-      " cannot be kept: a write is acknowledged when it is durable on a majority, which is ",
-      majority, " of ", replicas, " replicas; use a replication factor of at least ",
-      2 * wanted - 2);
+std::string SettingOfLevel6(const TopicConfig& config, uint32_t replicas) {
+  if (config.max_batch_bytes > limits::kLevel5BatchBytes)
+    return StrCat("max.message.bytes above ", limits::kLevel5BatchBytes);
+  if (config.min_insync_replicas.value_or(1) > replicas / 2 + 1)
+    return "min.insync.replicas above a majority of the replicas";
+  return "";
 }
 
 std::string SettingOfKafkaLevel(const TopicConfig& config) {
@@ -311,6 +308,37 @@ std::optional<double> StoredRatio(std::string_view name, const TopicConfig& conf
   return value;
 }
 
+std::optional<int64_t> TimestampBound(std::string_view name, const TopicConfig& config) {
+  const std::optional<int64_t> own = StoredInteger(name, config);
+  return own ? own : StoredInteger("message.timestamp.difference.max.ms", config);
+}
+
+std::optional<Codec> CodecOfTopic(const TopicConfig& config) {
+  const auto type = config.texts.find("compression.type");
+  if (type == config.texts.end()) return std::nullopt;
+  return type->second == "uncompressed" ? Codec::kNone : CodecNamed(type->second);
+}
+
+// Kafka's default levels select the library's default, which for lz4 is the fast compressor.
+int CompressionLevelOfTopic(Codec codec, const TopicConfig& config) {
+  const std::string name = StrCat("compression.", CodecName(codec), ".level");
+  const std::optional<int64_t> level = StoredInteger(name, config);
+  if (!level || StrCat(*level) == FindInertSetting(name)->default_text)
+    return kDefaultCompressionLevel;
+  return static_cast<int>(*level);
+}
+
+bool AllowsUncleanElection(const TopicConfig& config) {
+  const auto enabled = config.texts.find("unclean.leader.election.enable");
+  return enabled != config.texts.end() && absl::AsciiStrToLower(enabled->second) == "true";
+}
+
+uint64_t SegmentBytesOfTopic(const TopicConfig& config) {
+  const int64_t bytes = StoredInteger("internal.segment.bytes", config)
+                            .value_or(EffectiveSetting("segment.bytes", config));
+  return std::max(static_cast<uint64_t>(bytes), limits::kMinSegmentBytes);
+}
+
 int64_t MaxCompactionLag(const TopicConfig& config) {
   const int64_t lag = StoredInteger("max.compaction.lag.ms", config).value_or(kLargest);
   if (lag > kTenYearsMs) return kUnlimited;
@@ -334,8 +362,10 @@ std::vector<TopicSetting> DescribeKafkaTopicConfig(const TopicConfig& config) {
   });
   for (const InertSetting& inert : InertSettings()) {
     const bool listed = !inert.default_text.empty() || inert.type == TopicSettingType::kList;
-    if (listed && !config.texts.contains(inert.name))
-      out.push_back({std::string(inert.name), std::string(inert.default_text), true});
+    if (!listed || config.texts.contains(inert.name)) continue;
+    out.push_back({std::string(inert.name), std::string(inert.default_text), true});
+    if (!inert.name.starts_with("message.timestamp.")) continue;
+    if (const auto bound = TimestampBound(inert.name, config)) out.back().value = StrCat(*bound);
   }
   return SortedByName(std::move(out));
 }

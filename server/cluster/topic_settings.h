@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "common/record/compression.h"
 #include "server/api/messages.h"
 #include "server/cluster/inert_settings.h"
 
@@ -43,8 +44,8 @@ absl::Status ApplySettings(const AlterTopicRequest& request, TopicConfig* config
 absl::Status UnsetTopicSetting(std::string_view name, TopicConfig* config);
 // Every setting that somebody set is within its range.
 absl::Status CheckTopicConfig(const TopicConfig& config);
-// INVALID_CONFIG when min.insync.replicas exceeds the majority that acknowledges every write.
-absl::Status CheckMinInsyncReplicas(const TopicConfig& config, uint32_t replicas);
+// Describes a setting that only brokers of feature level 6 can keep; empty: there is none.
+std::string SettingOfLevel6(const TopicConfig& config, uint32_t replicas);
 // The name of a setting that can be stored only at kKafkaFeatureLevel; empty: there is none.
 std::string SettingOfKafkaLevel(const TopicConfig& config);
 // As it is written.
@@ -54,6 +55,16 @@ int64_t EffectiveSetting(std::string_view name, const TopicConfig& config);
 // The value of a numeric setting that is stored as text, if it is set.
 std::optional<int64_t> StoredInteger(std::string_view name, const TopicConfig& config);
 std::optional<double> StoredRatio(std::string_view name, const TopicConfig& config);
+// The value of message.timestamp.before.max.ms or message.timestamp.after.max.ms, if it is set
+// directly or through message.timestamp.difference.max.ms.
+std::optional<int64_t> TimestampBound(std::string_view name, const TopicConfig& config);
+// The codec of compression.type; none if batches keep the producer's.
+std::optional<Codec> CodecOfTopic(const TopicConfig& config);
+// The topic's level for that codec, in the form that Compress takes.
+int CompressionLevelOfTopic(Codec codec, const TopicConfig& config);
+bool AllowsUncleanElection(const TopicConfig& config);
+// segment.bytes, unless internal.segment.bytes overrides it.
+uint64_t SegmentBytesOfTopic(const TopicConfig& config);
 // The max.compaction.lag.ms that acts, or kUnlimited.
 int64_t MaxCompactionLag(const TopicConfig& config);
 CleanupPolicy PolicyIn(const TopicConfig& config);

@@ -114,7 +114,8 @@ std::string DescribeAllowed(const Setting& setting) {
       return StrCat("a number from ", setting.min, " to ", setting.max);
     case SettingType::kBytes:
       return StrCat("a size from ", units::FormatBytes(setting.min), " to ",
-                    units::FormatBytes(setting.max), ", such as 64MiB");
+                    units::FormatBytes(setting.max), ", such as ",
+                    units::FormatBytes(std::min<int64_t>(setting.max, 64 << 20)));
     case SettingType::kDuration:
       return StrCat("a duration from ", units::FormatDuration(setting.min), " to ",
                     units::FormatDuration(setting.max), ", such as 5s or 500ms");

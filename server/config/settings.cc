@@ -122,6 +122,12 @@ constexpr auto kSettings = std::to_array<Setting>({
                     "the listener. If the default port is taken, the broker logs a warning and "
                     "starts: in a cluster on a free port, alone without AMQP.",
      .may_be_off = true},
+    {.key = "amqp.max_message_bytes",
+     .type = SettingType::kBytes,
+     .initial = "16MiB",
+     .min = 1024,
+     .max = static_cast<int64_t>(limits::kMaxBatchBytes),
+     .description = "The largest message body that an AMQP client may publish."},
     {.key = "external.grpc.address",
      .type = SettingType::kAddress,
      .initial = "",
@@ -259,7 +265,7 @@ constexpr auto kSettings = std::to_array<Setting>({
     {.key = "storage.dirty_budget_bytes",
      .type = SettingType::kBytes,
      .initial = "64MiB",
-     .min = 4 * static_cast<int64_t>(limits::kMaxBatchBytes),
+     .min = static_cast<int64_t>(limits::kMaxBatchBytes),
      .max = 64 * kGiB,
      .description = "Memory for entries that are in the journal and not yet in segments. Appends "
                     "wait when it is used up."},

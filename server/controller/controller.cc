@@ -32,7 +32,7 @@ const PlacedReplica* MineOf(const PartitionPlacement& placement, NodeId node) {
 
 LogPolicy PolicyOf(const TopicConfig& config) {
   LogPolicy policy;
-  policy.segment_bytes = static_cast<uint64_t>(EffectiveSetting("segment.bytes", config));
+  policy.segment_bytes = SegmentBytesOfTopic(config);
   policy.segment_ms = EffectiveSetting("segment.ms", config);
   policy.compacts = IsCompacted(config);
   policy.retains_all = PolicyIn(config) == CleanupPolicy::kCompact;

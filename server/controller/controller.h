@@ -18,6 +18,7 @@
 #include "server/controller/rebalancer.h"
 #include "server/controller/replica_mover.h"
 #include "server/controller/security_writer.h"
+#include "server/controller/unclean_election.h"
 #include "server/partition/partition_host.h"
 #include "server/state_machine/keyed_log.h"
 
@@ -149,6 +150,11 @@ class Controller final : private KeyedState {
   void AcceptLoss(const TopicEntry& topic, PartitionId partition, Done done);
   // After `varved recover --only-survivor`. Returns whether that work is unfinished.
   bool RestartLostPartitions();
+  // Accepts the loss of replicas for topics with unclean.leader.election.enable.
+  void ElectUncleanLeaders();
+  // The change with which the partition continues without its lost replicas, or why it may not.
+  absl::StatusOr<EntityChange> RecoveryOf(const TopicEntry& topic, PartitionId partition,
+                                          const Brokers& brokers) const;
   // controller_brokers.cc
   // The live ones if those are enough for so many replicas, else all; by node.
   [[nodiscard]] std::vector<NodeId> BrokersForReplicas(size_t wanted) const;
@@ -263,6 +269,7 @@ class Controller final : private KeyedState {
   std::set<TopicId>
       deleting_;  // decided or about to be: nothing may be written about them any more
   std::shared_ptr<Controller*> self_;
+  UncleanElection unclean_election_;
 };
 
 }  // namespace varve::server

@@ -160,6 +160,7 @@ void Controller::ReviewMembership() {
   if (!CheckDeciding().ok()) return rebalancer_.End();
   ArmMembership();
   if (RestartLostPartitions()) return;
+  ElectUncleanLeaders();
   const auto busy = [this](TopicId topic) { return IsBusy(topic); };
   mover_->Review(busy);
   rebalancer_.Review(busy);

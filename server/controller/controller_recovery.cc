@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
 #include "server/controller/lost_replicas.h"
 
@@ -14,6 +15,13 @@ constexpr size_t kMostRestartsAtOnce = 1000;
 bool IsLedByLiveBroker(const ClusterView& view, GroupId group) {
   const auto leader = view.LeaderOf(group);
   return leader && view.IsLive(leader->node);
+}
+
+bool MayHaveLostReplicas(const MetadataFold& fold) {
+  return std::any_of(fold.brokers().begin(), fold.brokers().end(), [](const auto& broker) {
+    return broker.second.metadata_epoch > ReplicaEpoch(1) ||
+           broker.second.duty == BrokerDuty::kLeaving;
+  });
 }
 
 Condition LossCondition(const LostReplicas& lost, bool stuck) {
@@ -36,13 +44,7 @@ Condition LossCondition(const LostReplicas& lost, bool stuck) {
 
 std::vector<Condition> Controller::DescribeLostReplicas() const {
   std::vector<Condition> out;
-  const auto may_have_lost = [](const auto& broker) {
-    return broker.second.metadata_epoch > ReplicaEpoch(1) ||
-           broker.second.duty == BrokerDuty::kLeaving;
-  };
-  if (!CheckDeciding().ok() ||
-      std::none_of(fold_.brokers().begin(), fold_.brokers().end(), may_have_lost))
-    return out;
+  if (!CheckDeciding().ok() || !MayHaveLostReplicas(fold_)) return out;
   const Brokers brokers = mover_->LookAtBrokers();
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     for (const PartitionPlacement& placement : topic->partitions) {
@@ -58,30 +60,50 @@ std::vector<Condition> Controller::DescribeLostReplicas() const {
   return out;
 }
 
-void Controller::AcceptLoss(const TopicEntry& topic, PartitionId partition, Done done) {
+absl::StatusOr<EntityChange> Controller::RecoveryOf(const TopicEntry& topic, PartitionId partition,
+                                                    const Brokers& brokers) const {
   const PartitionPlacement& placement = topic.partitions[partition.value()];
-  const Brokers brokers = mover_->LookAtBrokers();
   const LostReplicas lost = FindLostReplicas(placement, brokers);
   const auto refuse = [&](std::string_view why) {
-    done(MakeError(Reason::INVALID_REQUEST, "partition ", partition, " of topic \"", topic.name,
-                   "\" is not recovered: ", why));
+    return MakeError(Reason::INVALID_REQUEST, "partition ", partition, " of topic \"", topic.name,
+                     "\" is not recovered: ", why);
   };
   if (IsLedByLiveBroker(view_, placement.group)) return refuse("it has a leader");
   if (!lost.majority)
     return refuse(
         "its replicas may still elect a leader; start, replace or decommission the brokers that "
         "are down");
-  if (absl::Status status =
-          catalogue_.RequireFeatureLevel(kFeatureLevel6, "recovering a partition");
-      !status.ok())
-    return done(std::move(status));
+  VARVE_RETURN_IF_ERROR(catalogue_.RequireFeatureLevel(kFeatureLevel6, "recovering a partition"));
   const NodeId preferred = placement.replicas.front().replica.node;
   const NodeId node =
       lost.survivor.value_or(brokers.live.contains(preferred) ? preferred : options_.self.node);
   const PartitionPlacement next = RecoveredPlacement(placement, node, brokers);
   if (mover_->suspects().contains({placement.group, next.founders.front()}))
     return refuse(StrCat("the remaining replica on node ", node, " is suspect"));
-  ProposeOperatorsChoice(topic.id, {PartitionChange(topic.id, partition, next)}, std::move(done));
+  return PartitionChange(topic.id, partition, next);
+}
+
+void Controller::AcceptLoss(const TopicEntry& topic, PartitionId partition, Done done) {
+  const absl::StatusOr<EntityChange> change = RecoveryOf(topic, partition, mover_->LookAtBrokers());
+  if (!change.ok()) return done(change.status());
+  ProposeOperatorsChoice(topic.id, {*change}, std::move(done));
+}
+
+void Controller::ElectUncleanLeaders() {
+  if (!MayHaveLostReplicas(fold_) || !unclean_election_.BeginReview(clock_.Now())) return;
+  const Brokers brokers = mover_->LookAtBrokers();
+  std::vector<EntityChange> changes;
+  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
+    if (!AllowsUncleanElection(topic->config) || IsBusy(topic->id) || mover_->IsChanging(topic->id))
+      continue;
+    for (uint32_t i = 0; i < topic->partitions.size(); ++i) {
+      absl::StatusOr<EntityChange> change = RecoveryOf(*topic, PartitionId(i), brokers);
+      if (change.ok() && unclean_election_.NoteStuck(topic->partitions[i].group) &&
+          changes.size() < kMostRestartsAtOnce)
+        changes.push_back(*std::move(change));
+    }
+  }
+  if (!changes.empty()) mover_->ProposePartitions(std::move(changes), [](const absl::Status&) {});
 }
 
 // The command leaves this broker as the only member of the metadata group. The others are not added

@@ -97,7 +97,9 @@ absl::Status Controller::CheckSettings(const TopicConfig& config, uint32_t repli
         catalogue_.RequireFeatureLevel(kKafkaFeatureLevel, StrCat("this value of ", name)));
   if (config.value_format)
     VARVE_RETURN_IF_ERROR(catalogue_.RequireFeatureLevel(kValueFormatFeatureLevel, "value.format"));
-  return CheckMinInsyncReplicas(config, replicas);
+  const std::string setting = SettingOfLevel6(config, replicas);
+  return setting.empty() ? absl::OkStatus()
+                         : catalogue_.RequireFeatureLevel(kFeatureLevel6, setting);
 }
 
 std::vector<BrokerInfo> Controller::BrokersByLoad(const TopicEntry& topic) {

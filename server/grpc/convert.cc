@@ -344,7 +344,7 @@ void ToProto(const DeleteTopicReply&, v1::DeleteTopicReply*) {}
 void ToProto(const GetFeaturesReply& in, v1::GetFeaturesReply* out) {
   out->set_version(in.version);
   for (const std::string& feature : in.features) out->add_features(feature);
-  out->set_max_request_bytes(limits::kMaxRequestBytes);
+  out->set_max_request_bytes(limits::kMaxGrpcRequestBytes);
   out->set_max_batch_bytes(limits::kMaxBatchBytes);
 }
 

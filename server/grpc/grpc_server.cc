@@ -129,8 +129,8 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   builder.AddChannelArgument(GRPC_ARG_ENABLE_PER_MESSAGE_DECOMPRESSION, 0);
   const MemoryPlan& memory = parts_.gate.memory().plan;
   builder.SetResourceQuota(grpc::ResourceQuota().Resize(memory.grpc_transport));
-  builder.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxRequestBytes));
-  builder.SetMaxSendMessageSize(static_cast<int>(limits::kMaxRequestBytes));
+  builder.SetMaxReceiveMessageSize(static_cast<int>(limits::kMaxGrpcRequestBytes));
+  builder.SetMaxSendMessageSize(static_cast<int>(limits::kMaxGrpcReplyBytes));
   builder.AddChannelArgument(GRPC_ARG_MAX_METADATA_SIZE,
                              static_cast<int>(limits::kMaxMetadataBytes));
   builder.AddChannelArgument(

@@ -15,8 +15,8 @@ namespace varve::server {
 // A parsed message takes up to a hundred times its size on the wire, so its size alone bounds
 // nothing. The defaults are the limits of a client's request.
 struct DecodeLimits {
-  size_t bytes = limits::kMaxRequestBytes;    // after transport decompression
-  size_t fields = limits::kMaxRequestFields;  // at all depths; a packed field counts its elements
+  size_t bytes = limits::kMaxGrpcRequestBytes;  // after transport decompression
+  size_t fields = limits::kMaxRequestFields;    // at all depths; a packed field counts its elements
   // Fields that the parser allocates an object for: messages, repeated strings and unknown fields.
   size_t objects = limits::kMaxRequestMessages;
   // Of one string field, except the key of a record header.

@@ -33,10 +33,17 @@ enum class ConfigOperation : int8_t { kSet = 0, kDelete = 1, kAppend = 2, kSubtr
 constexpr auto kBrokerNamesOfDefaults =
     std::to_array<std::pair<std::string_view, std::string_view>>({
         {"cleanup.policy", "log.cleanup.policy"},
+        {"compression.gzip.level", "compression.gzip.level"},
+        {"compression.lz4.level", "compression.lz4.level"},
         {"compression.type", "compression.type"},
+        {"compression.zstd.level", "compression.zstd.level"},
         {"delete.retention.ms", "log.cleaner.delete.retention.ms"},
+        {"max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"},
         {"max.message.bytes", "message.max.bytes"},
+        {"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms"},
+        {"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms"},
         {"message.timestamp.type", "log.message.timestamp.type"},
+        {"min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio"},
         {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms"},
         {"min.insync.replicas", "min.insync.replicas"},
         {"retention.bytes", "log.retention.bytes"},

@@ -41,6 +41,8 @@ absl::StatusOr<RecordBatchView> ParseProducedBatch(const Records& records, int16
 }
 
 ErrorCode ProduceError(const Call& call, const absl::Status& status) {
+  if (!ErrorDetail("required_replicas", status).empty())
+    return ErrorCode::NOT_ENOUGH_REPLICAS_AFTER_APPEND;
   switch (ReasonOf(status)) {
     // Kafka has one code for every gap. DUPLICATE_SEQUENCE_NUMBER would claim success for a batch
     // from before the sequence at which a forgotten producer resumed.
@@ -171,6 +173,9 @@ class ProduceExchange : public std::enable_shared_from_this<ProduceExchange> {
   void Submit(const RequestContext& context, ProduceRequest produce,
               std::vector<Submitted> submitted) {
     ++calls_;
+    // min.insync.replicas applies only to acks=all, which idempotence implies.
+    const auto idempotent = [](const Submitted& batch) { return batch.sequenced.has_value(); };
+    if (acks_ != -1 && std::ranges::none_of(submitted, idempotent)) produce.acks = Acks::kLeader;
     auto done = [self = shared_from_this(), topic = produce.topic,
                  submitted = std::move(submitted)](const absl::StatusOr<ProduceReply>& reply) {
       for (size_t i = 0; i < submitted.size(); ++i) {

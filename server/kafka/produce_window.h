@@ -21,8 +21,8 @@ namespace varve::server::kafka {
 // instead, first come first served. Thread-safe.
 class ProduceWindow {
  public:
-  // The other half is left to other listeners.
-  static constexpr size_t kPartitionBytes = limits::kMaxUncommittedBytes / 2;
+  // The rest is left to other listeners.
+  static constexpr size_t kPartitionBytes = limits::kMaxUncommittedBytes / 4;
   using PartitionKey = std::pair<TopicId, PartitionId>;
 
   // One request's share of the window, which is returned when the claim is destroyed. It must not

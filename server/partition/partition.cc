@@ -7,10 +7,12 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/defect.h"
+#include "server/api/feature_level.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/partition/appender.h"
 #include "server/partition/clock_watch.h"
+#include "server/partition/insync_guard.h"
 #include "server/partition/leadership_policy.h"
 #include "server/partition/local_replica.h"
 #include "server/partition/log_cleaner.h"
@@ -23,6 +25,21 @@
 #include "server/partition/replica_space.h"
 
 namespace varve::server {
+namespace {
+
+// The batches of internal partitions are not bounded by a topic's max.message.bytes.
+absl::Status CheckFollowersCanRead(const LocalReplica& replica, size_t batch_bytes) {
+  if (batch_bytes <= limits::kLevel5BatchBytes) return absl::OkStatus();
+  for (const auto& [follower, progress] : replica.core().followers()) {
+    const uint32_t level = replica.view().RunningLevel(follower.node);
+    if (level != 0 && level < kFeatureLevel6)
+      return MakeError(Reason::BATCH_TOO_LARGE, "node ", follower.node, " cannot store a batch of ",
+                       batch_bytes, " bytes until it is upgraded");
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
 
 Partition::Partition(PartitionOptions options, std::unique_ptr<storage::PartitionLog> log,
                      Executor& shard, const PartitionContext& context)
@@ -59,6 +76,7 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
                                                                 *log_, *raft_, appender_->state(),
                                                                 view_, shard_, context.clock});
   health_ = std::make_unique<ReplicaHealth>(*replica_, context.peers != nullptr);
+  insync_ = std::make_unique<InsyncGuard>(*replica_, *health_);
   space_ = std::make_unique<ReplicaSpace>(*replica_, context.directory, *log_store_);
   leadership_ =
       std::make_unique<LeadershipPolicy>(*replica_, context.directory, context.clock_watch);
@@ -102,6 +120,7 @@ void Partition::Stop() {
   repair_->Stop();
   raft_->Stop();
   appender_->Stop();
+  insync_->Review();
   cleaner_->Stop();
   reader_->Stop();
   WakeLeaderWaiters();
@@ -123,6 +142,7 @@ void Partition::Append(FrameBuffer batch, uint32_t records, AppendDone done,
   VARVE_CHECK(shard_.InExecutor());
   absl::Status why = WhyNotLeading();
   if (why.ok()) why = space_->CheckRoom();
+  if (why.ok()) why = CheckFollowersCanRead(*replica_, batch.payload_bytes());
   if (why.ok())
     return appender_->Append(std::move(batch), records, std::move(done), expected_term, options);
   appender_->Refuse(std::move(done), std::move(why));
@@ -181,6 +201,7 @@ void Partition::Receive(std::vector<raft::Message> messages) {
   if (replica_->stopped() || !log_->suspicion().ok()) return;
   space_->Refresh();  // entries may be among them
   raft_->Receive(std::move(messages));
+  insync_->Review();
 }
 
 void Partition::Hear(const raft::PeerNews& news) {
@@ -217,6 +238,7 @@ void Partition::OnCommitted(Index index, Offset /*high_watermark*/) {
 // A follower may learn that an entry is committed before its own disk has the entry.
 void Partition::OnDurable() {
   appender_->OnCommitted(commit_index());
+  insync_->Review();
   if (options_.group == kMetadataGroup) WriteCommitIndex();
   const Index foldable = foldable_index();
   if (foldable <= foldable_told_) return;
@@ -252,6 +274,7 @@ void Partition::OnRoleChange(const raft::RoleChange& change) {
   if (leader != NodeId{}) view_.NoteLeader(options_.group, leader, change.term);
   health_->OnRoleChange();
   appender_->OnRoleChange(change);
+  insync_->Review();
   if (change.role != raft::Role::kLeader) {
     reader_->WakeAllReaders();
     if (replica_->leader_is_known()) WakeLeaderWaiters();

@@ -25,6 +25,7 @@ class Appender;
 class ClockWatch;
 class ClusterView;
 class Enlister;
+class InsyncGuard;
 class LeadershipPolicy;
 class LocalReplica;
 class LogCleaner;
@@ -115,6 +116,8 @@ class Partition final : private raft::GroupListener {
   void AppendTransactional(std::string transactional_id, FrameBuffer batch, uint32_t records,
                            AppendDone done, AppendOptions options = {});
   void Mark(const TransactionMarker& marker, AppendDone done);
+  // For appends that need more replicas than a majority.
+  [[nodiscard]] InsyncGuard& insync() { return *insync_; }
   // What this partition remembers of a producer, as Appender says.
   void DescribeProducer(int64_t producer, ProducerDone done);
   // The derived state of the log, as far as it is folded here.
@@ -271,6 +274,7 @@ class Partition final : private raft::GroupListener {
   absl::AnyInvocable<void(Index)> commit_listener_;
   Index foldable_told_;
   Index commit_written_;  // metadata partition only: the commit index last given to the journal
+  std::unique_ptr<InsyncGuard> insync_;
 };
 
 }  // namespace varve::server

@@ -18,8 +18,9 @@ absl::StatusOr<AmqpPort> OpenAmqpPort(const Config& config, Services services, s
   if (bound.acceptor == nullptr) return port;
   port.address = bound.address;
   bound.server.tls = tls;
-  port.listener = amqp::Listener::Start(std::move(bound.acceptor), services,
-                                        std::move(bound.server), MakeChannelErrorLog());
+  port.listener = amqp::Listener::Start(
+      std::move(bound.acceptor), services, std::move(bound.server), MakeChannelErrorLog(),
+      static_cast<size_t>(config.Number("amqp.max_message_bytes")));
   return port;
 }
 

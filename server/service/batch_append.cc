@@ -1,12 +1,15 @@
 #include "server/service/batch_append.h"
 
+#include <algorithm>
 #include <utility>
 #include <variant>
 #include <vector>
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/feature_level.h"
 #include "server/cluster/topic_settings.h"
+#include "server/partition/insync_guard.h"
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"
 
@@ -17,6 +20,7 @@ namespace {
 constexpr size_t kInlineBatchBytes = 128 * limits::kKiB;
 constexpr size_t kInlineParsedBytes = 2 * limits::kKiB;
 constexpr size_t kInlinePlainRecords = 100;
+constexpr size_t kInlineRecordHeaders = 1'000;
 
 struct ValidBatch {
   PartitionId partition;
@@ -25,10 +29,17 @@ struct ValidBatch {
   bool may_resume = false;
 };
 
+bool IsLargeRecord(const PlainRecord& record) {
+  return (record.value && record.value->size() > kInlineBatchBytes) ||
+         record.headers.size() > kInlineRecordHeaders;
+}
+
 bool IsCheapToValidate(const TopicEntry& topic, const ProduceItem& item) {
+  if (CodecOfTopic(topic.config).value_or(Codec::kNone) != Codec::kNone) return false;
   const bool parses = ChecksValues(topic);
   if (const auto* records = std::get_if<std::vector<PlainRecord>>(&item.data))
-    return !parses && records->size() <= kInlinePlainRecords;
+    return !parses && records->size() <= kInlinePlainRecords &&
+           std::ranges::none_of(*records, IsLargeRecord);
   const auto& frame = std::get<FrameBuffer>(item.data);
   if (frame.payload_bytes() > (parses ? kInlineParsedBytes : kInlineBatchBytes)) return false;
   const auto batch = RecordBatchView::Parse(frame.payload_view());
@@ -42,26 +53,26 @@ absl::Status CheckAcks(Acks acks, int64_t producer_id) {
   return MakeError(Reason::INVALID_REQUEST, "acks must be ACKS_ALL for a batch with a producer id");
 }
 
-absl::StatusOr<ValidBatch> ValidatePlainItem(const AppendTarget& target, const ProduceItem& item,
-                                             uint64_t sticky, WallTime now) {
+absl::StatusOr<ProduceItem> EncodePlainItem(const AppendTarget& target, const ProduceItem& item,
+                                            uint64_t sticky, WallTime now) {
   const auto& records = std::get<std::vector<PlainRecord>>(item.data);
   if (item.producer.exists() && !item.partition)
     return MakeError(Reason::INVALID_REQUEST,
                      "records with sequence numbers must name their partition");
-  VARVE_RETURN_IF_ERROR(CheckAcks(target.acks, item.producer.producer));
   const ProducedBatch producer{item.producer.producer, item.producer.epoch, item.first_sequence,
                                kNoSequence, !target.transactional_id.empty()};
   VARVE_ASSIGN_OR_RETURN(FrameBuffer frame, BuildBatch(*target.topic, records, now, producer));
   const PartitionId partition =
       item.partition ? *item.partition : ChoosePartition(*target.topic, records, sticky);
-  VARVE_RETURN_IF_ERROR(CheckPartition(*target.topic, partition));
-  return ValidBatch{partition, std::move(frame), static_cast<uint32_t>(records.size())};
+  return ProduceItem{.partition = partition, .data = std::move(frame)};
 }
 
-absl::StatusOr<ValidBatch> ValidateItem(const AppendTarget& target, ProduceItem item,
-                                        uint64_t sticky, WallTime now) {
-  auto* frame = std::get_if<FrameBuffer>(&item.data);
-  if (frame == nullptr) return ValidatePlainItem(target, item, sticky, now);
+absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const AppendTarget& target,
+                                        ProduceItem item, uint64_t sticky, WallTime now) {
+  if (!std::holds_alternative<FrameBuffer>(item.data)) {
+    VARVE_ASSIGN_OR_RETURN(item, EncodePlainItem(target, item, sticky, now));
+  }
+  FrameBuffer* const frame = &std::get<FrameBuffer>(item.data);
   if (!item.partition)
     return MakeError(Reason::INVALID_REQUEST,
                      "an item with an opaque batch must name its partition");
@@ -70,6 +81,12 @@ absl::StatusOr<ValidBatch> ValidateItem(const AppendTarget& target, ProduceItem 
       const BatchSummary summary,
       CheckBatch(*target.topic, frame->payload_view(), now, !target.transactional_id.empty()));
   VARVE_RETURN_IF_ERROR(CheckAcks(target.acks, summary.producer_id));
+  if (summary.most_headers > limits::kLevel5RecordHeaders &&
+      catalogue.feature_level() < kFeatureLevel6)
+    return MakeError(Reason::INVALID_BATCH, "a record has ", summary.most_headers,
+                     " headers; the limit is ", limits::kLevel5RecordHeaders,
+                     " until every broker is upgraded");
+  VARVE_RETURN_IF_ERROR(ApplyTopicCodec(*target.topic, summary, frame));
   // Timestamp lookups rely on the header, which some Kafka clients fill in wrongly.
   if (RecordBatchView::Parse(frame->payload_view())->max_timestamp() != summary.max_timestamp)
     StampMaxTimestamp(frame->payload(), frame->payload_bytes(), summary.max_timestamp);
@@ -94,6 +111,13 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
         result.log_start = log_start;
         done(std::move(result));
       };
+  const int64_t min_insync = target->topic->config.min_insync_replicas.value_or(1);
+  if (min_insync > 1 && target->acks == Acks::kAll) {
+    const size_t assigned = target->topic->partitions[batch.partition.value()].replicas.size();
+    const absl::Status admitted =
+        partition.insync().Admit(static_cast<size_t>(min_insync), assigned, &done);
+    if (!admitted.ok()) return done(admitted);
+  }
   if (target->transactional_id.empty())
     return partition.Append(std::move(batch.frame), batch.records, std::move(done), std::nullopt,
                             options);
@@ -112,8 +136,8 @@ void ValidateAndSubmit(const LocalServiceParts& parts, MonoTime began, BatchAppe
   if (append.abandoned()) return refuse(MakeError(Reason::CANCELLED, "the caller went away"));
   if (parts.gate.closed())
     return refuse(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
-  auto batch =
-      ValidateItem(*append.target, std::move(append.item), append.sticky, parts.clock.Wall());
+  auto batch = ValidateItem(parts.catalogue, *append.target, std::move(append.item), append.sticky,
+                            parts.clock.Wall());
   if (!batch.ok()) {
     parts.metrics.batches_refused.Add(1);
     return refuse(batch.status());

@@ -10,6 +10,7 @@
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
 #include "common/base/murmur2.h"
+#include "common/record/recompress.h"
 #include "common/record/record_batch_builder.h"
 #include "common/value/value_format.h"
 #include "server/cluster/topic_settings.h"
@@ -70,7 +71,7 @@ absl::Status NoKey(const TopicEntry& topic, std::string_view batch) {
 absl::Status CheckRecordTimes(const TopicConfig& config, std::string_view batch, WallTime newest,
                               WallTime now) {
   const int64_t ahead =
-      StoredInteger("message.timestamp.after.max.ms", config).value_or(kMaxTimestampAheadMs);
+      TimestampBound("message.timestamp.after.max.ms", config).value_or(kMaxTimestampAheadMs);
   const auto too_new = [&](WallTime time) { return time > now && time - now > ahead; };
   if (too_new(newest))
     return RefuseRecords(Reason::INVALID_TIMESTAMP,
@@ -79,7 +80,7 @@ absl::Status CheckRecordTimes(const TopicConfig& config, std::string_view batch,
                          StrCat("has a timestamp more than ", ahead, " ms after the broker's time ",
                                 now, " (message.timestamp.after.max.ms)"));
   const int64_t behind =
-      StoredInteger("message.timestamp.before.max.ms", config).value_or(INT64_MAX);
+      TimestampBound("message.timestamp.before.max.ms", config).value_or(INT64_MAX);
   if (behind == INT64_MAX) return absl::OkStatus();
   const std::vector<uint32_t> old = FindBadRecords(batch, [&](const RecordView& record, bool) {
     return record.timestamp != WallTime{-1} && record.timestamp < now - behind;  // -1: it has none
@@ -163,8 +164,19 @@ absl::StatusOr<FrameBuffer> BuildBatch(const TopicEntry& topic,
                        MaxBatchBytes(topic), " bytes");
   }
   VARVE_ASSIGN_OR_RETURN(const std::string batch, builder.Build());
-  VARVE_RETURN_IF_ERROR(CheckBatch(topic, batch, now, producer.transactional).status());
   return FrameBuffer::Copy(batch);
+}
+
+absl::Status ApplyTopicCodec(const TopicEntry& topic, const BatchSummary& summary,
+                             FrameBuffer* batch) {
+  const Codec codec = CodecOfTopic(topic.config).value_or(summary.codec);
+  if (codec == summary.codec) return absl::OkStatus();
+  const auto bytes =
+      RecompressRecordBatch(*RecordBatchView::Parse(batch->payload_view()), summary, codec,
+                            CompressionLevelOfTopic(codec, topic.config), MaxBatchBytes(topic));
+  if (!bytes.ok()) return AddContext(bytes.status(), "with the topic's compression.type");
+  *batch = FrameBuffer::Copy(*bytes);
+  return absl::OkStatus();
 }
 
 ProduceResult Acknowledge(const absl::StatusOr<AppendOutcome>& outcome, PartitionId partition,

@@ -28,10 +28,15 @@ absl::StatusOr<BatchSummary> CheckBatch(const TopicEntry& topic, std::string_vie
                                         WallTime now, bool transactional);
 
 // Builds one uncompressed batch from plain records; a timestamp of 0 becomes `now`. INVALID_REQUEST
-// for no records, BATCH_TOO_LARGE.
+// for no records, BATCH_TOO_LARGE. The batch must still pass CheckBatch.
 absl::StatusOr<FrameBuffer> BuildBatch(const TopicEntry& topic,
                                        const std::vector<PlainRecord>& records, WallTime now,
                                        const ProducedBatch& producer = {});
+
+// Recompresses a checked batch if the topic's compression.type names another codec. As in Kafka,
+// the result must fit the topic's limit too: BATCH_TOO_LARGE.
+absl::Status ApplyTopicCodec(const TopicEntry& topic, const BatchSummary& summary,
+                             FrameBuffer* batch);
 
 // What the producer of a batch is told of its append. Counts what was acknowledged.
 ProduceResult Acknowledge(const absl::StatusOr<AppendOutcome>& outcome, PartitionId partition,

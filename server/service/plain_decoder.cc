@@ -28,7 +28,7 @@ size_t LargestPlainRecord(const FetchRequest& request) {
     overhead += kResultOverhead + asked.topic.size();
   const size_t wanted = std::max<size_t>(request.max_bytes,
                                          kStockClientBytes - std::min(overhead, kStockClientBytes));
-  return std::min(wanted, limits::kMaxRequestBytes - overhead);
+  return std::min(wanted, limits::kMaxGrpcRequestBytes - overhead);
 }
 
 size_t PlainBytes(const RecordView& record) {
@@ -107,14 +107,15 @@ bool PlainDecoder::DecodeBatch(const Entry& entry, size_t until_bytes, FetchResu
   const auto batch = RecordBatchView::Parse(entry.payload());
   if (!batch.ok()) return StopAtDamage(entry, batch.status(), result);
   // A record is never refused when its batch would be a larger reply.
-  const size_t largest = std::max(
-      max_record_bytes_, entry.payload().size() + kRecordOverhead * limits::kMaxRecordHeaders);
+  const size_t largest = std::max(max_record_bytes_, entry.payload().size() + kRecordOverhead);
   RecordBatchReader reader(*batch);
   reader.SkipRecordsAbove(largest);
   while (const RecordView* record = reader.Next()) {
     if (record->offset < result->next_offset) continue;
     const size_t size = PlainBytes(*record) + reader.skipped_bytes();
-    if (absl::Status fault = CheckPlainForm(*record, size, largest); !fault.ok())
+    const size_t allowed =
+        std::max(largest, entry.payload().size() + kRecordOverhead * (record->headers.size() + 1));
+    if (absl::Status fault = CheckPlainForm(*record, size, allowed); !fault.ok())
       return StopAtFault(std::move(fault), record->offset + 1, result);
     // The first record of a partition may exceed its part, the first of the reply any limit.
     if (bytes_ > 0 && bytes_ + size > (result->records.empty() ? max_bytes_ : until_bytes))

@@ -126,7 +126,7 @@ def test_protocol_errors_close_only_their_connection():
 @varve_only
 def test_a_message_beyond_a_limit_closes_the_channel_before_its_body_arrives():
     with raw().open() as client:
-        for text, announced in [("message size", header(1, 7 * 2**20 + 1)),
+        for text, announced in [("message size", header(1, 16 * 2**20 + 1)),
                                 ("deeper than 16", header(1, 1, with_headers(nested(1000)))),
                                 ("more than 4096", header(1, 1, with_headers(b"\0V" * 4097)))]:
             client.send(PUBLISH, announced)

@@ -177,9 +177,9 @@ TEST_F(BadInput, RefusesWhatIsTooLarge) {
   ExpectRefused(client_->Produce(kInputTopic, 0, Batch({std::string(2 << 20, 'x')})),
                 "BATCH_TOO_LARGE", "at most 1048588 are allowed");
   // Beyond one message: gRPC refuses before anything of ours sees it.
-  const Answer answer = client_->Produce(kInputTopic, 0, std::string(17 << 20, 'x'));
+  const Answer answer = client_->Produce(kInputTopic, 0, std::string(34 << 20, 'x'));
   EXPECT_EQ(answer.reason, "grpc 8") << answer.message;
-  EXPECT_THAT(answer.message, HasSubstr("16777216"));
+  EXPECT_THAT(answer.message, HasSubstr("34603008"));
 }
 
 TEST_F(BadInput, NamesWhatIsUnknown) {

@@ -202,7 +202,7 @@ def test_failed_publishes_are_logged_despite_many_other_channel_errors(shared_cl
             depth(channel.connection.channel(), "missing")
     with drops("publish_refused", "exchange=misspelt"):
         fail("misspelt", b"")
-    fail("", bytes(8 << 20))
+    fail("", bytes(17 << 20))
     for text in ("NOT_FOUND - no queue 'missing'", "NOT_FOUND - no exchange 'misspelt'",
-                 f"PRECONDITION_FAILED - message size {8 << 20}"):
+                 f"PRECONDITION_FAILED - message size {17 << 20}"):
         shared_cluster[1].await_log(f"closed a channel: {text}")

@@ -5,7 +5,6 @@ import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-import confluent_kafka
 from varve_harness import reserved_address, rpc, run, wait_for
 
 SHORT_JOURNAL = {"journal.file_bytes": "1MiB", "storage.sync_interval": "500ms"}
@@ -94,25 +93,33 @@ def test_a_feed_goes_back_for_offsets_that_are_used_again(make_cluster):
     assert got == ["kept", "lost", "new1", "new2"]
 
 
-def test_a_stopped_feed_shows_its_cause_and_lag(cluster):
+def test_a_waiting_feed_shows_its_lag(cluster):
     cluster.create_topic("orders")
+    cluster.api.produce("orders", ["first", "second", "third"])
+    cluster.varve("queue", "create", "jobs", "--topic", "orders", "--max-length", 1)
+    wait_for(lambda: cluster[1].metric("varve_queue_topic_lag_records", queue="jobs") == 2, "the lag", pause=0.3)
+    assert describe(cluster, "jobs")["topic_lag"] == 2
+
+
+def test_a_stopped_feed_shows_its_cause(make_cluster):
+    cluster = make_cluster(1, SHORT_JOURNAL)
+    cluster.create_topic("orders")
+    for value in ("first", "payload"):
+        cluster.api.produce("orders", [value])
+    segment = stop_with_only_copy(cluster, b"payload")
+    segment.write_bytes(segment.read_bytes().replace(b"payload", b"qayload"))
+    cluster.start()
     cluster.varve("queue", "create", "jobs", "--topic", "orders")
-    producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap, "compression.type": "zstd",
-                                         "message.max.bytes": 16 << 20})
-    for value in (b"first", b"x" * (9 << 20), b"last"):
-        producer.produce("orders", value)
-        assert producer.flush(60) == 0
 
     assert 'partition 0 of topic "orders" at offset 1' in wait_for(
         lambda: cause(cluster, "queue_feed_stopped"), "doctor", pause=0.3)
-    wait_for(lambda: cluster[1].metric("varve_queue_topic_lag_records", queue="jobs") == 2, "the lag", pause=0.3)
     wait_for(lambda: cluster[1].metric("varve_queue_problems", queue="jobs") == 1, "the metric")
-    assert describe(cluster, "jobs")["topic_lag"] == 2
     assert "queue_feed_stopped" in cluster.varve("queue", "describe", "jobs")
     cluster.varve("topic", "trim", "orders", "--before", 2, "--yes")
+    cluster.api.produce("orders", ["last"])
     wait_for(lambda: describe(cluster, "jobs")["ready"] == 2, "the copy to go on", pause=0.3)
     assert receive(cluster, "jobs") == ["first", "last"]
-    cluster.await_healthy()
+    wait_for(lambda: not cause(cluster, "queue_feed_stopped"), "the condition to end", pause=0.3)
 
 
 def test_doctor_names_a_redelivery_loop(cluster):

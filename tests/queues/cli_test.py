@@ -95,7 +95,7 @@ def test_errors_name_their_cause():
         assert error_of("create", "a\tb", *dry_run, code=2)["reason"] == "INVALID_QUEUE_NAME"
     name = create("--max-length", "1", "--overflow", "reject-publish")
     assert error_of("send", name, "fits", "does not", code=8)["reason"] == "QUEUE_FULL"
-    assert error_of("send", name, stdin=b"x" * (8 << 20), code=2)["reason"] == "MESSAGE_TOO_LARGE"
+    assert error_of("send", name, stdin=b"x" * ((32 << 20) + 1), code=2)["reason"] == "MESSAGE_TOO_LARGE"
     assert "message_id" in error_of("send", name, "a", "--id", "x" * 256, code=2)["message"]
     assert "--id" in error_of("send", name, "a", "b", "--id", "7", code=2)["message"]
 

@@ -76,7 +76,7 @@ class VARVE_API QueueClient {
   // is sent again through another one and may be enqueued twice, unless it has a message_id and the
   // queue deduplicates.
   Status Send(const std::string& queue, QueueMessage message);
-  // Sends up to 10,000 messages and 16 MiB in one request, in order, and returns a status for each.
+  // Sends up to 10,000 messages and 33 MiB in one request, in order, and returns a status for each.
   Result<std::vector<Status>> Send(const QueueTarget& target, std::vector<QueueMessage> messages);
   // `done` runs once, on the client's thread. Calls that overlap may be enqueued in any order.
   void SendAsync(const QueueTarget& target, std::vector<QueueMessage> messages,

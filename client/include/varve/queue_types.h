@@ -30,7 +30,7 @@ struct QueueField {
 
 // An empty string is an absent property. Each property and header name is UTF-8 of up to 255 bytes.
 struct QueueMessage {
-  std::string body = {};  // any bytes, at most 7 MiB
+  std::string body = {};  // any bytes, at most 32 MiB
   QueueTable headers = {};
   std::string message_id = {};  // the key of deduplication
   std::string content_type = {};

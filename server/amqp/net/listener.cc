@@ -112,10 +112,11 @@ bool AdviseAmqps(std::string_view* /*input*/, std::string* output) {
 class StreamListener final : public Listener {
  public:
   StreamListener(std::unique_ptr<Acceptor> acceptor, Services services, StreamServerOptions options,
-                 ChannelErrorReporter report)
+                 ChannelErrorReporter report, size_t max_body_bytes)
       : shared_{*services.queues, services.security, RealClock()} {
     shared_.gate = &services.gate;
     shared_.report_channel_error = std::move(report);
+    shared_.max_body_bytes = max_body_bytes;
     AmqpMetrics& metrics = shared_.metrics;
     options.tick = kTick;
     options.explain_plaintext = AdviseAmqps;
@@ -144,10 +145,10 @@ class StreamListener final : public Listener {
 }  // namespace
 
 std::unique_ptr<Listener> Listener::Start(std::unique_ptr<Acceptor> acceptor, Services services,
-                                          StreamServerOptions options,
-                                          ChannelErrorReporter report) {
+                                          StreamServerOptions options, ChannelErrorReporter report,
+                                          size_t max_body_bytes) {
   return std::make_unique<StreamListener>(std::move(acceptor), services, std::move(options),
-                                          std::move(report));
+                                          std::move(report), max_body_bytes);
 }
 
 }  // namespace varve::server::amqp

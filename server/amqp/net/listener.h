@@ -20,7 +20,8 @@ class Listener {
   // Serves the connections of `acceptor`. The services must include the queue service, and must
   // outlive the listener. The listener sets the tick and the metric callbacks of `options`.
   static std::unique_ptr<Listener> Start(std::unique_ptr<Acceptor> acceptor, Services services,
-                                         StreamServerOptions options, ChannelErrorReporter report);
+                                         StreamServerOptions options, ChannelErrorReporter report,
+                                         size_t max_body_bytes);
   virtual ~Listener() = default;  // As Shutdown(0).
 
   [[nodiscard]] virtual const AmqpMetrics& metrics() const = 0;

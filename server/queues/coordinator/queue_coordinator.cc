@@ -261,7 +261,8 @@ void QueueLeader::Decide() {
   for (const KeyedChange& change : decision->changes)
     bytes += queues::Step::kRecordBytes / 2 + change.key.size() +
              (change.value ? change.value->size() : 0);
-  if (bytes > limits::kMaxBatchBytes)
+  if (bytes > (parts_.feature_level() >= kFeatureLevel6 ? limits::kMaxEntryPayloadBytes
+                                                        : limits::kLevel5BatchBytes))
     return Abort(MakeError(Reason::OVERLOADED, "one step of the queues has ", bytes, " bytes"));
   auto done = InCycle<absl::Status>(
       [this, events = std::move(decision->events),

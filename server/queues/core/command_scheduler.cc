@@ -11,7 +11,8 @@ namespace {
 
 // What a command may write besides its message: an index entry, a stored reply, a small record.
 constexpr size_t kCommandOverheadBytes = 128;
-constexpr size_t kMaxGroupBytes = kMaxStoredMessageBytes + 16 * limits::kKiB;
+// Only a single message may be larger.
+constexpr size_t kMaxGroupBytes = kLevel5StoredMessageBytes + 16 * limits::kKiB;
 // A session's commands wait while its broker has not confirmed this many stored replies.
 constexpr size_t kMaxStoredReplies = 4'096;
 
@@ -19,6 +20,10 @@ size_t BytesOfPublish(const pb::QueuePublish& publish) {
   const size_t id = publish.deduplication_id().size();
   return std::min(publish.message().size(), kMaxStoredMessageBytes) + kCommandOverheadBytes +
          (id == 0 ? 0 : 4 * id + kCommandOverheadBytes);
+}
+
+bool HasOneMessage(const pb::QueueCommand& command) {
+  return command.has_publish() || command.feed().records_size() == 1;
 }
 
 absl::Status GroupTooLarge() {
@@ -133,8 +138,10 @@ void CommandScheduler::RunSession(Session& session) {
     const Group group = GroupAt(session, 0);
     if (!MayStart(session, group)) return;
     taken_bytes_ += group.bytes;
-    const absl::Status refusal =
-        group.bound > kMaxGroupBytes ? GroupTooLarge() : runner_.Admit(session, group.commands);
+    const bool one_message = group.commands == 1 && HasOneMessage(session.commands.front());
+    const absl::Status refusal = group.bound > kMaxGroupBytes && !one_message
+                                     ? GroupTooLarge()
+                                     : runner_.Admit(session, group.commands);
     for (size_t i = 0; i < group.commands; ++i, session.commands.pop_front()) {
       if (!refusal.ok()) {
         runner_.Refuse(session, session.commands.front(), refusal);

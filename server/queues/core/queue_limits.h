@@ -17,14 +17,19 @@ inline constexpr size_t kMaxQueueArgumentBytes = 4 * limits::kKiB;
 // Nested tables and arrays. A table takes three of the 100 levels that protobuf parses.
 inline constexpr int kMaxFieldDepth = 16;
 
-// A message must fit one record batch, together with the state that its publish changes.
-inline constexpr size_t kMaxMessageBodyBytes = 7 * limits::kMiB;
+// A message holds the largest record of a topic. It must fit one log entry, together with the state
+// that its publish changes.
+inline constexpr size_t kMaxMessageBodyBytes = limits::kMaxBatchBytes;
 // Everything but the body, serialized.
 inline constexpr size_t kMaxMessagePropertyBytes = 256 * limits::kKiB;
 // A serialized message. It leaves room for the history of a dead letter.
 inline constexpr size_t kMaxStoredMessageBytes =
     kMaxMessageBodyBytes + 2 * kMaxMessagePropertyBytes;
-static_assert(kMaxStoredMessageBytes + 512 * limits::kKiB <= limits::kMaxBatchBytes);
+static_assert(kMaxStoredMessageBytes + 512 * limits::kKiB <= limits::kMaxEntryPayloadBytes);
+// The same limits below feature level 6.
+inline constexpr size_t kLevel5MessageBodyBytes = 7 * limits::kMiB;
+inline constexpr size_t kLevel5StoredMessageBytes =
+    kLevel5MessageBodyBytes + 2 * kMaxMessagePropertyBytes;
 // TTLs, delays, back-offs, x-expires and the deduplication window: ten years, as in RabbitMQ.
 inline constexpr int64_t kMaxQueueDurationMs = 315'360'000'000;
 

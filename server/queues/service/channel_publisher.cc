@@ -3,6 +3,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/queues/routes/route_core.h"
+#include "server/queues/service/message_level.h"
 #include "server/queues/service/move_rights.h"
 #include "server/service/batch_intake.h"
 
@@ -155,6 +156,8 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, routed.targets));
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
   VARVE_ASSIGN_OR_RETURN(routed.publish, queues::MakePublish(message));
+  VARVE_RETURN_IF_ERROR(
+      CheckSizeAtLevel(routed.publish, scope_->backend.parts().catalogue.feature_level()));
   VARVE_RETURN_IF_ERROR(
       CheckTopicTargets(scope_->backend.parts().catalogue, routed, message.body()));
   if (!routed.targets.topics.empty()) routed.routing_key = message.routing_key();

@@ -9,6 +9,7 @@
 #include "common/record/record_batch.h"
 #include "server/queues/core/message.h"
 #include "server/queues/core/queue_limits.h"
+#include "server/queues/service/message_level.h"
 #include "server/queues/service/record_mapping.h"
 #include "server/queues/service/service_parts.h"
 #include "server/service/plain_decoder.h"
@@ -45,11 +46,23 @@ absl::StatusOr<pb::QueuePublish> PublishOfRecord(const RecordView& record,
   return publish;
 }
 
+// A record may decompress to more than any message holds. Its stored batch always fits, so the
+// consumer gets that, and finds the record in it by the header varve.offset.
+absl::StatusOr<pb::QueuePublish> PublishOfBatch(const RecordBatchView& batch, Offset offset,
+                                                RecordOrigin origin) {
+  origin.content_type = "application/vnd.varve.record-batch";
+  PlainRecord record;
+  record.offset = offset;
+  record.value = std::string(batch.bytes());
+  return queues::MakePublish(ToMessage(std::move(record), origin));
+}
+
 class FeedDecoder {
  public:
   // The partitions that have batches share the number of records equally.
-  FeedDecoder(const pb::LinkFetch& fetch, size_t sharing)
+  FeedDecoder(const pb::LinkFetch& fetch, size_t sharing, uint32_t feature_level)
       : fetch_(fetch),
+        feature_level_(feature_level),
         share_(std::max<size_t>(1, kFeedReplyRecords / std::max<size_t>(1, sharing))) {}
 
   absl::Status Decode(const pb::LinkFetch::From& from, const FetchResult& result,
@@ -77,18 +90,20 @@ class FeedDecoder {
   absl::StatusOr<bool> DecodeBatch(const RecordBatchView& batch, const RecordOrigin& origin,
                                    pb::LinkFetched* out) {
     RecordBatchReader reader(batch);
-    reader.SkipRecordsAbove(limits::kMaxBatchBytes);
+    reader.SkipRecordsAbove(queues::kMaxStoredMessageBytes);
     while (const RecordView* record = reader.Next()) {
       if (record->offset.value() < out->next_offset()) continue;
       out->set_next_offset(record->offset.value());
       if (static_cast<size_t>(out->records_size()) == share_) return false;
-      if (reader.skipped_bytes() > 0)
-        return MakeError(Reason::MESSAGE_TOO_LARGE, "the record has ", reader.skipped_bytes(),
-                         " bytes; the limit of a message body is ", queues::kMaxMessageBodyBytes);
-      VARVE_ASSIGN_OR_RETURN(pb::QueuePublish publish, PublishOfRecord(*record, origin));
-      if (bytes_ > 0 && bytes_ + publish.message().size() > kFeedReplyBytes) return false;
-      bytes_ += publish.message().size();
-      *out->add_records() = std::move(publish);
+      const bool whole = reader.skipped_bytes() == 0;
+      absl::StatusOr<pb::QueuePublish> publish = PublishOfRecord(*record, origin);
+      if (!whole || ReasonOf(publish.status()) == Reason::MESSAGE_TOO_LARGE)
+        publish = PublishOfBatch(batch, record->offset, origin);
+      VARVE_RETURN_IF_ERROR(publish.status());
+      VARVE_RETURN_IF_ERROR(CheckSizeAtLevel(*publish, feature_level_));
+      if (bytes_ > 0 && bytes_ + publish->message().size() > kFeedReplyBytes) return false;
+      bytes_ += publish->message().size();
+      *out->add_records() = *std::move(publish);
       out->set_next_offset(record->offset.value() + 1);
     }
     VARVE_RETURN_IF_ERROR(reader.status());
@@ -96,16 +111,18 @@ class FeedDecoder {
   }
 
   const pb::LinkFetch& fetch_;
+  const uint32_t feature_level_;
   const size_t share_;
   size_t bytes_ = 0;
 };
 
 }  // namespace
 
-pb::LinkResult DecodeForFeed(const pb::LinkFetch& fetch, const std::vector<FetchResult>& results) {
+pb::LinkResult DecodeForFeed(const pb::LinkFetch& fetch, const std::vector<FetchResult>& results,
+                             uint32_t feature_level) {
   const auto sharing = std::ranges::count_if(
       results, [](const FetchResult& result) { return !result.entries.empty(); });
-  FeedDecoder decoder(fetch, static_cast<size_t>(sharing));
+  FeedDecoder decoder(fetch, static_cast<size_t>(sharing), feature_level);
   pb::LinkResult reply;
   for (const FetchResult& result : results) {
     const pb::LinkFetch::From& from = fetch.from(reply.fetched_size());

@@ -80,12 +80,13 @@ void ServeFetch(const ServiceParts& parts, WorkPool& workers, const TopicEntry& 
     size_t bytes = 0;
     for (const FetchResult& result : reply->results)
       for (const Entry& entry : result.entries) bytes += entry.header.payload_bytes;
-    if (bytes == 0) return send(absl::OkStatus(), DecodeForFeed(fetch, reply->results));
+    const uint32_t level = parts.catalogue.feature_level();
+    if (bytes == 0) return send(absl::OkStatus(), DecodeForFeed(fetch, reply->results, level));
     const auto client = std::make_shared<ClientShare>();
-    workers.Post(client, [memory = parts.gate.Charge(client, MemoryUse::kReplies, bytes),
+    workers.Post(client, [memory = parts.gate.Charge(client, MemoryUse::kReplies, bytes), level,
                           fetch = std::move(fetch), results = std::move(reply->results),
                           send = std::move(send)]() mutable {
-      send(absl::OkStatus(), DecodeForFeed(fetch, results));
+      send(absl::OkStatus(), DecodeForFeed(fetch, results, level));
     });
   };
   parts.broker.Fetch(InternalContext(parts.clock.Now() + kTopicCallTimeout), std::move(request),

@@ -44,7 +44,7 @@ def test_limits_of_depth_and_size():
     create("limits", "json")
     assert kafka_produce("limits", [b"[" * 128 + b"]" * 128])["error_code"] == 0
     assert "more than 128 levels" in kafka_produce("limits", [b"[" * 129 + b"]" * 129])["error_message"]
-    assert "too large to check" in kafka_produce("limits", [b" " * (8 << 20) + b"1"], codec=4)["error_message"]
+    assert "too large to check" in kafka_produce("limits", [b" " * (32 << 20) + b"1"], codec=4)["error_message"]
 
 
 def test_kafka_sets_and_describes_the_setting():

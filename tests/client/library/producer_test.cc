@@ -293,7 +293,7 @@ TEST_F(ProducerTest, OptionsThatMakeNoSenseNameTheirField) {
   const std::pair<ProducerOptions, const char*> rows[] = {
       {{.batch_bytes = 1}, "batch_bytes"},
       {{.batch_max_bytes = 1'024}, "batch_max_bytes"},
-      {{.batch_max_bytes = 9 << 20}, "batch_max_bytes"},
+      {{.batch_max_bytes = 33 << 20}, "batch_max_bytes"},
       {{.linger = milliseconds(-1)}, "linger"},
       {{.buffer_bytes = 1}, "buffer_bytes"},
       {{.delivery_timeout = milliseconds(0)}, "delivery_timeout"},

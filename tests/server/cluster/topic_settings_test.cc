@@ -82,14 +82,14 @@ TEST(KafkaTopicSettingsTest, BadValuesAndUnkeptPromisesAreRefusedByName) {
   }
 }
 
-TEST(KafkaTopicSettingsTest, MinInsyncReplicasMayNotExceedTheMajority) {
+TEST(KafkaTopicSettingsTest, LargeBatchesAndMoreReplicasThanAMajorityNeedLevel6) {
   TopicConfig config;
-  config.min_insync_replicas = 2;
-  EXPECT_FALSE(CheckMinInsyncReplicas(config, 1).ok());
-  EXPECT_TRUE(CheckMinInsyncReplicas(config, 2).ok());
   config.min_insync_replicas = 3;
-  EXPECT_FALSE(CheckMinInsyncReplicas(config, 3).ok());
-  EXPECT_TRUE(CheckMinInsyncReplicas(config, 4).ok());
+  config.max_batch_bytes = 8 << 20;
+  EXPECT_TRUE(SettingOfLevel6(config, 3).starts_with("min.insync.replicas"));
+  EXPECT_EQ(SettingOfLevel6(config, 4), "");
+  ++config.max_batch_bytes;
+  EXPECT_TRUE(SettingOfLevel6(config, 4).starts_with("max.message.bytes"));
 }
 
 TEST(KafkaTopicSettingsTest, ListsAreAppendedToAndSubtractedFrom) {

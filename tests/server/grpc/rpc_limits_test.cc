@@ -146,7 +146,7 @@ TEST_F(RpcLimitsTest, CompressedRequestsWorkUpToTheLimitOfAnyRequest) {
         CallRaw(RowOf(Rpc::kGetTopic).method, WireField(1, "t") + padding, compression).ok());
     EXPECT_TRUE(CallRaw("grpc.health.v1.Health/Check", padding, compression).ok());
   }
-  const std::string bomb = WireField(99, std::string(limits::kMaxRequestBytes, 'x'));
+  const std::string bomb = WireField(99, std::string(limits::kMaxGrpcRequestBytes, 'x'));
   for (const Rpc rpc : {Rpc::kGetTopic, Rpc::kProduceStream})
     EXPECT_THAT(CallRaw(RowOf(rpc).method, bomb, GRPC_COMPRESS_GZIP).error_message(),
                 HasSubstr("decompresses to more than"));

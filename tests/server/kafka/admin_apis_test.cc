@@ -123,7 +123,7 @@ TEST_F(KafkaAdminTest, EachBadTopicGetsKafkasErrorAndTheOthersAreCreated) {
       {{"g", -1, -1, {{0, {}}}}, ErrorCode::INVALID_REPLICA_ASSIGNMENT},
       {{"h", 1, 1, {}, {{"no.such", "1"}}}, ErrorCode::INVALID_CONFIG},
       {{"i", 1, 1, {}, {{"retention.ms", std::nullopt}}}, ErrorCode::INVALID_CONFIG},
-      {{"j", 1, 3, {}, {{"min.insync.replicas", "3"}}}, ErrorCode::INVALID_CONFIG},
+      {{"j", 1, 3, {}, {{"min.insync.replicas", "0"}}}, ErrorCode::INVALID_CONFIG},
       {{"twice", 1, 1}, ErrorCode::INVALID_REQUEST}};
   wire::CreateTopicsRequest request;
   for (const auto& [topic, error] : cases) request.topics.push_back(topic);

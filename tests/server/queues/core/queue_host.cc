@@ -68,7 +68,7 @@ void QueueHost::Cycle(bool commit) {
     bytes += Step::kRecordBytes / 2 + key.size() + (value ? value->size() : 0);
     Apply(key, value);
   }
-  VARVE_CHECK(bytes <= limits::kMaxBatchBytes, "a step of ", bytes, " bytes");
+  VARVE_CHECK(bytes <= limits::kMaxEntryPayloadBytes, "a step of ", bytes, " bytes");
   for (const Drop& drop : decision->drops) drops[DescribeDrop(drop.reason).name] += drop.messages;
   batches += decision->changes.empty() ? 0 : 1;
   for (AddressedEvents& each : decision->events)

@@ -207,8 +207,8 @@ TEST_F(TopicFeedTest, LatestLeavesOutAFinishedTransactionThatSpansTheLastStableO
   EXPECT_THAT(client.Received(2), ElementsAre("debit", "credit"));
 }
 
-TEST_F(TopicFeedTest, OnlyARecordAboveTheMessageLimitStopsItsPartition) {
-  Begin(2);
+TEST_F(TopicFeedTest, BelowLevel6ALargeRecordStopsOnlyItsPartition) {
+  Begin(2, 1, kFeatureLevel6 - 1);
   Write(0, {"first", std::string(7 << 20, 'x'), std::string((7 << 20) + 1, 'x'), "last"});
   Declare("q");
   SimQueueClient client(*cluster_, 0);
