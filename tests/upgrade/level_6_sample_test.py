@@ -123,6 +123,15 @@ def write_dead_letters(channel):
     channel.basic_publish("", "gone", "orphan")
 
 
+def write_large_entries(cluster, channel):
+    """A record and a queue message exceed the sizes of level 5."""
+    cluster.create_topic("large", replicas=1, settings={**FOREVER, "max.message.bytes": 10 << 20})
+    record = {"value": bytes(9 << 20), "headers": [{"key": "h"}] * 1001}
+    cluster.api.call("Produce", topic="large", items=[{"partition": 0, "records": {"records": [record]}}])
+    channel.queue_declare("large", durable=True)
+    channel.basic_publish("", "large", bytes(9 << 20))
+
+
 def write_sample():
     with Cluster(3, SETTINGS) as cluster:
         assert cluster.cli.json("cluster", "describe")["feature_level"] == 6
@@ -132,6 +141,7 @@ def write_sample():
             channel = connection.channel()
             channel.confirm_delivery()
             write_users_of_letters(cluster, channel)
+            write_large_entries(cluster, channel)
             write_dead_letters(channel)
             wait_for(lambda: cluster[1].metric("varve_queue_refused_dead_letters", queue="gone"), "the refusal")
             channel.queue_delete("gone")
@@ -181,6 +191,12 @@ def test_stored_users_are_held_to_a_new_deny(sample, channel):
     for queue in ("by-creator", "by-publisher", "by-earlier-queue"):
         channel.basic_reject(channel.basic_get(queue)[0].delivery_tag, requeue=False)
         wait_for(lambda queue=queue: '"mover" is denied' in sample.varve("queue", "describe", queue), "the refusal")
+
+
+def test_large_entries_are_whole(sample, channel):
+    (record,) = sample.api.fetch("large", 0).records
+    assert (record.value.count(0), len(record.headers)) == (9 << 20, 1001)
+    assert take(channel, "large").count(0) == 9 << 20
 
 
 def test_a_stored_death_counts_towards_a_cycle(sample, channel):

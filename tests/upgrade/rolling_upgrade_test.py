@@ -165,6 +165,9 @@ class Upgrade:
             # A controller of the old version calls the setting unknown.
             named = "feature level" in done.stderr or "value.format" in done.stderr
             assert done.returncode != 0 and named, (command, done.stderr)
+        for setting in ("max.message.bytes=10485760", "min.insync.replicas=3"):
+            done = self.cluster.command_line(node=node).attempt("topic", "alter", "plain", "--set", setting)
+            assert done.returncode != 0 and setting.split("=")[0] in done.stderr, done.stderr
 
     def check_features_are_on(self):
         highest = max(broker["max_feature_level"] for broker in self.describe(1)["brokers"])
