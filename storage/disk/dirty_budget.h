@@ -18,10 +18,12 @@ class DirtyBudget {
  public:
   explicit DirtyBudget(size_t limit) : limit_(limit) {}
 
-  // A request larger than the limit is granted when nothing is in use.
+  // A request larger than the limit is granted when nothing is in use. Steady small appends may
+  // never leave that much room, so a very large one is granted when half of the limit is free.
   bool TryReserve(size_t bytes, Task when_room) {
     std::lock_guard lock(mutex_);
-    if (used_ + bytes <= limit_ || used_ == 0) {
+    const bool overdraws = bytes > kVeryLargeBytes && used_ <= limit_ / 2;
+    if (used_ + bytes <= limit_ || used_ == 0 || overdraws) {
       used_ += bytes;
       return true;
     }
@@ -53,6 +55,8 @@ class DirtyBudget {
   }
 
  private:
+  static constexpr size_t kVeryLargeBytes = 8 << 20;
+
   const size_t limit_;
   mutable std::mutex mutex_;
   size_t used_ = 0;

@@ -8,6 +8,14 @@
 namespace varve::storage {
 namespace {
 
+TEST(DirtyBudget, SmallAppendsDoNotStarveOneThatFillsTheBudget) {
+  DirtyBudget budget(32 << 20);
+  ASSERT_TRUE(budget.TryReserve(100, nullptr));
+  EXPECT_TRUE(budget.TryReserve(32 << 20, nullptr));
+  EXPECT_FALSE(budget.TryReserve(32 << 20, nullptr));
+  EXPECT_FALSE(budget.TryReserve(100, nullptr));
+}
+
 TEST(DirtyBudget, GrantsUpToItsLimit) {
   DirtyBudget budget(100);
   EXPECT_TRUE(budget.TryReserve(60, nullptr));
