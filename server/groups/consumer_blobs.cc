@@ -41,10 +41,7 @@ void AppendBlobTopic(std::string* out, const std::string& name) {
   out->append(name);
 }
 
-}  // namespace
-
-std::optional<std::set<std::string>> ReadSubscribedTopics(std::string_view subscription) {
-  ByteReader in(subscription);
+std::optional<std::set<std::string>> TakeBlobSubscription(ByteReader& in) {
   int32_t topics = TakeBlobHead(in);
   if (topics < 0) return std::nullopt;
   std::set<std::string> out;
@@ -56,9 +53,7 @@ std::optional<std::set<std::string>> ReadSubscribedTopics(std::string_view subsc
   return out;
 }
 
-std::optional<PartitionsByTopic> ReadAssignedPartitions(std::string_view assignment) {
-  ByteReader in(assignment);
-  int32_t topics = TakeBlobHead(in);
+std::optional<PartitionsByTopic> TakeBlobPartitions(ByteReader& in, int32_t topics) {
   if (topics < 0) return std::nullopt;
   PartitionsByTopic out;
   for (; topics > 0; --topics) {
@@ -73,6 +68,34 @@ std::optional<PartitionsByTopic> ReadAssignedPartitions(std::string_view assignm
     }
   }
   return out;
+}
+
+}  // namespace
+
+std::optional<std::set<std::string>> ReadSubscribedTopics(std::string_view subscription) {
+  ByteReader in(subscription);
+  return TakeBlobSubscription(in);
+}
+
+std::optional<PartitionsByTopic> ReadAssignedPartitions(std::string_view assignment) {
+  ByteReader in(assignment);
+  return TakeBlobPartitions(in, TakeBlobHead(in));
+}
+
+std::optional<PartitionsByTopic> ReadOwnedPartitions(std::string_view subscription) {
+  ByteReader in(subscription);
+  if (!TakeBlobSubscription(in)) return std::nullopt;
+  const auto user_data = TakeBlobNumber<int32_t>(in);
+  (void)in.GetBytes(static_cast<size_t>(std::max(user_data, 0)));
+  // Some clients announce version 1 and leave its field out.
+  if (LoadBig<int16_t>(subscription.data()) == 0 || (in.ok() && in.remaining() == 0))
+    return PartitionsByTopic{};
+  return TakeBlobPartitions(in, TakeBlobNumber<int32_t>(in));
+}
+
+bool HasAssignorData(std::string_view assignment) {
+  ByteReader in(assignment);
+  return TakeBlobPartitions(in, TakeBlobHead(in)) && TakeBlobNumber<int32_t>(in) > 0;
 }
 
 std::string WriteSubscribedTopics(const std::set<std::string>& topics) {

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/group_migration.h"
 
 namespace varve::server {
 namespace {
@@ -71,7 +72,8 @@ absl::Status PrepareJoin(const Group* group, const ConsumerHeartbeatRequest& req
       return MakeError(Reason::MEMBER_FENCED, "another member has this instance id");
     former = &*same;
   } else if (former != nullptr) {
-    if (!former->second.consumer->away)
+    // A static member of the classic protocol does not announce that it stops.
+    if (!former->second.consumer->away && !former->second.is_classic())
       return MakeError(Reason::UNRELEASED_INSTANCE_ID,
                        "another member with this instance id has not left the group");
     beat->replaces = former->first;
@@ -138,10 +140,15 @@ absl::StatusOr<ConsumerHeartbeatReply> HandleConsumerHeartbeat(
   beat.member = request.id.member.empty() && request.epoch == 0 ? new_id : request.id.member;
   beat.client_id = request.client_id;
   if (request.epoch == 0) {
+    if (group != nullptr && group->type == GroupType::kClassic) {
+      VARVE_RETURN_IF_ERROR(UpdatedSubscription({}, request).status());
+      VARVE_RETURN_IF_ERROR(GroupMigration(core, request.group).Upgrade(times.now));
+    }
     VARVE_RETURN_IF_ERROR(PrepareJoin(group, request, &beat));
   } else {
     if (group == nullptr) return NoConsumer();
     VARVE_ASSIGN_OR_RETURN(const GroupMember* member, FindConsumer(*group, request.id));
+    if (member->is_classic()) return NoConsumer();
     if (request.epoch == kLeaveEpoch) {
       VARVE_RETURN_IF_ERROR(core.Leave(times.now, beat.group, beat.member, member->session));
       return ConsumerHeartbeatReply{beat.member, request.epoch, 0, std::nullopt};

@@ -9,6 +9,7 @@
 #include "common/base/error.h"
 #include "server/groups/group_defect.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/group_migration.h"
 #include "server/groups/pattern_cost.h"
 #include "server/groups/reconciliation.h"
 
@@ -233,6 +234,7 @@ void GroupCore::EndSilent(MonoTime now) {
   }
   for (auto& [name, group] : groups_) {
     if (!CheckTopics(group).ok()) continue;
+    if (group.type == GroupType::kConsumer) GroupMigration(*this, name).DowngradeIfDue(now);
     std::vector<std::string> over;
     for (const auto& [member, known] : group.members)
       if (IsOver(known, now)) over.push_back(member);
@@ -310,7 +312,8 @@ std::map<TopicId, uint32_t> GroupCore::SubscribedTopics(const Group& group) cons
 
 Assignor GroupCore::AssignorOf(const Group& group) {
   std::map<Assignor, size_t> votes;
-  for (const auto& [name, member] : group.members) ++votes[member.subscription.assignor];
+  for (const auto& [name, member] : group.members)
+    if (!member.is_classic()) ++votes[member.subscription.assignor];
   const auto most = std::max_element(
       votes.begin(), votes.end(), [](const auto& a, const auto& b) { return a.second < b.second; });
   return most == votes.end() ? Assignor::kSticky : most->first;

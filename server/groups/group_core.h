@@ -214,6 +214,7 @@ class GroupCore {
   std::map<std::string, GroupCounts> TakeCounts() { return std::exchange(counts_, {}); }
 
  private:
+  friend class GroupMigration;
   using NamedGroup = std::pair<const std::string, Group>;
   using ClassicGroups = std::map<ConsumerGroupId, ClassicGroup>;
 

@@ -7,6 +7,7 @@
 #include "server/groups/consumer_protocol.h"
 #include "server/groups/group_core.h"
 #include "server/groups/group_limits.h"
+#include "server/groups/group_migration.h"
 #include "server/groups/pending_offsets.h"
 
 namespace varve::server {
@@ -69,6 +70,8 @@ absl::Status GroupCore::JoinClassic(const GroupTimes& times, const ClassicJoinRe
   VARVE_RETURN_IF_ERROR(CheckClassicJoin(request));
   VARVE_RETURN_IF_ERROR(CheckKafkaGroups());
   if (const Group* known = Find(request.group); known != nullptr) {
+    if (known->type == GroupType::kConsumer)
+      return GroupMigration(*this, request.group).Join(times, request, new_id, ticket);
     VARVE_RETURN_IF_ERROR(CheckJoinable(request.group, *known, GroupType::kClassic));
   } else if (!request.id.member.empty()) {
     return NoKafkaMember(request.group);
@@ -157,6 +160,9 @@ absl::Status GroupCore::AdmitKafkaCommit(MonoTime now, const Group* group,
   // Before version 3, TxnOffsetCommit cannot name a member.
   if (!from_member && commit.transaction && group->type != GroupType::kNative)
     return absl::OkStatus();
+  if (const auto at = group->members.find(commit.id.member);
+      at != group->members.end() && at->second.is_classic())
+    return GroupMigration(*this, commit.group).AdmitCommit(now, commit);
   if (group->type == GroupType::kConsumer) return AdmitConsumerCommit(*group, commit);
   return WithClassic(commit.group, [&](ClassicGroup& classic) {
     return classic.AdmitCommit(now, commit.id, commit.generation, commit.transaction.has_value());

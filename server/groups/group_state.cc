@@ -194,6 +194,8 @@ std::string MemberValue(const GroupMember& member) {
     consumer->set_rack(member.consumer->rack);
     consumer->set_client_host(member.consumer->client_host);
     consumer->set_away(member.consumer->away);
+    for (const std::string& name : member.consumer->classic_protocols)
+      consumer->add_classic_protocols(name);
   }
   return value.SerializeAsString();
 }
@@ -219,8 +221,12 @@ absl::Status ReadMemberValue(std::string_view value, GroupMember* member) {
   wants.progress_timeout = in.progress_timeout_ms() * kMillisecond;
   wants.disconnect_timeout = in.disconnect_timeout_ms() * kMillisecond;
   if (in.has_consumer())
-    member->consumer = {in.consumer().instance_id(), in.consumer().rack(),
-                        in.consumer().client_host(), in.consumer().away()};
+    member->consumer = {
+        in.consumer().instance_id(),
+        in.consumer().rack(),
+        in.consumer().client_host(),
+        in.consumer().away(),
+        {in.consumer().classic_protocols().begin(), in.consumer().classic_protocols().end()}};
   return absl::OkStatus();
 }
 

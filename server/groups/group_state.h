@@ -49,6 +49,9 @@ struct ConsumerDetails {
   std::string rack;
   std::string client_host;
   bool away = false;  // a static member that has left; its partitions wait for its successor
+  // The assignors of a member that speaks the classic protocol (group_migration.h); otherwise
+  // empty.
+  std::vector<std::string> classic_protocols = {};
   bool operator==(const ConsumerDetails&) const = default;
 };
 
@@ -73,6 +76,7 @@ struct Holding {
 };
 
 struct GroupMember {
+  [[nodiscard]] bool is_classic() const { return consumer && !consumer->classic_protocols.empty(); }
   void Hear(MonoTime now) {
     heard = now;
     disconnected.reset();

@@ -49,9 +49,9 @@ bool ReleaseRevoked(const MemberHeartbeat& beat, const TopicTable& topics, Group
   });
 }
 
-bool ReleaseSurplus(Group* group, GroupMember* member) {
+bool ReleaseSurplus(Group* group, GroupMember* member, const std::set<TopicPartition>& still_read) {
   return ReleaseIf(group, member, [&](const TopicPartition& partition, const Holding& holding) {
-    return IsSurplus(*member, partition, holding);
+    return IsSurplus(*member, partition, holding) && !still_read.contains(partition);
   });
 }
 

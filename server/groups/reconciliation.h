@@ -17,9 +17,10 @@ void NoteAcknowledged(const MemberHeartbeat& beat, GroupMember* member);
 bool ReleaseRevoked(const MemberHeartbeat& beat, const TopicTable& topics, Group* group,
                     GroupMember* member);
 
-// Frees the partitions that are revoked or outside the target, for a member that has no client
-// reading them. Returns whether there were any.
-bool ReleaseSurplus(Group* group, GroupMember* member);
+// Frees the partitions that are revoked or outside the target, except those that the member's
+// client still reads. Returns whether there were any.
+bool ReleaseSurplus(Group* group, GroupMember* member,
+                    const std::set<TopicPartition>& still_read = {});
 
 // Revokes partitions outside the member's target and grants the free ones within it. The member's
 // epoch becomes `next` if its assignment changes.

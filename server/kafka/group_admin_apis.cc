@@ -225,7 +225,7 @@ void DescribeAsConsumer(const DescribeGroupReply& group,
     to.subscribed_topic_regex = NullIfEmpty(member.subscription.pattern);
     to.assignment = UnionOfPartitions(member.assigned, {});
     to.target_assignment = UnionOfPartitions(member.assigned, member.awaited);
-    to.member_type = 1;  // of the consumer protocol
+    to.member_type = member.kafka.classic_protocols.empty() ? 1 : 0;  // consumer or classic
   }
 }
 

@@ -12,6 +12,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/request_scope.h"
+#include "server/groups/classic_protocol.h"
 #include "server/groups/consumer_protocol.h"
 #include "server/groups/group_limits.h"
 #include "server/service/delegation.h"
@@ -248,9 +249,7 @@ void KafkaGroupCalls::Sync(RequestContext context, ClassicSyncRequest request,
               bytes,
               [request = std::move(request)](GroupCore& core, const GroupTimes& times,
                                              ClassicTicket ticket) {
-                return core.WithClassic(request.group, [&](ClassicGroup& group) {
-                  return group.Sync(times.now, request, ticket);
-                });
+                return HandleClassicSync(core, times.now, request, ticket);
               },
               AsClassicAnswer<ClassicSyncReply>(std::move(answer)));
         });
@@ -262,9 +261,7 @@ void KafkaGroupCalls::Heartbeat(RequestContext context, ClassicHeartbeatRequest 
   GroupCoordinator::Decide<ClassicHeartbeatReply> decide =
       [request = std::move(request)](
           GroupCore& core, const GroupTimes& times) -> absl::StatusOr<ClassicHeartbeatReply> {
-    VARVE_RETURN_IF_ERROR(core.WithClassic(request.group, [&](ClassicGroup& group) {
-      return group.Heartbeat(times.now, request.id, request.generation);
-    }));
+    VARVE_RETURN_IF_ERROR(HandleClassicBeat(core, times.now, request));
     return ClassicHeartbeatReply{};
   };
   Route(context, std::move(call), std::move(reply),
@@ -278,13 +275,7 @@ void KafkaGroupCalls::Leave(RequestContext context, ClassicLeaveRequest request,
   KafkaGroupCall call{Rpc::kLeaveGroup, request.group, 0, CheckKafkaItems(request.members.size())};
   GroupCoordinator::Decide<ClassicLeaveReply> decide =
       [request = std::move(request)](GroupCore& core, const GroupTimes& times) {
-        ClassicLeaveReply left;
-        const absl::Status known = core.WithClassic(request.group, [&](ClassicGroup& group) {
-          left.results = group.Leave(times.now, request.members);
-          return absl::OkStatus();
-        });
-        left.results.resize(request.members.size(), known);
-        return left;
+        return HandleClassicLeave(core, times.now, request);
       };
   Route(context, std::move(call), std::move(reply),
         [decide = std::move(decide)](GroupCoordinator& coordinator, auto answer) mutable {
@@ -319,7 +310,7 @@ void KafkaGroupCalls::ConsumerHeartbeat(RequestContext context, ConsumerHeartbea
   Route(
       context, std::move(call), std::move(reply),
       [bytes, request = std::move(request)](GroupCoordinator& coordinator, auto answer) mutable {
-        coordinator.Ask<ConsumerHeartbeatReply>(
+        coordinator.AskClassic<ConsumerHeartbeatReply>(
             bytes,
             [&coordinator, request = std::move(request)](GroupCore& core, const GroupTimes& times) {
               return HandleConsumerHeartbeat(core, times, request, coordinator.NewMemberId());

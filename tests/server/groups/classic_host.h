@@ -9,6 +9,7 @@
 #include <variant>
 #include <vector>
 
+#include "server/groups/classic_protocol.h"
 #include "server/groups/consumer_blobs.h"
 #include "tests/server/groups/group_host.h"
 
@@ -40,17 +41,14 @@ class ClassicHost : public GroupHost {
   ClassicTicket Sync(const KafkaMemberId& id, int32_t generation,
                      std::vector<ClassicSyncRequest::Assignment> assignments = {}) {
     ++tickets_;
-    return Collect(core->WithClassic("g", [&](ClassicGroup& group) {
-      return group.Sync(times.now, {"g", id, generation, {}, {}, std::move(assignments)}, tickets_);
-    }));
+    return Collect(HandleClassicSync(
+        *core, times.now, {"g", id, generation, {}, {}, std::move(assignments)}, tickets_));
   }
   Reason Beat(const KafkaMemberId& id, int32_t generation) {
-    return ReasonOf(core->WithClassic(
-        "g", [&](ClassicGroup& group) { return group.Heartbeat(times.now, id, generation); }));
+    return ReasonOf(HandleClassicBeat(*core, times.now, {"g", id, generation}));
   }
   Reason Leave(const KafkaMemberId& id) {
-    const absl::Status status = core->WithClassic(
-        "g", [&](ClassicGroup& group) { return group.Leave(times.now, {id}).front(); });
+    const absl::Status status = HandleClassicLeave(*core, times.now, {"g", {id}}).results.front();
     Collect();
     return ReasonOf(status);
   }

@@ -218,7 +218,9 @@ TEST_F(GroupApisTest, AMemberOfTheConsumerProtocolIsAssignedAndDescribed) {
   EXPECT_EQ(ReadAssignedPartitions(classic.members.at(0).member_assignment),
             (PartitionsByTopic{{"orders", {0, 1}}}));
   EXPECT_EQ(kafka.Ask(5, wire::ListGroupsRequest{}).groups.at(0).group_type, "consumer");
-  EXPECT_EQ(kafka.Ask(3, JoinGroupOf()).error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+  auto worker = JoinGroupOf();
+  worker.protocol_type = "connect";
+  EXPECT_EQ(kafka.Ask(3, worker).error_code, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
 }
 
 class GroupApisClusterTest : public GroupCluster {
