@@ -41,6 +41,10 @@ void Core::AdvanceCommit() {
   if (index > commit_index()) CommitThrough(index);
 }
 
+void Core::AnnounceCommits() {
+  if (leadership_) leadership_->announces_commits = true;
+}
+
 void Core::CommitThrough(Index index) {
   if (index <= commit_index()) return;
   const bool configuration_committed = log_.CommitThrough(index);

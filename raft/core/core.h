@@ -82,6 +82,8 @@ class Core {
   [[nodiscard]] Effects TakeEffects();
   // From now on every election timeout takes this many ticks: for scripts and tests.
   void FixElectionTimeout(uint64_t ticks);
+  // Turns CoreOptions::prompt_commits on until this leadership ends. A follower ignores the call.
+  void AnnounceCommits();
 
   [[nodiscard]] ReplicaId self() const { return options_.self; }
   [[nodiscard]] Role role() const { return role_; }
@@ -172,6 +174,7 @@ class Core {
     uint64_t context_of_round = 0;  // the newest when heartbeats were due last
     bool probes_due = false;
     bool commits_due = false;  // since a tick
+    bool announces_commits = false;
     Queue<PendingRead> reads;
     std::vector<ReadId> early_reads;  // before an own entry is committed
   };

@@ -276,6 +276,7 @@ void Core::AddLeadership(FingerprintHasher* hasher) const {
   hasher->Add(leadership_->context_of_round);
   hasher->Add(leadership_->probes_due);
   hasher->Add(leadership_->commits_due && !options_.prompt_commits);
+  if (leadership_->announces_commits) hasher->Add(true);
   hasher->Add(leadership_->reads.size());
   hasher->Add(leadership_->early_reads.size());
   hasher->Add(recent_.size());

@@ -56,7 +56,8 @@ void Core::SendAppends(ReplicaId to, Progress& progress) {
   // Who has everything hears soon what of it is committed (trap 25).
   const bool up_to_date = progress.state == ProgressState::kReplicate && !progress.loading &&
                           progress.next == log_.last_index() + 1;
-  const bool due = options_.prompt_commits || leadership_->commits_due;
+  const bool due =
+      options_.prompt_commits || leadership_->announces_commits || leadership_->commits_due;
   const bool untold =
       due && progress.sent_commit < commit_index() && !Planted(Defect::kIdleFollowerNotTold);
   if (up_to_date && untold) SendAppend(to, progress, {});

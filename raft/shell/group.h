@@ -79,6 +79,11 @@ class Group {
   // Anything else that happens to the replica: news of the disk, installs, read barriers. Those are
   // not answered any more after Stop.
   void Give(Input input);
+  // As Core::AnnounceCommits. The followers also learn at once what is committed already.
+  void AnnounceCommits() {
+    core_.AnnounceCommits();
+    Give(HeartbeatNow{});
+  }
   // Answers what is pending, from within the call: Unknown for what the core had accepted, refused
   // with SHUTTING_DOWN what it had not seen. Afterwards the listener is never called again, and
   // completions of the log are ignored. Idempotent.

@@ -99,12 +99,23 @@ struct ReadPoint {
   Term leader_epoch;
 };
 
+// Which replica serves a read.
+enum class ReadSource : uint8_t {
+  kLeader,
+  // A follower may serve the records that it knows to be committed. Only the leader's errors are
+  // final.
+  kAnyReplica,
+  // The reader is about to move to a follower. The leader checks the position, returns no records,
+  // and tells its followers of each commit at once for the rest of its term.
+  kRedirect,
+};
 struct FetchPartition {
   std::string topic;
   PartitionId partition;
   Offset offset;
   uint32_t max_bytes = 0;
   Term leader_epoch = {};
+  ReadSource source = ReadSource::kLeader;
 };
 // Whether a read returns transaction markers. They are for readers that advance only over the
 // batches that they receive: with kShown, the last batch of a read always ends at `next_offset`.

@@ -11,6 +11,7 @@
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
 #include "server/kafka/record_apis.h"
+#include "server/kafka/replica_selector.h"
 #include "server/kafka/wire/fetch.h"
 
 namespace varve::server::kafka {
@@ -51,6 +52,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     fetch.max_wait_ms = failed_ ? 0 : static_cast<uint32_t>(std::max(request.max_wait_ms, 0));
     fetch.isolation = IsolationOfLevel(request.isolation_level);
     if (slots_.size() > limits::kMaxRequestItems) TakeTurns(&fetch);
+    if (!request.rack_id.empty() && ChooseReplicas(request.rack_id)) fetch.max_wait_ms = 0;
     for (const Slot& slot : slots_) fetch.partitions.push_back(slot.asked);
     if (slots_.empty()) return Finish();
     RequestContext context = call_->Context(fetch.max_wait_ms * kMillisecond + 20 * kSecond);
@@ -73,6 +75,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     FetchPartition asked;
     int32_t current_leader_epoch;
     PartitionData* out;
+    NodeId redirect_to = {};
   };
 
   void AddTopic(const wire::FetchRequest::FetchTopic& data,
@@ -113,6 +116,20 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     fetch->max_wait_ms = std::min(fetch->max_wait_ms, kLongestTurnMs);
   }
 
+  // Returns whether the consumer is redirected for some partition.
+  bool ChooseReplicas(const std::string& rack) {
+    const auto selector = call_->ConnectionState<ReplicaSelector>();
+    selector->Begin(*call_, rack);
+    bool redirects = false;
+    for (Slot& slot : slots_) {
+      const auto choice = selector->Choose(*call_, slot.asked, slot.current_leader_epoch >= 0);
+      slot.asked.source = choice.source;
+      slot.redirect_to = choice.follower;
+      redirects = redirects || choice.source == ReadSource::kRedirect;
+    }
+    return redirects;
+  }
+
   void Take(const Slot& slot, const FetchResult& result) {
     if (!SetError(slot, CheckLeaderEpoch(slot.current_leader_epoch, result.leader_epoch))) return;
     // The right may have been removed while the request waited.
@@ -121,6 +138,11 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     out.high_watermark = result.bounds.high_watermark.value();
     out.last_stable_offset = result.bounds.last_stable.value();
     out.log_start_offset = result.bounds.log_start.value();
+    if (slot.asked.source == ReadSource::kRedirect) {
+      out.preferred_read_replica = BrokerId(slot.redirect_to);
+      call_->ConnectionState<ReplicaSelector>()->NoteRedirect(*call_, slot.asked,
+                                                              result.leader_epoch);
+    }
     out.records.chunks.reserve(result.entries.size());
     for (const Entry& entry : result.entries) {
       out.records.chunks.push_back(
@@ -130,6 +152,10 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
   }
 
   void Fail(const Slot& slot, const absl::Status& why) {
+    if (slot.asked.source == ReadSource::kAnyReplica) {
+      SetError(slot, ErrorCode::NOT_LEADER_OR_FOLLOWER);  // The consumer returns to the leader.
+      return;
+    }
     // A storage error would be retried forever; the application must learn of lost records.
     const ErrorCode code =
         ReasonOf(why) == Reason::DATA_LOSS

@@ -67,6 +67,23 @@ absl::Status PartitionReader::CheckReadable(const ReadPoint& point) const {
   return absl::OkStatus();
 }
 
+// The log lacks committed entries while they wait for a slow disk.
+bool PartitionReader::ServesAsFollower(ReadSource source) const {
+  return source == ReadSource::kAnyReplica && !replica_.stopped() &&
+         replica_.core().role() == raft::Role::kFollower && replica_.leader_is_known() &&
+         replica_.log().suspicion().ok() &&
+         replica_.log().end().last_index >= replica_.commit_index();
+}
+
+// A reader that comes from the leader may be ahead of this replica's commit index, and waits for
+// it.
+absl::Status PartitionReader::CheckFollowerHas(const ReadPoint& point) const {
+  const bool has = point.offset >= replica_.log().start().offset &&
+                   point.offset <= replica_.core().end().next_offset &&
+                   point.leader_epoch <= replica_.leader_epoch() && CheckHistory(point).ok();
+  return has ? absl::OkStatus() : replica_.WhyNotServing();
+}
+
 // An elected leader has every committed entry and appends after them. If a later term begins below
 // the reader's position, its entries replaced records that the reader saw: most replicas were lost.
 absl::Status PartitionReader::CheckHistory(const ReadPoint& point) const {
@@ -146,18 +163,23 @@ absl::StatusOr<bool> PartitionReader::KnowsEnough(Isolation isolation) {
 }
 
 void PartitionReader::Read(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers,
-                           ReadDone done) {
+                           ReadDone done, ReadSource source) {
   VARVE_CHECK(replica_.stopped() || replica_.shard().InExecutor());
+  if (source == ReadSource::kRedirect) {
+    replica_.raft().AnnounceCommits();
+    max_bytes = 0;
+  }
   if (IsBehind(from)) return ReadIfLeading(from, max_bytes, isolation, markers, std::move(done));
-  const absl::Status readable = CheckReadable(from);
+  const absl::Status readable =
+      ServesAsFollower(source) ? CheckFollowerHas(from) : CheckReadable(from);
   const absl::StatusOr<bool> known = readable.ok() ? KnowsEnough(isolation) : readable;
   if (!known.ok())
     return replica_.shard().Post(
         [done = std::move(done), why = known.status()]() mutable { done(why); });
   if (!*known) {
     state_readers_.push_back(
-        [this, from, max_bytes, isolation, markers, done = std::move(done)]() mutable {
-          Read(from, max_bytes, isolation, markers, std::move(done));
+        [this, from, max_bytes, isolation, markers, source, done = std::move(done)]() mutable {
+          Read(from, max_bytes, isolation, markers, std::move(done), source);
         });
     return;
   }
@@ -166,7 +188,8 @@ void PartitionReader::Read(ReadPoint from, size_t max_bytes, Isolation isolation
                       isolation,
                       markers,
                       EndFor(isolation),
-                      std::move(done)};
+                      std::move(done),
+                      source};
   if (max_bytes == 0 || from.offset >= pending.end) {
     return replica_.shard().Post(
         [done = std::move(pending.done), out = NothingAt(pending.from)]() mutable {
@@ -194,7 +217,7 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
   if (committed && replica_.log().suspicion().ok() && !replica_.state().current() &&
       !Planted(Defect::kOutcomesUnknown))
     return Read(pending.from, pending.max_bytes, pending.isolation, pending.markers,
-                std::move(pending.done));
+                std::move(pending.done), pending.source);
   ReadOutcome out = NothingAt(pending.from);
   const Entry* hidden = nullptr;  // the last batch, if it was left out
   for (Entry& entry : result->entries) {
@@ -219,7 +242,7 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
     } else if (!HasRecordFrom(out.entries, pending.from.offset)) {
       // Some Kafka clients fail on such a response, and others advance by a single offset.
       return Read({out.next_offset, pending.from.leader_epoch}, pending.max_bytes,
-                  pending.isolation, pending.markers, std::move(pending.done));
+                  pending.isolation, pending.markers, std::move(pending.done), pending.source);
     }
     DropLeadingGap(pending.from.offset, &out.entries);
   }
@@ -321,10 +344,10 @@ Offset PartitionReader::EndFor(Isolation isolation) const {
   return isolation == Isolation::kReadCommitted ? now.last_stable : now.high_watermark;
 }
 
-PartitionReader::WaiterId PartitionReader::AwaitAbove(Offset offset, Isolation isolation,
-                                                      Task wake) {
+PartitionReader::WaiterId PartitionReader::AwaitAbove(Offset offset, Isolation isolation, Task wake,
+                                                      ReadSource source) {
   const WaiterId id = next_waiter_++;
-  if (!replica_.serving() || EndFor(isolation) > offset) {
+  if ((!replica_.serving() && !ServesAsFollower(source)) || EndFor(isolation) > offset) {
     replica_.shard().Post(std::move(wake));
     return id;
   }
@@ -342,7 +365,6 @@ void PartitionReader::CancelWait(WaiterId waiter) {
 }
 
 void PartitionReader::WakeReaders() {
-  if (!replica_.serving()) return;
   for (auto& [isolation, readers] : readers_) {
     const Offset end = readers.empty() ? Offset{} : EndFor(isolation);
     while (!readers.empty() && readers.begin()->first.first < end) {

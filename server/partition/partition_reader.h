@@ -35,13 +35,15 @@ class PartitionReader {
 
   // With Markers::kShown, markers are among the entries, and a read that ends in aborted batches
   // ends with an abort marker that is made up for their last offset.
-  void Read(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers, ReadDone done);
+  void Read(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers, ReadDone done,
+            ReadSource source = ReadSource::kLeader);
   // Answers a query within the bounds that FindBounds reports; fails as FindBounds does.
   void Find(const OffsetQuery& query, Isolation isolation, MatchDone done);
   void ConfirmLeading(ConfirmDone done);
   void FindBounds(Isolation isolation, BoundsDone done);
   void FindAppendTime(WallTime time, TimeDone done);
-  WaiterId AwaitAbove(Offset offset, Isolation isolation, Task wake);
+  WaiterId AwaitAbove(Offset offset, Isolation isolation, Task wake,
+                      ReadSource source = ReadSource::kLeader);
   void CancelWait(WaiterId waiter);
   // Returns the error that a read at `point` would get now, or OK.
   [[nodiscard]] absl::Status CheckReadable(const ReadPoint& point) const;
@@ -65,9 +67,12 @@ class PartitionReader {
     Markers markers;
     Offset end;  // the reader's end of the log when the read began
     ReadDone done;
+    ReadSource source;
   };
 
   [[nodiscard]] absl::Status CheckServing() const;
+  [[nodiscard]] bool ServesAsFollower(ReadSource source) const;
+  [[nodiscard]] absl::Status CheckFollowerHas(const ReadPoint& point) const;
   [[nodiscard]] absl::Status CheckHistory(const ReadPoint& point) const;
   [[nodiscard]] bool IsBehind(const ReadPoint& point) const;
   absl::StatusOr<bool> KnowsEnough(Isolation isolation);

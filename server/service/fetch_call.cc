@@ -139,16 +139,17 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
         limit = 0;
       }
     }
-    parts_.host.With(group, [self = shared_from_this(), limit, group,
-                             from = ReadPoint{asked.offset, asked.leader_epoch}](
-                                Partition* partition) {
-      const auto take = [self](absl::StatusOr<ReadOutcome> outcome) {
-        self->Take(std::move(outcome));
-        if (self->KeepWhatWasRead(self->bytes_)) self->ReadNext();
-      };
-      if (partition == nullptr) return take(self->parts_.host.WhyMissing(group));
-      partition->reader().Read(from, limit, self->request_.isolation, self->request_.markers, take);
-    });
+    parts_.host.With(group,
+                     [self = shared_from_this(), limit, group, source = asked.source,
+                      from = ReadPoint{asked.offset, asked.leader_epoch}](Partition* partition) {
+                       const auto take = [self](absl::StatusOr<ReadOutcome> outcome) {
+                         self->Take(std::move(outcome));
+                         if (self->KeepWhatWasRead(self->bytes_)) self->ReadNext();
+                       };
+                       if (partition == nullptr) return take(self->parts_.host.WhyMissing(group));
+                       partition->reader().Read(from, limit, self->request_.isolation,
+                                                self->request_.markers, take, source);
+                     });
   }
 
   // The result of the next partition. Only the first batch of all may exceed the limit.
@@ -194,13 +195,17 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     struct Place {
       GroupId group;
       Offset beyond;
+      ReadSource source;
     };
     // A wake may begin the next round while this still runs: take what it needs first.
     std::vector<Place> places;
-    for (const FetchResult& result : results_)
+    for (size_t i = 0; i < results_.size(); ++i) {
+      const FetchResult& result = results_[i];
       if (const TopicRef topic = parts_.catalogue.Find(result.topic);
           topic && result.partition.value() < topic->partitions.size())
-        places.push_back({topic->partitions[result.partition.value()].group, result.next_offset});
+        places.push_back({topic->partitions[result.partition.value()].group, result.next_offset,
+                          request_.partitions[i].source});
+    }
     // Read again when there is enough: a fetch that waits holds nothing.
     results_.clear();
     Hold(0);
@@ -215,9 +220,9 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
         if (partition == nullptr) return self->Wake();
         std::lock_guard lock(self->mutex_);
         if (!self->waiting_) return;
-        self->waiters_.push_back(
-            {place.group, partition->AwaitAbove(place.beyond, self->request_.isolation,
-                                                [self] { self->Wake(); })});
+        self->waiters_.push_back({place.group, partition->reader().AwaitAbove(
+                                                   place.beyond, self->request_.isolation,
+                                                   [self] { self->Wake(); }, place.source)});
       });
   }
 
