@@ -9,6 +9,7 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "server/api/cluster_admin_messages.h"
 #include "server/api/messages.h"
 #include "server/api/request_context.h"
 #include "server/api/status_messages.h"
@@ -181,6 +182,15 @@ class BrokerService {
                                                                       ProduceEvents& events) = 0;
   virtual absl::StatusOr<std::unique_ptr<SubscribeSession>> OpenSubscribe(
       RequestContext context, SubscribeOptions options, SubscribeEvents& events) = 0;
+
+  // Any broker forwards these two to the controller.
+  virtual void DescribeQuorum(RequestContext context, DescribeQuorumRequest request,
+                              Reply<DescribeQuorumReply> reply) = 0;
+  virtual void AlterBrokerSettings(RequestContext context, AlterBrokerSettingsRequest request,
+                                   Reply<AlterBrokerSettingsReply> reply) = 0;
+  // Looks up a value that AlterBrokerSettings has set. The caller checks the user's rights.
+  [[nodiscard]] virtual std::optional<std::string> FindBrokerSetting(
+      NodeId node, std::string_view name) const = 0;
 };
 
 }  // namespace varve::server

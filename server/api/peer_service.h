@@ -11,6 +11,7 @@
 #include "common/base/types.h"
 #include "common/env/clock.h"
 #include "server/api/broker_service.h"
+#include "server/api/cluster_admin_messages.h"
 #include "server/api/external_addresses.h"
 #include "server/api/feature_level.h"
 #include "server/transactions/transaction_core.h"
@@ -153,12 +154,13 @@ struct ChangeSecurityRequest {
 // A client's request that only the controller can carry out.
 using ForwardRequest =
     std::variant<CreateTopicRequest, AlterTopicRequest, AddPartitionsRequest, DeleteTopicRequest,
-                 MovePartitionRequest, EnsureTopicRequest, ChangeSecurityRequest>;
+                 MovePartitionRequest, EnsureTopicRequest, ChangeSecurityRequest,
+                 AlterBrokerSettingsRequest, DescribeQuorumRequest>;
 struct ForwardReply {
   Index metadata;           // the change is applied as of this entry of the metadata log
   TopicId topic;            // empty when the request was only validated, or returns no topic
   std::string topic_value;  // a serialized TopicValue; empty: the request returns no topic
-  std::string security_result = {};  // a serialized varve.state.v1.SecurityResult
+  std::string encoded_result = {};  // a serialized varve.state.v1.SecurityResult or QuorumResult
 };
 
 // Thread-safe. Answers come on any executor, never from within the call.

@@ -86,6 +86,7 @@ Controller::Controller(ControllerOptions options, PartitionHost& host, Partition
 Controller::~Controller() { *self_ = nullptr; }
 
 void Controller::Start(Done ready) {
+  fold_.PublishSettingsTo(host_.throttle().settings());
   ready_ = std::move(ready);
   if (absl::Status opened = log_.Open(); !opened.ok()) return std::exchange(ready_, {})(opened);
   if (brokers_listener_) brokers_listener_();

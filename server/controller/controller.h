@@ -114,6 +114,9 @@ class Controller final : private KeyedState {
   // Answered when the topic is gone from the catalogue. UNKNOWN_TOPIC when it is not there.
   void DeleteTopic(DeleteTopicRequest request, Done done);
 
+  // Answered when it is applied. UNKNOWN_BROKER, INVALID_REQUEST, UNSUPPORTED_FEATURE.
+  void AlterBrokerSettings(const AlterBrokerSettingsRequest& request, Done done);
+
   // Carries out any of the requests above. The topic is null where the request returns none.
   void Execute(ForwardRequest request, TopicDone done);
 
@@ -121,6 +124,9 @@ class Controller final : private KeyedState {
   void ChangeSecurity(ChangeSecurityRequest request, Reply<std::string> reply) {
     security_writer_.Change(std::move(request), std::move(reply));
   }
+
+  // Returns a serialized varve.state.v1.QuorumResult. NOT_LEADER.
+  absl::StatusOr<std::string> DescribeQuorum();
 
   // Writes the fold to disk and stops; nothing may be asked afterwards.
   void Stop();

@@ -40,6 +40,11 @@ void ExecuteForwarded(Controller& controller, ForwardRequest request, Reply<Forw
           if (!result.ok()) return reply(result.status());
           reply(ForwardReply{controller.fold_position().applied, {}, {}, *std::move(result)});
         });
+  if (std::holds_alternative<DescribeQuorumRequest>(request)) {
+    absl::StatusOr<std::string> quorum = controller.DescribeQuorum();
+    if (!quorum.ok()) return reply(quorum.status());
+    return reply(ForwardReply{Index{}, {}, {}, *std::move(quorum)});
+  }
   controller.Execute(std::move(request), [&controller, reply = std::move(reply)](
                                              const absl::StatusOr<TopicRef>& topic) mutable {
     if (!topic.ok()) return reply(topic.status());
@@ -66,6 +71,11 @@ absl::Status ControllerClient::CheckRoom() const {
 
 void ControllerClient::ChangeSecurity(ChangeSecurityRequest request, MonoTime deadline,
                                       Reply<std::string> reply) {
+  SubmitForResult(std::move(request), deadline, std::move(reply));
+}
+
+void ControllerClient::SubmitForResult(ForwardRequest request, MonoTime deadline,
+                                       Reply<std::string> reply) {
   if (absl::Status room = CheckRoom(); !room.ok()) return reply(std::move(room));
   calls_.emplace(++last_id_, Call{std::move(request), deadline, {}, std::move(reply)});
   queued_.push_back(last_id_);
@@ -92,7 +102,7 @@ void ControllerClient::Stop() {
       MakeError(Reason::OUTCOME_UNKNOWN, "the broker stopped before the controller answered");
   for (auto& [id, call] : std::exchange(calls_, {})) {
     for (Controller::TopicDone& done : call.waiters) done(unknown);
-    if (call.security_waiter) call.security_waiter(unknown);
+    if (call.result_waiter) call.result_waiter(unknown);
   }
 }
 
@@ -145,7 +155,7 @@ void ControllerClient::AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime 
                       });
     return;
   }
-  if (reply.topic_value.empty()) return Finish(id, TopicRef(), std::move(reply.security_result));
+  if (reply.topic_value.empty()) return Finish(id, TopicRef(), std::move(reply.encoded_result));
   auto topic = ReadTopicValue(reply.topic, reply.topic_value);
   if (!topic.ok()) return Finish(id, topic.status());
   // The value has no placements.
@@ -157,14 +167,14 @@ void ControllerClient::AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime 
 }
 
 void ControllerClient::Finish(uint64_t id, const absl::StatusOr<TopicRef>& result,
-                              std::string security_result) {
+                              std::string encoded_result) {
   Call call = std::move(calls_.extract(id).mapped());
   if (const auto* ensure = std::get_if<EnsureTopicRequest>(&call.request))
     ensuring_.erase(ensure->name);
   for (Controller::TopicDone& done : call.waiters) done(result);
-  if (call.security_waiter)
-    call.security_waiter(result.ok() ? absl::StatusOr<std::string>(std::move(security_result))
-                                     : result.status());
+  if (call.result_waiter)
+    call.result_waiter(result.ok() ? absl::StatusOr<std::string>(std::move(encoded_result))
+                                   : result.status());
   StartQueued();
 }
 

@@ -46,6 +46,8 @@ class ControllerClient {
   void Submit(ForwardRequest request, MonoTime deadline, Controller::TopicDone done);
   // The same for a change of security. Answers with a serialized SecurityResult.
   void ChangeSecurity(ChangeSecurityRequest request, MonoTime deadline, Reply<std::string> reply);
+  // Like Submit, for any request that is answered with ForwardReply::encoded_result.
+  void SubmitForResult(ForwardRequest request, MonoTime deadline, Reply<std::string> reply);
   // Fails every request; nothing may be submitted afterwards.
   void Stop();
 
@@ -58,15 +60,14 @@ class ControllerClient {
     ForwardRequest request;
     MonoTime deadline;
     std::vector<Controller::TopicDone> waiters;
-    Reply<std::string> security_waiter = {};
+    Reply<std::string> result_waiter = {};
   };
   [[nodiscard]] absl::Status CheckRoom() const;
   void StartQueued();
   void Send(uint64_t id);
   void OnReply(uint64_t id, absl::StatusOr<ForwardReply> reply);
   void AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime until);
-  void Finish(uint64_t id, const absl::StatusOr<TopicRef>& result,
-              std::string security_result = {});
+  void Finish(uint64_t id, const absl::StatusOr<TopicRef>& result, std::string encoded_result = {});
 
   const ControllerClientParts parts_;
   uint64_t last_id_ = 0;

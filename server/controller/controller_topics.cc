@@ -395,6 +395,8 @@ void Controller::Execute(ForwardRequest request, TopicDone done) {
     if (!status.ok()) return done(std::move(status));
     done(TopicRef());
   };
+  if (const auto* settings = std::get_if<AlterBrokerSettingsRequest>(&request))
+    return AlterBrokerSettings(*settings, std::move(without_topic));
   if (auto* remove = std::get_if<DeleteTopicRequest>(&request))
     return DeleteTopic(std::move(*remove), std::move(without_topic));
   MovePartition(std::get<MovePartitionRequest>(std::move(request)), std::move(without_topic));

@@ -63,6 +63,9 @@ EntityKey FeatureLevelKey() { return {.type = EntityType::kFeatureLevel}; }
 EntityKey SecurityKey(std::string key) {
   return {.type = EntityType::kSecurity, .security = std::move(key)};
 }
+EntityKey BrokerSettingKey(NodeId node, std::string name) {
+  return {.type = EntityType::kBrokerSetting, .node = node, .setting = std::move(name)};
+}
 
 std::string EntityTypePrefix(EntityType type) {
   return {static_cast<char>(type), static_cast<char>(kKeyVersion)};
@@ -99,6 +102,10 @@ std::string EncodeEntityKey(const EntityKey& key) {
     case EntityType::kSecurity:
       out += key.security;
       break;
+    case EntityType::kBrokerSetting:
+      PutBig32(&out, key.node.value());
+      out += key.setting;
+      break;
   }
   return out;
 }
@@ -108,7 +115,7 @@ absl::StatusOr<EntityKey> DecodeEntityKey(std::string_view bytes) {
   EntityKey key;
   const auto type = in.Get<uint8_t>();
   const auto version = in.Get<uint8_t>();
-  if (type < 1 || type > static_cast<uint8_t>(EntityType::kSecurity) || version != kKeyVersion)
+  if (type < 1 || type > static_cast<uint8_t>(EntityType::kBrokerSetting) || version != kKeyVersion)
     return MakeError(Reason::UNSUPPORTED_FEATURE, "metadata key of type ", +type, " version ",
                      +version, " is not known to this version");
   key.type = static_cast<EntityType>(type);
@@ -130,8 +137,10 @@ absl::StatusOr<EntityKey> DecodeEntityKey(std::string_view bytes) {
         key.group = GroupId(LoadBig<uint64_t>(n.data()));
       break;
     case EntityType::kBroker:
+    case EntityType::kBrokerSetting:
       if (const std::string_view n = in.GetBytes(4); in.ok())
         key.node = NodeId(LoadBig<uint32_t>(n.data()));
+      if (key.type == EntityType::kBrokerSetting) key.setting = in.GetBytes(in.remaining());
       break;
     case EntityType::kSecurity:
       key.security = in.GetBytes(in.remaining());

@@ -12,13 +12,14 @@
 namespace varve::server {
 
 enum class EntityType : uint8_t {
-  kCluster = 1,       // ClusterValue
-  kTopic = 2,         // TopicValue
-  kPartition = 3,     // PartitionValue
-  kRemovedGroup = 4,  // RemovedGroupValue
-  kBroker = 5,        // BrokerValue
-  kFeatureLevel = 6,  // FeatureLevelValue
-  kSecurity = 7,      // a SecurityRecord
+  kCluster = 1,        // ClusterValue
+  kTopic = 2,          // TopicValue
+  kPartition = 3,      // PartitionValue
+  kRemovedGroup = 4,   // RemovedGroupValue
+  kBroker = 5,         // BrokerValue
+  kFeatureLevel = 6,   // FeatureLevelValue
+  kSecurity = 7,       // a SecurityRecord
+  kBrokerSetting = 8,  // the value as text
 };
 
 // Only the fields that belong to the type are set; the others stay at their defaults.
@@ -30,6 +31,7 @@ struct EntityKey {
   GroupId group;
   NodeId node;
   std::string security;  // SecurityRecord::key
+  std::string setting = {};
   bool operator==(const EntityKey&) const = default;
 };
 
@@ -40,6 +42,7 @@ EntityKey RemovedGroupKey(GroupId group);
 EntityKey BrokerKey(NodeId node);
 EntityKey FeatureLevelKey();
 EntityKey SecurityKey(std::string key);
+EntityKey BrokerSettingKey(NodeId node, std::string name);
 
 // A cluster's, directory's or topic's id as values hold it: its 16 bytes.
 template <class Id>

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/cluster/broker_settings.h"
 #include "server/security/security_store.h"
 #include "varve/state/v1/metadata.pb.h"
 
@@ -63,6 +64,7 @@ absl::Status MetadataFold::Restart(Index complete_from) {
 absl::StatusOr<MetadataChanges> MetadataFold::ShowAll() {
   const std::map<NodeId, BrokerRecord> brokers = std::exchange(brokers_, {});
   removed_groups_.clear();
+  if (settings_ != nullptr) settings_->Clear();
   std::map<TopicId, Draft> drafts;
   MetadataChanges changes;
   changes.brokers = true;
@@ -154,6 +156,9 @@ absl::Status MetadataFold::ReadEntity(const EntityKey& key, std::string_view val
       VARVE_ASSIGN_OR_RETURN(const uint32_t level, ReadFeatureLevelValue(value));
       return AdoptFeatureLevel(level);
     }
+    case EntityType::kBrokerSetting:
+      if (settings_ != nullptr) settings_->Set(key.node, key.setting, std::string(value));
+      return absl::OkStatus();
     case EntityType::kSecurity:  // The SecurityStore takes those of an entry together.
       return absl::OkStatus();
   }
@@ -186,6 +191,8 @@ absl::Status MetadataFold::ReadBroker(NodeId node, std::string_view value) {
 void MetadataFold::RemoveEntity(const EntityKey& key) {
   if (key.type == EntityType::kTopic) catalogue_.Remove(key.topic);
   if (key.type == EntityType::kRemovedGroup) removed_groups_.erase(key.group);
+  if (key.type == EntityType::kBrokerSetting && settings_ != nullptr)
+    settings_->Unset(key.node, key.setting);
   if (key.type != EntityType::kBroker) return;
   brokers_.erase(key.node);
   view_.RemoveBroker(key.node);

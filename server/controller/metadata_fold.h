@@ -19,6 +19,7 @@
 
 namespace varve::server {
 
+class BrokerSettings;
 class SecurityStore;
 
 // As records of the metadata partition, in the same order.
@@ -48,6 +49,9 @@ class MetadataFold {
   // A log at a feature level above `max_feature_level` is UNSUPPORTED_FEATURE.
   MetadataFold(storage::StateStore& store, Catalogue& catalogue, ClusterView& view,
                SecurityStore& security, uint32_t max_feature_level = kMaxFeatureLevel);
+
+  // Call before Load. `settings` then follows the log, and must outlive the fold.
+  void PublishSettingsTo(BrokerSettings& settings) { settings_ = &settings; }
 
   // Opens the fold (or begins an empty one) and fills the catalogue from it.
   absl::Status Load(Index complete_from);
@@ -101,6 +105,7 @@ class MetadataFold {
   ClusterId cluster_;
   std::map<GroupId, std::vector<ReplicaId>> removed_groups_;
   std::map<NodeId, BrokerRecord> brokers_;
+  BrokerSettings* settings_ = nullptr;
 };
 
 }  // namespace varve::server

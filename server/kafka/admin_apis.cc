@@ -32,6 +32,7 @@ void AddAdminApis(ApiTable& table) {
   AddTopicAdminApis(table);
   AddConfigApis(table);
   AddReplicaAdminApis(table);
+  AddClusterAdminApis(table);
   AddAclApis(table);
   AddUserApis(table);
   AddQuotaApis(table);

@@ -18,6 +18,7 @@ namespace varve::server::kafka {
 void AddTopicAdminApis(ApiTable& table);    // topic_admin_apis.cc
 void AddConfigApis(ApiTable& table);        // config_apis.cc
 void AddReplicaAdminApis(ApiTable& table);  // replica_admin_apis.cc
+void AddClusterAdminApis(ApiTable& table);  // cluster_admin_apis.cc
 void AddAclApis(ApiTable& table);           // acl_apis.cc
 void AddUserApis(ApiTable& table);          // user_apis.cc
 void AddQuotaApis(ApiTable& table);         // quota_apis.cc

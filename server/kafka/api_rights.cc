@@ -59,6 +59,8 @@ constexpr auto kRows = std::to_array<ApiRights>({
     {"ListPartitionReassignments", {.cluster = kDescribe}},
     {"ElectLeaders", {.cluster = kAlter}},
     {"DescribeLogDirs", {.cluster = kDescribe}},
+    {"DescribeQuorum", {.cluster = kDescribe}},
+    {"ListConfigResources", {.cluster = kDescribeConfigs}},
 
     {"DescribeAcls", {.cluster = kDescribe}},
     {"CreateAcls", {.cluster = kAlter}},

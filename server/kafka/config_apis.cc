@@ -14,6 +14,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/cluster/topic_settings.h"
 #include "server/kafka/admin_apis.h"
+#include "server/kafka/dynamic_broker_configs.h"
 #include "server/kafka/login.h"
 #include "server/kafka/wire/alter_configs.h"
 #include "server/kafka/wire/describe_configs.h"
@@ -150,8 +151,9 @@ void DescribeResource(const Call& call, DescribedResource* result) {
   if (result->resource_type != kBrokerResource)
     return SetAdminError(ErrorCode::INVALID_REQUEST, "only topics and brokers have settings",
                          result);
-  // The empty name asks for the dynamic defaults of all brokers, of which there are none.
-  if (result->resource_name.empty()) return;
+  // The empty name asks for the dynamic defaults of all brokers.
+  if (result->resource_name.empty())
+    return DescribeDynamicConfigs(call, NodeId{}, &result->configs);
   const ClusterRoutes cluster = topology.Cluster();
   if (result->resource_name != StrCat(cluster.self))
     return SetAdminError(
@@ -159,6 +161,7 @@ void DescribeResource(const Call& call, DescribedResource* result) {
         StrCat("this is broker ", cluster.self, ", not ", QuotedSetting(result->resource_name)),
         result);
   result->configs = DescribeBrokerConfigs(call, cluster);
+  DescribeDynamicConfigs(call, cluster.self, &result->configs);
 }
 
 constexpr auto kResourceKey = [](const auto& resource) {
@@ -215,27 +218,15 @@ absl::Status ReadConfigChange(const wire::IncrementalAlterConfigsRequest::Altera
   return absl::OkStatus();
 }
 
-// kafka-reassign-partitions deletes these from every broker when it verifies a reassignment.
-bool OnlyClearsThrottles(const AlterTopicRequest& change) {
-  return change.set.empty() && change.append.empty() && change.subtract.empty() &&
-         std::all_of(change.unset.begin(), change.unset.end(), [](const std::string& name) {
-           return name == "leader.replication.throttled.rate" ||
-                  name == "follower.replication.throttled.rate" ||
-                  name == "replica.alter.log.dirs.io.max.bytes.per.second";
-         });
-}
-
 // Returns whether the controller has anything to do for the resource.
 template <class Alterable>
 absl::StatusOr<bool> ReadAlterableResource(const Call& call, const Alterable& resource,
                                            AlterTopicRequest* out) {
   VARVE_RETURN_IF_ERROR(AuthorizeConfigs(call, resource.resource_type, resource.resource_name));
   for (const auto& config : resource.configs) VARVE_RETURN_IF_ERROR(ReadConfigChange(config, out));
-  if (resource.resource_type == kBrokerResource && OnlyClearsThrottles(*out)) return false;
+  if (resource.resource_type == kBrokerResource) return true;
   if (resource.resource_type != kTopicResource)
-    return MakeError(
-        Reason::INVALID_REQUEST,
-        "only topic settings can be changed; a broker reads its settings when it starts");
+    return MakeError(Reason::INVALID_REQUEST, "only topics and brokers have settings");
   if (out->replace_settings || !resource.configs.empty()) return true;
   VARVE_RETURN_IF_ERROR(call.services().topology.FindTopic(resource.resource_name).status());
   return false;
@@ -263,13 +254,20 @@ void HandleAlterConfigs(const CallPtr& call, Request request) {
       SetAdminStatus(*call, changes.status(), result);
       return done();
     }
-    auto altered = [call, result,
-                    done = std::move(done)](const absl::StatusOr<TopicInfo>& info) mutable {
-      SetAdminStatus(*call, info.status(), result,
+    auto altered = [call, result, done = std::move(done)](const absl::Status& status) mutable {
+      SetAdminStatus(*call, status, result,
                      {{Reason::UNSUPPORTED_FEATURE, ErrorCode::POLICY_VIOLATION}});
       done();
     };
-    call->services().broker.AlterTopic(context, std::move(alter), call->Then(std::move(altered)));
+    if (resource.resource_type == kBrokerResource) {
+      AlterDynamicConfigs(*call, context, std::move(alter), std::move(altered));
+    } else {
+      call->services().broker.AlterTopic(
+          context, std::move(alter),
+          call->Then([altered = std::move(altered)](const absl::StatusOr<TopicInfo>& info) mutable {
+            altered(info.status());
+          }));
+    }
   };
   RespondPerItem(call, std::move(request.resources), &Response::responses, run);
 }

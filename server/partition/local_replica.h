@@ -16,6 +16,7 @@
 namespace varve::server {
 
 class ClusterView;
+class ReplicationThrottle;
 class StateKeeper;
 
 // Gives access to the replica's log, Raft group and derived state, and answers the questions that
@@ -32,6 +33,7 @@ class LocalReplica {
     const ClusterView& view;
     Executor& shard;
     const Clock& clock;
+    ReplicationThrottle* throttle = nullptr;
   };
   explicit LocalReplica(const Parts& parts)
       : parts_(parts), durable_commit_(parts.log.commit_index()) {}
@@ -45,6 +47,7 @@ class LocalReplica {
   [[nodiscard]] const ClusterView& view() const { return parts_.view; }
   [[nodiscard]] Executor& shard() const { return parts_.shard; }
   [[nodiscard]] const Clock& clock() const { return parts_.clock; }
+  [[nodiscard]] ReplicationThrottle* throttle() const { return parts_.throttle; }
 
   void Stop() { stopped_ = true; }
   [[nodiscard]] bool stopped() const { return stopped_; }

@@ -19,13 +19,14 @@ constexpr Nanos kFirstRepeat = 250 * kMillisecond;
 }  // namespace
 
 LogPuller::LogPuller(GroupId group, ReplicaId self, raft::GroupPeers& peers, Executor& shard,
-                     const Clock& clock, RecoveryPace* pace)
+                     const Clock& clock, RecoveryPace* pace, ReplicationThrottle* throttle)
     : group_(group),
       self_id_(self),
       peers_(peers),
       shard_(shard),
       clock_(clock),
       pace_(pace),
+      throttle_(throttle),
       self_(std::make_shared<LogPuller*>(this)) {}
 
 LogPuller::~LogPuller() {
@@ -56,8 +57,13 @@ void LogPuller::Cancel() {
 }
 
 raft::PieceMessage LogPuller::Question() const {
+  // A throttled copy asks for about one second's worth at a time.
+  const auto rate =
+      throttle_ == nullptr ? std::nullopt : throttle_->RateOf({group_, self_id_.node});
+  const auto bytes =
+      static_cast<uint32_t>(std::clamp<double>(rate.value_or(kPieceBytes), 1, kPieceBytes));
   if (next_ <= last_)
-    return raft::PieceRequest{group_, self_id_, from_, token_, next_, last_, kPieceBytes};
+    return raft::PieceRequest{group_, self_id_, from_, token_, next_, last_, bytes};
   return raft::StateRequest{group_, self_id_, from_, token_, last_, state_.size()};
 }
 
@@ -103,8 +109,15 @@ void LogPuller::OnPiece(raft::Piece piece) {
   next_ = piece.entries.back().header.last_index + 1;
   due_ = pace_ == nullptr ? clock_.Now() : pace_->Take(BytesOf(piece.entries));
   staging_ = true;
-  staged_->Append(std::move(piece.entries), [self = self_, token = token_](absl::Status status) {
-    if (*self != nullptr) (*self)->OnStaged(token, status);
+  const auto bytes = static_cast<double>(BytesOf(piece.entries));
+  const auto current = [self = self_, token = token_] {
+    return *self != nullptr && (*self)->token_ == token;
+  };
+  staged_->Append(std::move(piece.entries), [this, current, bytes](const absl::Status& status) {
+    if (!current()) return;
+    if (throttle_ == nullptr || !status.ok()) return OnStaged(token_, status);
+    throttle_->Await({group_, self_id_.node}, bytes, shard_, current,
+                     [this] { OnStaged(token_, absl::OkStatus()); });
   });
 }
 

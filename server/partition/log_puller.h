@@ -9,6 +9,7 @@
 #include "common/env/clock.h"
 #include "common/env/executor.h"
 #include "raft/shell/group_peers.h"
+#include "server/cluster/replication_throttle.h"
 #include "server/partition/recovery_pace.h"
 #include "storage/log/staged_log.h"
 #include "storage/partition_log.h"
@@ -25,7 +26,8 @@ class LogPuller {
 
   // All must outlive the puller. `pace`: null: as fast as the other replica sends.
   LogPuller(GroupId group, ReplicaId self, raft::GroupPeers& peers, Executor& shard,
-            const Clock& clock, RecoveryPace* pace = nullptr);
+            const Clock& clock, RecoveryPace* pace = nullptr,
+            ReplicationThrottle* throttle = nullptr);
   ~LogPuller();
 
   // Entries [first, last] from `from` into `staged`; `with_state`: and the newest derived state
@@ -55,6 +57,7 @@ class LogPuller {
   Executor& shard_;
   const Clock& clock_;
   RecoveryPace* const pace_;
+  ReplicationThrottle* const throttle_;
 
   uint64_t token_ = 0;  // of the question under way
   ReplicaId from_;

@@ -8,11 +8,12 @@
 namespace varve::server {
 
 LogStoreAdapter::LogStoreAdapter(storage::PartitionLog& log, storage::DataDirectory& directory,
-                                 Executor& shard, RecoveryPace* pace)
+                                 Executor& shard, RecoveryPace* pace, ReplicationThrottle* throttle)
     : log_(log),
       directory_(directory),
       shard_(shard),
       pace_(pace),
+      throttle_(throttle),
       self_(std::make_shared<LogStoreAdapter*>(this)) {}
 
 LogStoreAdapter::~LogStoreAdapter() { *self_ = nullptr; }
@@ -100,6 +101,17 @@ void LogStoreAdapter::InstallNow(Waiting next) {
   });
 }
 
+LogStoreAdapter::Entries LogStoreAdapter::Throttled(NodeId learner, Entries done) {
+  return [this, self = self_, learner,
+          done = std::move(done)](absl::StatusOr<std::vector<Entry>> read) mutable {
+    if (*self == nullptr || !read.ok()) return done(std::move(read));
+    const auto bytes = static_cast<double>(BytesOf(*read));
+    throttle_->Await(
+        {log_.group(), learner}, bytes, shard_, [self] { return *self != nullptr; },
+        [done = std::move(done), read = std::move(read)]() mutable { done(std::move(read)); });
+  };
+}
+
 // A learner gets what it lacks at the pace of recovery; a voter that fell behind, as fast as it
 // can.
 void LogStoreAdapter::Read(ReplicaId reader, Index from, size_t max_bytes, Entries done) {
@@ -108,6 +120,7 @@ void LogStoreAdapter::Read(ReplicaId reader, Index from, size_t max_bytes, Entri
       all.uncommitted ? all.uncommitted->configuration : all.committed.configuration;
   const bool learns =
       std::find(now.learners.begin(), now.learners.end(), reader) != now.learners.end();
+  if (learns && throttle_ != nullptr) done = Throttled(reader.node, std::move(done));
   log_.Read(from, log_.end().last_index, max_bytes,
             [done = std::move(done), &shard = shard_,
              pace = learns ? pace_ : nullptr](absl::StatusOr<storage::ReadResult> read) mutable {

@@ -9,6 +9,7 @@
 
 #include "common/env/executor.h"
 #include "raft/log_store.h"
+#include "server/cluster/replication_throttle.h"
 #include "server/partition/recovery_pace.h"
 #include "storage/data_directory.h"
 #include "storage/log/staged_log.h"
@@ -27,7 +28,7 @@ class LogStoreAdapter final : public raft::LogStore {
  public:
   // `pace`: of what replicas that are being filled get; null: as fast as they take it.
   LogStoreAdapter(storage::PartitionLog& log, storage::DataDirectory& directory, Executor& shard,
-                  RecoveryPace* pace = nullptr);
+                  RecoveryPace* pace = nullptr, ReplicationThrottle* throttle = nullptr);
   ~LogStoreAdapter() override;
   [[nodiscard]] LogEnd end() const override { return log_.end(); }
   [[nodiscard]] LogStart start() const override { return log_.start(); }
@@ -60,12 +61,15 @@ class LogStoreAdapter final : public raft::LogStore {
   void WriteWaiting();
   bool HasRoomFor(size_t bytes);
   void InstallNow(Waiting next);
+  // Delays the entries for a learner as the replication throttle demands.
+  Entries Throttled(NodeId learner, Entries done);
 
   storage::PartitionLog& log_;
   storage::DataDirectory& directory_;
   Executor& shard_;
   Task installed_;
   RecoveryPace* const pace_;
+  ReplicationThrottle* const throttle_;
   std::unique_ptr<storage::StagedLog> staged_;
   std::deque<Waiting> waiting_;
   bool room_requested_ = false;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "server/cluster/membership.h"
+#include "server/cluster/replication_throttle.h"
 #include "server/partition/replica_reports.h"
 
 namespace varve::server {
@@ -12,6 +13,20 @@ namespace {
 // The backoff between checks of a target that is not reached yet.
 constexpr Nanos kFirstMembersWait = 20 * kMillisecond;
 constexpr Nanos kLongestMembersWait = 1 * kSecond;
+
+// Voters are not throttled, so a throttled learner is promoted only when it has no backlog.
+std::set<ReplicaId> ReadyToVote(const LocalReplica& leader) {
+  std::set<ReplicaId> ready = leader.ReadyReplicas();
+  if (leader.throttle() == nullptr) return ready;
+  const auto& followers = leader.core().followers();
+  for (const ReplicaId learner : leader.core().log().configuration().learners) {
+    const auto at = followers.find(learner);
+    if (at != followers.end() && (at->second.loading || at->second.paused()) &&
+        leader.throttle()->RateOf({leader.group(), learner.node}))
+      ready.erase(learner);
+  }
+  return ready;
+}
 
 }  // namespace
 
@@ -42,7 +57,7 @@ void MembershipReconciler::Reconcile() {
       reports_->Tell({ReplicaReport::Kind::kGoalReached, replica_.group(), goal_.replicas});
     return;
   }
-  if (const auto next = NextReplicas(now, goal_.replicas, replica_.ReadyReplicas())) {
+  if (const auto next = NextReplicas(now, goal_.replicas, ReadyToVote(replica_))) {
     ProposeConfiguration(*next);
     wait_ = 0;
   }

@@ -47,8 +47,8 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
       shard_(shard),
       view_(context.view),
       log_(std::move(log)),
-      log_store_(
-          std::make_unique<LogStoreAdapter>(*log_, context.directory, shard, context.recovery)),
+      log_store_(std::make_unique<LogStoreAdapter>(*log_, context.directory, shard,
+                                                   context.recovery, context.throttle)),
       first_election_(shard, context.clock),
       commit_written_(log_->commit_index()) {
   PartitionMetrics* const metrics = context.metrics;
@@ -72,9 +72,9 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
   appender_->SetGroup(*raft_);
   log_store_->SetInstallListener([this] { appender_->state().Restart(commit_index()); });
 
-  replica_ = std::make_unique<LocalReplica>(LocalReplica::Parts{options_.group, options_.self,
-                                                                *log_, *raft_, appender_->state(),
-                                                                view_, shard_, context.clock});
+  replica_ = std::make_unique<LocalReplica>(
+      LocalReplica::Parts{options_.group, options_.self, *log_, *raft_, appender_->state(), view_,
+                          shard_, context.clock, context.throttle});
   health_ = std::make_unique<ReplicaHealth>(*replica_, context.peers != nullptr);
   insync_ = std::make_unique<InsyncGuard>(*replica_, *health_);
   space_ = std::make_unique<ReplicaSpace>(*replica_, context.directory, *log_store_);

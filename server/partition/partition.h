@@ -37,6 +37,7 @@ class ReplicaHealth;
 class ReplicaRepair;
 class ReplicaReports;
 class ReplicaSpace;
+class ReplicationThrottle;
 class StateKeeper;
 struct ClientLimits;
 struct PartitionMetrics;
@@ -63,6 +64,7 @@ struct PartitionContext {
   RecoveryPace* recovery = nullptr;                  // of all partitions together; null: no limit
   Enlister* enlister = nullptr;                      // null: transactions are refused
   std::shared_ptr<ClientLimits> client_limits = {};  // null: the defaults, for this partition alone
+  ReplicationThrottle* throttle = nullptr;           // null: no limit
 };
 
 // Owns the log and the Raft group, and routes calls and Raft events to the components that do the

@@ -14,6 +14,7 @@
 #include "common/env/executor.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
+#include "server/cluster/replication_throttle.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/coordinator.h"
 #include "server/partition/partition.h"
@@ -98,6 +99,7 @@ class PartitionHost final : public raft::GroupRouter {
   [[nodiscard]] ClockWatch& clock_watch() { return clock_watch_; }
   [[nodiscard]] uint64_t recovery_number() const { return directory_.recovery_number(); }
   [[nodiscard]] RecoveryPace& recovery_pace() { return recovery_pace_; }
+  [[nodiscard]] ReplicationThrottle& throttle() { return throttle_; }
   // Counts what is here now, shard by shard: `take` runs on each shard with its number. A shard
   // that stands still answers when it runs again; one whose partitions were stopped may not answer.
   void Count(std::function<void(size_t shard, const PartitionCensus&)> take);
@@ -160,6 +162,7 @@ class PartitionHost final : public raft::GroupRouter {
   std::atomic<bool> stopping_{false};
   std::atomic<bool> draining_{false};
   std::shared_ptr<ClientLimits> client_limits_;
+  ReplicationThrottle throttle_{catalogue_, view_, clock_};
 };
 
 }  // namespace varve::server

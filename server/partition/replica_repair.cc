@@ -25,7 +25,7 @@ ReplicaRepair::ReplicaRepair(LocalReplica& replica, const Parts& parts)
     : replica_(replica), parts_(parts), retry_timer_(replica.shard(), replica.clock()) {
   if (parts.peers != nullptr)
     puller_.emplace(replica.group(), replica.self(), *parts.peers, replica.shard(), replica.clock(),
-                    parts.pace);
+                    parts.pace, replica.throttle());
 }
 
 void ReplicaRepair::Stop() {

@@ -122,6 +122,18 @@ void WriteOperation(const ChangeSecurityRequest& in, ForwardMessage* out) {
   out->set_security_change(in.change);
 }
 
+void WriteOperation(const AlterBrokerSettingsRequest& in, ForwardMessage* out) {
+  out->set_operation(ForwardMessage::OPERATION_ALTER_BROKER_SETTINGS);
+  out->add_assignments()->add_nodes(in.node.value());
+  out->set_validate_only(in.validate_only);
+  WriteForwardedSettings(in.set, out->mutable_set());
+  for (const std::string& name : in.unset) out->add_unset(name);
+}
+
+void WriteOperation(const DescribeQuorumRequest& /*in*/, ForwardMessage* out) {
+  out->set_operation(ForwardMessage::OPERATION_DESCRIBE_QUORUM);
+}
+
 CreateTopicRequest ReadForwardedCreate(const ForwardMessage& in) {
   CreateTopicRequest out;
   out.name = in.name();
@@ -177,6 +189,15 @@ absl::StatusOr<ForwardRequest> FromProto(const internal::v1::ForwardRequest& in)
       return EnsureTopicRequest{in.name(), in.partitions()};
     case ForwardMessage::OPERATION_CHANGE_SECURITY:
       return ChangeSecurityRequest{in.security_change()};
+    case ForwardMessage::OPERATION_ALTER_BROKER_SETTINGS:
+      if (in.assignments_size() != 1 || in.assignments(0).nodes_size() != 1)
+        return MakeError(Reason::INVALID_REQUEST, "a change of settings needs exactly one node");
+      return AlterBrokerSettingsRequest{NodeId(in.assignments(0).nodes(0)),
+                                        ReadForwardedSettings(in.set()),
+                                        {in.unset().begin(), in.unset().end()},
+                                        in.validate_only()};
+    case ForwardMessage::OPERATION_DESCRIBE_QUORUM:
+      return DescribeQuorumRequest{};
     default:
       return MakeError(Reason::UNSUPPORTED_FEATURE, "this broker does not know operation ",
                        static_cast<int>(in.operation()));
@@ -187,13 +208,13 @@ void ToProto(const ForwardReply& in, internal::v1::ForwardReply* out) {
   out->set_metadata_index(in.metadata.value());
   if (!in.topic.empty()) out->set_topic_id(ForwardedTopicId(in.topic));
   out->set_topic_value(in.topic_value);
-  out->set_security_result(in.security_result);
+  out->set_result(in.encoded_result);
 }
 
 absl::StatusOr<ForwardReply> FromProto(const internal::v1::ForwardReply& in) {
   VARVE_ASSIGN_OR_RETURN(const std::optional<TopicId> id, ReadForwardedTopicId(in.topic_id()));
   return ForwardReply{Index(in.metadata_index()), id.value_or(TopicId{}), in.topic_value(),
-                      in.security_result()};
+                      in.result()};
 }
 
 }  // namespace varve::server

@@ -110,6 +110,12 @@ class LocalService final : public BrokerService {
   absl::StatusOr<std::unique_ptr<SubscribeSession>> OpenSubscribe(RequestContext context,
                                                                   SubscribeOptions options,
                                                                   SubscribeEvents& events) override;
+  void DescribeQuorum(RequestContext context, DescribeQuorumRequest request,
+                      Reply<DescribeQuorumReply> reply) override;
+  void AlterBrokerSettings(RequestContext context, AlterBrokerSettingsRequest request,
+                           Reply<AlterBrokerSettingsReply> reply) override;
+  [[nodiscard]] std::optional<std::string> FindBrokerSetting(NodeId node,
+                                                             std::string_view name) const override;
 
  private:
   // Admits the request and arms its deadline; null when it was refused (and answered, posted).

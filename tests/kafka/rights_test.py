@@ -68,6 +68,8 @@ SAMPLES = {
     "ListPartitionReassignments": (0, {}),
     "ElectLeaders": (0, {"topic_partitions": [{"topic": "t", "partitions": [0]}]}),
     "DescribeLogDirs": (4, {}),
+    "DescribeQuorum": (2, {"topics": [{"topic_name": "__cluster_metadata", "partitions": [{}]}]}),
+    "ListConfigResources": (1, {}),
     "DescribeAcls": (3, ANY_ACL_OF_NOBODY),
     "CreateAcls": (3, {"creations": [acl("nobody", "Read", "topic")]}),
     "DeleteAcls": (3, {"filters": [ANY_ACL_OF_NOBODY]}),

@@ -169,7 +169,7 @@ TEST_F(KafkaAdminTest, SettingsAreDescribedWithSourcesAndAltered) {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-TEST_F(KafkaAdminTest, BrokerSettingsAreReadOnly) {
+TEST_F(KafkaAdminTest, BrokerSettingsOtherThanThrottlesAreReadOnly) {
   auto settings = Describe(4, "2");
   EXPECT_EQ(settings["default.replication.factor"], "3 from 4");
   EXPECT_EQ(settings["log.cleanup.policy"], "delete from 5");

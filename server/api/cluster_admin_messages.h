@@ -1,0 +1,42 @@
+// Requests and replies for the brokers' dynamic settings and for the metadata quorum.
+#ifndef VARVE_SERVER_API_CLUSTER_ADMIN_MESSAGES_H_
+#define VARVE_SERVER_API_CLUSTER_ADMIN_MESSAGES_H_
+
+#include <string>
+#include <vector>
+#include "server/api/messages.h"
+
+namespace varve::server {
+
+struct AlterBrokerSettingsRequest {
+  NodeId node;  // 0: the defaults of all brokers
+  std::vector<TopicSetting> set = {};
+  std::vector<std::string> unset = {};
+  bool validate_only = false;
+  std::vector<std::string> required_features = {};
+};
+struct AlterBrokerSettingsReply {};
+
+struct DescribeQuorumRequest {
+  std::vector<std::string> required_features = {};
+};
+// A replica of the metadata log, as the controller sees it. A time of -1 is unknown.
+struct QuorumReplica {
+  NodeId node;
+  DirectoryId directory;
+  std::string peer_address;
+  bool votes = false;
+  Index match;
+  WallTime last_heard;
+  WallTime last_caught_up;
+};
+struct DescribeQuorumReply {
+  NodeId leader;
+  Term term;
+  Index commit;
+  std::vector<QuorumReplica> replicas = {};
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_CLUSTER_ADMIN_MESSAGES_H_

@@ -1,0 +1,46 @@
+// BrokerSettings: the broker settings that operators change at run time through the Kafka API.
+#ifndef VARVE_SERVER_CLUSTER_BROKER_SETTINGS_H_
+#define VARVE_SERVER_CLUSTER_BROKER_SETTINGS_H_
+
+#include <array>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+#include "absl/status/status.h"
+#include "server/api/cluster_admin_messages.h"
+
+namespace varve::server {
+
+// Both are in bytes per second.
+inline constexpr std::string_view kLeaderThrottleRate = "leader.replication.throttled.rate";
+inline constexpr std::string_view kFollowerThrottleRate = "follower.replication.throttled.rate";
+inline constexpr std::array kDynamicBrokerSettings = {kFollowerThrottleRate, kLeaderThrottleRate};
+
+// Returns INVALID_REQUEST, as Kafka does, for another setting, a bad value or a repeated name.
+absl::Status CheckBrokerSettings(const AlterBrokerSettingsRequest& request);
+
+// This broker's copy of the settings of all brokers, which the metadata log stores. Node 0 holds
+// the defaults. Thread-safe.
+class BrokerSettings {
+ public:
+  void Set(NodeId node, const std::string& name, std::string value);
+  void Unset(NodeId node, const std::string& name);
+  void Clear();
+
+  // The value that is set for exactly this node.
+  [[nodiscard]] std::optional<std::string> Find(NodeId node, std::string_view name) const;
+  // The node's own value, or else the default.
+  [[nodiscard]] std::optional<int64_t> Effective(NodeId node, std::string_view name) const;
+  [[nodiscard]] bool empty() const;
+
+ private:
+  mutable std::mutex mutex_;
+  std::map<std::pair<NodeId, std::string>, std::string> values_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_CLUSTER_BROKER_SETTINGS_H_
