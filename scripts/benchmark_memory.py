@@ -28,16 +28,16 @@ def limited_broker(bench: Bench) -> Cluster:
                    varve=str(bench.program), parent=bench.directory)
 
 
-def memory_limit(bench: Bench) -> Figures:
-    """Every behaviour on every listener at once, beside a well-behaved client of each."""
+def press(bench: Bench, behaviours: list[str]) -> Figures:
+    """These behaviours on every listener at once, beside a well-behaved client of each."""
     from varve_harness import fairness  # It needs grpcio, which most rows do not.
-    kinds = itertools.cycle(itertools.product(fairness.LISTENERS, BEHAVIOURS))
+    kinds = itertools.cycle(itertools.product(fairness.LISTENERS, behaviours))
     peaks: Figures = {}
     with limited_broker(bench) as cluster, contextlib.ExitStack() as cleanup:
         stage = fairness.Stage(cluster)
         round_trips = [row.polite(cluster, cleanup) for row in fairness.LISTENERS.values()]
         with stage.crowd(list(itertools.islice(kinds, size("CLIENTS", 1000)))):
-            end = time.monotonic() + size("SECONDS", 60)
+            end = time.monotonic() + size("SECONDS", 30)
             while time.monotonic() < end:
                 for round_trip in round_trips:
                     round_trip(fairness.SMALL_BYTES)
@@ -48,6 +48,13 @@ def memory_limit(bench: Bench) -> Figures:
                 time.sleep(0.1)
         return {"peak resident MiB": cluster[1].memory_mib("VmHWM"),
                 "evictions": cluster[1].metric("varve_memory_evictions_total") or 0} | peaks
+
+
+def memory_limit(bench: Bench) -> Figures:
+    """Stalled clients hold the rest of a crowd back, so the costliest behaviours also run without them."""
+    crowds = {"all": list(BEHAVIOURS), "busy": ["flooding", "never_reading"]}
+    return {f"{crowd}: {name}": value for crowd, behaviours in crowds.items()
+            for name, value in press(bench, behaviours).items()}
 
 
 def p99_ms(round_trip: Callable[[int], None], record_bytes: int) -> float:
@@ -93,7 +100,7 @@ def queue_churn(bench: Bench) -> Figures:
 
 ROWS = [
     Row("memory-limit", f"at most {LIMIT_MIB} MiB resident", memory_limit,
-        lambda figures: figures["peak resident MiB"] <= LIMIT_MIB),
+        lambda figures: all(value <= LIMIT_MIB for name, value in figures.items() if "resident" in name)),
     Row("fair-shares", "p99 beside misbehaving clients at most 3 times the p99 alone", fair_shares,
         lambda figures: all(value <= 3 for name, value in figures.items() if name.endswith("ratio"))),
     Row("queue-churn", "the second half of the queues adds at most 10 MiB", queue_churn,

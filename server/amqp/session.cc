@@ -188,6 +188,7 @@ void Session::UpdateMemory() {
   InputLevel level = flow_.Level(reader_.unread().size(), reader_.missing());
   if (!wants_input_) level.missing = 0;
   allowance_ = memory_.Allowance(level);
+  if (hung_up_) allowance_ = SIZE_MAX;
   if (allowance_ == 0) wants_input_ = false;
   if (!wants_input_) reader_.Shrink();
 }

@@ -57,6 +57,8 @@ class Session : public std::enable_shared_from_this<Session> {
   void OnSent(size_t bytes);
   // The socket is closed or broken. Deliveries stop, because nobody would receive them.
   void OnClientGone();
+  // The client sends nothing more, but some of its bytes may be unread.
+  void OnHangUp() { hung_up_ = true; }
   void OnTick(MonoTime now);
   // The owner must ask right before it passes output to the socket. It is false if the output may
   // have deliveries whose lease has run out; the session's next step then revokes its output.
@@ -143,6 +145,7 @@ class Session : public std::enable_shared_from_this<Session> {
   bool blocked_ = false;
   bool aborted_ = false;
   bool revoked_ = false;
+  bool hung_up_ = false;
 };
 
 }  // namespace varve::server::amqp

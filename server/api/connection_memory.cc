@@ -15,6 +15,8 @@ constexpr size_t kTurnStepBytes = limits::kMiB;
 constexpr Nanos kInputPatience = 2 * kSecond;
 constexpr Nanos kOutputPatience = 5 * kSecond;
 constexpr Nanos kLongestInputTurn = 20 * kSecond;
+// A client has given up by then, and its hang-up may be stuck behind the bytes that wait.
+constexpr Nanos kLongestInputWait = 60 * kSecond;
 
 }  // namespace
 
@@ -70,6 +72,12 @@ absl::Status ConnectionMemory::CheckInput(Nanos elapsed, const Progress& progres
   const bool stalled =
       input_.Measure(standing.reads && progress.awaits_client, elapsed, progress.received,
                      has_turn ? kTurnStepBytes : kProgressStepBytes) >= kInputPatience;
+  if (!standing.reads && unfinished_ >= kGuaranteedInputBytes) {
+    if (turn_.Measure(true, elapsed, progress.received, 1) <= kLongestInputWait)
+      return absl::OkStatus();
+    return MakeError(Reason::DEADLINE_EXCEEDED, "a request found no memory within ",
+                     kLongestInputWait / kSecond, " s; see memory.limit");
+  }
   const bool overdue = turn_.Measure(has_turn && standing.others_wait, elapsed, standing.turn, 1) >=
                        kLongestInputTurn;
   if (standing.others_wait && (stalled || (overdue && unfinished_ >= kGuaranteedInputBytes)))

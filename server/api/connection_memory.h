@@ -19,7 +19,9 @@ namespace varve::server {
 std::string TenantOf(const RequestContext& context);
 
 // A listener reports what a connection holds, reads no more than it is allowed, and closes the
-// connection when Check fails. Not thread-safe.
+// connection when Check fails. Once the client has hung up, the listener reads the rest without an
+// allowance: the kernel holds those bytes anyway, and dead connections must not pile up. Not
+// thread-safe.
 class ConnectionMemory {
  public:
   struct Progress {

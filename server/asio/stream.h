@@ -53,6 +53,8 @@ class Stream {
   // Closes the connection after sending `last_bytes`, if that is possible without waiting. The
   // handlers of operations in flight are destroyed later without being called. Idempotent.
   virtual void Close(std::string_view last_bytes) = 0;
+  // Whether the client has closed or reset the connection, even if its last bytes are unread.
+  [[nodiscard]] virtual bool HungUp() = 0;
 };
 
 }  // namespace varve::server

@@ -1,6 +1,7 @@
 #include "server/asio/tcp_stream.h"
 
 #include <linux/sockios.h>
+#include <poll.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -114,6 +115,11 @@ bool TcpStream::HasUnsentBytes() {
   int in_kernel = 0;
   ::ioctl(descriptor(), SIOCOUTQNSD, &in_kernel);
   return writing_ || dropped_ || in_kernel > 0;
+}
+
+bool TcpStream::HungUp() {
+  pollfd watched{descriptor(), POLLRDHUP, 0};
+  return ::poll(&watched, 1, 0) > 0;
 }
 
 void TcpStream::DropUnsent() {

@@ -29,6 +29,7 @@ class TcpStream final : public Stream, public std::enable_shared_from_this<TcpSt
     may_write_ = std::move(may_write);
   }
   bool HasUnsentBytes() override;
+  bool HungUp() override;
   void DropUnsent() override;
   void Close(std::string_view last_bytes) override;
 

@@ -32,6 +32,7 @@ class TlsStream final : public Stream, public std::enable_shared_from_this<TlsSt
   void GuardWrites(absl::AnyInvocable<bool()> may_write) override {
     tcp_->GuardWrites(std::move(may_write));
   }
+  bool HungUp() override { return tcp_->HungUp(); }
   bool HasUnsentBytes() override { return tcp_->HasUnsentBytes(); }
   void DropUnsent() override { tcp_->DropUnsent(); }
   void Close(std::string_view last_bytes) override;

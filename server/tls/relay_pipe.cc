@@ -200,7 +200,7 @@ bool RelayPipe::MoveFromClient(std::span<char> buffer) {
     admitted_ = true;
     Forward(connection_->PassAll());
   }
-  if (admitted_ && meter_ != nullptr && client_.socket.readable()) {
+  if (admitted_ && meter_ != nullptr && client_.socket.readable() && !client_.socket.hung_up()) {
     buffer = buffer.first(std::min(buffer.size(), meter_->Allowance()));
     if (buffer.empty()) return false;
   }

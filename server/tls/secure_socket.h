@@ -32,6 +32,7 @@ class SecureSocket {
   void NoteReadable(bool hung_up);
   // Whether Handshake or Read may make progress before the next NoteReadable.
   [[nodiscard]] bool readable() const { return !ended_ && (socket_readable_ || buffered_); }
+  [[nodiscard]] bool hung_up() const { return hung_up_; }
   // Whether nothing more will be read.
   [[nodiscard]] bool ended() const { return ended_; }
   // Whether nothing more can be sent.

@@ -80,10 +80,25 @@ def test_others_are_served(stage, broker, listener, behaviour):
 
 def test_the_largest_request_passes_stalled_clients_of_all_listeners(stage, broker):
     evictions = broker.metric("varve_memory_evictions_total")
-    with stage.crowd([(name, "stalled") for name in ("grpc", "kafka", "amqp")] * 2), connect(broker.kafka) as client:
+    stalled = [(name, "stalled") for name in ("grpc", "kafka", "amqp")] * 2
+    with stage.crowd(stalled), connect(broker.kafka, source="127.0.0.2") as client:
         wait_for(lambda: used(broker, "input") > SHARE / 2, "the memory to fill")
         assert b"polite" in fairness.kafka_call(client, fairness.kafka_produce(b"polite", bytes(33 * MIB)))
         wait_for(lambda: broker.metric("varve_memory_evictions_total") > evictions, "an eviction")
+
+
+def test_clients_that_leave_while_they_wait_free_their_connections(stage, broker):
+    def count(metric):
+        series = broker.metrics()
+        return sum(series[f'{metric}{{listener="{name}"}}'] for name in names)
+
+    names = ("grpc", "kafka", "amqp")
+    with stage.crowd([("kafka", "stalled")] * CLIENTS):
+        wait_for(lambda: used(broker, "input") > SHARE / 2, "the memory to fill")
+        accepted = count("varve_connections_accepted_total")
+        with stage.crowd([(name, "reconnecting") for name in names] * CLIENTS):
+            wait_for(lambda: count("varve_connections_accepted_total") > accepted + 200, "many connections")
+        wait_for(lambda: count("varve_connections") <= CLIENTS + 2, "the connections to close", 30)
 
 
 def test_large_requests_beyond_the_share_take_turns(broker):

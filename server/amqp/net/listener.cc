@@ -30,7 +30,10 @@ class Connection final : public StreamConnection {
   }
 
   void Start() override { Pump(); }
-  void OnTick(MonoTime now) override { session_->OnTick(now); }
+  void OnTick(MonoTime now) override {
+    if (!reading_ && stream_->HungUp()) session_->OnHangUp();
+    session_->OnTick(now);
+  }
   void Drain() override { session_->Drain(); }
   void Close(const absl::Status& why) override { session_->Abort(why); }
 

@@ -68,6 +68,7 @@ size_t Connection::UpdateMemory() {
   const bool wanted = TakesRequests() && !session_->holds_back();
   if (!wanted) level.missing = 0;
   const size_t allowed = memory_.Allowance(level);
+  if (hung_up_) return SIZE_MAX;
   return wanted ? allowed : 0;
 }
 
@@ -143,6 +144,8 @@ void Connection::OnWritten(size_t bytes) {
 
 void Connection::OnTick(MonoTime now) {
   session_->CheckLogin(now);
+  if (reader_.in_large_frame() && !reading_ && !session_->closed())
+    hung_up_ = accepted_.stream->HungUp();
   if (reader_.level().held() > 0) Pump();  // A frame may have been freed without an event.
   if (session_->closed()) return;
   progress_.unsent = unsent_bytes_;

@@ -71,6 +71,7 @@ class Connection final : public StreamConnection,
   bool reading_ = false;
   bool writing_ = false;
   bool input_ended_ = false;
+  bool hung_up_ = false;
 };
 
 }  // namespace varve::server::kafka

@@ -222,12 +222,12 @@ BEHAVIOURS = {each.__name__: each for each in (stalled, slow, flooding, reconnec
 
 
 async def misbehave(kind: type[Client], address: str, behaviour: str, samples: Mapping[str, bytes],
-                    begun: asyncio.Event) -> None:
+                    source: str, begun: asyncio.Event) -> None:
     """Starts again whenever the behaviour or the broker ends the connection."""
     host, port = address.rsplit(":", 1)
     while True:
         with contextlib.suppress(OSError, EOFError), contextlib.ExitStack() as cleanup:
-            reader, writer = await asyncio.open_connection(host, int(port))
+            reader, writer = await asyncio.open_connection(host, int(port), local_addr=(source, 0) if source else None)
             cleanup.callback(writer.transport.abort)
             raw = writer.get_extra_info("socket")
             raw.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
@@ -252,12 +252,14 @@ async def main(plan: pathlib.Path) -> None:
     """Prints a line once every client has connected, and runs until it is killed."""
     clients, samples = pickle.loads(plan.read_bytes())
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    # Each behaviour after the first comes from a loopback address of its own, and so is another tenant.
+    sources = {behaviour: f"127.0.0.{number + 1}" if number else ""
+               for number, behaviour in enumerate(dict.fromkeys(client[2] for client in clients))}
     async with asyncio.TaskGroup() as group:
         events = [asyncio.Event() for _ in clients]
         for (kind, address, behaviour), begun in zip(clients, events, strict=True):
-            group.create_task(misbehave(globals()[kind], address, behaviour, samples, begun))
-        for begun in events:
-            await asyncio.wait_for(begun.wait(), 120)
+            group.create_task(misbehave(globals()[kind], address, behaviour, samples, sources[behaviour], begun))
+        await asyncio.wait_for(asyncio.gather(*(begun.wait() for begun in events)), 120)
         print("connected", flush=True)
 
 

@@ -24,9 +24,9 @@ HTTP_HEAD = (b"POST /console/api/call?timeout_ms=30000&method=varve.v1.LogServic
 RoundTrip = Callable[[int], None]
 
 
-def connect(address: str) -> socket.socket:
+def connect(address: str, source: str = "") -> socket.socket:
     host, port = address.rsplit(":", 1)
-    return socket.create_connection((host, int(port)), PATIENCE_SECONDS)
+    return socket.create_connection((host, int(port)), PATIENCE_SECONDS, (source, 0) if source else None)
 
 
 def kafka_produce(topic: bytes, batch: bytes) -> bytes:
@@ -63,6 +63,7 @@ def polite_grpc(cluster: Cluster, _cleanup: contextlib.ExitStack) -> RoundTrip:
 
 def polite_kafka(cluster: Cluster, cleanup: contextlib.ExitStack) -> RoundTrip:
     connection = cleanup.enter_context(connect(cluster[1].kafka))
+    first_batch(connection, b"polite")  # The broker closes a connection that stays silent at first.
 
     def round_trip(size: int) -> None:
         batch = first_batch(connection, b"of-%d" % size)
