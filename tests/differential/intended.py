@@ -11,6 +11,10 @@ INTENDED = {
             "DeleteRecords also works on topics that are only compacted.",
             lambda m: m.signature in {("delete_records", "error", 0, 44), ("delete_records", "error", 1, 44)},
             [Op("create", policy="compact"), Op("delete_records")], diverges=True),
+        "config_resources": Difference(
+            "ListConfigResources lists only topics and brokers.",
+            lambda m: (m.kind, m.varve, m.reference) == ("loggers", 0, 1),
+            [Op("create"), Op("config_resources")]),
         "offsets_partition": Difference(
             "DescribeTransactions does not list the internal partition that holds a group's offsets.",
             lambda m: (m.kind, m.varve, m.reference) == ("other_topics", [], ["__consumer_offsets"]),

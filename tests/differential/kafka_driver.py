@@ -186,6 +186,13 @@ class KafkaDriver:
         topic = self._ask("Metadata", 12, topics=[{"name": self._name}], allow_auto_topic_creation=False)["topics"][0]
         return {f"leader_epoch {each['partition_index']}": each["leader_epoch"] for each in topic["partitions"]}
 
+    def config_resources(self) -> View:
+        def names(kind: int) -> list[str]:
+            listed = self._ask("ListConfigResources", 1, resource_types=[kind])["config_resources"]
+            return [each["resource_name"] for each in listed]
+
+        return {"topic_listed": self._name in names(2), "brokers": len(names(4)), "loggers": len(names(8))}
+
     def delete_records(self, partition: int = 0, offset: int = -1) -> View:
         if sum(each.began for each in self._producers.values() if each.transactional_id) > 1:
             return {}  # With two open transactions, Kafka's last stable offset can fall below its log start offset.

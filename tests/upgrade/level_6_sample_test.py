@@ -11,6 +11,7 @@ import tarfile
 import pika
 import pytest
 from kafka.partitioner.default import murmur2
+from operator_calls import BROKER, RATE, alter, member_types, mix_protocols, throttles
 from varve_harness import Cluster, run, wait_for
 from wire_client import WireClient, error_codes
 
@@ -111,6 +112,11 @@ def write_users_of_letters(cluster, channel):
     wait_for(lambda: ready(channel, "by-earlier-queue") and ready(channel, "by-publisher"), "the messages")
 
 
+def write_throttle_and_mixed_group(cluster):
+    assert not alter(cluster[1], BROKER, 1, {RATE.format("leader"): 1000})
+    mix_protocols(cluster[1], "mixed", "single")
+
+
 def write_dead_letters(channel):
     """`second` has a letter that died in `first`, and the deleted queue `gone` has one for the queue `missing`."""
     for queue, target in (("first", "second"), ("second", "first")):
@@ -146,6 +152,7 @@ def write_sample():
             wait_for(lambda: cluster[1].metric("varve_queue_refused_dead_letters", queue="gone"), "the refusal")
             channel.queue_delete("gone")
             write_topic_cursor(cluster, channel)
+        write_throttle_and_mixed_group(cluster)
         cluster[1].kill()
         with tarfile.open(SAMPLE, "x:xz") as archive:
             archive.add(cluster[1].data_dir, "data1")
@@ -165,6 +172,12 @@ def sample(make_shared_cluster):
 def channel(sample):
     with sample.amqp() as connection:
         yield connection.channel()
+
+
+def test_a_throttle_and_a_mixed_group_are_loaded(sample):
+    """This comes first, because the session of the KIP-848 member ends 45 s after the start."""
+    assert wait_for(lambda: member_types(sample[1], "mixed"), "the group") == [0, 1]
+    assert throttles(sample[1]) == {RATE.format("leader"): ("1000", 2)}
 
 
 def test_recovered_partitions_keep_their_records_and_accept_more(sample):

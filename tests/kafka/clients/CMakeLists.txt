@@ -7,6 +7,8 @@ foreach(name libraries_test java_tools_test java_security_test streams_test conn
   varve_script_test(clients.${name} LABELS clients TIMEOUT 1200 COMMAND ${python} ${here}/${name}.py ${programs})
 endforeach()
 
+varve_pytest(clients.operations_test operations_test.py LABELS clients TIMEOUT 1200)
+
 # Cases of the default tests that Debian's clients are too old for.
 varve_script_test(clients.examples_test LABELS clients TIMEOUT 1200
   COMMAND ${python} ${here}/with_current_python.py ${here}/../examples_test.py ${programs} producer)

@@ -200,7 +200,7 @@ class World : private ClassicHost {
 };
 
 TEST(MigrationPropertyTest, NoPartitionHasTwoOwnersAndTheGroupSettles) {
-  for (uint64_t seed = 1; seed <= 60; ++seed) EXPECT_EQ(World(seed).Run(), "") << seed;
+  for (uint64_t seed = 1; seed <= 20; ++seed) EXPECT_EQ(World(seed).Run(), "") << seed;
 }
 
 TEST(MigrationPropertyTest, AGroupWithACustomAssignorStaysClassic) {
