@@ -183,7 +183,7 @@ DEEP_STAGES = {
     "tsan-unit": (3, deep_stages.tsan_unit),
     "seeds": (5, deep_stages.seeds),
     "gcc": (10, deep_stages.gcc),
-    "clients": (8, deep_stages.clients),
+    "clients": (12, deep_stages.clients),
     "differential": (8, deep_stages.differential),
     "upgrade": (12, deep_stages.upgrade),
 }

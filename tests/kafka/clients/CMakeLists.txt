@@ -6,6 +6,9 @@ set(here ${CMAKE_CURRENT_SOURCE_DIR})
 foreach(name libraries_test java_tools_test java_security_test streams_test connect_test)
   varve_script_test(clients.${name} LABELS clients TIMEOUT 1200 COMMAND ${python} ${here}/${name}.py ${programs})
 endforeach()
+foreach(name gaps_test stream_processors_test)
+  varve_pytest(clients.${name} ${name}.py LABELS clients TIMEOUT 1200)
+endforeach()
 
 varve_pytest(clients.operations_test operations_test.py LABELS clients TIMEOUT 1200)
 

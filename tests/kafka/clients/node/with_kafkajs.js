@@ -43,5 +43,23 @@ async function consume() {
   await consumer.disconnect() // Waits for the running batch, whose offsets kafkajs commits.
 }
 
-const steps = { produce, transact, consume }
+async function follow() {
+  const [isolation, bytes, ...offsets] = values
+  const consumer = kafka.consumer({
+    groupId: `${isolation}-${bytes}`,
+    maxWaitTimeInMs: 500,
+    maxBytesPerPartition: Number(bytes),
+    readUncommitted: isolation === 'read_uncommitted',
+  })
+  consumer.on(consumer.events.END_BATCH_PROCESS, ({ payload }) =>
+    console.log(`${payload.partition} ${Number(payload.lastOffset) + 1} position`))
+  await consumer.connect()
+  await consumer.subscribe({ topic: 'events' })
+  const eachMessage = async ({ partition, message }) => console.log(`${partition} ${message.offset} ${message.value}`)
+  const running = consumer.run({ autoCommit: false, eachMessage })
+  offsets.forEach((offset, partition) => consumer.seek({ topic: 'events', partition, offset }))
+  await running
+}
+
+const steps = { produce, transact, consume, follow }
 steps[step]()

@@ -2,7 +2,7 @@
 import asyncio
 import sys
 
-from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
+from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 
 servers, step, arguments = sys.argv[1].split(","), sys.argv[2], sys.argv[3:]
 
@@ -31,4 +31,19 @@ async def consume():
         await consumer.commit()
 
 
-asyncio.run({"produce": produce, "transact": transact, "consume": consume}[step]())
+async def follow():
+    starts = {TopicPartition("events", number): int(offset) for number, offset in enumerate(arguments[2:])}
+    async with AIOKafkaConsumer(bootstrap_servers=servers, auto_offset_reset="none", isolation_level=arguments[0],
+                                max_partition_fetch_bytes=int(arguments[1])) as consumer:
+        consumer.assign(list(starts))
+        for partition, offset in starts.items():
+            consumer.seek(partition, offset)
+        while True:
+            for records in (await consumer.getmany(timeout_ms=500)).values():
+                for record in records:
+                    print(record.partition, record.offset, record.value.decode())
+            for partition in starts:
+                print(partition.partition, await consumer.position(partition), "position")
+
+
+asyncio.run({"produce": produce, "transact": transact, "consume": consume, "follow": follow}[step]())

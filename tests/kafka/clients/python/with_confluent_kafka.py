@@ -1,7 +1,7 @@
 """The steps of libraries_test.py with confluent-kafka."""
 import sys
 
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 servers, step, arguments = {"bootstrap.servers": sys.argv[1]}, sys.argv[2], sys.argv[3:]
 
@@ -34,4 +34,18 @@ def consume():
     consumer.close()
 
 
-{"produce": produce, "transact": transact, "consume": consume}[step]()
+def follow():
+    starts = [TopicPartition("events", number, int(offset)) for number, offset in enumerate(arguments[2:])]
+    consumer = Consumer({**servers, "group.id": "readers", "enable.auto.commit": False, "auto.offset.reset": "error",
+                         "check.crcs": True, "isolation.level": arguments[0],
+                         "max.partition.fetch.bytes": arguments[1]})
+    consumer.assign(starts)
+    while True:
+        while (message := consumer.poll(0.5)) is not None:
+            assert not message.error(), message.error()
+            print(message.partition(), message.offset(), message.value().decode())
+        for position in consumer.position(starts):
+            print(position.partition, position.offset, "position")
+
+
+{"produce": produce, "transact": transact, "consume": consume, "follow": follow}[step]()

@@ -66,6 +66,31 @@ func consume(arguments []string) {
 	check(client.CommitUncommittedOffsets(ctx))
 }
 
+func follow(arguments []string) {
+	isolation := kgo.ReadUncommitted()
+	if arguments[0] == "read_committed" {
+		isolation = kgo.ReadCommitted()
+	}
+	bytes, err := strconv.Atoi(arguments[1])
+	check(err)
+	starts := map[int32]kgo.Offset{}
+	for partition, text := range arguments[2:] {
+		offset, err := strconv.ParseInt(text, 10, 64)
+		check(err)
+		starts[int32(partition)] = kgo.NewOffset().At(offset)
+	}
+	client := connect(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"events": starts}),
+		kgo.FetchIsolationLevel(isolation), kgo.FetchMaxPartitionBytes(int32(bytes)))
+	for {
+		fetches := client.PollFetches(ctx)
+		check(fetches.Err())
+		for _, record := range fetches.Records() {
+			fmt.Println(record.Partition, record.Offset, string(record.Value))
+		}
+	}
+}
+
 func main() {
-	map[string]func([]string){"produce": produce, "transact": transact, "consume": consume}[os.Args[2]](os.Args[3:])
+	steps := map[string]func([]string){"produce": produce, "transact": transact, "consume": consume, "follow": follow}
+	steps[os.Args[2]](os.Args[3:])
 }

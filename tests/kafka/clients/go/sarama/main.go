@@ -99,6 +99,37 @@ func consume(arguments []string) {
 	check(group.Close())
 }
 
+func follow(arguments []string) {
+	config := sarama.NewConfig()
+	if arguments[0] == "read_committed" {
+		config.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
+	bytes, err := strconv.Atoi(arguments[1])
+	check(err)
+	config.Consumer.Fetch.Default = int32(bytes)
+	config.Consumer.Return.Errors = true
+	consumer, err := sarama.NewConsumer(strings.Split(os.Args[1], ","), config)
+	check(err)
+	for partition, text := range arguments[2:] {
+		offset, err := strconv.ParseInt(text, 10, 64)
+		check(err)
+		go func() {
+			reader, err := consumer.ConsumePartition("events", int32(partition), offset)
+			check(err)
+			for {
+				select {
+				case record := <-reader.Messages():
+					fmt.Println(record.Partition, record.Offset, string(record.Value))
+				case err := <-reader.Errors():
+					log.Panic(err)
+				}
+			}
+		}()
+	}
+	select {}
+}
+
 func main() {
-	map[string]func([]string){"produce": produce, "transact": transact, "consume": consume}[os.Args[2]](os.Args[3:])
+	steps := map[string]func([]string){"produce": produce, "transact": transact, "consume": consume, "follow": follow}
+	steps[os.Args[2]](os.Args[3:])
 }
