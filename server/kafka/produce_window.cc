@@ -26,6 +26,10 @@ bool ProduceWindow::Claim::Acquire(Task granted) {
   }
   needs_.resize(distinct);
   needs_.push_back({std::nullopt, total});
+  // The Gate does not count small requests, so they need not wait behind large ones for other
+  // partitions. They share the window of a partition that cannot exist.
+  if (total <= limits::kUncountedCallBytes / 2)
+    needs_.back().partition = PartitionKey{TopicId{}, PartitionId(UINT32_MAX)};
   const std::lock_guard lock(window_.mutex_);
   if (window_.Advance(*this)) return true;
   granted_ = std::move(granted);

@@ -33,9 +33,10 @@ TEST(KafkaProduceWindow, ClaimsWaitInOrderForTheirPartitionsAndForTheTotal) {
   EXPECT_FALSE(acquire('b', {1, 0}, 2));
   EXPECT_FALSE(acquire('c', {0}, 1));                   // It would fit, but b came first.
   EXPECT_TRUE(acquire('d', {2, 2}, kWholeWindow / 2));  // Other partitions are not held up.
-  EXPECT_FALSE(acquire('e', {3}, 5));                   // The total is used up.
+  EXPECT_FALSE(acquire('e', {3}, 50'000));              // The total is used up.
+  EXPECT_TRUE(acquire('s', {4}, 100));                  // A small request passes.
   claims[0].reset();
-  EXPECT_EQ(granted, "ebc");
+  EXPECT_EQ(granted, "bce");
   claims.clear();
   EXPECT_TRUE(acquire('f', {0, 0, 0}, kWholeWindow));  // Alone, any size fits.
 }
