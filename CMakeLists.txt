@@ -27,6 +27,7 @@ set(VARVE_SANITIZE "" CACHE STRING "Sanitizers, e.g. 'address,undefined' or 'thr
 include(VarveToolchain)
 include(VarveDependencies)
 include(VarveTargets)
+include(VarveHttpClient)
 
 add_subdirectory(proto)
 add_subdirectory(common)

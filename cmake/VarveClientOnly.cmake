@@ -14,4 +14,5 @@ set(CMAKE_UNITY_BUILD ON)
 
 include(VarveClientDependencies)
 include(VarveTargets)
+include(VarveHttpClient)
 add_subdirectory(client)
