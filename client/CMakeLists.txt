@@ -43,7 +43,8 @@ if(NOT TARGET varve_credentials)
   add_subdirectory(${common_dir}/credentials credentials)
 endif()
 # Static, because the command line needs its own copy: libvarve.so does not export it.
-varve_library(varve_client_net COLD FOLDERS net DEPS OpenSSL::SSL ${client_deps})
+varve_library(varve_client_net COLD FOLDERS net DEPS OpenSSL::SSL ${client_deps}
+  PRIVATE_DEPS varve_http_client nlohmann_json::nlohmann_json)
 target_include_directories(varve_client_net PUBLIC ${CMAKE_CURRENT_SOURCE_DIR}/include)
 target_link_libraries(varve_client_net PRIVATE varve_credentials)
 varve_hidden_objects(varve_client_wire COLD SOURCES ${wire_sources})

@@ -8,6 +8,7 @@
 
 #include "client/core/credentials.h"
 #include "client/core/metadata.h"
+#include "client/core/renewing_connector.h"
 #include "client/core/secure_connector.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/cluster.pb.h"
@@ -48,9 +49,11 @@ struct ClientCore::CallState {
 ClientCore::ClientCore(ClientOptions options, std::shared_ptr<Credentials> credentials)
     : options_(std::move(options)),
       credentials_(credentials ? std::move(credentials) : std::make_shared<Credentials>()),
-      connector_(SecureConnector(GrpcConnector(options_.client_id, ToNanos(options_.retry_backoff),
-                                               ToNanos(options_.retry_backoff_max), credentials_),
-                                 credentials_)),
+      connector_(SecureConnector(
+          RenewingConnector(GrpcConnector(options_.client_id, ToNanos(options_.retry_backoff),
+                                          ToNanos(options_.retry_backoff_max), credentials_),
+                            credentials_),
+          credentials_)),
       random_(SystemRandom()),
       metadata_(std::make_unique<Metadata>(*this)),
       brokers_(options_.bootstrap.size()),
@@ -211,10 +214,16 @@ Status ClientOptions::Validate() const {
 Result<Client> Client::Create(ClientOptions options) { return Create(std::move(options), {}); }
 
 Result<Client> Client::Create(ClientOptions options, const SecurityOptions& security) {
+  return Create(std::move(options), security, {});
+}
+
+Result<Client> Client::Create(ClientOptions options, const SecurityOptions& security,
+                              const TokenOptions& tokens) {
   if (Status status = options.Validate(); !status.ok()) return status;
   const Result<std::shared_ptr<client::Credentials>> credentials =
       client::Credentials::Create(security);
   if (!credentials.ok()) return credentials.status();
+  if (Status status = (*credentials)->UseTokens(tokens); !status.ok()) return status;
   for (const std::string& address : options.bootstrap) {
     if (Status status = (*credentials)->CheckDestination(address); !status.ok()) return status;
   }

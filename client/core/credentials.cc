@@ -5,6 +5,7 @@
 #include "absl/strings/escaping.h"
 #include "client/core/status_mapping.h"
 #include "client/net/blocking_connection.h"
+#include "client/net/token_source.h"
 #include "common/base/host_port.h"
 #include "common/base/text.h"
 
@@ -24,7 +25,7 @@ Status BadSecurityOption(std::string text) {
 
 Status PreviousPasswordRefused(const std::string& address) {
   return WithOutcome(Error(Reason::UNAVAILABLE, "broker ", address,
-                           " no longer accepts the client's previous password"),
+                           " no longer accepts the client's previous password or token"),
                      RequestOutcome::kNotApplied);
 }
 
@@ -65,6 +66,36 @@ Status Credentials::SetPassword(std::string_view password) {
   return {};
 }
 
+Status Credentials::UseTokens(const TokenOptions& options) {
+  if (options.empty()) return {};
+  if (!user_.empty()) return BadSecurityOption("a user name and a token exclude each other");
+  token_source_ = std::make_shared<TokenSource>(options);
+  return RenewToken();
+}
+
+Status Credentials::RenewToken() {
+  constexpr Nanos kRetryPause = 2 * kSecond;
+  const absl::StatusOr<AccessToken> token = token_source_->Fetch();
+  next_renewal_ = RealClock().Now() + (token.ok() ? token->renew_after : kRetryPause);
+  std::lock_guard lock(mutex_);
+  if (!token.ok()) {
+    const Status failure = FromAbsl(AddContext(token.status(), "cannot get a token"));
+    renewal_status_ = WithAdvice(WithOutcome(failure, RequestOutcome::kNotApplied),
+                                 "Check the client's token options, and the identity provider.");
+    return renewal_status_;
+  }
+  renewal_status_ = {};
+  std::string header = "Bearer " + token->text;
+  if (header != authorization_) ++generation_;
+  authorization_ = std::move(header);
+  return {};
+}
+
+Status Credentials::renewal_status() const {
+  std::lock_guard lock(mutex_);
+  return renewal_status_;
+}
+
 uint64_t Credentials::generation() const {
   std::lock_guard lock(mutex_);
   return generation_;
@@ -80,14 +111,16 @@ std::string Credentials::Authorization() const {
 }
 
 Status Credentials::CheckDestination(const std::string& address) const {
-  return user_.empty() ? Status() : CheckPasswordRoute(address);
+  return user_.empty() && token_source_ == nullptr ? Status() : CheckPasswordRoute(address);
 }
 
 Status Credentials::CheckPasswordRoute(const std::string& address) const {
   if (tls_ != nullptr || IsLocalAddress(address)) return {};
-  return WithAdvice(Error(Reason::TLS_REQUIRED, "the password is not sent to ", EscapeText(address),
-                          " in plaintext, because that is not a loopback address"),
-                    "Turn TLS on in the client (--tls-ca, or SecurityOptions::tls_ca).");
+  return WithAdvice(
+      Error(Reason::TLS_REQUIRED, "the ", token_source_ != nullptr ? "token" : "password",
+            " is not sent to ", EscapeText(address),
+            " in plaintext, because that is not a loopback address"),
+      "Turn TLS on in the client (--tls-ca, or SecurityOptions::tls_ca).");
 }
 
 }  // namespace varve::client

@@ -9,12 +9,16 @@
 #include <string_view>
 
 #include "client/net/client_tls.h"
+#include "common/env/clock.h"
 #include "varve/security_options.h"
 #include "varve/status.h"
+#include "varve/token_options.h"
 
 namespace varve::client {
 
-// Thread-safe. Only the password can change.
+class TokenSource;
+
+// Thread-safe. Only the password and the token can change.
 class Credentials {
  public:
   // Reads the files. INVALID_CONFIG names the cause, and never quotes the password.
@@ -23,12 +27,20 @@ class Credentials {
   Credentials() = default;
 
   Status SetPassword(std::string_view password);
-  // Grows with each new password.
+  // Makes a token the login, and waits for the first one. Call it before the object is shared.
+  Status UseTokens(const TokenOptions& options);
+  [[nodiscard]] TokenSource* token_source() const { return token_source_.get(); }  // may be null
+  // Blocks. The old token stays in use if it fails. For one thread at a time, like next_renewal.
+  Status RenewToken();
+  [[nodiscard]] MonoTime next_renewal() const { return next_renewal_; }
+  // The outcome of the last RenewToken.
+  [[nodiscard]] Status renewal_status() const;
+  // Grows with each new password or token.
   [[nodiscard]] uint64_t generation() const;
   // Whether `error` refuses the password of `generation`, and that password has been replaced
   // since. A new call or stream may then succeed.
   [[nodiscard]] bool RefusesReplacedPassword(const Status& error, uint64_t generation) const;
-  // The value of the "authorization" header; empty without a user.
+  // The value of the "authorization" header; empty without a login.
   [[nodiscard]] std::string Authorization() const;
   [[nodiscard]] const ClientTls* tls() const { return tls_.get(); }  // null: plaintext
   // TLS_REQUIRED if a password sent to `address` would leave this machine in plaintext.
@@ -42,6 +54,9 @@ class Credentials {
   mutable std::mutex mutex_;
   std::string authorization_;
   uint64_t generation_ = 0;
+  Status renewal_status_;
+  std::shared_ptr<TokenSource> token_source_;
+  MonoTime next_renewal_;
 };
 
 // The retryable error with which a call or stream ends in that case.

@@ -51,6 +51,11 @@ FailureExplainer::Done FailureExplainer::Wrap(const std::string& address, Done d
     if (status.code == static_cast<int>(absl::StatusCode::kUnauthenticated) &&
         self->credentials_->RefusesReplacedPassword(FromRpc(status, address), generation))
       status = FailedLocally(PreviousPasswordRefused(address));
+    // The token has probably expired. If the provider is only down, the caller goes on trying.
+    if (status.code == static_cast<int>(absl::StatusCode::kUnauthenticated)) {
+      if (Status renewal = self->credentials_->renewal_status(); !renewal.ok())
+        status = FailedLocally(std::move(renewal));
+    }
     done(std::move(status));
   };
 }

@@ -34,7 +34,7 @@ void AddPerfLimits(CLI::App& command, PerfLimits& limits, const std::string& wha
 }
 
 Status CpuMeter::Start() {
-  Result<std::optional<double>> broker = BrokerCpuSeconds(source_, security_);
+  Result<std::optional<double>> broker = BrokerCpuSeconds(source_, security_, tokens_);
   if (!broker.ok()) return broker.status();
   broker_ = *broker;
   own_ = OwnCpuSeconds();
@@ -43,7 +43,7 @@ Status CpuMeter::Start() {
 
 Status CpuMeter::Finish(PerfReport& report) {
   report.client_cpu_seconds = OwnCpuSeconds() - own_;
-  Result<std::optional<double>> broker = BrokerCpuSeconds(source_, security_);
+  Result<std::optional<double>> broker = BrokerCpuSeconds(source_, security_, tokens_);
   if (!broker.ok()) return broker.status();
   if (broker_ && *broker) report.broker_cpu_seconds = **broker - *broker_;
   return Status();

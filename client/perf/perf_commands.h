@@ -31,14 +31,15 @@ void AddPerfLimits(CLI::App& command, PerfLimits& limits, const std::string& wha
 // CPU seconds used from Start to Finish, on both sides.
 class CpuMeter {
  public:
-  CpuMeter(BrokerCpuSource source, SecurityOptions security)
-      : source_(std::move(source)), security_(std::move(security)) {}
+  CpuMeter(BrokerCpuSource source, SecurityOptions security, TokenOptions tokens = {})
+      : source_(std::move(source)), security_(std::move(security)), tokens_(std::move(tokens)) {}
   Status Start();
   Status Finish(PerfReport& report);
 
  private:
   BrokerCpuSource source_;
   SecurityOptions security_;
+  TokenOptions tokens_;
   double own_ = 0;
   std::optional<double> broker_;
 };

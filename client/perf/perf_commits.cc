@@ -113,7 +113,7 @@ Status MeasureCommits(const GlobalOptions& global, const PerfCommitsOptions& opt
   CommitCounts warmup, counts;
   RunLoops(loops, options.warmup, warmup);
   if (warmup.failed) return warmup.first_error;
-  CpuMeter cpu(options.broker.cpu, global.security);
+  CpuMeter cpu(options.broker.cpu, global.security, global.tokens);
   if (Status status = cpu.Start(); !status.ok()) return status;
   {
     const PerfProgress progress(global.quiet, "commits", "commit", [&] {

@@ -104,7 +104,7 @@ CommandEnd PerfConsume(const CommandContext& context, const PerfConsumeOptions& 
   Result<Reader> reader = Reader::Create(*client, {.window_bytes = options.window_bytes});
   if (!reader.ok()) return reader.status();
   CatchInterrupts();
-  CpuMeter cpu(options.broker.cpu, global.security);
+  CpuMeter cpu(options.broker.cpu, global.security, global.tokens);
   if (Status status = cpu.Start(); !status.ok()) return status;
   if (Status status = AssignAll(*client, global, options,
                                 report.settings["partitions"].get<uint32_t>(), *from, *reader);

@@ -204,7 +204,7 @@ Status Measure(const GlobalOptions& global, const PerfProduceOptions& options, P
     if (warmup.failed > 0) return warmup.first_error;
   }
   const ProducerStats before = producer.stats();
-  CpuMeter cpu(options.broker.cpu, global.security);
+  CpuMeter cpu(options.broker.cpu, global.security, global.tokens);
   if (Status status = cpu.Start(); !status.ok()) return status;
   {
     const PerfProgress progress(global.quiet, "produce", "rec", [&] { return counts.Sample(); });

@@ -292,7 +292,7 @@ Status MeasureRebalance(const GlobalOptions& global, const PerfRebalanceOptions&
   if (!producer.ok()) return producer.status();
   RebalanceRun run(global, options, client, topic);
   if (Status status = run.Start(std::move(*producer)); !status.ok()) return status;
-  CpuMeter cpu(options.broker.cpu, global.security);
+  CpuMeter cpu(options.broker.cpu, global.security, global.tokens);
   if (Status status = cpu.Start(); !status.ok()) return status;
   if (Status status = run.Measure(report); !status.ok()) return status;
   return cpu.Finish(report);

@@ -140,7 +140,7 @@ Status MeasureTransactions(const GlobalOptions& global, const PerfTransactionsOp
   TransactionCounts warmup;
   RunAll(loops, options.warmup, warmup);
   if (warmup.failed()) return warmup.first_error;
-  CpuMeter cpu(options.broker.cpu, global.security);
+  CpuMeter cpu(options.broker.cpu, global.security, global.tokens);
   if (Status status = cpu.Start(); !status.ok()) return status;
   TransactionCounts counts;
   {

@@ -14,6 +14,7 @@
 #include "absl/strings/escaping.h"
 #include "client/cli/core/cli_error.h"
 #include "client/net/blocking_connection.h"
+#include "client/net/token_source.h"
 #include "common/base/error.h"
 
 namespace varve::cli {
@@ -26,7 +27,8 @@ double Seconds(const timeval& time) {
   return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
 }
 
-absl::StatusOr<std::string> Download(const HttpAddress& address, SecurityOptions security) {
+absl::StatusOr<std::string> Download(const HttpAddress& address, SecurityOptions security,
+                                     const TokenOptions& tokens) {
   security.tls = true;
   std::shared_ptr<const client::ClientTls> tls;
   if (address.tls) {
@@ -41,11 +43,16 @@ absl::StatusOr<std::string> Download(const HttpAddress& address, SecurityOptions
   if (!security.user.empty() && (address.tls || client::IsLoopbackHost(address.host)))
     request += "Authorization: Basic " +
                absl::Base64Escape(security.user + ":" + security.password) + "\r\n";
+  if (!tokens.empty() && (address.tls || client::IsLoopbackHost(address.host))) {
+    VARVE_ASSIGN_OR_RETURN(const client::AccessToken token, client::TokenSource(tokens).Fetch());
+    request += "Authorization: Bearer " + token.text + "\r\n";
+  }
   VARVE_RETURN_IF_ERROR(connection.Write(request + "Connection: close\r\n\r\n"));
   return connection.Read(kMaxPageBytes);
 }
 
-Result<std::string> GetPage(const std::string& url, const SecurityOptions& security) {
+Result<std::string> GetPage(const std::string& url, const SecurityOptions& security,
+                            const TokenOptions& tokens) {
   const std::optional<HttpAddress> address = ParseHttpUrl(url);
   if (!address) {
     return UsageError("the value of --metrics is not an HTTP URL without a login",
@@ -54,7 +61,7 @@ Result<std::string> GetPage(const std::string& url, const SecurityOptions& secur
   const auto failure = [&](std::string_view problem, const char* advice) {
     return LocalError("cannot read the metrics at " + url + ": " + std::string(problem), 0, advice);
   };
-  absl::StatusOr<std::string> page = Download(*address, security);
+  absl::StatusOr<std::string> page = Download(*address, security, tokens);
   if (!page.ok())
     return failure(MessageOf(page.status()),
                    "Check the URL: the broker's configuration names its HTTP address.");
@@ -121,7 +128,8 @@ std::optional<HttpAddress> ParseHttpUrl(std::string_view url) {
 }
 
 Result<std::optional<double>> BrokerCpuSeconds(const BrokerCpuSource& source,
-                                               const SecurityOptions& security) {
+                                               const SecurityOptions& security,
+                                               const TokenOptions& tokens) {
   if (source.pid > 0) {
     const std::string path = "/proc/" + std::to_string(source.pid) + "/stat";
     std::ostringstream text;
@@ -132,7 +140,7 @@ Result<std::optional<double>> BrokerCpuSeconds(const BrokerCpuSource& source,
     return std::optional(static_cast<double>(*ticks) / static_cast<double>(sysconf(_SC_CLK_TCK)));
   }
   if (source.metrics_url.empty()) return std::optional<double>();
-  const Result<std::string> page = GetPage(source.metrics_url, security);
+  const Result<std::string> page = GetPage(source.metrics_url, security, tokens);
   if (!page.ok()) return page.status();
   const std::optional<double> seconds = MetricIn(*page, "process_cpu_seconds_total");
   if (!seconds)

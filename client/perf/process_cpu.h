@@ -9,6 +9,7 @@
 
 #include "varve/security_options.h"
 #include "varve/status.h"
+#include "varve/token_options.h"
 
 namespace varve::cli {
 
@@ -21,9 +22,10 @@ struct BrokerCpuSource {
   std::string metrics_url;  // "http[s]://host:port/metrics"; empty: none
 };
 // Absent when there is no source. LOCAL_ERROR when the process or page cannot be read. Takes at
-// most a few seconds. The password is sent only over https or loopback.
+// most a few seconds. The login is sent only over https or loopback.
 Result<std::optional<double>> BrokerCpuSeconds(const BrokerCpuSource& source,
-                                               const SecurityOptions& security = {});
+                                               const SecurityOptions& security = {},
+                                               const TokenOptions& tokens = {});
 
 // The value of a metric without labels in a Prometheus text page.
 std::optional<double> MetricIn(std::string_view page, std::string_view name);

@@ -138,6 +138,7 @@ Status DemoRun::StartLoad() {
   GlobalOptions reach = global_;
   reach.server = cluster_->addresses();
   reach.security = {};
+  reach.tokens = {};
   Result<Client> client = Connect(reach);
   if (!client.ok()) return client.status();
   client_ = std::move(*client);

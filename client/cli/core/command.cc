@@ -35,7 +35,7 @@ Result<Client> Connect(const GlobalOptions& options) {
   }
   // gRPC would log each failed handshake beside the error that names its cause.
   if (options.security.UsesTls()) setenv("GRPC_VERBOSITY", "NONE", 0);
-  Result<Client> created = Client::Create(std::move(client), options.security);
+  Result<Client> created = Client::Create(std::move(client), options.security, options.tokens);
   // Kept until the process ends: closing connections in order takes longer than listing topics.
   if (created.ok()) new Client(*created);
   return created;

@@ -30,6 +30,7 @@ struct GlobalOptions {
   SecurityOptions security;
   std::string password_file;
   std::string profile;
+  TokenOptions tokens = {};
 };
 
 // How a command ended: an exit code, and an error to report unless it is OK.

@@ -59,14 +59,34 @@ void TakePassword(const Profile& from, Profile& into) {
   into.password_file = from.password_file;
 }
 
+// A user, a token file and client credentials are three logins, and the higher source chooses one.
+void FillTokensFrom(const TokenOptions& lower, Profile& into) {
+  TokenOptions& tokens = into.tokens;
+  if (!into.security.user.empty() || !tokens.token_file.empty()) return;
+  if (tokens.empty()) {
+    if (into.security.tls_cert.empty()) tokens = lower;
+    return;
+  }
+  // A secret must not go to another provider than the one that it was given with.
+  const std::string provider = tokens.issuer + tokens.token_url,
+                    other = lower.issuer + lower.token_url;
+  if (!provider.empty() && !other.empty() && provider != other) return;
+  for (const auto field : {&TokenOptions::issuer, &TokenOptions::token_url,
+                           &TokenOptions::client_id, &TokenOptions::client_secret_file,
+                           &TokenOptions::scope, &TokenOptions::audience, &TokenOptions::ca})
+    if ((tokens.*field).empty()) tokens.*field = lower.*field;
+}
+
 // Takes from `lower` what `into` leaves open, except the password.
 void FillFrom(const Profile& lower, Profile& into) {
   const auto fill = [](const std::string& from, std::string& to) {
     if (to.empty()) to = from;
   };
   SecurityOptions& security = into.security;
-  // A user name would override the certificate that was chosen.
-  if (security.tls_cert.empty()) fill(lower.security.user, security.user);
+  // A user name would override the certificate or the token that was chosen.
+  const bool takes_user = security.tls_cert.empty() && into.tokens.empty();
+  FillTokensFrom(lower.tokens, into);
+  if (takes_user) fill(lower.security.user, security.user);
   if (security.tls_cert.empty() && security.tls_key.empty()) {
     security.tls_cert = lower.security.tls_cert;
     security.tls_key = lower.security.tls_key;
@@ -79,6 +99,14 @@ void FillFrom(const Profile& lower, Profile& into) {
 
 Status CompleteLogin(Profile& chosen) {
   SecurityOptions& security = chosen.security;
+  if (TokenOptions& tokens = chosen.tokens; !tokens.empty()) {
+    if (!security.user.empty())
+      return UsageError("a user name and a token exclude each other", "Remove one of them.");
+    if (tokens.token_file.empty() && tokens.client_secret_file.empty())
+      tokens.client_secret = Environment("VARVE_OIDC_CLIENT_SECRET");
+    security.password.clear();
+    return {};
+  }
   if (security.user.empty()) {
     if (HasPassword(chosen) && security.tls_cert.empty())
       return UsageError("there is a password, but no user", "Add --user, or set VARVE_USER.");
@@ -117,12 +145,22 @@ void AddSecurityOptions(CLI::App& command, GlobalOptions& options) {
   add("--tls-key", security.tls_key, "FILE", "Key of the client certificate");
   add("--tls-server-name", security.tls_server_name, "NAME",
       "Host name to expect in the brokers' certificates");
+  TokenOptions& tokens = options.tokens;
+  add("--token-file", tokens.token_file, "FILE", "Log in with the OAuth 2 token in this file");
+  add("--oidc-issuer", tokens.issuer, "URL", "Log in with tokens from this provider");
+  add("--oidc-token-url", tokens.token_url, "URL", "Token endpoint, instead of an issuer");
+  add("--oidc-client-id", tokens.client_id, "ID", "Client id at the provider");
+  add("--oidc-client-secret-file", tokens.client_secret_file, "FILE",
+      "File with its secret; default: VARVE_OIDC_CLIENT_SECRET");
+  add("--oidc-scope", tokens.scope, "TEXT", "Scope to ask the provider for");
+  add("--oidc-audience", tokens.audience, "TEXT", "Audience to ask the provider for");
+  add("--oidc-ca", tokens.ca, "FILE", "CA of the provider's certificate");
   add("--profile", options.profile, "NAME", "Saved profile to use; also read from VARVE_PROFILE");
 }
 
 Status ResolveConnection(GlobalOptions& options) {
   Profile chosen{options.server_given ? options.server : "", options.password_file,
-                 options.security};
+                 options.security, options.tokens};
   const Result<Profile> environment = EnvironmentProfile();
   if (!environment.ok()) return environment.status();
   const bool profile_flag = !options.profile.empty();
@@ -141,6 +179,7 @@ Status ResolveConnection(GlobalOptions& options) {
   if (Status status = CompleteLogin(chosen); !status.ok()) return status;
   options.server = chosen.server.empty() ? GlobalOptions().server : chosen.server;
   options.security = chosen.security;
+  options.tokens = chosen.tokens;
   return {};
 }
 

@@ -107,10 +107,23 @@ Status ChangeLockedProfiles(const std::string& path,
 
 std::vector<ProfileField> FieldsOf(Profile& profile) {
   SecurityOptions& security = profile.security;
-  return {{"server", &profile.server},          {"user", &security.user},
-          {"password", &security.password},     {"password_file", &profile.password_file, true},
-          {"tls_ca", &security.tls_ca, true},   {"tls_cert", &security.tls_cert, true},
-          {"tls_key", &security.tls_key, true}, {"tls_server_name", &security.tls_server_name}};
+  TokenOptions& tokens = profile.tokens;
+  return {{"server", &profile.server},
+          {"user", &security.user},
+          {"password", &security.password},
+          {"password_file", &profile.password_file, true},
+          {"tls_ca", &security.tls_ca, true},
+          {"tls_cert", &security.tls_cert, true},
+          {"tls_key", &security.tls_key, true},
+          {"tls_server_name", &security.tls_server_name},
+          {"token_file", &tokens.token_file, true},
+          {"oidc_issuer", &tokens.issuer},
+          {"oidc_token_url", &tokens.token_url},
+          {"oidc_client_id", &tokens.client_id},
+          {"oidc_client_secret_file", &tokens.client_secret_file, true},
+          {"oidc_scope", &tokens.scope},
+          {"oidc_audience", &tokens.audience},
+          {"oidc_ca", &tokens.ca, true}};
 }
 
 Result<Profiles> ParseProfiles(const std::string& text) {

@@ -10,6 +10,7 @@
 
 #include "varve/security_options.h"
 #include "varve/status.h"
+#include "varve/token_options.h"
 
 namespace varve::cli {
 
@@ -18,6 +19,7 @@ struct Profile {
   std::string server;
   std::string password_file;
   SecurityOptions security;
+  TokenOptions tokens = {};
 };
 
 // One text setting of a Profile, by its key in the file.

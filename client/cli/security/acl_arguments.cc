@@ -39,6 +39,7 @@ std::string FlagNamed(std::string name) {
 }
 
 std::string AclUser(const std::string& user) {
+  if (user.starts_with("Group:")) return "group:" + user.substr(6);
   return user.starts_with("User:") ? user.substr(5) : user;
 }
 

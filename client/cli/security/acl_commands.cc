@@ -155,7 +155,7 @@ std::shared_ptr<AclOptions> AddAclArguments(CLI::App& command, bool user_require
   auto options = std::make_shared<AclOptions>();
   command
       .add_option("NAME", options->arguments.user,
-                  "Name of the user, or '*' for the ACLs of everyone")
+                  "A user, oidc:USER or group:GROUP of tokens, or '*' for everyone")
       ->required(user_required);
   command.add_option("--host", options->arguments.host, "Only for clients at this IP address")
       ->type_name("IP");

@@ -26,7 +26,18 @@ struct ProfileOptions {
 void MergeProfile(Profile given, Profile& saved) {
   const bool other_user =
       !given.security.user.empty() && given.security.user != saved.security.user;
-  if (other_user || !given.security.password.empty() || !given.password_file.empty()) {
+  // A profile has one login, and a secret belongs to its provider.
+  const TokenOptions& tokens = given.tokens;
+  const std::string provider = tokens.issuer + tokens.token_url;
+  const bool other_provider =
+      !provider.empty() && provider != saved.tokens.issuer + saved.tokens.token_url;
+  if (other_user || other_provider || !tokens.token_file.empty()) saved.tokens = {};
+  if (!tokens.empty()) {
+    saved.security.user.clear();
+    saved.tokens.token_file.clear();
+  }
+  if (other_user || !tokens.empty() || !given.security.password.empty() ||
+      !given.password_file.empty()) {
     saved.security.password.clear();
     saved.password_file.clear();
   }
@@ -45,6 +56,8 @@ Status CheckProfile(Profile& profile) {
     return UsageError("the user name contains a colon", "Give the password with --password-stdin.");
   if (security.user.empty() && (!security.password.empty() || !profile.password_file.empty()))
     return UsageError("there is a password, but no user", "Add --user.");
+  if (!security.user.empty() && !profile.tokens.empty())
+    return UsageError("a user name and a token exclude each other", "Remove one of them.");
   if (security.tls_cert.empty() != security.tls_key.empty())
     return UsageError("a client certificate requires its key", "Give --tls-cert and --tls-key.");
   for (const ProfileField& field : FieldsOf(profile)) {
@@ -55,7 +68,8 @@ Status CheckProfile(Profile& profile) {
 }
 
 CommandEnd RunProfileSet(const GlobalOptions& global, const ProfileOptions& options) {
-  Profile given{global.server_given ? global.server : "", global.password_file, global.security};
+  Profile given{global.server_given ? global.server : "", global.password_file, global.security,
+                global.tokens};
   for (const ProfileField& field : FieldsOf(given)) {
     if (!field.is_path || field.value->empty() || ::access(field.value->c_str(), R_OK) == 0)
       continue;

@@ -235,6 +235,7 @@ void AddPasswordCommands(CLI::App& user, CommandContext& context) {
 }  // namespace
 
 void WarnIfUnknownUser(SecurityAdmin& admin, const GlobalOptions& global, const std::string& user) {
+  if (user.find(':') != std::string::npos) return;  // The provider of tokens keeps these names.
   if (user != "*" && admin.GetUser(user).status().reason() == "UNKNOWN_USER")
     Note(global, "warning: user " + QuoteText(user) + " does not exist yet");
 }

@@ -12,6 +12,7 @@
 #include "varve/api.h"
 #include "varve/security_options.h"
 #include "varve/status.h"
+#include "varve/token_options.h"
 
 namespace varve {
 namespace client {
@@ -51,6 +52,10 @@ class VARVE_API Client {
   static Result<Client> Create(ClientOptions options = {});
   // The same with TLS or a login. INVALID_CONFIG also for a file that cannot be read or used.
   static Result<Client> Create(ClientOptions options, const SecurityOptions& security);
+  // The same with a token as the login. It waits for the first token, for up to 20 s, and fails
+  // with UNAUTHENTICATED if the provider refuses, or UNAVAILABLE if it cannot be reached.
+  static Result<Client> Create(ClientOptions options, const SecurityOptions& security,
+                               const TokenOptions& tokens);
 
   Client(const Client&);
   Client& operator=(const Client&);
