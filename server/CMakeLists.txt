@@ -20,6 +20,15 @@ varve_library(varve_kafka_listener COLD FOLDERS kafka/net DEPS varve_kafka varve
 varve_library(varve_amqp COLD FOLDERS amqp DEPS varve_server)
 varve_library(varve_amqp_listener COLD FOLDERS amqp/net DEPS varve_amqp varve_server_asio)
 
+# Verifies the tokens of an OpenID Connect provider.
+set(oidc_deps varve_server varve_http_client PRIVATE_DEPS nlohmann_json::nlohmann_json)
+if(CJOSE_FOUND)
+  varve_library(varve_server_oidc COLD FOLDERS oidc EXCEPT oidc/public_key_absent.cc
+    DEPS ${oidc_deps} PkgConfig::CJOSE OpenSSL::Crypto)
+else()
+  varve_library(varve_server_oidc COLD FOLDERS oidc EXCEPT oidc/public_key_cjose.cc DEPS ${oidc_deps})
+endif()
+
 # Settings of the process: table, YAML file, environment, flags.
 varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
 
@@ -57,7 +66,7 @@ if(VARVE_GRPC)
   varve_library(varve_server_process COLD
     FOLDERS process
     DEPS varve_kafka_listener varve_amqp_listener varve_server_config varve_server_console varve_state_store
-    PRIVATE_DEPS nlohmann_json::nlohmann_json spdlog::spdlog Threads::Threads)
+    PRIVATE_DEPS varve_server_oidc nlohmann_json::nlohmann_json spdlog::spdlog Threads::Threads)
   if(TARGET absl::log_initialize)  # for current versions of gRPC
     target_link_libraries(varve_server_process PRIVATE absl::log_globals absl::log_initialize absl::log_sink_registry)
   endif()

@@ -7,7 +7,7 @@ import { sentence, visible } from './format';
 import { addSamples } from './history';
 import { Polled, usePoll } from './poll';
 import { href, Route, useRoute } from './route';
-import { forgetPassword, watchLogin } from './session';
+import { authorization, forgetPassword, watchLogin } from './session';
 import './style/index.css';
 import { chooseTheme, useTheme } from './theme';
 import { Toast } from './ui/dialog';
@@ -90,7 +90,7 @@ function Sidebar(props: { section: string; health: Polled<Health>; me: WhoAmIRep
         <button onClick={() => chooseTheme(otherTheme)}><Icon name={otherTheme} />{sentence(otherTheme)} theme</button>
         <div className="user">
           <span>{me.authentication === 'off' ? 'Authentication is off' : visible(me.user)}</span>
-          {me.method === 'password' && <button onClick={logOut}>Log out</button>}
+          {authorization() !== undefined && <button onClick={logOut}>Log out</button>}
           {me.method === 'anonymous' && me.authentication !== 'off' && <button onClick={props.logIn}>Log in</button>}
         </div>
       </footer>

@@ -1,4 +1,4 @@
-// The user's password, which goes with every request as it does for a gRPC client.
+// The user's password or token, which goes with every request as it does for a gRPC client.
 import { textToBase64 } from './bytes';
 
 const STORAGE_KEY = 'varve.authorization';
@@ -19,6 +19,11 @@ export const authorization = () => header;
 
 export function setPassword(user: string, password: string) {
   header = `Basic ${textToBase64(`${user}:${password}`)}`;
+}
+
+export function setToken(token: string) {
+  // The browser would refuse a header with other characters, and the broker says what is wrong with a token.
+  header = `Bearer ${token.trim().replace(/^bearer\s+/i, '').replace(/[^!-~]/g, '?')}`;
 }
 
 /** Lets the login survive a reload, until the tab is closed. */

@@ -5,6 +5,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/amqp/codec.h"
+#include "server/api/token_login.h"
 #include "server/queues/core/message.h"
 
 namespace varve::server::amqp {
@@ -32,6 +33,20 @@ absl::StatusOr<PasswordLogin> ParsePassword(const SaslResponse& response) {
   return PasswordLogin{user->text(), password->text()};
 }
 
+// The password, if it is a token. As in RabbitMQ, the user name beside it is not used.
+std::optional<std::string> TokenIn(const SaslResponse& response) {
+  std::string password;
+  if (response.mechanism == "PLAIN") {
+    password = response.bytes.substr(response.bytes.rfind('\0') + 1);
+  } else if (pb::FieldTable table;
+             response.mechanism == "AMQPLAIN" && !DecodeTable({response.bytes}, table)) {
+    if (const pb::FieldValue* field = queues::FindField(table, "PASSWORD"))
+      password = field->text();
+  }
+  if (!LooksLikeToken(password)) return std::nullopt;
+  return password;
+}
+
 }  // namespace
 
 bool AcceptsCertificate(const Security* security, std::string_view certificate_name) {
@@ -44,6 +59,10 @@ void CheckLogin(Security* security, const RequestContext& connection,
   if (response.mechanism == "EXTERNAL" && AcceptsCertificate(security, certificate_name))
     return done(security->authenticator().CheckCertificate(connection, certificate_name));
   const AuthenticationMode mode = ModeOf(security);
+  if (mode != AuthenticationMode::kOff && security->authenticator().accepts_tokens()) {
+    if (const std::optional<std::string> token = TokenIn(response))
+      return security->authenticator().CheckToken(connection, *token, std::move(done));
+  }
   absl::StatusOr<PasswordLogin> login = ParsePassword(response);
   if (!login.ok()) {
     if (mode != AuthenticationMode::kOff)

@@ -93,6 +93,12 @@ using ConnectionClose = CloseMethod<10, 50>;
 using ConnectionCloseOk = Method<10, 51>;
 using ConnectionBlocked = TextMethod<10, 60>;  // The text is the reason.
 using ConnectionUnblocked = Method<10, 61>;
+struct ConnectionUpdateSecret : Method<10, 70> {
+  LongString secret;
+  std::string_view reason;
+  void Fields(auto& v) { v(secret, reason); }
+};
+using ConnectionUpdateSecretOk = Method<10, 71>;
 
 using ChannelOpen = TextMethod<20, 10>;  // The text is reserved.
 struct ChannelOpenOk : Method<20, 11> {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/token_login.h"
 #include "server/api/used_rights.h"
 
 namespace varve::server::amqp {
@@ -223,6 +224,7 @@ void Session::ReadInput() {
   }
   while (!ended() && !host_.failure && flow_.MayTakeFrame()) {
     if (state_ == State::kHandshake && handshake_.step() == Handshake::Step::kLogin) return;
+    if (state_ == State::kOpen && checks_secret_) return;
     const std::optional<Frame> frame =
         reader_.Next(opened_ ? handshake_.negotiated().max_frame_bytes : kMaxHandshakeFrameBytes);
     if (frame) {
@@ -284,6 +286,7 @@ MaybeFailure Session::OnConnectionMethod(std::string_view payload) {
   // A client may announce that it is blocked itself, which needs no action.
   if (opened_ && (id == ConnectionBlocked::kId || id == ConnectionUnblocked::kId))
     return std::nullopt;
+  if (opened_ && id == ConnectionUpdateSecret::kId) return UpdateSecret(payload);
   if (MaybeFailure failure = handshake_.OnMethod(payload)) return failure;
   if (handshake_.step() == Handshake::Step::kLogin) StartLogin();
   if (handshake_.step() == Handshake::Step::kDone) OpenService();
@@ -346,6 +349,34 @@ void Session::OnLogin(const absl::StatusOr<Identity>& identity) {
   handshake_.AcceptLogin();
 }
 
+MaybeFailure Session::UpdateSecret(std::string_view payload) {
+  ConnectionUpdateSecret method;
+  if (!DecodeMethod(payload, method)) return MalformedMethod(ConnectionUpdateSecret::kId);
+  if (context_.identity.token == nullptr)
+    return Failure{ReplyCode::kNotAllowed,
+                   "only a connection that logged in with a token can update its secret",
+                   ConnectionUpdateSecret::kId};
+  checks_secret_ = true;
+  shared_.security->authenticator().CheckToken(
+      context_, method.secret.bytes, [events = events_](absl::StatusOr<Identity> result) {
+        events->Post([identity = std::move(result)](Session& session) {
+          session.OnSecretChecked(identity);
+        });
+      });
+  return std::nullopt;
+}
+
+void Session::OnSecretChecked(const absl::StatusOr<Identity>& identity) {
+  checks_secret_ = false;
+  const absl::Status renewed = identity.ok() ? RenewToken(context_, *identity) : identity.status();
+  if (renewed.ok()) return writer_.WriteMethod(0, ConnectionUpdateSecretOk{});
+  if (identity.ok())
+    shared_.security->Audit(AuditKind::kLoginFailed, context_, "token", MessageOf(renewed));
+  Fail({ReplyCode::kNotAllowed, StrCat("New secret was refused: ", MessageOf(renewed)),
+        ConnectionUpdateSecret::kId},
+       renewed);
+}
+
 void Session::OpenService() {
   const auto refuse = [this](const absl::Status& why) {
     Fail(FailureOf(why, ConnectionOpen::kId), why);
@@ -368,7 +399,7 @@ void Session::CheckRevocation() {
   if (state_ != State::kOpen || shared_.security == nullptr) return;
   absl::Status valid;
   const uint64_t revision = shared_.security->revision();
-  if (std::exchange(security_revision_, revision) != revision)
+  if (std::exchange(security_revision_, revision) != revision || context_.identity.token != nullptr)
     valid = shared_.security->CheckIdentity(context_.identity);
   if (valid.ok() && shared_.gate != nullptr) valid = UsedRights::Check(*shared_.gate, context_);
   if (!valid.ok()) Fail({ReplyCode::kConnectionForced, std::string(MessageOf(valid))}, valid);

@@ -100,6 +100,8 @@ class Session : public std::enable_shared_from_this<Session> {
 
   void StartLogin();
   void OnLogin(const absl::StatusOr<Identity>& identity);
+  MaybeFailure UpdateSecret(std::string_view payload);
+  void OnSecretChecked(const absl::StatusOr<Identity>& identity);
   void OpenService();
   void CheckRevocation();
   void CheckLease();
@@ -142,6 +144,7 @@ class Session : public std::enable_shared_from_this<Session> {
   bool wants_input_ = true;
   bool input_ended_ = false;
   bool client_closes_ = false;
+  bool checks_secret_ = false;  // Frames wait meanwhile.
   bool blocked_ = false;
   bool aborted_ = false;
   bool revoked_ = false;

@@ -20,8 +20,9 @@ std::string_view NameOf(Resource::Kind kind) {
 }
 
 std::string_view NameOf(LoginMethod method) {
-  static constexpr auto kNames = std::to_array<std::string_view>(
-      {"anonymous", "password", "scram-sha-256", "scram-sha-512", "certificate", "internal"});
+  static constexpr auto kNames =
+      std::to_array<std::string_view>({"anonymous", "password", "scram-sha-256", "scram-sha-512",
+                                       "certificate", "internal", "token"});
   return kNames[static_cast<size_t>(method)];
 }
 

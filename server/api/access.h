@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
 
@@ -18,7 +19,10 @@ enum class LoginMethod : uint8_t {
   kScramSha512,
   kCertificate,
   kInternal,  // The broker acts for itself and has every right. No listener may set this.
+  kToken,     // A token of the OpenID Connect provider
 };
+
+class TokenSession;
 
 // The result of a login. Only the Authenticator makes one for a user.
 struct Identity {
@@ -26,6 +30,8 @@ struct Identity {
   LoginMethod method = LoginMethod::kAnonymous;
   // The id of the credential that the client proved; for a certificate, the id of the user.
   uint64_t credential = 0;
+  // Set for LoginMethod::kToken. The copies of an identity share it, so they all see a renewal.
+  std::shared_ptr<TokenSession> token = {};
   bool operator==(const Identity&) const = default;
 };
 

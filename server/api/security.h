@@ -51,9 +51,13 @@ class ScramExchange {
   virtual absl::StatusOr<std::string> Step(std::string_view message) = 0;
   // Set once the second Step has succeeded.
   [[nodiscard]] virtual const std::optional<Identity>& identity() const = 0;
+  // How long the listener should hold back the error of the last Step. That slows a client with an
+  // outdated password down, so that it does not use up the attempts of its neighbours.
+  [[nodiscard]] virtual Nanos failure_delay() const = 0;
 };
 
-// Turns credentials into an Identity. Of `connection` it reads only `listener` and `origin`. It
+// Turns credentials into an Identity. Of `connection` it reads `listener`, `origin` and
+// `identity`: a connection that has proved a user's password may do so again without a limit. It
 // counts, rate-limits and audits failures itself. The text of an error may be sent to the client:
 //   UNAUTHENTICATED   the same text for a wrong password and an unknown user
 //   LOGIN_THROTTLED   too many failures from this address; the credential was not looked at
@@ -72,6 +76,12 @@ class Authenticator {
   // Derives the key on a worker thread, and never blocks. `done` runs once, on a worker or within
   // the call; it is dropped if the broker is destroyed first. It calls TryPassword itself.
   virtual void CheckPassword(const RequestContext& connection, PasswordLogin login, Done done) = 0;
+  // Whether the broker has an OpenID Connect provider.
+  [[nodiscard]] virtual bool accepts_tokens() const = 0;
+  // Checks a JWT. The error names the cause; it is UNAVAILABLE if the provider's keys are needed
+  // and cannot be fetched. `done` runs as for CheckPassword. The listener must call
+  // Security::CheckIdentity at least once a second, and end the session when that fails.
+  virtual void CheckToken(const RequestContext& connection, std::string_view token, Done done) = 0;
   // Allowed on any transport. The exchange must not outlive the broker.
   virtual std::unique_ptr<ScramExchange> StartScram(const RequestContext& connection,
                                                     ScramMechanism mechanism) = 0;
@@ -131,8 +141,8 @@ class Security {
   virtual Quotas& quotas() = 0;
   virtual SecurityMetrics& metrics() = 0;
 
-  // UNAUTHENTICATED if the user or its credential has been removed, or if the identity is anonymous
-  // and authentication is required. Audits nothing.
+  // UNAUTHENTICATED if the user or its credential has been removed, if its token has expired, or if
+  // the identity is anonymous and authentication is required. Audits nothing.
   [[nodiscard]] virtual absl::Status CheckIdentity(const Identity& identity) const = 0;
   // Whether the identity is valid and the ACLs allow the operation. Audits nothing.
   [[nodiscard]] virtual bool Allows(const RequestContext& context, Operation operation,

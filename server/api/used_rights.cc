@@ -31,6 +31,11 @@ void UsedRights::Note(Operation operation, const Resource& resource, uint64_t re
   valid_at_.store(std::min(valid_at_.load(), revision));
 }
 
+void UsedRights::Invalidate() {
+  const std::lock_guard lock(mutex_);
+  valid_at_.store(0);
+}
+
 std::optional<UsedRights::Loss> UsedRights::TakeLoss(const Gate& gate,
                                                      const RequestContext& context) {
   const std::lock_guard lock(mutex_);
@@ -50,7 +55,7 @@ std::optional<UsedRights::Loss> UsedRights::TakeLoss(const Gate& gate,
   const auto* history = dynamic_cast<const RightsHistory*>(gate.security());
   const uint64_t restricted =
       history != nullptr ? history->LastRestriction(context.identity.user) : revision;
-  if (restricted > checked) return Loss{};
+  if (restricted > checked || checked == 0) return Loss{};
   return std::nullopt;
 }
 

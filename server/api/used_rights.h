@@ -39,6 +39,9 @@ class UsedRights {
   // changed.
   static absl::Status Check(const Gate& gate, const RequestContext& context);
 
+  // Makes the next Check look at every right, because the groups of the user have changed.
+  void Invalidate();
+
   // `revision` is that of the Security before the right was granted.
   void Note(Operation operation, const Resource& resource, uint64_t revision);
 

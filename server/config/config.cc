@@ -22,6 +22,7 @@ bool IsClientVariable(std::string_view name) {
       "VARVE_SERVER",         "VARVE_USER",           "VARVE_PASSWORD", "VARVE_PASSWORD_FILE",
       "VARVE_PROFILE",        "VARVE_PROFILES_FILE",  "VARVE_TLS",      "VARVE_TLS_CLIENT_CERT",
       "VARVE_TLS_CLIENT_KEY", "VARVE_TLS_SERVER_NAME"};
+  if (name == "VARVE_TOKEN_FILE" || name.starts_with("VARVE_OIDC_")) return true;
   return std::find(std::begin(kNames), std::end(kNames), name) != std::end(kNames);
 }
 

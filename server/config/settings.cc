@@ -180,6 +180,45 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kPath,
      .description = "A file whose first line is a password. While the cluster has no super user, "
                     "the broker creates the super user admin with this password."},
+    {.key = "security.oidc.issuer",
+     .type = SettingType::kText,
+     .description = "The issuer URL of an OpenID Connect provider, exactly as its tokens have it. "
+                    "With it, the provider's JWTs log in on every listener."},
+    {.key = "security.oidc.audience",
+     .type = SettingType::kList,
+     .description = "The audience that a token must have. Several are separated by commas, and a "
+                    "token needs one of them."},
+    {.key = "security.oidc.user_claim",
+     .type = SettingType::kText,
+     .initial = "sub",
+     .description = "The claim that names the user, who is oidc:NAME in ACLs and quotas. Dots lead "
+                    "into nested claims."},
+    {.key = "security.oidc.groups_claim",
+     .type = SettingType::kText,
+     .initial = "groups",
+     .description = "The claim that lists the user's groups, which are group:NAME in ACLs. Dots "
+                    "lead into nested claims."},
+    {.key = "security.oidc.jwks_url",
+     .type = SettingType::kText,
+     .description = "The URL of the provider's keys. By default the broker finds it through the "
+                    "issuer's discovery document."},
+    {.key = "security.oidc.ca",
+     .type = SettingType::kPath,
+     .description = "PEM file with the authorities that sign the provider's TLS certificate. The "
+                    "default is those of the operating system."},
+    {.key = "security.oidc.clock_skew",
+     .type = SettingType::kDuration,
+     .initial = "30s",
+     .min = 0,
+     .max = 600 * kS,
+     .description = "A token is valid this long before its start and after its expiry."},
+    {.key = "security.oidc.refresh_interval",
+     .type = SettingType::kDuration,
+     .initial = "5m",
+     .min = kS,
+     .max = 24 * 3600 * kS,
+     .description = "How often the broker fetches the provider's keys, and so how long a withdrawn "
+                    "key still logs in. A new key is fetched when a token needs it."},
     {.key = "security.allow_anonymous",
      .type = SettingType::kFlag,
      .initial = "false",

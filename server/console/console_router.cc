@@ -4,6 +4,7 @@
 #include <future>
 
 #include "common/base/error.h"
+#include "server/api/token_login.h"
 #include "server/broker.h"
 #include "server/peer/peer_channel.h"
 #include "server/peer/peer_codec.h"
@@ -87,7 +88,9 @@ void ConsoleRouter::BeginRemote(Pending& call, Broker& broker, std::string_view 
   call.request.set_request(request);
   call.request.set_user(identity.user);
   call.request.set_by_password(identity.method == LoginMethod::kPassword);
-  call.request.set_by_certificate(identity.method == LoginMethod::kCertificate);
+  call.request.set_by_certificate(identity.method == LoginMethod::kCertificate ||
+                                  identity.token != nullptr);
+  if (identity.token != nullptr) call.request.set_token_user(UserWithGroups(identity));
   call.request.set_credential(identity.credential);
   call.request.set_address(call.caller.origin.address);
   call.request.set_tls(call.caller.origin.tls);

@@ -9,6 +9,7 @@
 
 #include "common/base/error.h"
 #include "common/base/host_port.h"
+#include "server/api/token_login.h"
 #include "server/broker.h"
 #include "server/grpc/request_decoder.h"
 #include "server/peer/peer_codec.h"
@@ -33,6 +34,7 @@ RequestContext CallerOf(const varve::internal::v1::ConsoleRequest& request,
     caller.identity = {request.user(),
                        request.by_password() ? LoginMethod::kPassword : LoginMethod::kCertificate,
                        request.credential()};
+  if (!request.token_user().empty()) caller.identity = DelegatedTokenIdentity(request.token_user());
   caller.origin = {request.address(), request.tls(), IsLoopback(request.address())};
   const std::chrono::nanoseconds left = call.deadline() - std::chrono::system_clock::now();
   caller.deadline = RealClock().Now() + std::min<Nanos>(left.count(), kLongestPeerConsoleCall);

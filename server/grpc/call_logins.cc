@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/token_login.h"
 #include "server/grpc/call_context.h"
 
 namespace varve::server {
@@ -40,6 +41,17 @@ CallLogins::CallLogins(const GrpcPort& port, Security* security, OpenStreams& st
       liveness->posted.store(false);
       if (liveness->logins != nullptr) liveness->logins->EndRevoked();
     });
+  });
+  if (security_->authenticator().accepts_tokens()) WatchExpiry(clock, timers);
+}
+
+void CallLogins::WatchExpiry(const Clock& clock, Executor& timers) {
+  timers.RunAt(clock.Now() + kSecond, [&clock, &timers, liveness = liveness_] {
+    const std::lock_guard lock(liveness->mutex);
+    if (liveness->logins == nullptr) return;
+    // Otherwise it runs soon anyway, and must keep its delay.
+    if (!liveness->posted.load()) liveness->logins->EndRevoked();
+    liveness->logins->WatchExpiry(clock, timers);
   });
 }
 
@@ -93,7 +105,39 @@ void CallLogins::LogIn(grpc::ServerContextBase& call, const GrpcConnection& conn
   if (first == last) return done(LogInWithoutPassword(call, client, connection));
   if (std::next(first) != last)
     return done(MakeError(Reason::UNAUTHENTICATED, "the call has several authorization headers"));
-  CheckPassword(call, client, {first->second.data(), first->second.size()}, std::move(done));
+  const std::string_view header(first->second.data(), first->second.size());
+  const std::optional<std::string_view> token = BearerTokenOf(header);
+  if (!token) return CheckPassword(call, client, header, std::move(done));
+  security_->authenticator().CheckToken(
+      client, *token,
+      [this, &call, done = std::move(done)](const absl::StatusOr<Identity>& identity) {
+        done(Accept(call, identity));
+      });
+}
+
+std::optional<absl::StatusOr<Identity>> CallLogins::TryProven(grpc::ServerContextBase& call,
+                                                              RequestContext client,
+                                                              const PasswordLogin& login) {
+  std::unique_lock lock(mutex_);
+  const GrpcConnection* connection = calls_.at(&call).connection.get();
+  auto logins = connections_.find(connection);
+  if (logins == connections_.end() || !logins->second.proven.contains(login.user))
+    return std::nullopt;
+  client.identity = logins->second.proven.at(login.user);
+  lock.unlock();
+  auto outcome = security_->authenticator().TryPassword(client, login);
+  if (outcome && outcome->ok()) return outcome;
+  lock.lock();
+  logins = connections_.find(connection);
+  if (logins != connections_.end()) logins->second.proven.erase(login.user);
+  return outcome;
+}
+
+void CallLogins::NoteProven(grpc::ServerContextBase& call) {
+  const std::lock_guard lock(mutex_);
+  const Call& entry = calls_.at(&call);
+  if (const auto logins = connections_.find(entry.connection.get()); logins != connections_.end())
+    logins->second.proven[entry.identity.user] = entry.identity;
 }
 
 void CallLogins::CheckPassword(grpc::ServerContextBase& call, const RequestContext& client,
@@ -103,10 +147,13 @@ void CallLogins::CheckPassword(grpc::ServerContextBase& call, const RequestConte
     security_->Audit(AuditKind::kLoginFailed, client, "login", MessageOf(login.status()));
     return done(login.status());
   }
+  if (const auto known = TryProven(call, client, *login)) return done(Accept(call, *known));
   security_->authenticator().CheckPassword(
       client, *std::move(login),
       [this, &call, done = std::move(done)](const absl::StatusOr<Identity>& identity) {
-        done(Accept(call, identity));
+        const absl::Status accepted = Accept(call, identity);
+        if (accepted.ok()) NoteProven(call);
+        done(accepted);
       });
 }
 
@@ -138,18 +185,17 @@ absl::Status CallLogins::Accept(grpc::ServerContextBase& call,
   // Under the lock, so that a removal is seen either here or by EndRevoked.
   VARVE_RETURN_IF_ERROR(security_->CheckIdentity(*identity));
   Call& entry = calls_.at(&call);
-  VARVE_RETURN_IF_ERROR(AddToConnection(entry.connection, *identity));
-  entry.identity = *identity;
+  VARVE_ASSIGN_OR_RETURN(entry.identity, AddToConnection(entry.connection, *identity));
   return absl::OkStatus();
 }
 
-absl::Status CallLogins::AddToConnection(const std::shared_ptr<GrpcConnection>& connection,
-                                         const Identity& identity) {
+absl::StatusOr<Identity> CallLogins::AddToConnection(
+    const std::shared_ptr<GrpcConnection>& connection, const Identity& identity) {
   // It is closed before OnConnectionEnd, so no entry is made afterwards.
   if (connection->closed()) return ConnectionGone();
   ConnectionLogins& logins = connections_[connection.get()];
-  if (std::ranges::find(logins.identities, identity) != logins.identities.end())
-    return absl::OkStatus();
+  for (const Identity& known : logins.identities)
+    if (known == identity || ExtendToken(known, identity)) return known;
   if (logins.identities.size() >= kMaxLoginsPerConnection)
     return MakeError(Reason::OVERLOADED, "a connection may carry the calls of at most ",
                      kMaxLoginsPerConnection, " credentials");
@@ -162,7 +208,7 @@ absl::Status CallLogins::AddToConnection(const std::shared_ptr<GrpcConnection>& 
   logins.connection = connection;
   logins.identities.push_back(identity);
   connection->Admit();
-  return absl::OkStatus();
+  return identity;
 }
 
 void CallLogins::End(grpc::ServerContextBase& call) {
@@ -186,7 +232,7 @@ void CallLogins::OnConnectionEnd(const GrpcConnection& connection) {
   // Not every client shows the text of a GOAWAY frame.
   if (security_ != nullptr && !connection.admitted() && connection.Spent())
     security_->Audit(AuditKind::kLoginFailed, ClientOf(connection), "login",
-                     LoginAllowance::DescribeLimits());
+                     connection.DescribeLimits());
   const std::lock_guard lock(mutex_);
   connections_.erase(&connection);
 }
@@ -198,8 +244,13 @@ void CallLogins::EndRevoked() {
   };
   const std::lock_guard lock(mutex_);
   for (auto& [key, logins] : connections_) {
-    if (std::erase_if(logins.identities, revoked) > 0 && logins.identities.empty())
-      logins.connection->Close();
+    if (std::erase_if(logins.identities, revoked) == 0) continue;
+    if (logins.identities.empty()) logins.connection->Close();
+    const auto has_left = [&identities = logins.identities](const auto& entry) {
+      return std::ranges::find(identities, entry.first, &Identity::user) == identities.end();
+    };
+    std::erase_if(logins.quota_slots, has_left);
+    std::erase_if(logins.proven, has_left);
   }
   for (const auto& [key, call] : calls_) {
     // The calls of a closed connection end with it, and their client tries again.

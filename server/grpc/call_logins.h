@@ -10,6 +10,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -35,6 +36,9 @@ enum class LoginRule : uint8_t {
 // counts against that user's quota. When a user or credential is removed, its calls are cancelled,
 // and a connection without a valid login is closed. When a right is removed, the streams that
 // have used it end.
+//
+// A token's expiry counts as such a removal. A call with a later token for the same user and groups
+// renews the streams of its connection.
 //
 // Thread-safe. The port must relay every connection, and report their ends to OnConnectionEnd.
 class CallLogins {
@@ -63,6 +67,9 @@ class CallLogins {
     std::shared_ptr<GrpcConnection> connection;
     std::vector<Identity> identities;
     std::map<std::string, std::unique_ptr<Registration>> quota_slots;  // by user
+    // By user, the password logins that no failure on this connection has followed. The failures of
+    // other connections do not hold them up.
+    std::map<std::string, Identity> proven;
   };
   // Lets a task that was posted to the timers find out that this object is gone.
   struct Liveness {
@@ -81,10 +88,17 @@ class CallLogins {
   absl::Status LogInWithoutPassword(grpc::ServerContextBase& call, const RequestContext& client,
                                     const GrpcConnection& connection);
   absl::Status Accept(grpc::ServerContextBase& call, const absl::StatusOr<Identity>& identity);
-  // Requires mutex_.
-  absl::Status AddToConnection(const std::shared_ptr<GrpcConnection>& connection,
-                               const Identity& identity);
+  // Accepts a password that the call's connection has proved before. Otherwise the connection
+  // loses that privilege, so that it cannot be used for guessing.
+  std::optional<absl::StatusOr<Identity>> TryProven(grpc::ServerContextBase& call,
+                                                    RequestContext client,
+                                                    const PasswordLogin& login);
+  void NoteProven(grpc::ServerContextBase& call);
+  // Requires mutex_. Returns the identity that the connection's calls share.
+  absl::StatusOr<Identity> AddToConnection(const std::shared_ptr<GrpcConnection>& connection,
+                                           const Identity& identity);
   void EndRevoked();
+  void WatchExpiry(const Clock& clock, Executor& timers);
 
   const GrpcPort& port_;
   Security* const security_;

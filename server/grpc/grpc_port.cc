@@ -116,7 +116,8 @@ bool GrpcPort::Refuses(const RelayClient& client) const {
 
 std::shared_ptr<RelayedConnection> GrpcPort::Connect(RelayClient client,
                                                      std::function<void()> wake) {
-  auto connection = std::make_shared<GrpcConnection>(*this, std::move(client), std::move(wake));
+  auto connection = std::make_shared<GrpcConnection>(*this, std::move(client), std::move(wake),
+                                                     options_.token_bytes);
   const RelayClient& from = connection->client();
   if (Refuses(from))
     options_.tls->NoteRefusal(options_.acceptor.name,

@@ -29,13 +29,16 @@ std::string GrpcPeerOf(const RelayClient& client);
 // A connection that reaches gRPC through the relay.
 class GrpcConnection final : public RelayedConnection {
  public:
-  GrpcConnection(GrpcPort& port, RelayClient client, std::function<void()> wake)
-      : RelayedConnection(std::move(client), std::move(wake)), port_(port) {}
+  GrpcConnection(GrpcPort& port, RelayClient client, std::function<void()> wake, size_t token_bytes)
+      : RelayedConnection(std::move(client), std::move(wake)),
+        port_(port),
+        allowance_(token_bytes) {}
 
   // Call it for every call, from any thread. Before the login it makes room for another one.
   void NoteCallEnded();
   // Whether a call that might log in waits for the open one to end. Thread-safe.
   [[nodiscard]] bool call_waits() const { return call_waits_.load() && !admitted(); }
+  [[nodiscard]] std::string DescribeLimits() const { return allowance_.DescribeLimits(); }
 
   [[nodiscard]] size_t Allowance() const override { return allowance_.Next(); }
   std::string Pass(std::string_view bytes) override;
@@ -60,6 +63,7 @@ struct GrpcPortOptions {
   bool relay_all = false;
   // A connection is held to its LoginAllowance until somebody admits it.
   bool needs_login = false;
+  size_t token_bytes = 0;  // added to that allowance
   // Sees each socket first, on the acceptor's thread. If it returns true, it owns the socket.
   std::function<bool(int socket)> divert = {};
   // Called on a thread of the relay, after Find has forgotten the connection.

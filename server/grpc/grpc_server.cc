@@ -11,6 +11,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/broker_memory.h"
+#include "server/api/token_login.h"
 #include "server/grpc/call_context.h"
 #include "server/grpc/grpc_port.h"
 #include "server/grpc/http2_meter.h"
@@ -103,6 +104,8 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
        .relay_threads = options.relay_threads,
        .relay_all = logins_ != nullptr,
        .needs_login = security != nullptr && security->mode() == AuthenticationMode::kRequired,
+       .token_bytes =
+           security != nullptr && security->authenticator().accepts_tokens() ? kMaxTokenBytes : 0,
        .on_end = [this](const GrpcConnection& ended) { logins_->OnConnectionEnd(ended); },
        .on_call_waits = [this](const GrpcConnection& busy) { logins_->OnCallWaits(busy); },
        .meter = meter},

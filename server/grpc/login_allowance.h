@@ -28,6 +28,9 @@ class LoginAllowance {
   // The headers of a call, plus the entries that earlier calls have added to the HPACK table.
   static constexpr size_t kHeaders = 32;
 
+  // `extra_bytes` make room for a token.
+  explicit LoginAllowance(size_t extra_bytes = 0) : limit_(kBytes + extra_bytes) {}
+
   // The most that the next read may take.
   [[nodiscard]] size_t Next() const { return left_; }
 
@@ -65,8 +68,8 @@ class LoginAllowance {
   // Whether a limit is reached and no call is left that could log in.
   [[nodiscard]] bool Spent() const { return (left_ == 0 || call_refused_) && !call_open_; }
 
-  [[nodiscard]] static std::string DescribeLimits() {
-    return StrCat("before its login a connection may send ", kBytes, " bytes, and ", kHeaders,
+  [[nodiscard]] std::string DescribeLimits() const {
+    return StrCat("before its login a connection may send ", limit_, " bytes, and ", kHeaders,
                   " headers in a call");
   }
   // The GOAWAY frame for a spent connection. It tells the client which calls it may send again.
@@ -90,7 +93,7 @@ class LoginAllowance {
     const http2::FieldCount count = http2::CountFields(frames);
     // A health check would hang if the allowance ended before its message. It is sent again
     // instead.
-    const bool too_late = begun_ > 0 && passed_bytes_ + frames.size() + kMessageRoom > kBytes;
+    const bool too_late = begun_ > 0 && passed_bytes_ + frames.size() + kMessageRoom > limit_;
     call_refused_ = too_late || table_entries_ + count.fields > kHeaders;
     if (call_refused_) return false;
     table_entries_ += count.inserted;
@@ -100,7 +103,8 @@ class LoginAllowance {
     return true;
   }
 
-  size_t left_ = kBytes;
+  const size_t limit_;
+  size_t left_ = limit_;
   size_t preface_left_ = kPrefaceBytes;
   size_t passed_bytes_ = 0;
   std::string waiting_;

@@ -12,6 +12,7 @@
 
 #include "common/base/text.h"
 #include "server/api/security_service.h"
+#include "server/api/token_login.h"
 #include "server/kafka/admin_apis.h"
 #include "server/kafka/wire/create_acls.h"
 #include "server/kafka/wire/delete_acls.h"
@@ -32,6 +33,19 @@ constexpr std::array<std::pair<int8_t, Resource::Kind>, 4> kAclResourceTypes = {
     {5, Resource::Kind::kTransactionalId},
 }};
 constexpr std::string_view kUserPrincipal = "User:";
+constexpr std::string_view kGroupPrincipal = "Group:";
+
+std::optional<std::string> AclUserOf(std::string_view principal) {
+  if (principal.starts_with(kGroupPrincipal))
+    return StrCat(kTokenGroupPrefix, principal.substr(kGroupPrincipal.size()));
+  if (!principal.starts_with(kUserPrincipal)) return std::nullopt;
+  return std::string(principal.substr(kUserPrincipal.size()));
+}
+
+std::string AclPrincipalOf(std::string_view user) {
+  if (!user.starts_with(kTokenGroupPrefix)) return StrCat(kUserPrincipal, user);
+  return StrCat(kGroupPrincipal, user.substr(kTokenGroupPrefix.size()));
+}
 
 std::optional<int8_t> AclResourceTypeOf(Resource::Kind kind) {
   for (const auto& [type, known] : kAclResourceTypes)
@@ -62,13 +76,14 @@ absl::StatusOr<Acl> ReadAclCreation(const wire::CreateAclsRequest::AclCreation& 
     return MakeError(Reason::INVALID_REQUEST, "an ACL cannot have operation ", +creation.operation);
   if (creation.permission_type != kAclAllow && creation.permission_type != kAclDeny)
     return MakeError(Reason::INVALID_REQUEST, "an ACL must either allow or deny");
-  if (!creation.principal.starts_with(kUserPrincipal))
+  const std::optional<std::string> user = AclUserOf(creation.principal);
+  if (!user)
     return MakeError(Reason::INVALID_REQUEST, "the principal ", QuoteText(creation.principal),
-                     " does not have the form User:NAME");
+                     " does not have the form User:NAME or Group:NAME");
   Acl acl{type->second,
           static_cast<PatternType>(creation.resource_pattern_type),
           creation.resource_name,
-          creation.principal.substr(kUserPrincipal.size()),
+          *user,
           creation.host,
           static_cast<Operation>(creation.operation),
           creation.permission_type == kAclAllow};
@@ -87,14 +102,14 @@ absl::StatusOr<std::vector<AclFilter>> ReadAclFilter(const Filter& asked) {
                      "the filter has an unknown resource type, pattern, operation or permission");
   std::vector<AclFilter> filters;
   if ((asked.operation != kAclAny && !IsAclOperation(asked.operation)) ||
-      (asked.principal_filter && !asked.principal_filter->starts_with(kUserPrincipal)))
+      (asked.principal_filter && !AclUserOf(*asked.principal_filter)))
     return filters;
   AclFilter filter;
   if (IsAclPattern(asked.pattern_type_filter))
     filter.pattern = static_cast<PatternType>(asked.pattern_type_filter);
   filter.name = asked.resource_name_filter;
   filter.match = asked.pattern_type_filter == kAclMatchPattern && filter.name;
-  if (asked.principal_filter) filter.user = asked.principal_filter->substr(kUserPrincipal.size());
+  if (asked.principal_filter) filter.user = AclUserOf(*asked.principal_filter);
   filter.host = asked.host_filter;
   if (asked.operation != kAclAny) filter.operation = static_cast<Operation>(asked.operation);
   if (asked.permission_type != kAclAny) filter.allow = asked.permission_type == kAclAllow;
@@ -108,7 +123,7 @@ absl::StatusOr<std::vector<AclFilter>> ReadAclFilter(const Filter& asked) {
 
 template <class Entry>
 void WriteAclEntry(const Acl& acl, Entry* out) {
-  out->principal = StrCat(kUserPrincipal, acl.user);
+  out->principal = AclPrincipalOf(acl.user);
   out->host = acl.host;
   out->operation = static_cast<int8_t>(acl.operation);
   out->permission_type = acl.allow ? kAclAllow : kAclDeny;

@@ -51,6 +51,9 @@ class Login {
   // After SaslHandshake version 0, the frames are bare SASL tokens.
   [[nodiscard]] bool expects_raw_token() const { return exchange_ && exchange_->raw; }
 
+  // The time within which the client must re-authenticate; 0: never.
+  [[nodiscard]] int64_t SessionLifetimeMs() const;
+
   // Begins an exchange. Fails with UNSUPPORTED_FEATURE or TLS_REQUIRED for a mechanism that is not
   // offered, and with INVALID_REQUEST at the wrong time.
   absl::Status Begin(std::string_view mechanism, bool raw_tokens);
@@ -70,10 +73,15 @@ class Login {
  private:
   struct Exchange {
     bool raw = false;
-    std::unique_ptr<ScramExchange> scram;  // Null for PLAIN.
+    std::unique_ptr<ScramExchange> scram;  // Null for PLAIN and OAUTHBEARER.
+    bool bearer = false;
+    std::string authorization_id = {};  // Of OAUTHBEARER.
   };
 
   void StepPlain(std::string_view token, TokenDone done);
+  void StepScram(std::string_view token, TokenDone done);
+  void StepBearer(std::string_view message, TokenDone done);
+  Authenticator::Done CompleteLater(TokenDone done);
   absl::StatusOr<std::string> Complete(const absl::StatusOr<Identity>& identity, std::string reply);
   absl::Status AcceptWithoutSasl();
   absl::Status Accept(Identity identity);
@@ -92,6 +100,7 @@ class Login {
   std::optional<Exchange> exchange_;
   std::optional<MonoTime> deadline_;  // Of the login or the exchange.
   std::optional<MonoTime> expiry_;
+  std::shared_ptr<Task> held_failure_;  // Sends the answer to a failed SCRAM login.
   std::optional<uint64_t> checked_revision_;
   std::unique_ptr<Registration> connection_permit_;
 };

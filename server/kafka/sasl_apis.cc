@@ -26,13 +26,13 @@ void RespondAuthenticated(Call& call, absl::StatusOr<std::string> reply) {
   wire::SaslAuthenticateResponse response;
   if (reply.ok()) {
     response.auth_bytes = *std::move(reply);
-    if (!call.login().exchanging())
-      response.session_lifetime_ms = call.options().session_lifetime / kMillisecond;
+    if (!call.login().exchanging()) response.session_lifetime_ms = call.login().SessionLifetimeMs();
     return call.Respond(std::move(response));
   }
   // Clients give up after any error code here, and try again after a disconnection.
   const Reason reason = ReasonOf(reply.status());
-  if (InfoOf(reason).retryable) return call.CloseConnection(reply.status());
+  if (InfoOf(reason).retryable || reason == Reason::LOGIN_THROTTLED)
+    return call.CloseConnection(reply.status());
   response.error_code = call.login().exchanging() ? ErrorCode::SASL_AUTHENTICATION_FAILED
                                                   : ErrorCode::ILLEGAL_SASL_STATE;
   response.error_message = ErrorMessage(reply.status());

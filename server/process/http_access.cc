@@ -4,12 +4,14 @@
 #include <chrono>
 #include <future>
 #include <memory>
+#include <mutex>
 #include <utility>
 
 #include "common/base/error.h"
 #include "common/base/host_port.h"
 #include "common/base/text.h"
 #include "server/api/security.h"
+#include "server/api/token_login.h"
 #include "server/http/browser_policy.h"
 #include "server/http/http_status.h"
 
@@ -40,6 +42,19 @@ const HttpRouteRow* FindHttpRoute(std::string_view path) {
 }
 
 constexpr std::chrono::seconds kPasswordCheckTime{3};
+constexpr std::chrono::seconds kTokenCheckTime{2};
+
+// Anybody can send a token with an unknown key, so only one of the listener's threads may wait.
+absl::StatusOr<Identity> AwaitToken(std::future<absl::StatusOr<Identity>>& outcome) {
+  static std::mutex waiter;
+  if (outcome.wait_for(std::chrono::seconds(0)) == std::future_status::ready) return outcome.get();
+  const std::unique_lock lock(waiter, std::try_to_lock);
+  if (lock.owns_lock() && outcome.wait_for(kTokenCheckTime) == std::future_status::ready)
+    return outcome.get();
+  return MakeError(
+      Reason::UNAVAILABLE,
+      "no known key has signed the token, and the broker is fetching the provider's keys");
+}
 
 absl::StatusOr<Identity> LogInOverHttp(Security& security, const RequestContext& client,
                                        const HttpCaller& caller) {
@@ -47,16 +62,22 @@ absl::StatusOr<Identity> LogInOverHttp(Security& security, const RequestContext&
     if (caller.certificate_user.empty()) return Identity{};
     return security.authenticator().CheckCertificate(client, caller.certificate_user);
   }
-  absl::StatusOr<PasswordLogin> login = ParseBasicAuthorization(caller.Header("authorization"));
-  if (!login.ok()) {
+  const auto promise = std::make_shared<std::promise<absl::StatusOr<Identity>>>();
+  auto outcome = promise->get_future();
+  const auto done = [promise](absl::StatusOr<Identity> identity) {
+    promise->set_value(std::move(identity));
+  };
+  const std::string header(caller.Header("authorization"));
+  const std::optional<std::string_view> token = BearerTokenOf(header);
+  if (token) {
+    security.authenticator().CheckToken(client, *token, done);
+  } else if (absl::StatusOr<PasswordLogin> login = ParseBasicAuthorization(header); login.ok()) {
+    security.authenticator().CheckPassword(client, *std::move(login), done);
+  } else {
     security.Audit(AuditKind::kLoginFailed, client, "login", MessageOf(login.status()));
     return login.status();
   }
-  const auto promise = std::make_shared<std::promise<absl::StatusOr<Identity>>>();
-  auto outcome = promise->get_future();
-  security.authenticator().CheckPassword(
-      client, *std::move(login),
-      [promise](absl::StatusOr<Identity> identity) { promise->set_value(std::move(identity)); });
+  if (token) return AwaitToken(outcome);
   if (outcome.wait_for(kPasswordCheckTime) == std::future_status::ready) return outcome.get();
   return MakeError(Reason::OVERLOADED, "the broker is too busy to check the password");
 }

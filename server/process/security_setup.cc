@@ -7,6 +7,7 @@
 #include "common/base/text.h"
 #include "common/credentials/password_file.h"
 #include "server/process/logging.h"
+#include "server/process/token_setup.h"
 
 namespace varve::server {
 namespace {
@@ -50,6 +51,7 @@ absl::StatusOr<SecuritySettings> ReadSecuritySettings(const Config& config, File
   if (const std::string& path = config.Text("security.admin_password_file"); !path.empty()) {
     VARVE_ASSIGN_OR_RETURN(options.admin_password, ReadAdminPassword(path, files));
   }
+  VARVE_ASSIGN_OR_RETURN(options.tokens, StartTokenVerifier(config, files));
   return options;
 }
 

@@ -29,6 +29,13 @@ bool CoversOperation(const Acl& acl, Operation wanted) {
          (held == kRead || held == kWrite || held == kDelete || held == kAlter);
 }
 
+// The names whose ACLs apply to a request: its user, the wildcard, and its groups.
+size_t CountPrincipals(const AccessRequest& request) { return 2 + request.groups.size(); }
+std::string_view PrincipalAt(const AccessRequest& request, size_t index) {
+  if (index >= 2) return request.groups[index - 2];
+  return index == 0 ? request.user : kWildcard;
+}
+
 bool FilterSelectsName(const AclFilter& filter, const Acl& acl) {
   if (!filter.name || acl.name == *filter.name) return true;
   if (acl.kind == Resource::Kind::kCluster && filter.kind && filter.name->empty()) return true;
@@ -106,10 +113,12 @@ AclVerdict AclSet::DecideByPrefix(std::string_view user, const AccessRequest& re
 AclVerdict AclSet::Decide(const AccessRequest& request) const {
   const auto& [kind, name] = request.resource;
   AclVerdict verdict = AclVerdict::kNone;
-  for (const std::string_view user : {request.user, kWildcard})
+  for (size_t i = 0; i < CountPrincipals(request); ++i) {
+    const std::string_view user = PrincipalAt(request, i);
     verdict = std::max({verdict, DecideAt(Key(user, kind, PatternType::kLiteral, name), request),
                         DecideAt(Key(user, kind, PatternType::kLiteral, kWildcard), request),
                         DecideByPrefix(user, request)});
+  }
   return verdict;
 }
 
@@ -118,7 +127,8 @@ AclVerdict AclSet::Decide(const AccessRequest& request) const {
 bool AclSet::AllowsAny(AccessRequest request) const {
   const Resource::Kind kind = request.resource.kind;
   std::string name;
-  for (const std::string_view user : {request.user, kWildcard}) {
+  for (size_t i = 0; i < CountPrincipals(request); ++i) {
+    const std::string_view user = PrincipalAt(request, i);
     for (auto at = acls_.lower_bound(Key(user, kind, PatternType::kLiteral, ""));
          at != acls_.end() && at->user == user && at->kind == kind; ++at) {
       if (!at->allow || !CoversOperation(*at, request.operation)) continue;

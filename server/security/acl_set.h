@@ -4,6 +4,8 @@
 
 #include <cstdint>
 #include <set>
+#include <span>
+#include <string>
 #include <string_view>
 #include <tuple>
 #include <utility>
@@ -18,6 +20,7 @@ struct AccessRequest {
   std::string_view address;
   Operation operation = Operation::kNone;
   Resource resource;
+  std::span<const std::string> groups = {};  // of the user's token
 };
 
 // Ordered by strength: the verdict of several ACLs is their maximum.

@@ -28,9 +28,16 @@ absl::Status LoginThrottled() {
 // What a login keeps of its connection: enough for the limiter and the audit log.
 RequestContext OriginOnly(const RequestContext& connection) {
   RequestContext kept;
+  kept.identity = connection.identity;
   kept.origin = connection.origin;
   kept.listener = connection.listener;
   return kept;
+}
+
+// Whether the connection has logged in with a password of this user.
+bool HasProved(const RequestContext& connection, const std::string& user) {
+  const Identity& known = connection.identity;
+  return known.user == user && known.credential != 0 && known.method != LoginMethod::kCertificate;
 }
 
 }  // namespace
@@ -47,6 +54,12 @@ class StoreAuthenticator::Exchange final : public ScramExchange {
     return answer;
   }
   [[nodiscard]] const std::optional<Identity>& identity() const override { return identity_; }
+  [[nodiscard]] Nanos failure_delay() const override {
+    const Identity attempt = Attempt(0);
+    LoginLimiter& limiter = owner_.limiter_;
+    return limiter.FailureDelay(
+        limiter.SourceOf(connection_.origin.address, attempt.user, attempt.method));
+  }
 
  private:
   [[nodiscard]] Identity Attempt(uint64_t credential) const {
@@ -88,13 +101,19 @@ class StoreAuthenticator::Exchange final : public ScramExchange {
 };
 
 StoreAuthenticator::StoreAuthenticator(const Clock& clock, const SecurityStore& store,
-                                       WorkPool& workers, AuditLog& audit, SecurityMetrics& metrics)
+                                       WorkPool& workers, AuditLog& audit, SecurityMetrics& metrics,
+                                       std::shared_ptr<TokenVerifier> tokens)
     : store_(store),
       workers_(workers),
       audit_(audit),
       metrics_(metrics),
       limiter_(clock),
-      cache_key_(SecretRandomBytes(16)) {}
+      cache_key_(SecretRandomBytes(16)),
+      tokens_(std::move(tokens)) {}
+
+StoreAuthenticator::~StoreAuthenticator() {
+  if (tokens_ != nullptr) tokens_->Stop();
+}
 
 absl::Status StoreAuthenticator::CheckOpen() const {
   if (store_.open()) return absl::OkStatus();
@@ -116,8 +135,10 @@ absl::Status StoreAuthenticator::Fail(const RequestContext& connection, const Id
 
 absl::StatusOr<Identity> StoreAuthenticator::Conclude(const RequestContext& connection,
                                                       Identity attempt) {
-  const LoginLimiter::Verdict verdict = limiter_.Judge(
-      limiter_.SourceOf(connection.origin.address, attempt.user), attempt.credential != 0);
+  if (attempt.credential != 0 && HasProved(connection, attempt.user)) return attempt;
+  const LoginLimiter::Verdict verdict =
+      limiter_.Judge(limiter_.SourceOf(connection.origin.address, attempt.user, attempt.method),
+                     attempt.credential != 0);
   if (verdict == LoginLimiter::Verdict::kAccepted) return attempt;
   return Fail(connection, attempt,
               verdict == LoginLimiter::Verdict::kWrong ? WrongPassword(store_) : LoginThrottled());
@@ -153,7 +174,8 @@ std::optional<absl::StatusOr<Identity>> StoreAuthenticator::TryPassword(
   // A repeated wrong password is no new guess. If it counted, one client with an old password would
   // lock out the other clients of that user on its host.
   if (rejected_before) return Outcome(Fail(connection, attempt, WrongPassword(store_)));
-  if (!limiter_.Throttled(limiter_.SourceOf(connection.origin.address, login.user)))
+  if (HasProved(connection, login.user) ||
+      !limiter_.Throttled(limiter_.SourceOf(connection.origin.address, login.user)))
     return std::nullopt;
   Conclude(connection, attempt).IgnoreError();
   return Outcome(LoginThrottled());
@@ -181,20 +203,47 @@ absl::StatusOr<Identity> StoreAuthenticator::Derive(const RequestContext& connec
   return Conclude(connection, std::move(attempt));
 }
 
+StoreAuthenticator::CheckQueue& StoreAuthenticator::QueueOf(const RequestContext& connection) {
+  const bool suspect = limiter_.AddressAtLimit(limiter_.SourceOf(connection.origin.address, ""));
+  return suspect ? suspect_checks_ : checks_;
+}
+
 void StoreAuthenticator::CheckPassword(const RequestContext& connection, PasswordLogin login,
                                        Done done) {
   if (auto known = TryPassword(connection, login)) return done(*std::move(known));
-  if (waiting_.fetch_add(1) >= kMaxWaitingChecks) {
-    waiting_.fetch_sub(1);
+  CheckQueue& queue = QueueOf(connection);
+  if (queue.waiting.fetch_add(1) >= kMaxWaitingChecks) {
+    queue.waiting.fetch_sub(1);
     return done(MakeError(Reason::OVERLOADED, kMaxWaitingChecks, " password checks are waiting"));
   }
-  workers_.Post(work_queue_, [this, kept = OriginOnly(connection), login = std::move(login),
-                              done = std::move(done)]() mutable {
-    waiting_.fetch_sub(1);
+  workers_.Post(queue.client, [this, &queue, kept = OriginOnly(connection),
+                               login = std::move(login), done = std::move(done)]() mutable {
+    queue.waiting.fetch_sub(1);
+    if (&queue == &checks_ && &QueueOf(kept) != &checks_)
+      return CheckPassword(kept, std::move(login), std::move(done));
     // The checks before this one may have filled the cache or reached the limit.
     auto cached = TryPassword(kept, login);
     done(cached ? *std::move(cached) : Derive(kept, login));
   });
+}
+
+// A signature cannot be guessed, so failures do not count against the address.
+void StoreAuthenticator::CheckToken(const RequestContext& connection, std::string_view token,
+                                    Done done) {
+  auto conclude = [this, kept = OriginOnly(connection),
+                   done = std::move(done)](absl::StatusOr<TokenClaimsRef> claims) mutable {
+    if (claims.ok()) return done(TokenIdentity(*std::move(claims)));
+    done(Fail(kept, {"", LoginMethod::kToken}, claims.status()));
+  };
+  if (tokens_ == nullptr)
+    return conclude(
+        MakeError(Reason::UNAUTHENTICATED,
+                  "this broker accepts no tokens, because security.oidc.issuer is not set"));
+  if (!connection.origin.tls && !connection.origin.loopback)
+    return conclude(
+        MakeError(Reason::TLS_REQUIRED, "a token is accepted only over TLS or loopback"));
+  if (const absl::Status open = CheckOpen(); !open.ok()) return conclude(open);
+  tokens_->Verify(token, std::move(conclude));
 }
 
 std::unique_ptr<ScramExchange> StoreAuthenticator::StartScram(const RequestContext& connection,

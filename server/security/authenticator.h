@@ -10,6 +10,7 @@
 #include <string>
 
 #include "server/api/security.h"
+#include "server/api/token_login.h"
 #include "server/api/work_pool.h"
 #include "server/security/audit_log.h"
 #include "server/security/login_limiter.h"
@@ -18,7 +19,7 @@
 namespace varve::server {
 
 // gRPC and HTTP send the password with every request, so the outcome of each key derivation is
-// cached under a keyed hash of name and password. Derivations run one at a time, in turn with the
+// cached under a keyed hash of name and password. Derivations run in two queues, in turn with the
 // work of clients. Thread-safe; all references must outlive it, and it must outlive the tasks of
 // the WorkPool.
 class StoreAuthenticator final : public Authenticator {
@@ -27,11 +28,15 @@ class StoreAuthenticator final : public Authenticator {
   static constexpr size_t kMaxCachedPasswords = 50'000;
 
   StoreAuthenticator(const Clock& clock, const SecurityStore& store, WorkPool& workers,
-                     AuditLog& audit, SecurityMetrics& metrics);
+                     AuditLog& audit, SecurityMetrics& metrics,
+                     std::shared_ptr<TokenVerifier> tokens);
+  ~StoreAuthenticator() override;
 
   std::optional<absl::StatusOr<Identity>> TryPassword(const RequestContext& connection,
                                                       const PasswordLogin& login) override;
   void CheckPassword(const RequestContext& connection, PasswordLogin login, Done done) override;
+  [[nodiscard]] bool accepts_tokens() const override { return tokens_ != nullptr; }
+  void CheckToken(const RequestContext& connection, std::string_view token, Done done) override;
   std::unique_ptr<ScramExchange> StartScram(const RequestContext& connection,
                                             ScramMechanism mechanism) override;
   absl::StatusOr<Identity> CheckCertificate(const RequestContext& connection,
@@ -39,10 +44,15 @@ class StoreAuthenticator final : public Authenticator {
 
  private:
   class Exchange;
+  struct CheckQueue {
+    const ClientRef client = std::make_shared<ClientShare>();
+    std::atomic<size_t> waiting{0};
+  };
 
   [[nodiscard]] absl::Status CheckOpen() const;
   [[nodiscard]] std::string CacheKey(const PasswordLogin& login) const;
   absl::StatusOr<Identity> Derive(const RequestContext& connection, const PasswordLogin& login);
+  CheckQueue& QueueOf(const RequestContext& connection);
   // Passes an attempt through the limiter. Credential 0 means that the password was wrong.
   absl::StatusOr<Identity> Conclude(const RequestContext& connection, Identity attempt);
   // Audits the failure and returns it.
@@ -54,8 +64,9 @@ class StoreAuthenticator final : public Authenticator {
   SecurityMetrics& metrics_;
   LoginLimiter limiter_;
   const std::string cache_key_;
-  const ClientRef work_queue_ = std::make_shared<ClientShare>();
-  std::atomic<size_t> waiting_{0};
+  const std::shared_ptr<TokenVerifier> tokens_;
+  CheckQueue checks_;
+  CheckQueue suspect_checks_;  // of addresses at their limit, which must not delay the others
 
   std::mutex mutex_;                          // guards the caches
   std::map<std::string, uint64_t> accepted_;  // to the credential

@@ -22,8 +22,9 @@ class BrokerSecurity final : public Security, public RightsHistory {
  public:
   BrokerSecurity(const SecuritySettings& options, const Clock& clock, WorkPool& workers)
       : mode_(options.mode),
+        clock_(clock),
         audit_(clock, metrics_, options.audit),
-        authenticator_(clock, store_, workers, audit_, metrics_),
+        authenticator_(clock, store_, workers, audit_, metrics_, options.tokens),
         quotas_(clock, store_, audit_, metrics_) {}
 
   [[nodiscard]] AuthenticationMode mode() const override { return mode_; }
@@ -58,11 +59,12 @@ class BrokerSecurity final : public Security, public RightsHistory {
   }
 
  private:
-  // Decides for identities without ACLs, and asks `by_acls(acls)` for an ordinary user.
+  // Decides for identities without ACLs, and asks `by_acls(acls, groups)` for an ordinary user.
   template <class ByAcls>
   bool Decide(const Identity& identity, ByAcls by_acls) const;
 
   const AuthenticationMode mode_;
+  const Clock& clock_;
   SecurityMetrics metrics_;
   SecurityStore store_;
   AuditLog audit_;

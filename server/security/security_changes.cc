@@ -5,6 +5,7 @@
 
 #include "common/base/bytes.h"
 #include "common/base/error.h"
+#include "server/api/token_login.h"
 #include "server/security/crypto.h"
 #include "server/security/scram.h"
 
@@ -185,6 +186,8 @@ absl::StatusOr<SecurityChange> ChangeOf(const DeleteAclsRequest& request) {
 
 absl::StatusOr<SecurityChange> ChangeOf(const AlterQuotaRequest& request) {
   VARVE_RETURN_IF_ERROR(CheckUserOrWildcard(request.user));
+  if (request.user.starts_with(kTokenGroupPrefix))
+    return MakeError(Reason::INVALID_REQUEST, "a quota must name a user, not a group");
   SecurityChange change;
   auto* alter = change.mutable_alter_quota();
   alter->set_user(request.user);

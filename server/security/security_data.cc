@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/token_login.h"
 
 namespace varve::server {
 namespace {
@@ -103,6 +104,12 @@ absl::Status CheckUserName(std::string_view name) {
 }
 
 absl::Status CheckUserOrWildcard(std::string_view name) {
+  if (IsTokenPrincipal(name)) return absl::OkStatus();
+  if (HasTokenPrefix(name))
+    return MakeError(Reason::INVALID_REQUEST,
+                     "a user or group of tokens needs a name other than *, without control "
+                     "characters, and of at most ",
+                     kMaxTokenPrincipalBytes, " bytes with its prefix");
   return name == kWildcard ? absl::OkStatus() : CheckName(name, Reason::INVALID_REQUEST);
 }
 

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 
 #include "server/api/security.h"
@@ -22,11 +23,15 @@ struct AuditEvent {
 };
 using AuditSink = std::function<void(const AuditEvent&)>;
 
+class TokenVerifier;
+
 struct SecuritySettings {
   AuthenticationMode mode = AuthenticationMode::kOff;
   // Not empty: the broker creates the super user "admin" while the cluster has no super user.
   std::string admin_password = {};
   AuditSink audit = {};  // called from any thread
+  // Null: the broker accepts no tokens. The broker stops it when it is destroyed.
+  std::shared_ptr<TokenVerifier> tokens = {};
 };
 
 }  // namespace varve::server

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/token_login.h"
 
 namespace varve::server {
 
@@ -63,6 +64,9 @@ void SecurityStore::NoteRestriction(const std::string& user) {
   if (user == kWildcard) {
     all_restricted_at_ = next;
     restricted_at_.clear();
+  } else if (HasTokenPrefix(user)) {
+    // The store does not know the members of a group, so all users of tokens share one entry.
+    restricted_at_[std::string(kTokenUserPrefix)] = next;
   } else if (data_.FindUser(user) != nullptr) {
     restricted_at_[user] = next;
   } else {
@@ -72,7 +76,7 @@ void SecurityStore::NoteRestriction(const std::string& user) {
 
 uint64_t SecurityStore::LastRestriction(std::string_view user) const {
   const std::shared_lock lock(mutex_);
-  const auto own = restricted_at_.find(user);
+  const auto own = restricted_at_.find(HasTokenPrefix(user) ? kTokenUserPrefix : user);
   return own != restricted_at_.end() ? own->second : all_restricted_at_;
 }
 

@@ -6,15 +6,18 @@
 
 #include "server/api/access.h"
 #include "server/api/feature_level.h"
+#include "server/api/token_login.h"
 #include "server/cluster/catalogue.h"
 
 namespace varve::server {
 
 // The name to store with such work, for Security::AllowsUser. It is empty for a caller that has no
-// ACLs, and while the cluster's feature level does not allow storing it.
+// ACLs, and while the cluster's feature level does not allow storing it. From level 6 on, it
+// includes the groups of a token.
 inline std::string DelegatingUser(const Catalogue& catalogue, const Identity& caller) {
   const bool is_user =
       caller.method != LoginMethod::kAnonymous && caller.method != LoginMethod::kInternal;
+  if (is_user && catalogue.feature_level() >= kFeatureLevel6) return UserWithGroups(caller);
   return is_user && catalogue.feature_level() >= kDelegationFeatureLevel ? caller.user : "";
 }
 

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/token_login.h"
 
 namespace varve::server {
 
@@ -77,6 +78,12 @@ bool ChangesOwnPassword(const Identity& caller, const AlterUserRequest& request)
                            caller.method == LoginMethod::kScramSha512;
   return by_password && caller.user == request.name && !request.super_user &&
          request.remove_scram.empty();
+}
+
+// Older brokers cannot apply a record with such a name.
+absl::Status CheckLevelOfName(const Catalogue& catalogue, std::string_view user) {
+  if (!HasTokenPrefix(user)) return absl::OkStatus();
+  return catalogue.RequireFeatureLevel(kFeatureLevel6, "an ACL or quota for tokens");
 }
 
 size_t ReplyBytesOf(const ListUsersReply& reply) { return reply.users.size() * 512; }
@@ -214,7 +221,11 @@ void LocalSecurityService::CreateAcls(RequestContext context, CreateAclsRequest 
   }
   Change(
       context, call, std::move(reply),
-      [this, request = std::move(request)] { return ChangeOf(request, parts_.clock.Wall()); },
+      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
+        for (const Acl& acl : request.acls)
+          VARVE_RETURN_IF_ERROR(CheckLevelOfName(parts_.catalogue, acl.user));
+        return ChangeOf(request, parts_.clock.Wall());
+      },
       [](const SecurityResult&) { return CreateAclsReply{}; });
 }
 
@@ -241,7 +252,11 @@ void LocalSecurityService::AlterQuota(RequestContext context, AlterQuotaRequest 
   if (!request.validate_only) call.audited = {AuditedQuota(request)};
   const std::string user = request.user;
   Change(
-      context, call, std::move(reply), [request = std::move(request)] { return ChangeOf(request); },
+      context, call, std::move(reply),
+      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
+        VARVE_RETURN_IF_ERROR(CheckLevelOfName(parts_.catalogue, request.user));
+        return ChangeOf(request);
+      },
       [user](const SecurityResult& result) { return DescribeQuota(user, result.quota()); });
 }
 

@@ -14,6 +14,7 @@ from console_api import Api, Cluster, main_with, reserved_ports, wait_for
 from console_page import FOREIGN_NAME, Page
 from secure_cluster import SecureCluster, password_of
 from selenium.webdriver.common.keys import Keys
+from varve_harness.identity_provider import IdentityProvider
 
 RESOURCES = contextlib.ExitStack()
 MARKUP = '<img src=x onerror="document.title=1"><script>document.title=1</script>'
@@ -321,6 +322,20 @@ def test_a_user_is_created_logs_in_and_is_held_to_its_acls():
     api.call("SecurityService/DeleteUser", {"user": "ada"})
     page.press("Continue without a login")
     page.see("anonymous")
+
+
+def test_a_token_logs_in():
+    _, _, page = world()
+    with IdentityProvider() as provider, SecureCluster(settings={"shards": 1, **provider.settings}) as cluster:
+        page.open("topics", f"http://{cluster.brokers[1].http}")
+        page.press("Use a token")
+        for audience, shown in (("billing", 'audience is "billing"'), ("varve", "oidc:ann")):
+            page.fill("Access token", provider.token(aud=audience))
+            page.press("Log in")
+            page.see(shown)
+        page.press("Log out")
+        page.see("Log in to varve")
+        page.open("")
 
 
 def test_a_secured_broker_shows_nothing_before_a_login():

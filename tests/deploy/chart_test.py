@@ -103,6 +103,7 @@ def run_page(test, mark):
 def wrong_values_are_refused_with_their_cause(test):
     for values, cause in [((), "auth.allowAnonymous=true"),
                           (("auth.adminPasswordSecret=admin",), "needs tls.secretName"),
+                          ((*SECURE, "auth.oidc.audience=varve"), "auth.oidc needs an issuer"),
                           ((*SECURE, "replica=5"), "replica"),
                           ((*SECURE, "external.type=NodePort"), "either external.domain or external.hosts"),
                           ((*SECURE, "external.type=LoadBalancer", "external.hosts={a}"), "each of the 3 brokers"),
@@ -117,6 +118,9 @@ def wrong_values_are_refused_with_their_cause(test):
 def the_api_server_accepts_every_variant(test):
     succeeded(helm(test, "lint", "--strict", CHART, values=SECURE))
     render(test, "auth.allowAnonymous=true", "replicas=1", "zones.rackFrom=none", "listenHost=[::]")
+    with_tokens = str(render(test, *SECURE, "auth.oidc.issuer=https://id.test", "auth.oidc.audience=varve",
+                             "auth.oidc.userClaim=email", "auth.oidc.caSecret=company"))
+    assert all(f"VARVE_SECURITY_OIDC_{key}" in with_tokens for key in ("ISSUER", "AUDIENCE", "USER_CLAIM", "CA"))
     render(test, *SECURE, "external.type=LoadBalancer", "external.hosts={a.test,b.test,192.0.2.1}", "zones.strict=true",
            "external.sourceRanges={192.0.2.0/24}", "external.annotations.a=b", "image.pullSecrets={registry}",
            "storage.className=fast", "nodeSelector.disk=ssd", "tolerations[0].operator=Exists", "podAnnotations.a=b",

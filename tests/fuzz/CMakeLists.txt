@@ -16,6 +16,7 @@ varve_fuzzer(amqp_session_fuzz SOURCES amqp_session_fuzz.cc DEPS varve_amqp varv
 varve_fuzzer(queue_link_fuzz SOURCES queue_link_fuzz.cc DEPS varve_queues)
 varve_fuzzer(mark_note_fuzz SOURCES mark_note_fuzz.cc DEPS varve_server)
 varve_fuzzer(login_fuzz SOURCES login_fuzz.cc DEPS varve_server)
+varve_fuzzer(token_fuzz SOURCES token_fuzz.cc DEPS varve_server_oidc)
 varve_fuzzer(group_fold_fuzz SOURCES group_fold_fuzz.cc DEPS varve_groups)
 varve_fuzzer(consumer_blobs_fuzz SOURCES consumer_blobs_fuzz.cc DEPS varve_groups)
 varve_fuzzer(transaction_fold_fuzz SOURCES transaction_fold_fuzz.cc DEPS varve_transactions)

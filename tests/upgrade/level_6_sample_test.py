@@ -117,6 +117,11 @@ def write_throttle_and_mixed_group(cluster):
     mix_protocols(cluster[1], "mixed", "single")
 
 
+def write_token_principals(cluster):
+    cluster.varve("acl", "allow", "group:staff", "--topic", "events", "--read")
+    cluster[1].call("AlterQuota", user="oidc:ann", connections=7)
+
+
 def write_dead_letters(channel):
     """`second` has a letter that died in `first`, and the deleted queue `gone` has one for the queue `missing`."""
     for queue, target in (("first", "second"), ("second", "first")):
@@ -141,6 +146,7 @@ def write_large_entries(cluster, channel):
 def write_sample():
     with Cluster(3, SETTINGS) as cluster:
         assert cluster.cli.json("cluster", "describe")["feature_level"] == 6
+        write_token_principals(cluster)
         write_abandoned_replicas(cluster)
         write_idle_group(cluster)
         with cluster.amqp() as connection:
@@ -210,6 +216,11 @@ def test_large_entries_are_whole(sample, channel):
     (record,) = sample.api.fetch("large", 0).records
     assert (record.value.count(0), len(record.headers)) == (9 << 20, 1001)
     assert take(channel, "large").count(0) == 9 << 20
+
+
+def test_acls_and_quotas_name_the_groups_and_users_of_tokens(sample):
+    assert [acl.name for acl in sample[1].call("ListAcls").acls if acl.user == "group:staff"] == ["events"]
+    assert [quota.connections for quota in sample[1].call("ListQuotas").quotas if quota.user == "oidc:ann"] == [7]
 
 
 def test_a_stored_death_counts_towards_a_cycle(sample, channel):

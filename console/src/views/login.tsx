@@ -1,7 +1,7 @@
 import { FormEvent, useState } from 'react';
 import type { WhoAmIReply } from 'wire';
 import { ApiError, read } from '../api';
-import { forgetPassword, keepPassword, setPassword } from '../session';
+import { forgetPassword, keepPassword, setPassword, setToken } from '../session';
 import { Checkbox, fieldsOf, Input } from '../ui/dialog';
 import { Failure, Notice } from '../ui/layout';
 
@@ -17,10 +17,12 @@ export function InsecureNotice() {
 
 export function LoginPage({ onLogin, onCancel }: { onLogin: (me: WhoAmIReply) => void; onCancel?: () => void }) {
   const [error, setError] = useState<ApiError>();
+  const [withToken, setWithToken] = useState(false);
   const submit = async (event: FormEvent<HTMLFormElement>) => {
     event.preventDefault();
     const fields = fieldsOf(event.currentTarget);
-    setPassword(fields('user'), fields('password'));
+    if (withToken) setToken(fields('token'));
+    else setPassword(fields('user'), fields('password'));
     try {
       const me = await read('SecurityService/WhoAmI', {});
       if (fields('keep')) keepPassword();
@@ -36,11 +38,16 @@ export function LoginPage({ onLogin, onCancel }: { onLogin: (me: WhoAmIReply) =>
         <h1 className="brand"><img src="console/icon.svg" alt="" />Log in to varve</h1>
         {!window.isSecureContext ? <InsecureNotice /> : (
           <>
-            <Input label="User" name="user" autoComplete="username" required autoFocus />
-            <Input label="Password" name="password" type="password" autoComplete="current-password" required />
+            {withToken ? <Input label="Access token" name="token" type="password" autoComplete="off" required autoFocus /> : (
+              <>
+                <Input label="User" name="user" autoComplete="username" required autoFocus />
+                <Input label="Password" name="password" type="password" autoComplete="current-password" required />
+              </>
+            )}
             <Checkbox label="Stay logged in until this tab is closed" name="keep" />
             {error && <Failure error={error} />}
             <button className="primary">Log in</button>
+            <button type="button" onClick={() => setWithToken(!withToken)}>{withToken ? 'Use a password' : 'Use a token'}</button>
           </>
         )}
         {onCancel && <button type="button" onClick={onCancel}>Continue without a login</button>}

@@ -20,6 +20,15 @@ auth:
   adminPasswordSecret: ""
   # Set this instead to let anyone who reaches a broker read, write and delete everything.
   allowAnonymous: false
+  # Logins with the tokens of an OpenID Connect provider. They need adminPasswordSecret, an issuer and an audience.
+  oidc:
+    issuer: ""
+    audience: ""
+    # If empty, the claims are sub and groups.
+    userClaim: ""
+    groupsClaim: ""
+    # A secret whose ca.crt signs the provider's certificate. If empty, the public authorities apply.
+    caSecret: ""
 
 # Other settings of the broker, as in its configuration file. For example: {log.format: json, storage.cache_bytes: 256MiB}
 settings: {}

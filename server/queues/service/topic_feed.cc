@@ -54,7 +54,7 @@ bool TopicFeed::MayRead() {
                            {Resource::Kind::kTopic, settings_.topic});
   if (std::exchange(may_read_, allowed) && !allowed) {
     RequestContext creator;
-    creator.identity.user = definition.creator();
+    creator.identity.user = definition.creator().substr(0, definition.creator().find('\n'));
     creator.origin.address = definition.creator_address();
     creator.listener = "queues";
     security->Audit(AuditKind::kDenied, creator, NameOf(Operation::kRead),

@@ -12,6 +12,8 @@ endforeach()
 
 varve_pytest(clients.operations_test operations_test.py LABELS clients TIMEOUT 1200)
 
+varve_pytest(clients.oidc_provider_test oidc_provider_test.py LABELS clients TIMEOUT 1200)
+
 # Cases of the default tests that Debian's clients are too old for.
 varve_script_test(clients.examples_test LABELS clients TIMEOUT 1200
   COMMAND ${python} ${here}/with_current_python.py ${here}/../examples_test.py ${programs} producer)

@@ -212,8 +212,7 @@ TEST_F(LoginTest, GuessesAreLimitedForEachAddress) {
     ASSERT_EQ(Guess("ann", i), Reason::UNAUTHENTICATED);
   EXPECT_EQ(Guess("ann", 99), Reason::LOGIN_THROTTLED);
   EXPECT_EQ(ReasonOf(LogIn("ann", "first-secret").status()), Reason::LOGIN_THROTTLED);
-  EXPECT_EQ(ReasonOf(Scram(ScramMechanism::kSha256, "ann", "first-secret").status()),
-            Reason::LOGIN_THROTTLED);
+  EXPECT_TRUE(Scram(ScramMechanism::kSha256, "ann", "first-secret").ok());
   // The hash is keyed at random, so one other address may share the counter, but not two.
   EXPECT_TRUE(LogIn("ann", "first-secret", "10.0.0.2").ok() ||
               LogIn("ann", "first-secret", "10.0.0.3").ok());
@@ -225,17 +224,35 @@ TEST_F(LoginTest, GuessesAreLimitedForEachAddress) {
   }
 }
 
-TEST_F(LoginTest, AnAddressAtItsLimitKeepsItsKnownUsers) {
+TEST_F(LoginTest, AnAddressAtItsLimitGuessesSlowlyAndKeepsItsUsers) {
   LoginLimiter limiter(scheduler_.clock());
   const LoginLimiter::Source known = limiter.SourceOf("2001:db8::1", "ann");
   ASSERT_EQ(limiter.Judge(known, true), LoginLimiter::Verdict::kAccepted);
   for (int i = 0; i < LoginLimiter::kPerAddress.burst; ++i)
     ASSERT_EQ(limiter.Judge(limiter.SourceOf(StrCat("2001:db8::", i), StrCat("u", i)), false),
               LoginLimiter::Verdict::kWrong);
-  EXPECT_EQ(limiter.Judge(limiter.SourceOf("2001:db8::ffff", "bob"), true),
-            LoginLimiter::Verdict::kThrottled);
+  const LoginLimiter::Source guessed = limiter.SourceOf("2001:db8::ffff", "bob");
+  EXPECT_EQ(limiter.Judge(guessed, false), LoginLimiter::Verdict::kThrottled);
+  EXPECT_EQ(limiter.Judge(guessed, true), LoginLimiter::Verdict::kThrottled);
+  EXPECT_EQ(limiter.Judge(limiter.SourceOf("2001:db8::1", "cem"), true),
+            LoginLimiter::Verdict::kAccepted);
   EXPECT_EQ(limiter.Judge(known, false), LoginLimiter::Verdict::kThrottled);
   EXPECT_EQ(limiter.Judge(known, true), LoginLimiter::Verdict::kAccepted);
+}
+
+TEST_F(LoginTest, DelayedAnswersKeepFortyOutdatedScramClientsBelowTheLimit) {
+  LoginLimiter limiter(scheduler_.clock());
+  const auto source = limiter.SourceOf("10.0.0.1", "ann", LoginMethod::kScramSha512);
+  std::vector<MonoTime> retries(40, scheduler_.Now());
+  for (int step = 0; step < 3000; ++step) {
+    for (MonoTime& retry : retries) {
+      if (retry > scheduler_.Now()) continue;
+      ASSERT_EQ(limiter.Judge(source, false), LoginLimiter::Verdict::kWrong);
+      retry = scheduler_.Now() + limiter.FailureDelay(source);
+    }
+    ASSERT_EQ(limiter.Judge(source, true), LoginLimiter::Verdict::kAccepted);
+    scheduler_.RunFor(100 * kMillisecond);
+  }
 }
 
 TEST_F(LoginTest, SuperUsersAreProtected) {

@@ -10,6 +10,10 @@
 {{- if and $auth.adminPasswordSecret (not .Values.tls.secretName) -}}
 {{- fail "auth.adminPasswordSecret needs tls.secretName, because brokers identify each other by their certificates" -}}
 {{- end -}}
+{{- $oidc := $auth.oidc | default dict -}}
+{{- if and (compact (values $oidc)) (not (and $oidc.issuer $oidc.audience $auth.adminPasswordSecret)) -}}
+{{- fail "auth.oidc needs an issuer, an audience and auth.adminPasswordSecret" -}}
+{{- end -}}
 {{- if and $auth.adminPasswordSecret .Values.serviceMonitor.enabled (not .Values.serviceMonitor.loginSecret) -}}
 {{- fail "logins are required, so the ServiceMonitor needs serviceMonitor.loginSecret" -}}
 {{- end -}}

@@ -73,6 +73,13 @@ securityContext:
 {{- else }}
 - {name: VARVE_SECURITY_ALLOW_ANONYMOUS, value: "true"}
 {{- end }}
+{{- range $key, $value := .Values.auth.oidc }}
+{{- if and $value (eq $key "caSecret") }}
+- {name: VARVE_SECURITY_OIDC_CA, value: /etc/varve/oidc/ca.crt}
+{{- else if $value }}
+- {name: VARVE_SECURITY_OIDC_{{ snakecase $key | upper }}, value: {{ quote $value }}}
+{{- end }}
+{{- end }}
 # The command line reads the rest, in 'kubectl exec'.
 - {name: VARVE_SERVER, value: "{{ include "varve.name" . }}-$(VARVE_NODE_ID).{{ include "varve.podDomain" . }}:9640"}
 {{- if .Values.auth.adminPasswordSecret }}

@@ -116,6 +116,9 @@ spec:
             {{- if .Values.tls.secretName }}
             - {name: tls, mountPath: /etc/varve/tls, readOnly: true}
             {{- end }}
+            {{- if (.Values.auth.oidc).caSecret }}
+            - {name: oidc, mountPath: /etc/varve/oidc, readOnly: true}
+            {{- end }}
             {{- if .Values.auth.adminPasswordSecret }}
             - {name: admin, mountPath: /etc/varve/admin, readOnly: true}
             {{- end }}
@@ -133,6 +136,10 @@ spec:
         {{- end }}
         {{- with .Values.tls.secretName }}
         - name: tls
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
+        {{- with (.Values.auth.oidc).caSecret }}
+        - name: oidc
           secret: {secretName: {{ quote . }}, defaultMode: 0440}
         {{- end }}
         {{- with .Values.auth.adminPasswordSecret }}

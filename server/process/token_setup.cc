@@ -1,0 +1,84 @@
+#include "server/process/token_setup.h"
+
+#include <utility>
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_split.h"
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "common/http/oidc_discovery.h"
+#include "server/oidc/oidc_verifier.h"
+#include "server/process/logging.h"
+
+namespace varve::server {
+namespace {
+
+void LogProviderKeys(const absl::StatusOr<size_t>& keys) {
+  if (!keys.ok())
+    return Log(LogLevel::kWarn, "oidc",
+               "cannot fetch the provider's keys; the known ones stay in use",
+               {{"error", MessageOf(keys.status())}});
+  Log(*keys > 0 ? LogLevel::kInfo : LogLevel::kWarn, "oidc", "fetched the provider's keys",
+      {{"usable_keys", *keys}});
+}
+
+TokenRules TokenRulesOf(const Config& config) {
+  TokenRules rules{.issuer = config.Text("security.oidc.issuer"),
+                   .user_claim = config.Text("security.oidc.user_claim"),
+                   .groups_claim = config.Text("security.oidc.groups_claim"),
+                   .clock_skew = config.Number("security.oidc.clock_skew")};
+  for (const absl::string_view audience :
+       absl::StrSplit(config.Text("security.oidc.audience"), ',', absl::SkipWhitespace()))
+    rules.audiences.emplace_back(absl::StripAsciiWhitespace(audience));
+  return rules;
+}
+
+absl::Status CheckProviderSettings(const Config& config, const TokenRules& rules,
+                                   FileSystem& files) {
+  constexpr Reason kInvalid = Reason::CONFIG_FILE_INVALID;
+  if (!PublicKey::Supported())
+    return MakeError(kInvalid,
+                     "security.oidc.issuer is set, and this broker was built without libcjose");
+  if (config.Text("security.authentication") == "off")
+    return MakeError(
+        kInvalid,
+        "security.oidc.issuer requires security.authentication to be optional or required");
+  if (rules.audiences.empty())
+    return MakeError(kInvalid,
+                     "security.oidc.issuer requires security.oidc.audience, so that tokens for "
+                     "other services cannot log in");
+  if (rules.user_claim.empty()) return MakeError(kInvalid, "security.oidc.user_claim is empty");
+  const char* fetched = config.Text("security.oidc.jwks_url").empty() ? "security.oidc.issuer"
+                                                                      : "security.oidc.jwks_url";
+  if (!IsProtectedUrl(config.Text(fetched)))
+    return MakeError(kInvalid, fetched, " must be ", kProtectedUrlRule);
+  const std::string& ca = config.Text("security.oidc.ca");
+  if (ca.empty()) return absl::OkStatus();
+  const absl::StatusOr<std::string> pem = ReadWholeFile(files, ca, size_t{4} << 20);
+  if (!pem.ok())
+    return MakeError(kInvalid, "security.oidc.ca ", QuoteText(ca),
+                     " cannot be read: ", MessageOf(pem.status()));
+  if (pem->find("CERTIFICATE-----") == std::string::npos)
+    return MakeError(kInvalid, "security.oidc.ca ", QuoteText(ca), " holds no PEM certificate");
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::StatusOr<std::shared_ptr<TokenVerifier>> StartTokenVerifier(const Config& config,
+                                                                  FileSystem& files) {
+  OidcOptions options{TokenRulesOf(config), config.Text("security.oidc.jwks_url"),
+                      config.Number("security.oidc.refresh_interval"), LogProviderKeys};
+  if (options.rules.issuer.empty()) {
+    for (const Setting& setting : AllSettings())
+      if (setting.key.starts_with("security.oidc.") && config.Text(setting.key) != setting.initial)
+        return MakeError(Reason::CONFIG_FILE_INVALID, setting.key,
+                         " requires security.oidc.issuer");
+    return std::shared_ptr<TokenVerifier>();
+  }
+  VARVE_RETURN_IF_ERROR(CheckProviderSettings(config, options.rules, files));
+  return std::shared_ptr<TokenVerifier>(std::make_shared<OidcVerifier>(
+      std::move(options), RealClock(), CurlHttpClient(config.Text("security.oidc.ca")),
+      ThreadExecutor("oidc")));
+}
+
+}  // namespace varve::server
