@@ -151,7 +151,8 @@ def test_kafka_names_groups_in_acls_and_forwards_to_the_controller(secured, prov
         admin.try_login(*secured[1].login)
         assert not error_codes(admin.ask("CreateAcls", 3, creations=[{
             "resource_type": 2, "resource_name": "orders", "resource_pattern_type": 3, "principal": principal,
-            "host": "*", "operation": 3, "permission_type": 3} for principal in (f"Group:{name}", f"User:oidc:{name}")]))
+            "host": "*", "operation": 3, "permission_type": 3}
+            for principal in (f"Group:{name}", f"User:oidc:{name}")]))
         listed = admin.ask("DescribeAcls", 3, resource_type_filter=1, pattern_type_filter=1, operation=1,
                            permission_type=1, principal_filter=f"Group:{name}")
         assert [each["principal"] for each in listed["resources"][0]["acls"]] == [f"Group:{name}"]
@@ -235,6 +236,19 @@ def test_a_topic_feed_keeps_the_groups_of_its_creator(secured, provider, name):
         assert wait_for(lambda: channel.basic_get(name, auto_ack=True)[2], "the copy") == b"copied"
     secured.api.call("CreateAcls", acls=[acl(f"group:{name}", "TOPIC", name, deny=True)])
     wait_for(lambda: any("so queue" in broker.log() for broker in secured), "the feed to stop")
+
+
+def test_a_dead_letter_obeys_a_later_deny_on_a_group(secured, provider, name):
+    with secured.amqp(credentials=pika.PlainCredentials("", provider.token(groups=["staff", name]))) as connection:
+        connection.channel().queue_declare(name, durable=True, arguments={
+            "x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{name}-closed"})
+    for broker in secured:  # Each answers once it has applied the change.
+        broker.call("CreateAcls", acls=[acl(f"group:{name}", "QUEUE", f"{name}-closed", deny=True)])
+    with secured.amqp() as connection:
+        channel = connection.channel()
+        channel.queue_declare(f"{name}-closed", durable=True)
+        channel.basic_publish("", name, "letter")
+    wait_for(lambda: '"oidc:ann" is denied' in secured.varve("queue", "describe", name), "the refusal")
 
 
 def test_keys_are_discovered_rotated_and_kept_through_an_outage(make_cluster, tmp_path):
