@@ -46,8 +46,9 @@ def press(bench: Bench, behaviours: list[str]) -> Figures:
                         name = "peak MiB of " + series.split('"')[1]
                         peaks[name] = max(peaks.get(name, 0), value / 2**20)
                 time.sleep(0.1)
-        return {"peak resident MiB": cluster[1].memory_mib("VmHWM"),
-                "evictions": cluster[1].metric("varve_memory_evictions_total") or 0} | peaks
+        peaks["peak resident MiB"] = cluster[1].memory_mib("VmHWM")
+        peaks["evictions"] = cluster[1].metric("varve_memory_evictions_total") or 0
+    return peaks
 
 
 def memory_limit(bench: Bench) -> Figures:
