@@ -72,8 +72,7 @@ ConsumerDetails DetailsOfClassic(const Classic& classic, const std::string& inst
   return details;
 }
 
-// The assignment is never sent. It tells a later upgrade what the member may still own.
-ClassicMember AsClassicMember(const GroupMember& member, const TopicTable& topics) {
+ClassicMember AsClassicMember(const GroupMember& member) {
   ClassicMember classic;
   classic.instance = member.consumer->instance_id;
   classic.client_id = member.client_id;
@@ -83,7 +82,6 @@ ClassicMember AsClassicMember(const GroupMember& member, const TopicTable& topic
   classic.joined = member.joined;
   for (const std::string& name : member.consumer->classic_protocols)
     classic.protocols.push_back({name, WriteSubscribedTopics(member.subscription.topics)});
-  classic.assignment = AssignmentBlobOf(member, topics, /*with_revoked=*/true);
   return classic;
 }
 
@@ -185,18 +183,19 @@ void GroupMigration::DropClassicGroup() {
 // group that exceeds the limits of classic groups goes on working as a consumer group.
 void GroupMigration::DowngradeIfDue(MonoTime now) {
   if (group_.members.empty()) return;
-  size_t bytes = 0;
-  for (const auto& [id, member] : group_.members) {
+  for (const auto& [id, member] : group_.members)
     if (!member.is_classic()) return;
-    bytes += ClassicMemberBytes({}) + member.consumer->classic_protocols.size() *
-                                          WriteSubscribedTopics(member.subscription.topics).size();
-  }
+  size_t bytes = 0;
+  for (const auto& [id, member] : group_.members)
+    bytes += NamedClassicMemberBytes(AsClassicMember(member));
   if (bytes > kMaxClassicGroupBytes || core_.classic_bytes_ + bytes > kMaxClassicCoordinatorBytes)
     return;
   ClassicGroup classic(ClassicHeader{ClassicState::kPreparingRebalance, group_.classic.generation,
                                      std::string(kConsumerProtocolType), "", ""});
   for (const auto& [id, member] : group_.members) {
-    const ClassicMember converted = AsClassicMember(member, *core_.topics_);
+    ClassicMember converted = AsClassicMember(member);
+    // The assignment is never sent. It tells a later upgrade what the member may still own.
+    converted.assignment = AssignmentBlobOf(member, *core_.topics_, /*with_revoked=*/true);
     absl::Status loaded = classic.LoadMember(id, ClassicMemberValue(converted));
     loaded.Update(classic.LoadAssignment(id, ClassicAssignmentValue(converted)));
     if (!loaded.ok()) return;  // The stored members share an instance id.
