@@ -59,6 +59,7 @@ GroupCoordinator::Log::Owner GroupCoordinator::MakeOwner() {
       .load = [this](StoredFold& fold) -> absl::StatusOr<std::unique_ptr<GroupCore>> {
         classic_.FailAccepted(TermEnded());
         auto core = std::make_unique<GroupCore>(number_);
+        core->SetWatched([this](const std::string& name) { return parts_.counts.HasOwn(name); });
         VARVE_RETURN_IF_ERROR(core->Attach(fold.NewReader()));
         Advance(*core, {parts_.clock.Now(), parts_.clock.Wall()});
         VARVE_RETURN_IF_ERROR(core->Begin(parts_.clock.Now(), parts_.topics.Now()));
@@ -294,6 +295,7 @@ std::vector<CoordinatedGroup> GroupCoordinator::Look() {
   std::vector<CoordinatedGroup> out;
   std::set<std::string> gone = std::exchange(counted_, {});
   if (const GroupCore* core = log_.deciding()) {
+    if (core->unloaded_groups() > 0) out.push_back({"", 0, false, {}, core->unloaded_groups()});
     for (const auto& [name, group] : core->groups()) {
       gone.erase(name);
       counted_.insert(name);

@@ -44,6 +44,7 @@ struct CoordinatedGroup {
   // Committed offsets; 0 for partitions that members hold and nobody has committed. Empty without
   // series of its own.
   std::map<TopicPartition, Offset> positions;
+  size_t count = 1;  // One entry without a name stands for all unloaded groups.
 };
 
 // Confined to the partition's shard.

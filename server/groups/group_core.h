@@ -126,6 +126,12 @@ class GroupCore {
   // `retention`, unless the wall clock is in doubt.
   void Advance(const GroupTimes& times, Nanos retention,
                absl::FunctionRef<bool()> clock_is_trusted);
+  // The idle groups for which `watched` holds are the last to be unloaded.
+  void SetWatched(std::function<bool(const std::string&)> watched) {
+    watched_ = std::move(watched);
+  }
+  // How many groups exist besides groups().
+  [[nodiscard]] size_t unloaded_groups() const { return unloaded_groups_; }
   // Whether a pass over the unloaded groups needs further calls of Advance.
   [[nodiscard]] bool expiring() const { return expired_through_.has_value(); }
   [[nodiscard]] Index topics_revision() const { return topics_->revision; }
@@ -262,6 +268,7 @@ class GroupCore {
   [[nodiscard]] bool IsUnloaded(ConsumerGroupId id) const;
   void UnloadIdle(MonoTime now);
   void Unload(Groups::iterator at);
+  void RemoveFromIndex(const std::string& name, ConsumerGroupId id);
   void Expire(Groups::iterator at, Nanos retention);
   void ExpireUnloaded(MonoTime now, Nanos retention, bool clock_is_trusted);
 
@@ -280,6 +287,8 @@ class GroupCore {
   std::shared_ptr<storage::AppliedState> stored_;  // null: all groups are in memory
   size_t added_bytes_ = 0;  // of the groups created or loaded since UnloadIdle last looked
   MonoTime next_unloading_;
+  size_t unloaded_groups_ = 0;
+  std::function<bool(const std::string&)> watched_;
   std::optional<std::string> expired_through_;  // the position of the pass over unloaded groups
   MonoTime next_unloaded_expiry_;
 
@@ -287,6 +296,7 @@ class GroupCore {
   struct Changed {
     bool group = false;
     std::string indexed_name;  // empty: the index stays as it is
+    bool indexed = false;      // whether that name enters the index or leaves it
     std::set<std::string> members;
     std::set<std::string> assignments;
     std::set<TopicPartition> offsets;

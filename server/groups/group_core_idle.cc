@@ -61,6 +61,7 @@ absl::Status GroupCore::Attach(std::shared_ptr<storage::AppliedState> stored) {
                   Group group;
                   const bool stays = may_stay.contains(id_in(key)) &&
                                      ReadGroupValue(value, &name, &group).ok() && IsIdle(group);
+                  if (stays) ++unloaded_groups_;
                   return stays || load(key, value);
                 });
   stored_->Scan(FirstKeyOf(GroupEntity::kMember), FirstKeyOf(GroupEntity::kOffset), load);
@@ -95,6 +96,7 @@ GroupCore::Groups::iterator GroupCore::LoadIdle(ConsumerGroupId id) {
   std::string name;
   std::optional<Group> group = ReadStoredGroup(*stored_, id, &name);
   if (!group) return groups_.end();
+  --unloaded_groups_;
   names_.emplace(id, name);
   const auto at = groups_.emplace(name, *std::move(group)).first;
   LoadOffsets(id);
@@ -128,22 +130,25 @@ bool GroupCore::IsIdle(const Group& group) const {
   return group.type == GroupType::kNone && group.pending.empty() && !classic_.contains(group.id);
 }
 
-// The most recently used groups stay, so that the metrics show the lag of a stopped application.
+// Watched groups stay, so that the metrics show the lag of a stopped application. The most recently
+// used ones fill the rest of the cache.
 void GroupCore::UnloadIdle(MonoTime now) {
   if (now < next_unloading_ && added_bytes_ < kIdleGroupCacheBytes / 8) return;
   next_unloading_ = now + kUnloadingInterval;
   added_bytes_ = 0;
-  std::multimap<WallTime, Groups::iterator, std::greater<>> idle;
+  std::multimap<std::pair<bool, WallTime>, Groups::iterator, std::greater<>> idle;
   for (auto at = groups_.begin(); at != groups_.end(); ++at)
-    if (IsIdle(at->second)) idle.emplace(LastUseOf(at->second), at);
+    if (IsIdle(at->second))
+      idle.emplace(std::make_pair(watched_ && watched_(at->first), LastUseOf(at->second)), at);
   size_t bytes = 0;
-  for (const auto& [used, at] : idle) {
+  for (const auto& [rank, at] : idle) {
     if (bytes < kIdleGroupCacheBytes) {
       bytes += IdleGroupMemory(at->first, at->second);
     } else if (FindIndexedGroup(*stored_, at->first) == at->second.id) {
       Unload(at);
     } else {
       changed_[at->second.id].indexed_name = at->first;  // The next call unloads it.
+      changed_[at->second.id].indexed = true;
     }
   }
 }
@@ -153,6 +158,13 @@ void GroupCore::Unload(Groups::iterator at) {
   counts_[at->first];
   names_.erase(at->second.id);
   groups_.erase(at);
+  ++unloaded_groups_;
+}
+
+void GroupCore::RemoveFromIndex(const std::string& name, ConsumerGroupId id) {
+  if (const auto at = changed_.find(id); at != changed_.end()) at->second.indexed = false;
+  if (stored_ != nullptr && FindIndexedGroup(*stored_, name) == id)
+    changed_[id].indexed_name = name;
 }
 
 // --- Expiry

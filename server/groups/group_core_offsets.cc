@@ -216,6 +216,8 @@ absl::StatusOr<GroupCore::NamedGroup*> GroupCore::FindOrCreate(const std::string
     return MakeError(Reason::OVERLOADED, "the coordinator has its limit of ",
                      kMaxGroupsPerCoordinator, " groups in use");
   if (at != groups_.end()) {
+    // The next coordinator then loads the group, and shows its lag.
+    if (!in_use) RemoveFromIndex(name, at->second.id);
     if (!by_kafka && std::exchange(at->second.idle_since, std::nullopt))
       changed_[at->second.id].group = true;
     return &*at;
@@ -242,8 +244,7 @@ absl::Status GroupCore::Delete(const std::string& name) {
   for (const auto& [partition, offset] : at->second.offsets) changed_[id].offsets.insert(partition);
   for (const auto& [partition, offset] : at->second.pending) changed_[id].pending.insert(partition);
   changed_[id].group = true;
-  if (stored_ != nullptr && FindIndexedGroup(*stored_, name) == id)
-    changed_[id].indexed_name = name;
+  RemoveFromIndex(name, id);
   counts_[name];
   if (const auto offers = classic_.extract(id)) classic_bytes_ -= offers.mapped().bytes();
   names_.erase(id);
@@ -373,7 +374,7 @@ void GroupCore::AddChanges(ConsumerGroupId id, const Changed& changed,
                     group == nullptr ? Value() : GroupValue(name->second, *group)});
   if (!changed.indexed_name.empty())
     out->push_back(
-        {GroupIndexKey(changed.indexed_name), group == nullptr ? Value() : GroupIndexValue(id)});
+        {GroupIndexKey(changed.indexed_name), changed.indexed ? GroupIndexValue(id) : Value()});
   for (const std::string& member : changed.members)
     out->push_back({EncodeGroupKey({GroupEntity::kMember, id, member, {}}),
                     StoredMember(group, GroupEntity::kMember, member)});

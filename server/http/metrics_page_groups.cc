@@ -26,8 +26,10 @@ void AddCounts(MetricFamilies& page, const BrokerMetrics& metrics) {
 }  // namespace
 
 void AddConsumerGroups(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
+  size_t count = 0;
+  for (const GroupSight& group : broker.groups) count += group.count;
   page.Gauge("varve_groups", "Consumer groups that this broker coordinates.",
-             static_cast<double>(broker.groups.size()));
+             static_cast<double>(count));
   MetricFamily& members =
       page.Add("varve_group_members", MetricType::Gauge, "Members of the group.");
   uint64_t other_members = 0;

@@ -25,7 +25,8 @@ size_t GroupSurvey::Look(const Take& take) const {
       std::vector<GroupSight> groups;
       std::vector<std::map<TopicPartition, Offset>> positions;
       for (CoordinatedGroup& group : coordinator->Look()) {
-        groups.push_back({std::move(group.name), group.members, group.own_series, std::nullopt});
+        groups.push_back(
+            {std::move(group.name), group.members, group.own_series, std::nullopt, group.count});
         positions.push_back(std::move(group.positions));
       }
       AddLag(number, std::move(groups), positions, take);

@@ -24,6 +24,7 @@ struct GroupSight {
   // Of all its partitions: the records together, and the longest time. Absent while the leader of
   // one of them does not answer.
   std::optional<Lag> lag;
+  size_t count = 1;  // One entry without a name stands for the unloaded groups of a coordinator.
 };
 
 // Of one coordinator so many partitions are looked at; groups beyond have no lag.
