@@ -32,6 +32,7 @@ struct MemoryPlan {
   size_t dirty = 0;
   size_t cache = 0;
   size_t connections = 0;
+  size_t producers = 0;  // Lowers the default of producers.max_remembered.
   // Whether gRPC connections are metered even without TLS and authentication, which costs a copy.
   bool meters_plain_grpc = false;
 };

@@ -26,6 +26,7 @@ MemoryPlan PlanProcessMemory(const Config& config) {
   apply("storage.dirty_budget_bytes", &plan.dirty);
   apply("storage.cache_bytes", &plan.cache);
   apply("max_connections", &plan.connections);
+  apply("producers.max_remembered", &plan.producers);
   return plan;
 }
 

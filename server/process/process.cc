@@ -137,8 +137,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
                        static_cast<size_t>(config_.Number("rebalance.moves_per_broker"))};
   options.offsets_retention = config_.Number("kafka.offsets_retention");
   options.transactional_id_expiration = config_.Number("transactions.id_expiration");
-  options.client_limits = {config_.Number("producers.id_expiration"),
-                           static_cast<size_t>(config_.Number("producers.max_remembered")),
+  options.client_limits = {config_.Number("producers.id_expiration"), memory_.producers,
                            [](GroupId partition, const std::string& cause) {
                              Log(LogLevel::kWarn, "limits", "refused a request: " + cause,
                                  {{"group", partition.value()}});
