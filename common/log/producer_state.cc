@@ -148,9 +148,13 @@ std::optional<ProducerState> FindProducer(const StateItems& items, int64_t produ
   return *std::move(state);
 }
 
-std::vector<ActiveProducer> ActiveProducersIn(const StateItems& items) {
+std::vector<ActiveProducer> ActiveProducersIn(const StateItems& items, int64_t first,
+                                              size_t max_count) {
   std::vector<ActiveProducer> out;
-  for (const auto& [key, value] : items.table(StateSection::kProducers)) {
+  const StateItems::Table& table = items.table(StateSection::kProducers);
+  for (auto at = table.lower_bound(ProducerKey(first)); at != table.end() && out.size() < max_count;
+       ++at) {
+    const auto& [key, value] = *at;
     const auto producer = static_cast<int64_t>(LoadBig<uint64_t>(key.data()));
     if (auto state = DecodeProducer(value); state.ok())
       out.push_back({producer, *std::move(state), FindOpenTransaction(items, producer)});

@@ -83,8 +83,9 @@ struct ActiveProducer {
   ProducerState state;
   std::optional<OpenTransaction> open;
 };
-// Ascending by producer id.
-std::vector<ActiveProducer> ActiveProducersIn(const StateItems& items);
+// Ascending by producer id, from `first` on.
+std::vector<ActiveProducer> ActiveProducersIn(const StateItems& items, int64_t first,
+                                              size_t max_count);
 
 // Batches add to their producer, markers end its epoch, expiries forget; nothing is refused but
 // items that no fold wrote.

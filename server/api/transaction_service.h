@@ -43,9 +43,11 @@ struct PartitionProducersRequest {
   std::string topic;
   PartitionId partition;
   std::vector<std::string> required_features = {};
+  int64_t first_producer = 0;  // where the page begins
 };
 struct PartitionProducersReply {
   std::vector<ActiveProducer> producers;
+  std::optional<int64_t> next_producer = {};  // absent on the last page
 };
 
 // Aborts an open transaction in one partition without its coordinator, and fences the producer

@@ -123,6 +123,12 @@ class Call : public std::enable_shared_from_this<Call> {
     Visit(encoder, response);
     End(std::move(encoder).Finish());
   }
+  // As Respond, where `write` encodes the body.
+  void RespondWith(absl::FunctionRef<void(Encoder&)> write) {
+    Encoder encoder = BeginResponse(api_, header_.version, header_.correlation_id);
+    write(encoder);
+    End(std::move(encoder).Finish());
+  }
   // For Produce with acks=0.
   void FinishWithoutResponse() { End({}); }
   // Closes the connection and logs why.

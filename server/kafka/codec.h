@@ -80,6 +80,8 @@ class Encoder final : public FieldVisitor {
 
   // Returns the frame in pieces. Large record batches are shared, not copied.
   std::vector<SharedBytes> Finish() &&;
+  // Appends fields that are already encoded, without copying them.
+  void AppendEncoded(SharedBytes bytes) { splices_.push_back({buffer_.size(), std::move(bytes)}); }
 
   using FieldVisitor::EndStruct;
   int64_t Integer(int64_t value, size_t bytes) override;

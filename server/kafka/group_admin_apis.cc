@@ -14,6 +14,7 @@
 #include "common/base/strings.h"
 #include "server/api/group_service.h"
 #include "server/groups/consumer_blobs.h"
+#include "server/kafka/encoded_rows.h"
 #include "server/kafka/group_apis.h"
 #include "server/kafka/wire/consumer_group_describe.h"
 #include "server/kafka/wire/delete_groups.h"
@@ -90,7 +91,7 @@ void AskEachGroup(const CallPtr& call, std::vector<std::string> names,
 
 struct GroupListing {
   wire::ListGroupsRequest request;
-  wire::ListGroupsResponse response;
+  EncodedRows rows;
 };
 
 // Keeps the filter's values that can match, so that its size does not multiply the work.
@@ -123,16 +124,23 @@ void ListGroupsFrom(const CallPtr& call, const std::shared_ptr<GroupListing>& li
             failed.error_code = ErrorCode::COORDINATOR_NOT_AVAILABLE;
           return call->Respond(std::move(failed));
         }
+        std::vector<wire::ListGroupsResponse::ListedGroup> rows;
         for (const GroupSummary& group : reply->groups) {
           const std::string state = KafkaGroupState(group);
           const std::string type = IsClassicGroup(group) ? "classic" : "consumer";
           if (PassesGroupFilter(listing->request.states_filter, state) &&
               PassesGroupFilter(listing->request.types_filter, type))
-            listing->response.groups.push_back(
-                {group.group, KafkaProtocolType(group), state, type});
+            rows.push_back({group.group, KafkaProtocolType(group), state, type});
         }
-        if (reply->next_page_token.empty()) return call->Respond(std::move(listing->response));
-        ListGroupsFrom(call, listing, std::move(reply->next_page_token));
+        ErrorCode error = listing->rows.Add(*call, wire::kListGroupsApi, std::move(rows));
+        if (error == ErrorCode::NONE && !reply->next_page_token.empty())
+          return ListGroupsFrom(call, listing, std::move(reply->next_page_token));
+        call->RespondWith([&](Encoder& out) {
+          if (call->version() >= 1) out.Integer(0, sizeof(int32_t));  // throttle_time_ms
+          Visit(out, error);
+          listing->rows.MoveTo(out);
+          out.EndStruct();
+        });
       }));
 }
 

@@ -4,6 +4,7 @@
 #include <array>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -12,6 +13,7 @@
 
 #include "re2/re2.h"
 #include "server/api/transaction_service.h"
+#include "server/kafka/encoded_rows.h"
 #include "server/kafka/wire/describe_producers.h"
 #include "server/kafka/wire/describe_transactions.h"
 #include "server/kafka/wire/list_transactions.h"
@@ -88,14 +90,12 @@ void HandleWriteTxnMarkers(const CallPtr& call, const wire::WriteTxnMarkersReque
       [call, response] { call->Respond(std::move(*response)); });
 }
 
-void FillProducers(const Call& call, const absl::StatusOr<PartitionProducersReply>& got,
-                   wire::DescribeProducersResponse::PartitionResponse* out) {
-  out->error_code = call.Error(got.status());
-  out->error_message = ErrorMessage(got.status());
-  if (!got.ok()) return;
-  for (const ActiveProducer& producer : got->producers) {
+std::vector<wire::DescribeProducersResponse::ProducerState> ProducerRowsOf(
+    const PartitionProducersReply& page) {
+  std::vector<wire::DescribeProducersResponse::ProducerState> rows;
+  for (const ActiveProducer& producer : page.producers) {
     const ProducerState& state = producer.state;
-    out->active_producers.push_back(
+    rows.push_back(
         {.producer_id = producer.producer,
          .producer_epoch = state.epoch,
          .last_sequence = state.batches.empty() ? kNoSequence : state.batches.back().last_sequence,
@@ -103,40 +103,82 @@ void FillProducers(const Call& call, const absl::StatusOr<PartitionProducersRepl
          .coordinator_epoch = state.decision == 0 ? -1 : 0,  // Markers carry epoch 0.
          .current_txn_start_offset = producer.open ? producer.open->first_offset.value() : -1});
   }
+  return rows;
 }
 
-// A partition that is named twice is described once, so a small request has no huge response.
+struct ProducerListing {
+  ErrorCode error = ErrorCode::NONE;
+  std::optional<std::string> message;
+  EncodedRows rows;
+};
+// By topic and partition. A partition that is named twice is described once.
+using ProducerListings = std::map<std::string, std::map<int32_t, ProducerListing>>;
+
+void ListProducersFrom(const CallPtr& call, PartitionProducersRequest request,
+                       const std::shared_ptr<ProducerListing>& listing, Task done) {
+  call->services().transactions.DescribePartitionProducers(
+      call->Context(), request,
+      call->Then([call, request, listing, done = std::move(done)](
+                     const absl::StatusOr<PartitionProducersReply>& page) mutable {
+        if (!page.ok()) {
+          *listing = {call->Error(page.status()), ErrorMessage(page.status()), EncodedRows()};
+          return done();
+        }
+        listing->error =
+            listing->rows.Add(*call, wire::kDescribeProducersApi, ProducerRowsOf(*page));
+        if (listing->error != ErrorCode::NONE)
+          listing->message = "the producers exceed the memory for replies; see memory.limit";
+        if (listing->message || !page->next_producer) return done();
+        request.first_producer = *page->next_producer;
+        ListProducersFrom(call, std::move(request), listing, std::move(done));
+      }));
+}
+
+void WriteProducerListings(ProducerListings& topics, Encoder& out) {
+  out.Integer(0, sizeof(int32_t));  // throttle_time_ms
+  out.Length(std::ssize(topics), /*nullable=*/false, 0);
+  for (auto& [topic, partitions] : topics) {
+    std::string name = topic;
+    Visit(out, name);
+    out.Length(std::ssize(partitions), /*nullable=*/false, 0);
+    for (auto& [index, listing] : partitions) {
+      out.Integer(index, sizeof index);
+      Visit(out, listing.error);
+      Visit(out, listing.message, /*nullable=*/true);
+      listing.rows.MoveTo(out);
+      out.EndStruct();
+    }
+    out.EndStruct();
+  }
+  out.EndStruct();
+}
+
 void HandleDescribeProducers(const CallPtr& call, const wire::DescribeProducersRequest& request) {
-  std::map<std::string, std::set<int32_t>> wanted;
-  for (const auto& topic : request.topics)
-    wanted[topic.name].insert(topic.partition_indexes.begin(), topic.partition_indexes.end());
-  auto response = std::make_shared<wire::DescribeProducersResponse>();
-  std::vector<std::pair<size_t, size_t>> places;
-  for (const auto& [name, indexes] : wanted) {
-    auto& topic = response->topics.emplace_back();
-    topic.name = name;
+  auto topics = std::make_shared<ProducerListings>();
+  for (const auto& topic : request.topics) {
+    auto& partitions = (*topics)[topic.name];
+    for (const int32_t index : topic.partition_indexes) partitions.try_emplace(index);
+  }
+  std::vector<std::pair<const std::string*, int32_t>> allowed;
+  for (auto& [name, partitions] : *topics) {
     const ErrorCode denied = call->AuthorizeTopic(name);
-    for (const int32_t index : indexes) {
-      if (denied == ErrorCode::NONE)
-        places.emplace_back(response->topics.size() - 1, topic.partitions.size());
-      topic.partitions.push_back({.partition_index = index, .error_code = denied});
+    for (auto& [index, listing] : partitions) {
+      listing.error = denied;
+      if (denied == ErrorCode::NONE) allowed.emplace_back(&name, index);
     }
   }
-  const size_t count = places.size();
+  const size_t count = allowed.size();
   ForEachItem(
       count,
-      [call, response, places = std::move(places)](size_t i, Task done) {
-        auto& topic = response->topics[places[i].first];
-        auto* out = &topic.partitions[places[i].second];
-        call->services().transactions.DescribePartitionProducers(
-            call->Context(), {topic.name, PartitionId(static_cast<uint32_t>(out->partition_index))},
-            call->Then([call, response, out, done = std::move(done)](
-                           const absl::StatusOr<PartitionProducersReply>& got) mutable {
-              FillProducers(*call, got, out);
-              done();
-            }));
+      [call, topics, allowed = std::move(allowed)](size_t i, Task done) {
+        const auto [name, index] = allowed[i];
+        ListProducersFrom(call, {*name, PartitionId(static_cast<uint32_t>(index))},
+                          std::shared_ptr<ProducerListing>(topics, &topics->at(*name).at(index)),
+                          std::move(done));
       },
-      [call, response] { call->Respond(std::move(*response)); });
+      [call, topics] {
+        call->RespondWith([&](Encoder& out) { WriteProducerListings(*topics, out); });
+      });
 }
 
 void FillTransaction(const DescribeTransactionReply& described,
@@ -185,7 +227,8 @@ struct TransactionListing {
   std::set<int64_t> producers;
   std::optional<WallTime> begun_before;
   std::unique_ptr<RE2> pattern;
-  wire::ListTransactionsResponse response;
+  std::vector<std::string> unknown_states;
+  EncodedRows rows;
 
   [[nodiscard]] bool Matches(const TransactionSummary& summary) const {
     return (states.empty() || states.contains(KafkaStateOf(summary))) &&
@@ -207,12 +250,20 @@ void ListTransactionsFrom(const CallPtr& call, const std::shared_ptr<Transaction
         if (!page.ok())
           return call->Respond(
               wire::ListTransactionsResponse{.error_code = call->Error(page.status())});
+        std::vector<wire::ListTransactionsResponse::TransactionState> rows;
         for (const TransactionSummary& summary : page->transactions)
           if (listing->Matches(summary))
-            listing->response.transaction_states.push_back(
-                {summary.id, summary.pair.producer, KafkaStateOf(summary)});
-        if (page->next_page_token.empty()) return call->Respond(std::move(listing->response));
-        ListTransactionsFrom(call, listing, page->next_page_token);
+            rows.push_back({summary.id, summary.pair.producer, KafkaStateOf(summary)});
+        ErrorCode error = listing->rows.Add(*call, wire::kListTransactionsApi, std::move(rows));
+        if (error == ErrorCode::NONE && !page->next_page_token.empty())
+          return ListTransactionsFrom(call, listing, page->next_page_token);
+        call->RespondWith([&](Encoder& out) {
+          out.Integer(0, sizeof(int32_t));  // throttle_time_ms
+          Visit(out, error);
+          Visit(out, listing->unknown_states);
+          listing->rows.MoveTo(out);
+          out.EndStruct();
+        });
       }));
 }
 
@@ -221,7 +272,7 @@ void HandleListTransactions(const CallPtr& call, const wire::ListTransactionsReq
   listing->states.insert(request.state_filters.begin(), request.state_filters.end());
   for (const std::string& state : listing->states)
     if (std::count(kKafkaTransactionStates.begin(), kKafkaTransactionStates.end(), state) == 0)
-      listing->response.unknown_state_filters.push_back(state);
+      listing->unknown_states.push_back(state);
   listing->producers.insert(request.producer_id_filters.begin(), request.producer_id_filters.end());
   if (request.duration_filter >= 0)
     listing->begun_before = call->clock().Wall() - request.duration_filter;

@@ -14,6 +14,7 @@ namespace {
 
 // What adding one partition writes to the coordinator's log.
 constexpr size_t kEnlistmentBytes = 64;
+constexpr size_t kProducersPerPage = 1'000;
 
 absl::Status CheckComplete(const TransactionCore& core, const std::string& id) {
   const auto at = core.ids().find(id);
@@ -139,7 +140,7 @@ void LocalTransactionService::WithProducers(const std::string& topic, PartitionI
             kNoProducerId,
             [partition, pending, use](const absl::StatusOr<std::optional<ProducerState>>& current) {
               if (!current.ok()) return pending->Answer(current.status());
-              use(*partition, ActiveProducersIn(partition->state().items()));
+              use(*partition, partition->state().items());
             });
       });
 }
@@ -149,10 +150,16 @@ void LocalTransactionService::DescribePartitionProducers(RequestContext context,
                                                          Reply<PartitionProducersReply> reply) {
   auto pending = Admit(context, Rpc::kDescribeProducer, request, std::move(reply));
   if (!pending) return;
-  WithProducers(request.topic, request.partition, pending,
-                [pending](Partition&, std::vector<ActiveProducer> producers) {
-                  pending->Answer(PartitionProducersReply{std::move(producers)});
-                });
+  WithProducers(
+      request.topic, request.partition, pending,
+      [pending, first = request.first_producer](Partition&, const StateItems& items) {
+        PartitionProducersReply page{ActiveProducersIn(items, first, kProducersPerPage + 1)};
+        if (page.producers.size() > kProducersPerPage) {
+          page.next_producer = page.producers.back().producer;
+          page.producers.pop_back();
+        }
+        pending->Answer(std::move(page));
+      });
 }
 
 void LocalTransactionService::AbortInPartition(RequestContext context,
@@ -161,9 +168,10 @@ void LocalTransactionService::AbortInPartition(RequestContext context,
   auto pending = Admit(context, Rpc::kAbortTransaction, request, std::move(reply));
   if (!pending) return;
   WithProducers(request.topic, request.partition, pending,
-                [pending, pair = request.pair, &host = parts_.host](
-                    Partition& partition, const std::vector<ActiveProducer>& producers) {
-                  const absl::StatusOr<ProducerPair> open = FindOpenUnder(pair, producers);
+                [pending, pair = request.pair, &host = parts_.host](Partition& partition,
+                                                                    const StateItems& items) {
+                  const absl::StatusOr<ProducerPair> open =
+                      FindOpenUnder(pair, ActiveProducersIn(items, pair.producer, 1));
                   if (!open.ok()) return pending->Answer(open.status());
                   // Posted, because the partition is in the middle of answering.
                   const GroupId group = partition.group();

@@ -189,6 +189,7 @@ def header_text(api: Api) -> str:
             preamble += f"  using Response = {api.name}Response;\n"
         for name in structs_in_order(message, message.fields):
             text += struct_text(message, f"{message.name}_{name}", message.structs[name])
+            text += f"void Visit(FieldVisitor& v, {message.name}_{name}& m);\n"
             preamble += f"  using {name} = {message.name}_{name};\n"
         text += struct_text(message, message.name, message.fields, preamble)
         text += f"void Visit(FieldVisitor& v, {message.name}& m);\n\n"
@@ -241,7 +242,7 @@ def source_text(apis: list[Api]) -> str:
     text += f"\nnamespace {NAMESPACE} {{\n\n"
     for message in (message for api in apis for message in api.messages):
         for name in structs_in_order(message, message.fields):
-            text += "static " + visit_text(message, f"{message.name}_{name}", message.structs[name])
+            text += visit_text(message, f"{message.name}_{name}", message.structs[name])
         text += visit_text(message, message.name, message.fields) + "\n"
     return text + f"}}  // namespace {NAMESPACE}\n"
 
