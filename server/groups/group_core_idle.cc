@@ -142,7 +142,8 @@ void GroupCore::UnloadIdle(MonoTime now) {
       idle.emplace(std::make_pair(watched_ && watched_(at->first), LastUseOf(at->second)), at);
   size_t bytes = 0;
   for (const auto& [rank, at] : idle) {
-    if (bytes < kIdleGroupCacheBytes) {
+    const bool watched = rank.first;
+    if (bytes < (watched ? 2 : 1) * kIdleGroupCacheBytes) {
       bytes += IdleGroupMemory(at->first, at->second);
     } else if (FindIndexedGroup(*stored_, at->first) == at->second.id) {
       Unload(at);
