@@ -4,6 +4,7 @@
 
 #include "client/consumer/consumer_core.h"
 #include "client/core/status_mapping.h"
+#include "common/base/limits.h"
 #include "common/base/text.h"
 
 namespace varve {
@@ -16,7 +17,8 @@ Status ConsumerOptions::Validate() const {
   const auto bad = [](const char* field, const char* what) {
     return Error(Reason::INVALID_CONFIG, field, ": ", what);
   };
-  if (group.empty() || group.size() > 249) return bad("group", "must have 1 to 249 bytes");
+  if (group.empty() || group.size() > limits::kMaxResourceNameBytes)
+    return bad("group", "must have 1 to 32767 bytes");
   if (member.size() > 249) return bad("member", "must have at most 249 bytes");
   if (!IsUtf8(group)) return bad("group", "the name is not UTF-8");
   if (!IsUtf8(member)) return bad("member", "the name is not UTF-8");

@@ -3,6 +3,7 @@
 #include "client/consumer/consumer_core.h"
 #include "client/core/status_mapping.h"
 #include "client/producer/transaction_session.h"
+#include "common/base/limits.h"
 #include "common/base/text.h"
 #include "varve/transaction.h"
 
@@ -16,8 +17,8 @@ Status TransactionOptions::Validate() const {
   const auto bad = [](const char* field, const char* what) {
     return Error(Reason::INVALID_CONFIG, field, ": ", what);
   };
-  if (transactional_id.empty() || transactional_id.size() > 249)
-    return bad("transactional_id", "must have 1 to 249 bytes");
+  if (transactional_id.empty() || transactional_id.size() > limits::kMaxResourceNameBytes)
+    return bad("transactional_id", "must have 1 to 32767 bytes");
   if (transaction_timeout.count() < 1'000 || transaction_timeout.count() > 900'000)
     return bad("transaction_timeout", "must be between 1 s and 15 min");
   if (!IsUtf8(transactional_id)) return bad("transactional_id", "is not UTF-8");

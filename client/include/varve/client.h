@@ -28,7 +28,7 @@ using LogSink = std::function<void(LogLevel level, std::string_view message)>;
 struct VARVE_API ClientOptions {
   // host:port of some brokers; the others are learnt from them.
   std::vector<std::string> bootstrap = {"localhost:9640"};
-  // Shown in the broker's logs and metrics; at most 255 bytes.
+  // Shown in the broker's logs and metrics; at most 1,024 bytes.
   std::string client_id = "varve-client";
   // The time limit of one request that is not a stream.
   std::chrono::milliseconds request_timeout{30'000};

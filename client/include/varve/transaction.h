@@ -21,8 +21,8 @@ class TransactionSession;
 inline namespace v0 {
 
 struct VARVE_API TransactionOptions {
-  // 1 to 249 bytes. The same at each start of this instance, and no other's: whoever used it before
-  // is fenced.
+  // 1 to 32,767 bytes. The same at each start of this instance, and no other's: whoever used it
+  // before is fenced.
   std::string transactional_id;
   // The cluster aborts a transaction that is open longer; counted from its first record. 1 s to 15
   // min.
