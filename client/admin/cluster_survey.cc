@@ -1,6 +1,7 @@
 // Admin: questions that go to every broker, since each answers for itself alone.
 #include <algorithm>
 #include <map>
+#include <type_traits>
 #include <utility>
 
 #include "absl/strings/escaping.h"
@@ -10,10 +11,12 @@
 #include "client/core/status_mapping.h"
 #include "client_wire/cluster.pb.h"
 #include "client_wire/group.pb.h"
+#include "client_wire/security.pb.h"
 #include "client_wire/topic.pb.h"
 #include "client_wire/transaction.pb.h"
 #include "common/base/findings.h"
 #include "varve/admin.h"
+#include "varve/security_admin.h"
 
 namespace varve {
 inline namespace v0 {
@@ -95,6 +98,22 @@ PartitionStatus FromWire(const wire::PartitionStatus& from) {
   return to;
 }
 
+ConnectionDescription FromWire(const wire::ClientConnection& from) {
+  return {from.node(),
+          from.id(),
+          from.listener(),
+          from.address(),
+          from.user(),
+          from.client_name(),
+          from.tls(),
+          from.age_ms(),
+          from.received_bytes(),
+          from.sent_bytes(),
+          from.received_bytes_per_second(),
+          from.sent_bytes_per_second(),
+          from.memory_bytes()};
+}
+
 using Found = std::map<std::pair<std::string, uint32_t>, PartitionReport>;
 
 void Add(const wire::DescribePartitionsReply& reply, Found* found) {
@@ -162,6 +181,9 @@ class Survey : public std::enable_shared_from_this<Survey<Request, Reply>> {
 
   void AskAll(Known known) {
     known_ = std::move(known);
+    if constexpr (std::is_same_v<Request, wire::CloseConnectionRequest>)
+      std::erase_if(known_.brokers,
+                    [this](const auto& one) { return one.node != request_.node(); });
     const size_t brokers = known_.brokers.size();
     awaited_ = brokers + 1;  // some may fail at once
     for (size_t i = 0; i < brokers; ++i) Ask(i, "");
@@ -358,6 +380,46 @@ void Admin::ListTransactionsAsync(Callback<TransactionSurvey> done) {
         return out;
       },
       std::move(done));
+}
+
+Result<ConnectionSurvey> SecurityAdmin::ListConnections() {
+  using R = Result<ConnectionSurvey>;
+  const auto found =
+      std::make_shared<std::map<std::pair<uint32_t, uint64_t>, ConnectionDescription>>();
+  const auto take = [found](const wire::ListConnectionsReply& reply, BrokerStatus*) {
+    for (const auto& one : reply.connections()) (*found)[{one.node(), one.id()}] = FromWire(one);
+  };
+  const auto conclude = [found](Known known) -> R {
+    if (Status status = CommonError(known.brokers); !status.ok()) return status;
+    ConnectionSurvey out{{}, WithoutAnswer(std::move(known.brokers))};
+    for (auto& [key, connection] : *found) out.connections.push_back(std::move(connection));
+    return out;
+  };
+  return Await<R>(*core_, core_->options().request_timeout, [&](std::function<void(R)> done) {
+    AskBrokers<wire::ListConnectionsReply>(*core_, "/varve.v1.SecurityService/ListConnections",
+                                           wire::ListConnectionsRequest(), take, conclude,
+                                           std::move(done));
+  });
+}
+
+Result<std::optional<ConnectionDescription>> SecurityAdmin::CloseConnection(uint32_t node,
+                                                                            uint64_t id) {
+  using R = Result<std::optional<ConnectionDescription>>;
+  wire::CloseConnectionRequest request;
+  request.set_node(node);
+  request.set_connection_id(id);
+  const auto closed = std::make_shared<std::optional<ConnectionDescription>>();
+  const auto take = [closed](const wire::CloseConnectionReply& reply, BrokerStatus*) {
+    if (reply.has_connection()) *closed = FromWire(reply.connection());
+  };
+  const auto conclude = [closed](const Known& known) -> R {
+    if (Status status = CommonError(known.brokers); !status.ok()) return status;
+    return *closed;
+  };
+  return Await<R>(*core_, core_->options().request_timeout, [&](std::function<void(R)> done) {
+    AskBrokers<wire::CloseConnectionReply>(*core_, "/varve.v1.SecurityService/CloseConnection",
+                                           request, take, conclude, std::move(done));
+  });
 }
 
 // --- The same, waiting

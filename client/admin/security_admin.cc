@@ -67,6 +67,8 @@ UserQuota QuotaOf(const wire::Quota& from) {
           from.connections()};
 }
 
+ClientQuota ClientQuotaOf(const wire::Quota& from) { return {QuotaOf(from), from.client_id()}; }
+
 template <class Messages, class Message, class Value>
 std::vector<Value> Each(const Messages& messages, Value (*convert)(const Message&)) {
   std::vector<Value> values;
@@ -201,18 +203,30 @@ Result<std::vector<AclEntry>> SecurityAdmin::ListAcls(const AclSelector& selecto
 }
 
 Result<UserQuota> SecurityAdmin::AlterQuota(std::string_view user, const QuotaChange& change) {
+  const Result<ClientQuota> quota = AlterClientQuota(user, "", change);
+  if (!quota.ok()) return quota.status();
+  return static_cast<const UserQuota&>(*quota);
+}
+
+Result<ClientQuota> SecurityAdmin::AlterClientQuota(std::string_view user,
+                                                    std::string_view client_id,
+                                                    const QuotaChange& change) {
+  if (Status status = client::CheckUtf8("the client id", client_id); !status.ok()) return status;
   if (Status status = client::CheckUtf8("the user name", user); !status.ok()) return status;
   wire::AlterQuotaRequest request;
   request.set_user(std::string(user));
+  request.set_client_id(std::string(client_id));
+  if (!client_id.empty()) request.add_required_features("client_quotas");
   if (change.produce_bytes_per_second)
     request.set_produce_bytes_per_second(*change.produce_bytes_per_second);
   if (change.consume_bytes_per_second)
     request.set_consume_bytes_per_second(*change.consume_bytes_per_second);
   if (change.connections) request.set_connections(*change.connections);
   request.set_validate_only(change.validate_only);
-  return Perform<wire::AlterQuotaReply>(
-      *core_, CallKind::kWrite, "AlterQuota", std::move(request),
-      [](const wire::AlterQuotaReply& reply) { return security_wire::QuotaOf(reply.quota()); });
+  return Perform<wire::AlterQuotaReply>(*core_, CallKind::kWrite, "AlterQuota", std::move(request),
+                                        [](const wire::AlterQuotaReply& reply) {
+                                          return security_wire::ClientQuotaOf(reply.quota());
+                                        });
 }
 
 Result<std::vector<UserQuota>> SecurityAdmin::ListQuotas() {
@@ -221,6 +235,16 @@ Result<std::vector<UserQuota>> SecurityAdmin::ListQuotas() {
       [](const wire::ListQuotasReply& reply) {
         return security_wire::Each(reply.quotas(), security_wire::QuotaOf);
       });
+}
+
+Result<std::vector<ClientQuota>> SecurityAdmin::ListClientQuotas() {
+  wire::ListQuotasRequest request;
+  request.set_with_client_ids(true);
+  return Perform<wire::ListQuotasReply>(*core_, CallKind::kRead, "ListQuotas", std::move(request),
+                                        [](const wire::ListQuotasReply& reply) {
+                                          return security_wire::Each(reply.quotas(),
+                                                                     security_wire::ClientQuotaOf);
+                                        });
 }
 
 Result<LoginDescription> SecurityAdmin::WhoAmI() {

@@ -1,5 +1,5 @@
 // Questions whose answer is spread over the brokers.
-import type { GroupSummary, PartitionStatus, Topic, TransactionSummary } from 'wire';
+import type { ClientConnection, GroupSummary, PartitionStatus, Topic, TransactionSummary } from 'wire';
 import { allPages, callAt, read } from './api';
 
 export interface Survey<T> {
@@ -34,6 +34,12 @@ export async function listTransactions(): Promise<Survey<TransactionSummary>> {
     (await allPages((pageToken) => callAt(node, 'TransactionService/ListTransactions', { pageToken })))
       .flatMap((page) => page.transactions));
   return distinct(survey, (transaction) => transaction.transactionalId);
+}
+
+export function listConnections(): Promise<Survey<ClientConnection>> {
+  return askEveryBroker(async (node) =>
+    (await allPages((pageToken) => callAt(node, 'SecurityService/ListConnections', { pageToken })))
+      .flatMap((page) => page.connections));
 }
 
 /** What the leaders say about a topic's partitions, by partition. */

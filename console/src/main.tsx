@@ -14,6 +14,7 @@ import { Toast } from './ui/dialog';
 import { Icon } from './ui/icon';
 import { Empty, Failure, Loaded, Page } from './ui/layout';
 import { AccessPage } from './views/access';
+import { ClientsPage } from './views/clients';
 import { GroupPage, GroupsPage } from './views/groups';
 import { LoginPage } from './views/login';
 import { healthSummary, OverviewPage } from './views/overview';
@@ -22,7 +23,7 @@ import { TopicPage } from './views/topic';
 import { TopicsPage } from './views/topics';
 import { TransactionPage, TransactionsPage } from './views/transactions';
 
-const SECTIONS = ['overview', 'topics', 'groups', 'transactions', 'queues', 'access'] as const;
+const SECTIONS = ['overview', 'topics', 'groups', 'transactions', 'queues', 'clients', 'access'] as const;
 
 function View({ route, health, me }: { route: Route; health: Polled<Health>; me: WhoAmIReply }) {
   const [section = 'overview', name, tab] = route.path;
@@ -37,6 +38,8 @@ function View({ route, health, me }: { route: Route; health: Polled<Health>; me:
       return name ? <TransactionPage id={name} /> : <TransactionsPage />;
     case 'queues':
       return name ? <QueuePage name={name} /> : <QueuesPage />;
+    case 'clients':
+      return <ClientsPage />;
     case 'access':
       return <AccessPage tab={name} me={me} />;
     default:

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/connection_registry.h"
 #include "server/api/token_login.h"
 #include "server/api/used_rights.h"
 
@@ -347,6 +348,8 @@ void Session::OnLogin(const absl::StatusOr<Identity>& identity) {
   UsedRights::Track(&context_);
   host_.user = identity->method == LoginMethod::kAnonymous ? std::string(kGuest) : identity->user;
   handshake_.AcceptLogin();
+  if (shared_.security != nullptr)
+    shared_.security->connections().Identify("amqp", peer_.address, context_, context_.client_id);
 }
 
 MaybeFailure Session::UpdateSecret(std::string_view payload) {

@@ -37,6 +37,7 @@ struct SessionPeer {
   ClientOrigin origin;
   std::string certificate_name;  // Empty without a verified client certificate.
   MonoTime accepted_at;
+  std::string address = {};  // The client's host:port.
 };
 
 // It takes the client's bytes and produces the broker's. Its owner moves them whenever `on_change`

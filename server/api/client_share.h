@@ -26,7 +26,11 @@ using MemoryCounters = std::array<std::atomic<size_t>, kMemoryUseCount>;
 // connection. Gate counts the connection's memory here, and WorkPool queues its work here.
 // Thread-safe; shared by everything that is in flight for the connection.
 class ClientShare {
+ public:
+  std::atomic<size_t> publishes{0};  // its part of BrokerMemory::publishes
+
  private:
+  friend class ConnectionRegistry;
   friend class Gate;
   friend class WorkPool;
   friend class ConnectionMemory;

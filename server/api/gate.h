@@ -86,9 +86,11 @@ enum class Rpc : uint8_t {
   kSendMessages,
   kReceiveMessages,
   kSettleMessages,
-  kConsumeQueue,  // the last one
+  kConsumeQueue,
+  kListConnections,
+  kCloseConnection,  // the last one
 };
-inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kConsumeQueue) + 1;
+inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kCloseConnection) + 1;
 
 // The operation that a caller must be allowed on each resource that a request names, by its kind.
 // `cluster` is needed whatever the request names.

@@ -100,6 +100,14 @@ constexpr auto kRows = std::to_array<RpcRow>({
     {Rpc::kReceiveMessages, "varve.v1.QueueService/Receive", {.queue = kRead}},
     {Rpc::kSettleMessages, "varve.v1.QueueService/Settle", {.queue = kRead}},
     {Rpc::kConsumeQueue, "varve.v1.QueueService/Consume", {.queue = kRead}},
+    {Rpc::kListConnections,
+     "varve.v1.SecurityService/ListConnections",
+     {.cluster = kDescribe},
+     kLookUp},
+    {Rpc::kCloseConnection,
+     "varve.v1.SecurityService/CloseConnection",
+     {.cluster = kAlter},
+     kChange},
 });
 
 constexpr bool RowsAreInOrder() {

@@ -98,16 +98,21 @@ class Registration {
 
 enum class Traffic : uint8_t { kProduce, kConsume };
 
-// Quotas apply to each user on each broker. Anonymous clients have none. Thread-safe.
+// Quotas apply to users and client ids on each broker. Listeners and services use the byte quotas
+// through Throttle. Thread-safe.
 class Quotas {
  public:
   virtual ~Quotas() = default;
   // The quota in bytes per second; 0: none.
-  [[nodiscard]] virtual uint64_t Rate(const Identity& identity, Traffic traffic) const = 0;
-  // Counts the bytes, and returns how long the listener must pause this connection's traffic in
-  // that direction: 0 within the quota, at most kMaxThrottle. Zero bytes ask for the pause
-  // that is left.
-  virtual Nanos Charge(const Identity& identity, Traffic traffic, size_t bytes) = 0;
+  [[nodiscard]] virtual uint64_t Rate(const Identity& identity, std::string_view client_id,
+                                      Traffic traffic) const = 0;
+  // Counts the bytes, and returns the debt: the time until all counted bytes are paid for. Zero
+  // bytes only ask for the debt.
+  virtual Nanos Charge(const Identity& identity, std::string_view client_id, Traffic traffic,
+                       size_t bytes) = 0;
+  // Lets the transfers that have waited for a debt start one by one. Returns 0 to the one that may
+  // start, and to the others how long to wait. A turn ends with the next charge, or times out.
+  virtual Nanos TakeTurn(const Identity& identity, std::string_view client_id, Traffic traffic) = 0;
   // Call it after a login, and keep the result (which may be null) while the connection is open.
   // QUOTA_EXCEEDED, which is audited.
   virtual absl::StatusOr<std::unique_ptr<Registration>> OpenConnection(
@@ -130,6 +135,8 @@ struct SecurityMetrics {
   Counter throttled_requests, throttle_milliseconds, refused_connections;
   Counter audit_events, audit_events_dropped;
 };
+
+class ConnectionRegistry;
 
 // Thread-safe. Listeners authorise requests through the Gate, which calls this.
 class Security {
@@ -174,6 +181,8 @@ class Security {
                                         Operation operation, const Resource& resource) const = 0;
   // Shortens such a user by the groups that no ACL names.
   [[nodiscard]] virtual std::string WithoutUnusedGroups(std::string_view user) const = 0;
+
+  virtual ConnectionRegistry& connections() = 0;
 };
 
 }  // namespace varve::server

@@ -13,6 +13,7 @@
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
 #include "server/api/access.h"
+#include "server/api/connection_info.h"
 #include "server/api/request_context.h"
 #include "server/api/security.h"
 
@@ -148,12 +149,13 @@ struct ListAclsReply {
   std::vector<Acl> acls;  // sorted
 };
 
-// Limits on each broker. 0: not set, so the default quota's value applies, or no limit.
+// Limits on each broker. 0: not set, so a less specific quota's value applies, or no limit.
 struct Quota {
-  std::string user;  // or kWildcard; the user need not exist
+  std::string user;  // or kWildcard, or empty for all users together; the user need not exist
   uint64_t produce_bytes_per_second = 0;
   uint64_t consume_bytes_per_second = 0;
   uint64_t connections = 0;
+  std::string client_id = {};  // or kWildcard, or empty for all client ids together
   bool operator==(const Quota&) const = default;
 };
 // An absent value stays as it is, and 0 removes it.
@@ -164,13 +166,34 @@ struct AlterQuotaRequest {
   std::optional<uint64_t> connections = {};
   bool validate_only = false;
   std::vector<std::string> required_features = {};
+  std::string client_id = {};  // needs kFeatureLevel6
 };
 
 struct ListQuotasRequest {
   std::vector<std::string> required_features = {};
+  bool with_client_ids = true;
 };
 struct ListQuotasReply {
   std::vector<Quota> quotas;  // in order of user
+};
+
+inline constexpr size_t kConnectionsPerPage = 2'000;
+struct ListConnectionsRequest {
+  uint64_t first_id = 0;
+  std::vector<std::string> required_features = {};
+};
+struct ListConnectionsReply {
+  std::vector<ConnectionInfo> connections;  // of this broker, in order of id
+  uint64_t next_id = 0;                     // 0 on the last page
+};
+
+struct CloseConnectionRequest {
+  NodeId node;
+  uint64_t id = 0;
+  std::vector<std::string> required_features = {};
+};
+struct CloseConnectionReply {
+  std::optional<ConnectionInfo> connection;  // absent if there is no such connection
 };
 
 struct WhoAmIRequest {
@@ -216,6 +239,11 @@ class SecurityService {
   virtual void ListQuotas(RequestContext context, ListQuotasRequest request,
                           Done<ListQuotasReply> reply) = 0;
   virtual void WhoAmI(RequestContext context, WhoAmIRequest request, Done<WhoAmIReply> reply) = 0;
+  virtual void ListConnections(RequestContext context, ListConnectionsRequest request,
+                               Done<ListConnectionsReply> reply) = 0;
+  // INVALID_REQUEST if the request names another broker.
+  virtual void CloseConnection(RequestContext context, CloseConnectionRequest request,
+                               Done<CloseConnectionReply> reply) = 0;
 };
 
 }  // namespace varve::server

@@ -8,6 +8,7 @@
 #include "common/base/host_port.h"
 #include "common/base/limits.h"
 #include "common/base/text.h"
+#include "server/api/connection_registry.h"
 #include "server/api/used_rights.h"
 #include "server/grpc/call_logins.h"
 
@@ -31,6 +32,28 @@ ClientOrigin OriginOfPeer(const std::string& peer) {
     host = absl::StrReplaceAll(host, {{"%5B", ""}, {"%5D", ""}, {"[", ""}, {"]", ""}});
   const bool loopback = IsLoopback(host);
   return {.address = std::move(host), .loopback = loopback};
+}
+
+void IdentifyCaller(const grpc::CallbackServerContext& call, const DoorParts& parts,
+                    const RequestContext& context) {
+  Security* security = parts.gate.security();
+  if (security == nullptr) return;
+  // A health check on a connection that has logged in is anonymous too.
+  if (context.identity.method == LoginMethod::kAnonymous &&
+      security->mode() == AuthenticationMode::kRequired)
+    return;
+  std::string address;
+  if (parts.logins != nullptr) {
+    address = parts.logins->AddressOf(call);
+  } else {
+    address = call.peer();
+    address.erase(0, address.find(':') + 1);
+    if (address.starts_with('%')) absl::StrReplaceAll({{"%5B", "["}, {"%5D", "]"}}, &address);
+  }
+  security->connections().Identify(parts.external != nullptr ? "external_grpc" : "grpc", address,
+                                   context,
+                                   context.client_id.empty() ? MetadataValue(call, "user-agent")
+                                                             : std::string_view(context.client_id));
 }
 
 }  // namespace
@@ -67,6 +90,7 @@ RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorPart
                           : ToValidUtf8(id, limits::kMaxClientIdBytes);
   const std::string_view trace = MetadataValue(call, "traceparent");
   if (trace.size() <= kMaxTraceparentBytes && EscapeText(trace) == trace) context.trace = trace;
+  IdentifyCaller(call, parts, context);
   return context;
 }
 

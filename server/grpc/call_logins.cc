@@ -228,6 +228,14 @@ void CallLogins::Fill(const grpc::ServerContextBase& call, RequestContext* conte
   context->origin = ClientOf(*found->second.connection).origin;
 }
 
+std::string CallLogins::AddressOf(const grpc::ServerContextBase& call) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = calls_.find(&call);
+  if (found == calls_.end()) return {};
+  const HostPort& address = found->second.connection->client().address;
+  return FormatHostPort(address.host, address.port);
+}
+
 void CallLogins::OnConnectionEnd(const GrpcConnection& connection) {
   // Not every client shows the text of a GOAWAY frame.
   if (security_ != nullptr && !connection.admitted() && connection.Spent())

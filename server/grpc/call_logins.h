@@ -54,6 +54,8 @@ class CallLogins {
   void End(grpc::ServerContextBase& call);
   // Sets the identity and the origin of a call that has begun.
   void Fill(const grpc::ServerContextBase& call, RequestContext* context) const;
+  // The client's host:port; empty if its connection has ended.
+  [[nodiscard]] std::string AddressOf(const grpc::ServerContextBase& call) const;
   void OnConnectionEnd(const GrpcConnection& connection);
   void OnCallWaits(const GrpcConnection& connection);
 

@@ -4,7 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/api/security.h"
+#include "server/api/throttle.h"
 #include "server/grpc/queue_calls.h"
 #include "server/grpc/queue_consume_stream.h"
 #include "server/grpc/unary_service.h"
@@ -63,37 +63,33 @@ class QueueApi final : public UnaryService {
                            parts().gate.Admit(context, rpc, QueueScopeOf(request)));
     VARVE_RETURN_IF_ERROR(CheckFeatures(std::vector<std::string>(
         request.required_features().begin(), request.required_features().end())));
-    VARVE_ASSIGN_OR_RETURN(const Nanos pause, QuotaPause(rpc, context));
+    const bool sends = rpc == Rpc::kSendMessages;
+    const bool transfers = sends || rpc == Rpc::kReceiveMessages || rpc == Rpc::kPeekQueue;
     VARVE_ASSIGN_OR_RETURN(QueueWork work, WorkOf(request));
+    if (transfers) {
+      const Throttle throttle(parts().gate, context, sends ? Traffic::kProduce : Traffic::kConsume);
+      if (throttle.rate() != 0) work = AfterDebt(throttle, context.deadline, std::move(work));
+    }
     auto begun = std::make_shared<QueueCall>(holders_, std::move(context), std::move(memory), call);
-    holders_.thread()->Post([begun = std::move(begun), work = std::move(work), pause]() mutable {
-      if (begun->Start()) RunAfterPause(begun, std::move(work), pause);
+    holders_.thread()->Post([begun = std::move(begun), work = std::move(work)]() mutable {
+      if (begun->Start()) work(begun);
     });
     return absl::OkStatus();
   }
 
-  // The service charges byte quotas and pauses the connection, but each call has a new one. So a
-  // call waits here for the pause that the user's earlier calls have earned.
-  absl::StatusOr<Nanos> QuotaPause(Rpc rpc, const RequestContext& context) const {
-    Security* security = parts().gate.security();
-    const bool sends = rpc == Rpc::kSendMessages;
-    if (security == nullptr || !(sends || rpc == Rpc::kReceiveMessages || rpc == Rpc::kPeekQueue))
-      return Nanos{0};
-    const Nanos pause = security->quotas().Charge(context.identity,
-                                                  sends ? Traffic::kProduce : Traffic::kConsume, 0);
-    if (pause == 0 || (pause < kMaxThrottle && parts().clock.Now() + pause < context.deadline))
-      return pause;
-    return MakeError(Reason::QUOTA_EXCEEDED, "user ", QuoteText(context.identity.user),
-                     " is over its ", sends ? "produce" : "consume", " quota for at least ",
-                     pause / kMillisecond, " ms");
-  }
-
-  static void RunAfterPause(const std::shared_ptr<QueueCall>& call, QueueWork work, Nanos pause) {
-    if (pause == 0) return work(call);
-    call->holders().thread()->RunAt(call->holders().Now() + pause,
-                                    [call, work = std::move(work)]() mutable {
-                                      if (!call->ended()) work(call);
-                                    });
+  // The service would wait for the quota too, but could not refuse the call before its deadline.
+  static QueueWork AfterDebt(const Throttle& throttle, MonoTime deadline, QueueWork work) {
+    return [throttle, deadline,
+            work = std::move(work)](const std::shared_ptr<QueueCall>& call) mutable {
+      const Nanos pause = throttle.Pause();
+      if (pause == 0) return work(call);
+      const MonoTime start = call->holders().Now() + pause;
+      if (pause >= kMaxThrottle || start >= deadline) return call->Refuse(throttle.Refusal());
+      call->holders().thread()->RunAt(
+          start, [call, again = AfterDebt(throttle, deadline, std::move(work))]() mutable {
+            if (!call->ended()) again(call);
+          });
+    };
   }
 
   QueueHolders holders_;

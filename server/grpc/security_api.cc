@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/numbers.h"
 #include "common/base/error.h"
 #include "server/api/security_service.h"
 #include "server/grpc/unary_service.h"
@@ -117,10 +118,27 @@ absl::Status Read(const v1::AlterQuotaRequest& in, AlterQuotaRequest& out) {
     out.consume_bytes_per_second = in.consume_bytes_per_second();
   if (in.has_connections()) out.connections = in.connections();
   out.validate_only = in.validate_only();
+  out.client_id = in.client_id();
   return absl::OkStatus();
 }
 
-absl::Status Read(const v1::ListQuotasRequest&, ListQuotasRequest&) { return absl::OkStatus(); }
+absl::Status Read(const v1::ListQuotasRequest& in, ListQuotasRequest& out) {
+  out.with_client_ids = in.with_client_ids();
+  return absl::OkStatus();
+}
+
+absl::Status Read(const v1::ListConnectionsRequest& in, ListConnectionsRequest& out) {
+  if (in.page_token().empty() || absl::SimpleAtoi(in.page_token(), &out.first_id))
+    return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, "page_token is not from an earlier reply");
+}
+
+absl::Status Read(const v1::CloseConnectionRequest& in, CloseConnectionRequest& out) {
+  out.node = NodeId(in.node());
+  out.id = in.connection_id();
+  return absl::OkStatus();
+}
+
 absl::Status Read(const v1::WhoAmIRequest&, WhoAmIRequest&) { return absl::OkStatus(); }
 
 void Write(const UserInfo& in, v1::User* out) {
@@ -153,6 +171,30 @@ void Write(const Quota& in, v1::Quota* out) {
   out->set_produce_bytes_per_second(in.produce_bytes_per_second);
   out->set_consume_bytes_per_second(in.consume_bytes_per_second);
   out->set_connections(in.connections);
+  out->set_client_id(in.client_id);
+}
+
+void Write(const ConnectionInfo& in, v1::ClientConnection* out) {
+  out->set_node(in.node.value());
+  out->set_id(in.socket.id);
+  out->set_listener(in.socket.listener);
+  out->set_address(in.socket.address);
+  out->set_received_bytes(in.socket.received_bytes);
+  out->set_sent_bytes(in.socket.sent_bytes);
+  out->set_user(in.user);
+  out->set_client_name(in.client_name);
+  out->set_tls(in.tls);
+  out->set_received_bytes_per_second(in.received_bytes_per_second);
+  out->set_sent_bytes_per_second(in.sent_bytes_per_second);
+  out->set_memory_bytes(in.memory_bytes);
+  out->set_age_ms(static_cast<uint64_t>(in.age / kMillisecond));
+}
+void Write(const ListConnectionsReply& in, v1::ListConnectionsReply* out) {
+  for (const ConnectionInfo& connection : in.connections) Write(connection, out->add_connections());
+  if (in.next_id != 0) out->set_next_page_token(std::to_string(in.next_id));
+}
+void Write(const CloseConnectionReply& in, v1::CloseConnectionReply* out) {
+  if (in.connection) Write(*in.connection, out->mutable_connection());
 }
 
 void Write(const UserInfo& in, v1::CreateUserReply* out) { Write(in, out->mutable_user()); }
@@ -209,6 +251,10 @@ void AddAll(UnaryService& api, SecurityService& service) {
   Add<v1::AlterQuotaRequest, v1::AlterQuotaReply>(api, Rpc::kAlterQuota, service, &S::AlterQuota);
   Add<v1::ListQuotasRequest, v1::ListQuotasReply>(api, Rpc::kListQuotas, service, &S::ListQuotas);
   Add<v1::WhoAmIRequest, v1::WhoAmIReply>(api, Rpc::kWhoAmI, service, &S::WhoAmI);
+  Add<v1::ListConnectionsRequest, v1::ListConnectionsReply>(api, Rpc::kListConnections, service,
+                                                            &S::ListConnections);
+  Add<v1::CloseConnectionRequest, v1::CloseConnectionReply>(api, Rpc::kCloseConnection, service,
+                                                            &S::CloseConnection);
 }
 
 }  // namespace

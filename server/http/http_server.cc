@@ -69,8 +69,12 @@ class HttpsConnection final : public RelayedConnection,
     return Allowance() == 0 || IsWholeHead(head_);
   }
   void Serve(UniqueFd socket) override {
-    serve_(std::move(socket), {.caller = {client().address.host, client().tls,
-                                          client().has_certificate, client().certificate_user},
+    serve_(std::move(socket), {.caller = {client().address.host,
+                                          client().tls,
+                                          client().has_certificate,
+                                          client().certificate_user,
+                                          {},
+                                          client().address.port},
                                .relayed = weak_from_this()});
   }
 
@@ -216,7 +220,7 @@ absl::Status HttpServerImpl::Listen() {
     const HostPort from = RemoteAddressOf(socket);
     if (options_.tls != nullptr && !options_.tls->accepts_plaintext())
       options_.tls->NoteRefusal("http", FormatHostPort(from.host, from.port), kPlaintextOnTlsPort);
-    Begin(UniqueFd(socket), {.caller = {.address = from.host}});
+    Begin(UniqueFd(socket), {.caller = {.address = from.host, .port = from.port}});
   });
   return absl::OkStatus();
 }

@@ -40,6 +40,7 @@ struct HttpCaller {
   std::string certificate_user = {};
   // By lower-case name. The values of a repeated header are joined by commas.
   std::map<std::string, std::string> headers = {};
+  int port = 0;  // of the client
 
   // Empty if the header is absent.
   [[nodiscard]] std::string_view Header(const std::string& name) const {

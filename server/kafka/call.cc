@@ -1,5 +1,7 @@
 #include "server/kafka/call.h"
 
+#include <algorithm>
+
 #include "server/kafka/session.h"
 
 namespace varve::server::kafka {
@@ -82,8 +84,15 @@ int32_t Call::AuthorizedOperations(const Resource& resource) const {
 }
 
 int32_t Call::ChargeQuota(Traffic traffic, size_t bytes) {
-  return static_cast<int32_t>((session_->Throttle(traffic, bytes) + kMillisecond - 1) /
-                              kMillisecond);
+  const Nanos debt = session_->ThrottleOf(header_, traffic).Charge(bytes);
+  session_->Pause(std::min(debt, kMaxThrottle));
+  // A producer that came back too early would time out, while a consumer gets an empty response.
+  const Nanos told = traffic == Traffic::kProduce ? debt : std::min(debt, kMaxThrottle);
+  return static_cast<int32_t>((told + kMillisecond - 1) / kMillisecond);
+}
+
+uint64_t Call::QuotaRate(Traffic traffic) const {
+  return session_->ThrottleOf(header_, traffic).rate();
 }
 
 RequestContext Call::Context(Nanos timeout) const {

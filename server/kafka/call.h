@@ -79,9 +79,11 @@ class Call : public std::enable_shared_from_this<Call> {
   // The value for an authorized_operations field of a topic, a group or the cluster.
   [[nodiscard]] int32_t AuthorizedOperations(const Resource& resource) const;
 
-  // Counts bytes against the user's quota. If that is exceeded, the connection's next request
+  // Counts bytes against the client's quota. If that is exceeded, the connection's next request
   // waits. Returns the value for throttle_time_ms.
   int32_t ChargeQuota(Traffic traffic, size_t bytes);
+  // In bytes per second; 0: none.
+  [[nodiscard]] uint64_t QuotaRate(Traffic traffic) const;
 
   // A context for a service call. It is cancelled when the connection closes.
   [[nodiscard]] RequestContext Context(Nanos timeout = 30 * kSecond) const;

@@ -48,6 +48,10 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     fetch.max_bytes = FetchByteLimit(request.max_bytes);
     fetch.min_bytes = static_cast<uint32_t>(std::max(request.min_bytes, 0));
     fetch.markers = MarkersFor(call_->version(), IsolationOfLevel(request.isolation_level));
+    if (const uint64_t rate = call_->QuotaRate(Traffic::kConsume); rate != 0) {
+      fetch.max_bytes = static_cast<uint32_t>(std::min<uint64_t>(fetch.max_bytes, rate));
+      fetch.min_bytes = std::min(fetch.min_bytes, fetch.max_bytes);
+    }
     // Like Kafka, the broker reports an error at once.
     fetch.max_wait_ms = failed_ ? 0 : static_cast<uint32_t>(std::max(request.max_wait_ms, 0));
     fetch.isolation = IsolationOfLevel(request.isolation_level);
@@ -185,8 +189,18 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     return code == ErrorCode::NONE;
   }
 
+  // As in Kafka, a client that is over its quota gets no records, only the time to wait.
+  void ApplyQuota() {
+    response_.throttle_time_ms = call_->ChargeQuota(Traffic::kConsume, 0);
+    if (response_.throttle_time_ms == 0) {
+      response_.throttle_time_ms = call_->ChargeQuota(Traffic::kConsume, bytes_);
+      return;
+    }
+    for (const Slot& slot : slots_) slot.out->records.chunks.clear();
+  }
+
   void Finish() {
-    if (bytes_ > 0) response_.throttle_time_ms = call_->ChargeQuota(Traffic::kConsume, bytes_);
+    if (bytes_ > 0) ApplyQuota();
     hints_.AddEndpoints(&response_);
     call_->Respond(std::move(response_));
   }

@@ -1,5 +1,6 @@
-// DescribeClientQuotas and AlterClientQuotas. Only users have quotas.
+// DescribeClientQuotas and AlterClientQuotas, for users and client ids.
 #include <cmath>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -15,6 +16,8 @@ namespace varve::server::kafka {
 namespace {
 
 constexpr char kUserEntity[] = "user";
+constexpr char kClientIdEntity[] = "client-id";
+constexpr char kAddressEntity[] = "ip";
 constexpr char kProduceRateKey[] = "producer_byte_rate";
 constexpr char kConsumeRateKey[] = "consumer_byte_rate";
 // Every whole number up to this one is a double.
@@ -22,32 +25,43 @@ constexpr double kMaxByteRate = 9007199254740992.0;
 enum class QuotaMatch : int8_t { kExact = 0, kDefault = 1, kAny = 2 };
 
 struct QuotaSelection {
-  bool none = false;
-  std::optional<std::string> user;  // Absent: every user, and the default.
+  struct Component {
+    QuotaMatch match;
+    std::string name;
+  };
+  std::map<std::string, Component> components;  // By entity type.
+  bool strict = false;
+
+  // `name` is that part of a quota's entity, and empty if it has none.
+  [[nodiscard]] bool Matches(const std::string& type, std::string_view name) const {
+    const auto found = components.find(type);
+    if (found == components.end()) return !strict || name.empty();
+    if (name.empty()) return false;
+    const Component& wanted = found->second;
+    if (wanted.match == QuotaMatch::kExact) return name == wanted.name && name != kWildcard;
+    return wanted.match == QuotaMatch::kAny || name == kWildcard;
+  }
+  [[nodiscard]] bool Matches(const Quota& quota) const {
+    return Matches(kUserEntity, quota.user) && Matches(kClientIdEntity, quota.client_id) &&
+           Matches(kAddressEntity, "");
+  }
 };
 
 absl::StatusOr<QuotaSelection> ReadQuotaFilter(const wire::DescribeClientQuotasRequest& request) {
-  QuotaSelection selection;
-  bool names_users = false;
+  QuotaSelection selection{{}, request.strict};
   for (const auto& component : request.components) {
     const std::string& type = component.entity_type;
     const auto match = static_cast<QuotaMatch>(component.match_type);
-    if (type != kUserEntity && type != "client-id" && type != "ip")
+    if (type != kUserEntity && type != kClientIdEntity && type != kAddressEntity)
       return MakeError(Reason::INVALID_REQUEST, "there is no entity type ", QuoteText(type));
     if (match < QuotaMatch::kExact || match > QuotaMatch::kAny ||
         (match == QuotaMatch::kExact && !component.match))
       return MakeError(Reason::INVALID_REQUEST, "the filter's match type and name do not fit");
-    if (type != kUserEntity) {
-      selection.none = true;
-      continue;
-    }
-    if (std::exchange(names_users, true))
-      return MakeError(Reason::INVALID_REQUEST, "the filter has the entity type user twice");
-    if (match == QuotaMatch::kDefault) selection.user = std::string(kWildcard);
-    if (match == QuotaMatch::kExact) selection.user = component.match;
-    if (match == QuotaMatch::kExact && *component.match == kWildcard) selection.none = true;
+    if (!selection.components.insert({type, {match, component.match.value_or("")}}).second)
+      return MakeError(Reason::INVALID_REQUEST, "the filter has the entity type ", type, " twice");
   }
-  if (request.strict && !names_users) selection.none = true;
+  if (selection.components.contains(kAddressEntity) && selection.components.size() > 1)
+    return MakeError(Reason::INVALID_REQUEST, "the entity type ip cannot be combined with another");
   return selection;
 }
 
@@ -58,10 +72,15 @@ void RespondQuotas(Call& call, const absl::StatusOr<QuotaSelection>& selection,
   if (response.error_code != ErrorCode::NONE) return call.Respond(std::move(response));
   response.entries.emplace();
   for (const Quota& quota : reply->quotas) {
-    if (selection->none || (selection->user && *selection->user != quota.user)) continue;
+    if (!selection->Matches(quota)) continue;
     wire::DescribeClientQuotasResponse::EntryData entry;
-    entry.entity.push_back({kUserEntity, std::nullopt});
-    if (quota.user != kWildcard) entry.entity.back().entity_name = quota.user;
+    const auto add = [&entry](const char* type, const std::string& name) {
+      if (name.empty()) return;
+      entry.entity.push_back({type, std::nullopt});
+      if (name != kWildcard) entry.entity.back().entity_name = name;
+    };
+    add(kUserEntity, quota.user);
+    add(kClientIdEntity, quota.client_id);
     if (quota.produce_bytes_per_second > 0)
       entry.values.push_back(
           {kProduceRateKey, static_cast<double>(quota.produce_bytes_per_second)});
@@ -85,13 +104,22 @@ void HandleDescribeClientQuotas(const CallPtr& call,
 
 absl::StatusOr<AlterQuotaRequest> ReadQuotaChange(
     const wire::AlterClientQuotasRequest::EntryData& entry) {
-  if (entry.entity.size() != 1 || entry.entity.front().entity_type != kUserEntity)
-    return MakeError(Reason::INVALID_REQUEST,
-                     "only users have quotas; client ids and addresses have none");
-  const std::optional<std::string>& name = entry.entity.front().entity_name;
-  if (name && *name == kWildcard)
-    return MakeError(Reason::INVALID_REQUEST, "\"*\" is no user name: use the default entity");
-  AlterQuotaRequest alter{name.value_or(std::string(kWildcard))};
+  if (entry.entity.empty())
+    return MakeError(Reason::INVALID_REQUEST, "the entity has neither a user nor a client id");
+  AlterQuotaRequest alter;
+  for (const auto& part : entry.entity) {
+    const std::string& type = part.entity_type;
+    if (type != kUserEntity && type != kClientIdEntity)
+      return MakeError(Reason::INVALID_REQUEST, "only users and client ids have quotas, not ",
+                       QuoteText(type));
+    std::string& name = type == kUserEntity ? alter.user : alter.client_id;
+    if (!name.empty())
+      return MakeError(Reason::INVALID_REQUEST, "the entity has the type ", type, " twice");
+    name = part.entity_name.value_or(std::string(kWildcard));
+    if (part.entity_name && (name.empty() || name == kWildcard))
+      return MakeError(Reason::INVALID_REQUEST, QuoteText(name), " is no ", type,
+                       " name: use the default entity");
+  }
   for (const auto& op : entry.ops) {
     if (op.key != kProduceRateKey && op.key != kConsumeRateKey)
       return MakeError(Reason::INVALID_REQUEST, "the quota ", QuoteText(op.key),

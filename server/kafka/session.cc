@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "server/api/connection_memory.h"
+#include "server/api/connection_registry.h"
 #include "server/kafka/wire/api_versions.h"
 #include "server/kafka/wire/fetch.h"
 #include "server/kafka/wire/produce.h"
@@ -37,6 +38,7 @@ Session::Session(std::shared_ptr<SessionShared> shared, std::shared_ptr<Executor
       executor_(std::move(executor)),
       advertised_address_(std::move(peer.advertised_address)),
       external_(peer.external),
+      address_(std::move(peer.address)),
       login_(shared_->services, shared_->clock, executor_, std::move(peer.client),
              shared_->options.session_lifetime),
       output_(&output) {}
@@ -46,11 +48,6 @@ void Session::Receive(SharedBytes frame) {
   if (login_.expects_raw_token()) return ReceiveRawToken(frame.view());
   absl::StatusOr<RequestHeader> header = DecodeRequestHeader(frame.view());
   if (!header.ok()) return Close(header.status());
-  // A user that is over its quota must gain nothing by reconnecting.
-  if (header->api_key == wire::kProduceApi.key && !std::exchange(has_produced_, true))
-    Throttle(Traffic::kProduce, 0);
-  if (header->api_key == wire::kFetchApi.key && !std::exchange(has_fetched_, true))
-    Throttle(Traffic::kConsume, 0);
   waiting_ = Waiting{*std::move(header), std::move(frame)};
   StartWaiting();
 }
@@ -71,6 +68,7 @@ void Session::ReceiveRawToken(std::string_view token) {
 void Session::CheckLogin(MonoTime now) {
   if (closed()) return;
   if (const absl::Status valid = login_.Check(now); !valid.ok()) return Close(valid);
+  Identify(client_id_);
   if (close_at_) return now < *close_at_ ? void() : Close(absl::Status(refusal_));
   absl::Status rights = login_.CheckUsedRights();
   if (rights.ok()) return;
@@ -82,16 +80,31 @@ void Session::CheckLogin(MonoTime now) {
   ScheduleProgress();
 }
 
-Nanos Session::Throttle(Traffic traffic, size_t bytes) {
+void Session::Identify(const std::string& client_id) {
   const Identity& identity = login_.context().identity;
-  if (identity.method == LoginMethod::kAnonymous || closed()) return 0;
-  const Nanos pause = shared_->services.security->quotas().Charge(identity, traffic, bytes);
-  if (pause <= 0 || long_polls_ended_) return pause;
+  Security* security = shared_->services.security;
+  if (security == nullptr || (identified_user_ == identity.user && client_id_ == client_id)) return;
+  identified_user_ = identity.user;
+  client_id_ = client_id;
+  RequestContext context = login_.context();
+  context.client = client_;
+  if (identity.method == LoginMethod::kAnonymous &&
+      security->mode() == AuthenticationMode::kRequired)
+    context.identity.user.clear();
+  security->connections().Identify(external_ ? "external_kafka" : "kafka", address_, context,
+                                   client_id);
+}
+
+Throttle Session::ThrottleOf(const RequestHeader& header, Traffic traffic) const {
+  return {shared_->services.gate, login_.context().identity, header.client_id, traffic};
+}
+
+void Session::Pause(Nanos pause) {
+  if (pause <= 0 || closed() || long_polls_ended_) return;
   const bool was_paused = paused_until_.has_value();
   const MonoTime until = shared_->clock.Now() + pause;
   paused_until_ = std::max(paused_until_.value_or(until), until);
   if (!was_paused) ResumeIfDue();
-  return pause;
 }
 
 void Session::ResumeIfDue() {
@@ -105,23 +118,45 @@ void Session::ResumeIfDue() {
 }
 
 bool Session::holds_back() const {
-  return paused_until_ || (!in_flight_.empty() && IsLongPoll(in_flight_.back().api_key));
+  return paused_until_ || awaits_quota_ ||
+         (!in_flight_.empty() && IsLongPoll(in_flight_.back().api_key));
 }
 
 std::string Session::tenant() const { return TenantOf(login_.context()); }
 
 bool Session::MayStart(int16_t api_key) const {
-  if (paused_until_ || !refusal_.ok()) return false;
+  if (paused_until_ || awaits_quota_ || !refusal_.ok()) return false;
   if (in_flight_.empty()) return true;
   const InFlight& last = in_flight_.back();
   return last.allows_next && last.api_key == api_key && in_flight_.size() < kMaxRequestsInFlight;
 }
 
-void Session::StartWaiting() {
+void Session::StartWaiting(bool has_turn) {
   if (!waiting_ || !MayStart(waiting_->header.api_key)) return;
+  if (waiting_->header.api_key == wire::kProduceApi.key && !has_turn && AwaitQuota()) return;
   Waiting request = *std::move(waiting_);
   waiting_.reset();
   if (const absl::Status started = Start(std::move(request)); !started.ok()) Close(started);
+}
+
+bool Session::AwaitQuota() {
+  // A client with a certificate is logged in by its first request.
+  if (const absl::Status admitted = login_.AdmitRequest(); !admitted.ok()) {
+    Close(admitted);
+    return true;
+  }
+  const Throttle throttle = ThrottleOf(waiting_->header, Traffic::kProduce);
+  if (throttle.Pause() == 0) return false;
+  Identify(waiting_->header.client_id);
+  awaits_quota_ = true;
+  const auto start = [self = shared_from_this()] {
+    self->awaits_quota_ = false;
+    self->StartWaiting(/*has_turn=*/true);
+    self->ScheduleProgress();
+  };
+  throttle.WhenPaid(shared_->clock, *executor_, start,
+                    [this] { return closed() || long_polls_ended_; });
+  return true;
 }
 
 absl::Status Session::Start(Waiting request) {
@@ -131,6 +166,7 @@ absl::Status Session::Start(Waiting request) {
     return MakeError(Reason::UNSUPPORTED_FEATURE, "API key ", header.api_key, " is not supported");
   const ApiTable::Row& row = found->second;
   if (!row.rights->before_login) VARVE_RETURN_IF_ERROR(login_.AdmitRequest());
+  Identify(header.client_id);
   if (header.version < row.min_version || header.version > row.max_version) {
     if (header.api_key != kApiVersionsKey)
       return MakeError(Reason::UNSUPPORTED_FEATURE, row.api->name, " version ", header.version,
@@ -182,6 +218,7 @@ void Session::AllowNext(uint64_t number) {
 
 void Session::Finish(uint64_t number, std::vector<SharedBytes> response) {
   if (closed()) return;
+  Identify(client_id_);  // The request may have been a login.
   InFlight& entry = in_flight_[number - first_number_];
   shared_->metrics.apis.at(entry.api_key).latency.Observe(shared_->clock.Now() - entry.began);
   size_t bytes = 0;

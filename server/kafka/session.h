@@ -16,6 +16,7 @@
 #include "absl/status/status.h"
 #include "server/api/gate.h"
 #include "server/api/kafka_metrics.h"
+#include "server/api/throttle.h"
 #include "server/kafka/api_table.h"
 #include "server/kafka/login.h"
 #include "server/kafka/produce_window.h"
@@ -44,7 +45,8 @@ struct SessionShared {
 struct SessionPeer {
   LoginPeer client;
   std::string advertised_address;
-  bool external = false;  // The client came through the external listener.
+  bool external = false;     // The client came through the external listener.
+  std::string address = {};  // The client's host:port.
 };
 
 // The socket's side of a session. The session calls it on its executor, and never after OnClosed.
@@ -110,11 +112,16 @@ class Session : public std::enable_shared_from_this<Session> {
   };
 
   void ReceiveRawToken(std::string_view token);
-  // Charges the quota, and returns the pause that this causes.
-  Nanos Throttle(Traffic traffic, size_t bytes);
+  [[nodiscard]] Throttle ThrottleOf(const RequestHeader& header, Traffic traffic) const;
+  // Starts no request for that long.
+  void Pause(Nanos pause);
+  // Tells the connection registry if the user or the client id has changed.
+  void Identify(const std::string& client_id);
   void ResumeIfDue();
   [[nodiscard]] bool MayStart(int16_t api_key) const;
-  void StartWaiting();
+  void StartWaiting(bool has_turn = false);
+  // False if the waiting Produce request may start now.
+  bool AwaitQuota();
   absl::Status Start(Waiting request);
   void RefuseApiVersions(const ApiTable::Row& row, int32_t correlation_id);
   void AllowNext(uint64_t number);
@@ -125,6 +132,7 @@ class Session : public std::enable_shared_from_this<Session> {
   const std::shared_ptr<Executor> executor_;
   const std::string advertised_address_;
   const bool external_;
+  const std::string address_;
   Login login_;
   const ClientRef client_ = std::make_shared<ClientShare>();
   SessionOutput* output_;  // Null once closed.
@@ -135,8 +143,9 @@ class Session : public std::enable_shared_from_this<Session> {
   std::optional<MonoTime> close_at_;  // After a lost right, for requests that do not end.
   bool checking_token_ = false;
   std::optional<MonoTime> paused_until_;
-  bool has_produced_ = false;
-  bool has_fetched_ = false;
+  bool awaits_quota_ = false;  // `waiting_` is a Produce request behind a debt.
+  std::optional<std::string> identified_user_;
+  std::string client_id_;  // Of the latest request.
   bool progress_scheduled_ = false;
   bool long_polls_ended_ = false;
   std::map<std::type_index, std::shared_ptr<void>> handler_state_;

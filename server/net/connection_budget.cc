@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 
 #include <algorithm>
 #include <utility>
@@ -15,14 +14,6 @@ namespace {
 // The pause between two checks of all connections, per connection. It keeps the checks to a small
 // share of one processor however fast new connections arrive.
 constexpr std::chrono::microseconds kCheckPause{10};
-
-// Identifies the socket behind a descriptor; 0 if it is closed or is something else. The owner may
-// close the descriptor at any time.
-uint64_t SocketInode(int descriptor) {
-  struct stat info {};
-  if (::fstatat(descriptor, "", &info, AT_EMPTY_PATH) != 0 || !S_ISSOCK(info.st_mode)) return 0;
-  return info.st_ino;
-}
 
 }  // namespace
 
@@ -90,6 +81,16 @@ void ConnectionBudget::DropClosed() {
   });
   next_check_ =
       std::chrono::steady_clock::now() + kCheckPause * static_cast<int64_t>(connections_.size());
+}
+
+std::vector<AcceptedSocket> ConnectionBudget::Sockets() {
+  const std::lock_guard lock(mutex_);
+  std::vector<AcceptedSocket> sockets;
+  sockets.reserve(connections_.size());
+  for (const auto& [socket, connection] : connections_)
+    sockets.push_back(
+        {socket, connection.inode, listeners_[connection.listener].name, connection.accepted_at});
+  return sockets;
 }
 
 std::vector<ListenerReport> ConnectionBudget::Report(bool count_open) {

@@ -10,6 +10,8 @@
 #include <unordered_map>
 #include <vector>
 
+#include "server/net/accepted_socket.h"
+
 namespace varve::server {
 
 struct ListenerReport {
@@ -33,6 +35,8 @@ class ConnectionBudget {
   // One row per listener. Counting the open connections takes a system call for each; without
   // `count_open`, `open` stays 0 and the call is cheap unless the budget seems to be used up.
   [[nodiscard]] std::vector<ListenerReport> Report(bool count_open = true);
+  // The open connections, and some that have been closed.
+  [[nodiscard]] std::vector<AcceptedSocket> Sockets();
 
   // The rest is for Acceptor. Returns the number by which the listener is known here.
   size_t AddListener(std::string name);
@@ -51,6 +55,7 @@ class ConnectionBudget {
     size_t listener = 0;
     uint64_t inode = 0;
     uint64_t sequence = 0;  // its key in silent_
+    MonoTime accepted_at = RealClock().Now();
   };
   // Both require mutex_.
   void DropClosed();

@@ -10,6 +10,7 @@
 #include "common/base/error.h"
 #include "common/base/host_port.h"
 #include "common/base/text.h"
+#include "server/api/connection_registry.h"
 #include "server/api/security.h"
 #include "server/api/token_login.h"
 #include "server/http/browser_policy.h"
@@ -100,17 +101,26 @@ class HttpAccess {
     context.origin = {caller.address, caller.tls, IsLoopback(caller.address)};
     const bool anonymous =
         !caller.headers.contains("authorization") && caller.certificate_user.empty();
-    if (login_off_ || (anonymous && !login_required_)) return context;
+    if (login_off_ || (anonymous && !login_required_)) return Identified(context, caller);
     Broker* broker = view_.broker.load(std::memory_order_acquire);
     Security* security = broker != nullptr ? broker->gate().security() : nullptr;
     if (security == nullptr)
       return MakeError(Reason::STARTING, "the broker has not read its users yet");
     VARVE_ASSIGN_OR_RETURN(context.identity, LogInOverHttp(*security, context, caller));
     VARVE_RETURN_IF_ERROR(broker->gate().Authorize(context, operation, kClusterResource));
-    return context;
+    return Identified(context, caller);
   }
 
  private:
+  [[nodiscard]] RequestContext Identified(const RequestContext& context,
+                                          const HttpCaller& caller) const {
+    if (Broker* broker = view_.broker.load(std::memory_order_acquire))
+      broker->gate().security()->connections().Identify("http",
+                                                        FormatHostPort(caller.address, caller.port),
+                                                        context, caller.Header("user-agent"));
+    return context;
+  }
+
   const AdminView& view_;
   const bool login_required_;
   const bool login_off_;

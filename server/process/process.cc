@@ -11,6 +11,7 @@
 #include "common/env/wake_batch.h"
 #include "server/api/version.h"
 #include "server/net/listening_socket.h"
+#include "server/process/accepted_client_sockets.h"
 #include "server/process/fold_store.h"
 #include "server/process/http_access.h"
 #include "server/process/logging.h"
@@ -259,6 +260,9 @@ absl::Status BrokerProcess::OpenBroker() {
   }
   VARVE_RETURN_IF_ERROR(opened);
   if (peer_door_ != nullptr && !formed) VARVE_RETURN_IF_ERROR(GoOnEntering());
+  broker_->gate().security()->connections().Attach(
+      broker_->directory().identity().node,
+      std::make_unique<AcceptedClientSockets>(view_.connections), *timers_);
   view_.broker.store(broker_.get(), std::memory_order_release);
   LogRecovery();
   broker_->directory().AddDiskListener(

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <utility>
 
+#include "server/api/connection_registry.h"
 #include "server/api/rights_history.h"
 #include "server/api/security.h"
 #include "server/security/audit_log.h"
@@ -25,12 +26,14 @@ class BrokerSecurity final : public Security, public RightsHistory {
         clock_(clock),
         audit_(clock, metrics_, options.audit),
         authenticator_(clock, store_, workers, audit_, metrics_, options.tokens),
-        quotas_(clock, store_, audit_, metrics_) {}
+        quotas_(clock, mode_, store_, audit_, metrics_),
+        connections_(std::make_shared<ConnectionRegistry>(clock)) {}
 
   [[nodiscard]] AuthenticationMode mode() const override { return mode_; }
   Authenticator& authenticator() override { return authenticator_; }
   Quotas& quotas() override { return quotas_; }
   SecurityMetrics& metrics() override { return metrics_; }
+  ConnectionRegistry& connections() override { return *connections_; }
   SecurityStore& store() { return store_; }
 
   [[nodiscard]] absl::Status CheckIdentity(const Identity& identity) const override;
@@ -70,6 +73,7 @@ class BrokerSecurity final : public Security, public RightsHistory {
   AuditLog audit_;
   StoreAuthenticator authenticator_;
   UserQuotas quotas_;
+  const std::shared_ptr<ConnectionRegistry> connections_;
 };
 
 }  // namespace varve::server

@@ -5,8 +5,11 @@
 
 #include "common/base/bytes.h"
 #include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/base/text.h"
 #include "server/api/token_login.h"
 #include "server/security/crypto.h"
+#include "server/security/quota_entity.h"
 #include "server/security/scram.h"
 
 namespace varve::server {
@@ -185,12 +188,18 @@ absl::StatusOr<SecurityChange> ChangeOf(const DeleteAclsRequest& request) {
 }
 
 absl::StatusOr<SecurityChange> ChangeOf(const AlterQuotaRequest& request) {
-  VARVE_RETURN_IF_ERROR(CheckUserOrWildcard(request.user));
   if (request.user.starts_with(kTokenGroupPrefix))
     return MakeError(Reason::INVALID_REQUEST, "a quota must name a user, not a group");
+  const std::string& id = request.client_id;
+  if (id.empty() || !request.user.empty()) VARVE_RETURN_IF_ERROR(CheckUserOrWildcard(request.user));
+  if (id.size() > limits::kMaxClientIdBytes || !IsUtf8(id))
+    return MakeError(Reason::INVALID_REQUEST, "a client id must be UTF-8 of at most ",
+                     limits::kMaxClientIdBytes, " bytes");
+  if (!id.empty() && request.connections.value_or(0) != 0)
+    return MakeError(Reason::INVALID_REQUEST, "connections are limited by user, not by client id");
   SecurityChange change;
   auto* alter = change.mutable_alter_quota();
-  alter->set_user(request.user);
+  alter->set_user(QuotaEntity{request.user, id}.Key());
   alter->set_validate_only(request.validate_only);
   if (request.produce_bytes_per_second)
     alter->set_produce_bytes_per_second(*request.produce_bytes_per_second);
@@ -247,9 +256,10 @@ UserInfo DescribeUser(std::string name, const UserValue& user) {
   return info;
 }
 
-Quota DescribeQuota(std::string user, const QuotaValue& value) {
-  return {std::move(user), value.produce_bytes_per_second(), value.consume_bytes_per_second(),
-          value.connections()};
+Quota DescribeQuota(std::string_view key, const QuotaValue& value) {
+  const QuotaEntity entity = QuotaEntity::OfKey(key);
+  return {std::string(entity.user), value.produce_bytes_per_second(),
+          value.consume_bytes_per_second(), value.connections(), std::string(entity.client_id)};
 }
 
 }  // namespace varve::server

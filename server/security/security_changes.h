@@ -34,7 +34,7 @@ AclFields FieldsOf(const Acl& acl);
 Acl AclOf(const AclFields& fields);
 AclFilter FilterOf(const AclFields& fields);
 UserInfo DescribeUser(std::string name, const UserValue& user);
-Quota DescribeQuota(std::string user, const QuotaValue& value);
+Quota DescribeQuota(std::string_view key, const QuotaValue& value);
 
 }  // namespace varve::server
 

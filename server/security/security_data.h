@@ -50,8 +50,8 @@ struct SecurityData {
 
   std::map<std::string, UserValue, std::less<>> users;
   AclSet acls;
-  std::map<std::string, QuotaValue, std::less<>> quotas;
-  std::string secret;  // empty until the first user exists
+  std::map<std::string, QuotaValue, std::less<>> quotas;  // by QuotaEntity::Key
+  std::string secret;                                     // empty until the first user exists
 };
 
 }  // namespace varve::server

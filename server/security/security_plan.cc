@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/security/quota_entity.h"
 
 namespace varve::server {
 namespace {
@@ -168,7 +169,9 @@ absl::StatusOr<SecurityPlan> PlanDeleteUser(const SecurityData& data,
   SecurityPlan plan;
   plan.records.reserve(acls.size() + 2);
   plan.records.push_back({UserRecordKey(name), std::nullopt});
-  if (data.quotas.contains(name)) plan.records.push_back({QuotaRecordKey(name), std::nullopt});
+  for (const auto& [key, quota] : data.quotas)
+    if (QuotaEntity::OfKey(key).user == name)
+      plan.records.push_back({QuotaRecordKey(key), std::nullopt});
   for (const Acl& acl : acls) plan.records.push_back({AclRecordKey(acl), std::nullopt});
   return plan;
 }
@@ -229,6 +232,16 @@ absl::StatusOr<SecurityPlan> PlanAlterQuota(const SecurityData& data,
   if (value && known == data.quotas.end() && data.quotas.size() >= kMaxQuotas)
     return MakeError(Reason::INVALID_REQUEST, "the cluster has reached its limit of ", kMaxQuotas,
                      " quotas");
+  const std::string_view user = QuotaEntity::OfKey(alter.user()).user;
+  const auto of_user = [user](const auto& entry) {
+    return QuotaEntity::OfKey(entry.first).user == user;
+  };
+  // Deleting the user removes them all in one batch.
+  constexpr ptrdiff_t kMaxQuotasOfUser = 1'000;
+  if (value && known == data.quotas.end() && !user.empty() &&
+      std::ranges::count_if(data.quotas, of_user) >= kMaxQuotasOfUser)
+    return MakeError(Reason::INVALID_REQUEST, "the user has reached its limit of ",
+                     kMaxQuotasOfUser, " quotas");
   if (!alter.validate_only()) plan.records.push_back({QuotaRecordKey(alter.user()), value});
   return plan;
 }

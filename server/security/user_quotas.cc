@@ -12,9 +12,15 @@ namespace {
 constexpr Nanos kQuotaSavings = kSecond;
 // Bounds the arithmetic, and the effect of one large request under a tiny quota.
 constexpr Nanos kMaxQuotaDebt = 3600 * kSecond;
+// A read that finds nothing makes no charge, and must not hold the others up for long.
+constexpr Nanos kQuotaTurn = 50 * kMillisecond;
+// Kafka's name for the user of a client that has not logged in.
+constexpr std::string_view kAnonymousQuotaUser = "ANONYMOUS";
 
-bool HasQuotas(const Identity& identity) {
-  return identity.method != LoginMethod::kAnonymous && identity.method != LoginMethod::kInternal;
+// The default quota does not bind super users, so that it cannot lock the administrator out.
+bool HasDefaultQuota(const SecurityData& data, const Identity& identity) {
+  const UserValue* user = data.FindUser(identity.user);
+  return user == nullptr || !user->super_user();
 }
 
 }  // namespace
@@ -30,44 +36,88 @@ class UserQuotas::Connection final : public Registration {
   const std::shared_ptr<std::atomic<uint64_t>> count_;
 };
 
-// The default quota does not bind super users, so that it cannot lock the administrator out.
-Quota UserQuotas::QuotaOf(const Identity& identity) const {
-  if (!HasQuotas(identity)) return {};
-  return store_.Read([&](const SecurityData& data) {
-    if (data.quotas.empty()) return Quota{};
-    const UserValue* user = data.FindUser(identity.user);
-    return data.EffectiveQuota(identity.user, user == nullptr || !user->super_user());
+UserQuotas::Limit UserQuotas::LimitOf(const Identity& identity, std::string_view client_id,
+                                      Traffic traffic) const {
+  if (identity.method == LoginMethod::kInternal) return {};
+  return store_.Read([&](const SecurityData& data) -> Limit {
+    if (data.quotas.empty()) return {};
+    const bool anonymous = identity.method == LoginMethod::kAnonymous;
+    const std::string_view user = anonymous ? kAnonymousQuotaUser : std::string_view(identity.user);
+    // While logins are optional, an anonymous client is treated as a super user.
+    const bool has_default =
+        anonymous ? mode_ == AuthenticationMode::kOff : HasDefaultQuota(data, identity);
+    const std::string_view id = client_id.empty() ? kWildcard : client_id;
+    constexpr std::string_view kAbsent;
+    // This order is Kafka's precedence.
+    for (const std::string_view user_part : {user, kWildcard, kAbsent}) {
+      if (user_part == kWildcard && !has_default) continue;
+      for (const std::string_view id_part : {id, kWildcard, kAbsent}) {
+        const auto found = data.quotas.find(QuotaEntity{user_part, id_part}.Key());
+        if (found == data.quotas.end()) continue;
+        const uint64_t rate = traffic == Traffic::kProduce
+                                  ? found->second.produce_bytes_per_second()
+                                  : found->second.consume_bytes_per_second();
+        if (rate == 0) continue;
+        return {rate,
+                {user_part.empty() ? kAbsent : user, id_part.empty() ? kAbsent : id},
+                id_part == kWildcard};
+      }
+    }
+    return {};
   });
 }
 
-uint64_t UserQuotas::Rate(const Identity& identity, Traffic traffic) const {
-  const Quota quota = QuotaOf(identity);
-  return traffic == Traffic::kProduce ? quota.produce_bytes_per_second
-                                      : quota.consume_bytes_per_second;
+uint64_t UserQuotas::Rate(const Identity& identity, std::string_view client_id,
+                          Traffic traffic) const {
+  return LimitOf(identity, client_id, traffic).rate;
 }
 
-UserQuotas::Usage& UserQuotas::UsageOf(const std::string& user) {
-  if (usage_.size() >= 2 * kMaxUsers && !usage_.contains(user)) {
-    store_.Read([this](const SecurityData& data) {
-      std::erase_if(usage_, [&](const auto& entry) { return !data.users.contains(entry.first); });
-    });
-  }
-  return usage_[user];
+// A meter with full savings equals a new one, so dropping it forgives nothing.
+void UserQuotas::DropUnused(MonoTime now) {
+  if (now < next_drop_) return;
+  next_drop_ = now + kSecond;
+  std::erase_if(meters_,
+                [now](const auto& entry) { return entry.second.paid_at <= now - kQuotaSavings; });
+  std::erase_if(connections_, [](const auto& entry) { return entry.second->load() == 0; });
 }
 
-Nanos UserQuotas::Charge(const Identity& identity, Traffic traffic, size_t bytes) {
-  const uint64_t rate = Rate(identity, traffic);
-  if (rate == 0) return 0;
-  const double seconds = static_cast<double>(bytes) / static_cast<double>(rate);
+UserQuotas::Meter& UserQuotas::MeterOf(const Limit& limit, Traffic traffic, MonoTime now) {
+  DropUnused(now);
+  std::pair key(traffic, limit.payer.Key());
+  if (limit.for_any_client_id && meters_.size() >= kMaxMeters && !meters_.contains(key))
+    key.second = QuotaEntity{limit.payer.user, kWildcard}.Key();
+  Meter& meter = meters_[key];
+  // A new quota forgives the debt, so raising one helps at once.
+  if (meter.rate != limit.rate) meter = {limit.rate, now - kQuotaSavings, now};
+  return meter;
+}
+
+Nanos UserQuotas::TakeTurn(const Identity& identity, std::string_view client_id, Traffic traffic) {
+  const Limit limit = LimitOf(identity, client_id, traffic);
+  if (limit.rate == 0) return 0;
+  const std::lock_guard lock(mutex_);
+  const MonoTime now = clock_.Now();
+  Meter& meter = MeterOf(limit, traffic, now);
+  // Turns must not keep a client below its quota, so they end when its savings are full.
+  if (now - meter.paid_at >= kQuotaSavings) return 0;
+  if (const Nanos wait = std::max(meter.paid_at, meter.turn_ends) - now; wait > 0) return wait;
+  meter.turn_ends = now + kQuotaTurn;
+  return 0;
+}
+
+Nanos UserQuotas::Charge(const Identity& identity, std::string_view client_id, Traffic traffic,
+                         size_t bytes) {
+  const Limit limit = LimitOf(identity, client_id, traffic);
+  if (limit.rate == 0) return 0;
+  const double seconds = static_cast<double>(bytes) / static_cast<double>(limit.rate);
   const auto cost = static_cast<Nanos>(std::min<double>(seconds * kSecond, kMaxQuotaDebt));
   const std::lock_guard lock(mutex_);
   const MonoTime now = clock_.Now();
-  Usage::Meter& meter = UsageOf(identity.user).meters[static_cast<size_t>(traffic)];
-  // A new quota forgives the debt, so raising one helps at once.
-  if (meter.rate != rate) meter = {rate, now - kQuotaSavings};
+  Meter& meter = MeterOf(limit, traffic, now);
+  if (bytes > 0) meter.turn_ends = now;
   meter.paid_at =
       std::min(std::max(meter.paid_at, now - kQuotaSavings) + cost, now + kMaxQuotaDebt);
-  const Nanos delay = std::clamp<Nanos>(meter.paid_at - now, 0, kMaxThrottle);
+  const Nanos delay = std::max<Nanos>(meter.paid_at - now, 0);
   if (delay > 0 && bytes > 0) {
     metrics_.throttled_requests.Add();
     metrics_.throttle_milliseconds.Add(static_cast<uint64_t>(delay / kMillisecond));
@@ -79,11 +129,16 @@ Nanos UserQuotas::Charge(const Identity& identity, Traffic traffic, size_t bytes
 absl::StatusOr<std::unique_ptr<Registration>> UserQuotas::OpenConnection(
     const RequestContext& connection) {
   const Identity& identity = connection.identity;
-  if (!HasQuotas(identity)) return std::unique_ptr<Registration>();
-  const uint64_t limit = QuotaOf(identity).connections;
+  if (identity.method == LoginMethod::kAnonymous || identity.method == LoginMethod::kInternal)
+    return std::unique_ptr<Registration>();
+  const uint64_t limit = store_.Read([&](const SecurityData& data) {
+    return data.EffectiveQuota(identity.user, HasDefaultQuota(data, identity)).connections;
+  });
   {
     const std::lock_guard lock(mutex_);
-    const auto& count = UsageOf(identity.user).connections;
+    DropUnused(clock_.Now());
+    auto& count = connections_[identity.user];
+    if (count == nullptr) count = std::make_shared<std::atomic<uint64_t>>(0);
     if (limit == 0 || count->load() < limit)
       return std::unique_ptr<Registration>(std::make_unique<Connection>(count));
   }

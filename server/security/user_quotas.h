@@ -1,54 +1,69 @@
-// UserQuotas: what each user has used of its quotas on this broker.
+// UserQuotas: what each user and client id has used of its quotas on this broker.
 #ifndef VARVE_SERVER_SECURITY_USER_QUOTAS_H_
 #define VARVE_SERVER_SECURITY_USER_QUOTAS_H_
 
-#include <array>
 #include <atomic>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <string>
+#include <utility>
 
 #include "server/api/security.h"
 #include "server/security/audit_log.h"
+#include "server/security/quota_entity.h"
 #include "server/security/security_store.h"
 
 namespace varve::server {
 
-// Bytes are paid for with time: n bytes at a rate r cost n / r seconds, and a user may save up one
-// second. Usage belongs to the user, so reconnecting does not reset it. Thread-safe; all references
-// must outlive it.
+// Bytes are paid for with time: n bytes at a rate r cost n / r seconds, and one second may be saved
+// up. Usage belongs to the user or client id, so reconnecting does not reset it. Thread-safe; all
+// references must outlive it.
 class UserQuotas final : public Quotas {
  public:
-  UserQuotas(const Clock& clock, const SecurityStore& store, AuditLog& audit,
-             SecurityMetrics& metrics)
-      : clock_(clock), store_(store), audit_(audit), metrics_(metrics) {}
+  // While so many meters are in use, the further client ids under a default quota share one.
+  static constexpr size_t kMaxMeters = 10'000;
 
-  [[nodiscard]] uint64_t Rate(const Identity& identity, Traffic traffic) const override;
-  Nanos Charge(const Identity& identity, Traffic traffic, size_t bytes) override;
+  UserQuotas(const Clock& clock, AuthenticationMode mode, const SecurityStore& store,
+             AuditLog& audit, SecurityMetrics& metrics)
+      : clock_(clock), mode_(mode), store_(store), audit_(audit), metrics_(metrics) {}
+
+  [[nodiscard]] uint64_t Rate(const Identity& identity, std::string_view client_id,
+                              Traffic traffic) const override;
+  Nanos Charge(const Identity& identity, std::string_view client_id, Traffic traffic,
+               size_t bytes) override;
+  Nanos TakeTurn(const Identity& identity, std::string_view client_id, Traffic traffic) override;
   absl::StatusOr<std::unique_ptr<Registration>> OpenConnection(
       const RequestContext& connection) override;
 
  private:
   class Connection;
-  struct Usage {
-    struct Meter {
-      uint64_t rate = 0;
-      MonoTime paid_at;
-    };
-    std::array<Meter, 2> meters;  // by Traffic
-    // Each open connection holds a reference.
-    std::shared_ptr<std::atomic<uint64_t>> connections = std::make_shared<std::atomic<uint64_t>>(0);
+  struct Limit {
+    uint64_t rate = 0;
+    QuotaEntity payer = {};  // whose bytes count together
+    bool for_any_client_id = false;
   };
-  [[nodiscard]] Quota QuotaOf(const Identity& identity) const;
-  Usage& UsageOf(const std::string& user);  // mutex_ held
+  struct Meter {
+    uint64_t rate = 0;
+    MonoTime paid_at;
+    MonoTime turn_ends;
+  };
+  [[nodiscard]] Limit LimitOf(const Identity& identity, std::string_view client_id,
+                              Traffic traffic) const;
+  // Both require mutex_.
+  Meter& MeterOf(const Limit& limit, Traffic traffic, MonoTime now);
+  void DropUnused(MonoTime now);
 
   const Clock& clock_;
+  const AuthenticationMode mode_;
   const SecurityStore& store_;
   AuditLog& audit_;
   SecurityMetrics& metrics_;
   std::mutex mutex_;
-  std::map<std::string, Usage> usage_;
+  std::map<std::pair<Traffic, std::string>, Meter> meters_;
+  // By user. Each open connection holds a reference.
+  std::map<std::string, std::shared_ptr<std::atomic<uint64_t>>> connections_;
+  MonoTime next_drop_;
 };
 
 }  // namespace varve::server

@@ -9,11 +9,11 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/throttle.h"
 #include "server/partition/partition_reader.h"
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"
 #include "server/service/plain_decoder.h"
-#include "server/service/throttle.h"
 
 namespace varve::server {
 namespace {
@@ -330,7 +330,9 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
 // A fetch may wait for long, so the caller's right is checked again before it gets the records.
 static Reply<FetchReply> GuardedFetchReply(const Gate& gate, const RequestContext& context,
                                            Reply<FetchReply> reply) {
-  if (context.identity.method == LoginMethod::kAnonymous) return reply;
+  if (context.identity.method == LoginMethod::kAnonymous &&
+      Throttle(gate, context, Traffic::kConsume).rate() == 0)
+    return reply;
   RequestContext caller = context;
   caller.cancellation = nullptr;
   return [&gate, caller = std::move(caller),
@@ -348,7 +350,10 @@ static Reply<FetchReply> GuardedFetchReply(const Gate& gate, const RequestContex
       for (const Entry& entry : result.entries) bytes += entry.header.payload_bytes;
       for (const PlainRecord& record : result.records) bytes += MemoryOf(record);
     }
-    Throttle(gate, caller, Traffic::kConsume).Charge(bytes);
+    const Throttle throttle(gate, caller, Traffic::kConsume);
+    // Other fetches may have used up the quota while this one waited for records.
+    if (bytes > 0 && throttle.Pause() >= kMaxThrottle) return reply(throttle.Refusal());
+    throttle.Charge(bytes);
     reply(std::move(answer));
   };
 }
@@ -367,8 +372,17 @@ void LocalService::Fetch(RequestContext context, FetchRequest request, Reply<Fet
   if (!status.ok()) return home.Post([pending, status] { pending->Answer(status); });
   auto call = std::make_shared<FetchCall>(parts_, context.client, std::move(request), pending);
   if (pause == 0) return call->Begin(context.deadline);
-  home.RunAt(start, [call, pending, deadline = context.deadline] {
+  // Other connections may take their turns first.
+  const auto abandoned = [pending, throttle, &clock = parts_.clock, deadline = context.deadline] {
+    if (clock.Now() + throttle.Pause() + kAnswerMargin >= deadline)
+      pending->Answer(throttle.Refusal());
+    return pending->answered();
+  };
+  const auto begin = [call, pending, deadline = context.deadline] {
     if (!pending->answered()) call->Begin(deadline);
+  };
+  home.Post([throttle, &clock = parts_.clock, &home, begin, abandoned] {
+    throttle.WhenPaid(clock, home, begin, abandoned);
   });
 }
 

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/api/token_login.h"
+#include "server/security/quota_entity.h"
 
 namespace varve::server {
 
@@ -62,7 +63,8 @@ std::string AuditedAlteration(const AlterUserRequest& request) {
 }
 
 std::string AuditedQuota(const AlterQuotaRequest& request) {
-  std::string text = AuditedUser(request.user);
+  std::string text = request.user.empty() ? "all users" : AuditedUser(request.user);
+  if (!request.client_id.empty()) text += StrCat(", client id ", QuoteText(request.client_id));
   if (request.produce_bytes_per_second)
     text += StrCat(", produce_bytes_per_second=", *request.produce_bytes_per_second);
   if (request.consume_bytes_per_second)
@@ -87,7 +89,7 @@ absl::Status CheckLevelOfName(const Catalogue& catalogue, std::string_view user)
 }
 
 size_t ReplyBytesOf(const ListUsersReply& reply) { return reply.users.size() * 512; }
-size_t ReplyBytesOf(const ListQuotasReply& reply) { return reply.quotas.size() * 256; }
+size_t ReplyBytesOf(const ListQuotasReply& reply) { return reply.quotas.size() * 512; }
 size_t ReplyBytesOf(const WhoAmIReply& /*reply*/) { return 0; }
 size_t ReplyBytesOf(const ListAclsReply& reply) {
   size_t bytes = 0;
@@ -248,16 +250,60 @@ void LocalSecurityService::DeleteAcls(RequestContext context, DeleteAclsRequest 
 
 void LocalSecurityService::AlterQuota(RequestContext context, AlterQuotaRequest request,
                                       Done<Quota> reply) {
-  Call call{Rpc::kAlterQuota, request.required_features, {}, request.user.size()};
+  Call call{Rpc::kAlterQuota,
+            request.required_features,
+            {},
+            request.user.size() + request.client_id.size()};
   if (!request.validate_only) call.audited = {AuditedQuota(request)};
-  const std::string user = request.user;
+  const std::string key = QuotaEntity{request.user, request.client_id}.Key();
   Change(
       context, call, std::move(reply),
       [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
         VARVE_RETURN_IF_ERROR(CheckLevelOfName(parts_.catalogue, request.user));
+        if (!request.client_id.empty())
+          VARVE_RETURN_IF_ERROR(
+              parts_.catalogue.RequireFeatureLevel(kFeatureLevel6, "a quota for a client id"));
         return ChangeOf(request);
       },
-      [user](const SecurityResult& result) { return DescribeQuota(user, result.quota()); });
+      [key](const SecurityResult& result) { return DescribeQuota(key, result.quota()); });
+}
+
+void LocalSecurityService::ListConnections(RequestContext context, ListConnectionsRequest request,
+                                           Done<ListConnectionsReply> reply) {
+  const auto pending =
+      Admit(context, {Rpc::kListConnections, request.required_features}, std::move(reply));
+  if (!pending) return;
+  OnWorker(context, pending, [this, pending, first = request.first_id] {
+    ListConnectionsReply out{parts_.security.connections().List()};
+    std::erase_if(out.connections, [first](const auto& one) { return one.socket.id < first; });
+    if (out.connections.size() > kConnectionsPerPage) {
+      out.next_id = out.connections[kConnectionsPerPage].socket.id;
+      out.connections.resize(kConnectionsPerPage);
+    }
+    // A page needs no reservation: it is small, and most needed when clients hold all memory.
+    pending->Answer(std::move(out));
+  });
+}
+
+void LocalSecurityService::CloseConnection(RequestContext context, CloseConnectionRequest request,
+                                           Done<CloseConnectionReply> reply) {
+  const auto pending =
+      Admit(context, {Rpc::kCloseConnection, request.required_features}, std::move(reply));
+  if (!pending) return;
+  OnWorker(context, pending, [this, context, pending, node = request.node, id = request.id] {
+    ConnectionRegistry& registry = parts_.security.connections();
+    if (node != registry.node())
+      return pending->Answer(MakeError(Reason::INVALID_REQUEST, "the request names node ", node,
+                                       ", and this is node ", registry.node()));
+    std::optional<ConnectionInfo> closed = registry.Close(id);
+    if (closed)
+      AuditChange(parts_.gate, context, Rpc::kCloseConnection,
+                  StrCat(closed->socket.listener, " connection ", node, "-", id, " from ",
+                         closed->socket.address, ", user ", QuoteText(closed->user), ", client ",
+                         QuoteText(closed->client_name)),
+                  absl::OkStatus());
+    pending->Answer(CloseConnectionReply{std::move(closed)});
+  });
 }
 
 void LocalSecurityService::ListUsers(RequestContext context, ListUsersRequest request,
@@ -288,10 +334,12 @@ void LocalSecurityService::ListAcls(RequestContext context, ListAclsRequest requ
 void LocalSecurityService::ListQuotas(RequestContext context, ListQuotasRequest request,
                                       Done<ListQuotasReply> reply) {
   const Call call{Rpc::kListQuotas, std::move(request.required_features)};
-  List(context, call, std::move(reply), [](const SecurityData& data) {
+  List(context, call, std::move(reply), [all = request.with_client_ids](const SecurityData& data) {
     ListQuotasReply out;
     out.quotas.reserve(data.quotas.size());
-    for (const auto& [user, value] : data.quotas) out.quotas.push_back(DescribeQuota(user, value));
+    for (const auto& [key, value] : data.quotas)
+      if (all || QuotaEntity::OfKey(key).client_id.empty())
+        out.quotas.push_back(DescribeQuota(key, value));
     return out;
   });
 }

@@ -47,6 +47,10 @@ class LocalSecurityService final : public SecurityService {
   void ListQuotas(RequestContext context, ListQuotasRequest request,
                   Done<ListQuotasReply> reply) override;
   void WhoAmI(RequestContext context, WhoAmIRequest request, Done<WhoAmIReply> reply) override;
+  void ListConnections(RequestContext context, ListConnectionsRequest request,
+                       Done<ListConnectionsReply> reply) override;
+  void CloseConnection(RequestContext context, CloseConnectionRequest request,
+                       Done<CloseConnectionReply> reply) override;
 
  private:
   struct Call;

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/throttle.h"
 #include "server/service/batch_append.h"
 #include "server/service/local_service.h"
-#include "server/service/throttle.h"
 
 namespace varve::server {
 namespace {

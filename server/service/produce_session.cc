@@ -101,7 +101,7 @@ void LocalProduceSession::Shared::ReturnCredit() {
   const Nanos pause = throttle.Pause();
   pausing = pause > 0;
   if (pausing) {
-    home.RunAt(clock.Now() + pause, [weak = weak_from_this()] {
+    home.RunAt(clock.Now() + std::min(pause, kQuotaRecheck), [weak = weak_from_this()] {
       const auto self = weak.lock();
       if (!self) return;
       const std::lock_guard lock(self->mutex);
@@ -153,9 +153,17 @@ void LocalProduceSession::Open(uint32_t handle, std::string name, std::string tr
       supported.ok() ? OpenTopic(handle, name, std::move(transactional_id), acks) : supported;
   const bool first = !std::exchange(credit_announced_, true);
   parts_.host.ShardOf(kMetadataGroup).Post([shared = shared_, handle, opened, first] {
+    if (first) {
+      shared->throttle.WhenPaid(
+          shared->clock, shared->home,
+          [shared] {
+            const std::lock_guard lock(shared->mutex);
+            if (shared->events != nullptr) shared->events->OnCredit(shared->initial_credit);
+          },
+          [shared] { return shared->closed.load(); });
+    }
     std::lock_guard lock(shared->mutex);
     if (shared->events == nullptr) return;
-    if (first) shared->events->OnCredit(shared->initial_credit);
     if (!opened.ok()) return shared->events->OnOpened(handle, opened.status());
     const TopicRef& topic = *opened;
     const uint32_t max_batch = topic->config.max_batch_bytes;

@@ -11,9 +11,9 @@
 #include <string>
 #include <utility>
 
+#include "server/api/throttle.h"
 #include "server/service/batch_append.h"
 #include "server/service/local_service.h"
-#include "server/service/throttle.h"
 
 namespace varve::server {
 

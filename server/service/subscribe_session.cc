@@ -6,8 +6,8 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/throttle.h"
 #include "server/service/batch_intake.h"
-#include "server/service/throttle.h"
 
 namespace varve::server {
 namespace {
@@ -349,7 +349,8 @@ void LocalSubscribeSession::Shared::ReviewRights() {
 void LocalSubscribeSession::Shared::Pump() {
   std::unique_lock lock(mutex_);
   while (!reading_ && credit_.bytes > 0 && credit_.records > 0 && !ready_.empty()) {
-    if (const Nanos pause = throttle_.Pause(); pause > 0) return PauseReading(pause);
+    if (const Nanos pause = throttle_.Pause(); pause > 0)
+      return PauseReading(std::min(pause, kQuotaRecheck));
     const Ticket ticket = ready_.front();
     ready_.pop_front();
     Handle* handle = Find(ticket);
@@ -389,6 +390,11 @@ void LocalSubscribeSession::Shared::Deliver(Ticket ticket, Handle& handle, ReadO
   // A batch is sent whole, however large. Without memory for it, it is read again later.
   if (bytes > read_bytes_ && !ReserveForRead(bytes)) {
     read_bytes_ = bytes;
+    handle.phase = Phase::kReady;
+    return PushReady(ticket);
+  }
+  // Another connection has used up the quota since this read began.
+  if (bytes > 0 && throttle_.Pause() > 0) {
     handle.phase = Phase::kReady;
     return PushReady(ticket);
   }

@@ -15,6 +15,7 @@ from console_page import FOREIGN_NAME, Page
 from secure_cluster import SecureCluster, password_of
 from selenium.webdriver.common.keys import Keys
 from varve_harness.identity_provider import IdentityProvider
+from wire_client import WireClient
 
 RESOURCES = contextlib.ExitStack()
 MARKUP = '<img src=x onerror="document.title=1"><script>document.title=1</script>'
@@ -71,6 +72,21 @@ def test_overview_shows_every_broker_and_live_rates():
     assert page.script(background) != light
     page.script("localStorage.clear()")
     page.driver.refresh()
+
+
+def test_a_connection_to_another_broker_is_shown_and_closed():
+    cluster, _, page = world()
+    with WireClient(cluster.bootstrap.split(",")[1], client_id=MARKUP) as client:
+        client.ask("Metadata", 12)
+        page.open("clients")
+        page.see(MARKUP)
+        page.picture("clients")
+        page.fill("Filter connections", "onerror")
+        (row,) = page.rows("connections", lambda rows: len(rows) == 1)
+        assert row[:3] + row[4:5] == [MARKUP, "anonymous", "kafka", "2"], row
+        page.press("Close")
+        page.press("Close connection")
+        page.see("Closed connection 2-", "No connections match")
 
 
 def test_a_topic_is_created_altered_written_and_deleted():

@@ -106,7 +106,8 @@ class Codec:
 class WireClient:
     """One connection. `tls` is an ssl.SSLContext."""
 
-    def __init__(self, address, tls=None):
+    def __init__(self, address, tls=None, client_id=""):
+        self.client_id = client_id.encode()
         self.socket = connect(address)
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_hostname=address.rsplit(":", 1)[0])
@@ -120,7 +121,8 @@ class WireClient:
     def send(self, name, version, /, **fields):
         api = APIS[name]
         codec = Codec(api.messages[0], version, version >= api.first_flexible)
-        frame = struct.pack(">hhih", api.key, version, 1, -1) + codec.write_struct([], {})
+        frame = struct.pack(">hhih", api.key, version, 1, len(self.client_id) or -1) + self.client_id
+        frame += codec.write_struct([], {})
         frame += codec.write_struct(codec.message.fields, fields)
         self.socket.sendall(struct.pack(">i", len(frame)) + frame)
 

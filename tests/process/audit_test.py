@@ -103,6 +103,11 @@ def test_grpc(secured):
     audit = Auditor(secured, "grpc")
     change_topics_and_groups(audit, secured)
     audit.call("SetBrokerDuty", "broker 3 stays", node=3)
+    with kafka_client(secured[1]) as client:
+        address = "{}:{}".format(*client.socket.getsockname())
+        (row,) = (row for row in secured[1].call("ListConnections").connections
+                  if (row.listener, row.address) == ("kafka", address))
+        audit.run("CloseConnection", f"from {address}", f"client close 1-{row.id}")
     audit.call("ConfirmClock", "the cluster")
     audit.call("Rebalance", "the cluster")
     audit.call("CreateUser", 'user "ann"', user="ann")

@@ -143,12 +143,18 @@ def write_large_entries(cluster, channel):
     channel.basic_publish("", "large", bytes(9 << 20))
 
 
+def write_client_quotas(cluster):
+    for user in ("", "ann"):
+        cluster.api.call("AlterQuota", user=user, client_id="backfill", produce_bytes_per_second=1000)
+
+
 def write_sample():
     with Cluster(3, SETTINGS) as cluster:
         assert cluster.cli.json("cluster", "describe")["feature_level"] == 6
         write_token_principals(cluster)
         write_abandoned_replicas(cluster)
         write_idle_group(cluster)
+        write_client_quotas(cluster)
         with cluster.amqp() as connection:
             channel = connection.channel()
             channel.confirm_delivery()
@@ -221,6 +227,12 @@ def test_large_entries_are_whole(sample, channel):
 def test_acls_and_quotas_name_the_groups_and_users_of_tokens(sample):
     assert [acl.name for acl in sample[1].call("ListAcls").acls if acl.user == "group:staff"] == ["events"]
     assert [quota.connections for quota in sample[1].call("ListQuotas").quotas if quota.user == "oidc:ann"] == [7]
+
+
+def test_quotas_keep_their_client_ids(sample):
+    quotas = sample.api.call("ListQuotas", with_client_ids=True).quotas
+    assert [(each.user, each.produce_bytes_per_second) for each in quotas if each.client_id == "backfill"] == [
+        ("", 1000), ("ann", 1000)]
 
 
 def test_a_stored_death_counts_towards_a_cycle(sample, channel):

@@ -12,6 +12,7 @@ namespace {
 
 struct QuotaOptions {
   std::string user;
+  std::string client_id;
   std::string produce_rate;
   std::string consume_rate;
   std::optional<uint64_t> connections;
@@ -30,7 +31,7 @@ Status ParseQuotaRate(const std::string& flag, std::string_view text,
   return {};
 }
 
-CommandEnd ShowQuotas(const GlobalOptions& global, const std::vector<UserQuota>& quotas) {
+CommandEnd ShowQuotas(const GlobalOptions& global, const std::vector<ClientQuota>& quotas) {
   if (quotas.empty() && global.output == OutputFormat::kTable) {
     Note(global, "no quotas");
     return Status();
@@ -38,46 +39,75 @@ CommandEnd ShowQuotas(const GlobalOptions& global, const std::vector<UserQuota>&
   return WriteOut(RenderQuotas(quotas, global.output, UseColour(STDOUT_FILENO)));
 }
 
-Result<std::vector<UserQuota>> FindQuotas(SecurityAdmin& admin, const std::string& user) {
-  Result<std::vector<UserQuota>> quotas = admin.ListQuotas();
-  if (quotas.ok() && !user.empty())
-    std::erase_if(*quotas, [&](const UserQuota& quota) { return quota.user != user; });
+Result<std::vector<ClientQuota>> FindQuotas(SecurityAdmin& admin, const QuotaOptions& options) {
+  Result<std::vector<ClientQuota>> quotas = admin.ListClientQuotas();
+  if (!quotas.ok()) return quotas;
+  std::erase_if(*quotas, [&](const ClientQuota& quota) {
+    return (!options.user.empty() && quota.user != options.user) ||
+           (!options.client_id.empty() && quota.client_id != options.client_id);
+  });
   return quotas;
+}
+
+Status RequireQuotaEntity(const QuotaOptions& options) {
+  if (!options.user.empty() || !options.client_id.empty()) return {};
+  return UsageError("no user or client id was given", "Add NAME, --client-id or both.");
+}
+
+void AddQuotaEntityOptions(CLI::App& command, QuotaOptions& options) {
+  // An unset shell variable must not select another quota.
+  const auto not_empty = [](const std::string& text) -> std::string {
+    return text.empty() ? "it must not be empty" : "";
+  };
+  command.add_option("NAME", options.user, "Name of the user, or '*' for the default user");
+  command
+      .add_option("--client-id", options.client_id, "Client id, or '*' for the default client id")
+      ->type_name("ID")
+      ->check(not_empty);
 }
 
 CommandEnd RunQuotaSet(SecurityAdmin& admin, const GlobalOptions& global,
                        const QuotaOptions& options) {
   QuotaChange change{.connections = options.connections, .validate_only = options.dry_run};
   for (const Status& status :
-       {ParseQuotaRate("--produce-rate", options.produce_rate, change.produce_bytes_per_second),
+       {RequireQuotaEntity(options),
+        ParseQuotaRate("--produce-rate", options.produce_rate, change.produce_bytes_per_second),
         ParseQuotaRate("--consume-rate", options.consume_rate, change.consume_bytes_per_second)})
     if (!status.ok()) return status;
   if (!change.produce_bytes_per_second && !change.consume_bytes_per_second && !change.connections)
     return UsageError("no limit was given", "Add --produce-rate, --consume-rate or --connections.");
-  const Result<UserQuota> quota = admin.AlterQuota(options.user, change);
+  const Result<ClientQuota> quota = admin.AlterClientQuota(options.user, options.client_id, change);
   if (!quota.ok()) return quota.status();
-  WarnIfUnknownUser(admin, global, options.user);
+  if (!options.user.empty() && options.user != "ANONYMOUS")
+    WarnIfUnknownUser(admin, global, options.user);
   if (options.dry_run) Note(global, "nothing was changed");
   return ShowQuotas(global, {*quota});
 }
 
 CommandEnd RunQuotaList(SecurityAdmin& admin, const GlobalOptions& global,
                         const QuotaOptions& options) {
-  const Result<std::vector<UserQuota>> quotas = FindQuotas(admin, options.user);
+  const Result<std::vector<ClientQuota>> quotas = FindQuotas(admin, options);
   if (!quotas.ok()) return quotas.status();
   return ShowQuotas(global, *quotas);
 }
 
 CommandEnd RunQuotaDelete(SecurityAdmin& admin, const GlobalOptions& global,
                           const QuotaOptions& options) {
-  const Result<std::vector<UserQuota>> quotas = FindQuotas(admin, options.user);
+  if (Status named = RequireQuotaEntity(options); !named.ok()) return named;
+  Result<std::vector<ClientQuota>> quotas = admin.ListClientQuotas();
   if (!quotas.ok()) return quotas.status();
+  std::erase_if(*quotas, [&](const ClientQuota& quota) {
+    return quota.user != options.user || quota.client_id != options.client_id;
+  });
   if (quotas->empty() && options.if_exists) return ShowQuotas(global, {});
   if (quotas->empty()) {
-    return NothingMatched("user " + QuoteText(options.user) + " has no quota",
-                          "Choose one of 'varve quota list'.");
+    std::string entity = options.user.empty() ? "" : "user " + QuoteText(options.user);
+    if (!options.client_id.empty())
+      entity += (entity.empty() ? "client id " : " with client id ") + QuoteText(options.client_id);
+    return NothingMatched(entity + " has no quota", "Choose one of 'varve quota list'.");
   }
-  Status status = admin.AlterQuota(options.user, {0, 0, 0, options.dry_run}).status();
+  Status status =
+      admin.AlterClientQuota(options.user, options.client_id, {0, 0, 0, options.dry_run}).status();
   if (!status.ok()) return status;
   Note(global, options.dry_run ? "nothing was changed; this quota would be deleted"
                                : "this quota was deleted");
@@ -87,15 +117,16 @@ CommandEnd RunQuotaDelete(SecurityAdmin& admin, const GlobalOptions& global,
 }  // namespace
 
 void AddQuotaCommands(CLI::App& root, CommandContext& context) {
-  CLI::App* quota = root.add_subcommand("quota", "Limit the traffic and connections of users");
+  CLI::App* quota = root.add_subcommand("quota", "Limit the traffic and connections of clients");
   quota->require_subcommand(1);
   auto options = std::make_shared<QuotaOptions>();
-  constexpr const char* kUser = "Name of the user, or '*' for the default quota";
 
-  CLI::App* set = AddCommand(*quota, "set", "Set limits of a user on each broker; 0 removes one",
-                             {"varve quota set alice --produce-rate 10MiB --consume-rate 50MiB",
-                              "varve quota set '*' --connections 100"});
-  set->add_option("NAME", options->user, kUser)->required();
+  CLI::App* set =
+      AddCommand(*quota, "set", "Set limits of a user or client id on each broker; 0 removes one",
+                 {"varve quota set alice --produce-rate 10MiB --consume-rate 50MiB",
+                  "varve quota set '*' --connections 100",
+                  "varve quota set --client-id backfill --consume-rate 5MiB"});
+  AddQuotaEntityOptions(*set, *options);
   set->add_option("--produce-rate", options->produce_rate,
                   "Bytes per second that the user may send")
       ->type_name("SIZE");
@@ -111,14 +142,14 @@ void AddQuotaCommands(CLI::App& root, CommandContext& context) {
 
   CLI::App* list = AddCommand(*quota, "list", "List the quotas",
                               {"varve quota list", "varve quota list alice -o json"});
-  list->add_option("NAME", options->user, kUser);
+  AddQuotaEntityOptions(*list, *options);
   RunWithSecurityAdmin(*list, context, options, RunQuotaList);
 
-  CLI::App* remove = AddCommand(*quota, "delete", "Delete all limits of a user",
+  CLI::App* remove = AddCommand(*quota, "delete", "Delete the quota of a user or client id",
                                 {"varve quota delete alice", "varve quota delete '*' --dry-run"});
-  remove->add_option("NAME", options->user, kUser)->required();
+  AddQuotaEntityOptions(*remove, *options);
   remove->add_flag("--dry-run", options->dry_run, "Show what would be deleted; delete nothing");
-  remove->add_flag("--if-exists", options->if_exists, "Succeed if the user has no quota");
+  remove->add_flag("--if-exists", options->if_exists, "Succeed if there is no such quota");
   RunWithSecurityAdmin(*remove, context, options, RunQuotaDelete);
 }
 

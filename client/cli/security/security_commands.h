@@ -14,6 +14,7 @@ namespace varve::cli {
 void AddUserCommands(CLI::App& root, CommandContext& context);
 void AddAclCommands(CLI::App& root, CommandContext& context);
 void AddQuotaCommands(CLI::App& root, CommandContext& context);
+void AddClientCommands(CLI::App& root, CommandContext& context);
 void AddTlsCommands(CLI::App& root, CommandContext& context);
 void AddProfileCommands(CLI::App& root, CommandContext& context);
 

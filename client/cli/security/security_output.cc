@@ -1,5 +1,6 @@
 #include "client/cli/security/security_output.h"
 
+#include <algorithm>
 #include <iterator>
 
 #include "client/cli/core/quantity.h"
@@ -39,9 +40,10 @@ Json AclJson(const AclEntry& acl) {
 
 Json UnlessZero(uint64_t value) { return value == 0 ? Json(nullptr) : Json(value); }
 
-Json QuotaJson(const UserQuota& quota) {
+Json QuotaJson(const ClientQuota& quota) {
   Json json;
-  json["user"] = quota.user;
+  json["user"] = quota.user.empty() ? Json() : Json(quota.user);
+  if (!quota.client_id.empty()) json["client_id"] = quota.client_id;
   json["produce_bytes_per_second"] = UnlessZero(quota.produce_bytes_per_second);
   json["consume_bytes_per_second"] = UnlessZero(quota.consume_bytes_per_second);
   json["connections"] = UnlessZero(quota.connections);
@@ -109,17 +111,25 @@ std::string RenderAcls(const std::vector<AclEntry>& acls, OutputFormat format, b
   return table.Render(bold);
 }
 
-std::string RenderQuotas(const std::vector<UserQuota>& quotas, OutputFormat format, bool bold) {
+std::string RenderQuotas(const std::vector<ClientQuota>& quotas, OutputFormat format, bool bold) {
   if (format != OutputFormat::kTable) return DumpEach(quotas, QuotaJson, format);
   const auto rate = [](uint64_t bytes) { return bytes == 0 ? "-" : HumanSize(bytes) + "/s"; };
-  Table table({{"USER"},
-               {"PRODUCE", Align::kRight},
-               {"CONSUME", Align::kRight},
-               {"CONNECTIONS", Align::kRight}});
-  for (const UserQuota& quota : quotas) {
-    table.AddRow({quota.user, rate(quota.produce_bytes_per_second),
-                  rate(quota.consume_bytes_per_second),
-                  quota.connections == 0 ? "-" : std::to_string(quota.connections)});
+  const auto name = [](const std::string& text) { return text.empty() ? "-" : text; };
+  const bool has_ids = std::ranges::any_of(
+      quotas, [](const ClientQuota& quota) { return !quota.client_id.empty(); });
+  std::vector<Table::Column> columns = {{"USER"},
+                                        {"PRODUCE", Align::kRight},
+                                        {"CONSUME", Align::kRight},
+                                        {"CONNECTIONS", Align::kRight}};
+  if (has_ids) columns.insert(columns.begin() + 1, Table::Column{"CLIENT ID"});
+  Table table(std::move(columns));
+  for (const ClientQuota& quota : quotas) {
+    std::vector<std::string> cells = {
+        name(quota.user), rate(quota.produce_bytes_per_second),
+        rate(quota.consume_bytes_per_second),
+        quota.connections == 0 ? "-" : std::to_string(quota.connections)};
+    if (has_ids) cells.insert(cells.begin() + 1, name(quota.client_id));
+    table.AddRow(std::move(cells));
   }
   return table.Render(bold);
 }

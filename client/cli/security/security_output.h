@@ -17,7 +17,7 @@ std::string AclOperationName(AclOperation operation);
 
 std::string RenderUsers(const std::vector<UserDescription>& users, OutputFormat format, bool bold);
 std::string RenderAcls(const std::vector<AclEntry>& acls, OutputFormat format, bool bold);
-std::string RenderQuotas(const std::vector<UserQuota>& quotas, OutputFormat format, bool bold);
+std::string RenderQuotas(const std::vector<ClientQuota>& quotas, OutputFormat format, bool bold);
 std::string RenderLogin(const LoginDescription& login, OutputFormat format, bool bold);
 
 }  // namespace varve::cli

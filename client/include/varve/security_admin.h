@@ -1,4 +1,4 @@
-// SecurityAdmin: users, their passwords, ACLs and quotas.
+// SecurityAdmin: users, their passwords, ACLs, quotas and connections.
 #ifndef VARVE_SECURITY_ADMIN_H_
 #define VARVE_SECURITY_ADMIN_H_
 
@@ -11,6 +11,7 @@
 
 #include "varve/api.h"
 #include "varve/client.h"
+#include "varve/cluster_status.h"
 #include "varve/status.h"
 
 namespace varve {
@@ -93,12 +94,39 @@ struct UserQuota {
   uint64_t connections = 0;
 };
 
+// The same for a user, a client id or both. Each is a name, "*" for the default, or empty.
+struct ClientQuota : UserQuota {
+  std::string client_id;
+};
+
 // An absent value stays as it is, and 0 removes it.
 struct QuotaChange {
   std::optional<uint64_t> produce_bytes_per_second = {};
   std::optional<uint64_t> consume_bytes_per_second = {};
   std::optional<uint64_t> connections = {};
   bool validate_only = false;
+};
+
+struct ConnectionDescription {
+  uint32_t node = 0;
+  uint64_t id = 0;          // unique on its broker
+  std::string listener;     // "grpc", "kafka", "amqp", "http", "external_grpc" or "external_kafka"
+  std::string address;      // the client's host:port
+  std::string user;         // empty until the client has logged in or made a request
+  std::string client_name;  // chosen by the client: escape it before you display it
+  bool tls = false;
+  uint64_t age_ms = 0;
+  // As the broker sees them. The rates are averages over the last 5 to 10 seconds.
+  uint64_t received_bytes = 0;
+  uint64_t sent_bytes = 0;
+  uint64_t received_bytes_per_second = 0;
+  uint64_t sent_bytes_per_second = 0;
+  uint64_t memory_bytes = 0;  // that the broker holds for it
+};
+
+struct ConnectionSurvey {
+  std::vector<ConnectionDescription> connections;  // in order of node and id
+  std::vector<BrokerStatus> unanswered;
 };
 
 struct LoginDescription {
@@ -140,6 +168,15 @@ class VARVE_API SecurityAdmin {
   // Returns the quota after the change.
   Result<UserQuota> AlterQuota(std::string_view user, const QuotaChange& change);
   Result<std::vector<UserQuota>> ListQuotas();
+  // The same with client ids, which have no limit of connections. The list has all quotas.
+  Result<ClientQuota> AlterClientQuota(std::string_view user, std::string_view client_id,
+                                       const QuotaChange& change);
+  Result<std::vector<ClientQuota>> ListClientQuotas();
+
+  // The client connections of all brokers. Requires kDescribe on the cluster.
+  Result<ConnectionSurvey> ListConnections();
+  // Resets a connection and returns it, or nothing if there is none. Requires kAlter.
+  Result<std::optional<ConnectionDescription>> CloseConnection(uint32_t node, uint64_t id);
 
   // How the cluster sees this client. It requires no right.
   Result<LoginDescription> WhoAmI();

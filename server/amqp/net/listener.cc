@@ -21,11 +21,12 @@ class Connection final : public StreamConnection {
   Connection(AcceptedStream accepted, SessionShared& shared)
       : stream_(std::move(accepted.stream)), on_closed_(std::move(accepted.on_closed)) {
     const StreamPeer& peer = stream_->peer();
-    session_ = std::make_shared<Session>(
-        shared, std::move(accepted.executor),
-        SessionPeer{
-            {peer.host, peer.tls, peer.loopback}, peer.certificate_name, accepted.accepted_at},
-        [this] { Pump(); });
+    session_ = std::make_shared<Session>(shared, std::move(accepted.executor),
+                                         SessionPeer{{peer.host, peer.tls, peer.loopback},
+                                                     peer.certificate_name,
+                                                     accepted.accepted_at,
+                                                     peer.address},
+                                         [this] { Pump(); });
     stream_->GuardWrites([this] { return session_->MayWrite(); });
   }
 

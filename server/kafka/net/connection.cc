@@ -33,7 +33,8 @@ Connection::Connection(AcceptedStream accepted, ConnectionShared& shared,
                     client.certificate_name,
                     accepted_.accepted_at + kLoginTimeout.count() * kSecond},
                    advertised_address.empty() ? client.local_address : advertised_address,
-                   external};
+                   external,
+                   client.address};
   session_ = std::make_shared<Session>(shared.sessions, accepted_.executor, std::move(peer),
                                        static_cast<SessionOutput&>(*this));
   memory_.ShowIn(session_->share());

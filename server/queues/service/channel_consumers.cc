@@ -130,11 +130,18 @@ void ChannelConsumers::Get(const GetRequest& request, QueueReply<GetReply> reply
   };
   Task submit = [scope = scope_, partition, command = std::move(command),
                  finish = std::move(finish)]() mutable {
+    // The client may have left while it waited, and must then take no message.
+    if (pb::QueueReply none; scope->closing && scope->connection->delivery_throttle().Pause() > 0)
+      return finish(absl::OkStatus(), none);
     scope->backend.session(partition).Submit(std::move(command), std::move(finish));
   };
+  WhenPaid(std::move(submit));
+}
+
+void ChannelConsumers::WhenPaid(Task read) {
   const ServiceParts& parts = scope_->backend.parts();
-  if (parts.clock.Now() >= throttled_until_) return submit();
-  parts.home.RunAt(throttled_until_, std::move(submit));
+  scope_->connection->delivery_throttle().WhenPaid(parts.clock, parts.home, std::move(read),
+                                                   [scope = scope_] { return scope->closing; });
 }
 
 bool ChannelConsumers::ReserveDelivery(size_t bytes) {
@@ -217,16 +224,20 @@ void ChannelConsumers::GrantCredit() {
     if (self->paused_ || self->scope_->closing || !self->scope_->refusal().ok()) return;
     self->SendCredit();
   };
-  const ServiceParts& parts = scope_->backend.parts();
-  if (parts.clock.Now() >= throttled_until_) return parts.home.Post(std::move(grant));
-  parts.home.RunAt(throttled_until_, std::move(grant));
+  scope_->backend.parts().home.Post(
+      [self = shared_from_this(), grant = std::move(grant)]() mutable {
+        self->WhenPaid(std::move(grant));
+      });
 }
 
 void ChannelConsumers::SendCredit() {
   if (awaits_memory_) return;
   const ServiceParts& parts = scope_->backend.parts();
-  const size_t window = scope_->backend.delivery_windows().Next(
+  size_t window = scope_->backend.delivery_windows().Next(
       parts.clock.Now(), parts.gate.memory_limit(MemoryUse::kReplies) / 4, &window_period_);
+  // Credit cannot be taken back, so under a quota each channel gets only a little at a time.
+  if (const uint64_t quota = scope_->connection->delivery_throttle().rate(); quota != 0)
+    window = std::min<size_t>(window, quota / 10);
   for (pb::QueueCredit& credit : planner_.Plan(window)) {
     const uint32_t partition = consumers_.at(credit.consumer()).partition;
     scope_->backend.session(partition).Grant(std::move(credit));
@@ -252,6 +263,11 @@ void ChannelConsumers::OnDelivery(const HeldMessage& held, const pb::QueueDelive
   absl::StatusOr<ChannelDelivery> parsed = ToChannelDelivery(delivery);
   if (!parsed.ok())
     return automatic_.push_back({0, held, consumer.no_ack ? 0 : id, pb::QueueSettle::REJECT});
+  // Other connections may have used up the quota since the credit was granted. The last message of
+  // that credit can go back without changing the order.
+  const Throttle& throttle = scope_->connection->delivery_throttle();
+  if (planner_.Spent(id) && throttle.Pause() > 0)
+    return automatic_.push_back({0, held, consumer.no_ack ? 0 : id, pb::QueueSettle::UNSEEN});
   parsed->tag = book_.NextTag();
   parsed->consumer = consumer.tag;
   if (consumer.no_ack) {
@@ -260,6 +276,7 @@ void ChannelConsumers::OnDelivery(const HeldMessage& held, const pb::QueueDelive
     book_.Add(parsed->tag, held, id);
   }
   arrived_bytes_ += delivery.message().size();
+  if (planner_.Spent(id)) throttle.Charge(std::exchange(arrived_bytes_, 0));
   arrived_.push_back(*std::move(parsed));
 }
 
@@ -278,10 +295,8 @@ void ChannelConsumers::OnEventsEnd() {
 }
 
 void ChannelConsumers::FlushDeliveries() {
-  if (arrived_bytes_ > 0) {
-    const Nanos pause = scope_->connection->ChargeDelivered(std::exchange(arrived_bytes_, 0));
-    if (pause > 0) throttled_until_ = scope_->backend.parts().clock.Now() + pause;
-  }
+  if (arrived_bytes_ > 0)
+    scope_->connection->delivery_throttle().Charge(std::exchange(arrived_bytes_, 0));
   std::vector<ChannelDelivery> deliveries = std::exchange(arrived_, {});
   if (QueueChannelEvents* listener = scope_->listener(); listener && !deliveries.empty())
     listener->OnDeliveries(std::move(deliveries));

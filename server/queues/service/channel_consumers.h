@@ -67,6 +67,8 @@ class ChannelConsumers final : public ConsumerSink,
   bool ReserveFetched(uint32_t partition, const pb::QueueReply& reply);
   // Runs `task` once the delivery that was last refused would fit, or the channel closes.
   void AwaitMemory(Task task);
+  // Runs `read` when the consume quota allows it, or when the channel closes.
+  void WhenPaid(Task read);
 
   const ScopeRef scope_;
   std::map<uint64_t, Consumer> consumers_;
@@ -75,7 +77,6 @@ class ChannelConsumers final : public ConsumerSink,
   uint32_t new_consumer_limit_ = 0;
   bool paused_ = false;
   bool grant_scheduled_ = false;
-  MonoTime throttled_until_;
   size_t settling_ = 0;  // calls of Settle that are not committed
   Task when_settled_;
   uint64_t window_period_ = 0;  // for DeliveryWindows

@@ -55,6 +55,13 @@ void ClientChannel::RunSteps() {
 
 void ClientChannel::Publish(PublishBatch batch) {
   scope_->connection->NoteBatch(batch);
+  if (batch.quota_bytes > 0) {
+    Enqueue(Needs::kNothing,
+            [bytes = batch.quota_bytes](ClientChannel& channel, const absl::Status&) {
+              channel.scope_->connection->PayForBatch(
+                  bytes, [self = channel.shared_from_this()] { self->EndStep(); });
+            });
+  }
   Enqueue(Needs::kQueues, [batch = std::move(batch)](ClientChannel& channel,
                                                      const absl::Status& refusal) mutable {
     if (!refusal.ok()) {

@@ -34,7 +34,9 @@ PublishBatch ClientConnection::Admit(std::vector<PublishRequest> messages) {
   PublishBatch batch;
   batch.costs.reserve(messages.size());
   BrokerMemory& memory = parts_.gate.memory();
-  const bool overloaded = memory.publishes.load() >= memory.plan.max_publishes;
+  const bool overloaded = memory.publishes.load() >= memory.plan.max_publishes ||
+                          (memory.publishes.load() >= memory.plan.publishes &&
+                           publish_throttle_.Pause() >= kMaxThrottle / 2);
   size_t bytes = 0;
   size_t cost = 0;
   for (PublishRequest& request : messages) {
@@ -47,30 +49,46 @@ PublishBatch ClientConnection::Admit(std::vector<PublishRequest> messages) {
     cost += batch.costs.back();
   }
   batch.messages = std::move(messages);
-  Security* security = parts_.gate.security();
-  const Nanos throttle =
-      security == nullptr ? 0 : security->quotas().Charge(identity(), Traffic::kProduce, bytes);
+  if (publish_throttle_.rate() != 0) batch.quota_bytes = bytes;
   const size_t of_connection = window_bytes_ += cost;
   const size_t of_broker = memory.publishes += cost;
-  batch.pauses = throttle > 0 || of_connection >= kConnectionPublishBytes ||
+  batch.pauses = batch.quota_bytes > 0 || of_connection >= kConnectionPublishBytes ||
                  of_broker >= memory.plan.publishes;
-  if (throttle > 0) batch.resume_at = parts_.clock.Now() + throttle;
+  if (context_.client) context_.client->publishes += cost;
   return batch;
 }
 
 void ClientConnection::NoteBatch(const PublishBatch& batch) {
   if (!batch.pauses) return;
   paused_ = true;
-  if (batch.resume_at > resume_at_) {
-    resume_at_ = batch.resume_at;
-    parts_.home.RunAt(resume_at_, [weak = weak_from_this()] {
-      if (const auto self = weak.lock()) self->ResumeIfDue();
-    });
-  }
+  if (batch.quota_bytes > 0) ++unpaid_batches_;
   ResumeIfDue();
 }
 
-void ClientConnection::ReleaseMemory(size_t cost) { parts_.gate.memory().publishes -= cost; }
+void ClientConnection::ReleaseMemory(size_t cost) {
+  parts_.gate.memory().publishes -= cost;
+  if (context_.client) context_.client->publishes -= cost;
+}
+
+// Batches that wait must not take the memory of other users. While it is short, they go ahead
+// until the debt is so large that Admit refuses more.
+void ClientConnection::PayForBatch(size_t quota_bytes, Task start) {
+  Task pay = [this, self = shared_from_this(), quota_bytes, start = std::move(start)]() mutable {
+    publish_throttle_.Charge(quota_bytes);
+    start();
+    const auto resume = [self] {
+      --self->unpaid_batches_;
+      self->ResumeIfDue();
+    };
+    publish_throttle_.WhenPaid(parts_.clock, parts_.home, resume,
+                               [this] { return events_ == nullptr; });
+  };
+  publish_throttle_.WhenPaid(parts_.clock, parts_.home, std::move(pay), [this] {
+    const BrokerMemory& memory = parts_.gate.memory();
+    return memory.publishes.load() >= memory.plan.publishes &&
+           publish_throttle_.Pause() < kMaxThrottle;
+  });
+}
 
 void ClientConnection::ReleaseWindow(size_t cost) {
   window_bytes_ -= cost;
@@ -83,7 +101,7 @@ void ClientConnection::ResumeIfDue() {
   const BrokerMemory& memory = parts_.gate.memory();
   const size_t most =
       memory.publishes.load() < memory.plan.publishes ? kConnectionPublishBytes / 2 : 0;
-  if (window_bytes_.load() > most || parts_.clock.Now() < resume_at_) return;
+  if (window_bytes_.load() > most || unpaid_batches_ > 0) return;
   paused_ = false;
   events_->OnResume();
 }
@@ -93,11 +111,6 @@ void ClientConnection::NoteWaitingForDisk(bool begins) {
   if (!changes || events_ == nullptr) return;
   if (begins) return events_->OnBlocked("low on disk");
   events_->OnUnblocked();
-}
-
-Nanos ClientConnection::ChargeDelivered(size_t bytes) const {
-  Security* security = parts_.gate.security();
-  return security == nullptr ? 0 : security->quotas().Charge(identity(), Traffic::kConsume, bytes);
 }
 
 absl::Status ClientConnection::Authorize(Operation operation, Resource::Kind kind,

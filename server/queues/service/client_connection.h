@@ -14,6 +14,7 @@
 #include "common/base/limits.h"
 #include "server/api/gate.h"
 #include "server/api/queue_service.h"
+#include "server/api/throttle.h"
 #include "server/queues/service/queue_backend.h"
 
 namespace varve::server::queueing {
@@ -26,8 +27,8 @@ inline constexpr size_t kConnectionPublishBytes = 4 * limits::kMiB;
 struct PublishBatch {
   std::vector<PublishRequest> messages;
   std::vector<size_t> costs;  // what each counts against the limits above; 0: it is refused
-  bool pauses = false;        // The listener waits for OnResume,
-  MonoTime resume_at;         // and because of its quota at least until this time.
+  bool pauses = false;        // The listener waits for OnResume.
+  size_t quota_bytes = 0;     // 0 without a quota
 };
 
 // The identity, the publish window and the events of one client connection. Admit and lease may be
@@ -44,7 +45,7 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   void Lose(const absl::Status& why);
   void Silence() { events_.reset(); }
 
-  // Counts the messages against the limits and the user's quota.
+  // Counts the messages against the limits.
   PublishBatch Admit(std::vector<PublishRequest> messages);
   void NoteBatch(const PublishBatch& batch);
   // Ends the count of a message.
@@ -56,8 +57,9 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   }
   void ResumeIfDue();
   void NoteWaitingForDisk(bool begins);
-  // How long the user's quota pauses deliveries after these bytes.
-  [[nodiscard]] Nanos ChargeDelivered(size_t bytes) const;
+  // Runs `start` when the quota allows a batch that was noted, and charges it.
+  void PayForBatch(size_t quota_bytes, Task start);
+  [[nodiscard]] const Throttle& delivery_throttle() const { return delivery_throttle_; }
 
   [[nodiscard]] absl::Status Authorize(Operation operation, Resource::Kind kind,
                                        std::string_view name) const;
@@ -89,7 +91,9 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   std::function<void()> on_lost_;
   absl::Status lost_;
   bool paused_ = false;
-  MonoTime resume_at_;
+  const Throttle publish_throttle_{parts_.gate, context_, Traffic::kProduce};
+  const Throttle delivery_throttle_{parts_.gate, context_, Traffic::kConsume};
+  size_t unpaid_batches_ = 0;
   size_t waiting_for_disk_ = 0;
   std::bitset<kQueuesPartitions> exclusive_partitions_;
 };

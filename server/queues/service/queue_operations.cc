@@ -175,7 +175,7 @@ void PeekQueue(const ScopeRef& scope, PeekRequest request,
                                                                     pb::QueueReply& got) mutable {
         if (!status.ok()) return reply(status);
         // The listener applies the pause to the user's next request.
-        static_cast<void>(scope->connection->ChargeDelivered(got.ByteSizeLong()));
+        scope->connection->delivery_throttle().Charge(got.ByteSizeLong());
         std::vector<ChannelDelivery> messages;
         for (const pb::QueueDelivery& delivery : got.deliveries())
           if (auto parsed = ToChannelDelivery(delivery); parsed.ok())

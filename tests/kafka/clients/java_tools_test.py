@@ -30,6 +30,16 @@ def test_topics_and_configs():
         assert json.loads(cluster.varve("topic", "list", "-o", "json")) == []
 
 
+def test_quotas_of_client_ids():
+    with Cluster() as cluster:
+        configs = functools.partial(tool, cluster.bootstrap, "configs", "--entity-type", "clients")
+        configs("--entity-default", "--alter", "--add-config", "producer_byte_rate=1000")
+        cluster.varve("quota", "set", "--client-id", "app", "--consume-rate", "2000")
+        described = configs("--describe")
+        assert "default client-id are producer_byte_rate=1000" in described, described
+        assert "client-id 'app' are consumer_byte_rate=2000" in described, described
+
+
 def test_console_clients_and_consumer_groups():
     with Cluster() as cluster:
         groups = functools.partial(tool, cluster.bootstrap, "consumer-groups")

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "server/api/throttle.h"
 #include "server/api/used_rights.h"
 #include "tests/server/security/security_fixture.h"
 
@@ -51,6 +52,8 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"ListUsers", "cluster:describe"},
     {"ListAcls", "cluster:describe"},
     {"AlterQuota", "cluster:alter_configs"},
+    {"ListConnections", "cluster:describe"},
+    {"CloseConnection", "cluster:alter"},
     {"ListQuotas", "cluster:describe_configs"},
     {"Heartbeat", "topic:describe group:read"},
     {"Session", "topic:describe group:read"},
@@ -172,13 +175,13 @@ TEST_F(RightsTest, QuotasBindEachUserAlone) {
   ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{.user = "*", .connections = 1})), Reason::OK);
   ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{"ann", 1000})), Reason::OK);
   Quotas& quotas = security_.quotas();
-  EXPECT_EQ(quotas.Charge(ann.identity, Traffic::kProduce, 1000), 0);
-  EXPECT_EQ(quotas.Charge(ann.identity, Traffic::kProduce, 2000), 2 * kSecond);
-  EXPECT_EQ(quotas.Charge(ann.identity, Traffic::kConsume, 9000), 0);
-  EXPECT_EQ(quotas.Charge(bob.identity, Traffic::kProduce, 9000), 0);
+  EXPECT_EQ(quotas.Charge(ann.identity, "", Traffic::kProduce, 1000), 0);
+  EXPECT_EQ(quotas.Charge(ann.identity, "", Traffic::kProduce, 2000), 2 * kSecond);
+  EXPECT_EQ(quotas.Charge(ann.identity, "", Traffic::kConsume, 9000), 0);
+  EXPECT_EQ(quotas.Charge(bob.identity, "", Traffic::kProduce, 9000), 0);
   scheduler_.RunFor(kSecond);
-  EXPECT_EQ(quotas.Charge(ann.identity, Traffic::kProduce, 0), kSecond);
-  EXPECT_EQ(quotas.Charge(ann.identity, Traffic::kProduce, SIZE_MAX), kMaxThrottle);
+  EXPECT_EQ(quotas.Charge(ann.identity, "", Traffic::kProduce, 0), kSecond);
+  EXPECT_EQ(quotas.Charge(ann.identity, "", Traffic::kProduce, SIZE_MAX), 3600 * kSecond);
 
   auto connection = quotas.OpenConnection(ann);
   ASSERT_TRUE(connection.ok());
@@ -186,6 +189,56 @@ TEST_F(RightsTest, QuotasBindEachUserAlone) {
   EXPECT_TRUE(quotas.OpenConnection(bob).ok());
   connection->reset();
   EXPECT_TRUE(quotas.OpenConnection(ann).ok());
+}
+
+TEST_F(RightsTest, TheMostSpecificQuotaAppliesAndSaysWhoSharesIt) {
+  const Identity ann = NewUser("ann").identity, bob = NewUser("bob").identity;
+  Quotas& quotas = security_.quotas();
+  uint64_t rate = 0;
+  for (const std::string user : {"", "*", "ann"}) {
+    for (const std::string id : {"", "*", "app"}) {
+      if (user.empty() && id.empty()) continue;
+      SCOPED_TRACE(StrCat(user, "/", id));
+      scheduler_.RunFor(3 * kSecond);
+      rate += 1000;
+      ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{
+                    .user = user, .produce_bytes_per_second = rate, .client_id = id})),
+                Reason::OK);
+      EXPECT_EQ(quotas.Rate(ann, "app", Traffic::kProduce), rate);
+      EXPECT_EQ(quotas.Charge(ann, "app", Traffic::kProduce, 2 * rate), kSecond);
+      EXPECT_EQ(quotas.Charge(bob, "app", Traffic::kProduce, 0), user.empty() ? kSecond : 0);
+      EXPECT_EQ(quotas.Charge(ann, "other", Traffic::kProduce, 0), id.empty() ? kSecond : 0);
+    }
+  }
+}
+
+TEST_F(RightsTest, ClientIdsBeyondTheLimitShareOneMeter) {
+  ASSERT_EQ(Apply(ChangeOf(
+                AlterQuotaRequest{.user = "", .produce_bytes_per_second = 1000, .client_id = "*"})),
+            Reason::OK);
+  const auto charge = [&](const std::string& id) {
+    return security_.quotas().Charge({}, id, Traffic::kProduce, 1000);
+  };
+  for (size_t i = 0; i <= UserQuotas::kMaxMeters; ++i) ASSERT_EQ(charge(StrCat(i)), 0);
+  EXPECT_EQ(charge("a"), kSecond);
+  EXPECT_EQ(charge("b"), 2 * kSecond);
+  scheduler_.RunFor(kSecond);
+  EXPECT_EQ(charge("c"), 0);
+}
+
+TEST_F(RightsTest, TransfersThatWaitedForAQuotaStartOneByOne) {
+  const Throttle throttle(gate_, NewUser("ann"), Traffic::kProduce);
+  ASSERT_EQ(Apply(ChangeOf(AlterQuotaRequest{"ann", 1000})), Reason::OK);
+  EXPECT_EQ(throttle.Charge(2000), kSecond);
+  const auto turn = [&] {
+    return security_.quotas().TakeTurn({"ann", LoginMethod::kPassword}, "", Traffic::kProduce);
+  };
+  EXPECT_EQ(turn(), kSecond);
+  scheduler_.RunFor(kSecond);
+  EXPECT_EQ(turn(), 0);
+  EXPECT_GT(turn(), 0);
+  throttle.Charge(2000);
+  EXPECT_EQ(turn(), 2 * kSecond);
 }
 
 TEST_F(RightsTest, AFloodOfDenialsIsCountedAndHidesNoChange) {

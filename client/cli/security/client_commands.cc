@@ -1,0 +1,155 @@
+// varve client list | close
+#include <unistd.h>
+
+#include <algorithm>
+#include <functional>
+
+#include "absl/strings/numbers.h"
+#include "client/cli/core/cluster_output.h"
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/status_json.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/security/security_commands.h"
+#include "common/base/table.h"
+#include "common/base/text.h"
+
+namespace varve::cli {
+namespace {
+
+struct ClientCommandOptions {
+  std::string user;
+  std::string protocol;
+  std::string sort;
+  std::string id;
+  bool dry_run = false;
+};
+
+std::string ConnectionId(const ConnectionDescription& one) {
+  return std::to_string(one.node) + "-" + std::to_string(one.id);
+}
+
+// "external_kafka" serves "kafka".
+std::string ConnectionProtocol(const ConnectionDescription& one) {
+  return one.listener.substr(one.listener.find('_') + 1);
+}
+
+Json ConnectionJson(const ConnectionDescription& one) {
+  Json json;
+  json["id"] = ConnectionId(one);
+  json["protocol"] = ConnectionProtocol(one);
+  json["node"] = one.node;
+  json["listener"] = one.listener;
+  json["address"] = one.address;
+  json["user"] = one.user.empty() ? Json() : Json(one.user);
+  json["client_name"] = one.client_name.empty() ? Json() : Json(one.client_name);
+  json["tls"] = one.tls;
+  json["age_ms"] = one.age_ms;
+  json["received_bytes"] = one.received_bytes;
+  json["sent_bytes"] = one.sent_bytes;
+  json["received_bytes_per_second"] = one.received_bytes_per_second;
+  json["sent_bytes_per_second"] = one.sent_bytes_per_second;
+  json["memory_bytes"] = one.memory_bytes;
+  return json;
+}
+
+Status ShowConnections(const GlobalOptions& global, const std::vector<ConnectionDescription>& all) {
+  if (global.output != OutputFormat::kTable) {
+    std::vector<Json> objects(all.size());
+    std::ranges::transform(all, objects.begin(), ConnectionJson);
+    return WriteOut(DumpJson(objects, global.output));
+  }
+  Table table({{"ID"},
+               {"LISTENER"},
+               {"USER"},
+               {"ADDRESS"},
+               {"AGE", Align::kRight},
+               {"IN", Align::kRight},
+               {"OUT", Align::kRight},
+               {"MEMORY", Align::kRight},
+               {"CLIENT"}});
+  for (const ConnectionDescription& one : all) {
+    table.AddRow({ConnectionId(one), one.listener + (one.tls ? "+tls" : ""),
+                  one.user.empty() ? "-" : one.user, one.address, AgeText(one.age_ms),
+                  HumanSize(one.received_bytes_per_second) + "/s",
+                  HumanSize(one.sent_bytes_per_second) + "/s", HumanSize(one.memory_bytes),
+                  one.client_name.empty() ? "-" : one.client_name});
+  }
+  return WriteOut(table.Render(UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd RunClientList(SecurityAdmin& admin, const GlobalOptions& global,
+                         const ClientCommandOptions& options) {
+  Result<ConnectionSurvey> survey = admin.ListConnections();
+  if (!survey.ok()) return survey.status();
+  WarnUnanswered(global, survey->unanswered);
+  std::erase_if(survey->connections, [&](const ConnectionDescription& one) {
+    return (!options.user.empty() && one.user != options.user) ||
+           (!options.protocol.empty() && ConnectionProtocol(one) != options.protocol);
+  });
+  if (!options.sort.empty()) {
+    const auto key = options.sort == "in"    ? &ConnectionDescription::received_bytes_per_second
+                     : options.sort == "out" ? &ConnectionDescription::sent_bytes_per_second
+                     : options.sort == "age" ? &ConnectionDescription::age_ms
+                                             : &ConnectionDescription::memory_bytes;
+    std::ranges::sort(survey->connections, std::greater(), key);
+  }
+  return ShowConnections(global, survey->connections);
+}
+
+Result<std::optional<ConnectionDescription>> FindConnection(SecurityAdmin& admin, uint32_t node,
+                                                            uint64_t id) {
+  const Result<ConnectionSurvey> survey = admin.ListConnections();
+  if (!survey.ok()) return survey.status();
+  for (const BrokerStatus& broker : survey->unanswered)
+    if (broker.node == node) return broker.status;
+  for (const ConnectionDescription& one : survey->connections)
+    if (one.node == node && one.id == id) return std::optional(one);
+  return std::optional<ConnectionDescription>();
+}
+
+CommandEnd RunClientClose(SecurityAdmin& admin, const GlobalOptions& global,
+                          const ClientCommandOptions& options) {
+  constexpr const char* kAdvice = "Choose an ID of 'varve client list'.";
+  const size_t dash = options.id.find('-');
+  uint32_t node = 0;
+  uint64_t id = 0;
+  if (dash == std::string::npos || !absl::SimpleAtoi(options.id.substr(0, dash), &node) ||
+      !absl::SimpleAtoi(options.id.substr(dash + 1), &id))
+    return UsageError(QuoteText(options.id) + " is not a connection id such as 2-48151", kAdvice);
+  const auto result =
+      options.dry_run ? FindConnection(admin, node, id) : admin.CloseConnection(node, id);
+  if (!result.ok()) return result.status();
+  const std::optional<ConnectionDescription>& connection = *result;
+  if (!connection)
+    return NothingMatched("there is no connection " + QuoteText(options.id), kAdvice);
+  Note(global, options.dry_run ? "nothing was changed; this connection would be closed"
+                               : "this connection was closed");
+  return ShowConnections(global, {*connection});
+}
+
+}  // namespace
+
+void AddClientCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* group = root.add_subcommand("client", "List and close client connections");
+  group->require_subcommand(1);
+  auto options = std::make_shared<ClientCommandOptions>();
+
+  CLI::App* list = AddCommand(
+      *group, "list", "List the client connections of all brokers",
+      {"varve client list --sort memory", "varve client list alice --protocol kafka -o json"});
+  list->add_option("NAME", options->user, "List only the connections of this user");
+  list->add_option("--protocol", options->protocol, "List only the connections of this protocol")
+      ->check(CLI::IsMember({"grpc", "kafka", "amqp", "http"}));
+  list->add_option("--sort", options->sort, "Sort by this column, largest first")
+      ->check(CLI::IsMember({"age", "in", "out", "memory"}));
+  RunWithSecurityAdmin(*list, context, options, RunClientList);
+
+  CLI::App* end =
+      AddCommand(*group, "close", "Close a connection; its client may connect again",
+                 {"varve client close 2-48151", "varve client close 2-48151 --dry-run"});
+  end->add_option("ID", options->id, "The connection, as 'varve client list' shows it")->required();
+  end->add_flag("--dry-run", options->dry_run, "Show the connection; close nothing");
+  RunWithSecurityAdmin(*end, context, options, RunClientClose);
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,60 @@
+// Clients: the connections of every protocol to every broker.
+import type { ClientConnection } from 'wire';
+import { callAt } from '../api';
+import { listConnections } from '../cluster';
+import { count, duration, size, sum, visible } from '../format';
+import { usePoll } from '../poll';
+import { Action } from '../ui/dialog';
+import { Badge, Card, Empty, Loaded, Page, SilentBrokers, Stats } from '../ui/layout';
+import { Column, numberColumn, Table } from '../ui/table';
+
+const idOf = (row: ClientConnection) => `${row.node}-${row.id}`;
+const rate = (bytes: number) => `${size(bytes)}/s`;
+const nameOrDash = (name: string) => (name ? visible(name) : <span className="muted">–</span>);
+
+function Close({ row }: { row: ClientConnection }) {
+  const run = async () => {
+    const { connection } = await callAt(row.node, 'SecurityService/CloseConnection', { node: row.node, connectionId: row.id });
+    return connection ? `Closed connection ${idOf(row)}.` : `Connection ${idOf(row)} had already ended.`;
+  };
+  return (
+    <Action label="Close" look="small" danger title={`Close the connection from ${row.address}?`} submit="Close connection" run={run}>
+      <p>Its requests in flight get no answer, and its client may connect again. To keep a user out, change its password or its ACLs.</p>
+    </Action>
+  );
+}
+
+const COLUMNS: Column<ClientConnection>[] = [
+  { title: 'Client', kind: 'wide', cell: (row) => nameOrDash(row.clientName), sort: (row) => row.clientName },
+  { title: 'User', cell: (row) => nameOrDash(row.user), sort: (row) => row.user },
+  { title: 'Listener', cell: (row) => <Badge>{row.listener}{row.tls && ' + TLS'}</Badge>, sort: (row) => row.listener },
+  { title: 'Address', cell: (row) => row.address, sort: (row) => row.address },
+  numberColumn('Broker', (row) => row.node),
+  numberColumn('Age', (row) => row.ageMs, duration),
+  numberColumn('In', (row) => row.receivedBytesPerSecond, rate),
+  numberColumn('Out', (row) => row.sentBytesPerSecond, rate),
+  numberColumn('Memory', (row) => row.memoryBytes, size),
+  { title: 'Actions', kind: 'actions', cell: (row) => <Close row={row} /> },
+];
+
+export function ClientsPage() {
+  const connections = usePoll(listConnections);
+  return (
+    <Page title="Clients">
+      <Loaded polled={connections}>
+        {({ items, silent }) => (
+          <>
+            <SilentBrokers nodes={silent} what="its connections" />
+            <Stats items={[['Connections', count(items.length)], ['In', rate(sum(items, (row) => row.receivedBytesPerSecond))],
+              ['Out', rate(sum(items, (row) => row.sentBytesPerSecond))], ['Memory held', size(sum(items, (row) => row.memoryBytes))]]} />
+            <Card>
+              <Table label="connections" rows={items} columns={COLUMNS} sortedBy="User" rowKey={idOf}
+                searchText={(row) => [idOf(row), row.clientName, row.user, row.listener, row.address].join(' ')}
+                empty={<Empty title="No client is connected">Connections of every protocol appear here.</Empty>} />
+            </Card>
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}

@@ -1,0 +1,37 @@
+// What operators see of a client connection.
+#ifndef VARVE_SERVER_API_CONNECTION_INFO_H_
+#define VARVE_SERVER_API_CONNECTION_INFO_H_
+
+#include <cstdint>
+#include <string>
+
+#include "common/base/types.h"
+#include "common/env/clock.h"
+
+namespace varve::server {
+
+// What the operating system knows of a connection.
+struct SocketInfo {
+  uint64_t id = 0;
+  std::string listener;  // "kafka", "external_grpc"
+  std::string address;   // the client's host:port
+  MonoTime accepted_at;
+  uint64_t received_bytes = 0;
+  uint64_t sent_bytes = 0;
+};
+
+struct ConnectionInfo {
+  NodeId node;
+  SocketInfo socket;
+  std::string user = {};  // empty until the listener knows it
+  std::string client_name = {};
+  bool tls = false;
+  Nanos age = 0;
+  uint64_t received_bytes_per_second = 0;
+  uint64_t sent_bytes_per_second = 0;
+  uint64_t memory_bytes = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_CONNECTION_INFO_H_

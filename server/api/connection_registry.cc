@@ -1,0 +1,91 @@
+#include "server/api/connection_registry.h"
+
+#include <algorithm>
+#include <set>
+
+#include "common/base/limits.h"
+#include "common/base/text.h"
+
+namespace varve::server {
+
+void ConnectionRegistry::Attach(NodeId node, std::unique_ptr<ClientSockets> sockets,
+                                Executor& timers) {
+  node_ = node;
+  sockets_ = std::move(sockets);
+  TakeSamples(timers);
+}
+
+void ConnectionRegistry::Identify(std::string_view listener, std::string_view address,
+                                  const RequestContext& context, std::string_view client_name) {
+  if (sockets_ == nullptr) return;
+  Key key(address, listener);
+  Client client{context.identity.user,
+                std::string(client_name.substr(0, limits::kMaxClientIdBytes)), context.origin.tls,
+                context.client, clock_.Now()};
+  const std::lock_guard lock(mutex_);
+  clients_.insert_or_assign(std::move(key), std::move(client));
+}
+
+void ConnectionRegistry::TakeSamples(Executor& timers) {
+  const MonoTime now = clock_.Now();
+  std::map<uint64_t, Sample> samples;
+  std::set<Key> open;
+  for (const SocketInfo& socket : sockets_->List()) {
+    samples[socket.id] = {now, socket.received_bytes, socket.sent_bytes};
+    open.emplace(socket.address, socket.listener);
+  }
+  timers.RunAt(now + kSampleInterval, [weak = weak_from_this(), &timers] {
+    if (const auto self = weak.lock()) self->TakeSamples(timers);
+  });
+  const std::lock_guard lock(mutex_);
+  older_samples_.swap(newer_samples_);
+  newer_samples_.swap(samples);
+  std::erase_if(clients_, [&](const auto& entry) {
+    return entry.second.identified_at < now && !open.contains(entry.first);
+  });
+}
+
+ConnectionInfo ConnectionRegistry::Describe(const SocketInfo& socket, MonoTime now) const {
+  ConnectionInfo info{.node = node_, .socket = socket, .age = now - socket.accepted_at};
+  const std::lock_guard lock(mutex_);
+  const auto sampled = older_samples_.find(socket.id);
+  const Sample since =
+      sampled == older_samples_.end() ? Sample{socket.accepted_at} : sampled->second;
+  const auto rate = [ms = static_cast<uint64_t>(std::max(now - since.at, kSecond) / kMillisecond)](
+                        uint64_t bytes, uint64_t before) {
+    return (bytes - std::min(bytes, before)) * 1000 / ms;
+  };
+  info.received_bytes_per_second = rate(socket.received_bytes, since.received_bytes);
+  info.sent_bytes_per_second = rate(socket.sent_bytes, since.sent_bytes);
+  const auto found = clients_.find({socket.address, socket.listener});
+  // An older entry belongs to an earlier connection from the same port.
+  if (found == clients_.end() || found->second.identified_at < socket.accepted_at) return info;
+  const Client& client = found->second;
+  info.user = client.user;
+  info.client_name = ToValidUtf8(client.name, limits::kMaxClientIdBytes);
+  info.tls = client.tls;
+  if (const ClientRef share = client.share.lock()) {
+    info.memory_bytes = share->input_.load() + share->publishes.load();
+    for (const auto& bytes : share->memory_) info.memory_bytes += bytes.load();
+  }
+  return info;
+}
+
+std::vector<ConnectionInfo> ConnectionRegistry::List() const {
+  if (sockets_ == nullptr) return {};
+  std::vector<SocketInfo> sockets = sockets_->List();
+  std::ranges::sort(sockets, {}, &SocketInfo::id);
+  const MonoTime now = clock_.Now();
+  std::vector<ConnectionInfo> connections;
+  connections.reserve(sockets.size());
+  for (const SocketInfo& socket : sockets) connections.push_back(Describe(socket, now));
+  return connections;
+}
+
+std::optional<ConnectionInfo> ConnectionRegistry::Close(uint64_t id) {
+  for (const ConnectionInfo& connection : List())
+    if (connection.socket.id == id && sockets_->Reset(id)) return connection;
+  return std::nullopt;
+}
+
+}  // namespace varve::server

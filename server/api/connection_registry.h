@@ -1,0 +1,81 @@
+// ConnectionRegistry: the client connections of all listeners of this broker.
+#ifndef VARVE_SERVER_API_CONNECTION_REGISTRY_H_
+#define VARVE_SERVER_API_CONNECTION_REGISTRY_H_
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "server/api/connection_info.h"
+#include "server/api/request_context.h"
+
+namespace varve::server {
+
+// The sockets that the listeners have accepted from clients. Thread-safe.
+class ClientSockets {
+ public:
+  virtual ~ClientSockets() = default;
+  virtual std::vector<SocketInfo> List() = 0;
+  // The client and the listener both see the connection break. False if it has ended already.
+  virtual bool Reset(uint64_t id) = 0;
+};
+
+// The sockets decide which connections exist, so no listener can omit one or leave one behind. A
+// listener only adds who the client is. Thread-safe; it must be owned by a shared_ptr.
+class ConnectionRegistry : public std::enable_shared_from_this<ConnectionRegistry> {
+ public:
+  static constexpr Nanos kSampleInterval = 5 * kSecond;
+
+  explicit ConnectionRegistry(const Clock& clock) : clock_(clock) {}
+
+  // Call it once, before any listener uses the registry, which is otherwise empty. From then on it
+  // samples the byte counts on `timers`.
+  void Attach(NodeId node, std::unique_ptr<ClientSockets> sockets, Executor& timers);
+  [[nodiscard]] NodeId node() const { return node_; }
+
+  // Records the user, the use of TLS and the ClientShare of `context` for the connection from
+  // `address` (host:port). `client_name` may be any bytes. The latest call counts.
+  void Identify(std::string_view listener, std::string_view address, const RequestContext& context,
+                std::string_view client_name);
+
+  // In order of id. Both make a few system calls for each connection.
+  [[nodiscard]] std::vector<ConnectionInfo> List() const;
+  // Returns the connection as it was, or nothing if there is none with that id.
+  std::optional<ConnectionInfo> Close(uint64_t id);
+
+ private:
+  using Key = std::pair<std::string, std::string>;  // address, listener
+  struct Client {
+    std::string user;
+    std::string name;
+    bool tls = false;
+    std::weak_ptr<ClientShare> share;
+    MonoTime identified_at;
+  };
+  struct Sample {
+    MonoTime at;
+    uint64_t received_bytes = 0;
+    uint64_t sent_bytes = 0;
+  };
+
+  // Also forgets the clients whose connections have ended.
+  void TakeSamples(Executor& timers);
+  [[nodiscard]] ConnectionInfo Describe(const SocketInfo& socket, MonoTime now) const;
+
+  const Clock& clock_;
+  NodeId node_;
+  std::unique_ptr<ClientSockets> sockets_;
+  mutable std::mutex mutex_;  // guards the maps
+  std::map<Key, Client> clients_;
+  std::map<uint64_t, Sample> newer_samples_, older_samples_;  // by id
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_CONNECTION_REGISTRY_H_
