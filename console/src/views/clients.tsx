@@ -10,7 +10,7 @@ import { Column, numberColumn, Table } from '../ui/table';
 
 const idOf = (row: ClientConnection) => `${row.node}-${row.id}`;
 const rate = (bytes: number) => `${size(bytes)}/s`;
-const nameOrDash = (name: string) => (name ? visible(name) : <span className="muted">–</span>);
+const nameOrDash = (name: string) => (name ? <span className="clipped" title={visible(name)}>{visible(name)}</span> : <span className="muted">–</span>);
 
 function Close({ row }: { row: ClientConnection }) {
   const run = async () => {
