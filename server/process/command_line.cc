@@ -107,7 +107,7 @@ std::string HelpText() {
       "  varved recover DIR [--only-survivor] [--accept-loss]\n\n"
       "  --config=FILE          YAML file with settings (or VARVE_CONFIG)\n"
       "  --print-config         shows every setting and where its value came from\n"
-      "  --check-config         checks all settings and the TLS files, and exits\n"
+      "  --check-config         checks all settings and their files, and exits\n"
       "  --ready-file=FILE      writes \"grpc=HOST:PORT http=HOST:PORT kafka=HOST:PORT\n"
       "                         amqp=HOST:PORT pid=N\" on one line there when ready;\n"
       "                         external listeners add external_grpc and external_kafka\n"

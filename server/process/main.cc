@@ -19,6 +19,7 @@
 #include "server/process/grpc_log.h"
 #include "server/process/logging.h"
 #include "server/process/process.h"
+#include "server/process/security_setup.h"
 #include "server/process/signals.h"
 #include "storage/tools/inspect.h"
 #include "storage/tools/recover_command.h"
@@ -125,7 +126,8 @@ int Main(const std::vector<std::string>& arguments) {
   }
   if (const absl::Status checked = config->Check(); !checked.ok()) return Fail(checked);
   if (command->action != Action::kRun) {
-    const absl::Status files = BrokerTls::CheckFiles(*config);
+    absl::Status files = BrokerTls::CheckFiles(*config);
+    files.Update(CheckSecuritySettings(*config, RealFileSystem()));
     return files.ok() ? 0 : Fail(files);
   }
   CaptureGrpcLog();

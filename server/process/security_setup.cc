@@ -42,6 +42,14 @@ absl::StatusOr<std::string> ReadAdminPassword(const std::string& path, FileSyste
 
 }  // namespace
 
+absl::Status CheckSecuritySettings(const Config& config, FileSystem& files) {
+  if (const std::string& path = config.Text("security.admin_password_file"); !path.empty()) {
+    if (const auto password = ReadAdminPassword(path, files); !password.ok())
+      return password.status();
+  }
+  return CheckTokenSettings(config, files);
+}
+
 absl::StatusOr<SecuritySettings> ReadSecuritySettings(const Config& config, FileSystem& files) {
   SecuritySettings options;
   const std::string& mode = config.Text("security.authentication");

@@ -11,6 +11,8 @@ namespace varve::server {
 
 // CONFIG_FILE_INVALID if security.admin_password_file cannot be read or holds no password.
 absl::StatusOr<SecuritySettings> ReadSecuritySettings(const Config& config, FileSystem& files);
+// Makes the same checks, and starts nothing.
+absl::Status CheckSecuritySettings(const Config& config, FileSystem& files);
 
 }  // namespace varve::server
 

@@ -64,18 +64,21 @@ absl::Status CheckProviderSettings(const Config& config, const TokenRules& rules
 
 }  // namespace
 
+absl::Status CheckTokenSettings(const Config& config, FileSystem& files) {
+  const TokenRules rules = TokenRulesOf(config);
+  if (!rules.issuer.empty()) return CheckProviderSettings(config, rules, files);
+  for (const Setting& setting : AllSettings())
+    if (setting.key.starts_with("security.oidc.") && config.Text(setting.key) != setting.initial)
+      return MakeError(Reason::CONFIG_FILE_INVALID, setting.key, " requires security.oidc.issuer");
+  return absl::OkStatus();
+}
+
 absl::StatusOr<std::shared_ptr<TokenVerifier>> StartTokenVerifier(const Config& config,
                                                                   FileSystem& files) {
   OidcOptions options{TokenRulesOf(config), config.Text("security.oidc.jwks_url"),
                       config.Number("security.oidc.refresh_interval"), LogProviderKeys};
-  if (options.rules.issuer.empty()) {
-    for (const Setting& setting : AllSettings())
-      if (setting.key.starts_with("security.oidc.") && config.Text(setting.key) != setting.initial)
-        return MakeError(Reason::CONFIG_FILE_INVALID, setting.key,
-                         " requires security.oidc.issuer");
-    return std::shared_ptr<TokenVerifier>();
-  }
-  VARVE_RETURN_IF_ERROR(CheckProviderSettings(config, options.rules, files));
+  VARVE_RETURN_IF_ERROR(CheckTokenSettings(config, files));
+  if (options.rules.issuer.empty()) return std::shared_ptr<TokenVerifier>();
   return std::shared_ptr<TokenVerifier>(std::make_shared<OidcVerifier>(
       std::move(options), RealClock(), CurlHttpClient(config.Text("security.oidc.ca")),
       ThreadExecutor("oidc")));

@@ -10,8 +10,11 @@
 
 namespace varve::server {
 
+// CONFIG_FILE_INVALID if the settings do not fit together. It does not contact the provider.
+absl::Status CheckTokenSettings(const Config& config, FileSystem& files);
+
 // Null without security.oidc.issuer. It does not wait for the provider, so a broker also starts
-// during an outage. CONFIG_FILE_INVALID if the settings do not fit together.
+// during an outage. It fails as CheckTokenSettings does.
 absl::StatusOr<std::shared_ptr<TokenVerifier>> StartTokenVerifier(const Config& config,
                                                                   FileSystem& files);
 

@@ -215,7 +215,7 @@ def test_the_password_file_of_a_broker_logs_the_command_line_in(make_cluster):
                             (b"x" * 1025, "more than 1024 bytes")):
         path.write_bytes(contents)
         start = subprocess.run(cluster[1].command(), text=True, capture_output=True, timeout=60, check=False)
-        for done in (cluster.cli.attempt(*login), start):
+        for done in (cluster.cli.attempt(*login), start, check_config(cluster[1], {})):
             assert done.returncode != 0 and cause in done.stderr
 
 

@@ -293,8 +293,10 @@ def test_settings_that_do_not_fit_are_refused(make_cluster, provider):
                            ({"security.authentication": "off"}, "requires security.authentication"),
                            ({"security.oidc.issuer": provider.issuer.replace("//", "//a:b@")}, "an https URL"),
                            ({"security.oidc.ca": broker.directory / "missing"}, "cannot be read")]:
-        done = subprocess.run(broker.command(**changes), capture_output=True, text=True, timeout=60, check=False)
-        assert done.returncode != 0 and cause in done.stderr
+        for action in ([], ["--check-config"]):
+            done = subprocess.run([*broker.command(**changes), *action], capture_output=True, text=True, timeout=60,
+                                  check=False)
+            assert done.returncode != 0 and cause in done.stderr
 
 
 def command_line(cluster, home, **variables):
