@@ -3,12 +3,55 @@
 #include <algorithm>
 
 #include "absl/strings/str_split.h"
+#include "common/base/bytes.h"
+#include "common/base/crc32c.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
 
 namespace varve::server {
 
 using TokenGroups = std::span<const std::string>;
+
+namespace {
+
+// In a stored user, this mark precedes the checksums of the groups whose names were left out.
+constexpr std::string_view kGroupChecksumsMark = "\n#";
+
+std::string ChecksumOfGroup(std::string_view group) {
+  std::string checksum(sizeof(uint32_t), '\0');
+  StoreBig<uint32_t>(checksum.data(), Crc32c(group));
+  return checksum;
+}
+
+// Leaves the user and its named groups in `user`.
+std::string_view TakeGroupChecksums(std::string_view* user) {
+  const size_t mark = user->find(kGroupChecksumsMark);
+  if (!user->starts_with(kTokenUserPrefix) || mark == std::string_view::npos) return {};
+  const std::string_view checksums = user->substr(mark + kGroupChecksumsMark.size());
+  *user = user->substr(0, mark);
+  return checksums;
+}
+
+// Two groups may share a checksum, so it can only deny, and never allow.
+bool DeniesGroupByChecksum(const AclSet& acls, std::string_view checksums, AccessRequest request) {
+  if (checksums.empty()) return false;
+  const AclFilter denies{.kind = request.resource.kind,
+                         .name = std::string(request.resource.name),
+                         .match = true,
+                         .allow = false};
+  for (const Acl& acl : acls.Find(denies)) {
+    if (!acl.user.starts_with(kTokenGroupPrefix)) continue;
+    request.user = acl.user;
+    const std::string wanted = ChecksumOfGroup(acl.user);
+    for (size_t at = 0; at < checksums.size(); at += wanted.size())
+      if (checksums.substr(at, wanted.size()) == wanted &&
+          acls.Decide(request) == AclVerdict::kDeny)
+        return true;
+  }
+  return false;
+}
+
+}  // namespace
 
 template <class ByAcls>
 bool BrokerSecurity::Decide(const Identity& identity, ByAcls by_acls) const {
@@ -64,6 +107,9 @@ bool BrokerSecurity::Allows(const RequestContext& context, Operation operation,
 
 bool BrokerSecurity::AllowsUser(std::string_view user, std::string_view address,
                                 Operation operation, const Resource& resource) const {
+  const std::string_view whole = user;
+  if (!TakeGroupChecksums(&user).empty() && DeniesUser(whole, address, operation, resource))
+    return false;
   const uint64_t id = store_.Read([user](const SecurityData& data) -> uint64_t {
     const UserValue* known = data.FindUser(user);
     return known == nullptr ? 0 : known->id();
@@ -87,6 +133,7 @@ bool BrokerSecurity::AllowsAny(const RequestContext& context, Operation operatio
 bool BrokerSecurity::DeniesUser(std::string_view user, std::string_view address,
                                 Operation operation, const Resource& resource) const {
   if (mode_ == AuthenticationMode::kOff) return false;
+  const std::string_view checksums = TakeGroupChecksums(&user);
   return store_.Read([&](const SecurityData& data) {
     if (user == kWildcard) return data.acls.DeniesAnyone(operation, resource);
     const UserValue* known = data.FindUser(user);
@@ -94,16 +141,21 @@ bool BrokerSecurity::DeniesUser(std::string_view user, std::string_view address,
     for (const absl::string_view principal : absl::StrSplit(ToAbsl(user), '\n'))
       if (data.acls.Decide({ToStd(principal), address, operation, resource}) == AclVerdict::kDeny)
         return true;
-    return false;
+    return DeniesGroupByChecksum(data.acls, checksums, {user, address, operation, resource});
   });
 }
 
 std::string BrokerSecurity::WithoutUnusedGroups(std::string_view user) const {
   return store_.Read([user](const SecurityData& data) {
-    std::string kept;
-    for (const absl::string_view principal : absl::StrSplit(ToAbsl(user), '\n'))
-      if (kept.empty() || data.acls.NamesUser(ToStd(principal)))
+    std::string kept, checksums;
+    for (const absl::string_view principal : absl::StrSplit(ToAbsl(user), '\n')) {
+      if (kept.empty() || data.acls.NamesUser(ToStd(principal))) {
         kept.append(kept.empty() ? "" : "\n").append(ToStd(principal));
+      } else {
+        checksums += ChecksumOfGroup(ToStd(principal));
+      }
+    }
+    if (!checksums.empty()) kept.append(kGroupChecksumsMark).append(checksums);
     return kept;
   });
 }

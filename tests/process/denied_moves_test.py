@@ -5,6 +5,7 @@ import pika
 import pytest
 from pika.exceptions import ChannelClosedByBroker
 from varve_harness import wait_for
+from varve_harness.identity_provider import IdentityProvider
 
 BY_OWN_KEY = {"x-message-ttl": 0, "x-dead-letter-exchange": ""}
 
@@ -203,3 +204,33 @@ def test_a_letter_without_a_recorded_publisher_must_have_the_address_that_its_or
     cluster.varve("acl", "deny", "team", "--queue", "denied", "--write")
     assert cluster.api.call("Redrive", queue="dead").moved == 1
     assert cluster.varve("queue", "peek", "dead").split() == ["denied", "unrelated"]
+
+
+def test_a_record_that_is_redriven_to_a_delay_queue_reaches_no_denied_queue(scene, name):
+    scene.cluster.create_topic(name)
+    scene.admin.queue_declare(name, arguments={"x-varve-topic": name})
+    scene.admin.queue_declare(scene.source, arguments=BY_OWN_KEY)
+    scene.deny()
+    scene.team().basic_publish(f"varve.topic.{name}", scene.target, "record")
+    wait_for(lambda: scene.depth(name), "the record")
+    assert scene.cluster.api.call("Redrive", queue=name, target=scene.source).moved == 1
+    scene.await_refusal()
+
+
+@pytest.mark.parametrize("denied", ["staff", "in no ACL before"])
+def test_a_later_deny_on_a_group_holds_for_a_token_with_many_groups(make_cluster, name, denied):
+    with IdentityProvider() as provider:
+        scene = Scene(make_cluster(1, provider.settings, login=True), name)
+        scene.cluster.varve("acl", "allow", "group:staff", "--exchange", "*", "--write")
+        scene.cluster.varve("acl", "allow", "oidc:bob", "--exchange", "*", "--write")
+        scene.admin.queue_declare(scene.source, arguments={"x-dead-letter-exchange": ""})
+        scene.fan_out_to(scene.source)
+        others = [f"other{number}" for number in range(200)]
+        for user, groups in (("ann", ["staff", denied, *others]), ("bob", others)):
+            login = pika.PlainCredentials("", provider.token(user, groups=groups))
+            scene.connect(credentials=login).basic_publish(scene.source, scene.target, user)
+        scene.cluster.varve("acl", "deny", f"group:{denied}", "--queue", scene.target, "--write")
+        scene.admin.basic_reject(scene.admin.basic_get(scene.source)[0].delivery_tag, requeue=False)
+        scene.await_refusal()
+        scene.admin.basic_reject(scene.admin.basic_get(scene.source)[0].delivery_tag, requeue=False)
+        assert wait_for(lambda: scene.admin.basic_get(scene.target, auto_ack=True)[2], "the other letter") == b"bob"

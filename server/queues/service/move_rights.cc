@@ -49,6 +49,10 @@ Resource ExchangeResource(std::string_view name) {
   return {Resource::Kind::kExchange, name};
 }
 
+bool HasKeysOtherThan(const std::string& queue, const pb::QueueMessage& message) {
+  return message.routing_key() != queue || queues::FindField(message.headers(), "CC") != nullptr;
+}
+
 // Fills `denied` if the answer is yes.
 bool IsWriteDenied(const Security& security, const pb::QueueUser& user, const Resource& target,
                    DeniedMove* denied) {
@@ -56,7 +60,7 @@ bool IsWriteDenied(const Security& security, const pb::QueueUser& user, const Re
       !security.DeniesUser(user.name(), user.address(), Operation::kWrite, target))
     return false;
   const std::string who = user.name() == kAnyProducer
-                              ? "a user who may have produced the message to its topic"
+                              ? "a user who may have chosen the routing key"
                               : "user " + QuoteText(NameWithoutGroups(user));
   *denied = {user, MakeError(Reason::PERMISSION_DENIED, who, " is denied the right write on ",
                              NameOf(target.kind), " ", QuoteText(target.name))};
@@ -89,9 +93,15 @@ void RecordAddresser(const ServiceParts& parts, pb::QueueDeadLetter* letter) {
   }
   const bool from_topic =
       !message.has_publisher() && queues::FindField(queue.arguments(), "x-varve-topic") != nullptr;
-  const bool has_own_keys = message.routing_key() != queue.name() ||
-                            queues::FindField(message.headers(), "CC") != nullptr;
-  if (from_topic && has_own_keys) message.mutable_publisher()->set_name(kAnyProducer);
+  if (from_topic && HasKeysOtherThan(queue.name(), message))
+    message.mutable_publisher()->set_name(kAnyProducer);
+}
+
+void RecordRestoredAddress(const ServiceParts& parts, bool was_readdressed,
+                           const std::string& named_target, pb::QueueMessage* message) {
+  if (!RecordsUsers(parts) || message->has_readdressed_by() || named_target.empty()) return;
+  if ((was_readdressed || !message->has_publisher()) && HasKeysOtherThan(named_target, *message))
+    message->mutable_readdressed_by()->set_name(kAnyProducer);
 }
 
 pb::QueueUser CreatorOf(const pb::QueueDefinition& queue) {

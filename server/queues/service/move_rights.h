@@ -15,6 +15,10 @@ void RecordPublisher(const ServiceParts& parts, const Identity& identity,
                      const ClientOrigin& origin, pb::QueuePublish* publish);
 // Stores in a dead letter who has chosen its routing keys.
 void RecordAddresser(const ServiceParts& parts, pb::QueueDeadLetter* letter);
+// For a message whose address a redrive has restored. If nothing says who has chosen that address,
+// it may have been any user. `named_target` is empty for a message that returns to its origin.
+void RecordRestoredAddress(const ServiceParts& parts, bool was_readdressed,
+                           const std::string& named_target, pb::QueueMessage* message);
 pb::QueueUser CreatorOf(const pb::QueueDefinition& queue);
 
 // The following return PERMISSION_DENIED, which names the user and the target.

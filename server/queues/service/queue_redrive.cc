@@ -138,7 +138,10 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
     if (!message.ParseFromString(delivery.message()))
       return MakeError(Reason::INVALID_MESSAGE, "the stored message does not parse");
     const bool verified = HasVerifiedHistory(message);
+    // After one death, the restored key is the publisher's. After more, a queue may have set it.
+    const bool was_readdressed = message.has_readdressed_by() && message.verified_deaths() > 1;
     std::optional<std::string> target = queues::PrepareRedrive(&message);
+    RecordRestoredAddress(scope_->backend.parts(), was_readdressed, request_.target, &message);
     if (!request_.target.empty()) target = request_.target;
     if (!target)
       return MakeError(Reason::INVALID_MESSAGE,
