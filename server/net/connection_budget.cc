@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "server/net/listening_socket.h"
+#include "server/net/remote_address.h"
 
 namespace varve::server {
 namespace {
@@ -28,10 +29,37 @@ void ConnectionBudget::SetFailure(size_t listener, std::string failure) {
   listeners_[listener].failure = std::move(failure);
 }
 
-bool ConnectionBudget::Admit(size_t listener, int socket) {
+void ConnectionBudget::SetArbiter(Arbiter arbiter) {
   const std::lock_guard lock(mutex_);
+  arbiter_ = std::move(arbiter);
+}
+
+void ConnectionBudget::EvictForFairness(int newcomer, std::unique_lock<std::mutex>& lock) {
+  // A flood of silent connections must displace its own kind, and not clients that work.
+  if (!arbiter_ || silent_.size() > limit_ / 16) return;
+  const Arbiter arbiter = arbiter_;
+  const std::string host = RemoteAddressOf(newcomer).host;
+  while (!host.empty() && connections_.size() >= limit_) {
+    lock.unlock();
+    const uint64_t inode = arbiter(host);
+    lock.lock();
+    if (inode == 0) return;
+    const auto found = std::ranges::find_if(
+        connections_, [inode](const auto& entry) { return entry.second.inode == inode; });
+    if (found == connections_.end()) continue;
+    const Connection& connection = found->second;
+    if (AcceptedSocket{found->first, inode, {}, {}}.Reset())
+      ++listeners_[connection.listener].refused;
+    silent_.erase(connection.sequence);
+    connections_.erase(found);
+  }
+}
+
+bool ConnectionBudget::Admit(size_t listener, int socket) {
+  std::unique_lock lock(mutex_);
   connections_.erase(socket);  // the number is in use again, so its former connection is closed
   if (connections_.size() >= limit_) DropClosed();
+  if (connections_.size() >= limit_) EvictForFairness(socket, lock);
   if (connections_.size() >= limit_ && !EvictOldestSilent()) {
     ++listeners_[listener].refused;
     return false;

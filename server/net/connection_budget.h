@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <mutex>
 #include <string>
@@ -37,6 +38,10 @@ class ConnectionBudget {
   [[nodiscard]] std::vector<ListenerReport> Report(bool count_open = true);
   // The open connections, and some that have been closed.
   [[nodiscard]] std::vector<AcceptedSocket> Sockets();
+  // When the budget is used up, the arbiter gets the host of a new client, and returns the inode of
+  // a connection that must give way, or 0. It runs on the acceptors' threads, without the lock.
+  using Arbiter = std::function<uint64_t(const std::string& host)>;
+  void SetArbiter(Arbiter arbiter);
 
   // The rest is for Acceptor. Returns the number by which the listener is known here.
   size_t AddListener(std::string name);
@@ -60,6 +65,8 @@ class ConnectionBudget {
   // Both require mutex_.
   void DropClosed();
   bool EvictOldestSilent();
+  // Releases the lock while the arbiter runs.
+  void EvictForFairness(int newcomer, std::unique_lock<std::mutex>& lock);
 
   const size_t limit_;
   std::mutex mutex_;  // guards all below
@@ -68,6 +75,7 @@ class ConnectionBudget {
   std::map<uint64_t, int> silent_;                   // descriptors, oldest first
   uint64_t next_sequence_ = 0;
   std::chrono::steady_clock::time_point next_check_;
+  Arbiter arbiter_;
 };
 
 }  // namespace varve::server
