@@ -1,6 +1,8 @@
 #include "client/net/token_source.h"
 
 #include <algorithm>
+#include <filesystem>
+#include <system_error>
 #include <utility>
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
@@ -42,6 +44,20 @@ absl::StatusOr<std::string> ReadTrimmedFile(const std::string& what, const std::
   if (text.empty())
     return MakeError(Reason::INVALID_CONFIG, "the ", what, " file ", QuoteText(path), " is empty");
   return text;
+}
+
+// A pipe can be read only once, and every renewal needs the secret. Fetch reports any error.
+TokenOptions WithSecretOfPipe(TokenOptions options) {
+  std::error_code ignored;
+  if (!options.client_secret.empty() ||
+      !std::filesystem::is_fifo(options.client_secret_file, ignored))
+    return options;
+  if (const auto secret = ReadTrimmedFile("client secret", options.client_secret_file);
+      secret.ok()) {
+    options.client_secret = *secret;
+    options.client_secret_file.clear();
+  }
+  return options;
 }
 
 // The syntax of RFC 6750. gRPC aborts on a header with control characters.
@@ -99,7 +115,7 @@ absl::StatusOr<AccessToken> ReadTokenReply(const std::string& url,
 }  // namespace
 
 TokenSource::TokenSource(TokenOptions options)
-    : options_(std::move(options)),
+    : options_(WithSecretOfPipe(std::move(options))),
       http_(options_.token_file.empty() ? CurlHttpClient(options_.ca) : nullptr),
       token_url_(options_.token_url) {}
 
