@@ -236,6 +236,7 @@ def test_a_topic_feed_keeps_the_groups_of_its_creator(secured, provider, name):
         assert wait_for(lambda: channel.basic_get(name, auto_ack=True)[2], "the copy") == b"copied"
     secured.api.call("CreateAcls", acls=[acl(f"group:{name}", "TOPIC", name, deny=True)])
     wait_for(lambda: any("so queue" in broker.log() for broker in secured), "the feed to stop")
+    wait_for(lambda: 'its creator "oidc:ann" may not' in secured.varve("queue", "describe", name), "the cause")
 
 
 def test_a_dead_letter_obeys_a_later_deny_on_a_group(secured, provider, name):

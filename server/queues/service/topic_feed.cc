@@ -74,8 +74,9 @@ TopicRef TopicFeed::ReadableTopic() {
     return nullptr;
   }
   if (!MayRead()) {
+    const std::string& creator = queue_.definition().creator();
     monitor_->NoteObstacle(FeedMonitor::kWholeTopic,
-                           StrCat("its creator ", QuoteText(queue_.definition().creator()),
+                           StrCat("its creator ", QuoteText(creator.substr(0, creator.find('\n'))),
                                   " may not read topic ", QuoteText(settings_.topic)),
                            0);
     return nullptr;
