@@ -56,10 +56,12 @@ void ClientChannel::RunSteps() {
 void ClientChannel::Publish(PublishBatch batch) {
   scope_->connection->NoteBatch(batch);
   if (batch.quota_bytes > 0) {
+    size_t cost = 0;
+    for (const size_t each : batch.costs) cost += each;
     Enqueue(Needs::kNothing,
-            [bytes = batch.quota_bytes](ClientChannel& channel, const absl::Status&) {
+            [bytes = batch.quota_bytes, cost](ClientChannel& channel, const absl::Status&) {
               channel.scope_->connection->PayForBatch(
-                  bytes, [self = channel.shared_from_this()] { self->EndStep(); });
+                  bytes, cost, [self = channel.shared_from_this()] { self->EndStep(); });
             });
   }
   Enqueue(Needs::kQueues, [batch = std::move(batch)](ClientChannel& channel,

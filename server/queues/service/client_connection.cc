@@ -16,6 +16,13 @@ namespace {
 // What the service keeps for a message in flight, besides its bytes.
 constexpr size_t kPublishOverheadBytes = 768;
 
+// Batches may wait long for a quota, and must not slow other publishers down meanwhile. Admit
+// bounds them.
+bool PublishShareIsFull(const BrokerMemory& memory) {
+  return memory.publishes.load() >=
+         memory.plan.publishes + std::min(memory.throttled.load(), memory.plan.max_publishes / 2);
+}
+
 }  // namespace
 
 void ClientConnection::Register(uint64_t id, std::function<void()> on_lost) {
@@ -51,9 +58,9 @@ PublishBatch ClientConnection::Admit(std::vector<PublishRequest> messages) {
   batch.messages = std::move(messages);
   if (publish_throttle_.rate() != 0) batch.quota_bytes = bytes;
   const size_t of_connection = window_bytes_ += cost;
-  const size_t of_broker = memory.publishes += cost;
+  memory.publishes += cost;
   batch.pauses = batch.quota_bytes > 0 || of_connection >= kConnectionPublishBytes ||
-                 of_broker >= memory.plan.publishes;
+                 PublishShareIsFull(memory);
   if (context_.client) context_.client->publishes += cost;
   return batch;
 }
@@ -72,8 +79,11 @@ void ClientConnection::ReleaseMemory(size_t cost) {
 
 // Batches that wait must not take the memory of other users. While it is short, they go ahead
 // until the debt is so large that Admit refuses more.
-void ClientConnection::PayForBatch(size_t quota_bytes, Task start) {
-  Task pay = [this, self = shared_from_this(), quota_bytes, start = std::move(start)]() mutable {
+void ClientConnection::PayForBatch(size_t quota_bytes, size_t cost, Task start) {
+  parts_.gate.memory().throttled += cost;
+  Task pay = [this, self = shared_from_this(), quota_bytes, cost,
+              start = std::move(start)]() mutable {
+    parts_.gate.memory().throttled -= cost;
     publish_throttle_.Charge(quota_bytes);
     start();
     const auto resume = [self] {
@@ -99,8 +109,7 @@ void ClientConnection::ReleaseWindow(size_t cost) {
 void ClientConnection::ResumeIfDue() {
   if (!paused_ || events_ == nullptr) return;
   const BrokerMemory& memory = parts_.gate.memory();
-  const size_t most =
-      memory.publishes.load() < memory.plan.publishes ? kConnectionPublishBytes / 2 : 0;
+  const size_t most = PublishShareIsFull(memory) ? 0 : kConnectionPublishBytes / 2;
   if (window_bytes_.load() > most || unpaid_batches_ > 0) return;
   paused_ = false;
   events_->OnResume();

@@ -58,7 +58,7 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   void ResumeIfDue();
   void NoteWaitingForDisk(bool begins);
   // Runs `start` when the quota allows a batch that was noted, and charges it.
-  void PayForBatch(size_t quota_bytes, Task start);
+  void PayForBatch(size_t quota_bytes, size_t cost, Task start);
   [[nodiscard]] const Throttle& delivery_throttle() const { return delivery_throttle_; }
 
   [[nodiscard]] absl::Status Authorize(Operation operation, Resource::Kind kind,
