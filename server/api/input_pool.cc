@@ -37,6 +37,12 @@ size_t InputPool::Update(Account& account, const InputLevel& level) {
 }
 
 void InputPool::Record(Account& account, const InputLevel& level) {
+  // A gRPC connection may log in after it has first needed memory.
+  if (account.tenant_ && account.claim_ == 0 && (*account.tenant_)->first.starts_with(':') &&
+      (*account.tenant_)->first != account.tenant_name()) {
+    if (--(*account.tenant_)->second.accounts == 0) tenants_.erase(*account.tenant_);
+    account.tenant_.reset();
+  }
   if (!account.tenant_) {
     account.tenant_ = tenants_.try_emplace(account.tenant_name()).first;
     ++(*account.tenant_)->second.accounts;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/connection_memory.h"
 #include "server/api/token_login.h"
 #include "server/grpc/call_context.h"
 
@@ -206,6 +207,10 @@ absl::StatusOr<Identity> CallLogins::AddToConnection(
     logins.quota_slots[identity.user] = std::move(slot);
   }
   logins.connection = connection;
+  {
+    const std::lock_guard lock(first_users_mutex_);
+    first_users_.try_emplace(connection->client().socket_name, identity.user);
+  }
   logins.identities.push_back(identity);
   connection->Admit();
   return identity;
@@ -236,6 +241,15 @@ std::string CallLogins::AddressOf(const grpc::ServerContextBase& call) const {
   return FormatHostPort(address.host, address.port);
 }
 
+std::string CallLogins::TenantOfPeer(const RelayClient& client) const {
+  const std::lock_guard lock(first_users_mutex_);
+  if (const auto found = first_users_.find(client.socket_name); found != first_users_.end())
+    return found->second;
+  RequestContext anonymous;
+  anonymous.origin.address = client.address.host;
+  return TenantOf(anonymous);
+}
+
 void CallLogins::OnConnectionEnd(const GrpcConnection& connection) {
   // Not every client shows the text of a GOAWAY frame.
   if (security_ != nullptr && !connection.admitted() && connection.Spent())
@@ -243,6 +257,8 @@ void CallLogins::OnConnectionEnd(const GrpcConnection& connection) {
                      connection.DescribeLimits());
   const std::lock_guard lock(mutex_);
   connections_.erase(&connection);
+  const std::lock_guard users_lock(first_users_mutex_);
+  first_users_.erase(connection.client().socket_name);
 }
 
 void CallLogins::EndRevoked() {

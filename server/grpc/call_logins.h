@@ -56,6 +56,8 @@ class CallLogins {
   void Fill(const grpc::ServerContextBase& call, RequestContext* context) const;
   // The client's host:port; empty if its connection has ended.
   [[nodiscard]] std::string AddressOf(const grpc::ServerContextBase& call) const;
+  // The user who first logged in on the connection of `client`, or else its address, as TenantOf.
+  [[nodiscard]] std::string TenantOfPeer(const RelayClient& client) const;
   void OnConnectionEnd(const GrpcConnection& connection);
   void OnCallWaits(const GrpcConnection& connection);
 
@@ -110,6 +112,9 @@ class CallLogins {
   std::unordered_map<const GrpcConnection*, ConnectionLogins> connections_;
   // The calls with LoginRule::kOptional that have not logged in.
   std::unordered_map<const GrpcConnection*, grpc::ServerContextBase*> yielding_;
+  // The InputPool asks under its own lock, so no other lock is taken under this one.
+  mutable std::mutex first_users_mutex_;
+  std::unordered_map<std::string, std::string> first_users_;  // by RelayClient::socket_name
   const std::shared_ptr<Liveness> liveness_ = std::make_shared<Liveness>();
   std::unique_ptr<Registration> watch_;
 };

@@ -92,8 +92,9 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
     logins_ = std::make_unique<CallLogins>(port_, security, streams_, parts_.clock, parts_.timers);
   parts_.logins = logins_.get();
   const auto meter = [this](const RelayClient& client, std::function<void()> wake) {
-    return NewHttp2Meter(parts_.gate, parts_.clock, clients_.Of(GrpcPeerOf(client)),
-                         client.address.host, std::move(wake));
+    return NewHttp2Meter(
+        parts_.gate, parts_.clock, clients_.Of(GrpcPeerOf(client)),
+        [this, client] { return logins_->TenantOfPeer(client); }, std::move(wake));
   };
   return port_.Open(
       {.acceptor = {.name = options.external != nullptr ? "external_grpc" : "grpc",

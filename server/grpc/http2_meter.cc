@@ -64,13 +64,12 @@ class Http2Cursor {
 
 class Http2Meter final : public RelayMeter {
  public:
-  Http2Meter(Gate& gate, const Clock& clock, ClientRef client, std::string tenant,
+  Http2Meter(Gate& gate, const Clock& clock, ClientRef client, std::function<std::string()> tenant,
              std::function<void()> wake)
       : gate_(gate),
         clock_(clock),
         client_(std::move(client)),
-        memory_(
-            &gate, [name = std::move(tenant)] { return name; }, std::move(wake)) {
+        memory_(&gate, std::move(tenant), std::move(wake)) {
     memory_.ShowIn(client_);
   }
 
@@ -186,11 +185,9 @@ class Http2Meter final : public RelayMeter {
 }  // namespace
 
 std::unique_ptr<RelayMeter> NewHttp2Meter(Gate& gate, const Clock& clock, ClientRef client,
-                                          const std::string& address, std::function<void()> wake) {
-  // Each call has a login of its own, so the connection has no user.
-  RequestContext context;
-  context.origin.address = address;
-  return std::make_unique<Http2Meter>(gate, clock, std::move(client), TenantOf(context),
+                                          std::function<std::string()> tenant,
+                                          std::function<void()> wake) {
+  return std::make_unique<Http2Meter>(gate, clock, std::move(client), std::move(tenant),
                                       std::move(wake));
 }
 

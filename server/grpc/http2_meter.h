@@ -20,7 +20,8 @@ inline constexpr size_t kGrpcCallBytes = 20 * limits::kKiB;
 // used up. The meter therefore follows the frames in both directions, and applies ConnectionMemory.
 // It leaves malformed frames to the library. `gate` and `clock` must outlive it.
 std::unique_ptr<RelayMeter> NewHttp2Meter(Gate& gate, const Clock& clock, ClientRef client,
-                                          const std::string& address, std::function<void()> wake);
+                                          std::function<std::string()> tenant,
+                                          std::function<void()> wake);
 
 }  // namespace varve::server
 
