@@ -39,7 +39,9 @@ void ConnectionBudget::EvictForFairness(int newcomer, std::unique_lock<std::mute
   if (!arbiter_ || silent_.size() > limit_ / 16) return;
   const Arbiter arbiter = arbiter_;
   const std::string host = RemoteAddressOf(newcomer).host;
-  while (!host.empty() && connections_.size() >= limit_) {
+  if (host.empty()) return;
+  // The arbiter may name connections that have ended.
+  for (size_t tries = 0; tries < 64 && connections_.size() >= limit_; ++tries) {
     lock.unlock();
     const uint64_t inode = arbiter(host);
     lock.lock();
@@ -122,13 +124,16 @@ std::vector<AcceptedSocket> ConnectionBudget::Sockets() {
 }
 
 std::vector<ListenerReport> ConnectionBudget::Report(bool count_open) {
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   if (count_open || connections_.size() >= limit_) DropClosed();
   std::vector<ListenerReport> reports = listeners_;
   if (count_open)
     for (const auto& [socket, connection] : connections_) ++reports[connection.listener].open;
-  for (ListenerReport& report : reports)
-    report.full = connections_.size() >= limit_ && silent_.empty();
+  const bool used_up = connections_.size() >= limit_ && silent_.empty();
+  const Arbiter arbiter = arbiter_;
+  lock.unlock();
+  const bool full = used_up && (!arbiter || arbiter("") == 0);
+  for (ListenerReport& report : reports) report.full = full;
   return reports;
 }
 

@@ -39,7 +39,8 @@ class ConnectionBudget {
   // The open connections, and some that have been closed.
   [[nodiscard]] std::vector<AcceptedSocket> Sockets();
   // When the budget is used up, the arbiter gets the host of a new client, and returns the inode of
-  // a connection that must give way, or 0. It runs on the acceptors' threads, without the lock.
+  // a connection that must give way, or 0. An empty host only asks whether one would. The arbiter
+  // runs on any thread, without the lock.
   using Arbiter = std::function<uint64_t(const std::string& host)>;
   void SetArbiter(Arbiter arbiter);
 

@@ -12,6 +12,7 @@
 #include "server/api/version.h"
 #include "server/net/listening_socket.h"
 #include "server/process/accepted_client_sockets.h"
+#include "server/process/connection_arbiter.h"
 #include "server/process/fold_store.h"
 #include "server/process/http_access.h"
 #include "server/process/logging.h"
@@ -263,6 +264,7 @@ absl::Status BrokerProcess::OpenBroker() {
   broker_->gate().security()->connections().Attach(
       broker_->directory().identity().node,
       std::make_unique<AcceptedClientSockets>(view_.connections), *timers_);
+  ShareConnectionsFairly(*view_.connections.clients, broker_->gate().security()->connections());
   view_.broker.store(broker_.get(), std::memory_order_release);
   LogRecovery();
   broker_->directory().AddDiskListener(

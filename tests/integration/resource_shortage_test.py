@@ -107,7 +107,7 @@ def test_full_ports_leave_storage_its_descriptors(stack):
     with contextlib.ExitStack() as crowd:
         broker.crowd(crowd, "grpc", PREFACE)
         broker.crowd(crowd, "peer", PREFACE)
-        await_true("the cause in /readyz", lambda: "grpc listener accepts no connections" in broker.get("/readyz")[1])
+        await_true("the cause in /readyz", lambda: "peer listener accepts no connections" in broker.get("/readyz")[1])
         assert broker.get("/readyz")[0] == 503
         producer.communicate((b"x" * 999 + b"\n") * 3000, WAIT)
         assert producer.returncode == 0
