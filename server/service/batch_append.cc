@@ -64,7 +64,8 @@ absl::StatusOr<ProduceItem> EncodePlainItem(const AppendTarget& target, const Pr
   VARVE_ASSIGN_OR_RETURN(FrameBuffer frame, BuildBatch(*target.topic, records, now, producer));
   const PartitionId partition =
       item.partition ? *item.partition : ChoosePartition(*target.topic, records, sticky);
-  return ProduceItem{.partition = partition, .data = std::move(frame)};
+  return ProduceItem{
+      .partition = partition, .data = std::move(frame), .may_resume = item.may_resume};
 }
 
 absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const AppendTarget& target,

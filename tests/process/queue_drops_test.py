@@ -5,6 +5,7 @@ import pika
 import pytest
 from pika.exceptions import ChannelClosedByBroker, NackError, UnroutableError
 from varve_harness import wait_for
+from wire_client import WireClient
 
 AT_LEAST_ONCE = {"x-dead-letter-strategy": "at-least-once"}
 
@@ -206,3 +207,21 @@ def test_failed_publishes_are_logged_despite_many_other_channel_errors(shared_cl
     for text in ("NOT_FOUND - no queue 'missing'", "NOT_FOUND - no exchange 'misspelt'",
                  f"PRECONDITION_FAILED - message size {17 << 20}"):
         shared_cluster[1].await_log(f"closed a channel: {text}")
+
+
+def test_a_topic_that_has_forgotten_its_producers_takes_the_next_publish(make_cluster):
+    cluster = make_cluster(1, {"producers.id_expiration": "1s"})
+    cluster.create_topic("orders")
+
+    def producers():
+        with WireClient(cluster.bootstrap) as client:
+            reply = client.ask("DescribeProducers", 0, topics=[{"name": "orders", "partition_indexes": [0]}])
+        return reply["topics"][0]["partitions"][0]["active_producers"]
+
+    with cluster.amqp() as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.basic_publish("varve.topic.orders", "", "first")
+        wait_for(lambda: cluster.api.produce("orders", ["other"]) and not producers(), "the expiry", 30, pause=0.3)
+        channel.basic_publish("varve.topic.orders", "", "second")
+    assert [value for _, value in cluster.api.read("orders") if value != "other"] == ["first", "second"]
