@@ -10,6 +10,7 @@
 #include "common/base/limits.h"
 #include "server/partition/offset_gaps.h"
 #include "server/service/local_service.h"
+#include "storage/partition_log.h"
 
 namespace varve::server {
 
@@ -51,6 +52,14 @@ void AddAppendTime(Partition& partition, Offset from, size_t max_bytes, LookUpRe
   partition.Read({from, {}}, max_bytes, Isolation::kReadUncommitted,
                  [&partition, from, result = std::move(result),
                   done = std::move(done)](absl::StatusOr<ReadOutcome> read) mutable {
+                   if (ReasonOf(read.status()) == Reason::DATA_LOSS && partition.serving()) {
+                     // A damaged batch counts as lag, with the time of a later one. Its length is
+                     // not known, so the steps double.
+                     result.append_time = partition.log().end().append_time;
+                     const Offset later = from + std::max<int64_t>(1, from - result.offset);
+                     return AddAppendTime(partition, later, /*max_bytes=*/1, std::move(result),
+                                          std::move(done));
+                   }
                    result.status = read.status();
                    if (!read.ok()) return done(std::move(result));
                    for (const Entry& entry : read->entries) {

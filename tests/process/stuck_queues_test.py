@@ -114,8 +114,11 @@ def test_a_stopped_feed_shows_its_cause(make_cluster):
     assert 'partition 0 of topic "orders" at offset 1' in wait_for(
         lambda: cause(cluster, "queue_feed_stopped"), "doctor", pause=0.3)
     wait_for(lambda: cluster[1].metric("varve_queue_problems", queue="jobs") == 1, "the metric")
+    wait_for(lambda: describe(cluster, "jobs")["topic_lag"] == 1, "the lag", pause=0.3)
+    cluster.api.produce("orders", ["behind", "the", "damage"])
+    wait_for(lambda: describe(cluster, "jobs")["topic_lag"] == 4, "the lag to grow", pause=0.3)
     assert "queue_feed_stopped" in cluster.varve("queue", "describe", "jobs")
-    cluster.varve("topic", "trim", "orders", "--before", 2, "--yes")
+    cluster.varve("topic", "trim", "orders", "--before", 5, "--yes")
     cluster.api.produce("orders", ["last"])
     wait_for(lambda: describe(cluster, "jobs")["ready"] == 2, "the copy to go on", pause=0.3)
     assert receive(cluster, "jobs") == ["first", "last"]
