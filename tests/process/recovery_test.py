@@ -119,3 +119,11 @@ def test_the_removed_first_broker_learns_of_its_removal(make_cluster):
     cluster.command_line(node=2).run("broker", "decommission", 1, "--wait")
     cluster[1].launch()
     cluster[1].await_log("this broker was removed from the cluster", seconds=30)
+
+
+def test_a_decommissioning_can_be_awaited_through_the_broker_that_leaves(make_cluster):
+    cluster = make_cluster(3)
+    cluster.create_topic("orders", partitions=3, replicas=2)
+    cluster.await_healthy()
+    cluster.command_line(node=3).run("broker", "decommission", 3, "--wait", "--for", "45s")
+    wait_for(lambda: [each.node for each in cluster[1].call("GetCluster").brokers] == [1, 2], "the removal")

@@ -1,4 +1,5 @@
 // varve topic add-partitions, varve partition move | transfer, varve broker decommission | replace
+#include <algorithm>
 #include <chrono>
 #include <memory>
 #include <thread>
@@ -6,6 +7,7 @@
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/topics/topic_output.h"
+#include "varve/placement_admin.h"
 
 namespace varve::cli {
 namespace {
@@ -68,22 +70,39 @@ void NoteOtherBrokersDown(const GlobalOptions& global, Admin& admin, uint32_t le
                        "started, replaced or decommissioned too");
 }
 
+enum class Departure { kUnknown, kLeaving, kLeft, kStays };
+
+// Only the controller knows for certain: another broker's list may be out of date, and a broker
+// that has left still lists itself. `listed` counts where the controller cannot be asked at all.
+Departure ConfirmDeparture(const Client& client, uint32_t node, Departure listed) {
+  const Result<RebalanceStatus> plan = PlacementAdmin(client).DescribeRebalance();
+  if (!plan.ok()) return plan.status().retryable() ? Departure::kUnknown : listed;
+  const auto broker = std::ranges::find(plan->brokers, node, &BrokerShare::node);
+  if (broker == plan->brokers.end()) return Departure::kLeft;
+  return broker->state == "leaving" ? Departure::kLeaving : Departure::kStays;
+}
+
 // Until the broker is not in the cluster any more; a broker that cannot be asked is asked again.
-Status AwaitLeft(const GlobalOptions& global, Admin& admin, const LeaveOptions& options) {
+Status AwaitLeft(const GlobalOptions& global, const Client& client, const LeaveOptions& options,
+                 bool asks_only_leaver) {
   const auto end = steady_clock::now() + options.patience;
   uint64_t shown = UINT64_MAX;
   int kept = 0;
   Status last;
   while (steady_clock::now() < end) {
-    const Result<ClusterDescription> cluster = admin.GetCluster();
+    const Result<ClusterDescription> cluster = Admin(client).GetCluster();
     last = cluster.status();
+    if (asks_only_leaver && last.reason() == "BROKER_LEFT") return Status();
     const BrokerDescription* found = nullptr;
     if (cluster.ok())
       for (const BrokerDescription& broker : cluster->brokers)
         if (broker.node == options.node) found = &broker;
-    if (cluster.ok() && found == nullptr) return Status();
-    // A broker that was just started may tell of an earlier state for a moment.
-    kept = found != nullptr && !found->leaving ? kept + 1 : 0;
+    Departure departure = Departure::kUnknown;
+    if (cluster.ok() && (found == nullptr || !found->leaving))
+      departure = ConfirmDeparture(client, options.node,
+                                   found == nullptr ? Departure::kLeft : Departure::kStays);
+    if (departure == Departure::kLeft) return Status();
+    kept = departure == Departure::kStays ? kept + 1 : 0;
     if (kept > kMostKept)
       return LocalError("the decommissioning was cancelled, so the broker stays", 0,
                         "See 'varve broker list'.");
@@ -102,6 +121,12 @@ CommandEnd Leave(const GlobalOptions& global, const LeaveOptions& options) {
   if (!client.ok()) return client.status();
   Admin admin(*client);
   if (options.cancel) return admin.KeepBroker(options.node);
+  bool asks_only_leaver = false;
+  if (options.wait && global.server.find(',') == std::string::npos) {
+    const Result<ClusterDescription> cluster = admin.GetCluster();
+    if (!cluster.ok()) return cluster.status();
+    asks_only_leaver = cluster->answering_node == options.node;
+  }
   if (Status status = admin.RemoveBroker(options.node, options.replacement); !status.ok())
     return status;
   if (!options.wait) {
@@ -112,7 +137,8 @@ CommandEnd Leave(const GlobalOptions& global, const LeaveOptions& options) {
     return Status();
   }
   NoteOtherBrokersDown(global, admin, options.node);
-  if (Status status = AwaitLeft(global, admin, options); !status.ok()) return status;
+  if (Status status = AwaitLeft(global, *client, options, asks_only_leaver); !status.ok())
+    return status;
   if (!global.quiet)
     WriteErr("node " + std::to_string(options.node) + " has left; it can be stopped\n");
   return Status();
