@@ -139,11 +139,27 @@ int64_t Clamped(const TopicSettingRow& row, int64_t given, bool kafka_ranges) {
   return std::max(given, row.least);
 }
 
+// A clamped time keeps its text, because tools wait until they read back what they have set. It
+// differs from the time that acts by at most a second, or only after ten years.
 TopicSetting DescribeRow(const TopicSettingRow& row, const TopicConfig& config) {
-  if (const auto given = config.texts.find(row.name); given != config.texts.end())
-    return {given->first, given->second};
+  const auto given = config.texts.find(row.name);
+  if (given != config.texts.end() && row.most == kTenYearsMs) return {given->first, given->second};
   const auto value = Get(row.name, config);
   return {std::string(row.name), SettingText(row, value.value_or(row.default_value)), !value};
+}
+
+// The value that acts for a setting that is stored as `text`.
+std::string EnforcedText(std::string_view name, const std::string& text,
+                         const TopicConfig& config) {
+  constexpr int64_t kMaxLz4Level = 12;
+  const std::optional<int64_t> given = StoredInteger(name, config);
+  if (!given) return text;
+  if (name == "compression.zstd.level") return StrCat(std::min<int64_t>(*given, kMaxZstdLevel));
+  if (name == "compression.lz4.level") return StrCat(std::min(*given, kMaxLz4Level));
+  if (name == "internal.segment.bytes") return StrCat(SegmentBytesOfTopic(config));
+  if (name == "max.compaction.lag.ms")
+    return StrCat(std::max(*given, EffectiveSetting("min.compaction.lag.ms", config)));
+  return text;
 }
 
 std::vector<TopicSetting> SortedByName(std::vector<TopicSetting> settings) {
@@ -350,7 +366,7 @@ std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config) {
   out.reserve(kRows.size() + config.texts.size());
   for (const TopicSettingRow& row : kRows) out.push_back(DescribeRow(row, config));
   for (const auto& [name, text] : config.texts)
-    if (FindRow(name) == nullptr) out.push_back({name, text});
+    if (FindRow(name) == nullptr) out.push_back({name, EnforcedText(name, text, config)});
   return SortedByName(std::move(out));
 }
 
