@@ -11,8 +11,8 @@ namespace {
 
 // What a command may write besides its message: an index entry, a stored reply, a small record.
 constexpr size_t kCommandOverheadBytes = 128;
-// Only a single message may be larger.
 constexpr size_t kMaxGroupBytes = kLevel5StoredMessageBytes + 16 * limits::kKiB;
+constexpr size_t kMaxLargeGroupBytes = kMaxStoredMessageBytes + 16 * limits::kKiB;
 // A session's commands wait while its broker has not confirmed this many stored replies.
 constexpr size_t kMaxStoredReplies = 4'096;
 
@@ -22,8 +22,16 @@ size_t BytesOfPublish(const pb::QueuePublish& publish) {
          (id == 0 ? 0 : 4 * id + kCommandOverheadBytes);
 }
 
-bool HasOneMessage(const pb::QueueCommand& command) {
-  return command.has_publish() || command.feed().records_size() == 1;
+// The limit of the session's first group. A broker sends more than kMaxJoinedBytes of messages only
+// if the cluster's feature level allows an entry of their size.
+size_t LimitOfGroup(const Session& session, size_t commands) {
+  size_t bytes = 0;
+  for (size_t i = 0; i < commands; ++i) {
+    bytes += session.commands[i].publish().message().size();
+    for (const pb::QueuePublish& record : session.commands[i].feed().records())
+      bytes += record.message().size();
+  }
+  return bytes > kMaxJoinedBytes ? kMaxLargeGroupBytes : kMaxGroupBytes;
 }
 
 absl::Status GroupTooLarge() {
@@ -138,8 +146,7 @@ void CommandScheduler::RunSession(Session& session) {
     const Group group = GroupAt(session, 0);
     if (!MayStart(session, group)) return;
     taken_bytes_ += group.bytes;
-    const bool one_message = group.commands == 1 && HasOneMessage(session.commands.front());
-    const absl::Status refusal = group.bound > kMaxGroupBytes && !one_message
+    const absl::Status refusal = group.bound > LimitOfGroup(session, group.commands)
                                      ? GroupTooLarge()
                                      : runner_.Admit(session, group.commands);
     for (size_t i = 0; i < group.commands; ++i, session.commands.pop_front()) {

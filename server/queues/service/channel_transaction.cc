@@ -10,13 +10,24 @@
 namespace varve::server::queueing {
 namespace {
 
-// More than the numbers and field tags of one command take.
-constexpr size_t kJoinedCommandBytes = 64;
 constexpr Nanos kBlockedCommitPause = 50 * kMillisecond;
 
-absl::Status TransactionTooLarge() {
+struct TransactionSizeLimit {
+  size_t bytes;
+  size_t command_bytes;  // what each command counts besides its message
+};
+
+// From feature level 6 a transaction holds the largest message. It may then fill a log entry, so
+// each command also counts the state that it changes.
+TransactionSizeLimit TransactionSizeLimitIn(const Catalogue& catalogue) {
+  static_assert(kMaxTransactionBytes <= queues::kMaxJoinedBytes);
+  if (catalogue.feature_level() < kFeatureLevel6) return {kMaxTransactionBytes, 64};
+  return {queues::kMaxStoredMessageBytes, 512};
+}
+
+absl::Status TransactionTooLarge(const TransactionSizeLimit& limit) {
   return MakeError(Reason::REQUEST_TOO_LARGE, "a transaction may have ", kMaxTransactionOperations,
-                   " publishes and settlements and ", kMaxTransactionBytes,
+                   " publishes and settlements and ", limit.bytes,
                    " bytes, counting each queue that a message reaches");
 }
 
@@ -50,9 +61,9 @@ void ChannelTransaction::Add(std::vector<SettledDelivery> settled) {
 }
 
 void ChannelTransaction::CheckLimits() {
-  if (bytes_ > kMaxTransactionBytes ||
-      messages_.size() + settled_.size() > kMaxTransactionOperations)
-    failure_.Update(TransactionTooLarge());
+  const TransactionSizeLimit limit = TransactionSizeLimitIn(scope_->backend.parts().catalogue);
+  if (bytes_ > limit.bytes || messages_.size() + settled_.size() > kMaxTransactionOperations)
+    failure_.Update(TransactionTooLarge(limit));
   if (failure_.ok()) return;
   messages_.clear();
   memory_.clear();
@@ -82,15 +93,16 @@ void ChannelTransaction::Commit(StatusDone done) {
 absl::StatusOr<ChannelTransaction::Plan> ChannelTransaction::PrepareAll() {
   VARVE_RETURN_IF_ERROR(failure_);
   VARVE_RETURN_IF_ERROR(scope_->refusal());
+  const TransactionSizeLimit limit = TransactionSizeLimitIn(scope_->backend.parts().catalogue);
   size_t commands = settled_.size();
   std::array<size_t, kQueuesPartitions> bytes{};
-  for (const SettledDelivery& one : settled_) bytes[one.held.partition] += kJoinedCommandBytes;
+  for (const SettledDelivery& one : settled_) bytes[one.held.partition] += limit.command_bytes;
   Plan plan;
   plan.messages.reserve(messages_.size());
   for (PublishRequest& request : messages_) {
     VARVE_ASSIGN_OR_RETURN(plan.messages.emplace_back(), publisher_.Prepare(request));
     const RoutedMessage& routed = plan.messages.back().routed;
-    const size_t size = routed.publish.ByteSizeLong() + kJoinedCommandBytes;
+    const size_t size = routed.publish.ByteSizeLong() + limit.command_bytes;
     for (const routes::QueueTarget& queue : routed.targets.queues) {
       const uint32_t partition = PartitionOfQueue(queue.name);
       bytes[partition] += size + queue.name.size();
@@ -98,8 +110,8 @@ absl::StatusOr<ChannelTransaction::Plan> ChannelTransaction::PrepareAll() {
     }
     plan.reaches_topic = plan.reaches_topic || !routed.targets.topics.empty();
     commands += routed.targets.queues.size();
-    if (commands > queues::kMaxJoinedCommands || std::ranges::max(bytes) > queues::kMaxJoinedBytes)
-      return TransactionTooLarge();
+    if (commands > queues::kMaxJoinedCommands || std::ranges::max(bytes) > limit.bytes)
+      return TransactionTooLarge(limit);
   }
   return plan;
 }

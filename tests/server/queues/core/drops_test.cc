@@ -69,7 +69,7 @@ TEST_F(QueueDropsTest, ATransactionThatIsTooLargeGivesItsDeliveriesBack) {
   const uint64_t queue = session_.Call(DeclareOf("q")).queue_id();
   session_.Call(PublishOf("q", "job"));
   const uint64_t id = session_.Call(CommandFrom("queue: 'q' get {}")).deliveries(0).id();
-  const pb::QueueCommand large = PublishOf("q", std::string(kMaxJoinedBytes, 'x'));
+  const pb::QueueCommand large = PublishOf("q", std::string(17 * limits::kMiB, 'x'));
   EXPECT_EQ(Commit({large, large, SettleOf(queue, id, pb::QueueSettle::ACKNOWLEDGE)}),
             Reason::REQUEST_TOO_LARGE);
   EXPECT_EQ(Depth(), 1U);
