@@ -281,8 +281,9 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     if (pending_->answered()) return;
     if (decoder_ && !KeepWhatWasRead(decoder_->bytes())) return;
     Count(reply_);
-    pending_->Answer(std::move(reply_));
+    // The client's next request may arrive before Answer returns, and must find the memory free.
     Hold(0);
+    pending_->Answer(std::move(reply_));
   }
 
   void Count(const FetchReply& reply) {
