@@ -277,7 +277,8 @@ constexpr auto kSettings = std::to_array<Setting>({
      .max = 1'000'000,
      .description = "Client connections that the broker holds at a time, on all client ports "
                     "together. The broker takes fewer if its limit of open files is too low, and "
-                    "logs the number at the start. Further connections are closed at once."},
+                    "logs the number at the start. At the limit, a user or address with many "
+                    "connections gives way. Otherwise further connections are closed at once."},
     {.key = "memory.limit",
      .type = SettingType::kBytes,
      .initial = "",
