@@ -70,10 +70,12 @@ def write_idle_group(cluster):
         offset = {"partition_index": 0, "committed_offset": 2, "committed_leader_epoch": 0}
         assert not error_codes(client.ask("OffsetCommit", 8, group_id="idle", generation_id_or_member_epoch=-1,
                                           topics=[{"name": "single", "partitions": [offset]}]))
-    newer = [name for name in map(str, range(5000)) if murmur2(name.encode()) % 16 == murmur2(b"idle") % 16]
+    newer = [name for name in map(str, range(13_000)) if murmur2(name.encode()) % 16 == murmur2(b"idle") % 16]
     for name in newer:
         commit_natively(name, range(3), "m" * 4096)
-    wait_for(lambda: 0 < cluster[1].metric("varve_groups") < len(newer), "groups to be unloaded")
+    key = b"\7\1\7defaultidle"
+    wait_for(lambda: any(key in path.read_bytes() for path in (cluster[1].data_dir / "journal").iterdir()),
+             "the index record of the group")
 
 
 def write_topic_cursor(cluster, channel):
