@@ -178,16 +178,19 @@ BUILD_STAGES = {
 DEEP_STAGES = {
     "asan": (18, deep_stages.asan),
     "mutate": (6, deep_stages.mutate),
-    "asan-unit": (20, deep_stages.asan_unit),
     "tsan": (6, deep_stages.tsan),
     "tsan-unit": (3, deep_stages.tsan_unit),
     "seeds": (5, deep_stages.seeds),
-    "gcc": (10, deep_stages.gcc),
     "clients": (12, deep_stages.clients),
     "differential": (8, deep_stages.differential),
     "upgrade": (12, deep_stages.upgrade),
 }
-STAGES = DEFAULT_STAGES | BUILD_STAGES | DEEP_STAGES
+# Each needs another build of nearly everything, which does not fit into the deep run's hour.
+SLOW_STAGES = {
+    "asan-unit": (20, deep_stages.asan_unit),
+    "gcc": (10, deep_stages.gcc),
+}
+STAGES = DEFAULT_STAGES | BUILD_STAGES | DEEP_STAGES | SLOW_STAGES
 
 
 def chosen_stages(options):
@@ -198,7 +201,7 @@ def chosen_stages(options):
     elif options.clients:
         chosen = ["install"]
     else:
-        chosen = [*DEFAULT_STAGES, *(["mutate", "asan-unit", "tsan-unit", "upgrade"] if options.slow else [])]
+        chosen = [*DEFAULT_STAGES, *(["mutate", "tsan-unit", "upgrade", *SLOW_STAGES] if options.slow else [])]
     if options.clients:
         chosen.append("clients")
     if "build" in chosen:
@@ -213,6 +216,7 @@ def parse_options(arguments):
         prog="scripts/test", formatter_class=argparse.RawDescriptionHelpFormatter,
         description="Installs what is missing, builds, runs every default test, prints the counts.",
         epilog=f"default stages: {', '.join(DEFAULT_STAGES)}\nstages of --deep: {', '.join(DEEP_STAGES)}\n"
+        f"stages of --slow alone: {', '.join(SLOW_STAGES)}\n"
         f"'build' means build-ci, and with --deep or --slow also {' and '.join(BUILD_STAGES)}.\n"
         "Exit code 0: nothing failed, something ran, and no skip that this machine refutes.")
     parser.add_argument("--deep", action="store_true",
