@@ -3,7 +3,7 @@ import itertools
 import os
 
 import pytest
-from varve_harness import run, wait_for
+from varve_harness import Refused, run, wait_for
 
 
 def has_three_metadata_voters(cluster):
@@ -69,8 +69,12 @@ def test_the_only_survivor_works_alone_and_removes_the_lost_brokers(make_cluster
     cli.run("queue", "send", "jobs", "first")
     cli.run("topic", "create", "later")
     cli.run("produce", "later", stdin="written\n")
-    cli.run("topic", "alter", "orders", "--replication", 1)
-    assert "broker 2 does not answer" in cli.attempt("broker", "decommission", 1, "--wait").stderr
+    cli.run("topic", "alter", "later", "--set", "min.insync.replicas=2")
+    with pytest.raises(Refused, match="min.insync.replicas"):
+        cluster.api.produce("later", ["needs two replicas"], _for=1)
+    for topic in ("orders", "later"):
+        cli.run("topic", "alter", topic, "--replication", 1)
+    assert "broker 2 does not answer" in cli.attempt("broker", "decommission", 1, "--wait", "--for", "1s").stderr
     cli.run("broker", "decommission", 2, "--wait")
     wait_for(lambda: cli.attempt("doctor").returncode == 0, "a healthy cluster of one")
     assert "first" in cli.run("queue", "receive", "jobs")
