@@ -234,3 +234,27 @@ def test_a_later_deny_on_a_group_holds_for_a_token_with_many_groups(make_cluster
         scene.await_refusal()
         scene.admin.basic_reject(scene.admin.basic_get(scene.source)[0].delivery_tag, requeue=False)
         assert wait_for(lambda: scene.admin.basic_get(scene.target, auto_ack=True)[2], "the other letter") == b"bob"
+
+
+@pytest.mark.parametrize("route", ["queue", "exchange", "alternate"])
+def test_a_users_own_route_obeys_a_later_deny_and_still_carries_the_messages_of_others(scene, name, route):
+    scene.fan_out_to(scene.target)
+    team, kind = scene.team(), "queue" if route == "queue" else "exchange"
+    team.exchange_declare(name, "fanout", arguments={"alternate-exchange": scene.target})
+    if route != "alternate":
+        getattr(team, f"{route}_bind")(scene.target, name)
+    team.queue_declare(scene.source, arguments={"x-message-ttl": 0, "x-dead-letter-exchange": name})
+    scene.deny(kind)
+    with pytest.raises(ChannelClosedByBroker, match="403"):
+        scene.team().basic_publish(name, "", "denied")
+    scene.team().basic_publish("", scene.source, "letter")
+    scene.await_refusal(kind)
+    scene.admin.basic_publish(name, "", "allowed")
+    assert scene.depth(scene.target) == 1
+
+
+def test_the_binding_of_another_user_stays_open(scene):
+    scene.fan_out_to(scene.target)
+    scene.deny()
+    scene.team().basic_publish(scene.target, "", "allowed")
+    assert scene.depth(scene.target) == 1

@@ -105,6 +105,8 @@ def write_users_of_letters(cluster, channel):
         channel.queue_bind(queue, queue)
     with cluster.amqp(credentials=pika.PlainCredentials("mover", "secret")) as connection:
         mover = connection.channel()
+        mover.queue_declare("bound", durable=True)
+        mover.queue_bind("bound", "amq.direct", "bound")
         mover.basic_publish("by-publisher", "closed", "letter")
         mover.queue_declare("by-creator", durable=True, arguments=dead_letters_to("closed"))
         mover.queue_declare("earlier", durable=True, arguments={
@@ -235,6 +237,14 @@ def test_quotas_keep_their_client_ids(sample):
     quotas = sample.api.call("ListQuotas", with_client_ids=True).quotas
     assert [(each.user, each.produce_bytes_per_second) for each in quotas if each.client_id == "backfill"] == [
         ("", 1000), ("ann", 1000)]
+
+
+def test_a_binding_keeps_its_creator(sample):
+    sample.command_line(node=1).run("acl", "deny", "mover", "--queue", "bound", "--write")
+    with sample.amqp(credentials=pika.PlainCredentials("mover", "secret")) as connection:
+        (mover := connection.channel()).confirm_delivery()
+        with pytest.raises(pika.exceptions.ChannelClosedByBroker, match="is denied"):
+            mover.basic_publish("amq.direct", "bound", "denied")
 
 
 def test_a_stored_death_counts_towards_a_cycle(sample, channel):

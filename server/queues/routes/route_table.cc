@@ -25,7 +25,7 @@ std::string BindingKey(const pb::RouteBinding& binding) {
 
 size_t CostOf(const std::string& key, const pb::RouteBinding& binding) {
   const auto dots = static_cast<size_t>(std::ranges::count(binding.routing_key(), '.'));
-  return key.size() + dots * kBytesPerWord;
+  return key.size() + binding.creator().size() + dots * kBytesPerWord;
 }
 
 std::pair<uint64_t, std::string> DestinationOf(const pb::RouteBinding& binding) {

@@ -60,8 +60,8 @@ bool MatchesHeaders(const pb::FieldTable& arguments, const HeaderIndex& headers)
 class RouteWalk {
  public:
   RouteWalk(const RouteTable& table, const pb::QueueMessage& message,
-            std::vector<std::string_view> keys)
-      : table_(table), message_(message), keys_(std::move(keys)) {}
+            std::vector<std::string_view> keys, const HopBarrier& barrier)
+      : table_(table), message_(message), keys_(std::move(keys)), barrier_(barrier) {}
 
   Targets Run() && {
     Visit(message_.exchange());
@@ -94,7 +94,8 @@ class RouteWalk {
     } else if (const RouteTable::Exchange* exchange = table_.Find(name)) {
       matched_ = false;
       FollowBindings(*exchange);
-      if (!matched_ && exchange->definition.has_alternate())
+      if (!matched_ && exchange->definition.has_alternate() &&
+          !IsBarred({exchange->definition.creator(), exchange->definition.alternate(), false}))
         Enqueue(exchange->definition.alternate());
     }
   }
@@ -126,8 +127,13 @@ class RouteWalk {
 
   void Follow(const pb::RouteBinding& binding) {
     matched_ = true;
+    if (IsBarred({binding.creator(), binding.destination(), binding.queue_id() != 0})) return;
     if (binding.queue_id() == 0) return Enqueue(binding.destination());
     targets_.queues.push_back({binding.destination(), binding.queue_id()});
+  }
+
+  [[nodiscard]] bool IsBarred(const Hop& hop) const {
+    return barrier_ && !hop.creator.empty() && !hop.destination.empty() && barrier_(hop);
   }
 
   void Enqueue(std::string_view exchange) {
@@ -145,6 +151,7 @@ class RouteWalk {
   const RouteTable& table_;
   const pb::QueueMessage& message_;
   const std::vector<std::string_view> keys_;
+  const HopBarrier& barrier_;
   HeaderIndex headers_;
   std::set<std::string_view> seen_;
   std::vector<std::string_view> waiting_;
@@ -154,11 +161,12 @@ class RouteWalk {
 
 }  // namespace
 
-absl::StatusOr<Targets> Route(const RouteTable& table, const pb::QueueMessage& message) {
+absl::StatusOr<Targets> Route(const RouteTable& table, const pb::QueueMessage& message,
+                              const HopBarrier& barrier) {
   if (NeedsTable(message.exchange()) && table.Find(message.exchange()) == nullptr)
     return UnknownExchange(message.exchange());
   VARVE_ASSIGN_OR_RETURN(std::vector<std::string_view> keys, RoutingKeysOf(message));
-  return RouteWalk(table, message, std::move(keys)).Run();
+  return RouteWalk(table, message, std::move(keys), barrier).Run();
 }
 
 absl::Status CheckHeadersBinding(const pb::FieldTable& arguments) {

@@ -5,7 +5,9 @@
 #include <compare>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -27,10 +29,20 @@ struct Targets {
   std::vector<std::string> topics;
 };
 
+// A binding or an alternate exchange whose creator is known.
+struct Hop {
+  std::string_view creator;
+  std::string_view destination;
+  bool to_queue = false;
+};
+// Whether the message must not take a hop. Such a binding still counts as a match.
+using HopBarrier = std::function<bool(const Hop&)>;
+
 // Routes by the message's exchange, routing key and headers. Each exchange is visited once, so
 // cycles of bindings end. The table is not read for the default exchange or for varve.topic.*.
 // UNKNOWN_EXCHANGE, or INVALID_MESSAGE for a header CC or BCC that is not an array or is too long.
-absl::StatusOr<Targets> Route(const RouteTable& table, const pb::QueueMessage& message);
+absl::StatusOr<Targets> Route(const RouteTable& table, const pb::QueueMessage& message,
+                              const HopBarrier& barrier = {});
 
 // Whether Route reads the table for a message to this exchange.
 inline bool NeedsTable(std::string_view exchange) {

@@ -152,7 +152,10 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
     VARVE_RETURN_IF_ERROR(scope_->connection->AuthorizeSending(message.exchange(), std::nullopt));
   Prepared prepared;
   RoutedMessage& routed = prepared.routed;
-  VARVE_ASSIGN_OR_RETURN(routed.targets, routes::Route(scope_->backend.routes().table(), message));
+  VARVE_ASSIGN_OR_RETURN(
+      routed.targets,
+      RoutePublish(scope_->backend.parts(), scope_->connection->identity(),
+                   scope_->connection->origin(), scope_->backend.routes().table(), message));
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, routed.targets));
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
   VARVE_ASSIGN_OR_RETURN(routed.publish, queues::MakePublish(message));

@@ -120,7 +120,7 @@ absl::Status DeadLetterForwarder::ApplyDenies(const pb::QueueUser& creator,
                                               const pb::QueueMessage& message,
                                               routes::Targets* targets) {
   constexpr size_t kMaxRemembered = 256;
-  const DeniedMove denied = RemoveDeniedTargets(parts_, creator, message, targets);
+  const DeniedMove denied = RemoveDeniedTargets(parts_, creator, routes_.table(), message, targets);
   if (denied.error.ok()) return denied.error;
   if (parts_.clock.Now() >= audited_until_ || audited_.size() >= kMaxRemembered) {
     audited_.clear();

@@ -4,6 +4,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/queues/routes/route_core.h"
+#include "server/queues/service/move_rights.h"
 #include "server/queues/service/queue_audit.h"
 #include "server/queues/service/queue_operations.h"
 
@@ -66,6 +67,8 @@ void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDon
   if (!refusal.ok()) return done(refusal);
   pb::RouteRequest request;
   pb::RouteBinding& binding = binds ? *request.mutable_bind() : *request.mutable_unbind();
+  if (binds)
+    binding.set_creator(CreatorOfRoute(scope->backend.parts(), scope->connection->identity()));
   binding.set_source(spec.source);
   binding.set_destination(spec.destination);
   binding.set_routing_key(spec.routing_key);
@@ -96,6 +99,8 @@ absl::StatusOr<pb::RouteRequest> ToDeclaration(const ChannelScope& scope,
   VARVE_RETURN_IF_ERROR(AuthorizeExchange(scope, Operation::kRead, request.name));
   VARVE_RETURN_IF_ERROR(
       scope.connection->AuthorizeSending(change.declare().alternate(), std::nullopt));
+  change.mutable_declare()->set_creator(
+      CreatorOfRoute(scope.backend.parts(), scope.connection->identity()));
   return change;
 }
 

@@ -1,5 +1,6 @@
 #include "server/queues/service/move_rights.h"
 
+#include <algorithm>
 #include <string_view>
 #include <vector>
 
@@ -67,6 +68,24 @@ bool IsWriteDenied(const Security& security, const pb::QueueUser& user, const Re
   return true;
 }
 
+// Whether `user` has made the hop, and is denied its destination.
+bool IsOwnHopDenied(const Security& security, const pb::QueueUser& user, const routes::Hop& hop,
+                    DeniedMove* denied) {
+  return hop.creator == NameWithoutGroups(user) &&
+         IsWriteDenied(
+             security, user,
+             hop.to_queue ? QueueResource(hop.destination) : ExchangeResource(hop.destination),
+             denied);
+}
+
+// `allowed` is sorted.
+template <class Target>
+void KeepAllowedTargets(const std::vector<Target>& allowed, std::vector<Target>* targets) {
+  std::erase_if(*targets, [&](const Target& target) {
+    return !std::binary_search(allowed.begin(), allowed.end(), target);
+  });
+}
+
 }  // namespace
 
 void RecordPublisher(const ServiceParts& parts, const Identity& identity,
@@ -111,6 +130,27 @@ pb::QueueUser CreatorOf(const pb::QueueDefinition& queue) {
   return creator;
 }
 
+std::string CreatorOfRoute(const ServiceParts& parts, const Identity& identity) {
+  return RecordsUsers(parts) ? NameWithoutGroups(QueueUserOf(parts, identity, {})) : "";
+}
+
+absl::StatusOr<routes::Targets> RoutePublish(const ServiceParts& parts, const Identity& identity,
+                                             const ClientOrigin& origin,
+                                             const routes::RouteTable& table,
+                                             const pb::QueueMessage& message) {
+  const Security* security = SecurityInForce(parts);
+  if (security == nullptr || !routes::NeedsTable(message.exchange()))
+    return routes::Route(table, message);
+  const pb::QueueUser user = QueueUserOf(parts, identity, origin);
+  DeniedMove denied;
+  auto targets = routes::Route(table, message, [&](const routes::Hop& hop) {
+    return IsOwnHopDenied(*security, user, hop, &denied);
+  });
+  if (denied.error.ok()) return targets;
+  AuditDeniedMove(parts, denied);
+  return denied.error;
+}
+
 absl::Status CheckNamedTargets(const ServiceParts& parts, const Identity& identity,
                                const ClientOrigin& origin, const routes::Targets& targets) {
   const Security* security = SecurityInForce(parts);
@@ -127,7 +167,8 @@ absl::Status CheckNamedTargets(const ServiceParts& parts, const Identity& identi
 }
 
 DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& creator,
-                               const pb::QueueMessage& letter, routes::Targets* targets) {
+                               const routes::RouteTable& table, const pb::QueueMessage& letter,
+                               routes::Targets* targets) {
   DeniedMove denied;
   const Security* security = SecurityInForce(parts);
   if (security == nullptr) return denied;
@@ -136,6 +177,15 @@ DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& c
     *targets = {};
   const pb::QueueUser& addresser =
       letter.has_readdressed_by() ? letter.readdressed_by() : letter.publisher();
+  const auto allowed = routes::Route(table, letter, [&](const routes::Hop& hop) {
+    return IsOwnHopDenied(*security, creator, hop, &denied) ||
+           IsOwnHopDenied(*security, letter.publisher(), hop, &denied) ||
+           IsOwnHopDenied(*security, letter.readdressed_by(), hop, &denied);
+  });
+  if (allowed.ok() && !denied.error.ok()) {
+    KeepAllowedTargets(allowed->queues, &targets->queues);
+    KeepAllowedTargets(allowed->topics, &targets->topics);
+  }
   // A target with an id comes from a binding, whose creator has chosen it.
   std::erase_if(targets->queues, [&](const routes::QueueTarget& queue) {
     return queue.id == 0 &&

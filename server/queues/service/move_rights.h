@@ -20,9 +20,16 @@ void RecordAddresser(const ServiceParts& parts, pb::QueueDeadLetter* letter);
 void RecordRestoredAddress(const ServiceParts& parts, bool was_readdressed,
                            const std::string& named_target, pb::QueueMessage* message);
 pb::QueueUser CreatorOf(const pb::QueueDefinition& queue);
+// The name to store in a binding or with an alternate exchange. It may be empty.
+std::string CreatorOfRoute(const ServiceParts& parts, const Identity& identity);
 
 // The following return PERMISSION_DENIED, which names the user and the target.
 
+// Routes a publish, unless a route that its publisher has made leads to a target that is denied.
+absl::StatusOr<routes::Targets> RoutePublish(const ServiceParts& parts, const Identity& identity,
+                                             const ClientOrigin& origin,
+                                             const routes::RouteTable& table,
+                                             const pb::QueueMessage& message);
 // For a publish to an exchange whose alternate is the default exchange, where a key names a queue.
 absl::Status CheckNamedTargets(const ServiceParts& parts, const Identity& identity,
                                const ClientOrigin& origin, const routes::Targets& targets);
@@ -35,7 +42,8 @@ struct DeniedMove {
 // Removes the targets that are denied to a user who has named them, and returns one such deny. The
 // error is OK if there is none. `creator` is that of the queue in which the message died.
 DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& creator,
-                               const pb::QueueMessage& letter, routes::Targets* targets);
+                               const routes::RouteTable& table, const pb::QueueMessage& letter,
+                               routes::Targets* targets);
 // For a message after PrepareRedrive, whose history names `queue`. Unless the broker has written
 // that history (`verified`), it counts as the publisher's own request to send the message there.
 DeniedMove CheckReturn(const ServiceParts& parts, const pb::QueueMessage& message, bool verified,
