@@ -33,7 +33,7 @@ def use(churn: "ClientChurn", kind: str, start: int) -> "list[Producer]":
 
 
 def measure(kind: str, bench: Bench) -> dict[str, float]:
-    """All clients use one partition. At the end, the first one must still be remembered."""
+    """All clients use one partition. At the end, the first one must still be remembered, and all are listed."""
     # Imported here, because the other rows do not need the harness's packages.
     sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests/support"))
     from varve_harness import Cluster
@@ -49,6 +49,8 @@ def measure(kind: str, bench: Bench) -> dict[str, float]:
             for start in range(AT_ONCE, CLIENTS, AT_ONCE):
                 use(churn, kind, start)
             seconds = time.monotonic() - started
+            listed = churn.count_listed(kind)
+            listing_seconds = time.monotonic() - started - seconds
             if kind == "producers":
                 remembered = 0 <= churn.produce([None], first)[0] < AT_ONCE
             elif kind == "groups":
@@ -57,11 +59,13 @@ def measure(kind: str, bench: Bench) -> dict[str, float]:
                 churn.commit(["job-0-0"], first)
                 remembered = churn.init(["job-0-0"])[0][0] == first[0][0]
         return {"clients": CLIENTS, "seconds": seconds, "refusals": len(churn.refusals), "first remembered": remembered,
+                "listed": listed, "listing seconds": listing_seconds,
                 "broker CPU s": cluster[1].cpu_seconds(), "peak resident MiB": cluster[1].memory_mib("VmHWM")}
 
 
 def met(figures: dict[str, float]) -> bool:
-    return not figures["refusals"] and figures["first remembered"] == 1 and figures["peak resident MiB"] <= MEMORY_MIB
+    return (not figures["refusals"] and figures["first remembered"] == 1 and figures["listed"] >= CLIENTS
+            and figures["peak resident MiB"] <= MEMORY_MIB)
 
 
 ROWS = [Row(f"used-{kind}", f"no refusal, and at most {MEMORY_MIB} MiB resident", functools.partial(measure, kind), met)

@@ -87,6 +87,22 @@ class ClientChurn:
         list(self._ask(26, 5, [b"\0" + _compact(name.encode()) + struct.pack(">qh?x", *producer, True)
                                for name, producer in zip(ids, producers, strict=True)], 9))
 
+    def count_listed(self, kind: str) -> int:
+        """Lists all "groups", "transactional-ids" or "producers", and returns their number."""
+        topic = _compact(self._topic.encode())
+        api, version, body, error_at, count_at = {
+            "groups": (16, 3, b"\0\0", 9, 11),
+            "transactional-ids": (66, 0, b"\0\1\1\0", 9, 12),
+            "producers": (61, 0, b"\0\2" + topic + b"\2" + bytes(6), 15 + len(topic), 18 + len(topic)),
+        }[kind]
+        (response,) = self._ask(api, version, [body], error_at)
+        count = 0
+        for place, byte in enumerate(response[count_at:count_at + 5]):
+            count |= (byte & 127) << 7 * place
+            if byte < 128:
+                break
+        return count - 1
+
     def commit_offsets(self, groups: Sequence[str], offset: int = 1) -> None:
         """Commits an offset of partition 0 in each group."""
         rest = struct.pack(">ihqi", -1, 0, -1, 1) + _string(self._topic) + struct.pack(">iiqh", 1, 0, offset, 0)
