@@ -50,8 +50,9 @@ def test_an_intended_difference_exists(comparison, name):
     assert show(comparison, INTENDED["kafka"][name]), "remove it from intended.py and from the guide"
 
 
-@pytest.mark.parametrize("name", KNOWN_FAULTS["kafka"])
-def test_a_known_fault(comparison, name, say):
-    if show(comparison, KNOWN_FAULTS["kafka"][name]):
-        pytest.xfail(KNOWN_FAULTS["kafka"][name].text)
-    say(f"NOTE: {name} is fixed; remove it from known_faults.py")
+if KNOWN_FAULTS["kafka"]:  # pytest reports a test without parameters as skipped.
+    @pytest.mark.parametrize("name", KNOWN_FAULTS["kafka"])
+    def test_a_known_fault(comparison, name, say):
+        if show(comparison, KNOWN_FAULTS["kafka"][name]):
+            pytest.xfail(KNOWN_FAULTS["kafka"][name].text)
+        say(f"NOTE: {name} is fixed; remove it from known_faults.py")

@@ -66,20 +66,27 @@ def test_idle_transactional_ids_repeat_their_commit_and_fence(cluster):
     wait_for(lambda: len(cluster.api.read("t")) == 2, "both records")
 
 
-def test_idle_groups_keep_their_offsets(cluster):
+def test_idle_groups_keep_their_offsets_and_metrics(cluster):
+    def await_metrics():
+        wait_for(lambda: cluster[1].metric("varve_groups") == 100 + len(groups), "all groups to count", pause=0.5)
+
     cluster.create_topic("t")
+    cluster.api.produce("t", ["x"] * 10)
     groups = of_one_coordinator(12_100)
     with churning(cluster) as churn:
-        churn.commit_offsets(groups, 7)
-        churn.commit_offsets(groups[:1], 8)
-    assert not error_codes(ask(cluster, "DeleteGroups", 2, groups_names=[groups.pop(1)]))
+        churn.commit_offsets(groups[:1], 7)
+        churn.commit_offsets(groups[1:], 7)
+        churn.commit_offsets([groups[3000]], 8)
+    assert not error_codes(ask(cluster, "DeleteGroups", 2, groups_names=[groups.pop(3001)]))
+    await_metrics()
+    wait_for(lambda: cluster[1].metric("varve_group_lag_records", group=groups[0]) == 3, "the oldest group's lag")
     cluster[1].kill()
     cluster[1].start()
     with churning(cluster):
         listed = [each["group_id"] for each in ask(cluster, "ListGroups", 0)["groups"]]
     assert [name for name in listed if name[0] == "j"] == sorted(groups)
-    assert [committed(cluster, groups[index]) for index in (0, 1, -1)] == [[8], [7], [7]]
-    assert cluster[1].metric("varve_groups") < 2000
+    assert [committed(cluster, groups[index]) for index in (3000, 3001, -1)] == [[8], [7], [7]]
+    await_metrics()
 
 
 def test_recent_producers_are_remembered_up_to_a_limit_that_names_itself(make_cluster):
@@ -92,6 +99,10 @@ def test_recent_producers_are_remembered_up_to_a_limit_that_names_itself(make_cl
         churn.produce([None], [last])
         assert churn.refusals.pop() == NOT_ENOUGH_REPLICAS
         assert churn.produce([None], producers[:1]) == offsets[:1]
+    described = ask(cluster, "DescribeProducers", 0, topics=[{"name": "t", "partition_indexes": [0, 1]}])
+    full, missing = described["topics"][0]["partitions"]
+    assert [(each["producer_id"], each["producer_epoch"]) for each in full["active_producers"]] == producers
+    assert missing["error_code"] == UNKNOWN_PARTITION
     cluster.api.produce("other", ["x"], producer=cluster.api.init_producer())
     cluster[1].await_log("producers.max_remembered")
     assert "producers.max_remembered" in cluster.cli.attempt("doctor").stdout
@@ -136,6 +147,28 @@ def test_long_ids_work_and_read_back(shared_cluster, name, protocol, length):
         member = ask(shared_cluster, "DescribeGroups", 5, groups=[long_id])["groups"][0]["members"][0]
     assert (member["client_id"], member["group_instance_id"]) == (client_id, long_id)
     assert committed(shared_cluster, long_id)
+
+
+def test_the_command_line_takes_long_ids(shared_cluster, name):
+    shared_cluster.create_topic(name)
+    long_id, varve = name.ljust(300, "x"), shared_cluster.varve
+    varve("produce", name, "--transactional-id", long_id, stdin="one\n")
+    assert varve("consume", name, "--group", long_id, "--count", 1) == "one\n"
+    for kind in ("group", "txn"):
+        assert long_id in varve(kind, "list") and long_id in varve(kind, "describe", long_id)
+
+
+def test_a_group_takes_over_a_thousand_members(shared_cluster, name):
+    shared_cluster.create_topic(name)
+    assert not error_codes(join_consumer(shared_cluster, name, name))
+    with contextlib.ExitStack() as stack:
+        joins = [stack.enter_context(WireClient(shared_cluster.bootstrap)) for _ in range(50)]
+        for _ in range(20):
+            for client in joins:
+                client.send("ConsumerGroupHeartbeat", 0, group_id=name, rebalance_timeout_ms=60_000,
+                            subscribed_topic_names=[name], topic_partitions=[])
+            assert not error_codes([client.response("ConsumerGroupHeartbeat", 0) for client in joins])
+    assert len(ask(shared_cluster, "ConsumerGroupDescribe", 0, group_ids=[name])["groups"][0]["members"]) == 1001
 
 
 def join_consumer(cluster, group, topic):
