@@ -64,7 +64,16 @@ std::vector<StoreRead> QueueCore::PlanReads(const QueueTimes& times) {
   std::vector<StoreRead> reads;
   if (!commands_pause_) scheduler_.PlanReads(&reads);
   queues_.PlanReads(&reads);
+  const size_t first_sweep = reads.size();
   context_.sweeper.PlanReads(&reads);
+  // The chunks of deleted and purged queues would otherwise stay until the cache is full.
+  for (size_t i = first_sweep; i < reads.size(); ++i) {
+    auto sweep = std::move(reads[i].done);
+    reads[i].done = [this, sweep = std::move(sweep)](std::vector<Row> rows) mutable {
+      for (const Row& row : rows) context_.chunks.Drop(row.key);
+      return sweep(std::move(rows));
+    };
+  }
   return reads;
 }
 
