@@ -1,9 +1,11 @@
 """The rows memory-limit, fair-shares and queue-churn of scripts/benchmark."""
 
+import asyncio
 import contextlib
 import itertools
 import os
 import pathlib
+import struct
 import sys
 import time
 from collections.abc import Callable
@@ -13,7 +15,7 @@ from benchmark_rows import Row
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "tests" / "support"))
 from varve_harness import Cluster  # noqa: E402
-from varve_harness.crowd import BEHAVIOURS  # noqa: E402
+from varve_harness.crowd import BEHAVIOURS, AmqpClient  # noqa: E402
 
 LIMIT_MIB = 512
 Figures = dict[str, float]
@@ -85,16 +87,33 @@ def fair_shares(bench: Bench) -> Figures:
     return figures
 
 
+async def use_exclusive_queues(address: str, connections: int) -> None:
+    """Each connection declares 20 exclusive queues, publishes to each, and closes. 50 run at a time."""
+    host, port = address.rsplit(":", 1)
+    places = asyncio.Semaphore(50)
+
+    async def visit() -> None:
+        async with places:
+            reader, writer = await asyncio.open_connection(host, int(port))
+            client = AmqpClient(reader, writer, {})
+            await client.open()
+            content = client.frame(2, 1, struct.pack(">HHQH", 60, 0, 50, 0)) + client.frame(3, 1, bytes(50))
+            names = [b"\x20" + os.urandom(16).hex().encode() for _ in range(20)]
+            await client.write(b"".join(client.method(50, 10, b"\0\0" + name + b"\x04\0\0\0\0")
+                                        + client.method(60, 40, bytes(3) + name + b"\0") + content for name in names))
+            await asyncio.wait_for(reader.readuntil(struct.pack(">HH", 50, 11) + names[-1]), 60)
+            await client.write(client.method(10, 50, struct.pack(">HBHH", 200, 0, 0, 0)))
+            await reader.readuntil(client.method(10, 51, b""))
+            writer.close()
+
+    await asyncio.gather(*(visit() for _ in range(connections)))
+
+
 def queue_churn(bench: Bench) -> Figures:
-    """Each connection declares 20 exclusive queues, publishes to each, and closes."""
     figures: Figures = {}
     with limited_broker(bench) as cluster:
         for quarter in range(1, 5):
-            for _ in range(size("QUEUES", 68_000) // 80):
-                with cluster.amqp() as connection:
-                    channel = connection.channel()
-                    for _ in range(20):
-                        channel.basic_publish("", channel.queue_declare("", exclusive=True).method.queue, bytes(50))
+            asyncio.run(use_exclusive_queues(cluster[1].amqp, size("QUEUES", 68_000) // 80))
             figures[f"resident MiB after {quarter}/4"] = cluster[1].memory_mib()
     return figures
 
