@@ -78,6 +78,19 @@ def test_others_are_served(stage, broker, listener, behaviour):
         assert used(broker, "input") < SHARE + 8 * MIB
 
 
+def test_a_fetch_in_flight_does_not_stop_the_other_calls_of_its_connection(stage, broker):
+    def fetch():
+        for _ in range(100):
+            stage.cluster.api.fetch(f"of-{MEDIUM_BYTES}", 0, _for=0, _timeout=fairness.PATIENCE_SECONDS)
+
+    with stage.crowd([("grpc", "never_reading")] * CLIENTS), ThreadPoolExecutor() as threads:
+        wait_for(lambda: used(broker, "replies") > SHARE, "the memory to fill")
+        fetching = threads.submit(fetch)
+        while not fetching.done():
+            broker.call("WhoAmI")
+        fetching.result()
+
+
 def test_the_largest_request_passes_stalled_clients_of_all_listeners(stage, broker):
     evictions = broker.metric("varve_memory_evictions_total")
     stalled = [(name, "stalled") for name in ("grpc", "kafka", "amqp")] * 2
