@@ -114,7 +114,7 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
       };
   const int64_t min_insync = target->topic->config.min_insync_replicas.value_or(1);
   if (min_insync > 1 && target->acks == Acks::kAll) {
-    // A topic that still waits for its default replicas counts them as out of sync.
+    // Default replicas that the topic still lacks count as out of sync.
     const size_t assigned =
         std::max<size_t>(target->topic->partitions[batch.partition.value()].replicas.size(),
                          target->topic->promised_replication_factor);

@@ -1,6 +1,7 @@
 """Records of up to 32 MiB, and with many headers, pass every path."""
 import hashlib
 import os
+from concurrent.futures import ThreadPoolExecutor
 
 import confluent_kafka
 import pytest
@@ -12,6 +13,9 @@ LIMIT = 32 << 20
 LARGE = {"max.message.bytes": LIMIT}
 # The batch of this value, without a key, has exactly the limit.
 LARGEST = os.urandom((LIMIT - 74) // 2).hex().encode()
+SLOW = os.environ.get("VARVE_SLOW") == "1"
+# The short form is still above the limit of feature level 5.
+BIG = LARGEST if SLOW else LARGEST[:9 << 20]
 
 
 def digests(*values):
@@ -55,12 +59,12 @@ def test_every_client_writes_and_reads_the_largest_record(shared_cluster, name):
     assert str(LIMIT) in cluster.cli.attempt("topic", "alter", name, "--set", f"max.message.bytes={LIMIT + 1}").stderr
 
 
-def test_the_largest_record_is_replicated_recovered_and_relayed(make_cluster):
+def test_a_large_record_is_replicated_recovered_and_relayed(make_cluster):
     cluster = make_cluster(3, cuttable=True)
     cluster.create_topic("big", replicas=3, settings=LARGE)
     cluster.await_healthy()
     cluster[3].stop()
-    assert deliver(cluster, "big", LARGEST) == [None]
+    assert deliver(cluster, "big", BIG) == [None]
     for node in (1, 2):
         cluster[node].kill()
     cluster.start()
@@ -68,12 +72,12 @@ def test_the_largest_record_is_replicated_recovered_and_relayed(make_cluster):
     cluster.varve("topic", "alter", "big", "--set", "min.insync.replicas=3")
     cluster.api.move_leader("big", 3)
     cluster.cut(3, 2)
-    assert deliver(cluster, "big", LARGEST) == [None]
-    assert digests(*(value for _, value in cluster.api.read("big"))) == digests(LARGEST, LARGEST)
+    assert deliver(cluster, "big", BIG) == [None]
+    assert digests(*(value for _, value in cluster.api.read("big"))) == digests(BIG, BIG)
 
 
 def test_compaction_rewrites_a_large_batch(shared_cluster, name):
-    api, value = shared_cluster.api, LARGEST[:-100]
+    api, value = shared_cluster.api, BIG[:-100]
     shared_cluster.create_topic(name, settings={**LARGE, "cleanup.policy": "compact", "max.compaction.lag.ms": 1000})
     api.produce(name, ["old", value], key=b"key", _timeout=60)
     wait_for(lambda: api.fetch(name, 0).records[0].offset == 1, "the compaction", pause=0.5)
@@ -93,7 +97,7 @@ def test_a_record_may_have_100000_headers(shared_cluster, name):
 
 
 def test_a_queue_delivers_every_record_of_its_topic(make_cluster):
-    cluster = make_cluster(3)
+    cluster = make_cluster(3 if SLOW else 1)
     cluster.create_topic("big", replicas=1, settings=LARGE)
     expanding = bytes(LIMIT + 1)
     assert deliver(cluster, "big", LARGEST) + deliver(cluster, "big", expanding, b"last", codec="gzip") == [None] * 3
@@ -114,7 +118,7 @@ def test_a_queue_delivers_every_record_of_its_topic(make_cluster):
     assert digests(letter.strip()) == digests(LARGEST)
 
 
-@pytest.mark.parametrize("settings, limit", [({}, 16 << 20), ({"amqp.max_message_bytes": "32MiB"}, LIMIT)])
+@pytest.mark.parametrize("settings, limit", [({}, 16 << 20)] + [({"amqp.max_message_bytes": "32MiB"}, LIMIT)] * SLOW)
 def test_the_size_of_an_amqp_message_is_a_setting(make_cluster, settings, limit):
     cluster, body = make_cluster(1, settings), os.urandom(limit)
     with cluster.amqp() as connection:
@@ -128,3 +132,55 @@ def test_the_size_of_an_amqp_message_is_a_setting(make_cluster, settings, limit)
     cluster.start()
     with cluster.amqp() as connection:
         assert digests(take(connection.channel(), "jobs")[2]) == digests(body)
+
+
+def test_a_transaction_holds_the_largest_message(make_cluster):
+    cluster = make_cluster(1, {"amqp.max_message_bytes": "32MiB"})
+    with cluster.amqp() as connection:
+        channel = connection.channel()
+        channel.queue_declare("jobs", durable=True)
+        channel.tx_select()
+        for bodies in ([b"first", LARGEST, b"last"], [bytes([number]) * (1 << 20) for number in range(12)]):
+            for body in bodies:
+                channel.basic_publish("", "jobs", body)
+            channel.tx_commit()
+            assert digests(*(take(channel, "jobs")[2] for _ in bodies)) == digests(*bodies)
+            channel.basic_ack(0, multiple=True)
+        for body in (LARGEST, bytes(1 << 20)):
+            channel.basic_publish("", "jobs", body)
+        with pytest.raises(ChannelClosedByBroker, match="a transaction may have"):
+            channel.tx_commit()
+        channel = connection.channel()
+        wait_for(lambda: channel.queue_declare("jobs", passive=True).method.message_count == 12, "the rollback")
+
+
+def pass_through_kafka(cluster, name):
+    cluster.create_topic(name, settings=LARGE)
+    assert deliver(cluster, name, LARGEST) == [None]
+    return digests(kafka_record(cluster, name, 0).value())
+
+
+def pass_through_grpc(cluster, name):
+    cluster.create_topic(name, settings=LARGE)
+    cluster.varve("produce", name, stdin=LARGEST.decode() + "\n")
+    return digests(cluster.varve("consume", name, "-e").strip())
+
+
+def pass_through_amqp(cluster, name):
+    with cluster.amqp() as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        channel.queue_declare(name, durable=True)
+        channel.basic_publish("", name, LARGEST)
+        return digests(next(channel.consume(name, auto_ack=True, inactivity_timeout=90))[2])
+
+
+@pytest.mark.parametrize("client", [pass_through_kafka] + [pass_through_grpc, pass_through_amqp] * SLOW)
+def test_many_of_the_largest_records_fit_a_small_memory_limit(make_cluster, client):
+    brokers, clients = (3, 6) if SLOW else (1, 2)
+    cluster = make_cluster(brokers, {"memory.limit": "512MiB", "amqp.max_message_bytes": "32MiB"})
+    with ThreadPoolExecutor(clients) as pool:
+        read = list(pool.map(lambda number: client(cluster, f"big{number}"), range(clients)))
+    assert read == [digests(LARGEST)] * clients
+    if SLOW:
+        assert max(broker.memory_mib("VmHWM") for broker in cluster) < 512

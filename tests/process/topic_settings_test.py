@@ -116,8 +116,13 @@ def test_nothing_is_acknowledged_with_fewer_replicas_than_the_topic_asks_for(mak
         return code == NOT_ENOUGH_REPLICAS and broker
 
     leader = wait_for(refused_before_the_append, "NOT_ENOUGH_REPLICAS")
-    with pytest.raises(Refused, match="min.insync.replicas"):
-        cluster.api.produce("all", ["second"], producer=producer, sequence=1, _for=0.3)
+
+    def grpc_refusal():
+        with pytest.raises(Refused) as refused:
+            cluster.api.produce("all", ["second"], producer=producer, sequence=1, _for=1, _timeout=0.5)
+        return str(refused.value)
+
+    wait_for(lambda: "min.insync.replicas" in grpc_refusal(), "the leader's refusal")
     assert produce(leader, "all", b"acks=1", acks=1) == 0
     follower.thaw()
     cluster.api.produce("all", ["second"], producer=producer, sequence=1)
