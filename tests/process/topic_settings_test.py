@@ -5,6 +5,7 @@ import time
 import pytest
 from kafka.record.memory_records import MemoryRecordsBuilder
 from varve_harness import Refused, wait_for
+from varve_harness.api import Api
 from wire_client import WireClient
 
 CODECS = ["uncompressed", "gzip", "snappy", "lz4", "zstd"]
@@ -116,13 +117,8 @@ def test_nothing_is_acknowledged_with_fewer_replicas_than_the_topic_asks_for(mak
         return code == NOT_ENOUGH_REPLICAS and broker
 
     leader = wait_for(refused_before_the_append, "NOT_ENOUGH_REPLICAS")
-
-    def grpc_refusal():
-        with pytest.raises(Refused) as refused:
-            cluster.api.produce("all", ["second"], producer=producer, sequence=1, _for=1, _timeout=0.5)
-        return str(refused.value)
-
-    wait_for(lambda: "min.insync.replicas" in grpc_refusal(), "the leader's refusal")
+    with pytest.raises(Refused, match="min.insync.replicas"):
+        Api(lambda: [leader]).produce("all", ["second"], producer=producer, sequence=1, _for=0)
     assert produce(leader, "all", b"acks=1", acks=1) == 0
     follower.thaw()
     cluster.api.produce("all", ["second"], producer=producer, sequence=1)
