@@ -281,9 +281,10 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     if (pending_->answered()) return;
     if (decoder_ && !KeepWhatWasRead(decoder_->bytes())) return;
     Count(reply_);
-    // The client's next request may arrive before Answer returns, and must find the memory free.
-    Hold(0);
+    // The client's next request may arrive before Answer returns, and must find the reserve free.
+    Hold(decoder_ ? decoder_->bytes() : bytes_);
     pending_->Answer(std::move(reply_));
+    Hold(0);
   }
 
   void Count(const FetchReply& reply) {
