@@ -77,6 +77,20 @@ security:
   # Unless authentication is required, anyone who reaches a port can read, write and delete everything. The broker
   # then listens beyond loopback only if this is true.
   allow_anonymous: false
+  # With an issuer and an audience, that provider's tokens log in on every listener. See docs/operations/oidc.md.
+  oidc:
+    issuer: ""
+    audience: ""
+    # The claims that name the user and list its groups.
+    user_claim: sub
+    groups_claim: groups
+    # Empty: the broker finds the keys through the issuer, and trusts the operating system's authorities.
+    jwks_url: ""
+    ca: ""
+    # A token is valid this long before its start and after its expiry.
+    clock_skew: 30s
+    # How often the broker fetches the provider's keys.
+    refresh_interval: 5m
 
 tls:
   # PEM files with this broker's certificate and key. They turn on TLS for every port, and the broker picks up changes
@@ -85,8 +99,10 @@ tls:
   key: ""
   # The authorities that sign the certificates of brokers and clients. Cluster: needed with TLS.
   ca: ""
-  # none, optional or required. The common name of a client's certificate is its user.
+  # none, optional or required.
   client_certificates: optional
+  # How a client's certificate names its user: cn, dn, dns, email, upn, uri or spiffe. The first rule that fits wins.
+  user_rules: [cn]
   # With required, the ports accept only TLS. The modes allowed and preferred also accept plaintext, as
   # docs/operations/secure-a-running-cluster.md needs.
   mode: required
