@@ -61,7 +61,7 @@ class KafkaAdminTest : public testing::Test {
   ErrorCode Change(int8_t operation, const std::string& name, std::optional<std::string> value,
                    int8_t type = 2) {
     const wire::IncrementalAlterConfigsRequest request{
-        {{type, "t", {{name, operation, std::move(value)}}}}};
+        {{type, type == 4 ? "2" : "t", {{name, operation, std::move(value)}}}}};
     return kafka_->Ask(1, request).responses.at(0).error_code;
   }
   ErrorCode Reassign(std::optional<Ids> replicas, bool any_count = true) {

@@ -67,9 +67,9 @@ class RetentionTest : public ::testing::Test {
 
 // More than may be uncommitted at once: the rest is refused, and is no reason to end the segment.
 TEST_F(RetentionTest, RefusedBatchesTakeNoRoomInTheSegment) {
-  Create({{"segment.bytes", std::to_string(52 << 20)}});
+  Create({{"segment.bytes", std::to_string(80 << 20)}});
   int acknowledged = 0, refused = 0;
-  for (int i = 0; i < 50; ++i) {
+  for (int i = 0; i < 80; ++i) {
     ProduceRequest request;
     request.topic = "t";
     PlainRecord record;
@@ -82,9 +82,9 @@ TEST_F(RetentionTest, RefusedBatchesTakeNoRoomInTheSegment) {
                              });
   }
   ASSERT_TRUE(
-      broker.scheduler.RunUntil([&] { return acknowledged + refused == 50; }, 60 * kSecond));
+      broker.scheduler.RunUntil([&] { return acknowledged + refused == 80; }, 60 * kSecond));
   ASSERT_GT(refused, 5);
-  while (acknowledged < 45) {
+  while (acknowledged < 75) {
     Append(1, 1'000'000);
     ++acknowledged;
   }
