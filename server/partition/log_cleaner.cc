@@ -266,8 +266,7 @@ void LogCleaner::NoteClosedSegments() {
   if (KeepsEntriesForAbsentReplica()) return;
   closed_reported_ = closed;
   replica_.raft().Give(raft::Folded{closed});
-  compaction_wait_ = 0;
-  ArmCompaction();
+  ArmCompactionSoon();
 }
 
 // The leader closes the active segment if it holds entries, and followers close theirs with it.
@@ -277,8 +276,7 @@ uint64_t LogCleaner::CompactNow() {
   if (replica_.serving() && !appender_.segment_under_way() &&
       replica_.log().active_first_index() < asked_through_)
     appender_.WantSegment();
-  compaction_wait_ = 0;
-  ArmCompaction();
+  ArmCompactionSoon();
   return compaction_backlog().waiting + replica_.log().active_segment_bytes();
 }
 
@@ -311,6 +309,13 @@ void LogCleaner::ReviewGarbage() {
   ArmGarbageReview();
 }
 
+// Frequent calls must not keep postponing the pass.
+void LogCleaner::ArmCompactionSoon() {
+  if (compaction_timer_.armed() && compaction_wait_ == kShortestCompactionWait) return;
+  compaction_wait_ = 0;
+  ArmCompaction();
+}
+
 // The timer runs only while closed segments wait. It backs off until another segment is closed.
 void LogCleaner::ArmCompaction() {
   compaction_timer_.Cancel();
@@ -334,6 +339,7 @@ void LogCleaner::ArmCompactionDeadline() {
   if (!deadline) return;
   const int64_t wait_ms = std::clamp<int64_t>(*deadline - replica_.clock().Wall(), kLeastReviewMs,
                                               kLongestCompactionWait / kMillisecond);
+  compaction_wait_ = 0;
   compaction_timer_.Cancel();
   compaction_timer_.Arm(wait_ms * kMillisecond, [this] { ReviewCompaction(); });
 }

@@ -73,6 +73,7 @@ class LogCleaner {
   [[nodiscard]] std::optional<WallTime> CompactionDeadline() const;
   void ArmCompactionDeadline();
   void ArmCompaction();
+  void ArmCompactionSoon();
   void ReviewCompaction();
   void FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report, bool rewrote);
 

@@ -72,7 +72,8 @@ def test_only_clients_that_hide_markers_get_one_for_an_expired_tombstone(cluster
         cluster.api.produce(topic, ["value"], key=b"kept" if kept else b"deleted")
         cluster.api.produce(topic, [None], key=b"deleted")
         cluster.varve("topic", "compact", topic)
-    wait_for(lambda: cluster[1].metric("varve_compactions_total") >= 2, "the first passes")
+    wait_for(lambda: cluster[1].metric("varve_compactions_total") >= 2
+             and cluster[1].metric("varve_compaction_waiting_bytes") == 0, "the first passes")
     cluster[1].restart()  # The entry of the new term lets the tombstones expire.
 
     def expired():
