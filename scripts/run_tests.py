@@ -168,7 +168,7 @@ DEFAULT_STAGES = {
     "unit": (5, lambda run: run.ctest("ci", ["unit", "compile"])),
     "sim": (3, lambda run: run.ctest("ci", ["sim"])),
     "fuzz": (1, lambda run: run.ctest("ci", ["fuzz"])),
-    "process": (10, Run.processes),
+    "process": (12, Run.processes),
     "check": (8, Run.check),
 }
 BUILD_STAGES = {
