@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/error.h"
+#include "common/record/record_batch_builder.h"
 #include "server/cluster/topic_settings.h"
 #include "server/partition/clock_watch.h"
 #include "storage/format/segment_names.h"
@@ -65,33 +66,26 @@ class RetentionTest : public ::testing::Test {
   TopicConfig config;
 };
 
-// More than may be uncommitted at once: the rest is refused, and is no reason to end the segment.
+// A proposal that Raft refuses, here for its term, is no reason to end the segment.
 TEST_F(RetentionTest, RefusedBatchesTakeNoRoomInTheSegment) {
-  Create({{"segment.bytes", std::to_string(80 << 20)}});
-  int acknowledged = 0, refused = 0;
-  for (int i = 0; i < 80; ++i) {
-    ProduceRequest request;
-    request.topic = "t";
-    PlainRecord record;
-    record.value = std::string(1'000'000, 'x');
-    request.items.push_back({PartitionId(0), std::vector<PlainRecord>{record}});
-    broker.service().Produce(broker.Context(), std::move(request),
-                             [&](absl::StatusOr<ProduceReply> reply) {
-                               const bool ok = reply.ok() && reply->results[0].status.ok();
-                               ++(ok ? acknowledged : refused);
-                             });
-  }
-  ASSERT_TRUE(
-      broker.scheduler.RunUntil([&] { return acknowledged + refused == 80; }, 60 * kSecond));
-  ASSERT_GT(refused, 5);
-  while (acknowledged < 75) {
-    Append(1, 1'000'000);
-    ++acknowledged;
-  }
-  broker.scheduler.RunFor(kSecond);
-  size_t segments = 0;
+  Create({{"segment.bytes", "1000000"}});
+  Append(1, 100'000);
   const auto group = broker.broker().catalogue().FindGroup("t", PartitionId(0));
   ASSERT_TRUE(group.ok()) << group.status();
+  int refused = 0;
+  broker.broker().partitions().With(*group, [&](Partition* partition) {
+    for (int i = 0; i < 6; ++i) {
+      RecordBatchBuilder builder;
+      ASSERT_TRUE(builder.Add(broker.scheduler.clock().Wall(), {}, std::string(100'000, 'x')).ok());
+      partition->Append(
+          FrameBuffer::Copy(*builder.Build()), 1,
+          [&](const auto& got) { refused += got.ok() ? 0 : 1; }, Term(1000));
+    }
+  });
+  ASSERT_TRUE(broker.scheduler.RunUntil([&] { return refused == 6; }, 60 * kSecond));
+  Append(7, 100'000);
+  broker.scheduler.RunFor(kSecond);
+  size_t segments = 0;
   const auto files = broker.disk().List("data/groups/" + storage::GroupDirectoryName(*group));
   ASSERT_TRUE(files.ok()) << files.status();
   for (const DirectoryEntry& file : *files) segments += file.name.ends_with(".log") ? 1 : 0;
