@@ -128,7 +128,7 @@ absl::StatusOr<CommitOffsetsReply> CommitForKafka(const Catalogue& catalogue, Gr
           {*partition, item.offset, std::move(item.metadata), item.leader_epoch});
     reply.results.push_back({std::move(item.topic), item.partition, std::move(status)});
   }
-  const absl::Status status = core.CommitKafka(times, commit);
+  absl::Status status = core.CommitKafka(times, commit);
   if (status.ok()) return reply;
   if (commit.offsets.size() == reply.results.size() || ReasonOf(status) == Reason::STARTING)
     return status;
