@@ -249,7 +249,9 @@ void LocalService::GetCluster(RequestContext context, GetClusterRequest request,
     broker.node = node;
     broker.address = info.client_address;
     broker.kafka_address = info.kafka_address;
-    broker.max_feature_level = info.max_feature_level;
+    // A controller of release 0.0.1 stores no levels, so the broker's heartbeats come first.
+    const uint32_t running = parts_.view.RunningLevel(node);
+    broker.max_feature_level = running != 0 ? running : info.max_feature_level;
     broker.rack = info.rack;
     const auto leaving = parts_.view.LeavingFor(node);
     broker.leaving = leaving.has_value();

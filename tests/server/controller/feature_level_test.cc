@@ -134,5 +134,18 @@ TEST_F(FeatureLevelTest, GetClusterShowsLevelsAndKafkaAddresses) {
   }
 }
 
+TEST_F(FeatureLevelTest, GetClusterShowsALevelThatNoControllerHasStored) {
+  SimCluster cluster(6, 5, OldBrokers());
+  ASSERT_TRUE(cluster.AwaitReady());
+  cluster.scheduler.RunFor(5 * kSecond);
+  for (size_t i = 0; i < 4; ++i) cluster.node(i).Stop();
+  cluster.node(3).SetMaxFeatureLevel(kMaxFeatureLevel);
+  cluster.node(3).Start();
+  cluster.scheduler.RunFor(10 * kSecond);
+  const auto reply = cluster.Ask(4, &BrokerService::GetCluster, GetClusterRequest{});
+  ASSERT_TRUE(reply.ok());
+  EXPECT_EQ(reply->brokers.at(3).max_feature_level, kMaxFeatureLevel);
+}
+
 }  // namespace
 }  // namespace varve::server
