@@ -24,6 +24,11 @@ INTENDED = {
             lambda m: m.signature == ("end", "high_watermark") and m.varve == m.reference - 1 and m.after("delete"),
             [Op("create"), Op("init", transactional=True), Op("produce", producer="p"), Op("delete"), Op("create"),
              Op("end", producer="p")], diverges=True),
+        "pending_offsets_of_deleted_topic": Difference(
+            "Deleting a topic also discards the offsets that open transactions have sent for it",
+            lambda m: m.signature == ("fetch_offset", "error", 0, 88) and m.after("delete"),
+            [Op("create"), Op("init", transactional=True), Op("commit", producer="p"), Op("delete"),
+             Op("fetch_offset", stable=True)], diverges=True),
     },
     "rabbitmq": {
         "delivery_count": Difference(
