@@ -16,6 +16,9 @@ namespace {
 // segments with the most bytes, and more only if each saves the journal half a commit.
 constexpr size_t kSegmentsPerRound = 8;
 constexpr size_t kAlwaysWorthASync = limits::kMaxCommitBytes / 2;
+// A sync waits for all that the device has cached, so small appends need that to stay little.
+constexpr size_t kBytesPerSlice = 768 * limits::kKiB;
+constexpr int kCarefulSlices = 16;
 
 void ReplaceAppendWithReference(JournalFrame* frame) {
   for (JournalStep& step : frame->steps) {
@@ -83,6 +86,7 @@ void ReferenceWriter::Submit(JournalFrame frame, bool urgent, std::optional<Targ
   if (!large && !held_.contains(group)) {
     Journal& journal = *journal_;  // outlives the callers of Submit
     lock.unlock();
+    if (target) careful_slices_.store(kCarefulSlices, std::memory_order_relaxed);
     return journal.Submit(std::move(frame), urgent, std::move(done));
   }
   const bool first = next_round_.empty();
@@ -123,6 +127,7 @@ void ReferenceWriter::Round() {
   Forward({std::make_move_iterator(others), std::make_move_iterator(runs.end())});
   runs.erase(others, runs.end());
   // All writes come first, so that the device's first cache flush covers them all.
+  unsynced_bytes_ = 0;
   for (Run& run : runs) run.written = Write(*run.frames[run.count - 1].target);
   for (Run& run : runs) {
     if (!run.written || !MakeDurable(*run.frames[run.count - 1].target)) continue;
@@ -150,7 +155,7 @@ bool ReferenceWriter::Write(const Target& target) {
   const std::vector<Entry> entries = Claim(target, &position);
   if (entries.empty()) return false;
   const DiskWatch::Scope watched(parts_.watch.get());
-  const absl::Status status = target.segment->Write(position, entries, /*uncached=*/true);
+  const absl::Status status = WriteInSlices(*target.segment, position, entries);
   if (status.ok()) return true;
   // The segment writer knows how to wait for room, and writes the same bytes again.
   if (ReasonOf(status) == Reason::NO_SPACE) {
@@ -159,6 +164,26 @@ bool ReferenceWriter::Write(const Target& target) {
     parts_.writer->Fail(status);
   }
   return false;
+}
+
+absl::Status ReferenceWriter::WriteInSlices(Segment& segment, uint64_t position,
+                                            std::span<const Entry> entries) {
+  while (!entries.empty()) {
+    const bool careful = careful_slices_.load(std::memory_order_relaxed) > 0;
+    size_t count = 0;
+    size_t bytes = 0;
+    while (count < entries.size() && (!careful || unsynced_bytes_ + bytes < kBytesPerSlice))
+      bytes += entries[count++].frame.size();
+    VARVE_RETURN_IF_ERROR(segment.Write(position, entries.first(count), /*uncached=*/true));
+    position += bytes;
+    entries = entries.subspan(count);
+    if (careful) unsynced_bytes_ += bytes;
+    if (unsynced_bytes_ < kBytesPerSlice) continue;
+    VARVE_RETURN_IF_ERROR(segment.SyncData());
+    unsynced_bytes_ = 0;
+    careful_slices_.fetch_sub(1, std::memory_order_relaxed);
+  }
+  return absl::OkStatus();
 }
 
 // After a failure the replica stays claimed, so that no pass vouches for its segment.

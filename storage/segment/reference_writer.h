@@ -9,6 +9,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "storage/disk/disk_watch.h"
@@ -82,6 +83,7 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
   static void Measure(Run* run);
   // Whether the segment is written up to the target now. If so, the replica is claimed.
   bool Write(const Target& target);
+  absl::Status WriteInSlices(Segment& segment, uint64_t position, std::span<const Entry> entries);
   // Follows Write, and releases the claim. Whether the segment is durable up to the target now.
   bool MakeDurable(const Target& target);
   // The entries from the end of the file to the target, with the replica claimed; or none.
@@ -92,6 +94,9 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
   const Parts parts_;
   std::atomic<bool> enabled_;
   std::atomic<bool> enabling_ = false;
+  // A small append has passed lately: so many further slices are synced one by one.
+  std::atomic<int> careful_slices_ = 0;
+  size_t unsynced_bytes_ = 0;  // of the running round
   std::mutex mutex_;  // guards all below; never held during I/O
   Journal* journal_;
   std::map<GroupId, std::vector<Waiting>> next_round_;

@@ -97,6 +97,24 @@ TEST_F(ReferenceTest, AppendsThatArriveTogetherShareOneSyncAndKeepTheirOrder) {
   Reopen();
 }
 
+TEST_F(ReferenceTest, LargeAppendsAreSyncedInSlicesOnlyAfterASmallOne) {
+  WarmUp();
+  const auto syncs_of_burst = [this](int appends) {
+    segment_syncs = 0;
+    script.Hold();
+    for (int i = 0; i < appends; ++i) script.AppendShaped(1, 800'000);
+    script.LetGo();
+    Settle();
+    EXPECT_TRUE(host.AwaitSegmentWrites());
+    return segment_syncs;
+  };
+  AppendOne(10);
+  EXPECT_EQ(syncs_of_burst(16), 16u);
+  EXPECT_EQ(syncs_of_burst(3), 1u);
+  host.Crash(true);
+  Reopen();
+}
+
 TEST_F(ReferenceTest, TheFormatStaysTheOldOneUntilReferencesAreAllowed) {
   allowed = false;
   for (int i = 0; i < 4; ++i) AppendOne(kLarge);
