@@ -1,6 +1,7 @@
 #include "server/http/http_server.h"
 
 #include <httplib.h>
+#include <sys/resource.h>
 
 #include <algorithm>
 #include <array>
@@ -154,6 +155,7 @@ class HttpServerImpl final : public HttpServer {
   [[nodiscard]] int port() const override { return acceptor_->port(); }
 
  private:
+  static constexpr int kApplicationNiceness = 10;
   static constexpr std::chrono::milliseconds kLastAnswersTime{500};
   // For the body of an application's request, and again for its answer.
   static constexpr std::chrono::seconds kTransferTime{20};
@@ -266,6 +268,9 @@ void HttpServerImpl::Enqueue(HttpExchange exchange) {
 }
 
 void HttpServerImpl::Serve(HttpExchange exchange) {
+  // On Linux this applies to the calling thread alone. Converting JSON then yields to probes and to
+  // the other listeners.
+  if (exchange.lane == HttpLane::kApplication) ::setpriority(PRIO_PROCESS, 0, kApplicationNiceness);
   const std::shared_ptr<HttpTransfer> transfer = exchange.transfer;
   transfer->output = server_.Respond(exchange);
   transfer->sent = 0;
