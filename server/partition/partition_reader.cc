@@ -249,6 +249,15 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
   pending.done(std::move(out));
 }
 
+std::optional<ReadOutcome> PartitionReader::ReadAtEnd(ReadPoint from, Isolation isolation,
+                                                      ReadSource source) {
+  if (source == ReadSource::kRedirect || replica_.stopped() || IsBehind(from)) return std::nullopt;
+  if (!(ServesAsFollower(source) ? CheckFollowerHas(from) : CheckReadable(from)).ok() ||
+      !KnowsEnough(isolation).value_or(false) || from.offset < EndFor(isolation))
+    return std::nullopt;
+  return NothingAt({from.offset, replica_.leader_epoch()});
+}
+
 ReadOutcome PartitionReader::NothingAt(const ReadPoint& point) const {
   return {{}, point.offset, replica_.bounds(), point.leader_epoch};
 }

@@ -37,6 +37,8 @@ class PartitionReader {
   // ends with an abort marker that is made up for their last offset.
   void Read(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers, ReadDone done,
             ReadSource source = ReadSource::kLeader);
+  // Returns what Read would, if that is certain to be no entries and no error.
+  std::optional<ReadOutcome> ReadAtEnd(ReadPoint from, Isolation isolation, ReadSource source);
   // Answers a query within the bounds that FindBounds reports; fails as FindBounds does.
   void Find(const OffsetQuery& query, Isolation isolation, MatchDone done);
   void ConfirmLeading(ConfirmDone done);

@@ -2,7 +2,6 @@
 // again.
 #include <algorithm>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -12,6 +11,7 @@
 #include "server/api/throttle.h"
 #include "server/partition/partition_reader.h"
 #include "server/service/batch_intake.h"
+#include "server/service/fetch_wait.h"
 #include "server/service/local_service.h"
 #include "server/service/plain_decoder.h"
 
@@ -31,8 +31,12 @@ constexpr size_t kFetchBytesUnderPressure = 48 * limits::kKiB;
 // Small records take several times their size on the wire once they are decoded.
 constexpr size_t kPlainMemoryFactor = 4;
 
-// One fetch under way. A round reads one partition after another, so that what it holds in memory
-// stays within the limit and nothing but the waiting needs a lock.
+// More partitions with records are read shard by shard, and not in the order of the request.
+constexpr size_t kMostReadsInOrder = 8;
+
+// One fetch under way. A round visits each shard once to find the partitions that have something
+// to read. It reads those one after another, so that what it holds in memory stays within the limit
+// and nothing but the waiting needs a lock.
 class FetchCall : public std::enable_shared_from_this<FetchCall> {
  public:
   FetchCall(const LocalServiceParts& parts, ClientRef client, FetchRequest request,
@@ -44,6 +48,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
             std::min<size_t>(request_.max_bytes == 0 ? kDefaultFetchBytes : request_.max_bytes,
                              limits::kMaxFetchBytes)),
         pending_(std::move(pending)),
+        wait_(std::make_shared<FetchWait>(parts.host, request_.isolation)),
         needed_(request_.plain_records ? max_bytes_ * kPlainMemoryFactor : 0) {}
 
   void Begin(MonoTime deadline) {
@@ -52,15 +57,17 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
         parts_.clock.Now() + static_cast<Nanos>(request_.max_wait_ms) * kMillisecond, answer_by_);
     home().Post([self = shared_from_this()] { self->Round(); });
     // A caller that goes away, or a deadline, leaves no waiter and no timer behind.
-    pending_->WhenAnswered([weak = weak_from_this()] {
-      if (auto self = weak.lock()) self->EndWait(/*for_good=*/true);
-    });
+    pending_->WhenAnswered([wait = wait_] { wait->Close(); });
   }
 
  private:
-  struct Waiter {
+  struct Place {
+    size_t item;  // in the request
     GroupId group;
-    Partition::WaiterId id;
+  };
+  struct ShardPlaces {
+    Executor* shard;
+    std::vector<Place> places;
   };
 
   Executor& home() { return parts_.host.ShardOf(kMetadataGroup); }
@@ -69,9 +76,55 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   void Round() {
     round_began_ = parts_.clock.Now();
     if (const absl::Status held = HoldAtLeast(needed_); !held.ok()) return WaitForMemory(held);
-    results_.clear();
+    results_.assign(request_.partitions.size(), {});
     bytes_ = 0;
     full_ = false;
+    to_read_.clear();
+    next_read_ = 0;
+    FindShards();
+    Survey(0);
+  }
+
+  void FindShards() {
+    shards_.clear();
+    TopicRef topic;
+    for (size_t item = 0; item < request_.partitions.size(); ++item) {
+      const FetchPartition& asked = request_.partitions[item];
+      if (!topic || topic->name != asked.topic) topic = parts_.catalogue.Find(asked.topic);
+      const absl::Status found =
+          topic ? CheckPartition(*topic, asked.partition) : UnknownTopic(asked.topic);
+      if (!found.ok()) {
+        Take(item, found);
+        continue;
+      }
+      const GroupId group = topic->partitions[asked.partition.value()].group;
+      Executor* const shard = &parts_.host.ShardOf(group);
+      auto at = std::ranges::find(shards_, shard, &ShardPlaces::shard);
+      if (at == shards_.end())
+        at = shards_.insert(shard->InExecutor() ? shards_.begin() : shards_.end(), {shard, {}});
+      at->places.push_back({item, group});
+    }
+  }
+
+  void Survey(size_t next) {
+    for (; next < shards_.size(); ++next) {
+      if (!shards_[next].shard->InExecutor())
+        return shards_[next].shard->Post([self = shared_from_this(), next] { self->Survey(next); });
+      for (const Place& place : shards_[next].places) {
+        const FetchPartition& asked = request_.partitions[place.item];
+        std::optional<ReadOutcome> nothing;
+        if (Partition* partition = parts_.host.Find(place.group))
+          nothing = partition->reader().ReadAtEnd({asked.offset, asked.leader_epoch},
+                                                  request_.isolation, asked.source);
+        nothing ? Take(place.item, *std::move(nothing)) : to_read_.push_back(place);
+      }
+    }
+    // Clients rotate their partitions, and rely on the first with records being read.
+    if (to_read_.size() <= kMostReadsInOrder)
+      std::ranges::sort(to_read_, {}, &Place::item);
+    else
+      std::rotate(to_read_.begin(), std::ranges::min_element(to_read_, {}, &Place::item),
+                  to_read_.end());
     ReadNext();
   }
 
@@ -116,19 +169,15 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     });
   }
 
-  // On any shard; what fails at once takes no turn of a shard.
   void ReadNext() {
-    while (results_.size() < request_.partitions.size()) {
-      if (pending_->answered()) return;
-      const FetchPartition& asked = request_.partitions[results_.size()];
-      const auto group = parts_.catalogue.FindGroup(asked.topic, asked.partition);
-      if (group.ok()) return ReadOne(*group, asked);
-      Take(group.status());
-    }
-    EndRound();
+    if (pending_->answered()) return;
+    if (next_read_ == to_read_.size()) return EndRound();
+    const Place place = to_read_[next_read_++];
+    ReadOne(place.item, place.group);
   }
 
-  void ReadOne(GroupId group, const FetchPartition& asked) {
+  void ReadOne(size_t item, GroupId group) {
+    const FetchPartition& asked = request_.partitions[item];
     const size_t share = std::max<size_t>(max_bytes_ / request_.partitions.size(), 1);
     const size_t wanted = asked.max_bytes == 0 ? share : asked.max_bytes;
     size_t limit = full_ ? 0 : std::min(wanted, max_bytes_ - bytes_);
@@ -140,10 +189,10 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
       }
     }
     parts_.host.With(group,
-                     [self = shared_from_this(), limit, group, source = asked.source,
+                     [self = shared_from_this(), item, limit, group, source = asked.source,
                       from = ReadPoint{asked.offset, asked.leader_epoch}](Partition* partition) {
-                       const auto take = [self](absl::StatusOr<ReadOutcome> outcome) {
-                         self->Take(std::move(outcome));
+                       const auto take = [self, item](absl::StatusOr<ReadOutcome> outcome) {
+                         self->Take(item, std::move(outcome));
                          if (self->KeepWhatWasRead(self->bytes_)) self->ReadNext();
                        };
                        if (partition == nullptr) return take(self->parts_.host.WhyMissing(group));
@@ -152,10 +201,10 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
                      });
   }
 
-  // The result of the next partition. Only the first batch of all may exceed the limit.
-  void Take(absl::StatusOr<ReadOutcome> outcome) {
-    const FetchPartition& asked = request_.partitions[results_.size()];
-    FetchResult& result = results_.emplace_back();
+  // Only the first batch of all may exceed the limit.
+  void Take(size_t item, absl::StatusOr<ReadOutcome> outcome) {
+    const FetchPartition& asked = request_.partitions[item];
+    FetchResult& result = results_[item];
     result.topic = asked.topic;
     result.partition = asked.partition;
     result.next_offset = asked.offset;
@@ -190,44 +239,21 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     Wait();
   }
 
-  // One waiter per partition and a timer; the first of them starts the next round.
   void Wait() {
-    struct Place {
-      GroupId group;
-      Offset beyond;
-      ReadSource source;
-    };
-    // A wake may begin the next round while this still runs: take what it needs first.
-    std::vector<Place> places;
-    for (size_t i = 0; i < results_.size(); ++i) {
-      const FetchResult& result = results_[i];
-      if (const TopicRef topic = parts_.catalogue.Find(result.topic);
-          topic && result.partition.value() < topic->partitions.size())
-        places.push_back({topic->partitions[result.partition.value()].group, result.next_offset,
-                          request_.partitions[i].source});
+    std::vector<std::vector<FetchWait::Position>> positions;
+    for (const ShardPlaces& shard : shards_) {
+      positions.emplace_back().reserve(shard.places.size());
+      for (const auto& [item, group] : shard.places)
+        positions.back().push_back(
+            {group, results_[item].next_offset, request_.partitions[item].source});
     }
     // Read again when there is enough: a fetch that waits holds nothing.
     results_.clear();
     Hold(0);
-    {
-      std::lock_guard lock(mutex_);
-      if (over_) return;
-      waiting_ = true;
-      timer_ = home().RunAt(give_up_, [self = shared_from_this()] { self->Wake(); });
-    }
-    for (const Place& place : places)
-      parts_.host.With(place.group, [self = shared_from_this(), place](Partition* partition) {
-        if (partition == nullptr) return self->Wake();
-        std::lock_guard lock(self->mutex_);
-        if (!self->waiting_) return;
-        self->waiters_.push_back({place.group, partition->reader().AwaitAbove(
-                                                   place.beyond, self->request_.isolation,
-                                                   [self] { self->Wake(); }, place.source)});
-      });
+    wait_->Begin(std::move(positions), give_up_, [self = shared_from_this()] { self->Wake(); });
   }
 
   void Wake() {
-    if (!EndWait(/*for_good=*/false)) return;
     const MonoTime next = std::min(round_began_ + kRoundInterval, give_up_);
     if (!woken_ || parts_.clock.Now() >= next) {
       woken_ = true;
@@ -236,26 +262,6 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     home().RunAt(next, [self = shared_from_this()] {
       if (!self->pending_->answered()) self->Round();
     });
-  }
-
-  // True for the one who ended it. Takes back the timer and the waiters: a fetch that was woken
-  // must not stay in memory for the rest of its time.
-  bool EndWait(bool for_good) {
-    std::vector<Waiter> waiters;
-    TimerId timer;
-    {
-      std::lock_guard lock(mutex_);
-      over_ = over_ || for_good;
-      if (!std::exchange(waiting_, false)) return false;
-      waiters = std::exchange(waiters_, {});
-      timer = timer_;
-    }
-    home().Cancel(timer);
-    for (const Waiter& waiter : waiters)
-      parts_.host.With(waiter.group, [id = waiter.id](Partition* partition) {
-        if (partition != nullptr) partition->CancelWait(id);
-      });
-    return true;
   }
 
   void Finish() {
@@ -304,6 +310,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   const FetchRequest request_;
   size_t max_bytes_;
   const std::shared_ptr<PendingReply<FetchReply>> pending_;
+  const std::shared_ptr<FetchWait> wait_;
   size_t needed_;  // the memory that a round reserves before it reads
   MonoTime give_up_;
   MonoTime answer_by_;
@@ -312,6 +319,9 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   MemoryPermit memory_;
   size_t held_ = 0;  // by memory_
   std::vector<FetchResult> results_;
+  std::vector<ShardPlaces> shards_;
+  std::vector<Place> to_read_;
+  size_t next_read_ = 0;
   FetchReply reply_;
   std::optional<PlainDecoder> decoder_;
   size_t bytes_ = 0;
@@ -320,11 +330,6 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   bool woken_ = false;
   std::optional<size_t> bytes_before_;  // read by the round before
   MonoTime round_began_;
-  std::mutex mutex_;  // guards what follows
-  bool waiting_ = false;
-  bool over_ = false;  // answered: there is nothing to wait for
-  TimerId timer_;
-  std::vector<Waiter> waiters_;
 };
 
 }  // namespace
