@@ -1,4 +1,4 @@
-// Kafka's Fetch, without fetch sessions: every response lists all partitions of its request.
+// Kafka's Fetch: one call of BrokerService::Fetch for all partitions of the request or its session.
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -10,6 +10,7 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
+#include "server/kafka/fetch_session.h"
 #include "server/kafka/record_apis.h"
 #include "server/kafka/replica_selector.h"
 #include "server/kafka/wire/fetch.h"
@@ -36,11 +37,9 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
  public:
   explicit FetchExchange(CallPtr call) : call_(std::move(call)), hints_(*call_) {}
 
-  void Start(const wire::FetchRequest& request) {
-    if (request.session_epoch != 0 && request.session_epoch != -1) {
-      response_.error_code = ErrorCode::FETCH_SESSION_ID_NOT_FOUND;
-      return Finish();
-    }
+  void Start(wire::FetchRequest request) {
+    response_.error_code = call_->ConnectionState<FetchSession>()->Expand(*call_, &request);
+    if (response_.error_code != ErrorCode::NONE) return Finish();
     response_.responses.resize(request.topics.size());
     for (size_t i = 0; i < request.topics.size(); ++i)
       AddTopic(request.topics[i], &response_.responses[i]);
@@ -57,6 +56,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     fetch.isolation = IsolationOfLevel(request.isolation_level);
     if (slots_.size() > limits::kMaxRequestItems) TakeTurns(&fetch);
     if (!request.rack_id.empty() && ChooseReplicas(request.rack_id)) fetch.max_wait_ms = 0;
+    fetch.partitions.reserve(slots_.size());
     for (const Slot& slot : slots_) fetch.partitions.push_back(slot.asked);
     if (slots_.empty()) return Finish();
     RequestContext context = call_->Context(fetch.max_wait_ms * kMillisecond + 20 * kSecond);
@@ -201,6 +201,7 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
 
   void Finish() {
     if (bytes_ > 0) ApplyQuota();
+    call_->ConnectionState<FetchSession>()->Reduce(&response_);
     hints_.AddEndpoints(&response_);
     call_->Respond(std::move(response_));
   }
@@ -216,8 +217,8 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
 }  // namespace
 
 void AddFetchApi(ApiTable& table) {
-  table.Add<wire::FetchRequest>(4, 18, [](const CallPtr& call, const wire::FetchRequest& request) {
-    std::make_shared<FetchExchange>(call)->Start(request);
+  table.Add<wire::FetchRequest>(4, 18, [](const CallPtr& call, wire::FetchRequest request) {
+    std::make_shared<FetchExchange>(call)->Start(std::move(request));
   });
 }
 

@@ -246,6 +246,44 @@ TEST_F(KafkaRecordsTest, FetchWaitsForRecordsAndReportsErrorsAtOnce) {
   EXPECT_EQ(kafka->Ask(12, request).error_code, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
 }
 
+TEST_F(KafkaRecordsTest, AFetchSessionReturnsOnlyChangesAndStarvesNoPartition) {
+  Create();
+  Create({}, "u");
+  wire::FetchRequest request = FetchOf("t", 0);
+  request.topics.push_back(FetchOf("u", 0).topics[0]);
+  request.session_epoch = 0;
+  request.max_bytes = 1;
+  // Returns each listed topic with its number of batches.
+  const auto fetch = [&] {
+    const wire::FetchResponse response = kafka->Ask(12, request);
+    EXPECT_EQ(response.error_code, ErrorCode::NONE);
+    request.session_id = response.session_id;
+    ++request.session_epoch;
+    request.topics.clear();
+    std::string listed;
+    for (const auto& topic : response.responses)
+      listed += StrCat(topic.topic, FetchedBatches(topic.partitions.at(0)).size());
+    return listed;
+  };
+  EXPECT_EQ(fetch(), "t0u0");
+  EXPECT_EQ(fetch(), "");
+  sim.Append("t", 0, "a");
+  sim.Append("u", 0, "b");
+  EXPECT_EQ(fetch(), "t1u0");
+  EXPECT_EQ(fetch(), "u1");
+  EXPECT_EQ(fetch(), "t1");
+  request.topics = FetchOf("t", 1).topics;
+  request.forgotten_topics_data.push_back({"u", {}, {0}});
+  EXPECT_EQ(fetch(), "");
+  EXPECT_EQ(kafka->Ask(13, request).error_code, ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
+  ++request.session_epoch;
+  EXPECT_EQ(kafka->Ask(12, request).error_code, ErrorCode::INVALID_FETCH_SESSION_EPOCH);
+  request.session_epoch = -1;
+  EXPECT_EQ(fetch(), "");
+  EXPECT_EQ(request.session_id, 0);
+  EXPECT_EQ(sim.broker().services().gate.memory_used(MemoryUse::kStreams), 0u);
+}
+
 TEST_F(KafkaRecordsTest, FetchReservesOnlyWhatItReads) {
   Create();
   sim.Append("t", 0, "small");
