@@ -1,11 +1,14 @@
 // The librdkafka client with which `scripts/benchmark versus-kafka` loads both Kafka and varve.
 //
 //   kafka_load BOOTSTRAP TOPIC SECONDS produce RATE        (records per second; 0 is unlimited)
+//   kafka_load BOOTSTRAP TOPIC SECONDS deliver RATE        (the same, with a consumer)
+//   kafka_load BOOTSTRAP TOPIC 0 read 0                    (the whole topic)
 //   kafka_load BOOTSTRAP TOPIC SECONDS transactions SIZE   (records in each transaction)
 //
 // Further arguments of the form NAME=VALUE are settings of librdkafka.
-// Records are 1 KiB of random bytes, sent with idempotence and acks=all. One JSON object reports
-// the count, the time, and the latency from when a record was due until it was acknowledged.
+// Records are 1 KiB of random bytes with a key, for librdkafka's own partitioner. They are sent
+// with idempotence and acks=all. One JSON object reports the count, the time, and the latency from
+// when a record was due until it was acknowledged or, with `deliver`, consumed.
 #include <librdkafka/rdkafka.h>
 
 #include <algorithm>
@@ -13,6 +16,8 @@
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
+#include <cstring>
+#include <future>
 #include <memory>
 #include <mutex>
 #include <random>
@@ -37,35 +42,96 @@ void Check(rd_kafka_error_t* error) {
   if (error != nullptr) Fail(rd_kafka_error_string(error));
 }
 
-// Gives each partition in turn about one batch, as the Java producer and varve's own do. At
-// saturation, librdkafka's own choice keeps only one or two partitions busy at a time.
-int32_t NextPartitionPerBatch(const rd_kafka_topic_t*, const void*, size_t, int32_t partitions,
-                              void*, void*) {
-  constexpr size_t kRecordsPerBatch = 960;
-  static std::atomic<size_t> records = 0;
-  return static_cast<int32_t>(records++ / kRecordsPerBatch % static_cast<size_t>(partitions));
+rd_kafka_t* NewClient(rd_kafka_type_t type, rd_kafka_conf_t* conf, const Settings& settings) {
+  char error[512];
+  for (const auto& [name, value] : settings) {
+    if (rd_kafka_conf_set(conf, name.c_str(), value.c_str(), error, sizeof error)) Fail(error);
+  }
+  rd_kafka_t* client = rd_kafka_new(type, conf, error, sizeof error);
+  if (client == nullptr) Fail(error);
+  return client;
 }
+
+double SecondsSince(Clock::time_point start) {
+  return std::chrono::duration<double>(Clock::now() - start).count();
+}
+
+// A record's key is the time at which it was due.
+double AgeInMs(const rd_kafka_message_t& message) {
+  Clock::rep due = 0;
+  if (message.key_len != sizeof due) Fail("the topic has a record of another program");
+  std::memcpy(&due, message.key, sizeof due);
+  return SecondsSince(Clock::time_point(Clock::duration(due))) * 1e3;
+}
+
+// A consumer of all partitions of a topic.
+class Reader {
+ public:
+  Reader(Settings settings, const std::string& name, int64_t from) {
+    // librdkafka pauses for a second whenever its queue is full.
+    settings.insert(settings.begin(), {{"queued.min.messages", "10000000"},
+                                       {"queued.max.messages.kbytes", "1000000"},
+                                       {"enable.auto.commit", "false"},
+                                       {"enable.partition.eof", "true"}});
+    rd_kafka_t* consumer = NewClient(RD_KAFKA_CONSUMER, rd_kafka_conf_new(), settings);
+    rd_kafka_topic_t* topic = rd_kafka_topic_new(consumer, name.c_str(), nullptr);
+    const struct rd_kafka_metadata* metadata = nullptr;
+    if (rd_kafka_metadata(consumer, 0, topic, &metadata, kTimeoutMs)) Fail("no broker answers");
+    partitions_ = metadata->topics[0].partition_cnt;
+    rd_kafka_metadata_destroy(metadata);
+    queue_ = rd_kafka_queue_new(consumer);
+    for (int each = 0; each < partitions_; ++each)
+      rd_kafka_consume_start_queue(topic, each, from, queue_);
+  }
+
+  // Returns how many records there were, and the seconds from the first to the last.
+  std::pair<size_t, double> ReadToEnd() {
+    size_t count = 0;
+    Clock::time_point first;
+    Clock::time_point last;
+    for (int ended = 0; ended < partitions_;) {
+      if (Next()->err) {
+        ++ended;
+        continue;
+      }
+      last = Clock::now();
+      if (count++ == 0) first = last;
+    }
+    return {count, std::chrono::duration<double>(last - first).count()};
+  }
+
+  std::vector<double> ReadAges(size_t count) {
+    std::vector<double> ages;
+    while (ages.size() < count)
+      if (const Message message = Next(); !message->err) ages.push_back(AgeInMs(*message));
+    return ages;
+  }
+
+ private:
+  using Message = std::unique_ptr<rd_kafka_message_t, decltype(&rd_kafka_message_destroy)>;
+
+  // A record, or the end of a partition.
+  Message Next() {
+    Message message(rd_kafka_consume_queue(queue_, kTimeoutMs), &rd_kafka_message_destroy);
+    if (message == nullptr) Fail("records were not delivered in time");
+    if (message->err && message->err != RD_KAFKA_RESP_ERR__PARTITION_EOF)
+      Fail(rd_kafka_err2str(message->err));
+    return message;
+  }
+
+  int partitions_ = 0;
+  rd_kafka_queue_t* queue_ = nullptr;
+};
 
 // A producer whose delivery reports are served by a thread of their own.
 class Load {
  public:
-  Load(const Settings& settings, const std::string& topic, bool saturating)
-      : payloads_(1024 * kRecordBytes, 0) {
+  Load(const Settings& settings, const std::string& topic) : payloads_(1024 * kRecordBytes, 0) {
     std::generate(payloads_.begin(), payloads_.end(), std::mt19937(std::random_device()()));
     rd_kafka_conf_t* conf = rd_kafka_conf_new();
-    char error[512];
-    for (const auto& [name, value] : settings) {
-      if (rd_kafka_conf_set(conf, name.c_str(), value.c_str(), error, sizeof error)) Fail(error);
-    }
-    if (saturating) {
-      rd_kafka_topic_conf_t* topic_conf = rd_kafka_topic_conf_new();
-      rd_kafka_topic_conf_set_partitioner_cb(topic_conf, &NextPartitionPerBatch);
-      rd_kafka_conf_set_default_topic_conf(conf, topic_conf);
-    }
     rd_kafka_conf_set_opaque(conf, this);
     rd_kafka_conf_set_dr_msg_cb(conf, &Load::OnDelivery);
-    producer_ = rd_kafka_new(RD_KAFKA_PRODUCER, conf, error, sizeof error);
-    if (producer_ == nullptr) Fail(error);
+    producer_ = NewClient(RD_KAFKA_PRODUCER, conf, settings);
     topic_ = rd_kafka_topic_new(producer_, topic.c_str(), nullptr);
     poller_ = std::jthread([this](const std::stop_token& stop) {
       while (!stop.stop_requested()) rd_kafka_poll(producer_, 100);
@@ -77,9 +143,9 @@ class Load {
   // Waits while librdkafka's queue is full.
   void Send(Clock::time_point due) {
     char* payload = &payloads_[sent_++ * kRecordBytes % payloads_.size()];
-    void* note = reinterpret_cast<void*>(due.time_since_epoch().count());
-    while (rd_kafka_produce(topic_, RD_KAFKA_PARTITION_UA, 0, payload, kRecordBytes, nullptr, 0,
-                            note) != 0) {
+    const Clock::rep key = due.time_since_epoch().count();
+    while (rd_kafka_produce(topic_, RD_KAFKA_PARTITION_UA, 0, payload, kRecordBytes, &key,
+                            sizeof key, nullptr) != 0) {
       const rd_kafka_resp_err_t error = rd_kafka_last_error();
       if (error != RD_KAFKA_RESP_ERR__QUEUE_FULL) Fail(rd_kafka_err2str(error));
       // check-allow(sleep): librdkafka has no event for free space in its queue.
@@ -91,12 +157,11 @@ class Load {
     for (size_t seen = 0; (seen = acknowledged_.load()) != sent_;) acknowledged_.wait(seen);
   }
 
-  // Returns the sorted latencies since the last call, in milliseconds.
+  // Returns the latencies since the last call, in milliseconds.
   std::vector<double> TakeLatencies() {
     if (rd_kafka_flush(producer_, kTimeoutMs) != RD_KAFKA_RESP_ERR_NO_ERROR)
       Fail("records were not acknowledged in time");
     AwaitAcknowledgements();
-    std::sort(latencies_.begin(), latencies_.end());
     return std::exchange(latencies_, {});
   }
 
@@ -104,9 +169,8 @@ class Load {
   static void OnDelivery(rd_kafka_t*, const rd_kafka_message_t* message, void* opaque) {
     if (message->err != RD_KAFKA_RESP_ERR_NO_ERROR) Fail(rd_kafka_err2str(message->err));
     auto& load = *static_cast<Load*>(opaque);
-    const Clock::time_point due(Clock::duration(reinterpret_cast<intptr_t>(message->_private)));
     const std::lock_guard lock(load.mutex_);
-    load.latencies_.push_back(std::chrono::duration<double>(Clock::now() - due).count() * 1e3);
+    load.latencies_.push_back(AgeInMs(*message));
     ++load.acknowledged_;
     load.acknowledged_.notify_one();
   }
@@ -128,8 +192,9 @@ size_t Produce(Load& load, Clock::duration length, int rate) {
     const Clock::time_point due =
         rate == 0 ? Clock::now() : start + std::chrono::nanoseconds(1'000'000'000) * count / rate;
     if (due - start >= length) return count;
-    // check-allow(sleep): this sets the rate of the load.
-    std::this_thread::sleep_until(due);
+    // check-allow(sleep): this sets the rate of the load. A wake-up for each record costs too much.
+    std::this_thread::sleep_until(rate > 1000 ? std::chrono::ceil<std::chrono::milliseconds>(due)
+                                              : due);
     load.Send(due);
   }
 }
@@ -146,45 +211,64 @@ size_t RunTransactions(Load& load, Clock::duration length, int records) {
   return count;
 }
 
+void Write(const Settings& common, const std::string& topic, int seconds, const std::string& mode,
+           int number) {
+  const bool transactional = mode == "transactions";
+  const bool light = transactional || (number > 0 && number <= 1000);
+  Settings settings = {{"enable.idempotence", "true"},
+                       {"queue.buffering.max.kbytes", "32768"},
+                       {"linger.ms", light ? "0" : "5"}};
+  if (transactional) settings.emplace_back("transactional.id", "kafka-load");
+  settings.insert(settings.end(), common.begin(), common.end());
+  Load load(settings, topic);
+  if (transactional) Check(rd_kafka_init_transactions(load.producer(), kTimeoutMs));
+  std::future<std::vector<double>> delivered;
+  if (mode == "deliver") {
+    Reader reader(common, topic, RD_KAFKA_OFFSET_END);
+    reader.ReadToEnd();
+    delivered = std::async(std::launch::async, [reader, number, seconds]() mutable {
+      reader.ReadAges(number);
+      return reader.ReadAges(static_cast<size_t>(number) * seconds);
+    });
+  }
+  const auto run = transactional ? RunTransactions : Produce;
+  const size_t warm_up = run(load, std::chrono::seconds(1), number);
+  load.TakeLatencies();
+  const Clock::time_point start = Clock::now();
+  const size_t count = run(load, std::chrono::seconds(seconds), number);
+  std::vector<double> latencies = load.TakeLatencies();
+  if (delivered.valid()) latencies = delivered.get();
+  const double taken = SecondsSince(start);
+  if (latencies.empty()) Fail("no record was sent");
+  std::sort(latencies.begin(), latencies.end());
+  std::printf(R"({"count": %zu, "warm_up": %zu, "seconds": %f, "p50_ms": %f, "p99_ms": %f})", count,
+              warm_up, taken, latencies[latencies.size() / 2],
+              latencies[latencies.size() * 99 / 100]);
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
   const std::vector<std::string> words(argv + 1, argv + argc);
-  if (words.size() < 5 || (words[3] != "produce" && words[3] != "transactions")) {
-    Fail("usage: kafka_load BOOTSTRAP TOPIC SECONDS produce|transactions NUMBER [NAME=VALUE...]");
+  const std::vector<std::string> modes = {"produce", "deliver", "read", "transactions"};
+  if (words.size() < 5 || std::count(modes.begin(), modes.end(), words[3]) == 0) {
+    Fail(
+        "usage: kafka_load BOOTSTRAP TOPIC SECONDS produce|deliver|read|transactions NUMBER "
+        "[NAME=VALUE...]");
   }
-  const bool transactional = words[3] == "transactions";
-  const int number = std::stoi(words[4]);
-  const bool light = transactional || (number > 0 && number <= 1000);
-  // While a partition has a batch in flight, librdkafka spins as soon as a waiting record is older
-  // than linger.ms. At saturation batches fill up anyway, so a long linger only avoids that.
-  const char* linger_ms = light ? "0" : number == 0 ? "10000" : "5";
-  Settings settings = {{"bootstrap.servers", words[0]},
-                       {"enable.idempotence", "true"},
-                       {"socket.nagle.disable", "true"},
-                       {"queue.buffering.max.kbytes", "32768"},
-                       {"linger.ms", linger_ms}};
-  if (transactional) settings.emplace_back("transactional.id", "kafka-load");
-  const bool saturating = !transactional && number == 0;
-  // Otherwise librdkafka calls the partitioner only every 10 ms.
-  if (saturating) settings.emplace_back("sticky.partitioning.linger.ms", "0");
+  Settings settings = {{"bootstrap.servers", words[0]}, {"socket.nagle.disable", "true"}};
   for (size_t at = 5; at < words.size(); ++at) {
     const size_t equals = words[at].find('=');
     if (equals == std::string::npos) Fail("expected NAME=VALUE, not " + words[at]);
     settings.emplace_back(words[at].substr(0, equals), words[at].substr(equals + 1));
   }
-  Load load(settings, words[1], saturating);
-  if (transactional) Check(rd_kafka_init_transactions(load.producer(), kTimeoutMs));
-
-  const auto run = transactional ? RunTransactions : Produce;
-  const size_t warm_up = run(load, std::chrono::seconds(1), number);
-  load.TakeLatencies();
-  const Clock::time_point start = Clock::now();
-  const size_t count = run(load, std::chrono::seconds(std::stoi(words[2])), number);
-  const std::vector<double> latencies = load.TakeLatencies();
-  if (latencies.empty()) Fail("no record was sent");
-  std::printf(R"({"count": %zu, "warm_up": %zu, "seconds": %f, "p50_ms": %f, "p99_ms": %f})"
-              "\n",
-              count, warm_up, std::chrono::duration<double>(Clock::now() - start).count(),
-              latencies[latencies.size() / 2], latencies[latencies.size() * 99 / 100]);
+  if (words[3] == "read") {
+    const auto [count, seconds] = Reader(settings, words[1], RD_KAFKA_OFFSET_BEGINNING).ReadToEnd();
+    std::printf(R"({"count": %zu, "warm_up": 0, "seconds": %f})", count, seconds);
+  } else {
+    Write(settings, words[1], std::stoi(words[2]), words[3], std::stoi(words[4]));
+  }
+  std::puts("");
+  std::fflush(stdout);
+  std::_Exit(0);  // librdkafka's threads are still running.
 }
