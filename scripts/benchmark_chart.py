@@ -35,9 +35,10 @@ def against_kafka(figure: str, title: str) -> Panel:
 PANELS = (
     against_kafka("MB/s", "Throughput, MB/s (higher is better)"),
     against_kafka("CPU s/GB", "Broker CPU, seconds per GB"),
-    against_kafka("15 MB/s p99 ms", "p99 at 15 MB/s, ms"),
-    against_kafka("100 records/s p50 ms", "p50 at 100 records/s, ms"),
-    against_kafka("device bytes per byte and replica", "Device bytes per record byte and replica"),
+    against_kafka("15 MB/s p99 ms", "End-to-end p99 at 15 MB/s, ms"),
+    against_kafka("100 records/s p50 ms", "End-to-end p50 at 100 records/s, ms"),
+    against_kafka("first read MB/s", "First read of a backlog, MB/s (higher is better)"),
+    against_kafka("second read MB/s", "Second read, MB/s (higher is better)"),
     against_kafka("peak resident MiB", "Peak memory per broker, MiB"),
     against_kafka("transactions/s", "Transactions per second (higher is better)"),
     Panel("small-records", "Cores for 2,000 records/s over 1,000 partitions",

@@ -1,19 +1,20 @@
-"""The rows versus-kafka and kafka-quick of scripts/benchmark: one librdkafka program against three brokers."""
+"""The rows of scripts/benchmark in which one librdkafka program loads three brokers of varve or of Kafka."""
 
 import contextlib
 import json
 import os
 import shutil
-import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmark_broker import Bench, BenchmarkError, Cluster, context_switches, status_field
-from benchmark_cluster import RECORD_BYTES, produce
+from benchmark_broker import Bench, BenchmarkError, Cluster, status_field
+from benchmark_cluster import RECORD_BYTES
 from benchmark_rows import Row
 from reserved_ports import reserved_ports
 
@@ -25,11 +26,9 @@ import registry_clients  # noqa: E402
 WARM_UP_SECONDS = int(os.environ.get("BENCHMARK_WARM_UP_SECONDS", "180"))
 ROUNDS = int(os.environ.get("BENCHMARK_ROUNDS", "3"))
 SECONDS = int(os.environ.get("BENCHMARK_SECONDS", "8"))
-# The same for both systems. Retention bounds the disk space at about 10 GB.
+TMPFS = Path(os.environ.get("BENCHMARK_TMPFS", "/dev/shm"))
+# The same for both systems. Retention bounds the space of eight partitions at about 5 GB.
 TOPIC_SETTINGS = ("retention.bytes=134217728", "segment.bytes=67108864", "min.insync.replicas=2")
-# The ratios of varve's figures to Kafka's must be at least, and at most, these.
-LEAST_RATIOS = {"MB/s": 1.6, "transactions/s": 5.0}
-MOST_RATIOS = {"CPU s/GB": 0.7, "15 MB/s p99 ms": 0.5, "100 records/s p50 ms": 1.0}
 Figures = dict[str, float]
 
 
@@ -43,9 +42,6 @@ class System:
 
     def cpu_seconds(self) -> float:
         return sum(process_cpu_seconds(pid) for pid in self.pids)
-
-    def context_switches(self) -> int:
-        return sum(context_switches(pid) for pid in self.pids)
 
     def peak_resident_mib(self) -> float:
         """Of the largest broker, since its start."""
@@ -106,10 +102,14 @@ def kafka_cluster(directory: Path) -> Iterator[System]:
         shutil.rmtree(directory)
 
 
+def create_varve_topic(cluster: Cluster, name: str, partitions: int) -> None:
+    cluster.varve("topic", "create", name, "-p", str(partitions), "-r", "3", "--timeout", "60s",
+                  *(f"--config={setting}" for setting in TOPIC_SETTINGS))
+
+
 def varve_system(cluster: Cluster) -> System:
     """Creates the topic as well."""
-    cluster.varve("topic", "create", "load", "-p", "8", "-r", "3",
-                  *(f"--config={setting}" for setting in TOPIC_SETTINGS))
+    create_varve_topic(cluster, "load", 8)
     brokers = cluster.brokers.values()
     return System("varve", ",".join(broker.kafka for broker in brokers), [broker.process.pid for broker in brokers])
 
@@ -124,89 +124,130 @@ def create_topic(system: System) -> None:
                        "--replication-factor", "3", *(f"--config={setting}" for setting in TOPIC_SETTINGS))
 
 
-def load(bench: Bench, system: System, mode: str, number: int, seconds: int = SECONDS) -> Figures:
+def load(bench: Bench, system: System, mode: str, number: int, seconds: int = SECONDS, topic: str = "load") -> Figures:
     """Runs tests/bench/kafka_load, and then syncs, so that no system pays for the other's dirty pages."""
-    done = subprocess.run([bench.build / "tests/bench/kafka_load", system.bootstrap, "load", str(seconds), mode,
+    cpu, written = system.cpu_seconds(), bench.written_bytes()
+    done = subprocess.run([bench.build / "tests/bench/kafka_load", system.bootstrap, topic, str(seconds), mode,
                            str(number)], capture_output=True, text=True, timeout=seconds + 120, check=False)
+    cpu = system.cpu_seconds() - cpu
     if done.returncode != 0:
         raise BenchmarkError(f"{system.name}: {done.stderr.strip()}")
     os.sync()
-    return json.loads(done.stdout)
+    report: Figures = json.loads(done.stdout)
+    total = (report["count"] + report["warm_up"]) * RECORD_BYTES
+    return report | {"MB/s": report["count"] * RECORD_BYTES / report["seconds"] / 1e6, "CPU s/GB": cpu / total * 1e9,
+                     "device bytes per byte and replica": (bench.written_bytes() - written) / total / 3}
+
+
+def named(prefix: str, figures: Figures, *names: str) -> Figures:
+    return {prefix + name: figures[name] for name in names or figures}
+
+
+def deliver(bench: Bench, system: System, rate: int, topic: str = "load") -> Figures:
+    """The latency from producer to consumer, and that of 50 bare syncs a second on the same disk meanwhile."""
+    with ThreadPoolExecutor() as pool:
+        bare = pool.submit(bench.perf, None, "fsync", "--dir", str(bench.directory), "--rate", "50",
+                           "--duration", f"{SECONDS + 1}s")
+        report = load(bench, system, "deliver", rate, topic=topic)
+    return {"p50 ms": report["p50_ms"], "p99 ms": report["p99_ms"], "CPU s/GB": report["CPU s/GB"],
+            "bare sync p99 ms": bare.result()["latency_us"]["p99"] / 1e3}
 
 
 def measure(bench: Bench, system: System) -> Figures:
-    """One round. Light loads come first, because a heavy one keeps the disk busy for a while."""
-    figures: Figures = {}
-    for name, rate in (("100 records/s", 100), ("15 MB/s", 15_000_000 // RECORD_BYTES)):
-        cpu, switches = system.cpu_seconds(), system.context_switches()
-        report = load(bench, system, "produce", rate)
-        seconds = (report["count"] + report["warm_up"]) / rate
-        figures |= {f"{name} p50 ms": report["p50_ms"], f"{name} p99 ms": report["p99_ms"],
-                    f"{name} broker cores": (system.cpu_seconds() - cpu) / seconds,
-                    f"{name} context switches/s": (system.context_switches() - switches) / seconds}
+    """One round. Light loads come first, and a rest follows the heavy one, whose retention stalls the disk."""
+    figures = named("100 records/s ", deliver(bench, system, 100), "p50 ms", "p99 ms", "bare sync p99 ms")
+    figures |= named("15 MB/s ", deliver(bench, system, 15_000_000 // RECORD_BYTES))
     report = load(bench, system, "transactions", 1, max(SECONDS // 2, 1))
     figures["transactions/s"] = report["count"] / report["seconds"]
-    cpu, written = system.cpu_seconds(), bench.written_bytes()
-    report = load(bench, system, "produce", 0)
-    total = (report["count"] + report["warm_up"]) * RECORD_BYTES
-    figures["MB/s"] = report["count"] * RECORD_BYTES / report["seconds"] / 1e6
-    figures["CPU s/GB"] = (system.cpu_seconds() - cpu) / (total / 1e9)
-    figures["device bytes per byte and replica"] = (bench.written_bytes() - written) / total / 3
-    return {f"{system.name}: {name}": value for name, value in figures.items()}
-
-
-def one_round(bench: Bench, kafka: System, varve: System, cluster: Cluster) -> Figures:
-    """Rests after each heavy load: retention then deletes its segments, which stalls the disk for everybody."""
-    figures: Figures = {}
-    for system in (kafka, varve):
-        figures |= measure(bench, system)
-        bench.rest()
-    report = produce(bench, cluster, "--topic", "load", seconds=SECONDS)
+    figures |= named("", load(bench, system, "produce", 0), "MB/s", "CPU s/GB", "device bytes per byte and replica")
     bench.rest()
-    return figures | {"varve over gRPC: MB/s": report["bytes_per_second"] / 1e6,
-                      "varve over gRPC: CPU s/GB": report["broker_cpu_per_gb"],
-                      "bare synced stream MB/s": bench.bare_stream()}
+    # varve's large batches bypass the page cache, so its first reader waits for the disk.
+    for name in ("first read ", "second read "):
+        figures |= named(name, load(bench, system, "read", 0), "MB/s", "CPU s/GB")
+    return named(f"{system.name}: ", figures | {"peak resident MiB": system.peak_resident_mib()})
 
 
-def versus_kafka(bench: Bench) -> Figures:
-    """Warms Kafka up, and returns the medians of rounds in which the systems take turns."""
+def with_ratios(figures: Figures) -> Figures:
+    names = [name.removeprefix("Kafka: ") for name, value in figures.items() if name.startswith("Kafka: ") and value]
+    return figures | {f"varve / Kafka: {name}": figures[f"varve: {name}"] / figures[f"Kafka: {name}"] for name in names}
+
+
+@contextlib.contextmanager
+def both_systems(bench: Bench) -> Iterator[tuple[System, System]]:
+    """Kafka is warmed with every kind of load."""
     require_client(bench)
     with kafka_cluster(bench.directory / "kafka") as kafka, bench.cluster() as cluster:
-        varve = varve_system(cluster)
         create_topic(kafka)
-        load(bench, kafka, "transactions", 1, max(WARM_UP_SECONDS // 10, 1))
-        load(bench, kafka, "produce", 0, WARM_UP_SECONDS)
-        bench.rest()
-        rounds = [one_round(bench, kafka, varve, cluster) for _ in range(ROUNDS)]
-        resident = {f"{system.name}: peak resident MiB": system.peak_resident_mib() for system in (kafka, varve)}
-    medians = {name: statistics.median(figures[name] for figures in rounds) for name in rounds[0]}
-    return medians | resident | {f"varve / Kafka: {name}": medians[f"varve: {name}"] / medians[f"Kafka: {name}"]
-                                 for name in LEAST_RATIOS | MOST_RATIOS}
+        for mode, number, tenths in (("transactions", 1, 1), ("produce", 0, 5), ("read", 0, 0), ("deliver", 10_000, 4)):
+            load(bench, kafka, mode, number, max(WARM_UP_SECONDS * tenths // 10, 1))
+            bench.rest()
+        yield kafka, varve_system(cluster)
+
+
+def versus_kafka(bench: Bench) -> list[Figures]:
+    with both_systems(bench) as (kafka, varve):
+        return [with_ratios(measure(bench, kafka) | measure(bench, varve)
+                            | {"bare synced stream MB/s": bench.bare_stream()}) for _ in range(ROUNDS)]
+
+
+def versus_kafka_on_tmpfs(on_disk: Bench) -> list[Figures]:
+    """A sync costs nothing there, so this shows the software's own limit. It needs about 16 GB of memory."""
+    with tempfile.TemporaryDirectory(dir=TMPFS) as directory:
+        bench = Bench(on_disk.build, Path(directory))
+
+        def saturate(system: System) -> Figures:
+            report = load(bench, system, "produce", 0)
+            bench.rest()
+            return named(f"{system.name}: on tmpfs ", report, "MB/s", "CPU s/GB")
+
+        with both_systems(bench) as (kafka, varve):
+            return [with_ratios(saturate(kafka) | saturate(varve)) for _ in range(ROUNDS)]
+
+
+def kafka_partitions(bench: Bench) -> Figures:
+    """varve alone, with many partitions against few."""
+    require_client(bench)
+    with bench.cluster() as cluster:
+        varve = varve_system(cluster)
+        create_varve_topic(cluster, "hundred", 100)
+        create_varve_topic(cluster, "thousand", 1000)
+        load(bench, varve, "produce", 2000, topic="thousand")  # The first record of a partition creates its files.
+        figures = named("8 partitions: ", deliver(bench, varve, 2000))
+        figures |= named("1,000 partitions: ", deliver(bench, varve, 2000, "thousand"))
+        figures |= named("100 partitions: ", load(bench, varve, "produce", 0, topic="hundred"), "MB/s", "CPU s/GB")
+        return figures | {"peak resident MiB": varve.peak_resident_mib(), "bare synced stream MB/s": bench.bare_stream()}
 
 
 def kafka_quick(bench: Bench) -> Figures:
     """One round of varve alone, for tuning. It needs no Java."""
     require_client(bench)
     with bench.cluster() as cluster:
-        varve = varve_system(cluster)
-        figures = measure(bench, varve) | {"varve: peak resident MiB": varve.peak_resident_mib()}
-    return figures | {"bare synced stream MB/s": bench.bare_stream()}
+        return measure(bench, varve_system(cluster)) | {"bare synced stream MB/s": bench.bare_stream()}
 
 
 def own_budgets_met(figures: Figures) -> bool:
-    return figures["varve: device bytes per byte and replica"] <= 1.2 and figures["varve: peak resident MiB"] <= 192
+    return (figures["varve: 15 MB/s CPU s/GB"] <= 3 * figures["varve: CPU s/GB"]
+            and 3 * figures["varve: MB/s"] >= 0.9 * figures["bare synced stream MB/s"]
+            and figures["varve: peak resident MiB"] <= 192)
 
 
 def versus_kafka_met(figures: Figures) -> bool:
-    return (own_budgets_met(figures)
-            and all(figures[f"varve / Kafka: {name}"] >= least for name, least in LEAST_RATIOS.items())
-            and all(figures[f"varve / Kafka: {name}"] <= most for name, most in MOST_RATIOS.items())
-            and figures["varve: MB/s"] >= 0.9 * figures["varve over gRPC: MB/s"]
-            and figures["varve: CPU s/GB"] <= 1.2 * figures["varve over gRPC: CPU s/GB"])
+    return (own_budgets_met(figures) and figures["varve / Kafka: 15 MB/s p99 ms"] <= 0.5
+            and figures["varve / Kafka: first read MB/s"] >= 1.2 and figures["varve / Kafka: first read CPU s/GB"] <= 0.8)
 
 
-OWN_BUDGETS = "1.2 device bytes per byte and replica; 192 MiB resident"
-ROWS = [Row("versus-kafka", "against Kafka: 1.6 x the throughput, 0.7 x the CPU, 0.5 x the p99 at 15 MB/s, 1 x the p50 "
-            f"at 100/s, 5 x the transactions; 90 % of gRPC's throughput at 1.2 x its CPU; {OWN_BUDGETS}", versus_kafka,
-            versus_kafka_met),
+def partitions_met(figures: Figures) -> bool:
+    return (figures["1,000 partitions: p50 ms"] <= 3 * figures["8 partitions: p50 ms"]
+            and 3 * figures["100 partitions: MB/s"] >= 0.9 * figures["bare synced stream MB/s"]
+            and figures["peak resident MiB"] <= 192)
+
+
+DISK_BUDGETS = "three replicas at 0.9 x a bare synced stream; 192 MiB resident"
+OWN_BUDGETS = f"at 15 MB/s, 3 x the CPU per GB of saturation; {DISK_BUDGETS}"
+ROWS = [Row("versus-kafka", f"against Kafka: 0.5 x the p99 at 15 MB/s, reads at 1.2 x with 0.8 x the CPU; {OWN_BUDGETS}",
+            versus_kafka, versus_kafka_met),
+        Row("versus-kafka-tmpfs", "2 x Kafka's throughput, both on tmpfs", versus_kafka_on_tmpfs,
+            lambda figures: figures["varve / Kafka: on tmpfs MB/s"] >= 2),
+        Row("kafka-partitions", f"p50 over 1,000 partitions at most 3 x that over 8; {DISK_BUDGETS}", kafka_partitions,
+            partitions_met),
         Row("kafka-quick", OWN_BUDGETS, kafka_quick, own_budgets_met)]

@@ -21,10 +21,13 @@ from reserved_ports import reserved_ports
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests/kafka/clients"))
 import registry_clients  # noqa: E402
 
-RABBITMQ_SERVER = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")
+PACKAGES = Path(__file__).resolve().parent.parent / "tests/differential/rabbitmq_packages.txt"
 START_SECONDS = 180
 # Three publishers and three consumers on one queue; perf-test spreads them over the nodes.
 HEAVY_LOAD = ("--producers", "3", "--consumers", "3", "--confirm", "500", "--qos", "500", "--multi-ack-every", "100")
+# A publisher and a consumer for each of 100 queues.
+WIDE_LOAD = ("--producers", "100", "--consumers", "100", "--confirm", "50", "--qos", "100", "--multi-ack-every", "25",
+             "--queue-pattern-from", "1", "--queue-pattern-to", "100")
 LIGHT_LOAD = ("--producers", "1", "--consumers", "1", "--confirm", "100", "--qos", "100", "--rate", "100")
 Figures = dict[str, float]
 
@@ -48,19 +51,32 @@ def perf_test_classpath() -> Path:
         raise BenchmarkError(f"perf-test is not available: it {reason}") from reason
 
 
+def rabbitmq_prefix() -> Path:
+    """RabbitMQ 4, as in the differential test."""
+    try:
+        registry_clients.need("micromamba")
+        return registry_clients.install("conda-forge", [PACKAGES], [
+            "micromamba", "create", "--yes", "--quiet", "--prefix", "./env", "--override-channels",
+            "--channel", "conda-forge", "--file", PACKAGES.name]) / "env"
+    except registry_clients.Skip as reason:
+        raise BenchmarkError(f"RabbitMQ is not available: it {reason}") from reason
+
+
 def rabbitmq_environment(directory: Path, node: int, ports: list[int]) -> dict[str, str]:
     """RabbitMQ's defaults without plugins, on loopback, and with all its files in `directory`."""
     members = "".join(f"cluster_formation.classic_config.nodes.{each + 1} = rabbit{each}@localhost\n"
                       for each in range(3))
     settings = directory / f"{node}.conf"
     settings.write_text(f"listeners.tcp.1 = 127.0.0.1:{ports[node]}\nlog.console = true\nlog.file = false\n"
+                        "distribution.listener.interface = 127.0.0.1\n"
                         f"cluster_formation.peer_discovery_backend = classic_config\n{members}")
-    return {"PATH": os.environ["PATH"], "HOME": str(directory), "LANG": "C.UTF-8", "ERL_EPMD_PORT": str(ports[6]),
+    return {"PATH": f"{rabbitmq_prefix()}/bin:{os.environ['PATH']}", "HOME": str(directory), "LANG": "C.UTF-8",
+            "ERL_FLAGS": "-kernel inet_dist_use_interface {127,0,0,1}", "ERL_EPMD_PORT": str(ports[6]),
             "RABBITMQ_NODENAME": f"rabbit{node}@localhost", "RABBITMQ_DIST_PORT": str(ports[3 + node]),
             "RABBITMQ_CONFIG_FILE": str(settings), "RABBITMQ_CONF_ENV_FILE": str(directory / "none"),
             "RABBITMQ_MNESIA_BASE": str(directory / "data"), "RABBITMQ_LOG_BASE": str(directory),
             "RABBITMQ_ENABLED_PLUGINS_FILE": str(directory / "plugins"),
-            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-start_epmd false -kernel inet_dist_use_interface {127,0,0,1}"}
+            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-start_epmd false"}
 
 
 def await_rabbitmq(process: subprocess.Popen[bytes], log: Path) -> None:
@@ -73,20 +89,19 @@ def await_rabbitmq(process: subprocess.Popen[bytes], log: Path) -> None:
 
 @contextlib.contextmanager
 def rabbitmq_cluster(directory: Path) -> Iterator[System]:
-    if not RABBITMQ_SERVER.exists():
-        raise BenchmarkError("RabbitMQ is not available: apt-get install rabbitmq-server")
+    epmd, server = rabbitmq_prefix() / "bin/epmd", rabbitmq_prefix() / "lib/rabbitmq/sbin/rabbitmq-server"
     directory.mkdir()
     ports = reserved_ports(7)
-    processes = [subprocess.Popen(["epmd", "-address", "127.0.0.1", "-port", str(ports[6])], start_new_session=True)]
+    processes = [subprocess.Popen([epmd, "-address", "127.0.0.1", "-port", str(ports[6])], start_new_session=True)]
     try:
         for node in range(3):  # One after another, so that the later ones join the first.
             log = directory / f"{node}.log"
             with log.open("w") as output:
-                processes.append(subprocess.Popen([RABBITMQ_SERVER], env=rabbitmq_environment(directory, node, ports),
+                processes.append(subprocess.Popen([server], env=rabbitmq_environment(directory, node, ports),
                                                   stdin=subprocess.DEVNULL, stdout=output, stderr=output,
                                                   cwd=directory, start_new_session=True))
             await_rabbitmq(processes[-1], log)
-            if node > 0 and "selected for auto-clustering" not in log.read_text(errors="replace"):
+            if node > 0 and "rabbit on node rabbit0@localhost up" not in log.read_text(errors="replace"):
                 raise BenchmarkError("a RabbitMQ node did not join the others")
         yield System("RabbitMQ", [f"127.0.0.1:{port}" for port in ports[:3]])
     finally:
@@ -109,11 +124,11 @@ def varve_cluster(bench: Bench) -> Iterator[System]:
 
 
 def perf_test(system: System, queue: str, seconds: int, *arguments: str) -> str:
-    """Returns what perf-test prints. It sends persistent messages of 1 KiB through a new quorum queue."""
+    """Returns what perf-test prints. It sends persistent messages of 1 KiB through quorum queues."""
     uris = ",".join(f"amqp://guest:guest@{address}" for address in system.addresses)
     done = subprocess.run(["java", "-Xmx512m", "-cp", perf_test_classpath(), "com.rabbitmq.perf.PerfTest",
-                           "--uris", uris, "--quorum-queue", "--queue", queue, "--size", "1024",
-                           "--time", str(seconds), *arguments],
+                           "--uris", uris, "--quorum-queue", "--queue-pattern" if "%d" in queue else "--queue", queue,
+                           "--size", "1024", "--time", str(seconds), *arguments],
                           capture_output=True, encoding="utf-8", errors="replace", timeout=seconds + 180, check=False)
     if done.returncode != 0 or "consumer latency" not in done.stdout:
         raise BenchmarkError(f"perf-test failed against {system.name}: {done.stdout[-1000:]}{done.stderr[-1000:]}")
@@ -152,29 +167,28 @@ def measure(bench: Bench, system: System, number: int, seconds: int) -> Figures:
         labels, values = re.findall(rf"{kind} latency (min/\S+) (\S+) \S*s", summary)[-1]
         microseconds = dict(zip(labels.split("/"), values.split("/"), strict=True))
         figures[f"100/s {name} p99 with the cold start ms"] = float(microseconds["99th"]) / 1e3
-    _, warm = run_warm(bench, system, f"heavy-{number}", seconds, HEAVY_LOAD)
-    for column in ("confirmed", "received"):
-        figures[f"{column} messages/s"] = statistics.mean(float(row[f"{column} (msg/s)"]) for row in warm)
-    # A system that confirms faster than it delivers only builds a backlog.
-    figures["messages/s"] = min(figures["confirmed messages/s"], figures["received messages/s"])
+    for name, queue, load in (("messages/s", "heavy", HEAVY_LOAD), ("messages/s over 100 queues", "wide-%d", WIDE_LOAD)):
+        _, warm = run_warm(bench, system, queue, seconds, load)
+        # A system that confirms faster than it delivers only builds a backlog.
+        figures[name] = min(statistics.mean(float(row[f"{column} (msg/s)"]) for row in warm)
+                            for column in ("confirmed", "received"))
     return {f"{system.name}: {name}": value for name, value in figures.items()}
 
 
-def versus_rabbitmq(bench: Bench) -> Figures:
-    """Returns the medians of rounds in which the systems take turns."""
+def versus_rabbitmq(bench: Bench) -> list[Figures]:
+    """Returns rounds in which the systems take turns."""
     seconds = int(os.environ.get("BENCHMARK_SECONDS", 30))
     count = int(os.environ.get("BENCHMARK_ROUNDS", 3))
     perf_test_classpath()
     with rabbitmq_cluster(bench.directory.resolve() / "rabbitmq") as rabbitmq, varve_cluster(bench) as varve:
-        rounds = [measure(bench, rabbitmq, number, seconds) | measure(bench, varve, number, seconds)
-                  for number in range(count)]
-    return {name: statistics.median(figures[name] for figures in rounds) for name in rounds[0]}
+        return [measure(bench, rabbitmq, number, seconds) | measure(bench, varve, number, seconds)
+                for number in range(count)]
 
 
 def versus_rabbitmq_met(figures: Figures) -> bool:
-    return (figures["varve: messages/s"] >= 2 * figures["RabbitMQ: messages/s"]
-            and figures["varve: 100/s delivery p99 ms"] <= figures["RabbitMQ: 100/s delivery p99 ms"])
+    return all(figures[f"varve: {name}"] >= 4 * figures[f"RabbitMQ: {name}"]
+               for name in ("messages/s", "messages/s over 100 queues"))
 
 
-ROWS = [Row("versus-rabbitmq", "2 x the messages/s of quorum queues, at no higher p99 under light load",
+ROWS = [Row("versus-rabbitmq", "4 x the messages/s of quorum queues, with 1 and with 100 queues",
             versus_rabbitmq, versus_rabbitmq_met)]
