@@ -23,6 +23,16 @@ struct FetchRotation {
   size_t next = 0;
 };
 
+// A consumer that keeps up with many partitions would ask again for every few records, and each
+// request costs both sides work for all its partitions. So its reads lie some time apart.
+struct FetchPace {
+  static constexpr size_t kLeastPartitions = 100;
+  static constexpr size_t kKeepingUpBytes = 256 * limits::kKiB;
+  static constexpr Nanos kPerPartition = 15 * kMicrosecond;
+  static constexpr Nanos kLongest = 20 * kMillisecond;
+  MonoTime next_read;
+};
+
 // The service takes 0 as its default; Kafka returns one batch.
 uint32_t FetchByteLimit(int32_t bytes) { return static_cast<uint32_t>(std::max(bytes, 1)); }
 
@@ -59,6 +69,19 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     fetch.partitions.reserve(slots_.size());
     for (const Slot& slot : slots_) fetch.partitions.push_back(slot.asked);
     if (slots_.empty()) return Finish();
+    const MonoTime now = call_->clock().Now();
+    const MonoTime start = std::min(call_->ConnectionState<FetchPace>()->next_read,
+                                    now + fetch.max_wait_ms * kMillisecond);
+    if (start <= now) return Read(std::move(fetch));
+    call_->executor()->RunAt(
+        start, [self = shared_from_this(), fetch = std::move(fetch)]() mutable {
+          self->call_->Post(
+              [self, later = std::move(fetch)]() mutable { self->Read(std::move(later)); });
+        });
+  }
+
+ private:
+  void Read(FetchRequest fetch) {
     RequestContext context = call_->Context(fetch.max_wait_ms * kMillisecond + 20 * kSecond);
     call_->services().broker.Fetch(
         std::move(context), std::move(fetch),
@@ -73,7 +96,6 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
         }));
   }
 
- private:
   using PartitionData = wire::FetchResponse::PartitionData;
   struct Slot {
     FetchPartition asked;
@@ -201,6 +223,11 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
 
   void Finish() {
     if (bytes_ > 0) ApplyQuota();
+    if (slots_.size() >= FetchPace::kLeastPartitions && bytes_ < FetchPace::kKeepingUpBytes)
+      call_->ConnectionState<FetchPace>()->next_read =
+          call_->clock().Now() +
+          std::min(static_cast<Nanos>(slots_.size()) * FetchPace::kPerPartition,
+                   FetchPace::kLongest);
     call_->ConnectionState<FetchSession>()->Reduce(&response_);
     hints_.AddEndpoints(&response_);
     call_->Respond(std::move(response_));
