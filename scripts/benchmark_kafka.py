@@ -107,11 +107,13 @@ def create_varve_topic(cluster: Cluster, name: str, partitions: int) -> None:
                   *(f"--config={setting}" for setting in TOPIC_SETTINGS))
 
 
-def varve_system(cluster: Cluster) -> System:
-    """Creates the topic as well."""
+def varve_system(bench: Bench, cluster: Cluster) -> System:
+    """Creates the topic, and writes until the brokers have made their journal files, which they then reuse."""
     create_varve_topic(cluster, "load", 8)
     brokers = cluster.brokers.values()
-    return System("varve", ",".join(broker.kafka for broker in brokers), [broker.process.pid for broker in brokers])
+    varve = System("varve", ",".join(broker.kafka for broker in brokers), [broker.process.pid for broker in brokers])
+    load(bench, varve, "produce", 20_000, 12)
+    return varve
 
 
 def require_client(bench: Bench) -> None:
@@ -124,11 +126,12 @@ def create_topic(system: System) -> None:
                        "--replication-factor", "3", *(f"--config={setting}" for setting in TOPIC_SETTINGS))
 
 
-def load(bench: Bench, system: System, mode: str, number: int, seconds: int = SECONDS, topic: str = "load") -> Figures:
+def load(bench: Bench, system: System, mode: str, number: int, seconds: int = SECONDS, topic: str = "load",
+         settings: tuple[str, ...] = ()) -> Figures:
     """Runs tests/bench/kafka_load, and then syncs, so that no system pays for the other's dirty pages."""
     cpu, written = system.cpu_seconds(), bench.written_bytes()
     done = subprocess.run([bench.build / "tests/bench/kafka_load", system.bootstrap, topic, str(seconds), mode,
-                           str(number)], capture_output=True, text=True, timeout=seconds + 120, check=False)
+                           str(number), *settings], capture_output=True, text=True, timeout=seconds + 120, check=False)
     cpu = system.cpu_seconds() - cpu
     if done.returncode != 0:
         raise BenchmarkError(f"{system.name}: {done.stderr.strip()}")
@@ -181,7 +184,7 @@ def both_systems(bench: Bench) -> Iterator[tuple[System, System]]:
         for mode, number, tenths in (("transactions", 1, 1), ("produce", 0, 5), ("read", 0, 0), ("deliver", 10_000, 4)):
             load(bench, kafka, mode, number, max(WARM_UP_SECONDS * tenths // 10, 1))
             bench.rest()
-        yield kafka, varve_system(cluster)
+        yield kafka, varve_system(bench, cluster)
 
 
 def versus_kafka(bench: Bench) -> list[Figures]:
@@ -208,13 +211,15 @@ def kafka_partitions(bench: Bench) -> Figures:
     """varve alone, with many partitions against few."""
     require_client(bench)
     with bench.cluster() as cluster:
-        varve = varve_system(cluster)
+        varve = varve_system(bench, cluster)
         create_varve_topic(cluster, "hundred", 100)
         create_varve_topic(cluster, "thousand", 1000)
         load(bench, varve, "produce", 2000, topic="thousand")  # The first record of a partition creates its files.
         figures = named("8 partitions: ", deliver(bench, varve, 2000))
         figures |= named("1,000 partitions: ", deliver(bench, varve, 2000, "thousand"))
-        figures |= named("100 partitions: ", load(bench, varve, "produce", 0, topic="hundred"), "MB/s", "CPU s/GB")
+        # The client's queue is too small to fill a batch for each partition.
+        report = load(bench, varve, "produce", 0, topic="hundred", settings=("linger.ms=100",))
+        figures |= named("100 partitions: ", report, "MB/s", "CPU s/GB")
         return figures | {"peak resident MiB": varve.peak_resident_mib(), "bare synced stream MB/s": bench.bare_stream()}
 
 
@@ -222,7 +227,7 @@ def kafka_quick(bench: Bench) -> Figures:
     """One round of varve alone, for tuning. It needs no Java."""
     require_client(bench)
     with bench.cluster() as cluster:
-        return measure(bench, varve_system(cluster)) | {"bare synced stream MB/s": bench.bare_stream()}
+        return measure(bench, varve_system(bench, cluster)) | {"bare synced stream MB/s": bench.bare_stream()}
 
 
 def own_budgets_met(figures: Figures) -> bool:

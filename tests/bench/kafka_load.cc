@@ -215,9 +215,12 @@ void Write(const Settings& common, const std::string& topic, int seconds, const 
            int number) {
   const bool transactional = mode == "transactions";
   const bool light = transactional || (number > 0 && number <= 1000);
+  // While a partition has a batch in flight, librdkafka spins as soon as a waiting record is older
+  // than linger.ms. At saturation batches fill up anyway, so a long linger only avoids that.
+  const char* linger_ms = light ? "0" : number == 0 ? "10000" : "5";
   Settings settings = {{"enable.idempotence", "true"},
                        {"queue.buffering.max.kbytes", "32768"},
-                       {"linger.ms", light ? "0" : "5"}};
+                       {"linger.ms", linger_ms}};
   if (transactional) settings.emplace_back("transactional.id", "kafka-load");
   settings.insert(settings.end(), common.begin(), common.end());
   Load load(settings, topic);
