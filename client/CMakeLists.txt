@@ -3,7 +3,7 @@
 set(wire_dir ${CMAKE_CURRENT_BINARY_DIR}/generated)
 file(MAKE_DIRECTORY ${wire_dir}/client_wire)
 set(wire_sources)
-foreach(name error log topic cluster group transaction security queue)
+foreach(name error log topic cluster group transaction security queue queue_admin)
   set(input ${PROJECT_SOURCE_DIR}/proto/varve/v1/${name}.proto)
   set(lite ${wire_dir}/client_wire/${name}.proto)
   add_custom_command(OUTPUT ${lite}
@@ -11,7 +11,7 @@ foreach(name error log topic cluster group transaction security queue)
     DEPENDS ${input} wire/make_lite_proto.cmake VERBATIM)
   list(APPEND wire_protos ${lite})
 endforeach()
-foreach(name error log topic cluster group transaction security queue)
+foreach(name error log topic cluster group transaction security queue queue_admin)
   set(outputs ${wire_dir}/client_wire/${name}.pb.cc ${wire_dir}/client_wire/${name}.pb.h)
   add_custom_command(OUTPUT ${outputs}
     COMMAND protobuf::protoc -I ${wire_dir} --cpp_out=${wire_dir} client_wire/${name}.proto

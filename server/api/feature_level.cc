@@ -2,6 +2,6 @@
 
 namespace varve::server {
 
-const uint32_t kMaxFeatureLevel = kFeatureLevel6;
+const uint32_t kMaxFeatureLevel = kFeatureLevel7;
 
 }  // namespace varve::server

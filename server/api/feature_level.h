@@ -24,8 +24,10 @@ inline constexpr uint32_t kValueFormatFeatureLevel = 5;
 inline constexpr uint32_t kQueueClockFeatureLevel = 5;
 // Adds the user on whose behalf a subscription pattern is matched or a queue reads a topic.
 inline constexpr uint32_t kDelegationFeatureLevel = 5;
-// Adds the formats of release 0.2.0.
+// Adds large entries, idle groups and the other formats that the formats page lists for this level.
 inline constexpr uint32_t kFeatureLevel6 = 6;
+// Adds virtual hosts, policies, shared message bodies and further exchange types.
+inline constexpr uint32_t kFeatureLevel7 = 7;
 // The highest level that this build supports.
 extern const uint32_t kMaxFeatureLevel;
 

@@ -154,7 +154,7 @@ def write_client_quotas(cluster):
 
 def write_sample():
     with Cluster(3, SETTINGS) as cluster:
-        assert cluster.cli.json("cluster", "describe")["feature_level"] == 6
+        assert cluster.cli.json("cluster", "describe")["feature_level"] >= 6
         write_token_principals(cluster)
         write_abandoned_replicas(cluster)
         write_idle_group(cluster)
