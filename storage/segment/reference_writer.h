@@ -97,7 +97,7 @@ class ReferenceWriter : public std::enable_shared_from_this<ReferenceWriter> {
   // A small append has passed lately: so many further slices are synced one by one.
   std::atomic<int> careful_slices_ = 0;
   size_t unsynced_bytes_ = 0;  // of the running round
-  std::mutex mutex_;  // guards all below; never held during I/O
+  std::mutex mutex_;           // guards all below; never held during I/O
   Journal* journal_;
   std::map<GroupId, std::vector<Waiting>> next_round_;
   std::map<GroupId, size_t> held_;  // frames in the running round and the next

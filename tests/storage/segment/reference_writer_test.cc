@@ -97,7 +97,13 @@ TEST_F(ReferenceTest, AppendsThatArriveTogetherShareOneSyncAndKeepTheirOrder) {
   Reopen();
 }
 
-TEST_F(ReferenceTest, LargeAppendsAreSyncedInSlicesOnlyAfterASmallOne) {
+class ReferenceBurstTest : public ReferenceTest {
+ protected:
+  // A whole burst is admitted before any of it is written.
+  ReferenceBurstTest() { host.options.dirty_budget_bytes = 32 << 20; }
+};
+
+TEST_F(ReferenceBurstTest, LargeAppendsAreSyncedInSlicesOnlyAfterASmallOne) {
   WarmUp();
   const auto syncs_of_burst = [this](int appends) {
     segment_syncs = 0;
