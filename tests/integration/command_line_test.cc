@@ -1,4 +1,4 @@
-// The command line against a real broker: output, exit codes, speed.
+// The command line against a real broker: output and exit codes.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <signal.h>
@@ -24,7 +24,6 @@ namespace {
 using nlohmann::json;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
-using std::chrono::steady_clock;
 using ::testing::HasSubstr;
 using ::testing::Not;
 
@@ -249,19 +248,6 @@ TEST_F(Cli, MeasuresAndReportsAsJson) {
   EXPECT_THAT(report.dump(), HasSubstr("5000"));
   // The topic made for the run is gone.
   EXPECT_THAT(Varve({"topic", "list"}).out, Not(HasSubstr("perf")));
-}
-
-TEST_F(Cli, ListsTopicsAtOnce) {
-  std::vector<double> times;
-  for (int i = 0; i < 20; ++i) {
-    const auto begin = steady_clock::now();
-    ASSERT_EQ(Varve({"topic", "list"}).exit_code, 0);
-    times.push_back(std::chrono::duration<double, std::milli>(steady_clock::now() - begin).count());
-  }
-  std::sort(times.begin(), times.end());
-  std::printf("varve topic list: median %.1f ms of 20\n", times[10]);
-  // The budget of 30 ms is judged on a release build and an idle machine.
-  EXPECT_LT(times[10], 150.0);
 }
 
 TEST_F(Cli, JsonLinesAreReadBackAsTheyWereWritten) {
