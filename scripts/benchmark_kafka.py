@@ -220,7 +220,8 @@ def kafka_partitions(bench: Bench) -> Figures:
         # The client's queue is too small to fill a batch for each partition.
         report = load(bench, varve, "produce", 0, topic="hundred", settings=("linger.ms=100",))
         figures |= named("100 partitions: ", report, "MB/s", "CPU s/GB")
-        return figures | {"peak resident MiB": varve.peak_resident_mib(), "bare synced stream MB/s": bench.bare_stream()}
+        return figures | {"peak resident MiB": varve.peak_resident_mib(),
+                          "bare synced stream MB/s": bench.bare_stream()}
 
 
 def kafka_quick(bench: Bench) -> Figures:
@@ -238,7 +239,8 @@ def own_budgets_met(figures: Figures) -> bool:
 
 def versus_kafka_met(figures: Figures) -> bool:
     return (own_budgets_met(figures) and figures["varve / Kafka: 15 MB/s p99 ms"] <= 0.5
-            and figures["varve / Kafka: first read MB/s"] >= 1.2 and figures["varve / Kafka: first read CPU s/GB"] <= 0.8)
+            and figures["varve / Kafka: first read MB/s"] >= 1.2
+            and figures["varve / Kafka: first read CPU s/GB"] <= 0.8)
 
 
 def partitions_met(figures: Figures) -> bool:
@@ -249,7 +251,8 @@ def partitions_met(figures: Figures) -> bool:
 
 DISK_BUDGETS = "three replicas at 0.9 x a bare synced stream; 192 MiB resident"
 OWN_BUDGETS = f"at 15 MB/s, 3 x the CPU per GB of saturation; {DISK_BUDGETS}"
-ROWS = [Row("versus-kafka", f"against Kafka: 0.5 x the p99 at 15 MB/s, reads at 1.2 x with 0.8 x the CPU; {OWN_BUDGETS}",
+ROWS = [Row("versus-kafka",
+            f"against Kafka: 0.5 x the p99 at 15 MB/s, reads at 1.2 x with 0.8 x the CPU; {OWN_BUDGETS}",
             versus_kafka, versus_kafka_met),
         Row("versus-kafka-tmpfs", "2 x Kafka's throughput, both on tmpfs", versus_kafka_on_tmpfs,
             lambda figures: figures["varve / Kafka: on tmpfs MB/s"] >= 2),

@@ -167,7 +167,8 @@ def measure(bench: Bench, system: System, number: int, seconds: int) -> Figures:
         labels, values = re.findall(rf"{kind} latency (min/\S+) (\S+) \S*s", summary)[-1]
         microseconds = dict(zip(labels.split("/"), values.split("/"), strict=True))
         figures[f"100/s {name} p99 with the cold start ms"] = float(microseconds["99th"]) / 1e3
-    for name, queue, load in (("messages/s", "heavy", HEAVY_LOAD), ("messages/s over 100 queues", "wide-%d", WIDE_LOAD)):
+    for name, queue, load in (("messages/s", "heavy", HEAVY_LOAD),
+                              ("messages/s over 100 queues", "wide-%d", WIDE_LOAD)):
         _, warm = run_warm(bench, system, queue, seconds, load)
         # A system that confirms faster than it delivers only builds a backlog.
         figures[name] = min(statistics.mean(float(row[f"{column} (msg/s)"]) for row in warm)
