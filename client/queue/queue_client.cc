@@ -5,6 +5,7 @@
 #include "client/core/admin_call.h"
 #include "client/core/blocking.h"
 #include "client/core/client_access.h"
+#include "client/queue/queue_request.h"
 #include "client/queue/queue_wire.h"
 #include "common/base/limits.h"
 #include "varve/queue.h"
@@ -13,104 +14,9 @@ namespace varve {
 namespace client {
 namespace {
 
-// With several brokers, one that does not answer for so long is passed over.
-constexpr Nanos kQueueAttemptTimeout = 5 * kSecond;
 // A Receive waits this long in one request, and a redrive moves so many messages in one.
 constexpr std::chrono::milliseconds kReceiveWaitStep{2'000};
 constexpr uint64_t kRedriveStep = 5'000;
-
-enum class Repeat { kNever, kAtAnotherBroker };
-
-// One unary request. It owns itself through its callbacks, which run on the executor.
-class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
- public:
-  using Message = google::protobuf::MessageLite;
-  struct Parts {
-    std::string method;
-    std::shared_ptr<const Message> request;
-    std::shared_ptr<Message> reply;
-    Repeat repeat;
-    MonoTime deadline;
-    ClientCore::Done done;
-  };
-  QueueRequest(ClientCore& core, Parts parts) : core_(core), parts_(std::move(parts)) {}
-
-  // kWrite sends the request once, and after a silence first finds a broker that answers.
-  void Attempt() {
-    const bool alone = parts_.repeat == Repeat::kNever || core_.options().bootstrap.size() == 1;
-    const MonoTime until =
-        alone ? parts_.deadline : std::min(parts_.deadline, core_.Now() + kQueueAttemptTimeout);
-    core_.Call(CallKind::kWrite, parts_.method, parts_.request, parts_.reply, until,
-               [self = shared_from_this(), until](const Status& status, const std::string& broker) {
-                 self->AfterAttempt(status, broker, until);
-               });
-  }
-
- private:
-  void AfterAttempt(const Status& status, const std::string& broker, MonoTime until) {
-    // A broker that reports the deadline before it has passed still has the request.
-    const bool timed_out =
-        status.reason() == "DEADLINE_EXCEEDED" && core_.Now() >= until - 10 * kMillisecond;
-    const bool broker_failed = timed_out || status.reason() == "UNAVAILABLE" ||
-                               status.reason() == "SHUTTING_DOWN" ||
-                               status.reason() == "QUEUE_SESSION_ENDED";
-    const Nanos pause = core_.BackoffFor(++failures_);
-    // A cluster that was never reached has had all its addresses tried several times already.
-    const bool unreached = !sent_ && status.reason() != "SHUTTING_DOWN" &&
-                           status.outcome() == RequestOutcome::kNotApplied;
-    if (!broker_failed || unreached || parts_.repeat == Repeat::kNever ||
-        core_.Now() + pause >= parts_.deadline) {
-      const bool doubtful = sent_ && !status.ok();
-      return parts_.done(doubtful ? WithOutcome(status, RequestOutcome::kUnknown) : status, broker);
-    }
-    sent_ = sent_ || status.outcome() != RequestOutcome::kNotApplied;
-    core_.AskSomebodyElse(broker);
-    core_.RunAfter(pause, [self = shared_from_this()] { self->Attempt(); });
-  }
-
-  ClientCore& core_;
-  const Parts parts_;
-  uint32_t failures_ = 0;
-  bool sent_ = false;  // An earlier attempt may have taken effect.
-};
-
-// Sends a request that names a queue. `read(reply, broker)` makes the result.
-template <class Reply, class T, class Request, class Read>
-void AskAboutQueue(ClientCore& core, std::string_view method, Request request, Repeat repeat,
-                   Read read, std::function<void(Result<T>)> done) {
-  if constexpr (requires { request.queue(); }) {
-    if (Status status = CheckUtf8("the queue name", request.queue()); !status.ok())
-      return FailCall(core, status, std::move(done));
-  }
-  const auto reply = std::make_shared<Reply>();
-  const auto finish = [reply, read, tell = TellOnce(core, std::move(done))](
-                          const Status& status, const std::string& broker) {
-    tell(status.ok() ? Result<T>(read(*reply, broker)) : Result<T>(status));
-  };
-  QueueRequest::Parts parts{QueueMethod(method),
-                            std::make_shared<Request>(std::move(request)),
-                            reply,
-                            repeat,
-                            CallDeadline(core),
-                            finish};
-  std::make_shared<QueueRequest>(core, std::move(parts))->Attempt();
-}
-
-template <class Reply, class T, class Request, class Read>
-Result<T> AwaitQueue(ClientCore& core, std::string_view method, Request request, Repeat repeat,
-                     Read read) {
-  return Await<Result<T>>(core, core.options().request_timeout, [&](auto done) {
-    AskAboutQueue<Reply, T>(core, method, std::move(request), repeat, read, std::move(done));
-  });
-}
-
-template <class Reply, class Request>
-Result<Reply> AwaitReply(ClientCore& core, std::string_view method, Request request,
-                         Repeat repeat = Repeat::kAtAnotherBroker) {
-  return AwaitQueue<Reply, Reply>(
-      core, method, std::move(request), repeat,
-      [](Reply& reply, const std::string&) { return std::move(reply); });
-}
 
 template <class Request>
 Request RequestFor(const std::string& queue) {

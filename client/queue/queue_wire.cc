@@ -9,10 +9,6 @@
 namespace varve::client {
 namespace {
 
-using WireValueMap = google::protobuf::Map<std::string, wire::QueueValue>;
-
-Status QueueTableToWire(const QueueTable& table, WireValueMap* out);
-
 Status QueueValueToWire(const QueueValue& value, wire::QueueValue* out) {
   // A broker takes no longer text in one field.
   constexpr size_t kMaxTextBytes = 64 * 1024;
@@ -31,21 +27,6 @@ Status QueueValueToWire(const QueueValue& value, wire::QueueValue* out) {
   return {};
 }
 
-Status QueueTableToWire(const QueueTable& table, WireValueMap* out) {
-  for (const QueueField& field : table) {
-    if (Status status = CheckUtf8("the name of a header or argument", field.name); !status.ok())
-      return status;
-    if (out->contains(field.name))
-      return WithAdvice(Error(Reason::INVALID_REQUEST, QuoteText(field.name), " is given twice"),
-                        "Give each header or setting once.");
-    if (Status status = QueueValueToWire(field.value, &(*out)[field.name]); !status.ok())
-      return status;
-  }
-  return {};
-}
-
-QueueTable QueueTableFromWire(const WireValueMap& fields);
-
 QueueValue QueueValueFromWire(const wire::QueueValue& value) {
   if (value.has_text()) return value.text();
   if (value.has_binary()) return value.binary();
@@ -60,14 +41,6 @@ QueueValue QueueValueFromWire(const wire::QueueValue& value) {
   for (const wire::QueueValue& item : value.array().values())
     items.push_back(QueueValueFromWire(item));
   return items;
-}
-
-QueueTable QueueTableFromWire(const WireValueMap& fields) {
-  QueueTable table;
-  table.reserve(fields.size());
-  for (const auto& field : fields) table.push_back({field.first, QueueValueFromWire(field.second)});
-  std::ranges::sort(table, {}, &QueueField::name);
-  return table;
 }
 
 std::string OverflowName(QueueOverflow overflow) {
@@ -170,7 +143,31 @@ QueueStatistics QueueStatisticsFromWire(const wire::QueueStatistics& from) {
 
 }  // namespace
 
-std::string QueueMethod(std::string_view name) { return StrCat("/varve.v1.QueueService/", name); }
+std::string QueueMethod(std::string_view name) {
+  const bool has_service = name.find('/') != std::string_view::npos;
+  return StrCat("/varve.v1.", has_service ? "" : "QueueService/", name);
+}
+
+Status QueueTableToWire(const QueueTable& table, WireValueMap* out) {
+  for (const QueueField& field : table) {
+    if (Status status = CheckUtf8("the name of a header or argument", field.name); !status.ok())
+      return status;
+    if (out->contains(field.name))
+      return WithAdvice(Error(Reason::INVALID_REQUEST, QuoteText(field.name), " is given twice"),
+                        "Give each header or setting once.");
+    if (Status status = QueueValueToWire(field.value, &(*out)[field.name]); !status.ok())
+      return status;
+  }
+  return {};
+}
+
+QueueTable QueueTableFromWire(const WireValueMap& fields) {
+  QueueTable table;
+  table.reserve(fields.size());
+  for (const auto& field : fields) table.push_back({field.first, QueueValueFromWire(field.second)});
+  std::ranges::sort(table, {}, &QueueField::name);
+  return table;
+}
 
 Status NewQueueToWire(const NewQueue& queue, wire::CreateQueueRequest* out) {
   out->set_queue(queue.name);

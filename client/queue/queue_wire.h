@@ -14,10 +14,13 @@
 
 namespace varve::client {
 
-// "/varve.v1.QueueService/NAME".
+using WireValueMap = google::protobuf::Map<std::string, wire::QueueValue>;
+
+// The path of a method of QueueService, or of a `name` like "QueueAdminService/SetPolicy".
 std::string QueueMethod(std::string_view name);
 
 // These fail with INVALID_REQUEST for text that is not UTF-8 and for a name that a table repeats.
+Status QueueTableToWire(const QueueTable& table, WireValueMap* out);
 Status NewQueueToWire(const NewQueue& queue, wire::CreateQueueRequest* out);
 Status QueueMessageToWire(QueueMessage message, wire::QueueMessage* out);
 wire::QueueSettlement SettlementToWire(const std::string& receipt,
@@ -25,6 +28,7 @@ wire::QueueSettlement SettlementToWire(const std::string& receipt,
 // A lease outside the range of the field becomes one that the broker refuses.
 uint32_t LeaseToWire(std::chrono::milliseconds lease);
 
+QueueTable QueueTableFromWire(const WireValueMap& fields);
 QueueDescription QueueFromWire(const wire::Queue& queue);
 QueueDescription QueueFromWire(const wire::DescribeQueueReply& reply);
 // Takes the bodies.

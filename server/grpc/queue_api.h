@@ -1,4 +1,4 @@
-// varve.v1.QueueService: translates gRPC calls into operations of the queue service.
+// Translates the calls of QueueService and QueueAdminService into operations of the queue service.
 #ifndef VARVE_SERVER_GRPC_QUEUE_API_H_
 #define VARVE_SERVER_GRPC_QUEUE_API_H_
 

@@ -1,10 +1,11 @@
-// QueueCall: one unary call of varve.v1.QueueService while the queue service works on it.
+// QueueCall: one unary gRPC call while the queue service works on it.
 #ifndef VARVE_SERVER_GRPC_QUEUE_CALL_H_
 #define VARVE_SERVER_GRPC_QUEUE_CALL_H_
 
 #include <memory>
 #include <utility>
 
+#include "absl/functional/any_invocable.h"
 #include "server/grpc/queue_holder.h"
 #include "server/grpc/unary_call.h"
 
@@ -55,6 +56,19 @@ class QueueCall : public std::enable_shared_from_this<QueueCall> {
   std::shared_ptr<QueueHolder> holder_;
   TimerId deadline_;
 };
+
+using QueueCallRef = std::shared_ptr<QueueCall>;
+// What a call does on the QueueThread once it is admitted.
+using QueueWork = absl::AnyInvocable<void(const QueueCallRef&)>;
+
+// Wraps a reply of the channel that needs the call, and drops it if the call has ended.
+template <class Callback>
+auto WhileOpen(const QueueCallRef& call, Callback callback) {
+  return call->holder().OnThread([weak = std::weak_ptr(call), callback](auto result) {
+    if (const QueueCallRef open = weak.lock(); open && !open->ended())
+      callback(open, std::move(result));
+  });
+}
 
 }  // namespace varve::server
 

@@ -13,8 +13,6 @@
 namespace varve::server {
 namespace {
 
-using QueueCallRef = std::shared_ptr<QueueCall>;
-
 constexpr uint32_t kMaxQueuePage = 1000;
 // A Receive that waits asks the queue again after a pause that doubles up to the maximum. It
 // registers no consumer, because cancelling one would delete an auto-delete queue.
@@ -27,15 +25,6 @@ absl::StatusOr<uint32_t> MessageCountOf(uint32_t max_messages, size_t limit) {
   if (max_messages <= limit) return std::max(max_messages, 1u);
   return MakeError(Reason::INVALID_REQUEST, "max_messages is ", max_messages, ", more than ",
                    limit);
-}
-
-// Wraps a reply of the channel that needs the call, and drops it if the call has ended.
-template <class Callback>
-auto WhileOpen(const QueueCallRef& call, Callback callback) {
-  return call->holder().OnThread([weak = std::weak_ptr(call), callback](auto result) {
-    if (const QueueCallRef open = weak.lock(); open && !open->ended())
-      callback(open, std::move(result));
-  });
 }
 
 // A dry run creates nothing, so the queue's leader cannot check the name.

@@ -5,15 +5,11 @@
 #include <memory>
 #include <string_view>
 
-#include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "server/grpc/queue_call.h"
 #include "varve/v1/queue.pb.h"
 
 namespace varve::server {
-
-// What a call does on the QueueThread once it is admitted.
-using QueueWork = absl::AnyInvocable<void(const std::shared_ptr<QueueCall>&)>;
 
 // Each checks a request and copies what it needs of it. Thread-safe.
 absl::StatusOr<QueueWork> WorkOf(const varve::v1::CreateQueueRequest& request);

@@ -15,6 +15,7 @@
 #include "varve/v1/group.pb.h"
 #include "varve/v1/log.pb.h"
 #include "varve/v1/queue.pb.h"
+#include "varve/v1/queue_admin.pb.h"
 #include "varve/v1/security.pb.h"
 #include "varve/v1/topic.pb.h"
 #include "varve/v1/transaction.pb.h"
@@ -67,7 +68,7 @@ class PublishedFiles {
          {v1::ProduceRequest::descriptor(), v1::CreateTopicRequest::descriptor(),
           v1::GetFeaturesRequest::descriptor(), v1::HeartbeatRequest::descriptor(),
           v1::EndTransactionRequest::descriptor(), v1::WhoAmIRequest::descriptor(),
-          v1::Queue::descriptor()})
+          v1::Queue::descriptor(), v1::Exchange::descriptor()})
       Add(*type->file());
     AddAs(*v1::ErrorInfo::descriptor()->file(), "google.rpc", "google/rpc/error_details.proto");
     AddAs(*internal::health::HealthCheckRequest::descriptor()->file(), "grpc.health.v1",

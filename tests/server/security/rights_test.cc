@@ -77,6 +77,19 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"Settle", "queue:read"},
     {"Consume", "queue:read"},
     {"Send", "queue:write exchange:write"},
+    {"CreateVirtualHost", "cluster:alter"},
+    {"ListVirtualHosts", ""},
+    {"DeleteVirtualHost", "cluster:alter"},
+    {"CreateExchange", "exchange:create"},
+    {"ListExchanges", ""},
+    {"DeleteExchange", "exchange:delete"},
+    {"CreateBinding", "queue:write exchange:read"},
+    {"ListBindings", ""},
+    {"DeleteBinding", "queue:write exchange:read"},
+    {"SetPolicy", "cluster:alter_configs"},
+    {"ListPolicies", ""},
+    {"DeletePolicy", "cluster:alter_configs"},
+    {"ListConsumers", ""},
 };
 
 TEST_F(RightsTest, EveryRowRefusesAUserWhoLacksOneOfItsRights) {
