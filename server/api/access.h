@@ -66,6 +66,7 @@ struct Resource {
   enum class Kind : uint8_t { kTopic, kGroup, kTransactionalId, kCluster, kQueue, kExchange };
   Kind kind;
   std::string_view name;
+  std::string_view virtual_host = {};  // of a queue or an exchange; empty or "/" for the default
   bool operator==(const Resource&) const = default;
 };
 inline constexpr size_t kResourceKindCount = 6;

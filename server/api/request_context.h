@@ -63,6 +63,8 @@ struct RequestContext {
   bool listener_throttles = false;
   // The Gate notes here each right that it grants. Null unless a connection or stream watches them.
   std::shared_ptr<UsedRights> used_rights = {};
+  // Of the queues and exchanges that the request names. Empty is "/".
+  std::string virtual_host = {};
 };
 
 }  // namespace varve::server

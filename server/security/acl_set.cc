@@ -111,7 +111,8 @@ AclVerdict AclSet::DecideByPrefix(std::string_view user, const AccessRequest& re
 }
 
 AclVerdict AclSet::Decide(const AccessRequest& request) const {
-  const auto& [kind, name] = request.resource;
+  const Resource::Kind kind = request.resource.kind;
+  const std::string_view name = request.resource.name;
   AclVerdict verdict = AclVerdict::kNone;
   for (size_t i = 0; i < CountPrincipals(request); ++i) {
     const std::string_view user = PrincipalAt(request, i);

@@ -137,10 +137,6 @@ std::string ShowArgument(const pb::FieldValue* value) {
 
 }  // namespace
 
-std::string NameInMessage(std::string_view name) {
-  return StrCat("'", EscapeText(name, kMaxQueueNameBytes), "' in vhost '/'");
-}
-
 absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& definition) {
   const pb::FieldTable& arguments = definition.arguments();
   if (!IsWithinFieldDepth(arguments) || arguments.ByteSizeLong() > kMaxQueueArgumentBytes)

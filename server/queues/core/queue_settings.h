@@ -9,6 +9,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/queues/core/message.h"
+#include "server/queues/core/virtual_host.h"
 
 namespace varve::server::queues {
 
@@ -37,9 +38,6 @@ struct QueueSettings {
   bool topic_from_latest = false;  // x-varve-topic-start: earliest (the default) or latest
   std::string content_type;        // x-varve-content-type, for records of the topic without one
 };
-
-// A queue's name as RabbitMQ writes it in errors, which programs match: 'jobs' in vhost '/'.
-std::string NameInMessage(std::string_view name);
 
 // INVALID_QUEUE_ARGUMENT names the argument that is wrong.
 absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& definition);
