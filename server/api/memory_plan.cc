@@ -13,6 +13,7 @@ MemoryPlan PlanMemory(size_t configured, size_t of_cgroup) {
   plan.connections = plan.limit == 0 ? SIZE_MAX : total / (128 * limits::kKiB);
   // The rest of a large cgroup is more useful as page cache.
   if (configured == 0) total = std::min(total, kStandardMemoryLimit);
+  plan.total = total;
   plan.meters_plain_grpc = configured != 0 || total < kStandardMemoryLimit;
   plan.input = plan.requests = plan.replies = plan.streams = total / 16;
   plan.connection_input = std::clamp(total / 16, kLargestTransferBytes, 128 * kMiB);

@@ -18,6 +18,7 @@ inline constexpr size_t kLargestTransferBytes = 40 * limits::kMiB;
 // docs/operations/sizing.md describes them. Sizes are in bytes.
 struct MemoryPlan {
   size_t limit = 0;             // 0: the process has none.
+  size_t total = 0;             // What the shares are parts of.
   size_t input = 0;             // Requests that are arriving, on all listeners.
   size_t connection_input = 0;  // What one connection may have unfinished.
   size_t requests = 0;

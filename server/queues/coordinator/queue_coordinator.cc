@@ -252,6 +252,8 @@ void QueueLeader::Decide() {
   const queues::QueueTimes times = Times();
   if (parts_.feature_level() >= kQueueClockFeatureLevel) core_->StoreClock();
   if (parts_.feature_level() >= kFeatureLevel6) core_->KeepLettersOfDeletedQueues();
+  if (parts_.feature_level() >= kFeatureLevel7) core_->UseLevel7();
+  core_->SetMemory(parts_.memory_bytes());
   absl::StatusOr<queues::QueueCore::Decision> decision =
       core_->Decide(times, headroom_.CheckAll(times.now, partition_.self().node,
                                               partition_.core().log().configuration().voters));

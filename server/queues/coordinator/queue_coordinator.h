@@ -34,6 +34,7 @@ struct QueueCoordinatorParts {
   std::function<void(std::vector<queues::Drop>)> count_drops;
   std::function<WallTime()> wall;  // the best estimate of the true time
   std::function<uint32_t()> feature_level;
+  std::function<size_t()> memory_bytes;  // MemoryPlan::total
 };
 
 // Confined to the partition's shard. Every replica applies the log to the state store, and the

@@ -20,6 +20,7 @@ void Backlog::Restore(const pb::QueueProgressValue& progress) {
   for (const pb::QueueLaneProgress& lane : progress.lanes())
     lanes_.try_emplace(PriorityOf(lane.head()), context_, queue_, lane);
   overflowed_ = progress.overflowed();
+  turns_ = {progress.lane_turn(), progress.passes()};
 }
 
 void Backlog::Append(const NewMessage& message, bool consumed) {
@@ -30,7 +31,13 @@ void Backlog::Append(const NewMessage& message, bool consumed) {
     progress.set_next(progress.head());
     lane = lanes_.try_emplace(message.priority, context_, queue_, std::move(progress)).first;
   }
-  lane->second.Append(message, consumed);
+  if (!weighted_ || message.priority == ReadyOrder::kNormalLane)
+    return lane->second.Append(message, consumed);
+  NewMessage high = message;
+  const auto normal = lanes_.find(ReadyOrder::kNormalLane);
+  high.normal_before =
+      static_cast<uint32_t>(normal == lanes_.end() ? 1 : normal->second.progress().next());
+  lane->second.Append(high, consumed);
 }
 
 void Backlog::Seal() {
@@ -48,23 +55,26 @@ void Backlog::AppendDead(const NewMessage& message, DeathReason reason) {
   taken_.Put({stored.front(), TakenState::kDead, reason});
 }
 
-// A requeued message is older than all that are still in its lane.
-std::optional<Taken> Backlog::Front() const {
-  const Taken* const requeued =
-      taken_.ready().empty() ? nullptr : taken_.Find(*taken_.ready().begin());
-  for (const auto& [priority, lane] : lanes_) {
-    if (requeued != nullptr && PriorityOf(requeued->message.id) >= priority) break;
-    if (lane.size() == 0) continue;
-    if (lane.window().empty()) return std::nullopt;
-    return Taken{lane.window().front()};
-  }
-  if (requeued == nullptr) return std::nullopt;
-  return *requeued;
+// At the limit on taken messages, those in the lanes cannot pass the ones that yield.
+ReadyOrder Backlog::Order() const {
+  ReadyOrder::Turns turns = turns_;
+  if (!MayTakeMore() && taken_.ready().empty()) turns.passes = ReadyOrder::kPassesPerTurn;
+  return {lanes_, taken_, weighted_, turns};
+}
+
+std::optional<Taken> Backlog::Front() const { return Order().Next(); }
+
+std::optional<Taken> Backlog::FirstToDrop() const {
+  const Taken* const yielding = taken_.FirstYielding();
+  return yielding != nullptr ? *yielding : Front();
 }
 
 std::optional<Taken> Backlog::FirstToExpire() const {
   std::optional<Taken> first;
   if (!taken_.ready().empty()) first = *taken_.Find(*taken_.ready().begin());
+  const Taken* const yielding = taken_.FirstYielding();
+  if (yielding != nullptr && (!first || yielding->message.expires_ms < first->message.expires_ms))
+    first = *yielding;
   for (const auto& [priority, lane] : lanes_) {
     if (lane.window().empty()) continue;
     if (!first || lane.window().front().expires_ms < first->message.expires_ms)
@@ -74,17 +84,12 @@ std::optional<Taken> Backlog::FirstToExpire() const {
 }
 
 bool Backlog::VisitReady(absl::FunctionRef<bool(const Taken&)> visit) {
-  auto requeued = taken_.ready().begin();
-  for (auto& [priority, lane] : lanes_) {
-    for (; requeued != taken_.ready().end() && PriorityOf(*requeued) >= priority; ++requeued)
-      if (!visit(*taken_.Find(*requeued))) return true;
-    for (const MessageRef& message : lane.window())
-      if (!visit(Taken{message})) return true;
-    if (lane.all_in_window()) continue;
-    lane.Widen();
-    return false;
-  }
-  return true;
+  ReadyOrder order = Order();
+  while (const std::optional<Taken> next = order.Next())
+    if (!visit(*next)) return true;
+  const std::optional<uint32_t> unread = order.unread_lane();
+  if (unread) lanes_.at(*unread).Widen();
+  return !unread;
 }
 
 bool Backlog::IsInLane(uint64_t id) const {
@@ -93,7 +98,9 @@ bool Backlog::IsInLane(uint64_t id) const {
 }
 
 void Backlog::LeaveLane(uint64_t id) {
-  if (IsInLane(id)) lanes_.at(PriorityOf(id)).Pop();
+  if (!IsInLane(id)) return;
+  lanes_.at(PriorityOf(id)).Pop();
+  if (weighted_) turns_.lane = (turns_.lane + 1) % ReadyOrder::kLaneTurns;
 }
 
 void Backlog::Put(const Taken& taken) {
@@ -106,6 +113,10 @@ void Backlog::Erase(const MessageRef& message) {
   taken_.Erase(message);
 }
 
+void Backlog::NoteDelivery(const Taken& front) {
+  turns_.passes = front.yields() || taken_.yielding().empty() ? 0 : turns_.passes + 1;
+}
+
 bool Backlog::MayTake(const MessageRef& message) const {
   return MayTakeMore() || !IsInLane(message.id);
 }
@@ -113,10 +124,12 @@ bool Backlog::MayTake(const MessageRef& message) const {
 bool Backlog::MayTakeMore() const {
   const size_t taken = taken_.all().size();
   return taken < kMinTakenPerQueue ||
-         (taken < kMaxTakenPerQueue && context_.taken < kMaxTakenPerPartition);
+         (taken < context_.taken_limit &&
+          context_.taken < context_.taken_limit + kExtraTakenPerPartition);
 }
 
 void Backlog::ClearLanes() {
+  turns_ = {};
   for (auto& [priority, lane] : lanes_) {
     if (lane.size() == 0) continue;
     uint64_t from = lane.progress().head();
@@ -187,15 +200,18 @@ void Backlog::Save(pb::QueueProgressValue* progress) {
     std::string key = ChunkKey(queue_, chunk);
     const bool pinned = taken_.Pins(chunk);
     // Held messages are rarely needed again, so they do not keep their chunk in memory.
-    if (!pinned || (taken_.ready().empty() && taken_.dead().empty())) context_.chunks.Drop(key);
+    if (!pinned || (taken_.count(TakenState::kReady) == 0 && taken_.dead().empty()))
+      context_.chunks.Drop(key);
     if (!pinned) context_.step.Delete(std::move(key));
   }
   for (const auto& [priority, lane] : lanes_) *progress->add_lanes() = lane.progress();
   progress->set_overflowed(overflowed_);
+  progress->set_lane_turn(turns_.lane);
+  progress->set_passes(turns_.passes);
 }
 
 uint64_t Backlog::ready() const {
-  uint64_t sum = taken_.ready().size();
+  uint64_t sum = taken_.count(TakenState::kReady);
   for (const auto& [priority, lane] : lanes_) sum += lane.size();
   return sum;
 }
@@ -213,7 +229,8 @@ uint64_t Backlog::stored_bytes() const {
 }
 
 int64_t Backlog::oldest_ms() const {
-  int64_t oldest = kNever;
+  const Taken* const yielding = taken_.FirstYielding();
+  int64_t oldest = yielding != nullptr ? yielding->message.enqueued_ms : kNever;
   for (const auto& [priority, lane] : lanes_) {
     const auto requeued = taken_.ready().lower_bound(uint64_t{priority} << kPriorityShift);
     if (requeued != taken_.ready().end())

@@ -3,15 +3,12 @@
 #define VARVE_SERVER_QUEUES_CORE_BACKLOG_H_
 
 #include <cstdint>
-#include <functional>
-#include <map>
 #include <optional>
 #include <string_view>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
-#include "server/queues/core/lane.h"
-#include "server/queues/core/taken_messages.h"
+#include "server/queues/core/ready_order.h"
 
 namespace varve::server::queues {
 
@@ -19,8 +16,9 @@ namespace varve::server::queues {
 // message that is still in its lane is shown as a Taken in state kReady without deliveries.
 class Backlog {
  public:
-  Backlog(QueueContext& context, uint64_t queue)
-      : context_(context), queue_(queue), taken_(context, queue) {}
+  // `weighted` is as in ReadyOrder.
+  Backlog(QueueContext& context, uint64_t queue, bool weighted)
+      : context_(context), queue_(queue), weighted_(weighted), taken_(context, queue) {}
   void Restore(const pb::QueueProgressValue& progress);
   absl::Status RestoreTaken(const Row& row) { return taken_.Restore(row); }
 
@@ -32,7 +30,10 @@ class Backlog {
 
   // The next message to deliver; nullopt if none is ready or its lane has to be read first.
   [[nodiscard]] std::optional<Taken> Front() const;
-  // Of the messages at the head of a lane and the first requeued one, that which expires first.
+  // As Front, for a length limit. A message does not escape it by yielding.
+  [[nodiscard]] std::optional<Taken> FirstToDrop() const;
+  // Of the first messages of each lane, of those that were requeued and of those that yield, the
+  // one that expires first.
   [[nodiscard]] std::optional<Taken> FirstToExpire() const;
   // Calls `visit` for the ready messages in order until it returns false. Returns false if it had
   // to stop because a lane must be read first.
@@ -41,6 +42,8 @@ class Backlog {
   // These change a taken message, or take one from the head of its lane.
   void Put(const Taken& taken);
   void Erase(const MessageRef& message);
+  // Counts the delivery of Front for the order of the next ones.
+  void NoteDelivery(const Taken& front);
   // Whether the limits on taken messages allow Put of this message.
   [[nodiscard]] bool MayTake(const MessageRef& message) const;
   [[nodiscard]] bool MayTakeMore() const;
@@ -71,6 +74,7 @@ class Backlog {
   [[nodiscard]] size_t lanes() const { return lanes_.size(); }
 
  private:
+  [[nodiscard]] ReadyOrder Order() const;
   [[nodiscard]] bool IsInLane(uint64_t id) const;
   void LeaveLane(uint64_t id);
   // Wants the message's chunk, and returns whether `*bytes` still allows another.
@@ -78,7 +82,9 @@ class Backlog {
 
   QueueContext& context_;
   const uint64_t queue_;
-  std::map<uint32_t, Lane, std::greater<>> lanes_;  // by priority
+  const bool weighted_;
+  Lanes lanes_;
+  ReadyOrder::Turns turns_;
   TakenMessages taken_;
   uint64_t overflowed_ = 0;
 };

@@ -17,6 +17,7 @@ void ChunkBuilder::Add(const NewMessage& message, int64_t now_ms) {
     index_.mutable_ttl_ms()->Resize(index_.sizes_size(), -1);
     index_.add_ttl_ms(*message.ttl_ms);
   }
+  if (message.normal_before) index_.add_normal_before(*message.normal_before);
   index_.set_enqueued_ms(now_ms);
   index_.set_priority(message.priority);
   index_.add_sizes(static_cast<uint32_t>(message.bytes.size()));

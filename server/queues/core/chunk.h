@@ -36,6 +36,7 @@ struct MessageRef {
   uint32_t size = 0;
   uint32_t body_bytes = 0;
   uint32_t chunk_bytes = 0;
+  uint32_t normal_before = 0;  // as in QueueChunkIndex, while the message is in its lane
 };
 
 // A message on its way into a chunk.
@@ -44,6 +45,7 @@ struct NewMessage {
   uint32_t body_bytes = 0;
   uint32_t priority = 0;
   std::optional<int64_t> ttl_ms;
+  std::optional<uint32_t> normal_before = std::nullopt;  // Backlog sets it.
 };
 
 // Builds a chunk's value: the messages, the index, and the size of the index.
@@ -76,6 +78,7 @@ void ListMessages(const pb::QueueChunkIndex& index, uint64_t last_id, uint64_t f
     message.body_bytes = index.body_bytes(i);
     const bool expires = i < index.ttl_ms_size() && index.ttl_ms(i) >= 0;
     message.expires_ms = expires ? index.enqueued_ms() + index.ttl_ms(i) : kNever;
+    if (i < index.normal_before_size()) message.normal_before = index.normal_before(i);
     if (message.id >= first_id) out->push_back(message);
   }
 }

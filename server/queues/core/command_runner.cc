@@ -320,8 +320,12 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Create(const Session& session,
                                                      const pb::QueueCommand& command) {
   const pb::QueueDefinition& definition = command.declare().definition();
   VARVE_RETURN_IF_ERROR(CheckQueueName(definition.name()));
+  VARVE_RETURN_IF_ERROR(CheckNewQueue(definition));
   pb::QueueDefinitionValue stored;
   *stored.mutable_definition() = definition;
+  const pb::FieldValue* const type = FindField(definition.arguments(), "x-queue-type");
+  stored.mutable_definition()->set_quorum_rules(context_.level_7 && type != nullptr &&
+                                                type->text() == "quorum");
   stored.set_created_ms(context_.step.clock().times().wall.value());
   if (definition.exclusive()) {
     stored.set_owner_session(session.id);

@@ -35,7 +35,7 @@ void Consumers::Enlist(ConsumerId id, const Consumer& consumer) {
   if (consumer.messages > 0 && consumer.bytes > 0)
     with_credit_[{-consumer.priority, consumer.turn}] = id;
   if (consumer.messages > 0 && consumer.drain) draining_.insert(id);
-  if (consumer.messages == 0 && consumer.wants_ready) awaiting_ready_.insert(id);
+  if (consumer.messages <= 0 && consumer.wants_ready) awaiting_ready_.insert(id);
 }
 
 void Consumers::Unlist(ConsumerId id, const Consumer& consumer) {
@@ -46,14 +46,16 @@ void Consumers::Unlist(ConsumerId id, const Consumer& consumer) {
 
 void Consumers::Grant(ConsumerId id, const pb::QueueCredit& credit) {
   constexpr int64_t kMaxBytes = std::numeric_limits<int64_t>::max() / 2;
-  constexpr uint64_t kMaxMessages = std::numeric_limits<uint32_t>::max();
+  constexpr int64_t kMaxMessages = std::numeric_limits<uint32_t>::max();
   Consumer& consumer = all_.at(id);
   Unlist(id, consumer);
-  consumer.messages = std::min(consumer.messages + credit.messages(), kMaxMessages);
+  consumer.messages = std::clamp<int64_t>(
+      consumer.messages + credit.messages() - credit.withdrawn(), -kMaxMessages, kMaxMessages);
   consumer.bytes =
       std::min(consumer.bytes + std::clamp<int64_t>(credit.bytes(), 0, kMaxBytes), kMaxBytes);
   consumer.drain = credit.drain();
-  consumer.wants_ready = consumer.wants_ready || credit.drain();
+  consumer.overlaps = credit.overlaps();
+  consumer.wants_ready = consumer.wants_ready || credit.drain() || credit.overlaps();
   Enlist(id, consumer);
 }
 
@@ -76,14 +78,14 @@ std::optional<ConsumerId> Consumers::Next() const {
   if (!single_active_) return with_credit_.begin()->second;
   const ConsumerId active = by_order_.begin()->second;
   const Consumer& consumer = all_.at(active);
-  if (consumer.messages == 0 || consumer.bytes <= 0) return std::nullopt;
+  if (consumer.messages <= 0 || consumer.bytes <= 0) return std::nullopt;
   return active;
 }
 
 uint64_t Consumers::MessageCredit() const {
   uint64_t sum = 0;
   for (const auto& [turn, id] : with_credit_)
-    if (IsActive(id)) sum += all_.at(id).messages;
+    if (IsActive(id)) sum += static_cast<uint64_t>(all_.at(id).messages);
   return sum;
 }
 
@@ -101,10 +103,12 @@ void Consumers::Notify(bool messages_wait, Step& step) {
     const ConsumerId id = *at++;
     if (messages_wait && IsActive(id)) continue;
     Consumer& consumer = all_.at(id);
+    const int64_t unused = consumer.overlaps ? 0 : consumer.messages;
     step.AddNotice(id.session, id.consumer, pb::QueueConsumerNotice::DRAINED)
-        ->set_unused_credit(static_cast<uint32_t>(consumer.messages));
+        ->set_unused_credit(static_cast<uint32_t>(unused));
     Unlist(id, consumer);
-    consumer.messages = 0;
+    consumer.messages -= unused;
+    consumer.drain = false;
     Enlist(id, consumer);
   }
   for (auto at = awaiting_ready_.begin(); messages_wait && at != awaiting_ready_.end();) {

@@ -54,9 +54,10 @@ class Consumers {
     int64_t priority = 0;
     uint64_t order = 0;
     uint64_t turn = 0;
-    uint64_t messages = 0;
+    int64_t messages = 0;  // negative if more was withdrawn than it had left
     int64_t bytes = 0;
     bool drain = false;
+    bool overlaps = false;
     bool wants_ready = false;
   };
   // Updates the indexes after a change. Call Unlist before one that affects the turn.

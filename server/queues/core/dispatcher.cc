@@ -100,8 +100,21 @@ void Dispatcher::Requeue(Taken taken, std::optional<int64_t> delay_ms) {
   }
   const int64_t wait_ms =
       std::clamp<int64_t>(delay_ms.value_or(BackoffMs(taken.deliveries)), 0, kMaxQueueDurationMs);
-  taken.state = wait_ms > 0 ? TakenState::kWaiting : TakenState::kReady;
-  taken.due_ms = wait_ms > 0 ? step_.clock_ms() + wait_ms : 0;
+  if (wait_ms == 0) return MakeReady(taken);
+  taken.state = TakenState::kWaiting;
+  taken.due_ms = step_.clock_ms() + wait_ms;
+  backlog_.Put(taken);
+}
+
+// A delivery limit ends the loop by itself, so the queue keeps its order.
+void Dispatcher::MakeReady(Taken taken) {
+  taken.state = TakenState::kReady;
+  taken.due_ms = 0;
+  if (parts_.context.level_7 && !parts_.settings.delivery_limit &&
+      taken.deliveries >= TakenMessages::kLoopingDeliveries) {
+    const TakenMessages::Timeline& yielding = backlog_.taken().yielding();
+    taken.due_ms = yielding.empty() ? 1 : yielding.rbegin()->first + 1;
+  }
   backlog_.Put(taken);
 }
 
@@ -198,7 +211,10 @@ QueueWaits Dispatcher::Advance() {
   ExpireBefore(step_.clock_ms() + 1);
   Trim();
   ForwardDeadLetters();
-  consumers_.Notify(backlog_.ready() > 0, step_);
+  // A queue at its limit must not tie up a prefetch that its consumers share with other queues.
+  const bool held_back = consumers_.size() > 0 && AtTakenLimit();
+  waits_.retry = waits_.retry || held_back;
+  consumers_.Notify(backlog_.ready() > 0 && !held_back, step_);
   return waits_;
 }
 
@@ -207,7 +223,11 @@ void Dispatcher::WakeWaiting() {
     const Taken* const first = backlog_.taken().FirstWaiting();
     if (first == nullptr || first->due_ms > step_.clock_ms()) return;
     Taken taken = *first;
-    taken.state = taken.state == TakenState::kWaiting ? TakenState::kReady : TakenState::kDead;
+    if (taken.state == TakenState::kWaiting) {
+      MakeReady(taken);
+      continue;
+    }
+    taken.state = TakenState::kDead;
     taken.due_ms = 0;
     backlog_.Put(taken);
   }
@@ -234,7 +254,7 @@ void Dispatcher::Trim() {
   if (!parts_.settings.topic.empty()) return;
   if (parts_.settings.overflow != Overflow::kDropHead) return;
   while (step_.has_room() && Exceeds(0, 0)) {
-    const std::optional<Taken> front = backlog_.Front();
+    const std::optional<Taken> front = backlog_.FirstToDrop();
     if (!front || !Kill(*front, DeathReason::kMaxLength)) return;
   }
 }
@@ -256,6 +276,7 @@ void Dispatcher::Fill(const Taken& taken, std::string_view bytes, pb::QueueDeliv
   delivery->set_id(taken.message.id);
   delivery->set_earlier_deliveries(taken.deliveries);
   delivery->set_enqueued_ms(step_.clock().WallOf(taken.message.enqueued_ms).value());
+  delivery->set_timeout_ms(parts_.settings.consumer_timeout_ms);
   delivery->set_message(bytes.data(), bytes.size());
   step_.CountSent(bytes.size() + kMessageOverheadBytes);
 }
@@ -281,6 +302,7 @@ bool Dispatcher::Deliver(uint64_t session, absl::FunctionRef<pb::QueueDelivery*(
     return false;
   }
   Fill(*next, *bytes, delivery());
+  backlog_.NoteDelivery(*next);
   pb::QueueCounters& counters = parts_.counters;
   counters.set_delivered(counters.delivered() + 1);
   if (next->deliveries++ > 0) counters.set_redelivered(counters.redelivered() + 1);
@@ -290,6 +312,12 @@ bool Dispatcher::Deliver(uint64_t session, absl::FunctionRef<pb::QueueDelivery*(
   next->unreadable = false;
   backlog_.Put(*next);
   return true;
+}
+
+bool Dispatcher::AtTakenLimit() const {
+  if (backlog_.MayTakeMore()) return false;
+  const std::optional<Taken> front = backlog_.Front();
+  return front && !backlog_.MayTake(front->message);
 }
 
 void Dispatcher::ServeConsumers() {
@@ -314,9 +342,8 @@ bool Dispatcher::ServeGet(const PendingGet& get) {
     bytes += reply.deliveries().rbegin()->message().size();
   }
   // At the limit on taken messages the wait could be endless, so the queue then looks empty.
-  const std::optional<Taken> front = backlog_.Front();
-  const bool at_limit = front && !backlog_.MayTake(front->message);
-  if (reply.deliveries().empty() && backlog_.ready() > 0 && !at_limit) return false;
+  if (reply.deliveries().empty() && backlog_.ready() > 0 && !AtTakenLimit()) return false;
+  ExpireBefore(step_.clock_ms());  // The count leaves out what has just reached the head.
   reply.set_sequence(get.sequence);
   reply.set_queue_id(parts_.queue);
   reply.set_messages(backlog_.ready());

@@ -81,6 +81,8 @@ class Dispatcher {
   void SettleDelivery(Taken taken, const pb::QueueSettle& settle);
   void SettleDeadLetter(Taken taken, const pb::QueueSettle& settle);
   void Requeue(Taken taken, std::optional<int64_t> delay_ms);
+  // Puts a message that has come back at its place, or behind others if it keeps coming back.
+  void MakeReady(Taken taken);
   [[nodiscard]] int64_t BackoffMs(uint32_t deliveries) const;
   // Dead-letters or drops the message. Returns false if the limit on taken messages prevents it.
   bool Kill(Taken taken, DeathReason reason);
@@ -95,6 +97,8 @@ class Dispatcher {
   // Fills `delivery` with the next ready message, which the session then holds.
   bool Deliver(uint64_t session, absl::FunctionRef<pb::QueueDelivery*()> delivery);
   void Fill(const Taken& taken, std::string_view bytes, pb::QueueDelivery* delivery);
+  // Whether the limit on taken messages holds the next message back.
+  [[nodiscard]] bool AtTakenLimit() const;
   void ServeConsumers();
   void ServeGets();
   bool ServeGet(const PendingGet& get);

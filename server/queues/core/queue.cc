@@ -18,7 +18,7 @@ Queue::Queue(QueueContext& context, uint64_t id, pb::QueueDefinitionValue stored
       id_(id),
       stored_(std::move(stored)),
       settings_(std::move(settings)),
-      backlog_(context, id),
+      backlog_(context, id, settings_.weighted_priorities),
       delayed_(context, id),
       window_(context.step, id),
       dispatcher_({context, id, name(), stored_, settings_, backlog_, counters_}),
@@ -60,8 +60,7 @@ absl::Status Queue::CheckStorable(const pb::QueuePublish& publish) const {
 }
 
 NewMessage Queue::MessageOf(const pb::QueuePublish& publish) const {
-  NewMessage message{publish.message(), publish.body_bytes(),
-                     std::min(publish.priority(), settings_.max_priority),
+  NewMessage message{publish.message(), publish.body_bytes(), settings_.LaneOf(publish.priority()),
                      settings_.message_ttl_ms};
   if (publish.has_ttl_ms())
     message.ttl_ms =

@@ -6,6 +6,7 @@
 #include "server/queues/core/chunk_cache.h"
 #include "server/queues/core/consumers.h"
 #include "server/queues/core/drops.h"
+#include "server/queues/core/queue_limits.h"
 #include "server/queues/core/step.h"
 #include "server/queues/core/sweeper.h"
 
@@ -19,9 +20,11 @@ struct QueueContext {
   int64_t blocked_since_ms = 0;  // while `room` is an error
   // The sessions that publish dead letters, each as its consumer 0.
   Consumers forwarders{/*single_active=*/false};
-  size_t taken = 0;                       // messages of all queues, for kMaxTakenPerPartition
-  absl::Status room;                      // NO_SPACE while no message may be written
-  bool keeps_letters_of_deleted = false;  // from feature level 6
+  size_t taken = 0;                        // messages of all queues
+  size_t taken_limit = kLowestTakenLimit;  // of one queue
+  absl::Status room;                       // NO_SPACE while no message may be written
+  bool keeps_letters_of_deleted = false;   // from feature level 6
+  bool level_7 = false;
 };
 
 }  // namespace varve::server::queues

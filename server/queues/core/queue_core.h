@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_QUEUES_CORE_QUEUE_CORE_H_
 #define VARVE_SERVER_QUEUES_CORE_QUEUE_CORE_H_
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <vector>
@@ -38,6 +39,12 @@ class QueueCore {
   void StoreClock() { queues_.StoreClock(); }
   // From feature level 6. Until then, a queue's unsent dead letters are dropped with it.
   void KeepLettersOfDeletedQueues() { context_.keeps_letters_of_deleted = true; }
+  // From feature level 7. Until then, a message that keeps coming back stays at its place.
+  void UseLevel7() { context_.level_7 = true; }
+  // Sets the limit on taken messages for a broker with so much memory.
+  void SetMemory(size_t bytes) {
+    context_.taken_limit = std::clamp(bytes / limits::kKiB, kLowestTakenLimit, kHighestTakenLimit);
+  }
 
   // Whether the request has only acknowledgements that no client waits for and credit, for queues
   // without a ready message. It then causes no delivery and no reply, so it may wait for a cycle

@@ -43,11 +43,13 @@ inline constexpr size_t kMaxPeekMessages = 1'000;
 // Of one partition of @queues.
 inline constexpr size_t kMaxQueuesPerPartition = 10'000;
 inline constexpr size_t kMaxConsumersPerPartition = 20'000;
-// Messages that were delivered and are not gone yet. The leader keeps about 100 bytes of each in
-// memory. At either limit, a queue delivers only messages that were delivered before, but every
-// queue may have kMinTakenPerQueue.
-inline constexpr size_t kMaxTakenPerQueue = 250'000;
-inline constexpr size_t kMaxTakenPerPartition = 500'000;
+// Messages that were delivered and are not gone yet, which the leader keeps in memory. A queue may
+// have one for each KiB of the broker's memory, within the first two bounds, and a partition
+// kExtraTakenPerPartition more than that. At either limit, a queue delivers only messages that were
+// delivered before, but every queue may have kMinTakenPerQueue.
+inline constexpr size_t kLowestTakenLimit = 250'000;
+inline constexpr size_t kHighestTakenLimit = 4'000'000;  // An attach lists them in one packet.
+inline constexpr size_t kExtraTakenPerPartition = 250'000;
 inline constexpr size_t kMinTakenPerQueue = 16;
 
 // After this time, a dead letter of a deleted queue is dropped if its next attempt fails too.

@@ -18,10 +18,11 @@ std::string TakenLimitCause(const ExaminedQueue& queue) {
   const std::string own = StrCat(taken.count(TakenState::kHeld), " unacknowledged messages, ",
                                  taken.count(TakenState::kWaiting), " that wait for a retry and ",
                                  taken.outbound(), " unsent dead letters");
-  if (taken.all().size() >= kMaxTakenPerQueue)
-    return StrCat("it has ", own, ", and the limit of their sum is ", kMaxTakenPerQueue);
+  const size_t limit = queue.context.taken_limit;
+  if (taken.all().size() >= limit)
+    return StrCat("it has ", own, ", and the limit of their sum is ", limit);
   return StrCat("the queues of its partition have reached their shared limit of ",
-                kMaxTakenPerPartition, " unfinished messages; this queue has ", own);
+                limit + kExtraTakenPerPartition, " unfinished messages; this queue has ", own);
 }
 
 }  // namespace
@@ -46,8 +47,8 @@ void DescribeProblems(const ExaminedQueue& queue, int64_t now_ms, pb::QueueStati
         now_ms - queue.context.blocked_since_ms);
 
   const TakenMessages& taken = queue.backlog.taken();
-  if (!queue.backlog.MayTakeMore() && queue.backlog.ready() > 0 && taken.ready().empty() &&
-      statistics->idle_ms() >= kIdleAtTakenLimitMs)
+  if (!queue.backlog.MayTakeMore() && queue.backlog.ready() > 0 &&
+      taken.count(TakenState::kReady) == 0 && statistics->idle_ms() >= kIdleAtTakenLimitMs)
     add(ConditionCode::kQueueUnacknowledgedLimit, TakenLimitCause(queue), statistics->idle_ms());
   if (const size_t count = taken.unreadable() + queue.delayed.unreadable(); count > 0)
     add(ConditionCode::kQueueMessagesUnreadable,

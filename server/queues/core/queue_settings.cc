@@ -1,6 +1,7 @@
 #include "server/queues/core/queue_settings.h"
 
 #include <algorithm>
+#include <charconv>
 #include <initializer_list>
 #include <limits>
 #include <string_view>
@@ -13,10 +14,13 @@ namespace varve::server::queues {
 namespace {
 
 constexpr int64_t kDefaultBackoffMaxMs = 3'600'000;
+// As in RabbitMQ 4.2.
+constexpr int64_t kQuorumDeliveryLimit = 20;
+constexpr uint32_t kHighestNormalPriority = 4;
 constexpr int64_t kAnyCount = std::numeric_limits<int64_t>::max();
 
 // The arguments that have an effect, which a redeclaration must repeat. Release 0.1.0 let
-// x-dead-letter-strategy differ, so it is not among them.
+// x-dead-letter-strategy and x-consumer-timeout differ, so they are not among them.
 constexpr std::string_view kEffectiveArguments[] = {"x-message-ttl",
                                                     "x-expires",
                                                     "x-max-length",
@@ -108,6 +112,15 @@ void ReadRabbitArguments(ArgumentReader& reader, QueueSettings* out) {
   reader.Choice("x-queue-type", {"classic", "quorum"});
   out->dead_letters_need_target =
       reader.Choice("x-dead-letter-strategy", {"at-most-once", "at-least-once"}) == 1;
+  if (const pb::FieldValue* const timeout = reader.Find("x-consumer-timeout"))
+    out->consumer_timeout_ms = ParseConsumerTimeout(*timeout).value_or(0);
+}
+
+// Without a dead-letter exchange, the default limit would drop messages.
+void ApplyQuorumRules(const ArgumentReader& reader, QueueSettings* out) {
+  if (out->dead_letter_exchange && reader.Find("x-delivery-limit") == nullptr)
+    out->delivery_limit = kQuorumDeliveryLimit;
+  out->weighted_priorities = reader.Find("x-max-priority") == nullptr;
 }
 
 void ReadVarveArguments(ArgumentReader& reader, QueueSettings* out) {
@@ -147,6 +160,7 @@ absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& defi
   QueueSettings out;
   ReadRabbitArguments(reader, &out);
   ReadVarveArguments(reader, &out);
+  if (definition.quorum_rules()) ApplyQuorumRules(reader, &out);
   for (const pb::FieldEntry& entry : arguments.entries()) {
     const bool known = std::count(std::begin(kEffectiveArguments), std::end(kEffectiveArguments),
                                   entry.name()) > 0;
@@ -154,6 +168,32 @@ absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& defi
   }
   VARVE_RETURN_IF_ERROR(reader.status());
   return out;
+}
+
+uint32_t QueueSettings::LaneOf(uint32_t priority) const {
+  if (weighted_priorities) return priority > kHighestNormalPriority ? 1 : 0;
+  return std::min(priority, max_priority);
+}
+
+std::optional<int64_t> ParseConsumerTimeout(const pb::FieldValue& value) {
+  if (value.kind_case() == pb::FieldValue::KIND_NOT_SET) return 0;
+  int64_t ms = value.has_integer() ? value.integer() : -1;
+  if (value.has_real() && value.real() >= 0)
+    ms = static_cast<int64_t>(std::min(value.real(), static_cast<double>(kMaxQueueDurationMs)));
+  if (value.has_text()) {
+    const char* const end = value.text().data() + value.text().size();
+    if (std::from_chars(value.text().data(), end, ms).ptr != end) return std::nullopt;
+  }
+  if (ms < 0) return std::nullopt;
+  return std::min(ms, kMaxQueueDurationMs);
+}
+
+absl::Status CheckNewQueue(const pb::QueueDefinition& definition) {
+  ArgumentReader reader(definition);
+  const pb::FieldValue* const timeout = reader.Find("x-consumer-timeout");
+  if (timeout != nullptr && !ParseConsumerTimeout(*timeout))
+    reader.Refuse("x-consumer-timeout", "must be a number of milliseconds of at least 0");
+  return reader.status();
 }
 
 absl::Status CheckEquivalent(const pb::QueueDefinition& current,

@@ -15,9 +15,9 @@ namespace varve::server::queues {
 
 enum class Overflow : uint8_t { kDropHead, kRejectPublish, kRejectPublishDlx };
 
-// Numbers are integer fields, names are text fields. x-queue-type (classic or quorum) is
-// checked and has no effect. Other arguments are kept and ignored,
-// except that an unknown name that begins with x-varve- is refused.
+// Numbers are integer fields, names are text fields. x-queue-type (classic or quorum) acts through
+// QueueDefinition.quorum_rules. Other arguments are kept and ignored, except that an unknown name
+// that begins with x-varve- is refused.
 struct QueueSettings {
   std::optional<int64_t> message_ttl_ms;            // x-message-ttl
   std::optional<int64_t> expires_ms;                // x-expires
@@ -35,12 +35,24 @@ struct QueueSettings {
   int64_t backoff_ms = 0;      // x-varve-backoff-ms
   int64_t backoff_max_ms = 0;  // x-varve-backoff-max-ms; by default an hour, or backoff_ms if more
   std::string topic;           // x-varve-topic
-  bool topic_from_latest = false;  // x-varve-topic-start: earliest (the default) or latest
-  std::string content_type;        // x-varve-content-type, for records of the topic without one
+  bool topic_from_latest = false;    // x-varve-topic-start: earliest (the default) or latest
+  std::string content_type;          // x-varve-content-type, for records of the topic without one
+  int64_t consumer_timeout_ms = 0;   // x-consumer-timeout; 0: none
+  bool weighted_priorities = false;  // a quorum queue without x-max-priority; see ReadyOrder
+
+  // The lane of a message that was published with this priority.
+  [[nodiscard]] uint32_t LaneOf(uint32_t priority) const;
 };
+
+// The milliseconds of an x-consumer-timeout, which may be a number or decimal text. A void value
+// and 0 mean no timeout. Nullopt if the value is no duration.
+std::optional<int64_t> ParseConsumerTimeout(const pb::FieldValue& value);
 
 // INVALID_QUEUE_ARGUMENT names the argument that is wrong.
 absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& definition);
+
+// Refuses what ParseQueueSettings has to tolerate because older releases have stored it.
+absl::Status CheckNewQueue(const pb::QueueDefinition& definition);
 
 // QUEUE_MISMATCH names the first flag or known argument in which a redeclaration differs.
 absl::Status CheckEquivalent(const pb::QueueDefinition& current,

@@ -65,7 +65,11 @@ void TakenMessages::Index(const Taken& taken) {
   if (taken.deliveries >= kLoopingDeliveries && taken.reason == DeathReason::kNone)
     looping_.insert(taken.message.id);
   if (taken.state == TakenState::kReady) {
-    ready_.insert(taken.message.id);
+    if (taken.yields()) {
+      yielding_.emplace(taken.due_ms, taken.message.id);
+    } else {
+      ready_.insert(taken.message.id);
+    }
     ready_bytes_ += taken.message.body_bytes;
   } else if (taken.state == TakenState::kDead) {
     dead_.insert(taken.message.id);
@@ -80,6 +84,7 @@ void TakenMessages::Unindex(const Taken& taken) {
   if (taken.deliveries >= kLoopingDeliveries) looping_.erase(taken.message.id);
   if (taken.state == TakenState::kReady) {
     ready_.erase(taken.message.id);
+    yielding_.erase({taken.due_ms, taken.message.id});
     ready_bytes_ -= taken.message.body_bytes;
   } else if (taken.state == TakenState::kDead) {
     dead_.erase(taken.message.id);
@@ -138,6 +143,10 @@ void TakenMessages::Write(uint64_t chunk, pb::QueueTakenValue* value) {
 const Taken* TakenMessages::Find(uint64_t id) const {
   const auto found = all_.find(id);
   return found == all_.end() ? nullptr : &found->second;
+}
+
+const Taken* TakenMessages::FirstYielding() const {
+  return yielding_.empty() ? nullptr : Find(yielding_.begin()->second);
 }
 
 const Taken* TakenMessages::FirstWaiting() const {

@@ -17,7 +17,7 @@ namespace varve::server::queues {
 // The numbers are stored. docs/internals/queues.md has the transitions.
 enum class TakenState : uint8_t {
   kHeld = 0,         // delivered to `session`
-  kReady = 1,        // back at its place in the queue
+  kReady = 1,        // back at its place in the queue, or yielding if it has `due_ms`
   kWaiting = 2,      // ready at `due_ms`
   kDead = 3,         // a dead letter that waits for a session to publish it
   kDeadHeld = 4,     // `session` is publishing it
@@ -36,6 +36,8 @@ struct Taken {
   [[nodiscard]] bool held() const {
     return state == TakenState::kHeld || state == TakenState::kDeadHeld;
   }
+  // Whether it is ready and lets others pass. Such messages are ordered by `due_ms`.
+  [[nodiscard]] bool yields() const { return state == TakenState::kReady && due_ms != 0; }
 };
 
 // All of them are in memory. They are stored as one record for each chunk.
@@ -69,7 +71,11 @@ class TakenMessages {
       return PriorityOf(a) == PriorityOf(b) ? a < b : a > b;
     }
   };
+  // The ready messages that are at their places, and those that yield.
   [[nodiscard]] const std::set<uint64_t, DeliveryOrder>& ready() const { return ready_; }
+  using Timeline = std::set<std::pair<int64_t, uint64_t>>;  // due time and id
+  [[nodiscard]] const Timeline& yielding() const { return yielding_; }
+  [[nodiscard]] const Taken* FirstYielding() const;
   [[nodiscard]] const std::set<uint64_t>& dead() const { return dead_; }
   [[nodiscard]] const std::set<uint64_t>& looping() const { return looping_; }
   [[nodiscard]] size_t unreadable() const { return unreadable_; }
@@ -101,8 +107,9 @@ class TakenMessages {
   std::map<uint64_t, Taken> all_;
   std::set<uint64_t, DeliveryOrder> ready_;
   std::set<uint64_t> dead_;
-  std::set<std::pair<int64_t, uint64_t>> waiting_;  // due time and id
-  std::map<uint64_t, Pin> pinned_;                  // by chunk; unused ones stay until Save
+  Timeline yielding_;
+  Timeline waiting_;
+  std::map<uint64_t, Pin> pinned_;  // by chunk; unused ones stay until Save
   std::set<uint64_t> touched_;
   std::set<uint64_t> looping_;
   size_t unreadable_ = 0;

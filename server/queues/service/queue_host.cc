@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/env/metric_cells.h"
+#include "server/api/broker_memory.h"
 #include "server/api/gate.h"
 #include "server/api/queue_link.h"
 #include "server/api/security.h"
@@ -168,7 +169,8 @@ std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partitio
                   .directory = host_.data_directory,
                   .count_drops = count_drops,
                   .wall = [this] { return host_.partitions.clock_watch().BestWall(); },
-                  .feature_level = [this] { return host_.catalogue.feature_level(); }});
+                  .feature_level = [this] { return host_.catalogue.feature_level(); },
+                  .memory_bytes = [this] { return host_.gate.memory().plan.total; }});
 }
 
 void LocalQueueHost::Send(NodeId to, pb::LinkPacket packet) {

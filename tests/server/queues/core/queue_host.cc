@@ -23,6 +23,7 @@ void QueueHost::Restart() {
   core_->FinishRestore();
   if (stores_clock) core_->StoreClock();
   if (level_6) core_->KeepLettersOfDeletedQueues();
+  if (level_6 && level_7) core_->UseLevel7();
 }
 
 void QueueHost::Read(StoreRead read) {

@@ -37,6 +37,7 @@ class QueueHost {
   std::set<std::string> damaged;  // the keys of chunks that cannot be read
   const bool stores_clock;
   bool level_6 = stores_clock;                 // takes effect at Restart
+  bool level_7 = true;                         // as well, and only with level_6
   std::map<std::string, std::string> records;  // what compaction would leave of the log
   std::map<uint64_t, std::vector<pb::QueueSessionEvents>> events;  // by session
   std::map<std::string_view, uint64_t> drops;  // committed, by the name of their reason

@@ -2,11 +2,14 @@
 #ifndef VARVE_TESTS_SERVER_QUEUES_CORE_QUEUE_MODEL_H_
 #define VARVE_TESTS_SERVER_QUEUES_CORE_QUEUE_MODEL_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -15,7 +18,7 @@
 namespace varve::server::queues::model {
 
 inline constexpr int64_t kWindowMs = 700;
-inline constexpr uint32_t kDeliveryLimit = 2;
+inline constexpr uint32_t kLoopingDeliveries = 20;
 
 struct Message {
   std::string body;
@@ -24,6 +27,8 @@ struct Message {
   int64_t delay_ms = 0;
   int place = 0;  // 0 while it waits for its x-delay
   uint32_t deliveries = 0;
+  bool fresh = true;  // It has never left the queue.
+  int yields = 0;     // its place among the messages that let others pass
   bool operator<(const Message& other) const {
     return std::pair(-priority, place) < std::pair(-other.priority, other.place);
   }
@@ -34,6 +39,8 @@ struct Settings {
   std::string overflow;
   bool dead_letters = false;
   bool reads_topic = false;  // Its length limit paces the feed, and discards nothing.
+  bool quorum = false;
+  std::optional<uint32_t> delivery_limit = std::nullopt;
 };
 
 // The queue may be deleted and created again with other settings.
@@ -82,9 +89,53 @@ struct QueueModel {
     dead.insert(message.body);
   }
   void Requeue(const Message& message, int64_t delay_ms) {
-    if (message.deliveries > kDeliveryLimit) return Kill(message, "delivery_limit");
+    if (settings.delivery_limit && message.deliveries > *settings.delivery_limit)
+      return Kill(message, "delivery_limit");
+    if (delay_ms == 0) return MakeReady(message);
     waiting.emplace(now_ms + delay_ms, message);
   }
+  void MakeReady(Message message) {
+    message.yields = 0;
+    if (!settings.delivery_limit && message.deliveries >= kLoopingDeliveries) {
+      for (const Message& each : ready) message.yields = std::max(message.yields, each.yields);
+      ++message.yields;
+    }
+    ready.insert(message);
+  }
+
+  using Position = std::set<Message>::const_iterator;
+  [[nodiscard]] Position FirstYielding() const {
+    const auto first = std::ranges::min_element(ready, {}, [](const Message& each) {
+      return std::tuple(each.yields == 0, each.yields, each.priority, each.place);
+    });
+    return first != ready.end() && first->yields > 0 ? first : ready.end();
+  }
+  [[nodiscard]] Position FirstOther() const {
+    const auto first = [this](auto wanted) {
+      return std::ranges::find_if(
+          ready, [&](const Message& each) { return each.yields == 0 && wanted(each); });
+    };
+    const auto highest = first([](const Message&) { return true; });
+    if (!settings.quorum) return highest;
+    const auto returned = first([](const Message& each) { return !each.fresh; });
+    if (returned != ready.end()) return returned;
+    const auto normal = first([](const Message& each) { return each.priority == 0; });
+    const bool by_age = fresh_taken % 3 == 2 && normal != ready.end();
+    return by_age && normal->place < highest->place ? normal : highest;
+  }
+  Message Take(Position position) {
+    Message message = ready.extract(position).value();
+    if (std::exchange(message.fresh, false)) ++fresh_taken;
+    return message;
+  }
+  Message Deliver() {
+    const auto yielding = FirstYielding();
+    const auto other = FirstOther();
+    const bool passes_one = yielding != ready.end() && other != ready.end() && passes < 9;
+    passes = passes_one ? passes + 1 : 0;
+    return Take(passes_one || yielding == ready.end() ? other : yielding);
+  }
+
   void Advance() {
     for (auto at = waiting.begin(); at != waiting.end() && at->first <= now_ms;) {
       Message& message = at->second;
@@ -93,14 +144,15 @@ struct QueueModel {
         continue;
       }
       if (message.place == 0) message.place = ++places;
-      ready.insert(message);
+      MakeReady(message);
       at = waiting.erase(at);
     }
     if (settings.reads_topic) return;
     while (settings.overflow == "drop-head" && ready.size() > settings.max_length)
-      Kill(ready.extract(ready.begin()).value(), "maxlen");
+      Kill(Take(FirstYielding() != ready.end() ? FirstYielding() : FirstOther()), "maxlen");
   }
   void Clear(std::string_view reason) {
+    fresh_taken = passes = 0;
     Drop(reason, std::exchange(ready, {}).size() + std::exchange(waiting, {}).size());
   }
   void Delete() {
@@ -119,6 +171,8 @@ struct QueueModel {
   std::multiset<std::string> dead, dead_of_deleted;
   std::map<std::string, int64_t> seen;
   int places = 0;
+  int fresh_taken = 0;
+  int passes = 0;          // of the first message that yields
   uint64_t accepted = 0;   // confirmed, or dead-lettered at the publish
   uint64_t completed = 0;  // acknowledged, or stored by a dead-letter target
   std::map<std::string_view, uint64_t> drops;

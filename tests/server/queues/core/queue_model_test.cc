@@ -23,10 +23,10 @@ class ModelRun {
 
   void Act() {
     constexpr std::pair<uint64_t, void (ModelRun::*)()> kActionsBelow[] = {
-        {20, &ModelRun::Publish},    {44, &ModelRun::Get},         {58, &ModelRun::Settle},
-        {72, &ModelRun::Transact},   {77, &ModelRun::Feed},        {86, &ModelRun::Wait},
-        {91, &ModelRun::ChangeDisk}, {95, &ModelRun::ForwardSome}, {97, &ModelRun::ReplaceSession},
-        {99, &ModelRun::Recreate},   {100, &ModelRun::Purge}};
+        {20, &ModelRun::Publish},        {40, &ModelRun::Get},        {44, &ModelRun::Bounce},
+        {58, &ModelRun::Settle},         {72, &ModelRun::Transact},   {77, &ModelRun::Feed},
+        {86, &ModelRun::Wait},           {91, &ModelRun::ChangeDisk}, {95, &ModelRun::ForwardSome},
+        {97, &ModelRun::ReplaceSession}, {99, &ModelRun::Recreate},   {100, &ModelRun::Purge}};
     const uint64_t choice = Below(100);
     const auto* const action = std::ranges::find_if(
         kActionsBelow, [choice](const auto& each) { return choice < each.first; });
@@ -56,11 +56,13 @@ class ModelRun {
   void Wait() { Pass(static_cast<int64_t>(Below(400))); }
 
   // Each command must succeed, unless `expected` has the reasons of all of them.
-  pb::QueueReply Call(Commands commands, std::vector<Reason> expected = {}) {
+  pb::QueueReply Call(Commands commands, std::vector<Reason> expected = {},
+                      bool may_lose_events = true) {
     expected.resize(commands.size(), Reason::OK);
     const uint64_t last = session_->Send(std::move(commands));
     const uint64_t fault = Below(8);
     if (fault == 0) host_.Cycle(/*commit=*/false);
+    if (fault != 0 && !may_lose_events) session_->Sync();
     if (fault == 1 || fault == 2) {
       for (uint64_t cycles = 1 + Below(3); cycles > 0; --cycles) host_.Cycle();
       host_.events.clear();
@@ -73,15 +75,25 @@ class ModelRun {
     return session_->replies[last];
   }
 
+  void AddOrderArguments(TestArguments* arguments) {
+    Settings& settings = model_.settings;
+    settings.quorum = Below(2) == 0;
+    arguments->emplace_back(settings.quorum ? "x-queue-type" : "x-max-priority",
+                            settings.quorum ? "text: 'quorum'" : "integer: 2");
+    if (settings.quorum && settings.dead_letters) settings.delivery_limit = 20;
+    if (Below(3) > 0) return;
+    settings.delivery_limit = 2;
+    arguments->emplace_back("x-delivery-limit", "integer: 2");
+  }
+
   void Declare() {
     constexpr const char* kOverflows[] = {"drop-head", "reject-publish", "reject-publish-dlx"};
     model_.settings = {Below(2) == 0 ? 20U : 300U, kOverflows[Below(3)], Below(3) > 0,
                        Below(3) == 0};
-    TestArguments arguments = {{"x-max-priority", "integer: 2"},
-                               {"x-max-length", StrCat("integer: ", model_.settings.max_length)},
+    TestArguments arguments = {{"x-max-length", StrCat("integer: ", model_.settings.max_length)},
                                {"x-overflow", StrCat("text: '", model_.settings.overflow, "'")},
-                               {"x-delivery-limit", StrCat("integer: ", kDeliveryLimit)},
                                {"x-varve-dedup-ms", StrCat("integer: ", kWindowMs)}};
+    AddOrderArguments(&arguments);
     if (model_.settings.dead_letters) arguments.emplace_back("x-dead-letter-exchange", "text: ''");
     if (model_.settings.reads_topic) arguments.emplace_back("x-varve-topic", "text: 't'");
     pb::QueueCommand command = DeclareOf("q", arguments);
@@ -117,10 +129,10 @@ class ModelRun {
 
   std::vector<Message> AddPublishes(Commands* commands) {
     std::vector<Message> messages(1 + Below(Below(5) == 0 ? 150 : 4));
-    const int priority = static_cast<int>(Below(4));
+    const int priority = static_cast<int>(Below(model_.settings.quorum ? 10 : 4));
     for (Message& each : messages) {
       each.body = StrCat(++published_, std::string(Below(20) == 0 ? 20'000 : 0, '.'));
-      each.priority = std::min(priority, 2);
+      each.priority = model_.settings.quorum ? priority / 5 : std::min(priority, 2);
       each.id = Below(3) == 0 ? StrCat("id", Below(30)) : "";
       each.delay_ms = Below(6) == 0 ? 1 + static_cast<int64_t>(Below(900)) : 0;
       commands->push_back(PublishOf("q", each.body,
@@ -152,13 +164,40 @@ class ModelRun {
     Call({command}, {Reason::STALE_QUEUE_CURSOR});
   }
 
-  void Get() {
+  // A consumer that hands back what it gets, until it has become a loop.
+  void Bounce() {
+    for (uint32_t round = 0; round < kLoopingDeliveries + 2 && !model_.ready.empty(); ++round) {
+      Commands commands;
+      for (const uint64_t id : GetUpTo(2))
+        commands.push_back(SettleOf(queue_, id, pb::QueueSettle::REQUEUE));
+      for (const pb::QueueCommand& command : commands) Apply(command.settle());
+      Call(commands);
+      model_.Advance();
+    }
+  }
+
+  void Get() { GetUpTo(1 + Below(40)); }
+  // Deliveries that are lost on their way use up turns, which the model does not follow.
+  std::vector<uint64_t> GetUpTo(uint64_t count) {
+    const bool has_turns = model_.settings.quorum || !model_.settings.delivery_limit;
     const pb::QueueReply reply =
-        Call({CommandFrom(StrCat("queue: 'q' get { max_messages: ", 1 + Below(40), "}"))});
+        Call({CommandFrom(StrCat("queue: 'q' get { max_messages: ", count, "}"))}, {}, !has_turns);
+    Check(reply);
+    std::vector<uint64_t> ids;
+    for (const pb::QueueDelivery& delivery : reply.deliveries())
+      if (model_.held.contains(delivery.id())) ids.push_back(delivery.id());
+    return ids;
+  }
+  void Check(const pb::QueueReply& reply) {
     ASSERT_EQ(reply.deliveries().empty(), model_.ready.empty());
     for (const pb::QueueDelivery& delivery : reply.deliveries()) {
       ASSERT_FALSE(model_.ready.empty());
-      Message next = model_.ready.extract(model_.ready.begin()).value();
+      const int highest = model_.ready.begin()->priority;
+      Message next = model_.Deliver();
+      if (model_.passes > 0) covered_.insert("passed a loop");
+      if (model_.settings.quorum && next.deliveries == 0 && next.priority < highest)
+        covered_.insert("passed a higher priority");
+      if (next.deliveries == 20 && model_.settings.delivery_limit) covered_.insert("default limit");
       ASSERT_EQ(BodyOf(delivery), next.body);
       ASSERT_EQ(delivery.earlier_deliveries(), next.deliveries++);
       model_.held[delivery.id()] = next;
@@ -305,7 +344,8 @@ TEST(QueueModelTest, EveryMessageIsAccountedForDespiteFailures) {
   // The names in capitals are the outcomes of transactions that had settlements.
   EXPECT_EQ(covered, (Coverage{"OK", "NO_SPACE", "QUEUE_FULL", "deleted with dead letters",
                                "rejected", "maxlen", "delivery_limit", "duplicate", "purged",
-                               "queue_deleted", "dead_letter_unroutable"}));
+                               "queue_deleted", "dead_letter_unroutable", "passed a loop",
+                               "passed a higher priority", "default limit"}));
 }
 
 }  // namespace

@@ -117,7 +117,7 @@ TEST_F(QueueProblemsTest, TheLimitOfUnacknowledgedMessagesIsNamed) {
   session_.Call(DeclareOf("q"));
   const pb::QueueCommand publish = PublishOf("q", "");
   pb::QueueReply got;
-  for (size_t held = 0; held < kMaxTakenPerQueue;
+  for (size_t held = 0; held < kLowestTakenLimit;
        held += static_cast<size_t>(got.deliveries_size())) {
     session_.Send(std::vector(1'000, publish));
     got = Get();
