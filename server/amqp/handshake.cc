@@ -61,7 +61,7 @@ MaybeFailure Handshake::OnStartOk(std::string_view payload) {
   negotiated_.client_name = ToValidUtf8(name.empty() ? product : name, limits::kMaxClientIdBytes);
   negotiated_.takes_cancel = FieldOrVoid(capabilities, "consumer_cancel_notify").boolean();
   negotiated_.takes_blocked = FieldOrVoid(capabilities, "connection.blocked").boolean();
-  negotiated_.shares_prefetch = product == "py-amqp";
+  negotiated_.ambiguous_prefetch = product == "py-amqp";
   sasl_ = {std::string(method.mechanism), std::string(method.response.bytes)};
   step_ = Step::kLogin;
   return std::nullopt;

@@ -18,9 +18,9 @@ struct Negotiated {
   std::string client_name;  // Its connection_name or its product, as UTF-8.
   bool takes_cancel = false;
   bool takes_blocked = false;
-  // py-amqp, which Celery uses, sends basic.qos with global=false to brokers other than RabbitMQ 3
-  // and expects one limit for the channel that also applies to running consumers.
-  bool shares_prefetch = false;
+  // py-amqp sends basic.qos with global=false for either kind of limit, because Celery sets the
+  // flag only for RabbitMQ 3.
+  bool ambiguous_prefetch = false;
   uint16_t max_channel = kMaxChannels;
   uint32_t max_frame_bytes = kMaxFrameBytes;
   Nanos heartbeat = 0;  // 0: no heartbeats

@@ -5,6 +5,7 @@
 #include "server/amqp/channel.h"
 #include "server/amqp/codec.h"
 #include "server/queues/core/message.h"
+#include "server/queues/core/queue_settings.h"
 
 namespace varve::server::amqp {
 
@@ -117,8 +118,10 @@ MaybeFailure QueueMethods::On(const BasicQos& method) {
   if (method.prefetch_size != 0)
     return Failure{ReplyCode::kNotImplemented,
                    StrCat("prefetch_size!=0 (", method.prefetch_size, ")")};
-  const bool shared = method.global || channel_.client().shares_prefetch;
-  channel_.Service().SetPrefetch(shared ? PrefetchScope::kChannel : PrefetchScope::kNewConsumers,
+  const PrefetchScope otherwise = channel_.client().ambiguous_prefetch
+                                      ? PrefetchScope::kInferred
+                                      : PrefetchScope::kNewConsumers;
+  channel_.Service().SetPrefetch(method.global ? PrefetchScope::kChannel : otherwise,
                                  method.prefetch_count);
   channel_.Send(BasicQosOk{});
   return std::nullopt;
@@ -138,6 +141,14 @@ MaybeFailure QueueMethods::On(const BasicConsume& method) {
       return Failure{ReplyCode::kPreconditionFailed,
                      "invalid arg 'x-priority': it must be a 32-bit integer"};
     request.priority = static_cast<int32_t>(priority->integer());
+  }
+  const pb::FieldValue* const timeout = queues::FindField(arguments, "x-consumer-timeout");
+  if (timeout != nullptr && timeout->kind_case() != pb::FieldValue::KIND_NOT_SET) {
+    request.timeout_ms = queues::ParseConsumerTimeout(*timeout);
+    if (!request.timeout_ms)
+      return Failure{
+          ReplyCode::kPreconditionFailed,
+          "invalid arg 'x-consumer-timeout': it must be a number of milliseconds of at least 0"};
   }
   const auto answer = [this, no_wait = method.no_wait](const std::string& tag) {
     if (!no_wait) channel_.Send(BasicConsumeOk{{}, tag});

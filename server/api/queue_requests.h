@@ -131,11 +131,14 @@ struct ConsumeRequest {
   bool no_ack = false;
   bool exclusive = false;
   int32_t priority = 0;  // the argument x-priority
+  // The argument x-consumer-timeout, which replaces the queue's. 0 is no timeout.
+  std::optional<int64_t> timeout_ms = std::nullopt;
 };
 
 enum class PrefetchScope : uint8_t {
-  kNewConsumers,  // each consumer that starts afterwards has this limit
+  kNewConsumers,  // each consumer that starts afterwards has this limit, and the channel has none
   kChannel,       // all consumers share the limit, and a change applies at once
+  kInferred,      // kNewConsumers, or kChannel if the call is meant for the running consumers
 };
 
 struct ChannelDelivery {

@@ -33,7 +33,8 @@ class QueueChannelEvents {
   virtual void OnPublished(std::vector<PublishOutcome> outcomes) = 0;
   // The consumer's queue was deleted, or the user lost the right to read it.
   virtual void OnConsumerCancelled(const std::string& tag, const absl::Status& why) = 0;
-  // Settle or Recover failed, for example with UNKNOWN_DELIVERY.
+  // Settle or Recover failed, for example with UNKNOWN_DELIVERY, or a delivery has exceeded its
+  // consumer timeout. The listener must close the channel.
   virtual void OnChannelError(const absl::Status& why) = 0;
 };
 

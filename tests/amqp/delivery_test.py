@@ -96,12 +96,32 @@ def test_global_prefetch_is_shared_and_can_be_raised():
 
 
 @varve_only
-def test_prefetch_of_py_amqp_is_shared():
+def test_prefetch_of_py_amqp_is_per_consumer_until_it_is_set_for_running_consumers():
     with open_channel(client_properties={"product": "py-amqp"}) as channel:
         expect = consume_two_queues(channel, lambda: channel.basic_qos(prefetch_count=1))
-        expect(1)
-        channel.basic_qos(prefetch_count=4)
-        expect(4)
+        expect(2)
+        channel.basic_qos(prefetch_count=5)
+        expect(5)
+
+
+@varve_only
+def test_a_consumer_timeout_closes_the_channel_and_frees_its_messages():
+    timeout = {"x-consumer-timeout": 300}
+    for of_queue, of_consumer in ((timeout, None), ({"x-consumer-timeout": 3_600_000}, timeout)):
+        with open_channel(1) as stuck, open_channel(2) as other:
+            queue = declare(other, of_queue)
+            publish(other, queue, "task")
+            stuck.basic_consume(queue, lambda *_: None, arguments=of_consumer)
+            with refused(406, "x-consumer-timeout of 300 ms"):
+                stuck.start_consuming()
+            method, _, body = get(other, queue)
+            assert (body, method.redelivered) == (b"task", True)
+
+
+@varve_only
+def test_a_consumer_timeout_that_is_no_duration_is_refused():
+    with open_channel() as channel, refused(406, "invalid arg 'x-consumer-timeout'"):
+        Inbox(channel, declare(channel), arguments={"x-consumer-timeout": "soon"})
 
 
 def test_an_unroutable_mandatory_message_is_returned_before_its_confirm():

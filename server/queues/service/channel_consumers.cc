@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/feature_level.h"
 #include "server/queues/core/queue_limits.h"
 
 namespace varve::server::queueing {
@@ -12,6 +13,8 @@ namespace {
 // What this broker and the leader keep for a consumer.
 constexpr size_t kQueueConsumerBytes = limits::kKiB;
 constexpr Nanos kDeliveryMemoryRetry = 100 * kMillisecond;
+// A timer cannot be cancelled, so none outlives its channel for longer than this.
+constexpr Nanos kLongestWakeTimer = 10 * kSecond;
 
 // The name under which reading a queue is authorised.
 std::string_view ReadRightOf(std::string_view queue) {
@@ -35,6 +38,8 @@ absl::Status ChannelConsumers::CheckConsume(const ConsumeRequest& request) const
 void ChannelConsumers::Consume(ConsumeRequest request, QueueReply<std::string> reply) {
   if (request.tag.empty()) request.tag = scope_->backend.NewName("amq.ctag-");
   if (absl::Status refusal = CheckConsume(request); !refusal.ok()) return reply(refusal);
+  limits_.OnConsume();
+  ApplyLimits();
   if (request.queue == kDirectReplyTo) return ConsumeReplies(std::move(request), std::move(reply));
   Start(std::move(request), std::move(reply));
 }
@@ -77,7 +82,8 @@ void ChannelConsumers::Start(ConsumeRequest request, QueueReply<std::string> rep
         if (!status.ok()) return reply(status);
         self->consumers_[id] = {request.tag, request.queue, session.partition(), request.no_ack};
         self->consumers_[id].memory = std::move(memory);
-        self->planner_.Add(id, self->new_consumer_limit_, !request.no_ack);
+        self->consumers_[id].timeout_ms = request.timeout_ms;
+        self->planner_.Add(id, self->limits_.per_consumer(), !request.no_ack);
         session.AddConsumer(id, self);
         self->GrantCredit();
         reply(request.tag);
@@ -194,7 +200,7 @@ GetReply ChannelConsumers::TakeFetched(uint32_t partition, bool no_ack,
     if (no_ack) {
       automatic_.push_back({parsed->tag, held});
     } else {
-      book_.Add(parsed->tag, held, 0);
+      book_.Add(parsed->tag, held, 0, TimeoutOf(delivery.timeout_ms()));
     }
     out.deliveries.push_back(*std::move(parsed));
   }
@@ -203,12 +209,33 @@ GetReply ChannelConsumers::TakeFetched(uint32_t partition, bool no_ack,
 }
 
 void ChannelConsumers::SetPrefetch(PrefetchScope prefetch_scope, uint32_t count) {
-  if (prefetch_scope == PrefetchScope::kNewConsumers) {
-    new_consumer_limit_ = count;
-    return;
-  }
-  planner_.SetSharedLimit(count);
+  limits_.Set(prefetch_scope, count, !consumers_.empty(), Now());
+  ApplyLimits();
+}
+
+void ChannelConsumers::ApplyLimits() {
+  const MonoTime now = Now();
+  planner_.SetSharedLimit(limits_.Shared(now));
+  WakeAt(limits_.NextChange(now));
   GrantCredit();
+}
+
+void ChannelConsumers::WakeAt(std::optional<MonoTime> time) {
+  if (!time || (wake_at_ && *wake_at_ <= *time)) return;
+  wake_at_ = std::min(*time, Now() + kLongestWakeTimer);
+  scope_->backend.parts().home.RunAt(*wake_at_, [weak = weak_from_this(), at = *wake_at_] {
+    if (const auto self = weak.lock(); self && self->wake_at_ == at) self->Wake();
+  });
+}
+
+void ChannelConsumers::Wake() {
+  wake_at_.reset();
+  QueueChannelEvents* const listener = scope_->listener();
+  if (listener == nullptr || scope_->closing) return;
+  if (const absl::Status late = book_.CheckTimeouts(Now()); !late.ok())
+    return listener->OnChannelError(late);
+  WakeAt(book_.next_timeout());
+  ApplyLimits();
 }
 
 void ChannelConsumers::SetPaused(bool paused) {
@@ -238,46 +265,52 @@ void ChannelConsumers::SendCredit() {
   // Credit cannot be taken back, so under a quota each channel gets only a little at a time.
   if (const uint64_t quota = scope_->connection->delivery_throttle().rate(); quota != 0)
     window = std::min<size_t>(window, quota / 10);
-  for (pb::QueueCredit& credit : planner_.Plan(window)) {
+  if (parts.catalogue.feature_level() >= kFeatureLevel7) planner_.AllowWithdrawals();
+  for (pb::QueueCredit& credit : planner_.Plan(Now(), window)) {
     const uint32_t partition = consumers_.at(credit.consumer()).partition;
     scope_->backend.session(partition).Grant(std::move(credit));
   }
+  WakeAt(planner_.next_plan());
 }
 
 void ChannelConsumers::OnDelivery(const HeldMessage& held, const pb::QueueDelivery& delivery) {
   const uint64_t id = delivery.consumer();
   const Consumer& consumer = consumers_.at(id);
-  if (consumer.returns_deliveries || scope_->closing || !scope_->refusal().ok() ||
-      !planner_.OnDelivery(id, delivery.message().size()))
+  if (consumer.returns_deliveries || scope_->closing || !scope_->refusal().ok())
     return automatic_.push_back({0, held, 0, pb::QueueSettle::UNSEEN});
-  // The last message of a window may have any size. None follows it, so it can go back to its queue
-  // without changing the order.
+  if (!planner_.OnDelivery(id, delivery.message().size())) return Return(held, id, false);
+  // The last message of a window may have any size.
   if (planner_.Spent(id) && !ReserveDelivery(delivery.message().size())) {
     if (!std::exchange(awaits_memory_, true))
       AwaitMemory([this] {
         awaits_memory_ = false;
         GrantCredit();
       });
-    return automatic_.push_back({0, held, consumer.no_ack ? 0 : id, pb::QueueSettle::UNSEEN});
+    return Return(held, id, !consumer.no_ack);
   }
   absl::StatusOr<ChannelDelivery> parsed = ToChannelDelivery(delivery);
   if (!parsed.ok())
     return automatic_.push_back({0, held, consumer.no_ack ? 0 : id, pb::QueueSettle::REJECT});
-  // Other connections may have used up the quota since the credit was granted. The last message of
-  // that credit can go back without changing the order.
+  // Other connections may have used up the quota since the credit was granted.
   const Throttle& throttle = scope_->connection->delivery_throttle();
-  if (planner_.Spent(id) && throttle.Pause() > 0)
-    return automatic_.push_back({0, held, consumer.no_ack ? 0 : id, pb::QueueSettle::UNSEEN});
+  if (planner_.Spent(id) && throttle.Pause() > 0) return Return(held, id, !consumer.no_ack);
   parsed->tag = book_.NextTag();
   parsed->consumer = consumer.tag;
   if (consumer.no_ack) {
     automatic_.push_back({parsed->tag, held});
   } else {
-    book_.Add(parsed->tag, held, id);
+    book_.Add(parsed->tag, held, id,
+              TimeoutOf(consumer.timeout_ms.value_or(delivery.timeout_ms())));
   }
   arrived_bytes_ += delivery.message().size();
   if (planner_.Spent(id)) throttle.Charge(std::exchange(arrived_bytes_, 0));
   arrived_.push_back(*std::move(parsed));
+}
+
+void ChannelConsumers::Return(const HeldMessage& held, uint64_t consumer, bool counted) {
+  planner_.BeginReturn(consumer);
+  returners_.push_back(consumer);
+  automatic_.push_back({0, held, counted ? consumer : 0, pb::QueueSettle::UNSEEN});
 }
 
 void ChannelConsumers::OnNotice(const pb::QueueConsumerNotice& notice) {
@@ -301,7 +334,18 @@ void ChannelConsumers::FlushDeliveries() {
   if (QueueChannelEvents* listener = scope_->listener(); listener && !deliveries.empty())
     listener->OnDeliveries(std::move(deliveries));
   arrived_memory_.clear();
-  if (!automatic_.empty()) Settle(std::exchange(automatic_, {}), nullptr);
+  WakeAt(book_.next_timeout());
+  if (automatic_.empty()) return;
+  if (returners_.empty()) return Settle(std::exchange(automatic_, {}), nullptr);
+  // The event that confirms the returns may have deliveries that were made before them.
+  Task end = [self = shared_from_this(), returners = std::exchange(returners_, {})] {
+    for (const uint64_t consumer : returners) self->planner_.EndReturn(consumer);
+    self->GrantCredit();
+  };
+  Settle(std::exchange(automatic_, {}),
+         [home = scope_->backend.parts().home, end = std::move(end)](const absl::Status&) mutable {
+           home.Post(std::move(end));
+         });
 }
 
 void ChannelConsumers::Settle(std::vector<SettledDelivery> settled, StatusDone done) {
@@ -318,6 +362,12 @@ void ChannelConsumers::Settle(std::vector<SettledDelivery> settled, StatusDone d
                     if (--self->settling_ == 0 && self->when_settled_)
                       std::exchange(self->when_settled_, nullptr)();
                   });
+}
+
+void ChannelConsumers::Unsettle(const std::vector<SettledDelivery>& settled) {
+  for (const SettledDelivery& one : settled)
+    book_.Add(one.tag, one.held, one.consumer, one.timeout);
+  WakeAt(book_.next_timeout());
 }
 
 void ChannelConsumers::RequeueAll(StatusDone done) {

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -29,6 +30,8 @@ class ChannelConsumers final : public ConsumerSink,
   DeliveryBook& book() { return book_; }
   // Sends what was taken from the book, which frees prefetch. `done` may be null.
   void Settle(std::vector<SettledDelivery> settled, StatusDone done);
+  // Puts back what was taken from the book and will not be sent.
+  void Unsettle(const std::vector<SettledDelivery>& settled);
   void RequeueAll(StatusDone done);
   // Cancels the consumers and requeues the deliveries. `done` also waits for earlier settlements.
   void Close(StatusDone done);
@@ -51,6 +54,7 @@ class ChannelConsumers final : public ConsumerSink,
     bool no_ack = false;
     bool returns_deliveries = false;  // The client gets no more.
     MemoryPermit memory = {};
+    std::optional<int64_t> timeout_ms = std::nullopt;
   };
   absl::Status CheckConsume(const ConsumeRequest& request) const;
   void ConsumeReplies(ConsumeRequest request, QueueReply<std::string> reply);
@@ -58,7 +62,17 @@ class ChannelConsumers final : public ConsumerSink,
   void Stop(uint64_t consumer, StatusDone done);
   void Remove(uint64_t consumer);
   GetReply TakeFetched(uint32_t partition, bool no_ack, const pb::QueueReply& reply);
+  [[nodiscard]] MonoTime Now() const { return scope_->backend.parts().clock.Now(); }
+  [[nodiscard]] DeliveryTimeout TimeoutOf(int64_t ms) const {
+    return {ms, Now() + ms * kMillisecond};
+  }
+  // Gives a delivery back that no client has seen. `counted`: the planner has accepted it.
+  void Return(const HeldMessage& held, uint64_t consumer, bool counted);
   void FlushDeliveries();
+  void ApplyLimits();
+  // Calls Wake at that time or earlier. Wake asks again for what is not due yet.
+  void WakeAt(std::optional<MonoTime> time);
+  void Wake();
   void GrantCredit();
   void SendCredit();
   // Reserves memory until the next FlushDeliveries, after which the listener counts it.
@@ -74,7 +88,8 @@ class ChannelConsumers final : public ConsumerSink,
   std::map<uint64_t, Consumer> consumers_;
   CreditPlanner planner_;
   DeliveryBook book_{*scope_->connection->lease()};
-  uint32_t new_consumer_limit_ = 0;
+  PrefetchLimits limits_;
+  std::optional<MonoTime> wake_at_;
   bool paused_ = false;
   bool grant_scheduled_ = false;
   size_t settling_ = 0;  // calls of Settle that are not committed
@@ -88,6 +103,7 @@ class ChannelConsumers final : public ConsumerSink,
   size_t arrived_bytes_ = 0;
   std::vector<MemoryPermit> arrived_memory_;
   std::vector<SettledDelivery> automatic_;  // settled without the client
+  std::vector<uint64_t> returners_;         // the consumer of each Return
 };
 
 }  // namespace varve::server::queueing

@@ -70,8 +70,7 @@ void ChannelTransaction::CheckLimits() {
 }
 
 void ChannelTransaction::Rollback() {
-  for (const SettledDelivery& one : std::exchange(settled_, {}))
-    consumers_.book().Add(one.tag, one.held, one.consumer);
+  consumers_.Unsettle(std::exchange(settled_, {}));
   messages_.clear();
   bytes_ = 0;
   failure_ = absl::OkStatus();

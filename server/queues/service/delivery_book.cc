@@ -47,8 +47,10 @@ void SendSettlements(QueueBackend& backend, std::vector<SettledDelivery> settled
   join.Seal();
 }
 
-void DeliveryBook::Add(uint64_t tag, const HeldMessage& held, uint64_t consumer) {
-  unsettled_.emplace_hint(unsettled_.end(), tag, Unsettled{held, consumer});
+void DeliveryBook::Add(uint64_t tag, const HeldMessage& held, uint64_t consumer,
+                       DeliveryTimeout timeout) {
+  unsettled_.emplace_hint(unsettled_.end(), tag, Unsettled{held, consumer, timeout});
+  if (timeout.ms != 0) timeouts_.emplace_hint(timeouts_.end(), timeout.due, tag);
   lease_.OnDelivered(held.partition);
 }
 
@@ -68,11 +70,25 @@ absl::Status DeliveryBook::Take(const Settlement& settlement, std::vector<Settle
   }
   for (auto one = first; one != end; ++one) {
     lease_.OnSettled(one->second.held.partition);
+    timeouts_.erase({one->second.timeout.due, one->first});
     out->push_back({one->first, one->second.held, one->second.consumer, OutcomeOf(settlement.kind),
-                    settlement.delay_ms});
+                    settlement.delay_ms, one->second.timeout});
   }
   unsettled_.erase(first, end);
   return absl::OkStatus();
+}
+
+std::optional<MonoTime> DeliveryBook::next_timeout() const {
+  if (timeouts_.empty()) return std::nullopt;
+  return timeouts_.begin()->first;
+}
+
+absl::Status DeliveryBook::CheckTimeouts(MonoTime now) const {
+  if (timeouts_.empty() || timeouts_.begin()->first > now) return absl::OkStatus();
+  const uint64_t tag = timeouts_.begin()->second;
+  return MakeError(
+      Reason::QUEUE_PRECONDITION_FAILED, "delivery acknowledgement timed out: delivery ", tag,
+      " was not settled within its x-consumer-timeout of ", unsettled_.at(tag).timeout.ms, " ms");
 }
 
 bool DeliveryBook::HoldsFrom(uint32_t partition) const {

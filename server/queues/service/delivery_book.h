@@ -6,12 +6,20 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
+#include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "server/queues/service/client_connection.h"
 
 namespace varve::server::queueing {
+
+// When a delivery must be settled.
+struct DeliveryTimeout {
+  int64_t ms = 0;  // 0: never
+  MonoTime due = {};
+};
 
 // A delivery that the client has settled, on its way to the queue's leader.
 struct SettledDelivery {
@@ -20,6 +28,7 @@ struct SettledDelivery {
   uint64_t consumer = 0;  // 0: it counts against no prefetch limit
   pb::QueueSettle::Outcome outcome = pb::QueueSettle::ACKNOWLEDGE;
   std::optional<int64_t> delay_ms = std::nullopt;
+  DeliveryTimeout timeout = {};  // It holds again after a rollback.
 };
 
 // Sends the settlements in as few commands as possible. `done` gets the first error once they are
@@ -34,20 +43,26 @@ class DeliveryBook {
   explicit DeliveryBook(ConnectionLease& lease) : lease_(lease) {}
 
   uint64_t NextTag() { return ++last_tag_; }
-  void Add(uint64_t tag, const HeldMessage& held, uint64_t consumer);
+  void Add(uint64_t tag, const HeldMessage& held, uint64_t consumer, DeliveryTimeout timeout);
   // Removes the deliveries that the settlement names and adds them to `out`. UNKNOWN_DELIVERY, or
   // INVALID_REQUEST for a delay out of range.
   absl::Status Take(const Settlement& settlement, std::vector<SettledDelivery>* out);
   [[nodiscard]] bool HoldsFrom(uint32_t partition) const;
+  // When the first delivery times out.
+  [[nodiscard]] std::optional<MonoTime> next_timeout() const;
+  // QUEUE_PRECONDITION_FAILED if one has.
+  [[nodiscard]] absl::Status CheckTimeouts(MonoTime now) const;
 
  private:
   struct Unsettled {
     HeldMessage held;
     uint64_t consumer = 0;
+    DeliveryTimeout timeout;
   };
   ConnectionLease& lease_;
   uint64_t last_tag_ = 0;
   std::map<uint64_t, Unsettled> unsettled_;
+  std::set<std::pair<MonoTime, uint64_t>> timeouts_;  // due time and tag
 };
 
 }  // namespace varve::server::queueing
