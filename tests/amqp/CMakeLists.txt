@@ -11,7 +11,8 @@ endforeach()
 set_tests_properties(amqp.listener_test PROPERTIES RESOURCE_LOCK port_5672)
 
 # Clients from the language registries. Only scripts/test --clients runs the label `clients`.
-foreach(path celery_test delivery_test errors_test patterns_test clients/aio_pika_test clients/java_test)
+foreach(path celery_test delivery_test errors_test patterns_test clients/aio_pika_test clients/java_test
+    clients/nameko_test)
   get_filename_component(name ${path} NAME)
   varve_script_test(clients.amqp_${name} LABELS clients TIMEOUT 1200
     COMMAND ${python} ${here}/clients/with_current_python.py ${here}/${path}.py ${programs})

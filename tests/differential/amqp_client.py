@@ -47,7 +47,7 @@ class AmqpClient:
 
     def _reset_channel(self) -> None:
         self.held: list[Message] = []
-        self.consumer: Any = None  # The basic.consume of the channel's only consumer.
+        self.consumers: dict[str, Any] = {}  # The basic.consume of each consumer, by its tag.
         self.call(spec.Confirm.Select())
 
     def call(self, method: Any) -> Any:
@@ -79,14 +79,14 @@ class AmqpClient:
         while True:
             match method := self._raw.method():
                 case spec.Basic.Deliver():
-                    self._receive(method, self.consumer)
+                    self._receive(method, self.consumers.get(method.consumer_tag))
                 case spec.Basic.GetOk():
                     self._receive(method, request)
                     return method
                 case spec.Basic.Return():
                     self.returned.append(self._content(method).method.reply_code)
                 case spec.Basic.Cancel():
-                    self.consumer = None
+                    self.consumers.pop(method.consumer_tag, None)
                     self.cancellations += 1
                 case spec.Channel.Close():
                     self._raw.send(raw_amqp.method(1, spec.Channel.CloseOk()))

@@ -59,7 +59,7 @@ class AmqpDriver:
             except Closed as closed:
                 view[f"refusal {queue}"] = closed.code
         for number, client in enumerate(self._clients):
-            if client.consumer:
+            if client.consumers:
                 client.send()
             view |= {f"received {number}": [each.body.decode() for each in client.received],
                      f"returned {number}": list(client.returned), f"cancellations {number}": client.cancellations}
@@ -144,16 +144,25 @@ class AmqpDriver:
         client.call(spec.Basic.Qos(prefetch_count=count, global_qos=shared))
 
     def consume(self, client: AmqpClient, queue: str = "a", no_ack: bool = False) -> None:
-        """A queue and a client each have at most one consumer, because a broker may choose freely among several."""
-        name = self._prefix + queue
-        if not client.consumer and not any(each.consumer and each.consumer.queue == name for each in self._clients):
-            client.consumer = spec.Basic.Consume(queue=name, consumer_tag=uuid.uuid4().hex, no_ack=no_ack)
-            client.call(client.consumer)
+        """Starts a consumer only if neither the client nor the queue has one."""
+        if not client.consumers and not any(self._reads(each, queue) for each in self._clients):
+            self.join(client, queue, no_ack)
+
+    def join(self, client: AmqpClient, queue: str = "a", no_ack: bool = False, priority: int | None = None) -> None:
+        """Starts a consumer beside the others, unless the client reads that queue already."""
+        if not self._reads(client, queue):
+            tag = uuid.uuid4().hex
+            client.consumers[tag] = spec.Basic.Consume(queue=self._prefix + queue, consumer_tag=tag, no_ack=no_ack,
+                                                       arguments={} if priority is None else {"x-priority": priority})
+            client.call(client.consumers[tag])
+
+    def _reads(self, client: AmqpClient, queue: str) -> bool:
+        return any(each.queue == self._prefix + queue for each in client.consumers.values())
 
     def cancel(self, client: AmqpClient) -> None:
-        if client.consumer:
-            client.call(spec.Basic.Cancel(client.consumer.consumer_tag))
-            client.consumer = None
+        if tag := next(iter(client.consumers), None):
+            client.call(spec.Basic.Cancel(tag))
+            client.consumers.pop(tag, None)
 
     def ack(self, client: AmqpClient, index: int = 0, multiple: bool = False) -> None:
         if client.held:

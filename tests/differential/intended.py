@@ -42,6 +42,25 @@ INTENDED = {
             and len(m.varve) == len(m.reference) and m.varve < m.reference and m.after("nack", requeue=True),
             [Op("declare", quorum=True), Op("publish"), Op("publish"), Op("get"), Op("get"),
              Op("nack", index=1, requeue=True), Op("nack", requeue=True), Op("get")], diverges=True),
+        "loop_yields": Difference(
+            "Without a limit, a message that has come back 20 times lets others pass and is never dropped.",
+            lambda m: m.kind == "bounced" and m.varve[:10] == m.reference[:10] and m.after("bounce", times=25)
+            and not any(op["limit"] is not None or op["quorum"] and op["dead_to"] for op in m.ops),
+            [Op("declare", quorum=True), Op("publish"), Op("bounce", times=25)], diverges=True),
+        "longest_wait": Difference(
+            "the next message goes to the one whose last delivery is longest ago",
+            lambda m: m.kind == "received" and m.after("join", client=1) and m.after("ack")
+            and any(op.name == "qos" and op["count"] is None for op in m.ops)
+            and all(op["priority"] is None for op in m.ops),
+            [Op("declare"), Op("qos"), Op("qos", client=1), Op("join"), Op("join", client=1), *[Op("publish")] * 3,
+             Op("ack", client=1), Op("ack", client=1), Op("ack"), Op("publish")], diverges=True),
+        "queues_take_turns": Difference(
+            "Queues with waiting messages take turns at a channel's shared limit.",
+            lambda m: m.op.name in ("ack", "nack") and m.after("join", queue="b")
+            and any(op["shared"] and (op["client"] or 0) == (m.op["client"] or 0) for op in m.ops)
+            and m.key == f"received {m.op['client'] or 0}" and len(m.varve) == len(m.reference),
+            [Op("declare"), Op("declare", queue="b"), Op("qos", shared=True), Op("join"), Op("join", queue="b"),
+             *[Op("publish")] * 4, *[Op("publish", queue="b")] * 4, *[Op("ack")] * 4], diverges=True),
         "published_deaths": Difference(
             "Later deaths add to its entries and counts, whereas RabbitMQ 4 replaces it.",
             lambda m: m.kind.startswith(("x-death", "x-first-death")) and m.varve and m.reference

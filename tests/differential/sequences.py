@@ -81,7 +81,22 @@ def _amqp_areas() -> dict[str, Area]:
     letters = op("declare", queue="b")
     drain = [op("disconnect"), op("disconnect", client=[1]), op("drain"), op("drain", queue="b")]
     declare = op("declare", queue=queue, client=client, exclusive=RARE, auto_delete=FLAG, expires=RARE)
+    both = [op("declare"), letters]
+    join = op("join", queue="ab", client=(_, 1))
+    ranked = [op("join", queue=name, client=[number], priority=[number]) for name in "ab" for number in (0, 1)]
     return {
+        # No limit is reached here, so the consumers of a queue take strict turns.
+        "turns": area([*both, *(op("qos", client=[number], count=[50], shared=FLAG) for number in (0, 1)),
+                       join, join], {
+            op("publish", queue=queue): 10, join: 3, op("cancel", client=client): 1, ack: 3,
+            op("nack", client=client, requeue=[True]): 2}, drain),
+        # The consumers' priorities decide who gets a message when both have room.
+        "full_workers": area([*both, *(op("qos", client=[number], count=(_, 2, 3), shared=FLAG) for number in (0, 1)),
+                              *ranked], {
+            op("publish", queue=queue): 8, op("ack", client=(_, 1, 1), index=(_, 1), multiple=RARE): 8, reject: 1}),
+        "quorum_priorities": area([op("declare", quorum=[True]), op("qos")], {
+            op("publish", priority=(_, 4, 5, 9)): 14, op("get", no_ack=RARE): 4, op("ack"): 3, op("bounce"): 1,
+            op("consume"): 0.5, op("purge"): 0.3}, [op("cancel"), op("drain")]),
         "prefetch": area([op("declare"), op("qos", count=(_, 2, 3), shared=RARE)], {
             publish: 10, consume: 3, cancel: 1, op("qos", count=(0, _, 2, 3), shared=RARE): 2, ack: 5, reject: 1,
             requeue: 2, get: 1, op("reopen"): 0.5}, drain),
@@ -97,9 +112,9 @@ def _amqp_areas() -> dict[str, Area]:
                                  overflow=(_, _, "reject-publish", "reject-publish-dlx"))], {
             op("publish", ttl=(_, _, LONG_MS)): 8, op("get", queue=queue): 8, reject: 6, requeue: 2, ack: 1,
             op("purge"): 0.5, op("delete", queue="b"): 0.3, op("republish"): 1}, drain),
-        "delivery_limits": area([letters, op("declare", quorum=[True], dead_to=(_, "b", "b"), limit=(_, 0, 1, 2))], {
+        "delivery_limits": area([letters, op("declare", quorum=[True], dead_to=(_, "b", "b"), limit=(_, _, 0, 1, 2))], {
             publish: 4, op("get"): 8, op("nack", requeue=[True]): 7, op("nack"): 1, op("ack"): 1,
-            op("bounce", times=(3, 25)): 0.5}, [op("ack", index=[-1], multiple=[True]), *drain]),
+            op("bounce", times=(3, 25)): 1}, [op("ack", index=[-1], multiple=[True]), *drain]),
         "lifetimes": area([declare], {
             declare: 5, op("publish", queue=queue, mandatory=FLAG): 5, op("cancel", client=client): 2, disconnect: 2,
             op("consume", queue=queue, client=client): 4, op("reopen", client=client): 1, get: 2, ack: 1, requeue: 1,
