@@ -211,7 +211,10 @@ void Broker::MakeServices() {
 absl::Status Broker::MakeSecurityServices() {
   Executor& home = host_->ShardOf(kMetadataGroup);
   security_service_ = std::make_unique<LocalSecurityService>(LocalSecurityServiceParts{
-      clock_, gate_, workers_, metrics_, *security_, catalogue_, home, *controller_client_});
+      clock_, gate_, workers_, metrics_, *security_, catalogue_, home, *controller_client_,
+      [this](queues::VirtualHost host, QueueHost::Removed done) {
+        queues_->RemoveVirtualHost(std::move(host), std::move(done));
+      }});
   const std::string password = std::exchange(options_.security.admin_password, {});
   if (password.empty()) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(first_admin_,

@@ -76,12 +76,18 @@ bool CanListQueues(const std::vector<Finding>& findings) {
   });
 }
 
+inline std::string QueueInFinding(std::string_view name, std::string_view virtual_host) {
+  const bool named = !virtual_host.empty() && virtual_host != "/";
+  return "queue " + QuoteText(name) + (named ? " in virtual host " + QuoteText(virtual_host) : "");
+}
+
 struct QueueBacklog {
   std::string_view name;
   uint64_t ready = 0;
   uint64_t unacknowledged = 0;
   uint64_t consumers = 0;
   std::chrono::milliseconds stalled{0};
+  std::string_view virtual_host = {};
 };
 
 // Adds queue_not_drained if the queue has stalled for at least `patience`.
@@ -95,7 +101,7 @@ void CheckBacklog(const QueueBacklog& queue, std::chrono::nanoseconds patience,
           : "its consumers hold " + std::to_string(queue.unacknowledged) + " and take no more";
   findings.push_back(MakeFinding<Finding>(
       ConditionCode::kQueueNotDrained,
-      "queue " + QuoteText(queue.name) + " has " + std::to_string(queue.ready) +
+      QueueInFinding(queue.name, queue.virtual_host) + " has " + std::to_string(queue.ready) +
           (queue.ready == 1 ? " message" : " messages") + " ready, and " + why));
   findings.back().age_ms = static_cast<uint64_t>(queue.stalled.count());
 }
@@ -105,6 +111,7 @@ struct RefusedDeadLetters {
   uint64_t count = 0;
   std::chrono::milliseconds age{0};
   std::string_view refusal;
+  std::string_view virtual_host = {};
 };
 
 // Adds queue_not_drained if the queue has had refused dead letters for at least `patience`.
@@ -114,8 +121,8 @@ void CheckDeadLetters(const RefusedDeadLetters& letters, std::chrono::nanosecond
   if (letters.count == 0 || letters.age < patience) return;
   findings.push_back(MakeFinding<Finding>(
       ConditionCode::kQueueNotDrained,
-      "queue " + QuoteText(letters.queue) + " has " + std::to_string(letters.count) +
-          (letters.count == 1 ? " dead letter" : " dead letters") +
+      QueueInFinding(letters.queue, letters.virtual_host) + " has " +
+          std::to_string(letters.count) + (letters.count == 1 ? " dead letter" : " dead letters") +
           " that cannot be published: " + std::string(letters.refusal)));
   findings.back().age_ms = static_cast<uint64_t>(letters.age.count());
   findings.back().advice =
@@ -128,6 +135,7 @@ struct ReportedQueueProblem {
   std::string_view code;
   std::string_view cause;
   uint64_t age_ms = 0;
+  std::string_view virtual_host = {};
 };
 
 // Adds a problem that the queue's leader has reported. A low disk blocks many queues at once, so
@@ -139,7 +147,7 @@ void AddQueueProblem(const ReportedQueueProblem& problem, std::vector<Finding>& 
   std::string cause(problem.cause);
   const auto same = [&cause](const Finding& finding) { return finding.cause == cause; };
   if (code != ConditionCode::kQueuePublishersBlocked) {
-    cause = "queue " + QuoteText(problem.queue) + ": " + cause;
+    cause = QueueInFinding(problem.queue, problem.virtual_host) + ": " + cause;
   } else if (std::any_of(findings.begin(), findings.end(), same)) {
     return;
   }

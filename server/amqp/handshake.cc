@@ -100,11 +100,7 @@ MaybeFailure Handshake::OnTuneOk(std::string_view payload) {
 MaybeFailure Handshake::OnOpen(std::string_view payload) {
   ConnectionOpen method;
   if (!DecodeMethod(payload, method)) return MalformedMethod(ConnectionOpen::kId);
-  if (method.virtual_host != "/")
-    return Failure{
-        ReplyCode::kNotAllowed,
-        StrCat("vhost ", method.virtual_host, " not found: the only virtual host is '/'"),
-        ConnectionOpen::kId};
+  negotiated_.virtual_host = method.virtual_host;
   step_ = Step::kDone;
   return std::nullopt;
 }

@@ -24,6 +24,7 @@ struct Negotiated {
   uint16_t max_channel = kMaxChannels;
   uint32_t max_frame_bytes = kMaxFrameBytes;
   Nanos heartbeat = 0;  // 0: no heartbeats
+  std::string virtual_host;
 };
 
 // It checks the order and the values of the client's methods. The session checks the credentials

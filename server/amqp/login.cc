@@ -6,6 +6,7 @@
 #include "common/base/text.h"
 #include "server/amqp/codec.h"
 #include "server/api/token_login.h"
+#include "server/api/virtual_hosts.h"
 #include "server/queues/core/message.h"
 
 namespace varve::server::amqp {
@@ -73,9 +74,20 @@ void CheckLogin(Security* security, const RequestContext& connection,
     return done(Identity{});
   if (mode == AuthenticationMode::kOff)
     return done(MakeError(Reason::UNAUTHENTICATED,
-                          "this broker has no users (security.authentication is off), and accepts "
-                          "only the default login"));
+                          "security.authentication is off, so this broker accepts only the default "
+                          "login; set it to optional or required to let users log in"));
   security->authenticator().CheckPassword(connection, *std::move(login), std::move(done));
+}
+
+absl::Status CheckVirtualHost(Security* security, const RequestContext& context) {
+  const std::string& name = context.virtual_host;
+  if (name == queues::kDefaultVirtualHost) return absl::OkStatus();
+  if (name.empty() || security == nullptr) return UnknownVirtualHost(name);
+  VARVE_RETURN_IF_ERROR(security->FindVirtualHost(name).status());
+  if (security->AllowsVirtualHost(context, name)) return absl::OkStatus();
+  security->Audit(AuditKind::kDenied, context, "open", "virtual host " + QuoteText(name));
+  return MakeError(Reason::PERMISSION_DENIED, "access to vhost '", name, "' refused for user '",
+                   context.identity.user, "'");
 }
 
 }  // namespace varve::server::amqp

@@ -28,6 +28,10 @@ void CheckLogin(Security* security, const RequestContext& connection,
                 std::string_view certificate_name, const SaslResponse& response,
                 Authenticator::Done done);
 
+// Whether the client may open the virtual host of `context`. Everybody may open "/", because users
+// of topics need no right there. UNKNOWN_VIRTUAL_HOST, or PERMISSION_DENIED, which is audited.
+absl::Status CheckVirtualHost(Security* security, const RequestContext& context);
+
 }  // namespace varve::server::amqp
 
 #endif  // VARVE_SERVER_AMQP_LOGIN_H_

@@ -64,6 +64,7 @@ ReplyCode CodeOf(Reason reason) {
       return ReplyCode::kAccessRefused;
     case Reason::CONSUMER_TAG_IN_USE:
     case Reason::QUOTA_EXCEEDED:
+    case Reason::UNKNOWN_VIRTUAL_HOST:
       return ReplyCode::kNotAllowed;
     case Reason::INVALID_EXCHANGE_TYPE:
       return ReplyCode::kCommandInvalid;

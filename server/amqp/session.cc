@@ -384,7 +384,12 @@ void Session::OpenService() {
   const auto refuse = [this](const absl::Status& why) {
     Fail(FailureOf(why, ConnectionOpen::kId), why);
   };
+  context_.virtual_host = handshake_.negotiated().virtual_host;
+  if (const absl::Status access = CheckVirtualHost(shared_.security, context_); !access.ok())
+    return Fail({ReplyCode::kNotAllowed, std::string(MessageOf(access)), ConnectionOpen::kId},
+                access);
   if (shared_.security != nullptr) {
+    shared_.security->connections().Identify("amqp", peer_.address, context_, context_.client_id);
     auto quota = shared_.security->quotas().OpenConnection(context_);
     if (!quota.ok()) return refuse(quota.status());
     connection_quota_ = *std::move(quota);

@@ -2,7 +2,17 @@
 
 #include <array>
 
+#include "common/base/strings.h"
+#include "common/base/text.h"
+
 namespace varve::server {
+
+std::string DescribeResource(const Resource& resource) {
+  if (resource.kind == Resource::Kind::kCluster) return "the cluster";
+  const std::string text = StrCat(NameOf(resource.kind), " ", QuoteText(resource.name));
+  if (IsDefaultVirtualHost(resource.virtual_host)) return text;
+  return StrCat(text, " in virtual host ", QuoteText(resource.virtual_host));
+}
 
 std::string_view NameOf(Operation operation) {
   static constexpr auto kNames = std::to_array<std::string_view>(

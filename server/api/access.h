@@ -66,13 +66,25 @@ struct Resource {
   enum class Kind : uint8_t { kTopic, kGroup, kTransactionalId, kCluster, kQueue, kExchange };
   Kind kind;
   std::string_view name;
-  std::string_view virtual_host = {};  // of a queue or an exchange; empty or "/" for the default
+  // Of a queue or an exchange. If it is empty, the Gate takes that of the RequestContext.
+  std::string_view virtual_host = {};
   bool operator==(const Resource&) const = default;
 };
 inline constexpr size_t kResourceKindCount = 6;
 // The one cluster resource has the name that Kafka's tools send.
 inline constexpr Resource kClusterResource = {Resource::Kind::kCluster, "kafka-cluster"};
 
+inline bool HasVirtualHost(Resource::Kind kind) {
+  return kind == Resource::Kind::kQueue || kind == Resource::Kind::kExchange;
+}
+inline bool IsDefaultVirtualHost(std::string_view name) { return name.empty() || name == "/"; }
+// As an ACL has it: empty for "/".
+inline std::string_view AclVirtualHost(std::string_view name) {
+  return IsDefaultVirtualHost(name) ? std::string_view() : name;
+}
+
+// For messages and the audit log: the cluster, or queue "jobs" in virtual host "shop".
+std::string DescribeResource(const Resource& resource);
 // For messages and the audit log: "describe_configs", "transactional_id", "scram-sha-256".
 std::string_view NameOf(Operation operation);
 std::string_view NameOf(Resource::Kind kind);

@@ -19,9 +19,10 @@ void ConnectionRegistry::Identify(std::string_view listener, std::string_view ad
                                   const RequestContext& context, std::string_view client_name) {
   if (sockets_ == nullptr) return;
   Key key(address, listener);
-  Client client{context.identity.user,
-                std::string(client_name.substr(0, limits::kMaxClientIdBytes)), context.origin.tls,
-                context.client, clock_.Now()};
+  Client client{
+      context.identity.user, std::string(client_name.substr(0, limits::kMaxClientIdBytes)),
+      context.origin.tls,    context.client,
+      clock_.Now(),          context.virtual_host};
   const std::lock_guard lock(mutex_);
   clients_.insert_or_assign(std::move(key), std::move(client));
 }
@@ -64,6 +65,7 @@ ConnectionInfo ConnectionRegistry::Describe(const SocketInfo& socket, MonoTime n
   info.user = client.user;
   info.client_name = ToValidUtf8(client.name, limits::kMaxClientIdBytes);
   info.tls = client.tls;
+  info.virtual_host = client.virtual_host;
   if (const ClientRef share = client.share.lock()) {
     info.memory_bytes = share->input_.load() + share->publishes.load();
     for (const auto& bytes : share->memory_) info.memory_bytes += bytes.load();

@@ -39,7 +39,7 @@ class ConnectionRegistry : public std::enable_shared_from_this<ConnectionRegistr
   void Attach(NodeId node, std::unique_ptr<ClientSockets> sockets, Executor& timers);
   [[nodiscard]] NodeId node() const { return node_; }
 
-  // Records the user, the use of TLS and the ClientShare of `context` for the connection from
+  // Records the user, virtual host, use of TLS and ClientShare of `context` for the connection from
   // `address` (host:port). `client_name` may be any bytes. The latest call counts.
   void Identify(std::string_view listener, std::string_view address, const RequestContext& context,
                 std::string_view client_name);
@@ -57,6 +57,7 @@ class ConnectionRegistry : public std::enable_shared_from_this<ConnectionRegistr
     bool tls = false;
     std::weak_ptr<ClientShare> share;
     MonoTime identified_at;
+    std::string virtual_host;
   };
   struct Sample {
     MonoTime at;

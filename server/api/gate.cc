@@ -17,7 +17,7 @@ namespace {
 
 constexpr auto kFeatures = std::to_array<std::string_view>(
     {"produce_stream", "subscribe", "plain_records", "append_time_lookup", "idempotence", "groups",
-     "transactions", "transactional_offsets", "client_quotas"});
+     "transactions", "transactional_offsets", "client_quotas", "virtual_hosts"});
 
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};
@@ -49,9 +49,11 @@ absl::Status CheckText(const RequestScope::Text& text, Reason reason = Reason::I
 constexpr size_t kAmqpShortStringBytes = 255;
 constexpr char kDeniedKindPayload[] = "varve/denied-kind";
 
-std::string DescribeResource(const Resource& resource) {
-  if (resource.kind == Resource::Kind::kCluster) return "the cluster";
-  return StrCat(NameOf(resource.kind), " ", QuoteText(resource.name));
+Resource WithVirtualHost(const RequestContext& context, Resource resource) {
+  if (!HasVirtualHost(resource.kind) || !resource.virtual_host.empty()) return resource;
+  resource.virtual_host =
+      context.virtual_host.empty() ? queues::kDefaultVirtualHost : context.virtual_host;
+  return resource;
 }
 
 }  // namespace
@@ -70,8 +72,7 @@ absl::Status CheckResource(const Resource& resource) {
   static constexpr std::array<std::string_view, kResourceKindCount> kWhat = {
       "the topic name",   "the group name", "the transactional id",
       "the cluster name", "the queue name", "the exchange name"};
-  const bool amqp =
-      resource.kind == Resource::Kind::kQueue || resource.kind == Resource::Kind::kExchange;
+  const bool amqp = HasVirtualHost(resource.kind);
   return CheckText({kWhat[static_cast<size_t>(resource.kind)], resource.name,
                     amqp ? kAmqpShortStringBytes : limits::kMaxResourceNameBytes});
 }
@@ -157,16 +158,18 @@ absl::Status Gate::AdmitResource(const RequestContext& context, Rpc rpc,
 
 bool Gate::Allows(const RequestContext& context, Operation operation,
                   const Resource& resource) const {
-  return security_ == nullptr || security_->Allows(context, operation, resource);
+  return security_ == nullptr ||
+         security_->Allows(context, operation, WithVirtualHost(context, resource));
 }
 
 absl::Status Gate::Authorize(const RequestContext& context, Operation operation,
                              const Resource& resource) const {
   if (security_ == nullptr) return absl::OkStatus();
   const uint64_t revision = security_->revision();
-  if (security_->Allows(context, operation, resource)) {
+  const Resource placed = WithVirtualHost(context, resource);
+  if (security_->Allows(context, operation, placed)) {
     if (context.used_rights != nullptr && operation != Operation::kNone)
-      context.used_rights->Note(operation, resource, revision);
+      context.used_rights->Note(operation, placed, revision);
     return absl::OkStatus();
   }
   if (absl::Status invalid = security_->CheckIdentity(context.identity); !invalid.ok()) {
@@ -175,7 +178,7 @@ absl::Status Gate::Authorize(const RequestContext& context, Operation operation,
                        MessageOf(invalid));
     return invalid;
   }
-  const std::string what = DescribeResource(resource);
+  const std::string what = DescribeResource(placed);
   security_->Audit(AuditKind::kDenied, context, NameOf(operation), what);
   absl::Status denied =
       MakeError(Reason::PERMISSION_DENIED, "user ", QuoteText(context.identity.user),

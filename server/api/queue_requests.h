@@ -52,11 +52,12 @@ struct DeleteQueueRequest {
 
 struct ListQueuesRequest {
   std::string prefix;
-  std::string after;      // The page starts behind this name.
+  std::string after;      // The page starts behind this stored name.
   uint32_t limit = 1000;  // 1 to 1,000
+  bool all_virtual_hosts = false;
 };
 struct ListQueuesReply {
-  std::vector<state::v1::QueueInfo> queues;  // in order of name
+  std::vector<state::v1::QueueInfo> queues;  // with their stored names, in that order
   bool more = false;
 };
 
@@ -69,7 +70,7 @@ struct BindingSpec {
 };
 
 struct DescribeQueueReply {
-  state::v1::QueueInfo info;
+  state::v1::QueueInfo info;          // with the stored name
   std::vector<BindingSpec> bindings;  // those whose source the user may describe
   uint32_t partition = 0;             // of @queues
   uint32_t leader_node = 0;

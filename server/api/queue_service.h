@@ -49,6 +49,7 @@ class QueueConnectionEvents {
   // The service has closed the connection and its channels; the listener must disconnect the
   // client. QUEUE_SESSION_ENDED: this broker was cut off for so long that the connection's
   // deliveries and exclusive queues were released. SHUTTING_DOWN: the broker stops.
+  // UNKNOWN_VIRTUAL_HOST: the virtual host was deleted.
   virtual void OnLost(const absl::Status& why) = 0;
 };
 
@@ -145,7 +146,8 @@ class QueueService {
  public:
   virtual ~QueueService() = default;
   // Cheap, so a unary gRPC call may use a connection of its own. The deadline and cancellation of
-  // `context` are ignored. STARTING and SHUTTING_DOWN as the Gate.
+  // `context` are ignored. STARTING and SHUTTING_DOWN as the Gate. All names in the connection's
+  // requests are in the virtual host of `context`; UNKNOWN_VIRTUAL_HOST.
   virtual absl::StatusOr<std::unique_ptr<QueueConnection>> Connect(
       RequestContext context, std::shared_ptr<QueueConnectionEvents> events) = 0;
   // The queues that this broker leads, for metrics. They are surveyed every 0.5 to 10 seconds.

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
@@ -17,6 +18,7 @@
 #include "common/env/metric_cells.h"
 #include "server/api/access.h"
 #include "server/api/request_context.h"
+#include "server/queues/core/virtual_host.h"
 
 namespace varve::server {
 
@@ -161,8 +163,20 @@ class Security {
   // is where the user asked for it. False if the user no longer exists. Audits nothing.
   [[nodiscard]] virtual bool AllowsUser(std::string_view user, std::string_view address,
                                         Operation operation, const Resource& resource) const = 0;
+  // Whether the ACLs allow something on a queue or an exchange of the virtual host.
+  [[nodiscard]] virtual bool AllowsVirtualHost(const RequestContext& context,
+                                               std::string_view name) const = 0;
 
-  // Grows whenever users, ACLs or quotas change on this broker. One atomic load.
+  // The empty name is "/". UNKNOWN_VIRTUAL_HOST.
+  [[nodiscard]] virtual absl::StatusOr<queues::VirtualHost> FindVirtualHost(
+      std::string_view name) const = 0;
+  // "/" first, then in order of name.
+  [[nodiscard]] virtual std::vector<queues::VirtualHost> VirtualHosts() const = 0;
+  // False for a virtual host whose creation has not reached this broker yet.
+  [[nodiscard]] virtual bool WasDeleted(const queues::VirtualHost& host) const = 0;
+  [[nodiscard]] virtual bool HasDeletedVirtualHosts() const = 0;
+
+  // Grows whenever users, ACLs, quotas or virtual hosts change on this broker. One atomic load.
   [[nodiscard]] virtual uint64_t revision() const = 0;
   // Runs `changed` after each such change, on a shard. It must be quick and must not call Watch or
   // destroy a Registration: post to your own thread, and there call CheckIdentity and

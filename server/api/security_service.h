@@ -1,4 +1,4 @@
-// SecurityService: the administration of users, credentials, ACLs and quotas.
+// SecurityService: the administration of users, credentials, ACLs, quotas and virtual hosts.
 #ifndef VARVE_SERVER_API_SECURITY_SERVICE_H_
 #define VARVE_SERVER_API_SECURITY_SERVICE_H_
 
@@ -16,6 +16,7 @@
 #include "server/api/connection_info.h"
 #include "server/api/request_context.h"
 #include "server/api/security.h"
+#include "server/api/virtual_hosts.h"
 
 namespace varve::server {
 
@@ -107,6 +108,9 @@ struct Acl {
   std::string host = std::string(kWildcard);  // an IP address
   Operation operation = Operation::kNone;
   bool allow = true;
+  // Only for queues and exchanges. Empty is "/", and kWildcard is every virtual host. CreateAcls
+  // also takes "/".
+  std::string virtual_host = {};
   auto operator<=>(const Acl&) const = default;
 };
 
@@ -121,6 +125,8 @@ struct AclFilter {
   std::optional<std::string> host = {};
   std::optional<Operation> operation = {};
   std::optional<bool> allow = {};
+  // Selects ACLs of queues and exchanges. If it is absent and `name` is set, it is "/".
+  std::optional<std::string> virtual_host = {};
 };
 
 // INVALID_REQUEST for an ACL that CreateAcls would refuse.
@@ -244,6 +250,16 @@ class SecurityService {
   // INVALID_REQUEST if the request names another broker.
   virtual void CloseConnection(RequestContext context, CloseConnectionRequest request,
                                Done<CloseConnectionReply> reply) = 0;
+
+  // Changes need Alter on the cluster and kFeatureLevel7. Creating an existing one succeeds.
+  virtual void CreateVirtualHost(RequestContext context, CreateVirtualHostRequest request,
+                                 Done<CreateVirtualHostReply> reply) = 0;
+  // Without Describe on the cluster, it lists "/" and those in which the user has a right.
+  virtual void ListVirtualHosts(RequestContext context, ListVirtualHostsRequest request,
+                                Done<ListVirtualHostsReply> reply) = 0;
+  // Deletes it and its ACLs in one step, and answers once its queues and routes are removed.
+  virtual void DeleteVirtualHost(RequestContext context, DeleteVirtualHostRequest request,
+                                 Done<DeleteVirtualHostReply> reply) = 0;
 };
 
 }  // namespace varve::server

@@ -19,14 +19,16 @@ void UsedRights::Track(RequestContext* context) {
 
 void UsedRights::Note(Operation operation, const Resource& resource, uint64_t revision) {
   const std::lock_guard lock(mutex_);
-  if (recent_.contains(RightView(operation, resource.kind, resource.name))) return;
+  if (recent_.contains(RightView(operation, resource.kind, resource.name, resource.virtual_host)))
+    return;
   if (recent_bytes_ >= kGenerationBytes) {
     forgot_ = forgot_ || !older_.empty();
     older_ = std::exchange(recent_, {});
     recent_bytes_ = 0;
   }
-  recent_.emplace(operation, resource.kind, std::string(resource.name));
-  recent_bytes_ += kBytesPerRight + resource.name.size();
+  recent_.emplace(operation, resource.kind, std::string(resource.name),
+                  std::string(resource.virtual_host));
+  recent_bytes_ += kBytesPerRight + resource.name.size() + resource.virtual_host.size();
   // The right may have been removed, and the others checked, since it was granted.
   valid_at_.store(std::min(valid_at_.load(), revision));
 }
@@ -42,8 +44,8 @@ std::optional<UsedRights::Loss> UsedRights::TakeLoss(const Gate& gate,
   const uint64_t revision = gate.security()->revision();
   for (const RightSet* rights : {&recent_, &older_}) {
     for (const Right& right : *rights) {
-      const auto& [operation, kind, name] = right;
-      if (gate.Allows(context, operation, {kind, name})) continue;
+      const auto& [operation, kind, name, virtual_host] = right;
+      if (gate.Allows(context, operation, {kind, name, virtual_host})) continue;
       Right lost = right;
       recent_.erase(lost);
       older_.erase(lost);
@@ -70,8 +72,8 @@ absl::Status UsedRights::Check(const Gate& gate, const RequestContext& context) 
     return MakeError(Reason::UNAVAILABLE, "user ", QuoteText(context.identity.user),
                      " has lost a right, and this connection has used too many rights to tell "
                      "whether that was one of them; connect again");
-  const auto& [operation, kind, name] = *loss->right;
-  return gate.Authorize(context, operation, {kind, name});
+  const auto& [operation, kind, name, virtual_host] = *loss->right;
+  return gate.Authorize(context, operation, {kind, name, virtual_host});
 }
 
 }  // namespace varve::server

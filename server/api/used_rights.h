@@ -26,7 +26,7 @@ class UsedRights {
   // It remembers at least the most recently used rights of this size, and at most twice as much.
   // Once it has forgotten one, any right that the user loses counts as used.
   static constexpr size_t kGenerationBytes = 128 << 10;
-  // The size of a right, besides the name of its resource.
+  // The size of a right, besides the names of its resource and its virtual host.
   static constexpr size_t kBytesPerRight = 96;
 
   // Makes the Gate note the rights that it grants to `context` and to its later copies. It does
@@ -46,8 +46,9 @@ class UsedRights {
   void Note(Operation operation, const Resource& resource, uint64_t revision);
 
  private:
-  using Right = std::tuple<Operation, Resource::Kind, std::string>;
-  using RightView = std::tuple<Operation, Resource::Kind, std::string_view>;
+  using Right = std::tuple<Operation, Resource::Kind, std::string,
+                           std::string>;  // ends with the virtual host
+  using RightView = std::tuple<Operation, Resource::Kind, std::string_view, std::string_view>;
   // Lets a look-up go without a copy of the name.
   struct RightOrder {
     using is_transparent = void;

@@ -92,6 +92,7 @@ absl::Status CheckQueueBacklogs(ConsoleRouter& router, const RequestContext& cal
   if (!CanListQueues(findings)) return absl::OkStatus();
   const MonoTime deadline = RealClock().Now() + kReportTimeout;
   varve::v1::ListQueuesRequest request;
+  request.set_all_virtual_hosts(true);
   do {
     varve::v1::ListQueuesReply page;
     const absl::Status listed =
@@ -104,15 +105,15 @@ absl::Status CheckQueueBacklogs(ConsoleRouter& router, const RequestContext& cal
       const varve::v1::QueueStatistics& now = queue.statistics();
       for (const varve::v1::QueueProblem& problem : now.problems())
         AddQueueProblem({queue.name(), problem.code(), problem.cause(),
-                         static_cast<uint64_t>(problem.age_ms())},
+                         static_cast<uint64_t>(problem.age_ms()), queue.virtual_host()},
                         findings);
       CheckBacklog({queue.name(), now.ready(), now.unacknowledged(), now.consumers(),
-                    std::chrono::milliseconds(now.stalled_ms())},
+                    std::chrono::milliseconds(now.stalled_ms()), queue.virtual_host()},
                    kQueueWait, findings);
-      CheckDeadLetters(
-          {queue.name(), now.refused_dead_letters(),
-           std::chrono::milliseconds(now.refused_dead_letters_ms()), now.dead_letter_refusal()},
-          kQueueWait, findings);
+      CheckDeadLetters({queue.name(), now.refused_dead_letters(),
+                        std::chrono::milliseconds(now.refused_dead_letters_ms()),
+                        now.dead_letter_refusal(), queue.virtual_host()},
+                       kQueueWait, findings);
     }
     request.set_page_token(page.next_page_token());
   } while (!request.page_token().empty());

@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/virtual_hosts.h"
 #include "server/grpc/queue_convert.h"
 #include "server/grpc/status_codec.h"
 #include "server/queues/core/queue_limits.h"
@@ -36,6 +37,15 @@ absl::Status CheckNewQueueName(std::string_view name) {
     return MakeError(Reason::INVALID_QUEUE_NAME, "the queue name ", QuoteText(name),
                      " has control characters");
   return RequireQueueName(name);
+}
+
+// The error names the virtual host, which need not exist yet, so any id serves.
+absl::Status CheckQueueArguments(state::v1::QueueDefinition definition, const std::string& host) {
+  if (!IsDefaultVirtualHost(host)) {
+    if (!CheckVirtualHostName(host).ok()) return UnknownVirtualHost(host);
+    definition.set_name(queues::VirtualHost(host, 1).Qualify(definition.name()));
+  }
+  return queues::ParseQueueSettings(definition).status();
 }
 
 void ValidateQueue(const QueueCallRef& call, const state::v1::QueueDefinition& definition) {
@@ -131,7 +141,7 @@ absl::Status RequireQueueName(std::string_view name) {
 absl::StatusOr<QueueWork> WorkOf(const varve::v1::CreateQueueRequest& request) {
   VARVE_RETURN_IF_ERROR(CheckNewQueueName(request.queue()));
   VARVE_ASSIGN_OR_RETURN(state::v1::QueueDefinition definition, DefinitionFromProto(request));
-  VARVE_RETURN_IF_ERROR(queues::ParseQueueSettings(definition).status());
+  VARVE_RETURN_IF_ERROR(CheckQueueArguments(definition, request.virtual_host()));
   return QueueWork([definition, validate = request.validate_only()](const QueueCallRef& call) {
     if (validate) return ValidateQueue(call, definition);
     const auto encode = [](const DeclareQueueReply& declared, varve::v1::CreateQueueReply* reply) {
@@ -143,11 +153,11 @@ absl::StatusOr<QueueWork> WorkOf(const varve::v1::CreateQueueRequest& request) {
 }
 
 absl::StatusOr<QueueWork> WorkOf(const varve::v1::ListQueuesRequest& request) {
-  if (request.page_token().size() > queues::kMaxQueueNameBytes)
+  if (request.page_token().size() > queues::kMaxStoredNameBytes)
     return MakeError(Reason::INVALID_REQUEST, "page_token does not come from an earlier reply");
   const uint32_t size = request.page_size() == 0 ? kMaxQueuePage : request.page_size();
   const ListQueuesRequest list{request.prefix(), request.page_token(),
-                               std::min(size, kMaxQueuePage)};
+                               std::min(size, kMaxQueuePage), request.all_virtual_hosts()};
   return QueueWork([list](const QueueCallRef& call) {
     const auto encode = [](const ListQueuesReply& page, varve::v1::ListQueuesReply* reply) {
       for (const state::v1::QueueInfo& info : page.queues) QueueToProto(info, reply->add_queues());

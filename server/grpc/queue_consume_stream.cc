@@ -89,6 +89,7 @@ absl::Status QueueConsumeStream::Open(const varve::v1::ConsumeQueueRequest::Open
                      kMaxConsumePrefetch);
   const uint32_t prefetch = std::max(open.prefetch(), 1u);
   context_.deadline = holders_.Now() + kDefaultDeadline;
+  context_.virtual_host = open.virtual_host();
   VARVE_RETURN_IF_ERROR(
       parts_.gate.Admit(context_, Rpc::kConsumeQueue, RequestScope().AddQueue(open.queue()))
           .status());

@@ -11,6 +11,7 @@
 #include "server/grpc/status_codec.h"
 #include "server/queues/core/queue_health.h"
 #include "server/queues/core/queue_limits.h"
+#include "server/queues/core/virtual_host.h"
 
 namespace varve::server {
 namespace {
@@ -223,7 +224,8 @@ absl::StatusOr<std::vector<PublishRequest>> PublishesFromProto(
 
 void QueueToProto(const state::v1::QueueInfo& info, varve::v1::Queue* out) {
   const state::v1::QueueDefinition& definition = info.definition();
-  out->set_name(ToValidUtf8(definition.name()));
+  out->set_name(ToValidUtf8(queues::PlainName(definition.name())));
+  out->set_virtual_host(ToValidUtf8(queues::VirtualHostNameOf(definition.name())));
   out->set_created_ms(info.created_ms());
   out->set_durable(definition.durable());
   out->set_exclusive(definition.exclusive());

@@ -9,6 +9,7 @@
 #include "common/base/error.h"
 #include "server/grpc/queue_call.h"
 #include "server/grpc/unary_service.h"
+#include "server/grpc/virtual_host_calls.h"
 
 namespace varve::server {
 
@@ -62,6 +63,7 @@ class QueueMethods final : public UnaryService {
   template <class ProtoRequest>
   absl::Status Begin(Rpc rpc, Planner<ProtoRequest> plan, RequestContext context,
                      const ProtoRequest& request, UnaryCall& call) {
+    context.virtual_host = VirtualHostOf(request);
     VARVE_ASSIGN_OR_RETURN(MemoryPermit memory,
                            parts().gate.Admit(context, rpc, QueueScopeOf(request)));
     VARVE_RETURN_IF_ERROR(CheckFeatures(std::vector<std::string>(

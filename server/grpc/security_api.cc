@@ -8,6 +8,7 @@
 #include "common/base/error.h"
 #include "server/api/security_service.h"
 #include "server/grpc/unary_service.h"
+#include "server/grpc/virtual_host_calls.h"
 #include "varve/v1/security.pb.h"
 
 namespace varve::server {
@@ -45,7 +46,8 @@ absl::StatusOr<Acl> ReadAcl(const v1::Acl& in) {
              .user = in.user(),
              .host = in.host().empty() ? std::string(kWildcard) : in.host(),
              .operation = static_cast<Operation>(in.operation()),
-             .allow = !in.deny()};
+             .allow = !in.deny(),
+             .virtual_host = in.virtual_host()};
 }
 
 absl::StatusOr<AclFilter> ReadFilter(const v1::AclFilter& in) {
@@ -59,6 +61,7 @@ absl::StatusOr<AclFilter> ReadFilter(const v1::AclFilter& in) {
     out.operation = static_cast<Operation>(in.operation());
   if (in.has_deny()) out.allow = !in.deny();
   if (in.has_host()) out.host = in.host();
+  if (in.has_virtual_host()) out.virtual_host = in.virtual_host();
   out.match = in.match();
   return out;
 }
@@ -164,6 +167,7 @@ void Write(const Acl& in, v1::Acl* out) {
   out->set_operation(static_cast<v1::AclOperation>(in.operation));
   out->set_deny(!in.allow);
   out->set_host(in.host);
+  out->set_virtual_host(in.virtual_host);
 }
 
 void Write(const Quota& in, v1::Quota* out) {
@@ -184,6 +188,7 @@ void Write(const ConnectionInfo& in, v1::ClientConnection* out) {
   out->set_user(in.user);
   out->set_client_name(in.client_name);
   out->set_tls(in.tls);
+  out->set_virtual_host(in.virtual_host);
   out->set_received_bytes_per_second(in.received_bytes_per_second);
   out->set_sent_bytes_per_second(in.sent_bytes_per_second);
   out->set_memory_bytes(in.memory_bytes);
@@ -263,6 +268,7 @@ void AddAll(UnaryService& api, SecurityService& service) {
 std::unique_ptr<RawService> NewSecurityApi(const DoorParts& parts, SecurityService& service) {
   auto api = std::make_unique<UnaryService>(parts);
   security_api::AddAll(*api, service);
+  AddVirtualHostCalls(*api, service);
   return api;
 }
 

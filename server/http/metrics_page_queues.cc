@@ -8,6 +8,7 @@
 #include "common/base/text.h"
 #include "server/api/named_cells.h"
 #include "server/queues/core/queue_health.h"
+#include "server/queues/core/virtual_host.h"
 
 namespace varve::server {
 namespace {
@@ -37,9 +38,18 @@ struct QueueSeries {
         std::max(stalled_seconds, static_cast<double>(queues::StalledMs(queue)) / 1e3);
   }
 };
-using QueueSeriesByLabel = std::map<std::string, QueueSeries>;
+using QueueSeriesByLabel = std::map<std::string, QueueSeries>;  // by stored name
 
-bool CanBeQueueLabel(const std::string& name) {
+// The series of "/" have no label `vhost`.
+MetricFamilies::Labels LabelsOf(std::string_view stored) {
+  MetricFamilies::Labels labels = {{"queue", std::string(queues::PlainName(stored))}};
+  if (const std::string_view host = queues::VirtualHostNameOf(stored);
+      host != queues::kDefaultVirtualHost)
+    labels.push_back({"vhost", std::string(host)});
+  return labels;
+}
+
+bool CanBeQueueLabel(std::string_view name) {
   return name != kTemporarySeries && name != kOtherSeries && EscapeText(name) == name;
 }
 
@@ -57,7 +67,7 @@ QueueSeriesByLabel GroupQueues(const std::vector<state::v1::QueueInfo>& led) {
     const std::string& name = queue->definition().name();
     if (queues::IsTemporaryQueue(queue->definition())) {
       series[kTemporarySeries].Add(*queue);
-    } else if (named < kMaxQueueSeries && CanBeQueueLabel(name)) {
+    } else if (named < kMaxQueueSeries && CanBeQueueLabel(queues::PlainName(name))) {
       ++named;
       series[name].Add(*queue);
       series[name].counters = &queue->statistics().counters();
@@ -72,7 +82,7 @@ void AddQueueGauges(MetricFamilies& page, const QueueSeriesByLabel& series) {
   const auto add = [&](const char* name, const char* help, double QueueSeries::*value) {
     prometheus::MetricFamily& family = page.Add(name, prometheus::MetricType::Gauge, help);
     for (const auto& [label, one] : series)
-      MetricFamilies::AddGauge(family, one.*value, {{"queue", label}});
+      MetricFamilies::AddGauge(family, one.*value, LabelsOf(label));
   };
   add("varve_queue_ready_messages", "Messages that wait for a consumer.", &QueueSeries::ready);
   add("varve_queue_ready_bytes", "Size of the bodies of ready messages.",
@@ -106,7 +116,7 @@ void AddQueueCounters(MetricFamilies& page, const QueueSeriesByLabel& series) {
     for (const auto& [label, one] : series) {
       if (one.counters == nullptr) continue;
       MetricFamilies::AddCounter(family, static_cast<double>((one.counters->*count)()),
-                                 {{"queue", label}});
+                                 LabelsOf(label));
     }
   };
   add("varve_queue_published_total", "Messages that entered the queue.", &Counts::published);

@@ -9,6 +9,7 @@
 #include "common/base/text.h"
 #include "common/env/clock.h"
 #include "server/process/logging.h"
+#include "server/queues/core/virtual_host.h"
 #include "server/security/rate_limit.h"
 
 namespace varve::server {
@@ -46,8 +47,10 @@ void LogQueueDrop(const queues::Drop& drop) {
   Log(reason.expected ? LogLevel::kInfo : LogLevel::kWarn, "queues",
       StrCat(reason.log_message, drop.cause.empty() ? "" : ": ", EscapeText(drop.cause)),
       {{"reason", reason.name},
-       {drop.place.is_exchange ? "exchange" : "queue", EscapeText(drop.place.name)},
-       {"messages", drop.messages}});
+       {drop.place.is_exchange ? "exchange" : "queue",
+        EscapeText(queues::PlainName(drop.place.name))},
+       {"messages", drop.messages},
+       {"vhost", EscapeText(queues::VirtualHostNameOf(drop.place.name))}});
 }
 
 amqp::ChannelErrorReporter MakeChannelErrorLog() {

@@ -44,12 +44,20 @@ bool FilterSelectsName(const AclFilter& filter, const Acl& acl) {
                                                : acl.name == kWildcard;
 }
 
+// A name without a virtual host is one of "/", as it is in a request for a queue.
+bool FilterSelectsVirtualHost(const AclFilter& filter, const Acl& acl) {
+  const std::string_view wanted = filter.virtual_host ? AclVirtualHost(*filter.virtual_host) : "";
+  if (!HasVirtualHost(acl.kind)) return !filter.virtual_host || (filter.kind && wanted.empty());
+  return (!filter.virtual_host && !filter.name) || acl.virtual_host == wanted ||
+         (filter.match && acl.virtual_host == kWildcard);
+}
+
 bool FilterSelects(const AclFilter& filter, const Acl& acl) {
   const auto is = [](const auto& wanted, const auto& value) { return !wanted || *wanted == value; };
   return is(filter.kind, acl.kind) && is(filter.pattern, acl.pattern) &&
          is(filter.user, acl.user) && is(filter.host, acl.host) &&
          is(filter.operation, acl.operation) && is(filter.allow, acl.allow) &&
-         FilterSelectsName(filter, acl);
+         FilterSelectsName(filter, acl) && FilterSelectsVirtualHost(filter, acl);
 }
 
 absl::Status CheckAclName(const Acl& acl) {
@@ -66,6 +74,14 @@ absl::Status CheckAclName(const Acl& acl) {
   return absl::OkStatus();
 }
 
+absl::Status CheckAclVirtualHost(const Acl& acl) {
+  if (IsDefaultVirtualHost(acl.virtual_host)) return absl::OkStatus();
+  if (!HasVirtualHost(acl.kind))
+    return MakeError(Reason::INVALID_REQUEST,
+                     "only an ACL of a queue or an exchange can name a virtual host");
+  return acl.virtual_host == kWildcard ? absl::OkStatus() : CheckVirtualHostName(acl.virtual_host);
+}
+
 }  // namespace
 
 absl::Status CheckAcl(const Acl& acl) {
@@ -76,11 +92,22 @@ absl::Status CheckAcl(const Acl& acl) {
   if (acl.operation < Operation::kAll || acl.operation > Operation::kIdempotentWrite)
     return MakeError(Reason::INVALID_REQUEST, "an ACL must name an operation");
   VARVE_RETURN_IF_ERROR(CheckAclName(acl));
+  VARVE_RETURN_IF_ERROR(CheckAclVirtualHost(acl));
   VARVE_RETURN_IF_ERROR(CheckUserOrWildcard(acl.user));
   if (acl.host != kWildcard && IpAddressBytes(acl.host).empty())
     return MakeError(Reason::INVALID_REQUEST, "the host of an ACL must be * or an IP address, not ",
                      QuoteText(acl.host));
   return absl::OkStatus();
+}
+
+void AclSet::Insert(Acl acl) {
+  const auto [stored, added] = acls_.insert(std::move(acl));
+  if (added && stored->virtual_host == kWildcard) ++of_every_virtual_host_;
+}
+
+void AclSet::Erase(const Acl& acl) {
+  const bool of_every = acl.virtual_host == kWildcard;
+  if (acls_.erase(acl) > 0 && of_every) --of_every_virtual_host_;
 }
 
 AclVerdict AclSet::DecideAt(const Key& key, const AccessRequest& request) const {
@@ -93,14 +120,17 @@ AclVerdict AclSet::DecideAt(const Key& key, const AccessRequest& request) const 
 
 // The last pattern that sorts at or before a name is either its longest prefix in the set, or
 // shares with it all that a shorter prefix can have. Each round shortens the name.
-AclVerdict AclSet::DecideByPrefix(std::string_view user, const AccessRequest& request) const {
+AclVerdict AclSet::DecideByPrefix(std::string_view user, std::string_view virtual_host,
+                                  const AccessRequest& request) const {
   const Resource::Kind kind = request.resource.kind;
   AclVerdict verdict = AclVerdict::kNone;
   for (std::string_view name = request.resource.name; !name.empty();) {
-    auto at = acls_.upper_bound(Key(user, kind, PatternType::kPrefixed, name));
+    auto at = acls_.upper_bound(Key(user, kind, virtual_host, PatternType::kPrefixed, name));
     if (at == acls_.begin()) break;
     --at;
-    if (at->user != user || at->kind != kind || at->pattern != PatternType::kPrefixed) break;
+    if (at->user != user || at->kind != kind || at->virtual_host != virtual_host ||
+        at->pattern != PatternType::kPrefixed)
+      break;
     const auto differs = std::mismatch(name.begin(), name.end(), at->name.begin(), at->name.end());
     const auto shared = static_cast<size_t>(differs.first - name.begin());
     const bool is_prefix = shared == at->name.size();
@@ -110,49 +140,67 @@ AclVerdict AclSet::DecideByPrefix(std::string_view user, const AccessRequest& re
   return verdict;
 }
 
+AclVerdict AclSet::DecideIn(std::string_view user, std::string_view virtual_host,
+                            const AccessRequest& request) const {
+  const auto literal = [&](std::string_view name) {
+    return DecideAt(Key(user, request.resource.kind, virtual_host, PatternType::kLiteral, name),
+                    request);
+  };
+  return std::max({literal(request.resource.name), literal(kWildcard),
+                   DecideByPrefix(user, virtual_host, request)});
+}
+
 AclVerdict AclSet::Decide(const AccessRequest& request) const {
-  const Resource::Kind kind = request.resource.kind;
-  const std::string_view name = request.resource.name;
   AclVerdict verdict = AclVerdict::kNone;
   for (size_t i = 0; i < CountPrincipals(request); ++i) {
     const std::string_view user = PrincipalAt(request, i);
-    verdict = std::max({verdict, DecideAt(Key(user, kind, PatternType::kLiteral, name), request),
-                        DecideAt(Key(user, kind, PatternType::kLiteral, kWildcard), request),
-                        DecideByPrefix(user, request)});
+    verdict =
+        std::max(verdict, DecideIn(user, AclVirtualHost(request.resource.virtual_host), request));
+    if (of_every_virtual_host_ > 0) verdict = std::max(verdict, DecideIn(user, kWildcard, request));
   }
   return verdict;
 }
 
 // No ACL has the byte 0xff in its name. A name that ends with it therefore stands for all names
 // that a pattern covers and that no narrower ACL mentions.
-bool AclSet::AllowsAny(AccessRequest request) const {
+bool AclSet::AllowsAnyIn(std::string_view user, std::string_view virtual_host,
+                         AccessRequest request) const {
   const Resource::Kind kind = request.resource.kind;
   std::string name;
-  for (size_t i = 0; i < CountPrincipals(request); ++i) {
-    const std::string_view user = PrincipalAt(request, i);
-    for (auto at = acls_.lower_bound(Key(user, kind, PatternType::kLiteral, ""));
-         at != acls_.end() && at->user == user && at->kind == kind; ++at) {
-      if (!at->allow || !CoversOperation(*at, request.operation)) continue;
-      name = at->name;
-      if (at->pattern == PatternType::kPrefixed) {
-        name += '\xff';
-      } else if (name == kWildcard) {
-        name.assign(1, '\xff');
-      }
-      request.resource.name = name;
-      if (Decide(request) == AclVerdict::kAllow) return true;
+  for (auto at = acls_.lower_bound(Key(user, kind, virtual_host, PatternType::kLiteral, ""));
+       at != acls_.end() && at->user == user && at->kind == kind &&
+       at->virtual_host == virtual_host;
+       ++at) {
+    if (!at->allow || !CoversOperation(*at, request.operation)) continue;
+    name = at->name;
+    if (at->pattern == PatternType::kPrefixed) {
+      name += '\xff';
+    } else if (name == kWildcard) {
+      name.assign(1, '\xff');
     }
+    request.resource.name = name;
+    if (Decide(request) == AclVerdict::kAllow) return true;
   }
   return false;
 }
 
+bool AclSet::AllowsAny(const AccessRequest& request) const {
+  for (size_t i = 0; i < CountPrincipals(request); ++i)
+    for (const std::string_view host : {AclVirtualHost(request.resource.virtual_host), kWildcard})
+      if (AllowsAnyIn(PrincipalAt(request, i), host, request)) return true;
+  return false;
+}
+
 bool AclSet::NamesUser(std::string_view user) const {
-  const auto at = acls_.lower_bound(Key(user, Resource::Kind::kTopic, PatternType::kLiteral, ""));
+  const auto at = acls_.lower_bound(FirstKeyOf(user));
   return at != acls_.end() && at->user == user;
 }
 
 bool AclSet::DeniesAnyone(Operation operation, const Resource& resource) const {
-  const AclFilter filter{.kind = resource.kind, .name = std::string(resource.name), .match = true};
+  const AclFilter filter{.kind = resource.kind,
+                         .name = std::string(resource.name),
+                         .match = true,
+                         .virtual_host = std::string(resource.virtual_host)};
   return std::any_of(acls_.begin(), acls_.end(), [&](const Acl& acl) {
     return !acl.allow && CoversOperation(acl, operation) && FilterSelects(filter, acl);
   });
@@ -160,10 +208,7 @@ bool AclSet::DeniesAnyone(Operation operation, const Resource& resource) const {
 
 std::vector<Acl> AclSet::Find(const AclFilter& filter) const {
   std::vector<Acl> found;
-  auto at =
-      filter.user
-          ? acls_.lower_bound(Key(*filter.user, Resource::Kind::kTopic, PatternType::kLiteral, ""))
-          : acls_.begin();
+  auto at = filter.user ? acls_.lower_bound(FirstKeyOf(*filter.user)) : acls_.begin();
   for (; at != acls_.end() && (!filter.user || at->user == *filter.user); ++at)
     if (FilterSelects(filter, *at)) found.push_back(*at);
   std::sort(found.begin(), found.end());

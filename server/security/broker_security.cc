@@ -38,7 +38,8 @@ bool DeniesGroupByChecksum(const AclSet& acls, std::string_view checksums, Acces
   const AclFilter denies{.kind = request.resource.kind,
                          .name = std::string(request.resource.name),
                          .match = true,
-                         .allow = false};
+                         .allow = false,
+                         .virtual_host = std::string(request.resource.virtual_host)};
   for (const Acl& acl : acls.Find(denies)) {
     if (!acl.user.starts_with(kTokenGroupPrefix)) continue;
     request.user = acl.user;
@@ -128,6 +129,53 @@ bool BrokerSecurity::AllowsAny(const RequestContext& context, Operation operatio
     return acls.AllowsAny(
         {context.identity.user, context.origin.address, operation, {kind, ""}, groups});
   });
+}
+
+bool BrokerSecurity::AllowsVirtualHost(const RequestContext& context, std::string_view name) const {
+  return Decide(context.identity, [&](const AclSet& acls, TokenGroups groups) {
+    using enum Operation;
+    for (const Resource::Kind kind : {Resource::Kind::kQueue, Resource::Kind::kExchange})
+      for (const Operation operation : {kDescribe, kCreate, kRead, kWrite, kDelete})
+        if (acls.AllowsAny({context.identity.user,
+                            context.origin.address,
+                            operation,
+                            {kind, "", name},
+                            groups}))
+          return true;
+    return false;
+  });
+}
+
+absl::StatusOr<queues::VirtualHost> BrokerSecurity::FindVirtualHost(std::string_view name) const {
+  if (IsDefaultVirtualHost(name)) return queues::VirtualHost();
+  return store_.Read([name](const SecurityData& data) -> absl::StatusOr<queues::VirtualHost> {
+    const auto known = data.virtual_hosts.find(name);
+    if (known == data.virtual_hosts.end()) return UnknownVirtualHost(name);
+    return queues::VirtualHost(name, known->second.id());
+  });
+}
+
+std::vector<queues::VirtualHost> BrokerSecurity::VirtualHosts() const {
+  return store_.Read([](const SecurityData& data) {
+    std::vector<queues::VirtualHost> hosts(1);
+    for (const auto& [name, value] : data.virtual_hosts) hosts.emplace_back(name, value.id());
+    return hosts;
+  });
+}
+
+// While the store is still loading, it may have the history and lack a virtual host.
+bool BrokerSecurity::WasDeleted(const queues::VirtualHost& host) const {
+  if (host.is_default() || !store_.open()) return false;
+  return store_.Read([&host](const SecurityData& data) {
+    const auto known = data.virtual_hosts.find(host.name());
+    return host.id() <= data.virtual_host_history.last_id() &&
+           (known == data.virtual_hosts.end() || known->second.id() != host.id());
+  });
+}
+
+bool BrokerSecurity::HasDeletedVirtualHosts() const {
+  return store_.Read(
+      [](const SecurityData& data) { return data.virtual_host_history.deletions() > 0; });
 }
 
 bool BrokerSecurity::DeniesUser(std::string_view user, std::string_view address,

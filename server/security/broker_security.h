@@ -46,8 +46,16 @@ class BrokerSecurity final : public Security, public RightsHistory {
   [[nodiscard]] bool DeniesUser(std::string_view user, std::string_view address,
                                 Operation operation, const Resource& resource) const override;
   [[nodiscard]] std::string WithoutUnusedGroups(std::string_view user) const override;
+  [[nodiscard]] bool AllowsVirtualHost(const RequestContext& context,
+                                       std::string_view name) const override;
   // Whether the identity has every right: a super user, or an anonymous client that is admitted.
   [[nodiscard]] bool IsUnrestricted(const Identity& identity) const;
+
+  [[nodiscard]] absl::StatusOr<queues::VirtualHost> FindVirtualHost(
+      std::string_view name) const override;
+  [[nodiscard]] std::vector<queues::VirtualHost> VirtualHosts() const override;
+  [[nodiscard]] bool WasDeleted(const queues::VirtualHost& host) const override;
+  [[nodiscard]] bool HasDeletedVirtualHosts() const override;
 
   [[nodiscard]] uint64_t revision() const override { return store_.revision(); }
   [[nodiscard]] std::unique_ptr<Registration> Watch(Task changed) override {

@@ -160,6 +160,7 @@ absl::StatusOr<SecurityChange> ChangeOf(const CreateAclsRequest& request, WallTi
   change.set_time_ms(now.value());
   for (Acl acl : request.acls) {
     VARVE_RETURN_IF_ERROR(CheckAcl(acl));
+    if (IsDefaultVirtualHost(acl.virtual_host)) acl.virtual_host.clear();
     if (acl.name.empty()) acl.name = kClusterResource.name;
     *change.mutable_create_acls()->add_acls() = FieldsOf(acl);
   }
@@ -170,7 +171,7 @@ absl::StatusOr<SecurityChange> ChangeOf(const DeleteAclsRequest& request) {
   VARVE_RETURN_IF_ERROR(CheckAclCount(request.filters.size(), "filters"));
   SecurityChange change;
   for (const AclFilter& filter : request.filters) {
-    for (const auto* text : {&filter.name, &filter.user, &filter.host})
+    for (const auto* text : {&filter.name, &filter.user, &filter.host, &filter.virtual_host})
       if (*text && (*text)->size() > kMaxAclNameBytes)
         return MakeError(Reason::INVALID_REQUEST, "a name in a filter has more than ",
                          kMaxAclNameBytes, " bytes");
@@ -182,6 +183,7 @@ absl::StatusOr<SecurityChange> ChangeOf(const DeleteAclsRequest& request) {
     if (filter.host) fields->set_host(*filter.host);
     if (filter.operation) fields->set_operation(static_cast<uint32_t>(*filter.operation));
     if (filter.allow) fields->set_allow(*filter.allow);
+    if (filter.virtual_host) fields->set_virtual_host(*filter.virtual_host);
     fields->set_match(filter.match);
   }
   return change;
@@ -218,6 +220,7 @@ AclFields FieldsOf(const Acl& acl) {
   fields.set_host(acl.host);
   fields.set_operation(static_cast<uint32_t>(acl.operation));
   fields.set_allow(acl.allow);
+  if (!acl.virtual_host.empty()) fields.set_virtual_host(acl.virtual_host);
   return fields;
 }
 
@@ -228,7 +231,8 @@ Acl AclOf(const AclFields& fields) {
           fields.user(),
           fields.host(),
           static_cast<Operation>(fields.operation()),
-          fields.allow()};
+          fields.allow(),
+          fields.virtual_host()};
 }
 
 AclFilter FilterOf(const AclFields& fields) {
@@ -240,6 +244,7 @@ AclFilter FilterOf(const AclFields& fields) {
   if (fields.has_host()) filter.host = fields.host();
   if (fields.operation() != 0) filter.operation = static_cast<Operation>(fields.operation());
   if (fields.has_allow()) filter.allow = fields.allow();
+  if (fields.has_virtual_host()) filter.virtual_host = fields.virtual_host();
   filter.match = fields.match();
   return filter;
 }

@@ -14,6 +14,10 @@ constexpr char kUserTag = 'u';
 constexpr char kAclTag = 'a';
 constexpr char kQuotaTag = 'q';
 constexpr char kSecretTag = 's';
+constexpr char kVirtualHostTag = 'v';
+constexpr char kVirtualHostHistoryTag = 'h';
+// An ACL outside "/": the length of its virtual host and that name precede the usual key.
+constexpr char kVirtualHostAclTag = 'b';
 // Resource kind, pattern type, operation, allow, and the lengths of the user and the host.
 constexpr size_t kAclHeaderBytes = 6;
 
@@ -21,7 +25,16 @@ absl::Status MalformedRecord(std::string_view what) {
   return MakeError(Reason::DATA_LOSS, "the metadata record of ", what, " is malformed");
 }
 
+// `key` begins with one of the two tags.
 absl::StatusOr<Acl> DecodeAclKey(std::string_view key) {
+  std::string_view virtual_host;
+  if (key.front() == kVirtualHostAclTag) {
+    const size_t bytes = key.size() > 1 ? static_cast<uint8_t>(key[1]) : 0;
+    if (bytes == 0 || key.size() < 2 + bytes) return MalformedRecord("an ACL");
+    virtual_host = key.substr(2, bytes);
+    key.remove_prefix(1 + bytes);
+  }
+  key.remove_prefix(1);
   if (key.size() < kAclHeaderBytes) return MalformedRecord("an ACL");
   const auto byte = [key](size_t i) { return static_cast<uint8_t>(key[i]); };
   const size_t name_at = kAclHeaderBytes + byte(4) + byte(5);
@@ -32,7 +45,8 @@ absl::StatusOr<Acl> DecodeAclKey(std::string_view key) {
           .user = std::string(key.substr(kAclHeaderBytes, byte(4))),
           .host = std::string(key.substr(kAclHeaderBytes + byte(4), byte(5))),
           .operation = static_cast<Operation>(byte(2)),
-          .allow = byte(3) == 1};
+          .allow = byte(3) == 1,
+          .virtual_host = std::string(virtual_host)};
   if (!CheckAcl(acl).ok()) return MalformedRecord("an ACL");
   return acl;
 }
@@ -48,6 +62,7 @@ absl::Status ApplyAcl(std::string_view key, bool present, AclSet* acls) {
 }
 
 bool IsWellFormed(const QuotaValue& /*quota*/) { return true; }
+bool IsWellFormed(const VirtualHostValue& host) { return host.id() != 0; }
 bool IsWellFormed(const UserValue& user) {
   return std::all_of(user.verifiers().begin(), user.verifiers().end(), [](const auto& verifier) {
     return (verifier.mechanism() == 1 || verifier.mechanism() == 2) &&
@@ -87,16 +102,21 @@ absl::Status CheckName(std::string_view name, Reason reason) {
 std::string UserRecordKey(std::string_view name) { return std::string(1, kUserTag).append(name); }
 std::string QuotaRecordKey(std::string_view user) { return std::string(1, kQuotaTag).append(user); }
 std::string SecretRecordKey() { return {kSecretTag}; }
+std::string VirtualHostRecordKey(std::string_view name) {
+  return std::string(1, kVirtualHostTag).append(name);
+}
+std::string VirtualHostHistoryKey() { return {kVirtualHostHistoryTag}; }
 
 std::string AclRecordKey(const Acl& acl) {
-  const std::string header = {kAclTag,
-                              static_cast<char>(acl.kind),
-                              static_cast<char>(acl.pattern),
-                              static_cast<char>(acl.operation),
-                              static_cast<char>(acl.allow),
-                              static_cast<char>(acl.user.size()),
-                              static_cast<char>(acl.host.size())};
-  return StrCat(header, acl.user, acl.host, acl.name);
+  std::string start = {kAclTag};
+  if (!acl.virtual_host.empty())
+    start = std::string{kVirtualHostAclTag, static_cast<char>(acl.virtual_host.size())} +
+            acl.virtual_host;
+  const std::string header = {
+      static_cast<char>(acl.kind),        static_cast<char>(acl.pattern),
+      static_cast<char>(acl.operation),   static_cast<char>(acl.allow),
+      static_cast<char>(acl.user.size()), static_cast<char>(acl.host.size())};
+  return StrCat(start, header, acl.user, acl.host, acl.name);
 }
 
 absl::Status CheckUserName(std::string_view name) {
@@ -122,7 +142,14 @@ absl::Status SecurityData::Apply(const SecurityRecord& record) {
     case kQuotaTag:
       return ApplyNamed("a quota", rest, record.value, &quotas);
     case kAclTag:
-      return ApplyAcl(rest, record.value.has_value(), &acls);
+    case kVirtualHostAclTag:
+      return ApplyAcl(record.key, record.value.has_value(), &acls);
+    case kVirtualHostTag:
+      if (!CheckVirtualHostName(rest).ok()) return MalformedRecord("a virtual host");
+      return ApplyNamed("a virtual host", rest, record.value, &virtual_hosts);
+    case kVirtualHostHistoryTag:
+      if (virtual_host_history.ParseFromString(record.value.value_or(""))) return absl::OkStatus();
+      return MalformedRecord("the virtual hosts");
     case kSecretTag: {
       ::varve::state::v1::SecretValue value;
       if (!value.ParseFromString(record.value.value_or(""))) return MalformedRecord("the secret");
@@ -138,8 +165,8 @@ absl::Status SecurityData::Apply(const SecurityRecord& record) {
 std::optional<std::string> SecurityData::UserRestrictedBy(const SecurityRecord& record) const {
   if (record.key.empty()) return std::nullopt;
   const std::string_view rest = std::string_view(record.key).substr(1);
-  if (record.key.front() == kAclTag) {
-    const absl::StatusOr<Acl> acl = DecodeAclKey(rest);
+  if (record.key.front() == kAclTag || record.key.front() == kVirtualHostAclTag) {
+    const absl::StatusOr<Acl> acl = DecodeAclKey(record.key);
     if (acl.ok() && acl->allow != record.value.has_value()) return acl->user;
   } else if (record.key.front() == kUserTag) {
     const UserValue* before = FindUser(rest);

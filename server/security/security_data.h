@@ -1,4 +1,4 @@
-// SecurityData: the users, ACLs and quotas of a cluster, and the records that store them.
+// SecurityData: the users, ACLs, quotas and virtual hosts of a cluster, and their records.
 #ifndef VARVE_SERVER_SECURITY_SECURITY_DATA_H_
 #define VARVE_SERVER_SECURITY_SECURITY_DATA_H_
 
@@ -16,6 +16,8 @@ namespace varve::server {
 using ScramVerifier = ::varve::state::v1::ScramVerifier;
 using UserValue = ::varve::state::v1::UserValue;
 using QuotaValue = ::varve::state::v1::QuotaValue;
+using VirtualHostValue = ::varve::state::v1::VirtualHostValue;
+using VirtualHostHistory = ::varve::state::v1::VirtualHostHistory;
 
 // A record of the metadata log. The key lacks the prefix that marks it as one of security.
 struct SecurityRecord {
@@ -27,6 +29,8 @@ std::string UserRecordKey(std::string_view name);
 std::string AclRecordKey(const Acl& acl);
 std::string QuotaRecordKey(std::string_view user);
 std::string SecretRecordKey();
+std::string VirtualHostRecordKey(std::string_view name);
+std::string VirtualHostHistoryKey();
 
 // INVALID_CREDENTIAL for a name that no user can have.
 absl::Status CheckUserName(std::string_view name);
@@ -52,6 +56,8 @@ struct SecurityData {
   AclSet acls;
   std::map<std::string, QuotaValue, std::less<>> quotas;  // by QuotaEntity::Key
   std::string secret;                                     // empty until the first user exists
+  std::map<std::string, VirtualHostValue, std::less<>> virtual_hosts;  // without "/"
+  VirtualHostHistory virtual_host_history;
 };
 
 }  // namespace varve::server

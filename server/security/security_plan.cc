@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/security/quota_entity.h"
+#include "server/security/virtual_host_plan.h"
 
 namespace varve::server {
 namespace {
@@ -153,11 +154,6 @@ absl::StatusOr<SecurityPlan> PlanAlterUser(const SecurityData& data, const Secur
   return plan;
 }
 
-absl::Status TooManyDeletedAcls() {
-  return MakeError(Reason::REQUEST_TOO_LARGE, "the request would delete more than ",
-                   kMaxAclsDeletedAtOnce, " ACLs; delete them with narrower filters first");
-}
-
 absl::StatusOr<SecurityPlan> PlanDeleteUser(const SecurityData& data,
                                             const SecurityChange& change) {
   const std::string& name = change.delete_user();
@@ -184,6 +180,9 @@ absl::StatusOr<SecurityPlan> PlanCreateAcls(const SecurityData& data,
   std::set<Acl> added;
   for (const AclFields& fields : change.create_acls().acls()) {
     const Acl acl = AclOf(fields);
+    if (!acl.virtual_host.empty() && acl.virtual_host != kWildcard &&
+        !data.virtual_hosts.contains(acl.virtual_host))
+      return UnknownVirtualHost(acl.virtual_host);
     if (!data.acls.Contains(acl) && added.insert(acl).second)
       plan.records.push_back({AclRecordKey(acl), value.SerializeAsString()});
   }
@@ -260,6 +259,10 @@ absl::StatusOr<SecurityPlan> PlanByKind(const SecurityData& data, const Security
       return PlanDeleteAcls(data, change);
     case SecurityChange::kAlterQuota:
       return PlanAlterQuota(data, change);
+    case SecurityChange::kCreateVirtualHost:
+      return PlanCreateVirtualHost(data, change);
+    case SecurityChange::kDeleteVirtualHost:
+      return PlanDeleteVirtualHost(data, change);
     case SecurityChange::CHANGE_NOT_SET:
       break;
   }
@@ -267,6 +270,11 @@ absl::StatusOr<SecurityPlan> PlanByKind(const SecurityData& data, const Security
 }
 
 }  // namespace
+
+absl::Status TooManyDeletedAcls() {
+  return MakeError(Reason::REQUEST_TOO_LARGE, "the request would delete more than ",
+                   kMaxAclsDeletedAtOnce, " ACLs; delete them with narrower filters first");
+}
 
 absl::StatusOr<SecurityPlan> PlanSecurityChange(const SecurityData& data,
                                                 const SecurityChange& change) {

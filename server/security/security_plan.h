@@ -11,6 +11,7 @@ namespace varve::server {
 
 // One change is one batch of the metadata log, which bounds what it can delete.
 inline constexpr size_t kMaxAclsDeletedAtOnce = 10'000;
+absl::Status TooManyDeletedAcls();
 
 struct SecurityPlan {
   std::vector<SecurityRecord> records;  // empty if the state is already as the change wants it

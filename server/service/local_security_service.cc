@@ -1,6 +1,7 @@
 #include "server/service/local_security_service.h"
 
 #include <set>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -8,6 +9,7 @@
 #include "common/base/text.h"
 #include "server/api/token_login.h"
 #include "server/security/quota_entity.h"
+#include "server/security/virtual_host_plan.h"
 
 namespace varve::server {
 
@@ -33,10 +35,11 @@ namespace {
 size_t TextBytes(const std::optional<std::string>& text) { return text ? text->size() : 0; }
 
 size_t BytesOf(const AclFilter& filter) {
-  return sizeof filter + TextBytes(filter.name) + TextBytes(filter.user) + TextBytes(filter.host);
+  return sizeof filter + TextBytes(filter.name) + TextBytes(filter.user) + TextBytes(filter.host) +
+         TextBytes(filter.virtual_host);
 }
 size_t BytesOf(const Acl& acl) {
-  return sizeof acl + acl.name.size() + acl.user.size() + acl.host.size();
+  return sizeof acl + acl.name.size() + acl.user.size() + acl.host.size() + acl.virtual_host.size();
 }
 
 // A name that no user can have may be a mistyped "name:password".
@@ -47,7 +50,10 @@ std::string AuditedUser(const std::string& name) {
 std::string AuditedAcl(const Acl& acl) {
   return StrCat(acl.allow ? "allow " : "deny ", AuditedUser(acl.user), " from ",
                 EscapeText(acl.host, 64), " to ", NameOf(acl.operation), " ", NameOf(acl.kind),
-                acl.pattern == PatternType::kPrefixed ? " prefix " : " ", QuoteText(acl.name));
+                acl.pattern == PatternType::kPrefixed ? " prefix " : " ", QuoteText(acl.name),
+                IsDefaultVirtualHost(acl.virtual_host)
+                    ? ""
+                    : " in virtual host " + QuoteText(acl.virtual_host));
 }
 
 std::string AuditedAlteration(const AlterUserRequest& request) {
@@ -88,8 +94,26 @@ absl::Status CheckLevelOfName(const Catalogue& catalogue, std::string_view user)
   return catalogue.RequireFeatureLevel(kFeatureLevel6, "an ACL or quota for tokens");
 }
 
+absl::Status CheckLevelOfAcl(const Catalogue& catalogue, const Acl& acl) {
+  if (IsDefaultVirtualHost(acl.virtual_host)) return CheckLevelOfName(catalogue, acl.user);
+  return catalogue.RequireFeatureLevel(kFeatureLevel7, "an ACL of a virtual host");
+}
+
+// An older controller ignores the virtual host, and would delete more than the filter selects.
+absl::Status CheckLevelOfFilter(const Catalogue& catalogue, const AclFilter& filter) {
+  if (!filter.virtual_host || (filter.kind && IsDefaultVirtualHost(*filter.virtual_host)))
+    return absl::OkStatus();
+  return catalogue.RequireFeatureLevel(kFeatureLevel7, "an ACL of a virtual host");
+}
+
 size_t ReplyBytesOf(const ListUsersReply& reply) { return reply.users.size() * 512; }
 size_t ReplyBytesOf(const ListQuotasReply& reply) { return reply.quotas.size() * 512; }
+size_t ReplyBytesOf(const ListVirtualHostsReply& reply) {
+  size_t bytes = 0;
+  for (const VirtualHostInfo& host : reply.virtual_hosts)
+    bytes += sizeof host + host.name.size() + host.description.size();
+  return bytes;
+}
 size_t ReplyBytesOf(const WhoAmIReply& /*reply*/) { return 0; }
 size_t ReplyBytesOf(const ListAclsReply& reply) {
   size_t bytes = 0;
@@ -140,7 +164,11 @@ void LocalSecurityService::Change(const RequestContext& context, const Call& cal
       for (const AclFields& acl : list.acls())
         AuditChange(parts_.gate, context, call.rpc, AuditedAcl(AclOf(acl)), status);
     if (!status.ok()) return pending->Answer(status);
-    pending->Answer(convert(result));
+    if constexpr (std::is_invocable_v<Convert, const SecurityResult&>) {
+      pending->Answer(convert(result));
+    } else {
+      convert(result, pending);
+    }
   };
   OnWorker(context, pending,
            [this, allowed, deadline = context.deadline, prepare = std::move(prepare), finish,
@@ -225,7 +253,7 @@ void LocalSecurityService::CreateAcls(RequestContext context, CreateAclsRequest 
       context, call, std::move(reply),
       [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
         for (const Acl& acl : request.acls)
-          VARVE_RETURN_IF_ERROR(CheckLevelOfName(parts_.catalogue, acl.user));
+          VARVE_RETURN_IF_ERROR(CheckLevelOfAcl(parts_.catalogue, acl));
         return ChangeOf(request, parts_.clock.Wall());
       },
       [](const SecurityResult&) { return CreateAclsReply{}; });
@@ -237,7 +265,12 @@ void LocalSecurityService::DeleteAcls(RequestContext context, DeleteAclsRequest 
       Rpc::kDeleteAcls, request.required_features, {StrCat("filters=", request.filters.size())}};
   for (const AclFilter& filter : request.filters) call.bytes += BytesOf(filter);
   Change(
-      context, call, std::move(reply), [request = std::move(request)] { return ChangeOf(request); },
+      context, call, std::move(reply),
+      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
+        for (const AclFilter& filter : request.filters)
+          VARVE_RETURN_IF_ERROR(CheckLevelOfFilter(parts_.catalogue, filter));
+        return ChangeOf(request);
+      },
       [](const SecurityResult& result) {
         DeleteAclsReply out;
         for (const auto& list : result.deleted()) {
@@ -266,6 +299,65 @@ void LocalSecurityService::AlterQuota(RequestContext context, AlterQuotaRequest 
         return ChangeOf(request);
       },
       [key](const SecurityResult& result) { return DescribeQuota(key, result.quota()); });
+}
+
+void LocalSecurityService::CreateVirtualHost(RequestContext context,
+                                             CreateVirtualHostRequest request,
+                                             Done<CreateVirtualHostReply> reply) {
+  Call call{Rpc::kCreateVirtualHost,
+            request.required_features,
+            {},
+            request.name.size() + request.description.size()};
+  if (!request.validate_only) call.audited = {"virtual host " + QuoteText(request.name)};
+  Change(
+      context, call, std::move(reply),
+      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
+        VARVE_RETURN_IF_ERROR(
+            parts_.catalogue.RequireFeatureLevel(kFeatureLevel7, "a virtual host"));
+        return ChangeOf(request, parts_.clock.Wall());
+      },
+      [](const SecurityResult& result) { return CreateVirtualHostReply{result.created()}; });
+}
+
+void LocalSecurityService::DeleteVirtualHost(RequestContext context,
+                                             DeleteVirtualHostRequest request,
+                                             Done<DeleteVirtualHostReply> reply) {
+  const std::string name = request.name;
+  const Call call{Rpc::kDeleteVirtualHost,
+                  request.required_features,
+                  {"virtual host " + QuoteText(name)},
+                  name.size()};
+  Change(
+      context, call, std::move(reply),
+      [this, request = std::move(request)]() -> absl::StatusOr<SecurityChange> {
+        VARVE_RETURN_IF_ERROR(
+            parts_.catalogue.RequireFeatureLevel(kFeatureLevel7, "a virtual host"));
+        return ChangeOf(request);
+      },
+      [this, name](const SecurityResult& result, const Pending<DeleteVirtualHostReply>& pending) {
+        parts_.remove_contents({name, result.virtual_host_id()},
+                               [pending](absl::StatusOr<DeleteVirtualHostReply> removed) {
+                                 pending->Answer(std::move(removed));
+                               });
+      });
+}
+
+void LocalSecurityService::ListVirtualHosts(RequestContext context, ListVirtualHostsRequest request,
+                                            Done<ListVirtualHostsReply> reply) {
+  const auto pending =
+      Admit(context, {Rpc::kListVirtualHosts, request.required_features}, std::move(reply));
+  if (!pending) return;
+  OnWorker(context, pending, [this, context, pending] {
+    ListVirtualHostsReply out = parts_.security.store().Read(&DescribeVirtualHosts);
+    if (!parts_.gate.Allows(context, Operation::kDescribe, kClusterResource))
+      std::erase_if(out.virtual_hosts, [&](const VirtualHostInfo& host) {
+        return !IsDefaultVirtualHost(host.name) &&
+               !parts_.security.AllowsVirtualHost(context, host.name);
+      });
+    if (absl::Status room = pending->ReserveReply(ReplyBytesOf(out)); !room.ok())
+      return pending->Answer(std::move(room));
+    pending->Answer(std::move(out));
+  });
 }
 
 void LocalSecurityService::ListConnections(RequestContext context, ListConnectionsRequest request,

@@ -2,8 +2,10 @@
 #ifndef VARVE_SERVER_SERVICE_LOCAL_SECURITY_SERVICE_H_
 #define VARVE_SERVER_SERVICE_LOCAL_SECURITY_SERVICE_H_
 
+#include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "server/api/security_service.h"
 #include "server/api/work_pool.h"
@@ -24,12 +26,15 @@ struct LocalSecurityServiceParts {
   const Catalogue& catalogue;
   Executor& home;  // the metadata partition's shard
   ControllerClient& controller_client;
+  // Removes the queues and routes of a deleted virtual host. Thread-safe.
+  std::function<void(queues::VirtualHost, SecurityService::Done<DeleteVirtualHostReply>)>
+      remove_contents;
 };
 
 // Key derivation and listings run on a worker, and changes then go to the controller.
 class LocalSecurityService final : public SecurityService {
  public:
-  explicit LocalSecurityService(LocalSecurityServiceParts parts) : parts_(parts) {}
+  explicit LocalSecurityService(LocalSecurityServiceParts parts) : parts_(std::move(parts)) {}
 
   void CreateUser(RequestContext context, CreateUserRequest request, Done<UserInfo> reply) override;
   void AlterUser(RequestContext context, AlterUserRequest request, Done<UserInfo> reply) override;
@@ -51,6 +56,12 @@ class LocalSecurityService final : public SecurityService {
                        Done<ListConnectionsReply> reply) override;
   void CloseConnection(RequestContext context, CloseConnectionRequest request,
                        Done<CloseConnectionReply> reply) override;
+  void CreateVirtualHost(RequestContext context, CreateVirtualHostRequest request,
+                         Done<CreateVirtualHostReply> reply) override;
+  void ListVirtualHosts(RequestContext context, ListVirtualHostsRequest request,
+                        Done<ListVirtualHostsReply> reply) override;
+  void DeleteVirtualHost(RequestContext context, DeleteVirtualHostRequest request,
+                         Done<DeleteVirtualHostReply> reply) override;
 
  private:
   struct Call;
@@ -63,7 +74,8 @@ class LocalSecurityService final : public SecurityService {
   // Runs `work` on a worker, unless the request has been answered by then.
   template <class T>
   void OnWorker(const RequestContext& context, const Pending<T>& pending, Task work);
-  // Sends `prepare()` to the controller, and answers with `convert(result)`.
+  // Sends `prepare()` to the controller, and answers with `convert(result)`. A `convert` that also
+  // takes the Pending answers it itself.
   template <class T, class Prepare, class Convert>
   void Change(const RequestContext& context, const Call& call, Done<T> reply, Prepare prepare,
               Convert convert);

@@ -319,7 +319,7 @@ void CommandRunner::Declare(Session& session, const pb::QueueCommand& command) {
 absl::StatusOr<pb::QueueReply> CommandRunner::Create(const Session& session,
                                                      const pb::QueueCommand& command) {
   const pb::QueueDefinition& definition = command.declare().definition();
-  VARVE_RETURN_IF_ERROR(CheckQueueName(definition.name()));
+  VARVE_RETURN_IF_ERROR(CheckQueueName(PlainName(definition.name())));
   VARVE_RETURN_IF_ERROR(CheckNewQueue(definition));
   pb::QueueDefinitionValue stored;
   *stored.mutable_definition() = definition;
@@ -380,7 +380,8 @@ pb::QueueReply CommandRunner::List(const pb::QueueList& list) {
   const auto& queues = queues_.by_name();
   for (auto at = queues.upper_bound(list.after()); at != queues.end(); ++at) {
     if (list.only_with_topic() && at->second->settings().topic.empty()) continue;
-    if (bytes >= kListReplyBytes) {
+    if (bytes >= kListReplyBytes ||
+        (list.limit() != 0 && std::cmp_equal(reply.queues_size(), list.limit()))) {
       reply.set_more(true);
       break;
     }

@@ -417,7 +417,7 @@ void Dispatcher::ForwardDeadLetters() {
                              step_.clock_ms() - parts_.stored.deleted_ms() >= kDeletedQueueRetryMs);
     // MakePublish has serialized these bytes, and the log's checksums have covered them since.
     letter->mutable_message()->ParseFromArray(bytes->data(), static_cast<int>(bytes->size()));
-    RecordDeath({parts_.name, taken.reason, step_.clock().times().wall,
+    RecordDeath({PlainName(parts_.name), taken.reason, step_.clock().times().wall,
                  *parts_.settings.dead_letter_exchange, parts_.settings.dead_letter_routing_key},
                 letter->mutable_message());
     step_.CountSent(bytes->size() + letter->queue().ByteSizeLong() + limits::kKiB);

@@ -90,7 +90,7 @@ absl::Status Queue::RefuseAtLimit(const pb::QueuePublish& publish) {
     counters_.set_dead_lettered(counters_.dead_lettered() + 1);
     backlog_.AppendDead(MessageOf(publish), DeathReason::kMaxLength);
   }
-  return MakeError(Reason::QUEUE_FULL, "queue ", QuoteText(name()), " is at its length limit");
+  return MakeError(Reason::QUEUE_FULL, "queue ", QuoteName(name()), " is at its length limit");
 }
 
 void Queue::Store(const pb::QueuePublish& publish) {
@@ -147,7 +147,7 @@ absl::Status Queue::Feed(const pb::QueueFeed& feed) {
           ? !feed.has_expected_offset()
           : feed.has_expected_offset() && feed.expected_offset() == cursor->second.next_offset();
   if (!matches)
-    return MakeError(Reason::STALE_QUEUE_CURSOR, "the cursor of queue ", QuoteText(name()),
+    return MakeError(Reason::STALE_QUEUE_CURSOR, "the cursor of queue ", QuoteName(name()),
                      " in partition ", partition, " of its topic has moved");
   for (const pb::QueuePublish& record : feed.records())
     VARVE_RETURN_IF_ERROR(CheckStorable(record));

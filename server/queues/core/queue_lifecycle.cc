@@ -53,7 +53,7 @@ absl::Status QueueLifecycle::AddConsumer(ConsumerId id, Queue& queue,
     return MakeError(Reason::EXCLUSIVE_CONSUMER, "queue ", NameInMessage(queue.name()),
                      " in exclusive use");
   if (consumers_.size() >= kMaxConsumersPerPartition)
-    return MakeError(Reason::QUEUE_LIMIT, "the partition of queue ", QuoteText(queue.name()),
+    return MakeError(Reason::QUEUE_LIMIT, "the partition of queue ", QuoteName(queue.name()),
                      " has ", consumers_.size(), " consumers, which is the limit");
   pb::QueueConsumerValue value;
   value.set_queue_id(queue.id());

@@ -154,7 +154,7 @@ absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& defi
   const pb::FieldTable& arguments = definition.arguments();
   if (!IsWithinFieldDepth(arguments) || arguments.ByteSizeLong() > kMaxQueueArgumentBytes)
     return MakeError(Reason::INVALID_QUEUE_ARGUMENT, "the arguments of queue ",
-                     QuoteText(definition.name()), " may have at most ", kMaxQueueArgumentBytes,
+                     QuoteName(definition.name()), " may have at most ", kMaxQueueArgumentBytes,
                      " bytes and nest at most ", kMaxFieldDepth, " tables or arrays");
   ArgumentReader reader(definition);
   QueueSettings out;

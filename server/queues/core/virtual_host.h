@@ -86,6 +86,8 @@ class VirtualHost {
   std::string prefix_;
 };
 
+inline constexpr size_t kMaxStoredNameBytes = VirtualHost::kMaxPrefixBytes + 255;
+
 // The name that clients use. The result points into `stored`, as does that of VirtualHostNameOf.
 inline std::string_view PlainName(std::string_view stored) {
   return stored.substr(VirtualHost::PrefixBytes(stored));

@@ -15,13 +15,13 @@ constexpr std::string_view kVersionKey = "v";
 constexpr size_t kRecentChanges = 2'000;
 
 bool IsBuiltIn(std::string_view name) {
-  return name.empty() || name.starts_with("amq.") || TopicOfExchange(name);
+  return name.empty() || queues::PlainName(name).starts_with("amq.") || TopicOfExchange(name);
 }
 
 absl::Status ReservedExchange(std::string_view name, std::string_view action) {
   if (name.empty())
     return MakeError(Reason::RESERVED_NAME, "the default exchange cannot be ", action);
-  return MakeError(Reason::RESERVED_NAME, "the exchange name ", QuoteText(name),
+  return MakeError(Reason::RESERVED_NAME, "the exchange name ", QuoteText(queues::PlainName(name)),
                    " is reserved, so it cannot be ", action);
 }
 
@@ -82,6 +82,8 @@ absl::Status RouteCore::Execute(const pb::RouteRequest& request) {
     case pb::RouteRequest::kDropQueue:
       RemoveBindings(table_.BindingsToQueue(request.drop_queue()));
       return absl::OkStatus();
+    case pb::RouteRequest::kDropVirtualHost:
+      return DropVirtualHost(queues::VirtualHost::Of(request.drop_virtual_host()));
     case pb::RouteRequest::KIND_NOT_SET:
       break;
   }
@@ -94,11 +96,12 @@ absl::Status RouteCore::Declare(const pb::RouteExchange& exchange) {
     const std::string_view differs = FirstDifference(known->definition, exchange);
     if (differs.empty()) return absl::OkStatus();
     return MakeError(Reason::QUEUE_PRECONDITION_FAILED, "inequivalent arg '", differs,
-                     "' for exchange '", EscapeText(name),
-                     "' in vhost '/': it exists with another value");
+                     "' for exchange ", queues::NameInMessage(name),
+                     ": it exists with another value");
   }
   if (IsBuiltIn(name)) return ReservedExchange(name, "declared");
-  if (name.size() > kMaxRouteNameBytes || exchange.alternate().size() > kMaxRouteNameBytes)
+  if (queues::PlainName(name).size() > kMaxRouteNameBytes ||
+      exchange.alternate().size() > kMaxRouteNameBytes)
     return MakeError(Reason::INVALID_REQUEST, "an exchange name may have at most ",
                      kMaxRouteNameBytes, " bytes");
   if (table_.exchange_count() >= kMaxExchanges)
@@ -114,7 +117,8 @@ absl::Status RouteCore::Delete(const std::string& name, bool if_unused) {
   const RouteTable::Exchange* exchange = table_.Find(name);
   if (exchange == nullptr) return absl::OkStatus();
   if (if_unused && !exchange->by_routing_key.empty())
-    return MakeError(Reason::EXCHANGE_IN_USE, "exchange ", QuoteText(name), " has bindings");
+    return MakeError(Reason::EXCHANGE_IN_USE, "exchange ", queues::QuoteName(name),
+                     " has bindings");
   RemoveBindings(table_.BindingsFrom(name));
   RemoveBindings(table_.BindingsToExchange(name));
   if (table_.Find(name) != nullptr) RemoveExchange(name);
@@ -151,6 +155,16 @@ absl::Status RouteCore::Unbind(const pb::RouteBinding& binding) {
   return absl::OkStatus();
 }
 
+// A binding never leaves its virtual host, so those of its exchanges are all that it has.
+absl::Status RouteCore::DropVirtualHost(const queues::VirtualHost& host) {
+  if (host.is_default())
+    return MakeError(Reason::INVALID_REQUEST, "the request names no virtual host other than \"/\"");
+  for (const std::string& name : table_.ExchangesOf(host))
+    RemoveBindings(table_.BindingsFrom(name));
+  for (const std::string& name : table_.ExchangesOf(host)) RemoveExchange(name);
+  return absl::OkStatus();
+}
+
 void RouteCore::RemoveBindings(std::vector<pb::RouteBinding> bindings) {
   std::set<std::string> unused;
   while (!bindings.empty()) {
@@ -160,8 +174,10 @@ void RouteCore::RemoveBindings(std::vector<pb::RouteBinding> bindings) {
     if (!table_.Contains(change.binding())) continue;
     change.set_removed(true);
     const RouteTable::Exchange& source = *table_.Find(change.binding().source());
+    // A predeclared exchange may leave the table with its last binding.
+    const bool auto_delete = source.definition.auto_delete();
     Record(std::move(change));
-    if (!source.definition.auto_delete() || !source.by_routing_key.empty()) continue;
+    if (!auto_delete || !source.by_routing_key.empty()) continue;
     unused.insert(source.definition.name());
     for (pb::RouteBinding& incoming : table_.BindingsToExchange(source.definition.name()))
       bindings.push_back(std::move(incoming));

@@ -51,6 +51,7 @@ class RouteCore {
   absl::Status Delete(const std::string& name, bool if_unused);
   absl::Status Bind(const pb::RouteBinding& binding);
   absl::Status Unbind(const pb::RouteBinding& binding);
+  absl::Status DropVirtualHost(const queues::VirtualHost& host);
   // Also removes the auto-delete exchanges that lose their last binding, and so on from there.
   void RemoveBindings(std::vector<pb::RouteBinding> bindings);
   void RemoveExchange(const std::string& name);

@@ -40,9 +40,8 @@ std::optional<std::string_view> TopicOfExchange(std::string_view exchange) {
   return exchange.substr(kPrefix.size());
 }
 
-absl::Status UnknownExchange(std::string_view name) {
-  return MakeError(Reason::UNKNOWN_EXCHANGE, "no exchange '", EscapeText(name, 255),
-                   "' in vhost '/'");
+absl::Status UnknownExchange(std::string_view stored) {
+  return MakeError(Reason::UNKNOWN_EXCHANGE, "no exchange ", queues::NameInMessage(stored));
 }
 
 std::string KeyOf(const pb::RouteChange& change) {
@@ -50,16 +49,20 @@ std::string KeyOf(const pb::RouteChange& change) {
 }
 
 RouteTable::RouteTable() {
-  for (const auto& [name, type] : {std::pair("amq.direct", pb::RouteExchange::DIRECT),
-                                   std::pair("amq.fanout", pb::RouteExchange::FANOUT),
-                                   std::pair("amq.topic", pb::RouteExchange::TOPIC),
-                                   std::pair("amq.headers", pb::RouteExchange::HEADERS),
-                                   std::pair("amq.match", pb::RouteExchange::HEADERS)}) {
+  for (const auto& [name, type] : kPredeclaredExchanges) {
     pb::RouteExchange& definition = exchanges_[name].definition;
     definition.set_name(name);
     definition.set_type(type);
     definition.set_durable(true);
   }
+}
+
+const RouteTable::Exchange* RouteTable::ModelOf(std::string_view stored) {
+  static const RouteTable* const kEmpty = new RouteTable();
+  const std::string_view name = queues::PlainName(stored);
+  const auto model = kEmpty->exchanges_.find(name);
+  return name.size() == stored.size() || model == kEmpty->exchanges_.end() ? nullptr
+                                                                           : &model->second;
 }
 
 void RouteTable::Apply(const pb::RouteChange& change) {
@@ -77,8 +80,14 @@ void RouteTable::Apply(const pb::RouteChange& change) {
 }
 
 void RouteTable::AddBinding(const std::string& key, const pb::RouteBinding& binding) {
-  const auto source = exchanges_.find(binding.source());
-  if (source == exchanges_.end()) return;
+  auto source = exchanges_.find(binding.source());
+  if (source == exchanges_.end()) {
+    const Exchange* model = ModelOf(binding.source());
+    if (model == nullptr) return;
+    source = exchanges_.try_emplace(binding.source()).first;
+    source->second.definition = model->definition;
+    source->second.definition.set_name(binding.source());
+  }
   const auto [stored, added] = bindings_.try_emplace(key, binding);
   if (!added) return;
   binding_bytes_ += CostOf(key, binding);
@@ -104,6 +113,8 @@ void RouteTable::RemoveBinding(const std::string& key) {
     exchange.by_routing_key.erase(same_key);
     exchange.patterns.Remove(binding.routing_key());
   }
+  if (exchange.by_routing_key.empty() && ModelOf(binding.source()) != nullptr)
+    exchanges_.erase(binding.source());
   bindings_.erase(stored);
 }
 
@@ -115,7 +126,25 @@ void RouteTable::Export(pb::RouteUpdate* update) const {
 
 const RouteTable::Exchange* RouteTable::Find(std::string_view name) const {
   const auto exchange = exchanges_.find(name);
-  return exchange == exchanges_.end() ? nullptr : &exchange->second;
+  return exchange == exchanges_.end() ? ModelOf(name) : &exchange->second;
+}
+
+std::vector<queues::VirtualHost> RouteTable::VirtualHosts() const {
+  std::vector<queues::VirtualHost> hosts;
+  for (auto at = exchanges_.lower_bound("\xff"); at != exchanges_.end(); ++at) {
+    queues::VirtualHost host = queues::VirtualHost::Of(at->first);
+    if (!host.is_default() && (hosts.empty() || hosts.back() != host))
+      hosts.push_back(std::move(host));
+  }
+  return hosts;
+}
+
+std::vector<std::string> RouteTable::ExchangesOf(const queues::VirtualHost& host) const {
+  std::vector<std::string> names;
+  for (auto at = exchanges_.lower_bound(host.prefix());
+       at != exchanges_.end() && host.Owns(at->first); ++at)
+    names.push_back(at->first);
+  return names;
 }
 
 bool RouteTable::Contains(const pb::RouteBinding& binding) const {

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "server/queues/core/virtual_host.h"
 #include "server/queues/routes/topic_trie.h"
 #include "varve/state/v1/route.pb.h"
 
@@ -21,13 +22,27 @@ namespace pb = ::varve::state::v1;
 
 // The topic behind an exchange name of the form varve.topic.NAME.
 std::optional<std::string_view> TopicOfExchange(std::string_view exchange);
-absl::Status UnknownExchange(std::string_view name);
+absl::Status UnknownExchange(std::string_view stored);
+
+// The exchanges that every virtual host has.
+struct PredeclaredExchange {
+  const char* name;
+  pb::RouteExchange::Type type;
+};
+inline constexpr PredeclaredExchange kPredeclaredExchanges[] = {
+    {"amq.direct", pb::RouteExchange::DIRECT},
+    {"amq.fanout", pb::RouteExchange::FANOUT},
+    {"amq.headers", pb::RouteExchange::HEADERS},
+    {"amq.match", pb::RouteExchange::HEADERS},
+    {"amq.topic", pb::RouteExchange::TOPIC}};
 
 // The key of the entity in @routes. Two bindings are the same if their keys are.
 std::string KeyOf(const pb::RouteChange& change);
 
-// The leader of @routes has one, and every broker has a copy. It begins with the amq.* exchanges,
-// which are not stored. The default exchange and varve.topic.* are not in it. Not thread-safe.
+// The leader of @routes has one, and every broker has a copy. It has stored names (VirtualHost),
+// and begins with the amq.* exchanges of "/", which are not stored. It keeps those of another
+// virtual host only while they have bindings. The default exchange and varve.topic.* are not in it.
+// Not thread-safe.
 class RouteTable {
  public:
   using Bindings = std::map<std::string, const pb::RouteBinding*>;  // by KeyOf
@@ -47,11 +62,15 @@ class RouteTable {
   // Adds the changes that build this table from a new one.
   void Export(pb::RouteUpdate* update) const;
 
+  // Also finds an amq.* exchange that the table does not keep, whose definition has the plain name.
   [[nodiscard]] const Exchange* Find(std::string_view name) const;
   [[nodiscard]] bool Contains(const pb::RouteBinding& binding) const;
   [[nodiscard]] std::vector<pb::RouteBinding> BindingsToQueue(uint64_t queue_id) const;
   [[nodiscard]] std::vector<pb::RouteBinding> BindingsToExchange(std::string_view name) const;
   [[nodiscard]] std::vector<pb::RouteBinding> BindingsFrom(std::string_view source) const;
+  // The virtual hosts other than "/" that have something in the table, and the exchanges of one.
+  [[nodiscard]] std::vector<queues::VirtualHost> VirtualHosts() const;
+  [[nodiscard]] std::vector<std::string> ExchangesOf(const queues::VirtualHost& host) const;
 
   [[nodiscard]] size_t exchange_count() const { return exchanges_.size(); }
   [[nodiscard]] size_t binding_count() const { return bindings_.size(); }
@@ -60,6 +79,8 @@ class RouteTable {
 
  private:
   using Destination = std::pair<uint64_t, std::string>;  // a queue id, or 0 and an exchange
+  // For a predeclared exchange outside "/", its counterpart there. Otherwise null.
+  static const Exchange* ModelOf(std::string_view stored);
   void AddBinding(const std::string& key, const pb::RouteBinding& binding);
   void RemoveBinding(const std::string& key);
   [[nodiscard]] std::vector<pb::RouteBinding> BindingsTo(const Destination& destination) const;

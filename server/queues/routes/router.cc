@@ -1,6 +1,7 @@
 #include "server/queues/routes/router.h"
 
 #include <algorithm>
+#include <forward_list>
 #include <map>
 #include <optional>
 #include <set>
@@ -60,11 +61,17 @@ bool MatchesHeaders(const pb::FieldTable& arguments, const HeaderIndex& headers)
 class RouteWalk {
  public:
   RouteWalk(const RouteTable& table, const pb::QueueMessage& message,
-            std::vector<std::string_view> keys, const HopBarrier& barrier)
-      : table_(table), message_(message), keys_(std::move(keys)), barrier_(barrier) {}
+            std::vector<std::string_view> keys, const HopBarrier& barrier,
+            const queues::VirtualHost& host, std::string_view start)
+      : table_(table),
+        message_(message),
+        keys_(std::move(keys)),
+        barrier_(barrier),
+        host_(host),
+        start_(start) {}
 
   Targets Run() && {
-    Visit(message_.exchange());
+    Visit(start_);
     while (!waiting_.empty()) {
       const std::string_view next = waiting_.back();
       waiting_.pop_back();
@@ -88,16 +95,20 @@ class RouteWalk {
   void Visit(std::string_view name) {
     if (name.empty()) {
       for (const std::string_view key : keys_)
-        if (!key.empty()) targets_.queues.push_back({std::string(key), 0});
+        if (!key.empty()) targets_.queues.push_back({host_.Qualify(key), 0});
     } else if (const auto topic = TopicOfExchange(name)) {
       targets_.topics.emplace_back(*topic);
     } else if (const RouteTable::Exchange* exchange = table_.Find(name)) {
       matched_ = false;
       FollowBindings(*exchange);
-      if (!matched_ && exchange->definition.has_alternate() &&
-          !IsBarred({exchange->definition.creator(), exchange->definition.alternate(), false}))
-        Enqueue(exchange->definition.alternate());
+      if (!matched_ && exchange->definition.has_alternate())
+        FollowAlternate(exchange->definition.creator(), exchange->definition.alternate());
     }
+  }
+
+  void FollowAlternate(std::string_view creator, std::string_view alternate) {
+    const std::string& stored = alternates_.emplace_front(host_.QualifyExchange(alternate));
+    if (!IsBarred({creator, stored, false})) Enqueue(stored);
   }
 
   void FollowBindings(const RouteTable::Exchange& exchange) {
@@ -137,8 +148,7 @@ class RouteWalk {
   }
 
   void Enqueue(std::string_view exchange) {
-    if (exchange != message_.exchange() && seen_.insert(exchange).second)
-      waiting_.push_back(exchange);
+    if (exchange != start_ && seen_.insert(exchange).second) waiting_.push_back(exchange);
   }
 
   const HeaderIndex& Headers() {
@@ -152,6 +162,9 @@ class RouteWalk {
   const pb::QueueMessage& message_;
   const std::vector<std::string_view> keys_;
   const HopBarrier& barrier_;
+  const queues::VirtualHost& host_;
+  const std::string_view start_;
+  std::forward_list<std::string> alternates_;  // their stored names, for `seen_` and `waiting_`
   HeaderIndex headers_;
   std::set<std::string_view> seen_;
   std::vector<std::string_view> waiting_;
@@ -162,11 +175,11 @@ class RouteWalk {
 }  // namespace
 
 absl::StatusOr<Targets> Route(const RouteTable& table, const pb::QueueMessage& message,
-                              const HopBarrier& barrier) {
-  if (NeedsTable(message.exchange()) && table.Find(message.exchange()) == nullptr)
-    return UnknownExchange(message.exchange());
+                              const HopBarrier& barrier, const queues::VirtualHost& host) {
+  const std::string start = host.QualifyExchange(message.exchange());
+  if (NeedsTable(start) && table.Find(start) == nullptr) return UnknownExchange(start);
   VARVE_ASSIGN_OR_RETURN(std::vector<std::string_view> keys, RoutingKeysOf(message));
-  return RouteWalk(table, message, std::move(keys), barrier).Run();
+  return RouteWalk(table, message, std::move(keys), barrier, host, start).Run();
 }
 
 absl::Status CheckHeadersBinding(const pb::FieldTable& arguments) {

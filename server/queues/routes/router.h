@@ -40,9 +40,10 @@ using HopBarrier = std::function<bool(const Hop&)>;
 
 // Routes by the message's exchange, routing key and headers. Each exchange is visited once, so
 // cycles of bindings end. The table is not read for the default exchange or for varve.topic.*.
+// The names in the message are those of `host`. Targets and hops have stored names.
 // UNKNOWN_EXCHANGE, or INVALID_MESSAGE for a header CC or BCC that is not an array or is too long.
 absl::StatusOr<Targets> Route(const RouteTable& table, const pb::QueueMessage& message,
-                              const HopBarrier& barrier = {});
+                              const HopBarrier& barrier = {}, const queues::VirtualHost& host = {});
 
 // Whether Route reads the table for a message to this exchange.
 inline bool NeedsTable(std::string_view exchange) {

@@ -52,7 +52,7 @@ void ChannelConsumers::ConsumeReplies(ConsumeRequest request, QueueReply<std::st
   request.queue = scope_->backend.NewName(StrCat(kDirectReplyTo, "."));
   pb::QueueCommand command = scope_->CommandFor(request.queue);
   pb::QueueDefinition& definition = *command.mutable_declare()->mutable_definition();
-  definition.set_name(request.queue);
+  definition.set_name(command.queue());
   definition.set_exclusive(true);
   definition.set_auto_delete(true);
   PartitionSession& session = scope_->SessionOf(request.queue);
@@ -123,7 +123,7 @@ void ChannelConsumers::Get(const GetRequest& request, QueueReply<GetReply> reply
   pb::QueueCommand command = scope_->CommandFor(request.queue);
   command.mutable_get()->set_max_messages(
       std::min<uint32_t>(request.max_messages, queues::kMaxGetMessages));
-  const uint32_t partition = PartitionOfQueue(request.queue);
+  const uint32_t partition = PartitionOfQueue(command.queue());
   auto finish = [self = shared_from_this(), partition, request, reply = std::move(reply)](
                     const absl::Status& status, pb::QueueReply& got) mutable {
     if (!status.ok()) return reply(status);
@@ -318,7 +318,8 @@ void ChannelConsumers::OnNotice(const pb::QueueConsumerNotice& notice) {
   FlushDeliveries();
   const Consumer& consumer = consumers_.at(notice.consumer());
   if (QueueChannelEvents* listener = scope_->listener(); listener && !consumer.returns_deliveries)
-    listener->OnConsumerCancelled(consumer.tag, UnknownQueue(consumer.queue));
+    listener->OnConsumerCancelled(consumer.tag,
+                                  UnknownQueue(scope_->virtual_host().Qualify(consumer.queue)));
   Remove(notice.consumer());
 }
 

@@ -18,10 +18,10 @@ absl::Status BrokerPublishLimit() {
 }
 
 // A name that is too long fails the publish, and is cut here.
-queues::DropPlace PlaceOfPublish(const pb::QueueMessage& message) {
+queues::DropPlace PlaceOfPublish(const queues::VirtualHost& host, const pb::QueueMessage& message) {
   const bool is_exchange = !message.exchange().empty();
   const std::string& name = is_exchange ? message.exchange() : message.routing_key();
-  return {name.substr(0, routes::kMaxRouteNameBytes), is_exchange};
+  return {host.Qualify(std::string_view(name).substr(0, routes::kMaxRouteNameBytes)), is_exchange};
 }
 
 // The topic would refuse the message too, but a publisher without confirms would never know.
@@ -129,14 +129,16 @@ absl::Status ChannelPublisher::CheckMessage(pb::QueueMessage& message) const {
 absl::Status ChannelPublisher::AuthorizeTargets(const pb::QueueMessage& message,
                                                 const routes::Targets& targets) const {
   const std::string& exchange = message.exchange();
+  const queues::VirtualHost& host = scope_->virtual_host();
   if (exchange.empty()) {
     for (const routes::QueueTarget& queue : targets.queues)
-      VARVE_RETURN_IF_ERROR(scope_->connection->AuthorizeSending(exchange, queue.name));
+      VARVE_RETURN_IF_ERROR(
+          scope_->connection->AuthorizeSending(exchange, queues::PlainName(queue.name)));
   } else if (routes::TopicOfExchange(exchange)) {
-    return CheckTopicOfExchange(scope_->backend.parts().catalogue, exchange);
-  } else if (scope_->backend.routes().table().Find(exchange)->definition.internal()) {
-    return MakeError(Reason::INTERNAL_EXCHANGE, "cannot publish to internal exchange '",
-                     EscapeText(exchange), "' in vhost '/'");
+    return CheckTopicOfExchange(scope_->backend.parts().catalogue, exchange, host);
+  } else if (scope_->backend.routes().table().Find(host.Qualify(exchange))->definition.internal()) {
+    return MakeError(Reason::INTERNAL_EXCHANGE, "cannot publish to internal exchange ",
+                     queues::NameInMessage(host.Qualify(exchange)));
   } else {
     return CheckNamedTargets(scope_->backend.parts(), scope_->connection->identity(),
                              scope_->connection->origin(), targets);
@@ -153,9 +155,9 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   Prepared prepared;
   RoutedMessage& routed = prepared.routed;
   VARVE_ASSIGN_OR_RETURN(
-      routed.targets,
-      RoutePublish(scope_->backend.parts(), scope_->connection->identity(),
-                   scope_->connection->origin(), scope_->backend.routes().table(), message));
+      routed.targets, RoutePublish(scope_->backend.parts(), scope_->connection->identity(),
+                                   scope_->connection->origin(), scope_->backend.routes().table(),
+                                   scope_->virtual_host(), message));
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, routed.targets));
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
   VARVE_ASSIGN_OR_RETURN(routed.publish, queues::MakePublish(message));
@@ -167,7 +169,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   if (!routed.targets.queues.empty())
     RecordPublisher(scope_->backend.parts(), scope_->connection->identity(),
                     scope_->connection->origin(), &routed.publish);
-  prepared.place = PlaceOfPublish(message);
+  prepared.place = PlaceOfPublish(scope_->virtual_host(), message);
   pb::QueueMessage taken = std::move(message);
   if (request.mandatory) prepared.returned = std::make_unique<pb::QueueMessage>(std::move(taken));
   return prepared;
@@ -187,8 +189,9 @@ uint64_t ChannelPublisher::AddSlot(Prepared& prepared, size_t cost) {
 void ChannelPublisher::AddFailure(const pb::QueueMessage& message, const absl::Status& why,
                                   size_t cost) {
   scope_->failed = true;
-  scope_->backend.parts().count_drop({queues::DropReason::kPublishRefused, PlaceOfPublish(message),
-                                      1, std::string(MessageOf(why))});
+  scope_->backend.parts().count_drop({queues::DropReason::kPublishRefused,
+                                      PlaceOfPublish(scope_->virtual_host(), message), 1,
+                                      std::string(MessageOf(why))});
   slots_.push_back({{PublishOutcome::Kind::kFailed, why, nullptr}, cost, 0, true});
   ScheduleReport();
 }

@@ -37,6 +37,12 @@ void ClientConnection::Lose(const absl::Status& why) {
   if (on_lost_) parts_.home.Post(on_lost_);
 }
 
+void ClientConnection::CheckVirtualHost() {
+  const Security* security = parts_.gate.security();
+  if (security != nullptr && security->WasDeleted(virtual_host_))
+    Lose(MakeError(Reason::UNKNOWN_VIRTUAL_HOST, "vhost '", virtual_host_.name(), "' is deleted"));
+}
+
 PublishBatch ClientConnection::Admit(std::vector<PublishRequest> messages) {
   PublishBatch batch;
   batch.costs.reserve(messages.size());
@@ -139,11 +145,21 @@ absl::Status ClientConnection::AuthorizeSending(std::string_view exchange,
 
 void ClientConnection::Audit(std::string_view action, const std::string& what,
                              const absl::Status& outcome) const {
-  if (AuditsChanges(parts_.gate)) AuditChange(parts_.gate, context_, action, what, outcome);
+  if (!AuditsChanges(parts_.gate)) return;
+  const std::string where =
+      virtual_host_.is_default() ? "" : ", virtual host " + QuoteText(virtual_host_.name());
+  AuditChange(parts_.gate, context_, action, what + where, outcome);
 }
 
 bool ClientConnection::MayDescribe(Resource::Kind kind, std::string_view name) const {
   return parts_.gate.Allows(context_, Operation::kDescribe, {kind, name});
+}
+
+bool ClientConnection::MayDescribeStored(Resource::Kind kind, std::string_view stored) const {
+  const Security* security = parts_.gate.security();
+  if (security != nullptr && security->WasDeleted(queues::VirtualHost::Of(stored))) return false;
+  return parts_.gate.Allows(context_, Operation::kDescribe,
+                            {kind, queues::PlainName(stored), queues::VirtualHostNameOf(stored)});
 }
 
 absl::Status ChannelScope::refusal() const {
@@ -155,28 +171,30 @@ absl::Status ChannelScope::refusal() const {
 
 pb::QueueCommand ChannelScope::CommandFor(const std::string& queue) const {
   pb::QueueCommand command;
-  command.set_queue(queue);
+  command.set_queue(virtual_host().Qualify(queue));
   command.set_connection(connection->id());
   return command;
 }
 
 absl::Status ChannelScope::AdmitQueue(Operation operation, std::string_view queue) const {
-  if (queue.empty()) return UnknownQueue(queue);
+  if (queue.empty()) return UnknownQueue(virtual_host().Qualify(queue));
   if (queue.size() > queues::kMaxQueueNameBytes)
     return MakeError(Reason::INVALID_QUEUE_NAME, "the queue name has ", queue.size(),
                      " bytes; the limit is ", queues::kMaxQueueNameBytes);
   return connection->Authorize(operation, Resource::Kind::kQueue, queue);
 }
 
-absl::Status CheckTopicOfExchange(const Catalogue& catalogue, std::string_view exchange) {
+absl::Status CheckTopicOfExchange(const Catalogue& catalogue, std::string_view exchange,
+                                  const queues::VirtualHost& host) {
   const auto topic = routes::TopicOfExchange(exchange);
   if (!topic || (!IsInternalTopic(*topic) && catalogue.Find(*topic))) return absl::OkStatus();
-  return MakeError(Reason::UNKNOWN_TOPIC, MessageOf(routes::UnknownExchange(exchange)),
+  return MakeError(Reason::UNKNOWN_TOPIC,
+                   MessageOf(routes::UnknownExchange(host.Qualify(exchange))),
                    ": the topic does not exist");
 }
 
-absl::Status UnknownQueue(std::string_view name) {
-  return MakeError(Reason::UNKNOWN_QUEUE, "no queue '", EscapeText(name, 255), "' in vhost '/'");
+absl::Status UnknownQueue(std::string_view stored) {
+  return MakeError(Reason::UNKNOWN_QUEUE, "no queue ", queues::NameInMessage(stored));
 }
 
 absl::StatusOr<ChannelDelivery> ToChannelDelivery(const pb::QueueDelivery& delivery) {

@@ -15,6 +15,7 @@
 #include "server/api/gate.h"
 #include "server/api/queue_service.h"
 #include "server/api/throttle.h"
+#include "server/queues/core/virtual_host.h"
 #include "server/queues/service/queue_backend.h"
 
 namespace varve::server::queueing {
@@ -36,13 +37,18 @@ struct PublishBatch {
 class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
  public:
   ClientConnection(const ServiceParts& parts, RequestContext context,
-                   std::shared_ptr<QueueConnectionEvents> events)
-      : parts_(parts), context_(std::move(context)), events_(std::move(events)) {}
+                   queues::VirtualHost virtual_host, std::shared_ptr<QueueConnectionEvents> events)
+      : parts_(parts),
+        context_(std::move(context)),
+        virtual_host_(std::move(virtual_host)),
+        events_(std::move(events)) {}
 
   // `on_lost` must close the connection.
   void Register(uint64_t id, std::function<void()> on_lost);
   // Notifies the listener, and refuses every later operation with `why`.
   void Lose(const absl::Status& why);
+  // Loses the connection if its virtual host was deleted.
+  void CheckVirtualHost();
   void Silence() { events_.reset(); }
 
   // Counts the messages against the limits.
@@ -61,16 +67,21 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   void PayForBatch(size_t quota_bytes, size_t cost, Task start);
   [[nodiscard]] const Throttle& delivery_throttle() const { return delivery_throttle_; }
 
+  // The rights are those in the connection's virtual host, and the names are plain.
   [[nodiscard]] absl::Status Authorize(Operation operation, Resource::Kind kind,
                                        std::string_view name) const;
   // The right to send messages to an exchange. Through the default exchange it is the right to
   // write to the queue, or to the exchange amq.default if the queue is not known yet.
   [[nodiscard]] absl::Status AuthorizeSending(std::string_view exchange,
                                               std::optional<std::string_view> queue) const;
-  // Writes a change to the audit log as AuditChange does, if clients can log in.
+  // Writes a change to the audit log as AuditChange does, if clients can log in. It adds the
+  // virtual host to `what`.
   void Audit(std::string_view action, const std::string& what, const absl::Status& outcome) const;
   [[nodiscard]] bool MayDescribe(Resource::Kind kind, std::string_view name) const;
+  // For a stored name of any virtual host. False if that was deleted.
+  [[nodiscard]] bool MayDescribeStored(Resource::Kind kind, std::string_view stored) const;
 
+  [[nodiscard]] const queues::VirtualHost& virtual_host() const { return virtual_host_; }
   [[nodiscard]] uint64_t id() const { return id_; }
   [[nodiscard]] const Identity& identity() const { return context_.identity; }
   [[nodiscard]] const ClientOrigin& origin() const { return context_.origin; }
@@ -82,6 +93,7 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
  private:
   const ServiceParts& parts_;
   const RequestContext context_;
+  const queues::VirtualHost virtual_host_;
   std::shared_ptr<QueueConnectionEvents> events_;
   const std::shared_ptr<ConnectionLease> lease_ =
       std::make_shared<ConnectionLease>(parts_.clock, parts_.leases);
@@ -113,10 +125,13 @@ struct ChannelScope {
   }
   // Why the channel takes no more operations, if so.
   [[nodiscard]] absl::Status refusal() const;
-  // A command of this connection to a queue, and the session that takes it.
+  [[nodiscard]] const queues::VirtualHost& virtual_host() const {
+    return connection->virtual_host();
+  }
+  // A command of this connection to a queue, and the session that takes it. Both take a plain name.
   [[nodiscard]] pb::QueueCommand CommandFor(const std::string& queue) const;
   [[nodiscard]] PartitionSession& SessionOf(std::string_view queue) const {
-    return backend.session(PartitionOfQueue(queue));
+    return backend.session(PartitionOfQueue(virtual_host().Qualify(queue)));
   }
   // Checks the length of the name and the user's right.
   [[nodiscard]] absl::Status AdmitQueue(Operation operation, std::string_view queue) const;
@@ -124,8 +139,9 @@ struct ChannelScope {
 using ScopeRef = std::shared_ptr<ChannelScope>;
 
 // UNKNOWN_TOPIC if the exchange is varve.topic.NAME and there is no such topic.
-absl::Status CheckTopicOfExchange(const Catalogue& catalogue, std::string_view exchange);
-absl::Status UnknownQueue(std::string_view name);
+absl::Status CheckTopicOfExchange(const Catalogue& catalogue, std::string_view exchange,
+                                  const queues::VirtualHost& host);
+absl::Status UnknownQueue(std::string_view stored);
 // INVALID_MESSAGE if the stored message does not parse.
 absl::StatusOr<ChannelDelivery> ToChannelDelivery(const pb::QueueDelivery& delivery);
 

@@ -8,6 +8,7 @@ void ClientRegistry::Add(const std::shared_ptr<ClientConnection>& connection) {
   const uint64_t id = backend_.NewId();
   connection->Register(id, [this, id] { Close(id, nullptr); });
   clients_.emplace(id, Client{connection});
+  connection->CheckVirtualHost();
 }
 
 void ClientRegistry::Add(uint64_t number, const std::shared_ptr<ClientChannel>& channel) {
@@ -73,8 +74,10 @@ void ClientRegistry::LoseAll(const absl::Status& why) {
 }
 
 void ClientRegistry::Reauthorize() {
-  for (auto& [id, client] : clients_)
+  for (auto& [id, client] : clients_) {
+    client.connection->CheckVirtualHost();
     for (auto& [number, channel] : client.channels) channel->consumers().Reauthorize();
+  }
 }
 
 }  // namespace varve::server::queueing

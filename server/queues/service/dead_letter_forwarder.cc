@@ -32,12 +32,13 @@ pb::QueueCredit DeadLetterCredit(uint32_t messages, int64_t bytes) {
 // No publish has checked the headers of a message that came from a topic. Its BCC must not add
 // targets, and a CC that is no list of routing keys must not lose it.
 absl::StatusOr<routes::Targets> RouteDeadLetter(const routes::RouteTable& table,
+                                                const queues::VirtualHost& host,
                                                 pb::QueueMessage* message) {
   queues::EraseField(message->mutable_headers(), "BCC");
-  absl::StatusOr<routes::Targets> targets = routes::Route(table, *message);
+  absl::StatusOr<routes::Targets> targets = routes::Route(table, *message, {}, host);
   if (ReasonOf(targets.status()) != Reason::INVALID_MESSAGE) return targets;
   queues::EraseField(message->mutable_headers(), "CC");
-  return routes::Route(table, *message);
+  return routes::Route(table, *message, {}, host);
 }
 
 // Removes the topics whose value.format refuses `body`, and returns the refusal. Otherwise the
@@ -91,13 +92,13 @@ void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& 
     if (session.leader() == parts_.self) session.Grant(DeadLetterCredit(1, bytes));
   };
   RecordAddresser(parts_, &letter);
-  const pb::QueueUser creator = CreatorOf(letter.queue());
+  const Source source{CreatorOf(letter.queue()), queues::VirtualHost::Of(letter.queue().name())};
   if (!routes::NeedsTable(letter.message().exchange()))
-    return Send(held, creator, std::move(*letter.mutable_message()), std::move(settle));
-  routes_.WhenCurrent([this, held, creator, message = std::move(*letter.mutable_message()),
+    return Send(held, source, std::move(*letter.mutable_message()), std::move(settle));
+  routes_.WhenCurrent([this, held, source, message = std::move(*letter.mutable_message()),
                        settle = std::move(settle)](const absl::Status& status) mutable {
     if (!status.ok()) return settle(pb::QueueSettle::ABANDONED, MessageOf(status));
-    Send(held, creator, std::move(message), std::move(settle));
+    Send(held, source, std::move(message), std::move(settle));
   });
 }
 
@@ -108,19 +109,19 @@ std::string DeadLetterForwarder::RemoveCycles(pb::QueueMessage* message,
   if (!verifies) message->set_verified_deaths(UINT32_MAX);
   std::string removed;
   std::erase_if(targets->queues, [&](const routes::QueueTarget& queue) {
-    if (!queues::IsDeadLetterCycle(*message, queue.name)) return false;
-    removed = queue.name;
+    if (!queues::IsDeadLetterCycle(*message, queues::PlainName(queue.name))) return false;
+    removed = queues::PlainName(queue.name);
     return true;
   });
   if (!verifies) message->clear_verified_deaths();
   return removed;
 }
 
-absl::Status DeadLetterForwarder::ApplyDenies(const pb::QueueUser& creator,
-                                              const pb::QueueMessage& message,
+absl::Status DeadLetterForwarder::ApplyDenies(const Source& source, const pb::QueueMessage& message,
                                               routes::Targets* targets) {
   constexpr size_t kMaxRemembered = 256;
-  const DeniedMove denied = RemoveDeniedTargets(parts_, creator, routes_.table(), message, targets);
+  const DeniedMove denied = RemoveDeniedTargets(parts_, source.creator, routes_.table(),
+                                                source.virtual_host, message, targets);
   if (denied.error.ok()) return denied.error;
   if (parts_.clock.Now() >= audited_until_ || audited_.size() >= kMaxRemembered) {
     audited_.clear();
@@ -130,9 +131,9 @@ absl::Status DeadLetterForwarder::ApplyDenies(const pb::QueueUser& creator,
   return denied.error;
 }
 
-void DeadLetterForwarder::Send(const HeldMessage& held, const pb::QueueUser& creator,
+void DeadLetterForwarder::Send(const HeldMessage& held, const Source& source,
                                pb::QueueMessage message, Done done) {
-  auto targets = RouteDeadLetter(routes_.table(), &message);
+  auto targets = RouteDeadLetter(routes_.table(), source.virtual_host, &message);
   if (!targets.ok()) return done(pb::QueueSettle::UNROUTABLE, MessageOf(targets.status()));
   std::string cycle = RemoveCycles(&message, &*targets);
   auto publish = queues::MakePublish(message, queues::PublishOrigin::kBroker);
@@ -144,7 +145,7 @@ void DeadLetterForwarder::Send(const HeldMessage& held, const pb::QueueUser& cre
   std::erase_if(targets->topics, [&reached](const std::string& topic) {
     return std::binary_search(reached->topics.begin(), reached->topics.end(), topic);
   });
-  absl::Status refusal = ApplyDenies(creator, message, &*targets);
+  absl::Status refusal = ApplyDenies(source, message, &*targets);
   refusal.Update(RemoveRefusingTopics(parts_.catalogue, message.body(), targets->topics));
   auto finish = [this, held, reached, error = std::move(refusal), cycle = std::move(cycle),
                  exchange = message.exchange(), key = message.routing_key(),

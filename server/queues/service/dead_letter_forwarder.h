@@ -33,10 +33,14 @@ class DeadLetterForwarder {
   using Letters = std::map<uint64_t, TargetsRef>;  // by id
   // `loss` is what the failure counts as if the letter is not tried again.
   using Done = absl::AnyInvocable<void(pb::QueueSettle::Loss loss, std::string_view why)>;
+  // Of the queue in which a letter died.
+  struct Source {
+    pb::QueueUser creator;
+    queues::VirtualHost virtual_host;
+  };
 
-  void Send(const HeldMessage& held, const pb::QueueUser& creator, pb::QueueMessage message,
-            Done done);
-  absl::Status ApplyDenies(const pb::QueueUser& creator, const pb::QueueMessage& message,
+  void Send(const HeldMessage& held, const Source& source, pb::QueueMessage message, Done done);
+  absl::Status ApplyDenies(const Source& source, const pb::QueueMessage& message,
                            routes::Targets* targets);
   // Returns the name of one of the queues that it has removed, or an empty string.
   std::string RemoveCycles(pb::QueueMessage* message, routes::Targets* targets) const;

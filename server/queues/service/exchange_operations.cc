@@ -11,7 +11,8 @@
 namespace varve::server::queueing {
 namespace {
 
-absl::StatusOr<pb::RouteExchange> ToExchange(const DeclareExchangeRequest& request) {
+absl::StatusOr<pb::RouteExchange> ToExchange(const DeclareExchangeRequest& request,
+                                             const queues::VirtualHost& host) {
   pb::RouteExchange exchange;
   if (request.type == "fanout") {
     exchange.set_type(pb::RouteExchange::FANOUT);
@@ -23,7 +24,7 @@ absl::StatusOr<pb::RouteExchange> ToExchange(const DeclareExchangeRequest& reque
     return MakeError(Reason::INVALID_EXCHANGE_TYPE, "invalid exchange type '",
                      EscapeText(request.type, 255), "'");
   }
-  exchange.set_name(request.name);
+  exchange.set_name(host.QualifyExchange(request.name));
   exchange.set_durable(request.durable);
   exchange.set_auto_delete(request.auto_delete);
   exchange.set_internal(request.internal);
@@ -31,8 +32,8 @@ absl::StatusOr<pb::RouteExchange> ToExchange(const DeclareExchangeRequest& reque
           queues::FindField(request.arguments, "alternate-exchange")) {
     if (!alternate->has_text())
       return MakeError(Reason::QUEUE_PRECONDITION_FAILED,
-                       "invalid arg 'alternate-exchange' for exchange '", EscapeText(request.name),
-                       "' in vhost '/': it must be a string");
+                       "invalid arg 'alternate-exchange' for exchange ",
+                       queues::NameInMessage(exchange.name()), ": it must be a string");
     exchange.set_alternate(alternate->text());
   }
   return exchange;
@@ -63,21 +64,24 @@ void ChangeRoutes(const ScopeRef& scope, pb::RouteRequest request, QueueDone don
 void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDone done) {
   absl::Status refusal = AuthorizeBinding(*scope, spec);
   if (binds && spec.to_exchange)
-    refusal.Update(CheckTopicOfExchange(scope->backend.parts().catalogue, spec.destination));
+    refusal.Update(CheckTopicOfExchange(scope->backend.parts().catalogue, spec.destination,
+                                        scope->virtual_host()));
   if (!refusal.ok()) return done(refusal);
   pb::RouteRequest request;
   pb::RouteBinding& binding = binds ? *request.mutable_bind() : *request.mutable_unbind();
   if (binds)
     binding.set_creator(CreatorOfRoute(scope->backend.parts(), scope->connection->identity()));
-  binding.set_source(spec.source);
-  binding.set_destination(spec.destination);
+  const queues::VirtualHost& host = scope->virtual_host();
+  binding.set_source(host.QualifyExchange(spec.source));
+  binding.set_destination(spec.to_exchange ? host.QualifyExchange(spec.destination)
+                                           : host.Qualify(spec.destination));
   binding.set_routing_key(spec.routing_key);
   *binding.mutable_arguments() = std::move(spec.arguments);
   if (spec.to_exchange) return ChangeRoutes(scope, std::move(request), std::move(done));
   // A passive declaration finds the queue's id, and refuses another connection's exclusive queue.
   pb::QueueCommand command = scope->CommandFor(spec.destination);
   command.mutable_declare()->set_passive(true);
-  command.mutable_declare()->mutable_definition()->set_name(spec.destination);
+  command.mutable_declare()->mutable_definition()->set_name(command.queue());
   scope->SessionOf(spec.destination)
       .Submit(std::move(command), [scope, binds, request = std::move(request),
                                    done = std::move(done)](const absl::Status& status,
@@ -92,7 +96,7 @@ void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDon
 absl::StatusOr<pb::RouteRequest> ToDeclaration(const ChannelScope& scope,
                                                const DeclareExchangeRequest& request) {
   pb::RouteRequest change;
-  VARVE_ASSIGN_OR_RETURN(*change.mutable_declare(), ToExchange(request));
+  VARVE_ASSIGN_OR_RETURN(*change.mutable_declare(), ToExchange(request, scope.virtual_host()));
   VARVE_RETURN_IF_ERROR(AuthorizeExchange(scope, Operation::kCreate, request.name));
   if (!change.declare().has_alternate()) return change;
   // An alternate exchange is a binding in effect, and needs the same rights.
@@ -111,7 +115,8 @@ void DeclareExchange(const ScopeRef& scope, DeclareExchangeRequest request, Queu
   if (const auto topic = routes::TopicOfExchange(request.name)) {
     absl::Status status =
         scope->connection->Authorize(Operation::kDescribe, Resource::Kind::kTopic, *topic);
-    status.Update(CheckTopicOfExchange(scope->backend.parts().catalogue, request.name));
+    status.Update(CheckTopicOfExchange(scope->backend.parts().catalogue, request.name,
+                                       scope->virtual_host()));
     return done(status);
   }
   RouteCache& cache = scope->backend.routes();
@@ -123,7 +128,7 @@ void DeclareExchange(const ScopeRef& scope, DeclareExchangeRequest request, Queu
   if (absl::Status right = AuthorizeExchange(*scope, Operation::kDescribe, request.name);
       !right.ok())
     return done(right);
-  cache.WhenCurrent([&cache, name = std::move(request.name),
+  cache.WhenCurrent([&cache, name = scope->virtual_host().Qualify(request.name),
                      done = std::move(done)](const absl::Status& status) mutable {
     done(!status.ok() || cache.table().Find(name) ? status : routes::UnknownExchange(name));
   });
@@ -133,7 +138,7 @@ void DeleteExchange(const ScopeRef& scope, DeleteExchangeRequest request, QueueD
   if (absl::Status right = AuthorizeExchange(*scope, Operation::kDelete, request.name); !right.ok())
     return done(right);
   pb::RouteRequest change;
-  change.set_delete_exchange(request.name);
+  change.set_delete_exchange(scope->virtual_host().QualifyExchange(request.name));
   change.set_if_unused(request.if_unused);
   ChangeRoutes(scope, std::move(change), std::move(done));
 }

@@ -41,16 +41,18 @@ std::string NameWithoutGroups(const pb::QueueUser& user) {
   return user.name().substr(0, user.name().find('\n'));
 }
 
-Resource QueueResource(std::string_view name) {
-  return {Resource::Kind::kQueue, name.starts_with(kDirectReplyTo) ? kDirectReplyTo : name};
+Resource QueueResource(std::string_view stored) {
+  const std::string_view name = queues::PlainName(stored);
+  return {Resource::Kind::kQueue, name.starts_with(kDirectReplyTo) ? kDirectReplyTo : name,
+          queues::VirtualHostNameOf(stored)};
 }
 
-Resource ExchangeResource(std::string_view name) {
-  if (const auto topic = routes::TopicOfExchange(name)) return {Resource::Kind::kTopic, *topic};
-  return {Resource::Kind::kExchange, name};
+Resource ExchangeResource(std::string_view stored) {
+  if (const auto topic = routes::TopicOfExchange(stored)) return {Resource::Kind::kTopic, *topic};
+  return {Resource::Kind::kExchange, queues::PlainName(stored), queues::VirtualHostNameOf(stored)};
 }
 
-bool HasKeysOtherThan(const std::string& queue, const pb::QueueMessage& message) {
+bool HasKeysOtherThan(std::string_view queue, const pb::QueueMessage& message) {
   return message.routing_key() != queue || queues::FindField(message.headers(), "CC") != nullptr;
 }
 
@@ -64,7 +66,7 @@ bool IsWriteDenied(const Security& security, const pb::QueueUser& user, const Re
                               ? "a user who may have chosen the routing key"
                               : "user " + QuoteText(NameWithoutGroups(user));
   *denied = {user, MakeError(Reason::PERMISSION_DENIED, who, " is denied the right write on ",
-                             NameOf(target.kind), " ", QuoteText(target.name))};
+                             DescribeResource(target))};
   return true;
 }
 
@@ -112,7 +114,7 @@ void RecordAddresser(const ServiceParts& parts, pb::QueueDeadLetter* letter) {
   }
   const bool from_topic =
       !message.has_publisher() && queues::FindField(queue.arguments(), "x-varve-topic") != nullptr;
-  if (from_topic && HasKeysOtherThan(queue.name(), message))
+  if (from_topic && HasKeysOtherThan(queues::PlainName(queue.name()), message))
     message.mutable_publisher()->set_name(kAnyProducer);
 }
 
@@ -137,15 +139,16 @@ std::string CreatorOfRoute(const ServiceParts& parts, const Identity& identity) 
 absl::StatusOr<routes::Targets> RoutePublish(const ServiceParts& parts, const Identity& identity,
                                              const ClientOrigin& origin,
                                              const routes::RouteTable& table,
+                                             const queues::VirtualHost& host,
                                              const pb::QueueMessage& message) {
   const Security* security = SecurityInForce(parts);
   if (security == nullptr || !routes::NeedsTable(message.exchange()))
-    return routes::Route(table, message);
+    return routes::Route(table, message, {}, host);
   const pb::QueueUser user = QueueUserOf(parts, identity, origin);
   DeniedMove denied;
-  auto targets = routes::Route(table, message, [&](const routes::Hop& hop) {
-    return IsOwnHopDenied(*security, user, hop, &denied);
-  });
+  auto targets = routes::Route(
+      table, message,
+      [&](const routes::Hop& hop) { return IsOwnHopDenied(*security, user, hop, &denied); }, host);
   if (denied.error.ok()) return targets;
   AuditDeniedMove(parts, denied);
   return denied.error;
@@ -167,21 +170,25 @@ absl::Status CheckNamedTargets(const ServiceParts& parts, const Identity& identi
 }
 
 DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& creator,
-                               const routes::RouteTable& table, const pb::QueueMessage& letter,
-                               routes::Targets* targets) {
+                               const routes::RouteTable& table, const queues::VirtualHost& host,
+                               const pb::QueueMessage& letter, routes::Targets* targets) {
   DeniedMove denied;
   const Security* security = SecurityInForce(parts);
   if (security == nullptr) return denied;
   if (!letter.exchange().empty() &&
-      IsWriteDenied(*security, creator, ExchangeResource(letter.exchange()), &denied))
+      IsWriteDenied(*security, creator, ExchangeResource(host.QualifyExchange(letter.exchange())),
+                    &denied))
     *targets = {};
   const pb::QueueUser& addresser =
       letter.has_readdressed_by() ? letter.readdressed_by() : letter.publisher();
-  const auto allowed = routes::Route(table, letter, [&](const routes::Hop& hop) {
-    return IsOwnHopDenied(*security, creator, hop, &denied) ||
-           IsOwnHopDenied(*security, letter.publisher(), hop, &denied) ||
-           IsOwnHopDenied(*security, letter.readdressed_by(), hop, &denied);
-  });
+  const auto allowed = routes::Route(
+      table, letter,
+      [&](const routes::Hop& hop) {
+        return IsOwnHopDenied(*security, creator, hop, &denied) ||
+               IsOwnHopDenied(*security, letter.publisher(), hop, &denied) ||
+               IsOwnHopDenied(*security, letter.readdressed_by(), hop, &denied);
+      },
+      host);
   if (allowed.ok() && !denied.error.ok()) {
     KeepAllowedTargets(allowed->queues, &targets->queues);
     KeepAllowedTargets(allowed->topics, &targets->topics);
@@ -212,7 +219,7 @@ DeniedMove CheckReturn(const ServiceParts& parts, const pb::QueueMessage& messag
     return denied;
   return {user, MakeError(Reason::PERMISSION_DENIED,
                           "a client may have written the x-death header that names queue ",
-                          QuoteText(queue), ", and the message's publisher ",
+                          queues::QuoteName(queue), ", and the message's publisher ",
                           known ? QuoteText(NameWithoutGroups(user)) + " may not write there"
                                 : "is not known",
                           ", so the redrive needs a target queue")};

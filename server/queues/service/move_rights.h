@@ -29,6 +29,7 @@ std::string CreatorOfRoute(const ServiceParts& parts, const Identity& identity);
 absl::StatusOr<routes::Targets> RoutePublish(const ServiceParts& parts, const Identity& identity,
                                              const ClientOrigin& origin,
                                              const routes::RouteTable& table,
+                                             const queues::VirtualHost& host,
                                              const pb::QueueMessage& message);
 // For a publish to an exchange whose alternate is the default exchange, where a key names a queue.
 absl::Status CheckNamedTargets(const ServiceParts& parts, const Identity& identity,
@@ -42,10 +43,11 @@ struct DeniedMove {
 // Removes the targets that are denied to a user who has named them, and returns one such deny. The
 // error is OK if there is none. `creator` is that of the queue in which the message died.
 DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& creator,
-                               const routes::RouteTable& table, const pb::QueueMessage& letter,
-                               routes::Targets* targets);
-// For a message after PrepareRedrive, whose history names `queue`. Unless the broker has written
-// that history (`verified`), it counts as the publisher's own request to send the message there.
+                               const routes::RouteTable& table, const queues::VirtualHost& host,
+                               const pb::QueueMessage& letter, routes::Targets* targets);
+// For a message after PrepareRedrive, whose history names `queue`, which is passed as a stored
+// name. Unless the broker has written that history (`verified`), it counts as the publisher's own
+// request to send the message there.
 DeniedMove CheckReturn(const ServiceParts& parts, const pb::QueueMessage& message, bool verified,
                        const std::string& queue);
 void AuditDeniedMove(const ServiceParts& parts, const DeniedMove& move);

@@ -3,6 +3,7 @@
 #include "absl/strings/ascii.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
+#include "server/queues/core/virtual_host.h"
 
 namespace varve::server::queueing {
 namespace {
@@ -23,15 +24,17 @@ std::string AuditedArguments(const state::v1::FieldTable& arguments) {
   return text;
 }
 
+std::string QuotePlain(std::string_view stored) { return QuoteText(queues::PlainName(stored)); }
+
 std::string AuditedBinding(const state::v1::RouteBinding& binding) {
-  return StrCat("exchange ", QuoteText(binding.source()),
+  return StrCat("exchange ", QuotePlain(binding.source()),
                 binding.queue_id() == 0 ? " to exchange " : " to queue ",
-                QuoteText(binding.destination()), ", key ", QuoteText(binding.routing_key()),
+                QuotePlain(binding.destination()), ", key ", QuoteText(binding.routing_key()),
                 AuditedArguments(binding.arguments()));
 }
 
 std::string AuditedExchange(const state::v1::RouteExchange& exchange) {
-  return StrCat("exchange ", QuoteText(exchange.name()), ", ",
+  return StrCat("exchange ", QuotePlain(exchange.name()), ", ",
                 absl::AsciiStrToLower(state::v1::RouteExchange::Type_Name(exchange.type())),
                 exchange.auto_delete() ? ", auto-delete" : "",
                 exchange.internal() ? ", internal" : "",
@@ -40,7 +43,7 @@ std::string AuditedExchange(const state::v1::RouteExchange& exchange) {
 
 }  // namespace
 
-std::string AuditedQueue(std::string_view name) { return "queue " + QuoteText(name); }
+std::string AuditedQueue(std::string_view stored) { return "queue " + QuotePlain(stored); }
 
 std::string AuditedDefinition(const state::v1::QueueDefinition& definition) {
   return StrCat(AuditedQueue(definition.name()), definition.exclusive() ? ", exclusive" : "",
@@ -52,7 +55,7 @@ AuditedChange AuditedRouteRequest(const state::v1::RouteRequest& request) {
   if (request.has_declare()) return {"DeclareExchange", AuditedExchange(request.declare())};
   if (request.has_bind()) return {"Bind", AuditedBinding(request.bind())};
   if (request.has_unbind()) return {"Unbind", AuditedBinding(request.unbind())};
-  return {"DeleteExchange", "exchange " + QuoteText(request.delete_exchange())};
+  return {"DeleteExchange", "exchange " + QuotePlain(request.delete_exchange())};
 }
 
 }  // namespace varve::server::queueing

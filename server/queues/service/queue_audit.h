@@ -1,4 +1,5 @@
-// How the audit log describes queues, exchanges and bindings.
+// How the audit log describes queues, exchanges and bindings. ClientConnection::Audit adds their
+// virtual host.
 #ifndef VARVE_SERVER_QUEUES_SERVICE_QUEUE_AUDIT_H_
 #define VARVE_SERVER_QUEUES_SERVICE_QUEUE_AUDIT_H_
 
@@ -9,7 +10,7 @@
 
 namespace varve::server::queueing {
 
-std::string AuditedQueue(std::string_view name);
+std::string AuditedQueue(std::string_view stored);
 std::string AuditedDefinition(const state::v1::QueueDefinition& definition);
 
 struct AuditedChange {

@@ -18,6 +18,7 @@
 #include "server/queues/service/client_handles.h"
 #include "server/queues/service/route_coordinator.h"
 #include "server/queues/service/topic_calls.h"
+#include "server/queues/service/virtual_host_cleaner.h"
 #include "server/service/offset_lookup.h"
 
 namespace varve::server {
@@ -41,6 +42,7 @@ class LocalQueueHost final : public QueueHost, private QueueService {
 
   QueueService& service() override { return *this; }
   std::unique_ptr<Coordinator> MakeCoordinator(Partition& partition) override;
+  void RemoveVirtualHost(queues::VirtualHost host, Removed done) override;
   void Stop(Task done) override;
 
  private:
@@ -70,6 +72,7 @@ class LocalQueueHost final : public QueueHost, private QueueService {
   const ServiceParts parts_;
   QueueBackend backend_;
   ClientRegistry registry_{backend_};
+  VirtualHostCleaner cleaner_{backend_};
   std::atomic<bool> active_{false};
   uint64_t security_revision_ = 0;
   std::array<Counter, std::size(queues::kDropReasons)> drop_counts_;
@@ -107,10 +110,25 @@ absl::StatusOr<std::unique_ptr<QueueConnection>> LocalQueueHost::Connect(
   if (host_.gate.closed()) return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   if (!host_.gate.open()) return MakeError(Reason::STARTING, "the broker is not ready");
   VARVE_RETURN_IF_ERROR(host_.gate.Authorize(context, Operation::kNone, kClusterResource));
+  queues::VirtualHost virtual_host;
+  if (!IsDefaultVirtualHost(context.virtual_host)) {
+    const Security* security = host_.gate.security();
+    if (security == nullptr) return UnknownVirtualHost(context.virtual_host);
+    VARVE_ASSIGN_OR_RETURN(virtual_host, security->FindVirtualHost(context.virtual_host));
+  }
   Activate();
   return NewConnectionHandle(
       parts_.home, registry_,
-      std::make_shared<ClientConnection>(parts_, std::move(context), std::move(events)));
+      std::make_shared<ClientConnection>(parts_, std::move(context), std::move(virtual_host),
+                                         std::move(events)));
+}
+
+void LocalQueueHost::RemoveVirtualHost(queues::VirtualHost host, Removed done) {
+  Activate();
+  parts_.home.Post([this, host = std::move(host), done = std::move(done)]() mutable {
+    registry_.Reauthorize();
+    cleaner_.Remove(host, std::move(done));
+  });
 }
 
 std::vector<pb::QueueInfo> LocalQueueHost::LedQueues() const {
@@ -264,6 +282,7 @@ void LocalQueueHost::Tick() {
   ReportDrops(now);
   if (!backend_.is_open()) return;
   backend_.Tick();
+  cleaner_.Tick(now);
   ReportLowDisk(now);
   for (uint32_t partition = 0; partition < kQueuesPartitions; ++partition)
     if (now >= survey_at_[partition]) Survey(partition);
@@ -281,6 +300,7 @@ void LocalQueueHost::Survey(uint32_t partition) {
       survey_at_[partition] =
           host_.clock.Now() + std::max(kSurveyInterval, kSurveyPausePerQueue * std::ssize(led));
       backend_.UpdateFeeds(partition, led);
+      cleaner_.Inspect(led);
       std::lock_guard lock(led_mutex_);
       led_[partition].swap(led);
     });

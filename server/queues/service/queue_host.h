@@ -7,11 +7,14 @@
 #include <memory>
 #include <string>
 
+#include "absl/status/statusor.h"
 #include "common/base/types.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "server/api/virtual_hosts.h"
 #include "server/partition/coordinator.h"
 #include "server/queues/core/drops.h"
+#include "server/queues/core/virtual_host.h"
 
 namespace varve {
 class FileSystem;
@@ -58,12 +61,17 @@ struct QueueHostParts {
 // here. Thread-safe.
 class QueueHost {
  public:
+  using Removed = absl::AnyInvocable<void(absl::StatusOr<DeleteVirtualHostReply>)>;
+
   static std::unique_ptr<QueueHost> Make(const QueueHostParts& parts);
   virtual ~QueueHost() = default;
 
   virtual QueueService& service() = 0;
   // Null unless the partition is one of @queues or @routes. Call it on the partition's shard.
   virtual std::unique_ptr<Coordinator> MakeCoordinator(Partition& partition) = 0;
+  // Removes the queues and routes of a deleted virtual host. `done` runs on a shard, unless the
+  // service has stopped.
+  virtual void RemoveVirtualHost(queues::VirtualHost host, Removed done) = 0;
   // Disconnects the clients and gives their deliveries back, for at most two seconds. The Gate must
   // be closed, and the partitions must still run. `done` runs on a shard or within the call.
   virtual void Stop(Task done) = 0;

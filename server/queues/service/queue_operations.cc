@@ -1,7 +1,6 @@
 #include "server/queues/service/queue_operations.h"
 
 #include <algorithm>
-#include <optional>
 
 #include "common/base/error.h"
 #include "common/base/text.h"
@@ -14,15 +13,14 @@
 namespace varve::server::queueing {
 namespace {
 
-constexpr uint32_t kMaxListedQueues = 1'000;
-
 // The broker later moves messages on the declarer's behalf, so the declarer needs those rights.
 absl::Status AuthorizeDefinition(const ChannelScope& scope, const pb::QueueDefinition& definition) {
-  VARVE_RETURN_IF_ERROR(scope.AdmitQueue(Operation::kCreate, definition.name()));
+  const std::string_view name = queues::PlainName(definition.name());
+  VARVE_RETURN_IF_ERROR(scope.AdmitQueue(Operation::kCreate, name));
   VARVE_ASSIGN_OR_RETURN(const queues::QueueSettings settings,
                          queues::ParseQueueSettings(definition));
   if (settings.dead_letter_exchange) {
-    VARVE_RETURN_IF_ERROR(scope.AdmitQueue(Operation::kRead, definition.name()));
+    VARVE_RETURN_IF_ERROR(scope.AdmitQueue(Operation::kRead, name));
     VARVE_RETURN_IF_ERROR(scope.connection->AuthorizeSending(*settings.dead_letter_exchange,
                                                              settings.dead_letter_routing_key));
   }
@@ -44,51 +42,6 @@ void RecordCreator(const ChannelScope& scope, pb::QueueDefinition* definition) {
     definition->set_creator_address(scope.connection->origin().address);
 }
 
-// The last name of at most 255 bytes that sorts before `prefix`.
-std::string NameBefore(std::string prefix) {
-  const auto last = static_cast<unsigned char>(prefix.back());
-  prefix.pop_back();
-  if (last == 0) return prefix;
-  prefix.push_back(static_cast<char>(last - 1));
-  prefix.resize(queues::kMaxQueueNameBytes, '\xff');
-  return prefix;
-}
-
-struct QueueListing {
-  std::vector<pb::QueueInfo> queues;
-  std::optional<std::string> complete_through;  // Some partition has more behind this name.
-
-  void Add(pb::QueueReply& page) {
-    if (page.more() && !page.queues().empty()) {
-      const std::string& last = page.queues().rbegin()->definition().name();
-      if (!complete_through || last < *complete_through) complete_through = last;
-    }
-    for (pb::QueueInfo& queue : *page.mutable_queues()) queues.push_back(std::move(queue));
-  }
-};
-
-void FinishListing(const ScopeRef& scope, ListQueuesRequest request, QueueListing& listing,
-                   QueueReply<ListQueuesReply> reply) {
-  const std::optional<std::string>& through = listing.complete_through;
-  std::erase_if(listing.queues, [&](const pb::QueueInfo& queue) {
-    const std::string& name = queue.definition().name();
-    return !name.starts_with(request.prefix) || (through && name > *through) ||
-           !scope->connection->MayDescribe(Resource::Kind::kQueue, name);
-  });
-  std::ranges::sort(listing.queues, [](const pb::QueueInfo& a, const pb::QueueInfo& b) {
-    return a.definition().name() < b.definition().name();
-  });
-  ListQueuesReply out{std::move(listing.queues), through && through->starts_with(request.prefix)};
-  if (out.queues.empty() && out.more) {
-    request.after = *through;
-    return ListQueues(scope, std::move(request), std::move(reply));
-  }
-  const size_t limit = std::clamp(request.limit, 1U, kMaxListedQueues);
-  out.more = out.more || out.queues.size() > limit;
-  out.queues.resize(std::min(limit, out.queues.size()));
-  reply(std::move(out));
-}
-
 }  // namespace
 
 void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
@@ -100,6 +53,7 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
   if (definition.name().empty() && !request.passive)
     definition.set_name(scope->backend.NewName("amq.gen-"));
   const std::string name = definition.name();
+  definition.set_name(scope->virtual_host().Qualify(name));
   // An RPC server checks this way whether its client still waits.
   const bool asks_for_replies = name.starts_with(kDirectReplyTo);
   const absl::Status right =
@@ -112,7 +66,7 @@ void DeclareQueue(const ScopeRef& scope, DeclareQueueRequest request,
   if (asks_for_replies) command.set_connection(0);
   command.mutable_declare()->set_passive(request.passive || reserved);
   if (definition.exclusive() && !command.declare().passive())
-    scope->connection->exclusive_partitions().set(PartitionOfQueue(name));
+    scope->connection->exclusive_partitions().set(PartitionOfQueue(command.queue()));
   std::string audited = command.declare().passive() ? "" : AuditedDefinition(definition);
   *command.mutable_declare()->mutable_definition() = std::move(definition);
   SubmitDeclare(scope->backend, std::move(command),
@@ -139,7 +93,8 @@ void DeleteQueue(const ScopeRef& scope, DeleteQueueRequest request, QueueReply<u
                                       const absl::Status& status, pb::QueueReply& got) mutable {
         if (ReasonOf(status) == Reason::UNKNOWN_QUEUE && !request.must_exist)
           return reply(uint64_t{0});
-        scope->connection->Audit("DeleteQueue", AuditedQueue(request.queue), status);
+        scope->connection->Audit(
+            "DeleteQueue", AuditedQueue(scope->virtual_host().Qualify(request.queue)), status);
         if (!status.ok()) return reply(status);
         // The client's next operation must not see the bindings. If this fails, the queue's
         // leader still removes them.
@@ -157,7 +112,8 @@ void PurgeQueue(const ScopeRef& scope, std::string queue, QueueReply<uint64_t> r
   scope->SessionOf(queue).Submit(
       std::move(command), [scope, queue, reply = std::move(reply)](const absl::Status& status,
                                                                    pb::QueueReply& got) mutable {
-        scope->connection->Audit("PurgeQueue", AuditedQueue(queue), status);
+        scope->connection->Audit("PurgeQueue", AuditedQueue(scope->virtual_host().Qualify(queue)),
+                                 status);
         if (!status.ok()) return reply(status);
         reply(got.messages());
       });
@@ -187,9 +143,9 @@ void PeekQueue(const ScopeRef& scope, PeekRequest request,
 void DescribeQueue(const ScopeRef& scope, std::string queue, QueueReply<DescribeQueueReply> reply) {
   if (absl::Status right = scope->AdmitQueue(Operation::kDescribe, queue); !right.ok())
     return reply(right);
-  if (!scope->backend.is_open()) return reply(UnknownQueue(queue));
   pb::QueueCommand command;
-  command.set_queue(queue);
+  command.set_queue(scope->virtual_host().Qualify(queue));
+  if (!scope->backend.is_open()) return reply(UnknownQueue(command.queue()));
   command.mutable_describe();
   PartitionSession& session = scope->SessionOf(queue);
   session.Submit(std::move(command), [scope, &session, reply = std::move(reply)](
@@ -201,36 +157,13 @@ void DescribeQueue(const ScopeRef& scope, std::string queue, QueueReply<Describe
                                             const absl::Status& current) mutable {
       if (!current.ok()) return reply(current);
       for (const auto& binding : scope->backend.routes().table().BindingsToQueue(out.info.id()))
-        if (scope->connection->MayDescribe(Resource::Kind::kExchange, binding.source()))
-          out.bindings.push_back({binding.source(), binding.destination(), false,
+        if (scope->connection->MayDescribeStored(Resource::Kind::kExchange, binding.source()))
+          out.bindings.push_back({std::string(queues::PlainName(binding.source())),
+                                  std::string(queues::PlainName(binding.destination())), false,
                                   binding.routing_key(), binding.arguments()});
       reply(std::move(out));
     });
   });
-}
-
-void ListQueues(const ScopeRef& scope, ListQueuesRequest request,
-                QueueReply<ListQueuesReply> reply) {
-  if (!scope->backend.is_open() || request.prefix.size() > queues::kMaxQueueNameBytes)
-    return reply(ListQueuesReply{});
-  pb::QueueCommand command;
-  command.mutable_list()->set_after(request.after < request.prefix
-                                        ? NameBefore(request.prefix)
-                                        : request.after.substr(0, queues::kMaxQueueNameBytes));
-  const auto listing = std::make_shared<QueueListing>();
-  const Join join([scope, listing, request = std::move(request),
-                   reply = std::move(reply)](const absl::Status& status) mutable {
-    if (!status.ok()) return reply(status);
-    FinishListing(scope, std::move(request), *listing, std::move(reply));
-  });
-  for (uint32_t partition = 0; partition < kQueuesPartitions; ++partition)
-    scope->backend.session(partition).Submit(
-        command,
-        [listing, done = join.Add()](const absl::Status& status, pb::QueueReply& page) mutable {
-          listing->Add(page);
-          done(status);
-        });
-  join.Seal();
 }
 
 }  // namespace varve::server::queueing

@@ -18,7 +18,7 @@ void DeleteQueue(const ScopeRef& scope, DeleteQueueRequest request, QueueReply<u
 void PurgeQueue(const ScopeRef& scope, std::string queue, QueueReply<uint64_t> reply);
 void PeekQueue(const ScopeRef& scope, PeekRequest request,
                QueueReply<std::vector<ChannelDelivery>> reply);
-// These two also work while @queues does not exist.
+// These two also work while @queues does not exist. The second is in queue_listing.cc.
 void DescribeQueue(const ScopeRef& scope, std::string queue, QueueReply<DescribeQueueReply> reply);
 void ListQueues(const ScopeRef& scope, ListQueuesRequest request,
                 QueueReply<ListQueuesReply> reply);

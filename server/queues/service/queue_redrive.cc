@@ -74,10 +74,11 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
       const std::optional<std::string> name = OriginOfOlderLetter(message);
       if (!name || name->size() > queues::kMaxQueueNameBytes ||
           !origins_.try_emplace(*name).second ||
-          security->DeniesUser("*", "", Operation::kWrite, {Resource::Kind::kQueue, *name}))
+          security->DeniesUser("*", "", Operation::kWrite,
+                               {Resource::Kind::kQueue, *name, scope_->virtual_host().name()}))
         continue;
       pb::QueueCommand command;
-      command.set_queue(*name);
+      command.set_queue(scope_->virtual_host().Qualify(*name));
       command.mutable_describe();
       scope_->SessionOf(*name).Submit(
           std::move(command), [this, name, done = join.Add()](const absl::Status& status,
@@ -147,6 +148,7 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
       return MakeError(Reason::INVALID_MESSAGE,
                        "the message has no x-death header, so it needs a target queue");
     VARVE_RETURN_IF_ERROR(scope_->AdmitQueue(Operation::kWrite, *target));
+    target = scope_->virtual_host().Qualify(*target);
     if (request_.target.empty()) {
       const DeniedMove denied = CheckReturn(scope_->backend.parts(), message, verified, *target);
       if (!denied.error.ok() && denied.error != result_.first_skip)
@@ -171,7 +173,7 @@ class Redrive : public std::enable_shared_from_this<Redrive> {
   }
 
   void Finish(absl::Status status) {
-    std::string what = AuditedQueue(request_.queue);
+    std::string what = AuditedQueue(scope_->virtual_host().Qualify(request_.queue));
     for (const auto& [target, count] : moved_to_)
       what += StrCat(", ", count, " to ", AuditedQueue(target));
     scope_->connection->Audit("Redrive", what, moved_to_.empty() ? status : absl::OkStatus());
@@ -205,7 +207,7 @@ void RedriveQueue(const ScopeRef& scope, RedriveRequest request, QueueReply<Redr
   if (request.target.empty())
     return std::make_shared<Redrive>(scope, std::move(request), std::move(reply))->Step();
   pb::QueueCommand command;
-  command.set_queue(request.target);
+  command.set_queue(scope->virtual_host().Qualify(request.target));
   command.mutable_describe();
   PartitionSession& session = scope->SessionOf(request.target);
   session.Submit(std::move(command),

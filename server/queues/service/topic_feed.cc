@@ -59,7 +59,7 @@ bool TopicFeed::MayRead() {
     creator.listener = "queues";
     security->Audit(AuditKind::kDenied, creator, NameOf(Operation::kRead),
                     StrCat("topic ", QuoteText(settings_.topic), ", so queue ",
-                           QuoteText(definition.name()), " has stopped copying it"));
+                           queues::QuoteName(definition.name()), " has stopped copying it"));
   }
   return allowed;
 }
@@ -208,7 +208,7 @@ void TopicFeed::Fetch(const TopicRef& topic, std::vector<uint32_t> partitions) {
   pb::LinkCall call;
   pb::LinkFetch& fetch = *call.mutable_fetch();
   fetch.set_topic_id(BytesOf(topic->id));
-  fetch.set_queue(queue_.definition().name());
+  fetch.set_queue(std::string(queues::PlainName(queue_.definition().name())));
   fetch.set_content_type(settings_.content_type);
   for (const uint32_t partition : partitions) {
     pb::LinkFetch::From& from = *fetch.add_from();
