@@ -119,3 +119,6 @@ VARVE_ERROR(132, QUEUE_PRECONDITION_FAILED, ADMISSION, NOT_APPLIED, false, kFail
 VARVE_ERROR(133, QUEUE_ACCESS_REFUSED, ADMISSION, NOT_APPLIED, false, kPermissionDenied, -1, 5, "The operation is not allowed on this queue or exchange. The message says why.")
 VARVE_ERROR(134, INVALID_VALUE, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 87, 2, "Send values in the format that the topic's value.format names. No record of the batch was appended.")
 VARVE_ERROR(135, UNKNOWN_VIRTUAL_HOST, ADMISSION, NOT_APPLIED, false, kNotFound, -1, 3, "Check the name with 'varve vhost list', or create it with 'varve vhost create'.")
+VARVE_ERROR(136, INVALID_POLICY, ADMISSION, NOT_APPLIED, false, kInvalidArgument, -1, 2, "Correct the name, pattern or key that the message names.")
+VARVE_ERROR(137, UNKNOWN_POLICY, ADMISSION, NOT_APPLIED, false, kNotFound, -1, 3, "Check the name with 'varve policy list'.")
+VARVE_ERROR(140, UNKNOWN_BINDING, ADMISSION, NOT_APPLIED, false, kNotFound, -1, 3, "Check the routing key and the arguments with 'varve exchange bindings'.")
