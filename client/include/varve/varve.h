@@ -10,6 +10,7 @@
 #include "varve/placement_admin.h"     // IWYU pragma: export
 #include "varve/producer.h"            // IWYU pragma: export
 #include "varve/queue.h"               // IWYU pragma: export
+#include "varve/raw_calls.h"           // IWYU pragma: export
 #include "varve/reader.h"              // IWYU pragma: export
 #include "varve/record.h"              // IWYU pragma: export
 #include "varve/security_admin.h"      // IWYU pragma: export

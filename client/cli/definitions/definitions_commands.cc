@@ -1,0 +1,184 @@
+#include "client/cli/definitions/definitions_commands.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "client/cli/core/local_files.h"
+#include "client/cli/core/terminal.h"
+#include "common/base/limits.h"
+#include "common/base/table.h"
+#include "common/base/text.h"
+#include "common/definitions/definitions_export.h"
+#include "common/definitions/definitions_import.h"
+#include "varve/raw_calls.h"
+
+namespace varve::cli {
+namespace {
+
+constexpr size_t kMaxDefinitionsBytes = 256 * limits::kMiB;
+
+struct DefinitionsOptions {
+  std::string file;
+  std::string virtual_host;
+  bool dry_run = false;
+};
+
+class LibraryCalls final : public definitions::ClusterCalls {
+ public:
+  explicit LibraryCalls(Client client) : client_(std::move(client)) {}
+
+  std::vector<Answer> CallAll(const std::string& method,
+                              std::span<const std::string> requests) override {
+    const bool creates_users = method.ends_with("/CreateUser");
+    const auto has_password = [](const std::string& bytes) {
+      v1::CreateUserRequest request;
+      return request.ParseFromString(bytes) && request.has_password();
+    };
+    const RawCalls calls{
+        .method = method,
+        .requests = {requests.begin(), requests.end()},
+        .repeatable = !creates_users,
+        .carry_passwords = creates_users && std::ranges::any_of(requests, has_password)};
+    std::vector<Answer> answers;
+    for (Result<std::string>& reply : PerformCalls(client_, calls)) {
+      if (reply.ok()) {
+        answers.emplace_back(*std::move(reply));
+        continue;
+      }
+      last_error_ = reply.status();
+      answers.emplace_back(MakeErrorText(ReasonNamed(last_error_.reason()), last_error_.message()));
+    }
+    return answers;
+  }
+
+  // The library's advice is kept, because it explains a failure to connect.
+  [[nodiscard]] Status ToStatus(const absl::Status& error) const {
+    const ErrorInfo& info = InfoOf(ReasonOf(error));
+    const bool in_file =
+        info.reason == Reason::INVALID_REQUEST || info.reason == Reason::ALREADY_EXISTS;
+    const std::string_view advice =
+        last_error_.reason() == info.name ? last_error_.advice() : info.advice;
+    return Status({.reason = std::string(info.name),
+                   .message = std::string(MessageOf(error)),
+                   .advice = std::string(in_file ? "Correct the definitions." : advice),
+                   .retryable = info.retryable,
+                   .outcome = info.outcome == Outcome::NOT_APPLIED ? RequestOutcome::kNotApplied
+                                                                   : RequestOutcome::kUnknown});
+  }
+
+ private:
+  const Client client_;
+  Status last_error_;
+};
+
+std::string OmissionLine(const definitions::Omission& omission) {
+  return StrCat(definitions::Describe(omission.kind, omission.virtual_host, omission.name), ": ",
+                EscapeText(omission.reason));
+}
+
+std::string RenderImport(const definitions::ImportReport& report, OutputFormat format) {
+  if (format != OutputFormat::kTable)
+    return EscapeJson(ToJson(report).dump(format == OutputFormat::kJson ? 2 : -1, ' ', false,
+                                          definitions::Json::error_handler_t::replace)) +
+           "\n";
+  Table table({{"KIND"},
+               {report.dry_run ? "TO CREATE" : "CREATED", Align::kRight},
+               {"EXISTING", Align::kRight}});
+  for (const definitions::ImportReport::Count& count : report.counts) {
+    std::string kind = count.kind == "acls" ? "ACLs" : count.kind;
+    std::ranges::replace(kind, '_', ' ');
+    table.AddRow({kind, StrCat(count.created), StrCat(count.existing)});
+  }
+  std::string text = table.Render(UseColour(STDOUT_FILENO));
+  if (!report.omissions.empty()) text += "\nNot carried over:\n";
+  for (const definitions::Omission& omission : report.omissions)
+    text += StrCat("  ", OmissionLine(omission), "\n");
+  return text;
+}
+
+CommandEnd RunImport(LibraryCalls& calls, const GlobalOptions& global,
+                     const DefinitionsOptions& options) {
+  Result<std::string> file = ReadSmallFile(options.file, kMaxDefinitionsBytes);
+  if (!file.ok()) return file.status();
+  const absl::StatusOr<definitions::ImportReport> report = definitions::ImportDefinitions(
+      calls, *std::move(file), {options.virtual_host, options.dry_run});
+  if (!report.ok()) return calls.ToStatus(report.status());
+  const Status written = WriteOut(RenderImport(*report, global.output));
+  if (options.dry_run) Note(global, "nothing was changed");
+  return written;
+}
+
+CommandEnd RunExport(LibraryCalls& calls, const GlobalOptions& global,
+                     const DefinitionsOptions& options) {
+  definitions::DefinitionsExport file(calls, options.virtual_host);
+  // Nothing is written before the end, so that a failure leaves no part of a file.
+  std::string text;
+  for (bool more = true; more;) {
+    const absl::StatusOr<bool> appended = file.Append(text);
+    if (!appended.ok()) return calls.ToStatus(appended.status());
+    more = *appended;
+  }
+  text = EscapeJson(text);
+  const bool to_file = !options.file.empty() && options.file != "-";
+  const Status written = to_file ? CreateNewFile(options.file, text, 0644) : WriteOut(text);
+  if (!written.ok()) return written;
+  for (const auto& omission : file.omissions()) Note(global, OmissionLine(omission));
+  return Status();
+}
+
+void RunWithCalls(CLI::App& command, CommandContext& context,
+                  const std::shared_ptr<DefinitionsOptions>& options,
+                  CommandEnd (*action)(LibraryCalls&, const GlobalOptions&,
+                                       const DefinitionsOptions&)) {
+  command.callback([&context, options, action] {
+    context.action = [&context, options, action]() -> CommandEnd {
+      Result<Client> client = Connect(context.options);
+      if (!client.ok()) return client.status();
+      LibraryCalls calls(*std::move(client));
+      return action(calls, context.options, *options);
+    };
+  });
+}
+
+void AddOneHostOption(CLI::App& command, std::string& target, const std::string& description) {
+  // An unset shell variable must not select every virtual host.
+  const auto check = [](const std::string& name) -> std::string {
+    return name.empty() || name == "*" || !IsUtf8(name) ? "it must name a virtual host" : "";
+  };
+  command.add_option("--vhost", target, description)->type_name("NAME")->check(check);
+}
+
+}  // namespace
+
+void AddDefinitionsCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* group =
+      root.add_subcommand("definitions", "Import and export RabbitMQ's definitions files");
+  group->require_subcommand(1);
+  const auto options = std::make_shared<DefinitionsOptions>();
+
+  CLI::App* reader =
+      AddCommand(*group, "import",
+                 "Create what an export of RabbitMQ 3 or 4 defines, and list what is left out",
+                 {"varve definitions import rabbitmq.json --dry-run",
+                  "varve definitions import shop.json --vhost shop"});
+  reader->add_option("FILE", options->file, "The definitions, or - for standard input")->required();
+  AddOneHostOption(*reader, options->virtual_host,
+                   "Import only the queues, exchanges, bindings and policies of this virtual host");
+  reader->add_flag("--dry-run", options->dry_run, "Show what would be created; change nothing");
+  AddCommonOptions(*reader, context.options, {"table", "json", "jsonl"});
+  RunWithCalls(*reader, context, options, RunImport);
+
+  CLI::App* writer =
+      AddCommand(*group, "export", "Write the definitions as a file that RabbitMQ can import",
+                 {"varve definitions export", "varve definitions export shop.json --vhost shop"});
+  writer->add_option("FILE", options->file, "A new file; the default is standard output");
+  AddOneHostOption(*writer, options->virtual_host,
+                   "Export only this virtual host, without users and permissions");
+  AddCommonOptions(*writer, context.options, {});
+  RunWithCalls(*writer, context, options, RunExport);
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,346 @@
+#include "common/definitions/definitions_file.h"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <string_view>
+#include <utility>
+
+#include "absl/strings/str_join.h"
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "common/definitions/permissions.h"
+
+namespace varve::definitions {
+namespace {
+
+constexpr size_t kMaxImportedNameBytes = 255;
+constexpr size_t kMaxImportedPasswordBytes = 1024;
+constexpr size_t kMaxImportedAcls = 100'000;
+
+// Members that describe the export itself.
+constexpr std::string_view kDescriptiveMembers[] = {
+    "description",     "explanation",
+    "limits",  // "parameters" repeats them
+    "metadata",        "original_cluster_name", "original_vhost_name",        "product_name",
+    "product_version", "rabbit_version",        "rabbitmq_definition_format", "rabbitmq_version",
+    kNotExportedKey};
+
+bool ArgumentHasEffect(std::string_view name) {
+  return name == "x-max-priority" || name == "x-single-active-consumer" || name == "x-queue-type" ||
+         name.starts_with("x-varve-") ||
+         (name.starts_with("x-") && IsSharedSetting(name.substr(2)));
+}
+
+bool PolicyKeyHasEffect(std::string_view key, std::string_view apply_to) {
+  return (IsSharedSetting(key) || key.starts_with("varve-")) &&
+         (apply_to == "all" || (key == "alternate-exchange") == (apply_to == "exchanges"));
+}
+
+std::string JoinedWords(const std::vector<std::string>& words) {
+  return EscapeText(absl::StrJoin(words, ", "), 256);
+}
+
+class DefinitionsReader {
+ public:
+  explicit DefinitionsReader(std::string target) : target_(std::move(target)) {}
+
+  // `outline` is the file without the entries of its arrays.
+  absl::Status ReadOutline(const Json& outline);
+  absl::Status ReadEntry(const std::string& member, const Json& entry);
+  absl::StatusOr<Definitions> Finish();
+
+ private:
+  enum class Scope : uint8_t { kBroker, kVirtualHost };
+  struct Section {
+    std::string_view member;
+    std::string_view kind;
+    Scope scope;
+    void (DefinitionsReader::*read)(Fields&);
+  };
+  static const Section* FindSection(std::string_view member);
+
+  void ReadVirtualHost(Fields& fields) { AddVirtualHost(HostIn(fields, "name"), fields); }
+  void AddVirtualHost(const std::string& name, Fields& fields);
+  void ReadUser(Fields& fields);
+  void ReadUserPermission(Fields& fields);
+  void ReadTopicPermission(Fields& fields);
+  void ReadParameter(Fields& fields);
+  void ReadGlobalParameter(Fields& fields);
+  void ReadPolicyEntry(Fields& fields);
+  void ReadQueueEntry(Fields& fields);
+  void ReadExchangeEntry(Fields& fields);
+  void ReadBindingEntry(Fields& fields);
+
+  static std::string NameIn(Fields& fields, const std::string& key);
+  static std::string HostIn(Fields& fields, const std::string& key);
+  EntityName EntityIn(Fields& fields, const std::string& key = "name");
+  // False for an entry that repeats an earlier one. It refuses one that contradicts an earlier one.
+  bool IsFirst(const EntityName& name, Fields& fields);
+  void Omit(const EntityName& name, std::string reason) {
+    out_.omissions.push_back({std::string(kind_), name.virtual_host, name.name, std::move(reason)});
+  }
+
+  std::string target_;  // empty: the entries name their virtual hosts
+  bool whole_broker_ = false;
+  std::string_view kind_;        // of the current entry
+  const Json* entry_ = nullptr;  // the current entry
+  std::map<std::string, size_t> positions_;
+  std::map<std::string, size_t> seen_;  // by kind and name, a hash of the entry
+  size_t outside_target_ = 0;
+  std::map<std::string, size_t> idle_arguments_;  // how many queues have each
+  std::vector<Permission> permissions_;
+  std::map<std::pair<std::string, std::string>, std::vector<TopicPermission>> topic_permissions_;
+  Definitions out_;
+};
+
+const DefinitionsReader::Section* DefinitionsReader::FindSection(std::string_view member) {
+  using enum Scope;
+  using Reader = DefinitionsReader;
+  static constexpr Section kSections[] = {
+      {"vhosts", "virtual host", kBroker, &Reader::ReadVirtualHost},
+      {"users", "user", kBroker, &Reader::ReadUser},
+      {"permissions", "permission of", kBroker, &Reader::ReadUserPermission},
+      {"topic_permissions", "topic permission of", kBroker, &Reader::ReadTopicPermission},
+      {"global_parameters", "global parameter", kBroker, &Reader::ReadGlobalParameter},
+      {"parameters", "parameter", kVirtualHost, &Reader::ReadParameter},
+      {"policies", "policy", kVirtualHost, &Reader::ReadPolicyEntry},
+      {"queues", "queue", kVirtualHost, &Reader::ReadQueueEntry},
+      {"exchanges", "exchange", kVirtualHost, &Reader::ReadExchangeEntry},
+      {"bindings", "binding", kVirtualHost, &Reader::ReadBindingEntry}};
+  const Section* found = std::ranges::find(kSections, member, &Section::member);
+  return found == std::end(kSections) ? nullptr : found;
+}
+
+absl::Status DefinitionsReader::ReadOutline(const Json& outline) {
+  Fields fields(outline);
+  bool any_section = false;
+  for (const auto& member : outline.items()) {
+    const bool is_section = FindSection(member.key()) != nullptr;
+    any_section = any_section || is_section;
+    if (is_section && fields.Has(member.key()) && !member.value().is_array())
+      fields.Refuse(member.key(), "must be an array");
+    if (!is_section && std::ranges::count(kDescriptiveMembers, member.key()) == 0)
+      out_.omissions.push_back({"member", "", member.key(), "Definitions have no such member."});
+  }
+  if (!any_section)
+    return MakeError(Reason::INVALID_REQUEST,
+                     "the text holds no definitions: it has no member such as \"queues\"");
+  whole_broker_ = fields.Has("vhosts");
+  if (target_.empty() && !whole_broker_ && fields.Has("original_vhost_name"))
+    target_ = HostIn(fields, "original_vhost_name");
+  kind_ = "virtual host";
+  entry_ = &outline;
+  if (!target_.empty()) AddVirtualHost(target_, fields);
+  return fields.status();
+}
+
+absl::Status DefinitionsReader::ReadEntry(const std::string& member, const Json& entry) {
+  const Section* section = FindSection(member);
+  if (section == nullptr) return absl::OkStatus();
+  const size_t position = ++positions_[member];
+  kind_ = section->kind;
+  entry_ = &entry;
+  Fields fields(entry);
+  if (!target_.empty() && (section->scope == Scope::kBroker ||
+                           (whole_broker_ && fields.Text("vhost", target_) != target_))) {
+    ++outside_target_;
+  } else {
+    (this->*section->read)(fields);
+  }
+  if (fields.status().ok()) return absl::OkStatus();
+  return AddContext(fields.status(), StrCat("entry ", position, " of \"", member, "\""));
+}
+
+std::string DefinitionsReader::NameIn(Fields& fields, const std::string& key) {
+  std::string name = fields.Text(key);
+  if (name.size() > kMaxImportedNameBytes)
+    fields.Refuse(key, StrCat("has more than ", kMaxImportedNameBytes, " bytes"));
+  return name;
+}
+
+std::string DefinitionsReader::HostIn(Fields& fields, const std::string& key) {
+  std::string name = NameIn(fields, key);
+  // The API would read these as "/" and as every virtual host.
+  if (name.empty() || name == "*") fields.Refuse(key, "must not be empty or \"*\"");
+  return name;
+}
+
+EntityName DefinitionsReader::EntityIn(Fields& fields, const std::string& key) {
+  if (!target_.empty()) return {target_, NameIn(fields, key)};
+  if (!fields.Has("vhost") && !whole_broker_)
+    fields.Refuse("vhost",
+                  "is missing, as in the export of one virtual host; name the virtual host to "
+                  "import it into (--vhost)");
+  return {HostIn(fields, "vhost"), NameIn(fields, key)};
+}
+
+bool DefinitionsReader::IsFirst(const EntityName& name, Fields& fields) {
+  const size_t hash = std::hash<std::string>()(Dump(*entry_));
+  const auto [at, first] = seen_.emplace(
+      StrCat(kind_, ":", name.virtual_host.size(), ":", name.virtual_host, name.name), hash);
+  if (at->second != hash) fields.Refuse(name.name, "is defined twice, in different ways");
+  return first && fields.status().ok();
+}
+
+void DefinitionsReader::AddVirtualHost(const std::string& name, Fields& fields) {
+  if (!IsFirst({"", name}, fields)) return;
+  Fields metadata(fields.Object("metadata"));
+  v1::CreateVirtualHostRequest& request = out_.virtual_hosts.emplace_back();
+  request.set_virtual_host(name);
+  request.set_description(fields.Text("description", metadata.Text("description", "")));
+  const std::vector<std::string> tags = (fields.Has("tags") ? fields : metadata).Words("tags");
+  if (!tags.empty()) Omit({"", name}, StrCat("Its tags are left out: ", JoinedWords(tags), "."));
+  const std::string type =
+      fields.Text("default_queue_type", metadata.Text("default_queue_type", "classic"));
+  if (type == "quorum" || type == "stream")
+    Omit({"", name}, StrCat("Its default queue type, ", type,
+                            ", is left out. Every queue is replicated, whatever its type."));
+}
+
+void DefinitionsReader::ReadUser(Fields& fields) {
+  const EntityName name{"", fields.Text("name")};
+  if (!IsFirst(name, fields)) return;
+  if (!IsUserName(name.name))
+    return Omit(name,
+                "It is left out. A name has 1 to 128 bytes without ':', and is neither \"*\" nor "
+                "\"anonymous\".");
+  v1::CreateUserRequest& request = out_.users.emplace_back();
+  request.set_user(name.name);
+  const std::string password = fields.Text("password", "");
+  if (password.size() > kMaxImportedPasswordBytes)
+    fields.Refuse("password", StrCat("has more than ", kMaxImportedPasswordBytes, " bytes"));
+  if (!password.empty()) request.set_password(password);
+  if (!fields.Text("password_hash", "").empty() && password.empty())
+    Omit(name, "Its password hash is left out. Give it a password with 'varve user set-password'.");
+  std::vector<std::string> tags = fields.Words("tags");
+  std::erase(tags, "management");  // Every user may use the management API.
+  if (!tags.empty())
+    Omit(name, StrCat("Its tags are left out: ", JoinedWords(tags),
+                      ". Rights on the cluster also reach topics, so grant them yourself."));
+  if (!fields.Object("limits").empty())
+    Omit(name, "Its limits are left out. 'varve quota set' limits connections on each broker.");
+}
+
+void DefinitionsReader::ReadUserPermission(Fields& fields) {
+  const EntityName name{HostIn(fields, "vhost"), fields.Text("user")};
+  Permission permission = ReadPermission(name.name, name.virtual_host, fields);
+  if (!IsFirst(name, fields)) return;
+  if (!IsUserName(name.name)) return Omit(name, "It is left out, because no user has that name.");
+  permissions_.push_back(std::move(permission));
+}
+
+void DefinitionsReader::ReadTopicPermission(Fields& fields) {
+  topic_permissions_[{fields.Text("user"), HostIn(fields, "vhost")}].push_back(
+      {NameIn(fields, "exchange"), fields.Text("write"), fields.Text("read")});
+}
+
+void DefinitionsReader::ReadParameter(Fields& fields) {
+  const EntityName name = EntityIn(fields);
+  // The value may hold a password.
+  Omit(name, StrCat("It is left out, because varve has no ",
+                    EscapeText(fields.Text("component"), 64), " parameters."));
+}
+
+void DefinitionsReader::ReadGlobalParameter(Fields& fields) {
+  const std::string name = fields.Text("name");
+  const bool empty = !fields.Has("value") || entry_->at("value").empty();
+  if (name != "internal_cluster_id" && !empty)
+    Omit({"", name}, "It is left out, because varve has no global parameters.");
+}
+
+void DefinitionsReader::ReadPolicyEntry(Fields& fields) {
+  const EntityName name = EntityIn(fields);
+  v1::SetPolicyRequest request = ReadPolicy(name, fields);
+  if (!IsFirst(name, fields)) return;
+  if (request.policy().apply_to() == "streams")
+    return Omit(name, "It is left out, because it applies only to streams.");
+  std::vector<std::string> unknown;
+  for (const auto& setting : fields.Object("definition").items())
+    if (!PolicyKeyHasEffect(setting.key(), request.policy().apply_to()))
+      unknown.push_back(setting.key());
+  for (const std::string& key : unknown) request.mutable_policy()->mutable_definition()->erase(key);
+  if (!unknown.empty())
+    Omit(name, StrCat("Keys that would have no effect are left out: ", JoinedWords(unknown), "."));
+  out_.policies.push_back(std::move(request));
+}
+
+void DefinitionsReader::ReadQueueEntry(Fields& fields) {
+  const EntityName name = EntityIn(fields);
+  v1::CreateQueueRequest request = ReadQueue(name, /*durable=*/true, fields);
+  if (IsFirst(name, fields)) out_.queues.push_back(std::move(request));
+  const Json& arguments = fields.Object("arguments");
+  const auto type = arguments.find("x-queue-type");
+  if (type != arguments.end() && *type == "stream") return;
+  for (const auto& argument : arguments.items())
+    if (!ArgumentHasEffect(argument.key())) ++idle_arguments_[argument.key()];
+}
+
+void DefinitionsReader::ReadExchangeEntry(Fields& fields) {
+  const EntityName name = EntityIn(fields);
+  v1::CreateExchangeRequest request = ReadExchange(name, /*durable=*/true, fields);
+  if (IsFirst(name, fields)) out_.exchanges.push_back(std::move(request));
+}
+
+void DefinitionsReader::ReadBindingEntry(Fields& fields) {
+  const EntityName source = EntityIn(fields, "source");
+  v1::CreateBindingRequest request;
+  v1::Binding& binding = *request.mutable_binding();
+  binding.set_virtual_host(source.virtual_host);
+  binding.set_source(source.name);
+  binding.set_destination(NameIn(fields, "destination"));
+  const std::string type = fields.Text("destination_type");
+  if (type != "queue" && type != "exchange")
+    fields.Refuse("destination_type", "must be \"queue\" or \"exchange\"");
+  binding.set_to_exchange(type == "exchange");
+  if (fields.Has("routing_key")) binding.set_routing_key(NameIn(fields, "routing_key"));
+  fields.Table("arguments", binding.mutable_arguments());
+  // The default exchange has this binding to every queue.
+  if (source.name.empty() && type == "queue" && binding.routing_key() == binding.destination())
+    return;
+  out_.bindings.push_back(std::move(request));
+}
+
+absl::StatusOr<Definitions> DefinitionsReader::Finish() {
+  kind_ = "permission of";
+  for (const Permission& permission : permissions_) {
+    PermissionAcls translated =
+        ToAcls(permission, topic_permissions_[{permission.user, permission.virtual_host}]);
+    std::ranges::move(translated.acls, std::back_inserter(out_.acls));
+    if (out_.acls.size() > kMaxImportedAcls)
+      return MakeError(Reason::INVALID_REQUEST, "the permissions need more than ", kMaxImportedAcls,
+                       " ACLs");
+    for (const auto* sentences : {&translated.inexact, &translated.narrower})
+      for (const std::string& sentence : *sentences)
+        Omit({permission.virtual_host, permission.user}, sentence);
+    topic_permissions_.erase({permission.user, permission.virtual_host});
+  }
+  kind_ = "topic permission of";
+  for (const auto& [whose, topics] : topic_permissions_)
+    Omit({whose.second, whose.first}, "It is left out, because ACLs know no routing keys.");
+  kind_ = "queue argument";
+  for (const auto& [name, queues] : idle_arguments_)
+    Omit({"", name}, StrCat("It has no effect in varve. Queues that have it: ", queues, "."));
+  kind_ = "other entries";
+  if (outside_target_ > 0)
+    Omit({}, StrCat("Only the entities of virtual host ", QuoteText(target_),
+                    " are imported. Entries that are left out: ", outside_target_, "."));
+  return std::move(out_);
+}
+
+}  // namespace
+
+absl::StatusOr<Definitions> ReadDefinitions(std::string bytes, std::string virtual_host) {
+  VARVE_ASSIGN_OR_RETURN(const std::string text, DecodeText(std::move(bytes)));
+  // Members that come last can say how to read the entries, so the text is parsed twice.
+  VARVE_ASSIGN_OR_RETURN(
+      const Json outline,
+      ParseJsonObject(text, [](const std::string&, const Json&) { return absl::OkStatus(); }));
+  DefinitionsReader reader(std::move(virtual_host));
+  VARVE_RETURN_IF_ERROR(reader.ReadOutline(outline));
+  VARVE_RETURN_IF_ERROR(
+      ParseJsonObject(text, std::bind_front(&DefinitionsReader::ReadEntry, &reader)).status());
+  return reader.Finish();
+}
+
+}  // namespace varve::definitions

@@ -1,0 +1,173 @@
+#include "common/definitions/definitions_import.h"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "common/definitions/import_plan.h"
+#include "common/definitions/permissions.h"
+
+namespace varve::definitions {
+namespace {
+
+// The opposite of each request. Queues and exchanges that clients have begun to use stay.
+v1::DeleteVirtualHostRequest OppositeOf(const v1::CreateVirtualHostRequest& creation) {
+  v1::DeleteVirtualHostRequest request;
+  request.set_virtual_host(creation.virtual_host());
+  return request;
+}
+v1::DeleteExchangeRequest OppositeOf(const v1::CreateExchangeRequest& creation) {
+  v1::DeleteExchangeRequest request;
+  request.set_virtual_host(creation.exchange().virtual_host());
+  request.set_exchange(creation.exchange().name());
+  request.set_if_unused(true);
+  return request;
+}
+v1::DeleteQueueRequest OppositeOf(const v1::CreateQueueRequest& creation) {
+  v1::DeleteQueueRequest request;
+  request.set_virtual_host(creation.virtual_host());
+  *request.mutable_required_features() = creation.required_features();
+  request.set_queue(creation.queue());
+  request.set_if_unused(true);
+  request.set_if_empty(true);
+  return request;
+}
+v1::DeleteBindingRequest OppositeOf(const v1::CreateBindingRequest& creation) {
+  v1::DeleteBindingRequest request;
+  *request.mutable_binding() = creation.binding();
+  return request;
+}
+v1::DeletePolicyRequest OppositeOf(const v1::SetPolicyRequest& creation) {
+  v1::DeletePolicyRequest request;
+  request.set_virtual_host(creation.policy().virtual_host());
+  request.set_policy(creation.policy().name());
+  return request;
+}
+v1::DeleteUserRequest OppositeOf(const v1::CreateUserRequest& creation) {
+  v1::DeleteUserRequest request;
+  request.set_user(creation.user());
+  return request;
+}
+
+// Creates entities, and remembers how to delete them again.
+class Installation {
+ public:
+  explicit Installation(ClusterCalls& calls) : calls_(calls) {}
+
+  template <class Reply, class Request>
+  absl::Status Create(const std::vector<Request>& requests) {
+    for (size_t first = 0; first < requests.size(); first += kCallsAtOnce)
+      VARVE_RETURN_IF_ERROR(CreateBatch<Reply>(
+          std::span(requests).subspan(first, std::min(kCallsAtOnce, requests.size() - first))));
+    return absl::OkStatus();
+  }
+  // `acls` must outlive this object.
+  absl::Status Grant(std::span<const v1::Acl> acls) {
+    const absl::Status status = CreateAcls(calls_, acls);
+    const bool refused_at_once = ReasonOf(status) == Reason::PERMISSION_DENIED;
+    if (!refused_at_once) undo_.emplace_back([this, acls] { return DeleteAcls(calls_, acls); });
+    return AddContext(status, "the ACLs");
+  }
+  // Stops at the first failure, so that no virtual host is deleted with a queue that is in use.
+  absl::Status Undo() {
+    for (; !undo_.empty(); undo_.pop_back()) VARVE_RETURN_IF_ERROR(undo_.back()());
+    return absl::OkStatus();
+  }
+  // Whether a request has failed that may have taken effect.
+  [[nodiscard]] bool in_doubt() const { return in_doubt_; }
+
+ private:
+  template <class Reply, class Request>
+  absl::Status CreateBatch(std::span<const Request> batch) {
+    std::vector<std::string> creations, deletions;
+    for (const Request& request : batch) creations.push_back(request.SerializeAsString());
+    const std::vector<ClusterCalls::Answer> answers = calls_.CallAll(MethodOf(batch[0]), creations);
+    absl::Status status;
+    for (size_t i = 0; i < batch.size(); ++i) {
+      const absl::StatusOr<Reply> reply = ClusterCalls::Parse<Reply>(answers[i]);
+      bool created = reply.ok();
+      // A client may have declared the entity since the plan was made.
+      if constexpr (requires { reply->created(); }) created = created && reply->created();
+      if (created) deletions.push_back(OppositeOf(batch[i]).SerializeAsString());
+      if (reply.ok()) continue;
+      status.Update(AddContext(reply.status(), Describe(batch[i])));
+      in_doubt_ = in_doubt_ || InfoOf(ReasonOf(reply.status())).outcome != Outcome::NOT_APPLIED;
+    }
+    undo_.emplace_back([this, method = MethodOf(OppositeOf(batch[0])), all = std::move(deletions)] {
+      // An auto-delete exchange has gone with its last binding.
+      for (const ClusterCalls::Answer& answer : calls_.CallAll(method, all))
+        if (!answer.ok() && !absl::IsNotFound(answer.status())) return answer.status();
+      return absl::OkStatus();
+    });
+    return status;
+  }
+
+  ClusterCalls& calls_;
+  std::vector<std::function<absl::Status()>> undo_;
+  bool in_doubt_ = false;
+};
+
+// Policies come last, because one may drop messages of existing queues, which nothing can undo.
+absl::Status Install(const Definitions& missing, Installation& installation) {
+  VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateVirtualHostReply>(missing.virtual_hosts));
+  VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateUserReply>(missing.users));
+  VARVE_RETURN_IF_ERROR(installation.Grant(missing.acls));
+  VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateExchangeReply>(missing.exchanges));
+  VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateQueueReply>(missing.queues));
+  VARVE_RETURN_IF_ERROR(installation.Create<v1::CreateBindingReply>(missing.bindings));
+  return installation.Create<v1::SetPolicyReply>(missing.policies);
+}
+
+absl::Status InstallOrUndo(ClusterCalls& calls, const Definitions& missing) {
+  Installation installation(calls);
+  const absl::Status status = Install(missing, installation);
+  if (status.ok()) return status;
+  const absl::Status undone = installation.Undo();
+  if (undone.ok() && !installation.in_doubt())
+    return MakeError(ReasonOf(status), MessageOf(status), "; the import was undone");
+  return MakeError(ReasonOf(status), MessageOf(status), "; part of the import may remain",
+                   undone.ok() ? "" : StrCat(" (", MessageOf(undone), ")"),
+                   ", and importing again adds the rest");
+}
+
+ImportReport ReportOf(ImportPlan plan, bool dry_run) {
+  const Definitions& missing = plan.missing;
+  ImportReport report{.dry_run = dry_run, .omissions = std::move(plan.missing.omissions)};
+  const auto count = [&](const std::string& kind, size_t created) {
+    report.counts.push_back({kind, created, plan.existing[kind]});
+  };
+  count("virtual_hosts", missing.virtual_hosts.size());
+  count("users", missing.users.size());
+  count("acls", missing.acls.size());
+  count("exchanges", missing.exchanges.size());
+  count("queues", missing.queues.size());
+  count("bindings", missing.bindings.size());
+  count("policies", missing.policies.size());
+  return report;
+}
+
+}  // namespace
+
+Json ToJson(const ImportReport& report) {
+  Json json = {{"dry_run", report.dry_run}, {"not_carried_over", Json::array()}};
+  for (const ImportReport::Count& count : report.counts) {
+    json["created"][count.kind] = count.created;
+    json["existing"][count.kind] = count.existing;
+  }
+  for (const Omission& omission : report.omissions)
+    json["not_carried_over"].push_back(ToJson(omission));
+  return json;
+}
+
+absl::StatusOr<ImportReport> ImportDefinitions(ClusterCalls& calls, std::string file,
+                                               const ImportOptions& options) {
+  absl::StatusOr<Definitions> definitions = ReadDefinitions(std::move(file), options.virtual_host);
+  absl::StatusOr<ImportPlan> plan =
+      definitions.ok() ? PlanImport(calls, *std::move(definitions)) : definitions.status();
+  if (!plan.ok())
+    return MakeError(ReasonOf(plan.status()), MessageOf(plan.status()), "; nothing was changed");
+  if (!options.dry_run) VARVE_RETURN_IF_ERROR(InstallOrUndo(calls, plan->missing));
+  return ReportOf(*std::move(plan), options.dry_run);
+}
+
+}  // namespace varve::definitions

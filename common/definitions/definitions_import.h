@@ -1,0 +1,39 @@
+// Imports a definitions file of RabbitMQ (docs/guides/management-api.md#definitions).
+#ifndef VARVE_COMMON_DEFINITIONS_DEFINITIONS_IMPORT_H_
+#define VARVE_COMMON_DEFINITIONS_DEFINITIONS_IMPORT_H_
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "common/definitions/cluster_calls.h"
+#include "common/definitions/entities.h"
+
+namespace varve::definitions {
+
+struct ImportOptions {
+  std::string virtual_host = {};  // as ReadDefinitions takes it
+  bool dry_run = false;
+};
+
+struct ImportReport {
+  struct Count {
+    std::string kind;    // such as "queues"
+    size_t created = 0;  // or would be, in a dry run
+    size_t existing = 0;
+  };
+  bool dry_run = false;
+  std::vector<Count> counts = {};
+  std::vector<Omission> omissions = {};
+};
+Json ToJson(const ImportReport& report);
+
+// It checks the whole file against the cluster first, and never changes an existing entity. If the
+// cluster refuses an entity later all the same, it deletes those that it has created. The error
+// says whether that succeeded.
+absl::StatusOr<ImportReport> ImportDefinitions(ClusterCalls& calls, std::string file,
+                                               const ImportOptions& options);
+
+}  // namespace varve::definitions
+
+#endif  // VARVE_COMMON_DEFINITIONS_DEFINITIONS_IMPORT_H_

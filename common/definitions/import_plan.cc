@@ -1,0 +1,379 @@
+#include "common/definitions/import_plan.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "common/base/text.h"
+#include "common/definitions/permissions.h"
+
+namespace varve::definitions {
+namespace {
+
+// A virtual host and a name in it.
+using HostedName = std::pair<std::string, std::string>;
+
+HostedName NameOf(const v1::CreateExchangeRequest& request) {
+  return {request.exchange().virtual_host(), request.exchange().name()};
+}
+HostedName NameOf(const v1::CreateQueueRequest& request) {
+  return {request.virtual_host(), request.queue()};
+}
+HostedName NameOf(const v1::SetPolicyRequest& request) {
+  return {request.policy().virtual_host(), request.policy().name()};
+}
+
+void MoveToDefaultHost(v1::CreateExchangeRequest& request) {
+  request.mutable_exchange()->clear_virtual_host();
+}
+void MoveToDefaultHost(v1::CreateQueueRequest& request) { request.clear_virtual_host(); }
+void MoveToDefaultHost(v1::SetPolicyRequest& request) {
+  request.mutable_policy()->clear_virtual_host();
+}
+
+bool IsPredeclaredExchange(std::string_view name) {
+  return name.empty() || name == "amq.direct" || name == "amq.fanout" || name == "amq.topic" ||
+         name == "amq.headers" || name == "amq.match";
+}
+
+// Each step moves the entities that must be created from `wanted_` to the plan.
+class ImportPlanner {
+ public:
+  ImportPlanner(ClusterCalls& calls, Definitions wanted)
+      : calls_(calls), wanted_(std::move(wanted)) {
+    plan_.missing.omissions = std::move(wanted_.omissions);
+  }
+
+  absl::Status PlanVirtualHosts();
+  absl::Status PlanExchanges();
+  absl::Status PlanQueues();
+  absl::Status PlanBindings();
+  absl::Status PlanPolicies();
+  absl::Status PlanUsers();
+  ImportPlan Take() { return std::move(plan_); }
+
+ private:
+  // Asks the cluster whether each request would create something, and passes the outcome to `use`.
+  template <class Reply, class Request, class Use>
+  absl::Status Validate(std::span<Request> requests, const Use& use);
+  absl::Status CheckHost(const std::string& virtual_host) const;
+  absl::Status CheckEnds(const v1::Binding& binding);
+  absl::Status PlanPolicy(v1::SetPolicyRequest& request);
+  bool KeepAsShield(v1::SetPolicyRequest& request);
+  absl::Status PlanAcls(const std::set<std::string>& users);
+  void Omit(std::string kind, const HostedName& name, std::string reason) {
+    plan_.missing.omissions.push_back(
+        {std::move(kind), name.first, name.second, std::move(reason)});
+  }
+
+  ClusterCalls& calls_;
+  Definitions wanted_;
+  ImportPlan plan_;
+  std::set<std::string> old_hosts_, new_hosts_;
+  // Whether each known exchange or queue will exist after the import.
+  std::map<HostedName, bool> exchanges_, queues_;
+};
+
+absl::Status ImportPlanner::CheckHost(const std::string& virtual_host) const {
+  if (old_hosts_.contains(virtual_host) || new_hosts_.contains(virtual_host))
+    return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, "virtual host ", QuoteText(virtual_host),
+                   " is neither in the definitions nor in the cluster");
+}
+
+template <class Reply, class Request, class Use>
+absl::Status ImportPlanner::Validate(std::span<Request> requests, const Use& use) {
+  while (!requests.empty()) {
+    const std::span<Request> batch = requests.first(std::min(requests.size(), kCallsAtOnce));
+    requests = requests.subspan(batch.size());
+    std::vector<std::string> trials;
+    for (Request trial : batch) {
+      VARVE_RETURN_IF_ERROR(AddContext(CheckHost(NameOf(trial).first), Describe(trial)));
+      trial.set_validate_only(true);
+      // Only the definition itself can be wrong in a new virtual host, and "/" can check that.
+      if (new_hosts_.contains(NameOf(trial).first)) MoveToDefaultHost(trial);
+      trials.push_back(trial.SerializeAsString());
+    }
+    const std::vector<ClusterCalls::Answer> answers = calls_.CallAll(MethodOf(batch[0]), trials);
+    for (size_t i = 0; i < batch.size(); ++i) {
+      const absl::StatusOr<Reply> reply = ClusterCalls::Parse<Reply>(answers[i]);
+      const Reason reason = ReasonOf(reply.status());
+      const bool valid_there =
+          new_hosts_.contains(NameOf(batch[i]).first) &&
+          (reply.ok() || reason == Reason::QUEUE_MISMATCH || reason == Reason::QUEUE_LOCKED ||
+           reason == Reason::PERMISSION_DENIED);
+      const bool creates = valid_there || (reply.ok() && reply->created());
+      const absl::Status used =
+          use(batch[i], valid_there ? absl::OkStatus() : reply.status(), creates);
+      if (!used.ok()) return AddContext(used, Describe(batch[i]));
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ImportPlanner::PlanVirtualHosts() {
+  VARVE_ASSIGN_OR_RETURN(const auto listed,
+                         calls_.Call<v1::ListVirtualHostsReply>(v1::ListVirtualHostsRequest()));
+  for (const v1::VirtualHost& host : listed.virtual_hosts()) old_hosts_.insert(host.name());
+  for (v1::CreateVirtualHostRequest& request : wanted_.virtual_hosts) {
+    if (old_hosts_.contains(request.virtual_host())) {
+      ++plan_.existing["virtual_hosts"];
+      continue;
+    }
+    v1::CreateVirtualHostRequest trial = request;
+    trial.set_validate_only(true);
+    const auto reply = calls_.Call<v1::CreateVirtualHostReply>(trial);
+    if (!reply.ok()) return AddContext(reply.status(), Describe(request));
+    (reply->created() ? new_hosts_ : old_hosts_).insert(request.virtual_host());
+    if (reply->created()) plan_.missing.virtual_hosts.push_back(std::move(request));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ImportPlanner::PlanExchanges() {
+  std::erase_if(wanted_.exchanges, [&](const v1::CreateExchangeRequest& request) {
+    const std::string& name = request.exchange().name();
+    if (IsPredeclaredExchange(name)) return true;
+    if (!name.starts_with("amq.") && !name.starts_with("varve.topic.")) return false;
+    Omit("exchange", NameOf(request), "It is left out, because its name is reserved.");
+    exchanges_[NameOf(request)] = false;
+    return true;
+  });
+  const auto use = [&](v1::CreateExchangeRequest& request, const absl::Status& status,
+                       bool creates) {
+    exchanges_[NameOf(request)] = status.ok();
+    const std::string& type = request.exchange().type();
+    // The types of plugins begin with "x-". Any other unknown type is a mistake in the file.
+    if (ReasonOf(status) == Reason::INVALID_EXCHANGE_TYPE && type.starts_with("x-")) {
+      Omit("exchange", NameOf(request),
+           StrCat("It is left out: ", EscapeText(MessageOf(status), 512), "."));
+      return absl::OkStatus();
+    }
+    if (creates) plan_.missing.exchanges.push_back(std::move(request));
+    if (!creates) ++plan_.existing["exchanges"];
+    return status;
+  };
+  return Validate<v1::CreateExchangeReply>(std::span(wanted_.exchanges), use);
+}
+
+absl::Status ImportPlanner::PlanQueues() {
+  std::erase_if(wanted_.queues, [&](const v1::CreateQueueRequest& request) {
+    const auto type = request.arguments().find("x-queue-type");
+    const bool stream = type != request.arguments().end() && type->second.text() == "stream";
+    const bool left_out = stream || request.queue().starts_with("amq.");
+    queues_[NameOf(request)] = !left_out;
+    if (left_out)
+      Omit("queue", NameOf(request),
+           stream ? "It is left out, because it is a stream. Use a topic instead."
+                  : "It is left out, because only the broker gives names that begin with amq.");
+    return left_out;
+  });
+  const auto use = [&](v1::CreateQueueRequest& request, const absl::Status& status, bool creates) {
+    if (creates) plan_.missing.queues.push_back(std::move(request));
+    if (!creates) ++plan_.existing["queues"];
+    return status;
+  };
+  return Validate<v1::CreateQueueReply>(std::span(wanted_.queues), use);
+}
+
+// Looks up the ends that the definitions do not have. Afterwards both are known.
+absl::Status ImportPlanner::CheckEnds(const v1::Binding& binding) {
+  const std::string& host = binding.virtual_host();
+  VARVE_RETURN_IF_ERROR(CheckHost(host));
+  const auto absent = [](std::string_view kind, const std::string& name) {
+    return MakeError(Reason::INVALID_REQUEST, kind, " ", QuoteText(name),
+                     " is neither in the definitions nor in the cluster");
+  };
+  const auto check_exchange = [&](const std::string& name) {
+    if (name.empty()) return MakeError(Reason::INVALID_REQUEST, "it names the default exchange");
+    if (name.starts_with("amq.") || name.starts_with("varve.topic."))
+      exchanges_.try_emplace({host, name},
+                             !name.starts_with("amq.") || IsPredeclaredExchange(name));
+    return exchanges_.contains({host, name}) ? absl::OkStatus() : absent("exchange", name);
+  };
+  VARVE_RETURN_IF_ERROR(check_exchange(binding.source()));
+  const std::string& name = binding.destination();
+  if (binding.to_exchange()) return check_exchange(name);
+  // RabbitMQ exports the bindings of some queues that it does not export, such as exclusive ones.
+  if (queues_.contains({host, name})) return absl::OkStatus();
+  v1::DescribeQueueRequest request;
+  request.set_virtual_host(host);
+  request.set_queue(name);
+  const absl::Status found =
+      new_hosts_.contains(host) ? MakeError(Reason::UNKNOWN_QUEUE, "") : calls_.Perform(request);
+  queues_[{host, name}] = found.ok();
+  if (ReasonOf(found) != Reason::UNKNOWN_QUEUE) return found;
+  return name.starts_with("amq.") ? absl::OkStatus() : absent("queue", name);
+}
+
+absl::Status ImportPlanner::PlanBindings() {
+  if (wanted_.bindings.empty()) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(VisitAllPages<v1::ListExchangesReply>(
+      calls_, ListingOf<v1::ListExchangesRequest>(""), [&](const v1::ListExchangesReply& page) {
+        for (const v1::Exchange& exchange : page.exchanges())
+          exchanges_.try_emplace({HostName(exchange.virtual_host()), exchange.name()}, true);
+      }));
+  std::map<std::string, v1::CreateBindingRequest*> missing;
+  for (v1::CreateBindingRequest& request : wanted_.bindings) {
+    const v1::Binding& binding = request.binding();
+    if (const absl::Status ends = CheckEnds(binding); !ends.ok())
+      return AddContext(ends, Describe(request));
+    const HostedName source{binding.virtual_host(), binding.source()};
+    const HostedName destination{binding.virtual_host(), binding.destination()};
+    if (exchanges_.at(source) && (binding.to_exchange() ? exchanges_ : queues_).at(destination)) {
+      missing.emplace(Dump(ToJson(binding)), &request);
+      continue;
+    }
+    Omit("binding from", source,
+         StrCat("The binding to ", QuoteText(binding.destination()), " with the key ",
+                QuoteText(binding.routing_key()), " is left out with one of its ends."));
+  }
+  VARVE_RETURN_IF_ERROR(VisitAllPages<v1::ListBindingsReply>(
+      calls_, ListingOf<v1::ListBindingsRequest>(""), [&](const v1::ListBindingsReply& page) {
+        for (const v1::Binding& binding : page.bindings())
+          plan_.existing["bindings"] += missing.erase(Dump(ToJson(binding)));
+      }));
+  for (const auto& [key, request] : missing) plan_.missing.bindings.push_back(std::move(*request));
+  return absl::OkStatus();
+}
+
+absl::Status ImportPlanner::PlanPolicy(v1::SetPolicyRequest& request) {
+  absl::Status outcome;
+  const auto note = [&](const v1::SetPolicyRequest&, const absl::Status& status, bool) {
+    outcome = status;
+    return ReasonOf(status) == Reason::INVALID_POLICY ? absl::OkStatus() : status;
+  };
+  VARVE_RETURN_IF_ERROR(Validate<v1::SetPolicyReply>(std::span(&request, 1), note));
+  if (outcome.ok()) {
+    plan_.missing.policies.push_back(std::move(request));
+    return absl::OkStatus();
+  }
+  // RabbitMQ's regular expressions have features that varve's lack. Other faults are the file's.
+  const absl::Status refusal = outcome;
+  request.mutable_policy()->set_pattern(".*");
+  VARVE_RETURN_IF_ERROR(Validate<v1::SetPolicyReply>(std::span(&request, 1), note));
+  if (!outcome.ok()) return AddContext(outcome, Describe(request));
+  Omit("policy", NameOf(request),
+       StrCat("It is left out, so a policy of lower priority may apply instead: ",
+              EscapeText(MessageOf(refusal), 512), "."));
+  return absl::OkStatus();
+}
+
+// A policy that has lost all its keys still keeps those of lower priority away from its queues. It
+// needs a key, so it gets one that changes nothing.
+bool ImportPlanner::KeepAsShield(v1::SetPolicyRequest& request) {
+  if (request.policy().apply_to() == "exchanges") {
+    Omit("policy", NameOf(request), "It is left out, so one of lower priority may apply instead.");
+    return false;
+  }
+  (*request.mutable_policy()->mutable_definition())["varve-backoff-ms"].set_integer(0);
+  return true;
+}
+
+absl::Status ImportPlanner::PlanPolicies() {
+  if (wanted_.policies.empty()) return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(const auto listed, calls_.Call<v1::ListPoliciesReply>(
+                                                ListingOf<v1::ListPoliciesRequest>("")));
+  std::map<HostedName, const v1::Policy*> current;
+  for (const v1::Policy& policy : listed.policies())
+    current[{HostName(policy.virtual_host()), policy.name()}] = &policy;
+  std::map<std::string, int32_t> lowest_priority;  // of the policies that set something
+  for (const v1::SetPolicyRequest& request : wanted_.policies) {
+    const v1::Policy& policy = request.policy();
+    if (policy.definition().empty()) continue;
+    int32_t& lowest =
+        lowest_priority.emplace(policy.virtual_host(), policy.priority()).first->second;
+    lowest = std::min(lowest, policy.priority());
+  }
+  for (v1::SetPolicyRequest& request : wanted_.policies) {
+    const v1::Policy& policy = request.policy();
+    const auto lowest = lowest_priority.find(policy.virtual_host());
+    const bool shields = lowest != lowest_priority.end() && lowest->second < policy.priority();
+    if (policy.definition().empty() && !(shields && KeepAsShield(request))) continue;
+    const auto found = current.find(NameOf(request));
+    if (found == current.end()) {
+      VARVE_RETURN_IF_ERROR(PlanPolicy(request));
+    } else if (ToJson(*found->second) == ToJson(policy)) {
+      ++plan_.existing["policies"];
+    } else {
+      return MakeError(Reason::ALREADY_EXISTS, Describe(request),
+                       " exists with another pattern, priority or definition");
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::Status ImportPlanner::PlanUsers() {
+  if (wanted_.users.empty() && wanted_.acls.empty()) return absl::OkStatus();
+  VARVE_ASSIGN_OR_RETURN(const auto listed,
+                         calls_.Call<v1::ListUsersReply>(v1::ListUsersRequest()));
+  std::set<std::string> users;
+  for (const v1::User& user : listed.users()) users.insert(user.name());
+  for (v1::CreateUserRequest& request : wanted_.users) {
+    if (users.insert(request.user()).second) {
+      plan_.missing.users.push_back(std::move(request));
+      continue;
+    }
+    ++plan_.existing["users"];
+    if (request.has_password())
+      Omit("user", {"", request.user()}, "It exists already, and keeps its password.");
+  }
+  return PlanAcls(users);
+}
+
+absl::Status ImportPlanner::PlanAcls(const std::set<std::string>& users) {
+  VARVE_ASSIGN_OR_RETURN(const auto listed, calls_.Call<v1::ListAclsReply>(v1::ListAclsRequest()));
+  std::set<std::string> current, planned;
+  for (const v1::Acl& acl : listed.acls()) current.insert(KeyOf(acl));
+  for (v1::Acl& acl : wanted_.acls) {
+    absl::Status known = CheckHost(acl.virtual_host());
+    if (!users.contains(acl.user()))
+      known = MakeError(Reason::INVALID_REQUEST,
+                        "the user is neither in the definitions nor in the cluster");
+    if (!known.ok())
+      return AddContext(known, Describe("permission of", acl.virtual_host(), acl.user()));
+    if (current.contains(KeyOf(acl))) {
+      ++plan_.existing["acls"];
+    } else if (planned.insert(KeyOf(acl)).second) {
+      plan_.missing.acls.push_back(std::move(acl));
+    }
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+absl::StatusOr<ImportPlan> PlanImport(ClusterCalls& calls, Definitions definitions) {
+  ImportPlanner planner(calls, std::move(definitions));
+  VARVE_RETURN_IF_ERROR(planner.PlanVirtualHosts());
+  VARVE_RETURN_IF_ERROR(planner.PlanExchanges());
+  VARVE_RETURN_IF_ERROR(planner.PlanQueues());
+  VARVE_RETURN_IF_ERROR(planner.PlanBindings());
+  VARVE_RETURN_IF_ERROR(planner.PlanPolicies());
+  VARVE_RETURN_IF_ERROR(planner.PlanUsers());
+  return planner.Take();
+}
+
+std::string Describe(const v1::CreateVirtualHostRequest& request) {
+  return Describe("virtual host", "", request.virtual_host());
+}
+std::string Describe(const v1::CreateExchangeRequest& request) {
+  return Describe("exchange", request.exchange().virtual_host(), request.exchange().name());
+}
+std::string Describe(const v1::CreateQueueRequest& request) {
+  return Describe("queue", request.virtual_host(), request.queue());
+}
+std::string Describe(const v1::CreateBindingRequest& request) {
+  const v1::Binding& binding = request.binding();
+  return StrCat("binding from ", QuoteText(binding.source()), " ",
+                Describe("to", binding.virtual_host(), binding.destination()));
+}
+std::string Describe(const v1::SetPolicyRequest& request) {
+  return Describe("policy", request.policy().virtual_host(), request.policy().name());
+}
+std::string Describe(const v1::CreateUserRequest& request) {
+  return Describe("user", "", request.user());
+}
+
+}  // namespace varve::definitions
