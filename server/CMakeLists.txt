@@ -55,12 +55,16 @@ if(VARVE_GRPC)
     DEPS varve_server varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
 
+  # RabbitMQ's management API, without sockets.
+  varve_library(varve_server_management COLD FOLDERS management DEPS varve_definitions varve_server
+    PRIVATE_DEPS PkgConfig::RE2 absl::time)
+
   # The web console: its files, and the bridge from HTTP to the gRPC methods of any broker.
   include(${CMAKE_SOURCE_DIR}/cmake/VarveConsole.cmake)
   varve_library(varve_server_console COLD
     FOLDERS console
     DEPS varve_server_http varve_server_rpc
-    PRIVATE_DEPS varve_console_assets varve_value nlohmann_json::nlohmann_json)
+    PRIVATE_DEPS varve_server_management varve_console_assets varve_value nlohmann_json::nlohmann_json)
 
   # The process varved.
   varve_library(varve_server_process COLD

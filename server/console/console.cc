@@ -13,6 +13,7 @@
 #include "server/console/console_reports.h"
 #include "server/console/console_router.h"
 #include "server/console/json_mapping.h"
+#include "server/console/management_backend.h"
 #include "server/http/browser_policy.h"
 #include "server/http/http_status.h"
 
@@ -100,14 +101,19 @@ class ConsoleImpl final : public Console {
   }
 
   [[nodiscard]] bool Owns(std::string_view path) const override {
-    return path == "/" || path.starts_with("/console/");
+    return path == "/" || path.starts_with("/console/") || management::IsManagementPath(path);
   }
   HttpResponse Answer(const HttpRequest& request) override {
+    if (management::IsManagementPath(request.path))
+      return WithBrowserHeaders(AnswerManagement(request));
     if (!request.path.starts_with(kApiPrefix)) return WithBrowserHeaders(AnswerFile(request));
     if (request.method != "POST") return WithBrowserHeaders(MethodNotAllowed("POST"));
     return WithBrowserHeaders(JsonResponse(AnswerApi(request)));
   }
-  [[nodiscard]] HttpResponse Busy() const override {
+  [[nodiscard]] HttpResponse Busy(std::string_view path) const override {
+    if (management::IsManagementPath(path))
+      return WithBrowserHeaders(management::ErrorAnswer(
+          MakeError(Reason::OVERLOADED, "the HTTP port has too many requests")));
     return WithBrowserHeaders(
         JsonResponse(MakeError(Reason::OVERLOADED, "the console has too many requests")));
   }
@@ -115,6 +121,7 @@ class ConsoleImpl final : public Console {
  private:
   [[nodiscard]] HttpResponse AnswerFile(const HttpRequest& request) const;
   absl::StatusOr<std::string> AnswerApi(const HttpRequest& request);
+  HttpResponse AnswerManagement(const HttpRequest& request);
   absl::StatusOr<std::string> CallMethod(const HttpRequest& request, const RequestContext& caller,
                                          const std::string& body);
 
@@ -122,6 +129,8 @@ class ConsoleImpl final : public Console {
   const BrowserPolicy policy_;
   ConsoleTarget target_;
   ConsoleRouter router_{target_};
+  // The bodies and sorted lists of the management API together get the memory of one client.
+  const ClientRef management_client_ = std::make_shared<ClientShare>();
 };
 
 HttpResponse ConsoleImpl::AnswerFile(const HttpRequest& request) const {
@@ -145,6 +154,19 @@ absl::StatusOr<std::string> ConsoleImpl::AnswerApi(const HttpRequest& request) {
   if (name == "samples") return ReportSamples(router_, caller);
   if (name == "decode") return ReportValues(Parameter(request, "format"), body);
   return CallMethod(request, caller, body);
+}
+
+HttpResponse ConsoleImpl::AnswerManagement(const HttpRequest& request) {
+  const bool changes = request.method != "GET" && request.method != "HEAD";
+  if (const absl::Status page = policy_.CheckNotFromPage(request.caller, changes); !page.ok()) {
+    HttpResponse refusal = management::ErrorAnswer(page);
+    refusal.status = 403;  // For 401, the browser would ask its user for a password.
+    return refusal;
+  }
+  absl::StatusOr<RequestContext> caller = options_.admit("/api", request.caller);
+  if (!caller.ok()) return management::ErrorAnswer(caller.status());
+  return management::Answer(request,
+                            NewManagementBackend(router_, *std::move(caller), management_client_));
 }
 
 absl::StatusOr<std::string> ConsoleImpl::CallMethod(const HttpRequest& request,

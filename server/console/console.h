@@ -1,4 +1,5 @@
-// Console: the web console's files and its API on the HTTP port (docs/internals/console.md).
+// Console: the web console's files, its API, and RabbitMQ's management API on the HTTP port
+// (docs/internals/console.md).
 #ifndef VARVE_SERVER_CONSOLE_CONSOLE_H_
 #define VARVE_SERVER_CONSOLE_CONSOLE_H_
 

@@ -22,6 +22,12 @@ constexpr Nanos kDeadlineSlack = 500 * kMillisecond;
 }  // namespace
 
 struct ConsoleRouter::Pending {
+  void SetCaller(const RequestContext& from, Nanos timeout) {
+    caller = from;
+    caller.deadline = RealClock().Now() + timeout;
+    caller.cancellation = std::make_shared<Cancellation>();
+  }
+
   NodeId node;
   RequestContext caller;
   // A local call may be answered after it was given up.
@@ -54,11 +60,25 @@ std::vector<ConsoleRouter::Answer> ConsoleRouter::CallEach(const std::vector<Nod
   std::vector<Pending> calls(nodes.size());
   for (size_t i = 0; i < nodes.size(); ++i) {
     calls[i].node = nodes[i];
-    calls[i].caller = caller;
-    calls[i].caller.deadline = RealClock().Now() + timeout;
-    calls[i].caller.cancellation = std::make_shared<Cancellation>();
+    calls[i].SetCaller(caller, timeout);
     Begin(calls[i], method, request);
   }
+  return AwaitAll(calls);
+}
+
+std::vector<ConsoleRouter::Answer> ConsoleRouter::CallHere(std::string_view method,
+                                                           std::span<const std::string> requests,
+                                                           const RequestContext& caller,
+                                                           Nanos timeout) {
+  std::vector<Pending> calls(requests.size());
+  for (size_t i = 0; i < requests.size(); ++i) {
+    calls[i].SetCaller(caller, timeout);
+    Begin(calls[i], method, requests[i]);
+  }
+  return AwaitAll(calls);
+}
+
+std::vector<ConsoleRouter::Answer> ConsoleRouter::AwaitAll(std::vector<Pending>& calls) {
   std::vector<Answer> answers;
   answers.reserve(calls.size());
   for (Pending& call : calls) answers.push_back(Await(call));

@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -43,9 +44,15 @@ class ConsoleRouter {
               const RequestContext& caller, Nanos timeout) {
     return std::move(CallEach({node}, method, request, caller, timeout).front());
   }
+  // CallEach for several requests to this broker.
+  std::vector<Answer> CallHere(std::string_view method, std::span<const std::string> requests,
+                               const RequestContext& caller, Nanos timeout);
+  // Null before Attach.
+  Broker* broker() { return broker_.load(); }
 
  private:
   struct Pending;
+  std::vector<Answer> AwaitAll(std::vector<Pending>& calls);
   void Begin(Pending& call, std::string_view method, const std::string& request);
   void BeginRemote(Pending& call, Broker& broker, std::string_view method,
                    const std::string& request);

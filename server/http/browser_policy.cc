@@ -26,6 +26,14 @@ bool IsIpAddress(const std::string& host) {
          ::inet_pton(AF_INET6, host.c_str(), &parsed) == 1;
 }
 
+// Node.js sends Accept-Language too, but with Sec-Fetch-Mode. A browser sends that header only over
+// TLS or to localhost, and a script cannot add it.
+bool IsBrowserWithoutFetchHeaders(const HttpCaller& caller) {
+  return !caller.headers.contains("sec-fetch-mode") &&
+         (caller.headers.contains("accept-language") ||
+          caller.Header("user-agent").find("Gecko") != std::string_view::npos);
+}
+
 }  // namespace
 
 BrowserPolicy::BrowserPolicy(std::string_view hosts) : hosts_{"localhost"} {
@@ -45,12 +53,19 @@ absl::Status BrowserPolicy::CheckHost(const HttpCaller& caller) const {
 }
 
 absl::Status BrowserPolicy::CheckHostOfBrowser(const HttpCaller& caller) const {
-  // Node.js sends Accept-Language too, but with Sec-Fetch-Mode. A browser sends that header only
-  // over TLS or to localhost, and a script cannot add it.
-  const bool browser = !caller.headers.contains("sec-fetch-mode") &&
-                       (caller.headers.contains("accept-language") ||
-                        caller.Header("user-agent").find("Gecko") != std::string_view::npos);
-  return browser ? CheckHost(caller) : absl::OkStatus();
+  return IsBrowserWithoutFetchHeaders(caller) ? CheckHost(caller) : absl::OkStatus();
+}
+
+absl::Status BrowserPolicy::CheckNotFromPage(const HttpCaller& caller, bool changes) const {
+  // Over TLS and to localhost, a browser says whether a page has caused the request. Elsewhere it
+  // sends Origin with every change, and Accept tells an image or a script from a visit.
+  const std::string_view site = caller.Header("sec-fetch-site");
+  const bool visit = !changes && caller.Header("accept").starts_with("text/html");
+  if (caller.headers.contains("origin") || (!site.empty() && site != "none") ||
+      (IsBrowserWithoutFetchHeaders(caller) && !visit))
+    return MakeError(Reason::PERMISSION_DENIED,
+                     "this API is for programs, and refuses requests that a web page has caused");
+  return CheckHostOfBrowser(caller);
 }
 
 absl::Status BrowserPolicy::CheckSameOrigin(const HttpCaller& caller) {

@@ -22,6 +22,9 @@ class BrowserPolicy {
   [[nodiscard]] absl::Status CheckHost(const HttpCaller& caller) const;
   // CheckHost if the request comes from a browser. Programs may use any name.
   [[nodiscard]] absl::Status CheckHostOfBrowser(const HttpCaller& caller) const;
+  // For an API that no page uses. It admits programs, and a visitor who reads an address. `changes`
+  // is true unless the method is GET or HEAD.
+  [[nodiscard]] absl::Status CheckNotFromPage(const HttpCaller& caller, bool changes) const;
   // Refuses a request that a page of another origin could have caused.
   [[nodiscard]] static absl::Status CheckSameOrigin(const HttpCaller& caller);
 

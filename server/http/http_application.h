@@ -26,6 +26,7 @@ struct HttpRequest {
   // discards the answer, and asks again when the body is there. Call it at most once, and only for
   // a caller that has been admitted: it lifts the limits of an unknown client.
   std::function<std::optional<std::string>(size_t bytes)> read_body;
+  std::string target = {};  // the path and the query as the client sent them
 };
 
 // The server gives it threads of its own, so that the other pages answer however busy it is.
@@ -37,7 +38,7 @@ class HttpApplication {
   [[nodiscard]] virtual bool Owns(std::string_view path) const = 0;
   virtual HttpResponse Answer(const HttpRequest& request) = 0;
   // The answer to a request beyond kMaxApplicationRequests. Must not block.
-  [[nodiscard]] virtual HttpResponse Busy() const = 0;
+  [[nodiscard]] virtual HttpResponse Busy(std::string_view path) const = 0;
 };
 
 }  // namespace varve::server

@@ -14,6 +14,7 @@
 #include "common/base/host_port.h"
 #include "server/http/bounded_stream.h"
 #include "server/http/http_application.h"
+#include "server/http/response_stream.h"
 #include "server/http/slow_transfers.h"
 #include "server/net/acceptor.h"
 #include "server/net/remote_address.h"
@@ -51,6 +52,7 @@ struct HttpExchange {
   std::shared_ptr<HttpTransfer> transfer = {};  // Its input is the body.
   std::string head = {};
   bool awaits_body = false;
+  std::shared_ptr<ResponseStream> stream = {};  // of an answer that comes in parts
 };
 
 // The relay collects the head of a TLS connection, so a slow handshake occupies no worker either.
@@ -168,6 +170,7 @@ class HttpServerImpl final : public HttpServer {
   void Begin(UniqueFd socket, HttpExchange exchange);
   void Enqueue(HttpExchange exchange);
   void Serve(HttpExchange exchange);
+  void SendParts(const HttpExchange& exchange, std::shared_ptr<void> place);
   [[nodiscard]] HttpResponse Answer(const httplib::Request& request, HttpExchange& exchange) const;
   [[nodiscard]] HttpResponse AnswerPage(const httplib::Request& request,
                                         const HttpCaller& caller) const;
@@ -274,6 +277,9 @@ void HttpServerImpl::Serve(HttpExchange exchange) {
   const std::shared_ptr<HttpTransfer> transfer = exchange.transfer;
   transfer->output = server_.Respond(exchange);
   transfer->sent = 0;
+  // An answer in parts keeps its place among the application's requests until it ends.
+  if (exchange.stream != nullptr)
+    return SendParts(exchange, {nullptr, [this](void*) { --application_requests_; }});
   if (exchange.lane == HttpLane::kApplication) --application_requests_;
   if (exchange.lane == HttpLane::kPages) --page_requests_;
   if (std::exchange(exchange.awaits_body, false)) {
@@ -289,11 +295,23 @@ void HttpServerImpl::Serve(HttpExchange exchange) {
                     [socket = transfer->socket.get()] { EndHttpConnection(socket); });
 }
 
+// Each part waits for a thread anew, so a long answer takes turns with the other requests.
+void HttpServerImpl::SendParts(const HttpExchange& exchange, std::shared_ptr<void> place) {
+  ::setpriority(PRIO_PROCESS, 0, kApplicationNiceness);
+  HttpTransfer& transfer = *exchange.transfer;
+  transfer.output = exchange.stream->Next();
+  transfer.sent = transfer.wanted = 0;
+  transfers_.Finish(exchange.transfer, kTransferTime, [this, exchange, place = std::move(place)] {
+    if (exchange.stream->ended()) return EndHttpConnection(exchange.transfer->socket.get());
+    application_workers_.enqueue([this, exchange, place] { SendParts(exchange, place); });
+  });
+}
+
 HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpExchange& exchange) const {
   if (!exchange.caller.tls && options_.tls != nullptr && !options_.tls->accepts_plaintext())
     return {.status = 400,
             .body = "this port requires TLS, and the request was plaintext; use https://\n"};
-  if (exchange.lane == HttpLane::kApplicationBusy) return options_.application->Busy();
+  if (exchange.lane == HttpLane::kApplicationBusy) return options_.application->Busy(request.path);
   if (exchange.lane == HttpLane::kPagesBusy)
     return {.status = 503, .body = "too many requests are waiting; try again\n"};
   CopyHeaders(request, exchange.caller);
@@ -312,8 +330,12 @@ HttpResponse HttpServerImpl::AnswerApplication(const httplib::Request& request,
     transfer.input.resize(bytes);
     return std::exchange(transfer.input, {});
   };
-  return options_.application->Answer(
-      {request.method, request.path, QueryOf(request), exchange.caller, read_body});
+  HttpResponse answer = options_.application->Answer(
+      {request.method, request.path, QueryOf(request), exchange.caller, read_body, request.target});
+  if (!answer.next_part) return answer;
+  exchange.stream =
+      std::make_shared<ResponseStream>(std::move(answer), request.method, request.version);
+  return {};
 }
 
 HttpResponse HttpServerImpl::AnswerPage(const httplib::Request& request,

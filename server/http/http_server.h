@@ -26,6 +26,10 @@ struct HttpResponse {
   std::string content_type = "text/plain; charset=utf-8";
   std::string body;
   std::map<std::string, std::string> headers = {};
+  // Only for an application's long answer with status 200. Once the client has taken `body`, the
+  // server calls it for each further part, until it returns an empty one. After an error, the
+  // server closes the connection without completing the answer.
+  std::function<absl::StatusOr<std::string>()> next_part = {};
 };
 // Query parameters by name; the first of a repeated name.
 using HttpQuery = std::map<std::string, std::string>;

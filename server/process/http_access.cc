@@ -31,6 +31,7 @@ constexpr HttpRouteRow kHttpRoutes[] = {
     {"/metrics", false, Operation::kDescribe},
     {"/admin/fold", false, Operation::kDescribe},
     {"/admin/peers", false, Operation::kDescribe},
+    {"/api", false, Operation::kNone},  // all paths below it, and the rows of the methods they call
     {"/console/api/call", false, Operation::kNone},  // and the method's row in rpc_table.cc
     {"/console/api/decode", false, Operation::kNone},
     {"/console/api/health", false, Operation::kDescribe},
@@ -83,6 +84,12 @@ absl::StatusOr<Identity> LogInOverHttp(Security& security, const RequestContext&
   return MakeError(Reason::OVERLOADED, "the broker is too busy to check the password");
 }
 
+// RabbitMQ's tools always send a login. As over AMQP, its default one stands for none.
+bool IsGuestLogin(std::string_view header) {
+  const absl::StatusOr<PasswordLogin> login = ParseBasicAuthorization(std::string(header));
+  return login.ok() && login->user == "guest" && login->password == "guest";
+}
+
 class HttpAccess {
  public:
   HttpAccess(const Config& config, const AdminView& view)
@@ -99,8 +106,9 @@ class HttpAccess {
     RequestContext context;
     context.listener = "http";
     context.origin = {caller.address, caller.tls, IsLoopback(caller.address)};
-    const bool anonymous =
-        !caller.headers.contains("authorization") && caller.certificate_user.empty();
+    const bool anonymous = caller.headers.contains("authorization")
+                               ? IsGuestLogin(caller.Header("authorization"))
+                               : caller.certificate_user.empty();
     if (login_off_ || (anonymous && !login_required_)) return Identified(context, caller);
     Broker* broker = view_.broker.load(std::memory_order_acquire);
     Security* security = broker != nullptr ? broker->gate().security() : nullptr;
