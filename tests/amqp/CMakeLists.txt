@@ -17,3 +17,4 @@ foreach(path celery_test delivery_test errors_test patterns_test clients/aio_pik
   varve_script_test(clients.amqp_${name} LABELS clients TIMEOUT 1200
     COMMAND ${python} ${here}/clients/with_current_python.py ${here}/${path}.py ${programs})
 endforeach()
+varve_pytest(clients.management_tools_test clients/management_tools_test.py LABELS clients TIMEOUT 1200)

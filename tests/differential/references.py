@@ -50,18 +50,26 @@ def kafka(directory: pathlib.Path) -> Iterator[str]:
         yield address
 
 
-@contextlib.contextmanager
-def rabbitmq(directory: pathlib.Path) -> Iterator[str]:
-    """Yields the address."""
+def rabbitmq_prefix() -> pathlib.Path:
+    """Where RabbitMQ is installed."""
     registry_clients.need("micromamba")
     packages = pathlib.Path(__file__).with_name("rabbitmq_packages.txt")
-    prefix = registry_clients.install("conda-forge", [packages], [
+    return registry_clients.install("conda-forge", [packages], [
         "micromamba", "create", "--yes", "--quiet", "--prefix", "./env", "--override-channels",
         "--channel", "conda-forge", "--file", packages.name]) / "env"
+
+
+@contextlib.contextmanager
+def rabbitmq(directory: pathlib.Path, management: str | None = None) -> Iterator[str]:
+    """Yields the address. `management` is the address for the management plugin, which is otherwise off."""
+    prefix, plugin = rabbitmq_prefix(), ""
+    if management:
+        (directory / "plugins").write_text("[rabbitmq_management].")
+        plugin = f"management.tcp.ip = {HOST}\nmanagement.tcp.port = {management.rsplit(':', 1)[1]}\n"
     address, (epmd, distribution) = reserved_address(), reserved_ports(2)
     (directory / "rabbitmq.conf").write_text(
         f"listeners.tcp.1 = {address}\nlog.console = true\nlog.file = false\nlog.connection.level = none\n"
-        f"log.channel.level = none\ndistribution.listener.interface = {HOST}\n")
+        f"log.channel.level = none\ndistribution.listener.interface = {HOST}\n{plugin}")
     environment = {
         "PATH": f"{prefix}/bin:{os.environ['PATH']}", "HOME": str(directory), "LANG": "C.UTF-8",
         "ERL_EPMD_PORT": str(epmd), "ERL_EPMD_ADDRESS": HOST, "RABBITMQ_DIST_PORT": str(distribution),

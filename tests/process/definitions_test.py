@@ -1,0 +1,179 @@
+"""varve definitions import and export. RabbitMQ 4.2.5 wrote the files in definitions/."""
+import json
+import pathlib
+
+import pytest
+from varve_harness.management import Management
+
+SAMPLES = pathlib.Path(__file__).with_name("definitions")
+BROKER, SHOP = SAMPLES / "rabbitmq-4.2.json", SAMPLES / "rabbitmq-4.2-shop.json"
+
+
+@pytest.fixture
+def api(shared_cluster):
+    return Management.of(shared_cluster[1])
+
+
+def load(cluster, definitions, *options):
+    text = json.dumps(definitions)
+    return json.loads(cluster.varve("definitions", "import", "-", "-o", "json", *options, stdin=text))
+
+
+def left_out(report):
+    return {(each["kind"], each["name"]) for each in report["not_carried_over"]}
+
+
+def test_an_export_of_a_broker_moves_in_and_out(make_cluster):
+    cluster = make_cluster(3, login=True)
+    api = Management.of(cluster[1])
+    empty = cluster.varve("definitions", "export")
+    planned = cluster.cli.json("definitions", "import", BROKER, "--dry-run")
+    assert cluster.varve("definitions", "export") == empty
+
+    report = cluster.cli.json("definitions", "import", BROKER)
+    assert report == planned | {"dry_run": False}
+    assert report["created"] | {"acls": 0} == {"virtual_hosts": 2, "users": 4, "acls": 0, "exchanges": 4, "queues": 6,
+                                               "bindings": 5, "policies": 2}
+    assert left_out(report) == {
+        ("user", "alice"), ("user", "bob"), ("user", "c"), ("user", "guest"), ("virtual host", "q"),
+        ("queue", "stream"), ("policy", "mixed"), ("parameter", "cap"), ("parameter", "limits"), ("parameter", "up"),
+        ("permission of", "alice"), ("permission of", "bob")}
+    jobs = api.get("queues/shop/jobs")
+    assert (jobs["arguments"]["x-message-ttl"], jobs["policy"]) == (600000, "ttl")
+    assert api.get("policies/shop/mixed")["definition"] == {"message-ttl": 5000}
+    assert [user["name"] for user in api.get("users") if user["tags"]] == ["admin"]
+    assert not any(cluster.cli.json("definitions", "import", BROKER)["created"].values())
+
+    exported, original = json.loads(cluster.varve("definitions", "export")), json.loads(BROKER.read_text())
+    assert api.get("definitions") == exported
+    for kind in ("exchanges", "queues", "bindings"):
+        kept = [each for each in original[kind] if each.get("name") != "stream"]
+        assert len(exported[kind]) == len(kept) and all(each in kept for each in exported[kind])
+
+
+def test_permissions_allow_no_more_than_in_rabbitmq(make_cluster):
+    cluster = make_cluster(1, login=True)
+    patterns = {"any": ".*", "own": r"^app\.", "both": r"^(app\..*|amq\.default)$", "star": r"^\*$",
+                "odd": "^(?!secret)", "keys": ".*"}
+    report = load(cluster, {
+        "vhosts": [{"name": "/"}, {"name": "other"}],
+        "users": [{"name": user, "password": "secret", "tags": "administrator"} for user in [*patterns, "*"]],
+        "permissions": [{"user": user, "vhost": "/", "configure": "", "read": "", "write": pattern}
+                        for user, pattern in (patterns | {"*": ".*"}).items()],
+        "topic_permissions": [{"user": "keys", "vhost": "/", "exchange": "app.x", "write": "^a$", "read": ""}],
+        "queues": [{"name": name, "vhost": "/"} for name in ("app.q", "secret")],
+        "exchanges": [{"name": "app.x", "vhost": host, "type": "topic"} for host in ("/", "other")]})
+    assert {name for kind, name in left_out(report) if kind == "permission of"} == set(patterns) - {"any"} | {"*"}
+
+    def reaches(user):
+        api = Management.of(cluster[1], (user, "secret"))
+        targets = [("%2F/app.x", "b"), ("other/app.x", "b"), ("%2F/amq.default", "app.q"),
+                   ("%2F/amq.default", "secret")]
+        return [api.send("POST", f"exchanges/{exchange}/publish", {
+            "routing_key": key, "properties": {}, "payload": "", "payload_encoding": "string"}).status == 200
+            for exchange, key in targets]
+
+    assert {user: reaches(user) for user in patterns} == {
+        "any": [True, False, True, True], "own": [True, False, False, False], "both": [True, False, True, False],
+        "star": [False] * 4, "odd": [False] * 4, "keys": [False, False, True, True]}
+
+
+def test_one_virtual_host_goes_where_it_is_told(shared_cluster, api, name, tmp_path):
+    shared_cluster.varve("definitions", "import", SHOP, "--vhost", name)
+    assert len(api.get(f"queues/{name}")) == 5
+    report = shared_cluster.cli.json("definitions", "import", BROKER, "--vhost", "q", "--dry-run")
+    assert (report["created"]["queues"], report["created"]["users"]) == (1, 0)
+
+    file = tmp_path / "host.json"
+    shared_cluster.varve("definitions", "export", file, "--vhost", name)
+    shared_cluster.varve("definitions", "export", file, code=1)
+    api.call("DELETE", f"vhosts/{name}")
+    shared_cluster.varve("definitions", "import", file)
+    assert api.get(f"definitions/{name}") == json.loads(file.read_text())
+
+
+def test_the_forms_of_rabbitmq_3_are_read(shared_cluster, api, name):
+    old = {"rabbit_version": "3.8.2", "parameters": [],
+           "queues": [{"name": "q", "durable": True, "auto_delete": False, "arguments": []},
+                      {"name": "lazy", "durable": True, "auto_delete": False, "arguments": {"x-queue-mode": "lazy"}}],
+           "exchanges": [{"name": "dice", "type": "x-random", "durable": True, "arguments": {}}],
+           "bindings": [{"source": source, "destination": queue, "destination_type": "queue", "routing_key": "#"}
+                        for source, queue in (("dice", "q"), ("amq.rabbitmq.log", "q"), ("amq.topic", "q"),
+                                              ("amq.topic", "amq.gen-1"))],
+           "policies": [{"name": "ha", "pattern": "^q$", "priority": 1, "definition": {"ha-mode": "all"}},
+                        {"name": "ttl", "pattern": "", "priority": 0, "definition": {"message-ttl": 1000}}]}
+    assert "--vhost" in shared_cluster.cli.attempt("definitions", "import", "-", stdin=json.dumps(old)).stderr
+    report = load(shared_cluster, old, "--vhost", name)
+    assert left_out(report) == {("exchange", "dice"), ("binding from", "dice"), ("binding from", "amq.rabbitmq.log"),
+                                ("binding from", "amq.topic"), ("policy", "ha"), ("queue argument", "x-queue-mode")}
+    assert report["created"]["bindings"] == 1
+    # The policy that has lost its keys still keeps the TTL away from its queue.
+    assert {queue["name"]: queue["effective_policy_definition"] for queue in api.get(f"queues/{name}")} == {
+        "lazy": {"message-ttl": 1000}, "q": {"varve-backoff-ms": 0}}
+
+
+def test_a_bad_or_conflicting_file_changes_nothing(shared_cluster, api):
+    api.call("PUT", "queues/%2F/taken", {"durable": True})
+    api.call("PUT", "exchanges/%2F/taken", {"type": "fanout", "durable": True})
+    policy = {"name": "taken", "vhost": "/", "pattern": "^x$", "definition": {"max-length": 1}}
+    api.call("PUT", "policies/%2F/taken", policy)
+    before = api.get("definitions")
+    binding = {"vhost": "new", "source": "amq.headers", "destination": "q", "destination_type": "queue"}
+    good = {"vhosts": [{"name": "new"}], "users": [{"name": "new", "tags": []}],
+            "permissions": [{"user": "new", "vhost": "/", "configure": ".*", "write": ".*", "read": ".*"}],
+            "queues": [{"name": "q", "vhost": "new"}, {"name": "q", "vhost": "/"}], "bindings": [binding]}
+    for kind, entry, cause in (
+            ("queues", {"name": "taken", "vhost": "/", "durable": False}, "inequivalent arg 'durable'"),
+            ("exchanges", {"name": "taken", "vhost": "/", "type": "topic"}, "inequivalent arg 'type'"),
+            ("policies", policy | {"priority": 3}, "exists with another"),
+            ("policies", policy | {"vhost": "new", "definition": {"max-length": "x"}}, "max-length"),
+            ("queues", {"name": "bad", "vhost": "new", "arguments": {"x-message-ttl": -1}}, "x-message-ttl"),
+            ("queues", {"name": "q", "vhost": "new", "durable": False}, "defined twice"),
+            ("queues", {"name": "q", "vhost": "absent"}, 'virtual host "absent" is neither'),
+            ("queues", {"vhost": "new"}, 'entry 3 of "queues": "name" is missing'),
+            ("bindings", binding | {"destination": "absent"}, 'queue "absent" is neither'),
+            ("bindings", binding | {"arguments": {"x-match": "some"}}, "the import was undone")):
+        bad = good | {kind: [*good.get(kind, []), entry]}
+        done = shared_cluster.cli.attempt("definitions", "import", "-", stdin=json.dumps(bad))
+        assert done.returncode != 0 and cause in done.stderr, done.stderr
+        assert api.get("definitions") == before, cause
+
+
+def test_files_from_windows_read_alike_or_name_the_cause(shared_cluster, api, tmp_path):
+    text = json.dumps({"users": [{"name": "zoë🐇", "password_hash": "x"}]}, indent=2, ensure_ascii=False)
+    file = tmp_path / "definitions.json"
+
+    def attempt(content):
+        file.write_bytes(content)
+        return shared_cluster.cli.attempt("definitions", "import", file, "--dry-run")
+
+    clean = attempt(text.encode()).stdout
+    assert 'user "zoë🐇": Its password hash is left out' in clean
+    for encoding in ("utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"):
+        assert attempt(text.replace("\n", "\r\n").encode(encoding)).stdout == clean, encoding
+    for content, cause in ((text.encode("cp1252", "replace"), "Windows-1252"), (text.encode("utf-16")[:-1], "UTF-16"),
+                           (b"", "empty"), (text.encode()[:30], "line 4"), (b'{"name": "x"}', "no definitions")):
+        done = attempt(content)
+        assert done.returncode == 2 and cause in done.stderr, done.stderr
+    form = (b'--b\r\nContent-Disposition: form-data; name="file"; filename="d.json"\r\n\r\n' + text.encode("utf-16") +
+            b"\r\n--b--\r\n")
+    answer = api.send("POST", "definitions?dry_run", form, {"Content-Type": "multipart/form-data; boundary=b"})
+    assert left_out(answer.json) == {("user", "zoë🐇")}
+
+
+def test_an_export_leaves_out_what_rabbitmq_would_refuse(shared_cluster, api, name):
+    limit = {"x-delivery-limit": 3}
+    load(shared_cluster, {"queues": [{"name": "limited", "arguments": limit},
+                                     {"name": "mixed", "arguments": limit | {"x-max-priority": 5}}],
+                          "policies": [{"name": "slow", "pattern": "x", "definition": {"varve-backoff-ms": 9,
+                                                                                       "expires": 9000}}]},
+         "--vhost", name)
+    with shared_cluster.amqp(virtual_host=name) as connection:
+        channel = connection.channel()
+        channel.queue_bind(channel.queue_declare("mine", exclusive=True).method.queue, "amq.fanout")
+        done = shared_cluster.cli.attempt("definitions", "export", "--vhost", name)
+    exported = json.loads(done.stdout)
+    assert [queue["arguments"] for queue in exported["queues"]] == [limit | {"x-queue-type": "quorum"},
+                                                                    {"x-max-priority": 5}]
+    assert (exported["bindings"], exported["policies"][0]["definition"]) == ([], {"expires": 9000})
+    assert "x-delivery-limit" in done.stderr and "varve-backoff-ms" in done.stderr

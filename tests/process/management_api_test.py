@@ -1,0 +1,183 @@
+"""RabbitMQ's management API on the HTTP port."""
+import contextlib
+import json
+import socket
+
+import pytest
+from varve_harness import wait_for
+from varve_harness.management import Management, unexpected_answers
+
+BROWSER = {"User-Agent": "Mozilla/5.0 Gecko/20100101 Firefox/140.0", "Accept-Language": "en"}
+
+
+@pytest.fixture(scope="module")
+def secured(make_shared_cluster):
+    return make_shared_cluster(3, login=True, tls=True)
+
+
+@pytest.fixture
+def api(shared_cluster):
+    return Management.of(shared_cluster[1])
+
+
+def test_it_answers_as_rabbitmq_does(secured):
+    assert unexpected_answers(Management.of(secured[2])) == []
+
+
+def test_it_shows_the_messages_and_clients_of_all_brokers(secured, name):
+    api = Management.of(secured[1])
+    connection = secured.amqp(3)
+    channel = connection.channel()
+    channel.queue_declare(name, durable=True)
+    channel.confirm_delivery()
+    for _ in range(3):
+        channel.basic_publish("", name, b"job")
+    channel.basic_qos(prefetch_count=1)
+    channel.basic_consume(name, lambda *delivery: None, consumer_tag="worker")
+    wait_for(lambda: api.get(f"queues/%2F/{name}")["messages_unacknowledged"] == 1, "the delivery")
+
+    queue = api.get(f"queues/%2F/{name}")
+    assert (queue["messages"], queue["messages_ready"], queue["consumers"]) == (3, 2, 1)
+    assert queue["message_stats"]["publish"] == 3 and "rate" in queue["message_stats"]["deliver_get_details"]
+    assert [each["consumer_tag"] for each in queue["consumer_details"]] == ["worker"]
+    overview = api.get("overview")
+    assert overview["queue_totals"] == {"messages": 3, "messages_ready": 2, "messages_unacknowledged": 1}
+    assert [overview["object_totals"][kind] for kind in ("queues", "consumers", "channels", "connections")] == [1] * 4
+    assert api.get("vhosts/%2F")["messages"] == 3
+    assert [(node["name"], node["running"]) for node in api.get("nodes")] == [(f"varve@{n}", True) for n in (1, 2, 3)]
+
+    [listed], [used] = api.get("connections"), api.get("channels")
+    assert (listed["node"], listed["user"], listed["vhost"], listed["ssl"]) == ("varve@3", "admin", "/", True)
+    assert (used["connection_details"]["name"], used["messages_unacknowledged"]) == (listed["name"], 1)
+    path = "connections/" + listed["name"].replace(" ", "%20")
+    assert api.send("DELETE", path.replace("127.0.0.1", "127.0.0.2")).status == 404
+    api.call("DELETE", path)
+    wait_for(lambda: api.get(f"queues/%2F/{name}")["messages_ready"] == 3, "the held message to return")
+    api.call("DELETE", f"queues/%2F/{name}")
+
+
+def test_logins_rights_and_the_audit_log_apply(secured):
+    admin, ann = Management.of(secured[1]), Management.of(secured[1], ("ann", "secret"))
+    refused = Management(secured[1].http, None, secured.authority.context()).send("GET", "overview")
+    assert refused.status == 401 and refused.headers["WWW-Authenticate"].startswith("Basic")
+    for login in (("guest", "guest"), ("admin", "wrong")):
+        assert Management.of(secured[1], login).send("GET", "shovels").status == 401
+    admin.call("PUT", "vhosts/rights")
+    admin.call("PUT", "queues/rights/other")
+    admin.call("PUT", "users/ann", {"password": "secret", "tags": ""})
+    granted = admin.send("PUT", "permissions/rights/ann/", {key: r"^ann\." for key in ("configure", "write", "read")})
+    assert granted.status == 201 and "cannot bind" in granted.headers["Varve-Warning"]
+
+    ann.call("PUT", "queues/rights/ann.jobs")
+    assert [queue["name"] for queue in ann.get("queues")] == ["ann.jobs"]
+    assert ann.get("whoami") == {"name": "ann", "tags": []}
+    assert ann.get("overview")["object_totals"]["queues"] == 1
+    for method, path, body in [("DELETE", "queues/rights/other", None), ("PUT", "queues/%2F/ann.jobs", {}),
+                               ("GET", "users", None), ("GET", "nodes", None), ("GET", "definitions", None),
+                               ("PUT", "users/ann", {"tags": "administrator"}), ("PUT", "vhosts/mine", None),
+                               ("POST", "definitions/rights", {"queues": [{"name": "ann.a"}, {"name": "b"}]})]:
+        answer = ann.send(method, path, body)
+        assert (answer.status, answer.json["error"]) == (401, "not_authorised"), path
+    assert [queue["name"] for queue in admin.get("queues/rights")] == ["ann.jobs", "other"]
+    lines = [line for line in secured[1].log().splitlines() if "user=ann" in line and "listener=http" in line]
+    assert any("audit change" in line and "ann.jobs" in line for line in lines)
+    assert any("audit denied" in line and "other" in line for line in lines)
+    admin.call("DELETE", "vhosts/rights")
+
+
+def test_a_page_of_another_site_cannot_use_it(api, name):
+    for headers in ({"Origin": "https://example.com"}, {"Origin": "null"}, {"Origin": f"http://{api.address}"},
+                    {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "no-cors"}, BROWSER | {"Accept": "image/*"},
+                    BROWSER | {"Accept": "text/html", "Host": "rebound.example.com"}):
+        for method, path in (("GET", "queues"), ("POST", "definitions"), ("OPTIONS", "queues")):
+            answer = api.send(method, path, {"queues": [{"name": name, "vhost": "/"}]}, headers)
+            assert answer.status == 403 and "Access-Control-Allow-Origin" not in answer.headers, headers
+    assert api.send("PUT", f"queues/%2F/{name}", {}, BROWSER | {"Accept": "text/html"}).status == 403
+    assert api.send("GET", f"queues/%2F/{name}").status == 404
+    visit = api.send("GET", "queues", None, BROWSER | {"Accept": "text/html"})
+    assert visit.status == 200 and visit.headers["Cross-Origin-Resource-Policy"] == "same-origin"
+    assert api.send("GET", "queues", None, {"Host": "rabbitmq.default.svc"}).status == 200
+
+
+def test_it_is_off_with_the_console(make_cluster):
+    broker = make_cluster(1, {"http.console": "false"})[1]
+    status, page = broker.http_get("/api/overview")
+    assert status == 404 and "/api" not in page
+    assert Management.of(broker).send("PUT", "queues/%2F/jobs", {}).status == 405
+
+
+def test_guest_stands_for_no_login_while_logins_are_optional(make_cluster):
+    broker = make_cluster(1, {"security.authentication": "optional"})[1]
+    assert Management.of(broker).get("whoami")["name"] == "anonymous"
+    assert Management.of(broker, ("guest", "other")).send("GET", "whoami").status == 401
+
+
+def test_missing_features_have_empty_lists_and_refuse_writes(api):
+    for path in ("shovels", "federation-links", "parameters", "operator-policies", "vhost-limits", "topic-permissions"):
+        assert api.get(path) == []
+    for path, word in (("parameters/shovel/%2F/x", "shovels"), ("operator-policies/%2F/x", "operator policies"),
+                       ("vhost-limits/%2F/max-queues", "limits"), ("topic-permissions/%2F/x", "topic permissions")):
+        answer = api.send("PUT", path, {"value": 1})
+        assert answer.status == 400 and word in answer.json["reason"]
+    assert "SCRAM" in api.send("PUT", "users/x", {"password_hash": "abc", "tags": ""}).json["reason"]
+
+
+def test_bad_requests_name_their_cause(api):
+    for path, body, status, cause in (
+            ("queues/%2F/%ff", {}, 400, "UTF-8"), ("queues/%2F/%f", {}, 400, "hexadecimal"),
+            ("queues/%2F/x", b'{"a":' * 100, 400, "nest"), ("queues/%2F/x", b'{"a":1,"a":2}', 400, "twice"),
+            ("queues/%2F/x", {"a": [0] * 10_000}, 400, "10000 values"),
+            ("queues/%2F/x", {"exclusive": True}, 400, "connection")):
+        answer = api.send("PUT", path, body)
+        assert answer.status == status and cause in answer.json["reason"]
+    assert api.send("PUT", "queues/%2F/x", None, {"Content-Length": str(2 << 20)}).status == 413
+    assert "secret" not in api.send("PUT", "users/x", b'{"password": "secret').json["reason"]
+
+
+def test_a_rejecting_get_makes_a_dead_letter(api, name):
+    api.call("PUT", f"queues/%2F/{name}.dead")
+    api.call("PUT", f"queues/%2F/{name}",
+             {"arguments": {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": f"{name}.dead"}})
+    payload = "x" * (2 << 20)
+    api.call("POST", "exchanges/%2F/amq.default/publish",
+             {"routing_key": name, "properties": {}, "payload": payload, "payload_encoding": "string"})
+    [got] = api.call("POST", f"queues/%2F/{name}/get",
+                     {"count": 5, "ackmode": "reject_requeue_false", "encoding": "auto"})
+    assert got["payload"] == payload
+    wait_for(lambda: api.get(f"queues/%2F/{name}.dead")["messages"] == 1, "the dead letter")
+
+
+def test_a_binding_with_arguments_is_found_by_its_location(api, name):
+    api.call("PUT", f"queues/%2F/{name}")
+    below = "bindings/%2F/e/amq.headers/q/"
+    places = [api.send("POST", below + name, {"routing_key": "a b", "arguments": {"n": n}}).headers["Location"]
+              for n in (1, 2)]
+    api.call("DELETE", below + places[0])
+    assert api.get(below + name) == [api.get(below + places[1])]
+    assert api.get(below + places[1])["arguments"] == {"n": 2}
+
+
+def test_long_lists_come_in_parts_and_leave_the_probes_alone(cluster):
+    api, names = Management.of(cluster[1]), [f"q{number:04}" for number in range(1100)]
+    api.call("POST", "definitions/%2F", {"queues": [{"name": name, "arguments": {"x-max-length": number % 7}}
+                                                    for number, name in enumerate(names)]})
+    answer = api.send("GET", "queues")
+    assert answer.headers["Transfer-Encoding"] == "chunked"
+    assert [queue["name"] for queue in answer.json] == names
+    assert api.send("HEAD", "queues").body == b""
+    page = api.get("queues?page=3&page_size=500&columns=name")
+    assert (page["total_count"], page["items"]) == (1100, [{"name": name} for name in names[1000:]])
+    by_length = sorted(names, key=lambda name: (int(name[1:]) % 7, name), reverse=True)
+    page = api.get("queues?page=2&page_size=150&sort=arguments.x-max-length&sort_reverse=true")
+    assert [queue["name"] for queue in page["items"]] == by_length[150:300]
+
+    host, port = cluster[1].http.rsplit(":", 1)
+    with contextlib.ExitStack() as cleanup:
+        readers = [cleanup.enter_context(socket.socket()) for _ in range(10)]
+        for reader in readers:
+            reader.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            reader.connect((host, int(port)))
+            reader.sendall(b"GET /api/queues HTTP/1.0\r\n\r\n")
+        assert [cluster[1].http_get(path)[0] for path in ("/healthz", "/readyz", "/metrics")] == [200] * 3
+        assert len(json.loads(readers[0].makefile("rb").read().split(b"\r\n\r\n", 1)[1])) == 1100
+        cluster[1].stop()
