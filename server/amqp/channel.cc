@@ -129,10 +129,19 @@ void Channel::Handle(const Frame& frame) {
   if (state_ == State::kFailed) return HandleAfterFailure(frame);
   if (state_ != State::kOpen) return;
   const bool is_method = frame.type == FrameType::kMethod && !assembler_.active();
-  if (MaybeFailure failure = is_method ? HandleMethod(frame.payload) : HandleContent(frame)) {
-    failure->method = method_;
-    Fail(*std::move(failure));
-  }
+  MaybeFailure failure = is_method ? HandleMethod(frame.payload) : HandleContent(frame);
+  if (!failure) return;
+  failure->method = method_;
+  // A well-formed method fails in its turn. A violation of the protocol waits for nothing.
+  if (failure->closes_connection() && failure->code != ReplyCode::kNotImplemented)
+    return Fail(*std::move(failure));
+  InOrder([this, why = *std::move(failure)] { Fail(why); });
+}
+
+// The service answers an empty list of settlements as soon as it has run the earlier operations.
+void Channel::InOrder(std::function<void()> then) {
+  if (!unchecked_) return then();
+  Service().Settle({}, AwaitDone(std::move(then)));
 }
 
 MaybeFailure Channel::HandleMethod(std::string_view payload) {
@@ -174,6 +183,7 @@ MaybeFailure Channel::HandleContent(const Frame& frame) {
                           "' but authenticated user was '", host_.user, "'")};
   SubmitSettlements();
   publishes_.push_back(std::move(request));
+  unchecked_ = true;
   reporter_.CountPublish();
   return std::nullopt;
 }
@@ -243,6 +253,7 @@ bool Channel::AcceptReply(const absl::Status& status) {
 
 Channel::Completion Channel::Hold() {
   awaiting_ = true;
+  unchecked_ = false;
   return [events = events_](absl::Status status, Task then) {
     events->Post([result = std::move(status), next = std::move(then)](Channel& channel) mutable {
       if (channel.AcceptReply(result)) next();
@@ -286,7 +297,7 @@ void Channel::OnGot(GetReply& reply) {
 
 MaybeFailure Channel::On(const ChannelFlow& method) {
   if (!method.flag) return Failure{ReplyCode::kNotImplemented, "active=false"};
-  Send(ChannelFlowOk{{}, true});
+  Answer(ChannelFlowOk{{}, true});
   return std::nullopt;
 }
 
@@ -300,7 +311,7 @@ MaybeFailure Channel::On(const ChannelClose& /*method*/) {
 }
 
 MaybeFailure Channel::On(const AccessRequest& /*method*/) {
-  Send(AccessRequestOk{});
+  Answer(AccessRequestOk{});
   return std::nullopt;
 }
 
@@ -329,6 +340,7 @@ MaybeFailure Channel::On(const BasicGet& method) {
 
 MaybeFailure Channel::AddSettlement(Settlement::Kind kind, uint64_t tag, bool multiple) {
   SubmitPublishes();
+  unchecked_ = true;
   settlements_.push_back({.kind = kind, .tag = tag, .multiple = multiple});
   return std::nullopt;
 }
@@ -360,7 +372,7 @@ MaybeFailure Channel::On(const ConfirmSelect& method) {
   if (transactional_)
     return Failure{ReplyCode::kPreconditionFailed, "cannot switch from tx to confirm mode"};
   reporter_.EnableConfirms();
-  if (!method.flag) Send(ConfirmSelectOk{});
+  if (!method.flag) Answer(ConfirmSelectOk{});
   return std::nullopt;
 }
 
@@ -368,7 +380,7 @@ MaybeFailure Channel::On(const TxSelect& /*method*/) {
   if (reporter_.confirms())
     return Failure{ReplyCode::kPreconditionFailed, "cannot switch from confirm to tx mode"};
   if (!std::exchange(transactional_, true)) Service().SelectTransactions();
-  Send(TxSelectOk{});
+  Answer(TxSelectOk{});
   return std::nullopt;
 }
 

@@ -87,6 +87,10 @@ class Channel : public std::enable_shared_from_this<Channel> {
       if (!no_wait) Send(ok);
     });
   }
+  // Answers a method that needs no reply of the service.
+  void Answer(auto ok) {
+    InOrder([this, ok] { Send(ok); });
+  }
 
  private:
   class Events;
@@ -106,6 +110,9 @@ class Channel : public std::enable_shared_from_this<Channel> {
   MaybeFailure HandleMethod(std::string_view payload);
   MaybeFailure HandleContent(const Frame& frame);
   void HandleAfterFailure(const Frame& frame);
+  // Runs `then` once the service has checked the earlier publishes and settlements, perhaps at
+  // once. If one of them fails, its error closes the channel instead.
+  void InOrder(std::function<void()> then);
   void Fail(Failure failure);
   void PopBacklog();
 
@@ -133,6 +140,7 @@ class Channel : public std::enable_shared_from_this<Channel> {
   State state_ = State::kOpen;
   MethodId method_ = 0;  // The method that was started last.
   bool awaiting_ = false;
+  bool unchecked_ = false;  // A publish or settlement has come since the last awaited call.
   bool getting_ = false;
   bool transactional_ = false;
   std::deque<HeldFrame> backlog_;

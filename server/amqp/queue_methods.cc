@@ -123,7 +123,7 @@ MaybeFailure QueueMethods::On(const BasicQos& method) {
                                       : PrefetchScope::kNewConsumers;
   channel_.Service().SetPrefetch(method.global ? PrefetchScope::kChannel : otherwise,
                                  method.prefetch_count);
-  channel_.Send(BasicQosOk{});
+  channel_.Answer(BasicQosOk{});
   return std::nullopt;
 }
 

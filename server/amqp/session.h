@@ -41,8 +41,8 @@ struct SessionPeer {
 };
 
 // It takes the client's bytes and produces the broker's. Its owner moves them whenever `on_change`
-// is called, and closes the socket once the session has ended and its output is sent. The session
-// must be owned by a shared_ptr and used on its executor only.
+// is called. It closes the socket once the session has ended, its output is sent and the Linger is
+// over. The session must be owned by a shared_ptr and used on its executor only.
 class Session : public std::enable_shared_from_this<Session> {
  public:
   Session(SessionShared& shared, std::shared_ptr<Executor> executor, SessionPeer peer,
@@ -75,6 +75,8 @@ class Session : public std::enable_shared_from_this<Session> {
   [[nodiscard]] bool ended() const { return state_ == State::kEnded; }
   // Whether the owner should give up on the output that is still unsent.
   [[nodiscard]] bool aborted() const { return aborted_; }
+  [[nodiscard]] bool client_closes() const { return client_closes_; }
+  [[nodiscard]] bool input_ended() const { return input_ended_; }
   // Why the session ended, for the log. OK if the client closed it.
   [[nodiscard]] const absl::Status& why() const { return why_; }
 

@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <array>
 #include <deque>
+#include <optional>
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/amqp/linger.h"
 #include "server/amqp/session.h"
 
 namespace varve::server::amqp {
@@ -33,9 +35,14 @@ class Connection final : public StreamConnection {
   void Start() override { Pump(); }
   void OnTick(MonoTime now) override {
     if (!reading_ && stream_->HungUp()) session_->OnHangUp();
+    if (linger_) linger_->OnTick();
     session_->OnTick(now);
+    if (linger_) Pump();
   }
-  void Drain() override { session_->Drain(); }
+  void Drain() override {
+    if (linger_) linger_->End();
+    session_->Drain();
+  }
   void Close(const absl::Status& why) override { session_->Abort(why); }
 
  private:
@@ -47,17 +54,29 @@ class Connection final : public StreamConnection {
       return session_->Abort(absl::OkStatus());
     }
     if (!session_->aborted()) Write();
-    if (session_->aborted() || (session_->ended() && !writing_)) {
+    if (session_->ended() && !linger_) linger_.emplace(session_->client_closes());
+    if (linger_ && session_->input_ended()) linger_->End();
+    if (session_->aborted() || (linger_ && linger_->over() && !writing_)) {
       closed_ = true;
       stream_->Close("");
       return on_closed_(session_->why());
     }
-    if (!session_->wants_input() || std::exchange(reading_, true)) return;
-    stream_->Read(session_->InputSpace(), [this](const absl::StatusOr<size_t>& bytes) {
-      reading_ = false;
-      if (!bytes.ok()) return Close(bytes.status());
-      session_->OnInput(*bytes);
-    });
+    Read();
+  }
+
+  void Read() {
+    constexpr size_t kDiscardBytes = 16 * limits::kKiB;
+    if (reading_ || (linger_ ? linger_->over() : !session_->wants_input())) return;
+    reading_ = true;
+    if (linger_) discarded_.resize(kDiscardBytes);
+    stream_->Read(linger_ ? std::span<char>(discarded_) : session_->InputSpace(),
+                  [this](const absl::StatusOr<size_t>& bytes) {
+                    reading_ = false;
+                    if (!linger_)
+                      return bytes.ok() ? session_->OnInput(*bytes) : Close(bytes.status());
+                    bytes.value_or(0) > 0 ? linger_->OnInput() : linger_->End();
+                    Pump();
+                  });
   }
 
   void Write() {
@@ -97,6 +116,8 @@ class Connection final : public StreamConnection {
   const std::function<void(const absl::Status&)> on_closed_;
   std::shared_ptr<Session> session_;
   std::deque<SharedBytes> unsent_;
+  std::optional<Linger> linger_;  // once the session has ended
+  std::string discarded_;
   bool reading_ = false;
   bool writing_ = false;
   bool revoked_ = false;

@@ -106,6 +106,28 @@ TEST_F(AmqpSession, ASlowMethodHoldsBackOnlyItsChannel) {
   EXPECT_THAT(Replies(), ElementsAre("50.11", "60.11"));
 }
 
+TEST_F(AmqpSession, AnAnswerOfTheListenerWaitsOnlyForUncheckedWork) {
+  Open();
+  client.WriteMethod(1, BasicQos{});
+  EXPECT_THAT(Replies(), ElementsAre("60.11"));
+  Publish(1);
+  client.WriteMethod(1, BasicQos{});
+  client.WriteMethod(1, TxSelect{});
+  EXPECT_THAT(Replies(), IsEmpty());
+  queues.Answer();
+  EXPECT_THAT(Replies(), ElementsAre("60.11", "90.11"));
+}
+
+TEST_F(AmqpSession, AnErrorOfTheListenerDoesNotOvertakeAnEarlierOne) {
+  Open();
+  Publish(1);
+  client.WriteMethod(1, TxCommit{});
+  EXPECT_THAT(Replies(), IsEmpty());
+  Report({Kind::kFailed});
+  queues.Answer();
+  EXPECT_THAT(Replies(), ElementsAre("channel.close 404"));
+}
+
 TEST_F(AmqpSession, FramesBehindAFailedMethodHaveNoEffect) {
   Open();
   Declare(1, "missing");
