@@ -6,6 +6,8 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/queues/routes/consistent_hash.h"
+#include "server/queues/routes/exchange_type.h"
 #include "server/queues/routes/router.h"
 
 namespace varve::server::routes {
@@ -25,9 +27,9 @@ absl::Status ReservedExchange(std::string_view name, std::string_view action) {
                    " is reserved, so it cannot be ", action);
 }
 
-// Empty if the two are equivalent.
+// Empty if the two are equivalent. As in RabbitMQ, no other argument is compared.
 std::string_view FirstDifference(const pb::RouteExchange& a, const pb::RouteExchange& b) {
-  if (a.type() != b.type()) return "type";
+  if (ExchangeTypeName(a) != ExchangeTypeName(b)) return "type";
   if (a.durable() != b.durable()) return "durable";
   if (a.auto_delete() != b.auto_delete()) return "auto_delete";
   if (a.internal() != b.internal()) return "internal";
@@ -106,6 +108,9 @@ absl::Status RouteCore::Declare(const pb::RouteExchange& exchange) {
                      kMaxRouteNameBytes, " bytes");
   if (table_.exchange_count() >= kMaxExchanges)
     return MakeError(Reason::QUEUE_LIMIT, "the cluster has ", kMaxExchanges, " exchanges already");
+  if (exchange.has_arguments() && table_.binding_bytes() >= kMaxBindingBytes)
+    return MakeError(Reason::QUEUE_LIMIT, "the cluster's bindings and exchange arguments have ",
+                     table_.binding_bytes(), " bytes; the limit is ", kMaxBindingBytes);
   pb::RouteChange change;
   *change.mutable_exchange() = exchange;
   Record(std::move(change));
@@ -139,6 +144,8 @@ absl::Status RouteCore::Bind(const pb::RouteBinding& binding) {
                      kMaxRouteNameBytes, " bytes and arguments of ", kMaxBindingArgumentBytes);
   if (source->definition.type() == pb::RouteExchange::HEADERS)
     VARVE_RETURN_IF_ERROR(CheckHeadersBinding(binding.arguments()));
+  if (source->definition.type() == pb::RouteExchange::CONSISTENT_HASH)
+    VARVE_RETURN_IF_ERROR(CheckHashBinding(binding.routing_key()));
   if (table_.binding_count() >= kMaxBindings || table_.binding_bytes() >= kMaxBindingBytes)
     return MakeError(Reason::QUEUE_LIMIT, "the cluster has ", table_.binding_count(),
                      " bindings of ", table_.binding_bytes(), " bytes; the limits are ",

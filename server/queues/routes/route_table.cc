@@ -73,8 +73,11 @@ void RouteTable::Apply(const pb::RouteChange& change) {
   const std::string& name = change.exchange().name();
   const auto known = exchanges_.find(name);
   if (known == exchanges_.end()) {
-    if (!change.removed()) exchanges_[name].definition = change.exchange();
+    if (change.removed()) return;
+    exchanges_[name].definition = change.exchange();
+    binding_bytes_ += change.exchange().arguments().ByteSizeLong();
   } else if (change.removed() && known->second.by_routing_key.empty()) {
+    binding_bytes_ -= known->second.definition.arguments().ByteSizeLong();
     exchanges_.erase(known);
   }
 }

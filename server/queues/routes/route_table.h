@@ -74,7 +74,8 @@ class RouteTable {
 
   [[nodiscard]] size_t exchange_count() const { return exchanges_.size(); }
   [[nodiscard]] size_t binding_count() const { return bindings_.size(); }
-  // The size of the bindings, with a charge for each word of their routing keys.
+  // The size of the bindings, with a charge for each word of their routing keys, and of the
+  // arguments of the exchanges.
   [[nodiscard]] size_t binding_bytes() const { return binding_bytes_; }
 
  private:

@@ -10,6 +10,7 @@
 
 #include "common/base/error.h"
 #include "server/queues/core/message.h"
+#include "server/queues/routes/consistent_hash.h"
 
 namespace varve::server::routes {
 namespace {
@@ -113,6 +114,10 @@ class RouteWalk {
 
   void FollowBindings(const RouteTable::Exchange& exchange) {
     const pb::RouteExchange::Type type = exchange.definition.type();
+    if (type == pb::RouteExchange::CONSISTENT_HASH) {
+      if (const pb::RouteBinding* picked = PickByHash(exchange, message_)) Follow(*picked);
+      return;
+    }
     if (type == pb::RouteExchange::FANOUT || type == pb::RouteExchange::HEADERS) {
       for (const auto& [routing_key, bindings] : exchange.by_routing_key)
         for (const auto& [key, binding] : bindings)

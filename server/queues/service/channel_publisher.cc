@@ -43,6 +43,17 @@ absl::Status CheckTopicTargets(const Catalogue& catalogue, const RoutedMessage& 
   return absl::OkStatus();
 }
 
+// An x-delayed-message exchange negates the header, so that a consumer can publish the message
+// again without another delay.
+void MarkAsDelayed(const routes::RouteTable& table, pb::QueueMessage& message,
+                   RoutedMessage& routed) {
+  if (routed.publish.delay_ms() <= 0 || routed.targets.queues.empty()) return;
+  const routes::RouteTable::Exchange* const exchange = table.Find(message.exchange());
+  if (exchange == nullptr || !exchange->definition.delayed()) return;
+  queues::SetField(message.mutable_headers(), "x-delay")->set_integer(-routed.publish.delay_ms());
+  message.SerializeToString(routed.publish.mutable_message());
+}
+
 }  // namespace
 
 void ChannelPublisher::Publish(PublishBatch batch, Task dispatched) {
@@ -161,6 +172,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, routed.targets));
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
   VARVE_ASSIGN_OR_RETURN(routed.publish, queues::MakePublish(message));
+  MarkAsDelayed(scope_->backend.routes().table(), message, routed);
   VARVE_RETURN_IF_ERROR(
       CheckSizeAtLevel(routed.publish, scope_->backend.parts().catalogue.feature_level()));
   VARVE_RETURN_IF_ERROR(

@@ -3,6 +3,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/queues/routes/exchange_type.h"
 #include "server/queues/routes/route_core.h"
 #include "server/queues/service/move_rights.h"
 #include "server/queues/service/queue_audit.h"
@@ -12,18 +13,9 @@ namespace varve::server::queueing {
 namespace {
 
 absl::StatusOr<pb::RouteExchange> ToExchange(const DeclareExchangeRequest& request,
-                                             const queues::VirtualHost& host) {
+                                             const queues::VirtualHost& host, uint32_t level) {
   pb::RouteExchange exchange;
-  if (request.type == "fanout") {
-    exchange.set_type(pb::RouteExchange::FANOUT);
-  } else if (request.type == "topic") {
-    exchange.set_type(pb::RouteExchange::TOPIC);
-  } else if (request.type == "headers") {
-    exchange.set_type(pb::RouteExchange::HEADERS);
-  } else if (request.type != "direct") {
-    return MakeError(Reason::INVALID_EXCHANGE_TYPE, "invalid exchange type '",
-                     EscapeText(request.type, 255), "'");
-  }
+  VARVE_RETURN_IF_ERROR(routes::SetExchangeType(request.type, request.arguments, level, &exchange));
   exchange.set_name(host.QualifyExchange(request.name));
   exchange.set_durable(request.durable);
   exchange.set_auto_delete(request.auto_delete);
@@ -96,7 +88,9 @@ void ChangeBinding(const ScopeRef& scope, BindingSpec spec, bool binds, QueueDon
 absl::StatusOr<pb::RouteRequest> ToDeclaration(const ChannelScope& scope,
                                                const DeclareExchangeRequest& request) {
   pb::RouteRequest change;
-  VARVE_ASSIGN_OR_RETURN(*change.mutable_declare(), ToExchange(request, scope.virtual_host()));
+  VARVE_ASSIGN_OR_RETURN(
+      *change.mutable_declare(),
+      ToExchange(request, scope.virtual_host(), scope.backend.parts().catalogue.feature_level()));
   VARVE_RETURN_IF_ERROR(AuthorizeExchange(scope, Operation::kCreate, request.name));
   if (!change.declare().has_alternate()) return change;
   // An alternate exchange is a binding in effect, and needs the same rights.

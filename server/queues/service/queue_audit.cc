@@ -1,9 +1,10 @@
 #include "server/queues/service/queue_audit.h"
 
-#include "absl/strings/ascii.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
+#include "server/queues/core/message.h"
 #include "server/queues/core/virtual_host.h"
+#include "server/queues/routes/exchange_type.h"
 
 namespace varve::server::queueing {
 namespace {
@@ -34,11 +35,13 @@ std::string AuditedBinding(const state::v1::RouteBinding& binding) {
 }
 
 std::string AuditedExchange(const state::v1::RouteExchange& exchange) {
-  return StrCat("exchange ", QuotePlain(exchange.name()), ", ",
-                absl::AsciiStrToLower(state::v1::RouteExchange::Type_Name(exchange.type())),
+  state::v1::FieldTable others = exchange.arguments();
+  queues::EraseField(&others, "alternate-exchange");
+  return StrCat("exchange ", QuotePlain(exchange.name()), ", ", routes::ExchangeTypeName(exchange),
                 exchange.auto_delete() ? ", auto-delete" : "",
                 exchange.internal() ? ", internal" : "",
-                exchange.has_alternate() ? ", alternate " + QuoteText(exchange.alternate()) : "");
+                exchange.has_alternate() ? ", alternate " + QuoteText(exchange.alternate()) : "",
+                AuditedArguments(others));
 }
 
 }  // namespace

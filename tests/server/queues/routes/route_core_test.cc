@@ -3,13 +3,16 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "absl/strings/escaping.h"
 #include "common/base/error.h"
 #include "common/env/random.h"
 #include "server/queues/core/message.h"
+#include "server/queues/routes/exchange_type.h"
 #include "server/queues/routes/router.h"
 
 namespace varve::server::routes {
@@ -108,6 +111,76 @@ class RouteCoreTest : public ::testing::Test {
 
   RouteCore core_;
 };
+
+class HashExchangeTest : public RouteCoreTest {
+ protected:
+  void Declare(const std::string& name, const char* argument = nullptr, const char* value = "") {
+    pb::FieldTable arguments;
+    if (argument != nullptr) queues::SetField(&arguments, argument)->set_text(value);
+    pb::RouteRequest request = Declaration(name, pb::RouteExchange::DIRECT);
+    ASSERT_EQ(SetExchangeType("x-consistent-hash", arguments, 7, request.mutable_declare()),
+              absl::OkStatus());
+    Do(request);
+  }
+  Words PicksOf(int keys) const {
+    Words picks;
+    for (int key = 0; key < keys; ++key) picks.push_back(Reached(Message("h", StrCat(key))).at(0));
+    return picks;
+  }
+};
+
+TEST_F(HashExchangeTest, SharesFollowTheWeightsAndANewQueueMovesOnlyItsOwnKeys) {
+  Declare("h");
+  EXPECT_THAT(Reached(Message("h")), IsEmpty());
+  Do(Binding("h", "q1", "1"));
+  Do(Binding("h", "q2", "3"));
+  const Words before = PicksOf(4'000);
+  EXPECT_NEAR(static_cast<double>(std::ranges::count(before, "q1")), 1'000, 100);
+  Do(Binding("h", "q3", "4"));
+  const Words after = PicksOf(4'000);
+  EXPECT_NEAR(static_cast<double>(std::ranges::count(after, "q3")), 2'000, 120);
+  for (size_t i = 0; i < after.size(); ++i) ASSERT_TRUE(after[i] == before[i] || after[i] == "q3");
+  for (const char* key : {"", "0", "-1", "1.5", "one", "4294967296"})
+    EXPECT_EQ(Try(Binding("h", "q4", key)), Reason::QUEUE_PRECONDITION_FAILED) << key;
+}
+
+// The record was written at feature level 7. Neither it nor the choice of queues may change.
+TEST_F(HashExchangeTest, AStoredExchangeKeepsItsMeaning) {
+  ASSERT_EQ(
+      core_.Load(
+          "eh",
+          absl::HexStringToBytes(
+              "0a480a016810043a3e0a250a0e782d64656c617965642d7479706512130a11782d636f"
+              "6e73697374656e742d686173680a150a0b686173682d68656164657212060a0475736572900d01")),
+      absl::OkStatus());
+  EXPECT_EQ(ExchangeTypeName(core_.table().Find("h")->definition), "x-delayed-message");
+  for (const char* queue : {"q1", "q2", "q3"}) Do(Binding("h", queue, "1"));
+  std::string picks;
+  for (int i = 0; i < 12; ++i) {
+    pb::QueueMessage message = Message("h", "ignored");
+    queues::SetField(message.mutable_headers(), "user")->set_integer(i);
+    picks += Reached(message).at(0).substr(1);
+  }
+  EXPECT_EQ(picks, "332323232111");
+}
+
+TEST(ExchangeTypeTest, NewTypesAndStoredArgumentsNeedFeatureLevel7) {
+  pb::FieldTable arguments;
+  queues::SetField(&arguments, "x-delayed-type")->set_text("topic");
+  pb::RouteExchange exchange;
+  for (const char* type : {"x-delayed-message", "x-consistent-hash"})
+    EXPECT_EQ(ReasonOf(SetExchangeType(type, arguments, 6, &exchange)),
+              Reason::UNSUPPORTED_FEATURE);
+  ASSERT_EQ(SetExchangeType("fanout", arguments, 6, &exchange), absl::OkStatus());
+  EXPECT_FALSE(exchange.has_arguments());
+  ASSERT_EQ(SetExchangeType("x-delayed-message", arguments, 7, &exchange), absl::OkStatus());
+  EXPECT_EQ(exchange.type(), pb::RouteExchange::TOPIC);
+  exchange.set_alternate("other");
+  EXPECT_EQ(ArgumentsOf(exchange).entries_size(), 2);
+  queues::SetField(&arguments, "large")->set_text(std::string(kMaxExchangeArgumentBytes, 'x'));
+  EXPECT_EQ(ReasonOf(SetExchangeType("fanout", arguments, 7, &exchange)),
+            Reason::QUEUE_PRECONDITION_FAILED);
+}
 
 TEST_F(RouteCoreTest, RoutesThroughTheBuiltInExchanges) {
   Do(Binding("amq.direct", "q1", "red"));
