@@ -49,7 +49,7 @@ void Backlog::AppendDead(const NewMessage& message, DeathReason reason) {
   builder.Add(message, context_.step.clock_ms());
   pb::QueueChunkIndex index;
   const uint64_t id = kOverflowedBit + ++overflowed_;
-  context_.step.Put(ChunkKey(queue_, id), builder.Finish(&index));
+  context_.step.Put(ChunkKey(queue_, id), context_.shared.Finish(builder, &index));
   std::vector<MessageRef> stored;
   ListMessages(index, id, id, &stored);
   taken_.Put({stored.front(), TakenState::kDead, reason});
@@ -111,6 +111,7 @@ void Backlog::Put(const Taken& taken) {
 void Backlog::Erase(const MessageRef& message) {
   LeaveLane(message.id);
   taken_.Erase(message);
+  if (message.shared != 0) shared_of_[message.chunk] = message.shared;
 }
 
 void Backlog::NoteDelivery(const Taken& front) {
@@ -141,13 +142,17 @@ void Backlog::ClearLanes() {
   }
 }
 
+std::string Backlog::KeyOfBytes(const MessageRef& message) const {
+  return message.shared != 0 ? Key(KeyKind::kSharedChunk, message.shared)
+                             : ChunkKey(queue_, message.chunk);
+}
+
 std::optional<std::string_view> Backlog::BytesOf(const MessageRef& message) {
-  return context_.chunks.Find(ChunkKey(queue_, message.chunk), message.position, message.size);
+  return context_.chunks.Find(KeyOfBytes(message), message.position, message.size);
 }
 
 bool Backlog::IsUnreadable(const MessageRef& message) const {
-  return context_.chunks.has_unreadable() &&
-         context_.chunks.IsUnreadable(ChunkKey(queue_, message.chunk));
+  return context_.chunks.has_unreadable() && context_.chunks.IsUnreadable(KeyOfBytes(message));
 }
 
 bool Backlog::PostponeIfUnreadable(Taken taken) {
@@ -160,7 +165,7 @@ bool Backlog::PostponeIfUnreadable(Taken taken) {
 }
 
 void Backlog::Want(const MessageRef& message) {
-  context_.chunks.Want(ChunkKey(queue_, message.chunk), message.chunk_bytes);
+  context_.chunks.Want(KeyOfBytes(message), message.chunk_bytes);
 }
 
 bool Backlog::WantChunk(const MessageRef& message, uint64_t* previous, size_t* bytes) {
@@ -202,8 +207,12 @@ void Backlog::Save(pb::QueueProgressValue* progress) {
     // Held messages are rarely needed again, so they do not keep their chunk in memory.
     if (!pinned || (taken_.count(TakenState::kReady) == 0 && taken_.dead().empty()))
       context_.chunks.Drop(key);
-    if (!pinned) context_.step.Delete(std::move(key));
+    if (pinned) continue;
+    context_.step.Delete(std::move(key));
+    if (const auto shared = shared_of_.find(chunk); shared != shared_of_.end())
+      context_.shared.Release(shared->second);
   }
+  shared_of_.clear();
   for (const auto& [priority, lane] : lanes_) *progress->add_lanes() = lane.progress();
   progress->set_overflowed(overflowed_);
   progress->set_lane_turn(turns_.lane);

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -77,6 +78,8 @@ class Backlog {
   [[nodiscard]] ReadyOrder Order() const;
   [[nodiscard]] bool IsInLane(uint64_t id) const;
   void LeaveLane(uint64_t id);
+  // The key of the record that has the message's bytes.
+  [[nodiscard]] std::string KeyOfBytes(const MessageRef& message) const;
   // Wants the message's chunk, and returns whether `*bytes` still allows another.
   bool WantChunk(const MessageRef& message, uint64_t* previous, size_t* bytes);
 
@@ -87,6 +90,8 @@ class Backlog {
   ReadyOrder::Turns turns_;
   TakenMessages taken_;
   uint64_t overflowed_ = 0;
+  // The shared chunk of each chunk that has lost a message in this step, if it has one.
+  std::map<uint64_t, uint64_t> shared_of_;
 };
 
 }  // namespace varve::server::queues

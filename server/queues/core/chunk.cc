@@ -9,6 +9,7 @@ namespace varve::server::queues {
 
 bool ChunkBuilder::HasRoomFor(const NewMessage& message) const {
   return empty() || (static_cast<size_t>(index_.sizes_size()) < kMaxChunkMessages &&
+                     message.shared.chunk == shared() &&
                      bytes_.size() + message.bytes.size() <= kMaxChunkBytes);
 }
 
@@ -20,9 +21,16 @@ void ChunkBuilder::Add(const NewMessage& message, int64_t now_ms) {
   if (message.normal_before) index_.add_normal_before(*message.normal_before);
   index_.set_enqueued_ms(now_ms);
   index_.set_priority(message.priority);
-  index_.add_sizes(static_cast<uint32_t>(message.bytes.size()));
   index_.add_body_bytes(message.body_bytes);
-  bytes_.append(message.bytes);
+  if (message.shared.chunk == 0) {
+    index_.add_sizes(static_cast<uint32_t>(message.bytes.size()));
+    bytes_.append(message.bytes);
+    return;
+  }
+  index_.add_sizes(message.shared.size);
+  index_.set_shared(message.shared.chunk);
+  index_.add_shared_positions(message.shared.position);
+  NoteSharedBytes(message.shared.position + message.shared.size);
 }
 
 std::string ChunkBuilder::Finish(pb::QueueChunkIndex* index) {
@@ -57,7 +65,8 @@ absl::StatusOr<pb::QueueChunkIndex> ChunkIndexIn(const Row& stored) {
   const bool parsed = stored.value.size() >= sizeof(int64_t) &&
                       index.ParseFromArray(stored.value.data() + sizeof(int64_t),
                                            static_cast<int>(stored.value.size() - sizeof(int64_t)));
-  if (!parsed || index.sizes().empty() || index.sizes_size() != index.body_bytes_size())
+  if (!parsed || index.sizes().empty() || index.sizes_size() != index.body_bytes_size() ||
+      (index.shared() != 0 && index.sizes_size() != index.shared_positions_size()))
     return BadRecord(stored.key);
   return index;
 }

@@ -61,16 +61,16 @@ Queue* CommandRunner::QueueOf(const pb::QueueCommand& command) const {
 
 // A publish to a missing queue is unroutable, which fails no transaction.
 absl::Status CommandRunner::Admit(const Session& session, size_t count) {
-  std::map<uint64_t, std::vector<const pb::QueuePublish*>> by_queue;
+  std::map<uint64_t, std::vector<Arrival>> by_queue;
   for (size_t i = 0; i < count; ++i) {
     const pb::QueueCommand& command = session.commands[i];
     if (!command.has_publish() || command.sequence() <= session.sequence) continue;
     Queue* const queue = QueueOf(command);
     if (queue == nullptr) continue;
     queues_.Use(*queue);
-    const pb::QueuePublish* const publish = &command.publish();
-    if (count == 1) return queue->Admit({&publish, 1});  // The common case allocates nothing.
-    by_queue[queue->id()].push_back(publish);
+    const Arrival arrival = session.commands.ArrivalAt(i);
+    if (count == 1) return queue->Admit({&arrival, 1});  // The common case allocates nothing.
+    by_queue[queue->id()].push_back(arrival);
   }
   for (const auto& [id, publishes] : by_queue)
     VARVE_RETURN_IF_ERROR(queues_.Find(id)->Admit(publishes));
@@ -209,7 +209,7 @@ absl::StatusOr<Queue*> CommandRunner::Open(const Session& session,
 void CommandRunner::Publish(Session& session, const pb::QueueCommand& command) {
   Queue* const queue = QueueOf(command);
   if (queue == nullptr) return Commit(session, command, NoSuchQueue(command.queue()));
-  queue->Publish(command.publish());
+  queue->Publish(session.commands.ArrivalAt(0));
   NoteApplied(session, command);
 }
 

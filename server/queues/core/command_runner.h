@@ -26,6 +26,7 @@ class CommandRunner {
   // Whether the queues take every publish among the session's next `count` commands. If so, Run
   // must follow for each of these commands, and otherwise Refuse.
   absl::Status Admit(const Session& session, size_t count);
+  // `command` is the session's first.
   Result Run(Session& session, const pb::QueueCommand& command);
   // Answers the command with an error, and requeues the deliveries that it would have settled.
   void Refuse(Session& session, const pb::QueueCommand& command, const absl::Status& why);

@@ -16,22 +16,15 @@ constexpr size_t kMaxLargeGroupBytes = kMaxStoredMessageBytes + 16 * limits::kKi
 // A session's commands wait while its broker has not confirmed this many stored replies.
 constexpr size_t kMaxStoredReplies = 4'096;
 
-size_t BytesOfPublish(const pb::QueuePublish& publish) {
+size_t OverheadOf(const pb::QueuePublish& publish) {
   const size_t id = publish.deduplication_id().size();
-  return std::min(publish.message().size(), kMaxStoredMessageBytes) + kCommandOverheadBytes +
-         (id == 0 ? 0 : 4 * id + kCommandOverheadBytes);
+  return kCommandOverheadBytes + (id == 0 ? 0 : 4 * id + kCommandOverheadBytes);
 }
 
-// The limit of the session's first group. A broker sends more than kMaxJoinedBytes of messages only
-// if the cluster's feature level allows an entry of their size.
-size_t LimitOfGroup(const Session& session, size_t commands) {
-  size_t bytes = 0;
-  for (size_t i = 0; i < commands; ++i) {
-    bytes += session.commands[i].publish().message().size();
-    for (const pb::QueuePublish& record : session.commands[i].feed().records())
-      bytes += record.message().size();
-  }
-  return bytes > kMaxJoinedBytes ? kMaxLargeGroupBytes : kMaxGroupBytes;
+// A broker sends more than kMaxJoinedBytes of messages only if the cluster's feature level allows
+// an entry of their size.
+size_t LimitOfGroup(size_t message_bytes) {
+  return message_bytes > kMaxJoinedBytes ? kMaxLargeGroupBytes : kMaxGroupBytes;
 }
 
 absl::Status GroupTooLarge() {
@@ -48,18 +41,27 @@ bool IsRunnable(const Session& session) {
 
 }  // namespace
 
+bool CommandScheduler::IsStored(const Session& session, size_t at) const {
+  const SharedPlace* const place = session.commands.ArrivalAt(at).place;
+  return place != nullptr && (session.commands.Repeats(at) || context_.shared.Has(*place));
+}
+
 // A settle rewrites the records of the chunks that it touches. That is little in practice, so the
 // bound only has to keep a step within a batch.
 CommandScheduler::Group CommandScheduler::GroupAt(const Session& session, size_t first) const {
   Group group;
   size_t settled = 0;
+  const auto add = [&group](const pb::QueuePublish& publish, bool stored) {
+    const size_t bytes = stored ? 0 : std::min(publish.message().size(), kMaxStoredMessageBytes);
+    group.message_bytes += bytes;
+    group.bytes += bytes + OverheadOf(publish);
+  };
   for (bool joined = true; joined; ++group.commands) {
-    const pb::QueueCommand& command = session.commands[first + group.commands];
+    const size_t at = first + group.commands;
+    const pb::QueueCommand& command = session.commands[at];
     joined = command.joined();
-    group.bytes +=
-        command.has_publish() ? BytesOfPublish(command.publish()) : kCommandOverheadBytes;
-    for (const pb::QueuePublish& record : command.feed().records())
-      group.bytes += BytesOfPublish(record);
+    add(session.commands.ArrivalAt(at).publish, IsStored(session, at));
+    for (const pb::QueuePublish& record : command.feed().records()) add(record, /*stored=*/false);
     for (const pb::QueueTopicCursor& cursor : command.declare().cursors())
       group.bytes += Step::kRecordBytes + cursor.ByteSizeLong();
     settled += static_cast<size_t>(command.settle().ids_size());
@@ -72,16 +74,18 @@ CommandScheduler::Group CommandScheduler::GroupAt(const Session& session, size_t
 }
 
 void CommandScheduler::VisitDeduplicationIds(
-    const pb::QueueCommand& command,
+    const Session& session, size_t at,
     absl::FunctionRef<void(Queue&, DeduplicationWindow&, const std::string& id)> visit) const {
-  if (command.publish().deduplication_id().empty() && !command.has_feed()) return;
+  const pb::QueueCommand& command = session.commands[at];
+  const Arrival arrival = session.commands.ArrivalAt(at);
+  if (arrival.publish.deduplication_id().empty() && !command.has_feed()) return;
   Queue* const queue = runner_.QueueOf(command);
   if (queue == nullptr) return;
   const auto check = [&](const pb::QueuePublish& publish) {
     if (DeduplicationWindow* const window = queue->WindowFor(publish))
       visit(*queue, *window, publish.deduplication_id());
   };
-  check(command.publish());
+  check(arrival.publish);
   for (const pb::QueuePublish& record : command.feed().records()) check(record);
 }
 
@@ -102,11 +106,12 @@ void CommandScheduler::PlanReads(std::vector<StoreRead>* reads) {
       const Group group = GroupAt(session, at);
       bytes += group.bytes;
       for (const size_t end = at + group.commands; at < end; ++at)
-        VisitDeduplicationIds(session.commands[at], [&](Queue& queue, DeduplicationWindow& window,
-                                                        const std::string& message_id) {
-          queues_.Use(queue);
-          window.PlanLookup(message_id, reads);
-        });
+        VisitDeduplicationIds(
+            session, at,
+            [&](Queue& queue, DeduplicationWindow& window, const std::string& message_id) {
+              queues_.Use(queue);
+              window.PlanLookup(message_id, reads);
+            });
     }
   }
 }
@@ -121,9 +126,10 @@ bool CommandScheduler::MayStart(const Session& session, const Group& group) cons
     const pb::QueueCommand& command = session.commands[i];
     // No delivery may follow the reply to a cancel, and replies are handled first.
     if (command.has_cancel() && step.HasDeliveriesFor(session.id)) return false;
-    VisitDeduplicationIds(command, [&](Queue&, DeduplicationWindow& window, const std::string& id) {
-      known = known && window.Knows(id);
-    });
+    VisitDeduplicationIds(session, i,
+                          [&](Queue&, DeduplicationWindow& window, const std::string& id) {
+                            known = known && window.Knows(id);
+                          });
   }
   return known;
 }
@@ -146,7 +152,7 @@ void CommandScheduler::RunSession(Session& session) {
     const Group group = GroupAt(session, 0);
     if (!MayStart(session, group)) return;
     taken_bytes_ += group.bytes;
-    const absl::Status refusal = group.bound > LimitOfGroup(session, group.commands)
+    const absl::Status refusal = group.bound > LimitOfGroup(group.message_bytes)
                                      ? GroupTooLarge()
                                      : runner_.Admit(session, group.commands);
     for (size_t i = 0; i < group.commands; ++i, session.commands.pop_front()) {

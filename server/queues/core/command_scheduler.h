@@ -31,14 +31,17 @@ class CommandScheduler {
   // Commands that are committed together.
   struct Group {
     size_t commands = 0;
+    size_t message_bytes = 0;
     size_t bytes = 0;  // about what they write
     size_t bound = 0;  // what they write at most
   };
+  // Whether the command's message needs no further record.
+  [[nodiscard]] bool IsStored(const Session& session, size_t at) const;
   [[nodiscard]] Group GroupAt(const Session& session, size_t first) const;
   [[nodiscard]] bool MayStart(const Session& session, const Group& group) const;
   // Calls `visit` for each of the command's ids that its queue checks for duplicates.
   void VisitDeduplicationIds(
-      const pb::QueueCommand& command,
+      const Session& session, size_t at,
       absl::FunctionRef<void(Queue&, DeduplicationWindow&, const std::string& id)> visit) const;
   [[nodiscard]] std::vector<uint64_t> SessionsInTurn() const;
   void EndOlderSessions(const Session& session);

@@ -30,7 +30,8 @@ void DelayedMessages::Add(const NewMessage& message, int64_t due_ms) {
   builder.Add(message, context_.step.clock_ms());
   pb::QueueChunkIndex index;
   std::string key = WithNumber(Prefix(progress_.generation()), static_cast<uint64_t>(due_ms));
-  context_.step.Put(WithNumber(std::move(key), progress_.last_number()), builder.Finish(&index));
+  context_.step.Put(WithNumber(std::move(key), progress_.last_number()),
+                    context_.shared.Finish(builder, &index));
 }
 
 void DelayedMessages::RetryUnreadable() {
@@ -45,19 +46,26 @@ bool DelayedMessages::Release(absl::FunctionRef<void(const NewMessage&)> enqueue
   RetryUnreadable();
   for (; !due_.empty() && step.has_room() && context_.room.ok(); due_.pop_front()) {
     const auto& [key, index] = due_.front();
-    const std::optional<std::string_view> bytes = context_.chunks.Find(key, 0, index.sizes(0));
+    // A shared message stays where it is.
+    const std::optional<std::string_view> bytes =
+        index.shared() != 0 ? std::optional(std::string_view())
+                            : context_.chunks.Find(key, 0, index.sizes(0));
     if (!bytes && context_.chunks.IsUnreadable(key)) {
       unreadable_.insert(key);
       continue;
     }
     if (!bytes) {
-      for (const Due& each : due_) context_.chunks.Want(each.key, each.index.sizes(0));
+      for (const Due& each : due_)
+        if (each.index.shared() == 0) context_.chunks.Want(each.key, each.index.sizes(0));
       return false;
     }
     if (!step.MakeRoomFor(bytes->size())) break;
     NewMessage message{*bytes, index.body_bytes(0), index.priority(), std::nullopt};
     if (!index.ttl_ms().empty()) message.ttl_ms = index.ttl_ms(0);
+    if (index.shared() != 0)
+      message.shared = {index.shared(), index.shared_positions(0), index.sizes(0)};
     enqueue(message);
+    context_.shared.Release(index.shared());
     progress_.set_count(size() - 1);
     progress_.set_stored_bytes(stored_bytes() - bytes->size() - kMessageOverheadBytes);
     context_.chunks.Drop(key);

@@ -26,13 +26,13 @@ void Lane::Seal() {
   if (unsealed_.empty()) return;
   context_.step.Unreserve(unsealed_.message_bytes());
   pb::QueueChunkIndex index;
-  std::string value = unsealed_.Finish(&index);
+  std::string value = context_.shared.Finish(unsealed_, &index);
   const uint64_t first = progress_.next() - static_cast<uint64_t>(index.sizes_size());
   const uint64_t last = progress_.next() - 1;
   std::string key = ChunkKey(queue_, last);
   if (window_end() == first && window_.size() < capacity_) {
     ListMessages(index, last, first, &window_);
-    context_.chunks.Add(key, value);
+    if (index.shared() == 0) context_.chunks.Add(key, value);
   }
   context_.step.Put(std::move(key), std::move(value));
 }
@@ -41,7 +41,8 @@ void Lane::Pop() {
   const MessageRef& message = window_.front();
   progress_.set_head(message.id + 1);
   progress_.set_body_bytes(progress_.body_bytes() - message.body_bytes);
-  progress_.set_stored_bytes(progress_.stored_bytes() - message.size - kMessageOverheadBytes);
+  const uint32_t own_bytes = message.shared == 0 ? message.size : 0;
+  progress_.set_stored_bytes(progress_.stored_bytes() - own_bytes - kMessageOverheadBytes);
   window_.pop_front();
   capacity_ = std::min(capacity_ + 4, kMaxWindow);
 }

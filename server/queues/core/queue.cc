@@ -68,6 +68,15 @@ NewMessage Queue::MessageOf(const pb::QueuePublish& publish) const {
   return message;
 }
 
+NewMessage Queue::Take(const Arrival& arrival) {
+  NewMessage message = MessageOf(arrival.publish);
+  if (arrival.place == nullptr) return message;
+  if (!context_.shared.Has(*arrival.place)) *arrival.place = context_.shared.Store(arrival.publish);
+  message.bytes = {};
+  message.shared = *arrival.place;
+  return message;
+}
+
 bool Queue::CountIfDuplicate(const pb::QueuePublish& publish) {
   if (WindowFor(publish) == nullptr || !window_.Contains(publish.deduplication_id())) return false;
   counters_.set_duplicates(counters_.duplicates() + 1);
@@ -83,17 +92,18 @@ bool Queue::HasRoomFor(uint64_t messages, uint64_t bytes) {
   return !dispatcher_.Exceeds(messages, bytes);
 }
 
-absl::Status Queue::RefuseAtLimit(const pb::QueuePublish& publish) {
+absl::Status Queue::RefuseAtLimit(const Arrival& arrival) {
   counters_.set_refused(counters_.refused() + 1);
   if (settings_.overflow == Overflow::kRejectPublishDlx && settings_.dead_letter_exchange &&
-      !publish.kept_if_refused() && backlog_.MayTakeMore()) {
+      !arrival.publish.kept_if_refused() && backlog_.MayTakeMore()) {
     counters_.set_dead_lettered(counters_.dead_lettered() + 1);
-    backlog_.AppendDead(MessageOf(publish), DeathReason::kMaxLength);
+    backlog_.AppendDead(Take(arrival), DeathReason::kMaxLength);
   }
   return MakeError(Reason::QUEUE_FULL, "queue ", QuoteName(name()), " is at its length limit");
 }
 
-void Queue::Store(const pb::QueuePublish& publish) {
+void Queue::Store(const Arrival& arrival) {
+  const pb::QueuePublish& publish = arrival.publish;
   const int64_t now_ms = context_.step.clock_ms();
   if (WindowFor(publish) != nullptr)
     window_.Add(publish.deduplication_id(), now_ms + settings_.deduplication_ms);
@@ -101,27 +111,28 @@ void Queue::Store(const pb::QueuePublish& publish) {
   // A length limit consumes the head too, and should hold by the time the publish is confirmed.
   const bool consumed =
       consumers().size() > 0 || settings_.max_length || settings_.max_length_bytes;
-  if (publish.delay_ms() <= 0) return backlog_.Append(MessageOf(publish), consumed);
-  delayed_.Add(MessageOf(publish), now_ms + std::min(publish.delay_ms(), kMaxQueueDurationMs));
+  if (publish.delay_ms() <= 0) return backlog_.Append(Take(arrival), consumed);
+  delayed_.Add(Take(arrival), now_ms + std::min(publish.delay_ms(), kMaxQueueDurationMs));
 }
 
 // A refused message does not enter the deduplication window, so its retry is not a duplicate.
-absl::Status Queue::Admit(std::span<const pb::QueuePublish* const> publishes) {
+absl::Status Queue::Admit(std::span<const Arrival> arrivals) {
   const bool limited = settings_.overflow != Overflow::kDropHead;
   // Messages that go straight to a consumer take no room.
-  uint64_t credit = limited && publishes.size() > 1 ? consumers().MessageCredit() : 0;
+  uint64_t credit = limited && arrivals.size() > 1 ? consumers().MessageCredit() : 0;
   credit -= std::min(credit, ready());
   uint64_t messages = 0;
   uint64_t bytes = 0;
   std::set<std::string_view> ids;
   absl::Status refusal;
-  for (const pb::QueuePublish* const publish : publishes) {
+  for (const Arrival& arrival : arrivals) {
+    const pb::QueuePublish* const publish = &arrival.publish;
     const std::string& id = publish->deduplication_id();
     if (WindowFor(*publish) != nullptr && (window_.Contains(id) || !ids.insert(id).second))
       continue;
     VARVE_RETURN_IF_ERROR(CheckStorable(*publish));
     if (limited && !HasRoomFor(messages + 1, bytes + publish->body_bytes())) {
-      refusal = RefuseAtLimit(*publish);
+      refusal = RefuseAtLimit(arrival);
       continue;
     }
     if (publish->delay_ms() > 0) continue;
@@ -135,8 +146,8 @@ absl::Status Queue::Admit(std::span<const pb::QueuePublish* const> publishes) {
   return refusal;
 }
 
-void Queue::Publish(const pb::QueuePublish& publish) {
-  if (!CountIfDuplicate(publish)) Store(publish);
+void Queue::Publish(const Arrival& arrival) {
+  if (!CountIfDuplicate(arrival.publish)) Store(arrival);
 }
 
 absl::Status Queue::Feed(const pb::QueueFeed& feed) {
@@ -152,7 +163,7 @@ absl::Status Queue::Feed(const pb::QueueFeed& feed) {
   for (const pb::QueuePublish& record : feed.records())
     VARVE_RETURN_IF_ERROR(CheckStorable(record));
   for (const pb::QueuePublish& record : feed.records())
-    if (!CountIfDuplicate(record)) Store(record);
+    if (!CountIfDuplicate(record)) Store({record});
   counters_.set_topic_records_lost(counters_.topic_records_lost() + feed.records_lost());
   context_.drops.Add(DropReason::kTopicRecordLost, name(), feed.records_lost());
   SetCursor(feed.cursor());

@@ -43,9 +43,9 @@ class Queue {
   [[nodiscard]] DeduplicationWindow* WindowFor(const pb::QueuePublish& publish);
   // Whether the queue takes all of these messages. Those over a length limit are counted as
   // refused, and become dead letters with reject-publish-dlx.
-  absl::Status Admit(std::span<const pb::QueuePublish* const> publishes);
+  absl::Status Admit(std::span<const Arrival> arrivals);
   // Admit must have accepted the message in this step.
-  void Publish(const pb::QueuePublish& publish);
+  void Publish(const Arrival& arrival);
   absl::Status Feed(const pb::QueueFeed& feed);
   void SetCursor(const pb::QueueTopicCursor& cursor);
   void SetFeedStatus(const pb::QueueFeedStatus& status) { feed_status_ = status; }
@@ -76,10 +76,12 @@ class Queue {
  private:
   [[nodiscard]] absl::Status CheckStorable(const pb::QueuePublish& publish) const;
   [[nodiscard]] NewMessage MessageOf(const pb::QueuePublish& publish) const;
+  // The result must be stored in this step.
+  NewMessage Take(const Arrival& arrival);
   bool HasRoomFor(uint64_t messages, uint64_t bytes);
-  absl::Status RefuseAtLimit(const pb::QueuePublish& publish);
+  absl::Status RefuseAtLimit(const Arrival& arrival);
   bool CountIfDuplicate(const pb::QueuePublish& publish);
-  void Store(const pb::QueuePublish& publish);
+  void Store(const Arrival& arrival);
   [[nodiscard]] std::optional<MonoTime> ExpiryTime() const;
 
   QueueContext& context_;

@@ -7,6 +7,7 @@
 #include "server/queues/core/consumers.h"
 #include "server/queues/core/drops.h"
 #include "server/queues/core/queue_limits.h"
+#include "server/queues/core/shared_chunks.h"
 #include "server/queues/core/step.h"
 #include "server/queues/core/sweeper.h"
 
@@ -16,7 +17,8 @@ struct QueueContext {
   Step step;
   DropList drops;
   ChunkCache chunks;
-  Sweeper sweeper{step};
+  SharedChunks shared{step, chunks};
+  Sweeper sweeper{step, shared};
   int64_t blocked_since_ms = 0;  // while `room` is an error
   // The sessions that publish dead letters, each as its consumer 0.
   Consumers forwarders{/*single_active=*/false};

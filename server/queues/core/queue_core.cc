@@ -35,7 +35,11 @@ absl::Status QueueCore::Restore(const Row& row) {
       context_.sweeper.Restore(NumberAt(row.key, 1), std::move(range));
       return absl::OkStatus();
     }
+    case KeyKind::kShared:
+      return context_.shared.Restore(row);
     case KeyKind::kBacklog:
+    case KeyKind::kReferences:
+    case KeyKind::kSharedChunk:
       break;
   }
   return BadRecord(row.key);
@@ -64,6 +68,7 @@ std::vector<StoreRead> QueueCore::PlanReads(const QueueTimes& times) {
   std::vector<StoreRead> reads;
   if (!commands_pause_) scheduler_.PlanReads(&reads);
   queues_.PlanReads(&reads);
+  context_.shared.PlanReads(&reads);
   const size_t first_sweep = reads.size();
   context_.sweeper.PlanReads(&reads);
   // The chunks of deleted and purged queues would otherwise stay until the cache is full.
@@ -110,7 +115,7 @@ void QueueCore::AddChunks(std::vector<Row> found, const std::vector<std::string>
 
 bool QueueCore::has_work() const {
   return scheduler_.has_work() || queues_.has_work() || lifecycle_.has_work() ||
-         runner_.has_work() || context_.sweeper.has_work();
+         runner_.has_work() || context_.sweeper.has_work() || context_.shared.has_work();
 }
 
 std::optional<MonoTime> QueueCore::NextDeadline() const {

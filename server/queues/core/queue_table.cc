@@ -194,6 +194,7 @@ void QueueTable::Save() {
     SetDeadline(slot, slot.retries ? std::min(deadline.value_or(retry), retry) : deadline);
     if (queue.wants_read() && in_reading_.insert(id).second) reading_.push_back(id);
   }
+  context_.shared.Save();
   SaveTotals();
 }
 
@@ -201,13 +202,14 @@ void QueueTable::SaveTotals() {
   const QueueClock& clock = context_.step.clock();
   const bool clock_due =
       stores_clock_ && clock.Outdates(totals_.clock(), context_.step.has_changes());
+  const uint64_t live = live_bytes_ + context_.shared.stored_bytes();
   const uint64_t error =
-      std::max(live_bytes_, totals_.live_bytes()) - std::min(live_bytes_, totals_.live_bytes());
+      std::max(live, totals_.live_bytes()) - std::min(live, totals_.live_bytes());
   if (queues_created_ == totals_.queues_created() && error <= kLiveBytesTolerance && !clock_due)
     return;
   if (stores_clock_) clock.Save(totals_.mutable_clock());
   totals_.set_queues_created(queues_created_);
-  totals_.set_live_bytes(live_bytes_);
+  totals_.set_live_bytes(live);
   context_.step.Put(Key(KeyKind::kTotals), totals_);
 }
 

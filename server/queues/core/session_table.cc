@@ -135,7 +135,7 @@ void SessionTable::Accept(Session& session, pb::QueueSessionRequest& request) {
   if (request.commands().empty()) return;
   request.mutable_commands()->rbegin()->set_joined(false);
   for (pb::QueueCommand& command : *request.mutable_commands())
-    session.commands.push_back(std::move(command));
+    session.commands.Add(std::move(command));
 }
 
 void SessionTable::Erase(Session& session) {

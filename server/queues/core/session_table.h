@@ -3,12 +3,12 @@
 #define VARVE_SERVER_QUEUES_CORE_SESSION_TABLE_H_
 
 #include <cstdint>
-#include <deque>
 #include <map>
 #include <optional>
 #include <vector>
 
 #include "server/queues/core/step.h"
+#include "server/queues/core/waiting_commands.h"
 #include "varve/state/v1/queue_store.pb.h"
 
 namespace varve::server::queues {
@@ -31,7 +31,7 @@ struct Session {
   // Of the link, which only this leader knows.
   bool linked = false;
   std::optional<pb::QueueAttach> attach;  // is not carried out yet
-  std::deque<pb::QueueCommand> commands;
+  WaitingCommands commands;
   uint64_t received = 0;
   uint64_t events_sent = 0;
   uint64_t committed_through = 0;

@@ -32,6 +32,7 @@ std::string ChunkKey(uint64_t queue, uint64_t last_id) {
 }
 
 bool IsChunkKey(std::string_view key) {
+  if (key.starts_with(static_cast<char>(KeyKind::kSharedChunk))) return true;
   if (key.size() <= kBacklogPrefixBytes || key[0] != static_cast<char>(KeyKind::kBacklog))
     return false;
   const auto kind = static_cast<BacklogKind>(key[kBacklogPrefixBytes - 1]);

@@ -8,18 +8,21 @@
 
 namespace varve::server::queues {
 
-// The first byte of a key. A new leader loads every kind but kBacklog, in this order.
+// The first byte of a key. A new leader loads the kinds before kBacklog, in this order.
 enum class KeyKind : char {
   kTotals = 'a',
-  kDefinition = 'b',  // queue
-  kProgress = 'c',    // queue
-  kSession = 'd',     // session
-  kConsumer = 'e',    // session, consumer
-  kCursor = 'f',      // queue, partition of its topic
-  kTaken = 'g',       // queue, last id of a chunk
-  kGarbage = 'h',     // number
-  kDeleted = 'i',     // queue
-  kBacklog = 'm',     // queue, BacklogKind, ...
+  kDefinition = 'b',   // queue
+  kProgress = 'c',     // queue
+  kSession = 'd',      // session
+  kConsumer = 'e',     // session, consumer
+  kCursor = 'f',       // queue, partition of its topic
+  kTaken = 'g',        // queue, last id of a chunk
+  kGarbage = 'h',      // number
+  kDeleted = 'i',      // queue
+  kShared = 'l',       // nothing, for the totals; or the number of a shared chunk, for a change
+  kBacklog = 'm',      // queue, BacklogKind, ...
+  kReferences = 'r',   // number of a shared chunk
+  kSharedChunk = 's',  // number
 };
 
 enum class BacklogKind : char {

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "common/base/error.h"
 #include "server/queues/core/stored_keys.h"
 
 namespace varve::server::queues {
@@ -24,17 +25,29 @@ void Sweeper::PlanReads(std::vector<StoreRead>* reads) {
   const pb::QueueGarbageValue& range = ranges_.begin()->second;
   reads->push_back({range.from(), range.to(), kKeysPerRead, [this](std::vector<Row> rows) {
                       read_to_end_ = rows.size() < kKeysPerRead;
-                      for (Row& row : rows) keys_.push_back(std::move(row.key));
-                      return absl::OkStatus();
+                      return AddKeys(std::move(rows));
                     }});
+}
+
+absl::Status Sweeper::AddKeys(std::vector<Row> rows) {
+  for (Row& row : rows) {
+    uint64_t shared = 0;
+    if (IsChunkKey(row.key)) {
+      VARVE_ASSIGN_OR_RETURN(const pb::QueueChunkIndex index, ChunkIndexIn(row));
+      shared = index.shared();
+    }
+    keys_.push_back({std::move(row.key), shared});
+  }
+  return absl::OkStatus();
 }
 
 void Sweeper::Advance() {
   if (keys_.empty() && !read_to_end_) return;
   auto& [number, range] = *ranges_.begin();
   for (; !keys_.empty() && step_.has_room(); keys_.pop_front()) {
-    range.set_from(keys_.front());
-    step_.Delete(std::move(keys_.front()));
+    range.set_from(keys_.front().key);
+    shared_.Release(keys_.front().shared);
+    step_.Delete(std::move(keys_.front().key));
   }
   if (!keys_.empty() || !read_to_end_) return step_.Put(Key(KeyKind::kGarbage, number), range);
   step_.Delete(Key(KeyKind::kGarbage, number));

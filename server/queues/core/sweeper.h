@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "server/queues/core/shared_chunks.h"
 #include "server/queues/core/step.h"
 #include "varve/state/v1/queue_store.pb.h"
 
@@ -16,7 +17,7 @@ namespace varve::server::queues {
 // The ranges are stored, so a new leader continues where the old one stopped.
 class Sweeper {
  public:
-  explicit Sweeper(Step& step) : step_(step) {}
+  Sweeper(Step& step, SharedChunks& shared) : step_(step), shared_(shared) {}
   void Restore(uint64_t number, pb::QueueGarbageValue range);
 
   // No key of [from, to) may be written again.
@@ -26,9 +27,16 @@ class Sweeper {
   void Advance();
 
  private:
+  struct Garbage {
+    std::string key;
+    uint64_t shared = 0;  // the shared chunk that the record refers to
+  };
+  absl::Status AddKeys(std::vector<Row> rows);
+
   Step& step_;
+  SharedChunks& shared_;
   std::map<uint64_t, pb::QueueGarbageValue> ranges_;
-  std::deque<std::string> keys_;  // read from the first range
+  std::deque<Garbage> keys_;  // read from the first range
   bool read_to_end_ = false;
 };
 

@@ -12,6 +12,7 @@ absl::Status TakenMessages::Restore(const Row& row) {
   message.chunk = NumberAt(row.key, 1 + kKeyNumberBytes);
   message.enqueued_ms = value.enqueued_ms();
   message.chunk_bytes = value.chunk_bytes();
+  message.shared = value.shared();
   for (const pb::QueueTakenValue::Entry& entry : value.entries()) {
     message.id = message.chunk - entry.before_last();
     if (entry.state() >= std::size(counts_) || all_.contains(message.id)) return BadRecord(row.key);
@@ -34,7 +35,8 @@ void TakenMessages::Insert(const Taken& taken) {
   all_.emplace_hint(all_.end(), taken.message.id, taken);
   Index(taken);
   ++context_.taken;
-  if (pinned_[taken.message.chunk].messages++ == 0) pinned_bytes_ += taken.message.chunk_bytes;
+  if (pinned_[taken.message.chunk].messages++ == 0 && taken.message.shared == 0)
+    pinned_bytes_ += taken.message.chunk_bytes;
 }
 
 void TakenMessages::Put(const Taken& taken) {
@@ -54,7 +56,8 @@ void TakenMessages::Erase(const MessageRef& message) {
   const auto found = all_.find(message.id);
   if (found == all_.end()) return;
   Unindex(found->second);
-  if (--pinned_[message.chunk].messages == 0) pinned_bytes_ -= message.chunk_bytes;
+  if (--pinned_[message.chunk].messages == 0 && message.shared == 0)
+    pinned_bytes_ -= message.chunk_bytes;
   --context_.taken;
   all_.erase(found);
 }
@@ -125,6 +128,7 @@ void TakenMessages::Write(uint64_t chunk, pb::QueueTakenValue* value) {
     if (message.chunk != chunk) break;
     value->set_enqueued_ms(message.enqueued_ms);
     value->set_chunk_bytes(message.chunk_bytes);
+    value->set_shared(message.shared);
     pb::QueueTakenValue::Entry* const entry = value->add_entries();
     entry->set_before_last(static_cast<uint32_t>(chunk - message.id));
     entry->set_position(message.position);

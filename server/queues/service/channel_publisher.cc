@@ -10,9 +10,6 @@
 namespace varve::server::queueing {
 namespace {
 
-// A message takes memory for each of its targets, which the publish window cannot know.
-constexpr size_t kMaxTargetsInFlight = 20'000;
-
 absl::Status BrokerPublishLimit() {
   return MakeError(Reason::OVERLOADED, "the broker's memory for unconfirmed publishes is used up");
 }
@@ -74,7 +71,7 @@ void ChannelPublisher::Continue() {
   if (!dispatched_ || awaits_routes_) return;
   RouteCache& cache = scope_->backend.routes();
   while (next_ < batch_.messages.size()) {
-    if (targets_in_flight_ >= kMaxTargetsInFlight) return;
+    if (fan_out_.used_up()) return;
     if (routes::NeedsTable(batch_.messages[next_].message.exchange()) && routes_error_.ok() &&
         !cache.IsCurrent(began_)) {
       awaits_routes_ = true;
@@ -192,8 +189,8 @@ uint64_t ChannelPublisher::AddSlot(Prepared& prepared, size_t cost) {
   slot.outcome.returned = std::move(prepared.returned);
   slot.cost = cost;
   slot.place = std::move(prepared.place);
-  slot.targets = prepared.routed.targets.queues.size() + prepared.routed.targets.topics.size();
-  targets_in_flight_ += slot.targets;
+  slot.fan_out_cost = scope_->backend.dispatcher().FanOutCostOf(prepared.routed);
+  fan_out_.Add(slot.fan_out_cost);
   return first_slot_ + slots_.size() - 1;
 }
 
@@ -215,7 +212,7 @@ void ChannelPublisher::OnOutcome(uint64_t number, const absl::Status& error, boo
   slot.outcome.kind = !error.ok() ? Kind::kRefused : stored ? Kind::kStored : Kind::kUnroutable;
   slot.outcome.error = error;
   if (slot.outcome.kind != Kind::kUnroutable) slot.outcome.returned.reset();
-  targets_in_flight_ -= slot.targets;
+  fan_out_.Remove(slot.fan_out_cost);
   if (slot.outcome.kind != Kind::kStored && slot.outcome.returned == nullptr) {
     const auto reason =
         error.ok() ? queues::DropReason::kPublishUnroutable : queues::DropReason::kPublishRefused;

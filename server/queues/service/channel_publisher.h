@@ -24,7 +24,8 @@ class ChannelPublisher final : public PatientPublisher,
     queues::DropPlace place;
   };
 
-  explicit ChannelPublisher(ScopeRef scope) : scope_(std::move(scope)) {}
+  explicit ChannelPublisher(ScopeRef scope)
+      : scope_(std::move(scope)), fan_out_(scope_->backend.dispatcher().NewFanOutShare()) {}
 
   // `dispatched` runs when every message is on its way, perhaps within the call. No other batch may
   // start before that.
@@ -48,7 +49,7 @@ class ChannelPublisher final : public PatientPublisher,
   struct Slot {
     PublishOutcome outcome;
     size_t cost = 0;
-    size_t targets = 0;
+    size_t fan_out_cost = 0;
     bool decided = false;
     queues::DropPlace place = {};
   };
@@ -66,7 +67,7 @@ class ChannelPublisher final : public PatientPublisher,
   const ScopeRef scope_;
   std::deque<Slot> slots_;
   uint64_t first_slot_ = 0;
-  size_t targets_in_flight_ = 0;
+  FanOutShare fan_out_;
   bool report_scheduled_ = false;
   Task when_reported_;
 

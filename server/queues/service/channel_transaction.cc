@@ -28,7 +28,7 @@ TransactionSizeLimit TransactionSizeLimitIn(const Catalogue& catalogue) {
 absl::Status TransactionTooLarge(const TransactionSizeLimit& limit) {
   return MakeError(Reason::REQUEST_TOO_LARGE, "a transaction may have ", kMaxTransactionOperations,
                    " publishes and settlements and ", limit.bytes,
-                   " bytes, counting each queue that a message reaches");
+                   " bytes, counting each copy and each queue that a message reaches");
 }
 
 }  // namespace
@@ -101,10 +101,14 @@ absl::StatusOr<ChannelTransaction::Plan> ChannelTransaction::PrepareAll() {
   for (PublishRequest& request : messages_) {
     VARVE_ASSIGN_OR_RETURN(plan.messages.emplace_back(), publisher_.Prepare(request));
     const RoutedMessage& routed = plan.messages.back().routed;
-    const size_t size = routed.publish.ByteSizeLong() + limit.command_bytes;
+    const size_t size = routed.publish.ByteSizeLong();
+    const bool shared = scope_->backend.dispatcher().Shares(routed);
+    std::array<bool, kQueuesPartitions> reached{};
     for (const routes::QueueTarget& queue : routed.targets.queues) {
       const uint32_t partition = PartitionOfQueue(queue.name);
-      bytes[partition] += size + queue.name.size();
+      const bool repeats = std::exchange(reached[partition], true) && shared;
+      bytes[partition] += (repeats ? 4 * routed.publish.deduplication_id().size() : size) +
+                          limit.command_bytes + queue.name.size();
       plan.partitions.insert(partition);
     }
     plan.reaches_topic = plan.reaches_topic || !routed.targets.topics.empty();

@@ -19,9 +19,7 @@ constexpr size_t kCommandOverheadBytes = 128;
 void CommandQueue::Add(pb::QueueCommand command, std::shared_ptr<const pb::QueuePublish> publish,
                        CommandDone done) {
   command.set_sequence(first_ + commands_.size());
-  const size_t bytes =
-      kCommandOverheadBytes + (publish ? publish->message().size() : command.ByteSizeLong());
-  commands_.push_back({std::move(command), std::move(publish), std::move(done), bytes});
+  commands_.push_back({std::move(command), std::move(publish), std::move(done)});
 }
 
 void CommandQueue::EndGroup() {
@@ -32,15 +30,26 @@ void CommandQueue::EndGroup() {
 bool CommandQueue::Fill(pb::QueueSessionRequest* request) {
   size_t bytes = 0;
   bool joined = false;
+  const pb::QueuePublish* shared = nullptr;  // the message of the last command, if others repeat it
   for (next_to_send_ = std::max(next_to_send_, first_); next_to_send_ - first_ < commands_.size();
        ++next_to_send_) {
-    const Entry& entry = commands_[next_to_send_ - first_];
+    Entry& entry = commands_[next_to_send_ - first_];
     if (entry.answered) continue;
-    if (!joined && (bytes_in_flight_ >= kSessionWindowBytes || bytes >= kSessionRequestBytes))
+    const bool repeats = shared != nullptr && shared == entry.publish.get();
+    if (!joined && !repeats &&
+        (bytes_in_flight_ >= kSessionWindowBytes || bytes >= kSessionRequestBytes))
       break;
     pb::QueueCommand& command = *request->add_commands();
     command = entry.command;
-    if (entry.publish) *command.mutable_publish() = *entry.publish;
+    shared = command.publish().audience() != 0 ? entry.publish.get() : nullptr;
+    if (repeats) {
+      command.mutable_publish()->clear_audience();
+      command.mutable_publish()->set_repeats(true);
+    } else if (entry.publish) {
+      command.mutable_publish()->MergeFrom(*entry.publish);
+    }
+    entry.bytes = kCommandOverheadBytes +
+                  (entry.publish ? command.publish().message().size() : command.ByteSizeLong());
     joined = command.joined();
     bytes += entry.bytes;
     bytes_in_flight_ += entry.bytes;

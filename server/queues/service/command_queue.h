@@ -18,7 +18,8 @@ using CommandDone = absl::AnyInvocable<void(const absl::Status&, pb::QueueReply&
 class CommandQueue {
  public:
   // `publish`, if set, becomes part of the command each time it is sent, so that the targets of a
-  // message share one copy while they wait. `done` may be null.
+  // message share one copy while they wait. If the command's own `publish` has an audience, a run
+  // of such commands also travels with one copy. `done` may be null.
   void Add(pb::QueueCommand command, std::shared_ptr<const pb::QueuePublish> publish,
            CommandDone done);
   // The commands that are added between the two calls are committed together.
@@ -43,7 +44,7 @@ class CommandQueue {
     pb::QueueCommand command;
     std::shared_ptr<const pb::QueuePublish> publish;
     CommandDone done;
-    size_t bytes = 0;
+    size_t bytes = 0;  // as it was last sent
     bool answered = false;
   };
   void Finish(uint64_t sequence, const absl::Status& status, pb::QueueReply& reply);

@@ -1,8 +1,51 @@
 #include "server/queues/service/dispatcher.h"
 
+#include <bitset>
+
 #include "common/base/error.h"
+#include "common/env/xoshiro.h"
+#include "server/api/feature_level.h"
 
 namespace varve::server::queueing {
+namespace {
+
+// A smaller message takes less room than the records that would share it.
+constexpr size_t kMinSharedBytes = 256;
+// What a target costs the broker and the leader, apart from the message.
+constexpr size_t kTargetCostBytes = 256;
+
+// For each partition a hash of its queues among `queues`, or 0 unless there are several.
+std::vector<uint64_t> AudiencesOf(const std::vector<routes::QueueTarget>& queues) {
+  std::array<uint64_t, kQueuesPartitions> hashes{};
+  std::vector<uint64_t> audiences(kQueuesPartitions);
+  for (const routes::QueueTarget& queue : queues) {
+    const uint32_t partition = PartitionOfQueue(queue.name);
+    const bool first = hashes[partition] == 0;
+    hashes[partition] = SplitMix64(hashes[partition] ^ Murmur2(queue.name)).Next() | 1;
+    if (!first) audiences[partition] = hashes[partition];
+  }
+  return audiences;
+}
+
+}  // namespace
+
+bool Dispatcher::Shares(const RoutedMessage& message) const {
+  return message.targets.queues.size() > 1 && message.publish.message().size() >= kMinSharedBytes &&
+         parts_.catalogue.feature_level() >= kFeatureLevel7;
+}
+
+size_t Dispatcher::FanOutCostOf(const RoutedMessage& message) const {
+  const size_t targets = message.targets.queues.size() + message.targets.topics.size();
+  if (targets <= 1) return 0;
+  size_t copies = targets;
+  if (Shares(message)) {
+    std::bitset<kQueuesPartitions> reached;
+    for (const routes::QueueTarget& queue : message.targets.queues)
+      reached.set(PartitionOfQueue(queue.name));
+    copies = reached.count() + message.targets.topics.size();
+  }
+  return (copies - 1) * message.publish.message().size() + (targets - 1) * kTargetCostBytes;
+}
 
 void Dispatcher::Dispatch::Finish(const absl::Status& status, bool has_stored) {
   error.Update(status);
@@ -18,6 +61,7 @@ void Dispatcher::Send(RoutedMessage message, std::shared_ptr<PatientPublisher> p
   dispatch->done = std::move(done);
   dispatch->number = ++last_number_;
   const routes::Targets& targets = dispatch->message.targets;
+  if (Shares(dispatch->message)) dispatch->audiences = AudiencesOf(targets.queues);
   for (size_t i = 0; i < targets.queues.size(); ++i) {
     ++dispatch->left;
     const uint32_t partition = PartitionOfQueue(targets.queues[i].name);
@@ -46,6 +90,8 @@ void Dispatcher::Submit(uint32_t partition, const DispatchRef& dispatch, size_t 
   pb::QueueCommand command;
   command.set_queue(queue.name);
   command.set_queue_id(queue.id);
+  if (!dispatch->audiences.empty())
+    command.mutable_publish()->set_audience(dispatch->audiences[partition]);
   sessions_[partition].Submit(
       std::move(command),
       [this, dispatch, target](const absl::Status& status, pb::QueueReply&) {

@@ -8,8 +8,10 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "server/queues/routes/router.h"
+#include "server/queues/service/fan_out_share.h"
 #include "server/queues/service/partition_session.h"
 #include "server/queues/service/route_cache.h"
 #include "server/queues/service/topic_appender.h"
@@ -49,11 +51,18 @@ class Dispatcher {
   void Send(RoutedMessage message, std::shared_ptr<PatientPublisher> publisher, Done done);
   void Tick();
 
+  // Whether the queues of a partition share one copy of the message.
+  [[nodiscard]] bool Shares(const RoutedMessage& message) const;
+  // What the message's targets cost in bytes, beyond the first.
+  [[nodiscard]] size_t FanOutCostOf(const RoutedMessage& message) const;
+  [[nodiscard]] FanOutShare NewFanOutShare() { return FanOutShare(fan_out_users_); }
+
  private:
   struct Dispatch {
     RoutedMessage message;
     std::shared_ptr<PatientPublisher> publisher;
     Done done;
+    std::vector<uint64_t> audiences;  // by partition, if the message is shared
     uint64_t number = 0;
     size_t left = 1;
     bool stored = false;
@@ -72,6 +81,7 @@ class Dispatcher {
   RouteCache& routes_;
   TopicAppender& topics_;
   uint64_t last_number_ = 0;
+  size_t fan_out_users_ = 0;
   std::array<Waiting, kQueuesPartitions> waiting_;
 };
 
