@@ -1,5 +1,7 @@
 #include "server/queues/service/channel_publisher.h"
 
+#include <utility>
+
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/queues/routes/route_core.h"
@@ -47,7 +49,10 @@ void MarkAsDelayed(const routes::RouteTable& table, pb::QueueMessage& message,
   if (routed.publish.delay_ms() <= 0 || routed.targets.queues.empty()) return;
   const routes::RouteTable::Exchange* const exchange = table.Find(message.exchange());
   if (exchange == nullptr || !exchange->definition.delayed()) return;
-  queues::SetField(message.mutable_headers(), "x-delay")->set_integer(-routed.publish.delay_ms());
+  pb::FieldValue* const header = queues::SetField(message.mutable_headers(), "x-delay");
+  header->set_integer(-routed.publish.delay_ms());
+  // Some clients read AMQP's 64-bit integer as unsigned.
+  if (std::in_range<int32_t>(header->integer())) header->set_wire_type('I');
   message.SerializeToString(routed.publish.mutable_message());
 }
 
