@@ -6,6 +6,7 @@
 #include <limits>
 
 #include "common/base/check.h"
+#include "common/base/murmur2.h"
 #include "server/queues/core/stored_keys.h"
 
 namespace varve::server::queues {
@@ -99,6 +100,23 @@ uint64_t QueueHost::LiveBytes() const {
   pb::QueueTotalsValue totals;
   totals.ParseFromString(records.at(Key(KeyKind::kTotals)));
   return totals.live_bytes();
+}
+
+std::vector<std::vector<std::string>> QueueHost::SharedBodies() const {
+  std::vector<std::vector<std::string>> chunks;
+  for (const auto& [key, value] : records) {
+    if (static_cast<KeyKind>(key[0]) != KeyKind::kSharedChunk) continue;
+    const pb::QueueChunkIndex index = ChunkIndexIn({key, store_.at(key)}).value();
+    std::vector<std::string>& bodies = chunks.emplace_back();
+    size_t position = 0;
+    for (const uint32_t size : index.sizes()) {
+      pb::QueueMessage message;
+      VARVE_CHECK(message.ParseFromString(value.substr(position, size)));
+      bodies.push_back(message.body());
+      position += size;
+    }
+  }
+  return chunks;
 }
 
 TestSession::TestSession(QueueHost& host, uint64_t id, uint32_t node)
@@ -232,6 +250,19 @@ pb::QueueCommand PublishOf(const std::string& queue, const std::string& body,
   command.set_queue(queue);
   *command.mutable_publish() = *MakePublish(message);
   return command;
+}
+
+void AddFanOut(pb::QueueCommand publish, const std::vector<std::string>& queues,
+               std::vector<pb::QueueCommand>* commands) {
+  uint64_t audience = 1;
+  for (const std::string& queue : queues) audience = audience * 31 + Murmur2(queue);
+  publish.mutable_publish()->set_audience(audience | 1);
+  for (const std::string& queue : queues) {
+    publish.set_queue(queue);
+    commands->push_back(publish);
+    publish.clear_publish();
+    publish.mutable_publish()->set_repeats(true);
+  }
 }
 
 pb::QueueCommand SettleOf(uint64_t queue, uint64_t id, pb::QueueSettle::Outcome outcome) {

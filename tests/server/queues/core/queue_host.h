@@ -31,6 +31,8 @@ class QueueHost {
   void Apply(const std::string& key, const std::optional<std::string>& value);
   [[nodiscard]] size_t CountKeys(char kind) const;
   [[nodiscard]] uint64_t LiveBytes() const;
+  // The bodies in each shared chunk.
+  [[nodiscard]] std::vector<std::vector<std::string>> SharedBodies() const;
 
   QueueTimes times{MonoTime{kSecond}, WallTime{1'700'000'000'000}};
   absl::Status room;
@@ -98,6 +100,9 @@ using TestArguments =
 pb::QueueCommand DeclareOf(const std::string& queue, const TestArguments& arguments = {});
 pb::QueueCommand PublishOf(const std::string& queue, const std::string& body,
                            const std::string& properties = "", int64_t delay_ms = 0);
+// Appends the commands with which a broker sends the message of `publish` to several queues.
+void AddFanOut(pb::QueueCommand publish, const std::vector<std::string>& queues,
+               std::vector<pb::QueueCommand>* commands);
 pb::QueueCommand SettleOf(uint64_t queue, uint64_t id, pb::QueueSettle::Outcome outcome);
 pb::QueueCommand CreditOf(uint64_t consumer, uint32_t messages, bool drain = false);
 std::string BodyOf(const pb::QueueDelivery& delivery);

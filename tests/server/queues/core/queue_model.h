@@ -162,6 +162,15 @@ struct QueueModel {
     seen.clear();
   }
 
+  // The bodies that the log must still have.
+  void ListLive(std::set<std::string_view>* bodies) const {
+    for (const Message& each : ready) bodies->insert(each.body);
+    for (const auto& [due, each] : waiting) bodies->insert(each.body);
+    for (const auto& [id, each] : held) bodies->insert(each.body);
+    bodies->insert(dead.begin(), dead.end());
+    bodies->insert(dead_of_deleted.begin(), dead_of_deleted.end());
+  }
+
   Settings settings;
   int64_t now_ms = 0;
   bool low_disk = false;

@@ -1,6 +1,8 @@
 // Random commands with lost batches, lost events, leader changes and low disks, compared with a
 // simple model. After each action, every message that the queue has accepted is still stored, was
 // acknowledged or forwarded, or was dropped and counted for the reason that the model gives.
+// A second queue, the twin, shares some of the messages, which are stored once and only while one
+// of the two needs them.
 #include "tests/server/queues/core/queue_model.h"
 
 #include <gtest/gtest.h>
@@ -19,7 +21,10 @@ using Coverage = std::set<std::string_view>;
 
 class ModelRun {
  public:
-  ModelRun(uint64_t seed, Coverage& covered) : random_(seed), covered_(covered) { Declare(); }
+  ModelRun(uint64_t seed, Coverage& covered) : random_(seed), covered_(covered) {
+    Declare();
+    DeclareTwin();
+  }
 
   void Act() {
     constexpr std::pair<uint64_t, void (ModelRun::*)()> kActionsBelow[] = {
@@ -32,15 +37,19 @@ class ModelRun {
         kActionsBelow, [choice](const auto& each) { return choice < each.first; });
     (this->*action->second)();
     model_.Advance();
+    twin_.Advance();
+    if (Below(5) == 0) UseTwin();
     Compare();
+    CompareShared();
   }
 
-  // The log keeps only the totals, the session, and the new queue's definition and progress.
+  // The log keeps only the two totals, the session, and the new queue's definition and progress.
   void Finish() {
+    DeleteTwin();
     Recreate();
     Forward(/*with_failures=*/false);
     Compare();
-    EXPECT_EQ(host_.records.size(), 4U);
+    EXPECT_EQ(host_.records.size(), 5U);
     for (const auto& [reason, count] : host_.drops) covered_.insert(reason);
   }
 
@@ -50,8 +59,9 @@ class ModelRun {
   uint64_t Below(uint64_t bound) { return random_.Next() % bound; }
   void Pass(int64_t ms) {
     host_.Tick(ms);
-    model_.now_ms += ms;
+    twin_.now_ms = model_.now_ms += ms;
     model_.Advance();
+    twin_.Advance();
   }
   void Wait() { Pass(static_cast<int64_t>(Below(400))); }
 
@@ -145,7 +155,13 @@ class ModelRun {
   void Publish() {
     Commands commands;
     std::vector<Reason> expected;
-    for (const Message& each : AddPublishes(&commands)) expected.push_back(model_.Publish({each}));
+    const std::vector<Message> messages = AddPublishes(&commands);
+    const bool shares = Below(3) > 0;
+    if (shares) ShareWithTwin(messages, &commands);
+    for (const Message& each : messages) {
+      expected.push_back(model_.Publish({each}));
+      if (shares) expected.push_back(twin_.Publish({each}));
+    }
     Call(std::move(commands), std::move(expected));
   }
 
@@ -234,7 +250,12 @@ class ModelRun {
 
   void Transact() {
     Commands commands;
-    const Reason outcome = model_.Publish(AddPublishes(&commands));
+    const std::vector<Message> messages = AddPublishes(&commands);
+    const Reason outcome = model_.Publish(messages);
+    if (!model_.low_disk && Below(2) == 0) {
+      ShareWithTwin(messages, &commands);
+      if (outcome == Reason::OK) twin_.Store(messages);
+    }
     for (const pb::QueueCommand& command : SomeSettlements()) {
       commands.push_back(command);
       covered_.insert(outcome == Reason::OK ? "OK" : InfoOf(outcome).name);
@@ -249,7 +270,7 @@ class ModelRun {
   }
 
   void ChangeDisk() {
-    model_.low_disk = !model_.low_disk && Below(2) == 0;
+    twin_.low_disk = model_.low_disk = !model_.low_disk && Below(2) == 0;
     host_.room = model_.low_disk ? MakeError(Reason::NO_SPACE, "low") : absl::OkStatus();
     Pass(250);
   }
@@ -311,11 +332,68 @@ class ModelRun {
     ASSERT_EQ(statistics.delayed(), model_.waiting.size());
     ASSERT_EQ(statistics.unacknowledged(), model_.held.size());
     ASSERT_EQ(statistics.outbound(), model_.dead.size());
-    ASSERT_EQ(host_.drops, model_.drops);
+    auto drops = model_.drops;
+    for (const auto& [reason, count] : twin_.drops) drops[reason] += count;
+    ASSERT_EQ(host_.drops, drops);
     uint64_t accounted = statistics.ready() + statistics.delayed() + statistics.unacknowledged() +
                          statistics.outbound() + model_.dead_of_deleted.size() + model_.completed;
-    for (const auto& [reason, count] : host_.drops) accounted += count;
+    for (const auto& [reason, count] : model_.drops) accounted += count;
     ASSERT_EQ(accounted, model_.accepted);
+  }
+
+  void DeclareTwin() {
+    twin_.settings = {SIZE_MAX, "drop-head"};
+    twin_id_ = Call({DeclareOf("twin", {{"x-max-priority", "integer: 2"},
+                                        {"x-varve-dedup-ms", StrCat("integer: ", kWindowMs)}})})
+                   .queue_id();
+  }
+  void DeleteTwin() {
+    Call({CommandFrom("queue: 'twin' remove {}")});
+    Call({CommandFrom(StrCat("queue_id: ", twin_id_, " forget_deleted {}"))});
+    twin_.Delete();
+  }
+  void ShareWithTwin(const std::vector<Message>& messages, Commands* commands) {
+    for (const Message& each : messages) shared_.insert(each.body);
+    for (const pb::QueueCommand& each : std::exchange(*commands, {}))
+      AddFanOut(each, {"q", "twin"}, commands);
+  }
+
+  void UseTwin() {
+    const uint64_t choice = Below(8);
+    if (choice == 0) {
+      DeleteTwin();
+      return DeclareTwin();
+    }
+    if (choice == 1) {
+      Call({CommandFrom("queue: 'twin' purge {}")});
+      return twin_.Clear("purged");
+    }
+    const pb::QueueReply reply =
+        Call({CommandFrom(StrCat("queue: 'twin' get { max_messages: ", 1 + Below(80), "}"))});
+    ASSERT_EQ(reply.deliveries().empty(), twin_.ready.empty());
+    Commands commands;
+    for (const pb::QueueDelivery& delivery : reply.deliveries()) {
+      ASSERT_FALSE(twin_.ready.empty());
+      ASSERT_EQ(BodyOf(delivery), twin_.ready.extract(twin_.ready.begin()).value().body);
+      commands.push_back(SettleOf(twin_id_, delivery.id(), pb::QueueSettle::ACKNOWLEDGE));
+    }
+    Call(std::move(commands));
+  }
+
+  void CompareShared() {
+    std::set<std::string_view> live;
+    model_.ListLive(&live);
+    twin_.ListLive(&live);
+    std::set<std::string> stored;
+    for (const std::vector<std::string>& chunk : host_.SharedBodies()) {
+      ASSERT_TRUE(
+          std::ranges::any_of(chunk, [&](const auto& body) { return live.contains(body); }));
+      for (const std::string& body : chunk) ASSERT_TRUE(stored.insert(body).second);
+    }
+    for (const std::string_view body : live) {
+      if (!shared_.contains(body)) continue;
+      ASSERT_TRUE(stored.contains(std::string(body)));
+    }
   }
 
   SplitMix64 random_;
@@ -324,6 +402,9 @@ class ModelRun {
   uint64_t sessions_ = 1;
   std::unique_ptr<TestSession> session_ = std::make_unique<TestSession>(host_, sessions_);
   QueueModel model_;
+  QueueModel twin_;
+  uint64_t twin_id_ = 0;
+  std::set<std::string, std::less<>> shared_;  // the bodies that were sent to both queues
   uint64_t queue_ = 0;
   Lifetime lifetime_ = Lifetime::kUntilDeleted;
   std::optional<int64_t> cursor_;
