@@ -4,13 +4,14 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/api/feature_level.h"
 #include "server/queues/core/message.h"
 #include "server/queues/routes/consistent_hash.h"
 
 namespace varve::server::routes {
 namespace {
 
+// kFeatureLevel7, whose header is above this layer.
+constexpr uint32_t kExchangeArgumentsLevel = 7;
 constexpr std::string_view kDelayedTypeName = "x-delayed-message";
 constexpr std::pair<std::string_view, pb::RouteExchange::Type> kRoutingTypes[] = {
     {"direct", pb::RouteExchange::DIRECT},
@@ -60,7 +61,7 @@ absl::Status SetExchangeType(std::string_view type, const pb::FieldTable& argume
   if (hashes) VARVE_RETURN_IF_ERROR(CheckHashArguments(arguments));
   exchange->set_type(routing);
   exchange->set_delayed(delayed);
-  if (feature_level < kFeatureLevel7) {
+  if (feature_level < kExchangeArgumentsLevel) {
     if (!delayed && !hashes) return absl::OkStatus();
     return MakeError(Reason::UNSUPPORTED_FEATURE, "the exchange type ", type,
                      " needs feature level 7; upgrade every broker first");
