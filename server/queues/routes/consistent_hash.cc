@@ -10,6 +10,7 @@
 #include "common/base/text.h"
 #include "common/env/xoshiro.h"
 #include "server/queues/core/message.h"
+#include "server/queues/core/virtual_host.h"
 
 namespace varve::server::routes {
 namespace {
@@ -83,7 +84,7 @@ const pb::RouteBinding* PickByHash(const RouteTable::Exchange& exchange,
   for (const auto& [binding_key, bindings] : exchange.by_routing_key) {
     const uint32_t weight = WeightIn(binding_key);
     for (const auto& [key, binding] : bindings) {
-      const double draw = DrawOf(hash, binding->destination(), weight);
+      const double draw = DrawOf(hash, queues::PlainName(binding->destination()), weight);
       // The binding of a deleted queue may still be there, and ties with that of its successor.
       if (picked != nullptr &&
           (draw > lowest || (draw == lowest && binding->queue_id() <= picked->queue_id())))

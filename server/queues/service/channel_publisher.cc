@@ -44,10 +44,10 @@ absl::Status CheckTopicTargets(const Catalogue& catalogue, const RoutedMessage& 
 
 // An x-delayed-message exchange negates the header, so that a consumer can publish the message
 // again without another delay.
-void MarkAsDelayed(const routes::RouteTable& table, pb::QueueMessage& message,
-                   RoutedMessage& routed) {
+void MarkAsDelayed(const ChannelScope& scope, pb::QueueMessage& message, RoutedMessage& routed) {
   if (routed.publish.delay_ms() <= 0 || routed.targets.queues.empty()) return;
-  const routes::RouteTable::Exchange* const exchange = table.Find(message.exchange());
+  const routes::RouteTable::Exchange* const exchange =
+      scope.backend.routes().table().Find(scope.virtual_host().QualifyExchange(message.exchange()));
   if (exchange == nullptr || !exchange->definition.delayed()) return;
   pb::FieldValue* const header = queues::SetField(message.mutable_headers(), "x-delay");
   header->set_integer(-routed.publish.delay_ms());
@@ -174,7 +174,7 @@ absl::StatusOr<ChannelPublisher::Prepared> ChannelPublisher::Prepare(
   VARVE_RETURN_IF_ERROR(AuthorizeTargets(message, routed.targets));
   if (message.has_headers()) queues::EraseField(message.mutable_headers(), "BCC");
   VARVE_ASSIGN_OR_RETURN(routed.publish, queues::MakePublish(message));
-  MarkAsDelayed(scope_->backend.routes().table(), message, routed);
+  MarkAsDelayed(*scope_, message, routed);
   VARVE_RETURN_IF_ERROR(
       CheckSizeAtLevel(routed.publish, scope_->backend.parts().catalogue.feature_level()));
   VARVE_RETURN_IF_ERROR(

@@ -157,10 +157,10 @@ class ModelRun {
     std::vector<Reason> expected;
     const std::vector<Message> messages = AddPublishes(&commands);
     const bool shares = Below(3) > 0;
-    if (shares) ShareWithTwin(messages, &commands);
-    for (const Message& each : messages) {
-      expected.push_back(model_.Publish({each}));
-      if (shares) expected.push_back(twin_.Publish({each}));
+    const std::vector<Message> copies = shares ? ShareWithTwin(messages, &commands) : messages;
+    for (size_t i = 0; i < messages.size(); ++i) {
+      expected.push_back(model_.Publish({messages[i]}));
+      if (shares) expected.push_back(twin_.Publish({copies[i]}));
     }
     Call(std::move(commands), std::move(expected));
   }
@@ -253,8 +253,8 @@ class ModelRun {
     const std::vector<Message> messages = AddPublishes(&commands);
     const Reason outcome = model_.Publish(messages);
     if (!model_.low_disk && Below(2) == 0) {
-      ShareWithTwin(messages, &commands);
-      if (outcome == Reason::OK) twin_.Store(messages);
+      const std::vector<Message> copies = ShareWithTwin(messages, &commands);
+      if (outcome == Reason::OK) twin_.Store(copies);
     }
     for (const pb::QueueCommand& command : SomeSettlements()) {
       commands.push_back(command);
@@ -352,10 +352,15 @@ class ModelRun {
     Call({CommandFrom(StrCat("queue_id: ", twin_id_, " forget_deleted {}"))});
     twin_.Delete();
   }
-  void ShareWithTwin(const std::vector<Message>& messages, Commands* commands) {
-    for (const Message& each : messages) shared_.insert(each.body);
+  // Returns the messages with the priorities that they have in the twin.
+  std::vector<Message> ShareWithTwin(std::vector<Message> messages, Commands* commands) {
+    for (Message& each : messages) {
+      shared_.insert(each.body);
+      each.priority = std::min(static_cast<int>(commands->front().publish().priority()), 2);
+    }
     for (const pb::QueueCommand& each : std::exchange(*commands, {}))
       AddFanOut(each, {"q", "twin"}, commands);
+    return messages;
   }
 
   void UseTwin() {
