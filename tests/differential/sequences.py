@@ -81,19 +81,7 @@ def _amqp_areas() -> dict[str, Area]:
     letters = op("declare", queue="b")
     drain = [op("disconnect"), op("disconnect", client=[1]), op("drain"), op("drain", queue="b")]
     declare = op("declare", queue=queue, client=client, exclusive=RARE, auto_delete=FLAG, expires=RARE)
-    both = [op("declare"), letters]
-    join = op("join", queue="ab", client=(_, 1))
-    ranked = [op("join", queue=name, client=[number], priority=[number]) for name in "ab" for number in (0, 1)]
     return {
-        # No limit is reached here, so the consumers of a queue take strict turns.
-        "turns": area([*both, *(op("qos", client=[number], count=[50], shared=FLAG) for number in (0, 1)),
-                       join, join], {
-            op("publish", queue=queue): 10, join: 3, op("cancel", client=client): 1, ack: 3,
-            op("nack", client=client, requeue=[True]): 2}, drain),
-        # The consumers' priorities decide who gets a message when both have room.
-        "full_workers": area([*both, *(op("qos", client=[number], count=(_, 2, 3), shared=FLAG) for number in (0, 1)),
-                              *ranked], {
-            op("publish", queue=queue): 8, op("ack", client=(_, 1, 1), index=(_, 1), multiple=RARE): 8, reject: 1}),
         "quorum_priorities": area([op("declare", quorum=[True]), op("qos")], {
             op("publish", priority=(_, 4, 5, 9)): 14, op("get", no_ack=RARE): 4, op("ack"): 3, op("bounce"): 1,
             op("consume"): 0.5, op("purge"): 0.3}, [op("cancel"), op("drain")]),
@@ -122,4 +110,25 @@ def _amqp_areas() -> dict[str, Area]:
             op("purge", client=client): 1}, drain)}
 
 
-KAFKA_AREAS, AMQP_AREAS = _kafka_areas(), _amqp_areas()
+def _sharing_areas() -> dict[str, Area]:
+    """Both clients consume from both queues."""
+    client, queue = (_, _, 1), (_, _, "b")
+    held = {"client": client, "index": (_, 1, 2), "multiple": RARE}
+    ack, reject = op("ack", **held), op("nack", **held)
+    drain = [op("disconnect"), op("disconnect", client=[1]), op("drain"), op("drain", queue="b")]
+    both = [op("declare"), op("declare", queue="b")]
+    join = op("join", queue="ab", client=(_, 1))
+    ranked = [op("join", queue=name, client=[number], priority=[number]) for name in "ab" for number in (0, 1)]
+    return {
+        # No limit is reached here, so the consumers of a queue take strict turns.
+        "turns": area([*both, *(op("qos", client=[number], count=[50], shared=FLAG) for number in (0, 1)),
+                       join, join], {
+            op("publish", queue=queue): 10, join: 3, op("cancel", client=client): 1, ack: 3,
+            op("nack", client=client, requeue=[True]): 2}, drain),
+        # The consumers' priorities decide who gets a message when both have room.
+        "full_workers": area([*both, *(op("qos", client=[number], count=(_, 2, 3), shared=FLAG) for number in (0, 1)),
+                              *ranked], {
+            op("publish", queue=queue): 8, op("ack", client=(_, 1, 1), index=(_, 1), multiple=RARE): 8, reject: 1})}
+
+
+KAFKA_AREAS, AMQP_AREAS = _kafka_areas(), _amqp_areas() | _sharing_areas()

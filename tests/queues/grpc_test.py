@@ -153,6 +153,17 @@ def test_a_stream_whose_lease_ended_pauses_until_its_next_request():
     stream.replies.cancel()
 
 
+def test_a_consumer_timeout_ends_a_stream_whose_lease_still_runs() -> None:
+    name = unique()
+    call("CreateQueue", queue=name, arguments={"x-consumer-timeout": Value(integer=300)})
+    call("Send", queue=name, messages=[{"body": b"task"}])
+    stream = Stream(queue=name, lease_ms=3_600_000)
+    stream.take(1)
+    with refused("QUEUE_PRECONDITION_FAILED", "x-consumer-timeout of 300 ms"):
+        stream.read("settled")
+    await_counts(shared(), name, ready=1, unacknowledged=0, consumers=0)
+
+
 def test_a_stream_ends_with_its_cause():
     name = filled()
     with refused("UNKNOWN_QUEUE"):
