@@ -32,18 +32,28 @@ struct CommandGroup {
   std::string_view name;
   void (*add)(CLI::App&, CommandContext&);
 };
-constexpr CommandGroup kCommandGroups[] = {
-    {"topic", AddTopicCommands},     {"cluster", AddClusterCommands},
-    {"broker", AddBrokerCommands},   {"doctor", AddDoctorCommand},
-    {"demo", AddDemoCommand},        {"produce", AddProduceCommand},
-    {"consume", AddConsumeCommand},  {"group", AddGroupCommands},
-    {"txn", AddTransactionCommands}, {"queue", AddQueueCommands},
-    {"perf", AddPerfCommands},       {"definitions", AddDefinitionsCommands},
-    {"user", AddUserCommands},       {"acl", AddAclCommands},
-    {"quota", AddQuotaCommands},     {"client", AddClientCommands},
-    {"tls", AddTlsCommands},         {"profile", AddProfileCommands},
-    {"top", AddTopCommand},          {"completion", AddCompletionCommand},
-    {"man", AddManCommand}};
+constexpr CommandGroup kCommandGroups[] = {{"topic", AddTopicCommands},
+                                           {"cluster", AddClusterCommands},
+                                           {"broker", AddBrokerCommands},
+                                           {"doctor", AddDoctorCommand},
+                                           {"demo", AddDemoCommand},
+                                           {"produce", AddProduceCommand},
+                                           {"consume", AddConsumeCommand},
+                                           {"group", AddGroupCommands},
+                                           {"txn", AddTransactionCommands},
+                                           {"queue", AddQueueCommands},
+                                           {"perf", AddPerfCommands},
+                                           {"definitions", AddDefinitionsCommands},
+                                           {"policy", AddPolicyCommands},
+                                           {"user", AddUserCommands},
+                                           {"acl", AddAclCommands},
+                                           {"quota", AddQuotaCommands},
+                                           {"client", AddClientCommands},
+                                           {"tls", AddTlsCommands},
+                                           {"profile", AddProfileCommands},
+                                           {"top", AddTopCommand},
+                                           {"completion", AddCompletionCommand},
+                                           {"man", AddManCommand}};
 
 // The innermost command that the arguments got to, as typed: "varve topic create".
 std::string PathOf(const CLI::App& app) {

@@ -217,7 +217,9 @@ QueueDescription QueueFromWire(const wire::Queue& queue) {
           .exclusive = queue.exclusive(),
           .auto_delete = queue.auto_delete(),
           .arguments = QueueTableFromWire(queue.arguments()),
-          .statistics = QueueStatisticsFromWire(queue.statistics())};
+          .statistics = QueueStatisticsFromWire(queue.statistics()),
+          .policy = queue.policy(),
+          .effective_policy = QueueTableFromWire(queue.effective_policy())};
 }
 
 QueueDescription QueueFromWire(const wire::DescribeQueueReply& reply) {

@@ -108,6 +108,14 @@ struct DeleteExchangeRequest {
   bool if_unused = false;
 };
 
+struct SetPolicyRequest {
+  state::v1::QueuePolicy policy;  // with its plain name; the service fills in `set_by`
+  bool validate_only = false;
+};
+struct ListPoliciesRequest {
+  bool all_virtual_hosts = false;
+};
+
 // The message's exchange and routing key address it. The service checks user_id against a user
 // who has logged in, follows the headers CC and BCC, and removes BCC.
 struct PublishRequest {

@@ -86,6 +86,14 @@ class QueueChannel {
   virtual void Bind(BindingSpec binding, QueueDone done) = 0;
   virtual void Unbind(BindingSpec binding, QueueDone done) = 0;
 
+  // A change that was answered holds for every queue and exchange, also those declared later. The
+  // reply to SetPolicy is false if it has replaced a policy. INVALID_POLICY, UNKNOWN_POLICY.
+  virtual void SetPolicy(SetPolicyRequest request, QueueReply<bool> reply) = 0;
+  virtual void DeletePolicy(std::string name, QueueReply<bool> reply) = 0;
+  // In order of their stored names.
+  virtual void ListPolicies(ListPoliciesRequest request,
+                            QueueReply<std::vector<state::v1::QueuePolicy>> reply) = 0;
+
   // Takes all the messages; pass as many as have arrived. False: the connection has too much in
   // flight, and the listener must stop reading from its client until OnResume.
   [[nodiscard]] virtual bool Publish(std::vector<PublishRequest> messages) = 0;

@@ -159,6 +159,9 @@ class Security {
   // Whether they allow the operation on at least one resource of the kind.
   [[nodiscard]] virtual bool AllowsAny(const RequestContext& context, Operation operation,
                                        Resource::Kind kind) const = 0;
+  // Whether they allow it on every resource whose name begins with that of `prefix`.
+  [[nodiscard]] virtual bool AllowsEvery(const RequestContext& context, Operation operation,
+                                         const Resource& prefix) const = 0;
   // Decides for work that the broker does on behalf of a user who need not be connected. `address`
   // is where the user asked for it. False if the user no longer exists. Audits nothing.
   [[nodiscard]] virtual bool AllowsUser(std::string_view user, std::string_view address,

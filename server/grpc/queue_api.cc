@@ -1,5 +1,6 @@
 #include "server/grpc/queue_api.h"
 
+#include "server/grpc/policy_calls.h"
 #include "server/grpc/queue_calls.h"
 #include "server/grpc/queue_consume_stream.h"
 #include "server/grpc/queue_methods.h"
@@ -29,6 +30,7 @@ void AddQueueCalls(QueueMethods& methods) {
 std::unique_ptr<RawService> NewQueueApi(const DoorParts& parts, QueueService& queues) {
   auto methods = std::make_unique<QueueMethods>(parts, queues);
   AddQueueCalls(*methods);
+  AddPolicyCalls(*methods);
   return methods;
 }
 

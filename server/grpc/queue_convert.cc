@@ -9,6 +9,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/grpc/status_codec.h"
+#include "server/queues/core/policy_keys.h"
 #include "server/queues/core/queue_health.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/virtual_host.h"
@@ -222,6 +223,28 @@ absl::StatusOr<std::vector<PublishRequest>> PublishesFromProto(
   return publishes;
 }
 
+absl::StatusOr<state::v1::QueuePolicy> PolicyFromProto(const varve::v1::Policy& policy) {
+  state::v1::QueuePolicy out;
+  out.set_name(policy.name());
+  out.set_pattern(policy.pattern());
+  out.set_priority(policy.priority());
+  VARVE_ASSIGN_OR_RETURN(const auto target, queues::ParsePolicyTarget(policy.apply_to()));
+  out.set_apply_to(target);
+  VARVE_RETURN_IF_ERROR(
+      FieldTableReader(Reason::INVALID_POLICY).Read(policy.definition(), out.mutable_definition()));
+  VARVE_RETURN_IF_ERROR(queues::CheckPolicy(out));
+  return out;
+}
+
+void PolicyToProto(const state::v1::QueuePolicy& policy, varve::v1::Policy* out) {
+  out->set_name(std::string(queues::PlainName(policy.name())));
+  out->set_virtual_host(std::string(queues::VirtualHostNameOf(policy.name())));
+  out->set_pattern(policy.pattern());
+  out->set_apply_to(std::string(queues::PolicyTargetName(policy.apply_to())));
+  out->set_priority(policy.priority());
+  FieldTableToProto(policy.definition(), out->mutable_definition());
+}
+
 void QueueToProto(const state::v1::QueueInfo& info, varve::v1::Queue* out) {
   const state::v1::QueueDefinition& definition = info.definition();
   out->set_name(ToValidUtf8(queues::PlainName(definition.name())));
@@ -231,6 +254,8 @@ void QueueToProto(const state::v1::QueueInfo& info, varve::v1::Queue* out) {
   out->set_exclusive(definition.exclusive());
   out->set_auto_delete(definition.auto_delete());
   FieldTableToProto(definition.arguments(), out->mutable_arguments());
+  out->set_policy(std::string(queues::PlainName(info.policy().name())));
+  FieldTableToProto(info.policy().definition(), out->mutable_effective_policy());
   StatisticsToProto(info.statistics(), out->mutable_statistics());
   out->mutable_statistics()->set_stalled_ms(queues::StalledMs(info));
 }

@@ -8,6 +8,7 @@
 #include "absl/status/statusor.h"
 #include "server/api/queue_requests.h"
 #include "varve/v1/queue.pb.h"
+#include "varve/v1/queue_admin.pb.h"
 
 namespace varve::server {
 
@@ -17,6 +18,10 @@ absl::StatusOr<state::v1::QueueDefinition> DefinitionFromProto(
 // Mandatory publishes. INVALID_MESSAGE and MESSAGE_TOO_LARGE name the message and the property.
 absl::StatusOr<std::vector<PublishRequest>> PublishesFromProto(
     const varve::v1::SendMessagesRequest& request);
+
+// INVALID_POLICY for anything that makes the policy invalid.
+absl::StatusOr<state::v1::QueuePolicy> PolicyFromProto(const varve::v1::Policy& policy);
+void PolicyToProto(const state::v1::QueuePolicy& policy, varve::v1::Policy* out);
 
 void QueueToProto(const state::v1::QueueInfo& info, varve::v1::Queue* out);
 void DescriptionToProto(const DescribeQueueReply& reply, varve::v1::DescribeQueueReply* out);

@@ -191,6 +191,21 @@ bool AclSet::AllowsAny(const AccessRequest& request) const {
   return false;
 }
 
+bool AclSet::AllowsEvery(AccessRequest request) const {
+  const std::string prefix(request.resource.name);
+  const std::string unmentioned = prefix + '\xff';
+  request.resource.name = unmentioned;
+  if (Decide(request) != AclVerdict::kAllow) return false;
+  for (size_t i = 0; i < CountPrincipals(request); ++i) {
+    const std::string user(PrincipalAt(request, i));
+    for (const Acl& deny : Find({.kind = request.resource.kind, .user = user, .allow = false})) {
+      request.resource.name = deny.name;
+      if (deny.name.starts_with(prefix) && Decide(request) == AclVerdict::kDeny) return false;
+    }
+  }
+  return true;
+}
+
 bool AclSet::NamesUser(std::string_view user) const {
   const auto at = acls_.lower_bound(FirstKeyOf(user));
   return at != acls_.end() && at->user == user;

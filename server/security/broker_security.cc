@@ -178,6 +178,14 @@ bool BrokerSecurity::HasDeletedVirtualHosts() const {
       [](const SecurityData& data) { return data.virtual_host_history.deletions() > 0; });
 }
 
+bool BrokerSecurity::AllowsEvery(const RequestContext& context, Operation operation,
+                                 const Resource& prefix) const {
+  return Decide(context.identity, [&](const AclSet& acls, TokenGroups groups) {
+    return acls.AllowsEvery(
+        {context.identity.user, context.origin.address, operation, prefix, groups});
+  });
+}
+
 bool BrokerSecurity::DeniesUser(std::string_view user, std::string_view address,
                                 Operation operation, const Resource& resource) const {
   if (mode_ == AuthenticationMode::kOff) return false;

@@ -43,6 +43,8 @@ class BrokerSecurity final : public Security, public RightsHistory {
                                Resource::Kind kind) const override;
   [[nodiscard]] bool AllowsUser(std::string_view user, std::string_view address,
                                 Operation operation, const Resource& resource) const override;
+  [[nodiscard]] bool AllowsEvery(const RequestContext& context, Operation operation,
+                                 const Resource& prefix) const override;
   [[nodiscard]] bool DeniesUser(std::string_view user, std::string_view address,
                                 Operation operation, const Resource& resource) const override;
   [[nodiscard]] std::string WithoutUnusedGroups(std::string_view user) const override;

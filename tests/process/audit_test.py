@@ -120,6 +120,9 @@ def test_grpc(secured):
         audit.call("CreateQueue", f'queue "{queue}"', queue=queue)
     secured.varve("queue", "send", "from", "letter")
     audit.call("Redrive", 'queue "from", 1 to queue "to"', queue="from", target="to")
+    audit.run("SetPolicy", 'policy "p", pattern "^to", for all, priority 0, "max-length=5"',
+              "policy set p ^to --max-length 5")
+    audit.call("DeletePolicy", 'policy "p"', policy="p")
     audit.call("PurgeQueue", 'queue "to"', queue="to")
     audit.call("DeleteQueue", 'queue "to"', queue="to")
     assert audit.covered == {name for name in METHODS if not READS.match(name)} - GRPC_TRAFFIC

@@ -13,6 +13,7 @@ class App;
 namespace varve::cli {
 
 void AddQueueCommands(CLI::App& root, CommandContext& context);
+void AddPolicyCommands(CLI::App& root, CommandContext& context);
 void AddQueueCreate(CLI::App& queue, CommandContext& context);
 void AddQueueSend(CLI::App& queue, CommandContext& context);
 void AddQueueReceive(CLI::App& queue, CommandContext& context);

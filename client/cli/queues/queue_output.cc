@@ -75,6 +75,8 @@ Json QueueJson(const QueueDescription& queue, bool described) {
   json["exclusive"] = queue.exclusive;
   json["auto_delete"] = queue.auto_delete;
   json["arguments"] = QueueTableJson(queue.arguments);
+  json["policy"] = queue.policy.empty() ? Json() : Json(queue.policy);
+  json["effective_policy"] = QueueTableJson(queue.effective_policy);
   for (const auto& [name, field] : kQueueGauges) json[name] = queue.statistics.*field;
   json["problems"] = Json::array();
   for (const QueueProblem& problem : queue.statistics.problems) {
@@ -124,6 +126,8 @@ std::string QueueText(const QueueDescription& queue, bool colour) {
                               std::to_string(queue.partition) + ")"});
   for (const QueueField& argument : queue.arguments)
     facts.AddRow({argument.name, QueueValueJson(argument.value).dump()});
+  if (!queue.policy.empty())
+    facts.AddRow({"policy", queue.policy + " " + QueueTableJson(queue.effective_policy).dump()});
   facts.AddRow({"ready", std::to_string(now.ready) + " (" + HumanSize(now.ready_bytes) + ")"});
   facts.AddRow({"oldest", OldestText(now)});
   facts.AddRow({"unacknowledged", std::to_string(now.unacknowledged)});
@@ -211,6 +215,29 @@ std::string RenderQueueDescriptions(const std::vector<QueueDescription>& queues,
   for (const QueueDescription& queue : queues)
     text += (text.empty() ? "" : "\n") + QueueText(queue, colour);
   return text;
+}
+
+std::string RenderPolicies(const std::vector<QueuePolicy>& policies, OutputFormat format,
+                           bool colour) {
+  std::vector<Json> objects;
+  Table table({{"VHOST"},
+               {"NAME"},
+               {"PATTERN"},
+               {"APPLY TO"},
+               {"PRIORITY", Align::kRight},
+               {"DEFINITION"}});
+  for (const QueuePolicy& policy : policies) {
+    const Json definition = QueueTableJson(policy.definition);
+    objects.push_back(Json::object({{"virtual_host", policy.virtual_host},
+                                    {"name", policy.name},
+                                    {"pattern", policy.pattern},
+                                    {"apply_to", policy.apply_to},
+                                    {"priority", policy.priority},
+                                    {"definition", definition}}));
+    table.AddRow({policy.virtual_host, policy.name, policy.pattern, policy.apply_to,
+                  std::to_string(policy.priority), definition.dump()});
+  }
+  return format == OutputFormat::kTable ? table.Render(colour) : DumpJson(objects, format);
 }
 
 std::string RenderDeliveries(const std::vector<QueueDelivery>& deliveries, bool json, bool escape) {

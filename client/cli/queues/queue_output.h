@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "client/cli/core/command.h"
+#include "varve/policies.h"
 #include "varve/queue_types.h"
 
 namespace varve::cli {
@@ -15,6 +16,8 @@ std::string RenderQueueList(const std::vector<QueueDescription>& queues, OutputF
                             bool colour);
 std::string RenderQueueDescriptions(const std::vector<QueueDescription>& queues,
                                     OutputFormat format, bool colour);
+std::string RenderPolicies(const std::vector<QueuePolicy>& policies, OutputFormat format,
+                           bool colour);
 // One line for each: a JSON object, or the body. With `escape`, a body cannot steer a terminal.
 std::string RenderDeliveries(const std::vector<QueueDelivery>& deliveries, bool json, bool escape);
 // "1 message", "2 messages".

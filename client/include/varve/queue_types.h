@@ -169,6 +169,10 @@ struct QueueDescription {
   uint64_t binding_count = 0;
   uint32_t partition = 0;  // of the internal topic @queues
   uint32_t leader_node = 0;
+
+  // List and Describe both set these: the name of the policy that applies, and its definition.
+  std::string policy = {};
+  QueueTable effective_policy = {};
 };
 
 }  // namespace v0

@@ -137,7 +137,10 @@ CommandRunner::Result CommandRunner::Dispatch(Session& session, const pb::QueueC
     case pb::QueueCommand::kFeed:
       Commit(session, command, Feed(command));
       break;
-    // These two can be repeated without harm.
+    // These three can be repeated without harm.
+    case pb::QueueCommand::kSetPolicies:
+      Answer(session, command, SetPolicies(command.set_policies()));
+      break;
     case pb::QueueCommand::kCloseConnection:
       if (!lifecycle_.DeleteQueuesOf(session.id, command.connection())) return Result::kUnfinished;
       Answer(session, command, pb::QueueReply());
@@ -358,6 +361,11 @@ absl::StatusOr<pb::QueueReply> CommandRunner::Consume(const Session& session,
   VARVE_RETURN_IF_ERROR(lifecycle_.AddConsumer({session.id, command.consume().consumer()}, *queue,
                                                command.consume()));
   return CountsOf(*queue);
+}
+
+absl::StatusOr<pb::QueueReply> CommandRunner::SetPolicies(const pb::QueueSetPolicies& update) {
+  VARVE_RETURN_IF_ERROR(queues_.SetPolicies(update));
+  return pb::QueueReply();
 }
 
 absl::StatusOr<pb::QueueReply> CommandRunner::Describe(const pb::QueueCommand& command) {

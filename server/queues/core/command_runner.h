@@ -72,6 +72,7 @@ class CommandRunner {
   absl::StatusOr<pb::QueueReply> Consume(const Session& session, const pb::QueueCommand& command);
   void Get(Session& session, const pb::QueueCommand& command);
   absl::StatusOr<pb::QueueReply> Feed(const pb::QueueCommand& command);
+  absl::StatusOr<pb::QueueReply> SetPolicies(const pb::QueueSetPolicies& update);
   absl::StatusOr<pb::QueueReply> Describe(const pb::QueueCommand& command);
   pb::QueueReply List(const pb::QueueList& list);
 

@@ -64,6 +64,8 @@ CommandScheduler::Group CommandScheduler::GroupAt(const Session& session, size_t
     for (const pb::QueuePublish& record : command.feed().records()) add(record, /*stored=*/false);
     for (const pb::QueueTopicCursor& cursor : command.declare().cursors())
       group.bytes += Step::kRecordBytes + cursor.ByteSizeLong();
+    // It may replace or remove every policy, and a record has the name in its key too.
+    if (command.has_set_policies()) group.bytes += 4 * kMaxPolicyBytes;
     settled += static_cast<size_t>(command.settle().ids_size());
   }
   const size_t settle_bytes =

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "server/queues/core/policy_keys.h"
 #include "server/queues/core/queue_limits.h"
 
 namespace varve::server::queues {
@@ -21,6 +22,15 @@ DropReason DropReasonOf(pb::QueueSettle::Loss loss) {
   if (loss == pb::QueueSettle::UNROUTABLE) return DropReason::kDeadLetterUnroutable;
   return loss == pb::QueueSettle::CYCLE ? DropReason::kDeadLetterCycle
                                         : DropReason::kDeadLetterAbandoned;
+}
+
+void NamePolicyUser(const pb::QueuePolicy& policy, pb::QueueDeadLetter* letter) {
+  const auto chooses = [&](std::string_view key) {
+    return OnlyPolicySets(key, letter->queue(), policy.definition());
+  };
+  letter->set_key_from_policy(chooses("dead-letter-routing-key"));
+  if (letter->key_from_policy() || chooses("dead-letter-exchange"))
+    *letter->mutable_policy_user() = policy.set_by();
 }
 
 }  // namespace
@@ -391,7 +401,18 @@ bool Dispatcher::AbandonIfUnreadable(const Taken& letter) {
   return true;
 }
 
+void Dispatcher::DropDeadLetters() {
+  while (!backlog_.taken().dead().empty() && step_.has_room()) {
+    const MessageRef letter = backlog_.taken().Find(*backlog_.taken().dead().begin())->message;
+    refused_.OnPublished(letter.id, step_.clock_ms());
+    CountDrop(DropReason::kDeadLetterUnroutable,
+              "no policy gives the queue a dead-letter exchange any more");
+    backlog_.Erase(letter);
+  }
+}
+
 void Dispatcher::ForwardDeadLetters() {
+  if (!parts_.settings.dead_letter_exchange) return DropDeadLetters();
   Consumers& forwarders = parts_.context.forwarders;
   while (!backlog_.taken().dead().empty() && step_.has_room()) {
     const std::optional<ConsumerId> forwarder = forwarders.Next();
@@ -412,6 +433,7 @@ void Dispatcher::ForwardDeadLetters() {
     letter->set_id(taken.message.id);
     letter->set_credit_bytes(taken.message.size);
     *letter->mutable_queue() = parts_.stored.definition();
+    if (parts_.policy != nullptr) NamePolicyUser(parts_.policy->stored(), letter);
     letter->set_needs_target(parts_.settings.dead_letters_need_target);
     letter->set_last_attempt(deleted() && refused_.contains(taken.message.id) &&
                              step_.clock_ms() - parts_.stored.deleted_ms() >= kDeletedQueueRetryMs);

@@ -12,6 +12,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "server/queues/core/backlog.h"
+#include "server/queues/core/policy_set.h"
 #include "server/queues/core/queue_settings.h"
 #include "server/queues/core/refused_letters.h"
 
@@ -39,7 +40,8 @@ class Dispatcher {
     uint64_t queue;
     const std::string& name;
     const pb::QueueDefinitionValue& stored;
-    const QueueSettings& settings;
+    const QueueSettings& settings;  // A policy may change them between any two calls.
+    const PolicyRef& policy;
     Backlog& backlog;
     pb::QueueCounters& counters;
   };
@@ -104,6 +106,7 @@ class Dispatcher {
   bool ServeGet(const PendingGet& get);
   bool ServePeek(const PendingGet& peek);
   bool AbandonIfUnreadable(const Taken& letter);
+  void DropDeadLetters();
   void ForwardDeadLetters();
 
   const Parts parts_;

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/queues/core/policy_keys.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/queue_problems.h"
 #include "server/queues/core/stored_keys.h"
@@ -21,7 +22,7 @@ Queue::Queue(QueueContext& context, uint64_t id, pb::QueueDefinitionValue stored
       backlog_(context, id, settings_.weighted_priorities),
       delayed_(context, id),
       window_(context.step, id),
-      dispatcher_({context, id, name(), stored_, settings_, backlog_, counters_}),
+      dispatcher_({context, id, name(), stored_, settings_, policy_, backlog_, counters_}),
       used_at_(context.step.now()) {
   dispatcher_.set_active_ms(context.step.clock_ms());
 }
@@ -44,6 +45,17 @@ absl::Status Queue::Restore(const Row& row) {
   dispatcher_.set_active_ms(progress.active_ms());
   saved_progress_ = row.value;
   return absl::OkStatus();
+}
+
+// As in RabbitMQ, the wait for x-expires begins again.
+bool Queue::SetPolicy(PolicyRef policy) {
+  if (policy == policy_) return false;
+  policy_ = std::move(policy);
+  settings_ = policy_ == nullptr
+                  ? ReadQueueSettings(definition())
+                  : SettingsUnderPolicy(definition(), policy_->stored().definition());
+  NoteUse();
+  return true;
 }
 
 // --- Publishing
@@ -295,6 +307,10 @@ pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
   info.set_id(id_);
   info.set_created_ms(stored_.created_ms());
   *info.mutable_definition() = definition();
+  if (policy_ != nullptr) {
+    info.mutable_policy()->set_name(policy_->name());
+    *info.mutable_policy()->mutable_definition() = policy_->stored().definition();
+  }
   pb::QueueStatistics* const statistics = info.mutable_statistics();
   statistics->set_ready(ready());
   statistics->set_ready_bytes(backlog_.ready_bytes());

@@ -30,6 +30,7 @@ class Queue {
   [[nodiscard]] const pb::QueueDefinition& definition() const { return stored_.definition(); }
   [[nodiscard]] const std::string& name() const { return definition().name(); }
   [[nodiscard]] const QueueSettings& settings() const { return settings_; }
+  [[nodiscard]] const PolicyRef& policy() const { return policy_; }
   [[nodiscard]] uint64_t ready() const { return backlog_.ready(); }
   [[nodiscard]] uint64_t delayed() const;
   [[nodiscard]] size_t unacknowledged() const { return backlog_.taken().count(TakenState::kHeld); }
@@ -38,6 +39,10 @@ class Queue {
   [[nodiscard]] bool deleted() const { return stored_.has_deleted_ms(); }
   [[nodiscard]] Dispatcher& dispatcher() { return dispatcher_; }
   [[nodiscard]] Consumers& consumers() { return dispatcher_.consumers(); }
+
+  // Returns whether the policy, which may be null, is another one. The queue must then advance.
+  // Stored messages keep the TTL and the back-off that they have.
+  bool SetPolicy(PolicyRef policy);
 
   // The window if this publish has to be checked against it, else null.
   [[nodiscard]] DeduplicationWindow* WindowFor(const pb::QueuePublish& publish);
@@ -87,7 +92,8 @@ class Queue {
   QueueContext& context_;
   const uint64_t id_;
   pb::QueueDefinitionValue stored_;
-  const QueueSettings settings_;
+  PolicyRef policy_;
+  QueueSettings settings_;  // of the arguments and the policy
   pb::QueueCounters counters_;
   Backlog backlog_;
   DelayedMessages delayed_;

@@ -23,6 +23,7 @@ absl::Status QueueCore::Restore(const Row& row) {
     case KeyKind::kProgress:
     case KeyKind::kCursor:
     case KeyKind::kTaken:
+    case KeyKind::kPolicy:
       return queues_.Restore(row);
     case KeyKind::kSession:
       return sessions_.Restore(row);

@@ -34,7 +34,10 @@ class QueueCore {
   QueueCore(PartitionId partition, const QueueTimes& times);
   // Takes the records in order of key. DATA_LOSS for one that is malformed.
   absl::Status Restore(const Row& row);
-  void FinishRestore() { lifecycle_.FindOrphans(); }
+  void FinishRestore() {
+    queues_.MatchPolicies();
+    lifecycle_.FindOrphans();
+  }
   // From feature level 5. Until then, a new leader starts its queue clock at its wall clock.
   void StoreClock() { queues_.StoreClock(); }
   // From feature level 6. Until then, a queue's unsent dead letters are dropped with it.

@@ -18,9 +18,11 @@ inline bool IsTemporaryQueue(const pb::QueueDefinition& definition) {
 // How long messages have been ready without a delivery or an acknowledgement. It is 0 where nobody
 // is expected to take them: in a temporary queue, and in one that passes them on after a TTL.
 inline int64_t StalledMs(const pb::QueueInfo& queue) {
-  const pb::FieldTable& arguments = queue.definition().arguments();
-  const bool delays = FindField(arguments, "x-message-ttl") != nullptr &&
-                      FindField(arguments, "x-dead-letter-exchange") != nullptr;
+  const auto has = [&queue](std::string_view argument) {
+    return FindField(queue.definition().arguments(), argument) != nullptr ||
+           FindField(queue.policy().definition(), argument.substr(2)) != nullptr;
+  };
+  const bool delays = has("x-message-ttl") && has("x-dead-letter-exchange");
   if (delays || IsTemporaryQueue(queue.definition()) || queue.statistics().ready() == 0) return 0;
   return std::min(queue.statistics().oldest_age_ms(), queue.statistics().idle_ms());
 }

@@ -52,6 +52,11 @@ inline constexpr size_t kHighestTakenLimit = 4'000'000;  // An attach lists them
 inline constexpr size_t kExtraTakenPerPartition = 250'000;
 inline constexpr size_t kMinTakenPerQueue = 16;
 
+// Of the cluster. Every partition of @queues has a copy, which must fit one step.
+inline constexpr size_t kMaxPolicies = 5'000;
+inline constexpr size_t kMaxPolicyBytes = 1 * limits::kMiB;  // all together, serialized
+inline constexpr size_t kMaxPolicyPatternBytes = 4 * limits::kKiB;
+
 // After this time, a dead letter of a deleted queue is dropped if its next attempt fails too.
 inline constexpr int64_t kDeletedQueueRetryMs = 3'600'000;
 

@@ -170,6 +170,15 @@ absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& defi
   return out;
 }
 
+QueueSettings ReadQueueSettings(const pb::QueueDefinition& definition) {
+  ArgumentReader reader(definition);
+  QueueSettings out;
+  ReadRabbitArguments(reader, &out);
+  ReadVarveArguments(reader, &out);
+  if (definition.quorum_rules()) ApplyQuorumRules(reader, &out);
+  return out;
+}
+
 uint32_t QueueSettings::LaneOf(uint32_t priority) const {
   if (weighted_priorities) return priority > kHighestNormalPriority ? 1 : 0;
   return std::min(priority, max_priority);

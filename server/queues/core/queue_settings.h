@@ -50,6 +50,8 @@ std::optional<int64_t> ParseConsumerTimeout(const pb::FieldValue& value);
 
 // INVALID_QUEUE_ARGUMENT names the argument that is wrong.
 absl::StatusOr<QueueSettings> ParseQueueSettings(const pb::QueueDefinition& definition);
+// The same without the checks. An argument that is not valid counts as absent.
+QueueSettings ReadQueueSettings(const pb::QueueDefinition& definition);
 
 // Refuses what ParseQueueSettings has to tolerate because older releases have stored it.
 absl::Status CheckNewQueue(const pb::QueueDefinition& definition);

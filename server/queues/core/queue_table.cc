@@ -22,6 +22,7 @@ constexpr uint64_t kLiveBytesTolerance = 256 * limits::kKiB;
 // Records of a deleted queue remain until the sweeper reaches them.
 absl::Status QueueTable::Restore(const Row& row) {
   const auto kind = static_cast<KeyKind>(row.key[0]);
+  if (kind == KeyKind::kPolicy) return policies_.Restore(row);
   const uint64_t id = NumberAt(row.key, 1);
   if (kind == KeyKind::kTotals) {
     if (!totals_.ParseFromString(row.value)) return BadRecord(row.key);
@@ -43,6 +44,24 @@ absl::Status QueueTable::Restore(const Row& row) {
   return absl::OkStatus();
 }
 
+void QueueTable::MatchPolicies() {
+  if (policies_.set().by_name().empty()) return;
+  for (const auto& [id, slot] : slots_)
+    slot.queue->SetPolicy(policies_.set().Match(PolicySubject::OfQueue(slot.queue->definition())));
+}
+
+absl::Status QueueTable::SetPolicies(const pb::QueueSetPolicies& update) {
+  const uint64_t before = policies_.version();
+  VARVE_ASSIGN_OR_RETURN(const std::vector<PolicyRef> added, policies_.Apply(update));
+  if (policies_.version() == before) return absl::OkStatus();
+  for (const auto& [id, slot] : slots_) {
+    Queue& queue = *slot.queue;
+    const PolicySubject subject = PolicySubject::OfQueue(queue.definition());
+    if (queue.SetPolicy(policies_.set().MatchAgain(subject, queue.policy(), added))) Activate(id);
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<Queue*> QueueTable::Insert(uint64_t id, pb::QueueDefinitionValue stored) {
   VARVE_ASSIGN_OR_RETURN(QueueSettings settings, ParseQueueSettings(stored.definition()));
   Slot& slot = slots_[id];
@@ -58,6 +77,7 @@ absl::StatusOr<Queue*> QueueTable::Create(pb::QueueDefinitionValue stored) {
                      slots_.size(), " queues, which is the limit");
   const uint64_t id = (queues_created_ + 1) << kPartitionBits | partition_.value();
   VARVE_ASSIGN_OR_RETURN(Queue* const queue, Insert(id, std::move(stored)));
+  queue->SetPolicy(policies_.set().Match(PolicySubject::OfQueue(queue->definition())));
   ++queues_created_;
   context_.step.Put(Key(KeyKind::kDefinition, id), queue->stored());
   Use(*queue);

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "absl/functional/function_ref.h"
+#include "server/queues/core/partition_policies.h"
 #include "server/queues/core/queue.h"
 
 namespace varve::server::queues {
@@ -22,8 +23,12 @@ class QueueTable {
  public:
   QueueTable(QueueContext& context, PartitionId partition)
       : context_(context), partition_(partition) {}
-  // Takes a record of the totals or of a queue, in order of key.
+  // Takes a record of the totals, of a queue or of the policies, in order of key.
   absl::Status Restore(const Row& row);
+  // After the last record.
+  void MatchPolicies();
+  // Changes the settings of the queues at once. It writes no record for a queue.
+  absl::Status SetPolicies(const pb::QueueSetPolicies& update);
 
   absl::StatusOr<Queue*> Create(pb::QueueDefinitionValue stored);
   // Frees the name and drops the messages. A queue that has dead letters stays until they are
@@ -77,6 +82,7 @@ class QueueTable {
 
   QueueContext& context_;
   const PartitionId partition_;
+  PartitionPolicies policies_{context_.step};
   pb::QueueTotalsValue totals_;  // as stored
   bool stores_clock_ = false;
   uint64_t queues_created_ = 0;

@@ -19,6 +19,7 @@ enum class KeyKind : char {
   kTaken = 'g',        // queue, last id of a chunk
   kGarbage = 'h',      // number
   kDeleted = 'i',      // queue
+  kPolicy = 'k',       // the policy's name, or nothing for the version of the policies
   kShared = 'l',       // nothing, for the totals; or the number of a shared chunk, for a change
   kBacklog = 'm',      // queue, BacklogKind, ...
   kReferences = 'r',   // number of a shared chunk

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/queues/core/queue_limits.h"
 #include "server/queues/routes/consistent_hash.h"
 #include "server/queues/routes/exchange_type.h"
 #include "server/queues/routes/router.h"
@@ -54,6 +55,15 @@ pb::RouteBinding WithSortedArguments(pb::RouteBinding binding) {
   return binding;
 }
 
+// The right to change a policy follows from the names that it covers.
+absl::Status CheckSameCoverage(const pb::QueuePolicy& current, const pb::QueuePolicy& authorised) {
+  if (current.name() == authorised.name() && current.pattern() == authorised.pattern() &&
+      current.apply_to() == authorised.apply_to())
+    return absl::OkStatus();
+  return MakeError(Reason::QUEUE_PRECONDITION_FAILED, "another request has just changed policy ",
+                   queues::QuoteName(current.name()));
+}
+
 }  // namespace
 
 absl::Status RouteCore::Load(std::string_view key, std::string_view value) {
@@ -62,6 +72,7 @@ absl::Status RouteCore::Load(std::string_view key, std::string_view value) {
   const int size = static_cast<int>(value.size());
   if (key == kVersionKey && stored.ParseFromArray(value.data(), size)) {
     version_ = stored.version();
+    policy_version_ = stored.policy_version();
   } else if (key != kVersionKey && change.ParseFromArray(value.data(), size) &&
              change.entity_case() != pb::RouteChange::ENTITY_NOT_SET) {
     table_.Apply(change);
@@ -81,6 +92,10 @@ absl::Status RouteCore::Execute(const pb::RouteRequest& request) {
       return Bind(WithSortedArguments(request.bind()));
     case pb::RouteRequest::kUnbind:
       return Unbind(WithSortedArguments(request.unbind()));
+    case pb::RouteRequest::kSetPolicy:
+      return SetPolicy(request.set_policy(), request.replaced_policy());
+    case pb::RouteRequest::kDeletePolicy:
+      return DeletePolicy(request.delete_policy(), request.replaced_policy());
     case pb::RouteRequest::kDropQueue:
       RemoveBindings(table_.BindingsToQueue(request.drop_queue()));
       return absl::OkStatus();
@@ -169,6 +184,8 @@ absl::Status RouteCore::DropVirtualHost(const queues::VirtualHost& host) {
   for (const std::string& name : table_.ExchangesOf(host))
     RemoveBindings(table_.BindingsFrom(name));
   for (const std::string& name : table_.ExchangesOf(host)) RemoveExchange(name);
+  for (const auto& [name, policy] : queues::PolicySet::ByName(table_.policies().by_name()))
+    if (policy->host() == host) RemovePolicy(name);
   return absl::OkStatus();
 }
 
@@ -199,9 +216,46 @@ void RouteCore::RemoveExchange(const std::string& name) {
   Record(std::move(change));
 }
 
+absl::Status RouteCore::SetPolicy(const pb::QueuePolicy& policy, const pb::QueuePolicy& replaced) {
+  const queues::PolicySet& policies = table_.policies();
+  if (policies.Contains(policy)) return absl::OkStatus();
+  size_t count = policies.by_name().size() + 1;
+  size_t bytes = policies.bytes() + policy.ByteSizeLong();
+  if (const queues::PolicyRef current = policies.Find(policy.name())) {
+    if (!CheckSameCoverage(current->stored(), policy).ok())
+      VARVE_RETURN_IF_ERROR(CheckSameCoverage(current->stored(), replaced));
+    --count;
+    bytes -= current->stored().ByteSizeLong();
+  }
+  if (count > queues::kMaxPolicies || bytes > queues::kMaxPolicyBytes)
+    return MakeError(Reason::QUEUE_LIMIT, "the cluster would have ", count, " policies of ", bytes,
+                     " bytes; the limits are ", queues::kMaxPolicies, " and ",
+                     queues::kMaxPolicyBytes);
+  pb::RouteChange change;
+  *change.mutable_policy() = policy;
+  Record(std::move(change));
+  return absl::OkStatus();
+}
+
+absl::Status RouteCore::DeletePolicy(const std::string& name, const pb::QueuePolicy& replaced) {
+  const queues::PolicyRef current = table_.policies().Find(name);
+  if (current == nullptr) return absl::OkStatus();
+  VARVE_RETURN_IF_ERROR(CheckSameCoverage(current->stored(), replaced));
+  RemovePolicy(name);
+  return absl::OkStatus();
+}
+
+void RouteCore::RemovePolicy(const std::string& name) {
+  pb::RouteChange change;
+  change.mutable_policy()->set_name(name);
+  change.set_removed(true);
+  Record(std::move(change));
+}
+
 void RouteCore::Record(pb::RouteChange change) {
   table_.Apply(change);
   ++version_;
+  if (change.has_policy()) policy_version_ = version_;
   untaken_.push_back({KeyOf(change), std::nullopt});
   if (!change.removed()) untaken_.back().value = change.SerializeAsString();
   recent_.push_back(std::move(change));
@@ -218,6 +272,7 @@ std::vector<storage::StateBatch::Change> RouteCore::TakeChanges(size_t max_bytes
   if (changes.empty()) return changes;
   pb::RouteVersion stored;
   stored.set_version(version_ - untaken_.size());
+  stored.set_policy_version(std::min(policy_version_, stored.version()));
   changes.push_back({std::string(kVersionKey), stored.SerializeAsString()});
   return changes;
 }

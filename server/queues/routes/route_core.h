@@ -44,6 +44,8 @@ class RouteCore {
   // The changes behind `version` if they are still remembered, otherwise the whole table.
   [[nodiscard]] pb::RouteUpdate UpdateFrom(uint64_t version) const;
   [[nodiscard]] uint64_t version() const { return version_; }
+  // No policy has changed since this version. It is 0 if there has never been one.
+  [[nodiscard]] uint64_t policy_version() const { return policy_version_; }
   [[nodiscard]] const RouteTable& table() const { return table_; }
 
  private:
@@ -55,10 +57,14 @@ class RouteCore {
   // Also removes the auto-delete exchanges that lose their last binding, and so on from there.
   void RemoveBindings(std::vector<pb::RouteBinding> bindings);
   void RemoveExchange(const std::string& name);
+  absl::Status SetPolicy(const pb::QueuePolicy& policy, const pb::QueuePolicy& replaced);
+  absl::Status DeletePolicy(const std::string& name, const pb::QueuePolicy& replaced);
+  void RemovePolicy(const std::string& name);
   void Record(pb::RouteChange change);
 
   RouteTable table_;
   uint64_t version_ = 0;
+  uint64_t policy_version_ = 0;
   std::deque<pb::RouteChange> recent_;  // the last one made `version_`
   std::deque<storage::StateBatch::Change> untaken_;
 };

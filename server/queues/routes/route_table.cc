@@ -45,6 +45,7 @@ absl::Status UnknownExchange(std::string_view stored) {
 }
 
 std::string KeyOf(const pb::RouteChange& change) {
+  if (change.has_policy()) return "b" + change.policy().name();
   return change.has_exchange() ? "e" + change.exchange().name() : BindingKey(change.binding());
 }
 
@@ -66,6 +67,7 @@ const RouteTable::Exchange* RouteTable::ModelOf(std::string_view stored) {
 }
 
 void RouteTable::Apply(const pb::RouteChange& change) {
+  if (change.has_policy()) return ApplyPolicy(change);
   if (change.has_binding()) {
     if (change.removed()) return RemoveBinding(KeyOf(change));
     return AddBinding(KeyOf(change), change.binding());
@@ -75,11 +77,25 @@ void RouteTable::Apply(const pb::RouteChange& change) {
   if (known == exchanges_.end()) {
     if (change.removed()) return;
     exchanges_[name].definition = change.exchange();
+    exchanges_[name].policy = policies_.Match(queues::PolicySubject::OfExchange(name));
     binding_bytes_ += change.exchange().arguments().ByteSizeLong();
   } else if (change.removed() && known->second.by_routing_key.empty()) {
     binding_bytes_ -= known->second.definition.arguments().ByteSizeLong();
     exchanges_.erase(known);
   }
+}
+
+// Policies are loaded and exported before the exchanges, which are thus matched only once.
+void RouteTable::ApplyPolicy(const pb::RouteChange& change) {
+  std::vector<queues::PolicyRef> added;
+  if (change.removed()) {
+    policies_.Erase(change.policy().name());
+  } else {
+    added.push_back(policies_.Put(change.policy()));
+  }
+  for (auto& [name, exchange] : exchanges_)
+    exchange.policy =
+        policies_.MatchAgain(queues::PolicySubject::OfExchange(name), exchange.policy, added);
 }
 
 void RouteTable::AddBinding(const std::string& key, const pb::RouteBinding& binding) {
@@ -90,6 +106,7 @@ void RouteTable::AddBinding(const std::string& key, const pb::RouteBinding& bind
     source = exchanges_.try_emplace(binding.source()).first;
     source->second.definition = model->definition;
     source->second.definition.set_name(binding.source());
+    source->second.policy = policies_.Match(queues::PolicySubject::OfExchange(binding.source()));
   }
   const auto [stored, added] = bindings_.try_emplace(key, binding);
   if (!added) return;
@@ -122,6 +139,8 @@ void RouteTable::RemoveBinding(const std::string& key) {
 }
 
 void RouteTable::Export(pb::RouteUpdate* update) const {
+  for (const auto& [name, policy] : policies_.by_name())
+    *update->add_changes()->mutable_policy() = policy->stored();
   for (const auto& [name, exchange] : exchanges_)
     *update->add_changes()->mutable_exchange() = exchange.definition;
   for (const auto& [key, binding] : bindings_) *update->add_changes()->mutable_binding() = binding;
@@ -132,6 +151,13 @@ const RouteTable::Exchange* RouteTable::Find(std::string_view name) const {
   return exchange == exchanges_.end() ? ModelOf(name) : &exchange->second;
 }
 
+queues::PolicyRef RouteTable::PolicyOf(std::string_view exchange) const {
+  if (policies_.by_name().empty()) return nullptr;
+  const auto kept = exchanges_.find(exchange);
+  return kept != exchanges_.end() ? kept->second.policy
+                                  : policies_.Match(queues::PolicySubject::OfExchange(exchange));
+}
+
 std::vector<queues::VirtualHost> RouteTable::VirtualHosts() const {
   std::vector<queues::VirtualHost> hosts;
   for (auto at = exchanges_.lower_bound("\xff"); at != exchanges_.end(); ++at) {
@@ -139,6 +165,10 @@ std::vector<queues::VirtualHost> RouteTable::VirtualHosts() const {
     if (!host.is_default() && (hosts.empty() || hosts.back() != host))
       hosts.push_back(std::move(host));
   }
+  for (const auto& [name, policy] : policies_.by_name())
+    if (!policy->host().is_default()) hosts.push_back(policy->host());
+  std::sort(hosts.begin(), hosts.end());
+  hosts.erase(std::unique(hosts.begin(), hosts.end()), hosts.end());
   return hosts;
 }
 

@@ -1,4 +1,4 @@
-// RouteTable: the exchanges and bindings of the cluster.
+// RouteTable: the exchanges, bindings and policies of the cluster.
 #ifndef VARVE_SERVER_QUEUES_ROUTES_ROUTE_TABLE_H_
 #define VARVE_SERVER_QUEUES_ROUTES_ROUTE_TABLE_H_
 
@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "server/queues/core/policy_set.h"
 #include "server/queues/core/virtual_host.h"
 #include "server/queues/routes/topic_trie.h"
 #include "varve/state/v1/route.pb.h"
@@ -50,6 +51,7 @@ class RouteTable {
     pb::RouteExchange definition;
     std::map<std::string, Bindings, std::less<>> by_routing_key;
     TopicTrie patterns;  // the routing keys of a topic exchange
+    queues::PolicyRef policy;
   };
 
   RouteTable();
@@ -72,6 +74,10 @@ class RouteTable {
   [[nodiscard]] std::vector<queues::VirtualHost> VirtualHosts() const;
   [[nodiscard]] std::vector<std::string> ExchangesOf(const queues::VirtualHost& host) const;
 
+  [[nodiscard]] const queues::PolicySet& policies() const { return policies_; }
+  // The policy that applies to an exchange, or null.
+  [[nodiscard]] queues::PolicyRef PolicyOf(std::string_view exchange) const;
+
   [[nodiscard]] size_t exchange_count() const { return exchanges_.size(); }
   [[nodiscard]] size_t binding_count() const { return bindings_.size(); }
   // The size of the bindings, with a charge for each word of their routing keys, and of the
@@ -82,6 +88,7 @@ class RouteTable {
   using Destination = std::pair<uint64_t, std::string>;  // a queue id, or 0 and an exchange
   // For a predeclared exchange outside "/", its counterpart there. Otherwise null.
   static const Exchange* ModelOf(std::string_view stored);
+  void ApplyPolicy(const pb::RouteChange& change);
   void AddBinding(const std::string& key, const pb::RouteBinding& binding);
   void RemoveBinding(const std::string& key);
   [[nodiscard]] std::vector<pb::RouteBinding> BindingsTo(const Destination& destination) const;
@@ -90,6 +97,7 @@ class RouteTable {
   std::map<std::string, pb::RouteBinding> bindings_;  // by KeyOf; the indexes point here
   std::map<Destination, Bindings> by_destination_;
   size_t binding_bytes_ = 0;
+  queues::PolicySet policies_;
 };
 
 }  // namespace varve::server::routes

@@ -102,9 +102,20 @@ class RouteWalk {
     } else if (const RouteTable::Exchange* exchange = table_.Find(name)) {
       matched_ = false;
       FollowBindings(*exchange);
-      if (!matched_ && exchange->definition.has_alternate())
-        FollowAlternate(exchange->definition.creator(), exchange->definition.alternate());
+      if (!matched_) VisitAlternate(name, *exchange);
     }
+  }
+
+  // The argument wins over the policy.
+  void VisitAlternate(std::string_view name, const RouteTable::Exchange& exchange) {
+    if (exchange.definition.has_alternate())
+      return FollowAlternate(exchange.definition.creator(), exchange.definition.alternate());
+    const queues::PolicyRef policy = table_.PolicyOf(name);
+    if (policy == nullptr) return;
+    const std::string_view user = policy->stored().set_by().name();
+    if (const pb::FieldValue* const alternate =
+            queues::FindField(policy->stored().definition(), "alternate-exchange"))
+      FollowAlternate(user.substr(0, user.find('\n')), alternate->text());
   }
 
   void FollowAlternate(std::string_view creator, std::string_view alternate) {

@@ -83,6 +83,7 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
 
   [[nodiscard]] const queues::VirtualHost& virtual_host() const { return virtual_host_; }
   [[nodiscard]] uint64_t id() const { return id_; }
+  [[nodiscard]] const RequestContext& context() const { return context_; }
   [[nodiscard]] const Identity& identity() const { return context_.identity; }
   [[nodiscard]] const ClientOrigin& origin() const { return context_.origin; }
   [[nodiscard]] const std::shared_ptr<ConnectionLease>& lease() const { return lease_; }

@@ -70,6 +70,17 @@ class ChannelHandle final : public QueueChannel {
   void Unbind(BindingSpec binding, QueueDone done) override {
     Call(&queueing::Unbind, std::move(binding), std::move(done));
   }
+  void SetPolicy(SetPolicyRequest request, QueueReply<bool> reply) override {
+    const Needs needs = request.validate_only ? Needs::kNothing : Needs::kQueues;
+    Call(&queueing::SetPolicy, std::move(request), std::move(reply), needs);
+  }
+  void DeletePolicy(std::string name, QueueReply<bool> reply) override {
+    Call(&queueing::DeletePolicy, std::move(name), std::move(reply), Needs::kNothing);
+  }
+  void ListPolicies(ListPoliciesRequest request,
+                    QueueReply<std::vector<pb::QueuePolicy>> reply) override {
+    Call(&queueing::ListPolicies, request, std::move(reply), Needs::kNothing);
+  }
 
   bool Publish(std::vector<PublishRequest> messages) override {
     PublishBatch batch = channel_->scope()->connection->Admit(std::move(messages));

@@ -12,7 +12,6 @@
 #include "server/api/feature_level.h"
 #include "server/queues/core/dead_letter.h"
 #include "server/queues/core/message.h"
-#include "server/queues/service/move_rights.h"
 #include "server/service/batch_intake.h"
 
 namespace varve::server::queueing {
@@ -91,8 +90,11 @@ void DeadLetterForwarder::Forward(const HeldMessage& held, pb::QueueDeadLetter& 
     session.Settle({&held, 1}, std::move(how), nullptr);
     if (session.leader() == parts_.self) session.Grant(DeadLetterCredit(1, bytes));
   };
+  if (const absl::Status denied = AuditOnce(CheckPolicyUser(parts_, letter)); !denied.ok())
+    return settle(pb::QueueSettle::ABANDONED, MessageOf(denied));
   RecordAddresser(parts_, &letter);
-  const Source source{CreatorOf(letter.queue()), queues::VirtualHost::Of(letter.queue().name())};
+  const Source source{CreatorOf(letter.queue()), letter.policy_user(),
+                      queues::VirtualHost::Of(letter.queue().name())};
   if (!routes::NeedsTable(letter.message().exchange()))
     return Send(held, source, std::move(*letter.mutable_message()), std::move(settle));
   routes_.WhenCurrent([this, held, source, message = std::move(*letter.mutable_message()),
@@ -119,9 +121,17 @@ std::string DeadLetterForwarder::RemoveCycles(pb::QueueMessage* message,
 
 absl::Status DeadLetterForwarder::ApplyDenies(const Source& source, const pb::QueueMessage& message,
                                               routes::Targets* targets) {
+  const auto apply = [&](const pb::QueueUser& user) {
+    return AuditOnce(
+        RemoveDeniedTargets(parts_, user, routes_.table(), source.virtual_host, message, targets));
+  };
+  absl::Status refusal = apply(source.creator);
+  if (!source.policy_user.name().empty()) refusal.Update(apply(source.policy_user));
+  return refusal;
+}
+
+absl::Status DeadLetterForwarder::AuditOnce(const DeniedMove& denied) {
   constexpr size_t kMaxRemembered = 256;
-  const DeniedMove denied = RemoveDeniedTargets(parts_, source.creator, routes_.table(),
-                                                source.virtual_host, message, targets);
   if (denied.error.ok()) return denied.error;
   if (parts_.clock.Now() >= audited_until_ || audited_.size() >= kMaxRemembered) {
     audited_.clear();

@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "server/queues/service/dispatcher.h"
+#include "server/queues/service/move_rights.h"
 
 namespace varve::server::queueing {
 
@@ -36,12 +37,15 @@ class DeadLetterForwarder {
   // Of the queue in which a letter died.
   struct Source {
     pb::QueueUser creator;
+    pb::QueueUser policy_user;
     queues::VirtualHost virtual_host;
   };
 
   void Send(const HeldMessage& held, const Source& source, pb::QueueMessage message, Done done);
   absl::Status ApplyDenies(const Source& source, const pb::QueueMessage& message,
                            routes::Targets* targets);
+  // Returns the error of `denied`, which may be OK.
+  absl::Status AuditOnce(const DeniedMove& denied);
   // Returns the name of one of the queues that it has removed, or an empty string.
   std::string RemoveCycles(pb::QueueMessage* message, routes::Targets* targets) const;
   [[nodiscard]] routes::Targets ReachedBy(const HeldMessage& held) const;

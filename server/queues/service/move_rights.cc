@@ -10,6 +10,7 @@
 #include "server/api/queue_service.h"
 #include "server/api/security.h"
 #include "server/queues/core/message.h"
+#include "server/queues/core/virtual_host.h"
 #include "server/service/delegation.h"
 
 namespace varve::server::queueing {
@@ -108,6 +109,10 @@ void RecordAddresser(const ServiceParts& parts, pb::QueueDeadLetter* letter) {
   if (!RecordsUsers(parts)) return;
   const pb::QueueDefinition& queue = letter->queue();
   pb::QueueMessage& message = *letter->mutable_message();
+  if (letter->key_from_policy()) {
+    *message.mutable_readdressed_by() = letter->policy_user();
+    return;
+  }
   if (queues::FindField(queue.arguments(), "x-dead-letter-routing-key") != nullptr) {
     *message.mutable_readdressed_by() = CreatorOf(queue);
     return;
@@ -202,6 +207,22 @@ DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& c
   return denied;
 }
 
+DeniedMove CheckPolicyUser(const ServiceParts& parts, const pb::QueueDeadLetter& letter) {
+  const Security* security = SecurityInForce(parts);
+  const pb::QueueUser& user = letter.policy_user();
+  const std::string& queue = letter.queue().name();
+  if (security == nullptr || user.name().empty() ||
+      !security->DeniesUser(
+          user.name(), user.address(), Operation::kRead,
+          {Resource::Kind::kQueue, queues::PlainName(queue), queues::VirtualHostNameOf(queue)}))
+    return {};
+  return {user,
+          MakeError(Reason::PERMISSION_DENIED, "user ", QuoteText(NameWithoutGroups(user)),
+                    ", who set the policy, is denied the right read on queue ",
+                    queues::QuoteName(queue)),
+          Operation::kRead};
+}
+
 DeniedMove CheckReturn(const ServiceParts& parts, const pb::QueueMessage& message, bool verified,
                        const std::string& queue) {
   DeniedMove denied;
@@ -230,7 +251,7 @@ void AuditDeniedMove(const ServiceParts& parts, const DeniedMove& move) {
   context.identity.user = NameWithoutGroups(move.user);
   context.origin.address = move.user.address();
   context.listener = "queues";
-  parts.gate.security()->Audit(AuditKind::kDenied, context, NameOf(Operation::kWrite),
+  parts.gate.security()->Audit(AuditKind::kDenied, context, NameOf(move.operation),
                                MessageOf(move.error));
 }
 

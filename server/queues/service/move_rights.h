@@ -39,12 +39,15 @@ absl::Status CheckNamedTargets(const ServiceParts& parts, const Identity& identi
 struct DeniedMove {
   pb::QueueUser user;
   absl::Status error;
+  Operation operation = Operation::kWrite;
 };
 // Removes the targets that are denied to a user who has named them, and returns one such deny. The
 // error is OK if there is none. `creator` is that of the queue in which the message died.
 DeniedMove RemoveDeniedTargets(const ServiceParts& parts, const pb::QueueUser& creator,
                                const routes::RouteTable& table, const queues::VirtualHost& host,
                                const pb::QueueMessage& letter, routes::Targets* targets);
+// A policy must not take letters out of a queue that its user has since been denied to read.
+DeniedMove CheckPolicyUser(const ServiceParts& parts, const pb::QueueDeadLetter& letter);
 // For a message after PrepareRedrive, whose history names `queue`, which is passed as a stored
 // name. Unless the broker has written that history (`verified`), it counts as the publisher's own
 // request to send the message there.

@@ -3,6 +3,7 @@
 #include "common/base/strings.h"
 #include "common/base/text.h"
 #include "server/queues/core/message.h"
+#include "server/queues/core/policy_keys.h"
 #include "server/queues/core/virtual_host.h"
 #include "server/queues/routes/exchange_type.h"
 
@@ -44,6 +45,13 @@ std::string AuditedExchange(const state::v1::RouteExchange& exchange) {
                 AuditedArguments(others));
 }
 
+std::string AuditedPolicy(const state::v1::QueuePolicy& policy) {
+  return StrCat("policy ", QuotePlain(policy.name()), ", pattern ",
+                QuoteText(policy.pattern(), 512), ", for ",
+                queues::PolicyTargetName(policy.apply_to()), ", priority ", policy.priority(),
+                AuditedArguments(policy.definition()));
+}
+
 }  // namespace
 
 std::string AuditedQueue(std::string_view stored) { return "queue " + QuotePlain(stored); }
@@ -56,6 +64,9 @@ std::string AuditedDefinition(const state::v1::QueueDefinition& definition) {
 
 AuditedChange AuditedRouteRequest(const state::v1::RouteRequest& request) {
   if (request.has_declare()) return {"DeclareExchange", AuditedExchange(request.declare())};
+  if (request.has_set_policy()) return {"SetPolicy", AuditedPolicy(request.set_policy())};
+  if (request.has_delete_policy())
+    return {"DeletePolicy", "policy " + QuotePlain(request.delete_policy())};
   if (request.has_bind()) return {"Bind", AuditedBinding(request.bind())};
   if (request.has_unbind()) return {"Unbind", AuditedBinding(request.unbind())};
   return {"DeleteExchange", "exchange " + QuotePlain(request.delete_exchange())};

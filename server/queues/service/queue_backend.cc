@@ -87,6 +87,7 @@ void QueueBackend::Tick() {
   for (PartitionSession& session : sessions_) session.Tick();
   dispatcher_.Tick();
   topics_.Tick();
+  policies_.Tick();
   for (const auto& feeds : feeds_)
     for (const auto& [queue_id, feed] : feeds) feed->Tick();
 }
@@ -108,6 +109,7 @@ void QueueBackend::UpdateFeeds(uint32_t partition, const std::vector<pb::QueueIn
       feed = std::make_shared<TopicFeed>(parts_, calls_, sessions_[partition], queue,
                                          *std::move(settings));
     }
+    feed->TakeLengthLimits(queue);
     feeds_[partition].emplace(queue.id(), std::move(feed));
   }
 }
@@ -139,6 +141,7 @@ void QueueBackend::OnEnded(uint32_t partition, const absl::Status& why) {
 
 void QueueBackend::Leave() {
   leaving_ = true;
+  policies_.Stop();
   for (auto& feeds : feeds_) feeds.clear();
   for (PartitionSession& session : sessions_) session.Leave();
 }

@@ -12,6 +12,7 @@
 #include "server/queues/service/dead_letter_forwarder.h"
 #include "server/queues/service/delivery_windows.h"
 #include "server/queues/service/dispatcher.h"
+#include "server/queues/service/policy_distributor.h"
 #include "server/queues/service/topic_feed.h"
 
 namespace varve::server::queueing {
@@ -46,6 +47,7 @@ class QueueBackend final : private SessionObserver {
   PartitionSession& session(uint32_t partition) { return sessions_[partition]; }
   LeaderCalls& calls() { return calls_; }
   RouteCache& routes() { return routes_; }
+  PolicyDistributor& policies() { return policies_; }
   Dispatcher& dispatcher() { return dispatcher_; }
   DeliveryWindows& delivery_windows() { return delivery_windows_; }
   // For connections and consumers; never 0.
@@ -69,6 +71,7 @@ class QueueBackend final : private SessionObserver {
   Sessions sessions_;
   Dispatcher dispatcher_;
   DeadLetterForwarder dead_letters_;
+  PolicyDistributor policies_{parts_, sessions_};
   std::array<std::map<uint64_t, std::shared_ptr<TopicFeed>>, kQueuesPartitions> feeds_;  // by queue
   DeliveryWindows delivery_windows_;
   uint64_t last_id_ = 0;

@@ -156,9 +156,15 @@ void LocalQueueHost::ReportDrops(MonoTime due) {
 std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partition) {
   const GroupId group = partition.group();
   if (group == kRoutesPartition) {
+    const auto distribute = [this](PolicySnapshot policies, StatusDone done) {
+      Activate();
+      parts_.home.Post([this, policies = std::move(policies), done = std::move(done)]() mutable {
+        backend_.policies().Distribute(std::move(policies), std::move(done));
+      });
+    };
     auto coordinator = std::make_unique<RouteCoordinator>(
-        partition,
-        RouteCoordinatorParts{host_.store, host_.clock, host_.flusher, host_.view, parts_.send});
+        partition, RouteCoordinatorParts{host_.store, host_.clock, host_.flusher, host_.view,
+                                         parts_.send, distribute});
     coordinator->Start();
     return coordinator;
   }

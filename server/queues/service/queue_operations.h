@@ -23,6 +23,12 @@ void DescribeQueue(const ScopeRef& scope, std::string queue, QueueReply<Describe
 void ListQueues(const ScopeRef& scope, ListQueuesRequest request,
                 QueueReply<ListQueuesReply> reply);
 
+// policy_operations.cc. All but a SetPolicy that changes something work without @queues.
+void SetPolicy(const ScopeRef& scope, SetPolicyRequest request, QueueReply<bool> reply);
+void DeletePolicy(const ScopeRef& scope, std::string name, QueueReply<bool> reply);
+void ListPolicies(const ScopeRef& scope, ListPoliciesRequest request,
+                  QueueReply<std::vector<pb::QueuePolicy>> reply);
+
 // queue_redrive.cc
 void RedriveQueue(const ScopeRef& scope, RedriveRequest request, QueueReply<RedriveReply> reply);
 

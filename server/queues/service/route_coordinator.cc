@@ -17,6 +17,10 @@ constexpr Nanos kLeaseCheckInterval = 20 * kMillisecond;
 // The leader counts a lease a little longer than its holder, whose clock may be slower.
 constexpr Nanos kGrantedLease = kRouteLease + kRouteLease / 20;
 
+PolicySnapshot PoliciesOf(const RouteCore& core) {
+  return {core.policy_version(), core.table().policies().by_name()};
+}
+
 }  // namespace
 
 RouteCoordinator::RouteCoordinator(Partition& partition, RouteCoordinatorParts parts)
@@ -36,6 +40,8 @@ absl::StatusOr<std::unique_ptr<RouteCore>> RouteCoordinator::Load(StoredFold& fo
   VARVE_RETURN_IF_ERROR(fold.ForEach(
       [&core](std::string_view key, std::string_view value) { return core->Load(key, value); }));
   if (parts_.view.brokers().size() > 1) unknown_leases_until_ = parts_.clock.Now() + kGrantedLease;
+  // The former leader may have failed before every partition had its last change.
+  if (core->policy_version() > 0) parts_.distribute(PoliciesOf(*core), nullptr);
   return core;
 }
 
@@ -57,25 +63,43 @@ void RouteCoordinator::Change(NodeId from, pb::LinkCall call) {
   struct Executed {
     absl::Status status;
     uint64_t version;
+    std::optional<PolicySnapshot> policies = std::nullopt;
   };
   const uint64_t id = call.id();
   const size_t bytes = call.ByteSizeLong();
   log_.Ask<Executed>(
       bytes,
       [call = std::move(call)](RouteCore& core, const RouteCore::Times&) {
-        absl::Status status = core.Execute(call.change_routes());
-        return Executed{std::move(status), core.version()};
+        const pb::RouteRequest& request = call.change_routes();
+        const uint64_t before = core.policy_version();
+        Executed executed{core.Execute(request), core.version()};
+        if (request.has_set_policy() || request.has_delete_policy() ||
+            core.policy_version() != before)
+          executed.policies = PoliciesOf(core);
+        return executed;
       },
       [this, from, id](absl::StatusOr<Executed> result) {
         if (!result.ok()) return Answer(from, id, result.status());
         // A request that wrote nothing may have been judged by a deposed leader.
-        Confirm([this, from, id, executed = *std::move(result)](absl::Status leads) {
+        Confirm([this, from, id, executed = *std::move(result)](absl::Status leads) mutable {
           leads.Update(executed.status);
           if (!leads.ok()) return Answer(from, id, leads);
-          waiting_.push_back({from, id, executed.version});
-          AnswerWaiting();
+          AwaitHolders({from, id, executed.version}, std::move(executed.policies));
         });
       });
+}
+
+void RouteCoordinator::AwaitHolders(const Waiting& change, std::optional<PolicySnapshot> policies) {
+  if (!policies) {
+    waiting_.insert(std::ranges::upper_bound(waiting_, change.version, {}, &Waiting::version),
+                    change);
+    return AnswerWaiting();
+  }
+  parts_.distribute(*std::move(policies), [this, self = self_, change](const absl::Status& status) {
+    if (*self == nullptr) return;
+    if (!status.ok()) return Answer(change.from, change.call, status);
+    AwaitHolders(change, std::nullopt);
+  });
 }
 
 void RouteCoordinator::Sync(NodeId from, uint64_t call, const pb::LinkSyncRoutes& request) {

@@ -6,11 +6,13 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "server/partition/coordinator.h"
 #include "server/partition/shard_timer.h"
 #include "server/queues/routes/route_core.h"
+#include "server/queues/service/policy_distributor.h"
 #include "server/queues/service/service_parts.h"
 #include "server/state_machine/decision_log.h"
 
@@ -25,10 +27,12 @@ struct RouteCoordinatorParts {
   Executor& flusher;
   const ClusterView& view;
   std::function<void(NodeId to, pb::LinkPacket packet)> send;
+  std::function<void(PolicySnapshot, StatusDone)> distribute;  // as PolicyDistributor::Distribute
 };
 
 // Confined to the partition's shard. The leader answers a change when it is committed and no broker
-// can still route without it: every older lease has been given up or has expired.
+// can still route without it: every older lease has been given up or has expired. A change of
+// policies must also have reached every partition of @queues.
 class RouteCoordinator final : public Coordinator {
  public:
   RouteCoordinator(Partition& partition, RouteCoordinatorParts parts);
@@ -55,6 +59,7 @@ class RouteCoordinator final : public Coordinator {
   void Change(NodeId from, pb::LinkCall call);
   void Sync(NodeId from, uint64_t call, const pb::LinkSyncRoutes& request);
   void Confirm(StatusDone done);
+  void AwaitHolders(const Waiting& change, std::optional<PolicySnapshot> policies);
   void AnswerWaiting();
   void Answer(NodeId to, uint64_t call, const absl::Status& status, pb::RouteUpdate update = {});
 

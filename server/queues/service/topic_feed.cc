@@ -9,6 +9,7 @@
 #include "server/api/gate.h"
 #include "server/api/security.h"
 #include "server/cluster/cluster_view.h"
+#include "server/queues/core/policy_keys.h"
 #include "server/queues/service/feed_monitor.h"
 #include "server/service/offset_lookup.h"
 
@@ -34,6 +35,13 @@ TopicFeed::TopicFeed(const ServiceParts& parts, LeaderCalls& calls, PartitionSes
       queue_(queue),
       settings_(std::move(settings)),
       monitor_(std::make_shared<FeedMonitor>(parts, session, queue.id())) {}
+
+void TopicFeed::TakeLengthLimits(const pb::QueueInfo& queue) {
+  const queues::QueueSettings now =
+      queues::SettingsUnderPolicy(queue.definition(), queue.policy().definition());
+  settings_.max_length = now.max_length;
+  settings_.max_length_bytes = now.max_length_bytes;
+}
 
 bool TopicFeed::IsFull() const {
   const auto limit = [](std::optional<int64_t> own, uint64_t most) {
@@ -116,6 +124,7 @@ void TopicFeed::Describe() {
 }
 
 void TopicFeed::OnDescribed(const pb::QueueInfo& queue) {
+  TakeLengthLimits(queue);
   // A queue that nobody drains is asked less and less often.
   const bool unchanged = queue.statistics().ready() == ready_;
   describe_pause_ = unchanged ? std::min(2 * describe_pause_ + 10 * kMillisecond, kSecond) : 0;

@@ -33,6 +33,8 @@ class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
             const pb::QueueInfo& queue, queues::QueueSettings settings);
 
   void Tick();
+  // A policy may have changed them.
+  void TakeLengthLimits(const pb::QueueInfo& queue);
 
  private:
   struct Source {  // one partition of the topic
@@ -70,7 +72,7 @@ class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
   LeaderCalls& calls_;
   PartitionSession& session_;
   const pb::QueueInfo queue_;
-  const queues::QueueSettings settings_;
+  queues::QueueSettings settings_;
   const std::shared_ptr<FeedMonitor> monitor_;
   std::vector<Source> sources_;
   uint64_t ready_ = 0;  // These two grow with what is copied, until the queue reports them again.

@@ -98,6 +98,14 @@ class ScriptedQueues final : public QueueService {
     void Redrive(RedriveRequest /*request*/, QueueReply<RedriveReply> /*reply*/) override {
       NotInAmqp();
     }
+    void SetPolicy(SetPolicyRequest /*request*/, QueueReply<bool> /*reply*/) override {
+      NotInAmqp();
+    }
+    void DeletePolicy(std::string /*name*/, QueueReply<bool> /*reply*/) override { NotInAmqp(); }
+    void ListPolicies(ListPoliciesRequest /*request*/,
+                      QueueReply<std::vector<state::v1::QueuePolicy>> /*reply*/) override {
+      NotInAmqp();
+    }
     void DeclareExchange(DeclareExchangeRequest request, QueueDone done) override {
       script_.Later(request.name, std::move(done));
     }

@@ -240,6 +240,16 @@ pb::QueueCommand DeclareOf(const std::string& queue, const TestArguments& argume
   return command;
 }
 
+pb::QueueCommand PolicyOf(uint64_t version, const TestArguments& keys, const std::string& fields) {
+  pb::QueueCommand command = CommandFrom(StrCat("set_policies { policies {", fields, "} }"));
+  pb::QueueSetPolicies& update = *command.mutable_set_policies();
+  update.set_version(version);
+  *update.mutable_policies(0)->mutable_definition() =
+      DeclareOf("", keys).declare().definition().arguments();
+  if (keys.empty()) update.clear_policies();
+  return command;
+}
+
 pb::QueueCommand PublishOf(const std::string& queue, const std::string& body,
                            const std::string& properties, int64_t delay_ms) {
   pb::QueueMessage message = properties.empty() ? pb::QueueMessage() : MessageFrom(properties);

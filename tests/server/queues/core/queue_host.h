@@ -98,6 +98,9 @@ pb::QueueMessage MessageFrom(const std::string& text);
 using TestArguments =
     std::vector<std::pair<std::string, std::string>>;  // values as FieldValue text
 pb::QueueCommand DeclareOf(const std::string& queue, const TestArguments& arguments = {});
+// Replaces all policies by one, whose other fields are in text format. No keys: by none.
+pb::QueueCommand PolicyOf(uint64_t version, const TestArguments& keys,
+                          const std::string& fields = "name: 'p'");
 pb::QueueCommand PublishOf(const std::string& queue, const std::string& body,
                            const std::string& properties = "", int64_t delay_ms = 0);
 // Appends the commands with which a broker sends the message of `publish` to several queues.

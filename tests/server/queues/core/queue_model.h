@@ -60,7 +60,7 @@ struct QueueModel {
       refusal = Reason::QUEUE_FULL;
       if (settings.overflow != "reject-publish-dlx" || !settings.dead_letters) continue;
       ++accepted;
-      dead.insert(each.body);
+      AddLetter(each);
     }
     if (refusal == Reason::OK) Store(messages);
     return refusal;
@@ -86,7 +86,29 @@ struct QueueModel {
   }
   void Kill(const Message& message, std::string_view reason) {
     if (!settings.dead_letters) return Drop(reason);
+    AddLetter(message);
+  }
+  void AddLetter(const Message& message) {
     dead.insert(message.body);
+    if (!declared.dead_letters) letters_of_policy.insert(message.body);
+  }
+  // The policy has no keys if its max_length is 0.
+  void ApplyPolicy() {
+    settings = declared;
+    if (policy.max_length > 0) {
+      settings.max_length = std::min(declared.max_length, policy.max_length);
+      if (policy.delivery_limit)
+        settings.delivery_limit =
+            std::min(declared.delivery_limit.value_or(UINT32_MAX), *policy.delivery_limit);
+      settings.dead_letters = declared.dead_letters || policy.dead_letters;
+      if (declared.overflow.empty() || declared.quorum) settings.overflow = policy.overflow;
+    }
+    if (settings.overflow.empty()) settings.overflow = "drop-head";
+    if (settings.quorum && settings.dead_letters && !settings.delivery_limit)
+      settings.delivery_limit = 20;
+    if (policy.dead_letters) return;
+    for (const std::string& body : std::exchange(letters_of_policy, {}))
+      Drop("dead_letter_unroutable", dead.erase(body) + dead_of_deleted.erase(body));
   }
   void Requeue(const Message& message, int64_t delay_ms) {
     if (settings.delivery_limit && message.deliveries > *settings.delivery_limit)
@@ -171,7 +193,9 @@ struct QueueModel {
     bodies->insert(dead_of_deleted.begin(), dead_of_deleted.end());
   }
 
-  Settings settings;
+  Settings declared, policy;
+  Settings settings;                        // in effect
+  std::set<std::string> letters_of_policy;  // which only the policy gives an exchange
   int64_t now_ms = 0;
   bool low_disk = false;
   std::set<Message> ready;

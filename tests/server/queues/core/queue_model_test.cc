@@ -1,6 +1,7 @@
-// Random commands with lost batches, lost events, leader changes and low disks, compared with a
-// simple model. After each action, every message that the queue has accepted is still stored, was
-// acknowledged or forwarded, or was dropped and counted for the reason that the model gives.
+// Random commands with lost batches, lost events, leader changes, low disks and changing policies,
+// compared with a simple model. After each action, every message that the queue has accepted is
+// still stored, was acknowledged or forwarded, or was dropped and counted for the reason that the
+// model gives.
 // A second queue, the twin, shares some of the messages, which are stored once and only while one
 // of the two needs them.
 #include "tests/server/queues/core/queue_model.h"
@@ -28,10 +29,13 @@ class ModelRun {
 
   void Act() {
     constexpr std::pair<uint64_t, void (ModelRun::*)()> kActionsBelow[] = {
-        {20, &ModelRun::Publish},        {40, &ModelRun::Get},        {44, &ModelRun::Bounce},
-        {58, &ModelRun::Settle},         {72, &ModelRun::Transact},   {77, &ModelRun::Feed},
-        {86, &ModelRun::Wait},           {91, &ModelRun::ChangeDisk}, {95, &ModelRun::ForwardSome},
-        {97, &ModelRun::ReplaceSession}, {99, &ModelRun::Recreate},   {100, &ModelRun::Purge}};
+        {20, &ModelRun::Publish},        {40, &ModelRun::Get},
+        {44, &ModelRun::Bounce},         {58, &ModelRun::Settle},
+        {72, &ModelRun::Transact},       {77, &ModelRun::Feed},
+        {80, &ModelRun::ChangePolicy},   {86, &ModelRun::Wait},
+        {91, &ModelRun::ChangeDisk},     {95, &ModelRun::ForwardSome},
+        {97, &ModelRun::ReplaceSession}, {99, &ModelRun::Recreate},
+        {100, &ModelRun::Purge}};
     const uint64_t choice = Below(100);
     const auto* const action = std::ranges::find_if(
         kActionsBelow, [choice](const auto& each) { return choice < each.first; });
@@ -43,13 +47,15 @@ class ModelRun {
     CompareShared();
   }
 
-  // The log keeps only the two totals, the session, and the new queue's definition and progress.
+  // The log keeps only the two totals, the session, the version of the policies, and the new
+  // queue's definition and progress.
   void Finish() {
+    SetPolicy({});
     DeleteTwin();
     Recreate();
     Forward(/*with_failures=*/false);
     Compare();
-    EXPECT_EQ(host_.records.size(), 5U);
+    EXPECT_EQ(host_.records.size(), 6U);
     for (const auto& [reason, count] : host_.drops) covered_.insert(reason);
   }
 
@@ -85,27 +91,51 @@ class ModelRun {
     return session_->replies[last];
   }
 
-  void AddOrderArguments(TestArguments* arguments) {
-    Settings& settings = model_.settings;
-    settings.quorum = Below(2) == 0;
-    arguments->emplace_back(settings.quorum ? "x-queue-type" : "x-max-priority",
-                            settings.quorum ? "text: 'quorum'" : "integer: 2");
-    if (settings.quorum && settings.dead_letters) settings.delivery_limit = 20;
-    if (Below(3) > 0) return;
-    settings.delivery_limit = 2;
-    arguments->emplace_back("x-delivery-limit", "integer: 2");
+  std::string SomeOverflow() {
+    constexpr const char* kOverflows[] = {"drop-head", "reject-publish", "reject-publish-dlx"};
+    return kOverflows[Below(3)];
+  }
+  static TestArguments KeysOf(const Settings& settings, const std::string& prefix) {
+    TestArguments keys = {{prefix + "max-length", StrCat("integer: ", settings.max_length)}};
+    if (settings.delivery_limit)
+      keys.emplace_back(prefix + "delivery-limit", StrCat("integer: ", *settings.delivery_limit));
+    if (!settings.overflow.empty())
+      keys.emplace_back(prefix + "overflow", StrCat("text: '", settings.overflow, "'"));
+    if (settings.dead_letters) keys.emplace_back(prefix + "dead-letter-exchange", "text: ''");
+    return keys;
+  }
+
+  // A refused letter learns of the change when its next attempt is due.
+  void SetPolicy(const Settings& policy) {
+    Pass(kMaxForwardRetryMs);
+    Call({PolicyOf(++policy_version_, policy.max_length > 0 ? KeysOf(policy, "") : TestArguments(),
+                   "name: 'p' pattern: '^q$'")});
+    const size_t letters = model_.dead.size();
+    const size_t ready = model_.ready.size();
+    model_.policy = policy;
+    model_.ApplyPolicy();
+    if (model_.dead.size() < letters) covered_.insert("letters lost their policy");
+    model_.Advance();
+    if (model_.ready.size() < ready) covered_.insert("trimmed by a policy");
+  }
+  void ChangePolicy() {
+    if (Below(3) == 0) return SetPolicy({});
+    Settings policy{5 + Below(100), SomeOverflow(), Below(2) == 0};
+    if (Below(3) == 0) policy.delivery_limit = static_cast<uint32_t>(Below(4));
+    SetPolicy(policy);
   }
 
   void Declare() {
-    constexpr const char* kOverflows[] = {"drop-head", "reject-publish", "reject-publish-dlx"};
-    model_.settings = {Below(2) == 0 ? 20U : 300U, kOverflows[Below(3)], Below(3) > 0,
-                       Below(3) == 0};
-    TestArguments arguments = {{"x-max-length", StrCat("integer: ", model_.settings.max_length)},
-                               {"x-overflow", StrCat("text: '", model_.settings.overflow, "'")},
-                               {"x-varve-dedup-ms", StrCat("integer: ", kWindowMs)}};
-    AddOrderArguments(&arguments);
-    if (model_.settings.dead_letters) arguments.emplace_back("x-dead-letter-exchange", "text: ''");
-    if (model_.settings.reads_topic) arguments.emplace_back("x-varve-topic", "text: 't'");
+    model_.declared = {Below(2) == 0 ? 20U : 300U, Below(3) == 0 ? "" : SomeOverflow(),
+                       Below(2) == 0, Below(3) == 0, Below(2) == 0};
+    if (Below(3) == 0) model_.declared.delivery_limit = 2;
+    model_.ApplyPolicy();
+    TestArguments arguments = KeysOf(model_.declared, "x-");
+    const bool quorum = model_.declared.quorum;
+    arguments.emplace_back(quorum ? "x-queue-type" : "x-max-priority",
+                           quorum ? "text: 'quorum'" : "integer: 2");
+    arguments.emplace_back("x-varve-dedup-ms", StrCat("integer: ", kWindowMs));
+    if (model_.declared.reads_topic) arguments.emplace_back("x-varve-topic", "text: 't'");
     pb::QueueCommand command = DeclareOf("q", arguments);
     command.set_connection(7);
     lifetime_ = static_cast<Lifetime>(Below(3));
@@ -411,6 +441,7 @@ class ModelRun {
   uint64_t twin_id_ = 0;
   std::set<std::string, std::less<>> shared_;  // the bodies that were sent to both queues
   uint64_t queue_ = 0;
+  uint64_t policy_version_ = 0;
   Lifetime lifetime_ = Lifetime::kUntilDeleted;
   std::optional<int64_t> cursor_;
   int published_ = 0;
@@ -428,10 +459,11 @@ TEST(QueueModelTest, EveryMessageIsAccountedForDespiteFailures) {
     run.Finish();
   }
   // The names in capitals are the outcomes of transactions that had settlements.
-  EXPECT_EQ(covered, (Coverage{"OK", "NO_SPACE", "QUEUE_FULL", "deleted with dead letters",
-                               "rejected", "maxlen", "delivery_limit", "duplicate", "purged",
-                               "queue_deleted", "dead_letter_unroutable", "passed a loop",
-                               "passed a higher priority", "default limit"}));
+  EXPECT_EQ(covered,
+            (Coverage{"OK", "NO_SPACE", "QUEUE_FULL", "deleted with dead letters", "rejected",
+                      "maxlen", "delivery_limit", "duplicate", "purged", "queue_deleted",
+                      "dead_letter_unroutable", "passed a loop", "passed a higher priority",
+                      "default limit", "letters lost their policy", "trimmed by a policy"}));
 }
 
 }  // namespace

@@ -1,0 +1,216 @@
+// varve policy set | list | delete
+#include <unistd.h>
+
+#include <algorithm>
+#include <deque>
+#include <functional>
+#include <memory>
+
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/status_json.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/queues/queue_commands.h"
+#include "client/cli/queues/queue_output.h"
+#include "common/base/text.h"
+#include "varve/policies.h"
+
+namespace varve::cli {
+namespace {
+
+// An option of `varve policy set` that gives one key of the definition.
+struct PolicyKeyOption {
+  enum class Type { kDuration, kSize, kCount, kText };
+  const char* option;
+  const char* key;
+  Type type;
+  const char* help;
+};
+using KeyType = PolicyKeyOption::Type;
+constexpr PolicyKeyOption kPolicyKeyOptions[] = {
+    {"--message-ttl", "message-ttl", KeyType::kDuration, "Time after which a new message expires"},
+    {"--expires", "expires", KeyType::kDuration, "Delete a queue when it was unused for this time"},
+    {"--max-length", "max-length", KeyType::kCount, "Most ready messages"},
+    {"--max-length-bytes", "max-length-bytes", KeyType::kSize,
+     "Largest total size of ready messages"},
+    {"--overflow", "overflow", KeyType::kText, "drop-head, reject-publish or reject-publish-dlx"},
+    {"--dead-letter-exchange", "dead-letter-exchange", KeyType::kText,
+     "Exchange that gets the dead letters"},
+    {"--dead-letter-routing-key", "dead-letter-routing-key", KeyType::kText,
+     "Routing key of dead letters"},
+    {"--dead-letter-strategy", "dead-letter-strategy", KeyType::kText,
+     "at-most-once or at-least-once"},
+    {"--delivery-limit", "delivery-limit", KeyType::kCount,
+     "Redeliveries of a message before it is dead-lettered"},
+    {"--consumer-timeout", "consumer-timeout", KeyType::kDuration,
+     "Longest time for which a consumer may hold a message"},
+    {"--backoff", "varve-backoff-ms", KeyType::kDuration, "Wait before the first redelivery"},
+    {"--backoff-max", "varve-backoff-max-ms", KeyType::kDuration, "Longest wait"},
+    {"--alternate-exchange", "alternate-exchange", KeyType::kText,
+     "Exchange that gets what a matching exchange cannot route"},
+};
+
+// What the option of a key has parsed. Its type selects the member.
+struct PolicyKeyValue {
+  const PolicyKeyOption* key = nullptr;
+  const CLI::Option* option = nullptr;
+  std::chrono::nanoseconds duration{0};
+  uint64_t size = 0;
+  int64_t count = 0;
+  std::string text = {};
+
+  [[nodiscard]] QueueValue value() const {
+    if (key->type == KeyType::kDuration)
+      return int64_t{std::chrono::ceil<std::chrono::milliseconds>(duration).count()};
+    if (key->type == KeyType::kSize)
+      return static_cast<int64_t>(std::min<uint64_t>(size, INT64_MAX));
+    return key->type == KeyType::kCount ? QueueValue(count) : QueueValue(text);
+  }
+};
+
+struct PolicyOptions {
+  QueuePolicy policy;
+  std::string json = "{}";
+  std::deque<PolicyKeyValue> keys;
+  bool all_virtual_hosts = false;
+  bool if_exists = false;
+  bool dry_run = false;
+};
+
+// No key takes another type, so the broker refuses a null value and says what the key needs.
+QueueValue PolicyValueOf(const Json& value) {
+  if (value.is_string()) return value.get<std::string>();
+  if (value.is_number_unsigned() && value.get<uint64_t>() > uint64_t{INT64_MAX}) return {};
+  return value.is_number_integer() ? QueueValue(value.get<int64_t>()) : QueueValue();
+}
+
+Result<QueueTable> PolicyDefinitionOf(const PolicyOptions& options) {
+  const Json json = Json::parse(options.json, nullptr, /*allow_exceptions=*/false);
+  if (!json.is_object())
+    return UsageError("the definition " + QuoteText(options.json) + " is not a JSON object",
+                      "Write it like '{\"max-length\": 1000}', or use options like --max-length.");
+  QueueTable definition;
+  for (const auto& entry : json.items())
+    definition.push_back({entry.key(), PolicyValueOf(entry.value())});
+  for (const PolicyKeyValue& each : options.keys) {
+    if (each.option->count() == 0) continue;
+    if (json.contains(each.key->key))
+      return UsageError(std::string(each.key->option) + " repeats a key of the definition",
+                        "Give each key once.");
+    definition.push_back({each.key->key, each.value()});
+  }
+  return definition;
+}
+
+CommandEnd RunPolicySet(const GlobalOptions& global, PolicyClient& policies,
+                        const PolicyOptions& options) {
+  const Result<QueueTable> definition = PolicyDefinitionOf(options);
+  if (!definition.ok()) return definition.status();
+  QueuePolicy policy = options.policy;
+  policy.definition = *definition;
+  const Result<bool> created = policies.Set(policy, options.dry_run);
+  if (!created.ok()) return created.status();
+  Note(global, "policy " + QuoteText(policy.name) + (options.dry_run ? " would be" : "") +
+                   (*created ? " created" : " replaced"));
+  if (options.dry_run) return Status();
+  return WriteOut(RenderPolicies({policy}, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd RunPolicyList(const GlobalOptions& global, PolicyClient& policies,
+                         const PolicyOptions& options) {
+  const Result<std::vector<QueuePolicy>> all = options.all_virtual_hosts
+                                                   ? policies.ListInAllVirtualHosts()
+                                                   : policies.List(options.policy.virtual_host);
+  if (!all.ok()) return all.status();
+  if (all->empty() && global.output == OutputFormat::kTable) {
+    Note(global, "no policies; set one: varve policy set NAME PATTERN --max-length N");
+    return Status();
+  }
+  return WriteOut(RenderPolicies(*all, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd RunPolicyDelete(const GlobalOptions& global, PolicyClient& policies,
+                           const PolicyOptions& options) {
+  const std::string& name = options.policy.name;
+  const Status status = policies.Delete(name, options.policy.virtual_host);
+  if (!status.ok() && !(options.if_exists && status.reason() == "UNKNOWN_POLICY")) return status;
+  Note(global, "policy " + QuoteText(name) + (status.ok() ? " deleted" : " does not exist"));
+  if (global.output == OutputFormat::kTable) return Status();
+  return WriteOut(DumpJson(Json::object({{"name", name}, {"deleted", status.ok()}}), -1));
+}
+
+using PolicyAction = CommandEnd (*)(const GlobalOptions&, PolicyClient&, const PolicyOptions&);
+
+// Gives the command its action and its common options, and returns the options that it will get.
+PolicyOptions& SetPolicyAction(CLI::App& command, CommandContext& context, PolicyAction action) {
+  auto options = std::make_shared<PolicyOptions>();
+  command.add_option("--vhost", options->policy.virtual_host, "Virtual host; default /")
+      ->type_name("NAME");
+  AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
+  command.callback([&context, options, action] {
+    context.action = [&context, options, action]() -> CommandEnd {
+      const Result<Client> client = Connect(context.options);
+      if (!client.ok()) return client.status();
+      PolicyClient policies(*client);
+      return action(context.options, policies, *options);
+    };
+  });
+  return *options;
+}
+
+CLI::Option* AddPolicyKeyOption(CLI::App& command, PolicyKeyValue& value) {
+  const PolicyKeyOption& key = *value.key;
+  if (key.type == KeyType::kDuration)
+    return AddDuration(command, key.option, value.duration, key.help);
+  if (key.type == KeyType::kSize) return AddSize(command, key.option, value.size, key.help);
+  if (key.type == KeyType::kCount)
+    return command.add_option(key.option, value.count, key.help)->type_name("N");
+  return command.add_option(key.option, value.text, key.help)->type_name("TEXT");
+}
+
+void AddPolicySet(CLI::App& policy, CommandContext& context) {
+  CLI::App* command = AddCommand(
+      policy, "set", "Create or replace a policy; it changes the matching queues at once",
+      {"varve policy set retries '^jobs$' --delivery-limit 5 --backoff 1s --apply-to queues",
+       "varve policy set bounded '^logs' '{\"max-length\": 10000}' --priority 1"});
+  PolicyOptions& options = SetPolicyAction(*command, context, RunPolicySet);
+  command->add_option("NAME", options.policy.name, "Name of the policy")->required();
+  command
+      ->add_option("PATTERN", options.policy.pattern,
+                   "Regular expression, which may match any part of a name")
+      ->required();
+  command->add_option("DEFINITION", options.json, "Keys as a JSON object, as for rabbitmqctl");
+  command
+      ->add_option("--apply-to", options.policy.apply_to,
+                   "queues, classic_queues, quorum_queues, exchanges or all; default all")
+      ->type_name("KIND");
+  command
+      ->add_option("--priority", options.policy.priority,
+                   "Only the matching policy with the highest priority applies; default 0")
+      ->type_name("N");
+  command->add_flag("--dry-run", options.dry_run, "Validate the request; change nothing");
+  for (const PolicyKeyOption& key : kPolicyKeyOptions) {
+    PolicyKeyValue& value = options.keys.emplace_back();
+    value.key = &key;
+    value.option = AddPolicyKeyOption(*command, value)->group("Keys of the definition");
+  }
+}
+
+}  // namespace
+
+void AddPolicyCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* policy = root.add_subcommand("policy", "Change the settings of queues by pattern");
+  policy->require_subcommand(1);
+  AddPolicySet(*policy, context);
+  CLI::App* list = AddCommand(*policy, "list", "List the policies",
+                              {"varve policy list", "varve policy list --all-vhosts -o json"});
+  list->add_flag("--all-vhosts", SetPolicyAction(*list, context, RunPolicyList).all_virtual_hosts,
+                 "List those of every virtual host");
+  CLI::App* remove =
+      AddCommand(*policy, "delete", "Delete a policy; the next one that matches takes its place",
+                 {"varve policy delete retries", "varve policy delete bounded --if-exists"});
+  PolicyOptions& options = SetPolicyAction(*remove, context, RunPolicyDelete);
+  remove->add_option("NAME", options.policy.name, "Name of the policy")->required();
+  remove->add_flag("--if-exists", options.if_exists, "Succeed if the policy does not exist");
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,165 @@
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/api/security.h"
+#include "server/queues/core/policy_keys.h"
+#include "server/queues/core/policy_set.h"
+#include "server/queues/service/queue_audit.h"
+#include "server/queues/service/queue_operations.h"
+#include "server/service/delegation.h"
+
+namespace varve::server::queueing {
+namespace {
+
+// The pattern may match names that do not exist yet, so the right must cover all that it can match.
+absl::Status AuthorizeEveryMatch(const ChannelScope& scope, Operation operation,
+                                 Resource::Kind kind, const queues::PolicyPattern& pattern) {
+  const std::string& prefix = pattern.prefix();
+  if (pattern.is_exact()) return scope.connection->Authorize(operation, kind, prefix);
+  Security* const security = scope.backend.parts().gate.security();
+  const RequestContext& context = scope.connection->context();
+  if (security == nullptr ||
+      security->AllowsEvery(context, operation, {kind, prefix, scope.virtual_host().name()}))
+    return absl::OkStatus();
+  const std::string what = StrCat(
+      "every ", NameOf(kind), prefix.empty() ? "" : " whose name begins with " + QuoteText(prefix));
+  security->Audit(AuditKind::kDenied, context, NameOf(operation), what);
+  return MakeError(Reason::PERMISSION_DENIED, "user ", QuoteText(context.identity.user),
+                   " lacks the right ", NameOf(operation), " on ", what,
+                   ", which the policy may match");
+}
+
+// Any policy can drop or divert messages, if only by taking the place of another one, and so can
+// its removal. Read is the right to consume and purge them.
+absl::Status AuthorizeCoverage(const ChannelScope& scope, const pb::QueuePolicy& policy) {
+  const queues::PolicyPattern pattern(policy.pattern());
+  const pb::QueuePolicy::Target target = policy.apply_to();
+  if (target != pb::QueuePolicy::EXCHANGES)
+    VARVE_RETURN_IF_ERROR(
+        AuthorizeEveryMatch(scope, Operation::kRead, Resource::Kind::kQueue, pattern));
+  if (target != pb::QueuePolicy::EXCHANGES && target != pb::QueuePolicy::ALL)
+    return absl::OkStatus();
+  return AuthorizeEveryMatch(scope, Operation::kRead, Resource::Kind::kExchange, pattern);
+}
+
+// A routing key without an exchange may meet a queue whose argument names the default exchange.
+absl::Status AuthorizeNewPolicy(const ChannelScope& scope, const pb::QueuePolicy& policy) {
+  VARVE_RETURN_IF_ERROR(AuthorizeCoverage(scope, policy));
+  const auto text = [&policy](std::string_view key) -> std::optional<std::string_view> {
+    const pb::FieldValue* const value = queues::FindField(policy.definition(), key);
+    if (value == nullptr) return std::nullopt;
+    return value->text();
+  };
+  if (text("expires"))
+    VARVE_RETURN_IF_ERROR(AuthorizeEveryMatch(scope, Operation::kDelete, Resource::Kind::kQueue,
+                                              queues::PolicyPattern(policy.pattern())));
+  const auto exchange = text("dead-letter-exchange");
+  const auto key = text("dead-letter-routing-key");
+  if (exchange || key)
+    VARVE_RETURN_IF_ERROR(scope.connection->AuthorizeSending(exchange.value_or(""), key));
+  const auto alternate = text("alternate-exchange");
+  return alternate ? scope.connection->AuthorizeSending(*alternate, std::nullopt)
+                   : absl::OkStatus();
+}
+
+absl::Status AuthorizePolicyChange(const ChannelScope& scope) {
+  return scope.backend.parts().gate.Authorize(scope.connection->context(), Operation::kAlterConfigs,
+                                              kClusterResource);
+}
+
+// Calls `use(policies)` with the current policies, or fails the reply.
+template <class T, class Use>
+void WithPolicies(const ScopeRef& scope, QueueReply<T> reply, Use use) {
+  if (!scope->backend.is_open()) return use(queues::PolicySet(), std::move(reply));
+  scope->backend.routes().WhenCurrent(
+      [scope, reply = std::move(reply), use = std::move(use)](const absl::Status& status) mutable {
+        if (!status.ok()) return reply(status);
+        use(scope->backend.routes().table().policies(), std::move(reply));
+      });
+}
+
+void SubmitPolicyChange(const ScopeRef& scope, pb::RouteRequest request, bool result,
+                        QueueReply<bool> reply) {
+  auto audited = [scope, change = AuditedRouteRequest(request), result,
+                  reply = std::move(reply)](const absl::Status& status) mutable {
+    scope->connection->Audit(change.action, change.what, status);
+    if (!status.ok()) return reply(status);
+    reply(result);
+  };
+  scope->backend.routes().Change(std::move(request), std::move(audited));
+}
+
+absl::Status AdmitPolicy(const ChannelScope& scope, pb::QueuePolicy* policy) {
+  const Catalogue& catalogue = scope.backend.parts().catalogue;
+  VARVE_RETURN_IF_ERROR(AuthorizePolicyChange(scope));
+  policy->set_name(scope.virtual_host().Qualify(policy->name()));
+  VARVE_RETURN_IF_ERROR(queues::CheckPolicy(*policy));
+  VARVE_RETURN_IF_ERROR(catalogue.RequireFeatureLevel(kFeatureLevel7, "a policy"));
+  pb::QueueUser& user = *policy->mutable_set_by();
+  user.set_name(DelegatingUser(catalogue, scope.connection->identity()));
+  user.set_address(user.name().empty() ? "" : scope.connection->origin().address);
+  return AuthorizeNewPolicy(scope, *policy);
+}
+
+}  // namespace
+
+void SetPolicy(const ScopeRef& scope, SetPolicyRequest request, QueueReply<bool> reply) {
+  if (absl::Status admitted = AdmitPolicy(*scope, &request.policy); !admitted.ok())
+    return reply(admitted);
+  auto set = [scope, request = std::move(request)](const queues::PolicySet& policies,
+                                                   QueueReply<bool> end) {
+    pb::RouteRequest change;
+    const queues::PolicyRef replaced = policies.Find(request.policy.name());
+    if (replaced != nullptr) {
+      if (absl::Status right = AuthorizeCoverage(*scope, replaced->stored()); !right.ok())
+        return end(right);
+      *change.mutable_replaced_policy() = replaced->stored();
+    }
+    if (request.validate_only) return end(replaced == nullptr);
+    *change.mutable_set_policy() = request.policy;
+    SubmitPolicyChange(scope, std::move(change), replaced == nullptr, std::move(end));
+  };
+  WithPolicies<bool>(scope, std::move(reply), std::move(set));
+}
+
+void DeletePolicy(const ScopeRef& scope, std::string name, QueueReply<bool> reply) {
+  if (absl::Status right = AuthorizePolicyChange(*scope); !right.ok()) return reply(right);
+  auto remove = [scope, name = scope->virtual_host().Qualify(name)](
+                    const queues::PolicySet& policies, QueueReply<bool> end) {
+    const queues::PolicyRef policy = policies.Find(name);
+    if (policy == nullptr)
+      return end(MakeError(Reason::UNKNOWN_POLICY, "no policy ", queues::NameInMessage(name)));
+    if (absl::Status right = AuthorizeCoverage(*scope, policy->stored()); !right.ok())
+      return end(right);
+    pb::RouteRequest change;
+    change.set_delete_policy(name);
+    *change.mutable_replaced_policy() = policy->stored();
+    SubmitPolicyChange(scope, std::move(change), true, std::move(end));
+  };
+  WithPolicies<bool>(scope, std::move(reply), std::move(remove));
+}
+
+void ListPolicies(const ScopeRef& scope, ListPoliciesRequest request,
+                  QueueReply<std::vector<pb::QueuePolicy>> reply) {
+  using Policies = std::vector<pb::QueuePolicy>;
+  if (!scope->backend.parts().gate.Allows(scope->connection->context(), Operation::kDescribeConfigs,
+                                          kClusterResource))
+    return reply(Policies());
+  auto list = [scope, request](const queues::PolicySet& policies, QueueReply<Policies> end) {
+    Policies listed;
+    const Security* const security = scope->backend.parts().gate.security();
+    const auto is_listed = [&](const queues::VirtualHost& host) {
+      if (!request.all_virtual_hosts) return host == scope->virtual_host();
+      return security == nullptr || !security->WasDeleted(host);
+    };
+    for (const auto& [name, policy] : policies.by_name())
+      if (is_listed(policy->host())) listed.push_back(policy->stored());
+    end(std::move(listed));
+  };
+  WithPolicies<Policies>(scope, std::move(reply), std::move(list));
+}
+
+}  // namespace varve::server::queueing
