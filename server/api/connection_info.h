@@ -3,12 +3,15 @@
 #define VARVE_SERVER_API_CONNECTION_INFO_H_
 
 #include <cstdint>
+#include <memory>
 #include <string>
 
 #include "common/base/types.h"
 #include "common/env/clock.h"
 
 namespace varve::server {
+
+class ClientShare;
 
 // What the operating system knows of a connection.
 struct SocketInfo {
@@ -31,6 +34,7 @@ struct ConnectionInfo {
   uint64_t sent_bytes_per_second = 0;
   uint64_t memory_bytes = 0;
   std::string virtual_host = {};  // of an open AMQP connection
+  std::weak_ptr<ClientShare> share = {};  // that of the connection's requests
 };
 
 }  // namespace varve::server

@@ -66,6 +66,7 @@ ConnectionInfo ConnectionRegistry::Describe(const SocketInfo& socket, MonoTime n
   info.client_name = ToValidUtf8(client.name, limits::kMaxClientIdBytes);
   info.tls = client.tls;
   info.virtual_host = client.virtual_host;
+  info.share = client.share;
   if (const ClientRef share = client.share.lock()) {
     info.memory_bytes = share->input_.load() + share->publishes.load();
     for (const auto& bytes : share->memory_) info.memory_bytes += bytes.load();

@@ -30,6 +30,7 @@ struct ChannelOptions {
   // AMQP's rule: after an operation has failed, later ones fail with CANCELLED and have no effect,
   // except Close. A publish that a queue refuses (PublishOutcome::kRefused) is not such a failure.
   bool stop_after_error = false;
+  uint16_t number = 0;  // the client's own number for the channel, which listings show
 };
 
 struct DeclareQueueRequest {

@@ -11,6 +11,7 @@
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "server/api/delivery_lease.h"
+#include "server/api/queue_admin_requests.h"
 #include "server/api/queue_requests.h"
 #include "server/api/request_context.h"
 #include "server/queues/core/drops.h"
@@ -85,6 +86,14 @@ class QueueChannel {
   virtual void DeleteExchange(DeleteExchangeRequest request, QueueDone done) = 0;
   virtual void Bind(BindingSpec binding, QueueDone done) = 0;
   virtual void Unbind(BindingSpec binding, QueueDone done) = 0;
+  // As DeclareExchange. The reply says whether the exchange was missing before.
+  virtual void CreateExchange(CreateExchangeRequest request, QueueReply<bool> reply) = 0;
+  // These cover the whole cluster, and leave out what the user may not describe.
+  virtual void ListExchanges(ListExchangesRequest request,
+                             QueueReply<ListExchangesReply> reply) = 0;
+  virtual void ListBindings(ListBindingsRequest request, QueueReply<ListBindingsReply> reply) = 0;
+  virtual void ListConsumers(ListConsumersRequest request,
+                             QueueReply<ListConsumersReply> reply) = 0;
 
   // A change that was answered holds for every queue and exchange, also those declared later. The
   // reply to SetPolicy is false if it has replaced a policy. INVALID_POLICY, UNKNOWN_POLICY.

@@ -1,5 +1,6 @@
 #include "server/grpc/queue_api.h"
 
+#include "server/grpc/exchange_calls.h"
 #include "server/grpc/policy_calls.h"
 #include "server/grpc/queue_calls.h"
 #include "server/grpc/queue_consume_stream.h"
@@ -31,6 +32,7 @@ std::unique_ptr<RawService> NewQueueApi(const DoorParts& parts, QueueService& qu
   auto methods = std::make_unique<QueueMethods>(parts, queues);
   AddQueueCalls(*methods);
   AddPolicyCalls(*methods);
+  AddExchangeCalls(*methods);
   return methods;
 }
 

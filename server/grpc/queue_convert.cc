@@ -180,6 +180,12 @@ void StatisticsToProto(const state::v1::QueueStatistics& from, varve::v1::QueueS
   out->set_refused_dead_letters(from.refused_dead_letters());
   out->set_refused_dead_letters_ms(from.refused_dead_letters_ms());
   out->set_dead_letter_refusal(ToValidUtf8(from.dead_letter_refusal()));
+  out->set_idle_ms(from.idle_ms());
+  varve::v1::QueueRates* const rates = out->mutable_rates();
+  rates->set_published(from.rates().published());
+  rates->set_delivered(from.rates().delivered());
+  rates->set_acknowledged(from.rates().acknowledged());
+  rates->set_redelivered(from.rates().redelivered());
   const state::v1::QueueCounters& counters = from.counters();
   out->set_published(counters.published());
   out->set_delivered(counters.delivered());
@@ -204,6 +210,15 @@ absl::StatusOr<state::v1::QueueDefinition> DefinitionFromProto(
   VARVE_RETURN_IF_ERROR(FieldTableReader(Reason::INVALID_QUEUE_ARGUMENT)
                             .Read(request.arguments(), definition.mutable_arguments()));
   return definition;
+}
+
+absl::Status ArgumentsFromProto(const QueueValueMap& fields, Reason reason,
+                                state::v1::FieldTable* out) {
+  return FieldTableReader(reason).Read(fields, out);
+}
+
+void ArgumentsToProto(const state::v1::FieldTable& table, QueueValueMap* out) {
+  FieldTableToProto(table, out);
 }
 
 absl::StatusOr<std::vector<PublishRequest>> PublishesFromProto(

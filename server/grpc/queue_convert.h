@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/base/error.h"
 #include "server/api/queue_requests.h"
 #include "varve/v1/queue.pb.h"
 #include "varve/v1/queue_admin.pb.h"
@@ -15,6 +16,12 @@ namespace varve::server {
 // INVALID_QUEUE_ARGUMENT for a name that AMQP cannot carry, or for values that nest too deeply.
 absl::StatusOr<state::v1::QueueDefinition> DefinitionFromProto(
     const varve::v1::CreateQueueRequest& request);
+// The same checks for other arguments, with `reason` as the error.
+absl::Status ArgumentsFromProto(
+    const google::protobuf::Map<std::string, varve::v1::QueueValue>& fields, Reason reason,
+    state::v1::FieldTable* out);
+void ArgumentsToProto(const state::v1::FieldTable& table,
+                      google::protobuf::Map<std::string, varve::v1::QueueValue>* out);
 // Mandatory publishes. INVALID_MESSAGE and MESSAGE_TOO_LARGE name the message and the property.
 absl::StatusOr<std::vector<PublishRequest>> PublishesFromProto(
     const varve::v1::SendMessagesRequest& request);

@@ -30,6 +30,11 @@ class Consumers {
   [[nodiscard]] size_t size() const { return all_.size(); }
   [[nodiscard]] bool contains(ConsumerId id) const { return all_.contains(id); }
   [[nodiscard]] bool has_exclusive() const;
+  // Nothing unless the queue delivers to one consumer at a time, and has one.
+  [[nodiscard]] std::optional<ConsumerId> single_active_consumer() const {
+    if (!single_active_ || by_order_.empty()) return std::nullopt;
+    return by_order_.begin()->second;
+  }
   // QueueConsumerValue.order for a new consumer.
   [[nodiscard]] uint64_t next_order() const;
   // In the order in which they were added.

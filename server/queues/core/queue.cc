@@ -42,6 +42,7 @@ absl::Status Queue::Restore(const Row& row) {
   delayed_.Restore(progress.delayed());
   window_.Restore(progress.deduplication());
   counters_ = progress.counters();
+  rates_.Reset(counters_);
   dispatcher_.set_active_ms(progress.active_ms());
   saved_progress_ = row.value;
   return absl::OkStatus();
@@ -259,6 +260,7 @@ void Queue::Save() {
   window_.Save(progress.mutable_deduplication());
   window_.EndStep();
   *progress.mutable_counters() = counters_;
+  rates_.Note(context_.step.clock_ms(), counters_);
   progress.set_active_ms(dispatcher_.active_ms());
   std::string value = progress.SerializeAsString();
   if (value == saved_progress_) return;
@@ -322,6 +324,11 @@ pb::QueueInfo Queue::Describe(int64_t now_ms, bool with_cursors) const {
   statistics->set_idle_ms(now_ms - std::min(now_ms, dispatcher_.active_ms()));
   dispatcher_.refused().Describe(now_ms, statistics);
   *statistics->mutable_counters() = counters_;
+  *statistics->mutable_rates() = rates_.At(now_ms);
+  if (const std::optional<ConsumerId> active = dispatcher_.consumers().single_active_consumer()) {
+    info.set_active_session(active->session);
+    info.set_active_consumer(active->consumer);
+  }
   DescribeProblems({context_, settings_, backlog_, delayed_, feed_status_}, now_ms, statistics);
   if (with_cursors)
     for (const auto& [partition, cursor] : cursors_) *info.add_cursors() = cursor;

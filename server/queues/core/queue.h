@@ -14,6 +14,7 @@
 #include "server/queues/core/delayed_messages.h"
 #include "server/queues/core/dispatcher.h"
 #include "server/queues/core/queue_settings.h"
+#include "server/queues/core/rate_meter.h"
 
 namespace varve::server::queues {
 
@@ -95,6 +96,7 @@ class Queue {
   PolicyRef policy_;
   QueueSettings settings_;  // of the arguments and the policy
   pb::QueueCounters counters_;
+  RateMeter rates_;
   Backlog backlog_;
   DelayedMessages delayed_;
   DeduplicationWindow window_;

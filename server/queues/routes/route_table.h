@@ -78,6 +78,19 @@ class RouteTable {
   // The policy that applies to an exchange, or null.
   [[nodiscard]] queues::PolicyRef PolicyOf(std::string_view exchange) const;
 
+  // For listings in pages. The bindings of one source are together.
+  [[nodiscard]] const std::map<std::string, Exchange, std::less<>>& exchanges() const {
+    return exchanges_;
+  }
+  [[nodiscard]] const std::map<std::string, pb::RouteBinding>& bindings() const {
+    return bindings_;
+  }
+  // The bindings to a queue, or with id 0 to an exchange; null if there is none.
+  [[nodiscard]] const Bindings* FindBindingsTo(uint64_t queue_id, std::string_view exchange) const {
+    const auto found = by_destination_.find({queue_id, std::string(exchange)});
+    return found == by_destination_.end() ? nullptr : &found->second;
+  }
+
   [[nodiscard]] size_t exchange_count() const { return exchanges_.size(); }
   [[nodiscard]] size_t binding_count() const { return bindings_.size(); }
   // The size of the bindings, with a charge for each word of their routing keys, and of the

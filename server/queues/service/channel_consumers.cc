@@ -78,12 +78,14 @@ void ChannelConsumers::Start(ConsumeRequest request, QueueReply<std::string> rep
   session.Submit(
       std::move(command), [self = shared_from_this(), &session, id, memory = *std::move(reserved),
                            request = std::move(request), reply = std::move(reply)](
-                              const absl::Status& status, pb::QueueReply&) mutable {
+                              const absl::Status& status, pb::QueueReply& got) mutable {
         if (!status.ok()) return reply(status);
         self->consumers_[id] = {request.tag, request.queue, session.partition(), request.no_ack};
         self->consumers_[id].memory = std::move(memory);
         self->consumers_[id].timeout_ms = request.timeout_ms;
         self->planner_.Add(id, self->limits_.per_consumer(), !request.no_ack);
+        self->consumers_[id].terms = {got.queue_id(), self->limits_.per_consumer(),
+                                      request.priority, request.exclusive};
         session.AddConsumer(id, self);
         self->GrantCredit();
         reply(request.tag);

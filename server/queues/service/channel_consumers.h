@@ -14,11 +14,30 @@
 
 namespace varve::server::queueing {
 
+// What a listing shows of a consumer.
+struct ConsumerTerms {
+  uint64_t queue_id = 0;
+  uint32_t prefetch = 0;
+  int32_t priority = 0;
+  bool exclusive = false;
+};
+
 // Confined to the service's shard. The methods are those of QueueChannel, and their replies may run
 // within the call.
 class ChannelConsumers final : public ConsumerSink,
                                public std::enable_shared_from_this<ChannelConsumers> {
  public:
+  struct Consumer {
+    std::string tag;
+    std::string queue;
+    uint32_t partition = 0;
+    bool no_ack = false;
+    bool returns_deliveries = false;  // The client gets no more.
+    MemoryPermit memory = {};
+    std::optional<int64_t> timeout_ms = std::nullopt;
+    ConsumerTerms terms = {};
+  };
+
   explicit ChannelConsumers(ScopeRef scope) : scope_(std::move(scope)) {}
 
   void Consume(ConsumeRequest request, QueueReply<std::string> reply);
@@ -28,6 +47,7 @@ class ChannelConsumers final : public ConsumerSink,
   void SetPaused(bool paused);
 
   DeliveryBook& book() { return book_; }
+  [[nodiscard]] const std::map<uint64_t, Consumer>& by_id() const { return consumers_; }
   // Sends what was taken from the book, which frees prefetch. `done` may be null.
   void Settle(std::vector<SettledDelivery> settled, StatusDone done);
   // Puts back what was taken from the book and will not be sent.
@@ -47,15 +67,6 @@ class ChannelConsumers final : public ConsumerSink,
   void OnEventsEnd() override;
 
  private:
-  struct Consumer {
-    std::string tag;
-    std::string queue;
-    uint32_t partition = 0;
-    bool no_ack = false;
-    bool returns_deliveries = false;  // The client gets no more.
-    MemoryPermit memory = {};
-    std::optional<int64_t> timeout_ms = std::nullopt;
-  };
   absl::Status CheckConsume(const ConsumeRequest& request) const;
   void ConsumeReplies(ConsumeRequest request, QueueReply<std::string> reply);
   void Start(ConsumeRequest request, QueueReply<std::string> reply);
@@ -87,9 +98,9 @@ class ChannelConsumers final : public ConsumerSink,
   const ScopeRef scope_;
   std::map<uint64_t, Consumer> consumers_;
   CreditPlanner planner_;
-  DeliveryBook book_{*scope_->connection->lease()};
   PrefetchLimits limits_;
   std::optional<MonoTime> wake_at_;
+  DeliveryBook book_{*scope_->connection->lease(), scope_->backend.parts().clock};
   bool paused_ = false;
   bool grant_scheduled_ = false;
   size_t settling_ = 0;  // calls of Settle that are not committed

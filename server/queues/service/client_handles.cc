@@ -3,7 +3,9 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/queues/service/consumer_listing.h"
 #include "server/queues/service/queue_operations.h"
+#include "server/queues/service/route_listing.h"
 
 namespace varve::server::queueing {
 namespace {
@@ -80,6 +82,19 @@ class ChannelHandle final : public QueueChannel {
   void ListPolicies(ListPoliciesRequest request,
                     QueueReply<std::vector<pb::QueuePolicy>> reply) override {
     Call(&queueing::ListPolicies, request, std::move(reply), Needs::kNothing);
+  }
+  void CreateExchange(CreateExchangeRequest request, QueueReply<bool> reply) override {
+    const Needs needs = request.validate_only ? Needs::kNothing : Needs::kQueues;
+    Call(&queueing::CreateExchange, std::move(request), std::move(reply), needs);
+  }
+  void ListExchanges(ListExchangesRequest request, QueueReply<ListExchangesReply> reply) override {
+    Call(&queueing::ListExchanges, std::move(request), std::move(reply), Needs::kNothing);
+  }
+  void ListBindings(ListBindingsRequest request, QueueReply<ListBindingsReply> reply) override {
+    Call(&queueing::ListBindings, std::move(request), std::move(reply), Needs::kNothing);
+  }
+  void ListConsumers(ListConsumersRequest request, QueueReply<ListConsumersReply> reply) override {
+    Call(&queueing::ListConsumers, std::move(request), std::move(reply), Needs::kNothing);
   }
 
   bool Publish(std::vector<PublishRequest> messages) override {

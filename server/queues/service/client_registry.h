@@ -7,6 +7,7 @@
 #include <memory>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "server/queues/service/client_channel.h"
 
 namespace varve::server::queueing {
@@ -28,6 +29,10 @@ class ClientRegistry {
   void LoseAll(const absl::Status& why);
   void Reauthorize();
 
+  void ForEachChannel(absl::FunctionRef<void(uint64_t number, ClientChannel&)> visit) const {
+    for (const auto& [id, client] : clients_)
+      for (const auto& [number, channel] : client.channels) visit(number, *channel);
+  }
   [[nodiscard]] bool empty() const { return clients_.empty(); }
   QueueBackend& backend() { return backend_; }
 

@@ -52,6 +52,7 @@ void DeliveryBook::Add(uint64_t tag, const HeldMessage& held, uint64_t consumer,
   unsettled_.emplace_hint(unsettled_.end(), tag, Unsettled{held, consumer, timeout});
   if (timeout.ms != 0) timeouts_.emplace_hint(timeouts_.end(), timeout.due, tag);
   lease_.OnDelivered(held.partition);
+  holdings_.Add({consumer, held.queue_id, held.partition}, tag, clock_.Now());
 }
 
 absl::Status DeliveryBook::Take(const Settlement& settlement, std::vector<SettledDelivery>* out) {
@@ -71,6 +72,8 @@ absl::Status DeliveryBook::Take(const Settlement& settlement, std::vector<Settle
   for (auto one = first; one != end; ++one) {
     lease_.OnSettled(one->second.held.partition);
     timeouts_.erase({one->second.timeout.due, one->first});
+    holdings_.Remove({one->second.consumer, one->second.held.queue_id, one->second.held.partition},
+                     one->first);
     out->push_back({one->first, one->second.held, one->second.consumer, OutcomeOf(settlement.kind),
                     settlement.delay_ms, one->second.timeout});
   }

@@ -12,6 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "server/queues/service/client_connection.h"
+#include "server/queues/service/holdings.h"
 
 namespace varve::server::queueing {
 
@@ -40,7 +41,7 @@ void SendSettlements(QueueBackend& backend, std::vector<SettledDelivery> settled
 class DeliveryBook {
  public:
   // `lease` counts the deliveries, and must outlive the book.
-  explicit DeliveryBook(ConnectionLease& lease) : lease_(lease) {}
+  DeliveryBook(ConnectionLease& lease, const Clock& clock) : lease_(lease), clock_(clock) {}
 
   uint64_t NextTag() { return ++last_tag_; }
   void Add(uint64_t tag, const HeldMessage& held, uint64_t consumer, DeliveryTimeout timeout);
@@ -52,6 +53,7 @@ class DeliveryBook {
   [[nodiscard]] std::optional<MonoTime> next_timeout() const;
   // QUEUE_PRECONDITION_FAILED if one has.
   [[nodiscard]] absl::Status CheckTimeouts(MonoTime now) const;
+  [[nodiscard]] const Holdings& holdings() const { return holdings_; }
 
  private:
   struct Unsettled {
@@ -60,6 +62,8 @@ class DeliveryBook {
     DeliveryTimeout timeout;
   };
   ConnectionLease& lease_;
+  const Clock& clock_;
+  Holdings holdings_;
   uint64_t last_tag_ = 0;
   std::map<uint64_t, Unsettled> unsettled_;
   std::set<std::pair<MonoTime, uint64_t>> timeouts_;  // due time and tag

@@ -8,6 +8,7 @@
 #include "server/queues/service/move_rights.h"
 #include "server/queues/service/queue_audit.h"
 #include "server/queues/service/queue_operations.h"
+#include "server/queues/service/route_listing.h"
 
 namespace varve::server::queueing {
 namespace {
@@ -102,6 +103,20 @@ absl::StatusOr<pb::RouteRequest> ToDeclaration(const ChannelScope& scope,
   return change;
 }
 
+// What the leader of @routes would answer. It tries the declaration on a table of its own.
+absl::Status TryDeclaration(const routes::RouteTable& table, const pb::RouteRequest& declaration) {
+  routes::RouteCore trial;
+  if (const routes::RouteTable::Exchange* known = table.Find(declaration.declare().name())) {
+    pb::RouteChange stored;
+    *stored.mutable_exchange() = known->definition;
+    VARVE_RETURN_IF_ERROR(trial.Load(routes::KeyOf(stored), stored.SerializeAsString()));
+  } else if (table.exchange_count() >= routes::kMaxExchanges) {
+    return MakeError(Reason::QUEUE_LIMIT, "the cluster has ", routes::kMaxExchanges,
+                     " exchanges already");
+  }
+  return trial.Execute(declaration);
+}
+
 }  // namespace
 
 void DeclareExchange(const ScopeRef& scope, DeclareExchangeRequest request, QueueDone done) {
@@ -125,6 +140,22 @@ void DeclareExchange(const ScopeRef& scope, DeclareExchangeRequest request, Queu
   cache.WhenCurrent([&cache, name = scope->virtual_host().Qualify(request.name),
                      done = std::move(done)](const absl::Status& status) mutable {
     done(!status.ok() || cache.table().Find(name) ? status : routes::UnknownExchange(name));
+  });
+}
+
+void CreateExchange(const ScopeRef& scope, CreateExchangeRequest request, QueueReply<bool> reply) {
+  absl::StatusOr<pb::RouteRequest> declaration = ToDeclaration(*scope, request.exchange);
+  if (!declaration.ok()) return reply(declaration.status());
+  WhenRoutesAreKnown(*scope, [scope, change = *std::move(declaration), dry = request.validate_only,
+                              reply = std::move(reply)](const absl::Status& known) mutable {
+    if (!known.ok()) return reply(known);
+    const routes::RouteTable& table = scope->backend.routes().table();
+    QueueDone finish = [missing = table.Find(change.declare().name()) == nullptr,
+                        answer = std::move(reply)](const absl::Status& status) mutable {
+      status.ok() ? answer(missing) : answer(status);
+    };
+    if (dry) return finish(TryDeclaration(table, change));
+    ChangeRoutes(scope, std::move(change), std::move(finish));
   });
 }
 

@@ -10,6 +10,7 @@ namespace varve::server::queueing {
 namespace {
 
 constexpr Nanos kCallAttemptTimeout = 3 * kSecond;
+constexpr Nanos kBrokerAttemptTimeout = 700 * kMillisecond;
 constexpr Nanos kCallRetryPause = 20 * kMillisecond;
 
 bool IsWorthRepeating(const absl::Status& status) {
@@ -29,16 +30,31 @@ void LeaderCalls::Call(GroupId group, pb::LinkCall call, Nanos patience, Done do
   SendIfDue(pending_.emplace(last_id_, std::move(pending)).first->second);
 }
 
+void LeaderCalls::CallBroker(NodeId node, pb::LinkCall call, Nanos patience, Done done) {
+  call.set_id(++last_id_);
+  Pending pending{{}, std::move(call), parts_.clock.Now() + patience, std::move(done), {}, node};
+  SendIfDue(pending_.emplace(last_id_, std::move(pending)).first->second);
+}
+
 void LeaderCalls::SendIfDue(Pending& pending) {
+  const MonoTime now = parts_.clock.Now();
+  if (pending.broker) {
+    if (now < pending.repeat_at) return;
+    pending.repeat_at = now + kBrokerAttemptTimeout;
+    return Send(*pending.broker, pending.call);
+  }
   const auto leader = parts_.view.LeaderOf(pending.group);
   if (!leader) return;
-  const MonoTime now = parts_.clock.Now();
   if (leader->term.value() == pending.call.leader_term() && now < pending.repeat_at) return;
   pending.repeat_at = now + kCallAttemptTimeout;
   pending.call.set_leader_term(leader->term.value());
+  Send(leader->node, pending.call);
+}
+
+void LeaderCalls::Send(NodeId to, const pb::LinkCall& call) const {
   pb::LinkPacket packet;
-  *packet.mutable_call() = pending.call;
-  parts_.send(leader->node, std::move(packet));
+  *packet.mutable_call() = call;
+  parts_.send(to, std::move(packet));
 }
 
 void LeaderCalls::OnResult(pb::LinkResult& result) {

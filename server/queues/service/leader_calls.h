@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 
 #include "server/queues/service/service_parts.h"
 
@@ -20,6 +21,8 @@ class LeaderCalls {
 
   // Fails with DEADLINE_EXCEEDED after `patience`.
   void Call(GroupId group, pb::LinkCall call, Nanos patience, Done done);
+  // The same for a call that any broker answers for itself.
+  void CallBroker(NodeId node, pb::LinkCall call, Nanos patience, Done done);
   // Returns a number that this broker has not used before.
   uint64_t TakeId() { return ++last_id_; }
   void OnResult(pb::LinkResult& result);
@@ -33,8 +36,10 @@ class LeaderCalls {
     MonoTime deadline;
     Done done;
     MonoTime repeat_at = {};
+    std::optional<NodeId> broker = std::nullopt;  // instead of the group's leader
   };
   void SendIfDue(Pending& pending);
+  void Send(NodeId to, const pb::LinkCall& call) const;
   void Finish(uint64_t id, const absl::Status& status, pb::LinkResult& result);
 
   const ServiceParts& parts_;

@@ -88,6 +88,7 @@ class PartitionSession {
   bool EndIfOutOfContact(MonoTime now);
 
   [[nodiscard]] uint32_t partition() const { return partition_; }
+  [[nodiscard]] uint64_t id() const { return session_; }
   [[nodiscard]] NodeId leader() const { return leader_; }
   [[nodiscard]] bool attached() const { return state_ == State::kAttached; }
   [[nodiscard]] bool blocked() const { return blocked_; }

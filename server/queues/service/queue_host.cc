@@ -16,6 +16,7 @@
 #include "server/queues/coordinator/queue_coordinator.h"
 #include "server/queues/core/drop_summary.h"
 #include "server/queues/service/client_handles.h"
+#include "server/queues/service/local_consumers.h"
 #include "server/queues/service/route_coordinator.h"
 #include "server/queues/service/topic_calls.h"
 #include "server/queues/service/virtual_host_cleaner.h"
@@ -73,6 +74,7 @@ class LocalQueueHost final : public QueueHost, private QueueService {
   QueueBackend backend_;
   ClientRegistry registry_{backend_};
   VirtualHostCleaner cleaner_{backend_};
+  LocalConsumers consumers_{parts_, registry_, host_.workers};
   std::atomic<bool> active_{false};
   uint64_t security_revision_ = 0;
   std::array<Counter, std::size(queues::kDropReasons)> drop_counts_;
@@ -214,6 +216,7 @@ void LocalQueueHost::Receive(NodeId from, pb::LinkPacket& packet) {
   if (call.has_change_routes() || call.has_sync_routes())
     return ReceiveRouteCall(from, std::move(call));
   parts_.home.Post([this, from, call = std::move(call)]() mutable {
+    if (call.has_list_consumers()) return consumers_.Serve(from, call);
     ServeTopicCall(parts_, host_.partitions, host_.workers, from, std::move(call));
   });
 }

@@ -34,6 +34,7 @@ void RedriveQueue(const ScopeRef& scope, RedriveRequest request, QueueReply<Redr
 
 // exchange_operations.cc
 void DeclareExchange(const ScopeRef& scope, DeclareExchangeRequest request, QueueDone done);
+void CreateExchange(const ScopeRef& scope, CreateExchangeRequest request, QueueReply<bool> reply);
 void DeleteExchange(const ScopeRef& scope, DeleteExchangeRequest request, QueueDone done);
 void Bind(const ScopeRef& scope, BindingSpec binding, QueueDone done);
 void Unbind(const ScopeRef& scope, BindingSpec binding, QueueDone done);

@@ -95,6 +95,21 @@ class ScriptedQueues final : public QueueService {
               QueueReply<std::vector<ChannelDelivery>> /*reply*/) override {
       NotInAmqp();
     }
+    void CreateExchange(CreateExchangeRequest /*request*/, QueueReply<bool> /*reply*/) override {
+      NotInAmqp();
+    }
+    void ListExchanges(ListExchangesRequest /*request*/,
+                       QueueReply<ListExchangesReply> /*reply*/) override {
+      NotInAmqp();
+    }
+    void ListBindings(ListBindingsRequest /*request*/,
+                      QueueReply<ListBindingsReply> /*reply*/) override {
+      NotInAmqp();
+    }
+    void ListConsumers(ListConsumersRequest /*request*/,
+                       QueueReply<ListConsumersReply> /*reply*/) override {
+      NotInAmqp();
+    }
     void Redrive(RedriveRequest /*request*/, QueueReply<RedriveReply> /*reply*/) override {
       NotInAmqp();
     }
