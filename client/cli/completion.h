@@ -14,7 +14,7 @@ class App;
 namespace varve::cli {
 
 struct Completion {
-  enum class Source { kNone, kFiles, kTopics, kGroups, kQueues, kProfiles };
+  enum class Source { kNone, kFiles, kTopics, kGroups, kQueues, kExchanges, kProfiles };
   struct Candidate {
     std::string word;
     std::string description = {};

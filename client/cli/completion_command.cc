@@ -12,6 +12,7 @@
 #include "client/cli/core/profiles.h"
 #include "client/cli/core/terminal.h"
 #include "common/base/text.h"
+#include "varve/exchanges.h"
 #include "varve/queue.h"
 
 namespace varve::cli {
@@ -98,6 +99,12 @@ std::vector<std::string> LookUpNames(const Completion& completion) {
   } else if (completion.source == Completion::Source::kGroups) {
     if (const auto all = Admin(*client).ListGroups(); all.ok())
       return NamesIn(all->groups, &GroupSummary::group);
+  } else if (completion.source == Completion::Source::kExchanges) {
+    if (const auto all = ExchangeClient(*client).List(); all.ok()) {
+      std::vector<std::string> names = NamesIn(*all, &ExchangeDescription::name);
+      std::erase(names, "");  // the default exchange
+      return names;
+    }
   } else if (const auto all = QueueClient(*client).List(); all.ok()) {
     return NamesIn(*all, &QueueDescription::name);
   }

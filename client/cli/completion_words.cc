@@ -21,6 +21,9 @@ CompletionSource SourceOfOption(const CLI::App& command, const CLI::Option& opti
     return CompletionSource::kTopics;
   if (name == "--group" || noun == "group") return CompletionSource::kGroups;
   if (type == "QUEUE" || name == "--queue" || noun == "queue") return CompletionSource::kQueues;
+  if (type == "EXCHANGE" || name == "--exchange" || name.ends_with("-letter-exchange") ||
+      noun == "exchange")
+    return CompletionSource::kExchanges;
   if (name == "--profile" || noun == "profile") return CompletionSource::kProfiles;
   return CompletionSource::kNone;
 }

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "client/core/admin_call.h"
@@ -87,6 +88,23 @@ Result<QueueDescription> QueueClient::Describe(const std::string& queue) {
       *core_, "DescribeQueue", client::RequestFor<client::wire::DescribeQueueRequest>(queue));
   if (!reply.ok()) return reply.status();
   return client::QueueFromWire(*reply);
+}
+
+Result<QueueConsumerList> QueueClient::Consumers(const std::string& queue) {
+  auto request = client::RequestFor<client::wire::ListConsumersRequest>(queue);
+  QueueConsumerList list;
+  std::set<uint32_t> unreachable;
+  do {
+    const auto page =
+        client::AwaitAdmin<client::wire::ListConsumersReply>(*core_, "ListConsumers", request);
+    if (!page.ok()) return page.status();
+    for (const client::wire::QueueConsumer& consumer : page->consumers())
+      list.consumers.push_back(client::QueueConsumerFromWire(consumer));
+    unreachable.insert(page->unreachable_nodes().begin(), page->unreachable_nodes().end());
+    request.set_page_token(page->next_page_token());
+  } while (!request.page_token().empty());
+  list.unreachable_nodes.assign(unreachable.begin(), unreachable.end());
+  return list;
 }
 
 Result<uint64_t> QueueClient::Delete(const std::string& queue, DeleteQueueOptions options) {

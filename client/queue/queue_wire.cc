@@ -138,7 +138,10 @@ QueueStatistics QueueStatisticsFromWire(const wire::QueueStatistics& from) {
           .dead_letter_refusal = from.dead_letter_refusal(),
           .topic_lag = from.topic_lag(),
           .topic_lag_ms = static_cast<uint64_t>(std::max<int64_t>(0, from.topic_lag_ms())),
-          .problems = QueueProblemsFromWire(from)};
+          .problems = QueueProblemsFromWire(from),
+          .rates = {from.rates().published(), from.rates().delivered(), from.rates().acknowledged(),
+                    from.rates().redelivered()},
+          .idle_ms = static_cast<uint64_t>(std::max<int64_t>(0, from.idle_ms()))};
 }
 
 }  // namespace
@@ -232,6 +235,25 @@ QueueDescription QueueFromWire(const wire::DescribeQueueReply& reply) {
   queue.partition = reply.partition();
   queue.leader_node = reply.leader_node();
   return queue;
+}
+
+QueueConsumerDescription QueueConsumerFromWire(const wire::QueueConsumer& consumer) {
+  return {.queue = consumer.queue(),
+          .tag = consumer.tag(),
+          .node = consumer.node(),
+          .connection = consumer.connection(),
+          .channel = consumer.channel(),
+          .protocol = consumer.protocol(),
+          .user = consumer.user(),
+          .address = consumer.address(),
+          .client_name = consumer.client_name(),
+          .prefetch = consumer.prefetch(),
+          .acknowledges = consumer.acknowledges(),
+          .exclusive = consumer.exclusive(),
+          .active = consumer.active(),
+          .priority = consumer.priority(),
+          .unacknowledged = consumer.unacknowledged(),
+          .oldest_held_ms = static_cast<uint64_t>(std::max<int64_t>(0, consumer.oldest_held_ms()))};
 }
 
 std::vector<QueueDelivery> DeliveriesFromWire(

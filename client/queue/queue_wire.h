@@ -31,6 +31,7 @@ uint32_t LeaseToWire(std::chrono::milliseconds lease);
 QueueTable QueueTableFromWire(const WireValueMap& fields);
 QueueDescription QueueFromWire(const wire::Queue& queue);
 QueueDescription QueueFromWire(const wire::DescribeQueueReply& reply);
+QueueConsumerDescription QueueConsumerFromWire(const wire::QueueConsumer& consumer);
 // Takes the bodies.
 std::vector<QueueDelivery> DeliveriesFromWire(
     google::protobuf::RepeatedPtrField<wire::QueueDelivery>& deliveries, const std::string& broker);

@@ -123,6 +123,11 @@ def test_grpc(secured):
     audit.run("SetPolicy", 'policy "p", pattern "^to", for all, priority 0, "max-length=5"',
               "policy set p ^to --max-length 5")
     audit.call("DeletePolicy", 'policy "p"', policy="p")
+    binding = {"source": "hub", "destination": "to", "routing_key": "k"}
+    audit.call("CreateExchange", 'exchange "hub"', exchange={"name": "hub"})
+    audit.call("CreateBinding", 'Bind OK: exchange "hub" to queue "to", key "k"', binding=binding)
+    audit.call("DeleteBinding", 'Unbind OK: exchange "hub" to queue "to"', binding=binding)
+    audit.call("DeleteExchange", 'exchange "hub"', exchange="hub")
     audit.call("PurgeQueue", 'queue "to"', queue="to")
     audit.call("DeleteQueue", 'queue "to"', queue="to")
     assert audit.covered == {name for name in METHODS if not READS.match(name)} - GRPC_TRAFFIC

@@ -9,6 +9,7 @@
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/queues/consumer_output.h"
 #include "client/cli/queues/queue_output.h"
 #include "common/base/text.h"
 #include "varve/queue.h"
@@ -37,13 +38,47 @@ CommandEnd ListQueues(const GlobalOptions& global, QueueClient& queues,
   return WriteOut(RenderQueueList(*all, global.output, UseColour(STDOUT_FILENO)));
 }
 
+void WarnUnreachable(const GlobalOptions& global, const QueueConsumerList& list) {
+  for (const uint32_t node : list.unreachable_nodes)
+    Note(global,
+         "warning: node " + std::to_string(node) + " did not answer, so its consumers are missing");
+}
+
+CommandEnd ListConsumers(const GlobalOptions& global, QueueClient& queues,
+                         const QueueOptions& options) {
+  Result<QueueConsumerList> list = queues.Consumers(options.name);
+  if (!list.ok()) return list.status();
+  WarnUnreachable(global, *list);
+  std::ranges::stable_sort(list->consumers, {}, &QueueConsumerDescription::queue);
+  if (global.output != OutputFormat::kTable)
+    return WriteOut(DumpJson(ConsumersJson(list->consumers), global.output));
+  if (list->consumers.empty()) {
+    Note(global, "no consumers");
+    return Status();
+  }
+  return WriteOut(
+      RenderConsumerTable(list->consumers, /*with_queue=*/true, UseColour(STDOUT_FILENO)));
+}
+
 CommandEnd DescribeQueues(const GlobalOptions& global, QueueClient& queues,
                           const QueueOptions& options) {
-  std::vector<QueueDescription> described;
+  std::vector<DescribedQueue> described;
   for (const std::string& name : options.names) {
     Result<QueueDescription> queue = queues.Describe(name);
     if (!queue.ok()) return queue.status();
-    described.push_back(std::move(*queue));
+    described.push_back({std::move(*queue), QueueConsumerList()});
+    // An idle queue needs no answer from the other brokers, one of which may be down.
+    const QueueStatistics& now = described.back().queue.statistics;
+    if (now.consumers == 0 && now.unacknowledged == 0) continue;
+    Result<QueueConsumerList> consumers = queues.Consumers(name);
+    if (consumers.ok()) {
+      WarnUnreachable(global, *consumers);
+      described.back().consumers = std::move(*consumers);
+    } else {
+      Note(global,
+           "warning: the consumers are not known: " + std::string(consumers.status().message()));
+      described.back().consumers.reset();
+    }
   }
   return WriteOut(RenderQueueDescriptions(described, global.output, UseColour(STDOUT_FILENO)));
 }
@@ -182,12 +217,17 @@ void AddQueueViews(CLI::App& queue, CommandContext& context) {
                    "Only queues whose name begins with this text")
       ->type_name("TEXT");
   CLI::App* describe = AddCommand(
-      queue, "describe", "Show settings, counts and bindings of queues",
+      queue, "describe", "Show settings, counts, rates, bindings and consumers of queues",
       {"varve queue describe jobs", "varve queue describe jobs -o json | jq '.[0].ready'"});
   describe
       ->add_option("NAME", SetQueueAction(*describe, context, DescribeQueues).names,
                    "Names of the queues")
       ->required();
+  CLI::App* consumers = AddCommand(
+      queue, "consumers", "List who consumes queues and who holds their messages",
+      {"varve queue consumers", "varve queue consumers jobs -o jsonl | jq .oldest_held_ms"});
+  consumers->add_option("NAME", SetQueueAction(*consumers, context, ListConsumers).name,
+                        "Name of the queue; default: all");
 }
 
 QueueOptions& AddRemovalOptions(CLI::App& command, CommandContext& context, QueueAction action) {

@@ -18,6 +18,7 @@ void AddQueueCreate(CLI::App& queue, CommandContext& context);
 void AddQueueSend(CLI::App& queue, CommandContext& context);
 void AddQueueReceive(CLI::App& queue, CommandContext& context);
 void AddQueuePeek(CLI::App& queue, CommandContext& context);
+void AddExchangeCommands(CLI::App& root, CommandContext& context);
 
 // Adds a condition for each queue whose messages nobody has taken for `patience`. If the queues
 // cannot be listed, it says so on standard error and adds none.

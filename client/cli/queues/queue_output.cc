@@ -5,6 +5,7 @@
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/record_format.h"
 #include "client/cli/core/status_json.h"
+#include "client/cli/queues/consumer_output.h"
 #include "common/base/table.h"
 #include "common/base/text.h"
 
@@ -16,8 +17,6 @@ std::string QueueBase64(std::string_view bytes) {
   AppendBase64(bytes, text);
   return text;
 }
-
-Json QueueTableJson(const QueueTable& table);
 
 Json QueueValueJson(const QueueValue& value) {
   if (const auto* text = std::get_if<std::string>(&value))
@@ -33,15 +32,6 @@ Json QueueValueJson(const QueueValue& value) {
   return array;
 }
 
-Json QueueTableJson(const QueueTable& table) {
-  // The names differ, and inserting by name would search the object each time.
-  Json::object_t object;
-  object.reserve(table.size());
-  for (const QueueField& field : table)
-    object.emplace_back(field.name, QueueValueJson(field.value));
-  return object;
-}
-
 using QueueCount = std::pair<const char*, uint64_t QueueStatistics::*>;
 constexpr QueueCount kQueueGauges[] = {
     {"ready", &QueueStatistics::ready},
@@ -51,6 +41,7 @@ constexpr QueueCount kQueueGauges[] = {
     {"consumers", &QueueStatistics::consumers},
     {"oldest_age_ms", &QueueStatistics::oldest_age_ms},
     {"stalled_ms", &QueueStatistics::stalled_ms},
+    {"idle_ms", &QueueStatistics::idle_ms},
     {"topic_lag", &QueueStatistics::topic_lag},
     {"topic_lag_ms", &QueueStatistics::topic_lag_ms},
     {"refused_dead_letters", &QueueStatistics::refused_dead_letters},
@@ -66,6 +57,23 @@ constexpr QueueCount kQueueTotals[] = {
     {"duplicates", &QueueStatistics::duplicates},
     {"refused", &QueueStatistics::refused},
     {"topic_records_lost", &QueueStatistics::topic_records_lost}};
+
+constexpr std::pair<std::string_view, double QueueRates::*> kQueueRates[] = {
+    {"published", &QueueRates::published},
+    {"delivered", &QueueRates::delivered},
+    {"redelivered", &QueueRates::redelivered},
+    {"acknowledged", &QueueRates::acknowledged}};
+
+std::string QueueRateText(double rate) {
+  return rate > 0 && rate < 10 ? Fixed(rate, 1) : HumanCount(rate);
+}
+
+// Empty for a count that has no rate.
+std::string QueueRateText(const QueueRates& rates, std::string_view count) {
+  for (const auto& [name, field] : kQueueRates)
+    if (name == count) return QueueRateText(rates.*field);
+  return {};
+}
 
 Json QueueJson(const QueueDescription& queue, bool described) {
   Json json;
@@ -85,6 +93,8 @@ Json QueueJson(const QueueDescription& queue, bool described) {
   }
   json["dead_letter_refusal"] = queue.statistics.dead_letter_refusal;
   for (const auto& [name, field] : kQueueTotals) json[name] = queue.statistics.*field;
+  for (const auto& [name, field] : kQueueRates)
+    json[std::string(name) + "_per_second"] = queue.statistics.rates.*field;
   if (!described) return json;
   json["partition"] = queue.partition;
   json["leader_node"] = NodeJson(queue.leader_node);
@@ -98,11 +108,10 @@ Json QueueJson(const QueueDescription& queue, bool described) {
   return json;
 }
 
-std::string QueuesJson(const std::vector<QueueDescription>& queues, bool described,
-                       OutputFormat format) {
+std::string QueuesJson(const std::vector<QueueDescription>& queues, OutputFormat format) {
   std::vector<Json> objects;
   objects.reserve(queues.size());
-  for (const QueueDescription& queue : queues) objects.push_back(QueueJson(queue, described));
+  for (const QueueDescription& queue : queues) objects.push_back(QueueJson(queue, false));
   return DumpJson(objects, format);
 }
 
@@ -133,6 +142,7 @@ std::string QueueText(const QueueDescription& queue, bool colour) {
   facts.AddRow({"unacknowledged", std::to_string(now.unacknowledged)});
   facts.AddRow({"delayed", std::to_string(now.delayed)});
   facts.AddRow({"consumers", std::to_string(now.consumers)});
+  facts.AddRow({"idle", AgeText(now.idle_ms)});
   if (now.topic_lag > 0)
     facts.AddRow(
         {"topic lag", std::to_string(now.topic_lag) + " (" + AgeText(now.topic_lag_ms) + ")"});
@@ -142,8 +152,10 @@ std::string QueueText(const QueueDescription& queue, bool colour) {
                                               AgeText(now.refused_dead_letters_ms) + ")"});
     facts.AddRow({"last refusal", now.dead_letter_refusal});
   }
-  Table totals({{"SINCE CREATION"}, {"MESSAGES", Align::kRight}});
-  for (const auto& [name, field] : kQueueTotals) totals.AddRow({name, std::to_string(now.*field)});
+  Table totals(
+      {{"SINCE CREATION"}, {"MESSAGES", Align::kRight}, {"NOW PER SECOND", Align::kRight}});
+  for (const auto& [name, field] : kQueueTotals)
+    totals.AddRow({name, std::to_string(now.*field), QueueRateText(now.rates, name)});
   std::string text = facts.Render(colour) + "\n" + totals.Render(colour);
   if (queue.bindings.empty()) return text;
   Table bindings({{"BOUND TO EXCHANGE"}, {"ROUTING KEY"}, {"ARGUMENTS"}});
@@ -189,32 +201,53 @@ Json DeliveryJson(const QueueDelivery& delivery) {
 
 }  // namespace
 
+Json QueueTableJson(const QueueTable& table) {
+  // The names differ, and inserting by name would search the object each time.
+  Json::object_t object;
+  object.reserve(table.size());
+  for (const QueueField& field : table)
+    object.emplace_back(field.name, QueueValueJson(field.value));
+  return object;
+}
+
 std::string RenderQueueList(const std::vector<QueueDescription>& queues, OutputFormat format,
                             bool colour) {
-  if (format != OutputFormat::kTable) return QueuesJson(queues, false, format);
+  if (format != OutputFormat::kTable) return QueuesJson(queues, format);
   Table table({{"NAME"},
                {"READY", Align::kRight},
                {"UNACKNOWLEDGED", Align::kRight},
                {"DELAYED", Align::kRight},
                {"CONSUMERS", Align::kRight},
                {"OLDEST", Align::kRight},
+               {"IN/S", Align::kRight},
+               {"ACKS/S", Align::kRight},
                {"FLAGS"}});
   for (const QueueDescription& queue : queues) {
     const QueueStatistics& now = queue.statistics;
     table.AddRow({queue.name, std::to_string(now.ready), std::to_string(now.unacknowledged),
                   std::to_string(now.delayed), std::to_string(now.consumers), OldestText(now),
+                  QueueRateText(now.rates.published), QueueRateText(now.rates.acknowledged),
                   QueueFlagsText(queue)});
   }
   return table.Render(colour);
 }
 
-std::string RenderQueueDescriptions(const std::vector<QueueDescription>& queues,
-                                    OutputFormat format, bool colour) {
-  if (format != OutputFormat::kTable) return QueuesJson(queues, true, format);
+std::string RenderQueueDescriptions(const std::vector<DescribedQueue>& queues, OutputFormat format,
+                                    bool colour) {
+  std::vector<Json> objects;
   std::string text;
-  for (const QueueDescription& queue : queues)
-    text += (text.empty() ? "" : "\n") + QueueText(queue, colour);
-  return text;
+  for (const auto& [queue, consumers] : queues) {
+    if (format == OutputFormat::kTable) {
+      text += (text.empty() ? "" : "\n") + QueueText(queue, colour);
+      if (consumers && !consumers->consumers.empty())
+        text += "\n" + RenderConsumerTable(consumers->consumers, /*with_queue=*/false, colour);
+      continue;
+    }
+    Json& json = objects.emplace_back(QueueJson(queue, true));
+    json["consumer_details"] = consumers ? Json(ConsumersJson(consumers->consumers)) : Json();
+    json["unreachable_nodes"] = consumers ? consumers->unreachable_nodes : std::vector<uint32_t>();
+  }
+  return format == OutputFormat::kTable ? text : DumpJson(objects, format);
 }
 
 std::string RenderPolicies(const std::vector<QueuePolicy>& policies, OutputFormat format,

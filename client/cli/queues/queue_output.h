@@ -3,21 +3,29 @@
 #define VARVE_CLIENT_CLI_QUEUES_QUEUE_OUTPUT_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "client/cli/core/command.h"
+#include "client/cli/core/status_json.h"
 #include "varve/policies.h"
 #include "varve/queue_types.h"
 
 namespace varve::cli {
 
+struct DescribedQueue {
+  QueueDescription queue;
+  std::optional<QueueConsumerList> consumers;  // absent if they could not be listed
+};
+
+Json QueueTableJson(const QueueTable& table);
 std::string RenderQueueList(const std::vector<QueueDescription>& queues, OutputFormat format,
                             bool colour);
-std::string RenderQueueDescriptions(const std::vector<QueueDescription>& queues,
-                                    OutputFormat format, bool colour);
 std::string RenderPolicies(const std::vector<QueuePolicy>& policies, OutputFormat format,
                            bool colour);
+std::string RenderQueueDescriptions(const std::vector<DescribedQueue>& queues, OutputFormat format,
+                                    bool colour);
 // One line for each: a JSON object, or the body. With `escape`, a body cannot steer a terminal.
 std::string RenderDeliveries(const std::vector<QueueDelivery>& deliveries, bool json, bool escape);
 // "1 message", "2 messages".

@@ -64,6 +64,8 @@ class VARVE_API QueueClient {
   // The queues of the whole cluster in order of name, without their bindings.
   Result<std::vector<QueueDescription>> List(const std::string& prefix = {});
   Result<QueueDescription> Describe(const std::string& queue);
+  // Who consumes the queue and who holds its messages, on all brokers. Without a name, every queue.
+  Result<QueueConsumerList> Consumers(const std::string& queue = {});
   // Both return the number of messages removed. Purge leaves unacknowledged messages.
   Result<uint64_t> Delete(const std::string& queue, DeleteQueueOptions options = {});
   Result<uint64_t> Purge(const std::string& queue);

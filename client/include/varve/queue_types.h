@@ -115,6 +115,14 @@ struct QueueProblem {
   uint64_t age_ms = 0;
 };
 
+// Messages per second, over the last 5 to 10 seconds.
+struct QueueRates {
+  double published = 0;
+  double delivered = 0;
+  double acknowledged = 0;
+  double redelivered = 0;
+};
+
 struct QueueStatistics {
   uint64_t ready = 0;        // the queue's depth
   uint64_t ready_bytes = 0;  // of bodies
@@ -148,6 +156,35 @@ struct QueueStatistics {
   uint64_t topic_lag = 0;
   uint64_t topic_lag_ms = 0;
   std::vector<QueueProblem> problems = {};
+
+  QueueRates rates = {};
+  uint64_t idle_ms = 0;  // since the last delivery or acknowledgement, or since the creation
+};
+
+// A consumer, or a channel that holds messages which it has fetched or whose consumer was
+// cancelled.
+struct QueueConsumerDescription {
+  std::string queue;
+  std::string tag = {};  // empty if it is no consumer
+  uint32_t node = 0;
+  uint64_t connection = 0;  // its id in that broker's list of connections; 0 if it has none
+  uint64_t channel = 0;     // AMQP's channel number
+  std::string protocol = {};
+  std::string user = {};
+  std::string address = {};
+  std::string client_name = {};
+  uint32_t prefetch = 0;  // 0: no limit
+  bool acknowledges = false;
+  bool exclusive = false;
+  bool active = false;  // false while another consumer is the single active one
+  int32_t priority = 0;
+  uint64_t unacknowledged = 0;  // the messages that it holds
+  uint64_t oldest_held_ms = 0;
+};
+
+struct QueueConsumerList {
+  std::vector<QueueConsumerDescription> consumers = {};  // those of one queue are together
+  std::vector<uint32_t> unreachable_nodes = {};          // Their consumers are missing.
 };
 
 struct QueueBinding {

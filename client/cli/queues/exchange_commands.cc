@@ -1,0 +1,349 @@
+// varve exchange create | list | describe | delete | bind | unbind | bindings
+#include <unistd.h>
+
+#include <algorithm>
+#include <memory>
+
+#include "client/cli/core/command_options.h"
+#include "client/cli/core/status_json.h"
+#include "client/cli/core/terminal.h"
+#include "client/cli/queues/exchange_output.h"
+#include "client/cli/queues/queue_commands.h"
+#include "common/base/text.h"
+
+namespace varve::cli {
+namespace {
+
+struct ExchangeOptions {
+  std::string virtual_host;
+  std::vector<std::string> names;
+  std::vector<std::string> arguments;  // NAME=VALUE
+  ExchangeDescription exchange;
+  std::optional<std::string> alternate;
+  ExchangeBinding binding;
+  ExchangeFilter exchanges;
+  BindingFilter bindings;
+  bool transient = false;
+  bool if_exists = false;
+  bool if_unused = false;
+  bool dry_run = false;
+  bool yes = false;
+};
+
+// What is not a JSON number, string or boolean is text as it stands.
+QueueValue RouteArgumentValue(const std::string& text) {
+  const Json json = Json::parse(text, nullptr, /*allow_exceptions=*/false);
+  if (json.is_string()) return json.get<std::string>();
+  if (json.is_boolean()) return json.get<bool>();
+  if (json.is_number_float() && text.find('.') != std::string::npos) return json.get<double>();
+  const bool fits = !json.is_number_unsigned() || json.get<uint64_t>() <= uint64_t{INT64_MAX};
+  return json.is_number_integer() && fits ? QueueValue(json.get<int64_t>()) : QueueValue(text);
+}
+
+Result<QueueTable> ParseRouteArguments(const std::vector<std::string>& texts) {
+  QueueTable table;
+  for (const std::string& text : texts) {
+    const size_t equals = text.find('=');
+    if (equals == 0 || equals == std::string::npos)
+      return UsageError("the argument " + QuoteText(text) + " is not NAME=VALUE",
+                        "Write it like --argument x-match=any.");
+    table.push_back({text.substr(0, equals), RouteArgumentValue(text.substr(equals + 1))});
+  }
+  return table;
+}
+
+CommandEnd CreateExchanges(const GlobalOptions& global, ExchangeClient& client,
+                           const ExchangeOptions& options) {
+  Result<QueueTable> arguments = ParseRouteArguments(options.arguments);
+  if (!arguments.ok()) return arguments.status();
+  ExchangeDescription exchange = options.exchange;
+  exchange.durable = !options.transient;
+  exchange.arguments = std::move(*arguments);
+  if (options.alternate) exchange.arguments.push_back({"alternate-exchange", *options.alternate});
+  exchange.virtual_host = options.virtual_host.empty() ? "/" : options.virtual_host;
+  std::vector<ExchangeDescription> done;
+  for (const std::string& name : options.names) {
+    exchange.name = name;
+    const Result<bool> created = client.Create(exchange, options.dry_run);
+    if (!created.ok())
+      return done.empty() || options.dry_run ? CommandEnd(created.status())
+                                             : CommandEnd(kExitPartial, created.status());
+    if (!*created)
+      Note(global, "exchange " + QuoteText(name) + " already exists with these settings");
+    if (*created && options.dry_run)
+      Note(global, "exchange " + QuoteText(name) + " would be created");
+    done.push_back(exchange);
+  }
+  if (options.dry_run) return Status();
+  return WriteOut(RenderExchanges(done, global.output, UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd ListExchanges(const GlobalOptions& global, ExchangeClient& client,
+                         const ExchangeOptions& options) {
+  const Result<std::vector<ExchangeDescription>> all = client.List(options.exchanges);
+  if (!all.ok()) return all.status();
+  if (all->empty() && global.output == OutputFormat::kTable) {
+    Note(global, "no exchanges; create one: varve exchange create NAME");
+    return Status();
+  }
+  return WriteOut(RenderExchanges(*all, global.output, UseColour(STDOUT_FILENO)));
+}
+
+Result<DescribedExchange> DescribeExchange(ExchangeClient& client, const std::string& name) {
+  Result<ExchangeDescription> exchange = client.Describe(name);
+  if (!exchange.ok()) return exchange.status();
+  Result<std::vector<ExchangeBinding>> from = client.ListBindings({.source = name});
+  if (!from.ok()) return from.status();
+  const Result<std::vector<ExchangeBinding>> to = client.ListBindings({.destination = name});
+  if (!to.ok()) return to.status();
+  for (const ExchangeBinding& binding : *to)
+    if (binding.to_exchange && binding.source != name) from->push_back(binding);
+  return DescribedExchange{std::move(*exchange), std::move(*from)};
+}
+
+CommandEnd DescribeExchanges(const GlobalOptions& global, ExchangeClient& client,
+                             const ExchangeOptions& options) {
+  std::vector<DescribedExchange> all;
+  for (const std::string& name : options.names) {
+    Result<DescribedExchange> one = DescribeExchange(client, name);
+    if (!one.ok()) return one.status();
+    all.push_back(std::move(*one));
+  }
+  return WriteOut(RenderExchangeDescriptions(all, global.output, UseColour(STDOUT_FILENO)));
+}
+
+// Why the deletion would fail, if it would.
+Status PreviewExchangeDeletion(ExchangeClient& client, const std::string& name, bool if_unused) {
+  const Result<DescribedExchange> found = DescribeExchange(client, name);
+  if (!found.ok()) return found.status();
+  const auto refused = [&](const char* reason, const char* why) {
+    return Status({.reason = reason,
+                   .message = "exchange " + QuoteText(name) + why,
+                   .advice = "It would not be deleted.",
+                   .outcome = RequestOutcome::kNotApplied,
+                   .details = {}});
+  };
+  if (name.empty() || name.starts_with("amq.")) return refused("RESERVED_NAME", " is predeclared");
+  if (if_unused && std::ranges::count(found->bindings, name, &ExchangeBinding::source) > 0)
+    return refused("EXCHANGE_IN_USE", " has bindings");
+  return Status();
+}
+
+CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
+                           const ExchangeOptions& options) {
+  if (!options.yes && !options.dry_run) {
+    std::string question = "Delete, with all bindings,";
+    for (const std::string& name : options.names) question += " " + ShellQuote(name);
+    if (Status status =
+            ConfirmDeletion(question + "?", "deleting an exchange deletes its bindings");
+        !status.ok())
+      return status;
+  }
+  std::vector<Json> deleted;
+  CommandEnd end;
+  for (const std::string& name : options.names) {
+    const Status status = options.dry_run ? PreviewExchangeDeletion(client, name, options.if_unused)
+                                          : client.Delete(name, options.if_unused);
+    if (options.if_exists && status.reason() == "UNKNOWN_EXCHANGE") {
+      Note(global, "exchange " + QuoteText(name) + " does not exist");
+      continue;
+    }
+    if (!status.ok()) {
+      if (deleted.empty()) return status;
+      end = CommandEnd(kExitPartial, status);
+      break;
+    }
+    deleted.push_back(Json::object({{"name", name}, {"dry_run", options.dry_run}}));
+    Note(global, "exchange " + QuoteText(name) + (options.dry_run ? " would be" : "") + " deleted");
+  }
+  if (global.output == OutputFormat::kTable) return end;
+  const Status written = WriteOut(DumpJson(deleted, global.output));
+  return written.ok() ? end : CommandEnd(written);
+}
+
+template <bool kBinds>
+CommandEnd ChangeBinding(const GlobalOptions& global, ExchangeClient& client,
+                         const ExchangeOptions& options) {
+  Result<QueueTable> arguments = ParseRouteArguments(options.arguments);
+  if (!arguments.ok()) return arguments.status();
+  ExchangeBinding binding = options.binding;
+  if (binding.destination.empty())
+    return UsageError("the binding has no destination", "Name one with --queue or --exchange.");
+  binding.arguments = std::move(*arguments);
+  binding.virtual_host = options.virtual_host.empty() ? "/" : options.virtual_host;
+  const Status status = kBinds ? client.Bind(binding) : client.Unbind(binding);
+  const bool missing = options.if_exists && status.reason() == "UNKNOWN_BINDING";
+  if (!status.ok() && !missing) return status;
+  Note(global,
+       missing ? "the binding does not exist"
+               : (binding.to_exchange ? "exchange " : "queue ") + QuoteText(binding.destination) +
+                     (kBinds ? " bound to " : " unbound from ") + QuoteText(binding.source));
+  if (global.output == OutputFormat::kTable) return Status();
+  return WriteOut(
+      RenderBindings(std::vector<ExchangeBinding>(missing ? 0 : 1, binding), global.output, false));
+}
+
+CommandEnd ListBindings(const GlobalOptions& global, ExchangeClient& client,
+                        const ExchangeOptions& options) {
+  BindingFilter filter = options.bindings;
+  if (!options.binding.destination.empty()) filter.destination = options.binding.destination;
+  Result<std::vector<ExchangeBinding>> all = client.ListBindings(filter);
+  if (!all.ok()) return all.status();
+  std::erase_if(*all, [&](const ExchangeBinding& one) {
+    return filter.destination && one.to_exchange != options.binding.to_exchange;
+  });
+  if (all->empty() && global.output == OutputFormat::kTable) {
+    Note(global, "no bindings; add one: varve exchange bind NAME --queue QUEUE");
+    return Status();
+  }
+  return WriteOut(RenderBindings(*all, global.output, UseColour(STDOUT_FILENO)));
+}
+
+using ExchangeAction = CommandEnd (*)(const GlobalOptions&, ExchangeClient&,
+                                      const ExchangeOptions&);
+
+// Gives the command its action and its common options, and returns the options that it will get.
+ExchangeOptions& SetExchangeAction(CLI::App& command, CommandContext& context,
+                                   ExchangeAction action) {
+  auto options = std::make_shared<ExchangeOptions>();
+  command.add_option("--vhost", options->virtual_host, "Virtual host; default /")
+      ->type_name("VHOST");
+  AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
+  command.callback([&context, options, action] {
+    context.action = [&context, options, action]() -> CommandEnd {
+      const Result<Client> client = Connect(context.options);
+      if (!client.ok()) return client.status();
+      ExchangeClient exchanges(*client, options->virtual_host);
+      return action(context.options, exchanges, *options);
+    };
+  });
+  return *options;
+}
+
+void AddRouteArguments(CLI::App& command, ExchangeOptions& options) {
+  command
+      .add_option("--argument", options.arguments,
+                  "An AMQP argument; 7 is a number, true a boolean, and '\"7\"' text")
+      ->type_name("NAME=VALUE")
+      ->allow_extra_args(false);
+}
+
+void AddDestination(CLI::App& command, ExchangeBinding& binding) {
+  CLI::Option* queue =
+      command.add_option("--queue", binding.destination, "The destination is this queue")
+          ->type_name("QUEUE");
+  const auto to_exchange = [&binding](const std::string& name) {
+    binding.destination = name;
+    binding.to_exchange = true;
+  };
+  command
+      .add_option_function<std::string>("--exchange", to_exchange,
+                                        "The destination is this exchange")
+      ->type_name("EXCHANGE")
+      ->excludes(queue);
+}
+
+void AddAllVirtualHosts(CLI::App& command, bool& all) {
+  command.add_flag("--all-vhosts", all, "List those of every virtual host")->excludes("--vhost");
+}
+
+void AddExchangeCreate(CLI::App& parent, CommandContext& context) {
+  CLI::App* command = AddCommand(
+      parent, "create", "Create exchanges; one that exists with the same settings is accepted",
+      {"varve exchange create events --type topic",
+       "varve exchange create later --type x-delayed-message --argument x-delayed-type=direct"});
+  ExchangeOptions& options = SetExchangeAction(*command, context, CreateExchanges);
+  command->add_option("NAME", options.names, "Names of the exchanges")->required();
+  command->add_option("--type", options.exchange.type, "How it routes; default direct")
+      ->type_name("TYPE")
+      ->check(CLI::IsMember(std::vector<std::string>{"direct", "fanout", "topic", "headers",
+                                                     "x-delayed-message", "x-consistent-hash"}));
+  command
+      ->add_option_function<std::string>(
+          "--alternate-exchange", [&options](const std::string& name) { options.alternate = name; },
+          "Exchange that gets what this one cannot route")
+      ->type_name("EXCHANGE");
+  AddRouteArguments(*command, options);
+  command->add_flag("--transient", options.transient,
+                    "Match AMQP clients that declare the exchange with durable=false");
+  command->add_flag("--auto-delete", options.exchange.auto_delete,
+                    "Delete the exchange with its last binding");
+  command->add_flag("--internal", options.exchange.internal, "Only other exchanges may send to it");
+  command->add_flag("--dry-run", options.dry_run, "Validate the request; create nothing");
+}
+
+void AddExchangeViews(CLI::App& parent, CommandContext& context) {
+  CLI::App* list = AddCommand(parent, "list", "List the exchanges",
+                              {"varve exchange list", "varve exchange list --prefix amq. -o json"});
+  ExchangeFilter& filter = SetExchangeAction(*list, context, ListExchanges).exchanges;
+  list->add_option("--prefix", filter.prefix, "Only exchanges whose name begins with this text")
+      ->type_name("TEXT");
+  AddAllVirtualHosts(*list, filter.all_virtual_hosts);
+  CLI::App* describe = AddCommand(parent, "describe", "Show settings and bindings of exchanges",
+                                  {"varve exchange describe events"});
+  describe
+      ->add_option("NAME", SetExchangeAction(*describe, context, DescribeExchanges).names,
+                   "Names of the exchanges")
+      ->required();
+}
+
+void AddExchangeDelete(CLI::App& parent, CommandContext& context) {
+  CLI::App* command = AddCommand(
+      parent, "delete", "Delete exchanges with their bindings",
+      {"varve exchange delete events --dry-run", "varve exchange delete events --if-unused --yes"});
+  ExchangeOptions& options = SetExchangeAction(*command, context, DeleteExchanges);
+  command->add_option("NAME", options.names, "Names of the exchanges")->required();
+  command->add_flag("-y,--yes", options.yes, "Do not ask; required without a terminal");
+  command->add_flag("--dry-run", options.dry_run, "Show what would be deleted; delete nothing");
+  command->add_flag("--if-exists", options.if_exists, "Succeed if the exchange does not exist");
+  command->add_flag("--if-unused", options.if_unused, "Fail if it is the source of a binding");
+}
+
+ExchangeOptions& AddBindingOptions(CLI::App& command, CommandContext& context,
+                                   ExchangeAction action) {
+  ExchangeOptions& options = SetExchangeAction(command, context, action);
+  command.add_option("NAME", options.binding.source, "Exchange from which messages come")
+      ->required();
+  AddDestination(command, options.binding);
+  command.add_option("--routing-key", options.binding.routing_key, "Routing key or pattern")
+      ->type_name("KEY");
+  AddRouteArguments(command, options);
+  return options;
+}
+
+void AddBindingCommands(CLI::App& parent, CommandContext& context) {
+  CLI::App* bind =
+      AddCommand(parent, "bind", "Route the messages of an exchange to a queue or another exchange",
+                 {"varve exchange bind events --queue mail --routing-key 'order.*'",
+                  "varve exchange bind amq.headers --exchange events --argument x-match=any "
+                  "--argument eu=true"});
+  AddBindingOptions(*bind, context, ChangeBinding<true>);
+  CLI::App* unbind =
+      AddCommand(parent, "unbind", "Remove a binding; give the options with which it was added",
+                 {"varve exchange unbind events --queue mail --routing-key 'order.*'"});
+  unbind->add_flag("--if-exists",
+                   AddBindingOptions(*unbind, context, ChangeBinding<false>).if_exists,
+                   "Succeed if the binding does not exist");
+  CLI::App* list = AddCommand(
+      parent, "bindings", "List bindings",
+      {"varve exchange bindings events", "varve exchange bindings --queue mail -o json"});
+  ExchangeOptions& options = SetExchangeAction(*list, context, ListBindings);
+  list->add_option_function<std::string>(
+      "NAME", [&options](const std::string& name) { options.bindings.source = name; },
+      "Only those from this exchange");
+  AddDestination(*list, options.binding);
+  AddAllVirtualHosts(*list, options.bindings.all_virtual_hosts);
+}
+
+}  // namespace
+
+void AddExchangeCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* exchange = root.add_subcommand("exchange", "Manage exchanges and their bindings");
+  exchange->require_subcommand(1);
+  AddExchangeCreate(*exchange, context);
+  AddExchangeViews(*exchange, context);
+  AddExchangeDelete(*exchange, context);
+  AddBindingCommands(*exchange, context);
+}
+
+}  // namespace varve::cli
