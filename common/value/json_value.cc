@@ -33,7 +33,10 @@ class JsonEvents {
 
   bool null() { return Literal("null"); }
   bool boolean(bool value) { return Literal(value ? "true" : "false"); }
-  bool number_integer(int64_t value) { return !writer_.writes() || Literal(StrCat(value)); }
+  // The library calls this only for numbers with a minus sign.
+  bool number_integer(int64_t value) {
+    return !writer_.writes() || Literal(value == 0 ? "-0" : StrCat(value));
+  }
   bool number_unsigned(uint64_t value) { return !writer_.writes() || Literal(StrCat(value)); }
   bool number_float(double, const std::string& text) { return Literal(text); }
   bool string(const std::string& text) {

@@ -1,7 +1,7 @@
 // Conversions of bytes, which the API carries in base64.
 
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-const lenientUtf8 = new TextDecoder();
+const lenientUtf8 = new TextDecoder('utf-8', { ignoreBOM: true });
 
 export function fromBase64(base64: string): Uint8Array {
   const binary = atob(base64);

@@ -8,6 +8,7 @@ const short = new Intl.NumberFormat('en-US', { notation: 'compact', maximumSigni
 
 export const count = (value: Numeric) => whole.format(Number(value));
 export const compact = (value: number) => short.format(value);
+export const perSecond = (value: number) => `${short.format(value)}/s`;
 export const plural = (value: Numeric, noun: string) => `${count(value)} ${noun}${Number(value) === 1 ? '' : 's'}`;
 export const percent = (value: number) => `${threeDigits.format(value)}%`;
 export const sum = <T>(items: readonly T[], of: (item: T) => Numeric) =>
@@ -50,8 +51,18 @@ export const enumText = (name: string) => name.split('_').slice(2).join(' ').toL
 /** Spells out the control characters that would hide or reorder the text around them. */
 export const visible = (text: string) =>
   // eslint-disable-next-line no-control-regex
-  text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]/g,
+  text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f\xad\u061c\u180e\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
+
+/** Like `visible`, and also spells out line breaks and tabs. */
+export const oneLine = (text: string) => visible(text).replace(/\n/g, '\\n').replace(/\t/g, '\\t');
+
+/** Makes texts equal that differ only in case, or in ways that a reader cannot see. */
+export const folded = (text: string) => text.toLowerCase().normalize('NFC').replace(/ς/g, 'σ').replace(/\xa0/g, ' ');
+
+/** Whether the text, as it is or as the pages spell it out, contains a `needle` that is folded. */
+export const contains = (text: string, needle: string) =>
+  folded(text).includes(needle) || [visible, oneLine].some((show) => show(text) !== text && folded(show(text)).includes(needle));
 
 export const sentence = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 

@@ -6,7 +6,7 @@ import { ApiError, fetchHealth, fetchSamples, Health, read } from './api';
 import { sentence, visible } from './format';
 import { addSamples } from './history';
 import { Polled, usePoll } from './poll';
-import { href, Route, useRoute } from './route';
+import { href, MESSAGING, Route, useRoute } from './route';
 import { authorization, forgetPassword, watchLogin } from './session';
 import './style/index.css';
 import { chooseTheme, useTheme } from './theme';
@@ -15,18 +15,24 @@ import { Icon } from './ui/icon';
 import { Empty, Failure, Loaded, Page } from './ui/layout';
 import { AccessPage } from './views/access';
 import { ClientsPage } from './views/clients';
+import { ConsumersPage } from './views/consumers';
+import { ExchangePage, ExchangesPage } from './views/exchanges';
 import { GroupPage, GroupsPage } from './views/groups';
 import { LoginPage } from './views/login';
 import { healthSummary, OverviewPage } from './views/overview';
-import { QueuePage, QueuesPage } from './views/queues';
+import { PoliciesPage } from './views/policies';
+import { QueuePage } from './views/queue';
+import { QueuesPage } from './views/queues';
 import { TopicPage } from './views/topic';
 import { TopicsPage } from './views/topics';
 import { TransactionPage, TransactionsPage } from './views/transactions';
+import { VirtualHostsPage } from './views/virtual_hosts';
 
 const SECTIONS = ['overview', 'topics', 'groups', 'transactions', 'queues', 'clients', 'access'] as const;
 
 function View({ route, health, me }: { route: Route; health: Polled<Health>; me: WhoAmIReply }) {
   const [section = 'overview', name, tab] = route.path;
+  const host = route.query.get('vhost') || '/';
   switch (section) {
     case 'overview':
       return <OverviewPage health={health} />;
@@ -37,7 +43,15 @@ function View({ route, health, me }: { route: Route; health: Polled<Health>; me:
     case 'transactions':
       return name ? <TransactionPage id={name} /> : <TransactionsPage />;
     case 'queues':
-      return name ? <QueuePage name={name} /> : <QueuesPage />;
+      return name ? <QueuePage host={host} name={name} /> : <QueuesPage host={host} />;
+    case 'exchanges':
+      return name ? <ExchangePage host={host} name={name} /> : <ExchangesPage host={host} />;
+    case 'consumers':
+      return <ConsumersPage host={host} />;
+    case 'policies':
+      return <PoliciesPage host={host} />;
+    case 'vhosts':
+      return <VirtualHostsPage host={host} />;
     case 'clients':
       return <ClientsPage />;
     case 'access':
@@ -107,7 +121,8 @@ function Frame({ me, logIn }: { me: WhoAmIReply; logIn: () => void }) {
   // The charts of the overview fill while any page is open.
   usePoll(() => fetchSamples().then(addSamples), 2000);
   const main = useRef<HTMLElement>(null);
-  const page = href(route.path.slice(0, route.path[0] === 'access' ? 1 : 2));
+  const [section = 'overview'] = route.path;
+  const page = href(route.path.slice(0, section === 'access' ? 1 : 2));
   const firstPage = useRef(true);
   useEffect(() => {
     if (!firstPage.current) main.current?.focus({ preventScroll: true });
@@ -117,7 +132,7 @@ function Frame({ me, logIn }: { me: WhoAmIReply; logIn: () => void }) {
   return (
     <div className="frame">
       <button className="skip" onClick={() => main.current?.focus()}>Skip to the content</button>
-      <Sidebar section={route.path[0] ?? 'overview'} health={health} me={me} logIn={logIn} />
+      <Sidebar section={MESSAGING.includes(section) ? 'queues' : section} health={health} me={me} logIn={logIn} />
       <main ref={main} tabIndex={-1}>
         <PageGuard key={page}><View route={route} health={health} me={me} /></PageGuard>
       </main>

@@ -1,9 +1,9 @@
 // Reads a topic's records from the leaders of its partitions, a step at a time.
 import type { FetchResult, PlainRecord, Position } from 'wire';
 import { ApiError, callAt, sleep } from './api';
-import { lenientText } from './bytes';
 import { getTopic } from './cluster';
 import { sum } from './format';
+import { RecordFilter } from './record_filter';
 
 export interface ScanOptions {
   topic: string;
@@ -14,6 +14,8 @@ export interface ScanOptions {
   at: number;
   filter: string;
   keyOnly: boolean;
+  /** How the page shows values. */
+  format: string;
   uncommitted: boolean;
 }
 
@@ -50,11 +52,11 @@ export class RecordScan {
   readonly failures = new Map<number, ApiError>();
 
   private leaders: number[] = [];
-  private readonly needle: string;
+  private readonly filter: RecordFilter;
   private readonly isolation;
 
   constructor(private readonly options: ScanOptions) {
-    this.needle = options.filter.toLowerCase();
+    this.filter = new RecordFilter(options.filter, options.keyOnly, options.format);
     this.isolation = options.uncommitted ? 'ISOLATION_READ_UNCOMMITTED' as const : 'ISOLATION_READ_COMMITTED' as const;
   }
 
@@ -75,7 +77,7 @@ export class RecordScan {
 
   /** Reads ever older windows of each partition. */
   private async *readBackwards(spans: Span[]): AsyncGenerator<ScanStep> {
-    for (let wanted = PAGE_RECORDS; ; wanted = Math.min(this.needle ? wanted * 4 : wanted, MOST_RECORDS_PER_WINDOW)) {
+    for (let wanted = PAGE_RECORDS; ; wanted = Math.min(this.options.filter ? wanted * 4 : wanted, MOST_RECORDS_PER_WINDOW)) {
       const open = spans.filter((span) => span.next < span.end && !this.failures.has(span.partition));
       if (open.length === 0) return;
       const width = Math.ceil(wanted / open.length);
@@ -97,10 +99,10 @@ export class RecordScan {
       const began = performance.now();
       yield* this.read([...cursors.values()], false);
       yield { found: [], mayPause: false };
-      await sleep(Math.max(PAUSE_MS, this.needle ? 0 : performance.now() - began));
+      await sleep(Math.max(PAUSE_MS, this.options.filter ? 0 : performance.now() - began));
       for (const [partition, end] of await this.offsets(await this.findLeaders(), { end: true })) {
         const read = cursors.get(partition)?.next ?? end;
-        const next = this.needle ? read : Math.max(read, end - 10 * PAGE_RECORDS);
+        const next = this.options.filter ? read : Math.max(read, end - 10 * PAGE_RECORDS);
         this.skipped += next - read;
         cursors.set(partition, { partition, next, end });
       }
@@ -131,17 +133,17 @@ export class RecordScan {
   }
 
   private async fetch(node: number, spans: Span[], found: FoundRecord[]) {
-    const maxBytes = this.needle || spans.length > PAGE_RECORDS ? 1 << 20 : 1 << 16;
+    const maxBytes = this.options.filter || spans.length > PAGE_RECORDS ? 1 << 20 : 1 << 16;
     const share = Math.ceil(maxBytes / spans.length);
     const { results } = await callAt(node, 'LogService/Fetch', {
       partitions: spans.map(({ partition, next }) =>
         ({ topic: this.options.topic, partition, offset: String(next), maxBytes: share })),
       maxBytes, isolation: this.isolation, plainRecords: true,
     }, 15_000);
-    spans.forEach((span, i) => this.take(span, results[i], found));
+    await Promise.all(spans.map((span, i) => this.take(span, results[i], found)));
   }
 
-  private take(span: Span, result: FetchResult | undefined, found: FoundRecord[]) {
+  private async take(span: Span, result: FetchResult | undefined, found: FoundRecord[]) {
     if (!result) return;
     let next = Number(result.nextOffset);
     if (result.error) {
@@ -154,21 +156,11 @@ export class RecordScan {
       }
     }
     this.failures.delete(span.partition);
-    for (const record of result.records) {
-      const offset = Number(record.offset);
-      if (offset >= span.next && offset < span.end && this.matches(record)) found.push({ ...record, partition: span.partition });
-    }
+    const wanted = result.records.filter(({ offset }) => Number(offset) >= span.next && Number(offset) < span.end);
+    for (const record of await this.filter.select(wanted)) found.push({ ...record, partition: span.partition });
     next = Math.min(Math.max(next, span.next), span.end);
     this.scanned += next - span.next;
     span.next = next;
-  }
-
-  private matches(record: PlainRecord): boolean {
-    if (!this.needle) return true;
-    const inText = (text: string) => text.toLowerCase().includes(this.needle);
-    const inBytes = (base64?: string) => base64 !== undefined && inText(lenientText(base64));
-    return inBytes(record.key) || (!this.options.keyOnly &&
-      (inBytes(record.value) || record.headers.some((header) => inText(header.key) || inBytes(header.value))));
   }
 
   /** Returns the partitions to read. */

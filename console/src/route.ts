@@ -21,9 +21,13 @@ function parse(hash: string): Route {
   return { path: path.split('/').filter(Boolean).map(decodeSegment), query: new URLSearchParams(query.join('?')) };
 }
 
-/** Parameters with an empty value are left out. */
+/** The sections that show one virtual host, which the parameter `vhost` names. */
+export const MESSAGING = ['queues', 'exchanges', 'consumers', 'policies', 'vhosts'];
+
+/** Parameters with an empty value are left out. A link within MESSAGING stays in its virtual host. */
 export function href(path: readonly string[], parameters: Parameters = {}): string {
-  const pairs = Object.entries(parameters).map(([name, value]) => [name, String(value)]);
+  const kept = MESSAGING.includes(path[0] ?? '') ? { vhost: currentParameter('vhost') } : {};
+  const pairs = Object.entries({ ...kept, ...parameters }).map(([name, value]) => [name, String(value)]);
   const query = new URLSearchParams(pairs.filter(([, value]) => value !== '')).toString();
   return `#/${path.map(encodeURIComponent).join('/')}${query && `?${query}`}`;
 }

@@ -41,7 +41,9 @@ def world():
 def test_empty_pages_say_what_to_do():
     _, _, page = world()
     for route, advice in (("groups", "varve consume"), ("transactions", "No reader is held back"),
-                          ("queues", "varve queue create"), ("access", "Choose Create user"),
+                          ("queues", "varve queue create"), ("consumers", "Workers appear here"),
+                          ("policies", "Choose Set policy"), ("exchanges/missing", "Choose one from the list"),
+                          ("access", "Choose Create user"),
                           ("topics/missing", "varve topic"), ("nowhere", "Choose one from the menu")):
         page.open(route)
         page.see(advice)
@@ -259,7 +261,7 @@ def test_a_queue_is_peeked_redriven_and_purged():
     page.rows("queues", lambda rows: [row[1] for row in rows] == ["3", "2"])
     page.picture("queues")
     page.press("jobs")
-    assert page.rows("bindings") == [["amq.topic", "resize.*", ""]]
+    assert page.rows("bindings") == [["amq.topic", "resize.*", "", "Unbind"]]
     page.press("Peek")
     page.rows("messages", lambda rows: [row[2] for row in rows] == [f'{{"image": {each}}}' for each in (2, 3, 4)])
     page.picture("queue")

@@ -56,9 +56,14 @@ export function Badge({ tone = 'neutral', children }: Children & { tone?: Tone }
   return <span className={`badge ${tone}`}>{children}</span>;
 }
 
-/** A link to the page of a topic, group, transaction or queue. */
+/** A link to the page of a topic, group, transaction, queue or exchange. */
 export function NameLink({ section, name }: { section: string; name: string }) {
   return <a className="name" href={href([section, name])}>{visible(name)}</a>;
+}
+
+/** A name that may be long or absent. */
+export function Clipped({ text }: { text: string }) {
+  return text ? <span className="clipped" title={visible(text)}>{visible(text)}</span> : <span className="muted">–</span>;
 }
 
 export function Tabs({ base, tabs, current }: { base: string[]; tabs: [string, string][]; current: string }) {
@@ -101,7 +106,7 @@ export function Failure({ error, changing = false, children }: Children & { erro
   );
 }
 
-const GONE = ['UNKNOWN_TOPIC', 'UNKNOWN_GROUP', 'UNKNOWN_QUEUE', 'UNKNOWN_TRANSACTION', 'PERMISSION_DENIED'];
+const GONE = ['UNKNOWN_TOPIC', 'UNKNOWN_GROUP', 'UNKNOWN_QUEUE', 'UNKNOWN_EXCHANGE', 'UNKNOWN_VIRTUAL_HOST', 'UNKNOWN_TRANSACTION', 'PERMISSION_DENIED'];
 
 /** Shows the latest answer, and above it why a newer one is missing. */
 export function Loaded<T>({ polled, children }: { polled: Polled<T>; children: (data: T) => ReactNode }) {

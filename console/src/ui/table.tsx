@@ -1,6 +1,6 @@
 // A table that filters, sorts and pages its rows, so that a page never holds more than fifty.
 import { ReactNode, useMemo, useState } from 'react';
-import { count, visible } from '../format';
+import { contains, count, folded, visible } from '../format';
 import { currentParameter, rememberParameters } from '../route';
 import { Empty } from './layout';
 
@@ -67,8 +67,8 @@ export function Table<Row>({ label, rows, columns, rowKey, empty, searchText, to
   const [order, setOrder] = useState({ title: sortedBy, descending: false });
   const [wantedPage, setPage] = useState(0);
   const matching = useMemo(() => {
-    const needle = filter.trim().toLowerCase();
-    const kept = rows.filter((row) => !needle || searchText?.(row).toLowerCase().includes(needle));
+    const needle = folded(filter.trim());
+    const kept = rows.filter((row) => !needle || contains(searchText?.(row) ?? '', needle));
     const key = columns.find((column) => column.title === order.title)?.sort;
     return key ? sorted(kept, key, order.descending) : kept;
   }, [rows, columns, searchText, filter, order]);

@@ -9,6 +9,7 @@ import { Action, Checkbox, Fields, Input, Select } from '../ui/dialog';
 import { Badge, Card, Empty, Loaded, Notice, Page, Tabs } from '../ui/layout';
 import { Column, Table } from '../ui/table';
 import { InsecureNotice } from './login';
+import { useVirtualHosts } from './messaging';
 
 const RESOURCES: AclResource[] = ['ACL_RESOURCE_TOPIC', 'ACL_RESOURCE_GROUP', 'ACL_RESOURCE_TRANSACTIONAL_ID',
   'ACL_RESOURCE_QUEUE', 'ACL_RESOURCE_EXCHANGE', 'ACL_RESOURCE_CLUSTER'];
@@ -85,6 +86,14 @@ function Users() {
   );
 }
 
+const inVirtualHost = (resource: string) => resource === 'ACL_RESOURCE_QUEUE' || resource === 'ACL_RESOURCE_EXCHANGE';
+const hostOf = (acl: Acl) => (inVirtualHost(acl.resource) ? acl.virtualHost || '/' : '');
+
+function VirtualHostField() {
+  const options = useVirtualHosts('/').map((name): [string, string] => [name, visible(name)]);
+  return <Select label="Virtual host" name="vhost" options={[...options, ['*', 'Every virtual host']]} />;
+}
+
 function AclFields() {
   const [resource, setResource] = useState<string>('ACL_RESOURCE_TOPIC');
   return (
@@ -101,6 +110,7 @@ function AclFields() {
           <Checkbox label="Also every name that begins with it" name="prefixed" />
         </>
       )}
+      {inVirtualHost(resource) && <VirtualHostField />}
       <Input label="From the IP address" name="host" placeholder="Any" />
     </>
   );
@@ -111,6 +121,7 @@ function CreateAcl() {
     await change('SecurityService/CreateAcls', { acls: [{
       user: fields('user'), deny: fields('deny') !== '', operation: fields('operation') as AclOperation,
       resource: fields('resource') as AclResource, name: fields('name'), prefixed: fields('prefixed') !== '', host: fields('host').trim(),
+      virtualHost: fields('vhost'),
     }] });
     return `Added the ACL for ${fields('user')}.`;
   };
@@ -123,10 +134,12 @@ function names(acl: Acl): string {
 }
 
 const describe = (acl: Acl) =>
-  `${acl.deny ? 'deny' : 'allow'} ${visible(acl.user)} ${enumText(acl.operation)} on ${enumText(acl.resource)} ${names(acl)}`.trim();
+  `${acl.deny ? 'deny' : 'allow'} ${visible(acl.user)} ${enumText(acl.operation)} on ${enumText(acl.resource)} ${names(acl)}`.trim() +
+  (hostOf(acl) && ` in virtual host ${visible(hostOf(acl))}`);
 
 function DeleteAcl({ acl }: { acl: Acl }) {
-  const run = async () => `Deleted ${plural((await change('SecurityService/DeleteAcls', { filters: [acl] })).deleted.length, 'ACL')}.`;
+  const filter = { ...acl, virtualHost: hostOf(acl) || undefined };
+  const run = async () => `Deleted ${plural((await change('SecurityService/DeleteAcls', { filters: [filter] })).deleted.length, 'ACL')}.`;
   return (
     <Action label="Delete" look="small" danger title="Delete this ACL?" submit="Delete ACL" run={run}>
       <p><code>{describe(acl)}</code></p>
@@ -141,6 +154,7 @@ const ACL_COLUMNS: Column<Acl>[] = [
   { title: 'Operation', sort: (acl) => acl.operation, cell: (acl) => enumText(acl.operation) },
   { title: 'Resource', sort: (acl) => acl.resource, cell: (acl) => enumText(acl.resource) },
   { title: 'Name', sort: (acl) => acl.name, cell: (acl) => <span className="name">{names(acl)}</span> },
+  { title: 'Virtual host', sort: hostOf, cell: (acl) => <span className="name">{hostOf(acl) === '*' ? <span className="muted">every one</span> : visible(hostOf(acl))}</span> },
   { title: 'From', cell: (acl) => (acl.host === '*' || acl.host === '' ? <span className="muted">any address</span> : <code>{acl.host}</code>) },
   { title: 'Actions', kind: 'actions', cell: (acl) => <DeleteAcl acl={acl} /> },
 ];

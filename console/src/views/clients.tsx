@@ -2,15 +2,14 @@
 import type { ClientConnection } from 'wire';
 import { callAt } from '../api';
 import { listConnections } from '../cluster';
-import { count, duration, size, sum, visible } from '../format';
+import { count, duration, size, sum } from '../format';
 import { usePoll } from '../poll';
 import { Action } from '../ui/dialog';
-import { Badge, Card, Empty, Loaded, Page, SilentBrokers, Stats } from '../ui/layout';
+import { Badge, Card, Clipped, Empty, Loaded, Page, SilentBrokers, Stats } from '../ui/layout';
 import { Column, numberColumn, Table } from '../ui/table';
 
 const idOf = (row: ClientConnection) => `${row.node}-${row.id}`;
 const rate = (bytes: number) => `${size(bytes)}/s`;
-const nameOrDash = (name: string) => (name ? <span className="clipped" title={visible(name)}>{visible(name)}</span> : <span className="muted">–</span>);
 
 function Close({ row }: { row: ClientConnection }) {
   const run = async () => {
@@ -25,11 +24,12 @@ function Close({ row }: { row: ClientConnection }) {
 }
 
 const COLUMNS: Column<ClientConnection>[] = [
-  { title: 'Client', kind: 'wide', cell: (row) => nameOrDash(row.clientName), sort: (row) => row.clientName },
-  { title: 'User', cell: (row) => nameOrDash(row.user), sort: (row) => row.user },
+  { title: 'Client', kind: 'wide', cell: (row) => <Clipped text={row.clientName} />, sort: (row) => row.clientName },
+  { title: 'User', cell: (row) => <Clipped text={row.user} />, sort: (row) => row.user },
   { title: 'Listener', cell: (row) => <Badge>{row.listener}{row.tls && ' + TLS'}</Badge>, sort: (row) => row.listener },
   { title: 'Address', cell: (row) => row.address, sort: (row) => row.address },
   numberColumn('Broker', (row) => row.node),
+  { title: 'Virtual host', cell: (row) => <Clipped text={row.virtualHost} />, sort: (row) => row.virtualHost },
   numberColumn('Age', (row) => row.ageMs, duration),
   numberColumn('In', (row) => row.receivedBytesPerSecond, rate),
   numberColumn('Out', (row) => row.sentBytesPerSecond, rate),
@@ -49,7 +49,7 @@ export function ClientsPage() {
               ['Out', rate(sum(items, (row) => row.sentBytesPerSecond))], ['Memory held', size(sum(items, (row) => row.memoryBytes))]]} />
             <Card>
               <Table label="connections" rows={items} columns={COLUMNS} sortedBy="User" rowKey={idOf}
-                searchText={(row) => [idOf(row), row.clientName, row.user, row.listener, row.address].join(' ')}
+                searchText={(row) => [idOf(row), row.clientName, row.user, row.listener, row.address, row.virtualHost].join(' ')}
                 empty={<Empty title="No client is connected">Connections of every protocol appear here.</Empty>} />
             </Card>
           </>

@@ -1,28 +1,16 @@
 // Peeks at the first ready messages of a queue.
 import { ReactNode, useState } from 'react';
-import type { QueueDelivery, QueueValue } from 'wire';
+import type { QueueDelivery } from 'wire';
 import { ApiError, read } from '../api';
-import { byteLength, fromBase64, hex } from '../bytes';
-import { preciseTime, size, time, visible } from '../format';
+import { byteLength } from '../bytes';
+import { preciseTime, size, visible } from '../format';
+import { valueText } from '../queue_values';
 import { Dialog } from '../ui/dialog';
 import { Card, Empty, Facts, Failure } from '../ui/layout';
 import { Column, Table } from '../ui/table';
 import { ValuePreview, ValueView } from '../ui/value';
 
 const PEEKED_MESSAGES = 100;
-
-export function tableText(fields: Record<string, QueueValue>): string {
-  return `{${Object.entries(fields).sort().map(([name, value]) => `${visible(name)}: ${valueText(value)}`).join(', ')}}`;
-}
-
-export function valueText(value: QueueValue): string {
-  if (value.table) return tableText(value.table.fields);
-  if (value.array) return `[${value.array.values.map(valueText).join(', ')}]`;
-  if (value.text !== undefined) return `"${visible(value.text)}"`;
-  if (value.binary !== undefined) return `0x${hex(fromBase64(value.binary), '')}`;
-  if (value.timestamp !== undefined) return time(Number(value.timestamp) * 1000);
-  return String(value.integer ?? value.real ?? value.boolean ?? null);
-}
 
 function formatOf({ message }: QueueDelivery): string {
   const type = message?.contentEncoding.match(/^(|binary|utf-8)$/i) ? message.contentType.toLowerCase() : '';
@@ -46,7 +34,7 @@ function MessageDialog({ delivery, onClose }: { delivery: QueueDelivery; onClose
   const headers = Object.entries(message?.headers ?? {}).sort().map(([name, value]): [string, ReactNode] => [name, <code>{valueText(value)}</code>]);
   return (
     <Dialog wide title="Message" onClose={onClose}>
-      <Facts items={properties.filter(([, value]) => value).map(([name, value]) => [name, visible(String(value))])} />
+      <Facts items={properties.filter(([, value]) => value).map(([name, value]) => [name, <span className="name">{visible(String(value))}</span>])} />
       {headers.length > 0 && <h3>Headers</h3>}
       <Facts items={headers} />
       <ValueView value={message?.body ?? ''} format={formatOf(delivery)} />
@@ -55,10 +43,10 @@ function MessageDialog({ delivery, onClose }: { delivery: QueueDelivery; onClose
   );
 }
 
-export function Peek({ queue }: { queue: string }) {
+export function Peek({ host, queue }: { host: string; queue: string }) {
   const [peeked, setPeeked] = useState<{ deliveries?: QueueDelivery[]; error?: ApiError }>({});
   const [opened, setOpened] = useState<QueueDelivery>();
-  const peek = () => read('QueueService/Peek', { queue, maxMessages: PEEKED_MESSAGES })
+  const peek = () => read('QueueService/Peek', { virtualHost: host, queue, maxMessages: PEEKED_MESSAGES })
     .then(setPeeked, (thrown) => setPeeked({ error: ApiError.from(thrown) }));
   const rows = peeked.deliveries;
   const place = (row: QueueDelivery) => (rows?.indexOf(row) ?? 0) + 1;

@@ -15,7 +15,7 @@ const STARTS: [ScanOptions['from'], string][] = [
   ['newest', 'Newest'], ['oldest', 'Oldest'], ['offset', 'From an offset'], ['time', 'From a time'], ['tail', 'Follow the tail'],
 ];
 
-function optionsOf(topic: string, query: URLSearchParams): ScanOptions {
+function optionsOf(topic: string, query: URLSearchParams, format: string): ScanOptions {
   const partition = query.get('partition');
   return {
     topic,
@@ -24,6 +24,7 @@ function optionsOf(topic: string, query: URLSearchParams): ScanOptions {
     at: Math.max(0, Math.floor(Number(query.get('at')))) || 0,
     filter: query.get('filter') ?? '',
     keyOnly: query.get('in') === 'key',
+    format,
     uncommitted: query.has('uncommitted'),
   };
 }
@@ -149,8 +150,8 @@ function Results({ options, format }: { options: ScanOptions; format: string }) 
 }
 
 export function Records({ topic, valueFormat, query }: { topic: string; valueFormat?: string; query: URLSearchParams }) {
-  const options = optionsOf(topic, query);
   const format = [query.get('format'), valueFormat].find((name) => VALUE_FORMATS.some(([known]) => known === name)) ?? 'auto';
+  const options = optionsOf(topic, query, format);
   const [round, setRound] = useState(0);
   const again = () => setRound((before) => before + 1);
   useEffect(() => {
