@@ -111,7 +111,8 @@ ConnectionDescription FromWire(const wire::ClientConnection& from) {
           from.sent_bytes(),
           from.received_bytes_per_second(),
           from.sent_bytes_per_second(),
-          from.memory_bytes()};
+          from.memory_bytes(),
+          from.virtual_host()};
 }
 
 using Found = std::map<std::pair<std::string, uint32_t>, PartitionReport>;

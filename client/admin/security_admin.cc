@@ -59,7 +59,8 @@ AclEntry AclOf(const wire::Acl& from) {
           .prefixed = from.prefixed(),
           .operation = static_cast<AclOperation>(from.operation()),
           .deny = from.deny(),
-          .host = from.host()};
+          .host = from.host(),
+          .virtual_host = from.virtual_host()};
 }
 
 UserQuota QuotaOf(const wire::Quota& from) {
@@ -77,7 +78,19 @@ std::vector<Value> Each(const Messages& messages, Value (*convert)(const Message
   return values;
 }
 
-Status Fill(const AclSelector& from, wire::AclFilter* to) {
+// An older broker would ignore the virtual host, and act on the ACLs of "/".
+template <class Request>
+void RequireVirtualHosts(Request& request) {
+  if (request.required_features().empty()) request.add_required_features("virtual_hosts");
+}
+bool IsNamedVirtualHost(std::string_view name) { return !name.empty() && name != "/"; }
+
+template <class Request>
+Status Fill(const AclSelector& from, Request& request, wire::AclFilter* to) {
+  if (from.virtual_host) {
+    to->set_virtual_host(*from.virtual_host);
+    if (IsNamedVirtualHost(*from.virtual_host) || !from.resource) RequireVirtualHosts(request);
+  }
   if (from.user) to->set_user(*from.user);
   if (from.resource) to->set_resource(static_cast<wire::AclResource>(*from.resource));
   if (from.name) to->set_name(*from.name);
@@ -86,7 +99,7 @@ Status Fill(const AclSelector& from, wire::AclFilter* to) {
   if (from.deny) to->set_deny(*from.deny);
   if (from.host) to->set_host(*from.host);
   to->set_match(from.match);
-  return CheckTexts("a name in an ACL", {from.user, from.name, from.host});
+  return CheckTexts("a name in an ACL", {from.user, from.name, from.host, from.virtual_host});
 }
 
 Result<std::vector<UserDescription>> Users(ClientCore& core, wire::ListUsersRequest request) {
@@ -163,7 +176,8 @@ Result<std::vector<UserDescription>> SecurityAdmin::ListUsers() {
 Status SecurityAdmin::CreateAcls(const std::vector<AclEntry>& acls) {
   wire::CreateAclsRequest request;
   for (const AclEntry& acl : acls) {
-    Status status = security_wire::CheckTexts("a name in an ACL", {acl.user, acl.name, acl.host});
+    Status status = security_wire::CheckTexts("a name in an ACL",
+                                              {acl.user, acl.name, acl.host, acl.virtual_host});
     if (!status.ok()) return status;
     wire::Acl* added = request.add_acls();
     added->set_user(acl.user);
@@ -173,6 +187,9 @@ Status SecurityAdmin::CreateAcls(const std::vector<AclEntry>& acls) {
     added->set_operation(static_cast<wire::AclOperation>(acl.operation));
     added->set_deny(acl.deny);
     added->set_host(acl.host);
+    added->set_virtual_host(acl.virtual_host);
+    if (security_wire::IsNamedVirtualHost(acl.virtual_host))
+      security_wire::RequireVirtualHosts(request);
   }
   return Perform<wire::CreateAclsReply>(*core_, CallKind::kWrite, "CreateAcls", std::move(request),
                                         [](const wire::CreateAclsReply&) { return Status(); });
@@ -181,7 +198,7 @@ Status SecurityAdmin::CreateAcls(const std::vector<AclEntry>& acls) {
 Result<std::vector<AclEntry>> SecurityAdmin::DeleteAcls(const std::vector<AclSelector>& selectors) {
   wire::DeleteAclsRequest request;
   for (const AclSelector& selector : selectors) {
-    if (Status status = security_wire::Fill(selector, request.add_filters()); !status.ok())
+    if (Status status = security_wire::Fill(selector, request, request.add_filters()); !status.ok())
       return status;
   }
   return Perform<wire::DeleteAclsReply>(*core_, CallKind::kWrite, "DeleteAcls", std::move(request),
@@ -193,7 +210,8 @@ Result<std::vector<AclEntry>> SecurityAdmin::DeleteAcls(const std::vector<AclSel
 
 Result<std::vector<AclEntry>> SecurityAdmin::ListAcls(const AclSelector& selector) {
   wire::ListAclsRequest request;
-  if (Status status = security_wire::Fill(selector, request.mutable_filter()); !status.ok())
+  if (Status status = security_wire::Fill(selector, request, request.mutable_filter());
+      !status.ok())
     return status;
   return Perform<wire::ListAclsReply>(*core_, CallKind::kRead, "ListAcls", std::move(request),
                                       [](const wire::ListAclsReply& reply) {

@@ -14,7 +14,16 @@ class App;
 namespace varve::cli {
 
 struct Completion {
-  enum class Source { kNone, kFiles, kTopics, kGroups, kQueues, kExchanges, kProfiles };
+  enum class Source {
+    kNone,
+    kFiles,
+    kTopics,
+    kGroups,
+    kQueues,
+    kExchanges,
+    kVirtualHosts,
+    kProfiles
+  };
   struct Candidate {
     std::string word;
     std::string description = {};
@@ -24,6 +33,7 @@ struct Completion {
   std::string prefix;                 // "--option=" if the word begins so
   // The options that were typed and that choose the cluster and the login.
   std::vector<std::string> connection;
+  std::string virtual_host = "/";  // as typed
 };
 
 // What may stand in place of the last of `words`, which follow the program's name. Contacts nobody.

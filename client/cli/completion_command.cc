@@ -14,6 +14,7 @@
 #include "common/base/text.h"
 #include "varve/exchanges.h"
 #include "varve/queue.h"
+#include "varve/virtual_hosts.h"
 
 namespace varve::cli {
 namespace {
@@ -100,12 +101,15 @@ std::vector<std::string> LookUpNames(const Completion& completion) {
     if (const auto all = Admin(*client).ListGroups(); all.ok())
       return NamesIn(all->groups, &GroupSummary::group);
   } else if (completion.source == Completion::Source::kExchanges) {
-    if (const auto all = ExchangeClient(*client).List(); all.ok()) {
+    if (const auto all = ExchangeClient(*client, completion.virtual_host).List(); all.ok()) {
       std::vector<std::string> names = NamesIn(*all, &ExchangeDescription::name);
       std::erase(names, "");  // the default exchange
       return names;
     }
-  } else if (const auto all = QueueClient(*client).List(); all.ok()) {
+  } else if (completion.source == Completion::Source::kVirtualHosts) {
+    if (const auto all = VirtualHostClient(*client).List(); all.ok())
+      return NamesIn(*all, &VirtualHostDescription::name);
+  } else if (const auto all = QueueClient(*client, completion.virtual_host).List(); all.ok()) {
     return NamesIn(*all, &QueueDescription::name);
   }
   return {};

@@ -24,6 +24,7 @@ CompletionSource SourceOfOption(const CLI::App& command, const CLI::Option& opti
   if (type == "EXCHANGE" || name == "--exchange" || name.ends_with("-letter-exchange") ||
       noun == "exchange")
     return CompletionSource::kExchanges;
+  if (type == "VHOST" || noun == "vhost") return CompletionSource::kVirtualHosts;
   if (name == "--profile" || noun == "profile") return CompletionSource::kProfiles;
   return CompletionSource::kNone;
 }
@@ -56,6 +57,7 @@ class TypedWords {
     if (awaited_ != nullptr) {
       if (ChoosesCluster(*awaited_))
         out.connection.insert(out.connection.end(), {awaited_->get_name(), word});
+      if (awaited_->get_name() == "--vhost") out.virtual_host = word;
       awaited_ = nullptr;
     } else if (IsOption(word)) {
       AddOption(word, out);
@@ -104,6 +106,8 @@ class TypedWords {
     if (option == nullptr) return;
     if (name == word && option->get_items_expected_max() > 0) {
       awaited_ = option;
+    } else if (name == "--vhost") {
+      out.virtual_host = word.substr(name.size() + 1);
     } else if (ChoosesCluster(*option)) {
       out.connection.push_back(word);
     }

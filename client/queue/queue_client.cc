@@ -20,10 +20,26 @@ constexpr std::chrono::milliseconds kReceiveWaitStep{2'000};
 constexpr uint64_t kRedriveStep = 5'000;
 
 template <class Request>
-Request RequestFor(const std::string& queue) {
+Request RequestFor(const std::string& virtual_host, const std::string& queue) {
   Request request;
+  SetVirtualHost(virtual_host, &request);
   request.set_queue(queue);
   return request;
+}
+
+Result<std::vector<QueueDescription>> ListQueuePages(ClientCore& core,
+                                                     wire::ListQueuesRequest request,
+                                                     const std::string& prefix) {
+  if (Status status = CheckUtf8("the prefix", prefix); !status.ok()) return status;
+  std::vector<QueueDescription> queues;
+  request.set_prefix(prefix);
+  do {
+    const auto page = AwaitReply<wire::ListQueuesReply>(core, "ListQueues", request);
+    if (!page.ok()) return page.status();
+    for (const wire::Queue& queue : page->queues()) queues.push_back(QueueFromWire(queue));
+    request.set_page_token(page->next_page_token());
+  } while (!request.page_token().empty());
+  return queues;
 }
 
 Status SendToWire(const QueueTarget& target, std::vector<QueueMessage> messages,
@@ -56,10 +72,13 @@ Status SettleAt(ClientCore& core, const std::string& broker,
 
 inline namespace v0 {
 
-QueueClient::QueueClient(const Client& client) : core_(client::ClientAccess::CoreOf(client)) {}
+QueueClient::QueueClient(const Client& client) : QueueClient(client, "/") {}
+QueueClient::QueueClient(const Client& client, std::string virtual_host)
+    : core_(client::ClientAccess::CoreOf(client)), virtual_host_(std::move(virtual_host)) {}
 
 Result<bool> QueueClient::Create(const NewQueue& queue) {
   client::wire::CreateQueueRequest request;
+  client::SetVirtualHost(virtual_host_, &request);
   if (Status status = client::NewQueueToWire(queue, &request); !status.ok()) return status;
   const auto reply =
       client::AwaitReply<client::wire::CreateQueueReply>(*core_, "CreateQueue", request);
@@ -68,30 +87,28 @@ Result<bool> QueueClient::Create(const NewQueue& queue) {
 }
 
 Result<std::vector<QueueDescription>> QueueClient::List(const std::string& prefix) {
-  if (Status status = client::CheckUtf8("the prefix", prefix); !status.ok()) return status;
-  std::vector<QueueDescription> queues;
   client::wire::ListQueuesRequest request;
-  request.set_prefix(prefix);
-  do {
-    const auto page =
-        client::AwaitReply<client::wire::ListQueuesReply>(*core_, "ListQueues", request);
-    if (!page.ok()) return page.status();
-    for (const client::wire::Queue& queue : page->queues())
-      queues.push_back(client::QueueFromWire(queue));
-    request.set_page_token(page->next_page_token());
-  } while (!request.page_token().empty());
-  return queues;
+  client::SetVirtualHost(virtual_host_, &request);
+  return client::ListQueuePages(*core_, std::move(request), prefix);
+}
+
+// A broker without virtual hosts ignores the flag, and rightly lists "/".
+Result<std::vector<QueueDescription>> QueueClient::ListAll(const std::string& prefix) {
+  client::wire::ListQueuesRequest request;
+  request.set_all_virtual_hosts(true);
+  return client::ListQueuePages(*core_, std::move(request), prefix);
 }
 
 Result<QueueDescription> QueueClient::Describe(const std::string& queue) {
   const auto reply = client::AwaitReply<client::wire::DescribeQueueReply>(
-      *core_, "DescribeQueue", client::RequestFor<client::wire::DescribeQueueRequest>(queue));
+      *core_, "DescribeQueue",
+      client::RequestFor<client::wire::DescribeQueueRequest>(virtual_host_, queue));
   if (!reply.ok()) return reply.status();
   return client::QueueFromWire(*reply);
 }
 
 Result<QueueConsumerList> QueueClient::Consumers(const std::string& queue) {
-  auto request = client::RequestFor<client::wire::ListConsumersRequest>(queue);
+  auto request = client::RequestFor<client::wire::ListConsumersRequest>(virtual_host_, queue);
   QueueConsumerList list;
   std::set<uint32_t> unreachable;
   do {
@@ -108,7 +125,7 @@ Result<QueueConsumerList> QueueClient::Consumers(const std::string& queue) {
 }
 
 Result<uint64_t> QueueClient::Delete(const std::string& queue, DeleteQueueOptions options) {
-  auto request = client::RequestFor<client::wire::DeleteQueueRequest>(queue);
+  auto request = client::RequestFor<client::wire::DeleteQueueRequest>(virtual_host_, queue);
   request.set_if_unused(options.if_unused);
   request.set_if_empty(options.if_empty);
   const auto reply = client::AwaitReply<client::wire::DeleteQueueReply>(
@@ -119,7 +136,8 @@ Result<uint64_t> QueueClient::Delete(const std::string& queue, DeleteQueueOption
 
 Result<uint64_t> QueueClient::Purge(const std::string& queue) {
   const auto reply = client::AwaitReply<client::wire::PurgeQueueReply>(
-      *core_, "PurgeQueue", client::RequestFor<client::wire::PurgeQueueRequest>(queue),
+      *core_, "PurgeQueue",
+      client::RequestFor<client::wire::PurgeQueueRequest>(virtual_host_, queue),
       client::Repeat::kNever);
   if (!reply.ok()) return reply.status();
   return reply->messages();
@@ -127,7 +145,7 @@ Result<uint64_t> QueueClient::Purge(const std::string& queue) {
 
 Result<std::vector<QueueDelivery>> QueueClient::Peek(const std::string& queue,
                                                      uint32_t max_messages) {
-  auto request = client::RequestFor<client::wire::PeekQueueRequest>(queue);
+  auto request = client::RequestFor<client::wire::PeekQueueRequest>(virtual_host_, queue);
   request.set_max_messages(max_messages);
   auto reply = client::AwaitReply<client::wire::PeekQueueReply>(*core_, "Peek", request);
   if (!reply.ok()) return reply.status();
@@ -143,7 +161,7 @@ Result<RedriveResult> QueueClient::Redrive(const std::string& queue,
   if (!before.ok()) return before.status();
   const uint64_t ready = before->statistics.ready;
   const uint64_t wanted = options.max_messages == 0 ? ready : std::min(ready, options.max_messages);
-  auto request = client::RequestFor<client::wire::RedriveQueueRequest>(queue);
+  auto request = client::RequestFor<client::wire::RedriveQueueRequest>(virtual_host_, queue);
   request.set_target(options.target);
   RedriveResult result;
   while (result.moved + result.skipped < wanted) {
@@ -179,6 +197,7 @@ void QueueClient::SendAsync(const QueueTarget& target, std::vector<QueueMessage>
                             std::function<void(Result<std::vector<Status>>)> done) {
   const size_t count = messages.size();
   client::wire::SendMessagesRequest request;
+  client::SetVirtualHost(virtual_host_, &request);
   if (Status status = client::SendToWire(target, std::move(messages), &request); !status.ok())
     return client::FailCall(*core_, status, std::move(done));
   const auto read = [count](const client::wire::SendMessagesReply& reply, const std::string&) {
@@ -197,7 +216,7 @@ void QueueClient::SendAsync(const QueueTarget& target, std::vector<QueueMessage>
 Result<std::vector<QueueDelivery>> QueueClient::Receive(const std::string& queue,
                                                         const ReceiveOptions& options) {
   using std::chrono::milliseconds;
-  auto request = client::RequestFor<client::wire::ReceiveMessagesRequest>(queue);
+  auto request = client::RequestFor<client::wire::ReceiveMessagesRequest>(virtual_host_, queue);
   request.set_max_messages(options.max_messages);
   request.set_lease_ms(client::LeaseToWire(options.lease));
   const MonoTime began = core_->Now();

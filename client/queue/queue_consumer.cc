@@ -44,6 +44,8 @@ Status QueueConsumerOptions::Validate() const {
     return Error(Reason::INVALID_CONFIG, "prefetch: must be from 1 to ", client::kMaxQueuePrefetch);
   if (lease < std::chrono::seconds(1) || lease > std::chrono::hours(12))
     return Error(Reason::INVALID_CONFIG, "lease: must be from 1 s to 12 h");
+  if (Status status = client::CheckUtf8("the virtual host", virtual_host); !status.ok())
+    return status;
   return client::CheckUtf8("the queue name", queue);
 }
 

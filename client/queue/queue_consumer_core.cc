@@ -94,6 +94,7 @@ void QueueConsumerCore::Open(const std::string& broker) {
   wire::ConsumeQueueRequest request;
   wire::ConsumeQueueRequest::Open* open = request.mutable_open();
   open->set_queue(options_.queue);
+  SetVirtualHost(options_.virtual_host, open);
   open->set_prefetch(options_.prefetch);
   open->set_lease_ms(LeaseToWire(options_.lease));
   open->set_exclusive(options_.exclusive);

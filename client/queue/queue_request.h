@@ -82,6 +82,10 @@ void AskAboutQueue(ClientCore& core, std::string_view method, Request request, R
     if (Status status = CheckUtf8("the queue name", request.queue()); !status.ok())
       return FailCall(core, status, std::move(done));
   }
+  if constexpr (requires { request.virtual_host(); }) {
+    if (Status status = CheckUtf8("the virtual host", request.virtual_host()); !status.ok())
+      return FailCall(core, status, std::move(done));
+  }
   const auto reply = std::make_shared<Reply>();
   const auto finish = [reply, read, tell = TellOnce(core, std::move(done))](
                           const Status& status, const std::string& broker) {

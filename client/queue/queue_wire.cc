@@ -222,7 +222,8 @@ QueueDescription QueueFromWire(const wire::Queue& queue) {
           .arguments = QueueTableFromWire(queue.arguments()),
           .statistics = QueueStatisticsFromWire(queue.statistics()),
           .policy = queue.policy(),
-          .effective_policy = QueueTableFromWire(queue.effective_policy())};
+          .effective_policy = QueueTableFromWire(queue.effective_policy()),
+          .virtual_host = queue.virtual_host().empty() ? "/" : queue.virtual_host()};
 }
 
 QueueDescription QueueFromWire(const wire::DescribeQueueReply& reply) {

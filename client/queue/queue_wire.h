@@ -37,6 +37,15 @@ std::vector<QueueDelivery> DeliveriesFromWire(
     google::protobuf::RepeatedPtrField<wire::QueueDelivery>& deliveries, const std::string& broker);
 Status FirstErrorOf(const google::protobuf::RepeatedPtrField<wire::QueueResult>& results);
 
+// An older broker would ignore the virtual host and act on "/", so the request requires the
+// feature.
+template <class Request>
+void SetVirtualHost(const std::string& name, Request* request) {
+  if (name.empty() || name == "/") return;
+  request->set_virtual_host(name);
+  request->add_required_features("virtual_hosts");
+}
+
 }  // namespace varve::client
 
 #endif  // VARVE_CLIENT_QUEUE_QUEUE_WIRE_H_

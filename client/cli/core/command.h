@@ -31,6 +31,7 @@ struct GlobalOptions {
   std::string password_file;
   std::string profile;
   TokenOptions tokens = {};
+  std::string virtual_host = "/";  // of the commands below `varve queue`
 };
 
 // How a command ended: an exit code, and an error to report unless it is OK.

@@ -206,8 +206,7 @@ using ExchangeAction = CommandEnd (*)(const GlobalOptions&, ExchangeClient&,
 ExchangeOptions& SetExchangeAction(CLI::App& command, CommandContext& context,
                                    ExchangeAction action) {
   auto options = std::make_shared<ExchangeOptions>();
-  command.add_option("--vhost", options->virtual_host, "Virtual host; default /")
-      ->type_name("VHOST");
+  AddVirtualHostOption(command, options->virtual_host);
   AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
   command.callback([&context, options, action] {
     context.action = [&context, options, action]() -> CommandEnd {

@@ -143,8 +143,7 @@ using PolicyAction = CommandEnd (*)(const GlobalOptions&, PolicyClient&, const P
 // Gives the command its action and its common options, and returns the options that it will get.
 PolicyOptions& SetPolicyAction(CLI::App& command, CommandContext& context, PolicyAction action) {
   auto options = std::make_shared<PolicyOptions>();
-  command.add_option("--vhost", options->policy.virtual_host, "Virtual host; default /")
-      ->type_name("NAME");
+  AddVirtualHostOption(command, options->policy.virtual_host);
   AddCommonOptions(command, context.options, {"table", "json", "jsonl"});
   command.callback([&context, options, action] {
     context.action = [&context, options, action]() -> CommandEnd {

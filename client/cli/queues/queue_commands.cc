@@ -22,6 +22,7 @@ struct QueueOptions {
   std::string name;  // of a command that takes one queue; for list, the prefix
   DeleteQueueOptions deletion;
   RedriveOptions redrive;
+  bool all_virtual_hosts = false;
   bool if_exists = false;
   bool dry_run = false;
   bool yes = false;
@@ -29,10 +30,13 @@ struct QueueOptions {
 
 CommandEnd ListQueues(const GlobalOptions& global, QueueClient& queues,
                       const QueueOptions& options) {
-  const Result<std::vector<QueueDescription>> all = queues.List(options.name);
+  const Result<std::vector<QueueDescription>> all =
+      options.all_virtual_hosts ? queues.ListAll(options.name) : queues.List(options.name);
   if (!all.ok()) return all.status();
   if (all->empty() && global.output == OutputFormat::kTable) {
-    Note(global, "no queues; create one: varve queue create NAME");
+    Note(global,
+         "no queues; create one: varve queue create NAME" +
+             (global.virtual_host == "/" ? "" : " --vhost " + ShellQuote(global.virtual_host)));
     return Status();
   }
   return WriteOut(RenderQueueList(*all, global.output, UseColour(STDOUT_FILENO)));
@@ -202,7 +206,7 @@ QueueOptions& SetQueueAction(CLI::App& command, CommandContext& context, QueueAc
     context.action = [&context, options, action]() -> CommandEnd {
       const Result<Client> client = Connect(context.options);
       if (!client.ok()) return client.status();
-      QueueClient queues(*client);
+      QueueClient queues(*client, context.options.virtual_host);
       return action(context.options, queues, *options);
     };
   });
@@ -213,9 +217,10 @@ void AddQueueViews(CLI::App& queue, CommandContext& context) {
   CLI::App* list =
       AddCommand(queue, "list", "List the queues with their depth and consumers",
                  {"varve queue list", "varve queue list --prefix celery -o jsonl | jq .ready"});
-  list->add_option("--prefix", SetQueueAction(*list, context, ListQueues).name,
-                   "Only queues whose name begins with this text")
+  QueueOptions& listed = SetQueueAction(*list, context, ListQueues);
+  list->add_option("--prefix", listed.name, "Only queues whose name begins with this text")
       ->type_name("TEXT");
+  list->add_flag("--all-vhosts", listed.all_virtual_hosts, "List the queues of every virtual host");
   CLI::App* describe = AddCommand(
       queue, "describe", "Show settings, counts, rates, bindings and consumers of queues",
       {"varve queue describe jobs", "varve queue describe jobs -o json | jq '.[0].ready'"});
@@ -279,6 +284,10 @@ void AddQueueCommands(CLI::App& root, CommandContext& context) {
   AddQueuePeek(*queue, context);
   AddQueueRemovals(*queue, context);
   AddQueueRedrive(*queue, context);
+  for (CLI::App* command : queue->get_subcommands([](CLI::App*) { return true; })) {
+    CLI::Option* option = AddVirtualHostOption(*command, context.options.virtual_host);
+    if (CLI::Option* all = command->get_option_no_throw("--all-vhosts")) option->excludes(all);
+  }
 }
 
 }  // namespace varve::cli

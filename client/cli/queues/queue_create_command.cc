@@ -55,7 +55,7 @@ Status CheckNewQueues(QueueClient& queues, const QueueCreateOptions& options) {
 CommandEnd CreateQueues(const GlobalOptions& global, QueueCreateOptions options) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
-  QueueClient queues(*client);
+  QueueClient queues(*client, global.virtual_host);
   if (!options.dead_letter_queue.empty()) {
     options.queue.settings.dead_letter_exchange = "";
     options.queue.settings.dead_letter_routing_key = options.dead_letter_queue;

@@ -21,7 +21,7 @@ void CheckQueues(const GlobalOptions& global, std::chrono::nanoseconds patience,
   quick.timeout = std::min<std::chrono::nanoseconds>(global.timeout, kQueueCheckTimeout);
   const Result<Client> client = Connect(quick);
   if (!client.ok()) return;
-  const Result<std::vector<QueueDescription>> queues = QueueClient(*client).List();
+  const Result<std::vector<QueueDescription>> queues = QueueClient(*client).ListAll();
   if (!queues.ok()) {
     AddUnlistedQueues(queues.status().reason(), cluster.conditions);
     if (queues.status().reason() != "UNSUPPORTED_FEATURE")
@@ -31,15 +31,15 @@ void CheckQueues(const GlobalOptions& global, std::chrono::nanoseconds patience,
   for (const QueueDescription& queue : *queues) {
     const QueueStatistics& now = queue.statistics;
     for (const QueueProblem& problem : now.problems)
-      AddQueueProblem({queue.name, problem.code, problem.cause, problem.age_ms},
+      AddQueueProblem({queue.name, problem.code, problem.cause, problem.age_ms, queue.virtual_host},
                       cluster.conditions);
     CheckBacklog({queue.name, now.ready, now.unacknowledged, now.consumers,
-                  std::chrono::milliseconds(now.stalled_ms)},
+                  std::chrono::milliseconds(now.stalled_ms), queue.virtual_host},
                  patience, cluster.conditions);
-    CheckDeadLetters(
-        {queue.name, now.refused_dead_letters,
-         std::chrono::milliseconds(now.refused_dead_letters_ms), now.dead_letter_refusal},
-        patience, cluster.conditions);
+    CheckDeadLetters({queue.name, now.refused_dead_letters,
+                      std::chrono::milliseconds(now.refused_dead_letters_ms),
+                      now.dead_letter_refusal, queue.virtual_host},
+                     patience, cluster.conditions);
   }
 }
 

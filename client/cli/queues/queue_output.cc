@@ -1,5 +1,6 @@
 #include "client/cli/queues/queue_output.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "client/cli/core/quantity.h"
@@ -78,6 +79,7 @@ std::string QueueRateText(const QueueRates& rates, std::string_view count) {
 Json QueueJson(const QueueDescription& queue, bool described) {
   Json json;
   json["name"] = queue.name;
+  json["virtual_host"] = queue.virtual_host;
   json["created"] = FormatTime(queue.created_ms);
   json["durable"] = queue.durable;
   json["exclusive"] = queue.exclusive;
@@ -129,6 +131,7 @@ std::string OldestText(const QueueStatistics& now) {
 std::string QueueText(const QueueDescription& queue, bool colour) {
   const QueueStatistics& now = queue.statistics;
   Table facts({{"QUEUE"}, {queue.name}});
+  if (queue.virtual_host != "/") facts.AddRow({"virtual host", queue.virtual_host});
   facts.AddRow({"created", FormatTime(queue.created_ms)});
   facts.AddRow({"flags", QueueFlagsText(queue)});
   facts.AddRow({"leader", "node " + std::to_string(queue.leader_node) + " (@queues/" +
@@ -213,21 +216,32 @@ Json QueueTableJson(const QueueTable& table) {
 std::string RenderQueueList(const std::vector<QueueDescription>& queues, OutputFormat format,
                             bool colour) {
   if (format != OutputFormat::kTable) return QueuesJson(queues, format);
-  Table table({{"NAME"},
-               {"READY", Align::kRight},
-               {"UNACKNOWLEDGED", Align::kRight},
-               {"DELAYED", Align::kRight},
-               {"CONSUMERS", Align::kRight},
-               {"OLDEST", Align::kRight},
-               {"IN/S", Align::kRight},
-               {"ACKS/S", Align::kRight},
-               {"FLAGS"}});
+  const bool with_hosts = std::ranges::any_of(
+      queues, [](const QueueDescription& queue) { return queue.virtual_host != "/"; });
+  std::vector<Table::Column> columns = {{"NAME"},
+                                        {"READY", Align::kRight},
+                                        {"UNACKNOWLEDGED", Align::kRight},
+                                        {"DELAYED", Align::kRight},
+                                        {"CONSUMERS", Align::kRight},
+                                        {"OLDEST", Align::kRight},
+                                        {"IN/S", Align::kRight},
+                                        {"ACKS/S", Align::kRight},
+                                        {"FLAGS"}};
+  if (with_hosts) columns.insert(columns.begin() + 1, Table::Column{"VHOST"});
+  Table table(std::move(columns));
   for (const QueueDescription& queue : queues) {
     const QueueStatistics& now = queue.statistics;
-    table.AddRow({queue.name, std::to_string(now.ready), std::to_string(now.unacknowledged),
-                  std::to_string(now.delayed), std::to_string(now.consumers), OldestText(now),
-                  QueueRateText(now.rates.published), QueueRateText(now.rates.acknowledged),
-                  QueueFlagsText(queue)});
+    std::vector<std::string> row = {queue.name,
+                                    std::to_string(now.ready),
+                                    std::to_string(now.unacknowledged),
+                                    std::to_string(now.delayed),
+                                    std::to_string(now.consumers),
+                                    OldestText(now),
+                                    QueueRateText(now.rates.published),
+                                    QueueRateText(now.rates.acknowledged),
+                                    QueueFlagsText(queue)};
+    if (with_hosts) row.insert(row.begin() + 1, queue.virtual_host);
+    table.AddRow(std::move(row));
   }
   return table.Render(colour);
 }

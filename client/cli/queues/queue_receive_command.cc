@@ -49,7 +49,7 @@ Status ReceiveBatches(const GlobalOptions& global, const Client& client,
                       const QueueReceiveOptions& options, uint64_t& received) {
   using std::chrono::milliseconds;
   using Clock = std::chrono::steady_clock;
-  QueueClient queues(client);
+  QueueClient queues(client, global.virtual_host);
   std::vector<QueueDelivery> unsettled;  // Released at the end, they are not received twice.
   Status status;
   Clock::time_point last = Clock::now();
@@ -79,8 +79,9 @@ Status ReceiveBatches(const GlobalOptions& global, const Client& client,
 
 Status FollowQueue(const GlobalOptions& global, const Client& client,
                    const QueueReceiveOptions& options, uint64_t& received) {
-  Result<QueueConsumer> consumer =
-      QueueConsumer::Create(client, {.queue = options.name, .prefetch = options.prefetch});
+  Result<QueueConsumer> consumer = QueueConsumer::Create(
+      client,
+      {.queue = options.name, .prefetch = options.prefetch, .virtual_host = global.virtual_host});
   if (!consumer.ok()) return consumer.status();
   bool warned = false;
   while (!Interrupted() && !OutputClosed()) {
@@ -120,7 +121,8 @@ CommandEnd PeekAtQueue(const GlobalOptions& global, const QueueReceiveOptions& o
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   const Result<std::vector<QueueDelivery>> seen =
-      QueueClient(*client).Peek(options.name, static_cast<uint32_t>(options.count));
+      QueueClient(*client, global.virtual_host)
+          .Peek(options.name, static_cast<uint32_t>(options.count));
   if (!seen.ok()) return seen.status();
   if (seen->empty()) Note(global, "queue " + QuoteText(options.name) + " has no ready message");
   return PrintDeliveries(global, *seen);

@@ -33,8 +33,8 @@ struct QueueSendOptions {
 // Sends messages in order, one request at a time, and stops at the first failure. Not thread-safe.
 class QueueBatcher {
  public:
-  QueueBatcher(const Client& client, QueueTarget target, QueueMessage pattern)
-      : queues_(client), target_(std::move(target)), pattern_(std::move(pattern)) {
+  QueueBatcher(QueueClient queues, QueueTarget target, QueueMessage pattern)
+      : queues_(std::move(queues)), target_(std::move(target)), pattern_(std::move(pattern)) {
     for (const QueueField& header : pattern_.headers)
       pattern_bytes_ += header.name.size() + std::get<std::string>(header.value).size();
     batch_limit_ = std::min(kBatchMessages, 1 + kBatchHeaders / (1 + pattern_.headers.size()));
@@ -140,7 +140,7 @@ CommandEnd SendToQueue(const GlobalOptions& global, const QueueSendOptions& opti
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   QueueBatcher batcher(
-      *client,
+      QueueClient(*client, global.virtual_host),
       options.to_exchange ? QueueTarget::Exchange(options.name) : QueueTarget{options.name},
       *std::move(pattern));
   CatchInterrupts();

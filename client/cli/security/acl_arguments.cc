@@ -63,7 +63,20 @@ Status CheckTargetName(const AclArguments::Target& target) {
       "Write " + FlagOf(target.resource) + (stem.empty() ? " '*'" : "-prefix " + ShellQuote(stem)));
 }
 
+bool IsInVirtualHost(const AclArguments::Target& target) {
+  return target.resource == AclResource::kQueue || target.resource == AclResource::kExchange;
+}
+
 }  // namespace
+
+Status CheckVirtualHostUse(const AclArguments& arguments) {
+  if (arguments.virtual_host.empty() || arguments.targets.empty() ||
+      std::ranges::any_of(arguments.targets, IsInVirtualHost))
+    return {};
+  return UsageError("--vhost applies to none of the given resources",
+                    "Only queues and exchanges belong to a virtual host. Leave it out, or add "
+                    "--queue or --exchange.");
+}
 
 std::string FlagOf(AclResource resource) { return FlagNamed(AclResourceName(resource)); }
 std::string FlagOf(AclOperation operation) { return FlagNamed(AclOperationName(operation)); }
@@ -74,6 +87,8 @@ Result<std::vector<AclEntry>> AclsOf(const AclArguments& arguments) {
         "no resource was given",
         "Add --topic, --group, --transactional-id, --queue, --exchange or --cluster.");
   }
+  if (Status status = CheckVirtualHostUse(arguments); !status.ok()) return status;
+  const std::string virtual_host = arguments.virtual_host == "/" ? "" : arguments.virtual_host;
   std::vector<AclEntry> acls;
   std::set<AclOperation> unused = arguments.operations;
   for (const AclArguments::Target& target : arguments.targets) {
@@ -90,7 +105,8 @@ Result<std::vector<AclEntry>> AclsOf(const AclArguments& arguments) {
                       .prefixed = target.prefixed,
                       .operation = operation,
                       .deny = arguments.deny.value_or(false),
-                      .host = arguments.host.empty() ? "*" : arguments.host});
+                      .host = arguments.host.empty() ? "*" : arguments.host,
+                      .virtual_host = IsInVirtualHost(target) ? virtual_host : ""});
     }
     if (acls.size() == before) return NoOperationFor(target.resource);
   }
@@ -103,10 +119,12 @@ std::vector<AclSelector> SelectorsOf(const AclArguments& arguments) {
   AclSelector common{.deny = arguments.deny};
   if (!arguments.user.empty()) common.user = AclUser(arguments.user);
   if (!arguments.host.empty()) common.host = arguments.host;
+  if (!arguments.virtual_host.empty()) common.virtual_host = arguments.virtual_host;
   std::vector<AclSelector> by_target;
   for (const AclArguments::Target& target : arguments.targets) {
     AclSelector& selector = by_target.emplace_back(common);
     selector.resource = target.resource;
+    if (!IsInVirtualHost(target)) selector.virtual_host.reset();
     if (target.resource == AclResource::kCluster) continue;
     selector.name = target.name;
     selector.prefixed = target.prefixed;

@@ -22,12 +22,15 @@ struct AclArguments {
   std::set<AclOperation> operations;
   std::string host;
   std::optional<bool> deny;
+  std::string virtual_host = {};  // of the queues and exchanges; empty if it was not given
 };
 
 // "--transactional-id", "--describe-configs".
 std::string FlagOf(AclResource resource);
 std::string FlagOf(AclOperation operation);
 
+// A usage error if a virtual host is given with targets of which none has one.
+Status CheckVirtualHostUse(const AclArguments& arguments);
 // One ACL for each target and each operation that exists on its kind of resource. A target or an
 // operation that ends up in no ACL is a usage error.
 Result<std::vector<AclEntry>> AclsOf(const AclArguments& arguments);

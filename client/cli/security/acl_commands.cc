@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "client/cli/core/terminal.h"
+#include "client/cli/queues/queue_commands.h"
 #include "client/cli/security/acl_arguments.h"
 #include "client/cli/security/security_commands.h"
 #include "client/cli/security/security_output.h"
@@ -50,8 +51,9 @@ CommandEnd ShowAcls(const GlobalOptions& global, const std::vector<AclEntry>& ac
 // Each ACL once, in order of user.
 Result<std::vector<AclEntry>> FindAcls(SecurityAdmin& admin, const AclOptions& options) {
   const auto before = [](const AclEntry& a, const AclEntry& b) {
-    return std::tie(a.user, a.resource, a.name, a.prefixed, a.deny, a.operation, a.host) <
-           std::tie(b.user, b.resource, b.name, b.prefixed, b.deny, b.operation, b.host);
+    return std::tie(a.user, a.virtual_host, a.resource, a.name, a.prefixed, a.deny, a.operation,
+                    a.host) < std::tie(b.user, b.virtual_host, b.resource, b.name, b.prefixed,
+                                       b.deny, b.operation, b.host);
   };
   std::set<AclEntry, decltype(before)> found(before);
   for (AclSelector& selector : SelectorsOf(options.Collected())) {
@@ -81,6 +83,7 @@ CommandEnd RunAclCreate(SecurityAdmin& admin, const GlobalOptions& global,
 
 CommandEnd RunAclList(SecurityAdmin& admin, const GlobalOptions& global,
                       const AclOptions& options) {
+  if (Status status = CheckVirtualHostUse(options.Collected()); !status.ok()) return status;
   const Result<std::vector<AclEntry>> acls = FindAcls(admin, options);
   if (!acls.ok()) return acls.status();
   return ShowAcls(global, *acls);
@@ -89,10 +92,13 @@ CommandEnd RunAclList(SecurityAdmin& admin, const GlobalOptions& global,
 CommandEnd RunAclDelete(SecurityAdmin& admin, const GlobalOptions& global,
                         const AclOptions& options) {
   const AclArguments arguments = options.Collected();
+  if (Status status = CheckVirtualHostUse(arguments); !status.ok()) return status;
   if (arguments.targets.empty() && !options.yes && !options.dry_run) {
-    Status status =
-        ConfirmDeletion("Delete the ACLs of " + ShellQuote(arguments.user) + " on every resource?",
-                        "without a resource, the user's ACLs on every resource are deleted");
+    const std::string where =
+        arguments.virtual_host.empty() ? "" : " of " + ShellQuote(arguments.virtual_host);
+    Status status = ConfirmDeletion(
+        "Delete the ACLs of " + ShellQuote(arguments.user) + " on every resource" + where + "?",
+        "without a resource, the user's ACLs on every resource are deleted");
     if (!status.ok()) return status;
   }
   const Result<std::vector<AclEntry>> acls =
@@ -159,6 +165,8 @@ std::shared_ptr<AclOptions> AddAclArguments(CLI::App& command, bool user_require
       ->required(user_required);
   command.add_option("--host", options->arguments.host, "Only for clients at this IP address")
       ->type_name("IP");
+  AddVirtualHostOption(command, options->arguments.virtual_host,
+                       "Virtual host of the queues and exchanges, or '*' for all; default /");
   AddAclResources(command, *options);
   AddAclOperations(command, *options);
   return options;

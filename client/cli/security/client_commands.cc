@@ -9,6 +9,7 @@
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/queues/queue_commands.h"
 #include "client/cli/security/security_commands.h"
 #include "common/base/table.h"
 #include "common/base/text.h"
@@ -19,6 +20,7 @@ namespace {
 struct ClientCommandOptions {
   std::string user;
   std::string protocol;
+  std::string virtual_host;
   std::string sort;
   std::string id;
   bool dry_run = false;
@@ -42,6 +44,7 @@ Json ConnectionJson(const ConnectionDescription& one) {
   json["address"] = one.address;
   json["user"] = one.user.empty() ? Json() : Json(one.user);
   json["client_name"] = one.client_name.empty() ? Json() : Json(one.client_name);
+  json["virtual_host"] = one.virtual_host.empty() ? Json() : Json(one.virtual_host);
   json["tls"] = one.tls;
   json["age_ms"] = one.age_ms;
   json["received_bytes"] = one.received_bytes;
@@ -58,21 +61,32 @@ Status ShowConnections(const GlobalOptions& global, const std::vector<Connection
     std::ranges::transform(all, objects.begin(), ConnectionJson);
     return WriteOut(DumpJson(objects, global.output));
   }
-  Table table({{"ID"},
-               {"LISTENER"},
-               {"USER"},
-               {"ADDRESS"},
-               {"AGE", Align::kRight},
-               {"IN", Align::kRight},
-               {"OUT", Align::kRight},
-               {"MEMORY", Align::kRight},
-               {"CLIENT"}});
+  const bool with_hosts = std::ranges::any_of(all, [](const ConnectionDescription& one) {
+    return !one.virtual_host.empty() && one.virtual_host != "/";
+  });
+  std::vector<Table::Column> columns = {{"ID"},
+                                        {"LISTENER"},
+                                        {"USER"},
+                                        {"ADDRESS"},
+                                        {"AGE", Align::kRight},
+                                        {"IN", Align::kRight},
+                                        {"OUT", Align::kRight},
+                                        {"MEMORY", Align::kRight},
+                                        {"CLIENT"}};
+  if (with_hosts) columns.insert(columns.end() - 1, Table::Column{"VHOST"});
+  Table table(std::move(columns));
   for (const ConnectionDescription& one : all) {
-    table.AddRow({ConnectionId(one), one.listener + (one.tls ? "+tls" : ""),
-                  one.user.empty() ? "-" : one.user, one.address, AgeText(one.age_ms),
-                  HumanSize(one.received_bytes_per_second) + "/s",
-                  HumanSize(one.sent_bytes_per_second) + "/s", HumanSize(one.memory_bytes),
-                  one.client_name.empty() ? "-" : one.client_name});
+    std::vector<std::string> row = {ConnectionId(one),
+                                    one.listener + (one.tls ? "+tls" : ""),
+                                    one.user.empty() ? "-" : one.user,
+                                    one.address,
+                                    AgeText(one.age_ms),
+                                    HumanSize(one.received_bytes_per_second) + "/s",
+                                    HumanSize(one.sent_bytes_per_second) + "/s",
+                                    HumanSize(one.memory_bytes),
+                                    one.client_name.empty() ? "-" : one.client_name};
+    if (with_hosts) row.insert(row.end() - 1, one.virtual_host.empty() ? "-" : one.virtual_host);
+    table.AddRow(std::move(row));
   }
   return WriteOut(table.Render(UseColour(STDOUT_FILENO)));
 }
@@ -84,6 +98,7 @@ CommandEnd RunClientList(SecurityAdmin& admin, const GlobalOptions& global,
   WarnUnanswered(global, survey->unanswered);
   std::erase_if(survey->connections, [&](const ConnectionDescription& one) {
     return (!options.user.empty() && one.user != options.user) ||
+           (!options.virtual_host.empty() && one.virtual_host != options.virtual_host) ||
            (!options.protocol.empty() && ConnectionProtocol(one) != options.protocol);
   });
   if (!options.sort.empty()) {
@@ -140,6 +155,8 @@ void AddClientCommands(CLI::App& root, CommandContext& context) {
   list->add_option("NAME", options->user, "List only the connections of this user");
   list->add_option("--protocol", options->protocol, "List only the connections of this protocol")
       ->check(CLI::IsMember({"grpc", "kafka", "amqp", "http"}));
+  AddVirtualHostOption(*list, options->virtual_host,
+                       "List only the AMQP connections to this virtual host");
   list->add_option("--sort", options->sort, "Sort by this column, largest first")
       ->check(CLI::IsMember({"age", "in", "out", "memory"}));
   RunWithSecurityAdmin(*list, context, options, RunClientList);

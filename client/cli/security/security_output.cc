@@ -35,7 +35,13 @@ Json AclJson(const AclEntry& acl) {
   json["name"] = acl.name;
   json["pattern"] = acl.prefixed ? "prefixed" : "literal";
   json["host"] = acl.host;
+  if (!acl.virtual_host.empty()) json["virtual_host"] = acl.virtual_host;
   return json;
+}
+
+std::string VirtualHostText(const AclEntry& acl) {
+  if (acl.resource != AclResource::kQueue && acl.resource != AclResource::kExchange) return "-";
+  return acl.virtual_host.empty() ? "/" : acl.virtual_host;
 }
 
 Json UnlessZero(uint64_t value) { return value == 0 ? Json(nullptr) : Json(value); }
@@ -100,13 +106,22 @@ std::string RenderUsers(const std::vector<UserDescription>& users, OutputFormat 
 
 std::string RenderAcls(const std::vector<AclEntry>& acls, OutputFormat format, bool bold) {
   if (format != OutputFormat::kTable) return DumpEach(acls, AclJson, format);
-  Table table(
-      {{"USER"}, {"PERMISSION"}, {"OPERATION"}, {"RESOURCE"}, {"NAME"}, {"PATTERN"}, {"HOST"}});
+  const bool with_hosts =
+      std::ranges::any_of(acls, [](const AclEntry& acl) { return !acl.virtual_host.empty(); });
+  std::vector<Table::Column> columns = {{"USER"}, {"PERMISSION"}, {"OPERATION"}, {"RESOURCE"},
+                                        {"NAME"}, {"PATTERN"},    {"HOST"}};
+  if (with_hosts) columns.push_back({"VHOST"});
+  Table table(std::move(columns));
   for (const AclEntry& acl : acls) {
-    table.AddRow({acl.user, acl.deny ? "deny" : "allow", AclOperationName(acl.operation),
-                  AclResourceName(acl.resource),
-                  acl.resource == AclResource::kCluster ? "-" : acl.name,
-                  acl.prefixed ? "prefixed" : "literal", acl.host});
+    std::vector<std::string> row = {acl.user,
+                                    acl.deny ? "deny" : "allow",
+                                    AclOperationName(acl.operation),
+                                    AclResourceName(acl.resource),
+                                    acl.resource == AclResource::kCluster ? "-" : acl.name,
+                                    acl.prefixed ? "prefixed" : "literal",
+                                    acl.host};
+    if (with_hosts) row.push_back(VirtualHostText(acl));
+    table.AddRow(std::move(row));
   }
   return table.Render(bold);
 }

@@ -45,6 +45,18 @@ CommandEnd ShowUser(const GlobalOptions& global, const Result<UserDescription>& 
   return WriteOut(RenderUsers({*user}, global.output, UseColour(STDOUT_FILENO)));
 }
 
+void WarnIfAuthenticationIsOff(SecurityAdmin& admin, const GlobalOptions& global) {
+  if (global.quiet) return;
+  const Result<LoginDescription> login = admin.WhoAmI();
+  if (!login.ok() || login->authentication != "off") return;
+  Note(global, "warning: authentication is off, so no user can log in and no ACL applies");
+  Note(global,
+       "  Restart each broker with --security.authentication=optional, which still admits clients "
+       "without a login.");
+  Note(global,
+       "  To refuse those, create a super user and use --security.authentication=required.");
+}
+
 CommandEnd RunUserCreate(SecurityAdmin& admin, const GlobalOptions& global,
                          const UserOptions& options) {
   NewUser user{.name = options.name, .super_user = options.super_user};
@@ -54,6 +66,7 @@ CommandEnd RunUserCreate(SecurityAdmin& admin, const GlobalOptions& global,
     user.password = *password;
   }
   const Result<UserDescription> created = admin.CreateUser(user);
+  if (created.ok()) WarnIfAuthenticationIsOff(admin, global);
   if (!options.ignore_conflict || created.status().reason() != "USER_EXISTS")
     return ShowUser(global, created);
   Note(global, "user " + QuoteText(options.name) + " exists already and was not changed");

@@ -57,12 +57,17 @@ struct ReceiveOptions {
 // be made from a callback; SendAsync can.
 class VARVE_API QueueClient {
  public:
+  // Every name in its calls is one of the virtual host, by default "/". If that does not exist,
+  // they fail with UNKNOWN_VIRTUAL_HOST, or with UNSUPPORTED_FEATURE at a broker that has none.
   explicit QueueClient(const Client& client);
+  QueueClient(const Client& client, std::string virtual_host);
 
   // False if an equivalent queue exists. QUEUE_MISMATCH if its settings differ.
   Result<bool> Create(const NewQueue& queue);
-  // The queues of the whole cluster in order of name, without their bindings.
+  // The queues of the virtual host in order of name, without their bindings.
   Result<std::vector<QueueDescription>> List(const std::string& prefix = {});
+  // The same for all virtual hosts: "/" first, and then in order of their names.
+  Result<std::vector<QueueDescription>> ListAll(const std::string& prefix = {});
   Result<QueueDescription> Describe(const std::string& queue);
   // Who consumes the queue and who holds its messages, on all brokers. Without a name, every queue.
   Result<QueueConsumerList> Consumers(const std::string& queue = {});
@@ -94,6 +99,7 @@ class VARVE_API QueueClient {
 
  private:
   std::shared_ptr<client::ClientCore> core_;
+  std::string virtual_host_;
 };
 
 struct VARVE_API QueueConsumerOptions {
@@ -104,6 +110,7 @@ struct VARVE_API QueueConsumerOptions {
   std::chrono::milliseconds lease{30'000};
   bool exclusive = false;  // The queue may have no other consumer.
   int32_t priority = 0;    // Consumers with a lower one get messages only while this one is full.
+  std::string virtual_host = "/";
 
   [[nodiscard]] Status Validate() const;
 };

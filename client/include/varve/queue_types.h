@@ -210,6 +210,8 @@ struct QueueDescription {
   // List and Describe both set these: the name of the policy that applies, and its definition.
   std::string policy = {};
   QueueTable effective_policy = {};
+
+  std::string virtual_host = "/";
 };
 
 }  // namespace v0

@@ -71,6 +71,8 @@ struct AclEntry {
   AclOperation operation = AclOperation::kDescribe;
   bool deny = false;
   std::string host = "*";  // the client's IP address
+  // Only for queues and exchanges. Empty is "/", and "*" is every virtual host.
+  std::string virtual_host = {};
   bool operator==(const AclEntry&) const = default;
 };
 
@@ -84,6 +86,8 @@ struct AclSelector {
   std::optional<bool> deny = {};
   std::optional<std::string> host = {};
   bool match = false;  // selects the ACLs that apply to `name`, including prefixes and "*"
+  // Selects ACLs of queues and exchanges. If it is absent and `name` is set, it is "/".
+  std::optional<std::string> virtual_host = {};
 };
 
 // Limits of a user on each broker. For a value of 0, that of the user "*" applies, or no limit.
@@ -121,7 +125,8 @@ struct ConnectionDescription {
   uint64_t sent_bytes = 0;
   uint64_t received_bytes_per_second = 0;
   uint64_t sent_bytes_per_second = 0;
-  uint64_t memory_bytes = 0;  // that the broker holds for it
+  uint64_t memory_bytes = 0;      // that the broker holds for it
+  std::string virtual_host = {};  // of an open AMQP connection
 };
 
 struct ConnectionSurvey {

@@ -20,5 +20,6 @@
 #include "varve/status.h"              // IWYU pragma: export
 #include "varve/transaction.h"         // IWYU pragma: export
 #include "varve/transaction_status.h"  // IWYU pragma: export
+#include "varve/virtual_hosts.h"       // IWYU pragma: export
 
 #endif  // VARVE_VARVE_H_
