@@ -130,6 +130,9 @@ def test_grpc(secured):
     audit.call("DeleteExchange", 'exchange "hub"', exchange="hub")
     audit.call("PurgeQueue", 'queue "to"', queue="to")
     audit.call("DeleteQueue", 'queue "to"', queue="to")
+    audit.call("CreateVirtualHost", 'virtual host "shop"', virtual_host="shop")
+    audit.call("CreateQueue", 'queue "to", virtual host "shop"', queue="to", virtual_host="shop")
+    audit.call("DeleteVirtualHost", 'virtual host "shop"', virtual_host="shop")
     assert audit.covered == {name for name in METHODS if not READS.match(name)} - GRPC_TRAFFIC
     assert not any("her secret" in broker.log() for broker in secured)
 

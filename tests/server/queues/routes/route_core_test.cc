@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <map>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/escaping.h"
@@ -194,6 +195,56 @@ TEST_F(RouteCoreTest, RoutesThroughTheBuiltInExchanges) {
   EXPECT_THAT(Reached(Message("amq.topic", "dark.red")), ElementsAre("q3"));
   EXPECT_THAT(Reached(Message("varve.topic.orders")), ElementsAre("orders"));
   EXPECT_EQ(ReasonOf(Route(core_.table(), Message("missing")).status()), Reason::UNKNOWN_EXCHANGE);
+}
+
+TEST_F(RouteCoreTest, KeepsVirtualHostsApartAndDropsOneWhole) {
+  const queues::VirtualHost shop("shop", 7);
+  const queues::VirtualHost later("shop", 8);
+  const auto reached = [](const RouteTable& table, const queues::VirtualHost& host,
+                          const std::string& exchange) {
+    return Route(table, Message(exchange, "key"), {}, host).value().queues;
+  };
+  Do(Binding("amq.fanout", "q1"));
+  pb::RouteRequest bind = Binding(shop.Qualify("amq.fanout"), "q2");
+  bind.mutable_bind()->set_destination(shop.Qualify("q2"));
+  Do(bind);
+  pb::RouteRequest declare = Declaration(shop.Qualify("first"), pb::RouteExchange::DIRECT);
+  declare.mutable_declare()->set_alternate("amq.fanout");
+  Do(declare);
+  EXPECT_EQ(Try(Declaration(shop.Qualify("amq.own"), pb::RouteExchange::DIRECT)),
+            Reason::RESERVED_NAME);
+
+  std::map<std::string, std::string> stored;
+  const auto store = [&] {
+    for (const auto& change : core_.TakeChanges(SIZE_MAX)) {
+      stored.erase(change.key);
+      if (change.value) stored[change.key] = *change.value;
+    }
+  };
+  store();
+  RouteCore loaded;
+  for (const auto& [key, value] : stored) ASSERT_EQ(loaded.Load(key, value), absl::OkStatus());
+  RouteTable copy;
+  const pb::RouteUpdate whole = core_.UpdateFrom(UINT64_MAX);
+  for (const pb::RouteChange& change : whole.changes()) copy.Apply(change);
+  for (const RouteTable* table : {&core_.table(), &loaded.table(), &std::as_const(copy)}) {
+    EXPECT_THAT(reached(*table, shop, "first"), ElementsAre(QueueTarget{shop.Qualify("q2"), 2}));
+    EXPECT_THAT(reached(*table, shop, ""), ElementsAre(QueueTarget{shop.Qualify("key"), 0}));
+    EXPECT_THAT(reached(*table, {}, "amq.fanout"), ElementsAre(QueueTarget{"q1", 1}));
+    EXPECT_THAT(reached(*table, later, "amq.fanout"), IsEmpty());
+    EXPECT_EQ(ReasonOf(Route(*table, Message(shop.Qualify("first"))).status()),
+              Reason::UNKNOWN_EXCHANGE);
+    EXPECT_THAT(table->VirtualHosts(), ElementsAre(shop));
+  }
+
+  pb::RouteRequest drop;
+  drop.set_drop_virtual_host("");
+  EXPECT_EQ(Try(drop), Reason::INVALID_REQUEST);
+  drop.set_drop_virtual_host(shop.prefix());
+  Do(drop);
+  store();
+  EXPECT_THAT(core_.table().VirtualHosts(), IsEmpty());
+  EXPECT_EQ(stored.size(), 2U) << "the version and the binding of \"/\"";
 }
 
 TEST_F(RouteCoreTest, MatchesAllOrAnyHeaders) {
