@@ -269,46 +269,46 @@ groups:
           summary: "the TLS files of {{ $labels.instance }} are not valid, and it would not restart with them"
           runbook: "docs/operations/alerts.md#varvecertificatenotreloaded"
       - alert: VarveQueueNotDrained
-        expr: max by (queue) (varve_queue_stalled_seconds) > 900
+        expr: max by (queue, vhost) (varve_queue_stalled_seconds) > 900
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "nobody has taken a message from queue {{ $labels.queue }} for {{ $value | humanizeDuration }}"
+          summary: "nobody has taken a message from queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} for {{ $value | humanizeDuration }}"
           runbook: "docs/operations/alerts.md#varvequeuenotdrained"
       - alert: VarveQueueStuck
-        expr: max by (queue) (max_over_time(varve_queue_problems[1m])) > 0
+        expr: max by (queue, vhost) (max_over_time(varve_queue_problems[1m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "clients of queue {{ $labels.queue }} cannot make progress"
+          summary: "clients of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} cannot make progress"
           runbook: "docs/operations/alerts.md#varvequeuestuck"
       - alert: VarveQueueBehind
         expr: >-
-          max by (queue) (varve_queue_oldest_age_seconds) > 1800
-          and sum by (queue) (rate(varve_queue_acknowledged_total[5m])) > 0
+          max by (queue, vhost) (varve_queue_oldest_age_seconds) > 1800
+          and sum by (queue, vhost) (rate(varve_queue_acknowledged_total[5m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "the consumers of queue {{ $labels.queue }} are {{ $value | humanizeDuration }} behind"
+          summary: "the consumers of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} are {{ $value | humanizeDuration }} behind"
           runbook: "docs/operations/alerts.md#varvequeuebehind"
       - alert: VarveQueueRedelivers
         expr: >-
-          sum by (queue) (rate(varve_queue_redelivered_total[5m]))
-          > 0.5 * sum by (queue) (rate(varve_queue_delivered_total[5m]))
+          sum by (queue, vhost) (rate(varve_queue_redelivered_total[5m]))
+          > 0.5 * sum by (queue, vhost) (rate(varve_queue_delivered_total[5m]))
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "most deliveries of queue {{ $labels.queue }} are redeliveries"
+          summary: "most deliveries of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} are redeliveries"
           runbook: "docs/operations/alerts.md#varvequeueredelivers"
       # Queues that nobody consumes pass their messages on by design, after a TTL.
       - alert: VarveQueueDeadLetters
         expr: >-
-          sum by (queue) (increase(varve_queue_dead_letters_total[10m])) > 0
-          and sum by (queue) (increase(varve_queue_delivered_total[10m])) > 0
+          sum by (queue, vhost) (increase(varve_queue_dead_letters_total[10m])) > 0
+          and sum by (queue, vhost) (increase(varve_queue_delivered_total[10m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "messages of queue {{ $labels.queue }} keep becoming dead letters"
+          summary: "messages of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} keep becoming dead letters"
           runbook: "docs/operations/alerts.md#varvequeuedeadletters"
       - alert: VarveQueueDeadLettersDropped
         expr: sum by (instance, reason) (increase(varve_queue_discarded_messages_total{reason=~"dead_letter_.*"}[1h])) > 0
@@ -317,15 +317,15 @@ groups:
           summary: "{{ $labels.instance }} has dropped dead letters ({{ $labels.reason }})"
           runbook: "docs/operations/alerts.md#varvequeuedeadlettersdropped"
       - alert: VarveQueueDeadLettersRefused
-        expr: sum by (queue) (max_over_time(varve_queue_refused_dead_letters[1m])) > 0
+        expr: sum by (queue, vhost) (max_over_time(varve_queue_refused_dead_letters[1m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "dead letters of queue {{ $labels.queue }} cannot be published"
+          summary: "dead letters of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} cannot be published"
           runbook: "docs/operations/alerts.md#varvequeuedeadlettersrefused"
       - alert: VarveQueueLostRecords
-        expr: sum by (queue) (increase(varve_queue_topic_records_lost_total[1h])) > 0
+        expr: sum by (queue, vhost) (increase(varve_queue_topic_records_lost_total[1h])) > 0
         labels: {severity: critical}
         annotations:
-          summary: "records were deleted from the topic of queue {{ $labels.queue }} before the queue copied them"
+          summary: "records were deleted from the topic of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} before the queue copied them"
           runbook: "docs/operations/alerts.md#varvequeuelostrecords"
