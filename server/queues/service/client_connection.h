@@ -86,7 +86,6 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
   [[nodiscard]] const RequestContext& context() const { return context_; }
   [[nodiscard]] const Identity& identity() const { return context_.identity; }
   [[nodiscard]] const ClientOrigin& origin() const { return context_.origin; }
-  [[nodiscard]] const RequestContext& context() const { return context_; }
   [[nodiscard]] const std::shared_ptr<ConnectionLease>& lease() const { return lease_; }
   [[nodiscard]] const absl::Status& lost() const { return lost_; }
   // The partitions in which the connection has declared an exclusive queue.
