@@ -32,6 +32,12 @@ void MoveToDefaultHost(v1::SetPolicyRequest& request) {
   request.mutable_policy()->clear_virtual_host();
 }
 
+// Whether a trial in "/" has succeeded, or has failed only for what that virtual host contains.
+bool IsValidElsewhere(const absl::Status& trial) {
+  return trial.ok() || MessageOf(trial).starts_with("inequivalent arg") ||
+         ReasonOf(trial) == Reason::QUEUE_LOCKED || ReasonOf(trial) == Reason::PERMISSION_DENIED;
+}
+
 bool IsPredeclaredExchange(std::string_view name) {
   return name.empty() || name == "amq.direct" || name == "amq.fanout" || name == "amq.topic" ||
          name == "amq.headers" || name == "amq.match";
@@ -98,11 +104,8 @@ absl::Status ImportPlanner::Validate(std::span<Request> requests, const Use& use
     const std::vector<ClusterCalls::Answer> answers = calls_.CallAll(MethodOf(batch[0]), trials);
     for (size_t i = 0; i < batch.size(); ++i) {
       const absl::StatusOr<Reply> reply = ClusterCalls::Parse<Reply>(answers[i]);
-      const Reason reason = ReasonOf(reply.status());
       const bool valid_there =
-          new_hosts_.contains(NameOf(batch[i]).first) &&
-          (reply.ok() || reason == Reason::QUEUE_MISMATCH || reason == Reason::QUEUE_LOCKED ||
-           reason == Reason::PERMISSION_DENIED);
+          new_hosts_.contains(NameOf(batch[i]).first) && IsValidElsewhere(reply.status());
       const bool creates = valid_there || (reply.ok() && reply->created());
       const absl::Status used =
           use(batch[i], valid_there ? absl::OkStatus() : reply.status(), creates);

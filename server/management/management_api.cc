@@ -120,7 +120,7 @@ HttpResponse Answer(const HttpRequest& request, std::shared_ptr<Backend> backend
 HttpResponse ErrorAnswer(const absl::Status& status) {
   const std::string_view reason = MessageOf(status);
   const ErrorInfo& info = InfoOf(ReasonOf(status));
-  const int code = HttpStatusOf(status);
+  const int code = info.reason == Reason::INTERNAL_EXCHANGE ? 400 : HttpStatusOf(status);
   // RabbitMQ spells the two in these different ways.
   if (code == 401) return RefusalAnswer(401, "not_authorized", reason);
   if (code == 403 || info.reason == Reason::RESERVED_NAME)
