@@ -225,7 +225,9 @@ class ModelRun {
   void Get() { GetUpTo(1 + Below(40)); }
   // Deliveries that are lost on their way use up turns, which the model does not follow.
   std::vector<uint64_t> GetUpTo(uint64_t count) {
-    const bool has_turns = model_.settings.quorum || !model_.settings.delivery_limit;
+    // A message that yields goes on doing so after a policy has set a delivery limit.
+    const bool has_turns = model_.settings.quorum || !model_.settings.delivery_limit ||
+                           model_.FirstYielding() != model_.ready.end();
     const pb::QueueReply reply =
         Call({CommandFrom(StrCat("queue: 'q' get { max_messages: ", count, "}"))}, {}, !has_turns);
     Check(reply);
