@@ -38,7 +38,8 @@ def test_the_filter_finds_what_the_page_shows() -> None:
     cluster.varve("topic", "create", "texts")
     long = "two  spaces, a:b {c} " * 20
     values = [json.dumps({"name": "Zoë"}), '{"name":"Zoë"}', msgpack.packb({"name": "Zoë", "n": 4711}), "Zoe\u0308",
-              b"\x00\xca\xfe", "  a  b\nc\u200b", "ΟΣΑ", json.dumps({"quote": 'say "hi"'}), json.dumps([long]), "[-0]"]
+              b"\x00\xca\xfe", "  a  b\nc\u200b", "ΟΣΑ", json.dumps({"quote": 'say "hi"'}),
+              json.dumps([long]), "[-0]"]
     producer = confluent_kafka.Producer({"bootstrap.servers": cluster.bootstrap})
     for value in values:
         producer.produce("texts", value)
@@ -94,7 +95,8 @@ def test_a_virtual_host_gets_a_queue_an_exchange_and_messages() -> None:
     page.picture("exchanges")
     page.choose("Virtual host", "/")
     page.rows("exchanges", lambda rows: len(rows) == 6)
-    first, second = api.call("QueueService/Peek", {"virtualHost": HOST, "queue": "mail", "maxMessages": 5})["deliveries"]
+    peeked = api.call("QueueService/Peek", {"virtualHost": HOST, "queue": "mail", "maxMessages": 5})
+    first, second = peeked["deliveries"]
     assert first["message"]["headers"] == {"tries": {"integer": "1"}, "zip": {"text": "01"}}
     assert (first["message"]["priority"], second["exchange"]) == (2, "events")
 

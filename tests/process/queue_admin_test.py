@@ -149,8 +149,7 @@ def test_consumers_and_holders_of_every_broker_are_listed(three: Cluster, host: 
         return sorted((each.node, each.tag, each.unacknowledged, each.active)
                       for each in paged(three[1], "consumers", size, virtual_host=host, **fields))
 
-    three.api.call("CreateQueue", queue="jobs", virtual_host=host,
-                   arguments={"x-single-active-consumer": {"boolean": True}})
+    three.varve("queue", "create", "jobs", "--single-active-consumer", "--vhost", host)
     three.api.call("CreateQueue", queue="other", virtual_host=host)
     for queue in ("jobs", "other"):
         three.api.call("Send", queue=queue, virtual_host=host, messages=[{"body": b"x"}] * 5)

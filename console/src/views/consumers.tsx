@@ -1,7 +1,7 @@
 // Who consumes queues, and who holds their unacknowledged messages.
 import type { QueueConsumer } from 'wire';
 import { allPages, read } from '../api';
-import { duration } from '../format';
+import { duration, visible } from '../format';
 import { usePoll } from '../poll';
 import { href } from '../route';
 import { Card, Clipped, Empty, Loaded, NameLink, Notice } from '../ui/layout';
@@ -10,7 +10,7 @@ import { Badges, MessagingPage } from './messaging';
 
 function Consumer({ row }: { row: QueueConsumer }) {
   if (!row.tag) return <span className="muted" title="It has fetched these messages, or has cancelled its consumer.">Not subscribed</span>;
-  return <Clipped text={row.tag} />;
+  return <span className="name">{visible(row.tag)}</span>;
 }
 
 const traits = (row: QueueConsumer) => [row.protocol, row.tag && !row.active && 'standby', row.exclusive && 'exclusive',
@@ -22,7 +22,7 @@ function Address({ row }: { row: QueueConsumer }) {
 
 const QUEUE: Column<QueueConsumer> = { title: 'Queue', cell: (row) => <NameLink section="queues" name={row.queue} />, sort: (row) => row.queue };
 const COLUMNS: Column<QueueConsumer>[] = [
-  { title: 'Consumer', kind: 'wide', cell: (row) => <><Consumer row={row} /> <Badges labels={traits(row)} /></>, sort: (row) => row.tag },
+  { title: 'Consumer', cell: (row) => <><Consumer row={row} /> <Badges labels={traits(row)} /></>, sort: (row) => row.tag },
   { title: 'Client', cell: (row) => <div className="key"><Clipped text={row.clientName} /></div>, sort: (row) => row.clientName },
   { title: 'User', cell: (row) => <div className="key"><Clipped text={row.user} /></div>, sort: (row) => row.user },
   { title: 'Address', cell: (row) => <Address row={row} />, sort: (row) => row.address },

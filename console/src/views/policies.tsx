@@ -33,7 +33,7 @@ function SetPolicy({ host, policy }: { host: string; policy?: Policy }) {
         <Input label="Priority" name="priority" type="number" defaultValue={policy?.priority ?? 0} hint="Only the highest that matches applies." />
       </div>
       <TableField label="Definition" name="definition" required placeholder="message-ttl=60000" initial={policy && tableLines(policy.definition)} />
-      <p>The change applies at once. A lower limit or TTL may drop messages that are already in the queues.</p>
+      <p>The change applies at once. A lower length limit may drop messages that are already in the queues.</p>
     </Action>
   );
 }

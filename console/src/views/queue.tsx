@@ -60,7 +60,7 @@ function Details({ queue, leader }: { queue: Queue; leader: number }) {
   const facts: [string, ReactNode][] = [
     ['Leader', `Node ${leader}`],
     ['Size of ready messages', size(statistics?.readyBytes ?? 0)],
-    ['Without a delivery or acknowledgement for', duration(statistics?.idleMs ?? 0)],
+    ['Consumers idle for', duration(statistics?.idleMs ?? 0)],
     ['Published', count(statistics?.published ?? 0)],
     ['Acknowledged', count(statistics?.acknowledged ?? 0)],
     ['Redelivered', count(statistics?.redelivered ?? 0)],
