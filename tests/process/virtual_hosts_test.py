@@ -4,6 +4,7 @@ import re
 import shlex
 import sys
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pika
@@ -259,6 +260,17 @@ def test_listings_are_paged_within_and_across_virtual_hosts(scene: Scene, name: 
     assert listed(all_virtual_hosts=True, prefix=f"{name}.") == [(host, queue) for host in hosts for queue in names]
 
 
+def test_a_listing_passes_more_queues_than_the_leaders_return_at_once(scene: Scene, name: str) -> None:
+    names = [f"q{number:04}" for number in range(2000)]
+    with ThreadPoolExecutor(16) as pool:
+        list(pool.map(lambda queue: scene.cluster[1].call("CreateQueue", queue=queue, virtual_host=scene.a), names))
+    assert [each["name"] for each in scene.cluster.cli.json("queue", "list", "--vhost", scene.a)] == names
+    scene.acl("allow", "--vhost", scene.a, "--queue", names[0], names[-1], "--describe")
+    seen = scene.cluster.command_line((name, "secret")).json("queue", "list", "--all-vhosts")
+    assert [each["name"] for each in seen] == [names[0], names[-1]]
+    assert scene.cluster.api.call("DeleteVirtualHost", virtual_host=scene.a).queues == len(names)
+
+
 def test_the_command_line_and_monitoring_show_the_virtual_host(scene: Scene, name: str) -> None:
     cli, where = scene.cluster.cli, ("--vhost", scene.a)
     cli.run("queue", "create", name)
@@ -290,6 +302,7 @@ def test_the_command_line_and_monitoring_show_the_virtual_host(scene: Scene, nam
 
 def test_a_deletion_closes_connections_and_leaves_nothing(scene: Scene, name: str) -> None:
     scene.acl("allow", "--vhost", scene.a, "--queue", "*", "--all")
+    scene.cluster.varve("policy", "set", "short", ".", "--max-length", 1, "--vhost", scene.a)
     own, neighbour, _ = channels = scene.everywhere()
     for channel in channels:
         channel.queue_declare(name)
@@ -305,6 +318,7 @@ def test_a_deletion_closes_connections_and_leaves_nothing(scene: Scene, name: st
 
     scene.cluster.varve("vhost", "create", scene.a)
     assert not scene.cluster.cli.json("acl", "list", name)
+    assert not scene.cluster.cli.json("policy", "list", "--all-vhosts")
     fresh = scene.open(scene.a)
     assert fresh.queue_declare(name).method.message_count == 0
     with pytest.raises(UnroutableError):
