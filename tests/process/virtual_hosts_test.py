@@ -220,7 +220,7 @@ def test_rights_end_at_their_virtual_host(scene: Scene, name: str) -> None:
     scene.acl("delete", "--vhost", "*", "--queue", name)
     with pytest.raises(ConnectionClosedByBroker, match="lacks the right read"):
         reader.connection.sleep(60)
-    assert [each["name"] for each in scene.cluster.cli.json("acl", "list", name, "--vhost", scene.a)] == [name, "other"]
+    assert [each["name"] for each in scene.cluster.cli.json("acl", "list", name, "--vhost", scene.a)] == ["other", name]
 
 
 def test_a_dead_letter_obeys_the_denies_of_its_virtual_host(scene: Scene, name: str) -> None:
