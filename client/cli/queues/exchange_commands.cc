@@ -278,8 +278,9 @@ void AddExchangeViews(CLI::App& parent, CommandContext& context) {
   list->add_option("--prefix", filter.prefix, "Only exchanges whose name begins with this text")
       ->type_name("TEXT");
   AddAllVirtualHosts(*list, filter.all_virtual_hosts);
-  CLI::App* describe = AddCommand(parent, "describe", "Show settings and bindings of exchanges",
-                                  {"varve exchange describe events"});
+  CLI::App* describe =
+      AddCommand(parent, "describe", "Show settings and bindings of exchanges",
+                 {"varve exchange describe events", "varve exchange describe amq.topic -o json"});
   describe
       ->add_option("NAME", SetExchangeAction(*describe, context, DescribeExchanges).names,
                    "Names of the exchanges")
@@ -319,7 +320,8 @@ void AddBindingCommands(CLI::App& parent, CommandContext& context) {
   AddBindingOptions(*bind, context, ChangeBinding<true>);
   CLI::App* unbind =
       AddCommand(parent, "unbind", "Remove a binding; give the options with which it was added",
-                 {"varve exchange unbind events --queue mail --routing-key 'order.*'"});
+                 {"varve exchange unbind events --queue mail --routing-key 'order.*'",
+                  "varve exchange unbind amq.fanout --exchange events --if-exists"});
   unbind->add_flag("--if-exists",
                    AddBindingOptions(*unbind, context, ChangeBinding<false>).if_exists,
                    "Succeed if the binding does not exist");
