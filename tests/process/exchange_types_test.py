@@ -72,3 +72,17 @@ def test_a_hash_exchange_sends_each_value_to_one_queue(channel: Any, name: str, 
 def test_bad_arguments_are_named(channel: Any, name: str, kind: str, arguments: dict[str, Any], error: str) -> None:
     with pytest.raises(AMQPError, match=error):
         channel.exchange_declare(name, kind, arguments=arguments)
+
+
+def test_arguments_without_an_effect_never_refuse_an_exchange_or_a_binding(cluster: Any) -> None:
+    with cluster.amqp() as connection:
+        channel = connection.channel()
+        channel.confirm_delivery()
+        # Together they exceed the 16 MiB that bindings may have.
+        for number in range(270):
+            channel.exchange_declare(f"noted{number}", arguments={"note": "x" * 65_000})
+        channel.exchange_declare("large", arguments={"note": "x" * 100_000, "alternate-exchange": "amq.fanout"})
+        channel.queue_declare("rest")
+        channel.queue_bind("rest", "amq.fanout")
+        channel.basic_publish("large", "nowhere", "kept")
+        assert drain(channel, "rest") == [b"kept"]

@@ -67,10 +67,13 @@ absl::Status SetExchangeType(std::string_view type, const pb::FieldTable& argume
                      " needs feature level 7; upgrade every broker first");
   }
   if (arguments.ByteSizeLong() > kMaxExchangeArgumentBytes ||
-      !queues::IsWithinFieldDepth(arguments))
+      !queues::IsWithinFieldDepth(arguments)) {
+    // The other types keep their arguments only for listings, and release 0.1.0 took any.
+    if (!delayed && !hashes) return absl::OkStatus();
     return MakeError(Reason::QUEUE_PRECONDITION_FAILED,
                      "the exchange's arguments nest too deeply or have more than ",
                      kMaxExchangeArgumentBytes, " bytes");
+  }
   if (!arguments.entries().empty()) *exchange->mutable_arguments() = arguments;
   return absl::OkStatus();
 }

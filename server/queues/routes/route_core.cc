@@ -123,11 +123,16 @@ absl::Status RouteCore::Declare(const pb::RouteExchange& exchange) {
                      kMaxRouteNameBytes, " bytes");
   if (table_.exchange_count() >= kMaxExchanges)
     return MakeError(Reason::QUEUE_LIMIT, "the cluster has ", kMaxExchanges, " exchanges already");
-  if (exchange.has_arguments() && table_.binding_bytes() >= kMaxBindingBytes)
+  const bool needs_arguments =
+      exchange.delayed() || exchange.type() == pb::RouteExchange::CONSISTENT_HASH;
+  if (needs_arguments && exchange.has_arguments() && table_.binding_bytes() >= kMaxBindingBytes)
     return MakeError(Reason::QUEUE_LIMIT, "the cluster's bindings and exchange arguments have ",
                      table_.binding_bytes(), " bytes; the limit is ", kMaxBindingBytes);
   pb::RouteChange change;
   *change.mutable_exchange() = exchange;
+  // Arguments that only listings show must leave room for bindings.
+  if (!needs_arguments && table_.binding_bytes() >= kMaxBindingBytes / 4)
+    change.mutable_exchange()->clear_arguments();
   Record(std::move(change));
   return absl::OkStatus();
 }

@@ -179,7 +179,7 @@ TEST(ExchangeTypeTest, NewTypesAndStoredArgumentsNeedFeatureLevel7) {
   exchange.set_alternate("other");
   EXPECT_EQ(ArgumentsOf(exchange).entries_size(), 2);
   queues::SetField(&arguments, "large")->set_text(std::string(kMaxExchangeArgumentBytes, 'x'));
-  EXPECT_EQ(ReasonOf(SetExchangeType("fanout", arguments, 7, &exchange)),
+  EXPECT_EQ(ReasonOf(SetExchangeType("x-delayed-message", arguments, 7, &exchange)),
             Reason::QUEUE_PRECONDITION_FAILED);
 }
 
