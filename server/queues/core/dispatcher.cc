@@ -54,8 +54,21 @@ void Dispatcher::AnnounceDeletion(const absl::Status& why) {
 
 // --- Messages that come back
 
+// Messages yield in the order of their return, but equal back-offs end in the order of ids. One
+// that was returned behind a newer one therefore waits a millisecond longer.
 void Dispatcher::Settle(uint64_t session, const pb::QueueSettle& settle) {
-  for (const uint64_t id : settle.ids()) SettleOne(session, id, settle);
+  uint64_t newest = 0;
+  for (const uint64_t id : settle.ids()) {
+    SettleOne(session, id, settle);
+    newest = std::max(newest, id);
+    const Taken* const behind = id < newest ? backlog_.taken().Find(id) : nullptr;
+    if (behind == nullptr || behind->state != TakenState::kWaiting ||
+        behind->deliveries < TakenMessages::kLoopingDeliveries)
+      continue;
+    Taken later = *behind;
+    ++later.due_ms;
+    backlog_.Put(later);
+  }
 }
 
 void Dispatcher::SettleOne(uint64_t session, uint64_t id, const pb::QueueSettle& settle) {

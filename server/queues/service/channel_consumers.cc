@@ -373,9 +373,14 @@ void ChannelConsumers::Unsettle(const std::vector<SettledDelivery>& settled) {
   WakeAt(book_.next_timeout());
 }
 
+// Messages that keep coming back line up in the order of their return. If a worker has crashed, its
+// oldest delivery is the likely cause, so that one goes behind those that were prefetched with it.
 void ChannelConsumers::RequeueAll(StatusDone done) {
   std::vector<SettledDelivery> all;
   book_.Take({.kind = Settlement::Kind::kRequeue, .multiple = true}, &all).IgnoreError();
+  // It stays in the first command to its queue, so no other message becomes ready before it.
+  const auto end = all.begin() + std::min<ptrdiff_t>(std::ssize(all), queues::kMaxSettleIds);
+  if (!all.empty()) std::rotate(all.begin(), all.begin() + 1, end);
   Settle(std::move(all), std::move(done));
 }
 
