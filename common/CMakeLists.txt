@@ -15,3 +15,6 @@ if(VARVE_GRPC)
 endif()
 
 add_subdirectory(credentials)
+
+# The interface to object storage. The implementation for S3 is in server/object_store.
+varve_library(varve_object_store FOLDERS object_store DEPS varve_common absl::cord)
