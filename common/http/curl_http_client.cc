@@ -2,8 +2,11 @@
 #include <curl/curl.h>
 #include <algorithm>
 #include <atomic>
+#include <mutex>
 #include <utility>
+#include <vector>
 #include "absl/strings/ascii.h"
+#include "absl/strings/cord.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "common/http/http_client.h"
@@ -11,13 +14,19 @@
 namespace varve {
 namespace {
 
+constexpr char kCertificatePayload[] = "varve/certificate";
+constexpr long kBulkBufferBytes = 512 << 10;
+
+// A handle keeps its connections open.
+using CurlHandle = std::unique_ptr<CURL, void (*)(CURL*)>;
+
 // One request, and what libcurl's callbacks collect for it.
 class CurlTransfer {
  public:
-  CurlTransfer(const HttpClientRequest& request, const std::atomic<bool>& cancelled)
-      : request_(request), cancelled_(cancelled) {}
+  CurlTransfer(CURL* handle, const HttpClientRequest& request, const std::atomic<bool>& cancelled)
+      : request_(request), cancelled_(cancelled), handle_(handle) {}
   ~CurlTransfer() {
-    curl_easy_cleanup(handle_);
+    if (handle_ != nullptr) curl_easy_reset(handle_);
     curl_slist_free_all(headers_);
   }
   CurlTransfer(const CurlTransfer&) = delete;
@@ -51,17 +60,38 @@ class CurlTransfer {
     if (code_ == CURLE_OK) code_ = curl_easy_setopt(handle_, option, value);
   }
 
+  void SetTimeouts() {
+    const long milliseconds = std::max<long>(request_.timeout / kMillisecond, 1);
+    if (!request_.bulk) return Set(CURLOPT_TIMEOUT_MS, milliseconds);
+    Set(CURLOPT_CONNECTTIMEOUT_MS, milliseconds);
+    Set(CURLOPT_LOW_SPEED_LIMIT, 1024L);
+    Set(CURLOPT_LOW_SPEED_TIME, std::max<long>(milliseconds / 1000, 1));
+  }
+
+  void SetUpload() {
+    Set(CURLOPT_UPLOAD, 1L);
+    Set(CURLOPT_UPLOAD_BUFFERSIZE, kBulkBufferBytes);
+    Set(CURLOPT_INFILESIZE_LARGE, static_cast<curl_off_t>(request_.upload_bytes));
+    Set(CURLOPT_READFUNCTION, OnUpload);
+    Set(CURLOPT_SEEKFUNCTION, OnRewind);
+    for (const CURLoption data : {CURLOPT_READDATA, CURLOPT_SEEKDATA})
+      Set(data, static_cast<void*>(this));
+  }
+
   void SetRequest() {
     Set(CURLOPT_URL, request_.url.c_str());
     Set(CURLOPT_USERAGENT, "varve");
     Set(CURLOPT_NOSIGNAL, 1L);
-    Set(CURLOPT_TIMEOUT_MS, std::max<long>(request_.timeout / kMillisecond, 1));
+    SetTimeouts();
     for (const auto& [name, value] : request_.headers)
       headers_ = curl_slist_append(headers_, StrCat(name, ": ", value).c_str());
     Set(CURLOPT_HTTPHEADER, headers_);
+    if (request_.bulk) Set(CURLOPT_BUFFERSIZE, kBulkBufferBytes);
     if (request_.method == "GET") return;
     if (request_.method == "HEAD") return Set(CURLOPT_NOBODY, 1L);
     Set(CURLOPT_CUSTOMREQUEST, request_.method.c_str());
+    if (request_.upload) return SetUpload();
+    if (request_.method == "DELETE" && request_.body.empty()) return;
     Set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request_.body.size()));
     Set(CURLOPT_POSTFIELDS, request_.body.data());
   }
@@ -94,8 +124,30 @@ class CurlTransfer {
   static size_t OnBody(char* data, size_t /*one*/, size_t bytes, void* transfer) {
     auto& self = *static_cast<CurlTransfer*>(transfer);
     if (!self.Admit(bytes)) return 0;
+    if (curl_off_t length = 0;
+        self.response_.body.empty() &&
+        curl_easy_getinfo(self.handle_, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &length) == CURLE_OK &&
+        length > 0)
+      self.response_.body.reserve(
+          std::min(static_cast<size_t>(length), self.request_.max_response_bytes));
     self.response_.body.append(data, bytes);
     return bytes;
+  }
+
+  static size_t OnUpload(char* out, size_t /*one*/, size_t room, void* transfer) {
+    auto& self = *static_cast<CurlTransfer*>(transfer);
+    const size_t length = std::min<uint64_t>(room, self.request_.upload_bytes - self.uploaded_);
+    if (length > 0 && !self.request_.upload(self.uploaded_, length, out))
+      return CURL_READFUNC_ABORT;
+    self.uploaded_ += length;
+    return length;
+  }
+
+  // libcurl starts again when it finds that the server has closed a connection that it kept.
+  static int OnRewind(void* transfer, curl_off_t position, int origin) {
+    if (position != 0 || origin != SEEK_SET) return CURL_SEEKFUNC_FAIL;
+    static_cast<CurlTransfer*>(transfer)->uploaded_ = 0;
+    return CURL_SEEKFUNC_OK;
   }
 
   static int OnProgress(void* transfer, curl_off_t, curl_off_t, curl_off_t, curl_off_t) {
@@ -103,17 +155,21 @@ class CurlTransfer {
   }
 
   [[nodiscard]] absl::Status Failure(std::string_view cause) const {
-    return MakeError(Reason::UNAVAILABLE, "the request to ", QuoteText(request_.url),
-                     " failed: ", EscapeText(cause));
+    absl::Status status = MakeError(Reason::UNAVAILABLE, "the request to ", QuoteText(request_.url),
+                                    " failed: ", EscapeText(cause));
+    if (code_ == CURLE_PEER_FAILED_VERIFICATION || code_ == CURLE_SSL_CACERT_BADFILE)
+      status.SetPayload(kCertificatePayload, absl::Cord());
+    return status;
   }
 
   const HttpClientRequest& request_;
   const std::atomic<bool>& cancelled_;
-  CURL* const handle_ = curl_easy_init();
+  CURL* const handle_;
   curl_slist* headers_ = nullptr;
   CURLcode code_ = CURLE_OK;
   char error_[CURL_ERROR_SIZE] = {};
   size_t received_ = 0;
+  uint64_t uploaded_ = 0;
   HttpClientResponse response_;
 };
 
@@ -121,16 +177,36 @@ class CurlClient final : public HttpClient {
  public:
   explicit CurlClient(std::string ca_file) : ca_file_(std::move(ca_file)) {}
   absl::StatusOr<HttpClientResponse> Send(const HttpClientRequest& request) override {
-    return CurlTransfer(request, cancelled_).Run(ca_file_);
+    CurlHandle handle = TakeHandle();
+    auto response = CurlTransfer(handle.get(), request, cancelled_).Run(ca_file_);
+    if (request.bulk && response.ok()) {
+      const std::lock_guard lock(mutex_);
+      idle_.push_back(std::move(handle));
+    }
+    return response;
   }
   void Cancel() override { cancelled_.store(true); }
 
  private:
+  CurlHandle TakeHandle() {
+    const std::lock_guard lock(mutex_);
+    if (idle_.empty()) return {curl_easy_init(), curl_easy_cleanup};
+    CurlHandle handle = std::move(idle_.back());
+    idle_.pop_back();
+    return handle;
+  }
+
   const std::string ca_file_;
   std::atomic<bool> cancelled_{false};
+  std::mutex mutex_;
+  std::vector<CurlHandle> idle_;
 };
 
 }  // namespace
+
+bool IsCertificateFailure(const absl::Status& status) {
+  return status.GetPayload(kCertificatePayload).has_value();
+}
 
 std::unique_ptr<HttpClient> CurlHttpClient(std::string ca_file) {
   [[maybe_unused]] static const CURLcode kInitialised = curl_global_init(CURL_GLOBAL_DEFAULT);

@@ -3,6 +3,8 @@
 #define VARVE_COMMON_HTTP_HTTP_CLIENT_H_
 
 #include <cstddef>
+#include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -18,6 +20,12 @@ struct HttpClientRequest {
   std::string body = {};
   Nanos timeout = 5 * kSecond;          // for the whole exchange
   size_t max_response_bytes = 1 << 20;  // headers and body
+  // For many and large transfers: the connection stays open for later requests, and `timeout`
+  // limits only connecting and the time in which less than 1 KiB per second moves.
+  bool bulk = false;
+  // In place of `body`, this reads a part of `upload_bytes` bytes. False ends the request.
+  std::function<bool(uint64_t position, size_t length, char* out)> upload = {};
+  uint64_t upload_bytes = 0;
 };
 
 struct HttpClientResponse {
@@ -36,6 +44,9 @@ class HttpClient {
   // Fails the requests under way within about a second, and all later ones.
   virtual void Cancel() = 0;
 };
+
+// Whether Send failed because the server's certificate is not trusted or names another host.
+bool IsCertificateFailure(const absl::Status& status);
 
 // A client on libcurl. It verifies servers against the PEM file `ca_file` or, if that is empty, the
 // operating system's authorities. For https, it obeys the variables https_proxy and no_proxy.
