@@ -20,6 +20,7 @@ pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
 pkg_check_modules(RE2 REQUIRED IMPORTED_TARGET re2)
 find_package(spdlog REQUIRED)
 find_package(yaml-cpp REQUIRED)
+find_package(pugixml REQUIRED)
 pkg_check_modules(CJOSE IMPORTED_TARGET cjose)  # optional, because conda-forge lacks it
 if(NOT CJOSE_FOUND)
   message(WARNING "libcjose was not found, so this broker will not support OpenID Connect")

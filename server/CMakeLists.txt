@@ -32,6 +32,10 @@ endif()
 # Settings of the process: table, YAML file, environment, flags.
 varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
 
+# S3, and the function that opens the configured object store.
+varve_library(varve_s3_store COLD FOLDERS object_store DEPS varve_object_store varve_server_config varve_http_client
+  PRIVATE_DEPS OpenSSL::Crypto pugixml::pugixml absl::time)
+
 # Listening sockets and connection budgets, for every port.
 varve_library(varve_server_net COLD FOLDERS net DEPS varve_common)
 

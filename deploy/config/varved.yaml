@@ -165,6 +165,23 @@ transactions:
   # A transactional id is forgotten after this time without a transaction.
   id_expiration: 168h
 
+# See docs/operations/object-storage.md.
+object_store:
+  # s3://BUCKET/PREFIX, or file:///DIRECTORY for a directory that all brokers share. Empty: no store.
+  url: ""
+  # Empty: the AWS_* variables apply, and then the defaults of Amazon S3.
+  endpoint: ""
+  region: ""
+  ca: ""
+  credentials_file: ""
+  # auto, path or virtual: whether requests name the bucket in the path or in the host name.
+  addressing: auto
+  # Server-side encryption: default (the bucket's), s3 or kms.
+  encryption: default
+  kms_key: ""
+  # How long a request may stall, and how long a failed one is retried.
+  timeout: 30s
+
 rebalance:
   # Whether replicas move by themselves: to new brokers, off dead ones and out of shared racks.
   auto: true

@@ -410,6 +410,50 @@ constexpr auto kSettings = std::to_array<Setting>({
      .description = "A transactional id is forgotten after this time without a transaction. An "
                     "application that repeats its last commit after a restore, as Flink does, must "
                     "return within it. Give every broker the same value."},
+    {.key = "object_store.url",
+     .type = SettingType::kText,
+     .description = "The cluster's object store: s3://BUCKET/PREFIX, or file:///DIRECTORY for a "
+                    "directory that all brokers share. Empty means none."},
+    {.key = "object_store.endpoint",
+     .type = SettingType::kText,
+     .description = "The URL of the S3 server. The default is AWS_ENDPOINT_URL_S3, "
+                    "AWS_ENDPOINT_URL, or Amazon S3 in the bucket's region."},
+    {.key = "object_store.region",
+     .type = SettingType::kText,
+     .description = "The bucket's region. The default is AWS_REGION, AWS_DEFAULT_REGION, the AWS "
+                    "profile's region, or us-east-1."},
+    {.key = "object_store.addressing",
+     .type = SettingType::kChoice,
+     .initial = "auto",
+     .choices = "auto|path|virtual",
+     .description = "Whether requests name the bucket in the path or in the host name. With auto, "
+                    "it is the host name for Amazon S3, and the path for a configured endpoint."},
+    {.key = "object_store.ca",
+     .type = SettingType::kPath,
+     .description = "PEM file with the authorities that sign the S3 server's certificate. The "
+                    "default is AWS_CA_BUNDLE, or those of the operating system."},
+    {.key = "object_store.credentials_file",
+     .type = SettingType::kPath,
+     .description =
+         "An AWS credentials file, which the broker reads again every ten seconds. By default the "
+         "credentials come from the AWS_* variables or from ~/.aws/credentials."},
+    {.key = "object_store.encryption",
+     .type = SettingType::kChoice,
+     .initial = "default",
+     .choices = "default|s3|kms",
+     .description = "The server-side encryption of new objects: the bucket's default, keys that S3 "
+                    "manages, or a key of KMS."},
+    {.key = "object_store.kms_key",
+     .type = SettingType::kText,
+     .description = "The id, alias or ARN of the key for object_store.encryption kms. Empty means "
+                    "the account's default key."},
+    {.key = "object_store.timeout",
+     .type = SettingType::kDuration,
+     .initial = "30s",
+     .min = kS,
+     .max = 600 * kS,
+     .description = "How long a request to S3 may stall, and how long the broker retries a failed "
+                    "one before it reports the failure."},
     {.key = "rebalance.auto",
      .type = SettingType::kFlag,
      .initial = "true",

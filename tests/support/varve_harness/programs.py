@@ -20,9 +20,9 @@ def program(variable: str) -> str:
 
 
 def clean_environment() -> dict[str, str]:
-    """This process's environment without varve's settings and without proxies."""
+    """This process's environment without the settings of varve and AWS, and without proxies."""
     return {name: value for name, value in os.environ.items()
-            if not name.startswith("VARVE_") and not name.lower().endswith("_proxy")}
+            if not name.startswith(("VARVE_", "AWS_")) and not name.lower().endswith("_proxy")}
 
 
 def _attempt(command: Sequence[object], stdin: str | None, environment: Mapping[str, str] | None,

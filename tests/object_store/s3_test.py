@@ -1,0 +1,141 @@
+"""The S3 store against the server of varve_harness.s3_server."""
+import pathlib
+from collections.abc import Iterator
+
+import pytest
+from store_programs import check_conformance, probe
+
+from varve_harness import Authority, reserved_address
+from varve_harness.s3_server import KEY_ID, KEY_VARIABLES, ROLE, SECRET, WEB_TOKEN, Answer, S3Server, refusal
+
+PROFILE = f"aws_access_key_id = {KEY_ID}\nAWS_Secret_Access_Key={SECRET}  # a comment\n"
+
+
+@pytest.fixture
+def s3() -> Iterator[S3Server]:
+    with S3Server() as server:
+        server.objects["prefix/key"] = b"01234"
+        yield server
+
+
+def test_conforms_and_keeps_its_connections(s3: S3Server) -> None:
+    s3.page_size = 3
+    check_conformance(s3.endpoint)
+    assert len({request.port for request in s3.requests}) < len(s3.requests) / 2
+
+
+def test_addresses_the_bucket_by_path_or_host(s3: S3Server) -> None:
+    assert probe("", "get", variables={**KEY_VARIABLES, "AWS_ENDPOINT_URL_S3": s3.endpoint + "/"}) == "123 of 5"
+    # libcurl itself resolves every name below localhost to loopback.
+    assert probe(f"http://localhost:{s3.server_port}", "list", addressing="virtual") == "key "
+    assert [request.target.split("?")[0] for request in s3.requests] == ["/bucket/prefix/key", "/"]
+
+
+def test_asks_for_encryption(s3: S3Server) -> None:
+    assert probe(s3.endpoint, "put", encryption="s3") == ""
+    assert probe(s3.endpoint, "put", encryption="kms", kms_key="a/b") == ""
+    assert [request.headers["x-amz-server-side-encryption"] for request in s3.requests] == ["AES256", "aws:kms"]
+    assert s3.requests[1].headers["x-amz-server-side-encryption-aws-kms-key-id"] == "a/b"
+
+
+def test_verifies_the_certificate(tmp_path: pathlib.Path) -> None:
+    authority, other = Authority(tmp_path, "ca"), Authority(tmp_path, "other")
+    with S3Server(authority.broker()) as server:
+        assert probe(server.endpoint, "put", ca=authority.cert) == ""
+        assert probe(server.endpoint, "put", variables={**KEY_VARIABLES, "AWS_CA_BUNDLE": str(authority.cert)}) == ""
+        assert probe(server.endpoint, "put", ca=other.cert).startswith("certificate: ")
+
+
+@pytest.mark.parametrize(("call", "result"), [("put", ""), ("get", "123 of 5"), ("list", "key "), ("delete", "")])
+def test_retries_passing_faults(s3: S3Server, call: str, result: str) -> None:
+    s3.script = [refusal(503, "SlowDown"), Answer(0), Answer(body=b"abc", cut=True), refusal(500, "InternalError")]
+    assert probe(s3.endpoint, call) == result
+    assert not s3.script
+    assert s3.objects.get("prefix/key") == {"put": b"x" * (2 << 20), "delete": None}.get(call, b"01234")
+
+
+def test_retries_a_stalled_request(s3: S3Server) -> None:
+    s3.script = [Answer(0, stall=True)]
+    assert probe(s3.endpoint, "get", timeout="1s") == "123 of 5"
+
+
+def test_gives_up_in_time(s3: S3Server) -> None:
+    assert probe("http://" + reserved_address(), "get", timeout="1s").startswith("unreachable: GET of s3://bucket/")
+    s3.script = [refusal(429, "", retry_after="3600")]
+    assert probe(s3.endpoint, "get").startswith("throttled: ")
+    assert len(s3.requests) == 1
+
+
+def test_lists_past_pages_without_an_object_of_its_own(s3: S3Server) -> None:
+    s3.objects.update({"prefix/ a": b"", "prefix/<b>/": b"", "prefixed": b""})
+    s3.page_size = 1
+    assert probe(s3.endpoint, "list", "") == "key "
+
+
+@pytest.mark.parametrize(("call", "answer"), [
+    ("get", Answer(404, b"<html>Not Found</html>")),
+    ("get", Answer(206, b"012", {"Content-Range": "bytes 0-2/5"})),
+    ("get", Answer(206, b"12", {"Content-Range": "bytes 1-2/5"})),
+    ("put", Answer(200, b"Welcome")),
+    ("list", Answer(200, b"<html/>")),
+    ("list", Answer(200, b"<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"))])
+def test_a_strange_answer_is_neither_a_success_nor_a_missing_object(s3: S3Server, call: str, answer: Answer) -> None:
+    s3.script = [answer]
+    assert probe(s3.endpoint, call).startswith("refused: ")
+
+
+def test_reads_from_a_server_that_ignores_ranges(s3: S3Server) -> None:
+    s3.script = [Answer(200, b"abcde")]
+    assert probe(s3.endpoint, "get") == "bcd of 5"
+
+
+def test_names_what_is_wrong(s3: S3Server) -> None:
+    def check(fault: str, phrase: str, text: str) -> None:
+        assert text.startswith(fault + ": ") and phrase in text and SECRET not in text, text
+
+    check("missing", "object none does not exist", probe(s3.endpoint, "get", "none"))
+    check("bucket", 'the bucket "other" does not exist', probe(s3.endpoint, "get", url="s3://other"))
+    check("region", "set object_store.region to us-east-1", probe(s3.endpoint, "put", region="eu-west-1"))
+    check("credentials", 'key "k" from the variable AWS_ACCESS_KEY_ID is unknown',
+          probe(s3.endpoint, "get", variables={**KEY_VARIABLES, "AWS_ACCESS_KEY_ID": "k"}))
+    check("credentials", "the secret of",
+          probe(s3.endpoint, "get", variables={**KEY_VARIABLES, "AWS_SECRET_ACCESS_KEY": "s"}))
+    check("credentials", "has no credentials", probe(s3.endpoint, "get", variables={}))
+    s3.script = [refusal(301, "PermanentRedirect", x_amz_bucket_region="eu-north-1"), refusal(403, "AccessDenied")]
+    check("region", "to eu-north-1", probe(s3.endpoint, "get"))
+    check("access", "s3:ListBucket", probe(s3.endpoint, "get"))
+    s3.clock_offset = 3600
+    check("clock", " s behind the store's", probe(s3.endpoint, "get"))
+
+
+@pytest.mark.parametrize(("start", "line_end"), [("", "\n"), ("\ufeff", "\r\n")])
+def test_reads_profiles(s3: S3Server, tmp_path: pathlib.Path, start: str, line_end: str) -> None:
+    (tmp_path / ".aws").mkdir()
+    credentials = tmp_path / ".aws/credentials"
+    credentials.write_text(f"{start}[backup]\n{PROFILE}\n; old\n[default]\naws_access_key_id=k\n", newline=line_end)
+    (tmp_path / ".aws/config").write_text(f"{start}[profile backup]\nregion = eu-west-1\n", newline=line_end)
+    s3.region = "eu-west-1"
+    assert probe(s3.endpoint, "get", variables={"HOME": str(tmp_path), "AWS_PROFILE": "backup"}) == "123 of 5"
+    assert "needs both" in probe(s3.endpoint, "get", variables={"AWS_SHARED_CREDENTIALS_FILE": str(credentials)})
+    overruled = {"AWS_PROFILE": "backup", "AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "k"}
+    assert probe(s3.endpoint, "get", variables=overruled, credentials_file=credentials) == "123 of 5"
+
+
+def test_exchanges_a_web_identity_token(s3: S3Server, tmp_path: pathlib.Path) -> None:
+    token = tmp_path / "token"
+    variables = {"AWS_WEB_IDENTITY_TOKEN_FILE": str(token), "AWS_ROLE_ARN": ROLE, "AWS_ENDPOINT_URL_STS": s3.endpoint}
+    token.write_text(WEB_TOKEN + "\r\n")
+    assert probe(s3.endpoint, "get", variables=variables) == "123 of 5"
+    assert s3.requests[-1].headers["x-amz-security-token"] == "role-token"
+    token.write_text("stale")
+    text = probe(s3.endpoint, "get", variables=variables)
+    assert text.startswith("credentials: ") and "InvalidIdentityToken" in text and "stale" not in text
+
+
+@pytest.mark.parametrize(("name", "value"), [
+    ("url", "bucket"), ("url", "file://relative"), ("url", "s3://key:hidden@bucket"), ("url", "s3://bucket/a/../b"),
+    ("kms_key", "k"), ("ca", "/missing"), ("region", "a/b")])
+def test_refuses_a_wrong_setting(s3: S3Server, name: str, value: str) -> None:
+    text = probe(s3.endpoint, "get", "key", KEY_VARIABLES, **{name: value})
+    assert text.startswith("other: ") and name in text and "hidden" not in text
+    assert not s3.requests
