@@ -3,7 +3,7 @@
 set(wire_dir ${CMAKE_CURRENT_BINARY_DIR}/generated)
 file(MAKE_DIRECTORY ${wire_dir}/client_wire)
 set(wire_sources)
-foreach(name error log topic cluster group transaction security queue queue_admin)
+foreach(name error log topic cluster group transaction security queue queue_admin backup)
   set(input ${PROJECT_SOURCE_DIR}/proto/varve/v1/${name}.proto)
   set(lite ${wire_dir}/client_wire/${name}.proto)
   add_custom_command(OUTPUT ${lite}

@@ -6,9 +6,10 @@ varve_library(varve_queues FOLDERS queues/core DEPS varve_common varve_proto_sta
 # The broker without its listeners; the simulator links this.
 varve_library(varve_server
   FOLDERS api security cluster relay partition state_machine controller coordinator service
-    queues/routes queues/coordinator queues/service .
+    queues/routes queues/coordinator queues/service backup .
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
-  PRIVATE_DEPS OpenSSL::Crypto varve_value)
+    varve_object_store
+  PRIVATE_DEPS OpenSSL::Crypto varve_value absl::time)
 
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
@@ -74,7 +75,7 @@ if(VARVE_GRPC)
   varve_library(varve_server_process COLD
     FOLDERS process
     DEPS varve_kafka_listener varve_amqp_listener varve_server_config varve_server_console varve_state_store
-    PRIVATE_DEPS varve_server_oidc nlohmann_json::nlohmann_json spdlog::spdlog Threads::Threads)
+    PRIVATE_DEPS varve_server_oidc varve_s3_store nlohmann_json::nlohmann_json spdlog::spdlog Threads::Threads)
   if(TARGET absl::log_initialize)  # for current versions of gRPC
     target_link_libraries(varve_server_process PRIVATE absl::log_globals absl::log_initialize absl::log_sink_registry)
   endif()

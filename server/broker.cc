@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/backup/broker_backup.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/relay/relay_calls.h"
@@ -92,6 +93,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   broker->host_->recovery_pace().SetLimit(broker->options_.recovery_rate);
   if (broker->options_.make_transport) broker->MakePeers();
   broker->MakeServices();
+  broker->MakeBackup();
   VARVE_RETURN_IF_ERROR(broker->MakeSecurityServices());
   return broker;
 }
@@ -150,6 +152,30 @@ void Broker::MakeQueues() {
                              .link = options_.queue_link,
                              .peer_client = options_.peer_client,
                              .report_drop = options_.report_drop});
+}
+
+void Broker::MakeBackup() {
+  VARVE_CHECK(options_.backup.store == nullptr || executors_.backup != nullptr);
+  backup_ = std::make_unique<BrokerBackup>(
+      BackupParts{.options = options_.backup,
+                  .home = executors_.backup != nullptr ? *executors_.backup
+                                                       : host_->ShardOf(kMetadataGroup),
+                  .clock = clock_,
+                  .directory = *directory_,
+                  .host = *host_,
+                  .catalogue = catalogue_,
+                  .view = view_,
+                  .client = options_.peer_client,
+                  .controller = [this] { return controller_.get(); }},
+      gate_, metrics_);
+  if (peers_ != nullptr)
+    peers_->SetBackupHandler(std::bind_front(&BrokerBackup::Serve, backup_.get()));
+}
+
+Services Broker::services() {
+  return {*service_,    *groups_,         *transactions_,          *topology_,
+          gate_,        gate_.security(), security_service_.get(), &queues_->service(),
+          backup_.get()};
 }
 
 void Broker::MakeServices() {
@@ -403,6 +429,7 @@ void Broker::BeginServing(absl::AnyInvocable<void(absl::Status)> ready) {
   if (gate_.closed()) return ready(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
   security_->store().Open();
   gate_.Open();
+  backup_->Start();
   ready_.store(true, std::memory_order_release);
   ready(absl::OkStatus());
 }
@@ -429,6 +456,7 @@ void Broker::Look(absl::AnyInvocable<void(BrokerSight)> use) {
         });
       sight.peers = std::move(peers);
       if (transport_ != nullptr) sight.relays = transport_->relays();
+      backup_->Describe(sight);
       if (options_.complete_sight) options_.complete_sight(sight);
       use(std::move(sight));
     });
@@ -482,7 +510,9 @@ void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
   gate_.Close();
   // Queued work sees the closed gate and ends at once.
   queues_->Stop([this, done = std::move(done)]() mutable {
-    workers_.WhenIdle([this, done = std::move(done)]() mutable { StopParts(std::move(done)); });
+    workers_.WhenIdle([this, done = std::move(done)]() mutable {
+      backup_->Stop([this, done = std::move(done)]() mutable { StopParts(std::move(done)); });
+    });
   });
 }
 

@@ -18,6 +18,7 @@
 #include "server/api/services.h"
 #include "server/api/topology.h"
 #include "server/api/work_pool.h"
+#include "server/backup/backup_options.h"
 #include "server/broker_peers.h"
 #include "server/cluster/broker_watch.h"
 #include "server/cluster/cluster_view.h"
@@ -44,6 +45,7 @@ namespace varve::server {
 class PeerCallCodec;
 class RelayCalls;
 
+class BrokerBackup;
 class BrokerSecurity;
 class FirstAdmin;
 
@@ -55,6 +57,7 @@ struct BrokerExecutors {
   Executor* peers = nullptr;       // links to other brokers; with a transport
   // For the WorkPool. None: that work runs on the thread that asks for it.
   std::vector<Executor*> workers = {};
+  Executor* backup = nullptr;  // packs and manifests; required with a store
 };
 
 // How this broker comes into its cluster; found out before its directory is opened
@@ -73,6 +76,7 @@ struct BrokerOptions {
   std::string rack;                // empty: none
   ExternalAddresses external;
   RebalanceSettings rebalance;
+  BackupOptions backup;
   // The highest feature level that this broker reports and accepts.
   uint32_t max_feature_level = kMaxFeatureLevel;
   // The nodes and peer addresses of bootstrap.nodes.
@@ -147,10 +151,8 @@ class Broker {
   void CloseDown(absl::AnyInvocable<void(absl::Status)> done);
 
   [[nodiscard]] BrokerService& service() { return *service_; }
-  [[nodiscard]] Services services() {
-    return {*service_, *groups_,         *transactions_,          *topology_,
-            gate_,     gate_.security(), security_service_.get(), &queues_->service()};
-  }
+  [[nodiscard]] Services services();
+  [[nodiscard]] BrokerBackup& backup() { return *backup_; }
   [[nodiscard]] GroupService& groups() { return *groups_; }
   [[nodiscard]] KafkaGroupService& kafka_groups() { return groups_->kafka(); }
   [[nodiscard]] const GroupSurvey& group_survey() const { return *group_survey_; }
@@ -181,6 +183,7 @@ class Broker {
   void MakeRelay();
   void MakePeers();
   void MakeQueues();
+  void MakeBackup();
   void MakeServices();
   absl::Status MakeSecurityServices();
   std::unique_ptr<Coordinator> MakeCoordinator(Partition& partition);
@@ -232,6 +235,7 @@ class Broker {
   std::unique_ptr<GroupService> groups_;
   std::unique_ptr<GroupSurvey> group_survey_;
   std::unique_ptr<QueueHost> queues_;
+  std::unique_ptr<BrokerBackup> backup_;
   std::atomic<bool> ready_{false};
   WorkPool workers_{executors_.workers};  // last: its tasks use the services
 };

@@ -265,6 +265,8 @@ void BrokerPeers::TakeProducerIds(ProducerIdsRequest /*request*/, Reply<Producer
 }
 
 void BrokerPeers::Forward(ForwardRequest request, Reply<ForwardReply> reply) {
+  if (auto* call = std::get_if<BackupPeerRequest>(&request))
+    return backup_(std::move(*call), std::move(reply));
   WithController(std::move(reply), [request = std::move(request)](
                                        Controller& controller, Reply<ForwardReply> answer) mutable {
     ExecuteForwarded(controller, std::move(request), std::move(answer));

@@ -64,6 +64,9 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
   void SetSelf(BrokerInfo self) { parts_.self = std::move(self); }
   // Brokers to begin with; before Start.
   void SetKnown(std::vector<BrokerInfo> known) { parts_.known = std::move(known); }
+  // Who takes the calls about the backup; before Start.
+  using BackupHandler = std::function<void(BackupPeerRequest, Reply<ForwardReply>)>;
+  void SetBackupHandler(BackupHandler handler) { backup_ = std::move(handler); }
   void Start();
   // Once. No traffic and no callbacks when `done` runs, on `home`.
   void Stop(Task done);
@@ -124,6 +127,7 @@ class BrokerPeers final : public PeerService, private raft::PeerHubListener {
 
   BrokerPeersParts parts_;
   raft::PeerHub hub_;
+  BackupHandler backup_;
   std::map<NodeId, DirectoryId> directories_;  // as the nodes name them; on `home`
   std::map<NodeId, std::string> announced_;    // addresses of the live nodes; on `home`
   std::set<NodeId> accused_;                   // said less than is remembered of them; on `home`

@@ -50,6 +50,12 @@ enum class Defect : uint8_t {
   kLeavingForgotten,    // nobody removes what a broker gave up
   kRemovalUnchecked,    // an older removal takes a newer replica along
   kJointLeftOut,        // two voters change in one step
+  // Backup and restore.
+  kCutWithoutHold,      // leaders go on proposing while the logs' ends are noted
+  kCutUnconfirmed,      // a deposed leader's commit index counts
+  kCompactedBeyondCut,  // a log is uploaded although compaction has passed the cut
+  kProducerSurvives,    // a restore leaves transactional ids as they were
+  kCollectsNamedPacks,  // that are older than the oldest restore point, which still names them
 };
 
 inline Defect& planted_defect = DefectSwitch<Defect>::planted;

@@ -100,6 +100,10 @@ enum class Rpc : uint8_t {
   kListPolicies,
   kDeletePolicy,
   kListConsumers,
+  kCreateRestorePoint,
+  kListRestorePoints,
+  kVerifyRestorePoint,
+  kRestoreTopic,
   kListConnections,
   kCloseConnection,  // the last one
 };

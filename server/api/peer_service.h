@@ -151,11 +151,16 @@ struct ChangeSecurityRequest {
   std::string change;  // a serialized varve.state.v1.SecurityChange
 };
 
+// A step of a backup round, or an operator's request about the backup. Every broker takes it.
+struct BackupPeerRequest {
+  std::string call;  // a serialized varve.state.v1.BackupCall, answered with a BackupAnswer
+};
+
 // A client's request that only the controller can carry out.
 using ForwardRequest =
     std::variant<CreateTopicRequest, AlterTopicRequest, AddPartitionsRequest, DeleteTopicRequest,
                  MovePartitionRequest, EnsureTopicRequest, ChangeSecurityRequest,
-                 AlterBrokerSettingsRequest, DescribeQuorumRequest>;
+                 AlterBrokerSettingsRequest, DescribeQuorumRequest, BackupPeerRequest>;
 struct ForwardReply {
   Index metadata;           // the change is applied as of this entry of the metadata log
   TopicId topic;            // empty when the request was only validated, or returns no topic

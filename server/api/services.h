@@ -4,6 +4,7 @@
 
 namespace varve::server {
 
+class BackupService;
 class BrokerService;
 class Gate;
 class GroupService;
@@ -24,6 +25,7 @@ struct Services {
   Security* security = nullptr;
   SecurityService* security_service = nullptr;
   QueueService* queues = nullptr;
+  BackupService* backup = nullptr;
 };
 
 }  // namespace varve::server

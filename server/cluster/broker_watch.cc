@@ -43,6 +43,8 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
     add(ConditionCode::kCertificateExpiring, sight.certificate_expiring);
   if (!sight.certificate_not_reloaded.empty())
     add(ConditionCode::kCertificateNotReloaded, sight.certificate_not_reloaded);
+  if (!sight.backup_failing.empty()) add(ConditionCode::kBackupFailing, sight.backup_failing);
+  if (!sight.backup_late.empty()) add(ConditionCode::kBackupLate, sight.backup_late);
   for (const raft::PeerState& peer : sight.peers) {
     if (const auto relay = sight.relays.find(peer.node); peer.live && relay != sight.relays.end())
       out.push_back(

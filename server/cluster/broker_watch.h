@@ -28,6 +28,8 @@ struct BrokerSight {
   // The causes of the conditions of these names; empty if they do not hold.
   std::string certificate_expiring;
   std::string certificate_not_reloaded;
+  std::string backup_failing;
+  std::string backup_late;
   std::map<NodeId, NodeId> relays;  // of the peers that are reached through one
 };
 

@@ -133,6 +133,16 @@ void Catalogue::RaiseFeatureLevel(uint32_t level) {
   feature_level_.store(std::max(feature_level(), level));
 }
 
+DirectoryId Catalogue::generation() const {
+  const std::shared_lock lock(mutex_);
+  return generation_;
+}
+
+void Catalogue::SetGeneration(DirectoryId generation) {
+  const std::unique_lock lock(mutex_);
+  generation_ = generation;
+}
+
 void Catalogue::BeginChange() {
   std::unique_lock lock(mutex_);
   changing_ = true;

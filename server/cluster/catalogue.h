@@ -123,6 +123,10 @@ class Catalogue {
   // UNSUPPORTED_FEATURE, naming `what`, while the cluster is below `level`.
   [[nodiscard]] absl::Status RequireFeatureLevel(uint32_t level, std::string_view what) const;
   void RaiseFeatureLevel(uint32_t level);
+  // Names this cluster's objects in a store. It is empty below feature level 7, and a restored
+  // cluster has a new one.
+  [[nodiscard]] DirectoryId generation() const;
+  void SetGeneration(DirectoryId generation);
 
   // Around the changes of one entry.
   void BeginChange();
@@ -144,6 +148,7 @@ class Catalogue {
   std::set<GroupId> moving_;
   uint64_t partitions_ = 0;
   Index revision_;
+  DirectoryId generation_;
   bool changing_ = true;
   std::atomic<uint32_t> feature_level_{kBaseFeatureLevel};
 };

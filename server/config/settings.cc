@@ -454,6 +454,37 @@ constexpr auto kSettings = std::to_array<Setting>({
      .max = 600 * kS,
      .description = "How long a request to S3 may stall, and how long the broker retries a failed "
                     "one before it reports the failure."},
+    {.key = "backup.interval",
+     .type = SettingType::kDuration,
+     .initial = "1m",
+     .min = 0,
+     .max = 24 * 3600 * kS,
+     .description = "Time between two restore points in object_store.url. With 0s, only 'varve "
+                    "backup now' makes one. Give every broker the same value."},
+    {.key = "backup.retention",
+     .type = SettingType::kDuration,
+     .initial = "7d",
+     .min = kS,
+     .max = 3650 * 24 * 3600 * kS,
+     .description = "How far back the cluster can be restored. The newest complete restore point "
+                    "is kept in any case. Give every broker the same value."},
+    {.key = "restore.url",
+     .type = SettingType::kText,
+     .description = "Object store from which a new cluster is restored; --restore=URL is short for "
+                    "it. It is only read, with the other object_store settings. Give it to every "
+                    "broker. It has no effect once the restore has finished."},
+    {.key = "restore.point",
+     .type = SettingType::kText,
+     .description = "The newest restore point at or before this time is restored, such as "
+                    "2026-03-01T12:00:00Z. Empty means the newest of all."},
+    {.key = "restore.generation",
+     .type = SettingType::kText,
+     .description = "Which backup is restored, if the store holds those of several clusters. The "
+                    "error without it lists them."},
+    {.key = "restore.without_topics",
+     .type = SettingType::kList,
+     .description =
+         "Topics that the restore leaves out, for example because their backup is damaged."},
     {.key = "rebalance.auto",
      .type = SettingType::kFlag,
      .initial = "true",

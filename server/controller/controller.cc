@@ -318,6 +318,10 @@ EntityChange Controller::ClusterChange(GroupId next_group) const {
   value.set_next_group_id(next_group.value());
   value.set_feature_level(std::max(catalogue_.feature_level(), proposed_level_));
   value.set_next_producer_id(next_producer_);
+  // The first controller at this level takes the id of its directory, which is random.
+  const DirectoryId generation = catalogue_.generation();
+  if (value.feature_level() >= kFeatureLevel7)
+    value.set_generation(StoredId(generation.empty() ? options_.directory : generation));
   return {ClusterKey(), value.SerializeAsString()};
 }
 

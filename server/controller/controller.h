@@ -114,6 +114,11 @@ class Controller final : private KeyedState {
   // Answered when the topic is gone from the catalogue. UNKNOWN_TOPIC when it is not there.
   void DeleteTopic(DeleteTopicRequest request, Done done);
 
+  // For a topic that is being restored: the first of as many unused group ids as it has
+  // partitions, and then its creation from logs that exist already. Errors as CreateTopic.
+  void ReserveGroups(const TopicEntry& topic, Reply<GroupId> reply);
+  void AdoptTopic(const TopicEntry& topic, TopicDone done);
+
   // Answered when it is applied. UNKNOWN_BROKER, INVALID_REQUEST, UNSUPPORTED_FEATURE.
   void AlterBrokerSettings(const AlterBrokerSettingsRequest& request, Done done);
 
@@ -200,6 +205,9 @@ class Controller final : private KeyedState {
   std::vector<EntityChange> CreateChanges(const CreateTopicRequest& request, uint32_t promised,
                                           TopicId id, WallTime now);
   void ProposeTopic(const CreateTopicRequest& request, uint32_t promised, TopicDone done);
+  void ProposeCreation(TopicId id, const std::string& name, uint32_t partitions,
+                       const std::vector<EntityChange>& changes, TopicDone done);
+  [[nodiscard]] absl::Status CheckNewTopic(const TopicEntry& topic) const;
   // Internal topics have three replicas, or as many as there are brokers.
   // Other topics grow to the default replication that they were promised.
   void ReviewReplication();

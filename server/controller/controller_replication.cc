@@ -35,7 +35,8 @@ void Controller::ReviewReplication() {
   replication_promised_ = false;
   for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
     replication_promised_ |= topic->promised_replication_factor > topic->replication_factor;
-    const uint32_t wanted = std::min(topic->promised_replication_factor, possible);
+    const uint32_t wanted =
+        std::min(topic->promised_replication_factor, static_cast<uint32_t>(active));
     if (wanted > topic->replication_factor) SetReplication(topic, wanted);
   }
 }

@@ -199,15 +199,20 @@ void Controller::CreateTopic(CreateTopicRequest request, TopicDone done) {
 void Controller::ProposeTopic(const CreateTopicRequest& request, uint32_t promised,
                               TopicDone done) {
   const auto id = RandomTopicId(random_);
-  creating_.emplace(request.name, request.partitions);
+  ProposeCreation(id, request.name, request.partitions,
+                  CreateChanges(request, promised, id, clock_.Wall()), std::move(done));
+}
+
+void Controller::ProposeCreation(TopicId id, const std::string& name, uint32_t partitions,
+                                 const std::vector<EntityChange>& changes, TopicDone done) {
+  creating_.emplace(name, partitions);
   creates_.emplace(id, std::move(done));
-  Propose(CreateChanges(request, promised, id, clock_.Wall()),
-          [self = self_, id, name = request.name](absl::Status status) {
-            if (*self == nullptr || status.ok()) return;  // OK: the fold answers
-            auto node = (*self)->creates_.extract(id);
-            (*self)->creating_.erase(name);
-            if (!node.empty()) node.mapped()(std::move(status));
-          });
+  Propose(changes, [self = self_, id, name](absl::Status status) {
+    if (*self == nullptr || status.ok()) return;  // OK: the fold answers
+    auto node = (*self)->creates_.extract(id);
+    (*self)->creating_.erase(name);
+    if (!node.empty()) node.mapped()(std::move(status));
+  });
 }
 
 void Controller::OpenInternalTopic(const InternalTopic& internal, TopicDone done) {

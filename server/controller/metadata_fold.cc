@@ -130,6 +130,7 @@ absl::Status MetadataFold::ReadEntity(const EntityKey& key, std::string_view val
         return MakeError(Reason::DATA_LOSS, "the cluster id has ", cluster.cluster_id().size(),
                          " bytes");
       VARVE_RETURN_IF_ERROR(AdoptFeatureLevel(cluster.feature_level()));
+      if (DirectoryId id; ReadId(cluster.generation(), &id)) catalogue_.SetGeneration(id);
       has_cluster_ = true;
       next_group_ = std::max(next_group_, GroupId(cluster.next_group_id()));
       next_producer_ = std::max(next_producer_, cluster.next_producer_id());

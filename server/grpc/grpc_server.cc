@@ -12,6 +12,7 @@
 #include "common/base/limits.h"
 #include "server/api/broker_memory.h"
 #include "server/api/token_login.h"
+#include "server/grpc/backup_api.h"
 #include "server/grpc/call_context.h"
 #include "server/grpc/grpc_port.h"
 #include "server/grpc/http2_meter.h"
@@ -77,6 +78,7 @@ class GrpcServerImpl final : public GrpcServer {
   std::unique_ptr<RawService> queue_api_;
   StandardServices standard_;
   std::unique_ptr<RawService> security_api_;
+  std::unique_ptr<RawService> backup_api_;
   std::unique_ptr<CallLogins> logins_;  // null unless connections are relayed
   UnknownMethods unknown_{port_};
   std::unique_ptr<grpc::Server> server_;
@@ -123,6 +125,10 @@ absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
     Register(builder, *queue_api_);
   }
   Register(builder, standard_);
+  if (options.backup != nullptr) {
+    backup_api_ = NewBackupApi(parts_, *options.backup);
+    Register(builder, *backup_api_);
+  }
   if (options.security != nullptr) {
     security_api_ = NewSecurityApi(parts_, *options.security);
     Register(builder, *security_api_);

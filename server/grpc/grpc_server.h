@@ -20,6 +20,7 @@ namespace varve::server {
 class CertificateStore;
 class ExternalRewriter;
 class LocalCalls;
+class BackupService;
 class SecurityService;
 class QueueService;
 
@@ -31,6 +32,7 @@ struct GrpcServerOptions {
   size_t relay_threads = 1;                  // used with TLS or authentication
   SecurityService* security = nullptr;       // null: varve.v1.SecurityService is not served
   QueueService* queues = nullptr;            // null: varve.v1.QueueService is not served
+  BackupService* backup = nullptr;           // null: varve.v1.BackupService is not served
   // Makes this the external listener. It must outlive the server.
   const ExternalRewriter* external = nullptr;
 };

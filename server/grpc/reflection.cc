@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "varve/internal/v1/health.pb.h"
+#include "varve/v1/backup.pb.h"
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/error.pb.h"
 #include "varve/v1/group.pb.h"
@@ -68,7 +69,7 @@ class PublishedFiles {
          {v1::ProduceRequest::descriptor(), v1::CreateTopicRequest::descriptor(),
           v1::GetFeaturesRequest::descriptor(), v1::HeartbeatRequest::descriptor(),
           v1::EndTransactionRequest::descriptor(), v1::WhoAmIRequest::descriptor(),
-          v1::Queue::descriptor(), v1::Exchange::descriptor()})
+          v1::Queue::descriptor(), v1::Exchange::descriptor(), v1::RestorePoint::descriptor()})
       Add(*type->file());
     AddAs(*v1::ErrorInfo::descriptor()->file(), "google.rpc", "google/rpc/error_details.proto");
     AddAs(*internal::health::HealthCheckRequest::descriptor()->file(), "grpc.health.v1",

@@ -1,5 +1,7 @@
 #include "server/grpc/unary_call.h"
 
+#include <algorithm>
+#include <chrono>
 #include <utility>
 
 #include "common/base/error.h"
@@ -12,6 +14,20 @@ namespace varve::server {
 namespace {
 
 constexpr Nanos kUnreadReplyTimeout = 60 * kSecond;
+constexpr std::chrono::hours kLongestBackupCall{24};
+
+// Calls that move a backup's data may take longer than others.
+RequestContext UnaryContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts,
+                              Rpc rpc) {
+  RequestContext context = ContextOf(call, parts);
+  if (rpc == Rpc::kCreateRestorePoint || rpc == Rpc::kVerifyRestorePoint ||
+      rpc == Rpc::kRestoreTopic) {
+    const std::chrono::nanoseconds left = call.deadline() - std::chrono::system_clock::now();
+    context.deadline =
+        parts.clock.Now() + std::min<std::chrono::nanoseconds>(left, kLongestBackupCall).count();
+  }
+  return context;
+}
 
 }  // namespace
 
@@ -29,7 +45,7 @@ UnaryCall::UnaryCall(const DoorParts& parts, const UnaryMethod& method,
                      grpc::CallbackServerContext* call, grpc::ByteBuffer* reply)
     : parts_(parts),
       method_(method),
-      context_(ContextOf(*call, parts)),
+      context_(UnaryContextOf(*call, parts, method.rpc)),
       cancellation_(context_.cancellation),
       client_(context_.client),
       reply_(reply),

@@ -205,6 +205,14 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
   page.Gauge("varve_retention_paused",
              "1 while time-based retention is paused because the clock cannot be trusted.",
              broker.retention_paused ? 1 : 0);
+  page.Gauge("varve_backup_age_seconds",
+             "Age of the newest complete restore point; 0 except on the controller of a cluster "
+             "with a backup.",
+             broker.backup_age_seconds);
+  page.Gauge("varve_backup_failing",
+             "1 while the latest attempt to make a complete restore point has failed; 0 except on "
+             "the controller.",
+             broker.backup_failing ? 1 : 0);
 }
 
 void AddProcess(Page& page, const MetricsInput& input) {

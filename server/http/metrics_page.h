@@ -90,6 +90,8 @@ struct MetricsInput {
     uint64_t topics = 0, partitions = 0;
     bool disk_failed = false;
     bool retention_paused = false;
+    double backup_age_seconds = 0;
+    bool backup_failing = false;
   };
   std::string version;
   WallTime started, now;

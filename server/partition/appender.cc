@@ -69,7 +69,7 @@ void Appender::Admit() {
   for (;;) {
     if (!waiting_.empty())
       WantSegmentIfFull(kEntryHeaderBytes + waiting_.front().batch.payload_bytes());
-    if (!BeginWantedSegment() || waiting_.empty()) return;
+    if (!BeginWantedSegment() || waiting_.empty() || IsHeld()) return;
     Waiting& next = waiting_.front();
     const Admission admission =
         next.produced.idempotent() ? AdmitProducer(&next) : Admission::kAppend;
@@ -80,6 +80,17 @@ void Appender::Admit() {
     }
     waiting_.pop_front();
   }
+}
+
+bool Appender::IsHeld() {
+  if (parts_.hold == nullptr || !parts_.hold->held()) return false;
+  if (std::exchange(awaits_release_, true)) return true;
+  parts_.hold->AwaitEnd(parts_.shard, [self = self_] {
+    if (*self == nullptr) return;
+    (*self)->awaits_release_ = false;
+    (*self)->Admit();
+  });
+  return true;
 }
 
 bool Appender::ReserveDirty(size_t bytes) {

@@ -23,6 +23,7 @@
 #include "server/partition/partition_metrics.h"
 #include "server/partition/producer_budget.h"
 #include "server/partition/producer_ledger.h"
+#include "server/partition/proposal_hold.h"
 #include "server/partition/reached_limit.h"
 #include "server/partition/shard_timer.h"
 #include "server/partition/state_keeper.h"
@@ -46,6 +47,7 @@ struct AppenderParts {
   // More of the log is folded or saved, or its state has failed.
   std::function<void()> state_changed;
   std::shared_ptr<ClientLimits> client_limits;
+  ProposalHold* hold = nullptr;  // null: proposals are never held
 };
 
 // Proposes batches in the order of the calls: each takes its room from the dirty budget, a batch of
@@ -118,6 +120,8 @@ class Appender {
 
   void Admit();
   bool ReserveDirty(size_t bytes);
+  // If proposals are held, Admit runs again afterwards.
+  bool IsHeld();
   void Propose(Waiting next);
   void WantSegmentIfFull(uint64_t next_frame_bytes);
   bool BeginWantedSegment();
@@ -147,6 +151,7 @@ class Appender {
   TransactionGate gate_;
   std::deque<Waiting> waiting_;
   bool room_requested_ = false;
+  bool awaits_release_ = false;
   std::map<raft::ProposalId, Proposed> proposed_;
   std::multimap<int64_t, ProducerDone> questions_;  // about producers
 

@@ -142,12 +142,19 @@ std::string ClockWatch::Check() {
   std::lock_guard lock(mutex_);
   LookAtDrift();
   Judge();
-  return astray_since_ ? WhyAstray() : why_;
+  if (astray_since_) return WhyAstray();
+  return !forced_why_.empty() && clock_.Wall() < forced_until_ ? forced_why_ : why_;
+}
+
+void ClockWatch::PauseUntil(WallTime until, std::string why) {
+  std::lock_guard lock(mutex_);
+  forced_until_ = until;
+  forced_why_ = std::move(why);
 }
 
 bool ClockWatch::Confirm() {
   std::lock_guard lock(mutex_);
-  const bool paused = !why_.empty();
+  const bool paused = !std::exchange(forced_why_, {}).empty() || !why_.empty();
   Trust();
   return paused;
 }

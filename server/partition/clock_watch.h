@@ -49,6 +49,8 @@ class ClockWatch {
   [[nodiscard]] absl::Status AdmitData();
   // An operator says that the clock is right. False when nothing was paused.
   bool Confirm();
+  // Pauses deletion by age until that time or a confirmation, whatever the other clocks say.
+  void PauseUntil(WallTime until, std::string why);
 
   // The wall clock, or the median of the brokers while that disagrees with it.
   [[nodiscard]] WallTime BestWall();
@@ -93,6 +95,8 @@ class ClockWatch {
   MonoTime monotonic_;
   std::string why_;  // empty: not paused
   MonoTime paused_at_;
+  WallTime forced_until_;  // of PauseUntil
+  std::string forced_why_;
   std::map<NodeId, Sample> heard_;        // of the brokers that live, but this one
   std::optional<MonoTime> astray_since_;  // the median disagrees
   int64_t lead_ms_ = 0;                   // of the median, when it last disagreed

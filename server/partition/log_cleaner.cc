@@ -358,8 +358,15 @@ CompactionBacklog LogCleaner::compaction_backlog() const {
   return out;
 }
 
+void LogCleaner::PauseCompaction(bool paused) {
+  paused_ = paused;
+  if (!paused && std::exchange(pass_postponed_, false)) ReviewCompaction();
+}
+
 void LogCleaner::ReviewCompaction() {
-  if (replica_.stopped() || compacting_ || !policy_.compacts || !replica_.log().suspicion().ok())
+  pass_postponed_ = paused_;
+  if (replica_.stopped() || compacting_ || paused_ || !policy_.compacts ||
+      !replica_.log().suspicion().ok())
     return;
   const CompactionBacklog backlog = compaction_backlog();
   const bool asked = backlog.waiting > 0 && replica_.log().compacted_through() < asked_through_;

@@ -49,6 +49,9 @@ class LogCleaner {
   void ArmReview();
 
   uint64_t CompactNow();
+  // While paused, no pass starts.
+  void PauseCompaction(bool paused);
+  [[nodiscard]] bool compacting() const { return compacting_; }
   [[nodiscard]] CompactionBacklog compaction_backlog() const;
   // Schedules compaction if more closed segments have been applied.
   void NoteClosedSegments();
@@ -93,6 +96,8 @@ class LogCleaner {
   Index asked_through_;    // CompactNow forces compaction up to here
   Index closed_reported_;  // last entry of the closed segments, as reported to the Raft core
   bool compacting_ = false;
+  bool paused_ = false;
+  bool pass_postponed_ = false;  // by the pause
   Nanos compaction_wait_ = 0;
   ShardTimer compaction_timer_;
 

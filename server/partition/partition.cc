@@ -16,10 +16,12 @@
 #include "server/partition/leadership_policy.h"
 #include "server/partition/local_replica.h"
 #include "server/partition/log_cleaner.h"
+#include "server/partition/log_pin.h"
 #include "server/partition/log_store_adapter.h"
 #include "server/partition/membership_reconciler.h"
 #include "server/partition/partition_metrics.h"
 #include "server/partition/partition_reader.h"
+#include "server/partition/proposal_hold.h"
 #include "server/partition/replica_health.h"
 #include "server/partition/replica_repair.h"
 #include "server/partition/replica_space.h"
@@ -50,14 +52,15 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
       log_store_(std::make_unique<LogStoreAdapter>(*log_, context.directory, shard,
                                                    context.recovery, context.throttle)),
       first_election_(shard, context.clock),
-      commit_written_(log_->commit_index()) {
+      commit_written_(log_->commit_index()),
+      hold_(context.hold) {
   PartitionMetrics* const metrics = context.metrics;
   appender_ = std::make_unique<Appender>(AppenderParts{
       options_.group, *log_, context.directory, shard_, context.clock, context.clock_watch, view_,
       metrics, context.enlister,
       [this](bool refused) { refused ? cleaner_->ArmReview() : ReviewRetention(); },
       [this] { OnStateChanged(); },
-      context.client_limits ? context.client_limits : std::make_shared<ClientLimits>()});
+      context.client_limits ? context.client_limits : std::make_shared<ClientLimits>(), hold_});
   raft::CoreOptions core{options_.group, options_.self, limits::kMaxUncommittedBytes};
   core.seed = options_.seed;
   core.start_grace = true;
@@ -113,6 +116,7 @@ void Partition::Stop() {
   if (replica_->stopped()) return;
   replica_->Stop();
   first_election_.Cancel();
+  if (pin_ != nullptr) pin_->Release();
   members_->Stop();
   health_->Stop();
   if (noted_leader_ == options_.self.node) view_.ForgetLeader(options_.group, noted_leader_);
@@ -173,6 +177,13 @@ void Partition::DescribeProducer(int64_t producer, ProducerDone done) {
 
 void Partition::TrimTo(std::optional<Offset> before, TrimDone done) {
   VARVE_CHECK(shard_.InExecutor());
+  if (hold_ != nullptr && hold_->held()) {
+    return hold_->AwaitEnd(
+        shard_, [this, alive = replica_->lifetime(), before, done = std::move(done)]() mutable {
+          if (!alive.expired()) return TrimTo(before, std::move(done));
+          done(MakeError(Reason::SHUTTING_DOWN, "the replica has stopped"));
+        });
+  }
   absl::Status why = log_->suspicion();
   if (why.ok()) why = reader_->CheckReadable({bounds().log_start, {}});
   if (why.ok()) return cleaner_->TrimTo(before, std::move(done));
@@ -264,6 +275,7 @@ void Partition::WriteCommitIndex() {
 
 void Partition::OnRoleChange(const raft::RoleChange& change) {
   const NodeId leader = change.leader.node;
+  role_since_ = replica_->clock().Now();
   if (noted_leader_ == options_.self.node && noted_leader_ != leader) {
     view_.ForgetLeader(options_.group, noted_leader_);
   } else if (noted_leader_ != NodeId{} && noted_leader_ != leader) {
@@ -378,6 +390,11 @@ void Partition::AddConditions(std::vector<Condition>* out) {
 }
 void Partition::NoteIfLimitReached(const absl::Status& result) {
   appender_->reached_limit().Note(result);
+}
+
+LogPin& Partition::pin() {
+  if (pin_ == nullptr) pin_ = std::make_unique<LogPin>(*replica_, *cleaner_);
+  return *pin_;
 }
 
 void Partition::HandOver() { replica_->HandOver(); }

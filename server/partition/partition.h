@@ -29,9 +29,11 @@ class InsyncGuard;
 class LeadershipPolicy;
 class LocalReplica;
 class LogCleaner;
+class LogPin;
 class LogStoreAdapter;
 class MembershipReconciler;
 class PartitionReader;
+class ProposalHold;
 class RecoveryPace;
 class ReplicaHealth;
 class ReplicaRepair;
@@ -65,6 +67,7 @@ struct PartitionContext {
   Enlister* enlister = nullptr;                      // null: transactions are refused
   std::shared_ptr<ClientLimits> client_limits = {};  // null: the defaults, for this partition alone
   ReplicationThrottle* throttle = nullptr;           // null: no limit
+  ProposalHold* hold = nullptr;                      // null: proposals are never held
 };
 
 // Owns the log and the Raft group, and routes calls and Raft events to the components that do the
@@ -172,6 +175,11 @@ class Partition final : private raft::GroupListener {
   // looked at.
   uint64_t CompactNow();
 
+  // For the backup: keeps the log's files while they are uploaded.
+  [[nodiscard]] LogPin& pin();
+  // When this replica's role or term last changed.
+  [[nodiscard]] MonoTime role_since() const { return role_since_; }
+
   // Calls `wake` once: when a reader gets beyond `offset`, or serving state changed (then ask
   // again).
   WaiterId AwaitAbove(Offset offset, Isolation isolation, Task wake);
@@ -277,6 +285,9 @@ class Partition final : private raft::GroupListener {
   Index foldable_told_;
   Index commit_written_;  // metadata partition only: the commit index last given to the journal
   std::unique_ptr<InsyncGuard> insync_;
+  ProposalHold* const hold_;
+  std::unique_ptr<LogPin> pin_;  // made when it is first used
+  MonoTime role_since_;
 };
 
 }  // namespace varve::server

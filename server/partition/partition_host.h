@@ -20,6 +20,7 @@
 #include "server/partition/partition.h"
 #include "server/partition/partition_census.h"
 #include "server/partition/partition_metrics.h"
+#include "server/partition/proposal_hold.h"
 #include "server/partition/recovery_pace.h"
 #include "server/partition/replica_reports.h"
 #include "storage/data_directory.h"
@@ -97,6 +98,7 @@ class PartitionHost final : public raft::GroupRouter {
   // Stops and closes every partition; `done` runs (on some shard) when all logs are destroyed.
   void StopAll(Task done);
   [[nodiscard]] ClockWatch& clock_watch() { return clock_watch_; }
+  [[nodiscard]] ProposalHold& hold() { return hold_; }
   [[nodiscard]] uint64_t recovery_number() const { return directory_.recovery_number(); }
   [[nodiscard]] RecoveryPace& recovery_pace() { return recovery_pace_; }
   [[nodiscard]] ReplicationThrottle& throttle() { return throttle_; }
@@ -157,6 +159,7 @@ class PartitionHost final : public raft::GroupRouter {
   MakeCoordinator make_coordinator_;
   ClockWatch clock_watch_;
   RecoveryPace recovery_pace_;
+  ProposalHold hold_;
   std::vector<std::shared_ptr<Shard>> shards_;
   std::atomic<uint64_t> size_{0};
   std::atomic<bool> stopping_{false};

@@ -268,7 +268,12 @@ void StateKeeper::NoteSegmentStart(Index index) {
 void StateKeeper::RaiseFloor(Index saved) {
   if (saved <= floor_) return;
   floor_ = saved;
-  log_.SetTrimFloor(floor_);
+  if (!keeps_files_) log_.SetTrimFloor(floor_);
+}
+
+void StateKeeper::KeepFiles(bool keep) {
+  keeps_files_ = keep;
+  log_.SetTrimFloor(keep ? log_.start().index : floor_);
 }
 
 void StateKeeper::QueueSave(bool segment_start) {

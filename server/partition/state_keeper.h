@@ -44,6 +44,8 @@ class StateKeeper {
   // failure it does not sleep: `changed` tells whether the state can be had now.
   void Restart(Index committed);
   void Wake();
+  // While this is set, trims move the log start's offset but remove no files.
+  void KeepFiles(bool keep);
   // After a failure, when there is no better copy of the log: rebuilds the state from the readable
   // entries, as StateRebuilder describes.
   void BeginWithWhatIsLeft();
@@ -103,6 +105,7 @@ class StateKeeper {
   std::unique_ptr<StateRebuilder> rebuilder_;
   Index floor_;  // newest segment start whose state is durable, or the save that was loaded
   uint64_t unsaved_bytes_ = 0;
+  bool keeps_files_ = false;
   std::vector<Save> saves_;  // that wait; at most one of each kind
   bool saving_ = false;
 };

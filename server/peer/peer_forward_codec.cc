@@ -130,6 +130,10 @@ void WriteOperation(const AlterBrokerSettingsRequest& in, ForwardMessage* out) {
   for (const std::string& name : in.unset) out->add_unset(name);
 }
 
+void WriteOperation(const BackupPeerRequest& in, ForwardMessage* out) {
+  out->set_operation(ForwardMessage::OPERATION_BACKUP);
+  out->set_backup_call(in.call);
+}
 void WriteOperation(const DescribeQuorumRequest& /*in*/, ForwardMessage* out) {
   out->set_operation(ForwardMessage::OPERATION_DESCRIBE_QUORUM);
 }
@@ -196,6 +200,8 @@ absl::StatusOr<ForwardRequest> FromProto(const internal::v1::ForwardRequest& in)
                                         ReadForwardedSettings(in.set()),
                                         {in.unset().begin(), in.unset().end()},
                                         in.validate_only()};
+    case ForwardMessage::OPERATION_BACKUP:
+      return BackupPeerRequest{in.backup_call()};
     case ForwardMessage::OPERATION_DESCRIBE_QUORUM:
       return DescribeQuorumRequest{};
     default:

@@ -71,6 +71,7 @@ absl::StatusOr<CommandLine> ParseCommandLine(const std::vector<std::string>& arg
     if (argument.find('=') == std::string::npos && i + 1 < arguments.size() &&
         !arguments[i + 1].starts_with("--"))
       argument += "=" + arguments[++i];
+    if (argument.starts_with("--restore=")) argument.insert(argument.find('='), ".url");
     if (argument.starts_with("--config=")) {
       command.config_file = argument.substr(9);
     } else if (argument.starts_with("--ready-file=")) {
@@ -103,6 +104,7 @@ std::string HelpText() {
       "varved ", kVersion,
       ": one broker of varve\n\n"
       "  varved --data_dir=DIR [--config=FILE] [--key=value ...]\n"
+      "  varved --data_dir=EMPTY --restore=URL [--restore.point=TIME] [--key=value ...]\n"
       "  varved inspect DIR [--json] [--commits] [--no-verify]\n"
       "  varved recover DIR [--only-survivor] [--accept-loss]\n\n"
       "  --config=FILE          YAML file with settings (or VARVE_CONFIG)\n"

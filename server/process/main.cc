@@ -15,6 +15,7 @@
 #include "common/base/text.h"
 #include "common/env/file_system.h"
 #include "server/api/version.h"
+#include "server/process/backup_setup.h"
 #include "server/process/command_line.h"
 #include "server/process/grpc_log.h"
 #include "server/process/logging.h"
@@ -128,6 +129,7 @@ int Main(const std::vector<std::string>& arguments) {
   if (command->action != Action::kRun) {
     absl::Status files = BrokerTls::CheckFiles(*config);
     files.Update(CheckSecuritySettings(*config, RealFileSystem()));
+    files.Update(CheckBackupSettings(*config));
     return files.ok() ? 0 : Fail(files);
   }
   CaptureGrpcLog();

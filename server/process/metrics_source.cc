@@ -6,6 +6,7 @@
 
 #include "server/api/broker_memory.h"
 #include "server/api/version.h"
+#include "server/backup/broker_backup.h"
 #include "server/process/logging.h"
 
 namespace varve::server {
@@ -152,6 +153,10 @@ MetricsInput::BrokerPart MetricsSource::CollectBroker(Broker& broker) const {
       .disk_failed = !broker.health().ok(),
       .retention_paused = !broker.partitions().clock_watch().Check().empty(),
   };
+  if (const std::optional<BackupHealth> backup = broker.backup().health()) {
+    part.backup_age_seconds = static_cast<double>(RealClock().Wall() - backup->safe_until) / 1000;
+    part.backup_failing = !backup->failure.empty();
+  }
   AskThreads(broker, &part);
   AddLogs(broker, &part);
   AddMemoryShares(broker.gate(), view_.http_memory->load(), &part);

@@ -12,6 +12,7 @@
 #include "server/api/version.h"
 #include "server/net/listening_socket.h"
 #include "server/process/accepted_client_sockets.h"
+#include "server/process/backup_setup.h"
 #include "server/process/connection_arbiter.h"
 #include "server/process/fold_store.h"
 #include "server/process/http_access.h"
@@ -118,6 +119,7 @@ void BrokerProcess::MakeExecutors() {
   executors_.storage.sync = AddExecutor("segment-sync");
   executors_.storage.reader = AddExecutor("cold-reader");
   executors_.background = AddExecutor("background");
+  if (object_store_ != nullptr) executors_.backup = AddExecutor("backup");
   timers_ = AddExecutor("timers");
   executors_.storage.watch = timers_;
   LogMemoryPlan(memory_);
@@ -135,6 +137,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.advertised_address = config_.Text("advertise");
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
   options.rack = config_.Text("rack");
+  options.backup = BackupOptionsOf(config_, object_store_.get());
   options.rebalance = {config_.Flag("rebalance.auto"), config_.Number("rebalance.dead_after"),
                        static_cast<size_t>(config_.Number("rebalance.moves_per_broker"))};
   options.offsets_retention = config_.Number("kafka.offsets_retention");
@@ -200,6 +203,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> BrokerProcess::StartGrpc(
                             .relay_threads = RelayThreads(),
                             .security = broker_->services().security_service,
                             .queues = broker_->services().queues,
+                            .backup = broker_->services().backup,
                             .external = external},
                            broker_->service(), broker_->groups(), broker_->transactions(),
                            broker_->gate(), broker_->workers(), RealClock(), *timers_);
@@ -261,6 +265,8 @@ absl::Status BrokerProcess::OpenBroker() {
   }
   VARVE_RETURN_IF_ERROR(opened);
   if (peer_door_ != nullptr && !formed) VARVE_RETURN_IF_ERROR(GoOnEntering());
+  VARVE_RETURN_IF_ERROR(
+      RestoreIfAsked(config_, *broker_, *files_, joined_, *executors_.background));
   broker_->gate().security()->connections().Attach(
       broker_->directory().identity().node,
       std::make_unique<AcceptedClientSockets>(view_.connections), *timers_);
@@ -359,6 +365,8 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
     const HostPort given = config_.Address(setting);
     VARVE_RETURN_IF_ERROR(AddContext(ProbeAddress(given.host, given.port), setting));
   }
+  VARVE_RETURN_IF_ERROR(CheckBackupSettings(config_));
+  VARVE_ASSIGN_OR_RETURN(object_store_, OpenBackupStore(config_));
   VARVE_RETURN_IF_ERROR(tls_.Open(config_));
   view_.tls = tls_.get();
   VARVE_RETURN_IF_ERROR(OpenHttp());

@@ -14,6 +14,7 @@
 #include "common/env/executor.h"
 #include "common/env/random.h"
 #include "common/env/shortage.h"
+#include "common/object_store/object_store.h"
 #include "server/broker.h"
 #include "server/config/config.h"
 #include "server/console/console.h"
@@ -129,6 +130,8 @@ class BrokerProcess {
   std::vector<std::unique_ptr<Executor>> threads_;
   BrokerExecutors executors_;
   Executor* timers_ = nullptr;
+  std::unique_ptr<ObjectStore> object_store_;  // null: no backup
+  bool joined_ = false;                        // this start has found a cluster to join
   AdminView view_;
   std::unique_ptr<Console> console_;  // answers other brokers also if http.console is false
   Executor* peer_loop_ = nullptr;

@@ -202,6 +202,7 @@ absl::StatusOr<Formed> BrokerProcess::FormCluster(const storage::DirectoryGlance
   });
   absl::StatusOr<Formed> formed = promise.get_future().get();
   if (!formed.ok()) return formed;
+  joined_ = !formed->founds;
   Log(LogLevel::kInfo, "cluster", formed->founds ? "this broker creates the cluster" : "joined",
       {{"cluster", formed->founds ? "" : formed->cluster.ToString()},
        {"metadata_epoch", formed->metadata_epoch.value()}});

@@ -10,7 +10,7 @@ from varve_harness import ADMIN_PASSWORD, SOURCE, wait_for
 from varve_harness.rpc import METHODS
 from wire_client import APIS, WireClient, error_codes
 
-READS = re.compile("Get|List|Describe|Fetch")
+READS = re.compile("Get|List|Describe|Fetch|Verify")
 # The operations that are not administrative changes. Any other one needs a case in its protocol's test.
 GRPC_TRAFFIC = {"Produce", "ProduceStream", "InitProducer", "EndTransaction", "Subscribe", "Heartbeat", "Session",
                 "Send", "Receive", "Settle", "Consume", "Peek", "WhoAmI"}
@@ -22,8 +22,10 @@ AMQP_TRAFFIC = re.compile("Connection|Channel|Access|Basic|Confirm|Tx|.*(Ok|Meth
 
 
 @pytest.fixture(scope="module")
-def secured(make_shared_cluster):
-    return make_shared_cluster(3, {"log.level": "error", "log.format": "json", "rebalance.auto": False}, login=True)
+def secured(make_shared_cluster, tmp_path_factory):
+    backup = {"object_store.url": f"file://{tmp_path_factory.mktemp('backup')}", "backup.interval": "0s"}
+    return make_shared_cluster(3, {"log.level": "error", "log.format": "json", "rebalance.auto": False, **backup},
+                               login=True)
 
 
 def changes(broker):
@@ -110,6 +112,9 @@ def test_grpc(secured):
         audit.run("CloseConnection", f"from {address}", f"client close 1-{row.id}")
     audit.call("ConfirmClock", "the cluster")
     audit.call("Rebalance", "the cluster")
+    secured.create_topic("saved")
+    audit.call("CreateRestorePoint", "the cluster")
+    audit.call("RestoreTopic", 'topic "saved", topic "copy"', topic="saved", new_name="copy")
     audit.call("CreateUser", 'user "ann"', user="ann")
     audit.call("AlterUser", 'user "ann", set password', user="ann", set_password="her secret")
     audit.call("AlterQuota", "connections=3", user="ann", connections=3)

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "server/backup/cluster_restore.h"
 #include "storage/directory/set_aside.h"
 
 namespace varve::server {
@@ -58,13 +59,16 @@ class SimPeerCalls::Client final : public PeerClient {
   }
   void Forward(const std::string& address, ForwardRequest request, Nanos timeout,
                Reply<ForwardReply> reply) override {
-    Call(address, &PeerService::Forward, std::move(request), timeout, std::move(reply));
+    const auto* backup = std::get_if<BackupPeerRequest>(&request);
+    const Nanos delay =
+        backup != nullptr && calls_.backup_delay_ ? calls_.backup_delay_(*backup) : 0;
+    Call(address, &PeerService::Forward, std::move(request), timeout, std::move(reply), delay);
   }
 
  private:
   template <class Request, class Answer>
   void Call(const std::string& address, void (PeerService::*method)(Request, Reply<Answer>),
-            Request request, Nanos timeout, Reply<Answer> reply) {
+            Request request, Nanos timeout, Reply<Answer> reply, Nanos delay = 0) {
     Executor& executor = *calls_.executor_;
     // Answered by whoever is first: the other side or the timeout.
     auto once = std::make_shared<Reply<Answer>>(std::move(reply));
@@ -74,9 +78,10 @@ class SimPeerCalls::Client final : public PeerClient {
     executor.RunAt(calls_.scheduler_.Now() + timeout,
                    [answer] { answer(MakeError(Reason::DEADLINE_EXCEEDED, "no answer in time")); });
     if (IsCut(address)) return;
-    executor.RunAt(calls_.scheduler_.Now() + kCallDelay, [&calls = calls_, &executor, address,
-                                                          method, request = std::move(request),
-                                                          answer]() mutable {
+    executor.RunAt(calls_.scheduler_.Now() + kCallDelay + delay, [&calls = calls_, &executor,
+                                                                  address, method,
+                                                                  request = std::move(request),
+                                                                  answer]() mutable {
       const auto at = calls.services_.find(address);
       if (at == calls.services_.end())
         return answer(MakeError(Reason::UNAVAILABLE, "connection refused"));
@@ -203,6 +208,12 @@ void SimNode::OpenBroker(const Formed* formed) {
   executors.background = Make("background");
   executors.peers = Make("peers");
   BrokerOptions options;
+  if (options_.connect_store) {
+    executors.backup = Make("backup");
+    store_ = options_.connect_store(*Make("store"));
+    options.backup = options_.backup;
+    options.backup.store = store_.get();
+  }
   options.directory = options_.directory;
   options.directory.path = "data";
   options.directory.node = id_;
@@ -241,13 +252,14 @@ void SimNode::OpenBroker(const Formed* formed) {
     return;
   }
   broker_ = std::move(*opened);
-  if (formed != nullptr || broker_->in_cluster()) return StartBroker();
+  if (formed != nullptr || broker_->in_cluster())
+    return RestoreAndStart(formed != nullptr && !formed->founds);
   // The process before died between making its directory and entering the cluster.
   const storage::DirectoryIdentity& made = broker_->directory().identity();
   self_.directory = made.directory;
   Form(made.cluster, [this](const Formed& entry) {
     broker_->SetEntry({entry.founds, entry.metadata_epoch, entry.known});
-    StartBroker();
+    RestoreAndStart(!entry.founds);
   });
 }
 
@@ -271,6 +283,24 @@ void SimNode::GiveUpDirectory() {
   });
 }
 
+void SimNode::RestoreAndStart(bool joins) {
+  if (options_.restore == nullptr) return StartBroker();
+  waits_for_ = "the restore";
+  RestoreOptions options = *options_.restore;
+  options.store = store_.get();
+  options.brokers = options_.seeds.size();
+  restore_ = std::make_unique<ClusterRestore>(
+      RestoreParts{*disk_, "data", broker_->directory(), broker_->partitions().clock_watch(),
+                   clock_, *home_},
+      std::move(options));
+  home_->Post([this, joins] {
+    restore_->Run(joins, [this](const absl::Status& status) {
+      failure_ = status;
+      if (status.ok()) StartBroker();
+    });
+  });
+}
+
 void SimNode::StartBroker() {
   waits_for_ = "the broker's start";
   calls_.Serve(PeerAddress(id_), broker_->peers());
@@ -284,7 +314,9 @@ void SimNode::Crash(bool power_loss) {
   if (!running_) return;
   for (const auto& task : std::exchange(at_exit_, {})) task();
   calls_.Leave(PeerAddress(id_));
+  restore_.reset();
   broker_.reset();
+  store_.reset();
   formation_.reset();
   damaged_.reset();
   client_.reset();

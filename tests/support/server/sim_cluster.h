@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "common/env/random.h"
+#include "common/object_store/object_store.h"
 #include "server/api/queue_link.h"
 #include "server/broker.h"
 #include "server/controller/damaged_directory.h"
@@ -37,6 +38,10 @@ class SimPeerCalls {
   [[nodiscard]] uint64_t delivered_again() const { return delivered_again_; }
   // From now on a call is lost if either direction between the two brokers is cut.
   void ObeyCuts(const sim::SimNetwork& network) { network_ = &network; }
+  // From now on each call about the backup arrives as much later as `delay` says.
+  void DelayBackupCalls(std::function<Nanos(const BackupPeerRequest&)> delay) {
+    backup_delay_ = std::move(delay);
+  }
   std::unique_ptr<PeerClient> NewClient(NodeId node);
   PeerCallCodec& codec();
   // Its packets share the delays, cuts and breaks of the network's bulk lane.
@@ -53,6 +58,7 @@ class SimPeerCalls {
   uint64_t delivered_again_ = 0;
   const sim::SimNetwork* network_ = nullptr;
   std::shared_ptr<PeerCallCodec> codec_;
+  std::function<Nanos(const BackupPeerRequest&)> backup_delay_;
 };
 
 // A machine's clock: the wall may be wrong on one node alone.
@@ -67,6 +73,9 @@ class SkewedClock final : public Clock {
   const Clock& real_;
   int64_t ahead_ms_ = 0;
 };
+
+class ClusterRestore;
+struct RestoreOptions;
 
 struct SimNodeOptions {
   uint32_t shards = 2;
@@ -83,6 +92,10 @@ struct SimNodeOptions {
   // Off, unlike in varved: most tests choose their victims by where the replicas were placed.
   RebalanceSettings rebalance = {.automatic = false};
   uint32_t racks = 0;  // node n is in rack "r" + (n - 1) % racks; 0: no racks
+  // Each process connects to the object store anew. Without it there is no backup and no restore.
+  std::function<std::unique_ptr<ObjectStore>(Executor&)> connect_store = {};
+  BackupOptions backup = {};                     // but for the store
+  std::shared_ptr<RestoreOptions> restore = {};  // likewise; null: the cluster begins empty
 };
 
 // One node: its disk outlives its processes.
@@ -136,6 +149,8 @@ class SimNode {
   void Form(ClusterId wanted, std::function<void(const Formed&)> then);
   void OpenBroker(const Formed* formed);
   void GiveUpDirectory();
+  // `joins`: this process has found a cluster to join.
+  void RestoreAndStart(bool joins);
   void StartBroker();
   Executor* Make(const std::string& name);
 
@@ -158,6 +173,8 @@ class SimNode {
   std::unique_ptr<Formation> formation_;
   std::unique_ptr<DamagedDirectory> damaged_;
   std::unique_ptr<Broker> broker_;
+  std::unique_ptr<ObjectStore> store_;
+  std::unique_ptr<ClusterRestore> restore_;
   BrokerInfo self_;
   bool running_ = false;
   bool ready_ = false;

@@ -1,0 +1,64 @@
+// BackupService: the operator's calls about the backup. The fields mean what those of
+// proto/varve/v1/backup.proto mean.
+#ifndef VARVE_SERVER_API_BACKUP_SERVICE_H_
+#define VARVE_SERVER_API_BACKUP_SERVICE_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "common/base/types.h"
+#include "server/api/broker_service.h"
+#include "server/api/request_context.h"
+
+namespace varve::server {
+
+struct RestorePointInfo {
+  WallTime time;
+  bool complete = true;
+  uint64_t partitions = 0;
+  uint64_t bytes = 0;
+  std::vector<std::string> stale_partitions = {};
+};
+
+struct CreateRestorePointRequest {
+  std::vector<std::string> required_features = {};
+};
+struct ListRestorePointsRequest {
+  uint32_t limit = 0;
+  std::vector<std::string> required_features = {};
+};
+struct ListRestorePointsReply {
+  std::vector<RestorePointInfo> points;
+  std::string store_url;
+  std::string generation;
+  std::string failure;
+};
+struct VerifyRestorePointRequest {
+  WallTime time;
+  std::vector<std::string> required_features = {};
+};
+struct RestoreTopicRequest {
+  std::string topic;
+  std::string new_name = {};
+  WallTime time = {};
+  std::vector<std::string> required_features = {};
+};
+
+// Thread-safe. Answers come on any executor, never from within the call.
+class BackupService {
+ public:
+  virtual ~BackupService() = default;
+  virtual void CreateRestorePoint(RequestContext context, CreateRestorePointRequest request,
+                                  Reply<RestorePointInfo> reply) = 0;
+  virtual void ListRestorePoints(RequestContext context, ListRestorePointsRequest request,
+                                 Reply<ListRestorePointsReply> reply) = 0;
+  virtual void VerifyRestorePoint(RequestContext context, VerifyRestorePointRequest request,
+                                  Reply<RestorePointInfo> reply) = 0;
+  virtual void RestoreTopic(RequestContext context, RestoreTopicRequest request,
+                            Reply<RestorePointInfo> reply) = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_API_BACKUP_SERVICE_H_

@@ -1,0 +1,31 @@
+// What a broker is told about the backup.
+#ifndef VARVE_SERVER_BACKUP_BACKUP_OPTIONS_H_
+#define VARVE_SERVER_BACKUP_BACKUP_OPTIONS_H_
+
+#include <cstddef>
+#include <functional>
+#include <string>
+
+#include "common/env/clock.h"
+
+namespace varve {
+class ObjectStore;
+}  // namespace varve
+
+namespace varve::server {
+
+struct BackupOptions {
+  // Null: there is no backup. It must outlive the broker, and not the broker's executors.
+  ObjectStore* store = nullptr;
+  Nanos interval = 60 * kSecond;  // 0: only on request
+  Nanos retention = 7 * 24 * 3600 * kSecond;
+  size_t pack_bytes = size_t{8} << 20;
+  // After this time a round stops uploading, and the next one continues from a newer cut.
+  Nanos upload_time = 30 * kSecond;
+  // For the log: the backup fails for another cause than before, or works again (empty).
+  std::function<void(const std::string& failure)> report = {};
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_BACKUP_BACKUP_OPTIONS_H_

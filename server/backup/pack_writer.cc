@@ -1,0 +1,52 @@
+#include "server/backup/pack_writer.h"
+
+#include <utility>
+
+namespace varve::server {
+
+PackWriter::PackWriter(const BackupParts& parts, DirectoryId generation, stored::PackSlice first)
+    : parts_(parts), generation_(generation), name_(std::move(first)) {}
+
+stored::PackSlice PackWriter::Add(std::string_view bytes) {
+  stored::PackSlice slice = name_;
+  slice.set_position(open_.size());
+  slice.set_bytes(bytes.size());
+  open_ += bytes;
+  return slice;
+}
+
+void PackWriter::AwaitRoom(ObjectStore::Done done) {
+  waiting_ = std::move(done);
+  parts_.home.Post(lifetime_.Guard([this] { Review(); }));
+}
+
+void PackWriter::Finish(ObjectStore::Done done) {
+  finishing_ = true;
+  AwaitRoom(std::move(done));
+}
+
+void PackWriter::Send() {
+  ++puts_;
+  parts_.options.store->Put(PackKey(generation_, name_),
+                            BytesSource(SharedBytes::Take(std::exchange(open_, {}))), parts_.home,
+                            lifetime_.Guard([this](const absl::Status& status) {
+                              --puts_;
+                              status_.Update(status);
+                              Review();
+                            }));
+  name_.set_number(name_.number() + 1);
+}
+
+void PackWriter::Review() {
+  if (!waiting_) return;
+  if (status_.ok()) {
+    if (open_.size() >= (finishing_ ? 1 : parts_.options.pack_bytes)) {
+      if (puts_ == kPutsAtOnce) return;
+      Send();
+    }
+    if (finishing_ && puts_ > 0) return;
+  }
+  std::exchange(waiting_, nullptr)(status_);
+}
+
+}  // namespace varve::server

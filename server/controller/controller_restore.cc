@@ -1,0 +1,37 @@
+// Controller: topics whose logs were filled from a backup before the metadata names them.
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/controller/controller.h"
+
+namespace varve::server {
+
+absl::Status Controller::CheckNewTopic(const TopicEntry& topic) const {
+  VARVE_RETURN_IF_ERROR(CheckDeciding());
+  CreateTopicRequest request;
+  request.name = topic.name;
+  request.partitions = static_cast<uint32_t>(topic.partitions.size());
+  uint32_t promised = 0;
+  return CheckCreate(&request, &promised);
+}
+
+void Controller::ReserveGroups(const TopicEntry& topic, Reply<GroupId> reply) {
+  if (absl::Status status = CheckNewTopic(topic); !status.ok()) return reply(std::move(status));
+  const GroupId first = std::exchange(next_group_, next_group_ + topic.partitions.size());
+  ProposeAndFold({ClusterChange(next_group_)},
+                 [first, reply = std::move(reply)](absl::Status status) mutable {
+                   if (!status.ok()) return reply(std::move(status));
+                   reply(first);
+                 });
+}
+
+void Controller::AdoptTopic(const TopicEntry& topic, TopicDone done) {
+  if (absl::Status status = CheckNewTopic(topic); !status.ok()) return done(std::move(status));
+  std::vector<EntityChange> changes = {TopicChange(topic)};
+  for (uint32_t i = 0; i < topic.partitions.size(); ++i)
+    changes.push_back(PartitionChange(topic.id, PartitionId(i), topic.partitions[i]));
+  ProposeCreation(topic.id, topic.name, static_cast<uint32_t>(topic.partitions.size()), changes,
+                  std::move(done));
+}
+
+}  // namespace varve::server

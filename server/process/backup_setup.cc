@@ -1,0 +1,143 @@
+#include "server/process/backup_setup.h"
+
+#include <algorithm>
+#include <future>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_split.h"
+#include "common/base/error.h"
+#include "server/backup/cluster_restore.h"
+#include "server/controller/formation.h"
+#include "server/object_store/open_object_store.h"
+#include "server/process/logging.h"
+
+namespace varve::server {
+namespace {
+
+constexpr Nanos kRestoreProgressInterval = 2 * kSecond;
+
+absl::StatusOr<std::unique_ptr<ObjectStore>> OpenRestoreStore(const Config& config) {
+  ObjectStoreSettings settings = ObjectStoreSettingsOf(config);
+  settings.url = config.Text("restore.url");
+  if (settings.url.empty()) return std::unique_ptr<ObjectStore>();
+  settings.encryption = "default";
+  settings.kms_key.clear();
+  auto store = OpenObjectStore(settings);
+  if (!store.ok())
+    return AddContext(store.status(), "restore.url, which is read like object_store.url");
+  return store;
+}
+
+absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
+  for (const char* key : {"restore.point", "restore.generation", "restore.without_topics"})
+    if (config.Text("restore.url").empty() && !config.Text(key).empty())
+      return MakeError(Reason::CONFIG_FILE_INVALID, key, " needs restore.url");
+  RestoreOptions options;
+  if (const std::string& text = config.Text("restore.point"); !text.empty()) {
+    const std::optional<WallTime> time = ParsePointTime(text);
+    if (!time)
+      return MakeError(Reason::CONFIG_FILE_INVALID, "restore.point must be a time such as ",
+                       "2026-03-01T12:00:00Z, as 'varve backup list' shows it");
+    options.choice.time = *time;
+  }
+  if (const std::string& text = config.Text("restore.generation");
+      !text.empty() && !DirectoryId::Parse(text, &options.choice.generation))
+    return MakeError(Reason::CONFIG_FILE_INVALID,
+                     "restore.generation must be an id as 'varve backup list' shows it");
+  for (const absl::string_view name : absl::StrSplit(config.Text("restore.without_topics"),
+                                                     absl::ByAnyChar(", "), absl::SkipEmpty()))
+    options.without_topics.emplace(name);
+  VARVE_ASSIGN_OR_RETURN(const auto seeds, ParseSeeds(config.Text("bootstrap.nodes")));
+  options.brokers = std::max<size_t>(seeds.size(), 1);
+  return options;
+}
+
+void LogRestoreBegin(const RestoreProgress& progress) {
+  const PointName name = NameOf(progress.point);
+  Log(LogLevel::kInfo, "restore", "restoring the cluster",
+      {{"point", FormatPointTime(name.time)},
+       {"generation", name.generation.ToString()},
+       {"topics", progress.point.topics_size()},
+       {"bytes", progress.total_bytes}});
+  for (const stored::StalePartition& stale : progress.point.stale())
+    Log(LogLevel::kWarn, "restore", "a partition lacks its latest records",
+        {{"partition", stale.name()}, {"because", stale.cause()}});
+}
+
+void LogRestoreProgress(const RestoreProgress& progress, std::optional<MonoTime>* logged) {
+  const MonoTime now = RealClock().Now();
+  if (*logged && now - **logged < kRestoreProgressInterval) return;
+  if (!std::exchange(*logged, now)) return LogRestoreBegin(progress);
+  Log(LogLevel::kInfo, "restore", "progress",
+      {{"percent", 100 * progress.bytes / std::max<uint64_t>(progress.total_bytes, 1)},
+       {"bytes", progress.bytes},
+       {"of", progress.total_bytes}});
+}
+
+// The usual advice for these reasons is about the data directory and about other brokers.
+absl::Status ExplainRestoreError(const absl::Status& status) {
+  if (ReasonOf(status) == Reason::DATA_LOSS)
+    return MakeError(Reason::CONFIG_FILE_INVALID, "restore: ", MessageOf(status),
+                     "; put the object back, or set restore.point or restore.without_topics");
+  if (ReasonOf(status) == Reason::UNAVAILABLE)
+    return MakeError(Reason::CONFIG_FILE_INVALID, "restore: ", MessageOf(status),
+                     "; the next start continues the restore");
+  return status;
+}
+
+}  // namespace
+
+absl::Status CheckBackupSettings(const Config& config) {
+  VARVE_RETURN_IF_ERROR(OpenBackupStore(config).status());
+  VARVE_RETURN_IF_ERROR(OpenRestoreStore(config).status());
+  return RestoreOptionsOf(config).status();
+}
+
+absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& config) {
+  if (!config.Text("object_store.url").empty())
+    return OpenObjectStore(ObjectStoreSettingsOf(config));
+  for (const char* key : {"backup.interval", "backup.retention"})
+    if (!config.IsDefault(key))
+      return MakeError(Reason::CONFIG_FILE_INVALID, key, " needs object_store.url");
+  return std::unique_ptr<ObjectStore>();
+}
+
+BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store) {
+  const auto report = [](const std::string& failure) {
+    if (failure.empty()) return Log(LogLevel::kInfo, "backup", "the backup works again");
+    Log(LogLevel::kWarn, "backup", "the backup fails", {{"because", failure}});
+  };
+  return {.store = store,
+          .interval = config.Number("backup.interval"),
+          .retention = config.Number("backup.retention"),
+          .report = report};
+}
+
+absl::Status RestoreIfAsked(const Config& config, Broker& broker, FileSystem& files, bool joins,
+                            Executor& executor) {
+  VARVE_ASSIGN_OR_RETURN(RestoreOptions options, RestoreOptionsOf(config));
+  VARVE_ASSIGN_OR_RETURN(const std::unique_ptr<ObjectStore> store, OpenRestoreStore(config));
+  std::optional<MonoTime> logged;
+  options.store = store.get();
+  options.progress = [&logged](const RestoreProgress& now) { LogRestoreProgress(now, &logged); };
+  auto restore = std::make_unique<ClusterRestore>(
+      RestoreParts{files, config.Text("data_dir"), broker.directory(),
+                   broker.partitions().clock_watch(), RealClock(), executor},
+      std::move(options));
+  std::promise<absl::Status> outcome;
+  const auto finish = [&](const absl::Status& status) {
+    executor.Post([&, status] {
+      if (status.ok() && restore->loaded())
+        Log(LogLevel::kInfo, "restore", "the restore point is loaded");
+      restore.reset();
+      std::promise<absl::Status>(std::move(outcome)).set_value(status);
+    });
+  };
+  std::future<absl::Status> result = outcome.get_future();
+  executor.Post([&] { restore->Run(joins, finish); });
+  return ExplainRestoreError(result.get());
+}
+
+}  // namespace varve::server

@@ -1,0 +1,27 @@
+// The backup and the restore of a process, from its settings.
+#ifndef VARVE_SERVER_PROCESS_BACKUP_SETUP_H_
+#define VARVE_SERVER_PROCESS_BACKUP_SETUP_H_
+
+#include <memory>
+
+#include "common/object_store/object_store.h"
+#include "server/broker.h"
+#include "server/config/config.h"
+
+namespace varve::server {
+
+// For --check-config. It contacts no store. CONFIG_FILE_INVALID names the setting.
+absl::Status CheckBackupSettings(const Config& config);
+
+// Null without object_store.url.
+absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& config);
+BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store);
+
+// Blocks until the directory of the broker, which is open and not started, has what restore.url
+// asks for. `joins`: this start has found a cluster to join.
+absl::Status RestoreIfAsked(const Config& config, Broker& broker, FileSystem& files, bool joins,
+                            Executor& executor);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PROCESS_BACKUP_SETUP_H_
