@@ -15,6 +15,7 @@
 #include "client/cli/definitions/definitions_commands.h"
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/security/security_commands.h"
+#include "client/cli/topics/backup_commands.h"
 
 namespace varve::cli {
 namespace {
@@ -36,6 +37,7 @@ constexpr CommandGroup kCommandGroups[] = {{"topic", AddTopicCommands},
                                            {"cluster", AddClusterCommands},
                                            {"broker", AddBrokerCommands},
                                            {"doctor", AddDoctorCommand},
+                                           {"backup", AddBackupCommands},
                                            {"demo", AddDemoCommand},
                                            {"produce", AddProduceCommand},
                                            {"consume", AddConsumeCommand},

@@ -6,6 +6,7 @@
 
 #include "client/cli/core/command_options.h"
 #include "client/cli/core/terminal.h"
+#include "client/cli/topics/backup_commands.h"
 #include "client/cli/topics/topic_output.h"
 #include "varve/admin.h"
 
@@ -205,6 +206,7 @@ void AddTopicCommands(CLI::App& root, CommandContext& context) {
   AddTopicCompact(*topic, context);
   AddTopicDeleteRecords(*topic, context);
   AddDelete(*topic, context);
+  AddTopicRestore(*topic, context);
 }
 
 }  // namespace varve::cli

@@ -3,6 +3,7 @@
 #define VARVE_VARVE_H_
 
 #include "varve/admin.h"               // IWYU pragma: export
+#include "varve/backup_admin.h"        // IWYU pragma: export
 #include "varve/client.h"              // IWYU pragma: export
 #include "varve/cluster_status.h"      // IWYU pragma: export
 #include "varve/consumer.h"            // IWYU pragma: export

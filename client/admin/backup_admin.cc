@@ -1,0 +1,83 @@
+#include "varve/backup_admin.h"
+
+#include <type_traits>
+#include <utility>
+
+#include "client/core/admin_call.h"
+#include "client/core/blocking.h"
+#include "client/core/client_access.h"
+#include "client_wire/backup.pb.h"
+
+namespace varve {
+namespace client::backup_wire {
+namespace {
+
+template <class Reply, class Request, class Read>
+auto Perform(ClientCore& core, CallKind kind, std::string_view method, Request request, Read read) {
+  using R = Result<std::invoke_result_t<Read, const Reply&>>;
+  if (core.executor().InExecutor())
+    return R(Error(Reason::INVALID_REQUEST, "this call blocks, so a callback cannot make it"));
+  return Await<R>(core, core.options().request_timeout, [&](std::function<void(R)> done) {
+    Ask<Reply>(core, kind, StrCat("/varve.v1.BackupService/", method), std::move(request),
+               std::move(done), read);
+  });
+}
+
+varve::RestorePoint ReadPoint(const wire::RestorePoint& in) {
+  return {in.time_ms(),
+          in.complete(),
+          in.partitions(),
+          in.bytes(),
+          {in.stale_partitions().begin(), in.stale_partitions().end()}};
+}
+
+template <class Reply, class Request>
+Result<varve::RestorePoint> AskForPoint(ClientCore& core, CallKind kind, std::string_view method,
+                                        Request request) {
+  return Perform<Reply>(core, kind, method, std::move(request),
+                        [](const Reply& reply) { return ReadPoint(reply.point()); });
+}
+
+}  // namespace
+}  // namespace client::backup_wire
+
+BackupAdmin::BackupAdmin(const Client& client) : core_(client::ClientAccess::CoreOf(client)) {}
+
+// A second point does no harm, so the call may be repeated like a read.
+Result<RestorePoint> BackupAdmin::CreateRestorePoint() {
+  return client::backup_wire::AskForPoint<wire::CreateRestorePointReply>(
+      *core_, client::CallKind::kRead, "CreateRestorePoint", wire::CreateRestorePointRequest());
+}
+
+Result<BackupDescription> BackupAdmin::ListRestorePoints(uint32_t limit) {
+  wire::ListRestorePointsRequest request;
+  request.set_limit(limit);
+  return client::backup_wire::Perform<wire::ListRestorePointsReply>(
+      *core_, client::CallKind::kRead, "ListRestorePoints", std::move(request),
+      [](const wire::ListRestorePointsReply& reply) {
+        BackupDescription out{reply.store_url(), reply.generation(), reply.failure(), {}};
+        for (const wire::RestorePoint& point : reply.points())
+          out.points.push_back(client::backup_wire::ReadPoint(point));
+        return out;
+      });
+}
+
+Result<RestorePoint> BackupAdmin::VerifyRestorePoint(int64_t time_ms) {
+  wire::VerifyRestorePointRequest request;
+  request.set_time_ms(time_ms);
+  return client::backup_wire::AskForPoint<wire::VerifyRestorePointReply>(
+      *core_, client::CallKind::kWrite, "VerifyRestorePoint", std::move(request));
+}
+
+Result<RestorePoint> BackupAdmin::RestoreTopic(const TopicToRestore& topic) {
+  if (Status status = client::CheckUtf8("the new topic name", topic.new_name); !status.ok())
+    return status;
+  wire::RestoreTopicRequest request;
+  request.set_topic(topic.topic);
+  request.set_new_name(topic.new_name);
+  request.set_time_ms(topic.time_ms);
+  return client::backup_wire::AskForPoint<wire::RestoreTopicReply>(
+      *core_, client::CallKind::kWrite, "RestoreTopic", std::move(request));
+}
+
+}  // namespace varve

@@ -1,0 +1,153 @@
+#include "client/cli/topics/backup_commands.h"
+
+#include <unistd.h>
+
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <string>
+
+#include "client/cli/core/quantity.h"
+#include "client/cli/core/terminal.h"
+#include "common/base/table.h"
+#include "common/base/text.h"
+#include "varve/backup_admin.h"
+
+namespace varve::cli {
+namespace {
+
+struct PointOptions {
+  std::string point;
+  TopicToRestore topic;
+};
+
+// These calls take as long as the data does.
+Result<Client> ConnectPatiently(GlobalOptions global) {
+  if (!global.timeout_given) global.timeout = std::chrono::hours(1);
+  return Connect(global);
+}
+
+// An unreachable cluster is reported within the usual time.
+template <class Call>
+Result<RestorePoint> CallAboutPoint(const GlobalOptions& global, const std::string& point,
+                                    Call call) {
+  const Result<int64_t> time = point.empty() ? Result<int64_t>(0) : ParseTime(point);
+  if (!time.ok()) return InContext("--point", time.status());
+  if (!point.empty() && *time <= 0)
+    return UsageError("--point must be after 1970", "See 'varve backup list'.");
+  const Result<Client> probe = Connect(global);
+  if (!probe.ok()) return probe.status();
+  if (const auto listed = BackupAdmin(*probe).ListRestorePoints(1); !listed.ok())
+    return listed.status();
+  const Result<Client> client = ConnectPatiently(global);
+  if (!client.ok()) return client.status();
+  BackupAdmin admin(*client);
+  return call(admin, *time);
+}
+
+std::string DumpBackupJson(const nlohmann::ordered_json& json) {
+  return json.dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n";
+}
+
+nlohmann::ordered_json RestorePointJson(const RestorePoint& point) {
+  return {{"point", FormatTime(point.time_ms)},
+          {"time_ms", point.time_ms},
+          {"complete", point.complete}};
+}
+
+CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoint>& point) {
+  if (!point.ok()) return point.status();
+  nlohmann::ordered_json json = RestorePointJson(*point);
+  json["partitions"] = point->partitions;
+  json["bytes"] = point->bytes;
+  json["stale_partitions"] = point->stale_partitions;
+  Table table({{"POINT"}, {"STATE"}, {"PARTITIONS", Align::kRight}, {"SIZE", Align::kRight}});
+  table.AddRow({FormatTime(point->time_ms), point->complete ? "complete" : "partial",
+                std::to_string(point->partitions), HumanSize(point->bytes)});
+  const Status written =
+      WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
+                                                     : DumpBackupJson(json));
+  if (!written.ok() || point->complete) return written;
+  for (const std::string& stale : point->stale_partitions)
+    WriteErr("lacks its latest records: " + EscapeText(stale) + "\n");
+  return {kExitPartial, Status()};
+}
+
+CommandEnd ListRestorePoints(const GlobalOptions& global) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  const Result<BackupDescription> backup = BackupAdmin(*client).ListRestorePoints();
+  if (!backup.ok()) return backup.status();
+  nlohmann::ordered_json points = nlohmann::ordered_json::array();
+  Table table({{"POINT"}, {"STATE"}});
+  for (const RestorePoint& point : backup->points) {
+    points.push_back(RestorePointJson(point));
+    table.AddRow({FormatTime(point.time_ms), point.complete ? "complete" : "partial"});
+  }
+  if (global.output != OutputFormat::kTable)
+    return WriteOut(DumpBackupJson({{"store_url", backup->store_url},
+                                    {"generation", backup->generation},
+                                    {"failure", backup->failure},
+                                    {"points", points}}));
+  if (backup->store_url.empty()) {
+    Note(global, "there is no backup, because object_store.url is not set");
+    return Status();
+  }
+  Note(global, EscapeText("generation " + backup->generation + " in " + backup->store_url));
+  if (!backup->failure.empty()) Note(global, "the backup fails: " + EscapeText(backup->failure));
+  return WriteOut(table.Render(UseColour(STDOUT_FILENO)));
+}
+
+template <class Call>
+void RunAboutPoint(CLI::App& command, CommandContext& context,
+                   const std::shared_ptr<PointOptions>& options, Call call) {
+  AddCommonOptions(command, context.options, {"table", "json"});
+  command.callback([&context, options, call] {
+    context.action = [&context, options, call] {
+      return ShowRestorePoint(context.options,
+                              CallAboutPoint(context.options, options->point, call));
+    };
+  });
+}
+
+}  // namespace
+
+void AddBackupCommands(CLI::App& root, CommandContext& context) {
+  CLI::App* backup = root.add_subcommand("backup", "Make, list and verify restore points");
+  backup->require_subcommand(1);
+  const auto options = std::make_shared<PointOptions>();
+  RunAboutPoint(*AddCommand(*backup, "now", "Make a restore point, and wait until it is stored",
+                            {"varve backup now", "varve backup now -o json"}),
+                context, options,
+                [](BackupAdmin& admin, int64_t /*time*/) { return admin.CreateRestorePoint(); });
+  CLI::App* list = AddCommand(*backup, "list", "List the restore points, the newest first",
+                              {"varve backup list", "varve backup list -o json"});
+  AddCommonOptions(*list, context.options, {"table", "json"});
+  list->callback(
+      [&context] { context.action = [&context] { return ListRestorePoints(context.options); }; });
+  CLI::App* verify =
+      AddCommand(*backup, "verify", "Read and check every byte of a restore point",
+                 {"varve backup verify", "varve backup verify --point 2026-03-01T12:00:00Z"});
+  verify->add_option("--point", options->point,
+                     "The newest point at or before this time (default: the newest)");
+  RunAboutPoint(*verify, context, options,
+                [](BackupAdmin& admin, int64_t time) { return admin.VerifyRestorePoint(time); });
+}
+
+void AddTopicRestore(CLI::App& topic, CommandContext& context) {
+  const auto options = std::make_shared<PointOptions>();
+  CLI::App* command =
+      AddCommand(topic, "restore", "Bring a topic back from the backup",
+                 {"varve topic restore orders",
+                  "varve topic restore orders --as orders-old --point 2026-03-01T12:00:00Z"});
+  command->add_option("NAME", options->topic.topic, "The topic's name in the backup")->required();
+  command->add_option("--as", options->topic.new_name, "Restore it under this name");
+  command->add_option(
+      "--point", options->point,
+      "The newest point at or before this time (default: the last before its deletion)");
+  RunAboutPoint(*command, context, options, [options](BackupAdmin& admin, int64_t time) {
+    options->topic.time_ms = time;
+    return admin.RestoreTopic(options->topic);
+  });
+}
+
+}  // namespace varve::cli

@@ -1,0 +1,64 @@
+// BackupAdmin: the restore points of a cluster, and restoring single topics.
+#ifndef VARVE_BACKUP_ADMIN_H_
+#define VARVE_BACKUP_ADMIN_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "varve/api.h"
+#include "varve/client.h"
+#include "varve/status.h"
+
+namespace varve {
+inline namespace v0 {
+
+struct RestorePoint {
+  int64_t time_ms = 0;   // also its name
+  bool complete = true;  // false: some partitions are as in an earlier point
+  // A listing leaves the following out.
+  uint64_t partitions = 0;
+  uint64_t bytes = 0;
+  std::vector<std::string> stale_partitions = {};  // "orders/3: it had no leader"; at most 100
+};
+
+struct BackupDescription {
+  std::string store_url;             // empty: the cluster has no backup
+  std::string generation;            // names this cluster's objects in the store
+  std::string failure;               // why the latest attempt failed; empty if it succeeded
+  std::vector<RestorePoint> points;  // the newest first
+};
+
+struct TopicToRestore {
+  std::string topic;
+  std::string new_name = {};  // empty: the same
+  // The newest point at or before this time; 0: the last before the topic's deletion, else the
+  // newest.
+  int64_t time_ms = 0;
+};
+
+// Thread-safe. All calls block, for at most ClientOptions::request_timeout, which should be long
+// for a large backup. All but the listing fail with INVALID_CONFIG if the cluster has no object
+// store or cannot use it. Listing requires kDescribe on the cluster, and all other calls kAlter.
+class VARVE_API BackupAdmin {
+ public:
+  explicit BackupAdmin(const Client& client);
+
+  // Returns when a point is stored that has everything that was acknowledged before the call.
+  Result<RestorePoint> CreateRestorePoint();
+  // `limit` 0: all.
+  Result<BackupDescription> ListRestorePoints(uint32_t limit = 0);
+  // Reads and checks the newest point at or before the time; 0: the newest. DATA_LOSS.
+  Result<RestorePoint> VerifyRestorePoint(int64_t time_ms = 0);
+  // Returns the point, with the partitions and bytes of the topic. UNKNOWN_TOPIC, TOPIC_EXISTS.
+  Result<RestorePoint> RestoreTopic(const TopicToRestore& topic);
+
+ private:
+  std::shared_ptr<client::ClientCore> core_;
+};
+
+}  // namespace v0
+}  // namespace varve
+
+#endif  // VARVE_BACKUP_ADMIN_H_

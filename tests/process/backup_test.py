@@ -1,0 +1,148 @@
+"""Backup and restore with real brokers and clients."""
+import concurrent.futures
+import contextlib
+import os
+import pathlib
+import re
+import signal
+import subprocess
+import sys
+import threading
+
+import celery
+import confluent_kafka
+from varve_harness import SOURCE, wait_for
+from varve_harness.programs import program
+from varve_harness.s3_server import KEY_VARIABLES, S3Server
+
+
+class Shop:
+    """Writes each number to two topics in one Kafka transaction with an offset, and then sends it as a task."""
+
+    def __init__(self, cluster):
+        self.finished, self.stop = 0, threading.Event()
+        self.producer = confluent_kafka.Producer(
+            {"bootstrap.servers": cluster.bootstrap, "transactional.id": "shop", "log_level": 0})
+        consumer = confluent_kafka.Consumer({"group.id": "shop"})
+        self.group = consumer.consumer_group_metadata()
+        consumer.close()
+        self.tasks = celery.Celery(broker=f"pyamqp://{cluster[2].amqp}/")
+        self.tasks.conf.update(broker_transport_options={"confirm_publish": True, "max_retries": 0},
+                               task_publish_retry=False)
+
+    def run(self):
+        self.producer.init_transactions(60)
+        while not self.stop.is_set():
+            number = self.finished
+            self.producer.begin_transaction()
+            for topic in ("orders", "payments"):
+                self.producer.produce(topic, str(number))
+            offsets = [confluent_kafka.TopicPartition("orders", 0, number + 1)]
+            self.producer.send_offsets_to_transaction(offsets, self.group, 5)
+            self.producer.commit_transaction(5)
+            self.tasks.send_task("note", [number], ignore_result=True)
+            self.finished += 1
+
+
+def committed(cluster, topic):
+    return cluster.kcat("-C", "-t", topic, "-e", "-q", "-f", "%o:%s\n").split()
+
+
+def check_shop(cluster, acknowledged, original):
+    """Returns the number of transactions that the cluster has."""
+    consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "shop"})
+    with contextlib.closing(consumer):
+        count = consumer.committed([confluent_kafka.TopicPartition("orders", 0)], 60)[0].offset
+    assert count >= acknowledged
+    for topic in ("orders", "payments"):
+        records = wait_for(lambda topic=topic: len(read := committed(cluster, topic)) >= count and read, topic)
+        assert [record.split(":")[1] for record in records] == [str(number) for number in range(count)]
+        assert records[:len(original[topic])] == original[topic]
+    done = cluster.directory / "done"
+    done.mkdir()
+    cluster.spawn([sys.executable, "-B", "-Wignore", "-m", "celery", "--app=backup_tasks", "--quiet",
+                   f"--broker=pyamqp://{cluster[1].amqp}/", "worker", "--pool=solo", "--without-mingle",
+                   "--without-gossip"], cwd=pathlib.Path(__file__).parent, env=os.environ | {"TEST_DIRECTORY": str(done)})
+    wait_for(lambda: len(list(done.iterdir())) >= count - 1, "the tasks", 90)
+    assert all(int(file.name) < count for file in done.iterdir()), "a task is there without its transaction"
+    return count
+
+
+def test_a_destroyed_cluster_returns_on_one_broker_and_on_three(make_cluster, tmp_path):
+    url = f"file://{tmp_path}"
+    live = make_cluster(3, {"object_store.url": url, "backup.interval": "1s"})
+    for topic in ("orders", "payments"):
+        live.create_topic(topic)
+    with contextlib.closing(live.amqp()) as connection:
+        connection.channel().queue_declare("celery", durable=True)
+    shop = Shop(live)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        running = pool.submit(shop.run)
+        try:
+            wait_for(lambda: shop.finished >= 20 or (running.done() and running.result()), "transactions", 120)
+            original = {topic: live.kcat("-C", "-t", topic, "-c", 20, "-f", "%o:%s\n").split()
+                        for topic in ("orders", "payments")}
+            acknowledged = shop.finished
+            assert live.cli.json("backup", "now")["complete"]
+            for broker in live:
+                broker.wipe()
+        finally:
+            shop.stop.set()
+    one = make_cluster(1, {"restore": url})
+    count = check_shop(one, acknowledged, original)
+    one.close()
+    three = make_cluster(3, {"restore": url})
+    assert check_shop(three, acknowledged, original) == count
+    wait_for(lambda: all(broker.metric("varve_log_end_offset", topic="orders") for broker in three), "the replicas")
+    three[1].restart()
+    assert len(committed(three, "orders")) == count
+
+
+def test_users_return_from_s3_and_a_wrong_bucket_is_named(make_cluster):
+    with S3Server() as s3:
+        def started(settings):
+            cluster = make_cluster(1, {"object_store.endpoint": s3.endpoint, **settings}, start=False, login=True)
+            cluster[1].environment.update(KEY_VARIABLES)
+            cluster.start()
+            return cluster
+
+        live = started({"object_store.url": "s3://missing/varve"})
+        live[1].await_log("the backup fails")
+        assert re.search("backup_failing.*missing", live.varve("doctor", code=9), re.DOTALL)
+        assert live[1].metric("varve_backup_failing") == 1
+        live.configure({"object_store.url": "s3://bucket/varve"})
+        live[1].restart()
+        live.api.call("CreateUser", user="ann", password="her own secret")
+        point = live.cli.json("backup", "now")["point"]
+        assert live.cli.json("backup", "verify", "--point", point)["point"] == point
+        assert live[1].metric("varve_backup_age_seconds") > 0
+        restored = started({"restore.url": "s3://bucket/varve", "restore.point": point})
+        assert "ann" in restored.command_line(("ann", "her own secret")).run("user", "whoami")
+
+
+def test_a_restore_refuses_a_directory_in_use_and_an_empty_store(make_cluster, tmp_path):
+    cluster = make_cluster(1)
+    assert "object_store.url is not set" in cluster.cli.attempt("backup", "now").stderr
+    cluster.configure({"restore": f"file://{tmp_path}"})
+    for prepare, complaint in ((cluster[1].stop, "requires an empty data directory"),
+                               (cluster[1].wipe, "has no restore point")):
+        prepare()
+        cluster[1].launch()
+        assert cluster[1].await_exit() == 78 and complaint in cluster[1].log()
+
+
+def test_the_manual_works_as_written(make_cluster):
+    cluster = make_cluster(1, start=False)
+    script = "".join(re.findall(r"```sh\n(.*?)```", (SOURCE / "docs/operations/backup.md").read_text(), re.DOTALL))
+    folders = [str(pathlib.Path(program(name)).resolve().parent) for name in ("VARVED", "VARVE")]
+    addresses = {f"VARVE_{name.upper()}_ADDRESS": getattr(cluster[1], name) for name in ("grpc", "http", "kafka", "amqp")}
+    environment = cluster.cli.environment | addresses | {"PATH": ":".join([*folders, os.environ["PATH"]])}
+    with cluster[1].log_file.open("w") as log:
+        shell = cluster.spawn(["bash", "-ec", script], cwd=cluster.directory, env=environment, text=True,
+                              stdout=subprocess.PIPE, stderr=log, start_new_session=True)
+    try:
+        assert shell.wait(120) == 0
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(shell.pid, signal.SIGKILL)
+    assert shell.stdout.read().count("first order") == 2
