@@ -72,6 +72,12 @@ groups:
         annotations:
           summary: "deletion by age is paused on {{ $labels.instance }}: its clock jumped"
           runbook: "docs/operations/alerts.md#varveretentionpaused"
+      - alert: VarveBackupLate
+        expr: varve_backup_age_seconds > 900
+        labels: {severity: warning}
+        annotations:
+          summary: "the controller {{ $labels.instance }} has made no complete restore point for 15 minutes"
+          runbook: "docs/operations/alerts.md#varvebackuplate"
       - alert: VarveSuspectReplica
         expr: varve_suspect_replicas > 0
         labels: {severity: critical}

@@ -208,6 +208,26 @@ tests:
       - eval_time: 6m
         alertname: VarveRetentionPaused
         exp_alerts: []
+  - name: VarveBackupLate fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_backup_age_seconds{job="varve", instance="b1:9644"}', values: '0+15x80'}
+    alert_rule_test:
+      - eval_time: 17m
+        alertname: VarveBackupLate
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'the controller b1:9644 has made no complete restore point for 15 minutes'
+              runbook: docs/operations/alerts.md#varvebackuplate
+  - name: VarveBackupLate is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_backup_age_seconds{job="varve", instance="b1:9644"}', values: '60x80'}
+    alert_rule_test:
+      - eval_time: 17m
+        alertname: VarveBackupLate
+        exp_alerts: []
   - name: VarveSuspectReplica fires
     interval: 15s
     input_series:

@@ -149,6 +149,16 @@ def the_memory_limit_reaches_the_broker(test):
     assert {"name": "VARVE_MEMORY_LIMIT", "value": "2Gi"} in container["env"]
 
 
+def the_backup_settings_reach_the_broker(test):
+    items = render(test, *SECURE, "objectStore.url=s3://new", "objectStore.credentialsSecret=aws", "restore.url=s3://old")
+    pod = items["StatefulSet", "other-varve"]["spec"]["template"]["spec"]
+    variables = {each["name"]: each.get("value") for each in pod["containers"][0]["env"]}
+    assert (variables["VARVE_OBJECT_STORE_URL"], variables["VARVE_RESTORE_URL"]) == ("s3://new", "s3://old")
+    (volume,) = (each["name"] for each in pod["volumes"] if each.get("secret", {}).get("secretName") == "aws")
+    (mount,) = (each["mountPath"] for each in pod["containers"][0]["volumeMounts"] if each["name"] == volume)
+    assert variables["VARVE_OBJECT_STORE_CREDENTIALS_FILE"] == mount + "/credentials"
+
+
 def three_brokers_form_a_secure_cluster(test):
     run_page(test, "secrets")
     test.api.call("PATCH", test.kubelet.namespace,
@@ -271,7 +281,7 @@ def an_update_gives_outside_clients_their_addresses(test):
 
 run_cases(empty_cluster, wrong_values_are_refused_with_their_cause, the_api_server_accepts_every_variant,
           newer_kubernetes_needs_no_cluster_role_for_the_rack, the_memory_limit_reaches_the_broker,
-          three_brokers_form_a_secure_cluster,
+          the_backup_settings_reach_the_broker, three_brokers_form_a_secure_cluster,
           brokers_spread_over_zones_and_know_their_rack, the_service_monitor_describes_a_working_scrape,
           the_disruption_budget_allows_one_eviction, the_cluster_returns_after_all_addresses_change,
           a_fourth_broker_joins_without_a_restart_of_the_others, an_update_gives_outside_clients_their_addresses)

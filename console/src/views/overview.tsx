@@ -1,8 +1,8 @@
 // The cluster's health, its brokers, and the live charts.
 import type { Broker } from 'wire';
-import { CONNECTION_LOST, Finding, Health } from '../api';
-import { compact, count, duration, percent, plural, sentence, size, sum, visible } from '../format';
-import type { Polled } from '../poll';
+import { CONNECTION_LOST, Finding, Health, read } from '../api';
+import { compact, count, duration, percent, plural, sentence, size, sum, time, visible } from '../format';
+import { Polled, usePoll } from '../poll';
 import { href } from '../route';
 import { LiveChart } from '../ui/chart';
 import { Icon } from '../ui/icon';
@@ -50,6 +50,15 @@ function FindingGroup({ findings }: { findings: Finding[] }) {
   );
 }
 
+/** The age of the newest restore point. A cluster without a backup shows nothing. */
+function BackupAge() {
+  const { data } = usePoll(() => read('BackupService/ListRestorePoints', { limit: 1 }), 10_000);
+  if (!data?.storeUrl) return null;
+  const point = data.points[0];
+  const age = point && `${duration(Math.max(Date.now() - Number(point.timeMs), 0))} ago${point.complete ? '' : ', partial'}`;
+  return <div><dt>Newest restore point</dt><dd title={point && time(point.timeMs)}>{age ?? 'None yet'}</dd></div>;
+}
+
 function HealthCard({ polled, health }: { polled: Polled<Health>; health: Health }) {
   const summary = healthSummary(polled);
   const answered = Object.values(health.brokers);
@@ -70,6 +79,7 @@ function HealthCard({ polled, health }: { polled: Polled<Health>; health: Health
           <div><dt>Partitions with a leader</dt><dd>{count(sum(answered, (broker) => broker.leaders))}</dd></div>
           <div><dt>Replicas</dt><dd>{count(sum(answered, (broker) => broker.replicas))}</dd></div>
           <div><dt>Data on disk</dt><dd>{size(sum(answered, (broker) => broker.dataBytes))}</dd></div>
+          <BackupAge />
         </dl>
       </div>
       {codes.map((code) => <FindingGroup key={code} findings={health.findings.filter((finding) => finding.code === code)} />)}

@@ -30,6 +30,29 @@ auth:
     # A secret whose ca.crt signs the provider's certificate. If empty, the public authorities apply.
     caSecret: ""
 
+# The continuous backup; see docs/operations/backup.md. Further object_store.*, backup.* and restore.* settings go under "settings".
+objectStore:
+  # s3://BUCKET/PREFIX. If empty, there is no backup.
+  url: ""
+  region: ""
+  # Only for a server other than Amazon's.
+  endpoint: ""
+  # A secret whose key "credentials" is an AWS credentials file. Brokers notice when it changes.
+  credentialsSecret: ""
+  # A secret whose ca.crt signs the endpoint's certificate. If empty, the public authorities apply.
+  caSecret: ""
+
+# Starts a new release, on new volumes, from a backup. It reaches the store as objectStore says.
+restore:
+  url: ""
+  # If empty, the newest point of the only backup in the store is restored.
+  point: ""
+  generation: ""
+
+serviceAccount:
+  # For example eks.amazonaws.com/role-arn, which replaces objectStore.credentialsSecret.
+  annotations: {}
+
 # Other settings of the broker, as in its configuration file. For example: {log.format: json, storage.cache_bytes: 256MiB}
 settings: {}
 

@@ -80,6 +80,20 @@ securityContext:
 - {name: VARVE_SECURITY_OIDC_{{ snakecase $key | upper }}, value: {{ quote $value }}}
 {{- end }}
 {{- end }}
+{{- range $key, $value := .Values.objectStore }}
+{{- if and $value (eq $key "credentialsSecret") }}
+- {name: VARVE_OBJECT_STORE_CREDENTIALS_FILE, value: /etc/varve/store-credentials/credentials}
+{{- else if and $value (eq $key "caSecret") }}
+- {name: VARVE_OBJECT_STORE_CA, value: /etc/varve/store-ca/ca.crt}
+{{- else if $value }}
+- {name: VARVE_OBJECT_STORE_{{ upper $key }}, value: {{ quote $value }}}
+{{- end }}
+{{- end }}
+{{- range $key, $value := .Values.restore }}
+{{- if $value }}
+- {name: VARVE_RESTORE_{{ upper $key }}, value: {{ quote $value }}}
+{{- end }}
+{{- end }}
 # The command line reads the rest, in 'kubectl exec'.
 - {name: VARVE_SERVER, value: "{{ include "varve.name" . }}-$(VARVE_NODE_ID).{{ include "varve.podDomain" . }}:9640"}
 {{- if .Values.auth.adminPasswordSecret }}

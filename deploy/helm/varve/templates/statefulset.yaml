@@ -119,6 +119,12 @@ spec:
             {{- if (.Values.auth.oidc).caSecret }}
             - {name: oidc, mountPath: /etc/varve/oidc, readOnly: true}
             {{- end }}
+            {{- if (.Values.objectStore).credentialsSecret }}
+            - {name: store-credentials, mountPath: /etc/varve/store-credentials, readOnly: true}
+            {{- end }}
+            {{- if (.Values.objectStore).caSecret }}
+            - {name: store-ca, mountPath: /etc/varve/store-ca, readOnly: true}
+            {{- end }}
             {{- if .Values.auth.adminPasswordSecret }}
             - {name: admin, mountPath: /etc/varve/admin, readOnly: true}
             {{- end }}
@@ -140,6 +146,14 @@ spec:
         {{- end }}
         {{- with (.Values.auth.oidc).caSecret }}
         - name: oidc
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
+        {{- with (.Values.objectStore).credentialsSecret }}
+        - name: store-credentials
+          secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
+        {{- with (.Values.objectStore).caSecret }}
+        - name: store-ca
           secret: {secretName: {{ quote . }}, defaultMode: 0440}
         {{- end }}
         {{- with .Values.auth.adminPasswordSecret }}
