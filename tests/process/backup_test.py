@@ -1,5 +1,4 @@
 """Backup and restore with real brokers and clients."""
-import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -20,26 +19,32 @@ class Shop:
     """Writes each number to two topics in one Kafka transaction with an offset, and then sends it as a task."""
 
     def __init__(self, cluster):
-        self.finished, self.stop = 0, threading.Event()
+        self.finished, self.failure = 0, None
         self.producer = confluent_kafka.Producer(
             {"bootstrap.servers": cluster.bootstrap, "transactional.id": "shop", "log_level": 0})
         consumer = confluent_kafka.Consumer({"group.id": "shop"})
         self.group = consumer.consumer_group_metadata()
         consumer.close()
         self.tasks = celery.Celery(broker=f"pyamqp://{cluster[2].amqp}/")
-        self.tasks.conf.update(broker_transport_options={"confirm_publish": True, "max_retries": 0},
+        self.tasks.conf.update(broker_transport_options={"confirm_publish": True, "max_retries": 1},
                                task_publish_retry=False)
+
+    def run_until_failure(self):
+        try:
+            self.run()
+        except Exception as error:  # The test destroys the brokers under it.
+            self.failure = repr(error)
 
     def run(self):
         self.producer.init_transactions(60)
-        while not self.stop.is_set():
+        while True:
             number = self.finished
             self.producer.begin_transaction()
             for topic in ("orders", "payments"):
                 self.producer.produce(topic, str(number))
             offsets = [confluent_kafka.TopicPartition("orders", 0, number + 1)]
-            self.producer.send_offsets_to_transaction(offsets, self.group, 5)
-            self.producer.commit_transaction(5)
+            self.producer.send_offsets_to_transaction(offsets, self.group, 30)
+            self.producer.commit_transaction(30)
             self.tasks.send_task("note", [number], ignore_result=True)
             self.finished += 1
 
@@ -76,18 +81,16 @@ def test_a_destroyed_cluster_returns_on_one_broker_and_on_three(make_cluster, tm
     with contextlib.closing(live.amqp()) as connection:
         connection.channel().queue_declare("celery", durable=True)
     shop = Shop(live)
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        running = pool.submit(shop.run)
-        try:
-            wait_for(lambda: shop.finished >= 20 or (running.done() and running.result()), "transactions", 120)
-            original = {topic: live.kcat("-C", "-t", topic, "-c", 20, "-f", "%o:%s\n").split()
-                        for topic in ("orders", "payments")}
-            acknowledged = shop.finished
-            assert live.cli.json("backup", "now")["complete"]
-            for broker in live:
-                broker.wipe()
-        finally:
-            shop.stop.set()
+    threading.Thread(target=shop.run_until_failure, daemon=True).start()
+    wait_for(lambda: shop.finished >= 20 or shop.failure, "transactions", 120)
+    assert not shop.failure
+    original = {topic: live.kcat("-C", "-t", topic, "-c", 20, "-f", "%o:%s\n").split()
+                for topic in ("orders", "payments")}
+    acknowledged = shop.finished
+    assert live.cli.json("backup", "now")["complete"]
+    assert not shop.failure
+    for broker in live:
+        broker.wipe()
     one = make_cluster(1, {"restore": url})
     count = check_shop(one, acknowledged, original)
     one.close()
