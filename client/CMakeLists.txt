@@ -11,7 +11,7 @@ foreach(name error log topic cluster group transaction security queue queue_admi
     DEPENDS ${input} wire/make_lite_proto.cmake VERBATIM)
   list(APPEND wire_protos ${lite})
 endforeach()
-foreach(name error log topic cluster group transaction security queue queue_admin)
+foreach(name error log topic cluster group transaction security queue queue_admin backup)
   set(outputs ${wire_dir}/client_wire/${name}.pb.cc ${wire_dir}/client_wire/${name}.pb.h)
   add_custom_command(OUTPUT ${outputs}
     COMMAND protobuf::protoc -I ${wire_dir} --cpp_out=${wire_dir} client_wire/${name}.proto

@@ -150,7 +150,8 @@ def the_memory_limit_reaches_the_broker(test):
 
 
 def the_backup_settings_reach_the_broker(test):
-    items = render(test, *SECURE, "objectStore.url=s3://new", "objectStore.credentialsSecret=aws", "restore.url=s3://old")
+    items = render(test, *SECURE, "objectStore.url=s3://new", "objectStore.credentialsSecret=aws",
+                   "restore.url=s3://old")
     pod = items["StatefulSet", "other-varve"]["spec"]["template"]["spec"]
     variables = {each["name"]: each.get("value") for each in pod["containers"][0]["env"]}
     assert (variables["VARVE_OBJECT_STORE_URL"], variables["VARVE_RESTORE_URL"]) == ("s3://new", "s3://old")

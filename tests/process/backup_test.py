@@ -67,7 +67,8 @@ def check_shop(cluster, acknowledged, original):
     done.mkdir()
     cluster.spawn([sys.executable, "-B", "-Wignore", "-m", "celery", "--app=backup_tasks", "--quiet",
                    f"--broker=pyamqp://{cluster[1].amqp}/", "worker", "--pool=solo", "--without-mingle",
-                   "--without-gossip"], cwd=pathlib.Path(__file__).parent, env=os.environ | {"TEST_DIRECTORY": str(done)})
+                   "--without-gossip"], cwd=pathlib.Path(__file__).parent,
+                  env=os.environ | {"TEST_DIRECTORY": str(done)})
     wait_for(lambda: len(list(done.iterdir())) >= count - 1, "the tasks", 90)
     assert all(int(file.name) < count for file in done.iterdir()), "a task is there without its transaction"
     return count
@@ -138,7 +139,8 @@ def test_the_manual_works_as_written(make_cluster):
     cluster = make_cluster(1, start=False)
     script = "".join(re.findall(r"```sh\n(.*?)```", (SOURCE / "docs/operations/backup.md").read_text(), re.DOTALL))
     folders = [str(pathlib.Path(program(name)).resolve().parent) for name in ("VARVED", "VARVE")]
-    addresses = {f"VARVE_{name.upper()}_ADDRESS": getattr(cluster[1], name) for name in ("grpc", "http", "kafka", "amqp")}
+    addresses = {f"VARVE_{name.upper()}_ADDRESS": getattr(cluster[1], name)
+                 for name in ("grpc", "http", "kafka", "amqp")}
     environment = cluster.cli.environment | addresses | {"PATH": ":".join([*folders, os.environ["PATH"]])}
     with cluster[1].log_file.open("w") as log:
         shell = cluster.spawn(["bash", "-ec", script], cwd=cluster.directory, env=environment, text=True,
