@@ -114,7 +114,7 @@ VARVE_ERROR(127, UNROUTABLE, ADMISSION, NOT_APPLIED, false, kNotFound, -1, 3, "N
 VARVE_ERROR(128, RESERVED_NAME, ADMISSION, NOT_APPLIED, false, kPermissionDenied, -1, 2, "The broker owns the default exchange and the names that begin with 'amq.'. Use another name.")
 VARVE_ERROR(129, INTERNAL_EXCHANGE, ADMISSION, NOT_APPLIED, false, kPermissionDenied, -1, 2, "An internal exchange takes messages only from other exchanges. Publish to one that is bound to it.")
 VARVE_ERROR(130, EXCHANGE_IN_USE, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, -1, 4, "Remove the exchange's bindings first, or delete it unconditionally.")
-VARVE_ERROR(131, INVALID_EXCHANGE_TYPE, ADMISSION, NOT_APPLIED, false, kInvalidArgument, -1, 2, "Use the type direct, fanout, topic or headers.")
+VARVE_ERROR(131, INVALID_EXCHANGE_TYPE, ADMISSION, NOT_APPLIED, false, kInvalidArgument, -1, 2, "Use the type direct, fanout, topic, headers, x-delayed-message or x-consistent-hash.")
 VARVE_ERROR(132, QUEUE_PRECONDITION_FAILED, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, -1, 4, "Correct what the message names, then repeat the request.")
 VARVE_ERROR(133, QUEUE_ACCESS_REFUSED, ADMISSION, NOT_APPLIED, false, kPermissionDenied, -1, 5, "The operation is not allowed on this queue or exchange. The message says why.")
 VARVE_ERROR(134, INVALID_VALUE, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 87, 2, "Send values in the format that the topic's value.format names. No record of the batch was appended.")
