@@ -210,7 +210,12 @@ void DefinitionsReader::ReadUser(Fields& fields) {
   const std::string password = fields.Text("password", "");
   if (password.size() > kMaxImportedPasswordBytes)
     fields.Refuse("password", StrCat("has more than ", kMaxImportedPasswordBytes, " bytes"));
-  if (!password.empty()) request.set_password(password);
+  if (!password.empty() && name.name == "guest")
+    Omit(name,
+         "Its password is left out, because RabbitMQ admits this user only from its own machine, "
+         "and varve would admit it from any. To allow that, use 'varve user set-password'.");
+  else if (!password.empty())
+    request.set_password(password);
   if (!fields.Text("password_hash", "").empty() && password.empty())
     Omit(name, "Its password hash is left out. Give it a password with 'varve user set-password'.");
   std::vector<std::string> tags = fields.Words("tags");

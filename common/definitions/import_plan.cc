@@ -328,7 +328,13 @@ absl::Status ImportPlanner::PlanUsers() {
 absl::Status ImportPlanner::PlanAcls(const std::set<std::string>& users) {
   VARVE_ASSIGN_OR_RETURN(const auto listed, calls_.Call<v1::ListAclsReply>(v1::ListAclsRequest()));
   std::set<std::string> current, planned;
-  for (const v1::Acl& acl : listed.acls()) current.insert(KeyOf(acl));
+  // The users' permissions that exist. Adding to one could allow more than it or the file does.
+  std::set<HostedName> permitted, kept;
+  for (const v1::Acl& acl : listed.acls()) {
+    current.insert(KeyOf(acl));
+    const std::string host = HostName(acl.virtual_host());
+    if (!acl.deny() && AppliesIn(acl, host)) permitted.emplace(host, acl.user());
+  }
   for (v1::Acl& acl : wanted_.acls) {
     absl::Status known = CheckHost(acl.virtual_host());
     if (!users.contains(acl.user()))
@@ -338,10 +344,15 @@ absl::Status ImportPlanner::PlanAcls(const std::set<std::string>& users) {
       return AddContext(known, Describe("permission of", acl.virtual_host(), acl.user()));
     if (current.contains(KeyOf(acl))) {
       ++plan_.existing["acls"];
+    } else if (permitted.contains({acl.virtual_host(), acl.user()})) {
+      kept.emplace(acl.virtual_host(), acl.user());
     } else if (planned.insert(KeyOf(acl)).second) {
       plan_.missing.acls.push_back(std::move(acl));
     }
   }
+  for (const HostedName& whose : kept)
+    Omit("permission of", whose,
+         "The user has other rights there already, and keeps them. Change them with 'varve acl'.");
   return absl::OkStatus();
 }
 

@@ -14,6 +14,11 @@ def api(shared_cluster):
     return Management.of(shared_cluster[1])
 
 
+@pytest.fixture(scope="module")
+def secured(make_shared_cluster):
+    return make_shared_cluster(1, login=True)
+
+
 def load(cluster, definitions, *options):
     text = json.dumps(definitions)
     return json.loads(cluster.varve("definitions", "import", "-", "-o", "json", *options, stdin=text))
@@ -76,6 +81,37 @@ def test_permissions_allow_no_more_than_in_rabbitmq(make_cluster):
     assert {user: reaches(user) for user in patterns} == {
         "any": [True, False, True, True], "own": [True, False, False, False], "both": [True, False, True, False],
         "star": [False] * 4, "odd": [False] * 4, "keys": [False, False, True, True]}
+
+
+def test_a_permission_that_exists_is_not_widened(secured, name):
+    def granting(host, read, write=""):
+        return {"vhosts": [{"name": host}], "users": [{"name": name}],
+                "permissions": [{"user": name, "vhost": host, "configure": "", "write": write, "read": read}]}
+
+    api = Management.of(secured[1])
+    load(secured, granting(name, "^a$"))
+    before = api.get(f"permissions/{name}/{name}")
+    assert not left_out(load(secured, granting(name, "^a$")))
+    for other in (granting(name, "^b$"), granting(name, "^a$", ".*")):
+        assert left_out(load(secured, other)) == {("permission of", name)}
+        assert api.get(f"permissions/{name}/{name}") == before
+    assert not left_out(load(secured, granting("/", "^b$")))
+    assert api.get(f"permissions/%2F/{name}")["read"] == "^b$"
+
+
+def test_guest_gets_no_password_that_works_from_other_machines(secured):
+    report = load(secured, {"users": [{"name": "guest", "password": "guest"}]})
+    assert left_out(report) == {("user", "guest")}
+    assert Management.of(secured[1], ("guest", "guest")).send("GET", "whoami").status == 401
+
+
+def test_an_export_says_that_it_lacks_what_its_user_may_not_see(secured, name):
+    load(secured, {"vhosts": [{"name": name}], "users": [{"name": name, "password": "secret"}],
+                   "permissions": [{"user": name, "vhost": name, "configure": ".*", "write": ".*", "read": ".*"}],
+                   "policies": [{"name": "cap", "vhost": name, "pattern": "", "definition": {"max-length": 1}}]})
+    done = secured.command_line((name, "secret")).attempt("definitions", "export", "--vhost", name)
+    assert json.loads(done.stdout)["policies"] == [] and "describe-configs" in done.stderr
+    assert secured.cli.attempt("definitions", "export", "--vhost", name).stderr == ""
 
 
 def test_one_virtual_host_goes_where_it_is_told(shared_cluster, api, name, tmp_path):
