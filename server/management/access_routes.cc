@@ -190,6 +190,14 @@ Json PermissionJson(const AclsByPermission::value_type& entry) {
 HttpResult PermissionsAnswer(ApiCall& call, const std::optional<std::string>& user,
                              const std::optional<std::string>& virtual_host) {
   VARVE_ASSIGN_OR_RETURN(const auto found, FindPermissions(*call.cluster, user, virtual_host));
+  if (user) {
+    VARVE_ASSIGN_OR_RETURN(const auto listed, FindUsers(*call.cluster, user));
+    if (listed.users().empty()) return NotFoundAnswer();
+  }
+  if (virtual_host) {
+    VARVE_ASSIGN_OR_RETURN(const auto hosts, FindHosts(*call.cluster, *virtual_host));
+    if (hosts.empty()) return NotFoundAnswer();
+  }
   std::vector<Json> items;
   for (const auto& entry : found) items.push_back(PermissionJson(entry));
   return ListAnswer(call, std::move(items));
@@ -202,6 +210,28 @@ HttpResult GetPermission(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(const auto found,
                          FindPermissions(*call.cluster, call.names[1], call.names[0]));
   return found.empty() ? NotFoundAnswer() : ObjectAnswer(call, PermissionJson(*found.begin()));
+}
+
+// Warnings about the user's rights in the virtual host that its permission does not control.
+absl::StatusOr<std::vector<std::string>> RightsBeyondPermission(Backend& cluster,
+                                                                const std::string& user,
+                                                                const std::string& host) {
+  using Warnings = std::vector<std::string>;
+  VARVE_ASSIGN_OR_RETURN(const auto users, FindUsers(cluster, user));
+  if (!users.users().empty() && users.users(0).super_user())
+    return Warnings{"The user is a super user, so it has every right whatever its permissions."};
+  for (const std::string& whose : {user, std::string("*")}) {
+    v1::ListAclsRequest request;
+    request.mutable_filter()->set_user(whose);
+    VARVE_ASSIGN_OR_RETURN(const auto listed, cluster.Call<v1::ListAclsReply>(request));
+    for (const v1::Acl& acl : listed.acls())
+      if (!acl.deny() && definitions::AppliesIn(acl, host) &&
+          (acl.user() == "*" || acl.virtual_host() == "*"))
+        return Warnings{
+            "ACLs for every user or for every virtual host give the user further rights here; see "
+            "'varve acl list'."};
+  }
+  return Warnings();
 }
 
 HttpResult PutPermission(ApiCall& call) {
@@ -218,6 +248,10 @@ HttpResult PutPermission(ApiCall& call) {
   if (users.users().empty() || hosts.empty() || !definitions::IsUserName(user))
     return MakeError(Reason::INVALID_REQUEST, "vhost_or_user_not_found");
   VARVE_ASSIGN_OR_RETURN(AclsByPermission found, FindPermissions(*call.cluster, user, host));
+  VARVE_ASSIGN_OR_RETURN(auto warnings, RightsBeyondPermission(*call.cluster, user, host));
+  warnings.insert(warnings.end(), wanted.narrower.begin(), wanted.narrower.end());
+  if (wanted.acls.empty())
+    warnings.emplace_back("A permission that allows nothing is not stored, and is not listed.");
   const bool created = found.empty();
   // The ACLs that stay are not touched, so that the connections that use them stay open.
   std::set<std::string> staying;
@@ -227,15 +261,17 @@ HttpResult PutPermission(ApiCall& call) {
                 [&](const v1::Acl& acl) { return staying.contains(definitions::KeyOf(acl)); });
   VARVE_RETURN_IF_ERROR(definitions::CreateAcls(*call.cluster, wanted.acls));
   VARVE_RETURN_IF_ERROR(definitions::DeleteAcls(*call.cluster, obsolete));
-  return WithWarnings(DoneAnswer(created), wanted.narrower);
+  return WithWarnings(DoneAnswer(created), warnings);
 }
 
 HttpResult RemovePermission(ApiCall& call) {
   VARVE_ASSIGN_OR_RETURN(const auto found,
                          FindPermissions(*call.cluster, call.names[1], call.names[0]));
   if (found.empty()) return NotFoundAnswer();
+  VARVE_ASSIGN_OR_RETURN(const auto warnings,
+                         RightsBeyondPermission(*call.cluster, call.names[1], call.names[0]));
   VARVE_RETURN_IF_ERROR(definitions::DeleteAcls(*call.cluster, found.begin()->second));
-  return DoneAnswer();
+  return WithWarnings(DoneAnswer(), warnings);
 }
 
 constexpr Route kAccessRoutes[] = {{"GET", "vhosts", GetVirtualHosts},

@@ -85,6 +85,26 @@ def test_logins_rights_and_the_audit_log_apply(secured):
     admin.call("DELETE", "vhosts/rights")
 
 
+def test_a_change_of_a_permission_warns_of_the_rights_that_remain(shared_cluster, api, name):
+    def warning(method, read=".*"):
+        answer = api.send(method, f"permissions/{name}/{name}", {"configure": "", "write": "", "read": read})
+        assert answer.status < 300, answer.body
+        return answer.headers.get("Varve-Warning", "")
+
+    for path in (f"vhosts/{name}/permissions", f"users/{name}/permissions"):
+        assert api.send("GET", path).status == 404
+    api.call("PUT", f"vhosts/{name}")
+    api.call("PUT", f"users/{name}", {"tags": ""})
+    assert (warning("PUT"), warning("DELETE")) == ("", "")
+    assert "not stored" in warning("PUT", read="")
+    for whose, host in ((name, "*"), ("*", name)):
+        shared_cluster.varve("acl", "allow", whose, "--vhost", host, "--queue", name, "--read")
+        assert "further rights" in warning("PUT") and "further rights" in warning("DELETE")
+        shared_cluster.varve("acl", "delete", whose, "--vhost", host, "--queue", name)
+    api.call("PUT", f"users/{name}", {"tags": "administrator"})
+    assert "super user" in warning("PUT") and "super user" in warning("DELETE")
+
+
 def test_a_page_of_another_site_cannot_use_it(api, name):
     for headers in ({"Origin": "https://example.com"}, {"Origin": "null"}, {"Origin": f"http://{api.address}"},
                     {"Sec-Fetch-Site": "cross-site", "Sec-Fetch-Mode": "no-cors"}, BROWSER | {"Accept": "image/*"},
