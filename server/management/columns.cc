@@ -1,6 +1,7 @@
 #include "server/management/columns.h"
 
 #include <set>
+#include <span>
 
 #include "absl/strings/str_split.h"
 #include "common/base/strings.h"
@@ -19,6 +20,21 @@ const definitions::Json* FindColumn(const definitions::Json& object,
   return at;
 }
 
+// A path that meets an array continues in each of its elements.
+void CopyColumn(const definitions::Json& from, std::span<const std::string> path,
+                definitions::Json& to) {
+  if (path.empty() || from.is_primitive()) {
+    to = from;
+    return;
+  }
+  if (to.is_null()) to = definitions::Json(from.type());
+  if (from.is_array()) {
+    for (size_t i = 0; i < from.size(); ++i) CopyColumn(from[i], path, to[i]);
+  } else if (const auto found = from.find(path.front()); found != from.end()) {
+    CopyColumn(*found, path.subspan(1), to[path.front()]);
+  }
+}
+
 }  // namespace
 
 Columns::Columns(std::string_view list) {
@@ -30,13 +46,7 @@ Columns::Columns(std::string_view list) {
 definitions::Json Columns::Select(definitions::Json object) const {
   if (paths_.empty()) return object;
   definitions::Json selected = definitions::Json::object();
-  for (const std::vector<std::string>& path : paths_) {
-    const definitions::Json* value = FindColumn(object, path);
-    if (value == nullptr) continue;
-    definitions::Json* place = &selected;
-    for (const std::string& key : path) place = &(*place)[key];
-    *place = *value;
-  }
+  for (const std::vector<std::string>& path : paths_) CopyColumn(object, path, selected);
   return selected;
 }
 

@@ -177,6 +177,16 @@ def test_a_binding_with_arguments_is_found_by_its_location(api, name):
     assert api.get(below + places[1])["arguments"] == {"n": 2}
 
 
+def test_columns_reach_into_arrays(shared_cluster, api, name):
+    with shared_cluster.amqp() as connection:
+        channel = connection.channel()
+        channel.queue_declare(name)
+        channel.basic_consume(name, print, consumer_tag="one")
+        columns = "consumers,consumer_details.consumer_tag,consumer_details.queue.name,absent.x"
+        assert api.get(f"queues/%2F/{name}?columns={columns}") == {
+            "consumers": 1, "consumer_details": [{"consumer_tag": "one", "queue": {"name": name}}]}
+
+
 def test_long_lists_come_in_parts_and_leave_the_probes_alone(cluster):
     api, names = Management.of(cluster[1]), [f"q{number:04}" for number in range(1100)]
     api.call("POST", "definitions/%2F", {"queues": [{"name": name, "arguments": {"x-max-length": number % 7}}
