@@ -283,6 +283,9 @@ def test_the_command_line_and_monitoring_show_the_virtual_host(scene: Scene, nam
               f'varve_queue_ready_messages{{queue="{name}",vhost="{scene.a}"}}': 2}
     wait_for(lambda: series.items() <= scene.cluster[1].metrics().items(), "both series")
     assert f'queue "{name}" in virtual host "{scene.a}" has 2' in cli.attempt("doctor", "--queue-wait", "1ms").stdout
+    assert [(each["virtual_host"], each["ready"]) for each in cli.json("top", "--interval", "100ms")["queues"]
+            if each["name"] == name] == [("/", 0), (scene.a, 2)]
+    assert scene.a in cli.run("top", "-n", 1, "--view", "queues", "--interval", "100ms")
     scene.open(scene.a)
     assert [each["virtual_host"] for each in cli.json("client", "list", *where)] == [scene.a]
     assert scene.a in cli.run("client", "list") and scene.a in cli.run("queue", "list", "--all-vhosts")

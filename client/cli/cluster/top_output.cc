@@ -38,6 +38,23 @@ nlohmann::ordered_json NumberOrNull(std::optional<Number> number) {
   return number ? nlohmann::ordered_json(*number) : nlohmann::ordered_json();
 }
 
+TopSection QueueSection(const TopFrame& frame) {
+  TopSection queues{"queues", {"QUEUE", "CONSUMERS", "READY", "UNACKED", "IN/S", "ACKS/S"}};
+  const bool shows_hosts = std::any_of(frame.queues.begin(), frame.queues.end(),
+                                       [](const auto& entry) { return entry.first.first != "/"; });
+  if (shows_hosts) queues.headings.emplace_back("VHOST");
+  for (const auto& [key, queue] : frame.queues) {
+    const auto& [virtual_host, name] = key;
+    const QueueStatistics& has = queue.statistics;
+    queues.rows.push_back(
+        {{static_cast<double>(has.ready), queue.published_per_second.value_or(0)},
+         {TopName(name), TopCount(has.consumers), TopCount(has.ready), TopCount(has.unacknowledged),
+          TopCount(queue.published_per_second), TopCount(queue.acknowledged_per_second)}});
+    if (shows_hosts) queues.rows.back().cells.push_back(TopName(virtual_host));
+  }
+  return queues;
+}
+
 std::vector<TopSection> TopSections(const TopFrame& frame) {
   TopSection brokers{"brokers",
                      {"BROKER", "STATE", "DISK", "LEADERS", "REPLICAS", "DATA", "RECORDS/S"}};
@@ -70,15 +87,7 @@ std::vector<TopSection> TopSections(const TopFrame& frame) {
          {TopName(name), TopCount(group.members), TopCount(group.lag_records),
           TopCount(group.records_per_second)}});
   }
-  TopSection queues{"queues", {"QUEUE", "CONSUMERS", "READY", "UNACKED", "IN/S", "ACKS/S"}};
-  for (const auto& [name, queue] : frame.queues) {
-    const QueueStatistics& has = queue.statistics;
-    queues.rows.push_back(
-        {{static_cast<double>(has.ready), queue.published_per_second.value_or(0)},
-         {TopName(name), TopCount(has.consumers), TopCount(has.ready), TopCount(has.unacknowledged),
-          TopCount(queue.published_per_second), TopCount(queue.acknowledged_per_second)}});
-  }
-  return {std::move(brokers), std::move(topics), std::move(groups), std::move(queues)};
+  return {std::move(brokers), std::move(topics), std::move(groups), QueueSection(frame)};
 }
 
 // Gives each section one line in turn. A section that is cut uses its last line to say so.
@@ -167,9 +176,10 @@ std::string RenderTopJson(const TopFrame& frame) {
                               {"lag_records", NumberOrNull(group.lag_records)},
                               {"records_per_second", NumberOrNull(group.records_per_second)}});
   }
-  for (const auto& [name, queue] : frame.queues) {
+  for (const auto& [key, queue] : frame.queues) {
     json["queues"].push_back(
-        {{"name", name},
+        {{"name", key.second},
+         {"virtual_host", key.first},
          {"consumers", queue.statistics.consumers},
          {"ready", queue.statistics.ready},
          {"unacknowledged", queue.statistics.unacknowledged},

@@ -52,7 +52,7 @@ Result<TopFrame> TopSampler::Sample() {
   auto partitions =
       std::async(std::launch::async, [&] { return Admin(client_).DescribePartitions(""); });
   auto groups = std::async(std::launch::async, [&] { return DescribeTopGroups(client_); });
-  auto queues = std::async(std::launch::async, [&] { return QueueClient(client_).List(); });
+  auto queues = std::async(std::launch::async, [&] { return QueueClient(client_).ListAll(); });
   const Result<ClusterStatus> cluster = Admin(client_).DescribeCluster();
   if (!cluster.ok()) return cluster.status();
   seconds_ = std::chrono::duration<double>(began - std::exchange(sampled_, began)).count();
@@ -114,9 +114,10 @@ void TopSampler::AddGroups(const std::vector<GroupDescription>& groups, TopFrame
 void TopSampler::AddQueues(const std::vector<QueueDescription>& queues, TopFrame& frame) {
   for (const QueueDescription& queue : queues) {
     const QueueStatistics& counts = queue.statistics;
-    frame.queues[queue.name] = {
-        counts, Rate("published " + queue.name, static_cast<int64_t>(counts.published)),
-        Rate("acknowledged " + queue.name, static_cast<int64_t>(counts.acknowledged))};
+    const std::string key = queue.virtual_host + "\n" + queue.name;
+    frame.queues[{queue.virtual_host, queue.name}] = {
+        counts, Rate("published " + key, static_cast<int64_t>(counts.published)),
+        Rate("acknowledged " + key, static_cast<int64_t>(counts.acknowledged))};
   }
 }
 

@@ -47,7 +47,7 @@ struct TopFrame {
   std::map<uint32_t, Broker> brokers;
   std::map<std::string, Topic> topics;
   std::map<std::string, Group> groups;
-  std::map<std::string, Queue> queues;
+  std::map<std::pair<std::string, std::string>, Queue> queues;  // by virtual host and name
   std::vector<std::string> warnings;  // about the parts that could not be read
 };
 
