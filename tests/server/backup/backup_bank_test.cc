@@ -268,12 +268,6 @@ TEST(BackupBankTest, NoticesACutWithoutTheHold) {
   RecordProperty("finding", finding);
   EXPECT_NE(finding, "");
 }
-
-TEST(BackupBankTest, NoticesCompactionBeyondTheCut) {
-  const std::string finding = FindingWith(Defect::kCompactedBeyondCut);
-  RecordProperty("finding", finding);
-  EXPECT_NE(finding, "");
-}
 #endif
 
 }  // namespace

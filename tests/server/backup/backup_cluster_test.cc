@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
@@ -77,6 +78,33 @@ class BackupClusterTest : public testing::Test {
     EXPECT_EQ(Restore(1), absl::OkStatus());
     return restored_->Await<EndTransactionReply>(BackedUpCluster::End("shop", pair)).ok();
   }
+  // The upload begins only after compaction has removed the value that a key had at the cut.
+  bool KeyOutlivesLateUpload() {
+    Start(3);
+    std::string topic;
+    for (int i = 0; topic.empty() || live_->sim.LeaderOf(topic, 0) == live_->sim.Controller(); ++i)
+      EXPECT_TRUE(
+          live_->CreateTopic(topic = StrCat("state-", i), {{"cleanup.policy", "compact"}}).ok());
+    live_->sim.scheduler.RunFor(10 * kSecond);
+    Write({topic, "old", "key"});
+    Write({topic, "before the cut", "second"});
+    const MonoTime late_until = live_->sim.scheduler.Now() + kSecond;
+    live_->sim.calls().DelayBackupCalls([this, late_until](const BackupPeerRequest& request) {
+      stored::BackupCall call;
+      const bool uploads = call.ParseFromString(request.call) && call.tasks_size() > 0;
+      return uploads && live_->sim.scheduler.Now() < late_until ? 15 * kSecond : 0;
+    });
+    live_->Send<RestorePointInfo>(
+        BackedUpCluster::Method(&Broker::backup, &BrokerBackup::CreateRestorePoint, {}),
+        [](const absl::StatusOr<RestorePointInfo>&) {});
+    live_->sim.scheduler.RunFor(kSecond);
+    Write({topic, "after the cut", "third"});
+    for (int i = 0; i < 20; ++i) Write({topic, std::string(10'000, 'x'), "key"});
+    live_->sim.scheduler.RunFor(20 * kSecond);
+    EXPECT_EQ(Restore(1), absl::OkStatus());
+    return std::ranges::any_of(restored_->Read(topic).value(),
+                               [](const PlainRecord& record) { return record.key == "key"; });
+  }
   // Verifies every point that is left after the first ones have expired.
   absl::Status OutliveRetention() {
     Start(1, {.interval = kSecond, .retention = 5 * kSecond});
@@ -141,7 +169,7 @@ TEST_F(BackupClusterTest, ARestoreResumesAfterEveryPowerCut) {
     node.Start();
     restored_->sim.scheduler.RunUntil(
         [&] { return node.waits_for() == "the restore" || !node.failure().ok(); }, 10 * kSecond);
-    restored_->sim.scheduler.RunFor(cuts * 5 * kMillisecond);
+    restored_->sim.scheduler.RunFor(cuts * kMillisecond);
   }
   ASSERT_EQ(restored_->AwaitStart(), absl::OkStatus());
   EXPECT_GT(cuts, 5);
@@ -151,6 +179,10 @@ TEST_F(BackupClusterTest, ARestoreResumesAfterEveryPowerCut) {
 TEST_F(BackupClusterTest, AProducerThatSurvivesIsFenced) {
   EXPECT_FALSE(SurvivorCommits());
   EXPECT_THAT(restored_->Values("orders"), IsEmpty());
+}
+
+TEST_F(BackupClusterTest, CompactionBeyondTheCutLosesNoKey) {
+  EXPECT_TRUE(KeyOutlivesLateUpload());
 }
 
 TEST_F(BackupClusterTest, ATrimmedLogKeepsItsStartAndHidesAbortedRecords) {
@@ -311,6 +343,8 @@ TEST(BackupCutTest, ADeposedLeaderDoesNotCount) { EXPECT_FALSE(DeposedLeaderCoun
 TEST_F(BackupClusterTest, NoticesPlantedDefects) {
   const WithDefect unconfirmed(Defect::kCutUnconfirmed);
   EXPECT_TRUE(DeposedLeaderCounts());
+  const WithDefect compacted(Defect::kCompactedBeyondCut);
+  EXPECT_FALSE(KeyOutlivesLateUpload());
   const WithDefect survivor(Defect::kProducerSurvives);
   EXPECT_TRUE(SurvivorCommits());
   const WithDefect collector(Defect::kCollectsNamedPacks);
