@@ -37,12 +37,19 @@ absl::StatusOr<stored::BackupAnswer> ReadBackupAnswer(const absl::StatusOr<Forwa
   return MakeError(Reason::INTERNAL, "another broker's answer about the backup does not parse");
 }
 
-// Without a time, a topic comes from the last point before its latest deletion.
-WallTime WantedTime(const stored::BackupCall& call, const Manifest& newest) {
-  int64_t time = call.point_ms();
+// Without a time, a topic comes from the last point before its latest deletion. No manifest lists a
+// deletion that came after the newest point.
+WallTime WantedTime(const stored::BackupCall& call, const Manifest& newest,
+                    const Catalogue& catalogue) {
+  if (call.point_ms() != 0) return WallTime(call.point_ms());
+  for (const stored::ManifestTopic& topic : newest.topics())
+    if (topic.name() == call.topic() && !topic.group_ids().empty() &&
+        !catalogue.HasGroup(GroupId(topic.group_ids(0))))
+      return WallTime{};
+  WallTime time;
   for (const stored::DeletedTopic& deleted : newest.deleted())
-    if (call.point_ms() == 0 && deleted.name() == call.topic()) time = deleted.last_point_ms();
-  return WallTime(time);
+    if (deleted.name() == call.topic()) time = WallTime(deleted.last_point_ms());
+  return time;
 }
 
 }  // namespace
@@ -191,7 +198,8 @@ void BackupEngine::ReadPoint(const stored::BackupCall& call, Reply<Manifest> rep
   leader_->WithChain(
       [this, call, reply = std::move(reply)](const absl::StatusOr<PointChain*>& chain) mutable {
         if (!chain.ok()) return reply(chain.status());
-        const auto point = FindPoint((*chain)->points(), WantedTime(call, (*chain)->head()));
+        const auto point =
+            FindPoint((*chain)->points(), WantedTime(call, (*chain)->head(), parts_.catalogue));
         if (!point.ok()) return reply(point.status());
         calls_.ReadManifest(*point, std::move(reply));
       });

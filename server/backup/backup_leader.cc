@@ -111,6 +111,12 @@ void BackupLeader::OnChain(std::vector<PointName> points, Manifest newest) {
 void BackupLeader::BeginRound() {
   if (!chain_) return LoadChain();
   for (PointDone& done : std::exchange(asking_, {})) served_.push_back(std::move(done));
+  // Rounds name the objects, so a round that is used again would overwrite packs of stored points.
+  if (!chain_->points().empty() && chain_->points().back().round > RoundId{term_.value(), rounds_})
+    return Fail(MakeError(Reason::INVALID_CONFIG,
+                          "the store has restore points from a later state of this cluster, as "
+                          "after a start from a disk image: restore from them, or move ",
+                          GenerationPrefix(generation_), " out of the store"));
   cut_at_ = parts_.clock.Now();
   const RoundOptions options{{term_.value(), ++rounds_},
                              std::min(kFirstHold << retries_, CutTaker::kLongestHold),

@@ -69,6 +69,9 @@ void PointChain::Advance(Manifest header, const RoundResult& result, WallTime ho
   }
   AddLogs(result, &next);
   AddDeletedTopics(horizon, &next);
+  // A gap brings back the head's image, also one that was dropped as damaged.
+  for (const auto& [group, cause] : result.gaps)
+    if (!images_.contains(group)) Distrust(group);
   head_ = std::move(next);
   ResetImages();
 }

@@ -9,6 +9,7 @@
 
 #include "server/backup/cut_taker.h"
 #include "server/cluster/broker_watch.h"
+#include "server/partition/partition_host.h"
 #include "tests/server/backup/backed_up_cluster.h"
 
 namespace varve::server {
@@ -54,6 +55,12 @@ class BackupClusterTest : public testing::Test {
     return live_
         ->Await<RestorePointInfo>(
             BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic, request))
+        .status();
+  }
+  absl::Status DeleteTopic(const std::string& name) {
+    return live_->sim
+        .Ask(live_->sim.Controller().value(), &BrokerService::DeleteTopic,
+             DeleteTopicRequest{name, {}, {}})
         .status();
   }
   std::vector<std::string> Keys(std::string_view part) {
@@ -293,6 +300,25 @@ TEST_F(BackupClusterTest, DamageIsNamedAndTheNextPointIsWholeAgain) {
   EXPECT_THAT(restored_->Values("orders"), ElementsAre("first"));
 }
 
+TEST_F(BackupClusterTest, DamageIsNotForgottenInAPartialPoint) {
+  Start(3);
+  std::string topic;
+  for (int i = 0; topic.empty() || live_->sim.LeaderOf(topic, 0) == live_->sim.Controller(); ++i)
+    ASSERT_TRUE(live_->CreateTopic(topic = StrCat("lonely-", i), {}, 1, 1).ok());
+  ASSERT_TRUE(live_->Backup().ok());
+  Write({topic, "first"});
+  ASSERT_TRUE(live_->Backup().ok());
+  live_->bucket().objects().erase(Keys("/packs/").back());
+  ASSERT_THAT(std::string(MessageOf(live_->Verify().status())), HasSubstr(topic));
+  SimNode& leader = live_->sim.node(live_->sim.LeaderOf(topic, 0).value());
+  leader.Crash();
+  ASSERT_FALSE(live_->Backup().value().complete);
+  leader.Start();
+  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
+  ASSERT_TRUE(live_->Backup().value().complete);
+  EXPECT_EQ(live_->Verify().status(), absl::OkStatus());
+}
+
 TEST_F(BackupClusterTest, ExpiredPointsAndTheirPacksAreDeleted) {
   EXPECT_EQ(OutliveRetention(), absl::OkStatus());
   EXPECT_LE(Keys("/points/").size(), 8);
@@ -305,10 +331,7 @@ TEST_F(BackupClusterTest, ADeletedTopicComesBackBesideItsSuccessor) {
   Write({"orders", "undecided", {}, "shop", Open("shop")});
   Write({"orders", values.emplace_back("last")});
   ASSERT_TRUE(live_->Backup().ok());
-  ASSERT_TRUE(live_->sim
-                  .Ask(live_->sim.Controller().value(), &BrokerService::DeleteTopic,
-                       DeleteTopicRequest{"orders", {}, {}})
-                  .ok());
+  ASSERT_TRUE(DeleteTopic("orders").ok());
   ASSERT_TRUE(live_->CreateTopic("orders").ok());
   ASSERT_TRUE(live_->Backup().ok());
   EXPECT_EQ(ReasonOf(RestoreTopic({"orders"})), Reason::TOPIC_EXISTS);
@@ -319,6 +342,66 @@ TEST_F(BackupClusterTest, ADeletedTopicComesBackBesideItsSuccessor) {
   live_->sim.node(live_->sim.LeaderOf("old", 0).value()).Crash();
   EXPECT_EQ(live_->Values("old"), values);
   EXPECT_TRUE(live_->Backup().value().complete);
+}
+
+TEST_F(BackupClusterTest, ATopicThatWasDeletedTwiceComesBackAsItWasLast) {
+  Start(1);
+  Write({"orders", "first life"});
+  ASSERT_TRUE(live_->Backup().ok());
+  ASSERT_TRUE(DeleteTopic("orders").ok());
+  ASSERT_TRUE(live_->CreateTopic("orders").ok());
+  Write({"orders", "second life"});
+  ASSERT_TRUE(live_->Backup().ok());
+  ASSERT_TRUE(DeleteTopic("orders").ok());
+  ASSERT_EQ(RestoreTopic({"orders"}), absl::OkStatus());
+  EXPECT_THAT(live_->Values("orders"), ElementsAre("second life"));
+}
+
+TEST_F(BackupClusterTest, ABrokerFromADiskImageDoesNotOverwriteTheBackup) {
+  Start(1);
+  SimNode& node = live_->sim.node(0);
+  node.Crash();
+  const DiskImage image = node.TakeImage();
+  node.Start();
+  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
+  Write({"orders", "after the image"});
+  ASSERT_TRUE(live_->Backup().ok());
+  const StoredObjects before = live_->bucket().objects();
+  node.Crash();
+  node.RestoreImage(image);
+  node.Start();
+  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
+  Write({"orders", "another"});
+  EXPECT_THAT(std::string(MessageOf(live_->Backup().status())), HasSubstr("disk image"));
+  EXPECT_TRUE(live_->bucket().objects() == before);
+  ASSERT_EQ(RestoreTopic({"orders", "lost"}), absl::OkStatus());
+  EXPECT_THAT(live_->Values("lost"), ElementsAre("after the image"));
+  live_->bucket().objects().clear();
+  EXPECT_EQ(live_->Backup().status(), absl::OkStatus());
+  node.Crash();
+  node.Start();
+  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
+  EXPECT_EQ(live_->Backup().status(), absl::OkStatus());
+}
+
+TEST_F(BackupClusterTest, ABrokerThatJoinsPausesRetentionOnlyOnTheDayOfTheRestore) {
+  constexpr int64_t kDayMs = int64_t{24} * 3600 * 1000;
+  Start(1);
+  ASSERT_TRUE(live_->Backup().ok());
+  restore_after_ms_ = 30 * kDayMs;
+  ASSERT_EQ(Restore(3), absl::OkStatus());
+  ASSERT_TRUE(restored_->Backup().ok());
+  const auto pause_after_joining = [&](SimNode& node) {
+    restored_->sim.scheduler.RunFor(20 * kSecond);
+    node.Crash();
+    node.Wipe();
+    node.Start();
+    EXPECT_EQ(restored_->AwaitStart(), absl::OkStatus());
+    return node.broker().partitions().clock_watch().Check();
+  };
+  EXPECT_THAT(pause_after_joining(restored_->sim.node(2)), HasSubstr("restored"));
+  restored_->sim.scheduler.SetWall(restored_->Wall() + 2 * kDayMs);
+  EXPECT_THAT(pause_after_joining(restored_->sim.node(0)), testing::Not(HasSubstr("restored")));
 }
 
 // Three voters, of which the first led in term 4 and has not heard of term 5.
