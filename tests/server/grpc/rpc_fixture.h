@@ -57,7 +57,8 @@ class RpcFixture : public ::testing::Test {
     ASSERT_TRUE(ready.get_future().get().ok());
     auto server = GrpcServer::Start({.address = "127.0.0.1:0",
                                      .security = broker_->services().security_service,
-                                     .queues = broker_->services().queues},
+                                     .queues = broker_->services().queues,
+                                     .backup = broker_->services().backup},
                                     broker_->service(), broker_->groups(), broker_->transactions(),
                                     broker_->gate(), broker_->workers(), RealClock(), *timers_);
     ASSERT_TRUE(server.ok()) << server.status();

@@ -9,6 +9,7 @@
 
 #include "common/base/strings.h"
 #include "server/api/gate.h"
+#include "varve/v1/backup.pb.h"
 #include "varve/v1/cluster.pb.h"
 #include "varve/v1/group.pb.h"
 #include "varve/v1/log.pb.h"
@@ -35,7 +36,8 @@ TEST(RpcMatrixTest, EveryRpcHasExactlyOneRowAndEveryRowAnRpc) {
        {v1::ProduceRequest::descriptor()->file(), v1::CreateTopicRequest::descriptor()->file(),
         v1::GetFeaturesRequest::descriptor()->file(), v1::HeartbeatRequest::descriptor()->file(),
         v1::EndTransactionRequest::descriptor()->file(), v1::WhoAmIRequest::descriptor()->file(),
-        v1::Queue::descriptor()->file(), v1::Exchange::descriptor()->file()})
+        v1::Queue::descriptor()->file(), v1::Exchange::descriptor()->file(),
+        v1::RestoreTopicRequest::descriptor()->file()})
     methods.merge(MethodsOf(*file));
   EXPECT_GE(methods.size(), 11u);
   std::map<std::string, int> rows;
