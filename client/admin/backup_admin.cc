@@ -41,6 +41,8 @@ Result<varve::RestorePoint> AskForPoint(ClientCore& core, CallKind kind, std::st
 }  // namespace
 }  // namespace client::backup_wire
 
+namespace wire = client::wire;
+
 BackupAdmin::BackupAdmin(const Client& client) : core_(client::ClientAccess::CoreOf(client)) {}
 
 // A second point does no harm, so the call may be repeated like a read.

@@ -120,7 +120,7 @@ absl::Status Install(const Definitions& missing, Installation& installation) {
 
 absl::Status InstallOrUndo(ClusterCalls& calls, const Definitions& missing) {
   Installation installation(calls);
-  const absl::Status status = Install(missing, installation);
+  absl::Status status = Install(missing, installation);
   if (status.ok()) return status;
   const absl::Status undone = installation.Undo();
   if (undone.ok() && !installation.in_doubt())

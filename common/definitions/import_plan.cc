@@ -203,7 +203,7 @@ absl::Status ImportPlanner::CheckEnds(const v1::Binding& binding) {
   v1::DescribeQueueRequest request;
   request.set_virtual_host(host);
   request.set_queue(name);
-  const absl::Status found =
+  absl::Status found =
       new_hosts_.contains(host) ? MakeError(Reason::UNKNOWN_QUEUE, "") : calls_.Perform(request);
   queues_[{host, name}] = found.ok();
   if (ReasonOf(found) != Reason::UNKNOWN_QUEUE) return found;

@@ -27,7 +27,7 @@ absl::StatusOr<std::string> FromUtf16(std::string_view bytes, bool little_endian
     return little_endian ? second << 8 | first : first << 8 | second;
   };
   const auto is_low_surrogate = [](uint32_t unit) { return (unit & 0xfc00) == 0xdc00; };
-  const absl::Status damaged =
+  absl::Status damaged =
       MakeError(Reason::INVALID_REQUEST, "the text begins as UTF-16, but is damaged or cut off");
   if (bytes.size() % 2 != 0) return damaged;
   std::string text;

@@ -9,7 +9,7 @@ namespace varve::server {
 
 std::string DescribeResource(const Resource& resource) {
   if (resource.kind == Resource::Kind::kCluster) return "the cluster";
-  const std::string text = StrCat(NameOf(resource.kind), " ", QuoteText(resource.name));
+  std::string text = StrCat(NameOf(resource.kind), " ", QuoteText(resource.name));
   if (IsDefaultVirtualHost(resource.virtual_host)) return text;
   return StrCat(text, " in virtual host ", QuoteText(resource.virtual_host));
 }

@@ -33,7 +33,7 @@ struct ConnectionInfo {
   uint64_t received_bytes_per_second = 0;
   uint64_t sent_bytes_per_second = 0;
   uint64_t memory_bytes = 0;
-  std::string virtual_host = {};  // of an open AMQP connection
+  std::string virtual_host = {};          // of an open AMQP connection
   std::weak_ptr<ClientShare> share = {};  // that of the connection's requests
 };
 

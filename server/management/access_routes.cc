@@ -199,6 +199,7 @@ HttpResult PermissionsAnswer(ApiCall& call, const std::optional<std::string>& us
     if (hosts.empty()) return NotFoundAnswer();
   }
   std::vector<Json> items;
+  items.reserve(found.size());
   for (const auto& entry : found) items.push_back(PermissionJson(entry));
   return ListAnswer(call, std::move(items));
 }

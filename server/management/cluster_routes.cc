@@ -132,7 +132,7 @@ HttpResult CheckAlarms(ApiCall& call) {
 HttpResult CheckQueueLeaders(ApiCall& call) {
   auto request = ListingOf<v1::ListQueuesRequest>(call.virtual_host());
   request.set_page_size(1);
-  const absl::Status listed = call.cluster->Perform(request);
+  absl::Status listed = call.cluster->Perform(request);
   if (!listed.ok() && ErrorAnswer(listed).status != 503) return listed;
   return CheckAnswer(MessageOf(listed));
 }

@@ -179,7 +179,7 @@ HttpResult StreamedAnswer(const ApiCall& call, Columns columns, ItemSource sourc
 HttpResult ListAnswer(const ApiCall& call, ItemSource source) {
   ListQuery query{Columns(call.Parameter("columns")), Columns(call.Parameter("sort")),
                   call.Parameter("sort_reverse") == "true"};
-  const absl::Status paging = ReadPaging(call, query);
+  absl::Status paging = ReadPaging(call, query);
   if (ReasonOf(paging) == Reason::INVALID_REQUEST)
     return RefusalAnswer(400, "invalid_pagination_parameters", MessageOf(paging));
   if (!paging.ok()) return paging;

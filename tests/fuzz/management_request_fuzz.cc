@@ -60,7 +60,7 @@ class AgreeingCluster final : public Backend {
 
 void AnswerAnyRequest(std::string_view bytes) {
   const std::string_view line = bytes.substr(0, std::min<size_t>(bytes.find('\n'), 8192));
-  const std::string body(bytes.substr(std::min(line.size() + 1, bytes.size())));
+  std::string body(bytes.substr(std::min(line.size() + 1, bytes.size())));
   const std::pair<std::string, std::string> words = absl::StrSplit(ToAbsl(line), ' ');
   HttpRequest request{.method = words.first,
                       .read_body = [&body](size_t) { return body; },

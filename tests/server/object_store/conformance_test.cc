@@ -220,6 +220,7 @@ TEST_P(ObjectStoreConformance, RefusesWhatBreaksTheRules) {
 TEST_P(ObjectStoreConformance, RunsManyCallsAtOnceAndAbandonsThemAtTheEnd) {
   const auto start_puts = [&] {
     std::vector<std::future<absl::Status>> results;
+    results.reserve(30);
     for (int i = 0; i < 30; ++i)
       results.push_back(Begin<absl::Status>([&](auto done) {
         store_->Put(StrCat("a/", i % 3, "/", i), BytesSource({}), *reply_, std::move(done));
