@@ -472,7 +472,7 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kText,
      .description = "Object store from which a new cluster is restored; --restore=URL is short for "
                     "it. It is only read, with the other object_store settings. Give it to every "
-                    "broker. It has no effect once the restore has finished."},
+                    "broker, and remove it when the restore has finished."},
     {.key = "restore.point",
      .type = SettingType::kText,
      .description = "The newest restore point at or before this time is restored, such as "
