@@ -66,8 +66,6 @@ ReplyCode CodeOf(Reason reason) {
     case Reason::QUOTA_EXCEEDED:
     case Reason::UNKNOWN_VIRTUAL_HOST:
       return ReplyCode::kNotAllowed;
-    case Reason::INVALID_EXCHANGE_TYPE:
-      return ReplyCode::kCommandInvalid;
     case Reason::OVERLOADED:
     case Reason::NO_SPACE:
       return ReplyCode::kResourceError;

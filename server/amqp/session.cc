@@ -268,7 +268,7 @@ void Session::Dispatch(const Frame& frame) {
   MaybeFailure failure;
   if (frame.type == FrameType::kHeartbeat) {
     if (frame.channel != 0)
-      failure = {ReplyCode::kFrameError, "a heartbeat frame must be on channel 0"};
+      failure = {ReplyCode::kUnexpectedFrame, "a heartbeat frame must be on channel 0"};
   } else if (frame.channel == 0 && !for_connection) {
     failure = {ReplyCode::kUnexpectedFrame, "content frames are not allowed on channel 0"};
   } else {
@@ -355,10 +355,11 @@ void Session::OnLogin(const absl::StatusOr<Identity>& identity) {
 MaybeFailure Session::UpdateSecret(std::string_view payload) {
   ConnectionUpdateSecret method;
   if (!DecodeMethod(payload, method)) return MalformedMethod(ConnectionUpdateSecret::kId);
-  if (context_.identity.token == nullptr)
-    return Failure{ReplyCode::kNotAllowed,
-                   "only a connection that logged in with a token can update its secret",
-                   ConnectionUpdateSecret::kId};
+  // A password or a certificate needs no renewal. As in RabbitMQ, the connection keeps its user.
+  if (context_.identity.token == nullptr) {
+    writer_.WriteMethod(0, ConnectionUpdateSecretOk{});
+    return std::nullopt;
+  }
   checks_secret_ = true;
   shared_.security->authenticator().CheckToken(
       context_, method.secret.bytes, [events = events_](absl::StatusOr<Identity> result) {

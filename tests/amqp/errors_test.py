@@ -82,6 +82,7 @@ def test_precondition_failed():
             ("inequivalent arg 'durable'", lambda channel: channel.queue_declare(used, durable=True)),
             ("inequivalent arg 'x-max-length'", lambda channel: channel.queue_declare(full)),
             ("inequivalent arg 'type'", lambda channel: channel.exchange_declare(exchange, "topic")),
+            ("", lambda channel: channel.exchange_declare(unique(), "x-unknown")),
             ("invalid arg 'x-message-ttl'", lambda channel: declare(channel, {"x-message-ttl": -1})),
             ("", lambda channel: channel.queue_delete(full, if_empty=True)),
             ("", lambda channel: channel.queue_delete(used, if_unused=True)),
@@ -97,8 +98,7 @@ def test_precondition_failed():
 
 
 def test_hard_errors_close_the_connection():
-    for code, action in [(503, lambda channel: channel.exchange_declare(unique(), "x-unknown")),
-                         (540, lambda channel: channel.basic_qos(prefetch_size=1)),
+    for code, action in [(540, lambda channel: channel.basic_qos(prefetch_size=1)),
                          (540, lambda channel: channel.basic_recover(requeue=False)),
                          (540, lambda channel: channel.flow(False))]:
         with open_channel() as channel, refused(code):

@@ -82,6 +82,12 @@ def test_tuning_beyond_the_limits_is_refused():
             assert client.call(0, spec.Connection.TuneOk(channel_max, frame_max, 0)).reply_code == 530
 
 
+def test_a_connection_without_a_token_may_update_its_secret():
+    with raw().open() as client:
+        client.send(frame(METHOD, 0, struct.pack(">HH", 10, 70) + sized(b"other") + b"\0"))
+        assert client.frame()[2] == struct.pack(">HH", 10, 71)
+
+
 def nested(levels):
     table = b""
     for _ in range(levels):
@@ -98,7 +104,7 @@ def test_protocol_errors_close_only_their_connection():
                 (501, frame(9, 1, b"")),
                 (501, frame(METHOD, 1, b"\0\x3c\0\x50")),
                 (501, method(1, spec.Tx.Select())[:-1] + b"\0"),
-                (501, frame(HEARTBEAT, 1, b"")),
+                (505, frame(HEARTBEAT, 1, b"")),
                 (501, PUBLISH + header(1, 1) + frame(BODY, 1, b"too long")),
                 (501, PUBLISH + header(1, 0, b"\x80\0\5ab")),
                 (502, PUBLISH + header(1, 0, with_headers(b"\1k?"))),

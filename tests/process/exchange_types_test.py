@@ -65,7 +65,7 @@ def test_a_hash_exchange_sends_each_value_to_one_queue(channel: Any, name: str, 
 @pytest.mark.parametrize(("kind", "arguments", "error"), [
     ("x-delayed-message", {}, "406.*x-delayed-type"),
     ("x-delayed-message", {"x-delayed-type": "x-delayed-message"}, "406.*x-delayed-type"),
-    ("x-delayed-message", {"x-delayed-type": "x-unknown"}, "503.*x-unknown"),
+    ("x-delayed-message", {"x-delayed-type": "x-unknown"}, "406.*x-unknown"),
     ("x-consistent-hash", {"hash-property": "priority"}, "406.*hash-property"),
     ("x-consistent-hash", {"hash-header": 1}, "406.*hash-header"),
     ("x-consistent-hash", {"hash-header": "a", "hash-property": "timestamp"}, "406.*exclude each other")])
