@@ -182,21 +182,15 @@ object_store:
   # How long a request may stall, and how long a failed one is retried.
   timeout: 30s
 
-# With an object store, the cluster backs itself up. See docs/operations/backup.md.
-backup:
-  # The time between two restore points. With 0s, only `varve backup now` makes one.
-  interval: 1m
-  # How far back the cluster can be restored.
-  retention: 7d
+# With an object store, the cluster backs itself up; without one, these are refused. See docs/operations/backup.md.
+# backup.interval: 1m
+# backup.retention: 7d
 
-# Only for a new cluster that starts from a backup. Empty these again afterwards.
-restore:
-  url: ""
-  # A time such as 2026-03-01T12:00:00Z. Empty: the newest point.
-  point: ""
-  # Chooses among the backups of several clusters in one store.
-  generation: ""
-  without_topics: []
+# Only for a new cluster that starts from a backup. Remove these again afterwards.
+# restore.url: s3://BUCKET/PREFIX
+# restore.point: 2026-03-01T12:00:00Z
+# restore.generation: ""
+# restore.without_topics: []
 
 rebalance:
   # Whether replicas move by themselves: to new brokers, off dead ones and out of shared racks.
