@@ -1,6 +1,9 @@
 """The intended differences. Each text is a quotation from "Differences" in the reference's "Coming from" guide."""
 from comparison import Difference, Op
 
+OWN_EPOCH_BUMP = [Op("create"), Op("init", transactional=True), Op("produce", producer="p"),
+                  Op("init", resume=True, transactional=True)]
+
 INTENDED = {
     "kafka": {
         "leader_epoch": Difference(
@@ -24,11 +27,16 @@ INTENDED = {
             lambda m: m.signature == ("end", "high_watermark") and m.varve == m.reference - 1 and m.after("delete"),
             [Op("create"), Op("init", transactional=True), Op("produce", producer="p"), Op("delete"), Op("create"),
              Op("end", producer="p")], diverges=True),
-        "pending_offsets_of_deleted_topic": Difference(
-            "Deleting a topic also discards the offsets that open transactions have sent for it",
-            lambda m: m.signature == ("fetch_offset", "error", 0, 88) and m.after("delete"),
-            [Op("create"), Op("init", transactional=True), Op("commit", producer="p"), Op("delete"),
-             Op("fetch_offset", stable=True)], diverges=True),
+        "state_after_own_epoch_bump": Difference(
+            "DescribeTransactions then shows `CompleteAbort` instead of `Empty`",
+            lambda m: m.kind == "transaction_state" and (m.varve, m.reference) == ("CompleteAbort", "Empty")
+            and m.after("init", resume=True),
+            [*OWN_EPOCH_BUMP, Op("describe", producer="p")]),
+        "commit_after_own_epoch_bump": Difference(
+            "a commit with the former epoch gets `TRANSACTION_ABORTABLE` instead of `PRODUCER_FENCED`",
+            lambda m: m.signature == ("end", "error", 120, 90) and m.op["producer"].startswith("old")
+            and m.after("init", resume=True),
+            [*OWN_EPOCH_BUMP, Op("end", producer="old p")]),
     },
     "rabbitmq": {
         "delivery_count": Difference(

@@ -115,7 +115,9 @@ def _sharing_areas() -> dict[str, Area]:
     client, queue = (_, _, 1), (_, _, "b")
     held = {"client": client, "index": (_, 1, 2), "multiple": RARE}
     ack, reject = op("ack", **held), op("nack", **held)
-    drain = [op("disconnect"), op("disconnect", client=[1]), op("drain"), op("drain", queue="b")]
+    # The cancellations come first, because redeliveries from two queues would race to the other client.
+    drain = [*[op("cancel", client=[1])] * 2, op("disconnect"), op("disconnect", client=[1]), op("drain"),
+             op("drain", queue="b")]
     both = [op("declare"), op("declare", queue="b")]
     join = op("join", queue="ab", client=(_, 1))
     ranked = [op("join", queue=name, client=[number], priority=[number]) for name in "ab" for number in (0, 1)]
