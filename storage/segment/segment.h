@@ -155,6 +155,15 @@ class Segment {
       absl::FunctionRef<bool(const EntryHeader&, uint64_t position, std::string_view prefix)>;
   absl::Status WalkFrom(WalkStart start, uint64_t end, bool verify, PrefixVisitor visit);
   absl::Status WalkFromHint(WalkStart start, uint64_t end, bool verify, PrefixVisitor visit);
+  // Decodes the header of the frame that should lie at `place`.
+  [[nodiscard]] absl::StatusOr<EntryHeader> HeaderAt(WalkStart place, uint64_t end,
+                                                     std::string_view bytes) const;
+  // How far to read from the frame at `position`.
+  [[nodiscard]] uint64_t EndOfRun(uint64_t position, uint64_t end, Index through,
+                                  size_t max_bytes) const;
+  // Reads up to `stop` at once, and returns the whole frames among those bytes, verified.
+  absl::StatusOr<std::vector<Entry>> ReadRun(WalkStart first, uint64_t stop, uint64_t end,
+                                             Index through);
   absl::Status Damaged(uint64_t position, std::string_view what) const;
   absl::StatusOr<uint64_t> LoadFrames(uint64_t end, const LogEnd* log_end, RecoveryTrace* trace);
 

@@ -84,6 +84,19 @@ WalkStart Segment::BeforeTermBeyond(Term term, uint64_t end, TermsRead* read) {
                 }));
 }
 
+absl::StatusOr<EntryHeader> Segment::HeaderAt(WalkStart place, uint64_t end,
+                                              std::string_view bytes) const {
+  auto header = DecodeEntryHeader(bytes);
+  if (!header.ok()) return Damaged(place.position, MessageOf(header.status()));
+  if (header->group != group_ || header->first_index != place.first_index)
+    return Damaged(place.position,
+                   StrCat("index ", header->first_index, " of group ", header->group, " where ",
+                          place.first_index, " is expected"));
+  if (header->frame_bytes() > end - place.position)
+    return Damaged(place.position, "the frame passes the segment's end");
+  return header;
+}
+
 absl::Status Segment::WalkFrom(WalkStart start, uint64_t end, bool verify, PrefixVisitor visit) {
   VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
   std::string buffer;
@@ -104,13 +117,9 @@ absl::Status Segment::WalkFrom(WalkStart start, uint64_t end, bool verify, Prefi
     if (end - position < kEntryHeaderBytes)
       return Damaged(position, "the segment ends within a frame");
     VARVE_RETURN_IF_ERROR(fill(position, kEntryHeaderBytes));
-    const auto header = DecodeEntryHeader(std::string_view(buffer).substr(position - buffer_at));
-    if (!header.ok()) return Damaged(position, MessageOf(header.status()));
-    if (header->group != group_ || header->first_index != expected)
-      return Damaged(position, StrCat("index ", header->first_index, " of group ", header->group,
-                                      " where ", expected, " is expected"));
-    if (header->frame_bytes() > end - position)
-      return Damaged(position, "the frame passes the segment's end");
+    const auto header =
+        HeaderAt({position, expected}, end, std::string_view(buffer).substr(position - buffer_at));
+    if (!header.ok()) return header.status();
     if (verify) {
       VARVE_RETURN_IF_ERROR(fill(position, header->frame_bytes()));
       const auto verified = VerifyEntryFrame(
@@ -128,49 +137,75 @@ absl::Status Segment::WalkFrom(WalkStart start, uint64_t end, bool verify, Prefi
   return absl::OkStatus();
 }
 
+// A row is where a frame begins, so a read that stops at one takes no part of a frame in vain.
+uint64_t Segment::EndOfRun(uint64_t position, uint64_t end, Index through, size_t max_bytes) const {
+  std::lock_guard lock(mutex_);
+  const size_t needed =
+      CountWhere(rows_, [&](const IndexRow& r) { return r.first_index <= through; });
+  if (needed < rows_.size()) end = std::clamp(rows_[needed].position, position, end);
+  if (max_bytes >= end - position) return end;
+  const uint64_t limit = position + max_bytes;
+  const uint64_t row =
+      LastOf(rows_, CountWhere(rows_, [&](const IndexRow& r) { return r.position <= limit; }))
+          .position;
+  return row >= position + std::max(max_bytes / 2, kWalkBytes) ? row : limit;
+}
+
+// Only the headers up to the first frame are read by themselves. Each later one would cost a disk
+// access, and the kernel reads ahead only for a reader that does not jump.
 absl::StatusOr<std::vector<Entry>> Segment::Read(WalkStart start, uint64_t end, Index from,
                                                  Index through, std::optional<Offset> skip_to,
                                                  size_t max_bytes) {
-  // Find the first frame by headers alone, then read a run of whole frames into one buffer.
-  std::optional<uint64_t> first;
-  uint64_t stop = 0;
+  std::optional<WalkStart> first;
+  uint64_t first_end = 0;
   std::optional<uint64_t> doubt;  // a damaged frame that was passed over, and may be the one wanted
   const auto visit = [&](const EntryHeader& header, uint64_t position, std::string_view prefix) {
     if (header.first_index > through) return false;
-    if (!first) {
-      if (skip_to ? header.base_offset <= *skip_to : header.first_index <= from) doubt.reset();
-      const bool wanted = header.last_index >= from &&
-                          (!skip_to || (!header.zero_width() && header.last_offset >= *skip_to));
-      if (!wanted && !HeaderVerifies(header, prefix)) doubt = position;
-      if (!wanted) return true;
-      first = position;
-    }
-    const uint64_t next = position + header.frame_bytes();
-    if (position != *first && next - *first > max_bytes) return false;
-    stop = next;
-    return true;
+    if (skip_to ? header.base_offset <= *skip_to : header.first_index <= from) doubt.reset();
+    const bool wanted = header.last_index >= from &&
+                        (!skip_to || (!header.zero_width() && header.last_offset >= *skip_to));
+    if (!wanted && !HeaderVerifies(header, prefix)) doubt = position;
+    if (!wanted) return true;
+    first = {position, header.first_index};
+    first_end = position + header.frame_bytes();
+    return false;
   };
   VARVE_RETURN_IF_ERROR(WalkFromHint(start, end, false, visit));
   if (doubt) return Damaged(*doubt, "the frame's checksum differs");
-  std::vector<Entry> entries;
-  if (!first) return entries;
+  if (!first) return std::vector<Entry>();
+  return ReadRun(*first, std::max(first_end, EndOfRun(first->position, end, through, max_bytes)),
+                 end, through);
+}
+
+absl::StatusOr<std::vector<Entry>> Segment::ReadRun(WalkStart first, uint64_t stop, uint64_t end,
+                                                    Index through) {
   VARVE_ASSIGN_OR_RETURN(const std::shared_ptr<File> file, context_.pool->Get(path_));
-  const size_t length = stop - *first;
+  const size_t length = stop - first.position;
   std::shared_ptr<char[]> bytes = std::make_shared_for_overwrite<char[]>(length);
-  VARVE_ASSIGN_OR_RETURN(const size_t read, file->ReadAt(*first, length, bytes.get()));
-  if (read < length) return Damaged(*first, "the file ends within a frame");
+  VARVE_ASSIGN_OR_RETURN(const size_t read, file->ReadAt(first.position, length, bytes.get()));
+  if (read < length) return Damaged(first.position, "the file ends within a frame");
   const SharedBytes run(bytes, {bytes.get(), length});
-  for (size_t at = 0; at < length;) {
-    const auto header = DecodeEntryHeader(run.view().substr(at));
-    if (!header.ok() || header->frame_bytes() > length - at)
-      return Damaged(*first + at, "the frame changed while it was read");
-    SharedBytes frame = run.Slice(at, header->frame_bytes());
-    const auto verified = Planted(Defect::kEntryChecksumIgnored) ? DecodeEntryHeader(frame.view())
-                                                                 : VerifyEntryFrame(frame.view());
-    if (!verified.ok()) return Damaged(*first + at, MessageOf(verified.status()));
-    at += header->frame_bytes();
-    entries.push_back({*verified, std::move(frame)});
+  std::vector<Entry> entries;
+  Index expected = first.first_index;
+  size_t at = 0;
+  while (length - at >= kEntryHeaderBytes && expected <= through) {
+    const uint64_t position = first.position + at;
+    VARVE_ASSIGN_OR_RETURN(const EntryHeader header,
+                           HeaderAt({position, expected}, end, run.view().substr(at)));
+    if (header.frame_bytes() > length - at) break;
+    SharedBytes frame = run.Slice(at, header.frame_bytes());
+    if (!Planted(Defect::kEntryChecksumIgnored)) {
+      const absl::Status verified = VerifyEntryFrame(frame.view()).status();
+      if (!verified.ok()) return Damaged(position, MessageOf(verified));
+    }
+    at += header.frame_bytes();
+    expected = header.last_index + 1;
+    entries.push_back({header, std::move(frame)});
   }
+  if (entries.empty()) return Damaged(first.position, "the frame changed while it was read");
+  // Callers count only the frames, which must not keep much more memory alive.
+  if (at < length / 2)
+    for (Entry& entry : entries) entry.frame = SharedBytes::Copy(entry.frame.view());
   return entries;
 }
 

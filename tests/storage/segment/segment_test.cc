@@ -214,6 +214,27 @@ TEST_F(SegmentTest, ReadsRunsWithinTheirBounds) {
   }
 }
 
+TEST_F(SegmentTest, ABacklogIsReadWholeWithTwoReadsForEachRun) {
+  for (int i = 0; i < 400; ++i) Append(Data(i));
+  FaultyFileSystem counted(disk);
+  const size_t reads = counted.AddFault(
+      {.kind = FileFault::Kind::kStall, .ops = {FileOp::kRead}, .path_suffix = ".log"});
+  Segment again({counted, std::make_shared<FilePool>(counted, 4), context_.identity}, "g", kGroup,
+                kRef);
+  ASSERT_TRUE(again.Load(end).ok());
+  const uint64_t before = counted.struck(reads);
+  size_t runs = 0;
+  for (size_t next = 0; next < entries.size(); ++runs) {
+    const Index from = entries[next].header.first_index;
+    const auto run =
+        again.Read(again.Before(from), end, from, log_end.last_index, std::nullopt, limits::kMiB);
+    ASSERT_TRUE(run.ok() && !run->empty()) << run.status();
+    for (const Entry& entry : *run) ASSERT_EQ(entry.frame.view(), entries[next++].frame.view());
+  }
+  EXPECT_EQ(runs, 5u);
+  EXPECT_EQ(counted.struck(reads) - before, 2 * runs);
+}
+
 TEST_F(SegmentTest, TheDiskBeginsWithWhatIsEnoughAndOnlyOnce) {
   FaultyFileSystem counted(disk);
   const size_t begun =
