@@ -13,9 +13,6 @@ namespace {
 
 // How often a full disk is asked for room.
 constexpr Nanos kSpaceRetry = 100 * kMillisecond;
-// Each replica costs a pass a sync. A timed pass over many is put off until they have waited this
-// long each, but no longer than a tail may wait.
-constexpr Nanos kWaitPerDirtyReplica = 30 * kMillisecond;
 
 // A sync that fails for lack of space has failed like any other: what it covered is unknown.
 absl::Status Synced(const absl::Status& status) {
@@ -268,8 +265,7 @@ void SegmentWriter::MarkDirty(const std::shared_ptr<ReplicaFiles>& replica) {
     if (std::exchange(replica->listed_dirty, true)) return;
   }
   std::lock_guard lock(mutex_);
-  if (dirty_.empty()) dirty_since_ = parts_.clock.Now();
-  dirty_.push_back(replica);
+  dirty_.Add(replica, parts_.clock.Now());
   ArmTimer();
 }
 
@@ -279,24 +275,19 @@ void SegmentWriter::MarkDirty(const std::shared_ptr<ReplicaFiles>& replica) {
 // mutex_ held.
 void SegmentWriter::ArmTimer() {
   if (journal_ == nullptr || std::exchange(timer_armed_, true)) return;
-  parts_.syncs.RunAt(parts_.clock.Now() + parts_.sync_interval, [weak = weak_from_this()] {
-    auto self = weak.lock();
-    if (!self) return;
-    {
-      std::lock_guard lock(self->mutex_);
-      self->timer_armed_ = false;
-      if (self->TimedPassMayWait()) return self->ArmTimer();
-    }
-    self->Pass();
+  parts_.syncs.RunAt(parts_.clock.Now() + dirty_.pause(), [weak = weak_from_this()] {
+    if (const auto self = weak.lock()) self->OnTimer();
   });
 }
 
-// mutex_ held.
-bool SegmentWriter::TimedPassMayWait() const {
-  const Nanos wait =
-      std::min(static_cast<Nanos>(dirty_.size()) * kWaitPerDirtyReplica, parts_.tails.delay);
-  if (wait < 2 * parts_.sync_interval) return false;
-  return parts_.clock.Now() + parts_.sync_interval <= dirty_since_ + wait;
+void SegmentWriter::OnTimer() {
+  std::unique_lock lock(mutex_);
+  const SyncSchedule::Replicas due = dirty_.TakeDue(parts_.clock.Now());
+  lock.unlock();
+  Sync(due);
+  lock.lock();
+  timer_armed_ = false;
+  if (!dirty_.empty()) ArmTimer();
 }
 
 void SegmentWriter::RequestSync() {
@@ -337,7 +328,10 @@ void SegmentWriter::PostBehindWrites(absl::AnyInvocable<void(SegmentWriter&)> st
 }
 
 void SegmentWriter::Pass() {
-  SyncDirty();
+  std::unique_lock taking(mutex_);
+  const SyncSchedule::Replicas replicas = dirty_.TakeAll();
+  taking.unlock();
+  Sync(replicas);
   if (!waits_for_sync_.exchange(false)) return;
   {
     std::lock_guard lock(mutex_);
@@ -352,12 +346,7 @@ void SegmentWriter::ForgetUnsynced(ReplicaFiles* replica) {
   replica->unsynced.clear();
 }
 
-void SegmentWriter::SyncDirty() {
-  std::vector<std::shared_ptr<ReplicaFiles>> replicas;
-  {
-    std::lock_guard lock(mutex_);
-    replicas = std::exchange(dirty_, {});
-  }
+void SegmentWriter::Sync(const SyncSchedule::Replicas& replicas) {
   for (const auto& replica : replicas) {
     if (!health().ok()) return;
     if (ClaimForPass(*replica)) {
@@ -366,7 +355,7 @@ void SegmentWriter::SyncDirty() {
     }
     {
       std::lock_guard lock(mutex_);
-      dirty_.push_back(replica);
+      dirty_.Add(replica, parts_.clock.Now());
     }
     RequestPass();
   }

@@ -17,6 +17,7 @@
 #include "storage/segment/entry_cache.h"
 #include "storage/segment/file_work.h"
 #include "storage/segment/replica_files.h"
+#include "storage/segment/sync_schedule.h"
 #include "storage/segment/tail_buffer.h"
 
 namespace varve::storage {
@@ -44,7 +45,10 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
     size_t max_unsynced_files;
     TailBuffer::Limits tails = {};
   };
-  explicit SegmentWriter(Parts parts) : parts_(std::move(parts)), tails_(parts_.tails) {}
+  explicit SegmentWriter(Parts parts)
+      : parts_(std::move(parts)),
+        tails_(parts_.tails),
+        dirty_(parts_.sync_interval, parts_.tails.delay) {}
 
   // Before the first Enqueue.
   void SetJournal(Journal* journal) { journal_ = journal; }
@@ -102,12 +106,12 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   // A pass over what has left the tail buffer.
   void RequestPass();
   void Pass();
-  void SyncDirty();
+  void Sync(const SyncSchedule::Replicas& replicas);
   // Whether the pass may sync the replica now. If not, the next one may.
   static bool ClaimForPass(ReplicaFiles& replica);
   absl::Status SyncReplica(ReplicaFiles& replica);
   void ArmTimer();
-  [[nodiscard]] bool TimedPassMayWait() const;
+  void OnTimer();
 
   const Parts parts_;
   // Of the write executor: what is being carried out, or waits.
@@ -122,8 +126,7 @@ class SegmentWriter : public std::enable_shared_from_this<SegmentWriter> {
   absl::Status failure_;
   TailBuffer tails_;
   bool tail_timer_armed_ = false;
-  std::vector<std::shared_ptr<ReplicaFiles>> dirty_;
-  MonoTime dirty_since_;  // when `dirty_` was last empty
+  SyncSchedule dirty_;
   bool pass_posted_ = false;
   bool pass_again_ = false;  // asked for while one was posted, which may not cover all
   bool timer_armed_ = false;
