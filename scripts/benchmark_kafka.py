@@ -164,8 +164,8 @@ def measure(bench: Bench, system: System) -> Figures:
     figures["transactions/s"] = report["count"] / report["seconds"]
     figures |= named("", load(bench, system, "produce", 0), "MB/s", "CPU s/GB", "device bytes per byte and replica")
     bench.rest()
-    # varve's large batches bypass the page cache, so its first reader waits for the disk.
-    for name in ("first read ", "second read "):
+    # varve's first two readers wait for the disk, and the second one fills the page cache.
+    for name in ("first read ", "second read ", "third read "):
         figures |= named(name, load(bench, system, "read", 0), "MB/s", "CPU s/GB")
     return named(f"{system.name}: ", figures | {"peak resident MiB": system.peak_resident_mib()})
 

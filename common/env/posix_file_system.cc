@@ -1,7 +1,6 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/uio.h>
@@ -10,71 +9,27 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <cstdlib>
 #include <memory>
 #include <utility>
 
 #include "common/base/error.h"
 #include "common/env/file_error.h"
 #include "common/env/file_system.h"
+#include "common/env/posix_descriptor.h"
+#include "common/env/posix_direct_io.h"
 
 namespace varve {
 namespace {
 
-// Calls `call` again as long as a signal interrupts it.
-template <class Call>
-auto Retrying(Call call) {
-  decltype(call()) result;
-  do {
-    result = call();
-  } while (result < 0 && errno == EINTR);
-  return result;
-}
-
-// Closes on destruction. close is not repeated on EINTR: Linux has released the number by then.
-class Descriptor {
- public:
-  explicit Descriptor(int fd) : fd_(fd) {}
-  Descriptor(Descriptor&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
-  Descriptor& operator=(Descriptor&&) = delete;
-  ~Descriptor() {
-    if (fd_ >= 0) close(fd_);
-  }
-  [[nodiscard]] int get() const { return fd_; }
-  [[nodiscard]] bool ok() const { return fd_ >= 0; }
-
- private:
-  int fd_;
-};
-
-Descriptor OpenDescriptor(const std::string& path, int flags) {
-  return Descriptor(Retrying([&] { return open(path.c_str(), flags | O_CLOEXEC, 0644); }));
-}
+using posix::Descriptor;
+using posix::DirectIo;
+using posix::OpenDescriptor;
+using posix::Retrying;
 
 // A sync that lacked memory must not be repeated either: the state of its bytes is unknown.
 absl::Status SyncError(std::string_view call, std::string_view path, int error) {
   const absl::Status status = FileError(call, path, error);
   return IsShortageErrno(error) ? MakeErrorText(Reason::DISK_FAILED, MessageOf(status)) : status;
-}
-
-// O_DIRECT needs aligned positions, lengths and memory. No page or disk block is larger in
-// practice.
-uint64_t DirectAlignment() {
-  static const auto bytes = static_cast<uint64_t>(std::max(sysconf(_SC_PAGESIZE), 4096L));
-  return bytes;
-}
-
-// This thread's buffer for direct writes; empty without memory. It is one huge page where the
-// system has them, so that a write is one piece for the device.
-std::span<char> DirectBuffer() {
-  constexpr size_t kBytes = 2 << 20;
-  thread_local std::unique_ptr<char, decltype(&std::free)> buffer(nullptr, &std::free);
-  if (buffer == nullptr) {
-    buffer.reset(static_cast<char*>(std::aligned_alloc(kBytes, kBytes)));
-    if (buffer == nullptr) return {};
-    madvise(buffer.get(), kBytes, MADV_HUGEPAGE);
-  }
-  return {buffer.get(), kBytes};
 }
 
 // Copies consecutive bytes out of a list of pieces.
@@ -118,13 +73,13 @@ class PosixFile final : public File {
   absl::Status WriteUncached(uint64_t position, std::span<const std::string_view> pieces) override {
     uint64_t end = position;
     for (const std::string_view piece : pieces) end += piece.size();
-    const uint64_t block = DirectAlignment();
+    const uint64_t block = DirectIo::Alignment();
     const uint64_t whole_from = (position + block - 1) / block * block;
     const uint64_t whole_to = end / block * block;
     if (whole_from >= whole_to) return WriteAt(position, pieces);
-    const std::span<char> buffer = DirectBuffer();
-    const Descriptor direct = OpenDirect();
-    if (buffer.empty() || !direct.ok()) return WriteAt(position, pieces);
+    const Descriptor direct = direct_.Open();
+    const std::span<char> buffer = direct.ok() ? DirectIo::Buffer() : std::span<char>();
+    if (buffer.empty()) return WriteAt(position, pieces);
     PieceReader reader(pieces);
     for (uint64_t at = position; at < end;) {
       const bool whole = at >= whole_from && at < whole_to;
@@ -142,6 +97,7 @@ class PosixFile final : public File {
   }
 
   absl::StatusOr<size_t> ReadAt(uint64_t position, size_t length, char* out) override {
+    if (direct_.ReadIfCold(position, {out, length})) return length;
     size_t done = 0;
     while (done < length) {
       const ssize_t got = Retrying(
@@ -214,20 +170,6 @@ class PosixFile final : public File {
     return FileError(call, path_, errno);
   }
 
-  // A second descriptor for the duration of one write. Not ok if the file system has no O_DIRECT,
-  // descriptors are short, or the path no longer names this file.
-  [[nodiscard]] Descriptor OpenDirect() const {
-    if ((fcntl(fd_.get(), F_GETFL) & O_ACCMODE) != O_RDWR) return Descriptor(-1);
-    Descriptor direct = OpenDescriptor(path_, O_WRONLY | O_DIRECT);
-    struct stat mine;
-    struct stat opened;
-    if (!direct.ok() || fstat(fd_.get(), &mine) < 0 || fstat(direct.get(), &opened) < 0 ||
-        mine.st_dev != opened.st_dev || mine.st_ino != opened.st_ino) {
-      return Descriptor(-1);
-    }
-    return direct;
-  }
-
   // Writes all of `vectors`, which it consumes, and moves `position` behind them.
   absl::Status WriteVectors(const Descriptor& fd, std::span<iovec> vectors, uint64_t* position) {
     while (!vectors.empty()) {
@@ -266,6 +208,7 @@ class PosixFile final : public File {
 
   const Descriptor fd_;
   const std::string path_;
+  DirectIo direct_{fd_, path_};
 };
 
 // An open file description lock: unlike a classic POSIX lock it also keeps this process out, and it

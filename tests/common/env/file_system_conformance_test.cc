@@ -132,6 +132,27 @@ TEST_P(FileSystemConformance, UncachedWritesOfAnyAlignmentMixWithOthers) {
   EXPECT_TRUE(Content("f") == expected.replace(777, again.size(), again));
 }
 
+TEST_P(FileSystemConformance, LargeReadsOfUncachedBytesSeeEveryWrite) {
+  const auto file = Make("f", "");
+  std::string expected(9'000'001, '\0');
+  for (size_t i = 0; i < expected.size(); ++i) expected[i] = static_cast<char>(i % 251);
+  const std::vector<std::string_view> pieces = {expected};
+  ASSERT_EQ(file->WriteUncached(0, pieces), absl::OkStatus());
+  ASSERT_EQ(file->WriteAt(700'000, "not synced"), absl::OkStatus());
+  expected.replace(700'000, 10, "not synced");
+  // The last ones end with the file, pass its end, and repeat an earlier range.
+  const std::vector<std::pair<size_t, size_t>> reads = {
+      {77, 1'000'003},        {1'048'576, 524'288},   {1'600'001, 5'000'000},
+      {8'000'000, 1'000'001}, {7'000'000, 3'000'000}, {77, 1'000'003}};
+  for (const auto& [position, length] : reads) {
+    std::string bytes(length, '?');
+    const auto read = file->ReadAt(position, length, bytes.data());
+    ASSERT_TRUE(read.ok()) << read.status();
+    bytes.resize(*read);
+    EXPECT_TRUE(bytes == expected.substr(position, length)) << position;
+  }
+}
+
 TEST_P(FileSystemConformance, AnUncachedWriteGoesToTheOpenFileAndNotToItsName) {
   const auto file = Make("f", "");
   ASSERT_EQ(files().Rename(Path("f"), Path("g")), absl::OkStatus());
