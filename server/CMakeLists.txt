@@ -5,7 +5,7 @@ varve_library(varve_queues FOLDERS queues/core DEPS varve_common varve_proto_sta
 
 # The broker without its listeners; the simulator links this.
 varve_library(varve_server
-  FOLDERS api security cluster relay partition state_machine controller coordinator service
+  FOLDERS api security cluster relay partition archive state_machine controller coordinator service
     queues/routes queues/coordinator queues/service backup .
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
     varve_object_store

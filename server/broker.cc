@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/archive/broker_archive.h"
 #include "server/backup/broker_backup.h"
 #include "server/coordinator/group_coordinator.h"
 #include "server/coordinator/transaction_coordinator.h"
@@ -94,6 +95,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   if (broker->options_.make_transport) broker->MakePeers();
   broker->MakeServices();
   broker->MakeBackup();
+  broker->MakeArchive();
   VARVE_RETURN_IF_ERROR(broker->MakeSecurityServices());
   return broker;
 }
@@ -170,6 +172,18 @@ void Broker::MakeBackup() {
       gate_, metrics_);
   if (peers_ != nullptr)
     peers_->SetBackupHandler(std::bind_front(&BrokerBackup::Serve, backup_.get()));
+}
+
+void Broker::MakeArchive() {
+  const BackupOptions& options = options_.backup;
+  if (options.store == nullptr) return;
+  VARVE_CHECK(executors_.archive != nullptr);
+  archive_ = std::make_unique<BrokerArchive>(
+      ArchiveParts{*options.store, *executors_.archive, clock_, *host_, catalogue_,
+                   archive_metrics_, options.cache_bytes, options.part_bytes,
+                   options.report_archive},
+      [this] { return files_->Space(options_.directory.path); });
+  host_->SetArchive(archive_.get());
 }
 
 Services Broker::services() {
@@ -430,6 +444,7 @@ void Broker::BeginServing(absl::AnyInvocable<void(absl::Status)> ready) {
   security_->store().Open();
   gate_.Open();
   backup_->Start();
+  if (archive_ != nullptr) archive_->Start();
   ready_.store(true, std::memory_order_release);
   ready(absl::OkStatus());
 }
@@ -511,7 +526,10 @@ void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
   // Queued work sees the closed gate and ends at once.
   queues_->Stop([this, done = std::move(done)]() mutable {
     workers_.WhenIdle([this, done = std::move(done)]() mutable {
-      backup_->Stop([this, done = std::move(done)]() mutable { StopParts(std::move(done)); });
+      backup_->Stop([this, done = std::move(done)]() mutable {
+        if (archive_ == nullptr) return StopParts(std::move(done));
+        archive_->Stop([this, done = std::move(done)]() mutable { StopParts(std::move(done)); });
+      });
     });
   });
 }

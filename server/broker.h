@@ -18,6 +18,7 @@
 #include "server/api/services.h"
 #include "server/api/topology.h"
 #include "server/api/work_pool.h"
+#include "server/archive/archive_parts.h"
 #include "server/backup/backup_options.h"
 #include "server/broker_peers.h"
 #include "server/cluster/broker_watch.h"
@@ -45,6 +46,7 @@ namespace varve::server {
 class PeerCallCodec;
 class RelayCalls;
 
+class BrokerArchive;
 class BrokerBackup;
 class BrokerSecurity;
 class FirstAdmin;
@@ -57,7 +59,8 @@ struct BrokerExecutors {
   Executor* peers = nullptr;       // links to other brokers; with a transport
   // For the WorkPool. None: that work runs on the thread that asks for it.
   std::vector<Executor*> workers = {};
-  Executor* backup = nullptr;  // packs and manifests; required with a store
+  Executor* backup = nullptr;   // packs and manifests; required with a store
+  Executor* archive = nullptr;  // segments of tiered topics; likewise
 };
 
 // How this broker comes into its cluster; found out before its directory is opened
@@ -153,6 +156,7 @@ class Broker {
   [[nodiscard]] BrokerService& service() { return *service_; }
   [[nodiscard]] Services services();
   [[nodiscard]] BrokerBackup& backup() { return *backup_; }
+  [[nodiscard]] const ArchiveMetrics& archive_metrics() const { return archive_metrics_; }
   [[nodiscard]] GroupService& groups() { return *groups_; }
   [[nodiscard]] KafkaGroupService& kafka_groups() { return groups_->kafka(); }
   [[nodiscard]] const GroupSurvey& group_survey() const { return *group_survey_; }
@@ -184,6 +188,7 @@ class Broker {
   void MakePeers();
   void MakeQueues();
   void MakeBackup();
+  void MakeArchive();
   void MakeServices();
   absl::Status MakeSecurityServices();
   std::unique_ptr<Coordinator> MakeCoordinator(Partition& partition);
@@ -219,6 +224,8 @@ class Broker {
   std::unique_ptr<BrokerPeers> peers_;         // partitions, which go first, tell it what they led
   TopicTables topic_tables_{catalogue_};
   std::unique_ptr<TransactionLinks> transaction_links_;  // partitions ask it until they are gone
+  ArchiveMetrics archive_metrics_;
+  std::unique_ptr<BrokerArchive> archive_;  // likewise; null without an object store
   std::unique_ptr<PartitionHost> host_;
   std::unique_ptr<BrokerWatch> watch_;
   // Touched on the metadata partition's shard only.

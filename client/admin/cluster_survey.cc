@@ -95,6 +95,8 @@ PartitionStatus FromWire(const wire::PartitionStatus& from) {
   if (from.has_last_stable_offset()) to.last_stable_offset = from.last_stable_offset();
   if (from.has_holding_producer_id()) to.holding_producer_id = from.holding_producer_id();
   to.holding_producer_epoch = from.holding_producer_epoch();
+  to.local_start = from.has_local_start() ? from.local_start() : from.log_start();
+  to.remote_bytes = from.remote_bytes();
   return to;
 }
 

@@ -17,7 +17,7 @@ VARVE_ERROR(7, INVALID_PARTITIONS, ADMISSION, NOT_APPLIED, false, kInvalidArgume
 VARVE_ERROR(8, INVALID_REPLICATION, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 38, 2, "Choose a replication factor of at most the number of brokers.")
 VARVE_ERROR(9, INVALID_CONFIG, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 40, 2, "Correct the setting that the message names.")
 VARVE_ERROR(10, OFFSET_OUT_OF_RANGE, ADMISSION, NOT_APPLIED, false, kOutOfRange, 1, 1, "Start from the log start or the end ('varve consume --from start').")
-VARVE_ERROR(11, OFFSET_NOT_AVAILABLE, ADMISSION, NOT_APPLIED, true, kUnavailable, 78, 6, "Retry: the partition's leader does not know its high watermark yet.")
+VARVE_ERROR(11, OFFSET_NOT_AVAILABLE, ADMISSION, NOT_APPLIED, true, kUnavailable, 78, 6, "Retry: the partition's leader is not ready, or cannot reach the records yet.")
 VARVE_ERROR(12, CORRUPT_BATCH, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 2, 1, "The batch was damaged before it reached the broker, or the client built it wrongly.")
 VARVE_ERROR(13, INVALID_BATCH, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 87, 2, "The client built a batch that breaks the format; see docs/internals/record_batch.md.")
 VARVE_ERROR(14, INVALID_TIMESTAMP, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 32, 2, "Send a record timestamp within the allowed distance of the broker's clock.")

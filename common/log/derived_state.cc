@@ -210,6 +210,8 @@ std::string_view NameOf(StateSection section) {
       return "deduplication ids";
     case StateSection::kAbortedRanges:
       return "aborted ranges";
+    case StateSection::kArchive:
+      return "archive lists";
   }
   return "unknown";
 }

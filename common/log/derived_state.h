@@ -29,8 +29,9 @@ enum class StateSection : uint16_t {
   kOpenTransactions = 2,
   kDeduplicationIds = 3,
   kAbortedRanges = 4,
+  kArchive = 5,
 };
-inline constexpr uint16_t kStateSections = 4;
+inline constexpr uint16_t kStateSections = 5;
 // "producers", ...
 std::string_view NameOf(StateSection section);
 

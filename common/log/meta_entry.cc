@@ -10,6 +10,7 @@ constexpr uint8_t kSegmentStartType = 1;
 constexpr uint8_t kTrimType = 2;
 constexpr uint8_t kProducerExpiryType = 4;
 constexpr uint8_t kRecordedLossType = 5;
+constexpr uint8_t kArchiveListType = 6;
 constexpr uint8_t kMetaVersion = 1;
 constexpr size_t kMetaHeaderBytes = 4;
 constexpr size_t kEpochStartBytes = 24;
@@ -104,6 +105,10 @@ absl::StatusOr<MetaBody> GetBody(uint8_t type, uint8_t version, ByteReader* in) 
     if (type == kTrimType) return GetTrim(in);
     if (type == kProducerExpiryType) return MetaBody(ProducerExpiry{WallTime{in->Get<int64_t>()}});
     if (type == kRecordedLossType) return GetRecordedLoss(in);
+    if (type == kArchiveListType) {
+      VARVE_ASSIGN_OR_RETURN(ArchiveList list, GetArchiveList(in));
+      return MetaBody(std::move(list));
+    }
   }
   return MakeError(Reason::UNSUPPORTED_FEATURE, "meta entry of type ", +type, " version ", +version,
                    " comes from a newer varve");
@@ -124,6 +129,9 @@ std::string EncodeMeta(const MetaBody& body) {
   } else if (const auto* expiry = std::get_if<ProducerExpiry>(&body)) {
     PutMetaHeader(kProducerExpiryType, &out);
     out.Put(expiry->idle_since.value());
+  } else if (const auto* list = std::get_if<ArchiveList>(&body)) {
+    PutMetaHeader(kArchiveListType, &out);
+    PutArchiveList(*list, &out);
   } else {
     PutMetaHeader(kTrimType, &out);
     out.Put(std::get<Trim>(body).log_start.value());
@@ -152,11 +160,16 @@ bool IsSegmentStart(std::string_view payload) {
          static_cast<uint8_t>(payload[0]) == kSegmentStartType;
 }
 
+bool IsArchiveList(std::string_view payload) {
+  return !payload.empty() && static_cast<uint8_t>(payload[0]) == kArchiveListType;
+}
+
 std::optional<Offset> TrimOf(std::string_view payload) {
-  if (payload.empty() || static_cast<uint8_t>(payload[0]) != kTrimType) return std::nullopt;
+  const bool trims = !payload.empty() && static_cast<uint8_t>(payload[0]) == kTrimType;
+  if (!trims && !IsArchiveList(payload)) return std::nullopt;
   const auto body = DecodeMeta(payload);
   if (!body.ok()) return std::nullopt;
-  return std::get<Trim>(*body).log_start;
+  return trims ? std::get<Trim>(*body).log_start : std::get<ArchiveList>(*body).local_start;
 }
 
 std::optional<WallTime> ProducerExpiryOf(std::string_view payload) {

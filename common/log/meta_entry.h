@@ -13,6 +13,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
+#include "common/log/archive_list.h"
 #include "common/log/config.h"
 
 namespace varve {
@@ -65,7 +66,7 @@ struct RecordedLoss {
 };
 
 // Number 3 (property change) is reserved.
-using MetaBody = std::variant<SegmentStart, Trim, RecordedLoss, ProducerExpiry>;
+using MetaBody = std::variant<SegmentStart, Trim, RecordedLoss, ProducerExpiry, ArchiveList>;
 
 std::string EncodeMeta(const MetaBody& body);
 // DATA_LOSS for bytes that are no valid body; UNSUPPORTED_FEATURE for a type this version does not
@@ -73,7 +74,10 @@ std::string EncodeMeta(const MetaBody& body);
 absl::StatusOr<MetaBody> DecodeMeta(std::string_view bytes);
 // Whether a Meta payload is a segment start, without decoding the rest.
 bool IsSegmentStart(std::string_view payload);
-// Where a Meta payload asks the log to start; nullopt when it is no trim, or not a valid one.
+bool IsArchiveList(std::string_view payload);
+
+// Where a Meta payload asks the local log to start: a trim, or an archive list that evicts
+// segments. Returns nullopt for any other payload, and for one that is not valid.
 std::optional<Offset> TrimOf(std::string_view payload);
 // The time that a Meta payload names as a producer expiry; nullopt as above.
 std::optional<WallTime> ProducerExpiryOf(std::string_view payload);

@@ -6,6 +6,7 @@
 #include "common/base/bytes.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/log/archive_state.h"
 #include "common/log/meta_entry.h"
 
 namespace varve {
@@ -170,9 +171,9 @@ absl::Status ProducerFold::Apply(const Entry& entry, StateItems* items) const {
 }
 
 StateFolds AllStateFolds() {
-  static const StateFolds folds = {std::make_shared<const ProducerFold>(),
-                                   std::make_shared<const AbortedRangeFold>(),
-                                   std::make_shared<const OpenTransactionFold>()};
+  static const StateFolds folds = {
+      std::make_shared<const ProducerFold>(), std::make_shared<const AbortedRangeFold>(),
+      std::make_shared<const OpenTransactionFold>(), std::make_shared<const ArchiveFold>()};
   return folds;
 }
 

@@ -56,6 +56,9 @@ enum class Defect : uint8_t {
   kCompactedBeyondCut,  // a log is uploaded although compaction has passed the cut
   kProducerSurvives,    // a restore leaves transactional ids as they were
   kCollectsNamedPacks,  // that are older than the oldest restore point, which still names them
+  // Tiered storage.
+  kEvictedBeforeArchived,  // a segment leaves the disk while its upload is in flight
+  kCollectsPointObjects,   // that only a restore point still names
 };
 
 inline Defect& planted_defect = DefectSwitch<Defect>::planted;

@@ -2,6 +2,6 @@
 
 namespace varve::server {
 
-const uint32_t kMaxFeatureLevel = kFeatureLevel7;
+const uint32_t kMaxFeatureLevel = kFeatureLevel8;
 
 }  // namespace varve::server

@@ -28,6 +28,8 @@ inline constexpr uint32_t kDelegationFeatureLevel = 5;
 inline constexpr uint32_t kFeatureLevel6 = 6;
 // Adds virtual hosts, policies, shared message bodies and further exchange types.
 inline constexpr uint32_t kFeatureLevel7 = 7;
+// Adds tiered storage.
+inline constexpr uint32_t kFeatureLevel8 = 8;
 // The highest level that this build supports.
 extern const uint32_t kMaxFeatureLevel;
 

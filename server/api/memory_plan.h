@@ -28,6 +28,9 @@ struct MemoryPlan {
   size_t max_publishes = 0;  // Beyond it, the queue service refuses them.
   size_t http = 0;
   size_t grpc_transport = 0;  // The library's own quota. It overlaps with `input`.
+  // With an object store. Half is the cache of remote reads; the rest is four packs of the backup
+  // and four parts of archived segments.
+  size_t object_store = 0;
   // These lower the defaults of storage.dirty_budget_bytes, storage.cache_bytes and
   // max_connections.
   size_t dirty = 0;

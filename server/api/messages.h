@@ -170,7 +170,10 @@ struct MaxTimestampQuery {};
 struct EpochEndQuery {
   Term epoch;
 };
-using OffsetQuery = std::variant<RecordTimeQuery, MaxTimestampQuery, EpochEndQuery>;
+// The offset at which the broker's disk begins, or the one at which the object store ends. The
+// second matches nothing in a log without archived segments.
+enum class TierQuery : uint8_t { kLocalStart, kArchiveEnd };
+using OffsetQuery = std::variant<RecordTimeQuery, MaxTimestampQuery, EpochEndQuery, TierQuery>;
 struct OffsetMatch {
   Offset offset;
   Term epoch;  // of the record; for an EpochEndQuery, the last epoch up to the one asked for

@@ -116,6 +116,8 @@ struct PartitionStatus {
   ConfigurationChange change = ConfigurationChange::kNone;
   std::optional<Offset> last_stable;  // of leaders that know it
   ProducerPair holding_producer;      // whose transaction begins there; none: nobody's
+  Offset local_start;
+  uint64_t remote_bytes = 0;
 };
 
 struct DescribePartitionsReply {

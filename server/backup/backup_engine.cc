@@ -85,7 +85,8 @@ void BackupEngine::Review() {
         ->Resign(MakeError(Reason::NOT_LEADER, "the controller has changed"));
   if (leads && leader_ == nullptr)
     leader_ = std::make_unique<BackupLeader>(parts_, std::bind_front(&BackupEngine::Call, this),
-                                             controller->term, status_);
+                                             controller->term, status_,
+                                             [this] { return topic_restore_ != nullptr; });
 }
 
 void BackupEngine::Call(NodeId node, const stored::BackupCall& call, Nanos timeout,
@@ -133,6 +134,9 @@ void BackupEngine::Serve(const stored::BackupCall& call, BackupReply reply) {
       return cuts_.Release(round, std::move(reply));
     case stored::BackupCall::KIND_UPLOAD:
       return Upload(call, std::move(reply));
+    case stored::BackupCall::KIND_DESCRIBE_ARCHIVE:
+      return DescribeArchive(parts_.host, GroupId(call.group_id()),
+                             lifetime_.GuardOn(parts_.home, std::move(reply)));
     default:
       return ServeAsController(call, std::move(reply));
   }

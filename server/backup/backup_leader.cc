@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/archive/archive_objects.h"
 #include "server/backup/cut_taker.h"
 #include "server/controller/entity_key.h"
 #include "server/partition/partition_host.h"
@@ -20,6 +21,9 @@ constexpr int kMostFailureDoublings = 6;
 constexpr size_t kMostWaitingRequests = 1000;
 // Expired objects stay for at most this part of the retention.
 constexpr int kCollectionsPerRetention = 100;
+// Controllers may change more often than the collector's interval.
+constexpr Nanos kFirstArchiveCollection = 60 * kSecond;
+constexpr Nanos kIdentityRetry = 2 * kSecond;
 
 absl::Status TooManyWaiting() {
   return MakeError(Reason::OVERLOADED, kMostWaitingRequests, " requests wait for the backup");
@@ -28,17 +32,21 @@ absl::Status TooManyWaiting() {
 }  // namespace
 
 BackupLeader::BackupLeader(const BackupParts& parts, CallBroker call, Term term,
-                           BackupStatus& status)
+                           BackupStatus& status, std::function<bool()> restores_topic)
     : parts_(parts),
       call_(std::move(call)),
       term_(term),
       generation_(parts.catalogue.generation()),
       status_(status),
       calls_(*parts.options.store, parts.home),
+      restores_topic_(std::move(restores_topic)),
+      archive_timer_(parts.home, parts.clock),
       timer_(parts.home, parts.clock) {
   health_.safe_until = parts.clock.Wall();
   status_.Set(health_);
   timer_.Arm(0, [this] { Attempt(); });
+  archive_timer_.Arm(std::min(parts.options.collection_interval, kFirstArchiveCollection),
+                     [this] { CollectArchives(); });
 }
 
 void BackupLeader::Resign(const absl::Status& why) {
@@ -118,6 +126,7 @@ void BackupLeader::BeginRound() {
                           "after a start from a disk image: restore from them, or move ",
                           GenerationPrefix(generation_), " out of the store"));
   cut_at_ = parts_.clock.Now();
+  round_begun_ = parts_.clock.Wall();
   const RoundOptions options{{term_.value(), ++rounds_},
                              std::min(kFirstHold << retries_, CutTaker::kLongestHold),
                              /*accepts_gaps=*/retries_ == kCutRetries};
@@ -198,7 +207,9 @@ void BackupLeader::EndAttempt(Nanos next_in) {
   failed_once_ = false;
   retries_ = 0;
   if (!asking_.empty()) return Attempt();
-  if (parts_.options.interval != 0) Retry(std::max<Nanos>(next_in, 0));
+  if (parts_.options.interval != 0) return Retry(std::max<Nanos>(next_in, 0));
+  // Tiered topics need the store's identity even if no restore points are made.
+  if (!chain_) Retry(kIdentityRetry);
 }
 
 // A clock that has jumped must not make restore points expire.
@@ -219,6 +230,25 @@ void BackupLeader::CollectIfDue() {
         if (chain_) chain_->NoteExpired(collector_->expired());
         collector_.reset();
       });
+}
+
+void BackupLeader::CollectArchives() {
+  archive_timer_.Arm(parts_.options.collection_interval, [this] { CollectArchives(); });
+  if (archive_collector_ != nullptr || parts_.catalogue.feature_level() < kFeatureLevel8 ||
+      !parts_.host.clock_watch().Check().empty())
+    return;
+  // The round in flight, and a head whose Put has failed, on which the next point builds.
+  std::vector<PointName> pending;
+  if (round_ != nullptr) pending.push_back({generation_, {}, round_begun_, /*complete=*/false});
+  if (chain_ && chain_->head().time_ms() != 0) pending.push_back(NameOf(chain_->head()));
+  archive_collector_ = std::make_unique<ArchiveCollector>(
+      parts_, call_, ArchiveCollector::Options{term_, std::move(pending), restores_topic_});
+  archive_collector_->Run([this](const absl::Status& status) {
+    health_.archive_failure =
+        status.ok() ? "" : StrCat("unneeded segments are not deleted: ", MessageOf(status));
+    status_.Set(health_);
+    archive_collector_.reset();
+  });
 }
 
 void BackupLeader::ShowFailure(std::string failure) {

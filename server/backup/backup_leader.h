@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "server/backup/archive_collector.h"
 #include "server/backup/backup_round.h"
 #include "server/backup/backup_status.h"
 #include "server/backup/collector.h"
@@ -19,7 +20,9 @@ namespace varve::server {
 // comes from the store, so its successor needs nothing from it.
 class BackupLeader {
  public:
-  BackupLeader(const BackupParts& parts, CallBroker call, Term term, BackupStatus& status);
+  // `restores_topic` tells whether this broker is restoring a topic.
+  BackupLeader(const BackupParts& parts, CallBroker call, Term term, BackupStatus& status,
+               std::function<bool()> restores_topic);
 
   [[nodiscard]] Term term() const { return term_; }
   // Answers with the manifest of a point that was cut after this call, once that is stored.
@@ -45,6 +48,7 @@ class BackupLeader {
   void Fail(const absl::Status& why);
   void EndAttempt(Nanos next_in);
   void CollectIfDue();
+  void CollectArchives();
   void ShowFailure(std::string failure);
 
   const BackupParts& parts_;
@@ -57,6 +61,10 @@ class BackupLeader {
   std::optional<PointChain> chain_;
   std::unique_ptr<BackupRound> round_;
   std::unique_ptr<Collector> collector_;
+  const std::function<bool()> restores_topic_;
+  std::unique_ptr<ArchiveCollector> archive_collector_;
+  ShardTimer archive_timer_;
+  WallTime round_begun_;
   uint64_t rounds_ = 0;
   bool busy_ = false;
   bool failed_once_ = false;  // while somebody waited

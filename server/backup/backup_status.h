@@ -15,7 +15,8 @@ struct BackupHealth {
   // The time of the newest complete point; without one, when this broker became the controller.
   WallTime safe_until;
   bool has_point = false;
-  std::string failure;  // of the latest attempt; empty if it made a complete point
+  std::string failure;          // of the latest attempt; empty if it made a complete point
+  std::string archive_failure;  // of the collector of archived segments
 };
 
 // Thread-safe.

@@ -105,6 +105,7 @@ void BrokerBackup::Describe(BrokerSight& sight) const {
   const std::optional<BackupHealth> health = status_.Get();
   if (!health) return;
   sight.backup_failing = health->failure;
+  sight.archive_failing = health->archive_failure;
   const Nanos allowed = std::max(kLateIntervals * parts_.options.interval, kLeastLate);
   if (parts_.options.interval == 0 ||
       parts_.clock.Wall() - health->safe_until <= allowed / kMillisecond)

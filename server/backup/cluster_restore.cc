@@ -174,15 +174,19 @@ absl::Status ClusterRestore::PlanTopics() {
     for (const PartitionPlacement& placement : topic.partitions) {
       if (!covered.contains(placement.group))
         return MakeError(Reason::DATA_LOSS, "the restore point lacks topic \"", topic.name, "\"");
-      if (const auto* image = FindImage(point_, placement.group))
-        total_bytes_ += ImageBytes(*image);
+      const stored::LogImage* image = FindImage(point_, placement.group);
+      if (image == nullptr) continue;
+      total_bytes_ += HistoryBytes(*image);
+      if (image->cut().archive_bytes() > 0 && options_.own_store == nullptr)
+        return AddContext(NoStoreForArchive(), StrCat("topic \"", topic.name, "\""));
     }
   }
   return absl::OkStatus();
 }
 
 LoaderParts ClusterRestore::loader_parts() const {
-  return {*options_.store, NameOf(point_).generation, parts_.directory, parts_.home};
+  return {*options_.store, NameOf(point_).generation, parts_.directory,
+          parts_.home,     options_.own_store,        parts_.directory.identity().directory};
 }
 
 // A stale partition that was never uploaded has no image, and begins like a new one.

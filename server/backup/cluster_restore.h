@@ -25,7 +25,8 @@ struct RestoreProgress {
 };
 
 struct RestoreOptions {
-  ObjectStore* store = nullptr;  // null: no restore is asked for; it is only read
+  ObjectStore* store = nullptr;      // null: no restore is asked for; it is only read
+  ObjectStore* own_store = nullptr;  // of the new cluster; it gets the archived segments
   PointChoice choice;
   std::set<std::string> without_topics;
   size_t brokers = 1;                                    // that the new cluster will have

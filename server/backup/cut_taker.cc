@@ -7,7 +7,9 @@
 
 #include "common/base/error.h"
 #include "server/api/defect.h"
+#include "server/partition/archiver.h"
 #include "server/partition/partition_host.h"
+#include "server/partition/state_keeper.h"
 
 namespace varve::server {
 namespace {
@@ -28,6 +30,24 @@ void NoteVoters(const std::vector<ReplicaId>& voters, ReplicaList* out) {
   }
 }
 
+// The image of a tiered log begins with the newest segment before which everything is archived,
+// and whose derived state is saved. That state names the archived segments.
+void LeaveOutArchived(const Partition& partition, const ArchiveList& list, stored::LogCut* cut) {
+  cut->set_archive_bytes(list.bytes());
+  const storage::PartitionLog& log = partition.log();
+  const std::vector<storage::SavedState> saves = log.SavedStates();
+  for (const storage::SegmentSpan& segment : log.Segments()) {
+    if (segment.base_offset > list.end() || segment.first_index > Index(cut->last_index())) break;
+    const std::optional<Term> previous = log.TermAt(segment.first_index - 1);
+    if (!previous || segment.first_index <= log.consistent_from() ||
+        !std::ranges::binary_search(saves, segment.first_index, {}, &storage::SavedState::index))
+      continue;
+    cut->set_start_index(segment.first_index.value());
+    cut->set_start_offset(std::max(cut->start_offset(), segment.base_offset.value()));
+    cut->set_previous_term(previous->value());
+  }
+}
+
 void NoteReplica(const Partition& partition, MonoTime held_since, stored::NotedCuts* out) {
   if (!partition.suspicion().ok()) return;
   const raft::Core& core = partition.core();
@@ -36,6 +56,7 @@ void NoteReplica(const Partition& partition, MonoTime held_since, stored::NotedC
   out->add_terms(core.term().value());
   // A replica that began to lead during the hold may have entries that were proposed after the cut.
   if (!partition.serving() || partition.role_since() >= held_since) return;
+  if (partition.archiver() != nullptr && !partition.state().current()) return;
   stored::LedCut& led = *out->add_led();
   led.set_term(core.term().value());
   led.set_log_bytes(partition.size_bytes());
@@ -49,6 +70,8 @@ void NoteReplica(const Partition& partition, MonoTime held_since, stored::NotedC
   cut.set_previous_term(start.previous_term.value());
   cut.set_last_index(core.commit_index().value());
   cut.set_last_term(core.log().TermAt(core.commit_index()).value_or(Term{}).value());
+  if (const auto& list = partition.archived(); list != nullptr && partition.state().current())
+    LeaveOutArchived(partition, *list, &cut);
 }
 
 bool MajorityConfirms(const stored::LedCut& led, const ReplicaList& voters,

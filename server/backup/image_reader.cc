@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/log/archive_state.h"
 #include "common/log/derived_state.h"
 #include "common/log/meta_entry.h"
 #include "server/state_machine/keyed_log.h"
@@ -31,7 +32,7 @@ absl::Status ApplyKeyedEntries(const std::vector<Entry>& entries, KeyedValues* v
 
 ImageReader::ImageReader(ObjectStore& store, Executor& home, DirectoryId generation,
                          const stored::LogImage& image)
-    : calls_(store, home), home_(home), generation_(generation), image_(image) {}
+    : store_(store), calls_(store, home), home_(home), generation_(generation), image_(image) {}
 
 void ImageReader::ReadState(Reply<std::string> reply) {
   ReadAhead();
@@ -40,7 +41,10 @@ void ImageReader::ReadState(Reply<std::string> reply) {
         lifetime_.Guard([reply = std::move(reply)]() mutable { reply(std::string()); }));
   auto verify = [this, reply = std::move(reply)](const absl::StatusOr<SharedBytes>& bytes) mutable {
     if (!bytes.ok()) return reply(bytes.status());
-    absl::StatusOr<StateSummary> summary = DecodeState(bytes->view(), nullptr);
+    StateItems items;
+    absl::StatusOr<StateSummary> summary = DecodeState(bytes->view(), &items);
+    for (const auto& [key, value] : items.table(StateSection::kArchive))
+      archive_state_.Put(StateSection::kArchive, key, value);
     if (summary.ok() && (summary->at.group != GroupId(image_.cut().group_id()) ||
                          summary->at.index != Index(image_.state_index())))
       summary = MakeError(Reason::DATA_LOSS, "it holds the state of another log");
@@ -102,8 +106,23 @@ absl::StatusOr<std::vector<Entry>> ImageReader::Decode(const stored::LogExtent& 
       return MakeError(Reason::DATA_LOSS, "entry ", header.first_index,
                        " does not continue the log");
     next_offset_ = header.next_offset();
+    if (!image_.has_state() || header.first_index > Index(image_.state_index()))
+      VARVE_RETURN_IF_ERROR(ArchiveFold().Apply(entry, &archive_state_));
   }
   return entries;
+}
+
+std::optional<ArchiveList> ImageReader::archived() const {
+  std::optional<ArchiveState> state = FindArchive(archive_state_);
+  return state ? std::optional(std::move(state->list)) : std::nullopt;
+}
+
+void ImageReader::CheckArchive(ObjectStore::Done done) {
+  const std::optional<ArchiveList> list = archived();
+  if (!list) return done(absl::OkStatus());
+  const ArchiveSite source{&store_, {generation_, GroupId(image_.cut().group_id())}};
+  archive_check_ = std::make_unique<ArchiveCopy>(home_, *list, source, ArchiveSite{});
+  archive_check_->Run(std::move(done));
 }
 
 void ImageReader::ReadAll(KeyedValues* values, ObjectStore::Done done) {
@@ -117,7 +136,8 @@ void ImageReader::ReadAll(KeyedValues* values, ObjectStore::Done done) {
 void ImageReader::ReadRest(KeyedValues* values, ObjectStore::Done done) {
   Next([this, values,
         done = std::move(done)](const absl::StatusOr<std::vector<Entry>>& entries) mutable {
-    if (!entries.ok() || entries->empty()) return done(entries.status());
+    if (!entries.ok()) return done(entries.status());
+    if (entries->empty()) return CheckArchive(std::move(done));
     const absl::Status applied =
         values != nullptr ? ApplyKeyedEntries(*entries, values) : absl::OkStatus();
     if (!applied.ok()) return done(applied);

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "server/backup/archive_copy.h"
 #include "server/backup/store_calls.h"
 
 namespace varve::server {
@@ -27,7 +28,10 @@ class ImageReader {
   void ReadState(Reply<std::string> reply);
   // The next entries from the log start on; none at the end.
   void Next(Reply<std::vector<Entry>> reply);
-  // Reads the whole image. If `values` is not null, the records are applied to it.
+  // The archived segments that the log names. Requires that the state and all entries were read.
+  [[nodiscard]] std::optional<ArchiveList> archived() const;
+  // Reads the whole image, with its archived segments. If `values` is not null, the records are
+  // applied to it.
   void ReadAll(KeyedValues* values, ObjectStore::Done done);
 
  private:
@@ -36,7 +40,9 @@ class ImageReader {
   absl::StatusOr<std::vector<Entry>> Decode(const stored::LogExtent& extent,
                                             const SharedBytes& bytes);
   void ReadRest(KeyedValues* values, ObjectStore::Done done);
+  void CheckArchive(ObjectStore::Done done);
 
+  ObjectStore& store_;
   StoreCalls calls_;
   Executor& home_;
   const DirectoryId generation_;
@@ -47,6 +53,8 @@ class ImageReader {
   std::map<int, absl::StatusOr<SharedBytes>> arrived_;
   std::optional<Offset> next_offset_;
   Reply<std::vector<Entry>> waiting_;
+  StateItems archive_state_;
+  std::unique_ptr<ArchiveCopy> archive_check_;
   Lifetime lifetime_;
 };
 

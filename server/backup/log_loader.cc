@@ -20,6 +20,12 @@ Configuration SoleVoter(ReplicaId replica) {
 
 }  // namespace
 
+absl::Status NoStoreForArchive() {
+  return MakeError(Reason::CONFIG_FILE_INVALID,
+                   "a tiered topic needs an object store for its archived segments: set "
+                   "object_store.url, or name the topic in restore.without_topics");
+}
+
 LogLoader::LogLoader(const LoaderParts& parts, LogLoad load)
     : parts_(parts),
       load_(std::move(load)),
@@ -57,7 +63,7 @@ void LogLoader::OnLog(absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log
   if (!log.ok()) return done_(log.status());
   log_ = *std::move(log);
   if (log_->end().last_index != Index{}) {
-    if (load_.on_loaded) load_.on_loaded(ImageBytes(*load_.image));
+    if (load_.on_loaded) load_.on_loaded(HistoryBytes(*load_.image));
     return done_(absl::OkStatus());
   }
   LogWrite write;
@@ -90,7 +96,7 @@ absl::Status LogLoader::TakeState(std::string state) {
 void LogLoader::CopyOn() {
   reader_.Next([this](absl::StatusOr<std::vector<Entry>> entries) {
     if (!entries.ok()) return done_(entries.status());
-    if (entries->empty()) return AppendTail();
+    if (entries->empty()) return CopyArchive();
     uint64_t bytes = 0;
     for (const Entry& entry : *entries) bytes += entry.frame.size();
     if (load_.on_loaded) load_.on_loaded(bytes);
@@ -99,6 +105,18 @@ void LogLoader::CopyOn() {
       return done_(status);
     staged_->Append(*std::move(entries), Then([this] { CopyOn(); }));
   });
+}
+
+// The collector of the point's cluster may delete the originals, so the new log gets its own.
+void LogLoader::CopyArchive() {
+  const std::optional<ArchiveList> list = reader_.archived();
+  if (!list) return AppendTail();
+  if (parts_.own_store == nullptr) return done_(NoStoreForArchive());
+  archive_ = std::make_unique<ArchiveCopy>(
+      parts_.home, *list,
+      ArchiveSite{&parts_.store, {parts_.generation, GroupId(load_.image->cut().group_id())}},
+      ArchiveSite{parts_.own_store, {parts_.own_generation, load_.group}}, load_.on_loaded);
+  archive_->Run(Then([this] { AppendTail(); }));
 }
 
 // Without a saved state, the state is empty at the first segment that compaction has not touched.

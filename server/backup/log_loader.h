@@ -33,7 +33,13 @@ struct LoaderParts {
   DirectoryId generation;
   storage::DataDirectory& directory;
   Executor& home;
+  // Where the running cluster keeps its archived segments. Null: it has no object store.
+  ObjectStore* own_store = nullptr;
+  DirectoryId own_generation = {};
 };
+
+// The error of a load that has archived segments and no `own_store`.
+absl::Status NoStoreForArchive();
 
 // The replica becomes the only voter, in a much later term, so that readers who had got beyond the
 // restore point notice it. After a crash the log is either complete or empty, and a loader leaves a
@@ -50,6 +56,7 @@ class LogLoader {
   void OnLog(absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log);
   absl::Status TakeState(std::string state);
   void CopyOn();
+  void CopyArchive();
   absl::Status Regroup(std::vector<Entry>* entries);
   void AppendTail();
   void Install(Index config_index);
@@ -64,6 +71,7 @@ class LogLoader {
   const LogLoad load_;
   const Term term_;
   ImageReader reader_;
+  std::unique_ptr<ArchiveCopy> archive_;
   std::optional<DerivedState> state_;  // only if it regroups
   std::unique_ptr<storage::PartitionLog> log_;
   std::unique_ptr<storage::StagedLog> staged_;

@@ -151,9 +151,13 @@ uint64_t ImageBytes(const stored::LogImage& image) {
   return bytes;
 }
 
+uint64_t HistoryBytes(const stored::LogImage& image) {
+  return ImageBytes(image) + image.cut().archive_bytes();
+}
+
 uint64_t ManifestBytes(const Manifest& manifest) {
   uint64_t bytes = 0;
-  for (const stored::LogImage& image : manifest.logs()) bytes += ImageBytes(image);
+  for (const stored::LogImage& image : manifest.logs()) bytes += HistoryBytes(image);
   return bytes;
 }
 

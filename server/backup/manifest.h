@@ -36,6 +36,8 @@ absl::StatusOr<std::vector<Entry>> DecodeExtent(GroupId group, const stored::Log
 
 std::string PackKey(const DirectoryId& generation, const stored::PackSlice& slice);
 uint64_t ImageBytes(const stored::LogImage& image);
+// The same with the archived segments that the image names.
+uint64_t HistoryBytes(const stored::LogImage& image);
 uint64_t ManifestBytes(const Manifest& manifest);
 // Null if there is none.
 const stored::LogImage* FindImage(const Manifest& manifest, GroupId group);

@@ -43,9 +43,6 @@ std::optional<RoundId> TakeRound(std::string_view* key, const std::string& prefi
 std::string GenerationPrefix(const DirectoryId& generation) {
   return StrCat(kBackupPrefix, generation.ToString(), "/");
 }
-std::string IdentityKey(const DirectoryId& generation) {
-  return GenerationPrefix(generation) + "identity";
-}
 std::string PacksPrefix(const DirectoryId& generation) {
   return GenerationPrefix(generation) + "packs/";
 }

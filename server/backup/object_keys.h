@@ -30,7 +30,6 @@ struct PointName {
 
 inline constexpr std::string_view kBackupPrefix = "backup/";
 std::string GenerationPrefix(const DirectoryId& generation);
-std::string IdentityKey(const DirectoryId& generation);
 std::string PacksPrefix(const DirectoryId& generation);
 std::string PointsPrefix(const DirectoryId& generation);
 

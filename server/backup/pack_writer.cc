@@ -1,8 +1,15 @@
 #include "server/backup/pack_writer.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace varve::server {
+namespace {
+
+// A pack is sent after the read that fills it.
+constexpr size_t kPackOvershootBytes = size_t{1} << 20;
+
+}  // namespace
 
 PackWriter::PackWriter(const BackupParts& parts, DirectoryId generation, stored::PackSlice first)
     : parts_(parts), generation_(generation), name_(std::move(first)) {}
@@ -11,6 +18,13 @@ stored::PackSlice PackWriter::Add(std::string_view bytes) {
   stored::PackSlice slice = name_;
   slice.set_position(open_.size());
   slice.set_bytes(bytes.size());
+  // A string that grows by itself would take up to twice the pack's size.
+  if (const size_t size = open_.size() + bytes.size();
+      size > open_.capacity() && size > parts_.options.pack_bytes / 2) {
+    std::string larger;
+    larger.reserve(std::max(size, parts_.options.pack_bytes) + kPackOvershootBytes);
+    open_ = std::move(larger.append(open_));
+  }
   open_ += bytes;
   return slice;
 }

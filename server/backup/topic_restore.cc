@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/cluster_view.h"
+#include "server/cluster/tier_settings.h"
 #include "server/controller/controller.h"
 
 namespace varve::server {
@@ -14,6 +16,10 @@ TopicId RestoredTopicId(TopicId id, const DirectoryId& generation, GroupId first
   for (size_t i = 0; i < id.bytes.size(); ++i)
     id.bytes[i] ^= generation.bytes[i] ^ static_cast<uint8_t>(first.value() >> (8 * (i % 8)));
   return id;
+}
+
+Term ControllerTerm(const ClusterView& view) {
+  return view.LeaderOf(kMetadataGroup).value_or(ClusterView::Leader{}).term;
 }
 
 absl::Status NoController() { return MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"); }
@@ -30,6 +36,7 @@ TopicRestore::TopicRestore(const BackupParts& parts, Manifest point, std::string
 
 void TopicRestore::Run(Reply<stored::BackupAnswer> reply) {
   reply_ = std::move(reply);
+  controller_term_ = ControllerTerm(parts_.view);
   ObjectStore& store = *parts_.options.store;
   const DirectoryId generation = NameOf(point_).generation;
   jobs_.AddRead(store, generation, *FindImage(point_, kMetadataGroup), &metadata_);
@@ -55,7 +62,7 @@ absl::Status TopicRestore::FindTopic() {
   topic_.name = name_;
   for (const PartitionPlacement& placement : topic_.partitions) {
     const stored::LogImage* image = FindImage(point_, placement.group);
-    answer_.set_bytes(answer_.bytes() + (image != nullptr ? ImageBytes(*image) : 0));
+    answer_.set_bytes(answer_.bytes() + (image != nullptr ? HistoryBytes(*image) : 0));
     for (const stored::StalePartition& stale : point_.stale())
       if (GroupId(stale.group_id()) == placement.group) *answer_.add_stale() = stale;
   }
@@ -83,7 +90,8 @@ void TopicRestore::ReserveGroups() {
 
 void TopicRestore::Load(ReplicaId broker, GroupId first) {
   const DirectoryId generation = NameOf(point_).generation;
-  const LoaderParts loader{*parts_.options.store, generation, parts_.directory, parts_.home};
+  const LoaderParts loader{*parts_.options.store, generation,           parts_.directory,
+                           parts_.home,           parts_.options.store, generation};
   PlaceRestoredTopic(broker, parts_.view.brokers().size(), &topic_);
   topic_.id = RestoredTopicId(topic_.id, generation, first);
   for (size_t i = 0; i < topic_.partitions.size(); ++i) {
@@ -102,6 +110,9 @@ void TopicRestore::Load(ReplicaId broker, GroupId first) {
 }
 
 void TopicRestore::Create() {
+  // Another controller's collector may have taken the copied segments for those of a deleted topic.
+  if (TierSettingsOf(topic_.config).enabled && ControllerTerm(parts_.view) != controller_term_)
+    return Finish(MakeError(Reason::NOT_LEADER, "the controller changed during the restore"));
   Controller::TopicDone next = lifetime_.GuardOn(
       parts_.home, [this](const absl::StatusOr<TopicRef>& topic) { Finish(topic.status()); });
   parts_.host.ShardOf(kMetadataGroup)

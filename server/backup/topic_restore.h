@@ -33,6 +33,7 @@ class TopicRestore {
   const std::string name_;
   Reply<stored::BackupAnswer> reply_;
   stored::BackupAnswer answer_;
+  Term controller_term_;
   KeyedValues metadata_;
   KeyedValues transactions_;
   PendingMarkers markers_;

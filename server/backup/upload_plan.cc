@@ -19,6 +19,8 @@ bool ContinuesImage(const storage::PartitionLog& log, const stored::UploadTask& 
   if (!task.has_previous() || end < start || end > Index(task.cut().last_index()) ||
       log.TermAt(end) != Term(image.cut().last_term()))
     return false;
+  // The image left out archived segments that the log has given up since.
+  if (image.cut().start_offset() > task.cut().start_offset()) return false;
   // Compaction may have removed the segment start at which the log now begins.
   if (start > Index(image.cut().start_index()) && start <= compacted) return false;
   if (end >= compacted) return log.consistent_from() <= end;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/archive/archive_objects.h"
 #include "server/partition/log_pin.h"
 #include "server/partition/partition_host.h"
 
@@ -72,10 +73,7 @@ void Uploader::Run(Reply<stored::BackupAnswer> reply) {
 
 // Packs in a store that the controller does not see would make restore points that cannot be read.
 void Uploader::OnIdentity(const absl::Status& status) {
-  if (absl::IsNotFound(status))
-    return Finish(MakeError(Reason::INVALID_CONFIG, parts_.options.store->url(),
-                            " lacks what the controller wrote there: all brokers must have the "
-                            "same object_store.url, and a directory must be shared between them"));
+  if (absl::IsNotFound(status)) return Finish(ForeignStore(*parts_.options.store));
   if (!status.ok()) return Finish(status);
   BeginLog();
 }

@@ -30,6 +30,7 @@ struct BrokerSight {
   std::string certificate_not_reloaded;
   std::string backup_failing;
   std::string backup_late;
+  std::string archive_failing;
   std::map<NodeId, NodeId> relays;  // of the peers that are reached through one
 };
 

@@ -7,7 +7,6 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
@@ -120,9 +119,6 @@ absl::Status CheckInertSetting(const InertSetting& setting, std::string_view val
   if (const std::string expected = ExpectedValue(setting, value); !expected.empty())
     return MakeError(Reason::INVALID_CONFIG, setting.name, " ", QuotedSetting(value), " is not ",
                      expected);
-  if (setting.name == "remote.storage.enable" && absl::EqualsIgnoreCase(ToAbsl(value), "true"))
-    return MakeError(Reason::INVALID_CONFIG,
-                     "remote.storage.enable cannot be true: varve has no tiered storage");
   return absl::OkStatus();
 }
 

@@ -1,5 +1,5 @@
 // Kafka's topic settings that varve checks, stores as text and returns. They have no effect, except
-// for those that the functions of topic_settings.h read.
+// for those that the functions of topic_settings.h and tier_settings.h read.
 #ifndef VARVE_SERVER_CLUSTER_INERT_SETTINGS_H_
 #define VARVE_SERVER_CLUSTER_INERT_SETTINGS_H_
 
@@ -37,7 +37,7 @@ struct InertSetting {
 // In order of name.
 std::span<const InertSetting> InertSettings();
 const InertSetting* FindInertSetting(std::string_view name);
-// INVALID_CONFIG for a value that Kafka refuses, or that asks for a feature that varve lacks.
+// INVALID_CONFIG for a value that Kafka refuses.
 absl::Status CheckInertSetting(const InertSetting& setting, std::string_view value);
 
 // The items of a comma-separated list, without surrounding spaces; none for an empty text.

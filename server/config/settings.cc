@@ -454,6 +454,13 @@ constexpr auto kSettings = std::to_array<Setting>({
      .max = 600 * kS,
      .description = "How long a request to S3 may stall, and how long the broker retries a failed "
                     "one before it reports the failure."},
+    {.key = "archive.collection_interval",
+     .type = SettingType::kDuration,
+     .initial = "15m",
+     .min = kS,
+     .max = 24 * 3600 * kS,
+     .description = "How often the controller looks for segments of tiered topics that nothing "
+                    "needs any more. It deletes them in a later pass."},
     {.key = "backup.interval",
      .type = SettingType::kDuration,
      .initial = "1m",

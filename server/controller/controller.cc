@@ -8,6 +8,7 @@
 #include "common/base/limits.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
+#include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"
 #include "varve/state/v1/metadata.pb.h"
 
@@ -30,9 +31,20 @@ const PlacedReplica* MineOf(const PartitionPlacement& placement, NodeId node) {
   return last;
 }
 
+TierPolicy TierPolicyOf(const TopicConfig& config, Index revision) {
+  const TierSettings tier = TierSettingsOf(config);
+  if (!tier.enabled && !tier.delete_on_disable) return {};
+  return {.enabled = tier.enabled,
+          .copies = tier.enabled && !tier.copy_disabled,
+          .deletes = !tier.enabled,
+          .local_retention_ms = tier.local_retention_ms,
+          .local_retention_bytes = tier.local_retention_bytes,
+          .settings_index = revision};
+}
+
 LogPolicy PolicyOf(const TopicConfig& config) {
   LogPolicy policy;
-  policy.segment_bytes = SegmentBytesOfTopic(config);
+  policy.segment_bytes = SegmentBytesWithTiering(config);
   policy.segment_ms = EffectiveSetting("segment.ms", config);
   policy.compacts = IsCompacted(config);
   policy.retains_all = PolicyIn(config) == CleanupPolicy::kCompact;
@@ -271,6 +283,7 @@ Placement Controller::PlacementHere(const TopicEntry& topic, const PartitionPlac
   place.options.self = mine.replica;
   place.options.policy = PolicyOf(topic.config);
   place.options.policy.is_folded = IsInternalTopic(topic.name);
+  place.options.policy.tier = TierPolicyOf(topic.config, catalogue_.revision());
   place.options.goal = {p.goal(), !p.leaving.empty() || !p.moved_from.empty()};
   place.options.leads_first = mine == p.replicas.front();
   place.create =

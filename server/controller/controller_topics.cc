@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
+#include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
 
@@ -26,6 +27,17 @@ constexpr char kBusyDetail[] = "busy";
 absl::Status MarkedBusy(absl::Status status) {
   SetErrorDetail(kBusyDetail, "topic", &status);
   return status;
+}
+
+absl::Status CheckTiering(const TopicConfig& before, const TopicConfig& config,
+                          const Catalogue& catalogue, const PartitionHost& host) {
+  VARVE_RETURN_IF_ERROR(CheckTierSettings(before, config));
+  if (!TierSettingsOf(config).enabled || TierSettingsOf(before).enabled) return absl::OkStatus();
+  if (!host.has_archive())
+    return MakeError(Reason::INVALID_CONFIG,
+                     "remote.storage.enable requires an object store: set object_store.url on "
+                     "every broker");
+  return catalogue.RequireFeatureLevel(kFeatureLevel8, "remote.storage.enable");
 }
 
 // Empty for a request that alters no existing topic.
@@ -88,6 +100,7 @@ absl::Status Controller::CheckCreate(CreateTopicRequest* request, uint32_t* prom
                      brokers);
   VARVE_RETURN_IF_ERROR(CheckAssignments(request->assignments, request->replication_factor));
   VARVE_RETURN_IF_ERROR(ApplySettings(*request, &request->config));
+  VARVE_RETURN_IF_ERROR(CheckTiering({}, request->config, catalogue_, host_));
   return CheckSettings(request->config, std::max(request->replication_factor, *promised));
 }
 
@@ -259,6 +272,7 @@ void Controller::AlterTopic(AlterTopicRequest request, TopicDone done) {
   auto altered = std::make_shared<TopicEntry>(**topic);
   std::vector<EntityChange> changes;
   absl::Status status = ApplySettings(request, &altered->config);
+  if (status.ok()) status = CheckTiering((*topic)->config, altered->config, catalogue_, host_);
   if (status.ok() && request.replication_factor != 0) {
     altered->promised_replication_factor = 0;
     status = ChangeReplication(request.replication_factor, altered.get(), &changes);

@@ -141,6 +141,8 @@ void ToProto(const PartitionStatus& in, v1::PartitionStatus* out) {
   out->set_log_end(in.log_end.value());
   out->set_size_bytes(in.size_bytes);
   out->set_commit_index(in.commit.value());
+  out->set_local_start(in.local_start.value());
+  out->set_remote_bytes(in.remote_bytes);
   out->set_durable_index(in.durable.value());
   out->set_last_index(in.last.value());
   out->set_damaged_ranges(in.damaged_ranges);

@@ -8,6 +8,7 @@
 #include "server/api/queue_service.h"
 #include "server/http/metric_families.h"
 #include "server/http/metrics_page_amqp.h"
+#include "server/http/metrics_page_archive.h"
 #include "server/http/metrics_page_groups.h"
 #include "server/http/metrics_page_kafka.h"
 #include "server/http/metrics_page_queues.h"
@@ -134,7 +135,7 @@ void AddLogs(Page& page, const MetricsInput::BrokerPart& broker) {
                      {{"topic", row.topic}, {"partition", std::to_string(row.partition)}});
     return family;
   };
-  add("varve_log_start_offset", "First offset of the partition.",
+  add("varve_log_start_offset", "First offset of the partition on this disk.",
       [](const MetricsInput::LogRow& row) { return row.start.value(); });
   add("varve_log_end_offset", "Offset after the partition's last record.",
       [](const MetricsInput::LogRow& row) { return row.next_offset.value(); });
@@ -295,6 +296,7 @@ std::string RenderMetrics(const MetricsInput& input) {
     AddPeers(page, *input.broker);
     AddConsumerGroups(page, *input.broker);
     AddTransactions(page, *input.broker, input.now);
+    AddArchive(page, *input.broker, input.now);
     AddRebalance(page, input.broker->metrics->rebalance);
   }
   if (input.security != nullptr) AddSecurity(page, *input.security);

@@ -28,6 +28,7 @@
 namespace varve::server {
 
 class QueueService;
+struct ArchiveMetrics;
 
 // Logs that have series of their own.
 inline constexpr size_t kMaxLogSeries = 1000;
@@ -92,6 +93,7 @@ struct MetricsInput {
     bool retention_paused = false;
     double backup_age_seconds = 0;
     bool backup_failing = false;
+    const ArchiveMetrics* archive = nullptr;
   };
   std::string version;
   WallTime started, now;

@@ -60,9 +60,10 @@ class PartitionBatch
   std::vector<std::function<void(const Result&)>> takers_;
 };
 
-// The special timestamps of ListOffsets. The last two refer to tiered storage and match nothing.
+// The special timestamps of ListOffsets.
 constexpr int64_t kLatestOffset = -1;
 constexpr int64_t kMaxTimestampOffset = -3;
+constexpr int64_t kEarliestLocalOffset = -4;
 constexpr int64_t kLatestTieredOffset = -5;
 constexpr int64_t kEarliestPendingUploadOffset = -6;
 
@@ -70,6 +71,8 @@ ListOffsetsItem ItemForTimestamp(const std::string& topic, int32_t partition, in
   ListOffsetsItem item{topic, PartitionId(static_cast<uint32_t>(partition)), StartPosition{}};
   if (timestamp == kLatestOffset) item.position = EndPosition{};
   if (timestamp == kMaxTimestampOffset) item.query = MaxTimestampQuery{};
+  if (timestamp == kEarliestLocalOffset) item.query = TierQuery::kLocalStart;
+  if (timestamp <= kLatestTieredOffset) item.query = TierQuery::kArchiveEnd;
   if (timestamp >= 0) item.query = RecordTimeQuery{WallTime(timestamp)};
   return item;
 }
@@ -84,12 +87,12 @@ void TakeListedOffset(const Call& call, const wire::ListOffsetsRequest::ListOffs
                       const ListOffsetsResult& result,
                       wire::ListOffsetsResponse::ListOffsetsPartitionResponse* out) {
   out->error_code = LookupError(call, result, asked.current_leader_epoch, call.version() >= 2);
-  if (out->error_code != ErrorCode::NONE || asked.timestamp <= kLatestTieredOffset) return;
+  if (out->error_code != ErrorCode::NONE) return;
   if (result.match) {
-    out->offset = result.match->offset.value();
+    out->offset = result.match->offset.value() - (asked.timestamp == kLatestTieredOffset ? 1 : 0);
     out->timestamp = result.match->timestamp.value();
     out->leader_epoch = static_cast<int32_t>(result.match->epoch.value());
-  } else if (asked.timestamp < 0 && asked.timestamp != kMaxTimestampOffset) {
+  } else if (asked.timestamp < 0 && asked.timestamp > kMaxTimestampOffset) {
     out->offset = result.offset.value();
     out->leader_epoch = static_cast<int32_t>(result.leader_epoch.value());
   }

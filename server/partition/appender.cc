@@ -140,6 +140,13 @@ void Appender::WantSegmentIfFull(uint64_t next_frame_bytes) {
   segment_wanted_ = parts_.directory.Admit(storage::SpaceClass::kSystem).ok();
 }
 
+raft::ProposalId Appender::ProposeStateChange(const MetaBody& body) {
+  const raft::ProposalId id = raft_->Propose(FrameBuffer::Copy(EncodeMeta(body)), EntryKind::kMeta,
+                                             0, raft_->core().term());
+  state_changes_.insert(id);
+  return id;
+}
+
 void Appender::WantSegment() {
   segment_wanted_ = true;
   Admit();
@@ -158,7 +165,8 @@ bool Appender::BeginWantedSegment() {
     return true;
   }
   // Only what is folded is known of transactions.
-  if (ledger_.unsettled() > 0 || ledger_.has_transactional() || expiry_) return false;
+  if (ledger_.unsettled() > 0 || ledger_.has_transactional() || expiry_ || changes_state())
+    return false;
   const Configurations& configurations = parts_.log.configurations();
   const ConfigurationAt& current =
       configurations.uncommitted ? *configurations.uncommitted : configurations.committed;
@@ -184,6 +192,7 @@ void Appender::OnSegmentDecided(const raft::ProposalResult& result) {
 void Appender::OnRoleChange(const raft::RoleChange& change) {
   ledger_.Clear();
   expiry_.reset();
+  state_changes_.clear();
   if (!change.leader.empty()) NameLeader();
   segment_wanted_ = asked_for_segment_ = false;
   if (change.role == raft::Role::kLeader) {
@@ -209,6 +218,7 @@ void Appender::OnProposal(const raft::ProposalResult& result) {
   } else if (std::holds_alternative<raft::ProposalCommitted>(result.result)) {
     ledger_.Committed(result.id);
   }
+  state_changes_.erase(result.id);
   if (expiry_ == result.id) {
     expiry_.reset();
   } else if (roll_ == result.id) {

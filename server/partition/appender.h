@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -75,6 +76,13 @@ class Appender {
   // Answers what is not appended here. LEADER_UNKNOWN waits for a while, until it can say who
   // leads.
   void Refuse(AppendDone done, absl::Status why);
+  // Proposes a Meta entry that changes the derived state, in this term or not at all. A segment
+  // start states that state, so none is proposed until the entry is decided.
+  raft::ProposalId ProposeStateChange(const MetaBody& body);
+  [[nodiscard]] bool changes_state() const { return !state_changes_.empty(); }
+  [[nodiscard]] bool IsStateChange(raft::ProposalId id) const {
+    return state_changes_.contains(id);
+  }
   // A new segment begins as soon as the state before it is known.
   void WantSegment();
   // One is wanted, or under way.
@@ -164,6 +172,7 @@ class Appender {
   bool asked_for_segment_ = false;        // since the last batch: not for ever, if it is refused
   std::optional<raft::ProposalId> roll_;  // a segment start under way
   std::optional<raft::ProposalId> expiry_;
+  std::set<raft::ProposalId> state_changes_;
   ProducerBudget producer_budget_{parts_.client_limits};
   ShardTimer expiry_timer_{parts_.shard, parts_.clock};
   ReachedLimit reached_limit_{parts_.group, parts_.clock, parts_.client_limits};

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "common/log/archive_state.h"
 #include "raft/core/quorum.h"
 #include "server/api/defect.h"
 #include "server/cluster/cluster_view.h"
@@ -45,7 +46,49 @@ LogBounds LocalReplica::bounds() const {
     if (const auto first = FirstOpenTransaction(state().items()))
       last_stable = std::min(last_stable, std::max(first->first_offset, log().start().offset));
   }
-  return {log().start().offset, last_stable, high_watermark};
+  return {log_start(), last_stable, high_watermark};
+}
+
+Offset LocalReplica::log_start() const {
+  const ArchiveList* list = archived().get();
+  return list != nullptr ? list->start : log().start().offset;
+}
+
+const std::shared_ptr<const ArchiveList>& LocalReplica::archived() const {
+  const std::string_view version = ArchiveVersion(state().items());
+  if (version == archive_version_) return archived_;
+  archive_version_ = version;
+  std::optional<ArchiveState> found = FindArchive(state().items());
+  archive_stated_at_ = found ? found->stated_at : Index{};
+  archived_ = found ? std::make_shared<const ArchiveList>(std::move(found->list)) : nullptr;
+  return archived_;
+}
+
+Index LocalReplica::archive_stated_at() const {
+  return archived() != nullptr ? archive_stated_at_ : Index{};
+}
+
+// This broker's metadata may be too old to say that the topic is tiered.
+absl::StatusOr<bool> LocalReplica::KnowsStart() const {
+  const bool tiered = tiered_ || archived() != nullptr;
+  if (stopped_ || state().current() || log().start().offset == Offset{} ||
+      (!tiered && archive() == nullptr))
+    return true;
+  if (!log().suspicion().ok()) {
+    if (!tiered) return true;
+    return log().suspicion();
+  }
+  state().Wake();
+  if (state().failure().ok()) return false;
+  if (!tiered) return true;
+  return MakeError(Reason::OFFSET_NOT_AVAILABLE, "another replica has to lead group ", group(),
+                   ": ", MessageOf(state().failure()));
+}
+
+// The state forgets the aborted ranges of evicted segments, possibly before the log drops them.
+Offset LocalReplica::local_start() const {
+  const ArchiveList* list = archived().get();
+  return std::max(log().start().offset, list != nullptr ? list->local_start : Offset{});
 }
 
 // The durable index comes from the Raft core. A log whose disk has failed keeps the entries that it

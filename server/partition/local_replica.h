@@ -4,17 +4,20 @@
 
 #include <memory>
 #include <set>
+#include <string>
 #include <utility>
 
 #include "absl/status/status.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "common/log/archive_list.h"
 #include "raft/shell/group.h"
 #include "server/api/messages.h"
 #include "storage/partition_log.h"
 
 namespace varve::server {
 
+class Archive;
 class ClusterView;
 class ReplicationThrottle;
 class StateKeeper;
@@ -34,6 +37,7 @@ class LocalReplica {
     Executor& shard;
     const Clock& clock;
     ReplicationThrottle* throttle = nullptr;
+    Archive* archive = nullptr;
   };
   explicit LocalReplica(const Parts& parts)
       : parts_(parts), durable_commit_(parts.log.commit_index()) {}
@@ -48,6 +52,8 @@ class LocalReplica {
   [[nodiscard]] Executor& shard() const { return parts_.shard; }
   [[nodiscard]] const Clock& clock() const { return parts_.clock; }
   [[nodiscard]] ReplicationThrottle* throttle() const { return parts_.throttle; }
+  // Null on a broker without an object store.
+  [[nodiscard]] Archive* archive() const { return parts_.archive; }
 
   void Stop() { stopped_ = true; }
   [[nodiscard]] bool stopped() const { return stopped_; }
@@ -66,10 +72,23 @@ class LocalReplica {
   [[nodiscard]] bool out_of_service() const;
   [[nodiscard]] absl::Status WhyNotServing() const;
   [[nodiscard]] LogBounds bounds() const;
+  [[nodiscard]] Offset log_start() const;
   [[nodiscard]] Term leader_epoch() const { return core().term(); }
   [[nodiscard]] Index commit_index() const { return core().commit_index(); }
   [[nodiscard]] Index foldable_index() const;
 
+  // The archived segments as far as the derived state is folded; null if there are none.
+  [[nodiscard]] const std::shared_ptr<const ArchiveList>& archived() const;
+  // The entry that carried that list.
+  [[nodiscard]] Index archive_stated_at() const;
+  // The records before this offset are not on this disk.
+  [[nodiscard]] Offset local_start() const;
+  // Whether the log start is known. That takes the derived state if there may be archived segments;
+  // false means that the state is being loaded.
+  [[nodiscard]] absl::StatusOr<bool> KnowsStart() const;
+  // Whether the topic's settings say that the log may have archived segments.
+  [[nodiscard]] bool tiered() const { return tiered_; }
+  void SetTiered(bool tiered) { tiered_ = tiered; }
   // Metadata partition only: the journal has durably recorded this commit index.
   void NoteDurableCommit(Index committed);
   [[nodiscard]] bool is_sole_voter() const;
@@ -89,6 +108,11 @@ class LocalReplica {
   const Parts parts_;
   bool stopped_ = false;
   Index durable_commit_;
+  bool tiered_ = false;
+  // Decoded from the derived state when its version differs.
+  mutable std::string archive_version_;
+  mutable std::shared_ptr<const ArchiveList> archived_;
+  mutable Index archive_stated_at_;
   const std::shared_ptr<const void> lifetime_ = std::make_shared<char>();
 };
 

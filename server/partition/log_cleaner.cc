@@ -19,6 +19,7 @@ namespace {
 
 constexpr int64_t kUnbounded = -1;
 constexpr int64_t kPausedReviewMs = 60'000;
+constexpr int64_t kShortestTieredSegmentMs = 1'000;
 // Keeps a refused trim or roll from being proposed again at once.
 constexpr int64_t kLeastReviewMs = 10;
 // Gives the other replicas time to apply a closed segment and report it.
@@ -30,10 +31,14 @@ constexpr uint64_t kCompactionBytesPerSecond = 1024 * limits::kMiB;
 constexpr uint64_t kToleratedGarbageBytes = 4 * limits::kMiB;
 constexpr Nanos kGarbageReviewInterval = 5 * kSecond;
 
-// Retention and compaction act only on closed segments, so their time limits end a segment too.
+// Retention, compaction and eviction act only on closed segments, so their time limits end a
+// segment too.
 int64_t LongestSegmentMs(const LogPolicy& policy, bool ages_count) {
   int64_t longest = policy.segment_ms;
-  for (const int64_t limit : {policy.retention_ms, policy.max_compaction_lag_ms})
+  const int64_t local_ms = policy.tier.copies && policy.tier.local_retention_ms != kUnbounded
+                               ? std::max(policy.tier.local_retention_ms, kShortestTieredSegmentMs)
+                               : kUnbounded;
+  for (const int64_t limit : {policy.retention_ms, policy.max_compaction_lag_ms, local_ms})
     if (ages_count && limit != kUnbounded && (longest == kUnbounded || limit < longest))
       longest = limit;
   return longest;
@@ -91,25 +96,25 @@ void LogCleaner::TrimTo(std::optional<Offset> before, TrimDone done) {
                                " cannot be deleted: the log reaches from ", now.log_start, " to ",
                                now.high_watermark));
   if (to <= now.log_start) return ReplyTrim(std::move(done), now.log_start);
-  trims_.emplace(ProposeTrim(to), std::move(done));
+  // The start of a tiered log comes from the derived state, which may lag behind the commit.
+  trims_.emplace(ProposeTrim(to),
+                 [to, done = std::move(done)](absl::StatusOr<Offset> start) mutable {
+                   if (start.ok()) start = std::max(*start, to);
+                   done(std::move(start));
+                 });
 }
 
-// The proposal is fenced with the current term.
 raft::ProposalId LogCleaner::ProposeTrim(Offset log_start) {
-  return replica_.raft().Propose(FrameBuffer::Copy(EncodeMeta(Trim{log_start})), EntryKind::kMeta,
-                                 0, replica_.leader_epoch());
+  return appender_.ProposeStateChange(Trim{log_start});
 }
 
-bool LogCleaner::OnProposal(const raft::ProposalResult& result) {
-  if (std::holds_alternative<raft::ProposalAccepted>(result.result)) return false;
-  if (auto trim = trims_.extract(result.id); !trim.empty()) {
-    FinishTrim(std::move(trim.mapped()), result);
-    return true;
-  }
-  if (retention_trim_ != result.id) return false;
+void LogCleaner::OnProposal(const raft::ProposalResult& result) {
+  if (std::holds_alternative<raft::ProposalAccepted>(result.result)) return;
+  if (auto trim = trims_.extract(result.id); !trim.empty())
+    return FinishTrim(std::move(trim.mapped()), result);
+  if (retention_trim_ != result.id) return;
   retention_trim_.reset();
   ArmReview();
-  return true;
 }
 
 void LogCleaner::OnCommitted(Index index) {
@@ -126,7 +131,7 @@ void LogCleaner::ReplyTrim(TrimDone done, absl::StatusOr<Offset> outcome) {
 void LogCleaner::FinishTrim(TrimDone done, const raft::ProposalResult& result) {
   if (std::holds_alternative<raft::ProposalCommitted>(result.result)) {
     ReviewRetention();
-    return ReplyTrim(std::move(done), replica_.log().start().offset);
+    return ReplyTrim(std::move(done), replica_.log_start());
   }
   if (const auto* refused = std::get_if<raft::ProposalRefused>(&result.result))
     return ReplyTrim(std::move(done),
@@ -157,9 +162,10 @@ void LogCleaner::ReviewRetention() {
   const bool rolls = appender_.segment_under_way();
   if (!rolls && RollIsDue(now))
     return appender_.WantSegment();  // The new segment triggers another check.
-  if (!retention_trim_ && !rolls) {
+  const bool stale = replica_.archived() != nullptr && !replica_.state().current();
+  if (!retention_trim_ && !rolls && !stale) {
     const Offset from = RetainedFrom(now);
-    if (from > replica_.log().start().offset) retention_trim_ = ProposeTrim(from);
+    if (from > replica_.log_start()) retention_trim_ = ProposeTrim(from);
   }
   ArmReview();
 }
@@ -176,14 +182,28 @@ bool LogCleaner::RollIsDue(WallTime now) const {
   return longest != kUnbounded && now - active.begin_time >= longest;
 }
 
+std::vector<storage::SegmentSpan> LogCleaner::SegmentsOfBothTiers() const {
+  std::vector<storage::SegmentSpan> local = replica_.log().Segments();
+  const ArchiveList* list = replica_.archived().get();
+  if (list == nullptr) return local;
+  std::vector<storage::SegmentSpan> both;
+  for (const ArchiveRow& row : list->rows)
+    both.push_back(
+        {Index{}, row.span.base_offset, row.bytes, WallTime{}, row.span.max_append_time});
+  for (size_t i = 0; i < local.size(); ++i)
+    if (i + 1 == local.size() || local[i + 1].base_offset > list->end()) both.push_back(local[i]);
+  return both;
+}
+
 // Returns the base offset of the first segment that must stay.
 Offset LogCleaner::RetainedFrom(WallTime now) const {
-  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  const std::vector<storage::SegmentSpan> segments = SegmentsOfBothTiers();
+  const Offset start = replica_.log_start();
   uint64_t bytes = 0;
   for (const storage::SegmentSpan& segment : segments) bytes += segment.bytes;
-  Offset from = replica_.log().start().offset;
+  Offset from = start;
   for (size_t i = 0; i + 1 < segments.size(); ++i) {
-    const bool gone = segments[i + 1].base_offset <= replica_.log().start().offset;
+    const bool gone = segments[i + 1].base_offset <= start;
     const bool old = ages_count_ && policy_.retention_ms != kUnbounded &&
                      now - segments[i].max_append_time >= policy_.retention_ms;
     const bool surplus =
@@ -203,10 +223,9 @@ std::optional<WallTime> LogCleaner::NextReview() const {
   const auto at = [&](WallTime time) { next = next ? std::min(*next, time) : time; };
   const int64_t longest = LongestSegmentMs(policy_, /*ages_count=*/true);
   if (longest == kUnbounded) return next;
-  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
-  if (segments.empty() || replica_.log().end().next_offset <= replica_.log().start().offset)
-    return next;
-  const Offset start = replica_.log().start().offset;
+  const std::vector<storage::SegmentSpan> segments = SegmentsOfBothTiers();
+  const Offset start = replica_.log_start();
+  if (segments.empty() || replica_.log().end().next_offset <= start) return next;
   for (size_t i = 0; i < segments.size() && policy_.retention_ms != kUnbounded; ++i) {
     if (i + 1 < segments.size() && segments[i + 1].base_offset <= start) continue;
     at(segments[i].max_append_time + policy_.retention_ms);

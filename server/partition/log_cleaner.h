@@ -39,8 +39,8 @@ class LogCleaner {
 
   // Requires that this replica is a confirmed leader.
   void TrimTo(std::optional<Offset> before, TrimDone done);
-  // Returns true if the proposal was a trim, which is then finished.
-  bool OnProposal(const raft::ProposalResult& result);
+  // Finishes the proposal if it was a trim.
+  void OnProposal(const raft::ProposalResult& result);
   void OnCommitted(Index index);
   // Makes the trim entries up to `committed` take effect in the log.
   void ApplyTrims(Index committed);
@@ -65,6 +65,8 @@ class LogCleaner {
   void FinishTrim(TrimDone done, const raft::ProposalResult& result);
   void ReplyTrim(TrimDone done, absl::StatusOr<Offset> outcome);
   [[nodiscard]] bool RollIsDue(WallTime now) const;
+  // The archived rows, and then the local segments that follow them.
+  [[nodiscard]] std::vector<storage::SegmentSpan> SegmentsOfBothTiers() const;
   [[nodiscard]] Offset RetainedFrom(WallTime now) const;
   [[nodiscard]] std::optional<WallTime> NextReview() const;
   [[nodiscard]] Index dispensable_index() const;

@@ -11,6 +11,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/partition/appender.h"
+#include "server/partition/archiver.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/insync_guard.h"
 #include "server/partition/leadership_policy.h"
@@ -48,6 +49,7 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
     : options_(std::move(options)),
       shard_(shard),
       view_(context.view),
+      directory_(context.directory),
       log_(std::move(log)),
       log_store_(std::make_unique<LogStoreAdapter>(*log_, context.directory, shard,
                                                    context.recovery, context.throttle)),
@@ -73,11 +75,14 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
                                     static_cast<raft::GroupListener&>(*this), context.peers,
                                     metrics == nullptr ? nullptr : &metrics->groups);
   appender_->SetGroup(*raft_);
-  log_store_->SetInstallListener([this] { appender_->state().Restart(commit_index()); });
+  log_store_->SetInstallListener([this] {
+    appender_->state().Restart(commit_index());
+    if (replica_->tiered()) WakeState();
+  });
 
   replica_ = std::make_unique<LocalReplica>(
       LocalReplica::Parts{options_.group, options_.self, *log_, *raft_, appender_->state(), view_,
-                          shard_, context.clock, context.throttle});
+                          shard_, context.clock, context.throttle, context.archive});
   health_ = std::make_unique<ReplicaHealth>(*replica_, context.peers != nullptr);
   insync_ = std::make_unique<InsyncGuard>(*replica_, *health_);
   space_ = std::make_unique<ReplicaSpace>(*replica_, context.directory, *log_store_);
@@ -97,6 +102,7 @@ Partition::~Partition() { Stop(); }
 
 // A suspect replica gets no ticks, so it neither votes nor leads.
 void Partition::Start() {
+  ApplyTierPolicy();
   if (!log_->suspicion().ok()) return members_->ReportSuspect();
   raft_->Start();
   RepairDamage();
@@ -126,6 +132,7 @@ void Partition::Stop() {
   appender_->Stop();
   insync_->Review();
   cleaner_->Stop();
+  if (archiver_ != nullptr) archiver_->Reset();
   reader_->Stop();
   WakeLeaderWaiters();
 }
@@ -141,11 +148,18 @@ absl::Status Partition::WhyNotLeading() const {
                                                      : view_.NotLeader(options_.group);
 }
 
+// The disks that are full may be those of the followers.
+absl::Status Partition::CheckRoom() {
+  absl::Status room = space_->CheckRoom();
+  if (!room.ok()) ReviewArchive();
+  return room;
+}
+
 void Partition::Append(FrameBuffer batch, uint32_t records, AppendDone done,
                        std::optional<Term> expected_term, AppendOptions options) {
   VARVE_CHECK(shard_.InExecutor());
   absl::Status why = WhyNotLeading();
-  if (why.ok()) why = space_->CheckRoom();
+  if (why.ok()) why = CheckRoom();
   if (why.ok()) why = CheckFollowersCanRead(*replica_, batch.payload_bytes());
   if (why.ok())
     return appender_->Append(std::move(batch), records, std::move(done), expected_term, options);
@@ -156,7 +170,7 @@ void Partition::AppendTransactional(std::string transactional_id, FrameBuffer ba
                                     uint32_t records, AppendDone done, AppendOptions options) {
   VARVE_CHECK(shard_.InExecutor());
   absl::Status why = WhyNotLeading();
-  if (why.ok()) why = space_->CheckRoom();
+  if (why.ok()) why = CheckRoom();
   if (!why.ok()) return appender_->Refuse(std::move(done), std::move(why));
   appender_->AppendTransactional(std::move(transactional_id), std::move(batch), records,
                                  std::move(done), options);
@@ -184,7 +198,11 @@ void Partition::TrimTo(std::optional<Offset> before, TrimDone done) {
           done(MakeError(Reason::SHUTTING_DOWN, "the replica has stopped"));
         });
   }
+  if (replica_->serving() && !replica_->KnowsStart().value_or(true))
+    return reader_->AwaitState(
+        [this, before, done = std::move(done)]() mutable { TrimTo(before, std::move(done)); });
   absl::Status why = log_->suspicion();
+  if (why.ok()) why = replica_->KnowsStart().status();
   if (why.ok()) why = reader_->CheckReadable({bounds().log_start, {}});
   if (why.ok()) return cleaner_->TrimTo(before, std::move(done));
   shard_.Post([done = std::move(done), why = std::move(why)]() mutable { done(why); });
@@ -200,6 +218,7 @@ void Partition::OnStateChanged() {
   if (!state.failure().ok() && replica_->is_sole_voter()) state.BeginWithWhatIsLeft();
   reader_->ReadAgain();
   reader_->WakeReaders();
+  if (archiver_ != nullptr) archiver_->OnStateChanged();
   const bool failed = !state.failure().ok();
   if (std::exchange(state_failed_, failed) != failed) leadership_->UpdateCore();
   if (failed && log_->damaged_ranges().empty()) members_->ReportSuspect();
@@ -235,7 +254,11 @@ void Partition::OnProposal(raft::ProposalResult result) {
     result.result =
         raft::ProposalCommitted{accepted->index, accepted->base_offset, accepted->append_time};
   }
-  if (!cleaner_->OnProposal(result)) appender_->OnProposal(result);
+  const bool decides_state = appender_->IsStateChange(result.id) &&
+                             !std::holds_alternative<raft::ProposalAccepted>(result.result);
+  appender_->OnProposal(result);
+  cleaner_->OnProposal(result);
+  if (decides_state && archiver_ != nullptr) archiver_->OnStateProposal(result);
 }
 
 void Partition::OnCommitted(Index index, Offset /*high_watermark*/) {
@@ -286,6 +309,7 @@ void Partition::OnRoleChange(const raft::RoleChange& change) {
   if (leader != NodeId{}) view_.NoteLeader(options_.group, leader, change.term);
   health_->OnRoleChange();
   appender_->OnRoleChange(change);
+  if (archiver_ != nullptr) archiver_->Reset();
   insync_->Review();
   if (change.role != raft::Role::kLeader) {
     reader_->WakeAllReaders();
@@ -341,7 +365,7 @@ void Partition::ConfirmLeading(ConfirmDone done) { reader_->ConfirmLeading(std::
 void Partition::FindBounds(Isolation isolation, BoundsDone done) {
   reader_->FindBounds(isolation, std::move(done));
 }
-void Partition::FindAppendTime(WallTime time, TimeDone done) {
+void Partition::FindAppendTime(WallTime time, MatchDone done) {
   reader_->FindAppendTime(time, std::move(done));
 }
 Partition::WaiterId Partition::AwaitAbove(Offset offset, Isolation isolation, Task wake) {
@@ -350,8 +374,15 @@ Partition::WaiterId Partition::AwaitAbove(Offset offset, Isolation isolation, Ta
 void Partition::CancelWait(WaiterId waiter) { reader_->CancelWait(waiter); }
 void Partition::OnRead(const raft::ReadResult& read) { reader_->OnRead(read); }
 
-void Partition::SetPolicy(const LogPolicy& policy) { cleaner_->SetPolicy(policy); }
-void Partition::ReviewRetention() { cleaner_->ReviewRetention(); }
+void Partition::SetPolicy(const LogPolicy& policy) {
+  cleaner_->SetPolicy(policy);
+  ApplyTierPolicy();
+  ReviewArchive();
+}
+void Partition::ReviewRetention() {
+  cleaner_->ReviewRetention();
+  ReviewArchive();
+}
 uint64_t Partition::CompactNow() { return cleaner_->CompactNow(); }
 CompactionBacklog Partition::compaction_backlog() const { return cleaner_->compaction_backlog(); }
 void Partition::NoteFolded(Index durable) { cleaner_->NoteFolded(durable); }
@@ -378,7 +409,10 @@ absl::Status Partition::WouldLead() const { return leadership_->WouldLead(); }
 void Partition::SetDiskSlow(bool slow) { leadership_->SetDiskSlow(slow); }
 void Partition::SetDraining(bool draining) { leadership_->SetDraining(draining); }
 bool Partition::draining() const { return leadership_->draining(); }
-void Partition::ReviewRoom() { space_->ReviewRoom(); }
+void Partition::ReviewRoom() {
+  space_->ReviewRoom();
+  ReviewArchive();
+}
 
 PartitionStatus Partition::Describe(const std::vector<ReplicaId>& placed) {
   return health_->Describe(placed);
@@ -387,6 +421,8 @@ size_t Partition::VotersOutOfSync() const { return health_->VotersOutOfSync(); }
 void Partition::AddConditions(std::vector<Condition>* out) {
   health_->AddConditions(out);
   appender_->reached_limit().AddCondition(out);
+  if (archiver_ != nullptr) archiver_->AddConditions(out);
+  reader_->AddConditions(out);
 }
 void Partition::NoteIfLimitReached(const absl::Status& result) {
   appender_->reached_limit().Note(result);
@@ -403,6 +439,8 @@ bool Partition::serving() const { return replica_->serving(); }
 bool Partition::out_of_service() const { return replica_->out_of_service(); }
 absl::Status Partition::WhyNotServing() const { return replica_->WhyNotServing(); }
 LogBounds Partition::bounds() const { return replica_->bounds(); }
+Offset Partition::log_start() const { return replica_->log_start(); }
+absl::StatusOr<bool> Partition::KnowsStart() const { return replica_->KnowsStart(); }
 Term Partition::leader_epoch() const { return replica_->leader_epoch(); }
 Index Partition::commit_index() const { return replica_->commit_index(); }
 Index Partition::foldable_index() const { return replica_->foldable_index(); }

@@ -22,6 +22,8 @@
 namespace varve::server {
 
 class Appender;
+class Archive;
+class Archiver;
 class ClockWatch;
 class ClusterView;
 class Enlister;
@@ -68,10 +70,11 @@ struct PartitionContext {
   std::shared_ptr<ClientLimits> client_limits = {};  // null: the defaults, for this partition alone
   ReplicationThrottle* throttle = nullptr;           // null: no limit
   ProposalHold* hold = nullptr;                      // null: proposals are never held
+  Archive* archive = nullptr;                        // null: there is no object store
 };
 
 // Owns the log and the Raft group, and routes calls and Raft events to the components that do the
-// work: Appender, PartitionReader, LogCleaner, ReplicaRepair, MembershipReconciler,
+// work: Appender, PartitionReader, LogCleaner, Archiver, ReplicaRepair, MembershipReconciler,
 // LeadershipPolicy, ReplicaSpace and ReplicaHealth.
 //
 // Confined to its shard; callbacks run there, never from within the call.
@@ -82,7 +85,7 @@ struct PartitionContext {
 class Partition final : private raft::GroupListener {
  public:
   using ReadDone = absl::AnyInvocable<void(absl::StatusOr<ReadOutcome>)>;
-  using TimeDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<storage::TimeLookup>>)>;
+  using MatchDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<OffsetMatch>>)>;
   using BoundsDone = absl::AnyInvocable<void(absl::StatusOr<LogBounds>)>;
   using TrimDone = absl::AnyInvocable<void(absl::StatusOr<Offset>)>;
   using ConfirmDone = absl::AnyInvocable<void(absl::Status)>;
@@ -161,7 +164,7 @@ class Partition final : private raft::GroupListener {
   // of transactions. WhyNotServing when this replica does not lead, or no longer.
   void FindBounds(Isolation isolation, BoundsDone done);
   // First committed record appended at or after `time`.
-  void FindAppendTime(WallTime time, TimeDone done);
+  void FindAppendTime(WallTime time, MatchDone done);
 
   // Moves the log start up to `before`, or to the high watermark; `done` gets the log start, which
   // may lie above. A Trim entry decides it. OFFSET_OUT_OF_RANGE beyond the high watermark;
@@ -171,6 +174,14 @@ class Partition final : private raft::GroupListener {
   void SetPolicy(const LogPolicy& policy);
   // Rolls and trims what is due by now, if this replica leads.
   void ReviewRetention();
+  // Uploads and evicts what is due, if this replica leads a tiered partition.
+  void ReviewArchive();
+  // Null unless the topic's settings have mentioned tiering.
+  [[nodiscard]] const Archiver* archiver() const { return archiver_.get(); }
+  // The archived segments, as far as the derived state is folded; null if there are none.
+  [[nodiscard]] const std::shared_ptr<const ArchiveList>& archived() const;
+  // Loads the derived state if that has not happened. Returns whether it is current.
+  bool WakeState();
   // A compacted log is compacted soon, though that may not be worth it yet. Bytes that no pass has
   // looked at.
   uint64_t CompactNow();
@@ -199,6 +210,8 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] const storage::PartitionLog& log() const { return *log_; }
   // Entries [from, foldable index], for folds; as PartitionLog::Read.
   void ReadCommitted(Index from, size_t max_bytes, storage::PartitionLog::ReadDone done);
+  // Committed entries on this disk from an offset on; as PartitionLog::ReadOffset.
+  void ReadCommittedFrom(Offset from, size_t max_bytes, storage::PartitionLog::ReadDone done);
 
   [[nodiscard]] GroupId group() const { return options_.group; }
   [[nodiscard]] bool serving() const;
@@ -208,6 +221,9 @@ class Partition final : private raft::GroupListener {
   [[nodiscard]] bool out_of_service() const;
   // As far as they are known: the last stable offset may be too high after a start (FindBounds).
   [[nodiscard]] LogBounds bounds() const;
+  [[nodiscard]] Offset log_start() const;
+  // Whether that is final; see LocalReplica.
+  [[nodiscard]] absl::StatusOr<bool> KnowsStart() const;
   [[nodiscard]] Term leader_epoch() const;
   [[nodiscard]] NodeId leader() const;
   [[nodiscard]] uint64_t size_bytes() const { return log_->size_bytes(); }
@@ -253,14 +269,17 @@ class Partition final : private raft::GroupListener {
   void OnRefusedMessage(const raft::RefusedMessage& refused) override;
 
   absl::Status WhyNotLeading() const;
+  absl::Status CheckRoom();
   void CampaignFirst(int attempts);
   void OnStateChanged();
+  void ApplyTierPolicy();
   void WriteCommitIndex();
   void WakeLeaderWaiters();
 
   const PartitionOptions options_;
   Executor& shard_;
   ClusterView& view_;
+  const storage::DataDirectory& directory_;
   // Each of these may refer to those above it.
   std::unique_ptr<storage::PartitionLog> log_;
   std::unique_ptr<LogStoreAdapter> log_store_;
@@ -272,6 +291,7 @@ class Partition final : private raft::GroupListener {
   std::unique_ptr<LeadershipPolicy> leadership_;
   std::unique_ptr<MembershipReconciler> members_;
   std::unique_ptr<LogCleaner> cleaner_;
+  std::unique_ptr<Archiver> archiver_;
   std::unique_ptr<ReplicaRepair> repair_;
   std::unique_ptr<PartitionReader> reader_;
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "common/log/transaction_state.h"
+#include "server/partition/archive_edits.h"
+#include "server/partition/archiver.h"
 #include "server/partition/state_keeper.h"
 
 namespace varve::server {
@@ -10,6 +12,19 @@ namespace {
 
 bool IsLearner(const Configuration& now, ReplicaId replica) {
   return std::find(now.learners.begin(), now.learners.end(), replica) != now.learners.end();
+}
+
+void AddBacklog(const ArchiveBacklog& more, ArchiveBacklog* sum) {
+  sum->bytes += more.bytes;
+  if (!sum->since || (more.since && *more.since < *sum->since)) sum->since = more.since;
+}
+
+void AddArchive(const Partition& leader, PartitionCensus* census) {
+  if (leader.archiver() != nullptr)
+    AddBacklog(leader.archiver()->backlog(), &census->archive_backlog);
+  if (leader.archived() == nullptr) return;
+  census->archived_bytes += leader.archived()->bytes();
+  census->archived_segments += CountArchivedSegments(*leader.archived());
 }
 
 }  // namespace
@@ -35,6 +50,7 @@ void PartitionCensus::Add(const Partition& partition) {
   }
   if (core.role() != raft::Role::kLeader) return;
   ++leaders;
+  AddArchive(partition, this);
   if (configurations.uncommitted || !configurations.committed.configuration.outgoing.empty())
     ++configuration_changes;
   uncommitted_entries += core.end().last_index.value() - core.commit_index().value();
@@ -84,6 +100,9 @@ void PartitionCensus::Add(const PartitionCensus& other) {
   held_back_records += other.held_back_records;
   if (!held_back_since || (other.held_back_since && *other.held_back_since < *held_back_since))
     held_back_since = other.held_back_since;
+  archived_bytes += other.archived_bytes;
+  archived_segments += other.archived_segments;
+  AddBacklog(other.archive_backlog, &archive_backlog);
   transactions_open += other.transactions_open;
   markers_missing += other.markers_missing;
 }

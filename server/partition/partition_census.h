@@ -42,6 +42,8 @@ struct PartitionCensus {
   // oldest transaction holds them back.
   uint64_t held_back_records = 0;
   std::optional<WallTime> held_back_since;
+  uint64_t archived_bytes = 0, archived_segments = 0;
+  ArchiveBacklog archive_backlog;
   // Of the transactional ids that are coordinated here:
   uint64_t transactions_open = 0;
   uint64_t markers_missing = 0;  // partitions that were not told yet how a transaction ended

@@ -221,7 +221,7 @@ void PartitionHost::Adopt(Shard& shard, const PartitionOptions& options,
   auto partition = std::make_unique<Partition>(
       seeded, std::move(log), *shard.executor,
       PartitionContext{directory_, clock_, clock_watch_, view_, peers_, &shard.metrics, reports_,
-                       &recovery_pace_, enlister_, client_limits_, &throttle_, &hold_});
+                       &recovery_pace_, enlister_, client_limits_, &throttle_, &hold_, archive_});
   Partition* raw = partition.get();
   shard.partitions.emplace(options.group, std::move(partition));
   size_.fetch_add(1, std::memory_order_relaxed);

@@ -65,6 +65,9 @@ class PartitionHost final : public raft::GroupRouter {
 
   // Whom leaders of partitions ask about transactions. Before the first partition is placed.
   void SetEnlister(Enlister* enlister) { enlister_ = enlister; }
+  // Before the first partition is placed.
+  void SetArchive(Archive* archive) { archive_ = archive; }
+  [[nodiscard]] bool has_archive() const { return archive_ != nullptr; }
   void SetClientLimits(std::shared_ptr<ClientLimits> limits) { client_limits_ = std::move(limits); }
   // Before the first partition is placed.
   void SetCoordinators(MakeCoordinator make) { make_coordinator_ = std::move(make); }
@@ -156,6 +159,7 @@ class PartitionHost final : public raft::GroupRouter {
   raft::GroupPeers* peers_ = nullptr;
   ReplicaReports* reports_ = nullptr;
   Enlister* enlister_ = nullptr;
+  Archive* archive_ = nullptr;
   MakeCoordinator make_coordinator_;
   ClockWatch clock_watch_;
   RecoveryPace recovery_pace_;

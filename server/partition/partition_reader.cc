@@ -16,18 +16,41 @@
 namespace varve::server {
 namespace {
 
-std::vector<EpochStart>::const_iterator FirstEpochAfter(const std::vector<EpochStart>& epochs,
-                                                        Term term) {
-  return std::upper_bound(epochs.begin(), epochs.end(), term,
-                          [](Term epoch, const EpochStart& start) { return epoch < start.term; });
-}
-
 // A read-committed read must neither show nor skip a transactional batch whose outcome is unknown.
-absl::Status CheckOutcomeOf(const Entry& entry, const LocalReplica& replica) {
+absl::Status CheckOutcomeOf(const Entry& entry, const LocalReplica& replica,
+                            const StateItems& outcomes) {
   const auto batch = RecordBatchView::Parse(entry.payload());
   if (!batch.ok() || !batch->is_transactional() || batch->is_control()) return absl::OkStatus();
   VARVE_RETURN_IF_ERROR(replica.log().suspicion());
-  return CheckOutcomeKnown(replica.state().items(), entry.header.base_offset);
+  return CheckOutcomeKnown(outcomes, entry.header.base_offset);
+}
+
+// Transactional batches below the log start are hidden, because their outcome is forgotten.
+bool IsHiddenBatch(const Entry& entry, Isolation isolation, Markers markers, Offset log_start,
+                   const StateItems& outcomes) {
+  const auto batch = RecordBatchView::Parse(entry.payload());
+  if (!batch.ok() || !batch->is_transactional()) return false;
+  if (batch->is_control()) return markers == Markers::kHidden;
+  if (isolation == Isolation::kReadUncommitted || Planted(Defect::kAbortedShown)) return false;
+  return entry.header.next_offset() <= log_start ||
+         IsAborted(outcomes, {batch->producer_id(), batch->producer_epoch()},
+                   entry.header.base_offset);
+}
+
+std::optional<OffsetMatch> FindTier(TierQuery query, const LocalReplica& replica) {
+  if (query == TierQuery::kLocalStart)
+    return OffsetMatch{replica.local_start(), replica.leader_epoch()};
+  const ArchiveList* list = replica.archived().get();
+  if (list == nullptr) return std::nullopt;
+  return OffsetMatch{list->end(), list->rows.back().span.last_term};
+}
+
+absl::Status DivergedAt(Offset first, const ReadPoint& point) {
+  absl::Status why = MakeError(Reason::LOG_DIVERGED, "from offset ", first,
+                               " on the log has other records than those that were read up to ",
+                               point.offset, " under leader epoch ", point.leader_epoch);
+  SetErrorDetail("divergent_offset", StrCat(first), &why);
+  return why;
 }
 
 }  // namespace
@@ -36,10 +59,7 @@ void PartitionReader::Stop() {
   const absl::Status stopping = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   for (auto& [id, read] : std::exchange(reads_, {}))
     replica_.shard().Post([done = std::move(read.done), stopping]() mutable { done(stopping); });
-  for (auto& [id, done] : std::exchange(lookups_, {}))
-    replica_.shard().Post([done = std::move(done), stopping]() mutable { done(stopping); });
-  for (auto& [id, done] : std::exchange(searches_, {}))
-    replica_.shard().Post([done = std::move(done), stopping]() mutable { done(stopping); });
+  search_.Stop();
   for (auto& [id, done] : std::exchange(barriers_, {})) ReplyConfirmed(std::move(done), stopping);
   WakeAllReaders();
 }
@@ -78,7 +98,7 @@ bool PartitionReader::ServesAsFollower(ReadSource source) const {
 // A reader that comes from the leader may be ahead of this replica's commit index, and waits for
 // it.
 absl::Status PartitionReader::CheckFollowerHas(const ReadPoint& point) const {
-  const bool has = point.offset >= replica_.log().start().offset &&
+  const bool has = point.offset >= replica_.log_start() &&
                    point.offset <= replica_.core().end().next_offset &&
                    point.leader_epoch <= replica_.leader_epoch() && CheckHistory(point).ok();
   return has ? absl::OkStatus() : replica_.WhyNotServing();
@@ -92,12 +112,7 @@ absl::Status PartitionReader::CheckHistory(const ReadPoint& point) const {
   const std::vector<EpochStart>& epochs = replica_.core().log().epochs();
   const auto later = FirstEpochAfter(epochs, point.leader_epoch);
   if (later == epochs.end() || later->offset >= point.offset) return absl::OkStatus();
-  const Offset first = std::max(later->offset, replica_.log().start().offset);
-  absl::Status why = MakeError(Reason::LOG_DIVERGED, "from offset ", first,
-                               " on the log has other records than those that were read up to ",
-                               point.offset, " under leader epoch ", point.leader_epoch);
-  SetErrorDetail("divergent_offset", StrCat(first), &why);
-  return why;
+  return DivergedAt(std::max(later->offset, replica_.log_start()), point);
 }
 
 void PartitionReader::ConfirmLeading(ConfirmDone done) {
@@ -162,6 +177,17 @@ absl::StatusOr<bool> PartitionReader::KnowsEnough(Isolation isolation) {
                    replica_.group(), ": ", MessageOf(state.failure()));
 }
 
+absl::StatusOr<bool> PartitionReader::MayRead(const ReadPoint& point, Isolation isolation,
+                                              ReadSource source) {
+  const bool follows = ServesAsFollower(source);
+  if (point.offset < replica_.local_start() &&
+      (follows || replica_.core().role() == raft::Role::kLeader || CheckServing().ok())) {
+    if (absl::StatusOr<bool> known = replica_.KnowsStart(); !known.value_or(false)) return known;
+  }
+  VARVE_RETURN_IF_ERROR(follows ? CheckFollowerHas(point) : CheckReadable(point));
+  return KnowsEnough(isolation);
+}
+
 void PartitionReader::Read(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers,
                            ReadDone done, ReadSource source) {
   VARVE_CHECK(replica_.stopped() || replica_.shard().InExecutor());
@@ -170,32 +196,26 @@ void PartitionReader::Read(ReadPoint from, size_t max_bytes, Isolation isolation
     max_bytes = 0;
   }
   if (IsBehind(from)) return ReadIfLeading(from, max_bytes, isolation, markers, std::move(done));
-  const absl::Status readable =
-      ServesAsFollower(source) ? CheckFollowerHas(from) : CheckReadable(from);
-  const absl::StatusOr<bool> known = readable.ok() ? KnowsEnough(isolation) : readable;
+  const absl::StatusOr<bool> known = MayRead(from, isolation, source);
+  PendingRead pending{from, max_bytes, isolation, markers, {}, std::move(done), source};
+  const bool judged = known.value_or(false) || ReasonOf(known.status()) == Reason::LOG_DIVERGED;
+  if (judged && from.leader_epoch != Term{} && search_.NeedsArchivedEpochs(from))
+    return CheckArchivedHistory(std::move(pending), known.status());
   if (!known.ok())
     return replica_.shard().Post(
-        [done = std::move(done), why = known.status()]() mutable { done(why); });
-  if (!*known) {
-    state_readers_.push_back(
-        [this, from, max_bytes, isolation, markers, source, done = std::move(done)]() mutable {
-          Read(from, max_bytes, isolation, markers, std::move(done), source);
-        });
-    return;
-  }
-  PendingRead pending{{from.offset, replica_.leader_epoch()},
-                      max_bytes,
-                      isolation,
-                      markers,
-                      EndFor(isolation),
-                      std::move(done),
-                      source};
+        [done = std::move(pending.done), why = known.status()]() mutable { done(why); });
+  if (!*known)
+    return AwaitState(
+        [this, pending = std::move(pending)]() mutable { ReadAnew(std::move(pending)); });
+  pending.from.leader_epoch = replica_.leader_epoch();
+  pending.end = EndFor(isolation);
   if (max_bytes == 0 || from.offset >= pending.end) {
     return replica_.shard().Post(
         [done = std::move(pending.done), out = NothingAt(pending.from)]() mutable {
           done(std::move(out));
         });
   }
+  if (from.offset < replica_.local_start()) return ReadArchived(std::move(pending));
   const uint64_t read = ++last_read_;
   reads_.emplace(read, std::move(pending));
   const Index last = Planted(Defect::kReadsUncommitted) ? replica_.log().end().last_index
@@ -211,27 +231,57 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
   auto node = reads_.extract(read);
   if (node.empty()) return;
   PendingRead& pending = node.mapped();
+  // The segment was evicted during the read, and the state has forgotten its transactions.
+  if (pending.from.offset < replica_.local_start() &&
+      (replica_.tiered() || replica_.archived() != nullptr))
+    return ReadAnew(std::move(pending));
   if (!result.ok()) return pending.done(explain_(result.status()));
   // A snapshot install may have replaced the log and its transaction state during the read.
+  if (pending.isolation == Isolation::kReadCommitted && replica_.log().suspicion().ok() &&
+      !replica_.state().current() && !Planted(Defect::kOutcomesUnknown))
+    return ReadAnew(std::move(pending));
+  Deliver(std::move(pending), std::move(result->entries), replica_.state().items());
+}
+
+void PartitionReader::ReadAnew(PendingRead pending) {
+  Read(pending.from, pending.max_bytes, pending.isolation, pending.markers, std::move(pending.done),
+       pending.source);
+}
+
+void PartitionReader::CheckArchivedHistory(PendingRead pending, absl::Status local) {
+  const ReadPoint from = pending.from;
+  search_.FindArchivedEpochEnd(from, [this, pending = std::move(pending), local = std::move(local)](
+                                         const absl::StatusOr<LogSearch::Match>& found) mutable {
+    if (!found.ok()) return pending.done(found.status());
+    if (const LogSearch::Match& later = *found)
+      return pending.done(DivergedAt(later->offset, pending.from));
+    if (!local.ok()) return pending.done(local);
+    pending.from.leader_epoch = Term{};
+    ReadAnew(std::move(pending));
+  });
+}
+
+void PartitionReader::Deliver(PendingRead pending, std::vector<Entry> entries,
+                              const StateItems& outcomes) {
   const bool committed = pending.isolation == Isolation::kReadCommitted;
-  if (committed && replica_.log().suspicion().ok() && !replica_.state().current() &&
-      !Planted(Defect::kOutcomesUnknown))
-    return Read(pending.from, pending.max_bytes, pending.isolation, pending.markers,
-                std::move(pending.done), pending.source);
   ReadOutcome out = NothingAt(pending.from);
   const Entry* hidden = nullptr;  // the last batch, if it was left out
-  for (Entry& entry : result->entries) {
+  for (Entry& entry : entries) {
     // Raft's own entries take no offsets, so skipping them leaves the next offset unchanged.
     if (entry.header.kind != EntryKind::kData || entry.header.next_offset() <= pending.from.offset)
       continue;
     if (entry.header.base_offset >= pending.end + (Planted(Defect::kStableIncluded) ? 1 : 0)) break;
-    if (absl::Status unknown = committed ? CheckOutcomeOf(entry, replica_) : absl::OkStatus();
+    if (absl::Status unknown =
+            committed ? CheckOutcomeOf(entry, replica_, outcomes) : absl::OkStatus();
         !unknown.ok()) {
       if (out.next_offset == pending.from.offset) return pending.done(std::move(unknown));
       break;
     }
     out.next_offset = entry.header.next_offset();
-    hidden = IsHidden(entry, pending.isolation, pending.markers) ? &entry : nullptr;
+    hidden =
+        IsHiddenBatch(entry, pending.isolation, pending.markers, out.bounds.log_start, outcomes)
+            ? &entry
+            : nullptr;
     if (hidden == nullptr) out.entries.push_back(std::move(entry));
   }
   if (hidden != nullptr && pending.markers != Markers::kHidden)
@@ -241,8 +291,8 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
       MarkRemovedEnd(pending.markers, &out.entries);
     } else if (!HasRecordFrom(out.entries, pending.from.offset)) {
       // Some Kafka clients fail on such a response, and others advance by a single offset.
-      return Read({out.next_offset, pending.from.leader_epoch}, pending.max_bytes,
-                  pending.isolation, pending.markers, std::move(pending.done), pending.source);
+      pending.from.offset = out.next_offset;
+      return ReadAnew(std::move(pending));
     }
     DropLeadingGap(pending.from.offset, &out.entries);
   }
@@ -252,8 +302,12 @@ void PartitionReader::FinishRead(uint64_t read, absl::StatusOr<storage::ReadResu
 std::optional<ReadOutcome> PartitionReader::ReadAtEnd(ReadPoint from, Isolation isolation,
                                                       ReadSource source) {
   if (source == ReadSource::kRedirect || replica_.stopped() || IsBehind(from)) return std::nullopt;
-  if (!(ServesAsFollower(source) ? CheckFollowerHas(from) : CheckReadable(from)).ok() ||
-      !KnowsEnough(isolation).value_or(false) || from.offset < EndFor(isolation))
+  if (!MayRead(from, isolation, source).value_or(false)) return std::nullopt;
+  if (from.offset < replica_.local_start() && replica_.archive() != nullptr)
+    replica_.archive()->Prefetch(
+        {replica_.group(), replica_.archived(), from.offset, replica_.local_start()});
+  if (from.offset < EndFor(isolation) ||
+      (from.leader_epoch != Term{} && search_.NeedsArchivedEpochs(from)))
     return std::nullopt;
   return NothingAt({from.offset, replica_.leader_epoch()});
 }
@@ -262,21 +316,11 @@ ReadOutcome PartitionReader::NothingAt(const ReadPoint& point) const {
   return {{}, point.offset, replica_.bounds(), point.leader_epoch};
 }
 
-// Transactional batches below the log start are hidden, because their outcome is forgotten.
-bool PartitionReader::IsHidden(const Entry& entry, Isolation isolation, Markers markers) const {
-  const auto batch = RecordBatchView::Parse(entry.payload());
-  if (!batch.ok() || !batch->is_transactional()) return false;
-  if (batch->is_control()) return markers == Markers::kHidden;
-  if (isolation == Isolation::kReadUncommitted || Planted(Defect::kAbortedShown)) return false;
-  return entry.header.next_offset() <= replica_.log().start().offset ||
-         IsAborted(replica_.state().items(), {batch->producer_id(), batch->producer_epoch()},
-                   entry.header.base_offset);
-}
-
 void PartitionReader::FindBounds(Isolation isolation, BoundsDone done) {
   VARVE_CHECK(replica_.stopped() || replica_.shard().InExecutor());
   const absl::Status status = CheckServing();
-  const absl::StatusOr<bool> known = status.ok() ? KnowsEnough(isolation) : status;
+  absl::StatusOr<bool> known = status.ok() ? replica_.KnowsStart() : status;
+  if (known.value_or(false)) known = KnowsEnough(isolation);
   if (known.ok() && !*known) {
     state_readers_.push_back([this, isolation, done = std::move(done)]() mutable {
       FindBounds(isolation, std::move(done));
@@ -288,24 +332,14 @@ void PartitionReader::FindBounds(Isolation isolation, BoundsDone done) {
       [done = std::move(done), found = std::move(found)]() mutable { done(found); });
 }
 
-void PartitionReader::FindAppendTime(WallTime time, TimeDone done) {
-  if (absl::Status status = CheckReadable({replica_.bounds().log_start, {}}); !status.ok()) {
+void PartitionReader::FindAppendTime(WallTime time, MatchDone done) {
+  const LogBounds bounds = replica_.bounds();
+  if (absl::Status status = CheckReadable({bounds.log_start, {}}); !status.ok()) {
     return replica_.shard().Post(
         [done = std::move(done), status = std::move(status)]() mutable { done(status); });
   }
-  const uint64_t lookup = ++last_read_;
-  lookups_.emplace(lookup, std::move(done));
-  replica_.log().FindAppendTime(
-      time, replica_.commit_index(),
-      replica_.Guard([this, lookup](auto result) { FinishLookup(lookup, std::move(result)); }));
-}
-
-void PartitionReader::FinishLookup(uint64_t lookup,
-                                   absl::StatusOr<std::optional<storage::TimeLookup>> result) {
-  auto node = lookups_.extract(lookup);
-  if (node.empty()) return;
-  if (!result.ok()) return node.mapped()(explain_(result.status()));
-  node.mapped()(std::move(result));
+  search_.FindTime({ArchiveQuery::Kind::kAppendTime, time.value()}, bounds.high_watermark,
+                   std::move(done));
 }
 
 void PartitionReader::Find(const OffsetQuery& query, Isolation isolation, MatchDone done) {
@@ -315,37 +349,16 @@ void PartitionReader::Find(const OffsetQuery& query, Isolation isolation, MatchD
     if (alive.expired() || replica_.stopped())
       return done(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
     if (const auto* epoch = std::get_if<EpochEndQuery>(&query))
-      return done(EndOfEpoch(epoch->epoch));
-    const auto* time = std::get_if<RecordTimeQuery>(&query);
-    Search(time == nullptr ? std::nullopt : std::optional(time->time),
-           isolation == Isolation::kReadCommitted ? bounds->last_stable : bounds->high_watermark,
-           std::move(done));
+      return search_.FindEpochEnd(epoch->epoch, std::move(done));
+    if (const auto* tier = std::get_if<TierQuery>(&query)) return done(FindTier(*tier, replica_));
+    ArchiveQuery wanted{ArchiveQuery::Kind::kMaxRecordTime};
+    if (const auto* time = std::get_if<RecordTimeQuery>(&query))
+      wanted = {ArchiveQuery::Kind::kRecordTime, std::max<int64_t>(time->time.value(), 0)};
+    search_.FindTime(
+        wanted,
+        isolation == Isolation::kReadCommitted ? bounds->last_stable : bounds->high_watermark,
+        std::move(done));
   });
-}
-
-void PartitionReader::Search(std::optional<WallTime> time, Offset end, MatchDone done) {
-  const uint64_t search = ++last_read_;
-  searches_.emplace(search, std::move(done));
-  const auto finish = [this,
-                       search](const absl::StatusOr<std::optional<storage::RecordLookup>>& found) {
-    auto node = searches_.extract(search);
-    if (node.empty()) return;
-    if (!found.ok()) return node.mapped()(explain_(found.status()));
-    std::optional<OffsetMatch> match;
-    if (const auto& record = *found)
-      match = OffsetMatch{record->offset, record->term, record->timestamp};
-    node.mapped()(match);
-  };
-  replica_.log().FindRecordTime(time, end, replica_.Guard(finish));
-}
-
-// Consumers read only committed records, so the current epoch ends at the high watermark.
-std::optional<OffsetMatch> PartitionReader::EndOfEpoch(Term epoch) const {
-  if (epoch > replica_.leader_epoch()) return std::nullopt;
-  const std::vector<EpochStart>& epochs = replica_.core().log().epochs();
-  const auto later = FirstEpochAfter(epochs, epoch);
-  return OffsetMatch{later == epochs.end() ? replica_.bounds().high_watermark : later->offset,
-                     later == epochs.begin() ? epoch : std::prev(later)->term};
 }
 
 Offset PartitionReader::EndFor(Isolation isolation) const {
@@ -392,6 +405,7 @@ void PartitionReader::WakeAllReaders() {
 }
 
 void PartitionReader::ReadAgain() {
+  search_.OnStateChanged();
   for (Task& again : std::exchange(state_readers_, {})) again();
 }
 

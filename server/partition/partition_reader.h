@@ -5,13 +5,18 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "server/api/status_messages.h"
+#include "server/partition/archive.h"
 #include "server/partition/local_replica.h"
+#include "server/partition/log_search.h"
 #include "server/partition/partition_types.h"
 
 namespace varve::server {
@@ -22,7 +27,6 @@ namespace varve::server {
 class PartitionReader {
  public:
   using ReadDone = absl::AnyInvocable<void(absl::StatusOr<ReadOutcome>)>;
-  using TimeDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<storage::TimeLookup>>)>;
   using BoundsDone = absl::AnyInvocable<void(absl::StatusOr<LogBounds>)>;
   using MatchDone = absl::AnyInvocable<void(absl::StatusOr<std::optional<OffsetMatch>>)>;
   using ConfirmDone = absl::AnyInvocable<void(absl::Status)>;
@@ -31,24 +35,28 @@ class PartitionReader {
   using ExplainError = std::function<absl::Status(absl::Status)>;
 
   PartitionReader(const LocalReplica& replica, ExplainError explain)
-      : replica_(replica), explain_(std::move(explain)) {}
+      : replica_(replica), explain_(std::move(explain)), search_(replica, explain_) {}
 
   // With Markers::kShown, markers are among the entries, and a read that ends in aborted batches
   // ends with an abort marker that is made up for their last offset.
   void Read(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers, ReadDone done,
             ReadSource source = ReadSource::kLeader);
-  // Returns what Read would, if that is certain to be no entries and no error.
+  // Returns what Read would, if that is certain to be no entries and no error. For archived
+  // records it begins the download, so that those of a fetch's partitions overlap.
   std::optional<ReadOutcome> ReadAtEnd(ReadPoint from, Isolation isolation, ReadSource source);
   // Answers a query within the bounds that FindBounds reports; fails as FindBounds does.
   void Find(const OffsetQuery& query, Isolation isolation, MatchDone done);
   void ConfirmLeading(ConfirmDone done);
   void FindBounds(Isolation isolation, BoundsDone done);
-  void FindAppendTime(WallTime time, TimeDone done);
+  void FindAppendTime(WallTime time, MatchDone done);
   WaiterId AwaitAbove(Offset offset, Isolation isolation, Task wake,
                       ReadSource source = ReadSource::kLeader);
   void CancelWait(WaiterId waiter);
   // Returns the error that a read at `point` would get now, or OK.
   [[nodiscard]] absl::Status CheckReadable(const ReadPoint& point) const;
+
+  // Calls `retry` when more of the derived state is known.
+  void AwaitState(Task retry) { state_readers_.push_back(std::move(retry)); }
 
   // Delivers the result of a Raft read barrier.
   void OnRead(const raft::ReadResult& read);
@@ -58,6 +66,8 @@ class PartitionReader {
   void WakeAllReaders();
   // Retries the calls that wait for the transaction state. Call when that state changes.
   void ReadAgain();
+  // Reports an archived segment that a recent read found missing or damaged.
+  void AddConditions(std::vector<Condition>* out) const;
   // Answers everything in flight with SHUTTING_DOWN.
   void Stop();
 
@@ -72,29 +82,40 @@ class PartitionReader {
     ReadSource source;
   };
 
+  struct ArchiveDamage {
+    Offset at;
+    MonoTime seen;
+    std::string cause;
+  };
+
   [[nodiscard]] absl::Status CheckServing() const;
   [[nodiscard]] bool ServesAsFollower(ReadSource source) const;
   [[nodiscard]] absl::Status CheckFollowerHas(const ReadPoint& point) const;
   [[nodiscard]] absl::Status CheckHistory(const ReadPoint& point) const;
   [[nodiscard]] bool IsBehind(const ReadPoint& point) const;
+  // Why a read cannot begin, or false if it has to wait for the derived state.
+  absl::StatusOr<bool> MayRead(const ReadPoint& point, Isolation isolation, ReadSource source);
   absl::StatusOr<bool> KnowsEnough(Isolation isolation);
   void ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers,
                      ReadDone done);
   void FinishRead(uint64_t read, absl::StatusOr<storage::ReadResult> result);
-  void FinishLookup(uint64_t lookup, absl::StatusOr<std::optional<storage::TimeLookup>> result);
-  void Search(std::optional<WallTime> time, Offset end, MatchDone done);
-  [[nodiscard]] std::optional<OffsetMatch> EndOfEpoch(Term epoch) const;
+  void ReadArchived(PendingRead pending);
+  // `outcomes` tells which transactions among the entries were aborted.
+  void Deliver(PendingRead pending, std::vector<Entry> entries, const StateItems& outcomes);
+  void ReadAnew(PendingRead pending);
+  // Runs the read once the archived terms have confirmed its epoch. `local` is the verdict of the
+  // local ones.
+  void CheckArchivedHistory(PendingRead pending, absl::Status local);
   void ReplyConfirmed(ConfirmDone done, absl::Status status);
   [[nodiscard]] ReadOutcome NothingAt(const ReadPoint& point) const;
-  [[nodiscard]] bool IsHidden(const Entry& entry, Isolation isolation, Markers markers) const;
   [[nodiscard]] Offset EndFor(Isolation isolation) const;
 
   const LocalReplica& replica_;
   const ExplainError explain_;
   // The log drops its callbacks when it is destroyed, so calls in flight are kept here for Stop.
   std::map<uint64_t, PendingRead> reads_;
-  std::map<uint64_t, TimeDone> lookups_;
-  std::map<uint64_t, MatchDone> searches_;
+  LogSearch search_;
+  std::unique_ptr<ArchiveDamage> damage_;
   std::map<raft::ReadId, ConfirmDone> barriers_;
   uint64_t last_read_ = 0;
   std::vector<Task> state_readers_;  // retried when more of the derived state is known

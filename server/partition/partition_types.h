@@ -13,6 +13,26 @@
 
 namespace varve::server {
 
+// What the leader of a partition does about the object store (docs/internals/tiered-storage.md).
+struct TierPolicy {
+  bool enabled = false;
+  bool copies = false;   // closed segments are uploaded, and evicted afterwards
+  bool deletes = false;  // the topic is not tiered any more, and gives up its archived segments
+  // -1: no limit.
+  int64_t local_retention_ms = -1;
+  int64_t local_retention_bytes = -1;
+  Index settings_index;  // of the metadata from which this comes
+  bool operator==(const TierPolicy&) const = default;
+
+  [[nodiscard]] bool applies() const { return enabled || deletes; }
+};
+
+// Closed segments that wait for their upload.
+struct ArchiveBacklog {
+  uint64_t bytes = 0;
+  std::optional<WallTime> since;  // when the oldest was closed
+};
+
 // What the leader of a partition does about its segments, from the topic's settings.
 struct LogPolicy {
   uint64_t segment_bytes = 0;  // a new segment begins when the active one has reached it
@@ -28,6 +48,7 @@ struct LogPolicy {
   int64_t min_compaction_lag_ms = 0;
   int64_t max_compaction_lag_ms = -1;  // a pass starts when uncompacted records are this old
   double min_dirty_ratio = 0.5;        // or are this share of the closed segments
+  TierPolicy tier = {};
   bool operator==(const LogPolicy&) const = default;
 };
 

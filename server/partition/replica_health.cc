@@ -225,6 +225,8 @@ PartitionStatus ReplicaHealth::Describe(const std::vector<ReplicaId>& placed) {
   out.high_watermark = now.high_watermark;
   out.log_end = core.end().next_offset;
   out.size_bytes = replica_.log().size_bytes();
+  out.local_start = replica_.local_start();
+  if (const auto& list = replica_.archived()) out.remote_bytes = list->bytes();
   out.commit = core.commit_index();
   out.durable = core.durable_index();
   out.last = core.end().last_index;

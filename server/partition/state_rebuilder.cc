@@ -109,8 +109,8 @@ void StateRebuilder::ResumeBehindGap(const StatePosition& at) {
   Offset unknown_from = state_.position().next_offset;
   if (const auto open = FirstOpenTransaction(before)) unknown_from = open->first_offset;
   StateItems items;
-  for (const auto& [key, value] : before.table(StateSection::kAbortedRanges))
-    items.Put(StateSection::kAbortedRanges, key, value);
+  for (const StateSection section : {StateSection::kAbortedRanges, StateSection::kArchive})
+    for (const auto& [key, value] : before.table(section)) items.Put(section, key, value);
   if (at.next_offset > log_.start().offset)
     AddUnknownOutcomes(unknown_from, at.next_offset, &items);
   state_.ResumeAt(at, std::move(items));

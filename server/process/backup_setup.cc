@@ -54,6 +54,12 @@ absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
   return options;
 }
 
+void LogArchiveFailure(GroupId group, const absl::Status& why) {
+  Log(ReasonOf(why) == Reason::DATA_LOSS ? LogLevel::kError : LogLevel::kWarn, "archive",
+      "a read or an upload of archived segments failed",
+      {{"group", group.value()}, {"because", MessageOf(why)}});
+}
+
 void LogRestoreBegin(const RestoreProgress& progress) {
   const PointName name = NameOf(progress.point);
   Log(LogLevel::kInfo, "restore", "restoring the cluster",
@@ -98,29 +104,37 @@ absl::Status CheckBackupSettings(const Config& config) {
 absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& config) {
   if (!config.Text("object_store.url").empty())
     return OpenObjectStore(ObjectStoreSettingsOf(config));
-  for (const char* key : {"backup.interval", "backup.retention"})
+  for (const char* key : {"backup.interval", "backup.retention", "archive.collection_interval"})
     if (!config.IsDefault(key))
       return MakeError(Reason::CONFIG_FILE_INVALID, key, " needs object_store.url");
   return std::unique_ptr<ObjectStore>();
 }
 
-BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store) {
+BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store, const MemoryPlan& memory) {
   const auto report = [](const std::string& failure) {
     if (failure.empty()) return Log(LogLevel::kInfo, "backup", "the backup works again");
     Log(LogLevel::kWarn, "backup", "the backup fails", {{"because", failure}});
   };
+  // Four packs and four parts share half of the memory. A larger object would save few requests.
+  const size_t object_bytes = std::min(memory.object_store / 16, BackupOptions().pack_bytes);
   return {.store = store,
           .interval = config.Number("backup.interval"),
           .retention = config.Number("backup.retention"),
-          .report = report};
+          .pack_bytes = object_bytes,
+          .part_bytes = object_bytes,
+          .cache_bytes = memory.object_store / 2,
+          .collection_interval = config.Number("archive.collection_interval"),
+          .report = report,
+          .report_archive = LogArchiveFailure};
 }
 
-absl::Status RestoreIfAsked(const Config& config, Broker& broker, FileSystem& files, bool joins,
-                            Executor& executor) {
+absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* own_store,
+                            FileSystem& files, bool joins, Executor& executor) {
   VARVE_ASSIGN_OR_RETURN(RestoreOptions options, RestoreOptionsOf(config));
   VARVE_ASSIGN_OR_RETURN(const std::unique_ptr<ObjectStore> store, OpenRestoreStore(config));
   std::optional<MonoTime> logged;
   options.store = store.get();
+  options.own_store = own_store;
   options.progress = [&logged](const RestoreProgress& now) { LogRestoreProgress(now, &logged); };
   auto restore = std::make_unique<ClusterRestore>(
       RestoreParts{files, config.Text("data_dir"), broker.directory(),

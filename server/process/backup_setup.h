@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "common/object_store/object_store.h"
+#include "server/api/memory_plan.h"
 #include "server/broker.h"
 #include "server/config/config.h"
 
@@ -15,12 +16,12 @@ absl::Status CheckBackupSettings(const Config& config);
 
 // Null without object_store.url.
 absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& config);
-BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store);
+BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store, const MemoryPlan& memory);
 
 // Blocks until the directory of the broker, which is open and not started, has what restore.url
 // asks for. `joins`: this start has found a cluster to join.
-absl::Status RestoreIfAsked(const Config& config, Broker& broker, FileSystem& files, bool joins,
-                            Executor& executor);
+absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* own_store,
+                            FileSystem& files, bool joins, Executor& executor);
 
 }  // namespace varve::server
 

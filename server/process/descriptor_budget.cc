@@ -19,10 +19,11 @@ uint64_t RaiseOpenFiles() {
 }
 
 DescriptorPlan PlanDescriptors(uint64_t limit, uint32_t open_segments, uint32_t clients,
-                               uint32_t per_connection) {
+                               uint32_t per_connection, bool has_object_store) {
   const auto total = static_cast<uint32_t>(std::clamp<uint64_t>(limit, kMinOpenFiles, 1U << 22));
   // Listeners, the journal, RocksDB (up to 64), and files that are open for one operation.
-  const uint32_t fixed = std::clamp(total / 4, 48U, 256U);
+  // Each of the object store's twelve threads has a file or a connection open.
+  const uint32_t fixed = std::clamp(total / 4, 48U, 256U) + (has_object_store ? 12 : 0);
   const uint32_t files = (total - fixed) / 3;
   const uint32_t sockets = (total - fixed - files) / per_connection;
   DescriptorPlan plan{.limit = limit};

@@ -31,7 +31,7 @@ uint64_t RaiseOpenFiles();
 // `open_segments` and `clients` are the settings; the plan lowers them where `limit` requires it.
 // `per_connection` is how many descriptors an accepted connection may take.
 DescriptorPlan PlanDescriptors(uint64_t limit, uint32_t open_segments, uint32_t clients,
-                               uint32_t per_connection = 1);
+                               uint32_t per_connection = 1, bool has_object_store = false);
 
 // The budgets of the broker's ports. Thread-safe.
 struct ConnectionBudgets {

@@ -38,13 +38,16 @@ void AddMemoryShares(const Gate& gate, size_t http_bytes, MetricsInput::BrokerPa
   const MemoryPlan& plan = memory.plan;
   part->memory_limit_bytes = plan.limit;
   part->memory_evictions = memory.evictions.load();
-  part->memory_shares = {{"input", memory.input.used(), plan.input},
-                         {"requests", gate.memory_used(MemoryUse::kRequests), plan.requests},
-                         {"replies", gate.memory_used(MemoryUse::kReplies), plan.replies},
-                         {"streams", gate.memory_used(MemoryUse::kStreams), plan.streams},
-                         {"publishes", memory.publishes.load(), plan.publishes},
-                         {"http", http_bytes, plan.http},
-                         {"dirty", part->dirty_bytes, plan.dirty}};
+  part->memory_shares = {
+      {"input", memory.input.used(), plan.input},
+      {"requests", gate.memory_used(MemoryUse::kRequests), plan.requests},
+      {"replies", gate.memory_used(MemoryUse::kReplies), plan.replies},
+      {"streams", gate.memory_used(MemoryUse::kStreams), plan.streams},
+      {"publishes", memory.publishes.load(), plan.publishes},
+      {"http", http_bytes, plan.http},
+      {"object_store", part->archive->cached_bytes.load() + part->archive->buffered_bytes.load(),
+       plan.object_store},
+      {"dirty", part->dirty_bytes, plan.dirty}};
 }
 
 MetricsInput::ClusterPart DescribeCluster(Broker& broker) {
@@ -157,6 +160,7 @@ MetricsInput::BrokerPart MetricsSource::CollectBroker(Broker& broker) const {
     part.backup_age_seconds = static_cast<double>(RealClock().Wall() - backup->safe_until) / 1000;
     part.backup_failing = !backup->failure.empty();
   }
+  part.archive = &broker.archive_metrics();
   AskThreads(broker, &part);
   AddLogs(broker, &part);
   AddMemoryShares(broker.gate(), view_.http_memory->load(), &part);

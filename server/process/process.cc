@@ -67,7 +67,8 @@ BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::functio
       memory_(PlanProcessMemory(config_)),
       descriptors_(PlanDescriptors(
           RaiseOpenFiles(), static_cast<uint32_t>(config_.Number("storage.max_open_files")),
-          static_cast<uint32_t>(memory_.connections), DescriptorsPerConnection(config_, memory_))),
+          static_cast<uint32_t>(memory_.connections), DescriptorsPerConnection(config_, memory_),
+          !config_.Text("object_store.url").empty())),
       shortage_([] { std::this_thread::sleep_for(kShortageRetry); }),
       paced_files_(PacingDeletions(RealFileSystem(), ThreadExecutor("deletion"), RealClock())),
       files_(WaitingOutShortages(*paced_files_, shortage_)),
@@ -119,7 +120,10 @@ void BrokerProcess::MakeExecutors() {
   executors_.storage.sync = AddExecutor("segment-sync");
   executors_.storage.reader = AddExecutor("cold-reader");
   executors_.background = AddExecutor("background");
-  if (object_store_ != nullptr) executors_.backup = AddExecutor("backup");
+  if (object_store_ != nullptr) {
+    executors_.backup = AddExecutor("backup");
+    executors_.archive = AddExecutor("archive");
+  }
   timers_ = AddExecutor("timers");
   executors_.storage.watch = timers_;
   LogMemoryPlan(memory_);
@@ -137,7 +141,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   options.advertised_address = config_.Text("advertise");
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
   options.rack = config_.Text("rack");
-  options.backup = BackupOptionsOf(config_, object_store_.get());
+  options.backup = BackupOptionsOf(config_, object_store_.get(), memory_);
   options.rebalance = {config_.Flag("rebalance.auto"), config_.Number("rebalance.dead_after"),
                        static_cast<size_t>(config_.Number("rebalance.moves_per_broker"))};
   options.offsets_retention = config_.Number("kafka.offsets_retention");
@@ -265,8 +269,8 @@ absl::Status BrokerProcess::OpenBroker() {
   }
   VARVE_RETURN_IF_ERROR(opened);
   if (peer_door_ != nullptr && !formed) VARVE_RETURN_IF_ERROR(GoOnEntering());
-  VARVE_RETURN_IF_ERROR(
-      RestoreIfAsked(config_, *broker_, *files_, joined_, *executors_.background));
+  VARVE_RETURN_IF_ERROR(RestoreIfAsked(config_, *broker_, object_store_.get(), *files_, joined_,
+                                       *executors_.background));
   broker_->gate().security()->connections().Attach(
       broker_->directory().identity().node,
       std::make_unique<AcceptedClientSockets>(view_.connections), *timers_);

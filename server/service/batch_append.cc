@@ -103,8 +103,8 @@ void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, Vali
                               .verify_only = target->verify_only,
                               .log_append_time = UsesLogAppendTime(target->topic->config)};
   AppendDone done =
-      [&parts, began, target, options, log_start = partition.log().start().offset,
-       number = batch.partition, records = batch.records, bytes = batch.frame.payload_bytes(),
+      [&parts, began, target, options, log_start = partition.log_start(), number = batch.partition,
+       records = batch.records, bytes = batch.frame.payload_bytes(),
        done = std::move(append.done)](const absl::StatusOr<AppendOutcome>& outcome) mutable {
         if (outcome.ok()) parts.metrics.produce_latency.Observe(parts.clock.Now() - began);
         ProduceResult result = Acknowledge(outcome, number, records, bytes, *target->cells);

@@ -82,10 +82,10 @@ void ResolvePosition(Partition& partition, const Position& position, Isolation i
   if (const auto* time = std::get_if<TimePosition>(&position)) {
     return partition.FindAppendTime(
         time->time, [bounds = partition.bounds(), done = std::move(done)](
-                        absl::StatusOr<std::optional<storage::TimeLookup>> found) mutable {
+                        absl::StatusOr<std::optional<OffsetMatch>> found) mutable {
           if (!found.ok()) return done(found.status());
           if (!*found) return done(ResolvedOffset{bounds.high_watermark, {}, bounds});
-          done(ResolvedOffset{(*found)->offset, (*found)->append_time, bounds});
+          done(ResolvedOffset{(*found)->offset, (*found)->timestamp, bounds});
         });
   }
   // Nothing but the end depends on what is known of transactions.

@@ -9,6 +9,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/partition/offset_gaps.h"
+#include "server/partition/partition_reader.h"
 #include "server/service/local_service.h"
 #include "storage/partition_log.h"
 
@@ -44,35 +45,50 @@ std::shared_ptr<LookUpGathering> Gather(size_t items, OffsetLookup::Done done) {
   return gathering;
 }
 
+// A time by which the record was appended, if it is only in the object store.
+std::optional<WallTime> ArchivedBy(const Partition& partition, Offset offset) {
+  const ArchiveList* list = partition.archived().get();
+  if (list == nullptr || offset >= partition.log().start().offset) return std::nullopt;
+  for (const ArchiveRow& row : list->rows)
+    if (row.span.next_offset > offset) return row.span.max_append_time;
+  return std::nullopt;
+}
+
 // Tells when the first record at or behind `from` was appended, if there is one. It may lie behind
 // markers, which nobody gets.
 void AddAppendTime(Partition& partition, Offset from, size_t max_bytes, LookUpResult result,
                    absl::AnyInvocable<void(LookUpResult)> done) {
   if (from >= result.bounds.high_watermark) return done(std::move(result));
-  partition.Read({from, {}}, max_bytes, Isolation::kReadUncommitted,
-                 [&partition, from, result = std::move(result),
-                  done = std::move(done)](absl::StatusOr<ReadOutcome> read) mutable {
-                   if (ReasonOf(read.status()) == Reason::DATA_LOSS && partition.serving()) {
-                     // A damaged batch counts as lag, with the time of a later one. Its length is
-                     // not known, so the steps double.
-                     result.append_time = partition.log().end().append_time;
-                     const Offset later = from + std::max<int64_t>(1, from - result.offset);
-                     return AddAppendTime(partition, later, /*max_bytes=*/1, std::move(result),
-                                          std::move(done));
-                   }
-                   result.status = read.status();
-                   if (!read.ok()) return done(std::move(result));
-                   for (const Entry& entry : read->entries) {
-                     if (!BatchHasRecordFrom(entry, from)) continue;
-                     result.append_time = entry.header.append_time;
-                     return done(std::move(result));
-                   }
-                   // A partition that has just read something is still there.
-                   if (read->next_offset > from)
-                     return AddAppendTime(partition, read->next_offset, kMarkersBytes,
-                                          std::move(result), std::move(done));
-                   done(std::move(result));
-                 });
+  partition.Read(
+      {from, {}}, max_bytes, Isolation::kReadUncommitted,
+      [&partition, from, archived_by = ArchivedBy(partition, from), result = std::move(result),
+       done = std::move(done)](absl::StatusOr<ReadOutcome> read) mutable {
+        if (ReasonOf(read.status()) == Reason::DATA_LOSS && partition.serving()) {
+          // A damaged batch counts as lag, with the time of a later one. Its length is
+          // not known, so the steps double.
+          result.append_time = partition.log().end().append_time;
+          const Offset later = from + std::max<int64_t>(1, from - result.offset);
+          return AddAppendTime(partition, later, /*max_bytes=*/1, std::move(result),
+                               std::move(done));
+        }
+        // Lag must not depend on the object store.
+        if (ReasonOf(read.status()) == Reason::OFFSET_NOT_AVAILABLE && archived_by) {
+          result.append_time = archived_by;
+          return done(std::move(result));
+        }
+        result.status = read.status();
+        if (!read.ok()) return done(std::move(result));
+        for (const Entry& entry : read->entries) {
+          if (!BatchHasRecordFrom(entry, from)) continue;
+          result.append_time = entry.header.append_time;
+          return done(std::move(result));
+        }
+        // A partition that has just read something is still there.
+        if (read->next_offset > from)
+          return AddAppendTime(partition, read->next_offset, kMarkersBytes, std::move(result),
+                               std::move(done));
+        done(std::move(result));
+      });
 }
 
 // On the partition's shard.
@@ -83,6 +99,12 @@ void LookUpOne(Partition& partition, const Position& position,
     result.status = partition.WhyNotServing();
     return done(std::move(result));
   }
+  if (!partition.KnowsStart().value_or(true))
+    return partition.reader().AwaitState([&partition, position, done = std::move(done)]() mutable {
+      LookUpOne(partition, position, std::move(done));
+    });
+  result.status = partition.KnowsStart().status();
+  if (!result.status.ok()) return done(std::move(result));
   result.bounds = partition.bounds();
   if (const auto* offset = std::get_if<Offset>(&position)) {
     result.offset = std::clamp(*offset, result.bounds.log_start, result.bounds.high_watermark);

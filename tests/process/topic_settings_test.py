@@ -88,9 +88,9 @@ def test_retention_follows_the_internal_segment_size(shared_cluster, name):
     wait_for(lambda: shared_cluster.api.offset(name, "start") > 0, "a segment to be deleted")
 
 
-def test_tiered_storage_is_refused(shared_cluster, name):
+def test_tiered_storage_is_refused_without_an_object_store(shared_cluster, name):
     done = shared_cluster.cli.attempt("topic", "create", name, "--set", "remote.storage.enable=true")
-    assert done.returncode != 0 and "no tiered storage" in done.stderr
+    assert done.returncode != 0 and "object_store.url" in done.stderr
 
 
 def test_min_insync_replicas_counts_as_at_most_the_replication_factor(shared_cluster, name):

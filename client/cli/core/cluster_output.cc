@@ -384,6 +384,10 @@ std::string RenderPartition(const PartitionView& partition, OutputFormat format,
                         std::to_string(leader->holding_producer_id) + "; see varve txn list"});
     facts.AddRow({"log end", std::to_string(leader->log_end)});
     facts.AddRow({"size", HumanSize(leader->size_bytes)});
+    if (leader->remote_bytes > 0) {
+      facts.AddRow({"local start", std::to_string(leader->local_start)});
+      facts.AddRow({"remote size", HumanSize(leader->remote_bytes)});
+    }
     facts.AddRow({"configuration change", leader->configuration_change});
   }
   const std::string marks = MarksText(partition);

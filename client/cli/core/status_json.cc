@@ -109,6 +109,8 @@ Json PartitionViewJson(const PartitionView& partition) {
   json["high_watermark"] = leader == nullptr ? Json(nullptr) : Json(leader->high_watermark);
   json["log_end"] = leader == nullptr ? Json(nullptr) : Json(leader->log_end);
   json["size_bytes"] = leader == nullptr ? Json(nullptr) : Json(leader->size_bytes);
+  json["local_start"] = leader == nullptr ? Json(nullptr) : Json(leader->local_start);
+  json["remote_bytes"] = leader == nullptr ? Json(nullptr) : Json(leader->remote_bytes);
   json["configuration_change"] =
       leader == nullptr ? Json(nullptr) : Json(leader->configuration_change);
   AddHolder(leader, &json);

@@ -17,7 +17,7 @@ void AddLeadersView(const PartitionView& view, Json* json) {
          {"leader_node", "leader_epoch", "log_start", "high_watermark", "size_bytes"})
       (*json)[known] = all[known];
   for (const char* more : {"log_end", "serving", "under_replicated", "configuration_change",
-                           "replicas", "reported_by"})
+                           "replicas", "reported_by", "local_start", "remote_bytes"})
     (*json)[more] = all[more];
 }
 
@@ -79,13 +79,15 @@ std::string SettingText(uint64_t bytes) { return bytes == 0 ? "default" : HumanS
 struct PartitionRow {
   PartitionDescription known;  // by the leader, if it answered
   std::string replicas, marks;
+  int64_t local_start = 0;
+  uint64_t remote_bytes = 0;
 };
 
 std::vector<PartitionRow> RowsOf(const TopicDescription& topic, const PartitionSurvey* survey) {
   std::vector<PartitionRow> rows;
   rows.reserve(topic.partitions.size());
   for (const PartitionDescription& partition : topic.partitions)
-    rows.push_back({partition, NodesText(partition.replica_nodes), ""});
+    rows.push_back({partition, NodesText(partition.replica_nodes), "", partition.log_start});
   if (survey == nullptr) return rows;
   const std::vector<PartitionView> views = JoinPartitions({topic}, *survey);
   for (size_t i = 0; i < views.size(); ++i) {
@@ -98,6 +100,8 @@ std::vector<PartitionRow> RowsOf(const TopicDescription& topic, const PartitionS
     rows[i].known.log_start = leader->log_start;
     rows[i].known.high_watermark = leader->high_watermark;
     rows[i].known.size_bytes = leader->size_bytes;
+    rows[i].local_start = leader->local_start;
+    rows[i].remote_bytes = leader->remote_bytes;
   }
   return rows;
 }
@@ -107,6 +111,10 @@ std::string PartitionTable(const std::vector<PartitionRow>& rows, bool marks, bo
                                         {"EPOCH", Align::kRight},     {"START", Align::kRight},
                                         {"END", Align::kRight},       {"RECORDS", Align::kRight},
                                         {"SIZE", Align::kRight},      {"REPLICAS"}};
+  const bool tiered = std::any_of(rows.begin(), rows.end(),
+                                  [](const PartitionRow& row) { return row.remote_bytes > 0; });
+  if (tiered)
+    columns.insert(columns.end() - 1, {{"LOCAL START", Align::kRight}, {"REMOTE", Align::kRight}});
   if (marks) columns.push_back({"MARKS"});
   Table table(std::move(columns));
   for (const PartitionRow& row : rows) {
@@ -120,6 +128,8 @@ std::string PartitionTable(const std::vector<PartitionRow>& rows, bool marks, bo
         HumanCount(static_cast<double>(std::max<int64_t>(0, p.high_watermark - p.log_start))),
         HumanSize(p.size_bytes),
         row.replicas};
+    if (tiered)
+      cells.insert(cells.end() - 1, {std::to_string(row.local_start), HumanSize(row.remote_bytes)});
     if (marks) cells.push_back(row.marks);
     table.AddRow(std::move(cells));
   }

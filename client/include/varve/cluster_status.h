@@ -111,6 +111,8 @@ struct PartitionStatus {
   int64_t last_stable_offset = -1;
   int64_t holding_producer_id = -1;  // whose transaction begins there; -1: nobody is held back
   uint32_t holding_producer_epoch = 0;
+  int64_t local_start = 0;    // the records from log_start up to here are only in the object store
+  uint64_t remote_bytes = 0;  // of its archived segments, including those that are still local
 };
 
 // One partition as all its replicas that answered say.

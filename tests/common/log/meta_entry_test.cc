@@ -69,7 +69,7 @@ TEST(MetaEntry, TellsNewerTypesFromDamage) {
     Reason reason;
   } cases[] = {
       {0, 0, Reason::DATA_LOSS},           {0, 3, Reason::UNSUPPORTED_FEATURE},
-      {0, 6, Reason::UNSUPPORTED_FEATURE}, {1, 0, Reason::DATA_LOSS},
+      {0, 7, Reason::UNSUPPORTED_FEATURE}, {1, 0, Reason::DATA_LOSS},
       {1, 2, Reason::UNSUPPORTED_FEATURE}, {2, 1, Reason::DATA_LOSS},
       {11, '\x80', Reason::DATA_LOSS},  // negative offset
   };

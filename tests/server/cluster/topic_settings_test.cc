@@ -66,7 +66,7 @@ TEST(KafkaTopicSettingsTest, BadValuesAndUnkeptPromisesAreRefusedByName) {
       {"index.interval.bytes", "4294967296"},
       {"min.cleanable.dirty.ratio", "nan"},
       {"preallocate", "yes"},
-      {"remote.storage.enable", "TRUE"},
+      {"remote.storage.enable", "yes"},
       {"leader.replication.throttled.replicas", "0:1,x"},
       {"message.timestamp.type", "\x1b[2J"},
       {"message.format.version", std::string(kMaxTopicSettingBytes + 1, '3')},

@@ -26,6 +26,12 @@ TEST(DescriptorPlanning, SettingsHoldWhereTheyFit) {
   EXPECT_EQ(PlanDescriptors(1024, 512, 50'000).clients, 352U);
 }
 
+TEST(DescriptorPlanning, AnObjectStoreTakesTwelve) {
+  const DescriptorPlan plan = PlanDescriptors(1024, 1'000'000, 1'000'000, 1, true);
+  EXPECT_EQ(plan.open_segments + plan.unsynced_segments + plan.clients + 2 * plan.peers + plan.http,
+            1024U - 256 - 12);
+}
+
 std::optional<size_t> QuotaIn(const std::string& mounts, const std::string& cgroups,
                               std::map<std::string, std::string> files) {
   files["/proc/self/mountinfo"] = "20 1 8:1 / / rw - ext4 /dev/sda1 rw\n" + mounts;

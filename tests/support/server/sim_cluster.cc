@@ -210,6 +210,7 @@ void SimNode::OpenBroker(const Formed* formed) {
   BrokerOptions options;
   if (options_.connect_store) {
     executors.backup = Make("backup");
+    executors.archive = Make("archive");
     store_ = options_.connect_store(*Make("store"));
     options.backup = options_.backup;
     options.backup.store = store_.get();
@@ -289,6 +290,7 @@ void SimNode::RestoreAndStart(bool joins) {
   RestoreOptions options = *options_.restore;
   options.store = store_.get();
   options.brokers = options_.seeds.size();
+  options.own_store = store_.get();
   restore_ = std::make_unique<ClusterRestore>(
       RestoreParts{*disk_, "data", broker_->directory(), broker_->partitions().clock_watch(),
                    clock_, *home_},

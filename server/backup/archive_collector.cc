@@ -1,0 +1,207 @@
+#include "server/backup/archive_collector.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/api/defect.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/cluster_view.h"
+#include "server/partition/archiver.h"
+#include "server/partition/partition_host.h"
+
+namespace varve::server {
+namespace {
+
+constexpr Nanos kDescribeArchiveTimeout = 10 * kSecond;
+constexpr Nanos kLongestCollectionMargin = 60 * kSecond;
+// Of one partition. The rest is noted when these are deleted.
+constexpr size_t kMostNotedUploads = 500'000;
+
+}  // namespace
+
+// Even a deposed leader's answer holds: what it has dropped from its list never comes back.
+void DescribeArchive(PartitionHost& host, GroupId group, Reply<stored::BackupAnswer> reply) {
+  host.With(group, [&host, group, reply = std::move(reply)](Partition* partition) mutable {
+    if (partition == nullptr) return reply(host.WhyMissing(group));
+    if (!partition->serving() || !partition->WakeState()) return reply(partition->WhyNotServing());
+    stored::BackupAnswer answer;
+    stored::ArchiveInUse& in_use = *answer.mutable_archive();
+    ByteWriter list(in_use.mutable_list());
+    PutArchiveList(partition->archived() ? *partition->archived() : ArchiveList{}, &list);
+    in_use.set_term(partition->leader_epoch().value());
+    if (const Archiver* archiver = partition->archiver())
+      in_use.set_sequence(archiver->first_unsettled());
+    reply(std::move(answer));
+  });
+}
+
+std::vector<PointSpan> SpansOfPoints(std::vector<PointName> points) {
+  std::ranges::stable_sort(points, {}, &PointName::time);
+  std::vector<PointSpan> spans;
+  WallTime complete;
+  for (const PointName& point : points) {
+    if (point.complete) complete = point.time;
+    spans.push_back({complete, point.time});
+  }
+  return spans;
+}
+
+ArchiveCollector::ArchiveCollector(const BackupParts& parts, CallBroker call, Options options)
+    : parts_(parts),
+      store_(*parts.options.store),
+      call_(std::move(call)),
+      options_(std::move(options)),
+      generation_(parts.catalogue.generation()),
+      begun_(parts.clock.Wall()),
+      margin_ms_(std::min(parts.options.collection_interval, kLongestCollectionMargin) /
+                 kMillisecond),
+      calls_(store_, parts.home) {}
+
+void ArchiveCollector::Run(ObjectStore::Done done) {
+  done_ = std::move(done);
+  NextPartition();
+}
+
+// The points are listed only if there is anything to collect.
+void ArchiveCollector::NextPartition() {
+  auto begin = [this](const absl::StatusOr<ObjectPage>& page) {
+    if (!page.ok() || page->objects.empty()) return Finish(page.status());
+    cursor_ = page->objects.front().key;
+    const std::optional<GroupId> group = GroupOfArchiveKey(generation_, cursor_);
+    if (!group) return NextPartition();
+    turn_ = {};
+    turn_.place = {generation_, *group};
+    cursor_ = std::max(cursor_, ArchivePrefix(turn_.place) + "z");
+    if (points_) return AskLeader();
+    calls_.ListPoints(generation_, [this](absl::StatusOr<std::vector<PointName>> points) {
+      if (!points.ok()) return Finish(points.status());
+      // A later controller, or the original of a cluster that was started from a disk image.
+      if (!points->empty() && points->back().round.term > options_.term.value()) return Finish({});
+      points->insert(points->end(), options_.pending_points.begin(), options_.pending_points.end());
+      points_ = SpansOfPoints(*std::move(points));
+      AskLeader();
+    });
+  };
+  store_.List({ArchivePrefix(generation_), cursor_, 1}, parts_.home, lifetime_.Guard(begin));
+}
+
+// A partition without a leader waits for the next pass; other conditions report it.
+void ArchiveCollector::AskLeader() {
+  const GroupId group = turn_.place.group;
+  if (!parts_.catalogue.HasGroup(group)) return ConfirmDeleted();
+  const auto leader = parts_.view.LeaderOf(group);
+  if (!leader) return NextPartition();
+  stored::BackupCall call;
+  call.set_kind(stored::BackupCall::KIND_DESCRIBE_ARCHIVE);
+  call.set_group_id(group.value());
+  auto take = [this](const absl::StatusOr<stored::BackupAnswer>& answer) {
+    if (!answer.ok()) return NextPartition();
+    ByteReader in(answer->archive().list());
+    const absl::StatusOr<ArchiveList> list = GetArchiveList(&in);
+    if (!list.ok()) return EndTurn(list.status());
+    turn_.first_unsettled =
+        ArchiveId{Term(answer->archive().term()), answer->archive().sequence(), WallTime{}, 0};
+    turn_.walk =
+        std::make_unique<ArchiveWalk>(parts_.home, *list, ArchiveSite{&store_, turn_.place});
+    WalkOn();
+  };
+  call_(leader->node, call, kDescribeArchiveTimeout, lifetime_.Guard(take));
+}
+
+// Metadata that is out of date lacks new topics too.
+void ArchiveCollector::ConfirmDeleted() {
+  auto judge = lifetime_.GuardOn(parts_.home, [this](bool current) {
+    const bool deleted =
+        current && !options_.restores_topic() && !parts_.catalogue.HasGroup(turn_.place.group);
+    deleted ? ReadNotes() : NextPartition();
+  });
+  parts_.host.With(kMetadataGroup, [judge = std::move(judge)](Partition* metadata) mutable {
+    if (metadata == nullptr) return judge(false);
+    metadata->ConfirmLeading(
+        [metadata, judge = std::move(judge)](const absl::Status& leads) mutable {
+          judge(leads.ok() && metadata->apply_lag() == 0);
+        });
+  });
+}
+
+void ArchiveCollector::WalkOn() {
+  turn_.walk->Next([this](const absl::StatusOr<std::optional<ArchiveWalk::Step>>& step) {
+    if (!step.ok()) return EndTurn(step.status());
+    if (const auto& next = *step) {
+      turn_.named.push_back(next->row.id);
+      return WalkOn();
+    }
+    std::ranges::sort(turn_.named);
+    ReadNotes();
+  });
+}
+
+// Notes that are lost or damaged are made again, which only delays the deletion.
+void ArchiveCollector::ReadNotes() {
+  turn_.answered = parts_.clock.Wall();
+  auto take = [this](const absl::StatusOr<ObjectPart>& notes) {
+    if (!notes.ok() && !absl::IsNotFound(notes.status())) return EndTurn(notes.status());
+    turn_.has_notes = notes.ok();
+    if (notes.ok())
+      turn_.noted = DecodeArchiveGarbage(notes->bytes.view()).value_or(ArchiveGarbage());
+    ListOn("");
+  };
+  store_.Get(GarbageKey(turn_.place), {0, kMaxObjectReadBytes}, parts_.home, lifetime_.Guard(take));
+}
+
+void ArchiveCollector::ListOn(std::string after) {
+  auto take = [this](const absl::StatusOr<ObjectPage>& page) {
+    if (!page.ok()) return EndTurn(page.status());
+    std::vector<std::string> keys;
+    for (const ObjectInfo& object : page->objects)
+      if (const auto id = IdOfArchiveKey(turn_.place, object.key); id && Judge(*id))
+        keys.push_back(object.key);
+    calls_.DeleteKeys(std::move(keys), [this, last = page->more ? page->objects.back().key
+                                                                : ""](const absl::Status& status) {
+      if (!status.ok()) return EndTurn(status);
+      last.empty() ? WriteNotes() : ListOn(last);
+    });
+  };
+  store_.List({ArchivePrefix(turn_.place), std::move(after)}, parts_.home, lifetime_.Guard(take));
+}
+
+bool ArchiveCollector::Judge(const ArchiveId& id) {
+  if ((turn_.first_unsettled && id >= *turn_.first_unsettled) ||
+      std::ranges::binary_search(turn_.named, id))
+    return false;
+  const auto noted = turn_.noted.find(id);
+  const WallTime since = noted != turn_.noted.end() ? noted->second : turn_.answered;
+  if (since <= begun_ - margin_ms_ && points_) {
+    const auto first =
+        std::ranges::lower_bound(*points_, id.created - margin_ms_, {}, &PointSpan::to);
+    if (first == points_->end() || first->from > since + margin_ms_ ||
+        Planted(Defect::kCollectsPointObjects))
+      return true;
+  }
+  if (noted != turn_.noted.end() || turn_.kept.size() < kMostNotedUploads)
+    turn_.kept.emplace(id, since);
+  return false;
+}
+
+void ArchiveCollector::WriteNotes() {
+  auto end = lifetime_.Guard([this](const absl::Status& status) { EndTurn(status); });
+  if (turn_.kept.empty() && turn_.has_notes)
+    return store_.Delete(GarbageKey(turn_.place), parts_.home, end);
+  if (turn_.kept == turn_.noted) return EndTurn({});
+  store_.Put(GarbageKey(turn_.place),
+             BytesSource(SharedBytes::Take(EncodeArchiveGarbage(turn_.kept))), parts_.home, end);
+}
+
+void ArchiveCollector::EndTurn(const absl::Status& status) {
+  failure_.Update(status);
+  NextPartition();
+}
+
+void ArchiveCollector::Finish(const absl::Status& status) {
+  failure_.Update(status);
+  const absl::Status outcome = failure_;
+  std::exchange(done_, nullptr)(outcome);
+}
+
+}  // namespace varve::server

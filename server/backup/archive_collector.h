@@ -1,0 +1,95 @@
+// ArchiveCollector: deletes the archived segments that nothing can name any more.
+#ifndef VARVE_SERVER_BACKUP_ARCHIVE_COLLECTOR_H_
+#define VARVE_SERVER_BACKUP_ARCHIVE_COLLECTOR_H_
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/backup/archive_walk.h"
+#include "server/backup/backup_parts.h"
+#include "server/backup/backup_round.h"
+#include "server/backup/store_calls.h"
+
+namespace varve::server {
+
+// Answers KIND_DESCRIBE_ARCHIVE. `reply` runs on the group's shard.
+void DescribeArchive(PartitionHost& host, GroupId group, Reply<stored::BackupAnswer> reply);
+
+// A restore point may name the objects that partitions had at some time in [from, to].
+struct PointSpan {
+  WallTime from;
+  WallTime to;
+};
+// A partial point keeps images from as far back as the complete one before it. The result ascends.
+std::vector<PointSpan> SpansOfPoints(std::vector<PointName> points);
+
+// One pass, on the controller. Confined to the backup's executor. It touches only its own
+// generation, and goes through the partitions that have objects, one after another.
+//
+// An upload that its partition neither names nor can still commit is noted in the store with the
+// time. A later pass deletes it, once no restore point from between its creation and that time is
+// left. The pass reads no manifest, so it costs the same with any number of points.
+class ArchiveCollector {
+ public:
+  struct Options {
+    Term term;  // of the controller
+    // Points that may reach the store, though no listing shows them yet.
+    std::vector<PointName> pending_points;
+    // Whether a topic is being restored, whose partitions the metadata does not name yet.
+    std::function<bool()> restores_topic;
+  };
+
+  ArchiveCollector(const BackupParts& parts, CallBroker call, Options options);
+
+  // A partition that fails does not stop the others. `done` may destroy the collector.
+  void Run(ObjectStore::Done done);
+
+ private:
+  // What is known about the partition whose turn it is.
+  struct Turn {
+    ArchivePlace place;
+    // The uploads from this one on may still be committed. None: the partition was deleted.
+    std::optional<ArchiveId> first_unsettled;
+    std::unique_ptr<ArchiveWalk> walk;
+    std::vector<ArchiveId> named;
+    WallTime answered;
+    ArchiveGarbage noted;  // by earlier passes
+    ArchiveGarbage kept;
+    bool has_notes = false;
+  };
+
+  void NextPartition();
+  void AskLeader();
+  void ConfirmDeleted();
+  void WalkOn();
+  void ReadNotes();
+  void ListOn(std::string after);
+  // Whether the object is to be deleted now. If it is unneeded but stays, it is noted.
+  bool Judge(const ArchiveId& id);
+  void WriteNotes();
+  void EndTurn(const absl::Status& status);
+  void Finish(const absl::Status& status);
+
+  const BackupParts& parts_;
+  ObjectStore& store_;
+  const CallBroker call_;
+  const Options options_;
+  const DirectoryId generation_;
+  const WallTime begun_;
+  // Allows for clocks that differ, and for manifests that arrive late.
+  const int64_t margin_ms_;
+  StoreCalls calls_;
+  ObjectStore::Done done_;
+  std::optional<std::vector<PointSpan>> points_;
+  std::string cursor_;
+  Turn turn_;
+  absl::Status failure_;
+  Lifetime lifetime_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_BACKUP_ARCHIVE_COLLECTOR_H_

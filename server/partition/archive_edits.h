@@ -1,0 +1,32 @@
+// How the list of a log's archived segments changes. All functions are pure. An edit that no longer
+// fits the list, because it was made already or a trim came first, changes nothing.
+#ifndef VARVE_SERVER_PARTITION_ARCHIVE_EDITS_H_
+#define VARVE_SERVER_PARTITION_ARCHIVE_EDITS_H_
+
+#include <vector>
+
+#include "common/log/archive_list.h"
+
+namespace varve::server {
+
+// The first offset that is local and not archived.
+Offset FirstUnarchived(const ArchiveList& list);
+
+// Each returns whether the list has changed.
+bool AppendSegmentRow(const ArchiveRow& segment, ArchiveList* list);
+bool ReplaceRowsByPage(const std::vector<ArchiveRow>& rows, const ArchiveRow& page,
+                       ArchiveList* list);
+// Retention drops whole rows, so a page that has become the first row is opened again.
+bool ReplacePageByRows(const ArchiveRow& page, const std::vector<ArchiveRow>& rows,
+                       ArchiveList* list);
+
+// The rows that should move into a page next; empty if there are none. Each level then has fewer
+// than a page's rows at either end of the list, so the list grows with the logarithm of the log.
+std::vector<ArchiveRow> RowsForNextPage(const ArchiveList& list);
+
+// Including those in pages.
+uint64_t CountArchivedSegments(const ArchiveList& list);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_ARCHIVE_EDITS_H_

@@ -1,0 +1,106 @@
+// Archiver: moves the closed segments of a tiered partition to the object store.
+#ifndef VARVE_SERVER_PARTITION_ARCHIVER_H_
+#define VARVE_SERVER_PARTITION_ARCHIVER_H_
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "server/api/status_messages.h"
+#include "server/partition/archive.h"
+#include "server/partition/local_replica.h"
+#include "server/partition/partition_types.h"
+#include "server/partition/shard_timer.h"
+#include "storage/data_directory.h"
+
+namespace varve::server {
+
+class Appender;
+
+// Acts while this replica leads. It uploads a few segments at a time, and then proposes the list
+// that names them and says what leaves the disks. Each list is derived from the committed one while
+// no other change is in flight, so nothing is evicted before it is committed as archived
+// (docs/internals/tiered-storage.md). Confined to the shard.
+class Archiver {
+ public:
+  struct Parts {
+    const LocalReplica& replica;
+    Appender& appender;
+    const storage::DataDirectory& directory;
+    const TierPolicy& policy;  // the owner keeps it current
+    uint32_t salt = 0;
+    // Reviews retention, and then calls Review.
+    std::function<void()> review_retention;
+  };
+
+  explicit Archiver(Parts parts);
+
+  // Does what is due. Call it when a segment was closed, and when policy or disk space changed.
+  void Review();
+  // Continues if it has waited for the derived state or for a transaction's end.
+  void OnStateChanged();
+  // Takes the outcome of a proposal that changes the derived state.
+  void OnStateProposal(const raft::ProposalResult& result);
+  // Abandons the work in flight. Call it when the role changes, and when the replica stops.
+  void Reset();
+
+  // In this term, an upload with a lower sequence is either in the list or never will be.
+  [[nodiscard]] uint32_t first_unsettled() const { return first_unsettled_; }
+  [[nodiscard]] ArchiveBacklog backlog() const;
+  void AddConditions(std::vector<Condition>* out) const;
+
+ private:
+  // Calls to the store that were begun together. Their results are kept until they are committed.
+  struct Work {
+    size_t in_flight = 0;
+    std::vector<std::optional<ArchiveRow>> segments;
+    std::vector<ArchiveRow> paged_rows;
+    std::optional<ArchiveRow> written_page;
+    std::optional<ArchiveRow> opened_page;
+    std::vector<ArchiveRow> opened_rows;
+    absl::Status upload_failure;
+  };
+  struct Failure {
+    absl::Status why;
+    MonoTime since;
+    MonoTime retry_at;
+    int count = 0;
+  };
+  enum class Space : uint8_t { kEnough, kLow, kFull };
+
+  [[nodiscard]] ArchiveList CommittedList() const;
+  bool ApplyWork(ArchiveList* list) const;
+  void BeginWork(const ArchiveList& list);
+  void BeginUploads(const ArchiveList& list);
+  [[nodiscard]] std::shared_ptr<const StateItems> OutcomesIn(Offset from, Offset end) const;
+  // Counts a call, and returns its reply, which passes the result to `take`.
+  template <class T, class Take>
+  Reply<T> Track(Take take);
+  ArchiveId NewId();
+  void Note(const absl::Status& status, Failure* failure);
+  // False if the failure is to be waited out; the timer is then set.
+  bool MayTry(const Failure& failure);
+  void ReviewAt(MonoTime when);
+
+  [[nodiscard]] Space FindSpace() const;
+  void CloseSegmentIfShort(Space space);
+  bool Evict(Space space, ArchiveList* list);
+  [[nodiscard]] bool MustRestate(const ArchiveList& list) const;
+
+  const Parts parts_;
+  const LocalReplica& replica_;
+  std::shared_ptr<Work> work_;
+  bool awaits_state_ = false;
+  std::optional<Offset> awaited_stable_;
+  uint32_t next_sequence_ = 0;
+  uint32_t first_unsettled_ = 0;
+  Failure uploads_;
+  Failure pages_;  // of reads
+  ShardTimer timer_;
+  MonoTime timer_at_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_ARCHIVER_H_
