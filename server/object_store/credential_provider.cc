@@ -21,10 +21,19 @@ absl::Status NoCredentials(StoreFault fault, const Pieces&... pieces) {
 }  // namespace
 
 absl::StatusOr<AwsCredentials> CredentialProvider::Get() {
-  const std::lock_guard lock(mutex_);
-  if (current_.has_value() && clock_.Now() < reload_at_) return *current_;
-  reload_at_ = clock_.Now() + kReloadMs * kMillisecond;
-  absl::StatusOr<AwsCredentials> loaded = Load();
+  std::unique_lock lock(mutex_);
+  if (current_.has_value()) {
+    if (renewing_ || clock_.Now() < reload_at_) return *current_;
+    renewing_ = true;
+    lock.unlock();  // The other calls go on with the current credentials.
+  }
+  int64_t use_ms = kReloadMs;
+  absl::StatusOr<AwsCredentials> loaded = Load(use_ms);
+  if (!lock.owns_lock()) {
+    lock.lock();
+    renewing_ = false;
+  }
+  reload_at_ = clock_.Now() + use_ms * kMillisecond;
   if (loaded.ok() && !(IsHeaderWord(loaded->key_id) && IsHeaderWord(loaded->session_token)))
     loaded = NoCredentials(StoreFault::kCredentials, "the access key or session token from ",
                            loaded->origin, " has a space or a character that is not ASCII");
@@ -38,14 +47,14 @@ void CredentialProvider::Refused(const AwsCredentials& credentials) {
   if (current_.has_value() && current_->key_id == credentials.key_id) current_.reset();
 }
 
-absl::StatusOr<AwsCredentials> CredentialProvider::Load() {
+absl::StatusOr<AwsCredentials> CredentialProvider::Load(int64_t& use_ms) {
   if (!sources_.key_id.empty())
     return AwsCredentials{sources_.key_id, sources_.secret, sources_.session_token,
                           "the variable AWS_ACCESS_KEY_ID"};
-  return sources_.token_file.empty() ? ReadProfile() : AssumeRole();
+  return sources_.token_file.empty() ? ReadProfile() : AssumeRole(use_ms);
 }
 
-absl::StatusOr<AwsCredentials> CredentialProvider::AssumeRole() {
+absl::StatusOr<AwsCredentials> CredentialProvider::AssumeRole(int64_t& use_ms) {
   const auto token = ReadWholeFile(files_, sources_.token_file, size_t{64} << 10);
   if (!token.ok())
     return NoCredentials(StoreFault::kCredentials,
@@ -75,7 +84,7 @@ absl::StatusOr<AwsCredentials> CredentialProvider::AssumeRole() {
     return NoCredentials(StoreFault::kCredentials, sources_.token_service,
                          " sent a malformed answer to ", origin);
   const int64_t half_life = (session->expiry - clock_.Wall()) / 2;
-  reload_at_ = clock_.Now() + std::clamp(half_life, kReloadMs, kLongestSessionUseMs) * kMillisecond;
+  use_ms = std::clamp(half_life, kReloadMs, kLongestSessionUseMs);
   session->credentials.origin = origin;
   return std::move(session->credentials);
 }

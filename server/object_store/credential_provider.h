@@ -27,8 +27,9 @@ class CredentialProvider {
   void Refused(const AwsCredentials& credentials);
 
  private:
-  absl::StatusOr<AwsCredentials> Load();
-  absl::StatusOr<AwsCredentials> AssumeRole();
+  // These do not need the mutex. A session sets `use_ms` to the time until its renewal.
+  absl::StatusOr<AwsCredentials> Load(int64_t& use_ms);
+  absl::StatusOr<AwsCredentials> AssumeRole(int64_t& use_ms);
   absl::StatusOr<AwsCredentials> ReadProfile();
 
   const CredentialSources sources_;
@@ -38,6 +39,7 @@ class CredentialProvider {
   std::mutex mutex_;
   std::optional<AwsCredentials> current_;
   MonoTime reload_at_;
+  bool renewing_ = false;
 };
 
 }  // namespace varve::server

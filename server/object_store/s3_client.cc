@@ -40,8 +40,9 @@ absl::StatusOr<HttpClientResponse> S3Client::Send(const S3Request& request) {
     if (fault == StoreFault::kCredentials && !std::exchange(reloaded, true)) continue;
     if (fault != StoreFault::kUnreachable && fault != StoreFault::kThrottled) return response;
     if (!deadline.has_value()) deadline = clock_.Now() + options_.timeout;
-    const Nanos pause = std::max(retry_after, RandomPause(fault, failures));
-    if (clock_.Now() + pause > *deadline || !Pause(pause)) return response;
+    const Nanos left = *deadline - clock_.Now();
+    if (left <= retry_after) return response;
+    if (!Pause(std::clamp(RandomPause(fault, failures), retry_after, left))) return response;
   }
 }
 
@@ -125,6 +126,11 @@ std::string S3Client::Explain(const S3Refusal& refusal, const AwsCredentials& cr
     case StoreFault::kFull:
       return "the store is full";
     default:
+      if (refusal.code == "InvalidObjectState")
+        return "the object is in an archive storage class; restore it, and remove the lifecycle "
+               "rule that moved it";
+      if (refusal.code.starts_with("KMS."))
+        return "the KMS key cannot be used; check object_store.kms_key or the bucket's own key";
       return StrCat(server, refusal.code.empty() ? " did not answer like S3" : " refused it");
   }
 }

@@ -161,12 +161,14 @@ absl::StatusOr<S3Options> ResolveS3Options(const ObjectStoreSettings& settings, 
   VARVE_ASSIGN_OR_RETURN(options.credentials, ResolveCredentials(settings));
   options.region = FirstGiven({settings.region, Variable(settings, "AWS_REGION"),
                                Variable(settings, "AWS_DEFAULT_REGION")});
+  CredentialSources& sources = options.credentials;
   if (options.region.empty()) {
-    const CredentialSources& sources = options.credentials;
     VARVE_ASSIGN_OR_RETURN(AwsProfile profile,
                            ReadAwsProfile(files, sources.config_file, sources.profile));
     options.region = FirstGiven({profile["region"], "us-east-1"});
   }
+  // A key in the configuration file must not stand in for a file that the operator named.
+  if (!settings.credentials_file.empty()) sources.config_file.clear();
   if (!HasOnlyAlnumAnd(options.region, "-_"))
     return MakeError(kBadSetting, "the object store's region ", QuoteText(options.region),
                      " is not a name such as eu-west-1");

@@ -30,9 +30,11 @@ constexpr std::pair<std::string_view, StoreFault> kFaultsByCode[] = {
     {"SlowDown", StoreFault::kThrottled},
     {"Throttling", StoreFault::kThrottled},
     {"ThrottlingException", StoreFault::kThrottled},
+    {"KMS.ThrottlingException", StoreFault::kThrottled},
     {"RequestLimitExceeded", StoreFault::kThrottled},
     {"QuotaExceeded", StoreFault::kFull},
     {"XMinioAdminBucketQuotaExceeded", StoreFault::kFull},
+    {"InvalidObjectState", StoreFault::kRefused},  // Its status 403 is no lack of a permission.
     {"RequestTimeout", StoreFault::kUnreachable},
     {"OperationAborted", StoreFault::kUnreachable},
     {"IDPCommunicationError", StoreFault::kUnreachable},

@@ -1,5 +1,6 @@
 """The S3 store against the server of varve_harness.s3_server."""
 import pathlib
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -66,6 +67,19 @@ def test_gives_up_in_time(s3: S3Server) -> None:
     assert len(s3.requests) == 1
 
 
+def test_retries_for_the_whole_timeout(s3: S3Server) -> None:
+    """The doubled pause must be shortened, and not end the attempts early."""
+    s3.script = [refusal(503, "SlowDown")] * 20
+    started = time.monotonic()
+    assert probe(s3.endpoint, "get", timeout="2s").startswith("throttled: ")
+    assert time.monotonic() - started >= 2
+
+
+def test_retries_when_kms_throttles(s3: S3Server) -> None:
+    s3.script = [refusal(400, "KMS.ThrottlingException")]
+    assert probe(s3.endpoint, "get") == "123 of 5"
+
+
 def test_lists_past_pages_without_an_object_of_its_own(s3: S3Server) -> None:
     s3.objects.update({"prefix/ a": b"", "prefix/<b>/": b"", "prefixed": b""})
     s3.page_size = 1
@@ -104,6 +118,9 @@ def test_names_what_is_wrong(s3: S3Server) -> None:
     s3.script = [refusal(301, "PermanentRedirect", x_amz_bucket_region="eu-north-1"), refusal(403, "AccessDenied")]
     check("region", "to eu-north-1", probe(s3.endpoint, "get"))
     check("access", "s3:ListBucket", probe(s3.endpoint, "get"))
+    s3.script = [refusal(403, "InvalidObjectState"), refusal(400, "KMS.DisabledException")]
+    check("refused", "archive storage class", probe(s3.endpoint, "get"))
+    check("refused", "object_store.kms_key", probe(s3.endpoint, "get"))
     s3.clock_offset = 3600
     check("clock", " s behind the store's", probe(s3.endpoint, "get"))
 
@@ -119,6 +136,13 @@ def test_reads_profiles(s3: S3Server, tmp_path: pathlib.Path, start: str, line_e
     assert "needs both" in probe(s3.endpoint, "get", variables={"AWS_SHARED_CREDENTIALS_FILE": str(credentials)})
     overruled = {"AWS_PROFILE": "backup", "AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "k"}
     assert probe(s3.endpoint, "get", variables=overruled, credentials_file=credentials) == "123 of 5"
+
+
+def test_a_missing_credentials_file_is_not_replaced_by_another_key(s3: S3Server, tmp_path: pathlib.Path) -> None:
+    (tmp_path / "config").write_text(f"[default]\n{PROFILE}")
+    variables = {"AWS_CONFIG_FILE": str(tmp_path / "config")}
+    assert probe(s3.endpoint, "get", variables=variables) == "123 of 5"
+    assert '/typo" is missing' in probe(s3.endpoint, "get", variables=variables, credentials_file=tmp_path / "typo")
 
 
 def test_exchanges_a_web_identity_token(s3: S3Server, tmp_path: pathlib.Path) -> None:

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
+
 #include "absl/time/time.h"
 #include "common/base/error.h"
 #include "tests/support/sim/sim_file_system.h"
@@ -13,6 +15,8 @@ namespace {
 struct FakeTokenService final : HttpClient {
   explicit FakeTokenService(const Clock& time) : clock(time) {}
   absl::StatusOr<HttpClientResponse> Send(const HttpClientRequest& request) override {
+    ++requests;
+    if (meanwhile) meanwhile();
     if (down) return HttpClientResponse{.status = 500};
     last_form = request.body;
     const absl::Time expiry = absl::FromUnixMillis(clock.Wall().value()) + absl::Hours(1);
@@ -29,7 +33,9 @@ struct FakeTokenService final : HttpClient {
 
   const Clock& clock;
   bool down = false;
+  int requests = 0;
   int sessions = 0;
+  std::function<void()> meanwhile;  // runs while a request waits for its answer
   std::string last_form;
 };
 
@@ -56,6 +62,23 @@ TEST_F(CredentialProviderTest, RenewsASessionEarlyAndKeepsItThroughAnOutage) {
   scheduler_.RunFor(10 * kSecond);
   EXPECT_EQ(provider.Get().value().key_id, "key2");
   EXPECT_TRUE(service_.last_form.ends_with("&WebIdentityToken=second"));
+}
+
+TEST_F(CredentialProviderTest, ATokenServiceThatHangsDelaysOnlyTheCallThatRenews) {
+  Write("token");
+  CredentialProvider provider({.token_file = "/file"}, disk_, service_, scheduler_.clock());
+  EXPECT_EQ(provider.Get().value().key_id, "key1");
+  scheduler_.RunFor(31 * 60 * kSecond);
+  service_.down = true;
+  service_.meanwhile = [&] { scheduler_.RunFor(10 * kSecond); };
+  for (int call = 0; call < 3; ++call) EXPECT_EQ(provider.Get().value().key_id, "key1");
+  ASSERT_EQ(service_.requests, 2);
+
+  scheduler_.RunFor(10 * kSecond);
+  service_.down = false;
+  service_.meanwhile = [&] { EXPECT_EQ(provider.Get().value().key_id, "key1"); };
+  EXPECT_EQ(provider.Get().value().key_id, "key2");
+  EXPECT_EQ(service_.requests, 3);
 }
 
 TEST_F(CredentialProviderTest, ReadsARotatedFileInTimeOrAfterARefusal) {
