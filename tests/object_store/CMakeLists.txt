@@ -8,3 +8,4 @@ set(pytest env PROBE=$<TARGET_FILE:object_store_probe> CONFORMANCE=$<TARGET_FILE
 varve_script_test(object_store.s3_test COMMAND ${pytest} ${CMAKE_CURRENT_SOURCE_DIR}/s3_test.py)
 varve_script_test(clients.minio_test LABELS clients TIMEOUT 1200
   COMMAND ${pytest} ${CMAKE_CURRENT_SOURCE_DIR}/minio_test.py)
+varve_pytest(object_store.small_disk_test small_disk_test.py LABELS process slow TIMEOUT 3600)

@@ -3,15 +3,13 @@ import contextlib
 import os
 import pathlib
 import re
-import signal
-import subprocess
 import sys
 import threading
 
 import celery
 import confluent_kafka
-from varve_harness import SOURCE, wait_for
-from varve_harness.programs import program
+from varve_harness import wait_for
+from varve_harness.manual import run_page
 from varve_harness.s3_server import KEY_VARIABLES, S3Server
 
 
@@ -136,18 +134,4 @@ def test_a_restore_refuses_a_directory_in_use_and_an_empty_store(make_cluster, t
 
 
 def test_the_manual_works_as_written(make_cluster):
-    cluster = make_cluster(1, start=False)
-    script = "".join(re.findall(r"```sh\n(.*?)```", (SOURCE / "docs/operations/backup.md").read_text(), re.DOTALL))
-    folders = [str(pathlib.Path(program(name)).resolve().parent) for name in ("VARVED", "VARVE")]
-    addresses = {f"VARVE_{name.upper()}_ADDRESS": getattr(cluster[1], name)
-                 for name in ("grpc", "http", "kafka", "amqp")}
-    environment = cluster.cli.environment | addresses | {"PATH": ":".join([*folders, os.environ["PATH"]])}
-    with cluster[1].log_file.open("w") as log:
-        shell = cluster.spawn(["bash", "-ec", script], cwd=cluster.directory, env=environment, text=True,
-                              stdout=subprocess.PIPE, stderr=log, start_new_session=True)
-    try:
-        assert shell.wait(120) == 0
-    finally:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(shell.pid, signal.SIGKILL)
-    assert shell.stdout.read().count("first order") == 2
+    assert run_page(make_cluster(1, start=False), "docs/operations/backup.md").count("first order") == 2

@@ -22,6 +22,7 @@ A benchmark writes `with Cluster(3, varved=..., varve=..., small=False) as clust
     api.py           cluster.api and broker.call: any gRPC method by name, and short forms for records
     certificates.py  Authority and Pair
     identity_provider.py  IdentityProvider: tokens, and the keys that verify them
+    manual.py        run_page: the examples of a page of the manual
     waiting.py       wait_for
 
 Tests can also import wire_client (raw Kafka requests) and raw_amqp (raw AMQP frames).

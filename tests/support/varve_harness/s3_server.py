@@ -5,6 +5,7 @@ import hashlib
 import http.server
 import re
 import ssl
+import sys
 import threading
 import time
 import urllib.parse
@@ -99,6 +100,11 @@ class S3Server(http.server.ThreadingHTTPServer):
         """The base class would look up the machine's name."""
         self.socket.bind((HOST, 0))
         self.server_port = self.socket.getsockname()[1]
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        """A broker that is killed resets its connections."""
+        if not isinstance(sys.exception(), ConnectionError):
+            super().handle_error(request, client_address)
 
     def __exit__(self, *details: object) -> None:
         self.closing.set()
