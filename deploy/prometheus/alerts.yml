@@ -78,6 +78,19 @@ groups:
         annotations:
           summary: "the controller {{ $labels.instance }} has made no complete restore point for 15 minutes"
           runbook: "docs/operations/alerts.md#varvebackuplate"
+      - alert: VarveArchiveBehind
+        expr: varve_archive_lag_seconds > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "segments on {{ $labels.instance }} have waited over 5 minutes for the object store"
+          runbook: "docs/operations/alerts.md#varvearchivebehind"
+      - alert: VarveArchiveReadsFail
+        expr: increase(varve_archive_reads_failed_total[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read tiered records from the object store"
+          runbook: "docs/operations/alerts.md#varvearchivereadsfail"
       - alert: VarveSuspectReplica
         expr: varve_suspect_replicas > 0
         labels: {severity: critical}

@@ -228,6 +228,46 @@ tests:
       - eval_time: 17m
         alertname: VarveBackupLate
         exp_alerts: []
+  - name: VarveArchiveBehind fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_archive_lag_seconds{job="varve", instance="b1:9644"}', values: '0+15x80'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: VarveArchiveBehind
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'segments on b1:9644 have waited over 5 minutes for the object store'
+              runbook: docs/operations/alerts.md#varvearchivebehind
+  - name: VarveArchiveBehind is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_archive_lag_seconds{job="varve", instance="b1:9644"}', values: '20x80'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: VarveArchiveBehind
+        exp_alerts: []
+  - name: VarveArchiveReadsFail fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_archive_reads_failed_total{job="varve", instance="b1:9644"}', values: '0+1x80'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: VarveArchiveReadsFail
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'b1:9644 cannot read tiered records from the object store'
+              runbook: docs/operations/alerts.md#varvearchivereadsfail
+  - name: VarveArchiveReadsFail is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_archive_reads_failed_total{job="varve", instance="b1:9644"}', values: '0x10 3x70'}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: VarveArchiveReadsFail
+        exp_alerts: []
   - name: VarveSuspectReplica fires
     interval: 15s
     input_series:

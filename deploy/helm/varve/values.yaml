@@ -30,9 +30,9 @@ auth:
     # A secret whose ca.crt signs the provider's certificate. If empty, the public authorities apply.
     caSecret: ""
 
-# The continuous backup; see docs/operations/backup.md. Further object_store.*, backup.* and restore.* settings go under "settings".
+# For the continuous backup and tiered topics; see docs/operations/object-storage.md. Further object_store.*, backup.*, archive.* and restore.* settings go under "settings".
 objectStore:
-  # s3://BUCKET/PREFIX. If empty, there is no backup.
+  # s3://BUCKET/PREFIX. If empty, there is no backup and no tiered storage.
   url: ""
   region: ""
   # Only for a server other than Amazon's.
