@@ -40,10 +40,17 @@ void SegmentUploader::WritePage(GroupId group, const ArchiveId& id,
                                 const std::vector<ArchiveRow>& rows, Reply<ArchiveRow> reply) {
   ArchiveRow page;
   std::string bytes = EncodeArchivePage(id, rows, &page);
-  Put(RowKey(PlaceOf(group), page), std::move(bytes),
-      [page, reply = std::move(reply)](const absl::Status& status) mutable {
-        status.ok() ? reply(page) : reply(status);
-      });
+  const ArchivePlace place = PlaceOf(group);
+  auto check = [this, page,
+                keys = std::vector{RowKey(place, rows.front()), RowKey(place, rows.back())},
+                reply = std::move(reply)](const absl::Status& put) mutable {
+    if (!put.ok()) return reply(put);
+    FindWitness(std::move(keys), EmptiedStore(parts_.store),
+                [page, done = std::move(reply)](const absl::Status& found) mutable {
+                  found.ok() ? done(page) : done(found);
+                });
+  };
+  Put(RowKey(place, page), std::move(bytes), std::move(check));
 }
 
 void SegmentUploader::DropAbandoned() {
@@ -60,7 +67,7 @@ void SegmentUploader::Advance() {
   for (auto& [number, job] : jobs_) {
     if (++begun > kUploadsAtOnce) return;
     if (!std::exchange(job.checking, true))
-      CheckStore(number, 0, [this, checked = number] { Find(checked)->admitted = true; });
+      CheckStore(number, [this, checked = number] { Find(checked)->admitted = true; });
     if (!job.admitted || job.filling || job.builder.complete() ||
         parts_held_ == static_cast<int>(kPartsAtOnce))
       continue;
@@ -73,25 +80,30 @@ void SegmentUploader::Advance() {
 // Segments must not leave the disk for a directory that is not mounted, or that the other brokers
 // do not see. A controller gives such a directory a new identity, so earlier segments are better
 // proof.
-void SegmentUploader::CheckStore(uint64_t number, size_t tried, Task next) {
+void SegmentUploader::CheckStore(uint64_t number, Task next) {
   const SegmentUpload& upload = Find(number)->builder.upload();
   const ArchivePlace place = PlaceOf(upload.group);
-  const size_t witnesses = upload.witnesses.size();
-  std::string key = witnesses == 0 ? IdentityKey(place.generation)
-                                   : RowKey(place, upload.witnesses[witnesses - 1 - tried]);
-  auto take = [this, number, tried, witnesses,
-               next = std::move(next)](const absl::StatusOr<ObjectPart>& part) mutable {
-    if (Find(number) == nullptr) return;
-    if (part.ok()) {
-      next();
-    } else if (!absl::IsNotFound(part.status())) {
-      End(number, part.status());
-    } else if (tried + 1 < witnesses) {
-      CheckStore(number, tried + 1, std::move(next));
-    } else {
-      End(number, witnesses == 0 ? ForeignStore(parts_.store) : EmptiedStore(parts_.store));
-    }
-    Advance();
+  std::vector<std::string> keys;
+  for (const ArchiveRow& row : upload.witnesses) keys.push_back(RowKey(place, row));
+  const bool first = keys.empty();
+  if (first) keys.push_back(IdentityKey(place.generation));
+  FindWitness(std::move(keys), first ? ForeignStore(parts_.store) : EmptiedStore(parts_.store),
+              [this, number, next = std::move(next)](const absl::Status& status) mutable {
+                if (Find(number) == nullptr) return;
+                status.ok() ? next() : End(number, status);
+                Advance();
+              });
+}
+
+void SegmentUploader::FindWitness(std::vector<std::string> keys, absl::Status missing,
+                                  ObjectStore::Done done) {
+  std::string key = std::move(keys.back());
+  keys.pop_back();
+  auto take = [this, keys = std::move(keys), missing = std::move(missing),
+               done = std::move(done)](const absl::StatusOr<ObjectPart>& part) mutable {
+    if (!absl::IsNotFound(part.status())) return done(part.status());
+    if (keys.empty()) return done(missing);
+    FindWitness(std::move(keys), std::move(missing), std::move(done));
   };
   parts_.store.Get(std::move(key), {0, 1}, parts_.home, lifetime_.Guard(std::move(take)));
 }
@@ -166,7 +178,7 @@ void SegmentUploader::PutIndex(uint64_t number) {
   Put(RowKey(PlaceOf(builder.upload().group), row), std::move(bytes),
       [this, number, row](const absl::Status& status) {
         if (Find(number) == nullptr) return;
-        if (status.ok()) return CheckStore(number, 0, [this, number, row] { End(number, row); });
+        if (status.ok()) return CheckStore(number, [this, number, row] { End(number, row); });
         End(number, status);
         Advance();
       });

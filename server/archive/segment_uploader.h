@@ -42,9 +42,10 @@ class SegmentUploader {
   // Null if the upload has ended.
   Job* Find(uint64_t number);
   void Advance();
-  // Calls `next` if the store is the one that the log uses, and else ends the upload. `tried`
-  // counts the witnesses that were not found.
-  void CheckStore(uint64_t number, size_t tried, Task next);
+  // Succeeds if the store has one of the objects with these keys; else it fails with `missing`.
+  void FindWitness(std::vector<std::string> keys, absl::Status missing, ObjectStore::Done done);
+  // Calls `next` if the store is the one that the log uses, and else ends the upload.
+  void CheckStore(uint64_t number, Task next);
   void ReadOn(uint64_t number);
   void OnRead(uint64_t number, const absl::StatusOr<storage::ReadResult>& read);
   void PutPart(uint64_t number);

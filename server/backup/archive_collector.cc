@@ -7,7 +7,9 @@
 #include "server/api/defect.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
+#include "server/cluster/topic_settings.h"
 #include "server/partition/archiver.h"
+#include "server/partition/forced_voter.h"
 #include "server/partition/partition_host.h"
 
 namespace varve::server {
@@ -25,6 +27,9 @@ void DescribeArchive(PartitionHost& host, GroupId group, Reply<stored::BackupAns
   host.With(group, [&host, group, reply = std::move(reply)](Partition* partition) mutable {
     if (partition == nullptr) return reply(host.WhyMissing(group));
     if (!partition->serving() || !partition->WakeState()) return reply(partition->WhyNotServing());
+    // The damage may have cost the newest list, and the derived state then has an older one.
+    if (!partition->log().damaged_ranges().empty())
+      return reply(MakeError(Reason::OFFSET_NOT_AVAILABLE, "the leader's log is damaged"));
     stored::BackupAnswer answer;
     stored::ArchiveInUse& in_use = *answer.mutable_archive();
     ByteWriter list(in_use.mutable_list());
@@ -89,7 +94,11 @@ void ArchiveCollector::NextPartition() {
 // A partition without a leader waits for the next pass; other conditions report it.
 void ArchiveCollector::AskLeader() {
   const GroupId group = turn_.place.group;
-  if (!parts_.catalogue.HasGroup(group)) return ConfirmDeleted();
+  const std::optional<Catalogue::GroupAt> at = parts_.catalogue.FindPlacement(group);
+  if (!at) return ConfirmDeleted();
+  turn_.recovered_at = LeastTermAfterRecovery(at->placement().abandoned_through);
+  if (const int64_t ms = EffectiveSetting("retention.ms", at->topic->config); ms != kUnlimited)
+    turn_.expired_before = begun_ - ms;
   const auto leader = parts_.view.LeaderOf(group);
   if (!leader) return NextPartition();
   stored::BackupCall call;
@@ -166,11 +175,20 @@ void ArchiveCollector::ListOn(std::string after) {
   store_.List({ArchivePrefix(turn_.place), std::move(after)}, parts_.home, lifetime_.Guard(take));
 }
 
+// The objects may be the only copy of what the lost replicas held. Uploads are in the order of
+// their offsets, so one that lies before a named one was dropped by the surviving log itself.
+bool ArchiveCollector::MayBeLostHistory(const ArchiveId& id) const {
+  if (id.term >= turn_.recovered_at || id.created < turn_.expired_before) return false;
+  const auto later = std::ranges::upper_bound(turn_.named, id);
+  return later == turn_.named.end() || later->term >= turn_.recovered_at;
+}
+
 bool ArchiveCollector::Judge(const ArchiveId& id) {
   if ((turn_.first_unsettled && id >= *turn_.first_unsettled) ||
       std::ranges::binary_search(turn_.named, id))
     return false;
   const auto noted = turn_.noted.find(id);
+  if (noted == turn_.noted.end() && MayBeLostHistory(id)) return false;
   const WallTime since = noted != turn_.noted.end() ? noted->second : turn_.answered;
   if (since <= begun_ - margin_ms_ && points_) {
     const auto first =

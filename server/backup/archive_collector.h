@@ -56,7 +56,11 @@ class ArchiveCollector {
     std::unique_ptr<ArchiveWalk> walk;
     std::vector<ArchiveId> named;
     WallTime answered;
-    ArchiveGarbage noted;  // by earlier passes
+    // After replicas were given up: the terms below this one may have uploaded what no list of the
+    // surviving log ever named.
+    Term recovered_at;
+    WallTime expired_before;  // by the topic's retention.ms
+    ArchiveGarbage noted;     // by earlier passes
     ArchiveGarbage kept;
     bool has_notes = false;
   };
@@ -69,6 +73,7 @@ class ArchiveCollector {
   void ListOn(std::string after);
   // Whether the object is to be deleted now. If it is unneeded but stays, it is noted.
   bool Judge(const ArchiveId& id);
+  [[nodiscard]] bool MayBeLostHistory(const ArchiveId& id) const;
   void WriteNotes();
   void EndTurn(const absl::Status& status);
   void Finish(const absl::Status& status);

@@ -178,7 +178,8 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
   }
 
   void Fail(const Slot& slot, const absl::Status& why) {
-    if (slot.asked.source == ReadSource::kAnyReplica) {
+    // All replicas share an archived segment, so the leader could not read a lost one either.
+    if (slot.asked.source == ReadSource::kAnyReplica && ErrorDetail("archived", why).empty()) {
       SetError(slot, ErrorCode::NOT_LEADER_OR_FOLLOWER);  // The consumer returns to the leader.
       return;
     }

@@ -25,6 +25,16 @@ constexpr uint64_t kSegmentBytesOnLowDisk = 16 * limits::kMiB;
 constexpr int64_t kArchiveBehindMs = 300'000;
 constexpr int64_t kArchiveBehindOnLowDiskMs = 5'000;
 
+// Such a segment waits for its repair.
+absl::Status DamageIn(const storage::PartitionLog& log, const storage::SegmentSpan& segment,
+                      const storage::SegmentSpan& next) {
+  for (const storage::DamagedRange& range : log.damaged_ranges())
+    if (range.last >= segment.first_index && range.first < next.first_index)
+      return MakeError(Reason::DATA_LOSS, "the segment before offset ", next.base_offset,
+                       " is damaged on disk: ", range.why);
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 Archiver::Archiver(Parts parts)
@@ -150,7 +160,7 @@ void Archiver::BeginWork(const ArchiveList& list) {
                          if (page.ok()) work_->written_page = *page;
                        }));
   if (parts_.policy.copies && list.rows.size() < kMostRowsBeforeUpload) BeginUploads(list);
-  if (work_->segments.empty() && work_->paged_rows.empty()) uploads_ = {};
+  if (work_->segments.empty() && work_->paged_rows.empty() && MayTry(uploads_)) uploads_ = {};
 }
 
 // Below the last stable offset every transaction is decided, so an index never has to change.
@@ -161,13 +171,20 @@ void Archiver::BeginUploads(const ArchiveList& list) {
   std::vector<ArchiveRow> witnesses;
   if (!list.rows.empty()) witnesses = {list.rows.front(), list.rows.back()};
   uint64_t bytes = 0;
-  for (size_t i = 1; i < segments.size() && work_->segments.size() < kSegmentsAtOnce; ++i) {
+  // The uploads behind one that fails are garbage, so a retry takes one segment.
+  const size_t most = uploads_.why.ok() ? kSegmentsAtOnce : 1;
+  for (size_t i = 1; i < segments.size() && work_->segments.size() < most; ++i) {
     const Offset end = segments[i].base_offset;
     if (end <= from) continue;
     bytes += segments[i - 1].bytes;
     if (bytes > kSegmentBytesAtOnce && !work_->segments.empty()) return;
     if (end > stable) {
       awaited_stable_ = end;
+      return;
+    }
+    if (absl::Status damage = DamageIn(replica_.log(), segments[i - 1], segments[i]);
+        !damage.ok()) {
+      if (work_->segments.empty()) Note(damage, &uploads_);
       return;
     }
     auto take = [this, from,

@@ -5,7 +5,6 @@
 #include "common/log/meta_entry.h"
 
 namespace varve::server {
-namespace {
 
 // Brokers and Kafka clients ignore a leader of a lower term than they have seen, and the terms of
 // the lost replicas are unknown. Each recovery has a higher epoch, and so starts far above the one
@@ -15,8 +14,6 @@ Term LeastTermAfterRecovery(ReplicaEpoch abandoned_through) {
   constexpr uint64_t kMostEpochs = 10'000;
   return Term{kTermsPerEpoch * std::min<uint64_t>(abandoned_through.value(), kMostEpochs)};
 }
-
-}  // namespace
 
 bool MustForceSoleVoter(const storage::PartitionLog& log, ReplicaId self,
                         ReplicaEpoch abandoned_through) {

@@ -8,6 +8,9 @@
 
 namespace varve::server {
 
+// Every term of the log that continues without those replicas is at least this one.
+Term LeastTermAfterRecovery(ReplicaEpoch abandoned_through);
+
 // Whether the log belongs to `self` and has not yet dropped the other replicas up to that epoch.
 // False for epoch 0.
 bool MustForceSoleVoter(const storage::PartitionLog& log, ReplicaId self,

@@ -2,6 +2,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "server/partition/partition_reader.h"
 
 namespace varve::server {
@@ -24,7 +25,10 @@ void PartitionReader::ReadArchived(PendingRead pending) {
     if (ReasonOf(result.status()) == Reason::DATA_LOSS)
       damage_ = std::make_unique<ArchiveDamage>(
           ArchiveDamage{from, replica_.clock().Now(), std::string(MessageOf(result.status()))});
-    if (!result.ok()) return node.mapped().done(result.status());
+    if (absl::Status why = result.status(); !why.ok()) {
+      if (ReasonOf(why) == Reason::DATA_LOSS) SetErrorDetail("archived", "true", &why);
+      return node.mapped().done(why);
+    }
     Deliver(std::move(node.mapped()), std::move(result->entries), result->outcomes);
   };
   replica_.archive()->Read(std::move(range), max_bytes, replica_.Guard(finish));

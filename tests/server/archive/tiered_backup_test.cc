@@ -168,6 +168,27 @@ TEST_F(TieredBackupTest, OrphansGoAndUploadsInFlightStayWithoutAnyBackup) {
   EXPECT_THAT(live_->Keys(), IsEmpty());
 }
 
+TEST_F(TieredBackupTest, TheSegmentsOfAPartitionThatLostItsReplicasStayUntilItsTopicGoes) {
+  Start(3);
+  DeleteTopic();
+  ASSERT_EQ(live_->CreateTopic("t", Tiered({{"unclean.leader.election.enable", "true"}}), 1, 1),
+            absl::OkStatus());
+  WriteAndSettle(40);
+  const std::vector<std::string> archived = live_->Keys();
+  SimNode& lost = live_->sim.node(live_->Leader("t"));
+  lost.Crash();
+  lost.Wipe();
+  live_->RunFor(5 * kSecond);
+  lost.Start();
+  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
+  live_->RunFor(60 * kSecond);
+  ASSERT_EQ(live_->List("t", EndPosition{}).value().offset, Offset(0));
+  EXPECT_EQ(live_->Keys(), archived);
+  DeleteTopic();
+  live_->RunFor(10 * kSecond);
+  EXPECT_THAT(live_->Keys(), IsEmpty());
+}
+
 #ifdef VARVE_PLANTED_DEFECTS
 TEST_F(TieredBackupTest, NoticesACollectorThatIgnoresPoints) {
   const WithDefect planted(Defect::kCollectsPointObjects);

@@ -156,6 +156,24 @@ TEST_F(TieredTopicTest, NothingIsEvictedAfterAStartWithoutTheMount) {
   EXPECT_EQ(live_->Values("t"), values_);
 }
 
+TEST_F(TieredTopicTest, NoPageIsWrittenWithoutTheMount) {
+  Start(1);
+  WriteAndSettle(2 * kArchivePageRows, 33'000);
+  Write(1, 33'000);
+  size_t rows = 0;
+  for (int i = 0; i < 1000 && rows < 2 * kArchivePageRows; ++i) {
+    live_->RunFor(100 * kMicrosecond);
+    rows = live_->Archived("t").rows.size();
+  }
+  StoredObjects mounted = std::exchange(live_->bucket().objects(), {});
+  live_->RunFor(5 * kSecond);
+  EXPECT_EQ(live_->Archived("t").rows.size(), rows);
+  live_->bucket().objects() = std::move(mounted);
+  live_->RunFor(10 * kSecond);
+  EXPECT_EQ(live_->Archived("t").rows.back().level, 1);
+  EXPECT_TRUE(live_->Values("t") == values_);
+}
+
 TEST_F(TieredTopicTest, ASmallDiskTakesTenTimesItsSizeWithTheDefaults) {
   Start(1, {{"remote.storage.enable", "true"}, {"segment.bytes", "134217728"}}, {.interval = 0});
   live_->RunFor(10 * kSecond);
@@ -219,6 +237,33 @@ std::vector<std::string> FilesBelow(FileSystem& files, const std::string& folder
   return paths;
 }
 
+void DamageRecord(SimNode& node, const std::string& victim) {
+  for (const std::string& path : FilesBelow(node.disk(), "data")) {
+    if (path.find("journal") != std::string::npos || path.ends_with("reserve")) continue;
+    const size_t at = ReadWholeFile(node.disk(), path, 1 << 20).value_or("").find(victim);
+    if (at == std::string::npos) continue;
+    ASSERT_TRUE(node.disk().Open(path, OpenMode::kReadWrite).value()->WriteAt(at, "damage").ok());
+  }
+}
+
+TEST_F(TieredTopicTest, ADamagedSegmentIsNotUploadedAgainAndAgain) {
+  Start(1);
+  live_->bucket().faults().down = true;
+  WriteAndSettle(60);
+  SimNode& node = live_->sim.node(0);
+  node.Stop();
+  DamageRecord(node, values_[11].substr(0, 10));
+  live_->bucket().faults().down = false;
+  node.Start();
+  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
+  live_->RunFor(30 * kSecond);
+  live_->bucket().counts() = {};
+  live_->RunFor(60 * kSecond);
+  EXPECT_EQ(live_->bucket().counts().puts, 0);
+  EXPECT_EQ(live_->LocalStart("t"), Offset(6));
+  EXPECT_THAT(ConditionOfLeader(ConditionCode::kArchiveFailing), HasSubstr("before offset 12"));
+}
+
 TEST_F(TieredTopicTest, TheListOutlivesADamagedEntryOfTheOnlyReplica) {
   Start(1);
   WriteAndSettle(20);
@@ -227,12 +272,7 @@ TEST_F(TieredTopicTest, TheListOutlivesADamagedEntryOfTheOnlyReplica) {
   WriteAndSettle(1);
   SimNode& node = live_->sim.node(0);
   node.Stop();
-  for (const std::string& path : FilesBelow(node.disk(), "data")) {
-    if (path.find("journal") != std::string::npos || path.ends_with("reserve")) continue;
-    const size_t at = ReadWholeFile(node.disk(), path, 1 << 20).value_or("").find(victim);
-    if (at == std::string::npos) continue;
-    ASSERT_TRUE(node.disk().Open(path, OpenMode::kReadWrite).value()->WriteAt(at, "damage").ok());
-  }
+  DamageRecord(node, victim);
   node.Start();
   ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
   live_->RunFor(20 * kSecond);
