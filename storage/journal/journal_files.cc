@@ -321,7 +321,7 @@ bool JournalFiles::HasRoom(uint64_t bytes) const {
 }
 
 absl::Status JournalFiles::Append(std::span<const std::string_view> pieces, uint64_t bytes) {
-  VARVE_RETURN_IF_ERROR(Failed(active_.file->WriteUncached(active_.position, pieces)));
+  VARVE_RETURN_IF_ERROR(Failed(active_.file->WriteAt(active_.position, pieces)));
   active_.position += bytes;
   bytes_written_ += bytes;
   return absl::OkStatus();
