@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from benchmark_broker import Bench, BenchmarkError
+from benchmark_kafka import System, load, require_client
 from benchmark_memory import Figures, size
 from benchmark_rows import SPREAD, Row
 
@@ -54,6 +55,15 @@ def read_all(cluster: Cluster, records: int) -> float:
     if report["records"] != records:
         raise BenchmarkError(f"the topic has {report['records']} records instead of {records}")
     return float(report["bytes_per_second"]) / 1e6
+
+
+def read_with_kafka(bench: Bench, cluster: Cluster, records: int) -> Figures:
+    """As read_all with librdkafka, which takes 8 MiB in each fetch."""
+    system = System("varve", cluster.bootstrap, [cluster[1].process.pid])
+    report = load(bench, system, "read", 0, topic="t", settings=(f"max.partition.fetch.bytes={8 << 20}",))
+    if report["count"] != records:
+        raise BenchmarkError(f"the topic has {report['count']} records instead of {records}")
+    return report
 
 
 def partitions_of(cluster: Cluster) -> list[dict[str, int]]:
@@ -124,6 +134,7 @@ def restore(bench: Bench) -> Figures:
 
 def remote_read(bench: Bench) -> Figures:
     """One consumer reads one partition. It stores nothing, so the baseline is a copy that is not synced."""
+    require_client(bench)
     records = size("MIB", 2048) * 1024
     with store_directory(bench) as store, brokers(
             bench, 1, {"object_store.url": f"file://{store}", "backup.interval": "0s"}) as cluster:
@@ -134,14 +145,14 @@ def remote_read(bench: Bench) -> Figures:
         cluster.varve("topic", "alter", "t", "--set", "local.retention.ms=1000")
         wait_for(lambda: partitions_of(cluster)[0]["local_start"] == records, "the eviction", 300, pause=0.5)
         before = copy_rates(bench, store)
-        cpu = cluster[1].cpu_seconds()
-        rate = read_all(cluster, records)
-        cpu = cluster[1].cpu_seconds() - cpu
-        copy, synced = (sum(pair) / 2 for pair in zip(before, copy_rates(bench, store), strict=True))
+        grpc = read_all(cluster, records)
         downloaded = cluster[1].metric("varve_archive_downloaded_bytes_total") or 0
-        return {"remote read MB/s": rate, "local read MB/s": local, "copy MB/s": copy, "synced copy MB/s": synced,
-                "ratio": rate / copy, "downloaded / stored bytes": downloaded / bytes_in(store),
-                "broker CPU s/GB": cpu / (records * 1024 / 1e9)}
+        kafka = read_with_kafka(bench, cluster, records)
+        copy = (before[0] + copy_rates(bench, store)[0]) / 2
+        return {"Kafka: remote MB/s": kafka["MB/s"], "Kafka: broker CPU s/GB": kafka["CPU s/GB"],
+                "gRPC: remote MB/s": grpc, "gRPC: local MB/s": local, "copy MB/s": copy,
+                "Kafka: ratio": kafka["MB/s"] / copy, "gRPC: ratio": grpc / copy,
+                "downloaded / stored bytes": downloaded / bytes_in(store)}
 
 
 def count_requests(bench: Bench, partitions: int) -> "collections.Counter[str]":
@@ -200,7 +211,8 @@ ROWS = [
     Row("backup-latency", "p99 with a restore point every second at most 1.2 x that without a backup", backup_latency,
         lambda figures: figures["p99 ratio"] <= 1.2),
     Row("restore", "at least 0.7 x a synced copy from the store", restore, lambda figures: figures["ratio"] >= 0.7),
-    Row("remote-read", "at least 0.7 x a copy from the store", remote_read, lambda figures: figures["ratio"] >= 0.7),
+    Row("remote-read", "at least 0.7 x a copy from the store", remote_read,
+        lambda figures: min(figures["Kafka: ratio"], figures["gRPC: ratio"]) >= 0.7),
     Row("store-requests", "at most 1.2 x as many requests for 1,000 partitions as for 100", store_requests,
         lambda figures: figures["ratio"] <= 1.2),
     Row("remote-segments", f"at most {LIMIT_MIB} MiB resident", remote_segments,
