@@ -155,6 +155,9 @@ class PartitionLog {
   // go behind it; readers that have one open keep it. Whether a write with this commit index would
   // do any of that: an idle log needs an empty one.
   [[nodiscard]] virtual bool TrimDue(Index commit_index) const = 0;
+  // The group has committed a trim to `log_start` whose entry this log lacks. It takes effect like
+  // a Trim entry, but only up to the newest segment start that is committed here.
+  virtual void NoteMissedTrim(Offset log_start) = 0;
   // Segments go only up to a segment start at or below `floor`: that of which the derived state is
   // durable. Without bound until the first call; not stored.
   virtual void SetTrimFloor(Index floor) = 0;

@@ -395,7 +395,10 @@ void Partition::RepairDamage() { repair_->RepairDamage(); }
 void Partition::OnPrepareInstall(const raft::PrepareInstall& prepare) {
   repair_->OnPrepareInstall(prepare);
 }
-void Partition::OnStageInstall(const raft::StageInstall& stage) { repair_->OnStageInstall(stage); }
+void Partition::OnStageInstall(const raft::StageInstall& stage) {
+  cleaner_->ApplyTrims(commit_index());  // An earlier attempt may have lacked space.
+  repair_->OnStageInstall(stage);
+}
 
 void Partition::ProposeConfiguration(const Configuration& next) {
   members_->ProposeConfiguration(next);

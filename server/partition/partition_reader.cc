@@ -98,7 +98,11 @@ bool PartitionReader::ServesAsFollower(ReadSource source) const {
 // A reader that comes from the leader may be ahead of this replica's commit index, and waits for
 // it.
 absl::Status PartitionReader::CheckFollowerHas(const ReadPoint& point) const {
-  const bool has = point.offset >= replica_.log_start() &&
+  // A follower that has missed an eviction may have dropped segments that its list does not name.
+  const auto& archived = replica_.archived();
+  const bool dropped = archived != nullptr && point.offset >= archived->end() &&
+                       point.offset < replica_.local_start();
+  const bool has = !dropped && point.offset >= replica_.log_start() &&
                    point.offset <= replica_.core().end().next_offset &&
                    point.leader_epoch <= replica_.leader_epoch() && CheckHistory(point).ok();
   return has ? absl::OkStatus() : replica_.WhyNotServing();

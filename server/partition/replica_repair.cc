@@ -135,6 +135,10 @@ void ReplicaRepair::OnStageInstall(const raft::StageInstall& stage) {
   puller_->Pull(stage.from, point.start.index, point.end.last_index, /*with_state=*/true,
                 replica_.log().Stage(),
                 [this, point](absl::StatusOr<std::unique_ptr<storage::StagedLog>> staged) {
+                  // Otherwise the segments that the leader has dropped would fill the disk for
+                  // good.
+                  if (ReasonOf(staged.status()) == Reason::NO_SPACE)
+                    replica_.log().NoteMissedTrim(point.start.offset);
                   if (!staged.ok() || (*staged)->end() != point.end) {
                     if (parts_.metrics != nullptr) parts_.metrics->installs_failed.Add();
                     return replica_.raft().Give(raft::InstallFailed{replica_.self()});

@@ -65,6 +65,7 @@ class SegmentLog final : public PartitionLog {
   void WriteCreation(std::optional<Entry> bootstrap, Configurations configurations, Done done);
 
   [[nodiscard]] bool TrimDue(Index commit_index) const override;
+  void NoteMissedTrim(Offset log_start) override;
   void SetTrimFloor(Index floor) override { trim_floor_ = floor; }
   [[nodiscard]] std::vector<SegmentSpan> Segments() const override;
 

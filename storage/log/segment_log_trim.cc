@@ -37,6 +37,17 @@ bool SegmentLog::TrimDue(Index commit_index) const {
   return ReleasableSegments(commit_index, files_->scalars.start.offset) > 0;
 }
 
+void SegmentLog::NoteMissedTrim(Offset log_start) {
+  std::lock_guard lock(files_->mutex);
+  Offset start;
+  for (const PlacedSegment& placed : files_->segments) {
+    const Segment& segment = *placed.segment;
+    if (segment.base_offset() <= log_start && segment.first_index() <= files_->scalars.commit_index)
+      start = segment.base_offset();
+  }
+  if (start > files_->scalars.start.offset) files_->pending_trims.push_front({Index{}, start});
+}
+
 void SegmentLog::ApplyTrims(Draft* draft) {
   ReplicaScalars& scalars = files_->scalars;
   LogStart start = scalars.start;

@@ -184,6 +184,28 @@ TEST_F(TieredTopicTest, ASmallDiskTakesTenTimesItsSizeWithTheDefaults) {
   EXPECT_TRUE(live_->Values("t") == values_);
 }
 
+TEST_F(TieredTopicTest, AFollowerWithAFullDiskDropsWhatTheLeaderHasEvictedOrTrimmed) {
+  for (const bool tiered : {true, false}) {
+    Start(3, {{"remote.storage.enable", tiered ? "true" : "false"}, {"segment.bytes", "65536"}});
+    WriteAndSettle(90);
+    const size_t follower = (live_->Leader("t") + 1) % 3;
+    const uint64_t before = LocalBytes(follower);
+    live_->sim.Isolate(follower);
+    ASSERT_TRUE(
+        live_->Alter("t", {{tiered ? "local.retention.bytes" : "retention.bytes", "100000"}}).ok());
+    WriteAndSettle(40);
+    SimFileSystem& disk = live_->sim.node(follower).disk();
+    disk.SetCapacity(disk.used_bytes());
+    live_->sim.network.Heal();
+    live_->RunFor(20 * kSecond);
+    EXPECT_LT(LocalBytes(follower), before / 4) << tiered;
+    live_->OnReplica(follower, "t", [&](Partition& partition) {
+      EXPECT_EQ(partition.core().high_watermark(), Offset(130)) << tiered;
+    });
+    EXPECT_TRUE(!tiered || live_->Values("t") == values_);
+  }
+}
+
 TEST_F(TieredTopicTest, TurningItOffStopsOrDeletes) {
   Start(1);
   WriteAndSettle(20);
