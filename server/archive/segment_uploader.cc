@@ -84,6 +84,7 @@ void SegmentUploader::CheckStore(uint64_t number, Task next) {
   const SegmentUpload& upload = Find(number)->builder.upload();
   const ArchivePlace place = PlaceOf(upload.group);
   std::vector<std::string> keys;
+  keys.reserve(upload.witnesses.size() + 1);
   for (const ArchiveRow& row : upload.witnesses) keys.push_back(RowKey(place, row));
   const bool first = keys.empty();
   if (first) keys.push_back(IdentityKey(place.generation));

@@ -187,6 +187,7 @@ std::vector<storage::SegmentSpan> LogCleaner::SegmentsOfBothTiers() const {
   const ArchiveList* list = replica_.archived().get();
   if (list == nullptr) return local;
   std::vector<storage::SegmentSpan> both;
+  both.reserve(list->rows.size() + local.size());
   for (const ArchiveRow& row : list->rows)
     both.push_back(
         {Index{}, row.span.base_offset, row.bytes, WallTime{}, row.span.max_append_time});

@@ -62,7 +62,7 @@ class TieredCluster : public BackedUpCluster {
 
   absl::StatusOr<ListOffsetsResult> List(const std::string& topic, Position position,
                                          std::optional<OffsetQuery> query = {}) {
-    const ListOffsetsRequest request{
+    ListOffsetsRequest request{
         {{topic, PartitionId(0), position, query}}, Isolation::kReadCommitted, {}};
     return AskLeader<ListOffsetsReply, ListOffsetsRequest>(&BrokerService::ListOffsets,
                                                            [request] { return request; });
@@ -76,7 +76,7 @@ class TieredCluster : public BackedUpCluster {
   }
 
   absl::StatusOr<DeleteRecordsResult> Trim(const std::string& topic, Offset before) {
-    const DeleteRecordsRequest request{{{topic, PartitionId(0), before}}, {}};
+    DeleteRecordsRequest request{{{topic, PartitionId(0), before}}, {}};
     return AskLeader<DeleteRecordsReply, DeleteRecordsRequest>(&BrokerService::DeleteRecords,
                                                                [request] { return request; });
   }
