@@ -33,10 +33,10 @@ std::string MakeDirectory() {
   return mkdtemp(path.data()) == nullptr ? "" : path;
 }
 
-// Waits for an interrupt at most so long.
+// Waits for an interrupt at most so long. To poll, a negative time would mean for ever.
 void Pause(milliseconds time) {
   pollfd wait{.fd = InterruptFd(), .events = POLLIN, .revents = 0};
-  poll(&wait, 1, static_cast<int>(time.count()));
+  poll(&wait, 1, static_cast<int>(std::max(time, milliseconds(0)).count()));
 }
 
 }  // namespace
