@@ -98,15 +98,15 @@ TEST_F(ProducerTest, NothingIsSentToAnotherClusterAtTheSameAddress) {
 TEST_F(ProducerTest, BatchesKeepToTheTopicsLimitAndTooLargeRecordsAreRefused) {
   broker_.AddTopic("small", 1, 20'000);
   Producer producer = Make();
+  ASSERT_TRUE(
+      producer.Send({.topic = "small", .value = std::string(30'000, 'x')}, log_.Callback("large"))
+          .ok())
+      << "not known before the topic is";
   for (int i = 0; i < 100; ++i) {
     ASSERT_TRUE(
         producer.Send({.topic = "small", .value = std::string(3'000, 'x')}, log_.Callback(""))
             .ok());
   }
-  ASSERT_TRUE(
-      producer.Send({.topic = "small", .value = std::string(30'000, 'x')}, log_.Callback("large"))
-          .ok())
-      << "not known before the topic is";
   ASSERT_TRUE(producer.Flush(kPatience).ok());
   EXPECT_EQ(log_.size(), 101u);
   EXPECT_EQ(log_.StatusOf("large").reason(), "BATCH_TOO_LARGE");
