@@ -164,6 +164,12 @@ absl::Status ForeignStore(const ObjectStore& store) {
                    "same object_store.url, and a directory must be shared between them");
 }
 
+absl::Status EmptiedStore(const ObjectStore& store) {
+  return MakeError(Reason::INVALID_CONFIG, store.url(),
+                   " lacks the partition's earlier segments: mount it or correct object_store.url; "
+                   "if they are lost, trim the partition up to the end of its archive");
+}
+
 std::string RowKey(const ArchivePlace& place, const ArchiveRow& row) {
   return UploadStem(place, row.id) + (row.level == 0 ? "index" : "page");
 }

@@ -32,6 +32,8 @@ std::string ArchivePrefix(const ArchivePlace& place);
 std::string IdentityKey(const DirectoryId& generation);
 // The error for a store without it.
 absl::Status ForeignStore(const ObjectStore& store);
+// The error for a store that has nothing of a partition with archived segments.
+absl::Status EmptiedStore(const ObjectStore& store);
 // Of the row's index or page.
 std::string RowKey(const ArchivePlace& place, const ArchiveRow& row);
 std::string PartKey(const ArchivePlace& place, const ArchiveId& id, uint32_t part);

@@ -103,15 +103,17 @@ DownloadCache::Items::iterator DownloadCache::FindOrBegin(const Download& downlo
   return at;
 }
 
-// A directory that is not mounted lacks every object, and has lost none.
+// A directory that is not mounted lacks every object of the partition, and has lost none. The
+// identity object proves nothing, because a controller writes it into an empty store.
 void DownloadCache::OnMissing(const Download& download, const absl::Status& missing) {
-  auto judge = [this, download, missing](const absl::StatusOr<ObjectPart>& identity) {
-    if (identity.ok()) return OnDownloaded(download, missing);
-    OnDownloaded(download, absl::IsNotFound(identity.status()) ? ForeignStore(parts_.store)
-                                                               : identity.status());
+  auto judge = [this, download, missing](const absl::StatusOr<ObjectPage>& others) {
+    if (!others.ok()) return OnDownloaded(download, others.status());
+    OnDownloaded(download, others->objects.empty() ? EmptiedStore(parts_.store) : missing);
   };
-  parts_.store.Get(IdentityKey(parts_.catalogue.generation()), {0, 1}, parts_.home,
-                   lifetime_.Guard(std::move(judge)));
+  const DirectoryId generation = parts_.catalogue.generation();
+  const GroupId group = GroupOfArchiveKey(generation, download.key).value_or(GroupId{});
+  parts_.store.List({ArchivePrefix(ArchivePlace{generation, group}), "", 1}, parts_.home,
+                    lifetime_.Guard(std::move(judge)));
 }
 
 bool DownloadCache::MakeRoom(size_t bytes, bool speculative) {

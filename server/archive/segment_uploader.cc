@@ -14,12 +14,6 @@ constexpr size_t kSegmentReadBytes = size_t{1} << 20;
 // Later uploads wait without a call to the store.
 constexpr size_t kUploadsAtOnce = 16;
 
-absl::Status EmptiedStore(const ObjectStore& store) {
-  return MakeError(Reason::INVALID_CONFIG, store.url(),
-                   " lacks the partition's earlier segments: mount it or correct object_store.url; "
-                   "if they are lost, trim the partition up to the end of its archive");
-}
-
 }  // namespace
 
 ArchivePlace SegmentUploader::PlaceOf(GroupId group) const {
@@ -36,21 +30,25 @@ void SegmentUploader::Upload(SegmentUpload upload, Reply<ArchiveRow> reply) {
   Advance();
 }
 
+// The first check keeps a directory that is not mounted empty, by which readers recognise it.
 void SegmentUploader::WritePage(GroupId group, const ArchiveId& id,
                                 const std::vector<ArchiveRow>& rows, Reply<ArchiveRow> reply) {
   ArchiveRow page;
   std::string bytes = EncodeArchivePage(id, rows, &page);
   const ArchivePlace place = PlaceOf(group);
-  auto check = [this, page,
-                keys = std::vector{RowKey(place, rows.front()), RowKey(place, rows.back())},
-                reply = std::move(reply)](const absl::Status& put) mutable {
+  const std::vector witnesses{RowKey(place, rows.front()), RowKey(place, rows.back())};
+  auto check = [this, page, witnesses, reply = std::move(reply)](const absl::Status& put) mutable {
     if (!put.ok()) return reply(put);
-    FindWitness(std::move(keys), EmptiedStore(parts_.store),
+    FindWitness(witnesses, EmptiedStore(parts_.store),
                 [page, done = std::move(reply)](const absl::Status& found) mutable {
                   found.ok() ? done(page) : done(found);
                 });
   };
-  Put(RowKey(place, page), std::move(bytes), std::move(check));
+  FindWitness(witnesses, EmptiedStore(parts_.store),
+              [this, key = RowKey(place, page), bytes = std::move(bytes),
+               check = std::move(check)](const absl::Status& found) mutable {
+                found.ok() ? Put(std::move(key), std::move(bytes), std::move(check)) : check(found);
+              });
 }
 
 void SegmentUploader::DropAbandoned() {

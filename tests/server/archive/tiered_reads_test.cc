@@ -165,6 +165,20 @@ TEST_F(TieredTopicTest, AStoreThatIsDownOrSilentGivesARetriableError) {
   EXPECT_EQ(live_->Values("t"), values_);
 }
 
+// The controller takes the empty directory for a new store, and writes its identity there.
+TEST_F(TieredTopicTest, AStartWithoutTheMountGivesARetriableError) {
+  Start(1);
+  WriteAndSettle(20);
+  StoredObjects mounted = std::exchange(live_->bucket().objects(), {});
+  Restart(0);
+  live_->RunFor(5 * kSecond);
+  const absl::Status status = FetchOnce(Offset(0)).status;
+  EXPECT_EQ(ReasonOf(status), Reason::OFFSET_NOT_AVAILABLE) << status;
+  EXPECT_THAT(std::string(MessageOf(status)), HasSubstr("mount it"));
+  live_->bucket().objects() = std::move(mounted);
+  EXPECT_EQ(live_->Values("t"), values_);
+}
+
 TEST_F(TieredTopicTest, AMissingOrDamagedObjectIsNamedUntilItIsBack) {
   Start(1);
   WriteAndSettle(7);
