@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "server/archive/archive_reader.h"
 #include "server/archive/segment_uploader.h"
 #include "server/partition/partition_host.h"
@@ -15,6 +16,20 @@ constexpr Nanos kArchivePollInterval = 250 * kMillisecond;
 constexpr Nanos kArchiveReportInterval = 10 * kSecond;
 // The disk is low when less than this is free, and less than a quarter of it.
 constexpr uint64_t kLowDiskBytes = uint64_t{1} << 30;
+
+// The usual advice for DATA_LOSS is about the data directory, which does not have these records.
+template <class T>
+Reply<T> WithReadersAdvice(Reply<T> reply) {
+  return [reply = std::move(reply)](absl::StatusOr<T> result) mutable {
+    if (ReasonOf(result.status()) != Reason::DATA_LOSS) return reply(std::move(result));
+    absl::Status why = result.status();
+    SetErrorDetail("advice",
+                   "If the message names an object, put it back into the object store. Otherwise "
+                   "continue after the lost offsets. See docs/operations/tiered-storage.md.",
+                   &why);
+    reply(why);
+  };
+}
 
 }  // namespace
 
@@ -84,7 +99,7 @@ void BrokerArchive::Poll(Engine& engine) {
 }
 
 void BrokerArchive::Read(ArchivedRange range, size_t max_bytes, Reply<ArchivedEntries> reply) {
-  reply = OnShard(range.group, std::move(reply), parts_.metrics.reads_failed);
+  reply = OnShard(range.group, WithReadersAdvice(std::move(reply)), parts_.metrics.reads_failed);
   Post([range = std::move(range), max_bytes, reply = std::move(reply)](Engine& engine) mutable {
     engine.reader.Read(range, max_bytes, std::move(reply));
   });
@@ -96,7 +111,7 @@ void BrokerArchive::Prefetch(ArchivedRange range) {
 
 void BrokerArchive::Find(ArchivedRange range, ArchiveQuery query,
                          Reply<std::optional<OffsetMatch>> reply) {
-  reply = OnShard(range.group, std::move(reply), parts_.metrics.reads_failed);
+  reply = OnShard(range.group, WithReadersAdvice(std::move(reply)), parts_.metrics.reads_failed);
   Post([range = std::move(range), query, reply = std::move(reply)](Engine& engine) mutable {
     engine.reader.Find(std::move(range), query, std::move(reply));
   });

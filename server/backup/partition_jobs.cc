@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 
 namespace varve::server {
 namespace {
@@ -62,8 +63,13 @@ absl::Status PartitionJobs::Outcome() const {
     names += StrCat(names.empty() ? "" : ", ",
                     name != names_.end() ? name->second : StrCat("group ", group));
   }
-  return MakeError(Reason::DATA_LOSS, "the backup of ", names,
-                   " is damaged: ", MessageOf(damaged_.begin()->second));
+  absl::Status why = MakeError(Reason::DATA_LOSS, "the backup of ", names,
+                               " is damaged: ", MessageOf(damaged_.begin()->second));
+  SetErrorDetail("advice",
+                 "Put the object back into the object store, or use another restore point. See "
+                 "docs/operations/backup.md.",
+                 &why);
+  return why;
 }
 
 }  // namespace varve::server

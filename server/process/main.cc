@@ -12,6 +12,7 @@
 
 #include "absl/synchronization/mutex.h"
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/base/text.h"
 #include "common/env/file_system.h"
 #include "server/api/version.h"
@@ -52,6 +53,11 @@ int Fail(const absl::Status& status) {
 
 // What a start refuses because of damage, and what to do next about it, to the letter.
 int FailDamaged(const absl::Status& status, const std::string& directory, bool has_peers) {
+  // Damage in the object store has its own advice, because the data directory is sound.
+  if (const std::string advice = ErrorDetail("advice", status); !advice.empty()) {
+    std::cerr << "varved: error: " << EscapeText(MessageOf(status)) << ". " << advice << std::endl;
+    return kExitDamaged;
+  }
   const bool suspect = ReasonOf(status) == Reason::REPLICA_SUSPECT;
   std::cerr << "varved: error: " << EscapeText(MessageOf(status)) << ". What is damaged: varved "
             << (suspect ? "recover " : "inspect ") << directory << ". ";

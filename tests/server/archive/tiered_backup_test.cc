@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/base/error_detail.h"
 #include "tests/server/archive/tiered_topic_test.h"
 
 namespace varve::server {
@@ -102,7 +103,10 @@ TEST_F(TieredBackupTest, VerifyAndRestoreNameADamagedSegment) {
   live_->bucket().objects()[key].back() ^= 1;
   const std::string expected = "t/0 is damaged: object " + key;
   EXPECT_THAT(std::string(MessageOf(live_->Verify().status())), HasSubstr(expected));
-  EXPECT_THAT(std::string(MessageOf(Restore(1))), HasSubstr(expected));
+  EXPECT_THAT(ErrorDetail("advice", live_->Verify().status()), HasSubstr("object store"));
+  const absl::Status restored = Restore(1);
+  EXPECT_THAT(std::string(MessageOf(restored)), HasSubstr(expected));
+  EXPECT_THAT(ErrorDetail("advice", restored), HasSubstr("object store"));
 }
 
 TEST_F(TieredBackupTest, ADeletedTopicComesBackWholeAndItsOldObjectsGo) {

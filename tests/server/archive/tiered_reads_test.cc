@@ -195,6 +195,7 @@ TEST_F(TieredTopicTest, AMissingOrDamagedObjectIsNamedUntilItIsBack) {
       EXPECT_THAT(std::string(MessageOf(status)), HasSubstr(key));
       EXPECT_THAT(std::string(MessageOf(status)), HasSubstr("begins at offset 6"));
       EXPECT_EQ(ErrorDetail("archived", status), "true");
+      EXPECT_THAT(ErrorDetail("advice", status), HasSubstr("object store"));
       EXPECT_THAT(ConditionOfLeader(ConditionCode::kArchiveFailing), HasSubstr(key));
     }
     live_->bucket().objects()[key] = whole;
