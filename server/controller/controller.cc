@@ -33,7 +33,8 @@ const PlacedReplica* MineOf(const PartitionPlacement& placement, NodeId node) {
 
 TierPolicy TierPolicyOf(const TopicConfig& config, Index revision) {
   const TierSettings tier = TierSettingsOf(config);
-  if (!tier.enabled && !tier.delete_on_disable) return {};
+  // A replica that still has archived segments gives them up, since that was confirmed earlier.
+  if (!tier.enabled && !tier.delete_on_disable) return {.settings_index = revision};
   return {.enabled = tier.enabled,
           .copies = tier.enabled && !tier.copy_disabled,
           .deletes = !tier.enabled,

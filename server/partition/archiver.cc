@@ -99,7 +99,7 @@ void Archiver::Review() {
     Reset();
     first_unsettled_ = next_sequence_;
     // This broker's metadata may be older than the decision to tier the topic.
-    changed = policy.deletes && !list.rows.empty() && policy.settings_index >= list.settings_index;
+    changed = !list.rows.empty() && policy.settings_index >= list.settings_index;
     list = {list.local_start, list.local_start, {}, {}};
   }
   if (changed) parts_.appender.ProposeStateChange(list);

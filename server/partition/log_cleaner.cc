@@ -68,6 +68,7 @@ LogCleaner::LogCleaner(const LocalReplica& replica, Appender& appender, ClockWat
 }
 
 void LogCleaner::SetPolicy(const LogPolicy& policy) {
+  policy_.tier.settings_index = policy.tier.settings_index;  // This alone needs no review.
   if (policy_ == policy) return;
   policy_ = policy;
   appender_.SetSegmentBytes(policy_.segment_bytes);

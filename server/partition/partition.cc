@@ -218,7 +218,13 @@ void Partition::OnStateChanged() {
   if (!state.failure().ok() && replica_->is_sole_voter()) state.BeginWithWhatIsLeft();
   reader_->ReadAgain();
   reader_->WakeReaders();
-  if (archiver_ != nullptr) archiver_->OnStateChanged();
+  if (archiver_ != nullptr) {
+    archiver_->OnStateChanged();
+  } else if (archived() != nullptr) {
+    // The settings no longer mention tiering, so only the state tells that there is an archive.
+    ApplyTierPolicy();
+    ReviewArchive();
+  }
   const bool failed = !state.failure().ok();
   if (std::exchange(state_failed_, failed) != failed) leadership_->UpdateCore();
   if (failed && log_->damaged_ranges().empty()) members_->ReportSuspect();

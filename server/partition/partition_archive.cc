@@ -17,7 +17,8 @@ void Partition::ReadCommittedFrom(Offset from, size_t max_bytes,
 void Partition::ApplyTierPolicy() {
   const TierPolicy& policy = cleaner_->policy().tier;
   replica_->SetTiered(policy.applies());
-  if (!policy.applies() || replica_->stopped() || !log_->suspicion().ok()) return;
+  if (!policy.applies() && archived() == nullptr) return;
+  if (replica_->stopped() || !log_->suspicion().ok()) return;
   WakeState();
   if (archiver_ != nullptr) return;
   archiver_ = std::make_unique<Archiver>(Archiver::Parts{*replica_, *appender_, directory_, policy,

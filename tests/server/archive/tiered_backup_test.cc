@@ -20,13 +20,6 @@ class TieredBackupTest : public TieredTopicTest {
     return restored_->AwaitStart();
   }
 
-  void DeleteTopic() {
-    ASSERT_TRUE(live_->sim
-                    .Ask(live_->sim.Controller().value(), &BrokerService::DeleteTopic,
-                         DeleteTopicRequest{"t", {}, {}})
-                    .ok());
-  }
-
   uint64_t PackBytes() {
     uint64_t bytes = 0;
     for (const auto& [key, object] : live_->bucket().objects())

@@ -56,8 +56,11 @@ class TieredTopicTest : public testing::Test {
 
   // The cause, or nothing.
   std::string ConditionOfLeader(ConditionCode code) {
-    const auto reply = live_->sim.Ask(live_->Leader("t"), &BrokerService::DescribeBroker,
-                                      DescribeBrokerRequest{100, {}});
+    return ConditionOf(*live_, live_->Leader("t"), code);
+  }
+  static std::string ConditionOf(TieredCluster& cluster, size_t node, ConditionCode code) {
+    const auto reply =
+        cluster.sim.Ask(node, &BrokerService::DescribeBroker, DescribeBrokerRequest{100, {}});
     for (const Condition& condition : reply.value().conditions)
       if (condition.code == code) return condition.cause;
     return "";
@@ -67,6 +70,13 @@ class TieredTopicTest : public testing::Test {
     live_->sim.node(node).Crash(/*power_loss=*/true);
     live_->sim.node(node).Start();
     ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
+  }
+
+  void DeleteTopic() {
+    ASSERT_TRUE(live_->sim
+                    .Ask(live_->sim.Controller().value(), &BrokerService::DeleteTopic,
+                         DeleteTopicRequest{"t", {}, {}})
+                    .ok());
   }
 
   std::optional<TieredCluster> live_;

@@ -228,6 +228,26 @@ TEST_F(TieredTopicTest, TurningItOffStopsOrDeletes) {
   EXPECT_EQ(live_->Values("t", Offset(18)), ValuesFrom(Offset(18)));
 }
 
+TEST_F(TieredTopicTest, TurningItOffDeletesEvenIfTheLeaderMissesTheConfirmation) {
+  Start(3);
+  DeleteTopic();
+  ASSERT_EQ(live_->CreateTopic("t", Tiered(), 1, 2), absl::OkStatus());
+  WriteAndSettle(20);
+  SimNode& leader = live_->sim.node(live_->Leader("t"));
+  leader.Stop();
+  live_->RunFor(5 * kSecond);
+  ASSERT_TRUE(live_
+                  ->Alter("t", {{"remote.storage.enable", "false"},
+                                {"remote.log.delete.on.disable", "true"}})
+                  .ok());
+  ASSERT_TRUE(live_->Alter("t", {{"remote.log.delete.on.disable", "false"}}).ok());
+  leader.Start();
+  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
+  live_->RunFor(20 * kSecond);
+  EXPECT_THAT(live_->Keys(), testing::IsEmpty());
+  EXPECT_EQ(live_->Start("t"), Offset(18));
+}
+
 TEST_F(TieredTopicTest, ANewReplicaCopiesOnlyTheLocalPartAndServesEverything) {
   Start(3);
   WriteAndSettle(100);
