@@ -135,7 +135,7 @@ storage:
   reference_bytes: 64KiB
   # The number of segment files that the broker keeps open.
   max_open_files: 512
-  # The time after which writes to segments are synced, or up to six times that while hundreds of partitions are written.
+  # The time after which writes to segments are synced, or up to seven times that while hundreds of partitions are written.
   # Acknowledged records are already durable in the journal.
   sync_interval: 5s
   # If a journal write or sync takes this long, the broker gives up its leaderships until the disk responds.

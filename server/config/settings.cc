@@ -344,9 +344,9 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "5s",
      .min = 10 * kMs,
      .max = 3600 * kS,
-     .description = "Time after which writes to segments are synced; up to six times as long while "
-                    "hundreds of partitions are written. Acknowledged records are already durable "
-                    "in the journal, so this only bounds what a restart replays."},
+     .description = "Time after which writes to segments are synced; up to seven times as long "
+                    "while hundreds of partitions are written. Acknowledged records are already "
+                    "durable in the journal, so this only bounds what a restart replays."},
     {.key = "storage.stall_after",
      .type = SettingType::kDuration,
      .initial = "3s",
