@@ -82,8 +82,11 @@ class ArchiveReader::Search {
     for (const Item& item : items) {
       if (item.span.base_offset >= range.end) break;
       if (item.span.next_offset <= range.from) continue;
+      if (const Offset reached = std::max(passed_, range.from); item.span.base_offset > reached)
+        gap_ = {reached, item.span.base_offset};
       if (ValueOf(item.span) >= least_) return &item;
       term_before_ = item.span.last_term;
+      passed_ = item.span.next_offset;
     }
     return nullptr;
   }
@@ -114,6 +117,14 @@ class ArchiveReader::Search {
   }
 
   [[nodiscard]] bool finished() const { return range.from >= range.end; }
+
+  // If the first record after a gap has reached the time, a lost one may have reached it too.
+  [[nodiscard]] absl::StatusOr<std::optional<OffsetMatch>> Result() const {
+    const bool by_time = query_.kind == Kind::kRecordTime || query_.kind == Kind::kAppendTime;
+    if (by_time && found && gap_ && found->offset == gap_->to)
+      return ArchiveGap(gap_->from, gap_->to);
+    return found;
+  }
 
   ArchivedRange range;  // what is left
   Reply<std::optional<OffsetMatch>> reply;
@@ -151,6 +162,8 @@ class ArchiveReader::Search {
   const Offset begin_;
   int64_t least_;
   Term term_before_;
+  Offset passed_;                   // the end of the last span without a match
+  std::optional<OffsetRange> gap_;  // the latest one
   bool trusts_spans_ = true;
 };
 
@@ -320,7 +333,7 @@ void ArchiveReader::Find(ArchivedRange range, ArchiveQuery query,
 
 // Each step is a task of its own, so that a long search neither recurses nor holds up reads.
 void ArchiveReader::SearchOn(const std::shared_ptr<Search>& search) {
-  if (search->finished() && !search->RestartWithoutSpans()) return search->reply(search->found);
+  if (search->finished() && !search->RestartWithoutSpans()) return search->reply(search->Result());
   parts_.home.Post(lifetime_.Guard([this, search] {
     ArchiveRow whole;
     whole.span.next_offset = search->range.end;

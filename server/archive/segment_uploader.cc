@@ -11,6 +11,7 @@ namespace varve::server {
 namespace {
 
 constexpr size_t kSegmentReadBytes = size_t{1} << 20;
+constexpr int kSingleReadsNearDamage = 64;
 // Later uploads wait without a call to the store.
 constexpr size_t kUploadsAtOnce = 16;
 
@@ -108,17 +109,17 @@ void SegmentUploader::FindWitness(std::vector<std::string> keys, absl::Status mi
 }
 
 void SegmentUploader::ReadOn(uint64_t number) {
-  const SegmentBuilder& builder = Find(number)->builder;
+  const Job& job = *Find(number);
+  const SegmentBuilder& builder = job.builder;
+  const size_t most = job.single_reads > 0 ? 1 : std::min(builder.room(), kSegmentReadBytes);
   storage::PartitionLog::ReadDone done = lifetime_.GuardOn(
       parts_.home,
       [this, number](const absl::StatusOr<storage::ReadResult>& read) { OnRead(number, read); });
-  parts_.host.With(builder.upload().group,
-                   [from = builder.next(), most = std::min(builder.room(), kSegmentReadBytes),
-                    done = std::move(done)](Partition* partition) mutable {
-                     if (partition == nullptr)
-                       return done(MakeError(Reason::NOT_LEADER, "the replica was removed"));
-                     partition->ReadCommittedFrom(from, most, std::move(done));
-                   });
+  parts_.host.With(builder.upload().group, [from = builder.next(), most,
+                                            done = std::move(done)](Partition* partition) mutable {
+    if (partition == nullptr) return done(MakeError(Reason::NOT_LEADER, "the replica was removed"));
+    partition->ReadCommittedFrom(from, most, std::move(done));
+  });
 }
 
 // A part ends before the entry that would overfill it, so only a single entry can be larger.
@@ -128,6 +129,12 @@ void SegmentUploader::OnRead(uint64_t number, const absl::StatusOr<storage::Read
   SegmentBuilder& builder = job->builder;
   const Offset before = builder.next();
   absl::Status status = read.status();
+  // A read fails as a whole, even if the damage lies beyond the end of the upload.
+  if (ReasonOf(status) == Reason::DATA_LOSS && job->single_reads == 0) {
+    job->single_reads = kSingleReadsNearDamage;
+    return ReadOn(number);
+  }
+  job->single_reads = std::max(job->single_reads - 1, 0);
   if (ReasonOf(status) == Reason::OFFSET_OUT_OF_RANGE)
     status = MakeError(Reason::CANCELLED, "the segment was trimmed");
   bool full = false;

@@ -37,6 +37,7 @@ class SegmentUploader {
     bool checking = false;
     bool filling = false;  // it holds an open part
     size_t puts = 0;
+    int single_reads = 0;  // so many of the next reads take one entry each
   };
 
   // Null if the upload has ended.

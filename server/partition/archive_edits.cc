@@ -6,8 +6,8 @@ namespace varve::server {
 
 Offset FirstUnarchived(const ArchiveList& list) { return std::max(list.end(), list.local_start); }
 
-bool AppendSegmentRow(const ArchiveRow& segment, ArchiveList* list) {
-  const Offset wanted = FirstUnarchived(*list);
+bool AppendSegmentRow(const ArchiveRow& segment, ArchiveList* list, Offset lost_until) {
+  const Offset wanted = std::max(FirstUnarchived(*list), lost_until);
   const ArchiveSpan& span = segment.span;
   if (span.base_offset > wanted || span.next_offset <= wanted ||
       (!list->rows.empty() && span.base_offset < list->end()))

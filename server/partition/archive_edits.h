@@ -12,8 +12,8 @@ namespace varve::server {
 // The first offset that is local and not archived.
 Offset FirstUnarchived(const ArchiveList& list);
 
-// Each returns whether the list has changed.
-bool AppendSegmentRow(const ArchiveRow& segment, ArchiveList* list);
+// Each returns whether the list has changed. A segment leaves a gap only up to `lost_until`.
+bool AppendSegmentRow(const ArchiveRow& segment, ArchiveList* list, Offset lost_until = {});
 bool ReplaceRowsByPage(const std::vector<ArchiveRow>& rows, const ArchiveRow& page,
                        ArchiveList* list);
 // Retention drops whole rows, so a page that has become the first row is opened again.

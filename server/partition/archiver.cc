@@ -24,8 +24,8 @@ constexpr int64_t kLongestEvictionWaitMs = 3'600'000;
 constexpr uint64_t kSegmentBytesOnLowDisk = 16 * limits::kMiB;
 constexpr int64_t kArchiveBehindMs = 300'000;
 constexpr int64_t kArchiveBehindOnLowDiskMs = 5'000;
+constexpr Nanos kLostOffsetsReportedFor = 24 * 3600 * kSecond;
 
-// Such a segment waits for its repair.
 absl::Status DamageIn(const storage::PartitionLog& log, const storage::SegmentSpan& segment,
                       const storage::SegmentSpan& next) {
   for (const storage::DamagedRange& range : log.damaged_ranges())
@@ -47,6 +47,7 @@ void Archiver::Reset() {
   work_.reset();
   awaits_state_ = false;
   awaited_stable_.reset();
+  damage_ = {};
   uploads_ = pages_ = {};
 }
 
@@ -113,7 +114,8 @@ bool Archiver::ApplyWork(ArchiveList* list) const {
   if (work_->written_page && ReplaceRowsByPage(work_->paged_rows, *work_->written_page, list))
     changed = true;
   for (const std::optional<ArchiveRow>& segment : work_->segments)
-    if (segment && AppendSegmentRow(*segment, list)) changed = true;
+    if (segment && AppendSegmentRow(*segment, list, NextToUpload(FirstUnarchived(*list))))
+      changed = true;
   return changed;
 }
 
@@ -124,8 +126,7 @@ Reply<T> Archiver::Track(Take take) {
     if (weak.expired()) return;
     take(std::move(result));
     if (--work_->in_flight > 0) return;
-    if (!work_->segments.empty() || !work_->paged_rows.empty())
-      Note(work_->upload_failure, &uploads_);
+    if (work_->uploads()) Note(work_->upload_failure, &uploads_);
     Review();
   };
 }
@@ -160,16 +161,18 @@ void Archiver::BeginWork(const ArchiveList& list) {
                          if (page.ok()) work_->written_page = *page;
                        }));
   if (parts_.policy.copies && list.rows.size() < kMostRowsBeforeUpload) BeginUploads(list);
-  if (work_->segments.empty() && work_->paged_rows.empty() && MayTry(uploads_)) uploads_ = {};
+  if (!work_->uploads() && MayTry(uploads_)) uploads_ = {};
+}
+
+Offset Archiver::NextToUpload(Offset from) const {
+  return from >= damage_.lost_from ? std::max(from, damage_.lost_to) : from;
 }
 
 // Below the last stable offset every transaction is decided, so an index never has to change.
 void Archiver::BeginUploads(const ArchiveList& list) {
   const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
   const Offset stable = replica_.bounds().last_stable;
-  Offset from = FirstUnarchived(list);
-  std::vector<ArchiveRow> witnesses;
-  if (!list.rows.empty()) witnesses = {list.rows.front(), list.rows.back()};
+  Offset from = NextToUpload(FirstUnarchived(list));
   uint64_t bytes = 0;
   // The uploads behind one that fails are garbage, so a retry takes one segment.
   const size_t most = uploads_.why.ok() ? kSegmentsAtOnce : 1;
@@ -184,21 +187,44 @@ void Archiver::BeginUploads(const ArchiveList& list) {
     }
     if (absl::Status damage = DamageIn(replica_.log(), segments[i - 1], segments[i]);
         !damage.ok()) {
-      if (work_->segments.empty()) Note(damage, &uploads_);
-      return;
+      if (!work_->segments.empty()) return;
+      // Another replica may still repair the segment.
+      return replica_.is_sole_voter() ? BeginSalvage(list, from, end) : Note(damage, &uploads_);
     }
-    auto take = [this, from,
-                 place = work_->segments.size()](const absl::StatusOr<ArchiveRow>& row) {
-      if (row.ok()) work_->segments[place] = *row;
-      const bool trimmed = replica_.log().start().offset > from;
-      if (!trimmed) work_->upload_failure.Update(row.status());
-    };
-    work_->segments.emplace_back();
-    replica_.archive()->Upload(
-        {replica_.group(), NewId(), from, end, OutcomesIn(from, end), witnesses, work_},
-        Track<ArchiveRow>(take));
+    BeginUpload(list, from, end);
     from = end;
   }
+}
+
+void Archiver::BeginUpload(const ArchiveList& list, Offset from, Offset end) {
+  std::vector<ArchiveRow> witnesses;
+  if (!list.rows.empty()) witnesses = {list.rows.front(), list.rows.back()};
+  auto take = [this, from, place = work_->segments.size()](const absl::StatusOr<ArchiveRow>& row) {
+    if (row.ok()) work_->segments[place] = *row;
+    if (ReasonOf(row.status()) == Reason::DATA_LOSS) damage_.readable_to = {};
+    const bool trimmed = replica_.log().start().offset > from;
+    if (!trimmed) work_->upload_failure.Update(row.status());
+  };
+  work_->segments.emplace_back();
+  replica_.archive()->Upload(
+      {replica_.group(), NewId(), from, end, OutcomesIn(from, end), std::move(witnesses), work_},
+      Track<ArchiveRow>(take));
+}
+
+// Each readable run of a damaged segment becomes a row of its own. Readers get DATA_LOSS for the
+// gaps between the rows, as they did from the disk.
+void Archiver::BeginSalvage(const ArchiveList& list, Offset from, Offset end) {
+  if (from < damage_.readable_to) return BeginUpload(list, from, damage_.readable_to);
+  auto take = [this, from](const absl::StatusOr<ReadableRun::Found>& run) {
+    if (!run.ok()) return work_->upload_failure.Update(run.status());
+    damage_.readable_to = run->to;
+    if (run->from == from) return;
+    if (from != damage_.lost_to) damage_.lost_from = from;
+    damage_.lost_to = run->from;
+    damage_.lost_at = replica_.clock().Now();
+  };
+  work_->survey = std::make_unique<ReadableRun>(replica_.log(), replica_.commit_index(), from, end,
+                                                Track<ReadableRun::Found>(take));
 }
 
 std::shared_ptr<const StateItems> Archiver::OutcomesIn(Offset from, Offset end) const {
@@ -298,7 +324,8 @@ ArchiveBacklog Archiver::backlog() const {
   ArchiveBacklog out;
   if (!replica_.serving() || !parts_.policy.copies) return out;
   const ArchiveList* list = replica_.archived().get();
-  const Offset from = std::max(replica_.local_start(), list != nullptr ? list->end() : Offset{});
+  const Offset from =
+      NextToUpload(std::max(replica_.local_start(), list != nullptr ? list->end() : Offset{}));
   const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
   for (size_t i = 1; i < segments.size(); ++i) {
     if (segments[i].base_offset <= from) continue;
@@ -314,6 +341,13 @@ void Archiver::AddConditions(std::vector<Condition>* out) const {
     out->push_back({ConditionCode::kArchiveFailing, replica_.clock().Now() - failure.since,
                     StrCat("on node ", node, ", ", MessageOf(failure.why)), node,
                     replica_.group()});
+  if (const Nanos age = replica_.clock().Now() - damage_.lost_at;
+      damage_.lost_to > replica_.log_start() && age < kLostOffsetsReportedFor)
+    out->push_back(
+        {ConditionCode::kArchiveFailing, age,
+         StrCat("offsets ", damage_.lost_from, " to ", damage_.lost_to - 1, " are damaged on node ",
+                node, ", which has the only replica, and are left out of the archive"),
+         node, replica_.group()});
   const ArchiveBacklog waiting = backlog();
   if (!waiting.since) return;
   const bool low = FindSpace() != Space::kEnough;

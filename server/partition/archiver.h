@@ -11,6 +11,7 @@
 #include "server/partition/archive.h"
 #include "server/partition/local_replica.h"
 #include "server/partition/partition_types.h"
+#include "server/partition/readable_run.h"
 #include "server/partition/shard_timer.h"
 #include "storage/data_directory.h"
 
@@ -59,7 +60,20 @@ class Archiver {
     std::optional<ArchiveRow> written_page;
     std::optional<ArchiveRow> opened_page;
     std::vector<ArchiveRow> opened_rows;
+    std::unique_ptr<ReadableRun> survey;
     absl::Status upload_failure;
+
+    [[nodiscard]] bool uploads() const {
+      return !segments.empty() || !paged_rows.empty() || survey != nullptr;
+    }
+  };
+  // What is known about damage that no other replica can repair.
+  struct Damage {
+    // The latest offsets that are left out of the archive: [lost_from, lost_to).
+    Offset lost_from;
+    Offset lost_to;
+    MonoTime lost_at;
+    Offset readable_to;  // the end of the run that is to be uploaded next
   };
   struct Failure {
     absl::Status why;
@@ -72,7 +86,11 @@ class Archiver {
   [[nodiscard]] ArchiveList CommittedList() const;
   bool ApplyWork(ArchiveList* list) const;
   void BeginWork(const ArchiveList& list);
+  // The first offset from this one on that is not lost.
+  [[nodiscard]] Offset NextToUpload(Offset from) const;
   void BeginUploads(const ArchiveList& list);
+  void BeginUpload(const ArchiveList& list, Offset from, Offset end);
+  void BeginSalvage(const ArchiveList& list, Offset from, Offset end);
   [[nodiscard]] std::shared_ptr<const StateItems> OutcomesIn(Offset from, Offset end) const;
   // Counts a call, and returns its reply, which passes the result to `take`.
   template <class T, class Take>
@@ -95,6 +113,7 @@ class Archiver {
   std::optional<Offset> awaited_stable_;
   uint32_t next_sequence_ = 0;
   uint32_t first_unsettled_ = 0;
+  Damage damage_;
   Failure uploads_;
   Failure pages_;  // of reads
   ShardTimer timer_;
