@@ -83,6 +83,8 @@ void ArchiveCollector::NextPartition() {
       if (!points.ok()) return Finish(points.status());
       // A later controller, or the original of a cluster that was started from a disk image.
       if (!points->empty() && points->back().round.term > options_.term.value()) return Finish({});
+      if (!points->empty() && points->back().round <= options_.head)
+        newest_upload_ = options_.newest_upload;
       points->insert(points->end(), options_.pending_points.begin(), options_.pending_points.end());
       points_ = SpansOfPoints(*std::move(points));
       AskLeader();
@@ -148,7 +150,9 @@ void ArchiveCollector::WalkOn() {
 
 // Notes that are lost or damaged are made again, which only delays the deletion.
 void ArchiveCollector::ReadNotes() {
+  // An earlier controller's clock may have been ahead, and all its points precede the answer.
   turn_.answered = parts_.clock.Wall();
+  if (points_ && !points_->empty()) turn_.answered = std::max(turn_.answered, points_->back().to);
   auto take = [this](const absl::StatusOr<ObjectPart>& notes) {
     if (!notes.ok() && !absl::IsNotFound(notes.status())) return EndTurn(notes.status());
     turn_.has_notes = notes.ok();
@@ -183,6 +187,15 @@ bool ArchiveCollector::MayBeLostHistory(const ArchiveId& id) const {
   return later == turn_.named.end() || later->term >= turn_.recovered_at;
 }
 
+// The creation time is from a leader's clock, so only that of other uploads can rule a point out.
+// The margin covers a deposed controller's last point, of which the newest manifest knows nothing.
+bool ArchiveCollector::MayBeInPoint(const ArchiveId& id, WallTime since) const {
+  if (!points_) return true;
+  if (points_->empty() || Planted(Defect::kCollectsPointObjects)) return false;
+  if (newest_upload_ && id.created > *newest_upload_ + margin_ms_) return false;
+  return points_->front().from <= since + margin_ms_;
+}
+
 bool ArchiveCollector::Judge(const ArchiveId& id) {
   if ((turn_.first_unsettled && id >= *turn_.first_unsettled) ||
       std::ranges::binary_search(turn_.named, id))
@@ -190,13 +203,7 @@ bool ArchiveCollector::Judge(const ArchiveId& id) {
   const auto noted = turn_.noted.find(id);
   if (noted == turn_.noted.end() && MayBeLostHistory(id)) return false;
   const WallTime since = noted != turn_.noted.end() ? noted->second : turn_.answered;
-  if (since <= begun_ - margin_ms_ && points_) {
-    const auto first =
-        std::ranges::lower_bound(*points_, id.created - margin_ms_, {}, &PointSpan::to);
-    if (first == points_->end() || first->from > since + margin_ms_ ||
-        Planted(Defect::kCollectsPointObjects))
-      return true;
-  }
+  if (since <= begun_ - margin_ms_ && !MayBeInPoint(id, since)) return true;
   if (noted != turn_.noted.end() || turn_.kept.size() < kMostNotedUploads)
     turn_.kept.emplace(id, since);
   return false;

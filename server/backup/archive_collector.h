@@ -30,14 +30,18 @@ std::vector<PointSpan> SpansOfPoints(std::vector<PointName> points);
 // generation, and goes through the partitions that have objects, one after another.
 //
 // An upload that its partition neither names nor can still commit is noted in the store with the
-// time. A later pass deletes it, once no restore point from between its creation and that time is
-// left. The pass reads no manifest, so it costs the same with any number of points.
+// time. A later pass deletes it, once no restore point from before that time is left, or if it was
+// created after all that the points name. The pass reads no manifest, so it costs the same with any
+// number of points.
 class ArchiveCollector {
  public:
   struct Options {
     Term term;  // of the controller
     // Points that may reach the store, though no listing shows them yet.
     std::vector<PointName> pending_points;
+    // No point up to the round `head` names an upload that was created later. None: not known.
+    std::optional<WallTime> newest_upload;
+    RoundId head;
     // Whether a topic is being restored, whose partitions the metadata does not name yet.
     std::function<bool()> restores_topic;
   };
@@ -73,6 +77,8 @@ class ArchiveCollector {
   void ListOn(std::string after);
   // Whether the object is to be deleted now. If it is unneeded but stays, it is noted.
   bool Judge(const ArchiveId& id);
+  // Whether a restore point may name an upload that its partition has not needed since that time.
+  [[nodiscard]] bool MayBeInPoint(const ArchiveId& id, WallTime since) const;
   [[nodiscard]] bool MayBeLostHistory(const ArchiveId& id) const;
   void WriteNotes();
   void EndTurn(const absl::Status& status);
@@ -89,6 +95,7 @@ class ArchiveCollector {
   StoreCalls calls_;
   ObjectStore::Done done_;
   std::optional<std::vector<PointSpan>> points_;
+  std::optional<WallTime> newest_upload_;  // that any of the points names
   std::string cursor_;
   Turn turn_;
   absl::Status failure_;

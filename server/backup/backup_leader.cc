@@ -237,12 +237,20 @@ void BackupLeader::CollectArchives() {
   if (archive_collector_ != nullptr || parts_.catalogue.feature_level() < kFeatureLevel8 ||
       !parts_.host.clock_watch().Check().empty())
     return;
+  ArchiveCollector::Options options;
+  options.term = term_;
+  options.restores_topic = restores_topic_;
   // The round in flight, and a head whose Put has failed, on which the next point builds.
-  std::vector<PointName> pending;
-  if (round_ != nullptr) pending.push_back({generation_, {}, round_begun_, /*complete=*/false});
-  if (chain_ && chain_->head().time_ms() != 0) pending.push_back(NameOf(chain_->head()));
-  archive_collector_ = std::make_unique<ArchiveCollector>(
-      parts_, call_, ArchiveCollector::Options{term_, std::move(pending), restores_topic_});
+  if (round_ != nullptr)
+    options.pending_points.push_back({generation_, {}, round_begun_, /*complete=*/false});
+  if (chain_ && chain_->head().time_ms() != 0) {
+    const Manifest& head = chain_->head();
+    options.pending_points.push_back(NameOf(head));
+    options.head = NameOf(head).round;
+    if (round_ == nullptr && head.newest_upload_ms() != 0)
+      options.newest_upload = WallTime(head.newest_upload_ms());
+  }
+  archive_collector_ = std::make_unique<ArchiveCollector>(parts_, call_, std::move(options));
   archive_collector_->Run([this](const absl::Status& status) {
     health_.archive_failure =
         status.ok() ? "" : StrCat("unneeded segments are not deleted: ", MessageOf(status));

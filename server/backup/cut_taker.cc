@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "server/api/defect.h"
+#include "server/partition/archive_edits.h"
 #include "server/partition/archiver.h"
 #include "server/partition/partition_host.h"
 #include "server/partition/state_keeper.h"
@@ -34,6 +35,7 @@ void NoteVoters(const std::vector<ReplicaId>& voters, ReplicaList* out) {
 // and whose derived state is saved. That state names the archived segments.
 void LeaveOutArchived(const Partition& partition, const ArchiveList& list, stored::LogCut* cut) {
   cut->set_archive_bytes(list.bytes());
+  cut->set_newest_upload_ms(NewestUploadTime(list).value());
   const storage::PartitionLog& log = partition.log();
   const std::vector<storage::SavedState> saves = log.SavedStates();
   for (const storage::SegmentSpan& segment : log.Segments()) {

@@ -69,6 +69,11 @@ void PointChain::Advance(Manifest header, const RoundResult& result, WallTime ho
   }
   AddLogs(result, &next);
   AddDeletedTopics(horizon, &next);
+  // The point's own time stands in for earlier manifests that lack the value or are damaged.
+  int64_t newest_upload_ms = std::max(head_.newest_upload_ms(), next.time_ms());
+  for (const stored::LogImage& image : next.logs())
+    newest_upload_ms = std::max(newest_upload_ms, image.cut().newest_upload_ms());
+  next.set_newest_upload_ms(newest_upload_ms);
   // A gap brings back the head's image, also one that was dropped as damaged.
   for (const auto& [group, cause] : result.gaps)
     if (!images_.contains(group)) Distrust(group);

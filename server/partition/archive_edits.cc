@@ -45,6 +45,12 @@ std::vector<ArchiveRow> RowsForNextPage(const ArchiveList& list) {
   return {};
 }
 
+WallTime NewestUploadTime(const ArchiveList& list) {
+  WallTime newest;
+  for (const ArchiveRow& row : list.rows) newest = std::max(newest, row.id.created);
+  return newest;
+}
+
 uint64_t CountArchivedSegments(const ArchiveList& list) {
   uint64_t count = 0;
   for (const ArchiveRow& row : list.rows) {

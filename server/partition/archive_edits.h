@@ -24,6 +24,9 @@ bool ReplacePageByRows(const ArchiveRow& page, const std::vector<ArchiveRow>& ro
 // than a page's rows at either end of the list, so the list grows with the logarithm of the log.
 std::vector<ArchiveRow> RowsForNextPage(const ArchiveList& list);
 
+// The largest creation time in the ids of the rows. No page has a smaller one than its own rows.
+WallTime NewestUploadTime(const ArchiveList& list);
+
 // Including those in pages.
 uint64_t CountArchivedSegments(const ArchiveList& list);
 

@@ -155,7 +155,7 @@ void Archiver::BeginWork(const ArchiveList& list) {
   if (!MayTry(uploads_)) return;
   work_->paged_rows = RowsForNextPage(list);
   if (!work_->paged_rows.empty())
-    archive->WritePage(replica_.group(), NewId(), work_->paged_rows,
+    archive->WritePage(replica_.group(), NewId(list), work_->paged_rows,
                        Track<ArchiveRow>([this](const absl::StatusOr<ArchiveRow>& page) {
                          work_->upload_failure.Update(page.status());
                          if (page.ok()) work_->written_page = *page;
@@ -206,9 +206,9 @@ void Archiver::BeginUpload(const ArchiveList& list, Offset from, Offset end) {
     if (!trimmed) work_->upload_failure.Update(row.status());
   };
   work_->segments.emplace_back();
-  replica_.archive()->Upload(
-      {replica_.group(), NewId(), from, end, OutcomesIn(from, end), std::move(witnesses), work_},
-      Track<ArchiveRow>(take));
+  replica_.archive()->Upload({replica_.group(), NewId(list), from, end, OutcomesIn(from, end),
+                              std::move(witnesses), work_},
+                             Track<ArchiveRow>(take));
 }
 
 // Each readable run of a damaged segment becomes a row of its own. Readers get DATA_LOSS for the
@@ -237,9 +237,10 @@ std::shared_ptr<const StateItems> Archiver::OutcomesIn(Offset from, Offset end) 
   return outcomes;
 }
 
-ArchiveId Archiver::NewId() {
-  return {replica_.leader_epoch(), next_sequence_++, std::max(replica_.clock().Wall(), WallTime{}),
-          parts_.salt};
+// An earlier leader's clock may have been ahead, and a page must not seem older than its rows.
+ArchiveId Archiver::NewId(const ArchiveList& list) {
+  return {replica_.leader_epoch(), next_sequence_++,
+          std::max(replica_.clock().Wall(), NewestUploadTime(list)), parts_.salt};
 }
 
 void Archiver::Note(const absl::Status& status, Failure* failure) {

@@ -95,7 +95,7 @@ class Archiver {
   // Counts a call, and returns its reply, which passes the result to `take`.
   template <class T, class Take>
   Reply<T> Track(Take take);
-  ArchiveId NewId();
+  ArchiveId NewId(const ArchiveList& list);
   void Note(const absl::Status& status, Failure* failure);
   // False if the failure is to be waited out; the timer is then set.
   bool MayTry(const Failure& failure);

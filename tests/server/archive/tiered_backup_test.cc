@@ -143,6 +143,35 @@ TEST_F(TieredBackupTest, APointKeepsOnlyTheObjectsOfItsTime) {
   EXPECT_EQ(live_->Keys(".index").size(), kept);
 }
 
+// Two brokers have no median that could tell which clock is wrong.
+TEST_F(TieredBackupTest, APointKeepsTheUploadsOfALeaderWhoseClockIsAhead) {
+  Start(2);
+  const size_t other = 1 - live_->sim.Controller().value();
+  live_->OnReplica(live_->Leader("t"), "t", [&](Partition& partition) {
+    (void)partition.TransferTo(live_->sim.node(other).id());
+  });
+  live_->RunFor(kSecond);
+  live_->sim.node(other).StepWall(600'000);
+  WriteAndSettle(40);
+  ASSERT_EQ(live_->Leader("t"), other);
+  ASSERT_TRUE(live_->Backup().ok());
+  ASSERT_TRUE(live_->Trim("t", Offset(30)).ok());
+  live_->RunFor(20 * kSecond);
+  EXPECT_EQ(live_->Verify().status(), absl::OkStatus());
+}
+
+TEST_F(TieredBackupTest, APointOfAControllerWhoseClockWasAheadKeepsItsUploads) {
+  Start(1);
+  WriteAndSettle(40);
+  live_->sim.node(0).StepWall(600'000);
+  ASSERT_TRUE(live_->Backup().ok());
+  live_->sim.node(0).StepWall(-600'000);
+  Restart(0);
+  ASSERT_TRUE(live_->Trim("t", Offset(30)).ok());
+  live_->RunFor(20 * kSecond);
+  EXPECT_EQ(live_->Verify().status(), absl::OkStatus());
+}
+
 TEST_F(TieredBackupTest, OrphansGoAndUploadsInFlightStayWithoutAnyBackup) {
   Start(3);
   WriteAndSettle(10);
