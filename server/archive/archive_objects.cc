@@ -238,6 +238,15 @@ absl::StatusOr<SegmentIndex> DecodeSegmentIndex(const ArchiveRow& row, std::stri
   return index;
 }
 
+absl::StatusOr<ArchiveSpan> SpanOfSegmentIndex(std::string_view bytes) {
+  VARVE_ASSIGN_OR_RETURN(ByteReader in, OpenObject(kSegmentIndexMagic, bytes));
+  GetArchiveId(&in);
+  std::vector<ArchiveBlock> blocks;
+  if (!GetBlocks(&in, &blocks) || !in.ok() || blocks.empty())
+    return MakeError(Reason::DATA_LOSS, "its blocks are not valid");
+  return SummaryRow(blocks, 0).span;
+}
+
 std::string EncodeArchivePage(const ArchiveId& id, const std::vector<ArchiveRow>& rows,
                               ArchiveRow* page) {
   std::string body;

@@ -77,6 +77,8 @@ std::string EncodeArchivePage(const ArchiveId& id, const std::vector<ArchiveRow>
 absl::StatusOr<SegmentIndex> DecodeSegmentIndex(const ArchiveRow& row, std::string_view bytes);
 absl::StatusOr<std::vector<ArchiveRow>> DecodeArchivePage(const ArchiveRow& page,
                                                           std::string_view bytes);
+// For an index that no row describes.
+absl::StatusOr<ArchiveSpan> SpanOfSegmentIndex(std::string_view bytes);
 
 // Takes frames that begin with a block. Copies and verifies the entries from the one that holds
 // `from` up to `end`: at most `max_bytes`, but at least one. Damage behind the first ends the

@@ -32,8 +32,11 @@ void DescribeArchive(PartitionHost& host, GroupId group, Reply<stored::BackupAns
       return reply(MakeError(Reason::OFFSET_NOT_AVAILABLE, "the leader's log is damaged"));
     stored::BackupAnswer answer;
     stored::ArchiveInUse& in_use = *answer.mutable_archive();
-    ByteWriter list(in_use.mutable_list());
-    PutArchiveList(partition->archived() ? *partition->archived() : ArchiveList{}, &list);
+    ArchiveList list = partition->archived() ? *partition->archived() : ArchiveList{};
+    list.start = partition->log_start();
+    list.local_start = std::max(list.local_start, partition->log().start().offset);
+    ByteWriter out(in_use.mutable_list());
+    PutArchiveList(list, &out);
     in_use.set_term(partition->leader_epoch().value());
     if (const Archiver* archiver = partition->archiver())
       in_use.set_sequence(archiver->first_unsettled());
@@ -52,10 +55,12 @@ std::vector<PointSpan> SpansOfPoints(std::vector<PointName> points) {
   return spans;
 }
 
-ArchiveCollector::ArchiveCollector(const BackupParts& parts, CallBroker call, Options options)
+ArchiveCollector::ArchiveCollector(const BackupParts& parts, CallBroker call, ArchiveGuard& guard,
+                                   Options options)
     : parts_(parts),
       store_(*parts.options.store),
       call_(std::move(call)),
+      guard_(guard),
       options_(std::move(options)),
       generation_(parts.catalogue.generation()),
       begun_(parts.clock.Wall()),
@@ -106,7 +111,7 @@ void ArchiveCollector::AskLeader() {
   stored::BackupCall call;
   call.set_kind(stored::BackupCall::KIND_DESCRIBE_ARCHIVE);
   call.set_group_id(group.value());
-  auto take = [this](const absl::StatusOr<stored::BackupAnswer>& answer) {
+  auto take = [this, node = leader->node](const absl::StatusOr<stored::BackupAnswer>& answer) {
     if (!answer.ok()) return NextPartition();
     ByteReader in(answer->archive().list());
     const absl::StatusOr<ArchiveList> list = GetArchiveList(&in);
@@ -115,6 +120,7 @@ void ArchiveCollector::AskLeader() {
         ArchiveId{Term(answer->archive().term()), answer->archive().sequence(), WallTime{}, 0};
     turn_.walk =
         std::make_unique<ArchiveWalk>(parts_.home, *list, ArchiveSite{&store_, turn_.place});
+    turn_.audit = std::make_unique<UploadAudit>(parts_, call_, node, turn_.place, *list);
     WalkOn();
   };
   call_(leader->node, call, kDescribeArchiveTimeout, lifetime_.Guard(take));
@@ -141,6 +147,7 @@ void ArchiveCollector::WalkOn() {
     if (!step.ok()) return EndTurn(step.status());
     if (const auto& next = *step) {
       turn_.named.push_back(next->row.id);
+      turn_.audit->AddNamed(next->row);
       return WalkOn();
     }
     std::ranges::sort(turn_.named);
@@ -167,13 +174,19 @@ void ArchiveCollector::ListOn(std::string after) {
   auto take = [this](const absl::StatusOr<ObjectPage>& page) {
     if (!page.ok()) return EndTurn(page.status());
     std::vector<std::string> keys;
-    for (const ObjectInfo& object : page->objects)
-      if (const auto id = IdOfArchiveKey(turn_.place, object.key); id && Judge(*id))
-        keys.push_back(object.key);
+    for (const ObjectInfo& object : page->objects) {
+      const std::optional<ArchiveId> id = IdOfArchiveKey(turn_.place, object.key);
+      if (!id) continue;
+      if (Judge(*id)) keys.push_back(object.key);
+      // An upload without an index was never named. MayBeLostHistory judges the earlier terms.
+      if (turn_.audit != nullptr && object.key.ends_with(".index") && turn_.kept.contains(*id) &&
+          !turn_.noted.contains(*id) && id->term >= turn_.recovered_at)
+        turn_.audit->AddUnnamed(*id);
+    }
     calls_.DeleteKeys(std::move(keys), [this, last = page->more ? page->objects.back().key
                                                                 : ""](const absl::Status& status) {
       if (!status.ok()) return EndTurn(status);
-      last.empty() ? WriteNotes() : ListOn(last);
+      last.empty() ? Audit() : ListOn(last);
     });
   };
   store_.List({ArchivePrefix(turn_.place), std::move(after)}, parts_.home, lifetime_.Guard(take));
@@ -203,10 +216,25 @@ bool ArchiveCollector::Judge(const ArchiveId& id) {
   const auto noted = turn_.noted.find(id);
   if (noted == turn_.noted.end() && MayBeLostHistory(id)) return false;
   const WallTime since = noted != turn_.noted.end() ? noted->second : turn_.answered;
-  if (since <= begun_ - margin_ms_ && !MayBeInPoint(id, since)) return true;
+  if (noted != turn_.noted.end() && since <= begun_ - margin_ms_ && !MayBeInPoint(id, since) &&
+      guard_.permits_deletion())
+    return true;
   if (noted != turn_.noted.end() || turn_.kept.size() < kMostNotedUploads)
     turn_.kept.emplace(id, since);
   return false;
+}
+
+// Once an upload is noted it is not audited again, so it goes when the operator deletes the hold.
+void ArchiveCollector::Audit() {
+  if (turn_.audit == nullptr) return WriteNotes();
+  turn_.audit->Run([this](const absl::StatusOr<std::string>& finding) {
+    if (ReasonOf(finding.status()) == Reason::NOT_LEADER) return NextPartition();
+    if (!finding.ok()) return EndTurn(finding.status());
+    if (finding->empty()) return WriteNotes();
+    guard_.Hold(*finding, lifetime_.Guard([this](const absl::Status& status) {
+      status.ok() ? WriteNotes() : EndTurn(status);
+    }));
+  });
 }
 
 void ArchiveCollector::WriteNotes() {

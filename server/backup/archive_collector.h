@@ -8,10 +8,12 @@
 #include <string>
 #include <vector>
 
+#include "server/backup/archive_guard.h"
 #include "server/backup/archive_walk.h"
 #include "server/backup/backup_parts.h"
 #include "server/backup/backup_round.h"
 #include "server/backup/store_calls.h"
+#include "server/backup/upload_audit.h"
 
 namespace varve::server {
 
@@ -33,6 +35,9 @@ std::vector<PointSpan> SpansOfPoints(std::vector<PointName> points);
 // time. A later pass deletes it, once no restore point from before that time is left, or if it was
 // created after all that the points name. The pass reads no manifest, so it costs the same with any
 // number of points.
+//
+// Nothing is noted before an UploadAudit has passed it or the guard has stored a hold, and nothing
+// is deleted unless the guard permits it.
 class ArchiveCollector {
  public:
   struct Options {
@@ -46,7 +51,8 @@ class ArchiveCollector {
     std::function<bool()> restores_topic;
   };
 
-  ArchiveCollector(const BackupParts& parts, CallBroker call, Options options);
+  // The guard must outlive the collector.
+  ArchiveCollector(const BackupParts& parts, CallBroker call, ArchiveGuard& guard, Options options);
 
   // A partition that fails does not stop the others. `done` may destroy the collector.
   void Run(ObjectStore::Done done);
@@ -58,6 +64,7 @@ class ArchiveCollector {
     // The uploads from this one on may still be committed. None: the partition was deleted.
     std::optional<ArchiveId> first_unsettled;
     std::unique_ptr<ArchiveWalk> walk;
+    std::unique_ptr<UploadAudit> audit;  // null if the partition was deleted
     std::vector<ArchiveId> named;
     WallTime answered;
     // After replicas were given up: the terms below this one may have uploaded what no list of the
@@ -80,6 +87,7 @@ class ArchiveCollector {
   // Whether a restore point may name an upload that its partition has not needed since that time.
   [[nodiscard]] bool MayBeInPoint(const ArchiveId& id, WallTime since) const;
   [[nodiscard]] bool MayBeLostHistory(const ArchiveId& id) const;
+  void Audit();
   void WriteNotes();
   void EndTurn(const absl::Status& status);
   void Finish(const absl::Status& status);
@@ -87,6 +95,7 @@ class ArchiveCollector {
   const BackupParts& parts_;
   ObjectStore& store_;
   const CallBroker call_;
+  ArchiveGuard& guard_;
   const Options options_;
   const DirectoryId generation_;
   const WallTime begun_;

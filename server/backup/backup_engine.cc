@@ -137,6 +137,8 @@ void BackupEngine::Serve(const stored::BackupCall& call, BackupReply reply) {
     case stored::BackupCall::KIND_DESCRIBE_ARCHIVE:
       return DescribeArchive(parts_.host, GroupId(call.group_id()),
                              lifetime_.GuardOn(parts_.home, std::move(reply)));
+    case stored::BackupCall::KIND_CHECK_HISTORY:
+      return CheckHistory(parts_.host, call, lifetime_.GuardOn(parts_.home, std::move(reply)));
     default:
       return ServeAsController(call, std::move(reply));
   }

@@ -40,6 +40,7 @@ BackupLeader::BackupLeader(const BackupParts& parts, CallBroker call, Term term,
       status_(status),
       calls_(*parts.options.store, parts.home),
       restores_topic_(std::move(restores_topic)),
+      archive_guard_(parts, term, [this] { ShowArchiveFailure(); }),
       archive_timer_(parts.home, parts.clock),
       timer_(parts.home, parts.clock) {
   health_.safe_until = parts.clock.Wall();
@@ -250,13 +251,20 @@ void BackupLeader::CollectArchives() {
     if (round_ == nullptr && head.newest_upload_ms() != 0)
       options.newest_upload = WallTime(head.newest_upload_ms());
   }
-  archive_collector_ = std::make_unique<ArchiveCollector>(parts_, call_, std::move(options));
+  archive_collector_ =
+      std::make_unique<ArchiveCollector>(parts_, call_, archive_guard_, std::move(options));
   archive_collector_->Run([this](const absl::Status& status) {
-    health_.archive_failure =
+    archive_failure_ =
         status.ok() ? "" : StrCat("unneeded segments are not deleted: ", MessageOf(status));
-    status_.Set(health_);
+    ShowArchiveFailure();
     archive_collector_.reset();
   });
+}
+
+void BackupLeader::ShowArchiveFailure() {
+  health_.archive_failure =
+      archive_guard_.failure().empty() ? archive_failure_ : archive_guard_.failure();
+  status_.Set(health_);
 }
 
 void BackupLeader::ShowFailure(std::string failure) {

@@ -49,6 +49,7 @@ class BackupLeader {
   void EndAttempt(Nanos next_in);
   void CollectIfDue();
   void CollectArchives();
+  void ShowArchiveFailure();
   void ShowFailure(std::string failure);
 
   const BackupParts& parts_;
@@ -62,6 +63,8 @@ class BackupLeader {
   std::unique_ptr<BackupRound> round_;
   std::unique_ptr<Collector> collector_;
   const std::function<bool()> restores_topic_;
+  ArchiveGuard archive_guard_;
+  std::string archive_failure_;  // of the latest pass
   std::unique_ptr<ArchiveCollector> archive_collector_;
   ShardTimer archive_timer_;
   WallTime round_begun_;

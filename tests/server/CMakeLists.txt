@@ -16,7 +16,7 @@ varve_test(object_store_test WHOLE FOLDERS object_store
   DEPS varve_s3_store varve_sim_object_store varve_common_sim)
 varve_test(security_test FOLDERS security DEPS varve_sim_cluster)
 varve_test(backup_test FOLDERS backup DEPS varve_sim_cluster varve_sim_object_store)
-varve_test(archive_test FOLDERS archive DEPS varve_sim_cluster varve_sim_object_store)
+varve_test(archive_test FOLDERS archive DEPS varve_sim_cluster varve_sim_object_store varve_inspect)
 varve_test(queues_test FOLDERS queues/core DEPS varve_queues)
 varve_test(queue_service_test FOLDERS queues/routes queues/service DEPS varve_sim_cluster)
 

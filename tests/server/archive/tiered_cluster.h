@@ -119,11 +119,13 @@ class TieredCluster : public BackedUpCluster {
     return list;
   }
 
-  // Of the archive's objects, those whose key has this text.
+  // Of the partitions' objects in the archive, those whose key has this text.
   std::vector<std::string> Keys(std::string_view part = "") {
     std::vector<std::string> keys;
     for (const auto& [key, bytes] : bucket().objects())
-      if (key.starts_with("archive/") && key.find(part) != std::string::npos) keys.push_back(key);
+      if (key.starts_with("archive/") && key.find("/owner/") == std::string::npos &&
+          key.find(part) != std::string::npos)
+        keys.push_back(key);
     return keys;
   }
 
