@@ -119,11 +119,14 @@ TEST_F(TieredHistoryTest, ACloneDeletesNothingThatTheRunningOriginalNames) {
   ASSERT_EQ(clone.AwaitStart(), absl::OkStatus());
   StartFrom(live_->sim.node(0).TakeImage(), clone);
   ASSERT_TRUE(clone.Trim("t", Offset(30)).ok());
-  RunBoth(clone, 20 * kSecond);
-  EXPECT_EQ(live_->Values("t"), values_);
-  EXPECT_THAT(Finding(*live_), HasSubstr("/hold"));
+  RunBoth(clone, 2 * kSecond);
+  // Each pass of the original withdraws the clone's notes, so the clone also runs alone.
   std::swap(live_->bucket().objects(), clone.bucket().objects());
+  clone.RunFor(20 * kSecond);
   EXPECT_THAT(Finding(clone), HasSubstr("/hold"));
+  std::swap(live_->bucket().objects(), clone.bucket().objects());
+  EXPECT_TRUE(live_->Values("t") == values_);
+  EXPECT_THAT(Finding(*live_), HasSubstr("/hold"));
 }
 
 TEST_F(TieredHistoryTest, ElectionsAndLateWritesAreNoOtherHistory) {
