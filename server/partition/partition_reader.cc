@@ -303,16 +303,15 @@ void PartitionReader::Deliver(PendingRead pending, std::vector<Entry> entries,
   pending.done(std::move(out));
 }
 
+bool PartitionReader::IsConfirmed(const ReadPoint& point, Isolation isolation, ReadSource source) {
+  return source != ReadSource::kRedirect && !replica_.stopped() && !IsBehind(point) &&
+         MayRead(point, isolation, source).value_or(false) &&
+         (point.leader_epoch == Term{} || !search_.NeedsArchivedEpochs(point));
+}
+
 std::optional<ReadOutcome> PartitionReader::ReadAtEnd(ReadPoint from, Isolation isolation,
                                                       ReadSource source) {
-  if (source == ReadSource::kRedirect || replica_.stopped() || IsBehind(from)) return std::nullopt;
-  if (!MayRead(from, isolation, source).value_or(false)) return std::nullopt;
-  if (from.offset < replica_.local_start() && replica_.archive() != nullptr)
-    replica_.archive()->Prefetch(
-        {replica_.group(), replica_.archived(), from.offset, replica_.local_start()});
-  if (from.offset < EndFor(isolation) ||
-      (from.leader_epoch != Term{} && search_.NeedsArchivedEpochs(from)))
-    return std::nullopt;
+  if (!IsConfirmed(from, isolation, source) || from.offset < EndFor(isolation)) return std::nullopt;
   return NothingAt({from.offset, replica_.leader_epoch()});
 }
 

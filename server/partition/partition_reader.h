@@ -41,9 +41,15 @@ class PartitionReader {
   // ends with an abort marker that is made up for their last offset.
   void Read(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers, ReadDone done,
             ReadSource source = ReadSource::kLeader);
-  // Returns what Read would, if that is certain to be no entries and no error. For archived
-  // records it begins the download, so that those of a fetch's partitions overlap.
+  // Returns what Read would, if that is certain to be no entries and no error.
   std::optional<ReadOutcome> ReadAtEnd(ReadPoint from, Isolation isolation, ReadSource source);
+  // Whether a read at this offset goes to the object store.
+  [[nodiscard]] bool IsArchived(Offset offset) const;
+  // Begins the download for an archived offset, so that those of several partitions overlap.
+  void Prefetch(Offset offset);
+  // Returns an answer without entries that may stand in for an archived read. There is none if the
+  // read may have an error to report.
+  std::optional<ReadOutcome> SkipArchived(ReadPoint from, Isolation isolation, ReadSource source);
   // Answers a query within the bounds that FindBounds reports; fails as FindBounds does.
   void Find(const OffsetQuery& query, Isolation isolation, MatchDone done);
   void ConfirmLeading(ConfirmDone done);
@@ -95,6 +101,8 @@ class PartitionReader {
   [[nodiscard]] bool IsBehind(const ReadPoint& point) const;
   // Why a read cannot begin, or false if it has to wait for the derived state.
   absl::StatusOr<bool> MayRead(const ReadPoint& point, Isolation isolation, ReadSource source);
+  // Whether Read would accept the position at once.
+  bool IsConfirmed(const ReadPoint& point, Isolation isolation, ReadSource source);
   absl::StatusOr<bool> KnowsEnough(Isolation isolation);
   void ReadIfLeading(ReadPoint from, size_t max_bytes, Isolation isolation, Markers markers,
                      ReadDone done);

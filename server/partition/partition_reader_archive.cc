@@ -7,6 +7,24 @@
 
 namespace varve::server {
 
+bool PartitionReader::IsArchived(Offset offset) const {
+  return !replica_.stopped() && replica_.archived() != nullptr && offset >= replica_.log_start() &&
+         offset < replica_.local_start();
+}
+
+void PartitionReader::Prefetch(Offset offset) {
+  if (replica_.archive() == nullptr) return;
+  replica_.archive()->Prefetch(
+      {replica_.group(), replica_.archived(), offset, replica_.local_start()});
+}
+
+std::optional<ReadOutcome> PartitionReader::SkipArchived(ReadPoint from, Isolation isolation,
+                                                         ReadSource source) {
+  if (damage_ != nullptr && damage_->at == from.offset) return std::nullopt;
+  if (!IsConfirmed(from, isolation, source)) return std::nullopt;
+  return NothingAt({from.offset, replica_.leader_epoch()});
+}
+
 void PartitionReader::ReadArchived(PendingRead pending) {
   if (replica_.archive() == nullptr)
     return replica_.shard().Post(

@@ -6,11 +6,13 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/throttle.h"
 #include "server/partition/partition_reader.h"
 #include "server/service/batch_intake.h"
+#include "server/service/download_patience.h"
 #include "server/service/fetch_wait.h"
 #include "server/service/local_service.h"
 #include "server/service/plain_decoder.h"
@@ -64,6 +66,8 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   struct Place {
     size_t item;  // in the request
     GroupId group;
+    bool archived = false;
+    bool skippable = false;  // Its result stands, if the read is not waited for.
   };
   struct ShardPlaces {
     Executor* shard;
@@ -110,15 +114,10 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     for (; next < shards_.size(); ++next) {
       if (!shards_[next].shard->InExecutor())
         return shards_[next].shard->Post([self = shared_from_this(), next] { self->Survey(next); });
-      for (const Place& place : shards_[next].places) {
-        const FetchPartition& asked = request_.partitions[place.item];
-        std::optional<ReadOutcome> nothing;
-        if (Partition* partition = parts_.host.Find(place.group))
-          nothing = partition->reader().ReadAtEnd({asked.offset, asked.leader_epoch},
-                                                  request_.isolation, asked.source);
-        nothing ? Take(place.item, *std::move(nothing)) : to_read_.push_back(place);
-      }
+      for (Place& place : shards_[next].places)
+        if (MustRead(place)) to_read_.push_back(place);
     }
+    if (std::ranges::any_of(to_read_, &Place::skippable)) WatchLocalPartitions();
     // Clients rotate their partitions, and rely on the first with records being read.
     if (to_read_.size() <= kMostReadsInOrder)
       std::ranges::sort(to_read_, {}, &Place::item);
@@ -126,6 +125,40 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
       std::rotate(to_read_.begin(), std::ranges::min_element(to_read_, {}, &Place::item),
                   to_read_.end());
     ReadNext();
+  }
+
+  // On the partition's shard.
+  bool MustRead(Place& place) {
+    Partition* const partition = parts_.host.Find(place.group);
+    if (partition == nullptr) return true;
+    PartitionReader& reader = partition->reader();
+    const FetchPartition& asked = request_.partitions[place.item];
+    const ReadPoint from{asked.offset, asked.leader_epoch};
+    if (auto nothing = reader.ReadAtEnd(from, request_.isolation, asked.source)) {
+      Take(place.item, *std::move(nothing));
+      return false;
+    }
+    place.archived = reader.IsArchived(from.offset);
+    if (!place.archived) return true;
+    if (auto nothing = reader.SkipArchived(from, request_.isolation, asked.source)) {
+      Take(place.item, *std::move(nothing));
+      place.skippable = true;
+      reader.Prefetch(from.offset);
+    }
+    return true;
+  }
+
+  void WatchLocalPartitions() {
+    auto local = Positions([this](const Place& place) {
+      return place.archived ? std::nullopt : std::optional(request_.partitions[place.item].offset);
+    });
+    if (local.empty()) return;
+    patience_ = std::make_shared<DownloadPatience>(parts_.host, parts_.clock, request_.isolation,
+                                                   std::move(local), answer_by_);
+  }
+
+  void EndPatience() {
+    if (const auto patience = std::exchange(patience_, nullptr)) patience->Close();
   }
 
   void Hold(size_t bytes) {
@@ -155,6 +188,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   }
 
   void WaitForMemory(const absl::Status& refusal) {
+    EndPatience();
     results_.clear();
     reply_ = {};
     Hold(0);
@@ -170,35 +204,49 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   }
 
   void ReadNext() {
-    if (pending_->answered()) return;
-    if (next_read_ == to_read_.size()) return EndRound();
-    const Place place = to_read_[next_read_++];
-    ReadOne(place.item, place.group);
+    if (pending_->answered()) return EndPatience();
+    while (next_read_ < to_read_.size())
+      if (ReadOne(to_read_[next_read_++])) return;
+    EndPatience();
+    EndRound();
   }
 
-  void ReadOne(size_t item, GroupId group) {
-    const FetchPartition& asked = request_.partitions[item];
+  // Returns false if the partition is skipped. Otherwise the round goes on in another task.
+  bool ReadOne(Place place) {
+    const FetchPartition& asked = request_.partitions[place.item];
     const size_t share = std::max<size_t>(max_bytes_ / request_.partitions.size(), 1);
     const size_t wanted = asked.max_bytes == 0 ? share : asked.max_bytes;
     size_t limit = full_ ? 0 : std::min(wanted, max_bytes_ - bytes_);
     if (limit > 0 && !request_.plain_records) {
       if (const absl::Status held = HoldAtLeast(bytes_ + limit); !held.ok()) {
-        if (bytes_ == 0) return WaitForMemory(held);
+        if (bytes_ == 0) {
+          WaitForMemory(held);
+          return true;
+        }
         full_ = true;  // The reply leaves with what it has.
         limit = 0;
       }
     }
-    parts_.host.With(group,
-                     [self = shared_from_this(), item, limit, group, source = asked.source,
-                      from = ReadPoint{asked.offset, asked.leader_epoch}](Partition* partition) {
-                       const auto take = [self, item](absl::StatusOr<ReadOutcome> outcome) {
-                         self->Take(item, std::move(outcome));
-                         if (self->KeepWhatWasRead(self->bytes_)) self->ReadNext();
-                       };
-                       if (partition == nullptr) return take(self->parts_.host.WhyMissing(group));
-                       partition->reader().Read(from, limit, self->request_.isolation,
-                                                self->request_.markers, take, source);
-                     });
+    const auto patience = place.skippable ? patience_ : nullptr;
+    if (patience && !patience->BeginRead([weak = weak_from_this()] {
+          const auto self = weak.lock();
+          if (self && self->KeepWhatWasRead(self->bytes_)) self->ReadNext();
+        }))
+      return false;
+    auto take = [self = shared_from_this(), item = place.item,
+                 patience](absl::StatusOr<ReadOutcome> outcome) {
+      if (patience && !patience->EndRead()) return;
+      self->Take(item, std::move(outcome));
+      if (self->KeepWhatWasRead(self->bytes_)) self->ReadNext();
+    };
+    // `take` keeps this call alive.
+    parts_.host.With(place.group, [this, &asked, limit, group = place.group,
+                                   take = std::move(take)](Partition* partition) {
+      if (partition == nullptr) return take(parts_.host.WhyMissing(group));
+      partition->reader().Read({asked.offset, asked.leader_epoch}, limit, request_.isolation,
+                               request_.markers, take, asked.source);
+    });
+    return true;
   }
 
   // Only the first batch of all may exceed the limit.
@@ -239,14 +287,24 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     Wait();
   }
 
-  void Wait() {
+  // `offset_of` gives the offset to wait beyond, or nothing for a partition that is left out.
+  std::vector<std::vector<FetchWait::Position>> Positions(
+      absl::FunctionRef<std::optional<Offset>(const Place&)> offset_of) const {
     std::vector<std::vector<FetchWait::Position>> positions;
     for (const ShardPlaces& shard : shards_) {
       positions.emplace_back().reserve(shard.places.size());
-      for (const auto& [item, group] : shard.places)
-        positions.back().push_back(
-            {group, results_[item].next_offset, request_.partitions[item].source});
+      for (const Place& place : shard.places)
+        if (const std::optional<Offset> offset = offset_of(place))
+          positions.back().push_back(
+              {place.group, *offset, request_.partitions[place.item].source});
+      if (positions.back().empty()) positions.pop_back();
     }
+    return positions;
+  }
+
+  void Wait() {
+    auto positions =
+        Positions([this](const Place& place) { return results_[place.item].next_offset; });
     // Read again when there is enough: a fetch that waits holds nothing.
     results_.clear();
     Hold(0);
@@ -322,6 +380,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
   std::vector<ShardPlaces> shards_;
   std::vector<Place> to_read_;
   size_t next_read_ = 0;
+  std::shared_ptr<DownloadPatience> patience_;
   FetchReply reply_;
   std::optional<PlainDecoder> decoder_;
   size_t bytes_ = 0;

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/throttle.h"
+#include "server/partition/partition_reader.h"
 #include "server/service/batch_intake.h"
 
 namespace varve::server {
@@ -50,6 +51,8 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
 
  private:
   enum class Phase : uint8_t { kResolving, kReady, kReading, kWaiting };
+  // kDownloaded: archived records that were read in vain, and are in the download cache.
+  enum class Tier : uint8_t { kLocal, kArchived, kDownloaded };
   struct Handle {
     GroupId group;
     TopicRef topic;
@@ -57,6 +60,7 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
     uint64_t generation = 0;
     uint64_t use = 0;
     Phase phase = Phase::kResolving;
+    Tier tier = Tier::kLocal;  // of `next`, as far as is known
     ReadPoint next;
     LogBounds bounds;
     std::optional<Partition::WaiterId> waiter;  // while the phase is kWaiting
@@ -69,6 +73,13 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
     uint64_t generation;
     uint64_t use;
   };
+  // Partitions that take turns, with one read in flight.
+  struct Lane {
+    size_t read_bytes;              // to reserve; more while a larger batch waits for memory
+    std::deque<Ticket> ready = {};  // stale ones among them
+    bool reading = false;           // or waiting for memory to read
+    MemoryPermit memory = {};
+  };
 
   Executor& home() { return parts_.host.ShardOf(kMetadataGroup); }
   Handle* Find(Ticket ticket);    // null when stale or closed; mutex_ held
@@ -80,14 +91,19 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   void RefusePosted(SubscribeEvents::Request request, uint32_t id, uint64_t generation,
                     absl::Status why);
   void Pump();
-  void OnRead(Ticket ticket, absl::StatusOr<ReadOutcome> outcome);
-  void Deliver(Ticket ticket, Handle& handle, ReadOutcome outcome);
+  void PumpLane(Lane& lane);  // mutex_ held
+  void Read(Lane& lane, Ticket ticket, const Handle& handle);
+  // Without an outcome, the partition only moves to the lane of its tier.
+  void OnRead(Lane& lane, Ticket ticket, Tier tier,
+              std::optional<absl::StatusOr<ReadOutcome>> outcome);
+  [[nodiscard]] bool HasCredit() const { return credit_.bytes > 0 && credit_.records > 0; }
+  void Deliver(Lane& lane, Ticket ticket, Handle& handle, ReadOutcome outcome);
   void AwaitMore(Ticket ticket, const Handle& handle);
   void StopWaiting(Handle& handle);                                       // mutex_ held
   absl::StatusOr<Handle> NewHandle(const SubscribePartition& partition);  // mutex_ held
   // False when there is none; Pump then runs again later. mutex_ held.
-  bool ReserveForRead(size_t bytes);
-  void PauseReading(Nanos pause);  // mutex_ held
+  bool ReserveForRead(Lane& lane, size_t bytes);
+  void PauseReading(Lane& lane, Nanos pause);  // mutex_ held
   void ReviewRights();
   void OnProgressTimer();
 
@@ -102,10 +118,8 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   SessionCredit credit_;
   std::map<uint32_t, Handle> handles_;
   uint64_t last_use_ = 0;
-  std::deque<Ticket> ready_;  // stale ones among them
-  bool reading_ = false;      // or waiting for memory to read
-  MemoryPermit read_memory_;
-  size_t read_bytes_ = message_bytes_;  // to reserve; more while a larger batch waits for memory
+  Lane local_{message_bytes_};
+  Lane archived_{message_bytes_};
   TimerId progress_timer_;
   std::unique_ptr<Registration> rights_watch_;
 };
@@ -119,9 +133,12 @@ LocalSubscribeSession::Shared::Handle* LocalSubscribeSession::Shared::Find(Ticke
 // Each use has at most one ticket here. A client that seeks without ever reading makes them stale:
 // they go before they are many.
 void LocalSubscribeSession::Shared::PushReady(Ticket ticket) {
-  if (ready_.size() > 2 * handles_.size() + 64)
-    std::erase_if(ready_, [&](const Ticket& t) { return Find(t) == nullptr; });
-  ready_.push_back(ticket);
+  Handle& handle = *Find(ticket);
+  handle.phase = Phase::kReady;
+  std::deque<Ticket>& ready = (handle.tier == Tier::kArchived ? archived_ : local_).ready;
+  if (ready.size() > 2 * handles_.size() + 64)
+    std::erase_if(ready, [&](const Ticket& t) { return Find(t) == nullptr; });
+  ready.push_back(ticket);
 }
 
 // --- From the door
@@ -202,6 +219,7 @@ void LocalSubscribeSession::Shared::Seek(uint32_t id, uint64_t generation, Posit
   at->second.generation = generation;
   at->second.use = ++last_use_;
   at->second.phase = Phase::kResolving;
+  at->second.tier = Tier::kLocal;
   at->second.next = NamedPoint(to, leader_epoch, at->second.next);
   const GroupId group = at->second.group;
   const Ticket ticket{id, generation, at->second.use};
@@ -224,7 +242,8 @@ void LocalSubscribeSession::Shared::Close() {
   events_ = nullptr;
   for (auto& [id, handle] : handles_) StopWaiting(handle);
   handles_.clear();
-  ready_.clear();
+  local_.ready.clear();
+  archived_.ready.clear();
   permit_ = MemoryPermit();
   rights_watch_.reset();
   home().Cancel(progress_timer_);
@@ -272,7 +291,6 @@ void LocalSubscribeSession::Shared::OnResolved(Ticket ticket, absl::StatusOr<Res
     if (handle == nullptr) return;
     handle->next = {found->offset, leader_epoch};
     handle->bounds = found->bounds;
-    handle->phase = Phase::kReady;
     PushReady(ticket);
     events_->OnOpened(ticket.id, ticket.generation,
                       {handle->topic->id, found->offset, found->bounds, leader_epoch});
@@ -302,24 +320,24 @@ void LocalSubscribeSession::Shared::End(Ticket ticket, absl::Status why) {
   events_->OnEnd(ticket.id, ticket.generation, node.mapped().next, std::move(why));
 }
 
-bool LocalSubscribeSession::Shared::ReserveForRead(size_t bytes) {
-  read_memory_ = MemoryPermit();
+bool LocalSubscribeSession::Shared::ReserveForRead(Lane& lane, size_t bytes) {
+  lane.memory = MemoryPermit();
   auto reserved = parts_.gate.Reserve(context_.client, MemoryUse::kReplies, bytes);
   if (reserved.ok()) {
-    read_memory_ = *std::move(reserved);
+    lane.memory = *std::move(reserved);
     return true;
   }
-  PauseReading(kReadMemoryPause);
+  PauseReading(lane, kReadMemoryPause);
   return false;
 }
 
-void LocalSubscribeSession::Shared::PauseReading(Nanos pause) {
-  reading_ = true;
-  home().RunAt(parts_.clock.Now() + pause, [weak = weak_from_this()] {
+void LocalSubscribeSession::Shared::PauseReading(Lane& lane, Nanos pause) {
+  lane.reading = true;
+  home().RunAt(parts_.clock.Now() + pause, [weak = weak_from_this(), &lane] {
     const auto self = weak.lock();
     if (!self) return;
     std::unique_lock lock(self->mutex_);
-    self->reading_ = false;
+    lane.reading = false;
     lock.unlock();
     self->Pump();
   });
@@ -345,67 +363,85 @@ void LocalSubscribeSession::Shared::ReviewRights() {
   }
 }
 
-// Begins the next read if credit, data and the turn are there. Any thread; mutex_ not held.
+// Begins the next reads if credit, data and the turn are there. Any thread; mutex_ not held.
 void LocalSubscribeSession::Shared::Pump() {
-  std::unique_lock lock(mutex_);
-  while (!reading_ && credit_.bytes > 0 && credit_.records > 0 && !ready_.empty()) {
+  const std::lock_guard lock(mutex_);
+  PumpLane(local_);
+  PumpLane(archived_);
+}
+
+void LocalSubscribeSession::Shared::PumpLane(Lane& lane) {
+  while (!lane.reading && HasCredit() && !lane.ready.empty()) {
     if (const Nanos pause = throttle_.Pause(); pause > 0)
-      return PauseReading(std::min(pause, kQuotaRecheck));
-    const Ticket ticket = ready_.front();
-    ready_.pop_front();
+      return PauseReading(lane, std::min(pause, kQuotaRecheck));
+    const Ticket ticket = lane.ready.front();
+    lane.ready.pop_front();
     Handle* handle = Find(ticket);
     if (handle == nullptr || handle->phase != Phase::kReady) continue;
-    if (!ReserveForRead(read_bytes_)) return ready_.push_front(ticket);
+    if (!ReserveForRead(lane, lane.read_bytes)) return lane.ready.push_front(ticket);
     handle->phase = Phase::kReading;
-    reading_ = true;
-    parts_.host.With(handle->group, [self = shared_from_this(), ticket, group = handle->group,
-                                     from = handle->next](Partition* partition) {
-      if (partition == nullptr) return self->OnRead(ticket, self->parts_.host.WhyMissing(group));
-      partition->Read(from, self->message_bytes_, self->isolation_,
-                      [self, ticket](absl::StatusOr<ReadOutcome> outcome) {
-                        self->OnRead(ticket, std::move(outcome));
-                      });
-    });
+    lane.reading = true;
+    Read(lane, ticket, *handle);
   }
 }
 
-void LocalSubscribeSession::Shared::OnRead(Ticket ticket, absl::StatusOr<ReadOutcome> outcome) {
+void LocalSubscribeSession::Shared::Read(Lane& lane, Ticket ticket, const Handle& handle) {
+  parts_.host.With(handle.group, [self = shared_from_this(), &lane, ticket, group = handle.group,
+                                  from = handle.next, assumed = handle.tier](Partition* partition) {
+    if (partition == nullptr)
+      return self->OnRead(lane, ticket, assumed, self->parts_.host.WhyMissing(group));
+    const Tier tier = partition->reader().IsArchived(from.offset) ? Tier::kArchived : Tier::kLocal;
+    if (tier == Tier::kArchived && assumed == Tier::kLocal) {
+      partition->reader().Prefetch(from.offset);
+      return self->OnRead(lane, ticket, tier, std::nullopt);
+    }
+    partition->Read(from, self->message_bytes_, self->isolation_,
+                    [self, &lane, ticket, tier](absl::StatusOr<ReadOutcome> outcome) {
+                      self->OnRead(lane, ticket, tier, std::move(outcome));
+                    });
+  });
+}
+
+void LocalSubscribeSession::Shared::OnRead(Lane& lane, Ticket ticket, Tier tier,
+                                           std::optional<absl::StatusOr<ReadOutcome>> outcome) {
   {
     std::lock_guard lock(mutex_);
-    reading_ = false;
+    lane.reading = false;
     if (Handle* handle = Find(ticket); handle != nullptr) {
-      if (!outcome.ok())
-        End(ticket, outcome.status());
+      handle->tier = tier;
+      if (!outcome)
+        PushReady(ticket);
+      else if (!outcome->ok())
+        End(ticket, outcome->status());
       else
-        Deliver(ticket, *handle, std::move(*outcome));
+        Deliver(lane, ticket, *handle, **std::move(outcome));
     }
-    read_memory_ = MemoryPermit();  // the listener counts the message from here on
+    lane.memory = MemoryPermit();  // the listener counts the message from here on
   }
   Pump();
 }
 
-void LocalSubscribeSession::Shared::Deliver(Ticket ticket, Handle& handle, ReadOutcome outcome) {
+void LocalSubscribeSession::Shared::Deliver(Lane& lane, Ticket ticket, Handle& handle,
+                                            ReadOutcome outcome) {
   size_t bytes = 0;
   for (const Entry& entry : outcome.entries) bytes += entry.header.payload_bytes;
   // A batch is sent whole, however large. Without memory for it, it is read again later.
-  if (bytes > read_bytes_ && !ReserveForRead(bytes)) {
-    read_bytes_ = bytes;
-    handle.phase = Phase::kReady;
+  if (bytes > lane.read_bytes && !ReserveForRead(lane, bytes)) {
+    lane.read_bytes = bytes;
     return PushReady(ticket);
   }
-  // Another connection has used up the quota since this read began.
-  if (bytes > 0 && throttle_.Pause() > 0) {
-    handle.phase = Phase::kReady;
+  // Another connection has used up the quota since this read began, or the other lane the credit.
+  // An archived partition then takes a turn in the local lane, which would otherwise always win.
+  if (bytes > 0 && (throttle_.Pause() > 0 || !HasCredit())) {
+    if (handle.tier == Tier::kArchived) handle.tier = Tier::kDownloaded;
     return PushReady(ticket);
   }
-  read_bytes_ = message_bytes_;
+  lane.read_bytes = message_bytes_;
   handle.bounds = outcome.bounds;
   const bool moved = outcome.next_offset > handle.next.offset;
   handle.next = {outcome.next_offset, outcome.leader_epoch};
-  if (outcome.entries.empty() && moved) {  // all that was there is hidden from this reader
-    handle.phase = Phase::kReady;
+  if (outcome.entries.empty() && moved)  // all that was there is hidden from this reader
     return PushReady(ticket);
-  }
   if (outcome.entries.empty()) {
     handle.phase = Phase::kWaiting;
     events_->OnProgress(ticket.id, ticket.generation, handle.next, handle.bounds);
@@ -418,7 +454,6 @@ void LocalSubscribeSession::Shared::Deliver(Ticket ticket, Handle& handle, ReadO
   throttle_.Charge(bytes);
   handle.cells->bytes_out.Add(bytes);
   handle.cells->records_out.Add(data.records);
-  handle.phase = Phase::kReady;
   PushReady(ticket);
   data.entries = std::move(outcome.entries);
   data.next_offset = outcome.next_offset;
@@ -438,7 +473,6 @@ void LocalSubscribeSession::Shared::AwaitMore(Ticket ticket, const Handle& handl
         std::lock_guard lock(self->mutex_);
         Handle* waiting = self->Find(ticket);
         if (waiting == nullptr || waiting->phase != Phase::kWaiting) return;
-        waiting->phase = Phase::kReady;
         waiting->waiter.reset();
         self->PushReady(ticket);
       }

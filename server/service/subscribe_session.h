@@ -12,9 +12,10 @@
 
 namespace varve::server {
 
-// One read is under way at a time, taken in turn by the partitions that have data, so that credit
-// is overdrawn by one message at most and no partition starves another. A partition at its high
-// watermark waits for the next commit and costs nothing meanwhile.
+// The partitions that have data take turns, so that none starves another. One local and one
+// archived read may be in flight, so a slow object store delays no local partition. Credit is
+// overdrawn by one message at most. A partition at its high watermark waits for the next commit and
+// costs nothing meanwhile.
 class LocalSubscribeSession final : public SubscribeSession {
  public:
   LocalSubscribeSession(const LocalServiceParts& parts, RequestContext context,

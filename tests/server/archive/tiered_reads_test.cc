@@ -127,6 +127,115 @@ TEST_F(TieredTopicTest, AFetchDownloadsForAllItsPartitionsAtOnce) {
       << "more than an index and a part in a row";
 }
 
+// "t" has archived records in a slow store, and "live" is not tiered.
+class MixedReadTest : public TieredTopicTest {
+ protected:
+  void SetUp() override {
+    Start(1);
+    WriteAndSettle(20);
+    ASSERT_TRUE(live_->CreateTopic("live", {}).ok());
+    live_->RunFor(kSecond);
+    live_->bucket().faults().delay = kSecond;
+  }
+
+  // Asks for the start of both topics.
+  void BeginFetch() {
+    FetchRequest request;
+    request.partitions = {{"t", PartitionId(0), Offset(0), 0},
+                          {"live", PartitionId(0), Offset(0), 0}};
+    reply_.reset();
+    service().Fetch(Context(), request,
+                    [this](absl::StatusOr<FetchReply> got) { reply_ = std::move(got).value(); });
+  }
+  bool Answered(Nanos within) {
+    return live_->sim.scheduler.RunUntil([this] { return reply_.has_value(); }, within);
+  }
+  BrokerService& service() { return live_->sim.node(0).broker().service(); }
+  RequestContext Context() { return live_->sim.Context(); }
+
+  std::optional<FetchReply> reply_;
+};
+
+TEST_F(MixedReadTest, LocalRecordsDoNotWaitForADownloadWhichGoesOn) {
+  ASSERT_TRUE(live_->Write({"live", "new"}).ok());
+  BeginFetch();
+  ASSERT_TRUE(Answered(20 * kMillisecond));
+  const FetchResult skipped = reply_->results[0];
+  EXPECT_EQ(skipped.status, absl::OkStatus());
+  EXPECT_EQ(skipped.next_offset, Offset(0));
+  EXPECT_EQ(skipped.bounds.high_watermark, Offset(20));
+  EXPECT_EQ(reply_->results[1].entries.size(), 1);
+  live_->RunFor(3 * kSecond);
+  BeginFetch();
+  ASSERT_TRUE(Answered(20 * kMillisecond));
+  EXPECT_EQ(reply_->results[0].entries.at(0).header.base_offset, Offset(0));
+}
+
+TEST_F(MixedReadTest, AFetchWaitsForADownloadUntilALocalRecordArrives) {
+  BeginFetch();
+  ASSERT_FALSE(Answered(200 * kMillisecond));
+  ASSERT_TRUE(live_->Write({"live", "new"}).ok());
+  EXPECT_TRUE(Answered(20 * kMillisecond));
+}
+
+TEST_F(MixedReadTest, AMissingObjectIsReportedBesideABusyLocalPartition) {
+  for (const std::string& key : live_->Keys(".index")) live_->bucket().objects().erase(key);
+  ASSERT_TRUE(live_->Write({"live", "new"}).ok());
+  BeginFetch();
+  live_->RunFor(3 * kSecond);
+  live_->bucket().faults().delay = 100 * kMillisecond;
+  BeginFetch();
+  ASSERT_TRUE(Answered(kSecond));
+  EXPECT_EQ(ReasonOf(reply_->results[0].status), Reason::DATA_LOSS);
+  EXPECT_EQ(reply_->results[1].entries.size(), 1);
+}
+
+struct SubscribedOffsets final : SubscribeEvents {
+  void OnOpened(uint32_t, uint64_t, const Opened&) override {}
+  void OnData(uint32_t handle, uint64_t, Data data) override {
+    EXPECT_EQ(data.entries.front().header.base_offset, next[handle]);
+    next[handle] = data.next_offset;
+    ++messages;
+  }
+  void OnProgress(uint32_t, uint64_t, const ReadPoint&, const LogBounds&) override {}
+  void OnRefused(Request, uint32_t, uint64_t, absl::Status why) override { ADD_FAILURE() << why; }
+  void OnEnd(uint32_t, uint64_t, const ReadPoint&, absl::Status why) override {
+    ADD_FAILURE() << why;
+  }
+  std::array<Offset, 2> next = {};
+  int messages = 0;
+};
+
+TEST_F(MixedReadTest, ASubscriptionDeliversLocalRecordsDuringADownload) {
+  SubscribedOffsets seen;
+  const auto session = service().OpenSubscribe(Context(), {}, seen).value();
+  session->AddCredit({1 << 30, 1 << 30});
+  session->Add({0, "t", PartitionId(0), StartPosition{}});
+  session->Add({1, "live", PartitionId(0), StartPosition{}});
+  live_->RunFor(100 * kMillisecond);
+  ASSERT_TRUE(live_->Write({"live", "new"}).ok());
+  live_->RunFor(20 * kMillisecond);
+  EXPECT_EQ(seen.next, (std::array{Offset(0), Offset(1)}));
+  live_->RunFor(10 * kSecond);
+  EXPECT_EQ(seen.next[0], Offset(20));
+}
+
+TEST_F(MixedReadTest, BothTiersShareTheCreditOfASubscription) {
+  live_->bucket().faults().delay = 10 * kMillisecond;
+  for (int i = 0; i < 20; ++i) ASSERT_TRUE(live_->Write({"live", "new"}).ok());
+  SubscribedOffsets seen;
+  const auto session = service().OpenSubscribe(Context(), {1, {}, {}}, seen).value();
+  session->Add({0, "t", PartitionId(0), StartPosition{}});
+  session->Add({1, "live", PartitionId(0), StartPosition{}});
+  for (int granted = 1; granted <= 20; ++granted) {
+    session->AddCredit({1 << 20, 1});
+    live_->RunFor(100 * kMillisecond);
+    ASSERT_EQ(seen.messages, granted);
+  }
+  EXPECT_GE(seen.next[0], Offset(5));
+  EXPECT_GE(seen.next[1], Offset(5));
+}
+
 TEST_F(TieredTopicTest, ASequentialReaderDownloadsEachByteOnceInLargeRanges) {
   constexpr size_t kCacheBytes = 16 << 20;
   Start(1, Tiered({{"segment.bytes", "16000000"}}), {.interval = 0, .cache_bytes = kCacheBytes});
