@@ -149,11 +149,11 @@ class DirectoryBlockingStore final : public BlockingStore {
   absl::StatusOr<ObjectPart> Read(const std::string& path, ObjectRange range) {
     VARVE_ASSIGN_OR_RETURN(const auto file, files_.Open(path, OpenMode::kRead));
     VARVE_ASSIGN_OR_RETURN(const uint64_t size, file->Size());
-    std::string bytes(std::min<uint64_t>(range.length, size - std::min(size, range.position)), 0);
-    VARVE_ASSIGN_OR_RETURN(const size_t read,
-                           file->ReadAt(range.position, bytes.size(), bytes.data()));
-    if (read < bytes.size()) return absl::AbortedError(StrCat(path, " shrank during a read"));
-    return ObjectPart{SharedBytes::Take(std::move(bytes)), size};
+    const size_t length = std::min<uint64_t>(range.length, size - std::min(size, range.position));
+    const std::shared_ptr<char[]> bytes = std::make_shared_for_overwrite<char[]>(length);
+    VARVE_ASSIGN_OR_RETURN(const size_t read, file->ReadAt(range.position, length, bytes.get()));
+    if (read < length) return absl::AbortedError(StrCat(path, " shrank during a read"));
+    return ObjectPart{SharedBytes(bytes, {bytes.get(), length}), size};
   }
 
   // Adds the objects below `folder`, which is empty or ends with '/'.

@@ -273,8 +273,10 @@ absl::StatusOr<std::vector<ArchiveRow>> DecodeArchivePage(const ArchiveRow& page
 }
 
 // The copy keeps a reply from holding on to a whole download.
-absl::StatusOr<std::vector<Entry>> DecodeArchivedEntries(std::string_view frames, Offset from,
-                                                         Offset end, size_t max_bytes) {
+absl::StatusOr<std::vector<Entry>> DecodeArchivedEntries(const SharedBytes& download, size_t block,
+                                                         Offset from, Offset end,
+                                                         size_t max_bytes) {
+  std::string_view frames = download.view().substr(block);
   for (;;) {
     VARVE_ASSIGN_OR_RETURN(const EntryHeader header, WholeFrameAt(frames));
     if (header.next_offset() > from) break;
@@ -285,13 +287,14 @@ absl::StatusOr<std::vector<Entry>> DecodeArchivedEntries(std::string_view frames
     if (length > 0 && (next->base_offset >= end || length + next->frame_bytes() > max_bytes)) break;
     length += next->frame_bytes();
   }
-  const SharedBytes copy = SharedBytes::Copy(frames.substr(0, length));
+  SharedBytes run = download.Slice(download.size() - frames.size(), length);
+  if (length < download.size() / 2) run = SharedBytes::Copy(run.view());
   std::vector<Entry> entries;
   for (size_t at = 0; at < length; at += entries.back().frame.size()) {
-    const absl::StatusOr<EntryHeader> header = VerifiedFrameAt(copy.view().substr(at), from);
+    const absl::StatusOr<EntryHeader> header = VerifiedFrameAt(run.view().substr(at), from);
     if (!header.ok() && entries.empty()) return header.status();
     if (!header.ok()) break;
-    entries.push_back({*header, copy.Slice(at, header->frame_bytes())});
+    entries.push_back({*header, run.Slice(at, header->frame_bytes())});
     from = header->next_offset();
   }
   return entries;

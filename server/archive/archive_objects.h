@@ -80,11 +80,11 @@ absl::StatusOr<std::vector<ArchiveRow>> DecodeArchivePage(const ArchiveRow& page
 // For an index that no row describes.
 absl::StatusOr<ArchiveSpan> SpanOfSegmentIndex(std::string_view bytes);
 
-// Takes frames that begin with a block. Copies and verifies the entries from the one that holds
+// Takes frames with a block that begins at `block`. Verifies the entries from the one that holds
 // `from` up to `end`: at most `max_bytes`, but at least one. Damage behind the first ends the
-// result.
-absl::StatusOr<std::vector<Entry>> DecodeArchivedEntries(std::string_view frames, Offset from,
-                                                         Offset end, size_t max_bytes);
+// result. The entries keep at most twice their size in memory.
+absl::StatusOr<std::vector<Entry>> DecodeArchivedEntries(const SharedBytes& download, size_t block,
+                                                         Offset from, Offset end, size_t max_bytes);
 // Verifies that `frames` are exactly the entries of the block.
 absl::Status VerifyArchiveBlock(const ArchiveBlock& block, std::string_view frames);
 

@@ -223,7 +223,7 @@ absl::StatusOr<std::vector<Entry>> ArchiveReader::Decode(const std::string& part
                                                          const ArchivedRange& range,
                                                          size_t max_bytes) {
   absl::StatusOr<std::vector<Entry>> entries =
-      DecodeArchivedEntries(download.frames.view().substr(block.position - download.position),
+      DecodeArchivedEntries(download.frames, block.position - download.position,
                             std::max(range.from, block.span.base_offset), range.end, max_bytes);
   if (entries.ok()) return entries;
   cache_.Forget(part, block.position);

@@ -73,8 +73,8 @@ void PublicApi::AddLog(BrokerService& broker) {
                                                         &BrokerService::DeleteRecords);
   AddStream<v1::ProduceStreamReply>(RowOf(Rpc::kProduceStream).method,
                                     [this](auto* call) { return new ProduceStream(parts_, call); });
-  AddStream<v1::SubscribeReply>(RowOf(Rpc::kSubscribe).method,
-                                [this](auto* call) { return new SubscribeStream(parts_, call); });
+  AddStream<grpc::ByteBuffer>(RowOf(Rpc::kSubscribe).method,
+                              [this](auto* call) { return new SubscribeStream(parts_, call); });
 }
 
 void PublicApi::AddTopics(BrokerService& broker) {

@@ -7,6 +7,8 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/api/used_rights.h"
+#include "server/grpc/raw_service.h"
+#include "server/grpc/subscribe_encoding.h"
 
 namespace varve::server {
 
@@ -163,6 +165,11 @@ void SubscribeStream::Watch() {
 // --- Events
 // ---------------------------------------------------------------------------------------
 
+grpc::ByteBuffer SubscribeStream::Encode(varve::v1::SubscribeReply reply) const {
+  if (parts_.external != nullptr) parts_.external->Rewrite(&reply);
+  return EncodeReply(reply);
+}
+
 void SubscribeStream::OnOpened(uint32_t handle, uint64_t generation, const Opened& opened) {
   varve::v1::SubscribeReply reply;
   auto* out = reply.mutable_opened();
@@ -173,24 +180,22 @@ void SubscribeStream::OnOpened(uint32_t handle, uint64_t generation, const Opene
   out->set_high_watermark(opened.bounds.high_watermark.value());
   out->set_log_start(opened.bounds.log_start.value());
   out->set_leader_epoch(static_cast<uint32_t>(opened.leader_epoch.value()));
-  outgoing_.Send(std::move(reply));
+  outgoing_.Send(Encode(std::move(reply)));
 }
 
 void SubscribeStream::OnData(uint32_t handle, uint64_t generation, Data data) {
-  varve::v1::SubscribeReply reply;
-  auto* out = reply.mutable_data();
-  out->set_handle(handle);
-  out->set_generation(generation);
-  out->set_batches(JoinBatches(data.entries));
-  out->set_records(data.records);
-  out->set_next_offset(data.next_offset.value());
-  out->set_high_watermark(data.high_watermark.value());
-  out->set_leader_epoch(static_cast<uint32_t>(data.leader_epoch.value()));
+  varve::v1::SubscribeData out;
+  out.set_handle(handle);
+  out.set_generation(generation);
+  out.set_records(data.records);
+  out.set_next_offset(data.next_offset.value());
+  out.set_high_watermark(data.high_watermark.value());
+  out.set_leader_epoch(static_cast<uint32_t>(data.leader_epoch.value()));
   {
     std::lock_guard lock(credit_mutex_);
-    passed_on_bytes_ -= static_cast<int64_t>(out->batches().size());
+    for (const Entry& entry : data.entries) passed_on_bytes_ -= entry.header.payload_bytes;
   }
-  outgoing_.Send(std::move(reply));
+  outgoing_.Send(EncodeSubscribeData(out, data.entries));
 }
 
 void SubscribeStream::OnProgress(uint32_t handle, uint64_t generation, const ReadPoint& next,
@@ -203,7 +208,7 @@ void SubscribeStream::OnProgress(uint32_t handle, uint64_t generation, const Rea
   out->set_high_watermark(bounds.high_watermark.value());
   out->set_log_start(bounds.log_start.value());
   out->set_leader_epoch(static_cast<uint32_t>(next.leader_epoch.value()));
-  outgoing_.SendUnlessBehind(std::move(reply));
+  outgoing_.SendUnlessBehind(Encode(std::move(reply)));
 }
 
 void SubscribeStream::OnRefused(Request request, uint32_t handle, uint64_t generation,
@@ -215,7 +220,7 @@ void SubscribeStream::OnRefused(Request request, uint32_t handle, uint64_t gener
   out->set_handle(handle);
   out->set_generation(generation);
   EncodeStatus(why, out->mutable_error());
-  outgoing_.Send(std::move(reply));
+  outgoing_.Send(Encode(std::move(reply)));
 }
 
 void SubscribeStream::OnEnd(uint32_t handle, uint64_t generation, const ReadPoint& next,
@@ -227,7 +232,7 @@ void SubscribeStream::OnEnd(uint32_t handle, uint64_t generation, const ReadPoin
   out->set_next_offset(next.offset.value());
   out->set_leader_epoch(static_cast<uint32_t>(next.leader_epoch.value()));
   EncodeStatus(why, out->mutable_error());
-  outgoing_.Send(std::move(reply));
+  outgoing_.Send(Encode(std::move(reply)));
 }
 
 }  // namespace varve::server

@@ -15,10 +15,9 @@ namespace varve::server {
 
 // Deletes itself when the call is done. The call ends when the client half-closes, when it opens
 // nothing in time, when it leaves a message unread for a minute, or when it has lost a right.
-class SubscribeStream final
-    : public grpc::ServerBidiReactor<grpc::ByteBuffer, varve::v1::SubscribeReply>,
-      public SubscribeEvents,
-      public MovableStream {
+class SubscribeStream final : public grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>,
+                              public SubscribeEvents,
+                              public MovableStream {
  public:
   SubscribeStream(const DoorParts& parts, grpc::CallbackServerContext* call);
 
@@ -51,6 +50,7 @@ class SubscribeStream final
   bool HandleOpen(const varve::v1::SubscribeOpen& open);
   bool AddPartition(const varve::v1::SubscribePartition& partition);
   bool Fail(const absl::Status& status);
+  [[nodiscard]] grpc::ByteBuffer Encode(varve::v1::SubscribeReply reply) const;
   // Passes on what the client has granted as far as the window allows.
   void PassCredit(SessionCredit granted);
   void ArmWatch();
@@ -60,7 +60,7 @@ class SubscribeStream final
   const RequestContext context_;
   std::unique_ptr<SubscribeSession> session_;  // after open
   Incoming<varve::v1::SubscribeRequest> incoming_;
-  Outgoing<SubscribeStream, varve::v1::SubscribeReply> outgoing_;
+  Outgoing<SubscribeStream, grpc::ByteBuffer> outgoing_;
   std::mutex credit_mutex_;
   int64_t granted_bytes_ = 0;    // by the client, and not yet passed on to the session
   int64_t passed_on_bytes_ = 0;  // to the session, less what it has used

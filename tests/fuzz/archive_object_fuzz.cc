@@ -35,13 +35,14 @@ void DecodeBody(const ArchiveRow& row, std::string_view body) {
 }
 
 void DecodePart(std::string_view bytes) {
-  const auto entries = DecodeArchivedEntries(bytes, Offset(static_cast<int64_t>(bytes.size() % 3)),
-                                             Offset(100), 4096);
+  const SharedBytes download(nullptr, bytes);
+  const auto entries = DecodeArchivedEntries(
+      download, 0, Offset(static_cast<int64_t>(bytes.size() % 3)), Offset(100), 4096);
   VARVE_CHECK(!entries.ok() || !entries->empty());
   ArchiveBlock block;
   block.span.next_offset = Offset(1);
   if (VerifyArchiveBlock(block, bytes).ok())
-    VARVE_CHECK(DecodeArchivedEntries(bytes, Offset(0), Offset(1), 1).ok());
+    VARVE_CHECK(DecodeArchivedEntries(download, 0, Offset(0), Offset(1), 1).ok());
 }
 
 void DecodeAnything(std::string_view bytes) {

@@ -144,7 +144,10 @@ TEST(ArchiveFormatTest, ReadsTheStoredSamples) {
   const SegmentIndex index = DecodeSegmentIndex(segment, Sample("index")).value();
   EXPECT_NE(FindRange(index.aborted, Offset(0)), nullptr);
   EXPECT_EQ(VerifyArchiveBlock(index.blocks.at(0), Sample("part")), absl::OkStatus());
-  EXPECT_EQ(DecodeArchivedEntries(Sample("part"), Offset(0), Offset(1), 1).value().size(), 1);
+  EXPECT_EQ(DecodeArchivedEntries(SharedBytes::Take(Sample("part")), 0, Offset(0), Offset(1), 1)
+                .value()
+                .size(),
+            1);
   EXPECT_EQ(DecodeArchiveGarbage(Sample("garbage")).value(),
             (ArchiveGarbage{{segment.id, WallTime(5000)}}));
 
