@@ -8,6 +8,7 @@ namespace {
 
 // A pack is sent after the read that fills it.
 constexpr size_t kPackOvershootBytes = size_t{1} << 20;
+constexpr size_t kSmallPackBytes = size_t{1} << 20;
 
 }  // namespace
 
@@ -18,11 +19,13 @@ stored::PackSlice PackWriter::Add(std::string_view bytes) {
   stored::PackSlice slice = name_;
   slice.set_position(open_.size());
   slice.set_bytes(bytes.size());
-  // A string that grows by itself would take up to twice the pack's size.
-  if (const size_t size = open_.size() + bytes.size();
-      size > open_.capacity() && size > parts_.options.pack_bytes / 2) {
+  // A string that grows by itself would be copied again and again, and take up to twice the pack's
+  // size. The pages that a small pack does not reach cost nothing.
+  if (const size_t size = open_.size() + bytes.size(); size > open_.capacity()) {
     std::string larger;
-    larger.reserve(std::max(size, parts_.options.pack_bytes) + kPackOvershootBytes);
+    larger.reserve(size <= kSmallPackBytes
+                       ? kSmallPackBytes
+                       : std::max(size, parts_.options.pack_bytes) + kPackOvershootBytes);
     open_ = std::move(larger.append(open_));
   }
   open_ += bytes;
