@@ -12,6 +12,7 @@
 #include "server/controller/formation.h"
 #include "server/object_store/open_object_store.h"
 #include "server/process/logging.h"
+#include "server/process/time_slices.h"
 
 namespace varve::server {
 namespace {
@@ -102,8 +103,10 @@ absl::Status CheckBackupSettings(const Config& config) {
 }
 
 absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& config) {
-  if (!config.Text("object_store.url").empty())
+  if (!config.Text("object_store.url").empty()) {
+    const BackgroundThreads background;
     return OpenObjectStore(ObjectStoreSettingsOf(config));
+  }
   for (const char* key : {"backup.interval", "backup.retention", "archive.collection_interval"})
     if (!config.IsDefault(key))
       return MakeError(Reason::CONFIG_FILE_INVALID, key, " needs object_store.url");

@@ -21,6 +21,7 @@
 #include "server/process/processors.h"
 #include "server/process/queue_logs.h"
 #include "server/process/security_setup.h"
+#include "server/process/time_slices.h"
 #include "server/tls/relay.h"
 #include "storage/directory/set_aside.h"
 
@@ -119,10 +120,13 @@ void BrokerProcess::MakeExecutors() {
   executors_.storage.segments = AddExecutor("segments");
   executors_.storage.sync = AddExecutor("segment-sync");
   executors_.storage.reader = AddExecutor("cold-reader");
-  executors_.background = AddExecutor("background");
-  if (object_store_ != nullptr) {
-    executors_.backup = AddExecutor("backup");
-    executors_.archive = AddExecutor("archive");
+  {
+    const BackgroundThreads background;
+    executors_.background = AddExecutor("background");
+    if (object_store_ != nullptr) {
+      executors_.backup = AddExecutor("backup");
+      executors_.archive = AddExecutor("archive");
+    }
   }
   timers_ = AddExecutor("timers");
   executors_.storage.watch = timers_;
