@@ -26,6 +26,8 @@ import registry_clients  # noqa: E402
 WARM_UP_SECONDS = int(os.environ.get("BENCHMARK_WARM_UP_SECONDS", "180"))
 ROUNDS = int(os.environ.get("BENCHMARK_ROUNDS", "3"))
 SECONDS = int(os.environ.get("BENCHMARK_SECONDS", "8"))
+# At 2,000 records/s a broker fills a journal file in about 16 s, and syncs all partitions once for each.
+JOURNAL_CYCLE_SECONDS = 20
 TMPFS = Path(os.environ.get("BENCHMARK_TMPFS", "/dev/shm"))
 # The same for both systems. Retention bounds the space of eight partitions at about 5 GB.
 TOPIC_SETTINGS = ("retention.bytes=134217728", "segment.bytes=67108864", "min.insync.replicas=2")
@@ -146,12 +148,12 @@ def named(prefix: str, figures: Figures, *names: str) -> Figures:
     return {prefix + name: figures[name] for name in names or figures}
 
 
-def deliver(bench: Bench, system: System, rate: int, topic: str = "load") -> Figures:
+def deliver(bench: Bench, system: System, rate: int, topic: str = "load", seconds: int = SECONDS) -> Figures:
     """The latency from producer to consumer, and that of 50 bare syncs a second on the same disk meanwhile."""
     with ThreadPoolExecutor() as pool:
         bare = pool.submit(bench.perf, None, "fsync", "--dir", str(bench.directory), "--rate", "50",
-                           "--duration", f"{SECONDS + 1}s")
-        report = load(bench, system, "deliver", rate, topic=topic)
+                           "--duration", f"{seconds + 1}s")
+        report = load(bench, system, "deliver", rate, seconds, topic)
     return {"p50 ms": report["p50_ms"], "p99 ms": report["p99_ms"], "CPU s/GB": report["CPU s/GB"],
             "bare sync p99 ms": bare.result()["latency_us"]["p99"] / 1e3}
 
@@ -216,7 +218,7 @@ def kafka_partitions(bench: Bench) -> Figures:
         create_varve_topic(cluster, "thousand", 1000)
         load(bench, varve, "produce", 2000, topic="thousand")  # The first record of a partition creates its files.
         figures = named("8 partitions: ", deliver(bench, varve, 2000))
-        figures |= named("1,000 partitions: ", deliver(bench, varve, 2000, "thousand"))
+        figures |= named("1,000 partitions: ", deliver(bench, varve, 2000, "thousand", JOURNAL_CYCLE_SECONDS))
         # The client's queue is too small to fill a batch for each partition.
         report = load(bench, varve, "produce", 0, topic="hundred", settings=("linger.ms=100",))
         figures |= named("100 partitions: ", report, "MB/s", "CPU s/GB")

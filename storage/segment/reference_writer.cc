@@ -13,9 +13,9 @@ namespace varve::storage {
 namespace {
 
 // Each segment costs a sync, and the journal needs only one per commit. A round therefore syncs the
-// segments with the most bytes, and more only if each saves the journal half a commit.
+// segments with the most bytes, and more only if each saves the journal a quarter of a commit.
 constexpr size_t kSegmentsPerRound = 8;
-constexpr size_t kAlwaysWorthASync = limits::kMaxCommitBytes / 2;
+constexpr size_t kAlwaysWorthASync = limits::kMaxCommitBytes / 4;
 // A sync waits for all that the device has cached, so small appends need that to stay little.
 constexpr size_t kBytesPerSlice = 768 * limits::kKiB;
 constexpr int kCarefulSlices = 16;
