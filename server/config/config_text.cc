@@ -8,7 +8,7 @@ namespace varve::server {
 namespace {
 
 std::string Padded(std::string text, size_t width) {
-  if (text.size() < width) text.append(width - text.size(), ' ');
+  if (text.size() < width) text.resize(width, ' ');
   return text;
 }
 

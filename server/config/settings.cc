@@ -322,7 +322,8 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "32MiB",
      .min = 0,
      .max = 256 * kGiB,
-     .description = "Memory for recently written entries, kept for consumers that keep up."},
+     .description = "Memory for recently written entries, kept for consumers that keep up. Half as "
+                    "much again holds what is read ahead for other consumers."},
     {.key = "storage.reference_bytes",
      .type = SettingType::kBytes,
      .initial = "64KiB",

@@ -280,8 +280,8 @@ absl::StatusOr<Checkpoint> LocalDirectory::TakeJournal(bool fresh) {
 // -----------------------------------------------------------------------------------------
 
 LogParts LocalDirectory::Parts() {
-  return {*journal_,          writer_, *references_, cache_,   budget_,   reserve_,
-          *executors_.reader, clock_,  compactions_, context_, scrubber_, pacer_};
+  return {*journal_, writer_,      *references_, cache_,    budget_, reserve_,   *executors_.reader,
+          clock_,    compactions_, context_,     scrubber_, pacer_,  read_ahead_};
 }
 
 std::vector<std::shared_ptr<ReplicaFiles>> LocalDirectory::Replicas() const {

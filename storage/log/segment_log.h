@@ -9,6 +9,7 @@
 #include "storage/disk/dirty_budget.h"
 #include "storage/disk/read_pacer.h"
 #include "storage/log/log_compaction.h"
+#include "storage/log/read_ahead.h"
 #include "storage/log/scrubber.h"
 #include "storage/log/staged_log.h"
 #include "storage/partition_log.h"
@@ -32,6 +33,7 @@ struct LogParts {
   SegmentContext context;
   std::shared_ptr<Scrubber> scrubber;  // runs on `reader`
   std::shared_ptr<ReadPacer> pacer;
+  std::shared_ptr<ReadAhead> ahead;
 };
 
 // Shard-confined like every PartitionLog; the files behind it (ReplicaFiles) outlive it until what

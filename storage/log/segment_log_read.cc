@@ -159,6 +159,67 @@ absl::StatusOr<ReadResult> ReadBlocking(const std::shared_ptr<ReplicaFiles>& rep
   }
 }
 
+struct PacedResult {
+  absl::StatusOr<ReadResult> result;
+  MonoTime until;  // The reader gets it no earlier.
+};
+
+// A read by offset of entries that have left the cache.
+struct OffsetRead {
+  std::shared_ptr<ReplicaFiles> files;
+  std::shared_ptr<Scrubber> scrubber;
+  std::shared_ptr<ReadPacer> pacer;
+  std::shared_ptr<ReadAhead> ahead;
+  Executor& reader;
+  const Clock& clock;
+  Index start;
+  Offset offset;
+  Index through;
+  size_t max_bytes;
+
+  [[nodiscard]] uint64_t Changes() const {
+    const std::lock_guard lock(files->mutex);
+    return files->truncations + files->trims;
+  }
+
+  // On the reader's executor.
+  [[nodiscard]] PacedResult FromFiles() const {
+    const MonoTime begun = clock.Now();
+    auto result = ReadBlocking(files, *scrubber, start, offset, through, max_bytes);
+    const MonoTime now = clock.Now();
+    const Nanos wait = result.ok() ? pacer->WaitAfterRead(BytesRead(*result), begun, now) : 0;
+    return {std::move(result), now + wait};
+  }
+
+  // The run may have been read for another reader, with other limits.
+  [[nodiscard]] std::optional<PacedResult> TakeAhead() const {
+    std::optional<ReadAhead::Run> run = ahead->Take(files->group, offset);
+    if (!run || run->log.lock() != files || run->changes != Changes()) return std::nullopt;
+    ReadResult result{std::move(run->entries)};
+    if (BytesRead(result) > max_bytes || result.entries.back().header.first_index > through)
+      return std::nullopt;
+    return PacedResult{std::move(result), run->paced_until};
+  }
+
+  // Reads what follows `got` ahead, unless the reader is being held back.
+  void Continue(const PacedResult& got) const {
+    if (!got.result.ok() || got.result->entries.empty() || got.until > clock.Now()) return;
+    const EntryHeader& last = got.result->entries.back().header;
+    if (!ahead->IsBacklog(BytesRead(*got.result), max_bytes) || last.last_index >= through) return;
+    OffsetRead next = *this;
+    next.offset = last.next_offset();
+    if (!ahead->Reserve(files->group, next.offset, max_bytes)) return;
+    reader.Post([next] {
+      ReadAhead::Run run{next.files, next.Changes()};
+      if (PacedResult read = next.FromFiles(); read.result.ok()) {
+        run.entries = std::move(read.result->entries);
+        run.paced_until = read.until;
+      }
+      next.ahead->Fill(next.files->group, next.offset, std::move(run));
+    });
+  }
+};
+
 absl::StatusOr<std::optional<TimeLookup>> FindTimeBlocking(
     const std::shared_ptr<ReplicaFiles>& replica, Scrubber& scrubber, WallTime time,
     Index through) {
@@ -268,19 +329,34 @@ void SegmentLog::ReadOffset(Offset offset, Index through, size_t max_bytes, Read
       return answer(ReadResult{TakeCached(files_->cache, from, through, offset, max_bytes)});
     }
   }
-  parts_.reader.Post([files = files_, scrubber = parts_.scrubber, &shard = shard_, self = self_,
-                      pacer = parts_.pacer, &clock = parts_.clock, offset, through, max_bytes,
-                      start = files_->scalars.start.index, done = std::move(done)]() mutable {
-    const MonoTime begun = clock.Now();
-    auto result = ReadBlocking(files, *scrubber, start, offset, through, max_bytes);
-    const MonoTime now = clock.Now();
-    const Nanos wait = result.ok() ? pacer->WaitAfterRead(BytesRead(*result), begun, now) : 0;
-    // Delaying the answer holds back this consumer, and no read that is queued behind it.
-    auto deliver = [self, done = std::move(done), result = std::move(result)]() mutable {
+  const OffsetRead read{files_,
+                        parts_.scrubber,
+                        parts_.pacer,
+                        parts_.ahead,
+                        parts_.reader,
+                        parts_.clock,
+                        files_->scalars.start.index,
+                        offset,
+                        through,
+                        max_bytes};
+  // Delaying the answer holds back this consumer, and no read that is queued behind it.
+  auto reply = [&shard = shard_, &clock = parts_.clock, self = self_,
+                done = std::move(done)](PacedResult paced) mutable {
+    auto deliver = [self, done = std::move(done), result = std::move(paced.result)]() mutable {
       if (*self != nullptr) done(std::move(result));
     };
-    if (wait == 0) return shard.Post(std::move(deliver));
-    shard.RunAt(now + wait, std::move(deliver));
+    if (paced.until <= clock.Now()) return shard.Post(std::move(deliver));
+    shard.RunAt(paced.until, std::move(deliver));
+  };
+  if (std::optional<PacedResult> ready = read.TakeAhead()) {
+    read.Continue(*ready);
+    return reply(*std::move(ready));
+  }
+  parts_.reader.Post([read, reply = std::move(reply)]() mutable {
+    std::optional<PacedResult> result = read.TakeAhead();
+    if (!result) result = read.FromFiles();
+    read.Continue(*result);
+    reply(*std::move(result));
   });
 }
 
