@@ -7,9 +7,8 @@
 namespace varve::server {
 namespace {
 
-std::string Padded(std::string text, size_t width) {
-  if (text.size() < width) text.resize(width, ' ');
-  return text;
+std::string Padded(const std::string& text, size_t width) {
+  return text + std::string(text.size() < width ? width - text.size() : 0, ' ');
 }
 
 std::string_view NameOf(SettingType type) {
