@@ -111,6 +111,20 @@ TEST_F(TieredHistoryTest, ABrokerFromAnImageKeepsATopicThatItNeverKnew) {
   ExpectHeld(archived);
 }
 
+// These keys are a stored format.
+TEST_F(TieredHistoryTest, AClaimAndAHoldOfLevel8AreUnderstood) {
+  for (const char* sample : {"owner/900-17-0-123456789", "owner/hold"}) {
+    Start(1);
+    WriteAndSettle(20);
+    const std::vector<std::string> archived = live_->Keys(".index");
+    const std::string generation = live_->sim.node(0).broker().catalogue().generation().ToString();
+    live_->bucket().objects()[StrCat("archive/", generation, "/", sample)] = "sample";
+    live_->RunFor(kSecond);
+    ASSERT_TRUE(live_->Trim("t", Offset(12)).ok());
+    ExpectHeld(archived);
+  }
+}
+
 TEST_F(TieredHistoryTest, ACloneDeletesNothingThatTheRunningOriginalNames) {
   Start(1);
   WriteAndSettle(40);
