@@ -72,7 +72,7 @@ class PartitionReader {
   void WakeAllReaders();
   // Retries the calls that wait for the transaction state. Call when that state changes.
   void ReadAgain();
-  // Reports an archived segment that a recent read found missing or damaged.
+  // Reports a recent read of archived records that failed.
   void AddConditions(std::vector<Condition>* out) const;
   // Answers everything in flight with SHUTTING_DOWN.
   void Stop();
@@ -86,12 +86,14 @@ class PartitionReader {
     Offset end;  // the reader's end of the log when the read began
     ReadDone done;
     ReadSource source;
+    bool archived = false;
   };
 
-  struct ArchiveDamage {
+  struct ArchiveFailure {
     Offset at;
     MonoTime seen;
     std::string cause;
+    bool damage;  // rather than an outage
   };
 
   [[nodiscard]] absl::Status CheckServing() const;
@@ -108,6 +110,8 @@ class PartitionReader {
                      ReadDone done);
   void FinishRead(uint64_t read, absl::StatusOr<storage::ReadResult> result);
   void ReadArchived(PendingRead pending);
+  void FinishArchivedReads(Offset from, size_t max_bytes, absl::StatusOr<ArchivedEntries> result);
+  void NoteArchivedRead(Offset from, const absl::Status& status);
   // `outcomes` tells which transactions among the entries were aborted.
   void Deliver(PendingRead pending, std::vector<Entry> entries, const StateItems& outcomes);
   void ReadAnew(PendingRead pending);
@@ -123,7 +127,7 @@ class PartitionReader {
   // The log drops its callbacks when it is destroyed, so calls in flight are kept here for Stop.
   std::map<uint64_t, PendingRead> reads_;
   LogSearch search_;
-  std::unique_ptr<ArchiveDamage> damage_;
+  std::unique_ptr<ArchiveFailure> failure_;
   std::map<raft::ReadId, ConfirmDone> barriers_;
   uint64_t last_read_ = 0;
   std::vector<Task> state_readers_;  // retried when more of the derived state is known

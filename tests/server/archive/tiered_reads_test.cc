@@ -171,6 +171,18 @@ TEST_F(MixedReadTest, LocalRecordsDoNotWaitForADownloadWhichGoesOn) {
   EXPECT_EQ(reply_->results[0].entries.at(0).header.base_offset, Offset(0));
 }
 
+TEST_F(MixedReadTest, ReadsThatWereGivenUpAreDecodedOnce) {
+  ASSERT_TRUE(live_->Write({"live", "new"}).ok());
+  for (int i = 0; i < 20; ++i) {
+    BeginFetch();
+    ASSERT_TRUE(Answered(20 * kMillisecond));
+  }
+  live_->RunFor(3 * kSecond);
+  const uint64_t decoded = live_->sim.node(0).broker().archive_metrics().read_bytes.value();
+  EXPECT_GT(decoded, 30'000);
+  EXPECT_LT(decoded, 40'000) << "more than one part";
+}
+
 TEST_F(MixedReadTest, AFetchWaitsForADownloadUntilALocalRecordArrives) {
   BeginFetch();
   ASSERT_FALSE(Answered(200 * kMillisecond));
@@ -284,8 +296,10 @@ TEST_F(TieredTopicTest, AStartWithoutTheMountGivesARetriableError) {
   const absl::Status status = FetchOnce(Offset(0)).status;
   EXPECT_EQ(ReasonOf(status), Reason::OFFSET_NOT_AVAILABLE) << status;
   EXPECT_THAT(std::string(MessageOf(status)), HasSubstr("mount it"));
+  EXPECT_THAT(ConditionOfLeader(ConditionCode::kArchiveFailing), HasSubstr("mount it"));
   live_->bucket().objects() = std::move(mounted);
   EXPECT_EQ(live_->Values("t"), values_);
+  EXPECT_EQ(ConditionOfLeader(ConditionCode::kArchiveFailing), "");
 }
 
 TEST_F(TieredTopicTest, AMissingOrDamagedObjectIsNamedUntilItIsBack) {
