@@ -209,10 +209,16 @@ bool ArchiveCollector::MayBeInPoint(const ArchiveId& id, WallTime since) const {
   return points_->front().from <= since + margin_ms_;
 }
 
+// A leader has one salt, so another salt in its term is from another history.
+bool ArchiveCollector::MayBeInFlight(const ArchiveId& id) const {
+  if (!turn_.first_unsettled || id < *turn_.first_unsettled) return false;
+  if (turn_.named.empty() || id.term != turn_.first_unsettled->term) return true;
+  const ArchiveId& newest = turn_.named.back();
+  return newest.term != id.term || newest.salt == id.salt;
+}
+
 bool ArchiveCollector::Judge(const ArchiveId& id) {
-  if ((turn_.first_unsettled && id >= *turn_.first_unsettled) ||
-      std::ranges::binary_search(turn_.named, id))
-    return false;
+  if (MayBeInFlight(id) || std::ranges::binary_search(turn_.named, id)) return false;
   const auto noted = turn_.noted.find(id);
   if (noted == turn_.noted.end() && MayBeLostHistory(id)) return false;
   const WallTime since = noted != turn_.noted.end() ? noted->second : turn_.answered;

@@ -86,6 +86,7 @@ class ArchiveCollector {
   bool Judge(const ArchiveId& id);
   // Whether a restore point may name an upload that its partition has not needed since that time.
   [[nodiscard]] bool MayBeInPoint(const ArchiveId& id, WallTime since) const;
+  [[nodiscard]] bool MayBeInFlight(const ArchiveId& id) const;
   [[nodiscard]] bool MayBeLostHistory(const ArchiveId& id) const;
   void Audit();
   void WriteNotes();

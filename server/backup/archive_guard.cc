@@ -98,7 +98,10 @@ void ArchiveGuard::Look() {
 void ArchiveGuard::OnKeys(std::vector<std::string> keys, bool has_segments) {
   const bool held = std::ranges::find(keys, hold_key_) != keys.end();
   if (held) held_at_ = parts_.clock.Now();
-  if (!held && held_at_ && *held_at_ < look_begun_) held_at_.reset();
+  if (!held && held_at_ && *held_at_ < look_begun_) {
+    held_at_.reset();
+    hold_cause_.clear();
+  }
   if (keys.empty() && !has_segments) return Claim({}, has_segments);
   Reply<Verdict> take =
       lifetime_.GuardOn(parts_.home, [this, held, has_segments](absl::StatusOr<Verdict> verdict) {
@@ -139,7 +142,8 @@ ArchiveGuard::Verdict ArchiveGuard::Judge(const Partition& metadata, uint64_t re
 
 void ArchiveGuard::ReadHold(Task next) {
   auto take = [this, next = std::move(next)](const absl::StatusOr<ObjectPart>& hold) mutable {
-    ShowHold(hold.ok() ? hold->bytes.view() : "the store has a hold");
+    hold_cause_ = hold.ok() ? hold->bytes.view() : "the store has a hold";
+    ShowHold();
     next();
   };
   store_.Get(hold_key_, {0, kMostHoldCauseBytes}, parts_.home, lifetime_.Guard(std::move(take)));
@@ -177,18 +181,19 @@ void ArchiveGuard::EndLook(const absl::Status& status) {
 }
 
 void ArchiveGuard::Hold(const std::string& cause, ObjectStore::Done done) {
+  if (hold_cause_.empty()) hold_cause_ = cause;
   held_at_ = parts_.clock.Now();
-  auto take = [this, cause, done = std::move(done)](const absl::Status& status) mutable {
+  auto take = [this, done = std::move(done)](const absl::Status& status) mutable {
     held_at_ = parts_.clock.Now();
-    ShowHold(cause);
+    ShowHold();
     done(status);
   };
-  store_.Put(hold_key_, BytesSource(SharedBytes::Copy(cause)), parts_.home,
+  store_.Put(hold_key_, BytesSource(SharedBytes::Copy(hold_cause_)), parts_.home,
              lifetime_.Guard(std::move(take)));
 }
 
-void ArchiveGuard::ShowHold(std::string_view cause) {
-  Show(StrCat("no archived segment is deleted, because ", cause,
+void ArchiveGuard::ShowHold() {
+  Show(StrCat("no archived segment is deleted, because ", hold_cause_,
               "; stop every other copy of the cluster, restore what you need, and then delete the "
               "object ",
               hold_key_, ", which gives up the segments that this cluster does not name"));

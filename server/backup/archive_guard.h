@@ -31,7 +31,7 @@ class ArchiveGuard {
   [[nodiscard]] bool permits_deletion() const;
   // Why nothing is deleted, and what to do about it; empty if nothing is wrong.
   [[nodiscard]] const std::string& failure() const { return failure_; }
-  // Writes the hold. It is durable when `done` gets OK.
+  // Writes the hold, or writes it again with its first cause. It is durable when `done` gets OK.
   void Hold(const std::string& cause, ObjectStore::Done done);
 
  private:
@@ -50,7 +50,7 @@ class ArchiveGuard {
   void ReadHold(Task next);
   void Claim(Verdict verdict, bool has_segments);
   void EndLook(const absl::Status& status);
-  void ShowHold(std::string_view cause);
+  void ShowHold();
   void Show(std::string failure);
   static Verdict Judge(const Partition& metadata, uint64_t recovery_number,
                        const std::string& prefix, const std::vector<std::string>& keys);
@@ -67,6 +67,7 @@ class ArchiveGuard {
   MonoTime looked_at_;  // when the last look that succeeded began
   std::optional<MonoTime> claimed_at_;
   std::optional<MonoTime> held_at_;  // when the hold was last written or seen
+  std::string hold_cause_;           // while there is a hold
   std::string failure_;
   ShardTimer timer_;
   Lifetime lifetime_;

@@ -75,6 +75,8 @@ TEST_F(TieredHistoryTest, TheOnlySurvivorKeepsWhatTheLostBrokersArchived) {
   ASSERT_EQ(storage::AcceptLoss(node.disk(), "data", report.value(), 1 << 20), absl::OkStatus());
   node.Start();
   ASSERT_TRUE(live_->sim.AwaitReady());
+  live_->RunFor(10 * kSecond);
+  EXPECT_THAT(Finding(*live_), HasSubstr("varved recover"));
   ExpectHeld(archived);
 }
 
@@ -97,6 +99,17 @@ TEST_F(TieredHistoryTest, ABrokerFromAnImageNoticesAnOriginalThatHadTheSameTerms
   const std::vector<std::string> archived = live_->Keys(".index");
   StartFrom(image, *live_);
   WriteAndSettle(60);
+  ExpectHeld(archived);
+}
+
+TEST_F(TieredHistoryTest, OneHoldCoversAllUploadsOfTheOriginalInTheSameTerm) {
+  Start(1);
+  WriteAndSettle(20);
+  const DiskImage image = ImageWithRestart();
+  WriteAndSettle(100);
+  const std::vector<std::string> archived = live_->Keys(".index");
+  StartFrom(image, *live_);
+  WriteAndSettle(12);
   ExpectHeld(archived);
 }
 
