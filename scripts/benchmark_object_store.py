@@ -99,6 +99,7 @@ def backup_latency(bench: Bench) -> Figures:
             with brokers(bench, 3, settings) as cluster:
                 cluster.create_topic("t", 3)
                 cluster.await_healthy()
+                bench.rest()
                 before = len(list(store.glob("backup/*/points/*")))
                 report = perf(cluster, "produce", "--topic", "t", "--size", "1KiB", "--rate", 500, "--linger", "0s",
                               "--warmup", "1s", "--duration", f"{seconds}s", *SPREAD)
