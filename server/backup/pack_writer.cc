@@ -8,6 +8,7 @@ namespace {
 
 // A pack is sent after the read that fills it.
 constexpr size_t kPackOvershootBytes = size_t{1} << 20;
+// The first reservation, which holds a whole round of a light load.
 constexpr size_t kSmallPackBytes = size_t{1} << 20;
 
 }  // namespace

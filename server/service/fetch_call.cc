@@ -38,7 +38,8 @@ constexpr size_t kMostReadsInOrder = 8;
 
 // One fetch under way. A round visits each shard once to find the partitions that have something
 // to read. It reads those one after another, so that what it holds in memory stays within the limit
-// and nothing but the waiting needs a lock.
+// and nothing but the waiting needs a lock. A read from the object store may be given up for the
+// sake of the local partitions (DownloadPatience); its late result is then dropped.
 class FetchCall : public std::enable_shared_from_this<FetchCall> {
  public:
   FetchCall(const LocalServiceParts& parts, ClientRef client, FetchRequest request,
@@ -67,7 +68,7 @@ class FetchCall : public std::enable_shared_from_this<FetchCall> {
     size_t item;  // in the request
     GroupId group;
     bool archived = false;
-    bool skippable = false;  // Its result stands, if the read is not waited for.
+    bool skippable = false;  // It has an empty result already, so its read may be given up.
   };
   struct ShardPlaces {
     Executor* shard;

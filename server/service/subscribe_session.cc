@@ -51,7 +51,8 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
 
  private:
   enum class Phase : uint8_t { kResolving, kReady, kReading, kWaiting };
-  // kDownloaded: archived records that were read in vain, and are in the download cache.
+  // kDownloaded: archived records that arrived when there was no credit for them. They are read
+  // again in the local lane, normally from the download cache.
   enum class Tier : uint8_t { kLocal, kArchived, kDownloaded };
   struct Handle {
     GroupId group;

@@ -13,7 +13,7 @@
 namespace varve::server {
 
 // The partitions that have data take turns, so that none starves another. One local and one
-// archived read may be in flight, so a slow object store delays no local partition. Credit is
+// archived read may be in flight, so local partitions do not wait for downloads. Credit is
 // overdrawn by one message at most. A partition at its high watermark waits for the next commit and
 // costs nothing meanwhile.
 class LocalSubscribeSession final : public SubscribeSession {
