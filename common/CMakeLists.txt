@@ -16,5 +16,5 @@ endif()
 
 add_subdirectory(credentials)
 
-# The interface to object storage. The implementation for S3 is in server/object_store.
+# The interface to object storage. The implementation for S3 is in server/object_storage/s3.
 varve_library(varve_object_store FOLDERS object_store DEPS varve_common absl::cord)

@@ -31,7 +31,7 @@ CLEAN = {
                       "// check-allow(random): an exception with a reason is accepted\n"
                       "std::random_device device;\n\nint utilization;\n",
     "raft/core/core.cc": '#include "common/base/types.h"\n',
-    "server/grpc/adapter.cc": '#include <grpcpp/grpcpp.h>\n\n#include "common/base/types.h"\n',
+    "server/listeners/grpc/adapter.cc": '#include <grpcpp/grpcpp.h>\n\n#include "common/base/types.h"\n',
     "storage/log.h": GUARDED.format('#include "common/base/types.h"\n'),
     "client/examples/send.cc": "int a;\n" * 60,
     "tests/storage/log_test.cc": '#include <thread>\n\n#include "storage/log.h"\n',
@@ -67,7 +67,7 @@ PLANTED = [
     ("layers", "storage/log.cc", "#include <grpcpp/grpcpp.h>\n"),
     ("layers", "storage/log.cc", '#include "varve/v1/log.grpc.pb.h"\n'),
     ("layers", "storage/log.cc", '#include "log.h"\n'),
-    ("layers", "server/grpc/adapter.cc", '#include "tests/storage/log_test.cc"\n'),
+    ("layers", "server/listeners/grpc/adapter.cc", '#include "tests/storage/log_test.cc"\n'),
     ("layers", "nowhere/new.cc", "int a;\n"),
     ("layers", "server/nowhere/new.cc", "int a;\n", "no layer"),
     ("layers", "common/base/types.cc", '#include "common/env/real_clock.cc"\n'),

@@ -91,7 +91,7 @@ def check_links(tree):
 
 def _names_folder(text, lists, path):
     folder = str(PurePosixPath(path).parent.relative_to(PurePosixPath(lists).parent))
-    named = re.findall(r"(?:varve_test\([^)]*?FOLDERS|varve_sources_in\(\w+)((?:\s+[a-z_./]+)+)", text)
+    named = re.findall(r"(?:varve_test\([^)]*?FOLDERS|varve_sources_in\(\w+)((?:\s+[a-z0-9_./]+)+)", text)
     return any(folder in words.split() for words in named)
 
 

@@ -1,12 +1,14 @@
 # The pure state machines of consumer groups, transactions and queues.
 varve_library(varve_groups FOLDERS groups DEPS varve_common varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 varve_library(varve_transactions FOLDERS transactions DEPS varve_common varve_proto_state)
-varve_library(varve_queues FOLDERS queues/core DEPS varve_common varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
+varve_library(varve_queues FOLDERS api/queue_types queues/core queues/core/policies
+  DEPS varve_common varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 
 # The broker without its listeners; the simulator links this.
 varve_library(varve_server
-  FOLDERS api security cluster relay partition archive state_machine controller coordinator service
-    queues/routes queues/coordinator queues/service backup .
+  FOLDERS api security cluster cluster/relay partition partition/producers partition/replicas partition/state_machine
+    controller coordinator service object_storage/archive object_storage/backup
+    queues/routes queues/coordinator queues/service queues/service/clients .
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
     varve_object_store
   PRIVATE_DEPS OpenSSL::Crypto varve_value absl::time)
@@ -14,60 +16,64 @@ varve_library(varve_server
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
-varve_library(varve_kafka COLD FOLDERS kafka SOURCES ${kafka_messages} DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
-varve_library(varve_kafka_listener COLD FOLDERS kafka/net DEPS varve_kafka varve_server_asio)
+varve_library(varve_kafka COLD FOLDERS listeners/kafka SOURCES ${kafka_messages}
+  DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
+varve_library(varve_kafka_listener COLD FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
 
 # AMQP 0-9-1 without sockets: codec, sessions and channels.
-varve_library(varve_amqp COLD FOLDERS amqp DEPS varve_server)
-varve_library(varve_amqp_listener COLD FOLDERS amqp/net DEPS varve_amqp varve_server_asio)
+varve_library(varve_amqp COLD FOLDERS listeners/amqp DEPS varve_server)
+varve_library(varve_amqp_listener COLD FOLDERS listeners/amqp/net DEPS varve_amqp varve_server_asio)
 
 # Verifies the tokens of an OpenID Connect provider.
 set(oidc_deps varve_server varve_http_client PRIVATE_DEPS nlohmann_json::nlohmann_json)
 if(CJOSE_FOUND)
-  varve_library(varve_server_oidc COLD FOLDERS oidc EXCEPT oidc/public_key_absent.cc
+  varve_library(varve_server_oidc COLD FOLDERS security/oidc EXCEPT security/oidc/public_key_absent.cc
     DEPS ${oidc_deps} PkgConfig::CJOSE OpenSSL::Crypto)
 else()
-  varve_library(varve_server_oidc COLD FOLDERS oidc EXCEPT oidc/public_key_cjose.cc DEPS ${oidc_deps})
+  varve_library(varve_server_oidc COLD FOLDERS security/oidc EXCEPT security/oidc/public_key_cjose.cc
+    DEPS ${oidc_deps})
 endif()
 
 # Settings of the process: table, YAML file, environment, flags.
 varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_DEPS yaml-cpp)
 
 # S3, and the function that opens the configured object store.
-varve_library(varve_s3_store COLD FOLDERS object_store DEPS varve_object_store varve_server_config varve_http_client
+varve_library(varve_s3_store COLD FOLDERS object_storage/s3
+  DEPS varve_object_store varve_server_config varve_http_client
   PRIVATE_DEPS OpenSSL::Crypto pugixml::pugixml absl::time)
 
 # Listening sockets and connection budgets, for every port.
 varve_library(varve_server_net COLD FOLDERS net DEPS varve_common)
 
 # Certificates, TLS sessions, and the relay that ends TLS for gRPC and HTTP.
-varve_library(varve_server_tls COLD FOLDERS tls DEPS varve_server_net OpenSSL::SSL
+varve_library(varve_server_tls COLD FOLDERS net/tls DEPS varve_server_net OpenSSL::SSL
   PRIVATE_DEPS Threads::Threads PkgConfig::RE2 varve_credentials)
 
 # Threads, sockets and TLS streams for the Kafka and AMQP listeners, and for direct connections between brokers.
-varve_library(varve_server_asio COLD FOLDERS asio DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads)
+varve_library(varve_server_asio COLD FOLDERS net/streams
+  DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads)
 
 # The HTTP listener: metrics, health, admin.
 varve_library(varve_server_http COLD
-  FOLDERS http
+  FOLDERS listeners/http listeners/http/metrics
   DEPS varve_server varve_server_tls
   PRIVATE_DEPS httplib::httplib prometheus-cpp::core)
 
 if(VARVE_GRPC)
   # The gRPC listeners for clients and for other brokers; no other server code includes generated gRPC code.
   varve_library(varve_server_rpc COLD
-    FOLDERS grpc peer
+    FOLDERS listeners/grpc listeners/grpc/convert listeners/grpc/queues listeners/peer
     DEPS varve_server varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
 
   # RabbitMQ's management API, without sockets.
-  varve_library(varve_server_management COLD FOLDERS management DEPS varve_definitions varve_server
+  varve_library(varve_server_management COLD FOLDERS listeners/management DEPS varve_definitions varve_server
     PRIVATE_DEPS PkgConfig::RE2 absl::time)
 
   # The web console: its files, and the bridge from HTTP to the gRPC methods of any broker.
   include(${CMAKE_SOURCE_DIR}/cmake/VarveConsole.cmake)
   varve_library(varve_server_console COLD
-    FOLDERS console
+    FOLDERS listeners/console
     DEPS varve_server_http varve_server_rpc
     PRIVATE_DEPS varve_server_management varve_console_assets varve_value nlohmann_json::nlohmann_json)
 

@@ -8,8 +8,8 @@
 #include "common/base/error_detail.h"
 #include "raft/core/quorum.h"
 #include "server/cluster/mark_note.h"
+#include "server/cluster/relay/relay_transport.h"
 #include "server/controller/controller_client.h"
-#include "server/relay/relay_transport.h"
 
 namespace varve::server {
 namespace {

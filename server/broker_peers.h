@@ -20,8 +20,8 @@
 #include "server/controller/absent_broker_caller.h"
 #include "server/controller/controller.h"
 #include "server/coordinator/transaction_links.h"
-#include "server/partition/lag_survey.h"
 #include "server/partition/partition_host.h"
+#include "server/partition/replicas/lag_survey.h"
 #include "server/service/offset_lookup.h"
 #include "storage/data_directory.h"
 

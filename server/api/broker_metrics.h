@@ -1,7 +1,8 @@
 // BrokerMetrics: what the broker counts about itself, cheap enough for the hot path, read at
 // scrape.
 //
-// Names, labels and help texts of the exported series live in server/http/metrics_page.cc.
+// Names, labels and help texts of the exported series live in
+// server/listeners/http/metrics/metrics_page.cc.
 #ifndef VARVE_SERVER_API_BROKER_METRICS_H_
 #define VARVE_SERVER_API_BROKER_METRICS_H_
 

@@ -13,8 +13,8 @@
 #include "server/api/delivery_lease.h"
 #include "server/api/queue_admin_requests.h"
 #include "server/api/queue_requests.h"
+#include "server/api/queue_types/drops.h"
 #include "server/api/request_context.h"
-#include "server/queues/core/drops.h"
 
 namespace varve::server {
 

@@ -17,8 +17,8 @@
 #include "common/env/executor.h"
 #include "common/env/metric_cells.h"
 #include "server/api/access.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/api/request_context.h"
-#include "server/queues/core/virtual_host.h"
 
 namespace varve::server {
 

@@ -2,7 +2,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/queues/core/virtual_host.h"
+#include "server/api/queue_types/virtual_host.h"
 
 namespace varve::server {
 

@@ -20,7 +20,7 @@
 #include "server/controller/security_writer.h"
 #include "server/controller/unclean_election.h"
 #include "server/partition/partition_host.h"
-#include "server/state_machine/keyed_log.h"
+#include "server/partition/state_machine/keyed_log.h"
 
 namespace varve::server {
 

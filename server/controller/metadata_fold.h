@@ -13,8 +13,8 @@
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/entity_values.h"
-#include "server/state_machine/keyed_log.h"
-#include "server/state_machine/stored_fold.h"
+#include "server/partition/state_machine/keyed_log.h"
+#include "server/partition/state_machine/stored_fold.h"
 #include "storage/state_store/state_store.h"
 
 namespace varve::server {

@@ -8,7 +8,7 @@
 
 #include "server/api/peer_service.h"
 #include "server/cluster/catalogue.h"
-#include "server/state_machine/keyed_log.h"
+#include "server/partition/state_machine/keyed_log.h"
 
 namespace varve::server {
 

@@ -19,8 +19,8 @@
 #include "server/groups/group_limits.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/coordinator.h"
-#include "server/partition/transaction_gate.h"
-#include "server/state_machine/decision_log.h"
+#include "server/partition/producers/transaction_gate.h"
+#include "server/partition/state_machine/decision_log.h"
 
 namespace varve::server {
 

@@ -19,7 +19,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/coordinator.h"
-#include "server/state_machine/decision_log.h"
+#include "server/partition/state_machine/decision_log.h"
 #include "server/transactions/marker_holds.h"
 #include "server/transactions/transaction_core.h"
 

@@ -8,7 +8,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
 #include "server/partition/partition_host.h"
-#include "server/partition/transaction_gate.h"
+#include "server/partition/producers/transaction_gate.h"
 
 namespace varve::server {
 

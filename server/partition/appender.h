@@ -22,13 +22,13 @@
 #include "server/partition/append_outcome.h"
 #include "server/partition/clock_watch.h"
 #include "server/partition/partition_metrics.h"
-#include "server/partition/producer_budget.h"
-#include "server/partition/producer_ledger.h"
+#include "server/partition/producers/producer_budget.h"
+#include "server/partition/producers/producer_ledger.h"
+#include "server/partition/producers/state_keeper.h"
+#include "server/partition/producers/transaction_gate.h"
 #include "server/partition/proposal_hold.h"
 #include "server/partition/reached_limit.h"
 #include "server/partition/shard_timer.h"
-#include "server/partition/state_keeper.h"
-#include "server/partition/transaction_gate.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {

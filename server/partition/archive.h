@@ -1,4 +1,4 @@
-// Archive: what partitions ask of the object store. server/archive implements it.
+// Archive: what partitions ask of the object store. server/object_storage/archive implements it.
 #ifndef VARVE_SERVER_PARTITION_ARCHIVE_H_
 #define VARVE_SERVER_PARTITION_ARCHIVE_H_
 

@@ -7,7 +7,7 @@
 #include "raft/core/quorum.h"
 #include "server/api/defect.h"
 #include "server/cluster/cluster_view.h"
-#include "server/partition/state_keeper.h"
+#include "server/partition/producers/state_keeper.h"
 
 namespace varve::server {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "server/partition/local_replica.h"
 #include "server/partition/log_cleaner.h"
-#include "server/partition/state_keeper.h"
+#include "server/partition/producers/state_keeper.h"
 
 namespace varve::server {
 namespace {

@@ -4,7 +4,7 @@
 #include "server/partition/archiver.h"
 #include "server/partition/log_cleaner.h"
 #include "server/partition/partition.h"
-#include "server/partition/state_keeper.h"
+#include "server/partition/producers/state_keeper.h"
 
 namespace varve::server {
 

@@ -5,7 +5,7 @@
 #include "common/log/transaction_state.h"
 #include "server/partition/archive_edits.h"
 #include "server/partition/archiver.h"
-#include "server/partition/state_keeper.h"
+#include "server/partition/producers/state_keeper.h"
 
 namespace varve::server {
 namespace {

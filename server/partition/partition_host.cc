@@ -7,7 +7,7 @@
 #include "common/base/error.h"
 #include "common/env/wake_batch.h"
 #include "server/api/defect.h"
-#include "server/partition/forced_voter.h"
+#include "server/partition/replicas/forced_voter.h"
 
 namespace varve::server {
 

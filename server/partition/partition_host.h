@@ -21,8 +21,8 @@
 #include "server/partition/partition_census.h"
 #include "server/partition/partition_metrics.h"
 #include "server/partition/proposal_hold.h"
-#include "server/partition/recovery_pace.h"
-#include "server/partition/replica_reports.h"
+#include "server/partition/replicas/recovery_pace.h"
+#include "server/partition/replicas/replica_reports.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {

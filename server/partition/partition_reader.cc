@@ -11,7 +11,7 @@
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
 #include "server/partition/offset_gaps.h"
-#include "server/partition/state_keeper.h"
+#include "server/partition/producers/state_keeper.h"
 
 namespace varve::server {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "common/base/error.h"
 #include "common/base/units.h"
-#include "server/http/metrics_page.h"
+#include "server/listeners/http/metrics/metrics_page.h"
 #include "server/process/metrics_source.h"
 #include "server/process/replica_sync_probe.h"
 

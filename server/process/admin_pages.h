@@ -12,7 +12,7 @@
 #include "server/api/amqp_metrics.h"
 #include "server/api/kafka_metrics.h"
 #include "server/broker.h"
-#include "server/http/http_server.h"
+#include "server/listeners/http/http_server.h"
 #include "server/process/descriptor_budget.h"
 
 namespace varve::server {

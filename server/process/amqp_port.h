@@ -7,8 +7,8 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "server/amqp/net/listener.h"
 #include "server/config/config.h"
+#include "server/listeners/amqp/net/listener.h"
 #include "server/net/connection_budget.h"
 
 namespace varve::server {

@@ -8,9 +8,9 @@
 
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
-#include "server/backup/cluster_restore.h"
 #include "server/controller/formation.h"
-#include "server/object_store/open_object_store.h"
+#include "server/object_storage/backup/cluster_restore.h"
+#include "server/object_storage/s3/open_object_store.h"
 #include "server/process/logging.h"
 #include "server/process/time_slices.h"
 

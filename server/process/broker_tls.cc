@@ -11,8 +11,8 @@
 
 #include "common/base/error.h"
 #include "common/env/clock.h"
+#include "server/net/tls/certificates.h"
 #include "server/process/logging.h"
-#include "server/tls/certificates.h"
 
 namespace varve::server {
 namespace {

@@ -10,7 +10,7 @@
 #include "absl/status/status.h"
 #include "server/cluster/broker_watch.h"
 #include "server/config/config.h"
-#include "server/tls/certificate_store.h"
+#include "server/net/tls/certificate_store.h"
 
 namespace varve::server {
 

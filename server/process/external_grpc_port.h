@@ -12,8 +12,8 @@
 #include "server/api/external_addresses.h"
 #include "server/cluster/cluster_view.h"
 #include "server/config/config.h"
-#include "server/grpc/external_rewriter.h"
-#include "server/grpc/grpc_server.h"
+#include "server/listeners/grpc/external_rewriter.h"
+#include "server/listeners/grpc/grpc_server.h"
 
 namespace varve::server {
 

@@ -13,8 +13,8 @@
 #include "server/api/connection_registry.h"
 #include "server/api/security.h"
 #include "server/api/token_login.h"
-#include "server/http/browser_policy.h"
-#include "server/http/http_status.h"
+#include "server/listeners/http/browser_policy.h"
+#include "server/listeners/http/http_status.h"
 
 namespace varve::server {
 namespace {

@@ -5,8 +5,8 @@
 #include <memory>
 
 #include "server/config/config.h"
-#include "server/console/console.h"
-#include "server/http/http_server.h"
+#include "server/listeners/console/console.h"
+#include "server/listeners/http/http_server.h"
 #include "server/process/admin_pages.h"
 
 namespace varve::server {

@@ -9,7 +9,7 @@
 #include "absl/status/statusor.h"
 #include "server/api/services.h"
 #include "server/config/config.h"
-#include "server/kafka/net/listener.h"
+#include "server/listeners/kafka/net/listener.h"
 #include "server/net/connection_budget.h"
 
 namespace varve::server {

@@ -8,7 +8,7 @@
 #include <mutex>
 #include <vector>
 
-#include "server/http/metrics_page.h"
+#include "server/listeners/http/metrics/metrics_page.h"
 #include "server/process/admin_pages.h"
 
 namespace varve::server {

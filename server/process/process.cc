@@ -11,6 +11,7 @@
 #include "common/env/wake_batch.h"
 #include "server/api/version.h"
 #include "server/net/listening_socket.h"
+#include "server/net/tls/relay.h"
 #include "server/process/accepted_client_sockets.h"
 #include "server/process/backup_setup.h"
 #include "server/process/connection_arbiter.h"
@@ -22,7 +23,6 @@
 #include "server/process/queue_logs.h"
 #include "server/process/security_setup.h"
 #include "server/process/time_slices.h"
-#include "server/tls/relay.h"
 #include "storage/directory/set_aside.h"
 
 namespace varve::server {

@@ -4,9 +4,9 @@
 
 #include "common/base/error.h"
 #include "server/controller/damaged_directory.h"
-#include "server/peer/peer_client.h"
-#include "server/peer/peer_transport.h"
-#include "server/peer/relayed_call_codec.h"
+#include "server/listeners/peer/peer_client.h"
+#include "server/listeners/peer/peer_transport.h"
+#include "server/listeners/peer/relayed_call_codec.h"
 #include "server/process/logging.h"
 #include "server/process/process.h"
 

@@ -7,10 +7,10 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "server/asio/stream_server.h"
 #include "server/config/config.h"
 #include "server/net/acceptor.h"
 #include "server/net/connection_budget.h"
+#include "server/net/streams/stream_server.h"
 
 namespace varve::server {
 

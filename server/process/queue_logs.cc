@@ -8,8 +8,8 @@
 
 #include "common/base/text.h"
 #include "common/env/clock.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/process/logging.h"
-#include "server/queues/core/virtual_host.h"
 #include "server/security/rate_limit.h"
 
 namespace varve::server {

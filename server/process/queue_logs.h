@@ -2,8 +2,8 @@
 #ifndef VARVE_SERVER_PROCESS_QUEUE_LOGS_H_
 #define VARVE_SERVER_PROCESS_QUEUE_LOGS_H_
 
-#include "server/amqp/channel_error.h"
-#include "server/queues/core/drops.h"
+#include "server/api/queue_types/drops.h"
+#include "server/listeners/amqp/channel_error.h"
 
 namespace varve::server {
 

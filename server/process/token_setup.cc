@@ -6,8 +6,8 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "common/http/oidc_discovery.h"
-#include "server/oidc/oidc_verifier.h"
 #include "server/process/logging.h"
+#include "server/security/oidc/oidc_verifier.h"
 
 namespace varve::server {
 namespace {

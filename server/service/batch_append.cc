@@ -9,7 +9,7 @@
 #include "common/base/limits.h"
 #include "server/api/feature_level.h"
 #include "server/cluster/topic_settings.h"
-#include "server/partition/insync_guard.h"
+#include "server/partition/replicas/insync_guard.h"
 #include "server/service/batch_intake.h"
 #include "server/service/local_service.h"
 

@@ -6,7 +6,7 @@
 #include "common/base/error.h"
 #include "common/base/murmur2.h"
 #include "server/api/feature_level.h"
-#include "server/partition/state_keeper.h"
+#include "server/partition/producers/state_keeper.h"
 #include "server/service/local_transaction_service.h"
 
 namespace varve::server {

@@ -11,7 +11,7 @@
 
 #include "absl/status/status.h"
 #include "server/config/config.h"
-#include "server/grpc/answer_faults.h"
+#include "server/listeners/grpc/answer_faults.h"
 #include "server/process/process.h"
 
 namespace varve::server {

@@ -11,7 +11,7 @@
 #include "absl/status/statusor.h"
 #include "common/env/reserved_port.h"
 #include "server/config/config.h"
-#include "server/grpc/answer_faults.h"
+#include "server/listeners/grpc/answer_faults.h"
 #include "server/testing/local_broker.h"
 
 namespace varve::server {

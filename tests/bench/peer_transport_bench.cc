@@ -9,8 +9,8 @@
 #include <string>
 
 #include "common/env/executor.h"
-#include "server/peer/peer_door.h"
-#include "server/peer/peer_transport.h"
+#include "server/listeners/peer/peer_door.h"
+#include "server/listeners/peer/peer_transport.h"
 
 namespace varve::server {
 namespace {

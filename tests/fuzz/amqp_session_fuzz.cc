@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "common/base/check.h"
-#include "server/amqp/content.h"
+#include "server/listeners/amqp/content.h"
 #include "tests/support/server/amqp_harness.h"
 
 namespace varve::server::amqp {

@@ -6,7 +6,7 @@
 #include "common/base/check.h"
 #include "common/base/crc32c.h"
 #include "common/log/meta_entry.h"
-#include "server/archive/archive_objects.h"
+#include "server/object_storage/archive/archive_objects.h"
 
 namespace varve::server {
 namespace {

@@ -3,7 +3,7 @@
 #include <string>
 
 #include "common/base/check.h"
-#include "server/backup/manifest.h"
+#include "server/object_storage/backup/manifest.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace varve;          // NOLINT(google-build-using-namespace)

@@ -6,7 +6,7 @@
 #include "common/base/error.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/entity_values.h"
-#include "server/peer/peer_codec.h"
+#include "server/listeners/peer/peer_codec.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace varve;          // NOLINT(google-build-using-namespace)

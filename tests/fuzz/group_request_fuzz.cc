@@ -4,7 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
-#include "server/grpc/convert_groups.h"
+#include "server/listeners/grpc/convert/convert_groups.h"
 
 namespace {
 

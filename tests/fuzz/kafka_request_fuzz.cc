@@ -6,10 +6,10 @@
 #include <string_view>
 
 #include "common/base/check.h"
-#include "server/kafka/codec.h"
-#include "server/kafka/frame_reader.h"
-#include "server/kafka/tls_advice.h"
-#include "server/kafka/wire/all.h"
+#include "server/listeners/kafka/codec.h"
+#include "server/listeners/kafka/frame_reader.h"
+#include "server/listeners/kafka/tls_advice.h"
+#include "server/listeners/kafka/wire/all.h"
 
 namespace varve::server::kafka {
 namespace {

@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "common/base/check.h"
-#include "server/asio/link_frame.h"
-#include "server/asio/link_opening.h"
-#include "server/peer/direct_codec.h"
+#include "server/listeners/peer/direct_codec.h"
+#include "server/net/streams/link_frame.h"
+#include "server/net/streams/link_opening.h"
 
 namespace varve::server {
 namespace {

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "common/base/check.h"
-#include "server/grpc/login_allowance.h"
+#include "server/listeners/grpc/login_allowance.h"
 
 namespace {
 

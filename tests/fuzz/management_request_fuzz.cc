@@ -14,7 +14,7 @@
 #include "common/base/check.h"
 #include "common/base/text.h"
 #include "common/definitions/json_input.h"
-#include "server/management/management_api.h"
+#include "server/listeners/management/management_api.h"
 
 namespace varve::server::management {
 namespace {

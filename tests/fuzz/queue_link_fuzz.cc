@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "common/base/check.h"
-#include "server/queues/core/link_frames.h"
+#include "server/api/queue_types/link_frames.h"
 #include "varve/state/v1/queue_link.pb.h"
 
 namespace {

@@ -8,8 +8,8 @@
 
 #include "common/base/bytes.h"
 #include "common/base/check.h"
-#include "server/peer/relayed_call_codec.h"
-#include "server/relay/relay_frame.h"
+#include "server/cluster/relay/relay_frame.h"
+#include "server/listeners/peer/relayed_call_codec.h"
 
 namespace varve::server {
 namespace {

@@ -6,8 +6,8 @@
 
 #include "common/base/check.h"
 #include "common/base/text.h"
-#include "server/object_store/aws_profile.h"
-#include "server/object_store/s3_responses.h"
+#include "server/object_storage/s3/aws_profile.h"
+#include "server/object_storage/s3/s3_responses.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace varve;  // NOLINT(google-build-using-namespace)

@@ -6,7 +6,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
-#include "server/oidc/key_set.h"
+#include "server/security/oidc/key_set.h"
 
 namespace varve::server {
 namespace {

@@ -1,4 +1,4 @@
-"""Tries every row of the table of rights in server/kafka/api_rights.cc against a real broker."""
+"""Tries every row of the table of rights in server/listeners/kafka/api_rights.cc against a real broker."""
 import re
 
 from kafka_cluster import SOURCE, main, wait_for
@@ -7,7 +7,7 @@ from wire_client import APIS, error_codes
 
 DENIALS = {"topic": 29, "group": 30, "cluster": 31, "transactional_id": 53}
 TABLE = {api: dict(re.findall(r"\.(\w+) = k(\w+)", rights)) for api, rights in
-         re.findall(r'\{"(\w+)", \{(.*?)\}', (SOURCE / "server/kafka/api_rights.cc").read_text())}
+         re.findall(r'\{"(\w+)", \{(.*?)\}', (SOURCE / "server/listeners/kafka/api_rights.cc").read_text())}
 BEFORE_LOGIN = {"ApiVersions", "SaslHandshake", "SaslAuthenticate"}
 
 INDEXED = [{"name": "t", "partitions": [{"partition_index": 0}]}]

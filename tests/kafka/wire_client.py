@@ -1,14 +1,15 @@
-"""A Kafka client that sends any request of server/kafka/protocol. Messages are dictionaries."""
+"""A Kafka client that sends any request of server/listeners/kafka/protocol. Messages are dictionaries."""
 import struct
 import sys
 
 from kafka_cluster import SOURCE
 from raw_protocol import connect, receive
 
-sys.path.insert(0, str(SOURCE / "server/kafka/protocol"))
+sys.path.insert(0, str(SOURCE / "server/listeners/kafka/protocol"))
 import generate  # noqa: E402
 
-APIS = {api.name: api for path in (SOURCE / "server/kafka/protocol").glob("*.txt") for api in generate.parse(path)}
+APIS = {api.name: api for path in (SOURCE / "server/listeners/kafka/protocol").glob("*.txt")
+        for api in generate.parse(path)}
 NUMBERS = {"bool": "?", "int8": "b", "int16": "h", "int32": "i", "int64": "q", "float64": "d"}
 
 

@@ -7,7 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
-#include "server/object_store/open_object_store.h"
+#include "server/object_storage/s3/open_object_store.h"
 
 namespace varve::server {
 namespace {

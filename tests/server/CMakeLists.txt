@@ -5,23 +5,24 @@ if(NOT VARVE_PLANTED_DEFECTS)
   set(needs_defects groups/group_defects_test.cc)
 endif()
 varve_test(server_test
-  FOLDERS groups transactions cluster relay partition state_machine controller coordinator service . net http config
+  FOLDERS groups transactions cluster cluster/relay partition partition/state_machine controller coordinator service .
+    net listeners/http config
   EXCEPT ${explorer} ${needs_defects}
   DEPS varve_sim_cluster varve_storage_test_support varve_raft_test_support varve_server_config varve_server_http
     varve_inspect
   ALONE groups/assignor_test.cc partition/state_keeper_test.cc)
 
 varve_test(server_api_test FOLDERS api DEPS varve_server)
-varve_test(object_store_test WHOLE FOLDERS object_store
+varve_test(object_store_test WHOLE FOLDERS object_storage/s3
   DEPS varve_s3_store varve_sim_object_store varve_common_sim)
 varve_test(security_test FOLDERS security DEPS varve_sim_cluster)
-varve_test(backup_test FOLDERS backup DEPS varve_sim_cluster varve_sim_object_store)
-varve_test(archive_test FOLDERS archive DEPS varve_sim_cluster varve_sim_object_store varve_inspect)
+varve_test(backup_test FOLDERS object_storage/backup DEPS varve_sim_cluster varve_sim_object_store)
+varve_test(archive_test FOLDERS object_storage/archive DEPS varve_sim_cluster varve_sim_object_store varve_inspect)
 varve_test(queues_test FOLDERS queues/core DEPS varve_queues)
 varve_test(queue_service_test FOLDERS queues/routes queues/service DEPS varve_sim_cluster)
 
-varve_test(kafka_test FOLDERS kafka DEPS varve_kafka varve_sim_cluster)
-varve_test(amqp_test FOLDERS amqp DEPS varve_amqp varve_common_sim)
+varve_test(kafka_test FOLDERS listeners/kafka DEPS varve_kafka varve_sim_cluster)
+varve_test(amqp_test FOLDERS listeners/amqp DEPS varve_amqp varve_common_sim)
 
 if(VARVE_PLANTED_DEFECTS)
   # Every order of the events of a few transactions, processed by the production code.
@@ -32,7 +33,7 @@ endif()
 
 if(VARVE_GRPC)
   varve_test(grpc_test TIMEOUT 180
-    FOLDERS grpc peer process
+    FOLDERS listeners/grpc listeners/peer process
     DEPS varve_server_process varve_sim_cluster)
   varve_script_test(varved_process_test LABELS process COMMAND python3
     ${CMAKE_CURRENT_SOURCE_DIR}/process/varved_process_test.py $<TARGET_FILE:varved>

@@ -2,7 +2,7 @@
 // idle.
 #include <gtest/gtest.h>
 
-#include "server/partition/state_keeper.h"
+#include "server/partition/producers/state_keeper.h"
 #include "tests/support/server/sim_cluster.h"
 
 namespace varve::server {

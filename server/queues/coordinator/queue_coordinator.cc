@@ -7,11 +7,11 @@
 #include "common/base/error.h"
 #include "server/api/feature_level.h"
 #include "server/partition/shard_timer.h"
+#include "server/partition/state_machine/keyed_log.h"
 #include "server/queues/coordinator/chunk_fetch.h"
 #include "server/queues/coordinator/disk_headroom.h"
 #include "server/queues/coordinator/queue_store.h"
 #include "server/queues/core/queue_core.h"
-#include "server/state_machine/keyed_log.h"
 
 namespace varve::server {
 namespace {

@@ -10,8 +10,8 @@
 #include "common/env/clock.h"
 #include "common/env/executor.h"
 #include "common/env/file_system.h"
+#include "server/api/queue_types/drops.h"
 #include "server/partition/coordinator.h"
-#include "server/queues/core/drops.h"
 #include "storage/state_store/state_store.h"
 #include "varve/state/v1/queue_session.pb.h"
 

@@ -7,8 +7,8 @@
 
 #include "absl/functional/any_invocable.h"
 #include "server/partition/partition.h"
+#include "server/partition/state_machine/stored_fold.h"
 #include "server/queues/core/step.h"
-#include "server/state_machine/stored_fold.h"
 
 namespace varve::server {
 

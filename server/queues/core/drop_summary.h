@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "common/env/clock.h"
-#include "server/queues/core/drops.h"
+#include "server/api/queue_types/drops.h"
 
 namespace varve::server::queues {
 

@@ -3,9 +3,9 @@
 #define VARVE_SERVER_QUEUES_CORE_QUEUE_CONTEXT_H_
 
 #include "absl/status/status.h"
+#include "server/api/queue_types/drops.h"
 #include "server/queues/core/chunk_cache.h"
 #include "server/queues/core/consumers.h"
-#include "server/queues/core/drops.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/shared_chunks.h"
 #include "server/queues/core/step.h"

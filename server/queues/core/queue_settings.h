@@ -8,8 +8,8 @@
 #include <string_view>
 
 #include "absl/status/statusor.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/queues/core/message.h"
-#include "server/queues/core/virtual_host.h"
 
 namespace varve::server::queues {
 

@@ -9,8 +9,8 @@
 #include "common/base/murmur2.h"
 #include "common/base/text.h"
 #include "common/env/xoshiro.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/queues/core/message.h"
-#include "server/queues/core/virtual_host.h"
 
 namespace varve::server::routes {
 namespace {

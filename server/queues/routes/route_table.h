@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "server/queues/core/policy_set.h"
-#include "server/queues/core/virtual_host.h"
+#include "server/api/queue_types/virtual_host.h"
+#include "server/queues/core/policies/policy_set.h"
 #include "server/queues/routes/topic_trie.h"
 #include "varve/state/v1/route.pb.h"
 

@@ -8,9 +8,9 @@
 #include "common/base/text.h"
 #include "server/api/gate.h"
 #include "server/api/queue_service.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/api/security.h"
 #include "server/queues/core/message.h"
-#include "server/queues/core/virtual_host.h"
 #include "server/service/delegation.h"
 
 namespace varve::server::queueing {

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "server/queues/service/clients/delivery_windows.h"
 #include "server/queues/service/dead_letter_forwarder.h"
-#include "server/queues/service/delivery_windows.h"
 #include "server/queues/service/dispatcher.h"
 #include "server/queues/service/policy_distributor.h"
 #include "server/queues/service/topic_feed.h"

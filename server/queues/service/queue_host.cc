@@ -15,7 +15,7 @@
 #include "server/queues/coordinator/disk_headroom.h"
 #include "server/queues/coordinator/queue_coordinator.h"
 #include "server/queues/core/drop_summary.h"
-#include "server/queues/service/client_handles.h"
+#include "server/queues/service/clients/client_handles.h"
 #include "server/queues/service/local_consumers.h"
 #include "server/queues/service/route_coordinator.h"
 #include "server/queues/service/topic_calls.h"

@@ -11,10 +11,10 @@
 #include "common/base/types.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "server/api/queue_types/drops.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/api/virtual_hosts.h"
 #include "server/partition/coordinator.h"
-#include "server/queues/core/drops.h"
-#include "server/queues/core/virtual_host.h"
 
 namespace varve {
 class FileSystem;

@@ -11,10 +11,10 @@
 
 #include "server/partition/coordinator.h"
 #include "server/partition/shard_timer.h"
+#include "server/partition/state_machine/decision_log.h"
 #include "server/queues/routes/route_core.h"
 #include "server/queues/service/policy_distributor.h"
 #include "server/queues/service/service_parts.h"
-#include "server/state_machine/decision_log.h"
 
 namespace varve::server::queueing {
 

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/api/security.h"
 #include "server/queues/core/queue_limits.h"
-#include "server/queues/core/virtual_host.h"
 #include "server/queues/routes/exchange_type.h"
 
 namespace varve::server::queueing {

@@ -15,10 +15,10 @@
 #include "common/base/murmur2.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
+#include "server/api/queue_types/drops.h"
 #include "server/api/request_context.h"
 #include "server/cluster/catalogue.h"
-#include "server/queues/core/drops.h"
-#include "server/queues/service/connection_lease.h"
+#include "server/queues/service/clients/connection_lease.h"
 #include "varve/state/v1/queue_link.pb.h"
 
 namespace varve::server {

@@ -10,7 +10,7 @@
 #include "server/api/work_pool.h"
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/partition/partition_host.h"
-#include "server/partition/state_keeper.h"
+#include "server/partition/producers/state_keeper.h"
 #include "server/queues/core/message.h"
 #include "server/queues/service/feed_decoder.h"
 #include "server/queues/service/record_mapping.h"

@@ -7,8 +7,8 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/api/virtual_hosts.h"
-#include "server/queues/core/virtual_host.h"
 #include "server/queues/service/queue_backend.h"
 
 namespace varve::server::queueing {

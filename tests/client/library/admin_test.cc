@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "tests/client/support/fake_broker.h"
-#include "tests/server/peer/unhelpful_sockets.h"
+#include "tests/server/listeners/peer/unhelpful_sockets.h"
 #include "varve/varve.h"
 
 namespace varve::testing {

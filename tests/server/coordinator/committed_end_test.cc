@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "raft/core/message.h"
-#include "server/partition/state_keeper.h"
+#include "server/partition/producers/state_keeper.h"
 #include "tests/support/server/transaction_cluster.h"
 
 namespace varve::server {

@@ -1,5 +1,5 @@
 // Each row of docs/internals/idempotence.md, "What the leader decides".
-#include "server/partition/producer_ledger.h"
+#include "server/partition/producers/producer_ledger.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // The derived state of one replica's log: where it begins after a start, what it saves, what it
 // holds back from trims, and how it notices that it is another one than the leader's.
-#include "server/partition/state_keeper.h"
+#include "server/partition/producers/state_keeper.h"
 
 #include <gtest/gtest.h>
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/base/error.h"
-#include "server/queues/core/virtual_host.h"
+#include "server/api/queue_types/virtual_host.h"
 #include "server/security/security_changes.h"
 
 namespace varve::server {

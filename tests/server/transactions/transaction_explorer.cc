@@ -7,7 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/record/record_batch_builder.h"
-#include "server/partition/producer_ledger.h"
+#include "server/partition/producers/producer_ledger.h"
 #include "server/transactions/transaction_defect.h"
 
 namespace varve::server {

@@ -1,5 +1,5 @@
 #include "tests/sim/cluster/checker.h"
-#include "server/partition/state_keeper.h"
+#include "server/partition/producers/state_keeper.h"
 
 #include <algorithm>
 #include <set>

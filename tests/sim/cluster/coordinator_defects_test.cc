@@ -4,7 +4,7 @@
 
 #include "common/base/check.h"
 #include "server/api/defect.h"
-#include "server/state_machine/keyed_log.h"
+#include "server/partition/state_machine/keyed_log.h"
 #include "storage/format/segment_names.h"
 #include "tests/support/server/group_cluster.h"
 

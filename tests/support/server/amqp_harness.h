@@ -11,7 +11,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
-#include "server/amqp/session.h"
+#include "server/listeners/amqp/session.h"
 #include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server::amqp {

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/kafka/session.h"
+#include "server/listeners/kafka/session.h"
 #include "tests/support/sim/sim_scheduler.h"
 
 namespace varve::server::kafka {

@@ -1,0 +1,29 @@
+// The messages of varve.v1 in protobuf's JSON mapping. All functions are thread-safe.
+#ifndef VARVE_SERVER_LISTENERS_CONSOLE_JSON_MAPPING_H_
+#define VARVE_SERVER_LISTENERS_CONSOLE_JSON_MAPPING_H_
+
+#include <google/protobuf/descriptor.h>
+
+#include <string>
+#include <string_view>
+
+#include "absl/status/statusor.h"
+
+namespace varve::server {
+
+// `name` is like "varve.v1.LogService/Fetch". INVALID_REQUEST unless it is a unary method that has
+// a row in the table of rights.
+absl::StatusOr<const google::protobuf::MethodDescriptor*> FindUnaryMethod(std::string_view name);
+
+// Returns the serialised message, or INVALID_REQUEST.
+absl::StatusOr<std::string> JsonToWire(const google::protobuf::Descriptor& type,
+                                       const std::string& json);
+// Fields without presence are written also when they have their default value.
+absl::StatusOr<std::string> WireToJson(const google::protobuf::Descriptor& type,
+                                       const std::string& wire);
+// An error as a varve.v1.Status.
+std::string StatusToJson(const absl::Status& status);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_LISTENERS_CONSOLE_JSON_MAPPING_H_

@@ -1,0 +1,75 @@
+#include "server/listeners/grpc/backup_api.h"
+
+#include <string>
+
+#include "server/api/backup_service.h"
+#include "server/listeners/grpc/unary_service.h"
+#include "varve/v1/backup.pb.h"
+
+namespace varve::server {
+namespace backup_api {
+namespace {
+
+namespace v1 = varve::v1;
+
+CreateRestorePointRequest Read(const v1::CreateRestorePointRequest& /*in*/) { return {}; }
+ListRestorePointsRequest Read(const v1::ListRestorePointsRequest& in) { return {in.limit()}; }
+VerifyRestorePointRequest Read(const v1::VerifyRestorePointRequest& in) {
+  return {WallTime(in.time_ms())};
+}
+RestoreTopicRequest Read(const v1::RestoreTopicRequest& in) {
+  return {in.topic(), in.new_name(), WallTime(in.time_ms())};
+}
+
+void WritePoint(const RestorePointInfo& in, v1::RestorePoint* out) {
+  out->set_time_ms(in.time.value());
+  out->set_complete(in.complete);
+  out->set_partitions(in.partitions);
+  out->set_bytes(in.bytes);
+  for (const std::string& stale : in.stale_partitions) out->add_stale_partitions(stale);
+}
+template <class ProtoReply>
+void Write(const RestorePointInfo& in, ProtoReply* out) {
+  WritePoint(in, out->mutable_point());
+}
+void Write(const ListRestorePointsReply& in, v1::ListRestorePointsReply* out) {
+  for (const RestorePointInfo& point : in.points) WritePoint(point, out->add_points());
+  out->set_store_url(in.store_url);
+  out->set_generation(in.generation);
+  out->set_failure(in.failure);
+}
+
+template <class ProtoRequest, class ProtoReply, class Request, class Answer>
+void Add(UnaryService& api, Rpc rpc, BackupService& service,
+         void (BackupService::*method)(RequestContext, Request, Reply<Answer>)) {
+  const auto decode = [](const ProtoRequest& in) {
+    Request out = Read(in);
+    out.required_features.assign(in.required_features().begin(), in.required_features().end());
+    return out;
+  };
+  api.Bind<ProtoRequest, ProtoReply>(rpc, service, method, decode,
+                                     [](const Answer& in, ProtoReply* out) { Write(in, out); });
+}
+
+void AddAll(UnaryService& api, BackupService& service) {
+  using S = BackupService;
+  Add<v1::CreateRestorePointRequest, v1::CreateRestorePointReply>(api, Rpc::kCreateRestorePoint,
+                                                                  service, &S::CreateRestorePoint);
+  Add<v1::ListRestorePointsRequest, v1::ListRestorePointsReply>(api, Rpc::kListRestorePoints,
+                                                                service, &S::ListRestorePoints);
+  Add<v1::VerifyRestorePointRequest, v1::VerifyRestorePointReply>(api, Rpc::kVerifyRestorePoint,
+                                                                  service, &S::VerifyRestorePoint);
+  Add<v1::RestoreTopicRequest, v1::RestoreTopicReply>(api, Rpc::kRestoreTopic, service,
+                                                      &S::RestoreTopic);
+}
+
+}  // namespace
+}  // namespace backup_api
+
+std::unique_ptr<RawService> NewBackupApi(const DoorParts& parts, BackupService& service) {
+  auto api = std::make_unique<UnaryService>(parts);
+  backup_api::AddAll(*api, service);
+  return api;
+}
+
+}  // namespace varve::server

@@ -1,0 +1,103 @@
+#include "server/listeners/grpc/call_context.h"
+
+#include <algorithm>
+#include <chrono>
+#include <string_view>
+
+#include "absl/strings/str_replace.h"
+#include "common/base/host_port.h"
+#include "common/base/limits.h"
+#include "common/base/text.h"
+#include "server/api/connection_registry.h"
+#include "server/api/used_rights.h"
+#include "server/listeners/grpc/call_logins.h"
+
+namespace varve::server {
+namespace {
+
+// Version 00 has 55 characters; later versions may append fields.
+constexpr size_t kMaxTraceparentBytes = 256;
+
+std::string_view MetadataValue(const grpc::CallbackServerContext& call, const char* name) {
+  const auto at = call.client_metadata().find(name);
+  if (at == call.client_metadata().end()) return {};
+  return {at->second.data(), at->second.size()};
+}
+
+// gRPC writes the peer of a TCP connection as "ipv4:10.0.0.1:4711" or "ipv6:%5B::1%5D:4711".
+ClientOrigin OriginOfPeer(const std::string& peer) {
+  const size_t begin = peer.find(':') + 1;
+  std::string host = peer.substr(begin, peer.rfind(':') - begin);
+  if (peer.starts_with("ipv6:"))
+    host = absl::StrReplaceAll(host, {{"%5B", ""}, {"%5D", ""}, {"[", ""}, {"]", ""}});
+  const bool loopback = IsLoopback(host);
+  return {.address = std::move(host), .loopback = loopback};
+}
+
+void IdentifyCaller(const grpc::CallbackServerContext& call, const DoorParts& parts,
+                    const RequestContext& context) {
+  Security* security = parts.gate.security();
+  if (security == nullptr) return;
+  // A health check on a connection that has logged in is anonymous too.
+  if (context.identity.method == LoginMethod::kAnonymous &&
+      security->mode() == AuthenticationMode::kRequired)
+    return;
+  std::string address;
+  if (parts.logins != nullptr) {
+    address = parts.logins->AddressOf(call);
+  } else {
+    address = call.peer();
+    address.erase(0, address.find(':') + 1);
+    if (address.starts_with('%')) absl::StrReplaceAll({{"%5B", "["}, {"%5D", "]"}}, &address);
+  }
+  security->connections().Identify(parts.external != nullptr ? "external_grpc" : "grpc", address,
+                                   context,
+                                   context.client_id.empty() ? MetadataValue(call, "user-agent")
+                                                             : std::string_view(context.client_id));
+}
+
+}  // namespace
+
+ClientRef ClientShares::Of(const std::string& peer) {
+  const std::lock_guard lock(mutex_);
+  if (shares_.size() >= sweep_at_) {
+    std::erase_if(shares_, [](const auto& entry) { return entry.second.expired(); });
+    sweep_at_ = 2 * shares_.size() + 64;
+  }
+  std::weak_ptr<ClientShare>& known = shares_[peer];
+  ClientRef share = known.lock();
+  if (!share) known = share = std::make_shared<ClientShare>();
+  return share;
+}
+
+RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts) {
+  RequestContext context;
+  context.listener = "grpc";
+  if (parts.logins != nullptr)
+    parts.logins->Fill(call, &context);
+  else
+    context.origin = OriginOfPeer(call.peer());
+  context.cancellation = std::make_shared<Cancellation>();
+  context.client = parts.clients.Of(call.peer());
+  const auto left = call.deadline() - std::chrono::system_clock::now();
+  const auto nanos = std::chrono::duration_cast<std::chrono::nanoseconds>(left).count();
+  // No deadline is one of centuries.
+  context.deadline = parts.clock.Now() + std::min<Nanos>(nanos, kDefaultDeadline);
+  // HTTP/2 lets any bytes through in metadata. The gate refuses an id that is too long.
+  const std::string_view id = MetadataValue(call, "varve-client-id");
+  context.client_id = id.size() > limits::kMaxClientIdBytes
+                          ? std::string(id)
+                          : ToValidUtf8(id, limits::kMaxClientIdBytes);
+  const std::string_view trace = MetadataValue(call, "traceparent");
+  if (trace.size() <= kMaxTraceparentBytes && EscapeText(trace) == trace) context.trace = trace;
+  IdentifyCaller(call, parts, context);
+  return context;
+}
+
+RequestContext StreamContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts) {
+  RequestContext context = ContextOf(call, parts);
+  UsedRights::Track(&context);
+  return context;
+}
+
+}  // namespace varve::server

@@ -1,0 +1,102 @@
+// What the calls and streams of the gRPC listener share.
+#ifndef VARVE_SERVER_LISTENERS_GRPC_CALL_CONTEXT_H_
+#define VARVE_SERVER_LISTENERS_GRPC_CALL_CONTEXT_H_
+
+#include <grpcpp/grpcpp.h>
+
+#include <cstddef>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <string>
+#include <unordered_map>
+
+#include "common/env/executor.h"
+#include "server/api/broker_service.h"
+#include "server/api/gate.h"
+#include "server/api/work_pool.h"
+#include "server/listeners/grpc/convert/convert.h"
+#include "server/listeners/grpc/convert/convert_groups.h"
+#include "server/listeners/grpc/convert/convert_transactions.h"
+#include "server/listeners/grpc/convert/status_codec.h"
+
+namespace varve::server {
+
+class CallLogins;
+class ExternalRewriter;
+class LocalCalls;
+
+// A unary call without a deadline gets this one; a stream may live this long at a time without any.
+inline constexpr Nanos kDefaultDeadline = 60 * kSecond;
+
+// A stream that the listener can end.
+class MovableStream {
+ public:
+  virtual ~MovableStream() = default;
+  virtual void Move() = 0;
+  // Users or ACLs have changed. The stream ends if it has used a right that is gone. It is called
+  // on the timers' executor.
+  virtual void CheckRights() {}
+};
+
+// The streams that are open, so that a drain can end them. Thread-safe; a stream takes itself out
+// before it is destroyed.
+class OpenStreams {
+ public:
+  void Insert(MovableStream* stream) {
+    std::lock_guard lock(mutex_);
+    streams_.insert(stream);
+  }
+  void Erase(MovableStream* stream) {
+    std::lock_guard lock(mutex_);
+    streams_.erase(stream);
+  }
+  // Move is called with the set locked: it must not insert or erase.
+  void MoveAll() {
+    std::lock_guard lock(mutex_);
+    for (MovableStream* stream : streams_) stream->Move();
+  }
+  // The same holds for CheckRights.
+  void CheckRights() {
+    std::lock_guard lock(mutex_);
+    for (MovableStream* stream : streams_) stream->CheckRights();
+  }
+
+ private:
+  std::mutex mutex_;
+  std::set<MovableStream*> streams_;
+};
+
+// The ClientShare of each connection that has something in flight. gRPC shows no connections, so
+// they are told apart by the peer's address and port. Thread-safe.
+class ClientShares {
+ public:
+  ClientRef Of(const std::string& peer);
+
+ private:
+  std::mutex mutex_;
+  std::unordered_map<std::string, std::weak_ptr<ClientShare>> shares_;
+  size_t sweep_at_ = 0;  // the size at which expired entries are removed
+};
+
+// What the doors need of their surroundings.
+struct DoorParts {
+  BrokerService& service;
+  Gate& gate;
+  WorkPool& workers;
+  const Clock& clock;
+  Executor& timers;
+  OpenStreams& streams;
+  ClientShares& clients;
+  const CallLogins* logins = nullptr;          // null without TLS and authentication
+  LocalCalls* local_calls = nullptr;           // every unary method is added to it
+  const ExternalRewriter* external = nullptr;  // null on the main listener
+};
+
+RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts);
+// The same, with UsedRights.
+RequestContext StreamContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_LISTENERS_GRPC_CALL_CONTEXT_H_

@@ -1,0 +1,286 @@
+#include "server/listeners/grpc/call_logins.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/api/connection_memory.h"
+#include "server/api/token_login.h"
+#include "server/listeners/grpc/call_context.h"
+
+namespace varve::server {
+namespace {
+
+constexpr size_t kMaxLoginsPerConnection = 256;
+// Short calls finish in this time, and a service ends its streams with an error that names the
+// cause.
+constexpr Nanos kRevocationDelay = kSecond;
+
+RequestContext ClientOf(const GrpcConnection& connection) {
+  const RelayClient& client = connection.client();
+  RequestContext context;
+  context.listener = "grpc";
+  context.origin = {client.address.host, client.tls, IsLoopback(client.address.host)};
+  return context;
+}
+
+absl::Status ConnectionGone() {
+  return MakeError(Reason::UNAVAILABLE, "the connection has been closed");
+}
+
+}  // namespace
+
+CallLogins::CallLogins(const GrpcPort& port, Security* security, OpenStreams& streams,
+                       const Clock& clock, Executor& timers)
+    : port_(port), security_(security), streams_(streams) {
+  if (security_ == nullptr) return;
+  liveness_->logins = this;
+  watch_ = security_->Watch([&clock, &timers, liveness = liveness_] {
+    if (liveness->posted.exchange(true)) return;
+    timers.RunAt(clock.Now() + kRevocationDelay, [liveness] {
+      const std::lock_guard lock(liveness->mutex);
+      liveness->posted.store(false);
+      if (liveness->logins != nullptr) liveness->logins->EndRevoked();
+    });
+  });
+  if (security_->authenticator().accepts_tokens()) WatchExpiry(clock, timers);
+}
+
+void CallLogins::WatchExpiry(const Clock& clock, Executor& timers) {
+  timers.RunAt(clock.Now() + kSecond, [&clock, &timers, liveness = liveness_] {
+    const std::lock_guard lock(liveness->mutex);
+    if (liveness->logins == nullptr) return;
+    // Otherwise it runs soon anyway, and must keep its delay.
+    if (!liveness->posted.load()) liveness->logins->EndRevoked();
+    liveness->logins->WatchExpiry(clock, timers);
+  });
+}
+
+CallLogins::~CallLogins() {
+  watch_.reset();
+  const std::lock_guard lock(liveness_->mutex);
+  liveness_->logins = nullptr;
+}
+
+void CallLogins::Begin(grpc::ServerContextBase& call, LoginRule rule,
+                       std::function<void(absl::Status)> done) {
+  const std::shared_ptr<GrpcConnection> connection = port_.Find(call);
+  if (connection == nullptr) return done(ConnectionGone());
+  {
+    const std::lock_guard lock(mutex_);
+    calls_[&call] = {&call, connection, {}};
+  }
+  if (security_ == nullptr || rule == LoginRule::kNone) return done(absl::OkStatus());
+  if (rule == LoginRule::kOptional) return LogInIfPossible(call, connection, std::move(done));
+  LogIn(call, *connection, std::move(done));
+}
+
+void CallLogins::LogInIfPossible(grpc::ServerContextBase& call,
+                                 const std::shared_ptr<GrpcConnection>& connection,
+                                 std::function<void(absl::Status)> done) {
+  if (connection->admitted()) return done(absl::OkStatus());
+  auto proceed = [this, &call, connection, done = std::move(done)](const absl::Status& login) {
+    if (!login.ok()) {
+      const std::lock_guard lock(mutex_);
+      yielding_[connection.get()] = &call;
+      if (connection->call_waits()) call.TryCancel();
+    }
+    done(absl::OkStatus());
+  };
+  if (!call.client_metadata().contains("authorization") &&
+      connection->client().certificate_user.empty())
+    return proceed(MakeError(Reason::UNAUTHENTICATED, "the call has no credentials"));
+  LogIn(call, *connection, std::move(proceed));
+}
+
+void CallLogins::OnCallWaits(const GrpcConnection& connection) {
+  const std::lock_guard lock(mutex_);
+  if (const auto found = yielding_.find(&connection); found != yielding_.end())
+    found->second->TryCancel();
+}
+
+void CallLogins::LogIn(grpc::ServerContextBase& call, const GrpcConnection& connection,
+                       std::function<void(absl::Status)> done) {
+  const RequestContext client = ClientOf(connection);
+  const auto [first, last] = call.client_metadata().equal_range("authorization");
+  if (first == last) return done(LogInWithoutPassword(call, client, connection));
+  if (std::next(first) != last)
+    return done(MakeError(Reason::UNAUTHENTICATED, "the call has several authorization headers"));
+  const std::string_view header(first->second.data(), first->second.size());
+  const std::optional<std::string_view> token = BearerTokenOf(header);
+  if (!token) return CheckPassword(call, client, header, std::move(done));
+  security_->authenticator().CheckToken(
+      client, *token,
+      [this, &call, done = std::move(done)](const absl::StatusOr<Identity>& identity) {
+        done(Accept(call, identity));
+      });
+}
+
+std::optional<absl::StatusOr<Identity>> CallLogins::TryProven(grpc::ServerContextBase& call,
+                                                              RequestContext client,
+                                                              const PasswordLogin& login) {
+  std::unique_lock lock(mutex_);
+  const GrpcConnection* connection = calls_.at(&call).connection.get();
+  auto logins = connections_.find(connection);
+  if (logins == connections_.end() || !logins->second.proven.contains(login.user))
+    return std::nullopt;
+  client.identity = logins->second.proven.at(login.user);
+  lock.unlock();
+  auto outcome = security_->authenticator().TryPassword(client, login);
+  if (outcome && outcome->ok()) return outcome;
+  lock.lock();
+  logins = connections_.find(connection);
+  if (logins != connections_.end()) logins->second.proven.erase(login.user);
+  return outcome;
+}
+
+void CallLogins::NoteProven(grpc::ServerContextBase& call) {
+  const std::lock_guard lock(mutex_);
+  const Call& entry = calls_.at(&call);
+  if (const auto logins = connections_.find(entry.connection.get()); logins != connections_.end())
+    logins->second.proven[entry.identity.user] = entry.identity;
+}
+
+void CallLogins::CheckPassword(grpc::ServerContextBase& call, const RequestContext& client,
+                               std::string_view header, std::function<void(absl::Status)> done) {
+  absl::StatusOr<PasswordLogin> login = ParseBasicAuthorization(header);
+  if (!login.ok()) {
+    security_->Audit(AuditKind::kLoginFailed, client, "login", MessageOf(login.status()));
+    return done(login.status());
+  }
+  if (const auto known = TryProven(call, client, *login)) return done(Accept(call, *known));
+  security_->authenticator().CheckPassword(
+      client, *std::move(login),
+      [this, &call, done = std::move(done)](const absl::StatusOr<Identity>& identity) {
+        const absl::Status accepted = Accept(call, identity);
+        if (accepted.ok()) NoteProven(call);
+        done(accepted);
+      });
+}
+
+absl::Status CallLogins::LogInWithoutPassword(grpc::ServerContextBase& call,
+                                              const RequestContext& client,
+                                              const GrpcConnection& connection) {
+  const std::string& user = connection.client().certificate_user;
+  if (user.empty()) {
+    absl::Status anonymous = security_->CheckIdentity({});
+    if (!anonymous.ok())
+      security_->Audit(AuditKind::kLoginFailed, client, "login", MessageOf(anonymous));
+    return anonymous;
+  }
+  std::optional<Identity> known;
+  {
+    const std::lock_guard lock(mutex_);
+    if (const auto found = connections_.find(&connection); found != connections_.end())
+      for (const Identity& identity : found->second.identities)
+        if (identity.method == LoginMethod::kCertificate) known = identity;
+  }
+  if (known) return Accept(call, *known);
+  return Accept(call, security_->authenticator().CheckCertificate(client, user));
+}
+
+absl::Status CallLogins::Accept(grpc::ServerContextBase& call,
+                                const absl::StatusOr<Identity>& identity) {
+  if (!identity.ok()) return identity.status();
+  const std::lock_guard lock(mutex_);
+  // Under the lock, so that a removal is seen either here or by EndRevoked.
+  VARVE_RETURN_IF_ERROR(security_->CheckIdentity(*identity));
+  Call& entry = calls_.at(&call);
+  VARVE_ASSIGN_OR_RETURN(entry.identity, AddToConnection(entry.connection, *identity));
+  return absl::OkStatus();
+}
+
+absl::StatusOr<Identity> CallLogins::AddToConnection(
+    const std::shared_ptr<GrpcConnection>& connection, const Identity& identity) {
+  // It is closed before OnConnectionEnd, so no entry is made afterwards.
+  if (connection->closed()) return ConnectionGone();
+  ConnectionLogins& logins = connections_[connection.get()];
+  for (const Identity& known : logins.identities)
+    if (known == identity || ExtendToken(known, identity)) return known;
+  if (logins.identities.size() >= kMaxLoginsPerConnection)
+    return MakeError(Reason::OVERLOADED, "a connection may carry the calls of at most ",
+                     kMaxLoginsPerConnection, " credentials");
+  if (!logins.quota_slots.contains(identity.user)) {
+    RequestContext client = ClientOf(*connection);
+    client.identity = identity;
+    VARVE_ASSIGN_OR_RETURN(auto slot, security_->quotas().OpenConnection(client));
+    logins.quota_slots[identity.user] = std::move(slot);
+  }
+  logins.connection = connection;
+  {
+    const std::lock_guard lock(first_users_mutex_);
+    first_users_.try_emplace(connection->client().socket_name, identity.user);
+  }
+  logins.identities.push_back(identity);
+  connection->Admit();
+  return identity;
+}
+
+void CallLogins::End(grpc::ServerContextBase& call) {
+  std::unique_lock lock(mutex_);
+  const auto ended = calls_.extract(&call);
+  if (ended.empty()) return;
+  yielding_.erase(ended.mapped().connection.get());
+  lock.unlock();
+  ended.mapped().connection->NoteCallEnded();
+}
+
+void CallLogins::Fill(const grpc::ServerContextBase& call, RequestContext* context) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = calls_.find(&call);
+  if (found == calls_.end()) return;
+  context->identity = found->second.identity;
+  context->origin = ClientOf(*found->second.connection).origin;
+}
+
+std::string CallLogins::AddressOf(const grpc::ServerContextBase& call) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = calls_.find(&call);
+  if (found == calls_.end()) return {};
+  const HostPort& address = found->second.connection->client().address;
+  return FormatHostPort(address.host, address.port);
+}
+
+std::string CallLogins::TenantOfPeer(const RelayClient& client) const {
+  const std::lock_guard lock(first_users_mutex_);
+  if (const auto found = first_users_.find(client.socket_name); found != first_users_.end())
+    return found->second;
+  RequestContext anonymous;
+  anonymous.origin.address = client.address.host;
+  return TenantOf(anonymous);
+}
+
+void CallLogins::OnConnectionEnd(const GrpcConnection& connection) {
+  // Not every client shows the text of a GOAWAY frame.
+  if (security_ != nullptr && !connection.admitted() && connection.Spent())
+    security_->Audit(AuditKind::kLoginFailed, ClientOf(connection), "login",
+                     connection.DescribeLimits());
+  const std::lock_guard lock(mutex_);
+  connections_.erase(&connection);
+  const std::lock_guard users_lock(first_users_mutex_);
+  first_users_.erase(connection.client().socket_name);
+}
+
+void CallLogins::EndRevoked() {
+  streams_.CheckRights();
+  const auto revoked = [this](const Identity& identity) {
+    return !security_->CheckIdentity(identity).ok();
+  };
+  const std::lock_guard lock(mutex_);
+  for (auto& [key, logins] : connections_) {
+    if (std::erase_if(logins.identities, revoked) == 0) continue;
+    if (logins.identities.empty()) logins.connection->Close();
+    const auto has_left = [&identities = logins.identities](const auto& entry) {
+      return std::ranges::find(identities, entry.first, &Identity::user) == identities.end();
+    };
+    std::erase_if(logins.quota_slots, has_left);
+    std::erase_if(logins.proven, has_left);
+  }
+  for (const auto& [key, call] : calls_) {
+    // The calls of a closed connection end with it, and their client tries again.
+    if (call.identity.method == LoginMethod::kAnonymous || call.connection->closed()) continue;
+    if (revoked(call.identity)) call.context->TryCancel();
+  }
+}
+
+}  // namespace varve::server

@@ -1,0 +1,51 @@
+#include "server/listeners/grpc/local_calls.h"
+
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "server/listeners/grpc/unary_call.h"
+
+namespace varve::server {
+
+void LocalCalls::Add(const DoorParts& parts, const UnaryMethod& method) {
+  methods_[RowOf(method.rpc).method] = {&parts, &method};
+}
+
+void LocalCalls::Call(std::string_view method, RequestContext context, const std::string& request,
+                      Done done) {
+  const auto found = methods_.find(method);
+  if (found == methods_.end())
+    return done(MakeError(Reason::UNSUPPORTED_FEATURE, "there is no method ", QuoteText(method)));
+  const std::shared_ptr<Cancellation> call = context.cancellation;
+  if (!Enter(call)) return done(MakeError(Reason::SHUTTING_DOWN, "this broker is stopping"));
+  UnaryCall::BeginLocal(*found->second.parts, *found->second.method, std::move(context), request,
+                        [this, call, done = std::move(done)](absl::StatusOr<std::string> reply) {
+                          done(std::move(reply));
+                          Leave(call);
+                        });
+}
+
+bool LocalCalls::Enter(const std::shared_ptr<Cancellation>& call) {
+  const std::lock_guard lock(mutex_);
+  if (!closed_) open_.insert(call);
+  return !closed_;
+}
+
+void LocalCalls::Leave(const std::shared_ptr<Cancellation>& call) {
+  const std::lock_guard lock(mutex_);
+  open_.erase(call);
+  left_.notify_all();
+}
+
+void LocalCalls::Close() {
+  std::unique_lock lock(mutex_);
+  closed_ = true;
+  const std::set<std::shared_ptr<Cancellation>> open = open_;
+  lock.unlock();
+  for (const std::shared_ptr<Cancellation>& call : open) call->Cancel();
+  lock.lock();
+  left_.wait(lock, [this] { return open_.empty(); });
+}
+
+}  // namespace varve::server

@@ -1,0 +1,53 @@
+// LocalCalls: calls the unary methods of varve.v1 from within the process.
+#ifndef VARVE_SERVER_LISTENERS_GRPC_LOCAL_CALLS_H_
+#define VARVE_SERVER_LISTENERS_GRPC_LOCAL_CALLS_H_
+
+#include <condition_variable>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <string>
+#include <string_view>
+
+#include "absl/status/statusor.h"
+#include "server/api/request_context.h"
+
+namespace varve::server {
+
+struct DoorParts;
+struct UnaryMethod;
+
+// A call is decoded, authorised and answered by the same code as one that arrives over gRPC, but
+// the caller supplies the identity. Thread-safe once all methods have been added.
+class LocalCalls {
+ public:
+  using Done = std::function<void(absl::StatusOr<std::string>)>;
+
+  // Both arguments must live until Close has returned.
+  void Add(const DoorParts& parts, const UnaryMethod& method);
+  // `method` is like "varve.v1.LogService/Fetch". `request` and the result are serialised messages.
+  // `done` runs once, within the call or on any thread.
+  void Call(std::string_view method, RequestContext context, const std::string& request, Done done);
+  // Refuses new calls, cancels the others, and waits until they have been answered.
+  void Close();
+
+ private:
+  struct Bound {
+    const DoorParts* parts = nullptr;
+    const UnaryMethod* method = nullptr;
+  };
+  bool Enter(const std::shared_ptr<Cancellation>& call);
+  void Leave(const std::shared_ptr<Cancellation>& call);
+
+  std::map<std::string_view, Bound> methods_;
+  std::mutex mutex_;  // guards all below
+  std::condition_variable left_;
+  std::set<std::shared_ptr<Cancellation>> open_;
+  bool closed_ = false;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_LISTENERS_GRPC_LOCAL_CALLS_H_

@@ -1,0 +1,51 @@
+#include "server/listeners/grpc/queues/policy_calls.h"
+
+#include <utility>
+#include <vector>
+
+#include "server/listeners/grpc/queues/queue_convert.h"
+#include "server/listeners/grpc/queues/queue_methods.h"
+#include "varve/v1/queue_admin.pb.h"
+
+namespace varve::server {
+namespace {
+
+absl::StatusOr<QueueWork> SetPolicyWork(const varve::v1::SetPolicyRequest& request) {
+  SetPolicyRequest set;
+  VARVE_ASSIGN_OR_RETURN(set.policy, PolicyFromProto(request.policy()));
+  set.validate_only = request.validate_only();
+  return QueueWork([set = std::move(set)](const QueueCallRef& call) {
+    const auto encode = [](bool created, varve::v1::SetPolicyReply* reply) {
+      reply->set_created(created);
+    };
+    call->channel().SetPolicy(set, call->AnswerWith<varve::v1::SetPolicyReply>(encode));
+  });
+}
+
+absl::StatusOr<QueueWork> ListPoliciesWork(const varve::v1::ListPoliciesRequest& request) {
+  return QueueWork([all = request.all_virtual_hosts()](const QueueCallRef& call) {
+    const auto encode = [](const std::vector<state::v1::QueuePolicy>& policies,
+                           varve::v1::ListPoliciesReply* reply) {
+      for (const state::v1::QueuePolicy& each : policies)
+        PolicyToProto(each, reply->add_policies());
+    };
+    call->channel().ListPolicies({all}, call->AnswerWith<varve::v1::ListPoliciesReply>(encode));
+  });
+}
+
+absl::StatusOr<QueueWork> DeletePolicyWork(const varve::v1::DeletePolicyRequest& request) {
+  return QueueWork([name = request.policy()](const QueueCallRef& call) {
+    const auto encode = [](bool, varve::v1::DeletePolicyReply*) {};
+    call->channel().DeletePolicy(name, call->AnswerWith<varve::v1::DeletePolicyReply>(encode));
+  });
+}
+
+}  // namespace
+
+void AddPolicyCalls(QueueMethods& methods) {
+  methods.Add(Rpc::kSetPolicy, &SetPolicyWork);
+  methods.Add(Rpc::kListPolicies, &ListPoliciesWork);
+  methods.Add(Rpc::kDeletePolicy, &DeletePolicyWork);
+}
+
+}  // namespace varve::server

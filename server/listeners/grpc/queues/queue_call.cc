@@ -1,0 +1,55 @@
+#include "server/listeners/grpc/queues/queue_call.h"
+
+#include "common/base/error.h"
+
+namespace varve::server {
+
+bool QueueCall::Start() {
+  const auto cancel = [weak = weak_from_this()] {
+    if (const auto self = weak.lock())
+      self->Refuse(MakeError(Reason::CANCELLED, "the caller went away"));
+  };
+  if (!context_.cancellation->Notify(
+          [thread = holders_.thread(), cancel] { thread->Post(cancel); })) {
+    cancel();
+    return false;
+  }
+  absl::StatusOr<std::shared_ptr<QueueHolder>> holder = holders_.Open(context_);
+  if (!holder.ok()) {
+    Refuse(holder.status());
+    return false;
+  }
+  holder_ = *std::move(holder);
+  holder_->Keep(std::move(memory_));
+  SetHandlers({});
+  deadline_ = holders_.thread()->RunAt(context_.deadline, [self = shared_from_this()] {
+    self->Refuse(MakeError(Reason::DEADLINE_EXCEEDED,
+                           "the queue's leader did not answer before the deadline"));
+  });
+  return true;
+}
+
+void QueueCall::SetHandlers(QueueHolder::Handlers handlers) {
+  handlers.lost = [weak = weak_from_this()](const absl::Status& why) {
+    if (const auto self = weak.lock()) self->Refuse(why);
+  };
+  holder_->SetHandlers(std::move(handlers));
+}
+
+UnaryCall* QueueCall::End() {
+  UnaryCall* call = std::exchange(call_, nullptr);
+  if (call == nullptr) return nullptr;
+  holders_.thread()->Cancel(deadline_);
+  if (holder_) holder_->CloseWhenIdle();
+  return call;
+}
+
+void QueueCall::Answer(const google::protobuf::MessageLite& reply) {
+  if (UnaryCall* call = End()) call->Answer(reply);
+}
+
+void QueueCall::Refuse(const absl::Status& status) {
+  if (UnaryCall* call = End()) call->Refuse(status);
+}
+
+}  // namespace varve::server

@@ -1,0 +1,189 @@
+#include "server/listeners/grpc/queues/queue_consume_stream.h"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/listeners/grpc/queues/queue_calls.h"
+#include "server/listeners/grpc/queues/queue_convert.h"
+
+namespace varve::server {
+namespace {
+
+constexpr uint32_t kMaxConsumePrefetch = 10'000;
+// A reply with deliveries ends at this size, well below gRPC's default limit for clients.
+constexpr size_t kConsumeReplyBytes = 512 * limits::kKiB;
+// Deliveries pause while the client has this much to read.
+constexpr size_t kConsumeBacklogBytes = 4 * limits::kMiB;
+
+}  // namespace
+
+QueueConsumeStream* QueueConsumeStream::Begin(const DoorParts& parts, QueueHolders& holders,
+                                              grpc::CallbackServerContext* call) {
+  const auto stream = std::make_shared<QueueConsumeStream>(parts, holders, ContextOf(*call, parts));
+  stream->self_ = stream;
+  parts.streams.Insert(stream.get());
+  stream->outgoing_.ReadNext();
+  return stream.get();
+}
+
+QueueConsumeStream::QueueConsumeStream(const DoorParts& parts, QueueHolders& holders,
+                                       RequestContext context)
+    : parts_(parts),
+      holders_(holders),
+      context_(std::move(context)),
+      incoming_(parts, context_.client,
+                [this](const absl::Status& decoded, const varve::v1::ConsumeQueueRequest& request) {
+                  Post([this, decoded, request] {
+                    const absl::Status handled = decoded.ok() ? Handle(request) : decoded;
+                    handled.ok() ? outgoing_.ReadNext() : Stop(handled);
+                  });
+                }),
+      outgoing_(*this, parts.gate, context_.client, incoming_.buffer()) {}
+
+void QueueConsumeStream::OnReadDone(bool ok) {
+  if (ok) return incoming_.Decode();
+  Post([this] {
+    half_closed_ = true;
+    UpdatePause();
+    StopIfFinished();
+  });
+}
+
+void QueueConsumeStream::OnWriteDone(bool ok) {
+  AbortIfLeaseExpired();
+  outgoing_.Written(ok);
+  Post([this] { UpdatePause(); });
+}
+
+void QueueConsumeStream::OnCancel() {
+  outgoing_.Abort(grpc::Status(grpc::StatusCode::CANCELLED, "the client went away"));
+}
+
+void QueueConsumeStream::Move() {
+  Post([this] { Stop(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping")); });
+}
+
+void QueueConsumeStream::OnDone() {
+  incoming_.Close();
+  parts_.streams.Erase(this);
+  Post([this] { Stop(absl::OkStatus()); });
+  self_.reset();
+}
+
+absl::Status QueueConsumeStream::Handle(const varve::v1::ConsumeQueueRequest& request) {
+  if (holder_ == nullptr && request.has_open()) return Open(request.open());
+  if (holder_ != nullptr && request.has_settle()) return Settle(request.settle());
+  return MakeError(Reason::INVALID_REQUEST,
+                   "the first request of Consume must be open, and each later one settle");
+}
+
+absl::Status QueueConsumeStream::Open(const varve::v1::ConsumeQueueRequest::Open& open) {
+  VARVE_RETURN_IF_ERROR(RequireQueueName(open.queue()));
+  VARVE_RETURN_IF_ERROR(CheckFeatures(
+      std::vector<std::string>(open.required_features().begin(), open.required_features().end())));
+  VARVE_ASSIGN_OR_RETURN(const Nanos lease, LeaseFromProto(open.lease_ms()));
+  if (open.prefetch() > kMaxConsumePrefetch)
+    return MakeError(Reason::INVALID_REQUEST, "prefetch is ", open.prefetch(), ", more than ",
+                     kMaxConsumePrefetch);
+  const uint32_t prefetch = std::max(open.prefetch(), 1u);
+  context_.deadline = holders_.Now() + kDefaultDeadline;
+  context_.virtual_host = open.virtual_host();
+  VARVE_RETURN_IF_ERROR(
+      parts_.gate.Admit(context_, Rpc::kConsumeQueue, RequestScope().AddQueue(open.queue()))
+          .status());
+  VARVE_ASSIGN_OR_RETURN(MemoryPermit memory, holders_.ReserveLeases(context_, prefetch));
+  VARVE_ASSIGN_OR_RETURN(holder_, holders_.Open(context_));
+  broker_lease_ = holder_->broker_lease();
+  holder_->Keep(std::move(memory));
+  holder_->SetLeaseLength(lease);
+  // These references to the stream end when the holder closes.
+  const auto self = shared_from_this();
+  holder_->SetHandlers({.deliveries = std::bind_front(&QueueConsumeStream::Deliver, self),
+                        .expired = std::bind_front(&QueueConsumeStream::ReportExpired, self),
+                        .lost = std::bind_front(&QueueConsumeStream::Stop, self)});
+  holder_->channel().SetPrefetch(PrefetchScope::kNewConsumers, prefetch);
+  holder_->channel().Consume({.queue = open.queue(),
+                              .tag = {},
+                              .exclusive = open.exclusive(),
+                              .priority = open.priority()},
+                             holder_->OnThread([this](const absl::StatusOr<std::string>& tag) {
+                               if (!tag.ok()) return shared_from_this()->Stop(tag.status());
+                               varve::v1::ConsumeQueueReply reply;
+                               reply.mutable_opened();
+                               outgoing_.Send(std::move(reply));
+                             }));
+  return absl::OkStatus();
+}
+
+absl::Status QueueConsumeStream::Settle(const varve::v1::ConsumeQueueRequest::Settle& settle) {
+  VARVE_RETURN_IF_ERROR(CheckSettlements(settle.settlements()));
+  unresponsive_ = false;
+  UpdatePause();
+  QueueHolder::Settlements settlements;
+  settlements.reserve(static_cast<size_t>(settle.settlements_size()));
+  for (const varve::v1::QueueSettlement& settlement : settle.settlements())
+    settlements.push_back(&settlement);
+  outgoing_.Expect();
+  ++settles_in_flight_;
+  holder_->Settle(settlements, [self = shared_from_this(),
+                                id = settle.id()](const std::vector<absl::Status>& results) {
+    varve::v1::ConsumeQueueReply reply;
+    reply.mutable_settled()->set_id(id);
+    ResultsToProto(results, reply.mutable_settled()->mutable_results());
+    self->outgoing_.Answer(std::move(reply));
+    --self->settles_in_flight_;
+    self->StopIfFinished();
+  });
+  return absl::OkStatus();
+}
+
+void QueueConsumeStream::Deliver(std::vector<ChannelDelivery> deliveries) {
+  varve::v1::ConsumeQueueReply reply;
+  size_t bytes = 0;
+  for (ChannelDelivery& delivery : deliveries) {
+    varve::v1::QueueDelivery* added = reply.mutable_deliveries()->add_deliveries();
+    DeliveryToProto(delivery, added);
+    added->set_receipt(holder_->Lease(delivery.tag));
+    bytes += added->ByteSizeLong();
+    if (bytes < kConsumeReplyBytes && &delivery != &deliveries.back()) continue;
+    outgoing_.Send(std::exchange(reply, {}));
+    bytes = 0;
+  }
+  UpdatePause();
+}
+
+void QueueConsumeStream::ReportExpired(std::vector<std::string> receipts) {
+  varve::v1::ConsumeQueueReply reply;
+  for (std::string& receipt : receipts) reply.mutable_expired()->add_receipts(std::move(receipt));
+  outgoing_.Send(std::move(reply));
+  unresponsive_ = true;
+  UpdatePause();
+}
+
+void QueueConsumeStream::UpdatePause() {
+  if (holder_ == nullptr || holder_->closed()) return;
+  const size_t backlog = outgoing_.queued_bytes();
+  const bool pause = half_closed_ || unresponsive_ || backlog > kConsumeBacklogBytes ||
+                     (backlog > 0 && parts_.gate.Exhausted(context_.client, MemoryUse::kReplies));
+  if (std::exchange(paused_, pause) != pause) holder_->channel().SetPaused(pause);
+}
+
+void QueueConsumeStream::StopIfFinished() {
+  if (half_closed_ && settles_in_flight_ == 0) Stop(absl::OkStatus());
+}
+
+void QueueConsumeStream::AbortIfLeaseExpired() {
+  if (broker_lease_ != nullptr && broker_lease_->Expired())
+    outgoing_.Abort(ToGrpcStatus(DeliveryLeaseExpired()));
+}
+
+void QueueConsumeStream::Stop(const absl::Status& why) {
+  if (std::exchange(stopped_, true)) return;
+  AbortIfLeaseExpired();
+  if (holder_) holder_->Close();
+  outgoing_.End(why.ok() ? grpc::Status::OK : ToGrpcStatus(why));
+}
+
+}  // namespace varve::server

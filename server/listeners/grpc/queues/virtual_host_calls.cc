@@ -1,0 +1,58 @@
+#include "server/listeners/grpc/queues/virtual_host_calls.h"
+
+#include <vector>
+
+#include "server/api/security_service.h"
+#include "server/listeners/grpc/unary_service.h"
+#include "varve/v1/queue_admin.pb.h"
+
+namespace varve::server {
+namespace {
+
+template <class ProtoRequest>
+std::vector<std::string> RequiredFeaturesOf(const ProtoRequest& request) {
+  return {request.required_features().begin(), request.required_features().end()};
+}
+
+std::string NameOrDefault(const std::string& name) {
+  return name.empty() ? std::string(queues::kDefaultVirtualHost) : name;
+}
+
+}  // namespace
+
+void AddVirtualHostCalls(UnaryService& api, SecurityService& service) {
+  namespace wire = varve::v1;
+  api.Bind<wire::CreateVirtualHostRequest, wire::CreateVirtualHostReply>(
+      Rpc::kCreateVirtualHost, service, &SecurityService::CreateVirtualHost,
+      [](const wire::CreateVirtualHostRequest& in) {
+        return CreateVirtualHostRequest{NameOrDefault(in.virtual_host()), in.description(),
+                                        in.validate_only(), RequiredFeaturesOf(in)};
+      },
+      [](const CreateVirtualHostReply& in, wire::CreateVirtualHostReply* out) {
+        out->set_created(in.created);
+      });
+  api.Bind<wire::ListVirtualHostsRequest, wire::ListVirtualHostsReply>(
+      Rpc::kListVirtualHosts, service, &SecurityService::ListVirtualHosts,
+      [](const wire::ListVirtualHostsRequest& in) {
+        return ListVirtualHostsRequest{RequiredFeaturesOf(in)};
+      },
+      [](const ListVirtualHostsReply& in, wire::ListVirtualHostsReply* out) {
+        for (const VirtualHostInfo& host : in.virtual_hosts) {
+          wire::VirtualHost* added = out->add_virtual_hosts();
+          added->set_name(host.name);
+          added->set_description(host.description);
+          added->set_created_ms(host.created.value());
+        }
+      });
+  api.Bind<wire::DeleteVirtualHostRequest, wire::DeleteVirtualHostReply>(
+      Rpc::kDeleteVirtualHost, service, &SecurityService::DeleteVirtualHost,
+      [](const wire::DeleteVirtualHostRequest& in) {
+        return DeleteVirtualHostRequest{NameOrDefault(in.virtual_host()), RequiredFeaturesOf(in)};
+      },
+      [](const DeleteVirtualHostReply& in, wire::DeleteVirtualHostReply* out) {
+        out->set_queues(in.queues);
+        out->set_messages(in.messages);
+      });
+}
+
+}  // namespace varve::server

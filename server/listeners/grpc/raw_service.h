@@ -1,0 +1,103 @@
+// RawService: gRPC methods whose requests arrive as bytes, so that DecodeRequest can bound them.
+#ifndef VARVE_SERVER_LISTENERS_GRPC_RAW_SERVICE_H_
+#define VARVE_SERVER_LISTENERS_GRPC_RAW_SERVICE_H_
+
+#include <grpcpp/grpcpp.h>
+#include <grpcpp/impl/codegen/proto_utils.h>
+#include <grpcpp/impl/codegen/server_callback_handlers.h>
+#include <grpcpp/impl/service_type.h>
+
+#include <deque>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+namespace varve::server {
+
+// It registers handlers the way that generated services do, which would parse a request before any
+// code of ours could look at it. A method is named like "varve.v1.LogService/Produce". Add all
+// methods before the service is registered; it must outlive the server.
+class RawService : public grpc::Service {
+ public:
+  using UnaryHandler = std::function<grpc::ServerUnaryReactor*(
+      grpc::CallbackServerContext*, const grpc::ByteBuffer* request, grpc::ByteBuffer* reply)>;
+  template <class Reply>
+  using Stream = grpc::ServerBidiReactor<grpc::ByteBuffer, Reply>;
+
+  struct Method {
+    std::string path;  // "/varve.v1.LogService/Produce"
+    bool unary = false;
+    std::shared_ptr<grpc::internal::MethodHandler> handler;
+  };
+
+  void AddUnary(std::string_view method, UnaryHandler handler) {
+    Add(method, /*unary=*/true, [handler = std::move(handler)] {
+      return new grpc::internal::CallbackUnaryHandler<grpc::ByteBuffer, grpc::ByteBuffer>(handler);
+    });
+  }
+  template <class Reply>
+  void AddStream(std::string_view method,
+                 std::function<Stream<Reply>*(grpc::CallbackServerContext*)> handler) {
+    Add(method, /*unary=*/false, [handler = std::move(handler)] {
+      return new grpc::internal::CallbackBidiHandler<grpc::ByteBuffer, Reply>(handler);
+    });
+  }
+
+  // Replaces the handler of each method by the one that `wrap` makes of it. gRPC runs the new one
+  // when a call's headers have arrived, and reads no message for it.
+  void Intercept(const std::function<grpc::internal::MethodHandler*(Method)>& wrap) {
+    for (const Entry& entry : entries_) {
+      entry.method->SetMethodType(grpc::internal::RpcMethod::BIDI_STREAMING);
+      entry.method->SetHandler(wrap(
+          {entry.path, entry.unary, std::shared_ptr<grpc::internal::MethodHandler>(entry.make())}));
+    }
+  }
+
+ private:
+  using HandlerFactory = std::function<grpc::internal::MethodHandler*()>;
+  struct Entry {
+    std::string path;
+    bool unary = false;
+    HandlerFactory make;
+    grpc::internal::RpcServiceMethod* method = nullptr;  // the base class owns it
+  };
+
+  void Add(std::string_view method, bool unary, HandlerFactory make) {
+    using grpc::internal::RpcMethod;
+    Entry& entry = entries_.emplace_back(Entry{"/" + std::string(method), unary, std::move(make)});
+    entry.method = new grpc::internal::RpcServiceMethod(
+        entry.path.c_str(), unary ? RpcMethod::NORMAL_RPC : RpcMethod::BIDI_STREAMING, nullptr);
+    AddMethod(entry.method);
+    MarkMethodCallback(static_cast<int>(entries_.size()) - 1, entry.make());
+  }
+
+  std::deque<Entry> entries_;  // the library keeps pointers to their paths
+};
+
+// Ends a call with `status`, and reads none of its messages. It deletes itself.
+class RefusedStream final : public RawService::Stream<grpc::ByteBuffer> {
+ public:
+  explicit RefusedStream(grpc::Status status, std::function<void()> on_done = {})
+      : on_done_(std::move(on_done)) {
+    Finish(std::move(status));
+  }
+  void OnDone() override {
+    if (on_done_) on_done_();
+    delete this;
+  }
+
+ private:
+  const std::function<void()> on_done_;
+};
+
+inline grpc::ByteBuffer EncodeReply(const google::protobuf::MessageLite& message) {
+  grpc::Slice bytes(message.ByteSizeLong());
+  message.SerializeWithCachedSizesToArray(const_cast<uint8_t*>(bytes.begin()));
+  return {&bytes, 1};
+}
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_LISTENERS_GRPC_RAW_SERVICE_H_

@@ -1,0 +1,164 @@
+#include "server/listeners/grpc/unary_call.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "server/listeners/grpc/external_rewriter.h"
+#include "server/listeners/grpc/raw_service.h"
+#include "server/listeners/grpc/request_decoder.h"
+
+namespace varve::server {
+namespace {
+
+constexpr Nanos kUnreadReplyTimeout = 60 * kSecond;
+constexpr std::chrono::hours kLongestBackupCall{24};
+
+// Calls that move a backup's data may take longer than others.
+RequestContext UnaryContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts,
+                              Rpc rpc) {
+  RequestContext context = ContextOf(call, parts);
+  if (rpc == Rpc::kCreateRestorePoint || rpc == Rpc::kVerifyRestorePoint ||
+      rpc == Rpc::kRestoreTopic) {
+    const std::chrono::nanoseconds left = call.deadline() - std::chrono::system_clock::now();
+    context.deadline =
+        parts.clock.Now() + std::min<std::chrono::nanoseconds>(left, kLongestBackupCall).count();
+  }
+  return context;
+}
+
+}  // namespace
+
+UnaryCall* UnaryCall::Begin(const DoorParts& parts, const UnaryMethod& method,
+                            grpc::CallbackServerContext* call, const grpc::ByteBuffer* request,
+                            grpc::ByteBuffer* reply) {
+  const auto self = std::make_shared<UnaryCall>(parts, method, call, reply);
+  self->self_ = self;
+  // The buffer belongs to this call, and gRPC would keep its bytes until the call is done.
+  self->Decode(const_cast<grpc::ByteBuffer*>(request));
+  return self.get();
+}
+
+UnaryCall::UnaryCall(const DoorParts& parts, const UnaryMethod& method,
+                     grpc::CallbackServerContext* call, grpc::ByteBuffer* reply)
+    : parts_(parts),
+      method_(method),
+      context_(UnaryContextOf(*call, parts, method.rpc)),
+      cancellation_(context_.cancellation),
+      client_(context_.client),
+      reply_(reply),
+      call_(call) {}
+
+void UnaryCall::BeginLocal(const DoorParts& parts, const UnaryMethod& method,
+                           RequestContext context, const std::string& request,
+                           LocalCalls::Done done) {
+  const auto self = std::make_shared<UnaryCall>(parts, method, std::move(context));
+  const grpc::Slice bytes(request);
+  self->local_request_ = grpc::ByteBuffer(&bytes, 1);
+  self->local_done_ = std::move(done);
+  self->self_ = self;
+  self->Decode(&self->local_request_);
+}
+
+UnaryCall::UnaryCall(const DoorParts& parts, const UnaryMethod& method, RequestContext context)
+    : parts_(parts),
+      method_(method),
+      context_(std::move(context)),
+      cancellation_(context_.cancellation),
+      client_(context_.client),
+      reply_(nullptr),
+      call_(nullptr) {}
+
+void UnaryCall::EndLocal(absl::StatusOr<std::string> reply) {
+  const std::shared_ptr<UnaryCall> self = std::move(self_);
+  memory_ = MemoryPermit();
+  local_done_(std::move(reply));
+}
+
+std::unique_ptr<google::protobuf::Message> UnaryCall::NewRequest() const {
+  return std::unique_ptr<google::protobuf::Message>(method_.request_type->New());
+}
+
+void UnaryCall::Decode(grpc::ByteBuffer* request) {
+  // A relayed connection pays for each open call, so only its own replies can get it refused.
+  // Otherwise one fetch in flight would stop its other calls whenever strangers fill the share.
+  const bool pays_for_calls = parts_.logins != nullptr && !local_done_;
+  const bool modest = Gate::memory_used(*client_, MemoryUse::kReplies) <=
+                      parts_.gate.memory_limit(MemoryUse::kReplies) / 4 * 3;
+  if (!(pays_for_calls && modest) && parts_.gate.Exhausted(client_, MemoryUse::kReplies)) {
+    request->Clear();
+    return Refuse(
+        MakeError(Reason::OVERLOADED, "this connection has not read its earlier replies"));
+  }
+  if (const auto message = NewRequest();
+      DecodeRequest(*request, kCheapDecode, message.get()).ok()) {
+    request->Clear();
+    return method_.invoke(std::move(context_), *message, *this);
+  }
+  auto memory = parts_.gate.Reserve(client_, MemoryUse::kRequests, request->Length());
+  if (!memory.ok()) {
+    request->Clear();
+    return Refuse(memory.status());
+  }
+  memory_ = *std::move(memory);
+  parts_.workers.Post(client_, [self = self_, request] { self->DecodeOnWorker(request); });
+}
+
+void UnaryCall::DecodeOnWorker(grpc::ByteBuffer* request) {
+  const auto message = NewRequest();
+  const absl::Status decoded = cancellation_->cancelled()
+                                   ? MakeError(Reason::CANCELLED, "the caller went away")
+                                   : DecodeRequest(*request, {}, message.get());
+  request->Clear();
+  memory_ = MemoryPermit();
+  if (!decoded.ok()) return Refuse(decoded);
+  method_.invoke(std::move(context_), *message, *this);
+}
+
+// The reply to a request that changed something must be sent, whatever memory is left.
+absl::Status UnaryCall::HoldReply(size_t bytes) {
+  if (RowOf(method_.rpc).kind == RpcKind::kLookUp) {
+    VARVE_ASSIGN_OR_RETURN(memory_, parts_.gate.Reserve(client_, MemoryUse::kReplies, bytes));
+  } else {
+    memory_ = parts_.gate.Charge(client_, MemoryUse::kReplies, bytes);
+  }
+  unread_timer_ =
+      parts_.timers.RunAt(parts_.clock.Now() + kUnreadReplyTimeout, [weak = weak_from_this()] {
+        if (const auto self = weak.lock()) self->DropUnreadReply();
+      });
+  return absl::OkStatus();
+}
+
+void UnaryCall::Answer(const google::protobuf::MessageLite& reply) {
+  if (local_done_) return EndLocal(reply.SerializeAsString());
+  if (const size_t bytes = reply.ByteSizeLong(); bytes > limits::kUncountedCallBytes)
+    if (const absl::Status held = HoldReply(bytes); !held.ok()) return Refuse(held);
+  *reply_ = EncodeReply(reply);
+  Finish(grpc::Status::OK);
+}
+
+void UnaryCall::Refuse(const absl::Status& status) {
+  if (local_done_) return EndLocal(status);
+  grpc::Status refusal = ToGrpcStatus(status);
+  if (parts_.external != nullptr) parts_.external->Rewrite(&refusal);
+  Finish(std::move(refusal));
+}
+
+void UnaryCall::DropUnreadReply() {
+  const std::lock_guard lock(mutex_);
+  if (call_ != nullptr) call_->TryCancel();
+}
+
+void UnaryCall::OnDone() {
+  {
+    const std::lock_guard lock(mutex_);
+    call_ = nullptr;
+  }
+  if (unread_timer_ != TimerId{}) parts_.timers.Cancel(unread_timer_);
+  memory_ = MemoryPermit();
+  self_.reset();
+}
+
+}  // namespace varve::server

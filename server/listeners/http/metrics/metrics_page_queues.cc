@@ -1,0 +1,157 @@
+#include "server/listeners/http/metrics/metrics_page_queues.h"
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "common/base/text.h"
+#include "server/api/named_cells.h"
+#include "server/api/queue_types/virtual_host.h"
+#include "server/queues/core/queue_health.h"
+
+namespace varve::server {
+namespace {
+
+constexpr char kTemporarySeries[] = "_temporary";
+
+struct QueueSeries {
+  double ready = 0, ready_bytes = 0, unacknowledged = 0, delayed = 0, consumers = 0;
+  double oldest_age_seconds = 0, stalled_seconds = 0, refused_dead_letters = 0;
+  double topic_lag = 0, topic_lag_seconds = 0, problems = 0;
+  const state::v1::QueueCounters* counters = nullptr;  // null if queues share the series
+
+  void Add(const state::v1::QueueInfo& queue) {
+    const state::v1::QueueStatistics& now = queue.statistics();
+    ready += static_cast<double>(now.ready());
+    ready_bytes += static_cast<double>(now.ready_bytes());
+    unacknowledged += static_cast<double>(now.unacknowledged());
+    delayed += static_cast<double>(now.delayed());
+    consumers += now.consumers();
+    problems += now.problems_size();
+    topic_lag += static_cast<double>(now.topic_lag());
+    topic_lag_seconds = std::max(topic_lag_seconds, static_cast<double>(now.topic_lag_ms()) / 1e3);
+    refused_dead_letters += static_cast<double>(now.refused_dead_letters());
+    oldest_age_seconds =
+        std::max(oldest_age_seconds, static_cast<double>(now.oldest_age_ms()) / 1e3);
+    stalled_seconds =
+        std::max(stalled_seconds, static_cast<double>(queues::StalledMs(queue)) / 1e3);
+  }
+};
+using QueueSeriesByLabel = std::map<std::string, QueueSeries>;  // by stored name
+
+// The series of "/" have no label `vhost`.
+MetricFamilies::Labels LabelsOf(std::string_view stored) {
+  MetricFamilies::Labels labels = {{"queue", std::string(queues::PlainName(stored))}};
+  if (const std::string_view host = queues::VirtualHostNameOf(stored);
+      host != queues::kDefaultVirtualHost)
+    labels.push_back({"vhost", std::string(host)});
+  return labels;
+}
+
+bool CanBeQueueLabel(std::string_view name) {
+  return name != kTemporarySeries && name != kOtherSeries && EscapeText(name) == name;
+}
+
+// The oldest queues get series of their own, so that a new queue never displaces one.
+QueueSeriesByLabel GroupQueues(const std::vector<state::v1::QueueInfo>& led) {
+  std::vector<const state::v1::QueueInfo*> by_age;
+  by_age.reserve(led.size());
+  for (const state::v1::QueueInfo& queue : led) by_age.push_back(&queue);
+  std::ranges::sort(by_age, {}, [](const state::v1::QueueInfo* queue) {
+    return std::pair(queue->created_ms(), queue->id());
+  });
+  QueueSeriesByLabel series;
+  size_t named = 0;
+  for (const state::v1::QueueInfo* queue : by_age) {
+    const std::string& name = queue->definition().name();
+    if (queues::IsTemporaryQueue(queue->definition())) {
+      series[kTemporarySeries].Add(*queue);
+    } else if (named < kMaxQueueSeries && CanBeQueueLabel(queues::PlainName(name))) {
+      ++named;
+      series[name].Add(*queue);
+      series[name].counters = &queue->statistics().counters();
+    } else {
+      series[kOtherSeries].Add(*queue);
+    }
+  }
+  return series;
+}
+
+void AddQueueGauges(MetricFamilies& page, const QueueSeriesByLabel& series) {
+  const auto add = [&](const char* name, const char* help, double QueueSeries::*value) {
+    prometheus::MetricFamily& family = page.Add(name, prometheus::MetricType::Gauge, help);
+    for (const auto& [label, one] : series)
+      MetricFamilies::AddGauge(family, one.*value, LabelsOf(label));
+  };
+  add("varve_queue_ready_messages", "Messages that wait for a consumer.", &QueueSeries::ready);
+  add("varve_queue_ready_bytes", "Size of the bodies of ready messages.",
+      &QueueSeries::ready_bytes);
+  add("varve_queue_unacknowledged_messages", "Messages that consumers hold.",
+      &QueueSeries::unacknowledged);
+  add("varve_queue_delayed_messages", "Messages that wait for a delay or a back-off.",
+      &QueueSeries::delayed);
+  add("varve_queue_consumers", "Consumers of the queue.", &QueueSeries::consumers);
+  add("varve_queue_oldest_age_seconds", "Age of the oldest ready message.",
+      &QueueSeries::oldest_age_seconds);
+  add("varve_queue_stalled_seconds",
+      "How long messages have been ready without a delivery or an acknowledgement.",
+      &QueueSeries::stalled_seconds);
+  add("varve_queue_topic_lag_records", "Offsets of the queue's topic that it has not copied yet.",
+      &QueueSeries::topic_lag);
+  add("varve_queue_topic_lag_seconds",
+      "Age of the oldest record that the queue has not copied yet.",
+      &QueueSeries::topic_lag_seconds);
+  add("varve_queue_problems", "Reasons why clients of the queue cannot make progress.",
+      &QueueSeries::problems);
+  add("varve_queue_refused_dead_letters",
+      "Dead letters that a target refuses, and that wait for another attempt.",
+      &QueueSeries::refused_dead_letters);
+}
+
+void AddQueueCounters(MetricFamilies& page, const QueueSeriesByLabel& series) {
+  using Counts = state::v1::QueueCounters;
+  const auto add = [&](const char* name, const char* help, uint64_t (Counts::*count)() const) {
+    prometheus::MetricFamily& family = page.Add(name, prometheus::MetricType::Counter, help);
+    for (const auto& [label, one] : series) {
+      if (one.counters == nullptr) continue;
+      MetricFamilies::AddCounter(family, static_cast<double>((one.counters->*count)()),
+                                 LabelsOf(label));
+    }
+  };
+  add("varve_queue_published_total", "Messages that entered the queue.", &Counts::published);
+  add("varve_queue_delivered_total", "Deliveries, including redeliveries.", &Counts::delivered);
+  add("varve_queue_redelivered_total", "Deliveries of messages that were delivered before.",
+      &Counts::redelivered);
+  add("varve_queue_acknowledged_total", "Messages that consumers acknowledged.",
+      &Counts::acknowledged);
+  add("varve_queue_dead_letters_total", "Messages passed to the dead-letter exchange.",
+      &Counts::dead_lettered);
+  add("varve_queue_dropped_total", "Messages discarded for lack of a dead-letter target.",
+      &Counts::dropped);
+  add("varve_queue_duplicates_total", "Messages that deduplication dropped.", &Counts::duplicates);
+  add("varve_queue_refused_total", "Messages that a length limit refused.", &Counts::refused);
+  add("varve_queue_topic_records_lost_total",
+      "Records that were deleted from the queue's topic before the queue copied them.",
+      &Counts::topic_records_lost);
+}
+
+}  // namespace
+
+void AddQueues(MetricFamilies& page, const std::vector<state::v1::QueueInfo>& led) {
+  page.Gauge("varve_queues", "Queues led here.", static_cast<double>(led.size()));
+  const QueueSeriesByLabel series = GroupQueues(led);
+  AddQueueGauges(page, series);
+  AddQueueCounters(page, series);
+}
+
+void AddQueueDrops(MetricFamilies& page, const queues::DropCounts& counts) {
+  prometheus::MetricFamily& family =
+      page.Add("varve_queue_discarded_messages_total", prometheus::MetricType::Counter,
+               "Messages that this broker dropped or refused, in all queues and exchanges.");
+  for (size_t i = 0; i < counts.size(); ++i)
+    MetricFamilies::AddCounter(family, static_cast<double>(counts[i]),
+                               {{"reason", std::string(queues::kDropReasons[i].name)}});
+}
+
+}  // namespace varve::server

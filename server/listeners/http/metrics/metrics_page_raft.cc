@@ -1,0 +1,210 @@
+#include "server/listeners/http/metrics/metrics_page_raft.h"
+
+#include <string>
+
+#include "common/base/strings.h"
+
+namespace varve::server {
+namespace {
+
+using prometheus::MetricFamily;
+using prometheus::MetricType;
+
+void AddCluster(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
+  const MetricsInput::ClusterPart& cluster = broker.cluster;
+  page.Gauge("varve_node_info", "Always 1; cluster and node are the labels.", 1,
+             {{"cluster", cluster.cluster.ToString()}, {"node", StrCat(cluster.node)}});
+  page.Gauge("varve_cluster_brokers", "Brokers in the cluster, according to the metadata here.",
+             static_cast<double>(cluster.brokers));
+  page.Gauge("varve_cluster_brokers_live", "Brokers whose heartbeats arrive here.",
+             static_cast<double>(cluster.brokers_live));
+  page.Gauge("varve_controller_is_leader", "1 while this broker is the controller.",
+             cluster.is_controller ? 1 : 0);
+  page.Gauge("varve_metadata_applied_index", "Index of the last metadata log entry applied here.",
+             static_cast<double>(cluster.metadata_applied.value()));
+  page.Gauge("varve_clock_off_seconds",
+             "How far this clock is ahead of the median of at least three live brokers.",
+             static_cast<double>(cluster.clock_off_ms) / 1e3);
+  page.Gauge("varve_leaderless_partitions", "Partitions without a leader, as seen by this broker.",
+             static_cast<double>(cluster.leaderless_partitions));
+  page.Gauge("varve_under_replicated_partitions",
+             "Partitions led here that have a voter out of sync.",
+             static_cast<double>(broker.census.under_replicated));
+  page.Gauge("varve_partitions_without_spare",
+             "Partitions led here that lose their majority if one more replica fails.",
+             static_cast<double>(broker.census.without_spare));
+  page.Gauge("varve_suspect_replicas", "Replicas here that may have lost acknowledged data.",
+             static_cast<double>(broker.census.suspect));
+  page.Gauge("varve_damaged_replicas", "Replicas here with entries that fail verification.",
+             static_cast<double>(broker.census.damaged));
+  page.Gauge("varve_shards", "Threads that run partitions.", static_cast<double>(broker.shards));
+  page.Gauge("varve_shards_stalled", "Shards that did not answer this scrape in time.",
+             static_cast<double>(broker.shards_stalled));
+  MetricFamily& cpu = page.Add("varve_shard_cpu_seconds_total", MetricType::Counter,
+                               "Processor time used by each shard.");
+  for (size_t i = 0; i < broker.shard_cpu_seconds.size(); ++i)
+    MetricFamilies::AddCounter(cpu, broker.shard_cpu_seconds[i], {{"shard", StrCat(i)}});
+}
+
+void AddGroups(MetricFamilies& page, const PartitionCensus& census) {
+  MetricFamily& groups = page.Add("varve_raft_groups", MetricType::Gauge,
+                                  "Replicas here by Raft role, including the metadata log.");
+  MetricFamilies::AddGauge(groups, static_cast<double>(census.leaders), {{"role", "leader"}});
+  MetricFamilies::AddGauge(groups, static_cast<double>(census.followers), {{"role", "follower"}});
+  MetricFamilies::AddGauge(groups, static_cast<double>(census.learners), {{"role", "learner"}});
+  MetricFamilies::AddGauge(groups, static_cast<double>(census.candidates), {{"role", "candidate"}});
+  const auto gauge = [&](const char* name, const char* help, uint64_t value) {
+    page.Gauge(name, help, static_cast<double>(value));
+  };
+  gauge("varve_raft_groups_without_leader", "Replicas here without a known leader.",
+        census.without_leader);
+  gauge("varve_raft_groups_asleep", "Replicas here that are quiescent.", census.asleep);
+  gauge("varve_raft_term_max", "Highest Raft term of the replicas here.",
+        census.newest_term.value());
+  gauge("varve_raft_uncommitted_entries",
+        "Entries of partitions led here that wait for a majority.", census.uncommitted_entries);
+  gauge("varve_raft_uncommitted_bytes", "Bytes of pending proposals in partitions led here.",
+        census.uncommitted_bytes);
+  gauge("varve_raft_follower_lag_entries", "Total follower lag of partitions led here, in entries.",
+        census.follower_lag_entries);
+  gauge("varve_raft_follower_lag_entries_max",
+        "Largest lag of one follower of a partition led here, in entries.",
+        census.follower_lag_entries_max);
+  gauge("varve_raft_apply_lag_entries_max",
+        "Largest number of committed entries that one internal partition here has yet to apply.",
+        census.apply_lag_max);
+  gauge("varve_producers", "Idempotent producers that partitions led here remember.",
+        census.producers);
+  gauge("varve_raft_installs_under_way",
+        "Followers of partitions led here that are receiving a snapshot.",
+        census.installs_under_way);
+  gauge("varve_compaction_waiting_bytes", "Bytes in closed segments that wait for compaction.",
+        census.compaction_waiting_bytes);
+  gauge("varve_compactions_due", "Compacted logs here that are due for a pass.",
+        census.compactions_due);
+  gauge("varve_raft_configuration_changes",
+        "Partitions led here with a membership change in progress.", census.configuration_changes);
+}
+
+void AddCounts(MetricFamilies& page, const PartitionTotals& totals) {
+  page.Counter("varve_raft_elections_total", "Elections started by replicas here.",
+               totals.elections);
+  page.Counter("varve_raft_leader_changes_total", "Leader changes seen by replicas here.",
+               totals.leader_changes);
+  MetricFamily& steps = page.Add("varve_raft_step_downs_total", MetricType::Counter,
+                                 "Times that a leader here stepped down, by cause.");
+  for (size_t i = 0; i < totals.step_downs.size(); ++i)
+    MetricFamilies::AddCounter(steps, static_cast<double>(totals.step_downs[i]),
+                               {{"cause", std::string(raft::kStepDownNames[i])}});
+  MetricFamily& proposals = page.Add("varve_raft_proposals_total", MetricType::Counter,
+                                     "Proposals to partitions led here, by result.");
+  const auto add = [&](uint64_t count, const char* result) {
+    MetricFamilies::AddCounter(proposals, static_cast<double>(count), {{"result", result}});
+  };
+  add(totals.proposals_committed, "committed");
+  add(totals.proposals_refused, "refused");
+  add(totals.proposals_lost, "lost");
+  add(totals.proposals_unknown, "unknown");
+  page.Counter("varve_raft_rejected_appends_total",
+               "Appends that a follower rejected because its log differs or is shorter.",
+               totals.rejected_appends);
+  page.Counter("varve_raft_group_heartbeats_total",
+               "Heartbeats that single Raft groups sent to unresponsive, late or new followers.",
+               totals.group_heartbeats);
+  page.Counter("varve_raft_refused_messages_total", "Raft messages rejected as invalid.",
+               totals.refused_messages);
+  page.Counter("varve_raft_deaf_messages_total",
+               "Raft messages ignored because the sending process had already ended.",
+               totals.deaf_messages);
+  page.Counter("varve_raft_installs_offered_total", "Snapshots offered to followers.",
+               totals.installs_offered);
+  page.Counter("varve_raft_installs_begun_total", "Snapshot installs started by replicas here.",
+               totals.installs_begun);
+  page.Counter("varve_raft_installs_taken_total", "Snapshot installs that completed.",
+               totals.installs_taken);
+  page.Counter("varve_raft_installs_failed_total", "Snapshot installs that failed.",
+               totals.installs_failed);
+  page.Counter("varve_segments_repaired_total", "Damaged segments fetched from another replica.",
+               totals.segments_repaired);
+  page.Counter("varve_recovery_bytes_total",
+               "Bytes fetched or served for replicas that are catching up.", totals.recovery_bytes);
+}
+
+void AddCompaction(MetricFamilies& page, const PartitionTotals& totals) {
+  page.Counter("varve_compactions_total", "Compaction passes over a log.", totals.compactions);
+  page.Counter("varve_compactions_failed_total", "Compaction passes that failed.",
+               totals.compactions_failed);
+  page.Counter("varve_compacted_records_total", "Records removed by compaction.",
+               totals.records_compacted);
+  page.Counter("varve_compaction_read_bytes_total",
+               "Bytes read by compaction, including passes in progress.",
+               totals.compaction_bytes_read);
+}
+
+void AddLinkCounts(MetricFamilies& page, const raft::PeerHubStats& links) {
+  page.Counter("varve_peer_heartbeats_out_total", "Heartbeats sent to other brokers.",
+               links.heartbeats_out);
+  page.Counter("varve_peer_heartbeats_in_total", "Heartbeats received from other brokers.",
+               links.heartbeats_in);
+  page.Counter("varve_peer_packets_out_total", "Packets sent to other brokers.", links.packets_out);
+  page.Counter("varve_peer_packets_in_total", "Packets received from other brokers.",
+               links.packets_in);
+  page.Counter("varve_peer_bytes_out_total", "Bytes sent to other brokers.", links.bytes_out);
+  page.Counter("varve_peer_bytes_in_total", "Bytes received from other brokers.", links.bytes_in);
+  page.Counter("varve_peer_messages_out_total", "Messages sent to other brokers.",
+               links.messages_out);
+  page.Counter("varve_peer_messages_dropped_total",
+               "Messages dropped because a broker was unreachable or its queue was full.",
+               links.messages_dropped);
+  page.Counter("varve_peer_connections_lost_total", "Connections to other brokers that broke.",
+               links.connections_lost);
+  page.Counter("varve_peer_packets_refused_total",
+               "Packets from other brokers that could not be decoded.", links.packets_refused);
+}
+
+}  // namespace
+
+void AddRaft(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
+  AddCluster(page, broker);
+  AddGroups(page, broker.census);
+  AddCounts(page, broker.totals);
+  AddCompaction(page, broker.totals);
+  page.Histogram("varve_raft_append_seconds",
+                 "Time from sending an append until the follower acknowledges it as durable.",
+                 broker.totals.append_round_trip, kNanosPerSecond);
+  page.Histogram("varve_raft_commit_seconds", "Time from the proposal of a batch to its commit.",
+                 broker.totals.commit_latency, kNanosPerSecond);
+}
+
+void AddPeers(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
+  AddLinkCounts(page, broker.links);
+  const auto add = [&](const char* name, const char* help, auto value) {
+    MetricFamily& family = page.Add(name, MetricType::Gauge, help);
+    for (const MetricsInput::PeerRow& peer : broker.peers)
+      MetricFamilies::AddGauge(family, value(peer), {{"peer", StrCat(peer.node)}});
+  };
+  using Row = MetricsInput::PeerRow;
+  add("varve_peer_live", "1 while heartbeats from the peer arrive.",
+      [](const Row& peer) { return peer.live ? 1.0 : 0.0; });
+  add("varve_peer_clock_ahead_seconds", "How far the peer's clock is ahead of this broker's.",
+      [](const Row& peer) { return static_cast<double>(peer.clock_ahead_ms) / 1e3; });
+  add("varve_peer_waiting_bytes", "Bytes of entries queued for the peer.",
+      [](const Row& peer) { return static_cast<double>(peer.waiting_bytes); });
+  MetricFamily& silence =
+      page.Add("varve_peer_silence_seconds", MetricType::Gauge,
+               "Time since the peer's last heartbeat; absent before the first.");
+  for (const Row& peer : broker.peers)
+    if (peer.silence)
+      MetricFamilies::AddGauge(silence, static_cast<double>(*peer.silence) / kNanosPerSecond,
+                               {{"peer", StrCat(peer.node)}});
+  MetricFamily& lanes = page.Add("varve_peer_lane_up", MetricType::Gauge,
+                                 "1 while the connection to the peer is up, for each channel.");
+  for (const Row& peer : broker.peers) {
+    MetricFamilies::AddGauge(lanes, peer.control_up ? 1 : 0,
+                             {{"peer", StrCat(peer.node)}, {"lane", "control"}});
+    MetricFamilies::AddGauge(lanes, peer.bulk_up ? 1 : 0,
+                             {{"peer", StrCat(peer.node)}, {"lane", "bulk"}});
+  }
+}
+
+}  // namespace varve::server

@@ -1,0 +1,41 @@
+#include "server/listeners/kafka/admin_apis.h"
+
+#include <algorithm>
+
+#include "server/api/topology.h"
+
+namespace varve::server::kafka {
+
+RequestContext ControllerContext(const Call& call, int32_t timeout_ms) {
+  constexpr Nanos kLongestTimeout = 300 * kSecond;
+  RequestContext context = timeout_ms > 0
+                               ? call.Context(std::min(timeout_ms * kMillisecond, kLongestTimeout))
+                               : call.Context();
+  context.forward = true;
+  return context;
+}
+
+bool AdmitLookUp(Call& call) {
+  const absl::Status admitted = call.services().topology.Admit(call.Context());
+  if (!admitted.ok()) call.CloseConnection(admitted);
+  return admitted.ok();
+}
+
+std::vector<NodeId> NodesOfBrokerIds(const std::vector<int32_t>& broker_ids) {
+  std::vector<NodeId> nodes;
+  nodes.reserve(broker_ids.size());
+  for (const int32_t id : broker_ids) nodes.emplace_back(static_cast<uint32_t>(std::max(id, 0)));
+  return nodes;
+}
+
+void AddAdminApis(ApiTable& table) {
+  AddTopicAdminApis(table);
+  AddConfigApis(table);
+  AddReplicaAdminApis(table);
+  AddClusterAdminApis(table);
+  AddAclApis(table);
+  AddUserApis(table);
+  AddQuotaApis(table);
+}
+
+}  // namespace varve::server::kafka

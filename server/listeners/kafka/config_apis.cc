@@ -1,0 +1,284 @@
+// DescribeConfigs, AlterConfigs and IncrementalAlterConfigs.
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "server/api/broker_service.h"
+#include "server/api/topology.h"
+#include "server/cluster/catalogue.h"
+#include "server/cluster/topic_settings.h"
+#include "server/listeners/kafka/admin_apis.h"
+#include "server/listeners/kafka/dynamic_broker_configs.h"
+#include "server/listeners/kafka/login.h"
+#include "server/listeners/kafka/wire/alter_configs.h"
+#include "server/listeners/kafka/wire/describe_configs.h"
+#include "server/listeners/kafka/wire/incremental_alter_configs.h"
+
+namespace varve::server::kafka {
+namespace {
+
+using DescribedResource = wire::DescribeConfigsResponse::DescribeConfigsResult;
+using DescribedConfig = wire::DescribeConfigsResponse::DescribeConfigsResourceResult;
+
+constexpr int8_t kTopicResource = 2;
+constexpr int8_t kBrokerResource = 4;
+enum class ConfigOperation : int8_t { kSet = 0, kDelete = 1, kAppend = 2, kSubtract = 3 };
+
+// The broker settings under which Kafka shows the defaults of topic settings.
+constexpr auto kBrokerNamesOfDefaults =
+    std::to_array<std::pair<std::string_view, std::string_view>>({
+        {"cleanup.policy", "log.cleanup.policy"},
+        {"compression.gzip.level", "compression.gzip.level"},
+        {"compression.lz4.level", "compression.lz4.level"},
+        {"compression.type", "compression.type"},
+        {"compression.zstd.level", "compression.zstd.level"},
+        {"delete.retention.ms", "log.cleaner.delete.retention.ms"},
+        {"max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"},
+        {"max.message.bytes", "message.max.bytes"},
+        {"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms"},
+        {"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms"},
+        {"message.timestamp.type", "log.message.timestamp.type"},
+        {"min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio"},
+        {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms"},
+        {"min.insync.replicas", "min.insync.replicas"},
+        {"retention.bytes", "log.retention.bytes"},
+        {"retention.ms", "log.retention.ms"},
+        {"segment.bytes", "log.segment.bytes"},
+        {"segment.ms", "log.roll.ms"},
+        {"unclean.leader.election.enable", "unclean.leader.election.enable"},
+    });
+
+// The broker setting that holds the default of this topic setting, if there is one.
+std::optional<TopicSetting> BrokerDefaultOf(std::string_view topic_setting) {
+  static const auto* const kDefaults = new std::vector(DescribeKafkaTopicConfig({}));
+  for (const auto& [name, broker_name] : kBrokerNamesOfDefaults) {
+    if (name != topic_setting) continue;
+    for (const TopicSetting& setting : *kDefaults)
+      if (setting.name == name) return TopicSetting{std::string(broker_name), setting.value};
+  }
+  return std::nullopt;
+}
+
+std::vector<DescribedConfig> DescribeTopicConfigs(const TopicConfig& config) {
+  std::vector<DescribedConfig> out;
+  for (const TopicSetting& setting : DescribeKafkaTopicConfig(config)) {
+    DescribedConfig& described = out.emplace_back();
+    described.name = setting.name;
+    described.value = setting.value;
+    described.config_source = ConfigSourceOf(setting);
+    described.config_type = static_cast<int8_t>(TypeOfTopicSetting(setting.name));
+    if (!setting.is_default)
+      described.synonyms.push_back({setting.name, setting.value, kTopicConfigSource});
+    if (const auto fallback = BrokerDefaultOf(setting.name))
+      described.synonyms.push_back({fallback->name, fallback->value, kDefaultConfigSource});
+  }
+  return out;
+}
+
+std::string SecurityProtocolOf(const Login& login) {
+  return StrCat(login.Mechanisms().empty() ? "" : "SASL_",
+                login.context().origin.tls ? "SSL" : "PLAINTEXT");
+}
+
+absl::Status AuthorizeConfigs(const Call& call, int8_t resource_type, const std::string& name) {
+  return call.Authorize(resource_type == kTopicResource ? Resource{Resource::Kind::kTopic, name}
+                                                        : kClusterResource);
+}
+
+// Those of Kafka's broker settings that have a counterpart here. All are read-only.
+std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const ClusterRoutes& cluster) {
+  using Type = TopicSettingType;
+  std::vector<DescribedConfig> out;
+  const auto add = [&out](const std::string& name, const std::string& value, Type type,
+                          int8_t source = kStaticBrokerConfigSource) {
+    out.push_back({name,
+                   value,
+                   /*read_only=*/true,
+                   source,
+                   /*is_sensitive=*/false,
+                   {{name, value, source}},
+                   static_cast<int8_t>(type)});
+  };
+  const HandlerOptions& options = call.options();
+  const std::string replicas = StrCat(std::min(cluster.brokers.size(), kMaxDefaultReplicas));
+  add("advertised.listeners",
+      StrCat(SecurityProtocolOf(call.login()), "://", call.advertised_address()), Type::kList);
+  add("auto.create.topics.enable", StrCat(options.auto_create_topics), Type::kBoolean);
+  add("broker.id", StrCat(cluster.self), Type::kInt);
+  for (const BrokerRoute& broker : cluster.brokers)
+    if (broker.node == cluster.self && !broker.rack.empty())
+      add("broker.rack", broker.rack, Type::kString);
+  add("connections.max.idle.ms", StrCat(options.idle_timeout / kMillisecond), Type::kLong);
+  add("connections.max.reauth.ms", StrCat(options.session_lifetime / kMillisecond), Type::kLong);
+  add("default.replication.factor", replicas, Type::kInt);
+  add("delete.topic.enable", "true", Type::kBoolean, kDefaultConfigSource);
+  add("log.dirs", call.services().topology.Storage().path, Type::kList);
+  add("node.id", StrCat(cluster.self), Type::kInt);
+  add("num.partitions", StrCat(options.auto_create_partitions), Type::kInt);
+  add("offsets.retention.minutes", StrCat(options.offsets_retention / (60 * kSecond)), Type::kInt);
+  add("offsets.topic.num.partitions", StrCat(kGroupsPartitions), Type::kInt);
+  add("offsets.topic.replication.factor", replicas, Type::kInt);
+  add("producer.id.expiration.ms", StrCat(options.producer_id_expiration / kMillisecond),
+      Type::kLong);
+  add("transactional.id.expiration.ms", StrCat(options.transactional_id_expiration / kMillisecond),
+      Type::kLong);
+  add("transaction.max.timeout.ms", StrCat(options.max_transaction_timeout / kMillisecond),
+      Type::kInt);
+  add("transaction.state.log.num.partitions", StrCat(kTransactionsPartitions), Type::kInt);
+  add("transaction.state.log.replication.factor", replicas, Type::kInt);
+  for (const auto& names : kBrokerNamesOfDefaults)
+    if (const auto setting = BrokerDefaultOf(names.first))
+      add(setting->name, setting->value, TypeOfTopicSetting(names.first), kDefaultConfigSource);
+  return out;
+}
+
+void DescribeResource(const Call& call, DescribedResource* result) {
+  const absl::Status allowed = AuthorizeConfigs(call, result->resource_type, result->resource_name);
+  if (!allowed.ok()) return SetAdminStatus(call, allowed, result);
+  const Topology& topology = call.services().topology;
+  if (result->resource_type == kTopicResource) {
+    const absl::StatusOr<TopicConfig> config = topology.FindTopicConfig(result->resource_name);
+    SetAdminStatus(call, config.status(), result);
+    if (config.ok()) result->configs = DescribeTopicConfigs(*config);
+    return;
+  }
+  if (result->resource_type != kBrokerResource)
+    return SetAdminError(ErrorCode::INVALID_REQUEST, "only topics and brokers have settings",
+                         result);
+  // The empty name asks for the dynamic defaults of all brokers.
+  if (result->resource_name.empty())
+    return DescribeDynamicConfigs(call, NodeId{}, &result->configs);
+  const ClusterRoutes cluster = topology.Cluster();
+  if (result->resource_name != StrCat(cluster.self))
+    return SetAdminError(
+        ErrorCode::INVALID_REQUEST,
+        StrCat("this is broker ", cluster.self, ", not ", QuotedSetting(result->resource_name)),
+        result);
+  result->configs = DescribeBrokerConfigs(call, cluster);
+  DescribeDynamicConfigs(call, cluster.self, &result->configs);
+}
+
+constexpr auto kResourceKey = [](const auto& resource) {
+  return std::pair(resource.resource_type, resource.resource_name);
+};
+
+void HandleDescribeConfigs(const CallPtr& call, wire::DescribeConfigsRequest request) {
+  if (!AdmitLookUp(*call)) return;
+  // Repeating a resource must not inflate the response.
+  RemoveRepeated(&request.resources, kResourceKey);
+  wire::DescribeConfigsResponse response;
+  for (const auto& resource : request.resources) {
+    DescribedResource& result = response.results.emplace_back();
+    result.resource_type = resource.resource_type;
+    result.resource_name = resource.resource_name;
+    DescribeResource(*call, &result);
+    if (resource.configuration_keys && !resource.configuration_keys->empty()) {
+      const std::set<std::string> keys(resource.configuration_keys->begin(),
+                                       resource.configuration_keys->end());
+      std::erase_if(result.configs,
+                    [&](const DescribedConfig& config) { return !keys.contains(config.name); });
+    }
+    if (!request.include_synonyms)
+      for (DescribedConfig& config : result.configs) config.synonyms.clear();
+  }
+  call->Respond(std::move(response));
+}
+
+// AlterConfigs replaces all settings, so a null value means the default.
+absl::Status ReadConfigChange(const wire::AlterConfigsRequest::AlterableConfig& config,
+                              AlterTopicRequest* out) {
+  if (config.value) out->set.push_back({config.name, *config.value});
+  return absl::OkStatus();
+}
+
+absl::Status ReadConfigChange(const wire::IncrementalAlterConfigsRequest::AlterableConfig& config,
+                              AlterTopicRequest* out) {
+  const auto operation = static_cast<ConfigOperation>(config.config_operation);
+  if (operation == ConfigOperation::kDelete) {
+    out->unset.push_back(config.name);
+    return absl::OkStatus();
+  }
+  std::vector<TopicSetting>* list = operation == ConfigOperation::kSet        ? &out->set
+                                    : operation == ConfigOperation::kAppend   ? &out->append
+                                    : operation == ConfigOperation::kSubtract ? &out->subtract
+                                                                              : nullptr;
+  if (list == nullptr)
+    return MakeError(Reason::INVALID_REQUEST, "there is no config operation ",
+                     +config.config_operation);
+  if (!config.value)
+    return MakeError(Reason::INVALID_REQUEST, "the setting ", QuotedSetting(config.name),
+                     " has no value");
+  list->push_back({config.name, *config.value});
+  return absl::OkStatus();
+}
+
+// Returns whether the controller has anything to do for the resource.
+template <class Alterable>
+absl::StatusOr<bool> ReadAlterableResource(const Call& call, const Alterable& resource,
+                                           AlterTopicRequest* out) {
+  VARVE_RETURN_IF_ERROR(AuthorizeConfigs(call, resource.resource_type, resource.resource_name));
+  for (const auto& config : resource.configs) VARVE_RETURN_IF_ERROR(ReadConfigChange(config, out));
+  if (resource.resource_type == kBrokerResource) return true;
+  if (resource.resource_type != kTopicResource)
+    return MakeError(Reason::INVALID_REQUEST, "only topics and brokers have settings");
+  if (out->replace_settings || !resource.configs.empty()) return true;
+  VARVE_RETURN_IF_ERROR(call.services().topology.FindTopic(resource.resource_name).status());
+  return false;
+}
+
+template <class Request>
+void HandleAlterConfigs(const CallPtr& call, Request request) {
+  using Response = typename Request::Response;
+  auto repeated = RemoveRepeated(&request.resources, kResourceKey);
+  const auto run = [call, repeated = std::move(repeated), validate_only = request.validate_only,
+                    context = ControllerContext(*call)](const auto& resource, auto* result,
+                                                        Task done) {
+    result->resource_type = resource.resource_type;
+    result->resource_name = resource.resource_name;
+    AlterTopicRequest alter;
+    alter.name = resource.resource_name;
+    alter.validate_only = validate_only;
+    alter.kafka_ranges = true;
+    alter.replace_settings = std::is_same_v<Request, wire::AlterConfigsRequest>;
+    absl::StatusOr<bool> changes = ReadAlterableResource(*call, resource, &alter);
+    if (repeated.contains(kResourceKey(resource)))
+      changes =
+          MakeError(Reason::INVALID_REQUEST, "the request names this resource more than once");
+    if (!changes.value_or(false)) {
+      SetAdminStatus(*call, changes.status(), result);
+      return done();
+    }
+    auto altered = [call, result, done = std::move(done)](const absl::Status& status) mutable {
+      SetAdminStatus(*call, status, result,
+                     {{Reason::UNSUPPORTED_FEATURE, ErrorCode::POLICY_VIOLATION}});
+      done();
+    };
+    if (resource.resource_type == kBrokerResource) {
+      AlterDynamicConfigs(*call, context, std::move(alter), std::move(altered));
+    } else {
+      call->services().broker.AlterTopic(
+          context, std::move(alter),
+          call->Then([altered = std::move(altered)](const absl::StatusOr<TopicInfo>& info) mutable {
+            altered(info.status());
+          }));
+    }
+  };
+  RespondPerItem(call, std::move(request.resources), &Response::responses, run);
+}
+
+}  // namespace
+
+void AddConfigApis(ApiTable& table) {
+  table.Add<wire::DescribeConfigsRequest>(1, 4, HandleDescribeConfigs);
+  table.Add<wire::AlterConfigsRequest>(0, 2, HandleAlterConfigs<wire::AlterConfigsRequest>);
+  table.Add<wire::IncrementalAlterConfigsRequest>(
+      0, 1, HandleAlterConfigs<wire::IncrementalAlterConfigsRequest>);
+}
+
+}  // namespace varve::server::kafka

@@ -1,0 +1,197 @@
+// Kafka's ListOffsets, OffsetForLeaderEpoch and DeleteRecords.
+#include <algorithm>
+#include <functional>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "common/base/limits.h"
+#include "server/listeners/kafka/record_apis.h"
+#include "server/listeners/kafka/wire/delete_records.h"
+#include "server/listeners/kafka/wire/list_offsets.h"
+#include "server/listeners/kafka/wire/offset_for_leader_epoch.h"
+
+namespace varve::server::kafka {
+namespace {
+
+// Collects one service item per partition, submits the items in calls of an allowed size, and
+// responds when every result has been written into the response. Used on the connection's executor.
+template <class Request, class ServiceReply, class Response>
+class PartitionBatch
+    : public std::enable_shared_from_this<PartitionBatch<Request, ServiceReply, Response>> {
+ public:
+  using Method = void (BrokerService::*)(RequestContext, Request, Reply<ServiceReply>);
+  using Item = typename decltype(Request::items)::value_type;
+  using Result = typename decltype(ServiceReply::results)::value_type;
+
+  PartitionBatch(CallPtr call, Method method, Nanos timeout)
+      : call_(std::move(call)), method_(method), context_(call_->Context(timeout)) {}
+
+  // `take` may point into `response`.
+  void Add(Item item, std::function<void(const Result&)> take) {
+    items_.push_back(std::move(item));
+    takers_.push_back(std::move(take));
+  }
+
+  void Submit(size_t from = 0) {
+    if (from == items_.size()) return call_->Respond(std::move(response));
+    const size_t to = std::min<size_t>(items_.size(), from + limits::kMaxRequestItems);
+    Request part = request;
+    for (size_t i = from; i < to; ++i) part.items.push_back(std::move(items_[i]));
+    auto done = [self = this->shared_from_this(), from,
+                 to](const absl::StatusOr<ServiceReply>& reply) {
+      Result failure;
+      failure.status = reply.status();
+      for (size_t i = from; i < to; ++i)
+        self->takers_[i](reply.ok() ? reply->results[i - from] : failure);
+      self->Submit(to);
+    };
+    (call_->services().broker.*method_)(context_, std::move(part), call_->Then(std::move(done)));
+  }
+
+  Request request;  // every field but the items
+  Response response;
+
+ private:
+  const CallPtr call_;
+  const Method method_;
+  const RequestContext context_;
+  std::vector<Item> items_;
+  std::vector<std::function<void(const Result&)>> takers_;
+};
+
+// The special timestamps of ListOffsets.
+constexpr int64_t kLatestOffset = -1;
+constexpr int64_t kMaxTimestampOffset = -3;
+constexpr int64_t kEarliestLocalOffset = -4;
+constexpr int64_t kLatestTieredOffset = -5;
+constexpr int64_t kEarliestPendingUploadOffset = -6;
+
+ListOffsetsItem ItemForTimestamp(const std::string& topic, int32_t partition, int64_t timestamp) {
+  ListOffsetsItem item{topic, PartitionId(static_cast<uint32_t>(partition)), StartPosition{}};
+  if (timestamp == kLatestOffset) item.position = EndPosition{};
+  if (timestamp == kMaxTimestampOffset) item.query = MaxTimestampQuery{};
+  if (timestamp == kEarliestLocalOffset) item.query = TierQuery::kLocalStart;
+  if (timestamp <= kLatestTieredOffset) item.query = TierQuery::kArchiveEnd;
+  if (timestamp >= 0) item.query = RecordTimeQuery{WallTime(timestamp)};
+  return item;
+}
+
+ErrorCode LookupError(const Call& call, const ListOffsetsResult& result, int32_t expected_epoch,
+                      bool knows_storage_error) {
+  return result.status.ok() ? CheckLeaderEpoch(expected_epoch, result.leader_epoch)
+                            : PartitionError(call, result.status, knows_storage_error);
+}
+
+void TakeListedOffset(const Call& call, const wire::ListOffsetsRequest::ListOffsetsPartition& asked,
+                      const ListOffsetsResult& result,
+                      wire::ListOffsetsResponse::ListOffsetsPartitionResponse* out) {
+  out->error_code = LookupError(call, result, asked.current_leader_epoch, call.version() >= 2);
+  if (out->error_code != ErrorCode::NONE) return;
+  if (result.match) {
+    out->offset = result.match->offset.value() - (asked.timestamp == kLatestTieredOffset ? 1 : 0);
+    out->timestamp = result.match->timestamp.value();
+    out->leader_epoch = static_cast<int32_t>(result.match->epoch.value());
+  } else if (asked.timestamp < 0 && asked.timestamp > kMaxTimestampOffset) {
+    out->offset = result.offset.value();
+    out->leader_epoch = static_cast<int32_t>(result.leader_epoch.value());
+  }
+}
+
+void HandleListOffsets(const CallPtr& call, const wire::ListOffsetsRequest& request) {
+  const auto batch = std::make_shared<
+      PartitionBatch<ListOffsetsRequest, ListOffsetsReply, wire::ListOffsetsResponse>>(
+      call, &BrokerService::ListOffsets,
+      request.timeout_ms > 0 ? request.timeout_ms * kMillisecond : 30 * kSecond);
+  batch->request.isolation = IsolationOfLevel(request.isolation_level);
+  batch->response.topics.reserve(request.topics.size());
+  for (const auto& data : request.topics) {
+    const NamedTopic topic = ResolveTopicName(*call, data.name);
+    auto& response = batch->response.topics.emplace_back();
+    response.name = data.name;
+    response.partitions.reserve(data.partitions.size());
+    for (const auto& asked : data.partitions) {
+      auto& out = response.partitions.emplace_back();
+      out.partition_index = asked.partition_index;
+      out.error_code = asked.timestamp < kEarliestPendingUploadOffset
+                           ? ErrorCode::UNSUPPORTED_VERSION
+                           : topic.ErrorOf(asked.partition_index);
+      if (out.error_code != ErrorCode::NONE) continue;
+      batch->Add(ItemForTimestamp(data.name, asked.partition_index, asked.timestamp),
+                 [call, asked, &out](const ListOffsetsResult& result) {
+                   TakeListedOffset(*call, asked, result, &out);
+                 });
+    }
+  }
+  batch->Submit();
+}
+
+void HandleOffsetForLeaderEpoch(const CallPtr& call,
+                                const wire::OffsetForLeaderEpochRequest& request) {
+  const auto batch = std::make_shared<
+      PartitionBatch<ListOffsetsRequest, ListOffsetsReply, wire::OffsetForLeaderEpochResponse>>(
+      call, &BrokerService::ListOffsets, 30 * kSecond);
+  batch->request.isolation = Isolation::kReadUncommitted;
+  batch->response.topics.reserve(request.topics.size());
+  for (const auto& data : request.topics) {
+    const NamedTopic topic = ResolveTopicName(*call, data.topic);
+    auto& response = batch->response.topics.emplace_back();
+    response.topic = data.topic;
+    response.partitions.reserve(data.partitions.size());
+    for (const auto& asked : data.partitions) {
+      auto& out = response.partitions.emplace_back();
+      out.partition = asked.partition;
+      out.error_code = topic.ErrorOf(asked.partition);
+      if (out.error_code != ErrorCode::NONE) continue;
+      ListOffsetsItem item{data.topic, PartitionId(static_cast<uint32_t>(asked.partition)),
+                           StartPosition{}};
+      if (asked.leader_epoch >= 0)
+        item.query = EpochEndQuery{Term(static_cast<uint64_t>(asked.leader_epoch))};
+      batch->Add(std::move(item), [call, asked, &out](const ListOffsetsResult& result) {
+        out.error_code = LookupError(*call, result, asked.current_leader_epoch, true);
+        if (out.error_code != ErrorCode::NONE || !result.match) return;
+        out.leader_epoch = static_cast<int32_t>(result.match->epoch.value());
+        out.end_offset = result.match->offset.value();
+      });
+    }
+  }
+  batch->Submit();
+}
+
+void HandleDeleteRecords(const CallPtr& call, const wire::DeleteRecordsRequest& request) {
+  const auto batch = std::make_shared<
+      PartitionBatch<DeleteRecordsRequest, DeleteRecordsReply, wire::DeleteRecordsResponse>>(
+      call, &BrokerService::DeleteRecords, std::max(request.timeout_ms * kMillisecond, kSecond));
+  batch->response.topics.reserve(request.topics.size());
+  for (const auto& data : request.topics) {
+    const NamedTopic topic = ResolveTopicName(*call, data.name);
+    auto& response = batch->response.topics.emplace_back();
+    response.name = data.name;
+    response.partitions.reserve(data.partitions.size());
+    for (const auto& asked : data.partitions) {
+      auto& out = response.partitions.emplace_back();
+      out.partition_index = asked.partition_index;
+      out.low_watermark = -1;
+      out.error_code = topic.ErrorOf(asked.partition_index);
+      if (out.error_code != ErrorCode::NONE) continue;
+      DeleteRecordsItem item{data.name, PartitionId(static_cast<uint32_t>(asked.partition_index)),
+                             std::nullopt};
+      if (asked.offset != kLatestOffset) item.before = Offset(asked.offset);
+      batch->Add(std::move(item), [call, &out](const DeleteRecordsResult& result) {
+        out.error_code = PartitionError(*call, result.status, /*knows_storage_error=*/true);
+        if (result.status.ok()) out.low_watermark = result.log_start.value();
+      });
+    }
+  }
+  batch->Submit();
+}
+
+}  // namespace
+
+void AddLogOffsetApis(ApiTable& table) {
+  table.Add<wire::ListOffsetsRequest>(1, 11, HandleListOffsets);
+  table.Add<wire::OffsetForLeaderEpochRequest>(2, 4, HandleOffsetForLeaderEpoch);
+  table.Add<wire::DeleteRecordsRequest>(0, 2, HandleDeleteRecords);
+}
+
+}  // namespace varve::server::kafka

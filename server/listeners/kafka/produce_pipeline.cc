@@ -1,0 +1,55 @@
+#include "server/listeners/kafka/produce_pipeline.h"
+
+#include "common/log/producer_state.h"
+
+namespace varve::server::kafka {
+namespace {
+
+bool ComesAfter(const ProducePipeline::SequencedBatch& batch,
+                const std::optional<ProducePipeline::SequencedBatch>& failed) {
+  if (!failed || failed->producer != batch.producer) return false;
+  const auto distance = SequenceDistance(failed->first_sequence, batch.first_sequence);
+  return distance > 0 && distance < kSequencesBehind;
+}
+
+}  // namespace
+
+void ProducePipeline::BeginRequest(const CallPtr& call, size_t bytes) {
+  bytes_ += bytes;
+  blocking_.reset();
+  if (bytes_ < kWindowBytes) return call->AllowNext();
+  blocking_ = call;
+}
+
+void ProducePipeline::EndRequest(size_t bytes) {
+  bytes_ -= bytes;
+  if (bytes_ >= kWindowBytes) return;
+  if (const CallPtr call = std::exchange(blocking_, {}).lock()) call->AllowNext();
+}
+
+bool ProducePipeline::BeginBatch(const SequencedBatch& batch) {
+  PartitionQueue& queue = queues_[{batch.topic, batch.partition}];
+  return queue.in_flight++ == 0 && !ComesAfter(batch, queue.failed);
+}
+
+void ProducePipeline::EndBatch(const SequencedBatch& batch, bool appended) {
+  const auto found = queues_.find({batch.topic, batch.partition});
+  PartitionQueue& queue = found->second;
+  if (appended) {
+    queue.failed.reset();
+  } else if (!ComesAfter(batch, queue.failed)) {
+    queue.failed = batch;
+  }
+  if (--queue.in_flight == 0 && !queue.failed) queues_.erase(found);
+}
+
+void ProducePipeline::RefuseBatch(const SequencedBatch& batch) {
+  // The client chooses these names, so their memory needs a limit.
+  constexpr size_t kMaxRefusedPartitions = 1024;
+  if (queues_.size() >= kMaxRefusedPartitions || batch.topic.size() > limits::kMaxTopicNameBytes)
+    return;
+  BeginBatch(batch);
+  EndBatch(batch, /*appended=*/false);
+}
+
+}  // namespace varve::server::kafka

@@ -1,0 +1,58 @@
+// ProducePipeline: the Produce requests that one connection has in flight.
+#ifndef VARVE_SERVER_LISTENERS_KAFKA_PRODUCE_PIPELINE_H_
+#define VARVE_SERVER_LISTENERS_KAFKA_PRODUCE_PIPELINE_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "common/base/limits.h"
+#include "common/base/types.h"
+#include "common/log/transaction_state.h"
+#include "server/listeners/kafka/call.h"
+
+namespace varve::server::kafka {
+
+// Limits the bytes in flight, so that a fast producer is paused instead of refused, and decides
+// which idempotent batches may be the first that a partition sees of their producer. The connection
+// owns it and uses it on its executor. It stores nothing.
+class ProducePipeline {
+ public:
+  // The connection's next request waits while this many bytes are in flight.
+  static constexpr size_t kWindowBytes = 4 * limits::kMiB;
+
+  struct SequencedBatch {
+    std::string topic;  // Its name or id, as in the request. The topic need not exist.
+    PartitionId partition;
+    ProducerPair producer;
+    int32_t first_sequence = 0;
+  };
+
+  void BeginRequest(const CallPtr& call, size_t bytes);
+  void EndRequest(size_t bytes);
+
+  // Returns ProduceItem::may_resume. A batch must not be accepted at an arbitrary sequence while an
+  // earlier one may still be sent again: that one could then never be appended.
+  bool BeginBatch(const SequencedBatch& batch);
+  void EndBatch(const SequencedBatch& batch, bool appended);
+  // Notes a batch for a partition that this broker may not have heard of yet.
+  void RefuseBatch(const SequencedBatch& batch);
+
+ private:
+  struct PartitionQueue {
+    size_t in_flight = 0;
+    std::optional<SequencedBatch> failed;  // the earliest failure since the last success
+  };
+
+  size_t bytes_ = 0;
+  std::weak_ptr<Call> blocking_;  // the request that filled the window
+  std::map<std::pair<std::string, PartitionId>, PartitionQueue> queues_;
+};
+
+}  // namespace varve::server::kafka
+
+#endif  // VARVE_SERVER_LISTENERS_KAFKA_PRODUCE_PIPELINE_H_

@@ -1,0 +1,169 @@
+// DescribeClientQuotas and AlterClientQuotas, for users and client ids.
+#include <cmath>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "common/base/text.h"
+#include "server/api/security_service.h"
+#include "server/listeners/kafka/admin_apis.h"
+#include "server/listeners/kafka/wire/alter_client_quotas.h"
+#include "server/listeners/kafka/wire/describe_client_quotas.h"
+
+namespace varve::server::kafka {
+namespace {
+
+constexpr char kUserEntity[] = "user";
+constexpr char kClientIdEntity[] = "client-id";
+constexpr char kAddressEntity[] = "ip";
+constexpr char kProduceRateKey[] = "producer_byte_rate";
+constexpr char kConsumeRateKey[] = "consumer_byte_rate";
+// Every whole number up to this one is a double.
+constexpr double kMaxByteRate = 9007199254740992.0;
+enum class QuotaMatch : int8_t { kExact = 0, kDefault = 1, kAny = 2 };
+
+struct QuotaSelection {
+  struct Component {
+    QuotaMatch match;
+    std::string name;
+  };
+  std::map<std::string, Component> components;  // By entity type.
+  bool strict = false;
+
+  // `name` is that part of a quota's entity, and empty if it has none.
+  [[nodiscard]] bool Matches(const std::string& type, std::string_view name) const {
+    const auto found = components.find(type);
+    if (found == components.end()) return !strict || name.empty();
+    if (name.empty()) return false;
+    const Component& wanted = found->second;
+    if (wanted.match == QuotaMatch::kExact) return name == wanted.name && name != kWildcard;
+    return wanted.match == QuotaMatch::kAny || name == kWildcard;
+  }
+  [[nodiscard]] bool Matches(const Quota& quota) const {
+    return Matches(kUserEntity, quota.user) && Matches(kClientIdEntity, quota.client_id) &&
+           Matches(kAddressEntity, "");
+  }
+};
+
+absl::StatusOr<QuotaSelection> ReadQuotaFilter(const wire::DescribeClientQuotasRequest& request) {
+  QuotaSelection selection{{}, request.strict};
+  for (const auto& component : request.components) {
+    const std::string& type = component.entity_type;
+    const auto match = static_cast<QuotaMatch>(component.match_type);
+    if (type != kUserEntity && type != kClientIdEntity && type != kAddressEntity)
+      return MakeError(Reason::INVALID_REQUEST, "there is no entity type ", QuoteText(type));
+    if (match < QuotaMatch::kExact || match > QuotaMatch::kAny ||
+        (match == QuotaMatch::kExact && !component.match))
+      return MakeError(Reason::INVALID_REQUEST, "the filter's match type and name do not fit");
+    if (!selection.components.insert({type, {match, component.match.value_or("")}}).second)
+      return MakeError(Reason::INVALID_REQUEST, "the filter has the entity type ", type, " twice");
+  }
+  if (selection.components.contains(kAddressEntity) && selection.components.size() > 1)
+    return MakeError(Reason::INVALID_REQUEST, "the entity type ip cannot be combined with another");
+  return selection;
+}
+
+void RespondQuotas(Call& call, const absl::StatusOr<QuotaSelection>& selection,
+                   const absl::StatusOr<ListQuotasReply>& reply) {
+  wire::DescribeClientQuotasResponse response;
+  SetSecurityStatus(call, reply.ok() ? selection.status() : reply.status(), &response);
+  if (response.error_code != ErrorCode::NONE) return call.Respond(std::move(response));
+  response.entries.emplace();
+  for (const Quota& quota : reply->quotas) {
+    if (!selection->Matches(quota)) continue;
+    wire::DescribeClientQuotasResponse::EntryData entry;
+    const auto add = [&entry](const char* type, const std::string& name) {
+      if (name.empty()) return;
+      entry.entity.push_back({type, std::nullopt});
+      if (name != kWildcard) entry.entity.back().entity_name = name;
+    };
+    add(kUserEntity, quota.user);
+    add(kClientIdEntity, quota.client_id);
+    if (quota.produce_bytes_per_second > 0)
+      entry.values.push_back(
+          {kProduceRateKey, static_cast<double>(quota.produce_bytes_per_second)});
+    if (quota.consume_bytes_per_second > 0)
+      entry.values.push_back(
+          {kConsumeRateKey, static_cast<double>(quota.consume_bytes_per_second)});
+    if (!entry.values.empty()) response.entries->push_back(std::move(entry));
+  }
+  call.Respond(std::move(response));
+}
+
+void HandleDescribeClientQuotas(const CallPtr& call,
+                                const wire::DescribeClientQuotasRequest& request) {
+  call->services().security_service->ListQuotas(
+      call->Context(), {},
+      call->Then(
+          [call, selection = ReadQuotaFilter(request)](const absl::StatusOr<ListQuotasReply>& got) {
+            RespondQuotas(*call, selection, got);
+          }));
+}
+
+absl::StatusOr<AlterQuotaRequest> ReadQuotaChange(
+    const wire::AlterClientQuotasRequest::EntryData& entry) {
+  if (entry.entity.empty())
+    return MakeError(Reason::INVALID_REQUEST, "the entity has neither a user nor a client id");
+  AlterQuotaRequest alter;
+  for (const auto& part : entry.entity) {
+    const std::string& type = part.entity_type;
+    if (type != kUserEntity && type != kClientIdEntity)
+      return MakeError(Reason::INVALID_REQUEST, "only users and client ids have quotas, not ",
+                       QuoteText(type));
+    std::string& name = type == kUserEntity ? alter.user : alter.client_id;
+    if (!name.empty())
+      return MakeError(Reason::INVALID_REQUEST, "the entity has the type ", type, " twice");
+    name = part.entity_name.value_or(std::string(kWildcard));
+    if (part.entity_name && (name.empty() || name == kWildcard))
+      return MakeError(Reason::INVALID_REQUEST, QuoteText(name), " is no ", type,
+                       " name: use the default entity");
+  }
+  for (const auto& op : entry.ops) {
+    if (op.key != kProduceRateKey && op.key != kConsumeRateKey)
+      return MakeError(Reason::INVALID_REQUEST, "the quota ", QuoteText(op.key),
+                       " is not supported, only ", kProduceRateKey, " and ", kConsumeRateKey);
+    std::optional<uint64_t>& rate =
+        op.key == kProduceRateKey ? alter.produce_bytes_per_second : alter.consume_bytes_per_second;
+    if (rate) return MakeError(Reason::INVALID_REQUEST, "the request changes ", op.key, " twice");
+    const bool valid =
+        op.value >= 1 && op.value <= kMaxByteRate && op.value == std::floor(op.value);
+    if (!op.remove && !valid)
+      return MakeError(Reason::INVALID_REQUEST, op.key, " must be a whole number from 1 to 2^53");
+    rate = op.remove ? uint64_t{0} : static_cast<uint64_t>(op.value);
+  }
+  return alter;
+}
+
+void HandleAlterClientQuotas(const CallPtr& call, wire::AlterClientQuotasRequest request) {
+  const auto run = [call, allowed = call->Authorize(kClusterResource),
+                    validate_only = request.validate_only, context = ControllerContext(*call)](
+                       const wire::AlterClientQuotasRequest::EntryData& entry,
+                       wire::AlterClientQuotasResponse::EntryData* result, Task done) {
+    result->entity.reserve(entry.entity.size());
+    for (const auto& part : entry.entity)
+      result->entity.push_back({part.entity_type, part.entity_name});
+    absl::StatusOr<AlterQuotaRequest> alter = allowed.ok() ? ReadQuotaChange(entry) : allowed;
+    SetSecurityStatus(*call, alter.status(), result);
+    if (!alter.ok()) return done();
+    alter->validate_only = validate_only;
+    auto altered = [call, result,
+                    done = std::move(done)](const absl::StatusOr<Quota>& quota) mutable {
+      SetSecurityStatus(*call, quota.status(), result);
+      done();
+    };
+    call->services().security_service->AlterQuota(context, *std::move(alter),
+                                                  call->Then(std::move(altered)));
+  };
+  RespondPerItem(call, std::move(request.entries), &wire::AlterClientQuotasResponse::entries, run);
+}
+
+}  // namespace
+
+void AddQuotaApis(ApiTable& table) {
+  table.Add<wire::DescribeClientQuotasRequest>(0, 1, HandleDescribeClientQuotas);
+  table.Add<wire::AlterClientQuotasRequest>(0, 1, HandleAlterClientQuotas);
+}
+
+}  // namespace varve::server::kafka

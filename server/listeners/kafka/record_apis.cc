@@ -1,0 +1,69 @@
+#include "server/listeners/kafka/record_apis.h"
+
+#include <utility>
+
+namespace varve::server::kafka {
+namespace {
+
+// A broker that starts or stops may lack topics that exist, so the client must ask another one.
+NamedTopic MissingTopic(const Call& call, ErrorCode error) {
+  const absl::Status admitted = call.services().topology.Admit(call.Context());
+  return {admitted.ok() ? error : call.Error(admitted), {}};
+}
+
+}  // namespace
+
+void AddRecordApis(ApiTable& table) {
+  AddProduceApi(table);
+  AddFetchApi(table);
+  AddLogOffsetApis(table);
+}
+
+ErrorCode NamedTopic::ErrorOf(int32_t partition) const {
+  if (error != ErrorCode::NONE) return error;
+  const bool exists = partition >= 0 && static_cast<uint32_t>(partition) < summary.partitions;
+  return exists ? ErrorCode::NONE : ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
+}
+
+NamedTopic ResolveTopicName(const Call& call, const std::string& name) {
+  if (const ErrorCode denied = call.AuthorizeTopic(name); denied != ErrorCode::NONE)
+    return {denied, {}};
+  absl::StatusOr<TopicSummary> topic = call.services().topology.FindTopic(name);
+  if (!topic.ok()) return MissingTopic(call, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+  return {ErrorCode::NONE, *std::move(topic)};
+}
+
+NamedTopic ResolveTopicId(const Call& call, TopicId id) {
+  std::optional<TopicSummary> topic = call.services().topology.FindTopicById(id);
+  if (!topic) return MissingTopic(call, ErrorCode::UNKNOWN_TOPIC_ID);
+  const ErrorCode denied = call.AuthorizeTopic(topic->name);
+  return {denied, *std::move(topic)};
+}
+
+ErrorCode PartitionError(const Call& call, const absl::Status& status, bool knows_storage_error) {
+  const ErrorCode code = call.Error(status);
+  // Every client refreshes its metadata and retries after NOT_LEADER_OR_FOLLOWER.
+  const bool unexpected = code == ErrorCode::OFFSET_NOT_AVAILABLE ||
+                          (code == ErrorCode::KAFKA_STORAGE_ERROR && !knows_storage_error);
+  return unexpected ? ErrorCode::NOT_LEADER_OR_FOLLOWER : code;
+}
+
+ErrorCode CheckLeaderEpoch(int32_t expected, Term actual) {
+  if (expected < 0 || static_cast<uint64_t>(expected) == actual.value()) return ErrorCode::NONE;
+  return static_cast<uint64_t>(expected) < actual.value() ? ErrorCode::FENCED_LEADER_EPOCH
+                                                          : ErrorCode::UNKNOWN_LEADER_EPOCH;
+}
+
+std::optional<PartitionRoute> LeaderHints::Find(const std::string& topic, int32_t partition,
+                                                ErrorCode error) {
+  if (error != ErrorCode::NOT_LEADER_OR_FOLLOWER && error != ErrorCode::FENCED_LEADER_EPOCH)
+    return std::nullopt;
+  std::optional<PartitionRoute> route =
+      call_.services().topology.Route(topic, PartitionId(static_cast<uint32_t>(partition)));
+  if (!endpoints_) endpoints_.emplace(call_);
+  if (!route || !endpoints_->reachable().contains(route->leader)) return std::nullopt;
+  named_.insert(route->leader);
+  return route;
+}
+
+}  // namespace varve::server::kafka

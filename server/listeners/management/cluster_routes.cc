@@ -1,0 +1,154 @@
+// /api/overview, /api/nodes, and the health checks
+#include <utility>
+
+#include "absl/strings/escaping.h"
+#include "server/listeners/management/clients.h"
+#include "server/listeners/management/statistics.h"
+#include "varve/v1/cluster.pb.h"
+
+namespace varve::server::management {
+namespace {
+
+std::string ClusterName(const v1::GetClusterReply& cluster) {
+  return "varve@" + absl::BytesToHexString(cluster.cluster_id().substr(0, 4));
+}
+
+absl::StatusOr<uint64_t> CountItems(Backend& cluster, ItemSource source) {
+  uint64_t count = 0;
+  for (bool more = true; more;) {
+    VARVE_ASSIGN_OR_RETURN(more, source(cluster, [&](std::string_view, auto) { ++count; }));
+  }
+  return count;
+}
+
+// It counts what the caller may describe.
+absl::Status AddTotals(Backend& cluster, Json& overview) {
+  Json& objects = overview["object_totals"];
+  v1::QueueStatistics total;
+  int queues = 0, exchanges = 0;
+  VARVE_RETURN_IF_ERROR(definitions::VisitAllPages<v1::ListQueuesReply>(
+      cluster, ListingOf<v1::ListQueuesRequest>(""), [&](const v1::ListQueuesReply& page) {
+        queues += page.queues_size();
+        for (const v1::Queue& queue : page.queues()) AddToTotal(queue.statistics(), total);
+      }));
+  VARVE_RETURN_IF_ERROR(definitions::VisitAllPages<v1::ListExchangesReply>(
+      cluster, ListingOf<v1::ListExchangesRequest>(""),
+      [&](const v1::ListExchangesReply& page) { exchanges += page.exchanges_size(); }));
+  objects = {{"queues", queues}, {"exchanges", exchanges}, {"consumers", total.consumers()}};
+  VARVE_ASSIGN_OR_RETURN(objects["channels"], CountItems(cluster, ChannelItems("")));
+  VARVE_ASSIGN_OR_RETURN(ItemSource source, ConnectionItems(cluster, ""));
+  const absl::StatusOr<uint64_t> connections = CountItems(cluster, std::move(source));
+  if (connections.ok()) objects["connections"] = *connections;
+  AddMessageCounts(total, overview["queue_totals"]);
+  overview["message_stats"] = MessageStatsJson(total);
+  return absl::IsPermissionDenied(connections.status()) ? absl::OkStatus() : connections.status();
+}
+
+HttpResult GetOverview(ApiCall& call) {
+  VARVE_ASSIGN_OR_RETURN(const auto cluster,
+                         call.cluster->Call<v1::GetClusterReply>(v1::GetClusterRequest()));
+  VARVE_ASSIGN_OR_RETURN(const auto features,
+                         call.cluster->Call<v1::GetFeaturesReply>(v1::GetFeaturesRequest()));
+  // Tools choose their requests by RabbitMQ's version.
+  Json overview = {{"cluster_name", ClusterName(cluster)},
+                   {"default_queue_type", "classic"},
+                   {"disable_stats", false},
+                   {"management_version", definitions::kRabbitMqVersion},
+                   {"node", NodeName(cluster.answering_node())},
+                   {"product_name", "varve"},
+                   {"product_version", features.version()},
+                   {"rabbitmq_version", definitions::kRabbitMqVersion},
+                   {"rates_mode", "basic"}};
+  for (const char* type :
+       {"direct", "fanout", "headers", "topic", "x-consistent-hash", "x-delayed-message"})
+    overview["exchange_types"].push_back({{"name", type}, {"enabled", true}});
+  VARVE_RETURN_IF_ERROR(AddTotals(*call.cluster, overview));
+  return ObjectAnswer(call, std::move(overview));
+}
+
+HttpResult GetClusterName(ApiCall& call) {
+  VARVE_ASSIGN_OR_RETURN(const auto cluster,
+                         call.cluster->Call<v1::GetClusterReply>(v1::GetClusterRequest()));
+  return JsonAnswer({{"name", ClusterName(cluster)}});
+}
+
+absl::StatusOr<std::vector<Json>> DescribeNodes(Backend& cluster, bool only_this = false) {
+  VARVE_ASSIGN_OR_RETURN(const auto listed,
+                         cluster.Call<v1::GetClusterReply>(v1::GetClusterRequest()));
+  std::vector<uint32_t> ids;
+  for (const v1::Broker& broker : listed.brokers())
+    if (!only_this || broker.node() == listed.answering_node()) ids.push_back(broker.node());
+  v1::DescribeBrokerRequest request;
+  request.set_max_conditions(1);
+  std::vector<Json> nodes;
+  for (const Backend::Answer& answer : cluster.CallBrokers(ids, request)) {
+    const auto broker = Backend::Parse<v1::DescribeBrokerReply>(answer);
+    if (absl::IsPermissionDenied(broker.status())) return broker.status();
+    Json node = {{"name", NodeName(ids[nodes.size()])}, {"running", broker.ok()}, {"type", "disc"}};
+    if (broker.ok())
+      node.update({{"disk_free_alarm", broker->directory_state() == "full"},
+                   {"mem_alarm", false},  // A broker slows its clients down instead.
+                   {"partitions", Json::array()},
+                   {"rabbitmq_version", definitions::kRabbitMqVersion},
+                   {"uptime", broker->uptime_ms()}});
+    nodes.push_back(std::move(node));
+  }
+  return nodes;
+}
+
+HttpResult GetNodes(ApiCall& call) {
+  VARVE_ASSIGN_OR_RETURN(std::vector<Json> nodes, DescribeNodes(*call.cluster));
+  return ListAnswer(call, std::move(nodes));
+}
+
+HttpResult GetNode(ApiCall& call) {
+  VARVE_ASSIGN_OR_RETURN(const std::vector<Json> nodes, DescribeNodes(*call.cluster));
+  for (const Json& node : nodes)
+    if (node.value("name", "") == call.names[0]) return ObjectAnswer(call, node);
+  return NotFoundAnswer();
+}
+
+// RabbitMQ's answer for a node whose memory it cannot break down.
+HttpResult GetNodeMemory(ApiCall& call) {
+  VARVE_ASSIGN_OR_RETURN(HttpResponse node, GetNode(call));
+  return node.status == 200 ? JsonAnswer({{"memory", "not_available"}}) : std::move(node);
+}
+
+HttpResponse CheckAnswer(std::string_view failure) {
+  if (failure.empty()) return JsonAnswer({{"status", "ok"}});
+  return JsonAnswer({{"status", "failed"}, {"reason", failure}}, 503);
+}
+
+template <bool kOnlyThis>
+HttpResult CheckAlarms(ApiCall& call) {
+  VARVE_ASSIGN_OR_RETURN(const std::vector<Json> nodes, DescribeNodes(*call.cluster, kOnlyThis));
+  for (const Json& node : nodes)
+    if (node.value("disk_free_alarm", false))
+      return CheckAnswer(StrCat("the disk of ", node.value("name", ""), " is full"));
+  return CheckAnswer("");
+}
+
+// A listing needs an answer from the leader of every queue.
+HttpResult CheckQueueLeaders(ApiCall& call) {
+  auto request = ListingOf<v1::ListQueuesRequest>(call.virtual_host());
+  request.set_page_size(1);
+  absl::Status listed = call.cluster->Perform(request);
+  if (!listed.ok() && ErrorAnswer(listed).status != 503) return listed;
+  return CheckAnswer(MessageOf(listed));
+}
+
+constexpr Route kClusterRoutes[] = {{"GET", "overview", GetOverview},
+                                    {"GET", "cluster-name", GetClusterName},
+                                    {"GET", "nodes", GetNodes},
+                                    {"GET", "nodes/*", GetNode},
+                                    {"GET", "nodes/*/memory", GetNodeMemory},
+                                    {"GET", "aliveness-test/*", CheckQueueLeaders},
+                                    {"GET", "health/checks/virtual-hosts", CheckQueueLeaders},
+                                    {"GET", "health/checks/alarms", CheckAlarms<false>},
+                                    {"GET", "health/checks/local-alarms", CheckAlarms<true>}};
+
+}  // namespace
+
+std::span<const Route> ClusterRoutes() { return kClusterRoutes; }
+
+}  // namespace varve::server::management

@@ -1,0 +1,55 @@
+// /api/exchanges
+#include "server/listeners/management/listing.h"
+
+namespace varve::server::management {
+namespace {
+
+HttpResult GetExchanges(ApiCall& call) {
+  const auto visit_page = [](const v1::ListExchangesReply& page, ItemVisitor visit) {
+    for (const v1::Exchange& exchange : page.exchanges())
+      visit(exchange.name(), [&] { return ToJson(exchange); });
+  };
+  return ListAnswer(call,
+                    PagedSource<v1::ListExchangesReply>(
+                        ListingOf<v1::ListExchangesRequest>(call.virtual_host()), visit_page));
+}
+
+HttpResult GetExchange(ApiCall& call) {
+  auto request = ListingOf<v1::ListExchangesRequest>(call.names[0]);
+  request.set_prefix(ExchangeInPath(call.names[1]));
+  request.set_page_size(1);
+  // A name sorts before all others that begin with it.
+  VARVE_ASSIGN_OR_RETURN(const auto page, call.cluster->Call<v1::ListExchangesReply>(request));
+  if (page.exchanges().empty() || page.exchanges(0).name() != request.prefix())
+    return NotFoundAnswer();
+  return ObjectAnswer(call, ToJson(page.exchanges(0)));
+}
+
+HttpResult PutExchange(ApiCall& call) {
+  VARVE_ASSIGN_OR_RETURN(const Json body, call.TakeJson());
+  Fields fields(body);
+  const auto request = definitions::ReadExchange({call.names[0], ExchangeInPath(call.names[1])},
+                                                 /*durable=*/false, fields);
+  VARVE_RETURN_IF_ERROR(fields.status());
+  return CreateAndAnswer<v1::CreateExchangeReply>(call, request);
+}
+
+HttpResult RemoveExchange(ApiCall& call) {
+  v1::DeleteExchangeRequest request;
+  request.set_virtual_host(call.names[0]);
+  request.set_exchange(ExchangeInPath(call.names[1]));
+  request.set_if_unused(call.Parameter("if-unused") == "true");
+  return PerformAndAnswer(call, request);
+}
+
+constexpr Route kExchangeRoutes[] = {{"GET", "exchanges", GetExchanges},
+                                     {"GET", "exchanges/*", GetExchanges},
+                                     {"GET", "exchanges/*/*", GetExchange},
+                                     {"PUT", "exchanges/*/*", PutExchange},
+                                     {"DELETE", "exchanges/*/*", RemoveExchange}};
+
+}  // namespace
+
+std::span<const Route> ExchangeRoutes() { return kExchangeRoutes; }
+
+}  // namespace varve::server::management

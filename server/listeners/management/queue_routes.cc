@@ -1,0 +1,109 @@
+// /api/queues
+#include <utility>
+
+#include "absl/time/clock.h"
+#include "absl/time/time.h"
+#include "server/listeners/management/listing.h"
+#include "server/listeners/management/statistics.h"
+
+namespace varve::server::management {
+namespace {
+
+// RabbitMQ calls a queue idle once it has had no work for about so long.
+constexpr int64_t kIdleQueueMs = 1000;
+
+Json QueueJson(const v1::Queue& queue, bool with_statistics) {
+  Json json = ToJson(queue);
+  const auto type = queue.arguments().find("x-queue-type");
+  const bool quorum = type != queue.arguments().end() && type->second.text() == "quorum";
+  json["type"] = quorum ? "quorum" : "classic";
+  json["exclusive"] = queue.exclusive();
+  json["state"] = "running";
+  json["policy"] = queue.policy().empty() ? Json() : Json(queue.policy());
+  json["effective_policy_definition"] = definitions::TableToJson(queue.effective_policy());
+  const v1::QueueStatistics& statistics = queue.statistics();
+  AddMessageCounts(statistics, json);
+  if (!with_statistics) return json;
+  json["consumers"] = statistics.consumers();
+  json["message_bytes_ready"] = statistics.ready_bytes();
+  json["messages_delayed"] = statistics.delayed();
+  json["message_stats"] = MessageStatsJson(statistics);
+  if (statistics.idle_ms() >= kIdleQueueMs && statistics.rates().published() == 0)
+    json["idle_since"] = absl::FormatTime("%Y-%m-%dT%H:%M:%E3S+00:00",
+                                          absl::Now() - absl::Milliseconds(statistics.idle_ms()),
+                                          absl::UTCTimeZone());
+  return json;
+}
+
+bool WantsStatistics(const ApiCall& call) { return call.Parameter("disable_stats") != "true"; }
+
+template <class Request>
+Request RequestForQueue(const ApiCall& call) {
+  Request request;
+  request.set_virtual_host(call.names[0]);
+  request.set_queue(call.names[1]);
+  return request;
+}
+
+HttpResult GetQueues(ApiCall& call) {
+  const auto visit_page = [statistics = WantsStatistics(call)](const v1::ListQueuesReply& page,
+                                                               ItemVisitor visit) {
+    for (const v1::Queue& queue : page.queues())
+      visit(queue.name(), [&] { return QueueJson(queue, statistics); });
+  };
+  return ListAnswer(call, PagedSource<v1::ListQueuesReply>(
+                              ListingOf<v1::ListQueuesRequest>(call.virtual_host()), visit_page));
+}
+
+HttpResult GetQueue(ApiCall& call) {
+  VARVE_ASSIGN_OR_RETURN(
+      const auto described,
+      call.cluster->Call<v1::DescribeQueueReply>(RequestForQueue<v1::DescribeQueueRequest>(call)));
+  Json json = QueueJson(described.queue(), WantsStatistics(call));
+  json["node"] = NodeName(described.leader_node());
+  json["consumer_details"] = Json::array();
+  if (WantsStatistics(call) && described.queue().statistics().consumers() > 0) {
+    VARVE_ASSIGN_OR_RETURN(const auto first_page,
+                           call.cluster->Call<v1::ListConsumersReply>(
+                               RequestForQueue<v1::ListConsumersRequest>(call)));
+    for (const v1::QueueConsumer& consumer : first_page.consumers())
+      if (!consumer.tag().empty()) json["consumer_details"].push_back(ConsumerJson(consumer));
+  }
+  return ObjectAnswer(call, std::move(json));
+}
+
+HttpResult PutQueue(ApiCall& call) {
+  VARVE_ASSIGN_OR_RETURN(const Json body, call.TakeJson());
+  Fields fields(body);
+  const auto request =
+      definitions::ReadQueue({call.names[0], call.names[1]}, /*durable=*/false, fields);
+  if (fields.Flag("exclusive", false))
+    fields.Refuse("exclusive", "must be false, because an exclusive queue belongs to a connection");
+  VARVE_RETURN_IF_ERROR(fields.status());
+  return CreateAndAnswer<v1::CreateQueueReply>(call, request);
+}
+
+HttpResult RemoveQueue(ApiCall& call) {
+  auto request = RequestForQueue<v1::DeleteQueueRequest>(call);
+  request.set_if_empty(call.Parameter("if-empty") == "true");
+  request.set_if_unused(call.Parameter("if-unused") == "true");
+  return PerformAndAnswer(call, request);
+}
+
+HttpResult RemoveContents(ApiCall& call) {
+  return PerformAndAnswer(call, RequestForQueue<v1::PurgeQueueRequest>(call));
+}
+
+constexpr Route kQueueRoutes[] = {{"GET", "queues", GetQueues},
+                                  {"GET", "queues/detailed", GetQueues},
+                                  {"GET", "queues/*", GetQueues},
+                                  {"GET", "queues/*/*", GetQueue},
+                                  {"PUT", "queues/*/*", PutQueue},
+                                  {"DELETE", "queues/*/*", RemoveQueue},
+                                  {"DELETE", "queues/*/*/contents", RemoveContents}};
+
+}  // namespace
+
+std::span<const Route> QueueRoutes() { return kQueueRoutes; }
+
+}  // namespace varve::server::management

@@ -1,0 +1,36 @@
+// QueueLink between real brokers.
+#ifndef VARVE_SERVER_LISTENERS_PEER_PEER_QUEUE_LINK_H_
+#define VARVE_SERVER_LISTENERS_PEER_PEER_QUEUE_LINK_H_
+
+#include <cstdint>
+#include <memory>
+
+#include "common/env/executor.h"
+#include "server/api/queue_link.h"
+
+namespace varve::server {
+
+class CertificateStore;
+class LinkThreads;
+class QueueInbox;
+
+class PeerQueueLink : public QueueLink {
+ public:
+  // Must be called before the first Send.
+  virtual void Start(ClusterId cluster, NodeId node, uint64_t process_epoch,
+                     std::shared_ptr<LinkThreads> threads) = 0;
+  // For the peer port.
+  [[nodiscard]] virtual std::shared_ptr<QueueInbox> inbox() const = 0;
+};
+
+// Each receiver gets one stream on a connection of its own, so a backlog of messages never delays
+// Raft. The connection is a direct one, or a gRPC stream if the receiver is an older broker.
+//
+// `loop` makes and destroys gRPC connections. It must outlive the link and must not be the thread
+// that destroys it. `tls` is as in OpenPeerChannel. The destructor waits until the streams have
+// ended.
+std::unique_ptr<PeerQueueLink> NewPeerQueueLink(Executor& loop, const CertificateStore* tls);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_LISTENERS_PEER_PEER_QUEUE_LINK_H_

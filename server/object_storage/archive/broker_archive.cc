@@ -1,0 +1,140 @@
+#include "server/object_storage/archive/broker_archive.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "server/object_storage/archive/archive_reader.h"
+#include "server/object_storage/archive/segment_uploader.h"
+#include "server/partition/partition_host.h"
+
+namespace varve::server {
+namespace {
+
+constexpr Nanos kArchivePollInterval = 250 * kMillisecond;
+constexpr Nanos kArchiveReportInterval = 10 * kSecond;
+// The disk is low when less than this is free, and less than a quarter of it.
+constexpr uint64_t kLowDiskBytes = uint64_t{1} << 30;
+
+// The usual advice for DATA_LOSS is about the data directory, which does not have these records.
+template <class T>
+Reply<T> WithReadersAdvice(Reply<T> reply) {
+  return [reply = std::move(reply)](absl::StatusOr<T> result) mutable {
+    if (ReasonOf(result.status()) != Reason::DATA_LOSS) return reply(std::move(result));
+    absl::Status why = result.status();
+    SetErrorDetail("advice",
+                   "If the message names an object, put it back into the object store. Otherwise "
+                   "continue after the lost offsets. See docs/operations/tiered-storage.md.",
+                   &why);
+    reply(why);
+  };
+}
+
+}  // namespace
+
+struct BrokerArchive::Engine {
+  explicit Engine(const ArchiveParts& parts)
+      : reader(parts), uploader(parts), timer(parts.home, parts.clock) {}
+
+  ArchiveReader reader;
+  SegmentUploader uploader;
+  ShardTimer timer;
+};
+
+BrokerArchive::BrokerArchive(const ArchiveParts& parts, DiskSpace space)
+    : parts_(parts),
+      space_(std::move(space)),
+      owned_(std::make_shared<Engine>(parts_)),
+      engine_(owned_) {}
+
+BrokerArchive::~BrokerArchive() = default;
+
+template <class Work>
+void BrokerArchive::Post(Work work) {
+  parts_.home.Post([weak = engine_, work = std::move(work)]() mutable {
+    if (const auto engine = weak.lock()) work(*engine);
+  });
+}
+
+template <class T>
+Reply<T> BrokerArchive::OnShard(GroupId group, Reply<T> reply, Counter& failures) {
+  return [this, group, &shard = parts_.host.ShardOf(group), &failures,
+          reply = std::move(reply)](absl::StatusOr<T> result) mutable {
+    if (!result.ok() && ReasonOf(result.status()) != Reason::CANCELLED)
+      NoteFailure(group, result.status(), failures);
+    shard.Post([done = std::move(reply), result = std::move(result)]() mutable {
+      done(std::move(result));
+    });
+  };
+}
+
+void BrokerArchive::NoteFailure(GroupId group, const absl::Status& why, Counter& failures) {
+  failures.Add();
+  if (!parts_.report || parts_.clock.Now() < next_report_) return;
+  next_report_ = parts_.clock.Now() + kArchiveReportInterval;
+  parts_.report(group, why);
+}
+
+void BrokerArchive::Start() {
+  Post([this](Engine& engine) { Poll(engine); });
+}
+
+void BrokerArchive::Stop(Task done) {
+  parts_.home.Post([this, done = std::move(done)]() mutable {
+    owned_.reset();
+    done();
+  });
+}
+
+void BrokerArchive::Poll(Engine& engine) {
+  engine.timer.Arm(kArchivePollInterval, [this, &engine] { Poll(engine); });
+  engine.reader.ExpireStreams();
+  engine.uploader.DropAbandoned();
+  const absl::StatusOr<SpaceInfo> space = space_();
+  const bool low =
+      space.ok() && space->free_bytes < std::min(space->total_bytes / 4, kLowDiskBytes);
+  disk_low_.store(low);
+  if (low) parts_.host.ForEach([](Partition& partition) { partition.ReviewArchive(); });
+}
+
+void BrokerArchive::Read(ArchivedRange range, size_t max_bytes, Reply<ArchivedEntries> reply) {
+  reply = OnShard(range.group, WithReadersAdvice(std::move(reply)), parts_.metrics.reads_failed);
+  Post([range = std::move(range), max_bytes, reply = std::move(reply)](Engine& engine) mutable {
+    engine.reader.Read(range, max_bytes, std::move(reply));
+  });
+}
+
+void BrokerArchive::Prefetch(ArchivedRange range) {
+  Post([range = std::move(range)](Engine& engine) { engine.reader.Prefetch(range); });
+}
+
+void BrokerArchive::Find(ArchivedRange range, ArchiveQuery query,
+                         Reply<std::optional<OffsetMatch>> reply) {
+  reply = OnShard(range.group, WithReadersAdvice(std::move(reply)), parts_.metrics.reads_failed);
+  Post([range = std::move(range), query, reply = std::move(reply)](Engine& engine) mutable {
+    engine.reader.Find(std::move(range), query, std::move(reply));
+  });
+}
+
+void BrokerArchive::ReadPage(GroupId group, ArchiveRow page, Reply<std::vector<ArchiveRow>> reply) {
+  Post([group, page, reply = OnShard(group, std::move(reply), parts_.metrics.reads_failed)](
+           Engine& engine) mutable { engine.reader.ReadPage(group, page, std::move(reply)); });
+}
+
+void BrokerArchive::Upload(SegmentUpload upload, Reply<ArchiveRow> reply) {
+  reply = OnShard(upload.group, std::move(reply), parts_.metrics.uploads_failed);
+  Post([upload = std::move(upload), reply = std::move(reply)](Engine& engine) mutable {
+    engine.uploader.Upload(std::move(upload), std::move(reply));
+  });
+}
+
+void BrokerArchive::WritePage(GroupId group, ArchiveId id, std::vector<ArchiveRow> rows,
+                              Reply<ArchiveRow> reply) {
+  reply = OnShard(group, std::move(reply), parts_.metrics.uploads_failed);
+  Post([group, id, rows = std::move(rows), reply = std::move(reply)](Engine& engine) mutable {
+    engine.uploader.WritePage(group, id, rows, std::move(reply));
+  });
+}
+
+}  // namespace varve::server

@@ -1,0 +1,246 @@
+#include "server/object_storage/backup/backup_engine.h"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/cluster/cluster_view.h"
+#include "server/controller/entity_key.h"
+
+namespace varve::server {
+namespace {
+
+using BackupReply = Reply<stored::BackupAnswer>;
+
+constexpr Nanos kLeadershipReview = 500 * kMillisecond;
+constexpr Nanos kControllerRetry = 100 * kMillisecond;
+constexpr size_t kMostListedPoints = 100'000;
+constexpr int kMostListedStale = 100;
+
+stored::BackupAnswer SummaryOf(const Manifest& point) {
+  stored::BackupAnswer answer;
+  answer.add_times_ms(point.time_ms());
+  answer.add_complete(point.stale().empty());
+  for (const stored::ManifestTopic& topic : point.topics())
+    answer.set_partitions(answer.partitions() + topic.group_ids().size());
+  answer.set_bytes(ManifestBytes(point));
+  for (int i = 0; i < std::min(point.stale_size(), kMostListedStale); ++i)
+    *answer.add_stale() = point.stale(i);
+  return answer;
+}
+
+absl::StatusOr<stored::BackupAnswer> ReadBackupAnswer(const absl::StatusOr<ForwardReply>& reply) {
+  VARVE_RETURN_IF_ERROR(reply.status());
+  stored::BackupAnswer answer;
+  if (answer.ParseFromString(reply->encoded_result)) return answer;
+  return MakeError(Reason::INTERNAL, "another broker's answer about the backup does not parse");
+}
+
+// Without a time, a topic comes from the last point before its latest deletion. No manifest lists a
+// deletion that came after the newest point.
+WallTime WantedTime(const stored::BackupCall& call, const Manifest& newest,
+                    const Catalogue& catalogue) {
+  if (call.point_ms() != 0) return WallTime(call.point_ms());
+  for (const stored::ManifestTopic& topic : newest.topics())
+    if (topic.name() == call.topic() && !topic.group_ids().empty() &&
+        !catalogue.HasGroup(GroupId(topic.group_ids(0))))
+      return WallTime{};
+  WallTime time;
+  for (const stored::DeletedTopic& deleted : newest.deleted())
+    if (deleted.name() == call.topic()) time = WallTime(deleted.last_point_ms());
+  return time;
+}
+
+}  // namespace
+
+struct BackupEngine::Verification {
+  Verification(Manifest manifest, Executor& home)
+      : point(std::move(manifest)), jobs(home, PartitionNames(point)) {}
+  Manifest point;
+  PartitionJobs jobs;
+};
+
+BackupEngine::BackupEngine(BackupParts parts, BackupStatus& status)
+    : parts_(std::move(parts)),
+      status_(status),
+      calls_(*parts_.options.store, parts_.home),
+      cuts_(parts_),
+      timer_(parts_.home, parts_.clock) {}
+
+void BackupEngine::Stop() {
+  const absl::Status stopping = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
+  cuts_.EndHold();
+  if (leader_ != nullptr) leader_->Resign(stopping);
+  if (upload_reply_) std::exchange(upload_reply_, nullptr)(stopping);
+}
+
+void BackupEngine::Review() {
+  timer_.Arm(kLeadershipReview, [this] { Review(); });
+  const auto controller = parts_.view.LeaderOf(kMetadataGroup);
+  const bool leads = controller && controller->node == parts_.directory.identity().node &&
+                     !parts_.catalogue.generation().empty();
+  if (leader_ != nullptr && (!leads || leader_->term() != controller->term))
+    std::exchange(leader_, nullptr)
+        ->Resign(MakeError(Reason::NOT_LEADER, "the controller has changed"));
+  if (leads && leader_ == nullptr)
+    leader_ = std::make_unique<BackupLeader>(parts_, std::bind_front(&BackupEngine::Call, this),
+                                             controller->term, status_,
+                                             [this] { return topic_restore_ != nullptr; });
+}
+
+void BackupEngine::Call(NodeId node, const stored::BackupCall& call, Nanos timeout,
+                        BackupReply reply) {
+  BackupReply later = lifetime_.GuardOn(parts_.home, std::move(reply));
+  if (node == parts_.directory.identity().node) return Serve(call, std::move(later));
+  const std::optional<BrokerInfo> broker = parts_.view.FindBroker(node);
+  if (!broker || parts_.client == nullptr)
+    return later(MakeError(Reason::UNAVAILABLE, "its address is not known"));
+  parts_.client->Forward(
+      broker->peer_address, BackupPeerRequest{call.SerializeAsString()}, timeout,
+      [later = std::move(later)](const absl::StatusOr<ForwardReply>& answer) mutable {
+        later(ReadBackupAnswer(answer));
+      });
+}
+
+void BackupEngine::AskController(stored::BackupCall call, MonoTime deadline, BackupReply reply) {
+  const Nanos left = deadline - parts_.clock.Now();
+  if (left <= 0)
+    return reply(MakeError(Reason::DEADLINE_EXCEEDED, "no controller answered in time"));
+  auto take = [this, call, deadline,
+               reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
+    const Reason why = ReasonOf(answer.status());
+    const bool repeatable = call.kind() != stored::BackupCall::KIND_RESTORE_TOPIC;
+    const bool lost = why == Reason::SHUTTING_DOWN || why == Reason::UNAVAILABLE;
+    if (why != Reason::NOT_LEADER && why != Reason::STARTING && !(lost && repeatable))
+      return reply(std::move(answer));
+    parts_.home.RunAt(parts_.clock.Now() + kControllerRetry,
+                      lifetime_.Guard([this, call, deadline, reply = std::move(reply)]() mutable {
+                        AskController(std::move(call), deadline, std::move(reply));
+                      }));
+  };
+  const auto controller = parts_.view.LeaderOf(kMetadataGroup);
+  if (!controller) return take(MakeError(Reason::NOT_LEADER, "no controller is known"));
+  Call(controller->node, call, left, std::move(take));
+}
+
+void BackupEngine::Serve(const stored::BackupCall& call, BackupReply reply) {
+  const RoundId round{call.term(), call.round()};
+  switch (call.kind()) {
+    case stored::BackupCall::KIND_HOLD:
+      cuts_.Hold(round, call.limit_ns());
+      return reply(stored::BackupAnswer());
+    case stored::BackupCall::KIND_RELEASE:
+      return cuts_.Release(round, std::move(reply));
+    case stored::BackupCall::KIND_UPLOAD:
+      return Upload(call, std::move(reply));
+    case stored::BackupCall::KIND_DESCRIBE_ARCHIVE:
+      return DescribeArchive(parts_.host, GroupId(call.group_id()),
+                             lifetime_.GuardOn(parts_.home, std::move(reply)));
+    case stored::BackupCall::KIND_CHECK_HISTORY:
+      return CheckHistory(parts_.host, call, lifetime_.GuardOn(parts_.home, std::move(reply)));
+    default:
+      return ServeAsController(call, std::move(reply));
+  }
+}
+
+void BackupEngine::Upload(const stored::BackupCall& call, BackupReply reply) {
+  const DirectoryId generation = parts_.catalogue.generation();
+  if (call.generation() != StoredId(generation))
+    return reply(MakeError(Reason::STARTING, "its metadata is not up to date"));
+  if (upload_reply_) upload_reply_(MakeError(Reason::CANCELLED, "another round has begun"));
+  upload_reply_ = std::move(reply);
+  uploader_ = std::make_unique<Uploader>(parts_, generation, call);
+  uploader_->Run([this](absl::StatusOr<stored::BackupAnswer> answer) {
+    uploader_.reset();
+    std::exchange(upload_reply_, nullptr)(std::move(answer));
+  });
+}
+
+void BackupEngine::ServeAsController(const stored::BackupCall& call, BackupReply reply) {
+  Review();
+  if (leader_ == nullptr)
+    return reply(MakeError(Reason::NOT_LEADER, "this broker is not the controller"));
+  switch (call.kind()) {
+    case stored::BackupCall::KIND_CREATE:
+      return leader_->CreatePoint(
+          [reply = std::move(reply)](const absl::StatusOr<const Manifest*>& point) mutable {
+            if (!point.ok()) return reply(point.status());
+            reply(SummaryOf(**point));
+          });
+    case stored::BackupCall::KIND_LIST:
+      return List(call.most_points() == 0 ? kMostListedPoints : call.most_points(),
+                  std::move(reply));
+    case stored::BackupCall::KIND_VERIFY:
+    case stored::BackupCall::KIND_RESTORE_TOPIC:
+      return ReadPoint(
+          call, [this, call, reply = std::move(reply)](absl::StatusOr<Manifest> point) mutable {
+            if (!point.ok()) return reply(point.status());
+            if (call.kind() == stored::BackupCall::KIND_VERIFY)
+              return Verify(*std::move(point), std::move(reply));
+            RestoreTopic(*std::move(point), call, std::move(reply));
+          });
+    default:
+      return reply(MakeError(Reason::UNSUPPORTED_FEATURE, "this broker does not know that call"));
+  }
+}
+
+void BackupEngine::List(size_t most, BackupReply reply) {
+  leader_->WithChain([this, most = std::min(most, kMostListedPoints),
+                      reply = std::move(reply)](const absl::StatusOr<PointChain*>& chain) mutable {
+    if (!chain.ok()) return reply(chain.status());
+    stored::BackupAnswer answer;
+    const std::vector<PointName>& points = (*chain)->points();
+    for (size_t i = 0; i < std::min(most, points.size()); ++i) {
+      answer.add_times_ms(points[points.size() - 1 - i].time.value());
+      answer.add_complete(points[points.size() - 1 - i].complete);
+    }
+    answer.set_failure(leader_->failure());
+    reply(std::move(answer));
+  });
+}
+
+void BackupEngine::ReadPoint(const stored::BackupCall& call, Reply<Manifest> reply) {
+  leader_->WithChain(
+      [this, call, reply = std::move(reply)](const absl::StatusOr<PointChain*>& chain) mutable {
+        if (!chain.ok()) return reply(chain.status());
+        const auto point =
+            FindPoint((*chain)->points(), WantedTime(call, (*chain)->head(), parts_.catalogue));
+        if (!point.ok()) return reply(point.status());
+        calls_.ReadManifest(*point, std::move(reply));
+      });
+}
+
+// Later points would build on the damaged objects, so their logs are uploaded anew.
+void BackupEngine::Verify(Manifest point, BackupReply reply) {
+  if (verification_ != nullptr)
+    return reply(MakeError(Reason::OVERLOADED, "another restore point is being verified"));
+  verification_ = std::make_shared<Verification>(std::move(point), parts_.home);
+  const DirectoryId generation = NameOf(verification_->point).generation;
+  for (const stored::LogImage& image : verification_->point.logs())
+    verification_->jobs.AddRead(*parts_.options.store, generation, image, nullptr);
+  verification_->jobs.Run([this, reply = std::move(reply)](const absl::Status& status) mutable {
+    const std::shared_ptr<Verification> done = std::exchange(verification_, nullptr);
+    if (status.ok()) return reply(SummaryOf(done->point));
+    if (leader_ != nullptr)
+      leader_->WithChain([done](const absl::StatusOr<PointChain*>& chain) {
+        for (const auto& [group, why] : done->jobs.damaged())
+          if (chain.ok()) (*chain)->Distrust(group);
+      });
+    reply(status);
+  });
+}
+
+void BackupEngine::RestoreTopic(Manifest point, const stored::BackupCall& call, BackupReply reply) {
+  if (topic_restore_ != nullptr)
+    return reply(MakeError(Reason::OVERLOADED, "another topic is being restored"));
+  topic_restore_ =
+      std::make_unique<TopicRestore>(parts_, std::move(point), call.topic(), call.new_name());
+  topic_restore_->Run(
+      [this, reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
+        topic_restore_.reset();
+        reply(std::move(answer));
+      });
+}
+
+}  // namespace varve::server

@@ -1,0 +1,58 @@
+// BackupEngine: serves the calls about the backup that reach this broker, from itself or another.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_ENGINE_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_ENGINE_H_
+
+#include <memory>
+
+#include "server/object_storage/backup/backup_leader.h"
+#include "server/object_storage/backup/cut_taker.h"
+#include "server/object_storage/backup/partition_jobs.h"
+#include "server/object_storage/backup/topic_restore.h"
+#include "server/object_storage/backup/uploader.h"
+
+namespace varve::server {
+
+// Exists on every broker with a store. Confined to the backup's executor. It runs at most one
+// upload, one verification and one restore of a topic at a time. Destroying it drops their replies.
+class BackupEngine {
+ public:
+  BackupEngine(BackupParts parts, BackupStatus& status);
+
+  void Start() { Review(); }
+  void Stop();
+  // `reply` may run within the call.
+  void Serve(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
+  // Sends the call to the controller, and again while there is none, until the deadline.
+  void AskController(stored::BackupCall call, MonoTime deadline, Reply<stored::BackupAnswer> reply);
+
+ private:
+  struct Verification;
+  // Begins or ends the leadership, as the metadata log has it.
+  void Review();
+  void Call(NodeId node, const stored::BackupCall& call, Nanos timeout,
+            Reply<stored::BackupAnswer> reply);
+  void Upload(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
+  void ServeAsController(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
+  void List(size_t most, Reply<stored::BackupAnswer> reply);
+  // Reads the manifest that the call names.
+  void ReadPoint(const stored::BackupCall& call, Reply<Manifest> reply);
+  void Verify(Manifest point, Reply<stored::BackupAnswer> reply);
+  void RestoreTopic(Manifest point, const stored::BackupCall& call,
+                    Reply<stored::BackupAnswer> reply);
+
+  const BackupParts parts_;
+  BackupStatus& status_;
+  StoreCalls calls_;
+  CutTaker cuts_;
+  std::unique_ptr<Uploader> uploader_;
+  Reply<stored::BackupAnswer> upload_reply_;
+  std::unique_ptr<BackupLeader> leader_;
+  std::shared_ptr<Verification> verification_;
+  std::unique_ptr<TopicRestore> topic_restore_;
+  ShardTimer timer_;
+  Lifetime lifetime_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_ENGINE_H_

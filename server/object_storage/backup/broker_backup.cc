@@ -1,0 +1,177 @@
+#include "server/object_storage/backup/broker_backup.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/cluster/broker_watch.h"
+#include "server/object_storage/backup/backup_engine.h"
+#include "server/partition/partition_host.h"
+
+namespace varve::server {
+
+static RequestScope ScopeOf(const CreateRestorePointRequest& /*request*/) { return {}; }
+static RequestScope ScopeOf(const ListRestorePointsRequest& /*request*/) { return {}; }
+static RequestScope ScopeOf(const VerifyRestorePointRequest& /*request*/) { return {}; }
+static RequestScope ScopeOf(const RestoreTopicRequest& request) {
+  RequestScope scope;
+  scope.AddTopic(request.topic).AddTopic(request.new_name);
+  return scope;
+}
+
+namespace {
+
+constexpr int kLateIntervals = 5;
+constexpr Nanos kLeastLate = 300 * kSecond;
+
+stored::BackupCall CallOfKind(stored::BackupCall::Kind kind, WallTime time = {}) {
+  stored::BackupCall call;
+  call.set_kind(kind);
+  call.set_point_ms(time.value());
+  return call;
+}
+
+std::vector<RestorePointInfo> PointsIn(const stored::BackupAnswer& answer) {
+  std::vector<RestorePointInfo> points;
+  for (int i = 0; i < std::min(answer.times_ms_size(), answer.complete_size()); ++i)
+    points.push_back({WallTime(answer.times_ms(i)), answer.complete(i)});
+  return points;
+}
+
+RestorePointInfo OnlyPointIn(const stored::BackupAnswer& answer) {
+  const std::vector<RestorePointInfo> points = PointsIn(answer);
+  RestorePointInfo point = points.empty() ? RestorePointInfo{} : points.front();
+  point.partitions = answer.partitions();
+  point.bytes = answer.bytes();
+  for (const stored::StalePartition& stale : answer.stale())
+    point.stale_partitions.push_back(StrCat(stale.name(), ": ", stale.cause()));
+  return point;
+}
+
+}  // namespace
+
+BrokerBackup::BrokerBackup(BackupParts parts, Gate& gate, BrokerMetrics& metrics)
+    : parts_(std::move(parts)),
+      admission_{gate, metrics, parts_.clock, parts_.host.ShardOf(kMetadataGroup)},
+      owned_(parts_.options.store != nullptr ? std::make_shared<BackupEngine>(parts_, status_)
+                                             : nullptr),
+      engine_(owned_) {}
+
+BrokerBackup::~BrokerBackup() = default;
+
+void BrokerBackup::Start() {
+  if (parts_.options.store == nullptr) return;
+  parts_.home.Post([weak = engine_] {
+    if (const auto engine = weak.lock()) engine->Start();
+  });
+}
+
+void BrokerBackup::Stop(Task done) {
+  if (parts_.options.store == nullptr) return done();
+  parts_.home.Post([this, done = std::move(done)]() mutable {
+    if (const auto engine = std::exchange(owned_, nullptr)) engine->Stop();
+    done();
+  });
+}
+
+absl::Status BrokerBackup::CheckEnabled() const {
+  if (parts_.options.store == nullptr)
+    return MakeError(Reason::INVALID_CONFIG, "node ", parts_.directory.identity().node,
+                     " makes no backup, because object_store.url is not set");
+  return parts_.catalogue.RequireFeatureLevel(kFeatureLevel7, "a backup");
+}
+
+void BrokerBackup::Serve(BackupPeerRequest request, Reply<ForwardReply> reply) {
+  parts_.home.Post([weak = engine_, enabled = CheckEnabled(), request = std::move(request),
+                    reply = std::move(reply)]() mutable {
+    if (!enabled.ok()) return reply(enabled);
+    const auto engine = weak.lock();
+    if (engine == nullptr) return reply(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    stored::BackupCall call;
+    if (!call.ParseFromString(request.call))
+      return reply(MakeError(Reason::INVALID_REQUEST, "the call about the backup does not parse"));
+    engine->Serve(call, [reply = std::move(reply)](
+                            const absl::StatusOr<stored::BackupAnswer>& answer) mutable {
+      if (!answer.ok()) return reply(answer.status());
+      reply(ForwardReply{Index{}, {}, {}, answer->SerializeAsString()});
+    });
+  });
+}
+
+void BrokerBackup::Describe(BrokerSight& sight) const {
+  if (parts_.options.store == nullptr) return;
+  sight.backup_failing = MessageOf(CheckEnabled());
+  const std::optional<BackupHealth> health = status_.Get();
+  if (!health) return;
+  sight.backup_failing = health->failure;
+  sight.archive_failing = health->archive_failure;
+  const Nanos allowed = std::max(kLateIntervals * parts_.options.interval, kLeastLate);
+  if (parts_.options.interval == 0 ||
+      parts_.clock.Wall() - health->safe_until <= allowed / kMillisecond)
+    return;
+  sight.backup_late = StrCat(health->has_point ? "the newest complete restore point is from "
+                                               : "no complete restore point is known since ",
+                             FormatPointTime(health->safe_until));
+}
+
+template <class T, class Request, class Convert>
+void BrokerBackup::Ask(const RequestContext& context, Rpc rpc, const Request& request,
+                       const stored::BackupCall& call, Reply<T> reply, Convert convert) {
+  const auto pending = admission_.Admit(context, rpc, request, std::move(reply));
+  if (!pending) return;
+  absl::Status valid = CheckEnabled();
+  if (call.kind() == stored::BackupCall::KIND_RESTORE_TOPIC)
+    for (const std::string& name : {call.topic(), call.new_name()})
+      valid.Update(CheckTopicName(name));
+  parts_.home.Post([weak = engine_, valid, pending, call, convert, deadline = context.deadline] {
+    if (!valid.ok()) return pending->Answer(valid);
+    const auto engine = weak.lock();
+    if (engine == nullptr)
+      return pending->Answer(MakeError(Reason::SHUTTING_DOWN, "the broker is stopping"));
+    engine->AskController(call, deadline,
+                          [pending, convert](const absl::StatusOr<stored::BackupAnswer>& answer) {
+                            if (!answer.ok()) return pending->Answer(answer.status());
+                            pending->Answer(convert(*answer));
+                          });
+  });
+}
+
+void BrokerBackup::CreateRestorePoint(RequestContext context, CreateRestorePointRequest request,
+                                      Reply<RestorePointInfo> reply) {
+  Ask(context, Rpc::kCreateRestorePoint, request, CallOfKind(stored::BackupCall::KIND_CREATE),
+      std::move(reply), &OnlyPointIn);
+}
+
+void BrokerBackup::ListRestorePoints(RequestContext context, ListRestorePointsRequest request,
+                                     Reply<ListRestorePointsReply> reply) {
+  if (parts_.options.store == nullptr) {
+    if (auto pending =
+            admission_.Admit(context, Rpc::kListRestorePoints, request, std::move(reply)))
+      parts_.home.Post([pending] { pending->Answer(ListRestorePointsReply{}); });
+    return;
+  }
+  stored::BackupCall call = CallOfKind(stored::BackupCall::KIND_LIST);
+  call.set_most_points(request.limit);
+  Ask(context, Rpc::kListRestorePoints, request, call, std::move(reply),
+      [this](const stored::BackupAnswer& answer) {
+        return ListRestorePointsReply{PointsIn(answer), parts_.options.store->url(),
+                                      parts_.catalogue.generation().ToString(), answer.failure()};
+      });
+}
+
+void BrokerBackup::VerifyRestorePoint(RequestContext context, VerifyRestorePointRequest request,
+                                      Reply<RestorePointInfo> reply) {
+  Ask(context, Rpc::kVerifyRestorePoint, request,
+      CallOfKind(stored::BackupCall::KIND_VERIFY, request.time), std::move(reply), &OnlyPointIn);
+}
+
+void BrokerBackup::RestoreTopic(RequestContext context, RestoreTopicRequest request,
+                                Reply<RestorePointInfo> reply) {
+  stored::BackupCall call = CallOfKind(stored::BackupCall::KIND_RESTORE_TOPIC, request.time);
+  call.set_topic(request.topic);
+  call.set_new_name(request.new_name.empty() ? request.topic : request.new_name);
+  Ask(context, Rpc::kRestoreTopic, request, call, std::move(reply), &OnlyPointIn);
+}
+
+}  // namespace varve::server

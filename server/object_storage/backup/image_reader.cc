@@ -1,0 +1,148 @@
+#include "server/object_storage/backup/image_reader.h"
+
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/log/archive_state.h"
+#include "common/log/derived_state.h"
+#include "common/log/meta_entry.h"
+#include "server/partition/state_machine/keyed_log.h"
+
+namespace varve::server {
+namespace {
+
+constexpr int kExtentsAhead = 16;
+constexpr uint64_t kBytesAhead = uint64_t{12} << 20;
+
+absl::Status ApplyKeyedEntries(const std::vector<Entry>& entries, KeyedValues* values) {
+  for (const Entry& entry : entries) {
+    VARVE_ASSIGN_OR_RETURN(std::vector<KeyedChange> changes, DecodeKeyedEntry(entry));
+    for (KeyedChange& change : changes) {
+      if (change.value) {
+        values->insert_or_assign(std::move(change.key), *std::move(change.value));
+      } else {
+        values->erase(change.key);
+      }
+    }
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+ImageReader::ImageReader(ObjectStore& store, Executor& home, DirectoryId generation,
+                         const stored::LogImage& image)
+    : store_(store), calls_(store, home), home_(home), generation_(generation), image_(image) {}
+
+void ImageReader::ReadState(Reply<std::string> reply) {
+  ReadAhead();
+  if (!image_.has_state())
+    return home_.Post(
+        lifetime_.Guard([reply = std::move(reply)]() mutable { reply(std::string()); }));
+  auto verify = [this, reply = std::move(reply)](const absl::StatusOr<SharedBytes>& bytes) mutable {
+    if (!bytes.ok()) return reply(bytes.status());
+    StateItems items;
+    absl::StatusOr<StateSummary> summary = DecodeState(bytes->view(), &items);
+    for (const auto& [key, value] : items.table(StateSection::kArchive))
+      archive_state_.Put(StateSection::kArchive, key, value);
+    if (summary.ok() && (summary->at.group != GroupId(image_.cut().group_id()) ||
+                         summary->at.index != Index(image_.state_index())))
+      summary = MakeError(Reason::DATA_LOSS, "it holds the state of another log");
+    if (summary.ok()) return reply(std::string(bytes->view()));
+    reply(AddContext(summary.status(), StrCat("object ", PackKey(generation_, image_.state()))));
+  };
+  calls_.ReadSlice(generation_, image_.state(), std::move(verify));
+}
+
+void ImageReader::Next(Reply<std::vector<Entry>> reply) {
+  waiting_ = std::move(reply);
+  ReadAhead();
+  home_.Post(lifetime_.Guard([this] { Deliver(); }));
+}
+
+void ImageReader::ReadAhead() {
+  while (requested_ < image_.extents_size() && requested_ - next_ < kExtentsAhead &&
+         bytes_ahead_ < kBytesAhead) {
+    const stored::PackSlice& slice = image_.extents(requested_).slice();
+    bytes_ahead_ += slice.bytes();
+    calls_.ReadSlice(generation_, slice,
+                     [this, number = requested_](absl::StatusOr<SharedBytes> bytes) {
+                       arrived_.emplace(number, std::move(bytes));
+                       Deliver();
+                     });
+    ++requested_;
+  }
+}
+
+void ImageReader::Deliver() {
+  if (!waiting_) return;
+  if (next_ == image_.extents_size()) return std::exchange(waiting_, nullptr)(std::vector<Entry>());
+  const auto node = arrived_.extract(next_);
+  if (node.empty()) return;
+  const absl::StatusOr<SharedBytes>& bytes = node.mapped();
+  if (!bytes.ok()) return std::exchange(waiting_, nullptr)(bytes.status());
+  const stored::LogExtent& extent = image_.extents(next_++);
+  bytes_ahead_ -= extent.slice().bytes();
+  ReadAhead();
+  absl::StatusOr<std::vector<Entry>> entries = Decode(extent, *bytes);
+  if (!entries.ok())
+    entries = AddContext(entries.status(), StrCat("object ", PackKey(generation_, extent.slice())));
+  std::exchange(waiting_, nullptr)(std::move(entries));
+}
+
+absl::StatusOr<std::vector<Entry>> ImageReader::Decode(const stored::LogExtent& extent,
+                                                       const SharedBytes& bytes) {
+  VARVE_ASSIGN_OR_RETURN(std::vector<Entry> entries,
+                         DecodeExtent(GroupId(image_.cut().group_id()), extent, bytes));
+  const Index start(image_.cut().start_index());
+  std::erase_if(entries, [&](const Entry& entry) { return entry.header.last_index < start; });
+  for (const Entry& entry : entries) {
+    const EntryHeader& header = entry.header;
+    const bool follows = next_offset_
+                             ? header.base_offset == *next_offset_
+                             : header.first_index == start && header.kind == EntryKind::kMeta &&
+                                   IsSegmentStart(entry.payload());
+    if (!follows)
+      return MakeError(Reason::DATA_LOSS, "entry ", header.first_index,
+                       " does not continue the log");
+    next_offset_ = header.next_offset();
+    if (!image_.has_state() || header.first_index > Index(image_.state_index()))
+      VARVE_RETURN_IF_ERROR(ArchiveFold().Apply(entry, &archive_state_));
+  }
+  return entries;
+}
+
+std::optional<ArchiveList> ImageReader::archived() const {
+  std::optional<ArchiveState> state = FindArchive(archive_state_);
+  return state ? std::optional(std::move(state->list)) : std::nullopt;
+}
+
+void ImageReader::CheckArchive(ObjectStore::Done done) {
+  const std::optional<ArchiveList> list = archived();
+  if (!list) return done(absl::OkStatus());
+  const ArchiveSite source{&store_, {generation_, GroupId(image_.cut().group_id())}};
+  archive_check_ = std::make_unique<ArchiveCopy>(home_, *list, source, ArchiveSite{});
+  archive_check_->Run(std::move(done));
+}
+
+void ImageReader::ReadAll(KeyedValues* values, ObjectStore::Done done) {
+  ReadState(
+      [this, values, done = std::move(done)](const absl::StatusOr<std::string>& state) mutable {
+        if (!state.ok()) return done(state.status());
+        ReadRest(values, std::move(done));
+      });
+}
+
+void ImageReader::ReadRest(KeyedValues* values, ObjectStore::Done done) {
+  Next([this, values,
+        done = std::move(done)](const absl::StatusOr<std::vector<Entry>>& entries) mutable {
+    if (!entries.ok()) return done(entries.status());
+    if (entries->empty()) return CheckArchive(std::move(done));
+    const absl::Status applied =
+        values != nullptr ? ApplyKeyedEntries(*entries, values) : absl::OkStatus();
+    if (!applied.ok()) return done(applied);
+    ReadRest(values, std::move(done));
+  });
+}
+
+}  // namespace varve::server

@@ -1,0 +1,63 @@
+// ImageReader: reads one log of a restore point from the store, and verifies it.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_IMAGE_READER_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_IMAGE_READER_H_
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "server/object_storage/backup/archive_copy.h"
+#include "server/object_storage/backup/store_calls.h"
+
+namespace varve::server {
+
+// The newest value of each key of a compacted log.
+using KeyedValues = std::map<std::string, std::string>;
+
+// Confined to `home`, where the callbacks run, never from within a call. One call at a time. A
+// missing or damaged object is DATA_LOSS that names it, and never a shorter log.
+class ImageReader {
+ public:
+  // The image comes from a decoded manifest, and must outlive the reader.
+  ImageReader(ObjectStore& store, Executor& home, DirectoryId generation,
+              const stored::LogImage& image);
+
+  // The encoded derived state; empty if the image has none.
+  void ReadState(Reply<std::string> reply);
+  // The next entries from the log start on; none at the end.
+  void Next(Reply<std::vector<Entry>> reply);
+  // The archived segments that the log names. Requires that the state and all entries were read.
+  [[nodiscard]] std::optional<ArchiveList> archived() const;
+  // Reads the whole image, with its archived segments. If `values` is not null, the records are
+  // applied to it.
+  void ReadAll(KeyedValues* values, ObjectStore::Done done);
+
+ private:
+  void ReadAhead();
+  void Deliver();
+  absl::StatusOr<std::vector<Entry>> Decode(const stored::LogExtent& extent,
+                                            const SharedBytes& bytes);
+  void ReadRest(KeyedValues* values, ObjectStore::Done done);
+  void CheckArchive(ObjectStore::Done done);
+
+  ObjectStore& store_;
+  StoreCalls calls_;
+  Executor& home_;
+  const DirectoryId generation_;
+  const stored::LogImage& image_;
+  int next_ = 0;  // extent to deliver
+  int requested_ = 0;
+  uint64_t bytes_ahead_ = 0;
+  std::map<int, absl::StatusOr<SharedBytes>> arrived_;
+  std::optional<Offset> next_offset_;
+  Reply<std::vector<Entry>> waiting_;
+  StateItems archive_state_;
+  std::unique_ptr<ArchiveCopy> archive_check_;
+  Lifetime lifetime_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_IMAGE_READER_H_

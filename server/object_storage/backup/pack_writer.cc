@@ -1,0 +1,70 @@
+#include "server/object_storage/backup/pack_writer.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace varve::server {
+namespace {
+
+// A pack is sent after the read that fills it.
+constexpr size_t kPackOvershootBytes = size_t{1} << 20;
+// The first reservation, which holds a whole round of a light load.
+constexpr size_t kSmallPackBytes = size_t{1} << 20;
+
+}  // namespace
+
+PackWriter::PackWriter(const BackupParts& parts, DirectoryId generation, stored::PackSlice first)
+    : parts_(parts), generation_(generation), name_(std::move(first)) {}
+
+stored::PackSlice PackWriter::Add(std::string_view bytes) {
+  stored::PackSlice slice = name_;
+  slice.set_position(open_.size());
+  slice.set_bytes(bytes.size());
+  // A string that grows by itself would be copied again and again, and take up to twice the pack's
+  // size. The pages that a small pack does not reach cost nothing.
+  if (const size_t size = open_.size() + bytes.size(); size > open_.capacity()) {
+    std::string larger;
+    larger.reserve(size <= kSmallPackBytes
+                       ? kSmallPackBytes
+                       : std::max(size, parts_.options.pack_bytes) + kPackOvershootBytes);
+    open_ = std::move(larger.append(open_));
+  }
+  open_ += bytes;
+  return slice;
+}
+
+void PackWriter::AwaitRoom(ObjectStore::Done done) {
+  waiting_ = std::move(done);
+  parts_.home.Post(lifetime_.Guard([this] { Review(); }));
+}
+
+void PackWriter::Finish(ObjectStore::Done done) {
+  finishing_ = true;
+  AwaitRoom(std::move(done));
+}
+
+void PackWriter::Send() {
+  ++puts_;
+  parts_.options.store->Put(PackKey(generation_, name_),
+                            BytesSource(SharedBytes::Take(std::exchange(open_, {}))), parts_.home,
+                            lifetime_.Guard([this](const absl::Status& status) {
+                              --puts_;
+                              status_.Update(status);
+                              Review();
+                            }));
+  name_.set_number(name_.number() + 1);
+}
+
+void PackWriter::Review() {
+  if (!waiting_) return;
+  if (status_.ok()) {
+    if (open_.size() >= (finishing_ ? 1 : parts_.options.pack_bytes)) {
+      if (puts_ == kPutsAtOnce) return;
+      Send();
+    }
+    if (finishing_ && puts_ > 0) return;
+  }
+  std::exchange(waiting_, nullptr)(status_);
+}
+
+}  // namespace varve::server

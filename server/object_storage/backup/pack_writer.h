@@ -1,0 +1,48 @@
+// PackWriter: gathers the bytes of many logs into few objects.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_PACK_WRITER_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_PACK_WRITER_H_
+
+#include <string>
+#include <string_view>
+
+#include "common/object_store/object_store.h"
+#include "server/object_storage/backup/backup_parts.h"
+#include "server/object_storage/backup/manifest.h"
+
+namespace varve::server {
+
+// Confined to the backup's executor. It holds one open pack and at most kPutsAtOnce full ones.
+class PackWriter {
+ public:
+  static constexpr size_t kPutsAtOnce = 3;
+
+  // `first`: the name of the first pack.
+  PackWriter(const BackupParts& parts, DirectoryId generation, stored::PackSlice first);
+
+  // Adds bytes to the open pack, and returns where they will be.
+  stored::PackSlice Add(std::string_view bytes);
+  // Sends the open pack if it is full, and calls `done` when more may be added, or with the first
+  // error of the store. Neither call may be made while `done` is pending.
+  void AwaitRoom(ObjectStore::Done done);
+  // Calls `done` when everything that was added is durable in the store.
+  void Finish(ObjectStore::Done done);
+  [[nodiscard]] uint32_t next_number() const { return name_.number(); }
+
+ private:
+  void Send();
+  void Review();
+
+  const BackupParts& parts_;
+  const DirectoryId generation_;
+  stored::PackSlice name_;
+  std::string open_;
+  size_t puts_ = 0;
+  absl::Status status_;
+  bool finishing_ = false;
+  ObjectStore::Done waiting_;
+  Lifetime lifetime_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_PACK_WRITER_H_

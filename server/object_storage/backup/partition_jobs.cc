@@ -1,0 +1,75 @@
+#include "server/object_storage/backup/partition_jobs.h"
+
+#include <utility>
+
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+
+namespace varve::server {
+namespace {
+
+constexpr size_t kJobsAtOnce = 4;
+constexpr size_t kMostNamedPartitions = 20;
+
+}  // namespace
+
+void PartitionJobs::AddRead(ObjectStore& store, const DirectoryId& generation,
+                            const stored::LogImage& image, KeyedValues* values) {
+  Add(GroupId(image.cut().group_id()),
+      [this, &store, generation, &image, values](ObjectStore::Done done) -> std::shared_ptr<void> {
+        auto reader = std::make_shared<ImageReader>(store, home_, generation, image);
+        reader->ReadAll(values, std::move(done));
+        return reader;
+      });
+}
+
+void PartitionJobs::Run(ObjectStore::Done done) {
+  done_ = std::move(done);
+  home_.Post(lifetime_.Guard([this] { Advance(); }));
+}
+
+void PartitionJobs::Advance() {
+  while (!waiting_.empty() && running_.size() < kJobsAtOnce) {
+    const GroupId group = waiting_.front().first;
+    Job job = std::move(waiting_.front().second);
+    waiting_.pop_front();
+    running_[group] = job(lifetime_.GuardOn(
+        home_, [this, group](const absl::Status& status) { OnDone(group, status); }));
+  }
+  if (running_.empty()) std::exchange(done_, nullptr)(Outcome());
+}
+
+void PartitionJobs::OnDone(GroupId group, const absl::Status& status) {
+  running_.erase(group);
+  if (ReasonOf(status) == Reason::DATA_LOSS) {
+    damaged_.emplace(group, status);
+  } else if (!status.ok()) {
+    failure_.Update(AddContext(status, names_[group]));
+    waiting_.clear();
+  }
+  Advance();
+}
+
+absl::Status PartitionJobs::Outcome() const {
+  if (!failure_.ok() || damaged_.empty()) return failure_;
+  std::string names;
+  size_t named = 0;
+  for (const auto& [group, status] : damaged_) {
+    if (named++ == kMostNamedPartitions) {
+      names += StrCat(" and ", damaged_.size() - kMostNamedPartitions, " more");
+      break;
+    }
+    const auto name = names_.find(group);
+    names += StrCat(names.empty() ? "" : ", ",
+                    name != names_.end() ? name->second : StrCat("group ", group));
+  }
+  absl::Status why = MakeError(Reason::DATA_LOSS, "the backup of ", names,
+                               " is damaged: ", MessageOf(damaged_.begin()->second));
+  SetErrorDetail("advice",
+                 "Put the object back into the object store, or use another restore point. See "
+                 "docs/operations/backup.md.",
+                 &why);
+  return why;
+}
+
+}  // namespace varve::server

@@ -1,0 +1,66 @@
+// UploadAudit: tells the garbage of a partition from uploads that another history of it made.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_UPLOAD_AUDIT_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_UPLOAD_AUDIT_H_
+
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/object_storage/archive/archive_objects.h"
+#include "server/object_storage/backup/backup_parts.h"
+#include "server/object_storage/backup/backup_round.h"
+
+namespace varve::server {
+
+// Answers KIND_CHECK_HISTORY. `reply` runs on the group's shard.
+void CheckHistory(PartitionHost& host, const stored::BackupCall& call,
+                  Reply<stored::BackupAnswer> reply);
+
+// One audit of one partition, on the controller. Confined to the backup's executor.
+//
+// Only committed records are uploaded. The log therefore has or had the records of every upload
+// that its own leaders made, and any other upload may be the only copy of its records.
+class UploadAudit {
+ public:
+  // `list` is that of the broker `leader`.
+  UploadAudit(const BackupParts& parts, CallBroker call, NodeId leader, const ArchivePlace& place,
+              const ArchiveList& list);
+
+  // Takes every row of the list, also those within pages, in the order of their offsets.
+  void AddNamed(const ArchiveRow& row);
+  // Takes a segment that the list does not name and never will. Call it after AddNamed.
+  void AddUnnamed(const ArchiveId& id);
+  // Answers with what is wrong, or with an empty text. `reply` may run within the call. It gets
+  // NOT_LEADER if the leader does not answer.
+  void Run(Reply<std::string> reply);
+
+ private:
+  // The uploads of one leader: its term and salt.
+  using Author = std::pair<Term, uint32_t>;
+
+  void Next();
+  void Check(const ArchiveId& id, const ArchiveSpan& span);
+  [[nodiscard]] bool IsInGap(const ArchiveSpan& span) const;
+  void Report(const ArchiveId& id, std::string_view what);
+  void Finish(absl::StatusOr<std::string> outcome);
+
+  const BackupParts& parts_;
+  const CallBroker call_;
+  const NodeId leader_;
+  const ArchivePlace place_;
+  const Offset start_;
+  const Offset local_start_;
+  Offset covered_;                 // the end of the last named segment
+  std::vector<OffsetRange> gaps_;  // before it
+  std::map<Term, ArchiveId> newest_named_;
+  std::set<ArchiveId> unnamed_;
+  std::set<Author> trimmed_;  // their remaining uploads lie before the log start
+  Reply<std::string> reply_;
+  Lifetime lifetime_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_UPLOAD_AUDIT_H_

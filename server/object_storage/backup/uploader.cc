@@ -1,0 +1,201 @@
+#include "server/object_storage/backup/uploader.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/object_storage/archive/archive_objects.h"
+#include "server/partition/log_pin.h"
+#include "server/partition/partition_host.h"
+
+namespace varve::server {
+namespace {
+
+constexpr size_t kUploadReadBytes = size_t{1} << 20;
+// A replica that is removed drops the callbacks of its reads.
+constexpr Nanos kLogPatience = 20 * kSecond;
+constexpr Nanos kCompactionPoll = 50 * kMillisecond;
+// A log that is half uploaded stays pinned until the next round continues it.
+constexpr Nanos kPinBeyondRound = 30 * kSecond;
+constexpr Nanos kLongestUpload = 600 * kSecond;
+
+stored::PackSlice FirstPackOf(const stored::BackupCall& call, NodeId node) {
+  stored::PackSlice name;
+  name.set_term(call.term());
+  name.set_round(call.round());
+  name.set_node(node.value());
+  name.set_number(call.first_pack());
+  return name;
+}
+
+}  // namespace
+
+Uploader::Uploader(const BackupParts& parts, DirectoryId generation, stored::BackupCall call)
+    : parts_(parts),
+      generation_(generation),
+      call_(std::move(call)),
+      deadline_(parts.clock.Now() + std::clamp<Nanos>(call_.limit_ns(), 0, kLongestUpload)),
+      packs_(parts, generation, FirstPackOf(call_, parts.directory.identity().node)),
+      timer_(parts.home, parts.clock) {}
+
+template <class T, class Work, class Next>
+void Uploader::AskLog(Work work, Next next) {
+  const auto fail = [this](const absl::Status& why) {
+    EndLog(stored::UploadResult::OUTCOME_FAILED, why);
+  };
+  timer_.Arm(kLogPatience,
+             [fail] { fail(MakeError(Reason::DEADLINE_EXCEEDED, "its log does not answer")); });
+  Reply<T> answer = step_.GuardOn(parts_.home, [this, fail, next](absl::StatusOr<T> result) {
+    timer_.Cancel();
+    if (!result.ok()) return fail(result.status());
+    next(*std::move(result));
+  });
+  parts_.host.With(
+      GroupId(task().cut().group_id()),
+      [work = std::move(work), answer = std::move(answer)](Partition* partition) mutable {
+        if (partition != nullptr) return work(partition->pin(), std::move(answer));
+        answer(absl::StatusOr<T>(MakeError(Reason::NOT_LEADER, "its replica was removed")));
+      });
+}
+
+void Uploader::Run(Reply<stored::BackupAnswer> reply) {
+  reply_ = std::move(reply);
+  const Nanos pinned = deadline_ - parts_.clock.Now() + kPinBeyondRound;
+  for (const stored::UploadTask& each : call_.tasks())
+    parts_.host.With(GroupId(each.cut().group_id()), [pinned](Partition* partition) {
+      if (partition != nullptr) partition->pin().Set(pinned);
+    });
+  parts_.options.store->Get(
+      IdentityKey(generation_), {0, 1}, parts_.home,
+      step_.Guard([this](const absl::StatusOr<ObjectPart>& part) { OnIdentity(part.status()); }));
+}
+
+// Packs in a store that the controller does not see would make restore points that cannot be read.
+void Uploader::OnIdentity(const absl::Status& status) {
+  if (absl::IsNotFound(status)) return Finish(ForeignStore(*parts_.options.store));
+  if (!status.ok()) return Finish(status);
+  BeginLog();
+}
+
+void Uploader::BeginLog() {
+  if (current_ == call_.tasks_size())
+    return packs_.Finish([this](const absl::Status& status) { Finish(status); });
+  // The first log always makes progress, however slow the store is.
+  if (current_ > 0 && out_of_time()) return EndLog(stored::UploadResult::OUTCOME_POSTPONED);
+  PlanLog();
+}
+
+void Uploader::PlanLog() {
+  using MaybePlan = std::optional<UploadPlan>;
+  const UploadSource source{parts_.directory.identity().node, parts_.directory.process_epoch()};
+  AskLog<MaybePlan>(
+      [task = task(), source](const LogPin& pin, Reply<MaybePlan> answer) {
+        absl::StatusOr<UploadPlan> plan = PlanUpload(pin.log(), task, source);
+        if (!plan.ok()) return answer(plan.status());
+        answer(pin.compacting() ? MaybePlan() : MaybePlan(*std::move(plan)));
+      },
+      [this](MaybePlan plan) {
+        if (!plan && out_of_time()) return EndLog(stored::UploadResult::OUTCOME_POSTPONED);
+        if (!plan) return timer_.Arm(kCompactionPoll, [this] { PlanLog(); });
+        plan_ = *std::move(plan);
+        plan_.loads_state ? LoadState() : ReadOn();
+      });
+}
+
+void Uploader::LoadState() {
+  using Loaded = std::optional<storage::LoadedState>;
+  AskLog<Loaded>(
+      [at_most = Index(task().cut().last_index())](const LogPin& pin, Reply<Loaded> answer) {
+        pin.log().LoadState(at_most, std::move(answer));
+      },
+      [this](const Loaded& loaded) {
+        if (!loaded || loaded->name.index < Index(plan_.image.cut().start_index()))
+          return EndLog(stored::UploadResult::OUTCOME_FAILED,
+                        MakeError(Reason::OFFSET_NOT_AVAILABLE, "its saved state is gone"));
+        *plan_.image.mutable_state() = packs_.Add(loaded->state);
+        plan_.image.set_state_index(loaded->name.index.value());
+        AwaitRoomAndRead();
+      });
+}
+
+void Uploader::ReadOn() {
+  const Index last(task().cut().last_index());
+  if (plan_.from > last) return EndLog(stored::UploadResult::OUTCOME_COMPLETE);
+  if (out_of_time() && !plan_.image.extents().empty()) {
+    plan_.image.mutable_cut()->set_last_index(plan_.from.value() - 1);
+    plan_.image.mutable_cut()->set_last_term(last_term_.value());
+    return EndLog(stored::UploadResult::OUTCOME_PARTIAL);
+  }
+  UploadPlan version;
+  version.consistent_from = plan_.consistent_from;
+  version.edition = plan_.edition;
+  AskLog<storage::ReadResult>(
+      [version, from = plan_.from, last](const LogPin& pin, Reply<storage::ReadResult> answer) {
+        storage::PartitionLog& log = pin.log();
+        log.Read(from, last, kUploadReadBytes,
+                 [&log, version, from, last,
+                  answer = std::move(answer)](absl::StatusOr<storage::ReadResult> read) mutable {
+                   if (read.ok() && (read->entries.empty() || !IsSameEdition(log, version, from) ||
+                                     read->entries.front().header.first_index != from ||
+                                     read->entries.back().header.last_index > last))
+                     read = MakeError(Reason::OFFSET_NOT_AVAILABLE, "it was compacted meanwhile");
+                   answer(std::move(read));
+                 });
+      },
+      [this](const storage::ReadResult& read) { AddEntries(read.entries); });
+}
+
+void Uploader::AddEntries(const std::vector<Entry>& entries) {
+  auto& extents = *plan_.image.mutable_extents();
+  for (const Entry& entry : entries) {
+    const stored::PackSlice slice = packs_.Add(entry.frame.view());
+    if (extents.empty() || extents.rbegin()->slice().number() != slice.number()) {
+      stored::LogExtent& begun = *extents.Add();
+      *begun.mutable_slice() = slice;
+      begun.set_first_index(entry.header.first_index.value());
+      begun.set_merges(plan_.merges);
+    }
+    stored::LogExtent& extent = *extents.rbegin();
+    extent.mutable_slice()->set_bytes(slice.position() + slice.bytes() - extent.slice().position());
+    extent.set_last_index(entry.header.last_index.value());
+  }
+  plan_.from = entries.back().header.last_index + 1;
+  last_term_ = entries.back().header.term;
+  AwaitRoomAndRead();
+}
+
+void Uploader::AwaitRoomAndRead() {
+  packs_.AwaitRoom([this](const absl::Status& status) { status.ok() ? ReadOn() : Finish(status); });
+}
+
+void Uploader::EndLog(Outcome outcome, const absl::Status& cause) {
+  step_.Renew();
+  stored::UploadResult& result = *answer_.add_results();
+  result.set_group_id(task().cut().group_id());
+  result.set_outcome(outcome);
+  result.set_cause(std::string(MessageOf(cause)));
+  const bool partial = outcome == stored::UploadResult::OUTCOME_PARTIAL;
+  if (partial || outcome == stored::UploadResult::OUTCOME_COMPLETE) {
+    *result.mutable_image() = std::move(plan_.image);
+    result.set_replaces_all(plan_.replaces_all);
+  }
+  if (!partial) Unpin(current_);
+  ++current_;
+  parts_.home.Post(step_.Guard([this] { BeginLog(); }));
+}
+
+void Uploader::Unpin(int task) {
+  parts_.host.With(GroupId(call_.tasks(task).cut().group_id()), [](Partition* partition) {
+    if (partition != nullptr) partition->pin().Release();
+  });
+}
+
+void Uploader::Finish(const absl::Status& status) {
+  for (; current_ < call_.tasks_size(); ++current_) Unpin(current_);
+  if (!status.ok()) return std::exchange(reply_, nullptr)(status);
+  answer_.set_next_pack(packs_.next_number());
+  std::exchange(reply_, nullptr)(std::move(answer_));
+}
+
+}  // namespace varve::server

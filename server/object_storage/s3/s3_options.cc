@@ -1,0 +1,182 @@
+#include "server/object_storage/s3/s3_options.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/ascii.h"
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "common/object_store/object_store.h"
+#include "server/object_storage/s3/aws_profile.h"
+#include "server/object_storage/s3/s3_responses.h"
+
+namespace varve::server {
+namespace {
+
+constexpr Reason kBadSetting = Reason::CONFIG_FILE_INVALID;
+constexpr size_t kMaxS3KeyBytes = 1024;
+
+bool HasOnlyAlnumAnd(std::string_view text, std::string_view others) {
+  return std::all_of(text.begin(), text.end(), [&](char c) {
+    return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
+           others.find(c) != std::string_view::npos;
+  });
+}
+
+std::string FirstGiven(std::initializer_list<std::string> values) {
+  for (const std::string& value : values)
+    if (!value.empty()) return value;
+  return {};
+}
+
+// A secret that was pasted from a file often ends with a line end.
+std::string Variable(const ObjectStoreSettings& settings, const std::string& name) {
+  const auto found = settings.environment.find(name);
+  return std::string(found == settings.environment.end() ? "" : TrimFileText(found->second));
+}
+
+absl::Status SplitS3Url(std::string_view url, S3Options& options) {
+  std::string_view rest = url.substr(std::string_view("s3://").size());
+  while (rest.ends_with('/')) rest.remove_suffix(1);
+  options.url = StrCat("s3://", rest);
+  options.bucket = rest.substr(0, rest.find('/'));
+  if (options.bucket.size() < 3 || options.bucket.size() > 255 ||
+      !HasOnlyAlnumAnd(options.bucket, "-._"))
+    return MakeError(kBadSetting,
+                     "object_store.url must be s3://BUCKET/PREFIX, without a port or a login; the "
+                     "server's address belongs in object_store.endpoint");
+  if (rest.size() == options.bucket.size()) return absl::OkStatus();
+  options.prefix = StrCat(rest.substr(options.bucket.size() + 1), "/");
+  const std::string path = "/" + options.prefix;
+  if (path.size() > kMaxS3KeyBytes - kMaxObjectKeyBytes || EscapeText(path) != path ||
+      path.find("//") != std::string::npos || path.find("/./") != std::string::npos ||
+      path.find("/../") != std::string::npos || path.find('?') != std::string::npos)
+    return MakeError(kBadSetting, "the prefix in object_store.url must have less than ",
+                     kMaxS3KeyBytes - kMaxObjectKeyBytes,
+                     " bytes, no \"?\", and no part that is empty, \".\" or \"..\"");
+  return absl::OkStatus();
+}
+
+// Returns the scheme and the host. An error does not quote the URL, which may hold a login.
+absl::StatusOr<std::pair<std::string, std::string>> SplitEndpoint(std::string_view url,
+                                                                  std::string_view name) {
+  const std::string scheme = url.starts_with("http://") ? "http://" : "https://";
+  std::string_view host = url.starts_with(scheme) ? url.substr(scheme.size()) : "";
+  if (host.ends_with('/')) host.remove_suffix(1);
+  if (host.empty() || !HasOnlyAlnumAnd(host, "-._:[]"))
+    return MakeError(kBadSetting, name,
+                     " must be https://HOST[:PORT] or http://HOST[:PORT], without a path or login");
+  const std::string_view usual_port = scheme == "http://" ? ":80" : ":443";
+  if (host.ends_with(usual_port)) host.remove_suffix(usual_port.size());
+  return std::pair(scheme, absl::AsciiStrToLower(ToAbsl(host)));
+}
+
+std::string AwsEndpoint(std::string_view service, std::string_view region) {
+  return StrCat("https://", service, ".", region, ".amazonaws.com",
+                region.starts_with("cn-") ? ".cn" : "");
+}
+
+absl::Status ResolveEndpoints(const ObjectStoreSettings& settings, S3Options& options) {
+  const std::string shared = Variable(settings, "AWS_ENDPOINT_URL");
+  const std::string given =
+      FirstGiven({settings.endpoint, Variable(settings, "AWS_ENDPOINT_URL_S3"), shared});
+  const std::string endpoint = FirstGiven({given, AwsEndpoint("s3", options.region)});
+  VARVE_ASSIGN_OR_RETURN(
+      std::tie(options.scheme, options.host),
+      SplitEndpoint(endpoint, settings.endpoint.empty() ? "AWS_ENDPOINT_URL or AWS_ENDPOINT_URL_S3"
+                                                        : "object_store.endpoint"));
+  const bool aws =
+      options.host.ends_with(".amazonaws.com") || options.host.ends_with(".amazonaws.com.cn");
+  // A certificate for *.HOST does not cover a bucket with a dot in its name.
+  const bool fits_host = HasOnlyAlnumAnd(options.bucket, "-") &&
+                         options.bucket == absl::AsciiStrToLower(options.bucket);
+  if (settings.addressing == "virtual" ||
+      (settings.addressing == "auto" && given.empty() && fits_host))
+    options.host = StrCat(options.bucket, ".", options.host);
+  else
+    options.bucket_path = StrCat("/", options.bucket);
+  // Other servers exchange tokens themselves, and a token that is meant for them must not go to
+  // AWS.
+  const std::string service = FirstGiven({Variable(settings, "AWS_ENDPOINT_URL_STS"), shared,
+                                          aws ? AwsEndpoint("sts", options.region) : endpoint});
+  VARVE_ASSIGN_OR_RETURN(const auto parts, SplitEndpoint(service, "AWS_ENDPOINT_URL_STS"));
+  options.credentials.token_service = StrCat(parts.first, parts.second, "/");
+  return absl::OkStatus();
+}
+
+absl::StatusOr<CredentialSources> ResolveCredentials(const ObjectStoreSettings& settings) {
+  const auto variable = [&](const std::string& name) { return Variable(settings, name); };
+  const auto in_home = [home = variable("HOME")](std::string_view name) {
+    return home.empty() ? home : JoinPath(home, name);
+  };
+  CredentialSources sources{
+      .profile = FirstGiven({variable("AWS_PROFILE"), "default"}),
+      .credentials_file =
+          FirstGiven({settings.credentials_file, variable("AWS_SHARED_CREDENTIALS_FILE"),
+                      in_home(".aws/credentials")}),
+      .config_file = FirstGiven({variable("AWS_CONFIG_FILE"), in_home(".aws/config")})};
+  if (!settings.credentials_file.empty()) return sources;
+  sources.key_id = variable("AWS_ACCESS_KEY_ID");
+  sources.secret = variable("AWS_SECRET_ACCESS_KEY");
+  sources.session_token = variable("AWS_SESSION_TOKEN");
+  if (sources.key_id.empty() != sources.secret.empty())
+    return MakeError(kBadSetting,
+                     "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither");
+  sources.token_file = variable("AWS_WEB_IDENTITY_TOKEN_FILE");
+  sources.role = variable("AWS_ROLE_ARN");
+  sources.session_name = FirstGiven({variable("AWS_ROLE_SESSION_NAME"), "varve"});
+  return sources;
+}
+
+absl::Status ResolveEncryption(const ObjectStoreSettings& settings, S3Options& options) {
+  if (settings.encryption != "default")
+    options.put_headers["x-amz-server-side-encryption"] =
+        settings.encryption == "kms" ? "aws:kms" : "AES256";
+  if (settings.kms_key.empty()) return absl::OkStatus();
+  if (settings.encryption != "kms")
+    return MakeError(kBadSetting,
+                     "object_store.kms_key requires object_store.encryption to be kms");
+  if (!IsHeaderWord(settings.kms_key))
+    return MakeError(kBadSetting, "object_store.kms_key must be a key's id, alias or ARN");
+  options.put_headers["x-amz-server-side-encryption-aws-kms-key-id"] = settings.kms_key;
+  return absl::OkStatus();
+}
+
+absl::Status CheckAuthorityFile(FileSystem& files, const std::string& path) {
+  if (path.empty()) return absl::OkStatus();
+  const absl::StatusOr<std::string> pem = ReadWholeFile(files, path, size_t{4} << 20);
+  if (pem.ok() && pem->find("CERTIFICATE-----") != std::string::npos) return absl::OkStatus();
+  return MakeError(kBadSetting, "the file ", QuoteText(path),
+                   " of object_store.ca or AWS_CA_BUNDLE",
+                   pem.ok() ? " holds no certificate in PEM format" : " cannot be read: ",
+                   MessageOf(pem.status()));
+}
+
+}  // namespace
+
+absl::StatusOr<S3Options> ResolveS3Options(const ObjectStoreSettings& settings, FileSystem& files) {
+  S3Options options;
+  options.timeout = settings.timeout;
+  VARVE_RETURN_IF_ERROR(SplitS3Url(settings.url, options));
+  VARVE_ASSIGN_OR_RETURN(options.credentials, ResolveCredentials(settings));
+  options.region = FirstGiven({settings.region, Variable(settings, "AWS_REGION"),
+                               Variable(settings, "AWS_DEFAULT_REGION")});
+  CredentialSources& sources = options.credentials;
+  if (options.region.empty()) {
+    VARVE_ASSIGN_OR_RETURN(AwsProfile profile,
+                           ReadAwsProfile(files, sources.config_file, sources.profile));
+    options.region = FirstGiven({profile["region"], "us-east-1"});
+  }
+  // A key in the configuration file must not stand in for a file that the operator named.
+  if (!settings.credentials_file.empty()) sources.config_file.clear();
+  if (!HasOnlyAlnumAnd(options.region, "-_"))
+    return MakeError(kBadSetting, "the object store's region ", QuoteText(options.region),
+                     " is not a name such as eu-west-1");
+  VARVE_RETURN_IF_ERROR(ResolveEndpoints(settings, options));
+  VARVE_RETURN_IF_ERROR(ResolveEncryption(settings, options));
+  options.ca = FirstGiven({settings.ca, Variable(settings, "AWS_CA_BUNDLE")});
+  VARVE_RETURN_IF_ERROR(CheckAuthorityFile(files, options.ca));
+  return options;
+}
+
+}  // namespace varve::server

@@ -1,0 +1,125 @@
+#include "server/partition/producers/state_rebuilder.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/limits.h"
+#include "common/log/producer_state.h"
+#include "common/log/transaction_state.h"
+
+namespace varve::server {
+namespace {
+
+constexpr size_t kRebuildReadBytes = 1 * limits::kMiB;
+
+StatePosition PositionBehind(const EntryHeader& header) {
+  return {header.group, header.last_index, header.term, header.next_offset()};
+}
+
+}  // namespace
+
+DerivedState StateRebuilder::EmptyAtLogStart(const storage::PartitionLog& log) {
+  DerivedState state(log.group(), AllStateFolds());
+  state.StartAt({log.group(), log.start().index - 1, log.start().previous_term,
+                 log.Segments().front().base_offset});
+  return state;
+}
+
+StateRebuilder::StateRebuilder(storage::PartitionLog& log, DerivedState state, const LogEnd& end,
+                               Done done)
+    : log_(log),
+      state_(std::move(state)),
+      end_(end),
+      done_(std::move(done)),
+      next_(state_.position().index + 1),
+      self_(std::make_shared<StateRebuilder*>(this)) {
+  ReadNext();
+}
+
+// Reads at least one entry, so that the result never comes within the constructor.
+void StateRebuilder::ReadNext() {
+  const size_t max_bytes = single_bytes_ > 0 ? 1 : kRebuildReadBytes;
+  log_.Read(std::min(next_, end_.last_index), end_.last_index, max_bytes,
+            [self = self_](const absl::StatusOr<storage::ReadResult>& read) {
+              if (*self != nullptr) (*self)->OnRead(read);
+            });
+}
+
+void StateRebuilder::OnRead(const absl::StatusOr<storage::ReadResult>& read) {
+  if (absl::IsResourceExhausted(read.status())) return Finish(read.status());
+  if (read.ok() && !read->entries.empty()) {
+    for (const Entry& entry : read->entries)
+      if (entry.header.last_index >= next_) Take(entry);
+  } else if (single_bytes_ == 0) {
+    single_bytes_ = kRebuildReadBytes;
+  } else {
+    SkipUnreadable();
+  }
+  if (next_ <= end_.last_index) return ReadNext();
+  if (state_.position().index < end_.last_index)
+    ResumeBehindGap({log_.group(), end_.last_index, end_.last_term, end_.next_offset});
+  Finish(absl::OkStatus());
+}
+
+// The stride doubles, so that a lost segment costs a few reads, and never passes a segment start.
+void StateRebuilder::SkipUnreadable() {
+  stride_ = std::max<uint64_t>(1, 2 * stride_);
+  Index next = next_ + stride_;
+  for (const storage::SegmentSpan& segment : log_.Segments()) {
+    if (segment.first_index <= next_ || segment.first_index > next) continue;
+    next = segment.first_index;
+    stride_ = 0;
+  }
+  next_ = next;
+}
+
+void StateRebuilder::Take(const Entry& entry) {
+  const EntryHeader& header = entry.header;
+  next_ = header.last_index + 1;
+  stride_ = 0;
+  single_bytes_ -= std::min<size_t>(single_bytes_, entry.frame.size());
+  if (!state_.Continues(header)) {
+    ResumeBehindGap({header.group, header.first_index - 1, header.term, header.base_offset});
+    single_bytes_ = 0;
+  }
+  if (header.first_index <= log_.consistent_from()) return TakeCompacted(entry);
+  if (!state_.Apply(entry).ok()) ResumeBehindGap(PositionBehind(header));
+}
+
+// Compaction removes markers and aborted batches, and changes sequences. Batches that a complete
+// pass has left were committed. Where a pass was interrupted, either kind may be left without its
+// marker.
+void StateRebuilder::TakeCompacted(const Entry& entry) {
+  const EntryHeader& header = entry.header;
+  StateItems items = state_.items();
+  if (header.kind == EntryKind::kData && header.first_index > log_.compacted_through() &&
+      header.next_offset() > log_.start().offset) {
+    const auto batch = RecordBatchView::Parse(entry.payload());
+    if (!batch.ok() || (batch->is_transactional() && !batch->is_control())) {
+      // One range covers all such batches, however many there are.
+      const Offset from = std::min(VerdictsIn(items).undecided_from, header.base_offset);
+      AddUnknownOutcomes(from, header.next_offset(), &items);
+    }
+  }
+  state_.ResumeAt(PositionBehind(header), std::move(items));
+}
+
+void StateRebuilder::ResumeBehindGap(const StatePosition& at) {
+  const StateItems& before = state_.items();
+  Offset unknown_from = state_.position().next_offset;
+  if (const auto open = FirstOpenTransaction(before)) unknown_from = open->first_offset;
+  StateItems items;
+  for (const StateSection section : {StateSection::kAbortedRanges, StateSection::kArchive})
+    for (const auto& [key, value] : before.table(section)) items.Put(section, key, value);
+  if (at.next_offset > log_.start().offset)
+    AddUnknownOutcomes(unknown_from, at.next_offset, &items);
+  state_.ResumeAt(at, std::move(items));
+}
+
+void StateRebuilder::Finish(const absl::Status& status) {
+  Done done = std::move(done_);
+  if (!status.ok()) return done(status);
+  done(std::move(state_));
+}
+
+}  // namespace varve::server

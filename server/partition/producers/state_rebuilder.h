@@ -1,0 +1,60 @@
+// StateRebuilder: derives the producer and transaction state of a log that has no other copy from
+// the entries that can still be read.
+#ifndef VARVE_SERVER_PARTITION_PRODUCERS_STATE_REBUILDER_H_
+#define VARVE_SERVER_PARTITION_PRODUCERS_STATE_REBUILDER_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/statusor.h"
+#include "common/log/derived_state.h"
+#include "storage/partition_log.h"
+
+namespace varve::server {
+
+// Never guesses an outcome. A marker follows its batches, so the readable entries behind a gap
+// decide their own transactions. Transactions that were open when a gap began, and the gap itself,
+// are recorded as unknown (AddUnknownOutcomes), and all producers are forgotten there.
+//
+// Confined to the log's shard; the log must outlive it. Destroying it cancels the work. It stores
+// nothing: the owner saves the result.
+class StateRebuilder {
+ public:
+  // Fails only when descriptors or memory ran out, which says nothing about the log.
+  using Done = absl::AnyInvocable<void(absl::StatusOr<DerivedState>)>;
+
+  // Continues `state` up to the committed entry `end`. `done` does not run within the call, and may
+  // destroy the rebuilder.
+  StateRebuilder(storage::PartitionLog& log, DerivedState state, const LogEnd& end, Done done);
+  ~StateRebuilder() { *self_ = nullptr; }
+  StateRebuilder(const StateRebuilder&) = delete;
+  StateRebuilder& operator=(const StateRebuilder&) = delete;
+
+  // An empty state just before the first entry of the log.
+  static DerivedState EmptyAtLogStart(const storage::PartitionLog& log);
+
+ private:
+  void ReadNext();
+  void OnRead(const absl::StatusOr<storage::ReadResult>& read);
+  void SkipUnreadable();
+  void Take(const Entry& entry);
+  void TakeCompacted(const Entry& entry);
+  void ResumeBehindGap(const StatePosition& at);
+  void Finish(const absl::Status& status);
+
+  storage::PartitionLog& log_;
+  DerivedState state_;
+  const LogEnd end_;
+  Done done_;
+  Index next_;
+  // After a failed read, so many bytes are read entry by entry to find the first unreadable one.
+  size_t single_bytes_ = 0;
+  uint64_t stride_ = 0;  // entries that the last failed read skipped; 0 outside a gap
+  std::shared_ptr<StateRebuilder*> self_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_PRODUCERS_STATE_REBUILDER_H_

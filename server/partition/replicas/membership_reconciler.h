@@ -1,0 +1,48 @@
+// MembershipReconciler: moves a Raft group's members to the target assignment.
+#ifndef VARVE_SERVER_PARTITION_REPLICAS_MEMBERSHIP_RECONCILER_H_
+#define VARVE_SERVER_PARTITION_REPLICAS_MEMBERSHIP_RECONCILER_H_
+
+#include <utility>
+
+#include "server/partition/local_replica.h"
+#include "server/partition/partition_types.h"
+#include "server/partition/shard_timer.h"
+
+namespace varve::server {
+
+class ReplicaReports;
+
+// While this replica leads, proposes one configuration change after another until the members match
+// the target assignment from the metadata, and then reports to the controller. The changes are
+// durable as Raft entries; this class stores nothing. Confined to the shard.
+class MembershipReconciler {
+ public:
+  // `reports` may be null.
+  MembershipReconciler(const LocalReplica& replica, ReplicaReports* reports, ReplicaGoal goal)
+      : replica_(replica),
+        reports_(reports),
+        goal_(std::move(goal)),
+        timer_(replica.shard(), replica.clock()) {}
+
+  [[nodiscard]] const ReplicaGoal& goal() const { return goal_; }
+  void SetGoal(ReplicaGoal goal);
+  // Takes the next step toward the target, if this replica leads.
+  void Reconcile();
+  void ProposeConfiguration(const Configuration& next);
+  // Asks the controller to replace this replica.
+  void ReportSuspect();
+  void Stop() { timer_.Cancel(); }
+
+ private:
+  void ArmRetry();
+
+  const LocalReplica& replica_;
+  ReplicaReports* const reports_;
+  ReplicaGoal goal_;
+  ShardTimer timer_;
+  Nanos wait_ = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_REPLICAS_MEMBERSHIP_RECONCILER_H_

@@ -1,0 +1,71 @@
+// ReplicaRepair: copies log data between replicas, for snapshots and for repairs.
+#ifndef VARVE_SERVER_PARTITION_REPLICAS_REPLICA_REPAIR_H_
+#define VARVE_SERVER_PARTITION_REPLICAS_REPLICA_REPAIR_H_
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+
+#include "absl/status/statusor.h"
+#include "server/partition/local_replica.h"
+#include "server/partition/partition_types.h"
+#include "server/partition/replicas/log_puller.h"
+#include "server/partition/shard_timer.h"
+
+namespace varve::server {
+
+class Appender;
+class LogStoreAdapter;
+class ReplicaHealth;
+struct PartitionMetrics;
+
+// Serves chunks of this log to other replicas, fetches a snapshot when the leader offers one, and
+// replaces damaged segments with another replica's copy. Fetched data is staged beside the log and
+// takes effect in one durable write. Confined to the shard.
+class ReplicaRepair {
+ public:
+  // Everything must outlive this object.
+  struct Parts {
+    LogStoreAdapter& log_store;
+    Appender& appender;
+    ReplicaHealth& health;
+    const LogPolicy& policy;
+    raft::GroupPeers* peers;    // null: no other broker can be reached
+    RecoveryPace* pace;         // null: no rate limit
+    PartitionMetrics* metrics;  // null: nothing is counted
+  };
+  ReplicaRepair(LocalReplica& replica, const Parts& parts);
+
+  // Handles another replica's request for a chunk, or its reply to one.
+  void ReceivePiece(raft::PieceMessage piece);
+  void OnPrepareInstall(const raft::PrepareInstall& prepare);
+  void OnStageInstall(const raft::StageInstall& stage);
+  // Repairs the first damaged range, and continues until none is left.
+  void RepairDamage();
+  // Turns DATA_LOSS into a retriable error for as long as a repair may still succeed.
+  absl::Status WhyUnreadable(absl::Status why);
+  void Stop();
+
+ private:
+  [[nodiscard]] std::optional<raft::InstallPoint> MakeInstallPoint(Index at_least) const;
+  void ServePiece(const raft::PieceRequest& request);
+  void ServeState(const raft::StateRequest& request);
+  [[nodiscard]] ReplicaId RepairSource();
+  void CloseSegmentOf(Index index);
+  void FinishRepair(absl::StatusOr<std::unique_ptr<storage::StagedLog>> staged);
+  void ArmRepair();
+
+  LocalReplica& replica_;
+  const Parts parts_;
+  std::optional<LogPuller> puller_;  // set if there are peers
+  ShardTimer retry_timer_;
+  uint64_t repair_attempts_ = 0;
+  bool repairs_whole_ = false;                // the source has compacted its copy
+  bool gave_way_ = false;                     // leadership was transferred for the current damage
+  std::optional<MonoTime> unreadable_since_;  // when a reader first hit the current damage
+  uint32_t pieces_being_read_ = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_REPLICAS_REPLICA_REPAIR_H_

@@ -1,0 +1,137 @@
+#include "server/queues/core/policies/policy_pattern.h"
+
+#include <algorithm>
+
+#include "absl/strings/ascii.h"
+#include "common/base/error.h"
+#include "common/base/limits.h"
+#include "common/base/strings.h"
+#include "common/base/text.h"
+#include "re2/re2.h"
+
+namespace varve::server::queues {
+namespace {
+
+constexpr int64_t kMaxCompiledPatternBytes = 256 * limits::kKiB;
+constexpr size_t kNowhere = std::string_view::npos;
+
+// The position of the ] that closes the character class at `at`, or the end of the text.
+size_t EndOfCharacterClass(std::string_view text, size_t at) {
+  at += text.substr(at).starts_with("[^") ? 2U : 1U;
+  for (const size_t first = at; at < text.size(); ++at) {
+    if (text[at] == ']' && at > first) return at;
+    if (text[at] == '\\') {
+      ++at;
+    } else if (text.substr(at).starts_with("[:") && text.find(":]", at) != kNowhere) {
+      at = text.find(":]", at) + 1;
+    }
+  }
+  return text.size();
+}
+
+// The first `wanted` that is not escaped, quoted, in a character class or in a group.
+size_t FindOutsideGroups(std::string_view text, char wanted) {
+  int depth = 0;
+  for (size_t at = 0; at < text.size(); ++at) {
+    const char next = text[at];
+    if (next == wanted && depth == 0) return at;
+    if (text.substr(at).starts_with("\\Q")) at = std::min(text.find("\\E", at), text.size());
+    if (next == '\\') ++at;
+    if (next == '[') at = EndOfCharacterClass(text, at);
+    if (next == '(') ++depth;
+    if (next == ')') --depth;
+  }
+  return kNowhere;
+}
+
+// Removes the characters that stand for themselves from the front of `text`, and returns them.
+std::string TakeLiteralText(std::string_view* text) {
+  constexpr std::string_view kOperators = "\\^$.|?*+()[{";
+  std::string literal;
+  while (!text->empty()) {
+    const bool escaped = text->size() > 1 && text->front() == '\\' &&
+                         absl::ascii_ispunct(static_cast<unsigned char>((*text)[1]));
+    if (!escaped && kOperators.find(text->front()) != kNowhere) break;
+    literal += (*text)[escaped ? 1 : 0];
+    text->remove_prefix(escaped ? 2 : 1);
+  }
+  return literal;
+}
+
+bool BeginsWithLookahead(std::string_view text) {
+  return text.starts_with("(?!") || text.starts_with("(?=");
+}
+
+// Whether `rest` may make the character before it optional.
+bool MayBeginWithRepetition(std::string_view rest) {
+  return rest.find_first_of("?*+{") == 0 || rest.starts_with("\\Q") ||
+         (rest.starts_with("(?") && !rest.starts_with("(?:") && !BeginsWithLookahead(rest));
+}
+
+}  // namespace
+
+// A lookahead becomes a condition of its own on the whole name.
+PolicyPattern::PolicyPattern(std::string_view pattern) {
+  if (!pattern.starts_with('^') || FindOutsideGroups(pattern, '|') != kNowhere ||
+      FindOutsideGroups(pattern, ')') != kNowhere) {
+    conditions_.push_back({std::string(pattern), true, nullptr});
+    return;
+  }
+  std::string_view rest = pattern.substr(1);
+  prefix_ = TakeLiteralText(&rest);
+  exact_ = rest == "$";
+  if (!prefix_.empty() && MayBeginWithRepetition(rest)) prefix_.pop_back();
+  const std::string_view start = pattern.substr(0, pattern.size() - rest.size());
+  while (BeginsWithLookahead(rest)) {
+    const size_t length = FindOutsideGroups(rest.substr(3), ')');
+    if (length == kNowhere) break;
+    conditions_.push_back(
+        {StrCat(start, "(?:", rest.substr(3, length), ")"), rest[2] == '=', nullptr});
+    rest.remove_prefix(length + 4);
+  }
+  conditions_.push_back(
+      {conditions_.empty() ? std::string(pattern) : StrCat(start, "(?:", rest, ")"), true,
+       nullptr});
+}
+
+PolicyPattern::~PolicyPattern() = default;
+
+const RE2& PolicyPattern::Compile(const Condition& condition) {
+  if (condition.compiled == nullptr) {
+    RE2::Options options(RE2::Latin1);
+    options.set_log_errors(false);
+    options.set_never_capture(true);
+    options.set_max_mem(kMaxCompiledPatternBytes);
+    condition.compiled = std::make_unique<RE2>(condition.expression, options);
+  }
+  return *condition.compiled;
+}
+
+absl::Status PolicyPattern::Check() const {
+  constexpr size_t kMaxLookaheads = 8;
+  if (conditions_.size() > kMaxLookaheads + 1)
+    return MakeError(Reason::INVALID_POLICY, "the pattern may have at most ", kMaxLookaheads,
+                     " lookaheads");
+  for (const Condition& condition : conditions_) {
+    const RE2& compiled = Compile(condition);
+    if (compiled.ok()) continue;
+    return MakeError(Reason::INVALID_POLICY,
+                     "the pattern is not valid: ", EscapeText(compiled.error()),
+                     compiled.error().find("(?") == std::string::npos
+                         ? ""
+                         : "; a lookahead may only follow the leading ^ and literal text, and "
+                           "there is no lookbehind");
+  }
+  return absl::OkStatus();
+}
+
+bool PolicyPattern::Matches(std::string_view name) const {
+  return name.starts_with(prefix_) &&
+         std::ranges::all_of(conditions_, [name](const Condition& condition) {
+           const RE2& compiled = Compile(condition);
+           return compiled.ok() &&
+                  RE2::PartialMatch({name.data(), name.size()}, compiled) == condition.must_match;
+         });
+}
+
+}  // namespace varve::server::queues

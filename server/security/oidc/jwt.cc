@@ -1,0 +1,190 @@
+#include "server/security/oidc/jwt.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+#include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/str_join.h"
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "common/http/json_fields.h"
+
+namespace varve::server {
+namespace {
+
+using nlohmann::json;
+
+// AMQP has 255 bytes for an error, which may quote two values.
+constexpr size_t kQuotedClaimBytes = 96;
+
+template <class... Pieces>
+absl::Status BadToken(const Pieces&... pieces) {
+  return MakeError(Reason::UNAUTHENTICATED, pieces...);
+}
+
+json DecodeTokenPart(std::string_view part) {
+  std::string text;
+  if (!IsBase64Url(part) || !absl::WebSafeBase64Unescape(ToAbsl(part), &text)) return nullptr;
+  return ParseJsonObject(text);
+}
+
+// The names of claims may have dots themselves, as in "kubernetes.io.namespace".
+const json& FindClaim(const json& claims, std::string_view path) {
+  const json* object = &claims;
+  size_t dot = path.find('.');
+  while (dot != std::string_view::npos && JsonField(*object, path).is_null()) {
+    if (const json& inner = JsonField(*object, path.substr(0, dot)); inner.is_object()) {
+      object = &inner;
+      path.remove_prefix(dot + 1);
+      dot = path.find('.');
+    } else {
+      dot = path.find('.', dot + 1);
+    }
+  }
+  return JsonField(*object, path);
+}
+
+absl::StatusOr<std::vector<std::string>> TextsOfClaim(const json& claims, std::string_view name) {
+  const json& claim = FindClaim(claims, name);
+  std::vector<std::string> texts;
+  for (const json& element : claim) {  // A single value is its own only element.
+    if (claim.is_object() || !element.is_string())
+      return BadToken("the token's claim ", QuoteText(name),
+                      " must be a string or a list of strings");
+    texts.push_back(element.get<std::string>());
+  }
+  return texts;
+}
+
+absl::Status CheckTokenHeader(const json& header) {
+  constexpr std::string_view kAlgorithms[] = {"RS256", "RS384", "RS512", "PS256", "PS384",
+                                              "PS512", "ES256", "ES384", "ES512"};
+  const std::string algorithm = JsonText(header, "alg");
+  if (std::find(std::begin(kAlgorithms), std::end(kAlgorithms), algorithm) == std::end(kAlgorithms))
+    return BadToken(
+        "the token's algorithm is ", QuoteText(algorithm, 32),
+        ", and the broker accepts only RS256, PS256, ES256 and their forms with 384 and 512");
+  if (header.contains("crit"))
+    return BadToken("the token requires extensions (crit) that the broker does not support");
+  return absl::OkStatus();
+}
+
+absl::Status CheckTokenParties(const json& claims, const TokenRules& rules) {
+  if (const std::string issuer = JsonText(claims, "iss"); issuer != rules.issuer)
+    return BadToken("the token's issuer is ", QuoteText(issuer, kQuotedClaimBytes), ", not ",
+                    QuoteText(rules.issuer));
+  VARVE_ASSIGN_OR_RETURN(const std::vector<std::string> audiences, TextsOfClaim(claims, "aud"));
+  if (std::find_first_of(audiences.begin(), audiences.end(), rules.audiences.begin(),
+                         rules.audiences.end()) == audiences.end())
+    return BadToken("the token's audience is ",
+                    QuoteText(absl::StrJoin(audiences, ", "), kQuotedClaimBytes), ", not ",
+                    QuoteText(absl::StrJoin(rules.audiences, " or ")));
+  // Accepting it as a bearer token would undo its protection against theft.
+  if (claims.contains("cnf"))
+    return BadToken(
+        "the token is bound to a key of the client (cnf), and the broker accepts only bearer "
+        "tokens");
+  return absl::OkStatus();
+}
+
+absl::StatusOr<WallTime> TimeOfClaim(const json& claims, std::string_view name) {
+  constexpr double kLatestSeconds = 253'402'300'800;  // the year 10000
+  const json& claim = JsonField(claims, name);
+  const double seconds = claim.is_number() ? claim.get<double>() : -1;
+  if (seconds < 0 || seconds > kLatestSeconds)
+    return BadToken("the token's claim ", QuoteText(name), " must be a time in seconds since 1970");
+  return WallTime(static_cast<int64_t>(seconds * 1000));
+}
+
+absl::Status ReadTokenTimes(const json& claims, int64_t skew_ms, WallTime now, TokenClaims* out) {
+  VARVE_ASSIGN_OR_RETURN(out->expires_at, TimeOfClaim(claims, "exp"));
+  out->valid_until = out->expires_at + skew_ms;
+  if (now >= out->valid_until)
+    return BadToken("the token expired ", (now - out->expires_at) / 1000,
+                    " s ago, by the broker's clock");
+  for (const char* name : {"nbf", "iat"}) {
+    if (!claims.contains(name)) continue;
+    VARVE_ASSIGN_OR_RETURN(const WallTime start, TimeOfClaim(claims, name));
+    if (start > now + skew_ms)
+      return BadToken("the token is not valid yet: its claim ", QuoteText(name), " is ",
+                      (start - now) / 1000, " s ahead of the broker's clock");
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::string> UserOfToken(const json& claims, std::string_view name) {
+  const json& claim = FindClaim(claims, name);
+  if (!claim.is_string())
+    return BadToken("the token has no text in the claim ", QuoteText(name),
+                    ", which security.oidc.user_claim names");
+  // Some providers let a user enter any address.
+  if (const json& verified = JsonField(claims, "email_verified");
+      name == "email" && !verified.is_null() && verified != true && verified != "true")
+    return BadToken("the token's email address is not verified");
+  std::string user = StrCat(kTokenUserPrefix, claim.get<std::string>());
+  if (IsTokenPrincipal(user)) return user;
+  return BadToken("the token's claim ", QuoteText(name), " must be a name of 1 to ",
+                  kMaxTokenPrincipalBytes - kTokenUserPrefix.size(),
+                  " bytes without control characters");
+}
+
+// A group that is left out might have a deny, so only those are that no ACL can name.
+absl::StatusOr<std::vector<std::string>> GroupsOfToken(const json& claims, std::string_view name) {
+  if (name.empty()) return std::vector<std::string>();
+  if (!JsonField(JsonField(claims, "_claim_names"), name).is_null())
+    return BadToken("the provider has left the claim ", QuoteText(name),
+                    " out of the token (_claim_names); let it send fewer groups");
+  VARVE_ASSIGN_OR_RETURN(std::vector<std::string> texts, TextsOfClaim(claims, name));
+  if ((name == "scope" || name == "scp") && texts.size() == 1) {
+    const std::string scopes = texts.front();
+    texts.assign(1, "");
+    for (const char c : scopes) {
+      if (c == ' ')
+        texts.emplace_back();
+      else
+        texts.back() += c;
+    }
+  }
+  std::set<std::string> groups;
+  for (const std::string& text : texts)
+    if (std::string group = StrCat(kTokenGroupPrefix, text); IsTokenPrincipal(group))
+      groups.insert(std::move(group));
+  if (groups.size() > kMaxTokenGroups)
+    return BadToken("the token has ", groups.size(), " groups, more than ", kMaxTokenGroups);
+  return std::vector<std::string>(groups.begin(), groups.end());
+}
+
+}  // namespace
+
+bool IsBase64Url(std::string_view text) {
+  return !text.empty() && text.size() % 4 != 1 && std::all_of(text.begin(), text.end(), [](char c) {
+    return absl::ascii_isalnum(static_cast<unsigned char>(c)) || c == '-' || c == '_';
+  });
+}
+
+absl::StatusOr<UnverifiedToken> ReadToken(std::string_view token, const TokenRules& rules,
+                                          WallTime now) {
+  if (token.size() > kMaxTokenBytes)
+    return BadToken("the token has ", token.size(), " bytes, more than ", kMaxTokenBytes);
+  if (std::count(token.begin(), token.end(), '.') != 2)
+    return BadToken(
+        "the token is not a signed JWT of three parts; the provider may issue opaque or encrypted "
+        "tokens for this audience");
+  const size_t first = token.find('.'), second = token.rfind('.');
+  const json header = DecodeTokenPart(token.substr(0, first));
+  const json claims = DecodeTokenPart(token.substr(first + 1, second - first - 1));
+  if (header.is_null() || claims.is_null())
+    return BadToken("the token's header and claims must be JSON objects in base64url");
+  VARVE_RETURN_IF_ERROR(CheckTokenHeader(header));
+  if (!IsBase64Url(token.substr(second + 1)))
+    return BadToken("the token's signature is missing or not in base64url");
+  VARVE_RETURN_IF_ERROR(CheckTokenParties(claims, rules));
+  UnverifiedToken read{JsonText(header, "alg"), JsonText(header, "kid"), {}};
+  VARVE_RETURN_IF_ERROR(ReadTokenTimes(claims, rules.clock_skew / kMillisecond, now, &read.claims));
+  VARVE_ASSIGN_OR_RETURN(read.claims.user, UserOfToken(claims, rules.user_claim));
+  VARVE_ASSIGN_OR_RETURN(read.claims.groups, GroupsOfToken(claims, rules.groups_claim));
+  return read;
+}
+
+}  // namespace varve::server

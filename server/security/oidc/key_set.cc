@@ -1,0 +1,71 @@
+#include "server/security/oidc/key_set.h"
+
+#include <algorithm>
+#include <utility>
+#include "common/base/error.h"
+#include "common/base/text.h"
+#include "common/http/json_fields.h"
+
+namespace varve::server {
+namespace {
+
+std::string AlgorithmOfCurve(std::string_view curve) {
+  if (curve == "P-256") return "ES256";
+  if (curve == "P-384") return "ES384";
+  return curve == "P-521" ? "ES512" : "";
+}
+
+// The library gets only the public numbers, and only if they are all there.
+std::shared_ptr<const PublicKey> ImportSigningKey(const nlohmann::json& jwk) {
+  const std::string type = JsonText(jwk, "kty"), use = JsonText(jwk, "use"),
+                    curve = JsonText(jwk, "crv");
+  const bool rsa = type == "RSA";
+  if (!use.empty() && use != "sig") return nullptr;
+  if (!rsa && (type != "EC" || AlgorithmOfCurve(curve).empty())) return nullptr;
+  std::string text = rsa ? R"({"kty":"RSA")" : StrCat(R"({"kty":"EC","crv":")", curve, "\"");
+  for (const char* name : {rsa ? "n" : "x", rsa ? "e" : "y"}) {
+    std::string number = JsonText(jwk, name);
+    while (number.ends_with('=')) number.pop_back();
+    if (!IsBase64Url(number)) return nullptr;
+    text += StrCat(",\"", name, "\":\"", number, "\"");
+  }
+  return PublicKey::Import(text + "}");
+}
+
+}  // namespace
+
+absl::StatusOr<KeySet> KeySet::Parse(std::string_view text) {
+  const nlohmann::json document = ParseJsonObject(text);
+  const nlohmann::json& keys = JsonField(document, "keys");
+  if (!keys.is_array() || keys.size() > kMaxKeys)
+    return MakeError(Reason::UNAVAILABLE,
+                     "the provider's key set must be a JSON object with a list of at most ",
+                     kMaxKeys, " keys");
+  KeySet set;
+  for (const nlohmann::json& jwk : keys) {
+    Key key{JsonText(jwk, "kid"), JsonText(jwk, "alg"), ImportSigningKey(jwk)};
+    if (key.algorithm.empty()) key.algorithm = AlgorithmOfCurve(JsonText(jwk, "crv"));
+    if (key.key != nullptr) set.keys_.push_back(std::move(key));
+  }
+  return set;
+}
+
+bool KeySet::Contains(std::string_view key_id) const {
+  return std::any_of(keys_.begin(), keys_.end(), [&](const Key& key) { return key.id == key_id; });
+}
+
+absl::Status KeySet::CheckSignature(std::string_view token, const UnverifiedToken& read) const {
+  bool tried = false;
+  for (const Key& key : keys_) {
+    if (!read.key_id.empty() && key.id != read.key_id) continue;
+    if (key.algorithm.empty() ? read.algorithm.starts_with("ES") : key.algorithm != read.algorithm)
+      continue;
+    if (key.key->HasSigned(token)) return absl::OkStatus();
+    tried = true;
+  }
+  if (tried) return MakeError(Reason::UNAUTHENTICATED, "the token's signature is wrong");
+  return MakeError(Reason::UNAUTHENTICATED, "the provider publishes no usable key ",
+                   QuoteText(read.key_id, 64), " for the token's algorithm ", read.algorithm);
+}
+
+}  // namespace varve::server
