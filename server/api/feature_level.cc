@@ -2,6 +2,6 @@
 
 namespace varve::server {
 
-const uint32_t kMaxFeatureLevel = kFeatureLevel8;
+const uint32_t kMaxFeatureLevel = kFeatureLevel9;
 
 }  // namespace varve::server

@@ -30,6 +30,8 @@ inline constexpr uint32_t kFeatureLevel6 = 6;
 inline constexpr uint32_t kFeatureLevel7 = 7;
 // Adds tiered storage.
 inline constexpr uint32_t kFeatureLevel8 = 8;
+// Adds the formats that the formats page lists for this level.
+inline constexpr uint32_t kFeatureLevel9 = 9;
 // The highest level that this build supports.
 extern const uint32_t kMaxFeatureLevel;
 

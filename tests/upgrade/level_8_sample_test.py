@@ -35,7 +35,7 @@ def local_start(cluster: Cluster) -> int:
 
 def write_sample() -> None:
     with tempfile.TemporaryDirectory() as folder, Cluster(1, settings(pathlib.Path(folder))) as cluster:
-        assert cluster.cli.json("cluster", "describe")["feature_level"] == 8
+        assert cluster.cli.json("cluster", "describe")["feature_level"] >= 8
         cluster.create_topic("history", settings=TIERED)
         for value in VALUES[:10]:
             cluster.api.produce("history", [value])
