@@ -65,7 +65,7 @@ def test_crashes(make_cluster):
 
 
 def test_the_summary_names_failures_crashes_and_skips(tmp_path, monkeypatch):
-    monkeypatch.syspath_prepend(SOURCE / "scripts")
+    monkeypatch.syspath_prepend(SOURCE / "scripts/testing")
     from test_report import read_own_counts
     (tmp_path / "sample_test.py").write_text(SAMPLE)
     done = subprocess.run([sys.executable, "-B", "-m", "pytest", "-p", "varve_harness.plugin", tmp_path], text=True,

@@ -1,20 +1,13 @@
 """The stages of scripts/test --deep. Each one builds what it needs, so it can run alone."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from run_tests import Run
+from runner import BUILD, ROOT, Run
 
-ROOT = Path(__file__).resolve().parent.parent
-BUILD = ROOT / "build"
 PROGRAMS = ["varved", "varve", "varve-history-check"]
 SECONDS_PER_FUZZER = 20
 SECONDS_PER_FUZZER_SLOW = 160
@@ -25,13 +18,13 @@ ASAN_OPTIONS = "malloc_context_size=12:quarantine_size_mb=64"
 
 def listed_tests(section: str) -> list[str]:
     """Returns the ctest entries in one section of sanitized_tests.txt."""
-    text = re.sub(r"#.*", "", (ROOT / "scripts/sanitized_tests.txt").read_text())
+    text = re.sub(r"#.*", "", (ROOT / "scripts/testing/sanitized_tests.txt").read_text())
     return text.split(f"[{section}]")[1].split("[")[0].split()
 
 
 def _sanitizer_variables(shared: str = "") -> dict[str, str]:
     options = {"ASAN_OPTIONS": ASAN_OPTIONS, "UBSAN_OPTIONS": "print_stacktrace=1",
-               "TSAN_OPTIONS": f"history_size=4:suppressions='{ROOT}/scripts/tsan_suppressions.txt'"}
+               "TSAN_OPTIONS": f"history_size=4:suppressions='{ROOT}/scripts/testing/tsan_suppressions.txt'"}
     return {name: ":".join(filter(None, (value, os.environ.get(name), shared))) for name, value in options.items()}
 
 

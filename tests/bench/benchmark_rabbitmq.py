@@ -18,10 +18,10 @@ from benchmark_broker import Bench, BenchmarkError, Cluster
 from benchmark_rows import Row
 from reserved_ports import reserved_ports
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests/kafka/clients"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/kafka/clients"))
 import registry_clients  # noqa: E402
 
-PACKAGES = Path(__file__).resolve().parent.parent / "tests/differential/rabbitmq_packages.txt"
+PACKAGES = Path(__file__).resolve().parents[2] / "tests/differential/rabbitmq_packages.txt"
 START_SECONDS = 180
 # Three publishers and three consumers on one queue; perf-test spreads them over the nodes.
 HEAVY_LOAD = ("--producers", "3", "--consumers", "3", "--confirm", "500", "--qos", "500", "--multi-ack-every", "100")

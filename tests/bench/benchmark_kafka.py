@@ -18,7 +18,7 @@ from benchmark_cluster import RECORD_BYTES
 from benchmark_rows import Row
 from reserved_ports import reserved_ports
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests/kafka/clients"))
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/kafka/clients"))
 import java_programs  # noqa: E402
 import registry_clients  # noqa: E402
 

@@ -9,7 +9,7 @@ from pathlib import Path
 from benchmark_broker import Bench, BenchmarkError
 from benchmark_rows import Row
 
-TESTS = Path(__file__).resolve().parent.parent / "tests" / "integration"
+TESTS = Path(__file__).resolve().parents[2] / "tests" / "integration"
 PROGRAMS = ("server/varved", "client/cli/varve", "tests/integration/varve-history-record",
             "tests/history/varve-history-check")
 STORM_BUDGETS = {"kill": 1.0, "stop": 3.0, "cut": 3.0, "blip": 1.0}  # seconds, at p99

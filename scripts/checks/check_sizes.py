@@ -1,7 +1,7 @@
 """Size ratchet: warns at 450 lines a file and 45 a function, fails above 700 and 70. An example for
 users has at most 60 lines.
 
-Generated code is not in the tree. What is longer already stands in scripts/size_ratchet.txt and may
+Generated code is not in the tree. What is longer already stands in scripts/checks/size_ratchet.txt and may
 only shrink. Function lengths come from braces, which is exact enough on formatted code.
 """
 
@@ -10,7 +10,7 @@ import re
 
 from check_base import Problem, strip_comments_and_strings, strip_preprocessor
 
-RATCHET = "scripts/size_ratchet.txt"
+RATCHET = "scripts/checks/size_ratchet.txt"
 FILE_WARN, FILE_FAIL = 450, 700
 FUNCTION_WARN, FUNCTION_FAIL = 45, 70
 EXAMPLES, EXAMPLE_FAIL = "client/examples/", 60

@@ -18,7 +18,7 @@ import check_text
 import check_traps
 from check_base import Problem, Tree, Unavailable
 
-HERE = Path(__file__).resolve().parent
+ROOT = Path(__file__).resolve().parents[2]
 
 GUARDED = "#ifndef VARVE_X_H_\n#define VARVE_X_H_\n\n{}\n#endif  // VARVE_X_H_\n"
 
@@ -104,8 +104,8 @@ PLANTED = [
     ("size", "storage/log.cc", _long_function(71)),
     ("size", "client/examples/send.cc", "int a;\n", "the limit is 60"),
     ("size", "scripts/a.py", "def f():\n" + "    g()\n" * 70),
-    ("size", "scripts/size_ratchet.txt", "storage/log.cc 900\n", "remove its line"),
-    ("size", "scripts/size_ratchet.txt", "storage/log.cc 900\n", "may only shrink"),
+    ("size", "scripts/checks/size_ratchet.txt", "storage/log.cc 900\n", "remove its line"),
+    ("size", "scripts/checks/size_ratchet.txt", "storage/log.cc 900\n", "may only shrink"),
     ("random", "storage/log.cc", "// check-allow(random):\nstd::random_device second;\n"),
     ("format", "storage/log.cc", "int   a  ;\n"),
     ("self-contained", "storage/log.h", "inline std::string Name();\n"),
@@ -132,14 +132,14 @@ def _make_tree(root):
     subprocess.run(["git", "init", "--quiet", root], check=True)
     for name, text in CLEAN.items():
         _write(root, name, text)
-    for name in ("layers.txt", "vocabulary.txt"):
-        _write(root, f"scripts/{name}", (HERE / name).read_text())
+    for name in (check_layers.TABLE, check_text.TABLE):
+        _write(root, name, (ROOT / name).read_text())
     # The files that the real table names do not exist here.
     table = root / check_layers.TABLE
     table.write_text(table.read_text().split("[locks]")[0] + "[locks]\n")
     _write(root, check_sizes.RATCHET, "# none\n")
     for name in (".clang-format", ".clang-tidy", "ruff.toml"):
-        shutil.copy(HERE.parent / name, root / name)
+        shutil.copy(ROOT / name, root / name)
     identity = ["-c", "user.name=check", "-c", "user.email=check@localhost"]
     for message in ("base", "head"):  # the ratchet compares with the commit before
         subprocess.run(["git", "-C", root, "add", "."], check=True)

@@ -8,7 +8,7 @@ from pathlib import Path
 from check_base import Problem, Tree
 from check_compiled import tool
 
-LINTER = Path(__file__).resolve().parents[1] / "console/lint.js"
+LINTER = Path(__file__).resolve().parents[2] / "console/lint.js"
 MODULES = "/usr/share/nodejs"
 # tsc writes `path(line,column): text`, and console/lint.js `path:line: text`.
 FINDING = re.compile(r"^(?P<path>[^:(\n]+)[:(](?P<line>\d+)(?:,\d+\))?: (?P<text>.*)$", re.MULTILINE)

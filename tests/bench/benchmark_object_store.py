@@ -17,7 +17,7 @@ from benchmark_kafka import System, load, require_client
 from benchmark_memory import Figures, size
 from benchmark_rows import SPREAD, Row
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "tests" / "support"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests" / "support"))
 from varve_harness import Cluster, run, wait_for  # noqa: E402
 
 LIMIT_MIB = 512

@@ -1,13 +1,13 @@
-"""Words of scripts/vocabulary.txt, and links between documents that lead nowhere."""
+"""Words of scripts/checks/vocabulary.txt, and links between documents that lead nowhere."""
 
 import re
 from pathlib import PurePosixPath
 
 from check_base import Problem, allowed, strip_comments_and_strings
 
-TABLE = "scripts/vocabulary.txt"
+TABLE = "scripts/checks/vocabulary.txt"
 # The table itself and the planted violations of the self-test have to name what they forbid.
-SPEAKS_OF_THEM = {TABLE, "scripts/check_self_test.py"}
+SPEAKS_OF_THEM = {TABLE, "scripts/checks/check_self_test.py"}
 NAMED_CODE = (".h", ".cc", ".inc", ".proto", ".py", ".cmake")
 NOT_OURS = ("LICENSE", "tests/fuzz/corpus/", "tests/compat/data/")
 

@@ -127,7 +127,7 @@ def check_python(tree: Tree, chosen: set[str]) -> list[Problem]:
 def check_types(tree: Tree, chosen: set[str]) -> list[Problem]:
     """Runs mypy on Python that is not a test. Calls into exempt files, which have no types, are allowed."""
     files = [name for name in _written_in(tree, chosen, "python")
-             if not name.startswith("tests/") and not name.endswith("_test.py")]
+             if (name.startswith("tests/bench/") or not name.startswith("tests/")) and not name.endswith("_test.py")]
     command = [tool("mypy"), "--strict", "--allow-untyped-calls", "--no-warn-return-any",
                "--follow-imports=silent", "--ignore-missing-imports", "--scripts-are-modules",
                f"--cache-dir={CACHE / 'mypy'}"]

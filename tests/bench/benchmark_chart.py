@@ -2,7 +2,7 @@
 """Draws results of scripts/benchmark as an SVG chart. It needs the Debian package python3-matplotlib.
 
 scripts/benchmark --runs 1 -o json versus-kafka small-records cold compaction > result.json
-scripts/benchmark_chart.py result.json docs/images/versus-kafka.svg
+tests/bench/benchmark_chart.py result.json docs/images/versus-kafka.svg
 
 Several results may be named. The chart has a panel for each comparison that they contain.
 """

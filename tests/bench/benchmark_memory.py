@@ -13,7 +13,7 @@ from collections.abc import Callable
 from benchmark_broker import Bench
 from benchmark_rows import Row
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "tests" / "support"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests" / "support"))
 from varve_harness import Cluster  # noqa: E402
 from varve_harness.crowd import BEHAVIOURS, AmqpClient  # noqa: E402
 

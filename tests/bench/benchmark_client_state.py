@@ -35,7 +35,7 @@ def use(churn: "ClientChurn", kind: str, start: int) -> "list[Producer]":
 def measure(kind: str, bench: Bench) -> dict[str, float]:
     """All clients use one partition. At the end, the first one must still be remembered, and all are listed."""
     # Imported here, because the other rows do not need the harness's packages.
-    sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests/support"))
+    sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/support"))
     from varve_harness import Cluster
     from varve_harness.client_churn import ClientChurn
 
