@@ -5,7 +5,7 @@
 #include <utility>
 #include "absl/strings/numbers.h"
 #include "common/base/error.h"
-#include "server/cluster/inert_settings.h"
+#include "server/cluster/topic_settings.h"
 
 namespace varve::server {
 namespace {

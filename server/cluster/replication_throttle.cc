@@ -6,7 +6,7 @@
 #include "common/base/error.h"
 #include "server/cluster/catalogue.h"
 #include "server/cluster/cluster_view.h"
-#include "server/cluster/inert_settings.h"
+#include "server/cluster/topic_settings.h"
 
 namespace varve::server {
 namespace {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <string>
 
-#include "absl/strings/ascii.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/cluster/topic_settings.h"
@@ -15,14 +14,9 @@ namespace {
 constexpr int64_t kSameAsRetention = -2;
 constexpr uint64_t kLeastTieredSegmentBytes = 8 * limits::kMiB;
 
-bool IsSetToTrue(std::string_view name, const TopicConfig& config) {
-  const auto at = config.texts.find(name);
-  return at != config.texts.end() && absl::AsciiStrToLower(at->second) == "true";
-}
-
 // `name` is that of the limit for the whole log.
 int64_t LocalLimit(std::string_view name, const TopicConfig& config) {
-  const int64_t local = StoredInteger(StrCat("local.", name), config).value_or(kSameAsRetention);
+  const int64_t local = EffectiveSetting(StrCat("local.", name), config);
   return local == kSameAsRetention ? EffectiveSetting(name, config) : local;
 }
 
@@ -43,9 +37,9 @@ absl::Status CheckLocalLimit(std::string_view name, const TopicConfig& config, b
 }  // namespace
 
 TierSettings TierSettingsOf(const TopicConfig& config) {
-  return {IsSetToTrue("remote.storage.enable", config),
-          IsSetToTrue("remote.log.copy.disable", config),
-          IsSetToTrue("remote.log.delete.on.disable", config), LocalLimit("retention.ms", config),
+  return {EffectiveSetting("remote.storage.enable", config) != 0,
+          EffectiveSetting("remote.log.copy.disable", config) != 0,
+          EffectiveSetting("remote.log.delete.on.disable", config) != 0, LocalLimit("retention.ms", config),
           LocalLimit("retention.bytes", config)};
 }
 

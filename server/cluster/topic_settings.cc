@@ -1,17 +1,19 @@
 #include "server/cluster/topic_settings.h"
 
 #include <algorithm>
-#include <array>
 #include <charconv>
-#include <limits>
 #include <set>
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "common/base/strings.h"
 
 namespace varve::server {
 namespace {
@@ -19,153 +21,153 @@ namespace {
 // Closed segments alone are compacted, and a start may have to fold all of it.
 constexpr uint64_t kInternalSegmentBytes = 16 * limits::kMiB;
 constexpr int64_t kSecondMs = 1000;
-constexpr int64_t kLargest = std::numeric_limits<int64_t>::max();
-constexpr int64_t kTenYearsMs = int64_t{10} * 366 * 24 * 3600 * kSecondMs;
+constexpr size_t kMaxScalarSettingBytes = 64;
 
-constexpr int64_t kDayMs = 24 * 3600 * kSecondMs;
-
-// By CleanupPolicy.
-constexpr auto kPolicies = std::to_array<std::string_view>({"delete", "compact", "compact,delete"});
-constexpr auto kTimestampTypes = std::to_array<std::string_view>({"CreateTime", "LogAppendTime"});
-// By ValueFormat, after "none".
-constexpr auto kValueFormats = std::to_array<std::string_view>({"none", "json", "msgpack"});
-
-// Two names of one setting.
-constexpr std::string_view kBatchLimit = "max.batch.bytes";
-constexpr std::string_view kKafkaBatchLimit = "max.message.bytes";
-
-constexpr auto kRows = std::to_array<TopicSettingRow>({
-    {"cleanup.policy", 0, 0, 2, false, kPolicies},
-    {"delete.retention.ms", kDayMs, 0, kTenYearsMs, false},
-    {"max.batch.bytes", int64_t{limits::kDefaultBatchBytes}, int64_t{limits::kKiB},
-     int64_t{limits::kMaxBatchBytes}, false},
-    {"max.message.bytes", int64_t{limits::kDefaultBatchBytes}, 1, int64_t{limits::kMaxBatchBytes},
-     false},
-    {"message.timestamp.type", 0, 0, 1, false, kTimestampTypes},
-    {"min.compaction.lag.ms", 0, 0, kTenYearsMs, false},
-    {"min.insync.replicas", 1, 1, std::numeric_limits<int16_t>::max(), false},
-    {"retention.bytes", kUnlimited, 1, kLargest, true},
-    {"retention.ms", kUnlimited, kSecondMs, kTenYearsMs, true},
-    {"segment.bytes", int64_t{limits::kDefaultSegmentBytes}, int64_t{limits::kMinSegmentBytes},
-     int64_t{limits::kMaxSegmentBytes}, false},
-    {"segment.ms", kUnlimited, kSecondMs, kTenYearsMs, true},
-    {"value.format", 0, 0, 2, false, kValueFormats},
-});
-
-// The settings that are kept as they are given; null for those that are not.
-std::optional<int64_t> TopicConfig::*FieldOf(std::string_view name) {
-  if (name == "cleanup.policy") return &TopicConfig::cleanup_policy;
-  if (name == "delete.retention.ms") return &TopicConfig::delete_retention_ms;
-  if (name == "min.compaction.lag.ms") return &TopicConfig::min_compaction_lag_ms;
-  if (name == "message.timestamp.type") return &TopicConfig::timestamp_type;
-  if (name == "min.insync.replicas") return &TopicConfig::min_insync_replicas;
-  if (name == "retention.bytes") return &TopicConfig::retention_bytes;
-  if (name == "retention.ms") return &TopicConfig::retention_ms;
-  if (name == "segment.ms") return &TopicConfig::segment_ms;
-  if (name == "value.format") return &TopicConfig::value_format;
-  return nullptr;
-}
-
-bool IsBatchLimit(std::string_view name) { return name == kBatchLimit || name == kKafkaBatchLimit; }
-
-std::optional<int64_t> Get(std::string_view name, const TopicConfig& config) {
-  if (const auto field = FieldOf(name)) return config.*field;
-  const uint64_t value = IsBatchLimit(name) ? config.max_batch_bytes : config.segment_bytes;
-  if (value == 0) return std::nullopt;
-  return static_cast<int64_t>(value);
-}
-
-void Put(std::string_view name, std::optional<int64_t> value, TopicConfig* config) {
-  config->texts.erase(std::string(name));
-  if (const auto field = FieldOf(name)) {
-    config->*field = value;
-  } else if (IsBatchLimit(name)) {
-    config->texts.erase(std::string(kKafkaBatchLimit));
-    config->max_batch_bytes = static_cast<uint32_t>(value.value_or(0));
-  } else {
-    config->segment_bytes = static_cast<uint64_t>(value.value_or(0));
-  }
-}
-
-const TopicSettingRow* FindRow(std::string_view name) {
-  const auto at = std::find_if(kRows.begin(), kRows.end(),
-                               [&](const TopicSettingRow& row) { return row.name == name; });
-  return at == kRows.end() ? nullptr : &*at;
+const TopicSettingRow& RowNamed(std::string_view name) {
+  const TopicSettingRow* row = FindTopicSetting(name);
+  VARVE_CHECK(row != nullptr, "no topic setting ", name);
+  return *row;
 }
 
 absl::Status Unknown(std::string_view name) {
   std::string known;
-  for (const TopicSettingRow& row : kRows) known += StrCat(known.empty() ? "" : ", ", row.name);
+  for (const TopicSettingRow& row : TopicSettingRows())
+    if (row.field != nullptr) known += StrCat(known.empty() ? "" : ", ", row.name);
   return MakeError(Reason::INVALID_CONFIG, "there is no topic setting ", QuotedSetting(name),
                    "; there are ", known, ", and Kafka's other topic settings");
 }
 
-absl::Status CheckRange(const TopicSettingRow& row, int64_t value) {
-  if (value == kUnlimited && row.may_be_unlimited) return absl::OkStatus();
-  if (value >= row.least && value <= row.most) return absl::OkStatus();
-  return MakeError(Reason::INVALID_CONFIG, row.name, " ", value, " is outside ", row.least, " to ",
-                   row.most, row.may_be_unlimited ? ", and not -1 (no limit)" : "");
+absl::Status IsNot(const TopicSettingRow& row, std::string_view text, std::string_view expected) {
+  return MakeError(Reason::INVALID_CONFIG, row.name, " ", QuotedSetting(text), " is not ", expected);
 }
 
-absl::StatusOr<int64_t> ValueOf(const TopicSettingRow& row, std::string_view text) {
-  if (!row.words.empty()) {
-    const std::vector<std::string_view> items = SettingListItems(text);
-    if (std::set(items.begin(), items.end()) == std::set<std::string_view>{"compact", "delete"})
-      text = "compact,delete";
-    const auto word = std::find(row.words.begin(), row.words.end(), text);
-    if (word != row.words.end()) return row.least + (word - row.words.begin());
-    std::string known;
-    for (const std::string_view each : row.words)
-      known += StrCat(known.empty() ? "\"" : "\", \"", each);
-    return MakeError(Reason::INVALID_CONFIG, row.name, " ", QuotedSetting(text), " is not one of ",
-                     known, "\"");
+absl::Status CheckRange(const TopicSettingRow& row, int64_t value) {
+  if (value == kUnlimited && row.may_be_unlimited) return absl::OkStatus();
+  if (value >= row.least && value <= MaximumOf(row)) return absl::OkStatus();
+  return MakeError(Reason::INVALID_CONFIG, row.name, " ", value, " is outside ", row.least, " to ",
+                   MaximumOf(row), row.may_be_unlimited ? ", and not -1 (no limit)" : "");
+}
+
+bool HasNumbers(const TopicSettingRow& row) {
+  return !row.words.empty() || row.type == TopicSettingType::kBoolean ||
+         row.type == TopicSettingType::kInt || row.type == TopicSettingType::kLong;
+}
+
+absl::StatusOr<int64_t> PositionOfWord(const TopicSettingRow& row, std::string_view text) {
+  const auto items_of = [](std::string_view list) {
+    const std::vector<std::string_view> items = SettingListItems(list);
+    return std::set(items.begin(), items.end());
+  };
+  for (size_t i = 0; i < row.words.size(); ++i) {
+    const std::string_view word = row.words[i];
+    if (text == word || (row.type == TopicSettingType::kList && items_of(text) == items_of(word)))
+      return static_cast<int64_t>(i);
+  }
+  std::string known;
+  for (const std::string_view word : row.words)
+    known += StrCat(known.empty() ? "\"" : "\", \"", word);
+  return IsNot(row, text, StrCat("one of ", known, "\""));
+}
+
+// Requires HasNumbers(row).
+absl::StatusOr<int64_t> ParseNumber(const TopicSettingRow& row, std::string_view text) {
+  if (!row.words.empty()) return PositionOfWord(row, text);
+  if (row.type == TopicSettingType::kBoolean) {
+    const std::string word = absl::AsciiStrToLower(ToAbsl(text));
+    if (word != "true" && word != "false") return IsNot(row, text, "true or false");
+    return word == "true" ? 1 : 0;
   }
   int64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size())
-    return MakeError(Reason::INVALID_CONFIG, row.name, " ", QuotedSetting(text),
-                     " is not an integer");
+  if (error != std::errc() || end != text.data() + text.size()) return IsNot(row, text, "an integer");
   return number;
 }
 
-// The value that acts in place of `given`. A time beyond ten years means "forever" in every
+bool IsReplicaList(std::string_view text) {
+  const auto is_number = [](std::string_view part) {
+    return !part.empty() && part.find_first_not_of("0123456789") == std::string_view::npos;
+  };
+  const std::vector<std::string_view> items = SettingListItems(text);
+  return text == "*" || std::all_of(items.begin(), items.end(), [&](std::string_view item) {
+           const size_t colon = item.find(':');
+           return colon != std::string_view::npos && is_number(item.substr(0, colon)) &&
+                  is_number(item.substr(colon + 1));
+         });
+}
+
+// Checks the value of a setting that is stored as text.
+absl::Status CheckSettingText(const TopicSettingRow& row, std::string_view text) {
+  const bool list = row.type == TopicSettingType::kList;
+  if (const size_t most = list ? kMaxTopicSettingBytes : kMaxScalarSettingBytes; text.size() > most)
+    return MakeError(Reason::INVALID_CONFIG, "the value of ", row.name, " has ", text.size(),
+                     " bytes, more than ", most);
+  if (HasNumbers(row)) {
+    VARVE_ASSIGN_OR_RETURN(const int64_t number, ParseNumber(row, text));
+    return CheckRange(row, number);
+  }
+  if (list)
+    return IsReplicaList(text) ? absl::OkStatus() : IsNot(row, text, "* or a list of PARTITION:NODE");
+  if (row.type == TopicSettingType::kDouble) {
+    double ratio = 0;
+    const bool valid = absl::SimpleAtod(ToAbsl(text), &ratio) && ratio >= 0 && ratio <= 1;
+    return valid ? absl::OkStatus() : IsNot(row, text, "a number from 0 to 1");
+  }
+  const bool version =
+      !text.empty() && text.find_first_not_of("0123456789.-IV") == std::string_view::npos;
+  return version ? absl::OkStatus() : IsNot(row, text, "a Kafka version such as 3.0-IV1");
+}
+
+// The value that acts, if the topic sets it and it is a number.
+std::optional<int64_t> OwnValue(const TopicSettingRow& row, const TopicConfig& config) {
+  if (row.field != nullptr) return row.field->get(config);
+  const auto text = config.texts.find(row.name);
+  if (text == config.texts.end() || !HasNumbers(row)) return std::nullopt;
+  const absl::StatusOr<int64_t> number = ParseNumber(row, text->second);
+  if (!number.ok()) return std::nullopt;
+  return std::clamp(*number, row.acts_from, row.acts_to);
+}
+
+std::optional<int64_t> ValueOrDefault(const TopicSettingRow& row, const TopicConfig& config) {
+  std::optional<int64_t> value = OwnValue(row, config);
+  if (!value && !row.default_from.empty()) value = OwnValue(RowNamed(row.default_from), config);
+  return value ? value : row.default_value;
+}
+
+void Unset(const TopicSettingRow& row, TopicConfig* config) {
+  config->texts.erase(std::string(row.name));
+  if (row.field == nullptr) return;
+  row.field->put(std::nullopt, config);
+  for (const TopicSettingRow& alias : TopicSettingRows())
+    if (alias.field == row.field) config->texts.erase(std::string(alias.name));
+}
+
+// The value that a field gets in place of `given`. A time beyond ten years means "forever" in every
 // interface. Raising a small value never loses data. Lowering a batch limit would refuse batches
 // that the topic promised to take, so that is an error instead.
 int64_t Clamped(const TopicSettingRow& row, int64_t given, bool kafka_ranges) {
-  if (row.most == kTenYearsMs && given > row.most)
+  if (row.most == kLongestSettingMs && given > row.most)
     return row.may_be_unlimited ? kUnlimited : row.most;
-  if (!kafka_ranges || given < 0 || row.name == "min.insync.replicas" || row.name == kBatchLimit)
-    return given;
-  return std::max(given, row.least);
+  return kafka_ranges && row.kafka_may_set_less && given >= 0 ? std::max(given, row.least) : given;
 }
 
-// A clamped time keeps its text, because tools wait until they read back what they have set. It
-// differs from the time that acts by at most a second, or only after ten years.
-TopicSetting DescribeRow(const TopicSettingRow& row, const TopicConfig& config) {
-  const auto given = config.texts.find(row.name);
-  if (given != config.texts.end() && row.most == kTenYearsMs) return {given->first, given->second};
-  const auto value = Get(row.name, config);
-  return {std::string(row.name), SettingText(row, value.value_or(row.default_value)), !value};
-}
-
-// The value that acts for a setting that is stored as `text`.
-std::string EnforcedText(std::string_view name, const std::string& text,
-                         const TopicConfig& config) {
-  constexpr int64_t kMaxLz4Level = 12;
-  const std::optional<int64_t> given = StoredInteger(name, config);
-  if (!given) return text;
-  if (name == "compression.zstd.level") return StrCat(std::min<int64_t>(*given, kMaxZstdLevel));
-  if (name == "compression.lz4.level") return StrCat(std::min(*given, kMaxLz4Level));
-  if (name == "internal.segment.bytes") return StrCat(SegmentBytesOfTopic(config));
-  if (name == "max.compaction.lag.ms")
-    return StrCat(std::max(*given, EffectiveSetting("min.compaction.lag.ms", config)));
-  return text;
-}
-
-std::vector<TopicSetting> SortedByName(std::vector<TopicSetting> settings) {
-  std::sort(settings.begin(), settings.end(),
-            [](const TopicSetting& a, const TopicSetting& b) { return a.name < b.name; });
-  return settings;
+// A number shows the value that acts, but a clamped time keeps its text, because tools wait until
+// they read back what they have set. That differs from the time that acts by at most a second, or
+// only after ten years.
+std::optional<TopicSetting> Describe(const TopicSettingRow& row, const TopicConfig& config) {
+  const std::string name(row.name);
+  const auto text = config.texts.find(row.name);
+  std::optional<int64_t> own = OwnValue(row, config);
+  if (own && row.name == "max.compaction.lag.ms")
+    own = std::max(*own, EffectiveSetting("min.compaction.lag.ms", config));
+  const bool keeps_text =
+      !own || row.type == TopicSettingType::kBoolean || row.most == kLongestSettingMs;
+  if (text != config.texts.end() && keeps_text) return TopicSetting{name, text->second};
+  if (own) return TopicSetting{name, SettingText(row, *own)};
+  if (const std::optional<int64_t> value = ValueOrDefault(row, config))
+    return TopicSetting{name, SettingText(row, *value), /*is_default=*/true};
+  if (std::optional<std::string> value = DefaultText(row))
+    return TopicSetting{name, *std::move(value), /*is_default=*/true};
+  return std::nullopt;
 }
 
 using NamedSettings = std::set<std::string_view>;
@@ -177,12 +179,11 @@ absl::Status NameOnce(std::string_view name, NamedSettings* named) {
 
 // Adds the items of `edit` to the list that it names, or removes them.
 absl::Status EditList(const TopicSetting& edit, bool append, TopicConfig* config) {
-  const TopicSettingRow* row = FindRow(edit.name);
-  if (row == nullptr && FindInertSetting(edit.name) == nullptr) return Unknown(edit.name);
-  if (TypeOfTopicSetting(edit.name) != TopicSettingType::kList)
+  const TopicSettingRow* row = FindTopicSetting(edit.name);
+  if (row == nullptr) return Unknown(edit.name);
+  if (row->type != TopicSettingType::kList)
     return MakeError(Reason::INVALID_CONFIG, edit.name, " is not a list, so it can only be set");
-  const std::string before =
-      row != nullptr ? DescribeRow(*row, *config).value : config->texts[edit.name];
+  const std::string before = Describe(*row, *config).value_or(TopicSetting{}).value;
   std::vector<std::string_view> items = SettingListItems(before);
   const std::vector<std::string_view> named = SettingListItems(edit.value);
   std::set<std::string_view> skipped(named.begin(), named.end());
@@ -199,8 +200,15 @@ absl::Status EditList(const TopicSetting& edit, bool append, TopicConfig* config
 }  // namespace
 
 std::string SettingText(const TopicSettingRow& row, int64_t value) {
-  if (row.words.empty()) return StrCat(value);
-  return std::string(row.words[static_cast<size_t>(value - row.least)]);
+  if (row.type == TopicSettingType::kBoolean) return value != 0 ? "true" : "false";
+  return row.words.empty() ? StrCat(value) : std::string(row.words[static_cast<size_t>(value)]);
+}
+
+std::optional<std::string> DefaultText(const TopicSettingRow& row) {
+  if (row.default_value) return SettingText(row, *row.default_value);
+  if (row.type == TopicSettingType::kDouble) return absl::StrCat(row.default_ratio);
+  if (row.type == TopicSettingType::kList) return "";
+  return std::nullopt;
 }
 
 CleanupPolicy PolicyIn(const TopicConfig& config) {
@@ -217,33 +225,29 @@ TopicConfig InternalConfig() {
   return config;
 }
 
-std::span<const TopicSettingRow> TopicSettingRows() { return kRows; }
-
 absl::Status SetTopicSetting(std::string_view name, std::string_view value, TopicConfig* config,
                              bool kafka_ranges) {
   if (kafka_ranges) value = ToStd(absl::StripAsciiWhitespace(ToAbsl(value)));
-  if (const InertSetting* inert = FindInertSetting(name)) {
-    VARVE_RETURN_IF_ERROR(CheckInertSetting(*inert, value));
+  const TopicSettingRow* row = FindTopicSetting(name);
+  if (row == nullptr) return Unknown(name);
+  if (row->field == nullptr) {
+    VARVE_RETURN_IF_ERROR(CheckSettingText(*row, value));
     config->texts[std::string(name)] = value;
     return absl::OkStatus();
   }
-  const TopicSettingRow* row = FindRow(name);
-  if (row == nullptr) return Unknown(name);
-  VARVE_ASSIGN_OR_RETURN(const int64_t given, ValueOf(*row, value));
+  VARVE_ASSIGN_OR_RETURN(const int64_t given, ParseNumber(*row, value));
   const int64_t effective = Clamped(*row, given, kafka_ranges);
   VARVE_RETURN_IF_ERROR(CheckRange(*row, effective));
-  Put(name, effective, config);
+  Unset(*row, config);
+  row->field->put(effective, config);
   if (effective != given) config->texts[std::string(name)] = StrCat(given);
   return absl::OkStatus();
 }
 
 absl::Status UnsetTopicSetting(std::string_view name, TopicConfig* config) {
-  if (FindInertSetting(name) != nullptr) {
-    config->texts.erase(std::string(name));
-    return absl::OkStatus();
-  }
-  if (FindRow(name) == nullptr) return Unknown(name);
-  Put(name, std::nullopt, config);
+  const TopicSettingRow* row = FindTopicSetting(name);
+  if (row == nullptr) return Unknown(name);
+  Unset(*row, config);
   return absl::OkStatus();
 }
 
@@ -281,33 +285,39 @@ absl::Status ApplySettings(const AlterTopicRequest& request, TopicConfig* config
   return absl::OkStatus();
 }
 
-std::string SettingOfLevel6(const TopicConfig& config, uint32_t replicas) {
-  if (config.max_batch_bytes > limits::kLevel5BatchBytes)
-    return StrCat("max.message.bytes above ", limits::kLevel5BatchBytes);
+LevelOfSettings RequiredFeatureLevel(const TopicConfig& config, uint32_t replicas) {
+  LevelOfSettings required;
+  const auto require = [&required](uint32_t level, std::string setting) {
+    if (level >= required.level) required = {level, std::move(setting)};
+  };
+  for (const TopicSettingRow& row : TopicSettingRows()) {
+    if (config.texts.contains(row.name))
+      require(std::max(row.level, kKafkaFeatureLevel), StrCat("this value of ", row.name));
+    const std::optional<int64_t> value = OwnValue(row, config);
+    if (!value) continue;
+    require(row.level, std::string(row.name));
+    if (*value <= row.later_above) continue;
+    require(row.later_level, row.type == TopicSettingType::kBoolean
+                                 ? std::string(row.name)
+                                 : StrCat(row.name, " above ", row.later_above));
+  }
   if (config.min_insync_replicas.value_or(1) > replicas / 2 + 1)
-    return "min.insync.replicas above a majority of the replicas";
-  return "";
-}
-
-std::string SettingOfKafkaLevel(const TopicConfig& config) {
-  if (config.timestamp_type) return "message.timestamp.type";
-  if (config.min_insync_replicas) return "min.insync.replicas";
-  return config.texts.empty() ? "" : config.texts.begin()->first;
+    require(kFeatureLevel6, "min.insync.replicas above a majority of the replicas");
+  return required;
 }
 
 absl::Status CheckTopicConfig(const TopicConfig& config) {
-  for (const TopicSettingRow& row : kRows) {
-    if (const auto value = Get(row.name, config)) {
-      VARVE_RETURN_IF_ERROR(CheckRange(row, *value));
-    }
+  for (const TopicSettingRow& row : TopicSettingRows()) {
+    if (row.field == nullptr) continue;
+    if (const auto value = row.field->get(config)) VARVE_RETURN_IF_ERROR(CheckRange(row, *value));
   }
   return absl::OkStatus();
 }
 
 int64_t EffectiveSetting(std::string_view name, const TopicConfig& config) {
-  const TopicSettingRow* row = FindRow(name);
-  VARVE_CHECK(row != nullptr, "no topic setting ", name);
-  return Get(name, config).value_or(row->default_value);
+  const std::optional<int64_t> value = ValueOrDefault(RowNamed(name), config);
+  VARVE_CHECK(value.has_value(), "the topic setting ", name, " has no default");
+  return *value;
 }
 
 std::optional<int64_t> StoredInteger(std::string_view name, const TopicConfig& config) {
@@ -317,16 +327,11 @@ std::optional<int64_t> StoredInteger(std::string_view name, const TopicConfig& c
   return value;
 }
 
-std::optional<double> StoredRatio(std::string_view name, const TopicConfig& config) {
+double EffectiveRatio(std::string_view name, const TopicConfig& config) {
   const auto at = config.texts.find(name);
   double value = 0;
-  if (at == config.texts.end() || !absl::SimpleAtod(at->second, &value)) return std::nullopt;
-  return value;
-}
-
-std::optional<int64_t> TimestampBound(std::string_view name, const TopicConfig& config) {
-  const std::optional<int64_t> own = StoredInteger(name, config);
-  return own ? own : StoredInteger("message.timestamp.difference.max.ms", config);
+  const bool set = at != config.texts.end() && absl::SimpleAtod(at->second, &value);
+  return set ? value : RowNamed(name).default_ratio;
 }
 
 std::optional<Codec> CodecOfTopic(const TopicConfig& config) {
@@ -337,61 +342,64 @@ std::optional<Codec> CodecOfTopic(const TopicConfig& config) {
 
 // Kafka's default levels select the library's default, which for lz4 is the fast compressor.
 int CompressionLevelOfTopic(Codec codec, const TopicConfig& config) {
-  const std::string name = StrCat("compression.", CodecName(codec), ".level");
-  const std::optional<int64_t> level = StoredInteger(name, config);
-  if (!level || StrCat(*level) == FindInertSetting(name)->default_text)
-    return kDefaultCompressionLevel;
-  return static_cast<int>(*level);
+  const TopicSettingRow* row = FindTopicSetting(StrCat("compression.", CodecName(codec), ".level"));
+  const std::optional<int64_t> level = row == nullptr ? std::nullopt : OwnValue(*row, config);
+  return level && level != row->default_value ? static_cast<int>(*level) : kDefaultCompressionLevel;
 }
 
 bool AllowsUncleanElection(const TopicConfig& config) {
-  const auto enabled = config.texts.find("unclean.leader.election.enable");
-  return enabled != config.texts.end() && absl::AsciiStrToLower(enabled->second) == "true";
+  return EffectiveSetting("unclean.leader.election.enable", config) != 0;
 }
 
 uint64_t SegmentBytesOfTopic(const TopicConfig& config) {
-  const int64_t bytes = StoredInteger("internal.segment.bytes", config)
+  const int64_t bytes = OwnValue(RowNamed("internal.segment.bytes"), config)
                             .value_or(EffectiveSetting("segment.bytes", config));
   return std::max(static_cast<uint64_t>(bytes), limits::kMinSegmentBytes);
 }
 
 int64_t MaxCompactionLag(const TopicConfig& config) {
-  const int64_t lag = StoredInteger("max.compaction.lag.ms", config).value_or(kLargest);
-  if (lag > kTenYearsMs) return kUnlimited;
+  const int64_t lag = EffectiveSetting("max.compaction.lag.ms", config);
+  if (lag > kLongestSettingMs) return kUnlimited;
   return std::max({lag, kSecondMs, EffectiveSetting("min.compaction.lag.ms", config)});
 }
 
 std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config) {
   std::vector<TopicSetting> out;
-  out.reserve(kRows.size() + config.texts.size());
-  for (const TopicSettingRow& row : kRows) out.push_back(DescribeRow(row, config));
-  for (const auto& [name, text] : config.texts)
-    if (FindRow(name) == nullptr) out.push_back({name, EnforcedText(name, text, config)});
-  return SortedByName(std::move(out));
+  for (const TopicSettingRow& row : TopicSettingRows()) {
+    if (row.field == nullptr && !config.texts.contains(row.name)) continue;
+    if (std::optional<TopicSetting> setting = Describe(row, config)) out.push_back(*std::move(setting));
+  }
+  return out;
 }
 
 std::vector<TopicSetting> DescribeKafkaTopicConfig(const TopicConfig& config) {
-  std::vector<TopicSetting> out = DescribeTopicConfig(config);
-  // Kafka would refuse these names from a tool that copies all settings of a topic.
-  std::erase_if(out, [](const TopicSetting& setting) {
-    return setting.name == kBatchLimit || (setting.name == "value.format" && setting.is_default);
-  });
-  for (const InertSetting& inert : InertSettings()) {
-    const bool listed = !inert.default_text.empty() || inert.type == TopicSettingType::kList;
-    if (!listed || config.texts.contains(inert.name)) continue;
-    out.push_back({std::string(inert.name), std::string(inert.default_text), true});
-    if (!inert.name.starts_with("message.timestamp.")) continue;
-    if (const auto bound = TimestampBound(inert.name, config)) out.back().value = StrCat(*bound);
+  std::vector<TopicSetting> out;
+  for (const TopicSettingRow& row : TopicSettingRows()) {
+    std::optional<TopicSetting> setting = Describe(row, config);
+    if (!setting) continue;
+    // Kafka would refuse varve's own names from a tool that copies all settings of a topic.
+    const auto is_kafkas_name = [&row](const TopicSettingRow& other) {
+      return other.field == row.field && other.known_to_kafka;
+    };
+    if (!row.known_to_kafka &&
+        (setting->is_default || std::ranges::any_of(TopicSettingRows(), is_kafkas_name)))
+      continue;
+    out.push_back(*std::move(setting));
   }
-  return SortedByName(std::move(out));
+  return out;
 }
 
-TopicSettingType TypeOfTopicSetting(std::string_view name) {
-  if (const InertSetting* inert = FindInertSetting(name)) return inert->type;
-  if (name == "cleanup.policy") return TopicSettingType::kList;
-  if (name == "message.timestamp.type" || name == "value.format") return TopicSettingType::kString;
-  const bool small = IsBatchLimit(name) || name == "min.insync.replicas" || name == "segment.bytes";
-  return small ? TopicSettingType::kInt : TopicSettingType::kLong;
+std::vector<std::string_view> SettingListItems(std::string_view text) {
+  std::vector<std::string_view> items;
+  for (const absl::string_view item : absl::StrSplit(ToAbsl(text), ',', absl::SkipWhitespace()))
+    items.push_back(ToStd(absl::StripAsciiWhitespace(item)));
+  return items;
+}
+
+std::string QuotedSetting(std::string_view text) {
+  constexpr size_t kShownBytes = 100;
+  return StrCat("\"", absl::CHexEscape(ToAbsl(text.substr(0, kShownBytes))),
+                text.size() > kShownBytes ? "...\"" : "\"");
 }
 
 }  // namespace varve::server

@@ -3,7 +3,6 @@
 #define VARVE_SERVER_CLUSTER_TOPIC_SETTINGS_H_
 
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -11,30 +10,16 @@
 #include "absl/status/status.h"
 #include "common/record/compression.h"
 #include "server/api/messages.h"
-#include "server/cluster/inert_settings.h"
+#include "server/cluster/topic_setting_table.h"
 
 namespace varve::server {
 
 // The default replication factor, in a cluster with at least as many brokers.
 inline constexpr size_t kMaxDefaultReplicas = 3;
-// "No limit", where a setting allows it.
-inline constexpr int64_t kUnlimited = -1;
 
-// A setting that has an effect. Values are integers in decimal, or words.
-// docs/reference/topic-settings.md has this table.
-struct TopicSettingRow {
-  std::string_view name;
-  int64_t default_value;
-  int64_t least, most;
-  bool may_be_unlimited;
-  std::span<const std::string_view> words = {};  // of the values from `least` on
-};
-// In order of name.
-std::span<const TopicSettingRow> TopicSettingRows();
-
-// Takes the names of rows, Kafka's aliases for them, and inert settings. INVALID_CONFIG names
-// setting, value and range; `config` is unchanged then. With `kafka_ranges`, a value that Kafka
-// accepts is clamped to the row's range instead, and its text is kept.
+// INVALID_CONFIG names the setting, the value and the range; `config` is unchanged then. With
+// `kafka_ranges`, a value that Kafka accepts is clamped to the row's range instead, and its text is
+// kept.
 absl::Status SetTopicSetting(std::string_view name, std::string_view value, TopicConfig* config,
                              bool kafka_ranges = false);
 // Applies all settings of the request. INVALID_CONFIG also when it names one twice.
@@ -44,20 +29,19 @@ absl::Status ApplySettings(const AlterTopicRequest& request, TopicConfig* config
 absl::Status UnsetTopicSetting(std::string_view name, TopicConfig* config);
 // Every setting that somebody set is within its range.
 absl::Status CheckTopicConfig(const TopicConfig& config);
-// Describes a setting that only brokers of feature level 6 can keep; empty: there is none.
-std::string SettingOfLevel6(const TopicConfig& config, uint32_t replicas);
-// The name of a setting that can be stored only at kKafkaFeatureLevel; empty: there is none.
-std::string SettingOfKafkaLevel(const TopicConfig& config);
+// The feature level that can store `config`, and a description of the setting that requires it.
+struct LevelOfSettings {
+  uint32_t level = kBaseFeatureLevel;
+  std::string setting;
+};
+LevelOfSettings RequiredFeatureLevel(const TopicConfig& config, uint32_t replicas);
 // As it is written.
 std::string SettingText(const TopicSettingRow& row, int64_t value);
-// The value that acts, default or not.
+// The value that acts, default or not. The setting must have a default.
 int64_t EffectiveSetting(std::string_view name, const TopicConfig& config);
-// The value of a numeric setting that is stored as text, if it is set.
+double EffectiveRatio(std::string_view name, const TopicConfig& config);
+// The number in the text that the topic has stored for this setting, if there is one.
 std::optional<int64_t> StoredInteger(std::string_view name, const TopicConfig& config);
-std::optional<double> StoredRatio(std::string_view name, const TopicConfig& config);
-// The value of message.timestamp.before.max.ms or message.timestamp.after.max.ms, if it is set
-// directly or through message.timestamp.difference.max.ms.
-std::optional<int64_t> TimestampBound(std::string_view name, const TopicConfig& config);
 // The codec of compression.type; none if batches keep the producer's.
 std::optional<Codec> CodecOfTopic(const TopicConfig& config);
 // The topic's level for that codec, in the form that Compress takes.
@@ -74,12 +58,17 @@ bool IsCompacted(const TopicConfig& config);
 inline bool UsesLogAppendTime(const TopicConfig& config) { return config.timestamp_type == 1; }
 // Of varve's own keyed logs. Every replica folds them, so tombstones wait for nobody.
 TopicConfig InternalConfig();
-// Every setting that has an effect, under each of its names, and the inert ones that are set. In
-// order of name.
+// The settings that have a field, and the others that are set. In order of name.
 std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config);
-// What a Kafka broker would list: only Kafka's names, and the defaults of inert settings too.
+// What a Kafka broker would list: only Kafka's names, and all defaults.
 std::vector<TopicSetting> DescribeKafkaTopicConfig(const TopicConfig& config);
-TopicSettingType TypeOfTopicSetting(std::string_view name);
+// The setting as a topic shows it while it is not set; none if it has no default.
+std::optional<std::string> DefaultText(const TopicSettingRow& row);
+
+// The items of a comma-separated list, without surrounding spaces; none for an empty text.
+std::vector<std::string_view> SettingListItems(std::string_view text);
+// A user's name or value for an error message: quoted, escaped and shortened.
+std::string QuotedSetting(std::string_view text);
 
 }  // namespace varve::server
 

@@ -30,14 +30,14 @@ absl::Status MarkedBusy(absl::Status status) {
 }
 
 absl::Status CheckTiering(const TopicConfig& before, const TopicConfig& config,
-                          const Catalogue& catalogue, const PartitionHost& host) {
+                          const PartitionHost& host) {
   VARVE_RETURN_IF_ERROR(CheckTierSettings(before, config));
   if (!TierSettingsOf(config).enabled || TierSettingsOf(before).enabled) return absl::OkStatus();
   if (!host.has_archive())
     return MakeError(Reason::INVALID_CONFIG,
                      "remote.storage.enable requires an object store: set object_store.url on "
                      "every broker");
-  return catalogue.RequireFeatureLevel(kFeatureLevel8, "remote.storage.enable");
+  return absl::OkStatus();
 }
 
 // Empty for a request that alters no existing topic.
@@ -100,19 +100,13 @@ absl::Status Controller::CheckCreate(CreateTopicRequest* request, uint32_t* prom
                      brokers);
   VARVE_RETURN_IF_ERROR(CheckAssignments(request->assignments, request->replication_factor));
   VARVE_RETURN_IF_ERROR(ApplySettings(*request, &request->config));
-  VARVE_RETURN_IF_ERROR(CheckTiering({}, request->config, catalogue_, host_));
+  VARVE_RETURN_IF_ERROR(CheckTiering({}, request->config, host_));
   return CheckSettings(request->config, std::max(request->replication_factor, *promised));
 }
 
 absl::Status Controller::CheckSettings(const TopicConfig& config, uint32_t replicas) const {
-  if (const std::string name = SettingOfKafkaLevel(config); !name.empty())
-    VARVE_RETURN_IF_ERROR(
-        catalogue_.RequireFeatureLevel(kKafkaFeatureLevel, StrCat("this value of ", name)));
-  if (config.value_format)
-    VARVE_RETURN_IF_ERROR(catalogue_.RequireFeatureLevel(kValueFormatFeatureLevel, "value.format"));
-  const std::string setting = SettingOfLevel6(config, replicas);
-  return setting.empty() ? absl::OkStatus()
-                         : catalogue_.RequireFeatureLevel(kFeatureLevel6, setting);
+  const LevelOfSettings required = RequiredFeatureLevel(config, replicas);
+  return catalogue_.RequireFeatureLevel(required.level, required.setting);
 }
 
 std::vector<BrokerInfo> Controller::BrokersByLoad(const TopicEntry& topic) {
@@ -272,7 +266,7 @@ void Controller::AlterTopic(AlterTopicRequest request, TopicDone done) {
   auto altered = std::make_shared<TopicEntry>(**topic);
   std::vector<EntityChange> changes;
   absl::Status status = ApplySettings(request, &altered->config);
-  if (status.ok()) status = CheckTiering((*topic)->config, altered->config, catalogue_, host_);
+  if (status.ok()) status = CheckTiering((*topic)->config, altered->config, host_);
   if (status.ok() && request.replication_factor != 0) {
     altered->promised_replication_factor = 0;
     status = ChangeReplication(request.replication_factor, altered.get(), &changes);

@@ -18,8 +18,6 @@
 namespace varve::server {
 namespace {
 
-// The default of message.timestamp.after.max.ms.
-constexpr int64_t kMaxTimestampAheadMs = 3'600'000;
 // With a value.format, a record is held in memory as a whole, however well it was compressed.
 constexpr size_t kMaxCheckedRecordBytes = limits::kMaxBatchBytes;
 
@@ -71,7 +69,7 @@ absl::Status NoKey(const TopicEntry& topic, std::string_view batch) {
 absl::Status CheckRecordTimes(const TopicConfig& config, std::string_view batch, WallTime newest,
                               WallTime now) {
   const int64_t ahead =
-      TimestampBound("message.timestamp.after.max.ms", config).value_or(kMaxTimestampAheadMs);
+      EffectiveSetting("message.timestamp.after.max.ms", config);
   const auto too_new = [&](WallTime time) { return time > now && time - now > ahead; };
   if (too_new(newest))
     return RefuseRecords(Reason::INVALID_TIMESTAMP,
@@ -80,7 +78,7 @@ absl::Status CheckRecordTimes(const TopicConfig& config, std::string_view batch,
                          StrCat("has a timestamp more than ", ahead, " ms after the broker's time ",
                                 now, " (message.timestamp.after.max.ms)"));
   const int64_t behind =
-      TimestampBound("message.timestamp.before.max.ms", config).value_or(INT64_MAX);
+      EffectiveSetting("message.timestamp.before.max.ms", config);
   if (behind == INT64_MAX) return absl::OkStatus();
   const std::vector<uint32_t> old = FindBadRecords(batch, [&](const RecordView& record, bool) {
     return record.timestamp != WallTime{-1} && record.timestamp < now - behind;  // -1: it has none

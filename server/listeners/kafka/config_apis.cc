@@ -1,6 +1,5 @@
 // DescribeConfigs, AlterConfigs and IncrementalAlterConfigs.
 #include <algorithm>
-#include <array>
 #include <optional>
 #include <set>
 #include <string>
@@ -30,53 +29,19 @@ constexpr int8_t kTopicResource = 2;
 constexpr int8_t kBrokerResource = 4;
 enum class ConfigOperation : int8_t { kSet = 0, kDelete = 1, kAppend = 2, kSubtract = 3 };
 
-// The broker settings under which Kafka shows the defaults of topic settings.
-constexpr auto kBrokerNamesOfDefaults =
-    std::to_array<std::pair<std::string_view, std::string_view>>({
-        {"cleanup.policy", "log.cleanup.policy"},
-        {"compression.gzip.level", "compression.gzip.level"},
-        {"compression.lz4.level", "compression.lz4.level"},
-        {"compression.type", "compression.type"},
-        {"compression.zstd.level", "compression.zstd.level"},
-        {"delete.retention.ms", "log.cleaner.delete.retention.ms"},
-        {"max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"},
-        {"max.message.bytes", "message.max.bytes"},
-        {"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms"},
-        {"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms"},
-        {"message.timestamp.type", "log.message.timestamp.type"},
-        {"min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio"},
-        {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms"},
-        {"min.insync.replicas", "min.insync.replicas"},
-        {"retention.bytes", "log.retention.bytes"},
-        {"retention.ms", "log.retention.ms"},
-        {"segment.bytes", "log.segment.bytes"},
-        {"segment.ms", "log.roll.ms"},
-        {"unclean.leader.election.enable", "unclean.leader.election.enable"},
-    });
-
-// The broker setting that holds the default of this topic setting, if there is one.
-std::optional<TopicSetting> BrokerDefaultOf(std::string_view topic_setting) {
-  static const auto* const kDefaults = new std::vector(DescribeKafkaTopicConfig({}));
-  for (const auto& [name, broker_name] : kBrokerNamesOfDefaults) {
-    if (name != topic_setting) continue;
-    for (const TopicSetting& setting : *kDefaults)
-      if (setting.name == name) return TopicSetting{std::string(broker_name), setting.value};
-  }
-  return std::nullopt;
-}
-
 std::vector<DescribedConfig> DescribeTopicConfigs(const TopicConfig& config) {
   std::vector<DescribedConfig> out;
   for (const TopicSetting& setting : DescribeKafkaTopicConfig(config)) {
+    const TopicSettingRow& row = *FindTopicSetting(setting.name);
     DescribedConfig& described = out.emplace_back();
     described.name = setting.name;
     described.value = setting.value;
     described.config_source = ConfigSourceOf(setting);
-    described.config_type = static_cast<int8_t>(TypeOfTopicSetting(setting.name));
+    described.config_type = static_cast<int8_t>(row.type);
     if (!setting.is_default)
       described.synonyms.push_back({setting.name, setting.value, kTopicConfigSource});
-    if (const auto fallback = BrokerDefaultOf(setting.name))
-      described.synonyms.push_back({fallback->name, fallback->value, kDefaultConfigSource});
+    if (!row.broker_name.empty())
+      described.synonyms.push_back({std::string(row.broker_name), DefaultText(row), kDefaultConfigSource});
   }
   return out;
 }
@@ -132,9 +97,9 @@ std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const Clust
       Type::kInt);
   add("transaction.state.log.num.partitions", StrCat(kTransactionsPartitions), Type::kInt);
   add("transaction.state.log.replication.factor", replicas, Type::kInt);
-  for (const auto& names : kBrokerNamesOfDefaults)
-    if (const auto setting = BrokerDefaultOf(names.first))
-      add(setting->name, setting->value, TypeOfTopicSetting(names.first), kDefaultConfigSource);
+  for (const TopicSettingRow& row : TopicSettingRows())
+    if (!row.broker_name.empty())
+      add(std::string(row.broker_name), DefaultText(row).value_or(""), row.type, kDefaultConfigSource);
   return out;
 }
 

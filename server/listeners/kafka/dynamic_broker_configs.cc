@@ -6,7 +6,7 @@
 #include "common/base/error.h"
 #include "server/api/broker_service.h"
 #include "server/cluster/broker_settings.h"
-#include "server/cluster/inert_settings.h"
+#include "server/cluster/topic_settings.h"
 
 namespace varve::server::kafka {
 

@@ -3,6 +3,10 @@
 
 #include <gtest/gtest.h>
 
+#include <cstdlib>
+#include <fstream>
+#include <iterator>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -23,7 +27,7 @@ TEST(KafkaTopicSettingsTest, BothNamesOfTheBatchLimitAreOneSetting) {
   ASSERT_TRUE(SetTopicSetting("max.message.bytes", "500", &config).ok());
   EXPECT_EQ(config.max_batch_bytes, 500u);
   EXPECT_EQ(DescribedText(config, "max.batch.bytes"), "500");
-  EXPECT_EQ(SettingOfKafkaLevel(config), "");
+  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kBaseFeatureLevel);
   EXPECT_FALSE(SetTopicSetting("max.message.bytes", "104857600", &config, true).ok());
   ASSERT_TRUE(UnsetTopicSetting("max.batch.bytes", &config).ok());
   EXPECT_EQ(config, TopicConfig{});
@@ -38,10 +42,10 @@ TEST(KafkaTopicSettingsTest, AClampedValueKeepsItsText) {
   ASSERT_TRUE(SetTopicSetting("retention.ms", " 1 ", &config, /*kafka_ranges=*/true).ok());
   EXPECT_EQ(EffectiveSetting("retention.ms", config), 1000);
   EXPECT_EQ(DescribedText(config, "retention.ms"), "1");
-  EXPECT_EQ(SettingOfKafkaLevel(config), "retention.ms");
+  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kKafkaFeatureLevel);
   ASSERT_TRUE(SetTopicSetting("retention.ms", "5000", &config).ok());
   EXPECT_EQ(DescribedText(config, "retention.ms"), "5000");
-  EXPECT_EQ(SettingOfKafkaLevel(config), "");
+  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kBaseFeatureLevel);
 }
 
 // Tools read all settings and write them back.
@@ -86,10 +90,12 @@ TEST(KafkaTopicSettingsTest, LargeBatchesAndMoreReplicasThanAMajorityNeedLevel6)
   TopicConfig config;
   config.min_insync_replicas = 3;
   config.max_batch_bytes = 8 << 20;
-  EXPECT_TRUE(SettingOfLevel6(config, 3).starts_with("min.insync.replicas"));
-  EXPECT_EQ(SettingOfLevel6(config, 4), "");
+  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kFeatureLevel6);
+  EXPECT_TRUE(RequiredFeatureLevel(config, 3).setting.starts_with("min.insync.replicas"));
+  EXPECT_EQ(RequiredFeatureLevel(config, 4).level, kKafkaFeatureLevel);
   ++config.max_batch_bytes;
-  EXPECT_TRUE(SettingOfLevel6(config, 4).starts_with("max.message.bytes"));
+  EXPECT_EQ(RequiredFeatureLevel(config, 4).level, kFeatureLevel6);
+  EXPECT_TRUE(RequiredFeatureLevel(config, 4).setting.starts_with("max.message.bytes"));
 }
 
 TEST(KafkaTopicSettingsTest, ListsAreAppendedToAndSubtractedFrom) {
@@ -103,6 +109,71 @@ TEST(KafkaTopicSettingsTest, ListsAreAppendedToAndSubtractedFrom) {
   EXPECT_EQ(PolicyIn(config), CleanupPolicy::kCompact);
   append.append = {{"retention.ms", "1000"}};
   EXPECT_EQ(ReasonOf(ApplySettings(append, &config)), Reason::INVALID_CONFIG);
+}
+
+TEST(KafkaTopicSettingsTest, OnlyTurningTieringOnNeedsLevel8) {
+  TopicConfig config;
+  ASSERT_TRUE(SetTopicSetting("remote.storage.enable", "False", &config).ok());
+  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kKafkaFeatureLevel);
+  ASSERT_TRUE(SetTopicSetting("remote.storage.enable", "True", &config).ok());
+  EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kFeatureLevel8);
+}
+
+std::string RangeOnPage(const TopicSettingRow& row) {
+  std::string words;
+  for (const std::string_view word : row.words) words += StrCat(words.empty() ? "" : "; ", word);
+  if (!words.empty()) return words;
+  if (row.type == TopicSettingType::kBoolean) return "true; false";
+  if (row.type == TopicSettingType::kDouble) return "0 to 1";
+  if (row.type == TopicSettingType::kList) return "`*` or a list of `PARTITION:NODE`";
+  const int64_t least = std::max(row.least, row.acts_from), most = std::min(row.most, row.acts_to);
+  if (most == INT64_MAX) return StrCat(least, " or more");
+  return StrCat(least, " to ", most == kLongestSettingMs ? "ten years" : StrCat(most));
+}
+
+std::string LevelOnPage(const TopicSettingRow& row) {
+  if (row.later_level == 0) return StrCat(row.level);
+  const bool flag = row.type == TopicSettingType::kBoolean;
+  return StrCat(row.level, "; ", row.later_level,
+                flag ? " for true" : StrCat(" above ", row.later_above));
+}
+
+// The two tables of the reference page, by their first lines.
+std::map<std::string, std::string> TablesOnPage() {
+  std::string acting = "|---|---|---|---|---|\n", others = "|---|---|\n";
+  std::map<std::string_view, std::string> names_by_reason;
+  for (const TopicSettingRow& row : TopicSettingRows()) {
+    if (row.acts) {
+      const std::string value = DefaultText(row).value_or("");
+      acting += StrCat("| `", row.name, "` | ", value.empty() ? "not set" : value, " | ",
+                       RangeOnPage(row), " | ", LevelOnPage(row), " | ", row.description, " |\n");
+    } else {
+      std::string& names = names_by_reason[row.description];
+      names += StrCat(names.empty() ? "`" : ", `", row.name, "`");
+    }
+  }
+  for (const auto& [reason, names] : names_by_reason)
+    others += StrCat("| ", names, " | ", reason, " |\n");
+  return {{"| name | default | range | level | effect |\n", acting},
+          {"| names | what varve does instead |\n", others}};
+}
+
+TEST(KafkaTopicSettingsTest, TheReferencePageIsGeneratedFromTheTable) {
+  const char* const path = VARVE_SOURCE_DIR "/docs/reference/topic-settings.md";
+  std::ifstream file(path);
+  const std::string page(std::istreambuf_iterator<char>(file), {});
+  std::string expected = page;
+  for (const auto& [heading, rows] : TablesOnPage()) {
+    size_t begin = expected.find(heading);
+    ASSERT_NE(begin, std::string::npos) << heading;
+    begin += heading.size();
+    expected.replace(begin, expected.find("\n\n", begin) + 1 - begin, rows);
+  }
+  if (std::getenv("VARVE_RERECORD") != nullptr) {  // NOLINT(concurrency-mt-unsafe)
+    std::ofstream(path) << expected;
+    return;
+  }
+  EXPECT_EQ(page, expected) << "run this test with VARVE_RERECORD=1 to write the tables again";
 }
 
 }  // namespace

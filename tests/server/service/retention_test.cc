@@ -241,7 +241,8 @@ TEST_F(RetentionTest, WrongSettingsAreRefusedByName) {
 
 TEST(TopicSettings, EveryRowRoundTripsItsBounds) {
   for (const TopicSettingRow& row : TopicSettingRows()) {
-    for (const int64_t value : {row.least, row.most}) {
+    if (row.field == nullptr) continue;
+    for (const int64_t value : {row.least, MaximumOf(row)}) {
       TopicConfig config;
       ASSERT_TRUE(SetTopicSetting(row.name, SettingText(row, value), &config).ok()) << row.name;
       EXPECT_EQ(EffectiveSetting(row.name, config), value);
