@@ -28,6 +28,7 @@ include(VarveToolchain)
 include(VarveDependencies)
 include(VarveTargets)
 include(VarveHttpClient)
+include(VarveCommit)
 
 add_subdirectory(proto)
 add_subdirectory(common)

@@ -87,7 +87,7 @@ if(VARVE_GRPC)
   endif()
   add_executable(varved process/main.cc)
   varve_cold_target(varved)
-  target_link_libraries(varved PRIVATE varve_server_process varve_inspect absl::synchronization)
+  target_link_libraries(varved PRIVATE varve_server_process varve_inspect varve_build_commit absl::synchronization)
   if(NOT VARVE_SANITIZE)
     target_link_libraries(varved PRIVATE PkgConfig::JEMALLOC)  # takes the place of the C library's allocator
   endif()

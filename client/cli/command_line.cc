@@ -16,6 +16,7 @@
 #include "client/cli/queues/queue_commands.h"
 #include "client/cli/security/security_commands.h"
 #include "client/cli/topics/backup_commands.h"
+#include "common/base/build_commit.h"
 
 namespace varve::cli {
 namespace {
@@ -97,7 +98,8 @@ CommandLine::CommandLine(std::string_view first_word)
     : app_(std::make_unique<CLI::App>(kDescription, "varve")) {
   context_.options.server = DefaultServer();
   app_->footer(kFooter);
-  app_->set_version_flag("--version", std::string("varve ") + VARVE_VERSION);
+  app_->set_version_flag("--version",
+                         std::string("varve " VARVE_VERSION " (commit ") + BuildCommit() + ")");
   app_->require_subcommand(1);
   AddCommonOptions(*app_, context_.options, {"table", "json", "jsonl"});
   const auto* named = std::ranges::find(kCommandGroups, first_word, &CommandGroup::name);

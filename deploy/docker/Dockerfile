@@ -7,6 +7,8 @@ WORKDIR /varve
 COPY scripts/install-packages scripts/
 RUN scripts/install-packages build package
 COPY . .
+# The commit that --version prints, because the build context has no git history.
+ARG VARVE_COMMIT
 RUN scripts/package --only deb --out /packages
 
 FROM scratch AS packages

@@ -39,8 +39,8 @@ absl::Status CheckLocalLimit(std::string_view name, const TopicConfig& config, b
 TierSettings TierSettingsOf(const TopicConfig& config) {
   return {EffectiveSetting("remote.storage.enable", config) != 0,
           EffectiveSetting("remote.log.copy.disable", config) != 0,
-          EffectiveSetting("remote.log.delete.on.disable", config) != 0, LocalLimit("retention.ms", config),
-          LocalLimit("retention.bytes", config)};
+          EffectiveSetting("remote.log.delete.on.disable", config) != 0,
+          LocalLimit("retention.ms", config), LocalLimit("retention.bytes", config)};
 }
 
 absl::Status CheckTierSettings(const TopicConfig& before, const TopicConfig& config) {

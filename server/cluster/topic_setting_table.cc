@@ -43,9 +43,11 @@ constexpr auto kCompressionTypes =
     std::to_array<std::string_view>({"producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"});
 
 constexpr std::string_view kEngineDecides = "The storage engine decides.";
-constexpr std::string_view kAlwaysSynced = "Every write is synced before it is acknowledged, which satisfies any value.";
+constexpr std::string_view kAlwaysSynced =
+    "Every write is synced before it is acknowledged, which satisfies any value.";
 constexpr std::string_view kOnlyVersion2 = "Only record batches of version 2 exist.";
-constexpr std::string_view kUploadsAtOnce = "A segment is uploaded as soon as it is closed and its transactions have ended.";
+constexpr std::string_view kUploadsAtOnce =
+    "A segment is uploaded as soon as it is closed and its transactions have ended.";
 
 // The defaults are Kafka's, except where that would misstate what varve does.
 // clang-format off
@@ -210,15 +212,16 @@ std::span<const TopicSettingRow> TopicSettingRows() { return topic_setting_table
 
 const TopicSettingRow* FindTopicSetting(std::string_view name) {
   const std::span<const TopicSettingRow> rows = TopicSettingRows();
-  const auto at = std::partition_point(rows.begin(), rows.end(),
-                                       [name](const TopicSettingRow& row) { return row.name < name; });
+  const auto at = std::partition_point(
+      rows.begin(), rows.end(), [name](const TopicSettingRow& row) { return row.name < name; });
   return at != rows.end() && at->name == name ? &*at : nullptr;
 }
 
 int64_t MaximumOf(const TopicSettingRow& row) {
   if (!row.words.empty()) return static_cast<int64_t>(row.words.size()) - 1;
   if (row.type == TopicSettingType::kBoolean) return 1;
-  const bool of_type = row.type == TopicSettingType::kInt && row.most == topic_setting_table::kLargest;
+  const bool of_type =
+      row.type == TopicSettingType::kInt && row.most == topic_setting_table::kLargest;
   return of_type ? std::numeric_limits<int32_t>::max() : row.most;
 }
 

@@ -38,7 +38,8 @@ absl::Status Unknown(std::string_view name) {
 }
 
 absl::Status IsNot(const TopicSettingRow& row, std::string_view text, std::string_view expected) {
-  return MakeError(Reason::INVALID_CONFIG, row.name, " ", QuotedSetting(text), " is not ", expected);
+  return MakeError(Reason::INVALID_CONFIG, row.name, " ", QuotedSetting(text), " is not ",
+                   expected);
 }
 
 absl::Status CheckRange(const TopicSettingRow& row, int64_t value) {
@@ -79,7 +80,8 @@ absl::StatusOr<int64_t> ParseNumber(const TopicSettingRow& row, std::string_view
   }
   int64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return IsNot(row, text, "an integer");
+  if (error != std::errc() || end != text.data() + text.size())
+    return IsNot(row, text, "an integer");
   return number;
 }
 
@@ -106,7 +108,8 @@ absl::Status CheckSettingText(const TopicSettingRow& row, std::string_view text)
     return CheckRange(row, number);
   }
   if (list)
-    return IsReplicaList(text) ? absl::OkStatus() : IsNot(row, text, "* or a list of PARTITION:NODE");
+    return IsReplicaList(text) ? absl::OkStatus()
+                               : IsNot(row, text, "* or a list of PARTITION:NODE");
   if (row.type == TopicSettingType::kDouble) {
     double ratio = 0;
     const bool valid = absl::SimpleAtod(ToAbsl(text), &ratio) && ratio >= 0 && ratio <= 1;
@@ -367,7 +370,8 @@ std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config) {
   std::vector<TopicSetting> out;
   for (const TopicSettingRow& row : TopicSettingRows()) {
     if (row.field == nullptr && !config.texts.contains(row.name)) continue;
-    if (std::optional<TopicSetting> setting = Describe(row, config)) out.push_back(*std::move(setting));
+    if (std::optional<TopicSetting> setting = Describe(row, config))
+      out.push_back(*std::move(setting));
   }
   return out;
 }

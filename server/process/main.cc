@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "absl/synchronization/mutex.h"
+#include "common/base/build_commit.h"
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
 #include "common/base/text.h"
@@ -110,7 +111,7 @@ int Main(const std::vector<std::string>& arguments) {
       std::cout << HelpText();
       return 0;
     case Action::kVersion:
-      std::cout << "varved " << kVersion << "\n";
+      std::cout << "varved " << kVersion << " (commit " << BuildCommit() << ")\n";
       return 0;
     case Action::kPrintConfigDocs:
       std::cout << FormatConfigDocs();

@@ -68,8 +68,7 @@ absl::Status NoKey(const TopicEntry& topic, std::string_view batch) {
 // The records are read again only if one is too new, or the topic limits their age.
 absl::Status CheckRecordTimes(const TopicConfig& config, std::string_view batch, WallTime newest,
                               WallTime now) {
-  const int64_t ahead =
-      EffectiveSetting("message.timestamp.after.max.ms", config);
+  const int64_t ahead = EffectiveSetting("message.timestamp.after.max.ms", config);
   const auto too_new = [&](WallTime time) { return time > now && time - now > ahead; };
   if (too_new(newest))
     return RefuseRecords(Reason::INVALID_TIMESTAMP,
@@ -77,8 +76,7 @@ absl::Status CheckRecordTimes(const TopicConfig& config, std::string_view batch,
                                                    bool) { return too_new(record.timestamp); }),
                          StrCat("has a timestamp more than ", ahead, " ms after the broker's time ",
                                 now, " (message.timestamp.after.max.ms)"));
-  const int64_t behind =
-      EffectiveSetting("message.timestamp.before.max.ms", config);
+  const int64_t behind = EffectiveSetting("message.timestamp.before.max.ms", config);
   if (behind == INT64_MAX) return absl::OkStatus();
   const std::vector<uint32_t> old = FindBadRecords(batch, [&](const RecordView& record, bool) {
     return record.timestamp != WallTime{-1} && record.timestamp < now - behind;  // -1: it has none

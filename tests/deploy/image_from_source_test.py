@@ -38,7 +38,8 @@ def the_build_stage_installs_what_a_release_needs(work):
 
 def the_dockerfile_builds_from_the_source_alone(work):
     image = Image(work, {})
-    assert image.root.shell("varved --version", user="varve") == run(BUILD / "server/varved", "--version")
+    version = image.root.shell("varved --version", user="varve")
+    assert version.split()[:2] == run(BUILD / "server/varved", "--version").split()[:2]
     assert not image.place("/usr/bin/c++").exists()
 
 

@@ -41,7 +41,8 @@ std::vector<DescribedConfig> DescribeTopicConfigs(const TopicConfig& config) {
     if (!setting.is_default)
       described.synonyms.push_back({setting.name, setting.value, kTopicConfigSource});
     if (!row.broker_name.empty())
-      described.synonyms.push_back({std::string(row.broker_name), DefaultText(row), kDefaultConfigSource});
+      described.synonyms.push_back(
+          {std::string(row.broker_name), DefaultText(row), kDefaultConfigSource});
   }
   return out;
 }
@@ -99,7 +100,8 @@ std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const Clust
   add("transaction.state.log.replication.factor", replicas, Type::kInt);
   for (const TopicSettingRow& row : TopicSettingRows())
     if (!row.broker_name.empty())
-      add(std::string(row.broker_name), DefaultText(row).value_or(""), row.type, kDefaultConfigSource);
+      add(std::string(row.broker_name), DefaultText(row).value_or(""), row.type,
+          kDefaultConfigSource);
   return out;
 }
 

@@ -118,7 +118,8 @@ TEST(HelpTest, VersionIsPrinted) {
   CommandLine command_line;
   const CommandLine::Parsed parsed = Parse(command_line, {"varve", "--version"});
   EXPECT_EQ(parsed.exit_code, 0);
-  EXPECT_THAT(parsed.out, StartsWith("varve "));
+  EXPECT_THAT(parsed.out, ::testing::MatchesRegex(
+                              "varve [0-9.]+ \\(commit ([0-9a-f]+(-modified)?|unknown)\\)\n"));
 }
 
 TEST(UsageTest, MistakesExitWithTwoAndNameTheHelp) {
