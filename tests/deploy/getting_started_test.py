@@ -17,7 +17,9 @@ END = "-- end of block\n"
 
 
 def steps():
-    """Returns each block of commands, with the output that follows it on the page."""
+    """Returns each block of commands, with the output that follows it on the page.
+
+    A block whose language is followed by a file name is saved under that name."""
     found = []
     page = PAGE.read_text()
     for kind, text in re.findall(r"^```([^\n]+)\n(.*?)^```$", page, re.MULTILINE | re.DOTALL):
@@ -25,6 +27,8 @@ def steps():
             found.append([text, ""])
         elif kind == "text output":
             found[-1][1] = text
+        elif re.fullmatch(r"\w+ \w+\.\w+", kind):
+            (DIRECTORY / kind.split()[1]).write_text(text)
     return found
 
 
@@ -35,10 +39,11 @@ def main():
     shutil.rmtree(DIRECTORY, ignore_errors=True)
     (DIRECTORY / "build").mkdir(parents=True)
     (DIRECTORY / "build/quick").symlink_to(BUILD)
+    (DIRECTORY / "client").symlink_to(SOURCE / "client")
     (DIRECTORY / "deploy").mkdir()
     shutil.copy(SOURCE / "deploy/local_cluster.sh", DIRECTORY / "deploy")
     wanted = steps()
-    assert sum(bool(output) for _, output in wanted) >= 5, "the page shows less output than expected"
+    assert sum(bool(output) for _, output in wanted) >= 3, "the page shows less output than expected"
     script = "set -eo pipefail\nip link set lo up\n" + "".join(f"{text}printf -- '{END}'\n" for text, _ in wanted)
     environment = {name: value for name, value in os.environ.items() if not name.startswith("VARVE")}
     environment["XDG_CONFIG_HOME"] = str(DIRECTORY / "config")

@@ -46,7 +46,8 @@ class Image:
             if instruction in ("FROM", "COPY", "RUN", "ENV"):
                 getattr(self, "apply_" + instruction.lower())(argument)
             else:
-                assert instruction in ("WORKDIR", "LABEL", "USER", "VOLUME", "EXPOSE", "HEALTHCHECK", "ENTRYPOINT")
+                assert instruction in ("WORKDIR", "LABEL", "USER", "VOLUME", "EXPOSE", "HEALTHCHECK", "ENTRYPOINT",
+                                       "ARG")
                 self.settings[instruction] = argument
 
     @classmethod
