@@ -8,6 +8,7 @@ import sys
 import time
 
 import deep_stages
+import estimate
 import test_report
 from runner import FIXED_SEED, Run
 
@@ -121,10 +122,16 @@ def print_report(report: test_report.Report, expects_tests: bool) -> None:
 def main() -> int:
     run = Run(parse_options(sys.argv[1:]))
     fresh_seed = random.randrange(2, 2**31)
-    for name in run.options.stages:
+    stages = run.options.stages
+    if run.options.slow:
+        print("The slow tests take hours.", flush=True)
+    elif not run.options.only:
+        cores = min(run.options.jobs, len(os.sched_getaffinity(0)))
+        print(estimate.announcement({name: STAGES[name][0] for name in stages}, cores), flush=True)
+    for position, name in enumerate(stages, 1):
         searches = run.options.deep or name in DEEP_STAGES
         run.seed = int(os.environ.get("VARVE_SEED", fresh_seed if searches else FIXED_SEED))
-        run.headline(f"stage {name}, VARVE_SEED={run.seed}")
+        run.headline(f"stage {position} of {len(stages)}: {name}, VARVE_SEED={run.seed}")
         start, failures = time.monotonic(), len(run.report.failures)
         STAGES[name][1](run)
         run.minutes[name] = (time.monotonic() - start) / 60
