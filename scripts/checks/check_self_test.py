@@ -10,6 +10,7 @@ from pathlib import Path
 
 import check_compiled
 import check_console
+import check_folders
 import check_history
 import check_layers
 import check_lint
@@ -197,6 +198,19 @@ def _plant(root, work, rule, name, text, says=""):
                    f" (but: {', '.join(map(str, found)) or 'nothing'})")
 
 
+def _folder_problems(root):
+    """Each limit accepts a folder that is exactly full, and reports it with one more entry."""
+    tree, failures = Tree(root), []
+    for folder, pattern, limit in (("raft/core", "{}.cc", check_folders.MOST_FILES),
+                                   ("server", "{}/a.cc", check_folders.MOST_SERVER_FOLDERS),
+                                   ("scripts", "{}", check_folders.MOST_SCRIPTS_ENTRIES)):
+        for count, expected in ((limit, []), (limit + 1, [folder])):
+            tree.files = [f"{folder}/{pattern.format(number)}" for number in range(count)]
+            if [one.path for one in check_folders.check_folders(tree)] != expected:
+                failures.append(Problem("rule folders", 0, "self-test", f"misjudged {count} entries in {folder}"))
+    return failures
+
+
 def _history_problems(root):
     """A move is no edit, even with new includes and guards, and a missing commit is never an empty selection."""
     subprocess.run(["git", "-C", root, "mv", "raft/core/defect.h", "raft/moved.h"], check=True)
@@ -225,6 +239,6 @@ def run():
         for planted in PLANTED:
             failure = _plant(root, work, *planted)
             failures += [failure] if failure else []
-        failures += _history_problems(root)
+        failures += _folder_problems(root) + _history_problems(root)
     print(f"self-test: {len(PLANTED)} violations planted, {len(failures)} problems")
     return failures

@@ -22,7 +22,7 @@ def _existing_tests(tree):
     tests = set()
     for name in tree.files:
         if name.startswith(SCENARIOS) and name.endswith(".raft"):
-            tests.add("scenario " + name[len(SCENARIOS):-len(".raft")])
+            tests.add("scenario " + name.rpartition("/")[2].removesuffix(".raft"))
         elif name.startswith("tests/") and name.endswith(".cc"):
             tests.update(".".join(pair) for pair in GTEST.findall(tree.text(name)))
     return tests

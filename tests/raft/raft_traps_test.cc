@@ -22,6 +22,7 @@
 #include <vector>
 
 #include "common/base/check.h"
+#include "tests/raft/script/scenario_files.h"
 #include "tests/raft/script/script.h"
 #include "tests/sim/raft/defect_names.h"
 
@@ -94,7 +95,7 @@ const std::vector<Row>& Rows() {
 void Throw(const std::string& message) { throw std::runtime_error(message); }
 
 bool ScenarioFails(const std::string& name, const std::string& defect) {
-  std::ifstream in(VARVE_RAFT_SCENARIOS "/" + name + ".raft");
+  std::ifstream in(ScenarioFiles().at(name));
   EXPECT_TRUE(in.is_open()) << name;
   std::ostringstream out;
   planted_defect = *raftsim::DefectNamed(defect);
@@ -155,15 +156,6 @@ std::vector<Row> RowsOfTheCore() {
 
 INSTANTIATE_TEST_SUITE_P(Table, RaftTrap, testing::ValuesIn(RowsOfTheCore()),
                          [](const auto& tested) { return std::to_string(tested.param.trap); });
-
-std::vector<std::string> ScenarioNames() {
-  std::vector<std::string> names;
-  for (const auto& file : std::filesystem::directory_iterator(VARVE_RAFT_SCENARIOS)) {
-    if (file.path().extension() == ".raft") names.push_back(file.path().stem());
-  }
-  std::sort(names.begin(), names.end());
-  return names;
-}
 
 // A rule whose removal nobody notices would prove nothing in the simulator either.
 TEST(RaftTraps, ADefectOfNoRowFailsAScenario) {

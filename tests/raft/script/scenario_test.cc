@@ -3,12 +3,12 @@
 // VARVE_RERECORD=1 writes the traces anew, but only of scenarios whose `expect`s all hold.
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
 
+#include "tests/raft/script/scenario_files.h"
 #include "tests/raft/script/script.h"
 
 namespace varve::raft {
@@ -31,19 +31,10 @@ Outcome RunScript(const std::string& text) {
   return {exit_code, out.str()};
 }
 
-std::vector<std::string> ScenarioNames() {
-  std::vector<std::string> names;
-  for (const auto& file : std::filesystem::directory_iterator(VARVE_RAFT_SCENARIOS)) {
-    if (file.path().extension() == ".raft") names.push_back(file.path().stem());
-  }
-  std::sort(names.begin(), names.end());
-  return names;
-}
-
 class ScenarioTest : public testing::TestWithParam<std::string> {};
 
 TEST_P(ScenarioTest, GivesItsTrace) {
-  const std::filesystem::path path = std::filesystem::path(VARVE_RAFT_SCENARIOS) / GetParam();
+  const std::filesystem::path path = ScenarioFiles().at(GetParam()).replace_extension();
   const std::string text = ReadFile(path.string() + ".raft");
   EXPECT_NE(text.find("\nexpect "), std::string::npos) << "a scenario says what must hold";
   const Outcome outcome = RunScript(text);
