@@ -1,7 +1,7 @@
 """A data directory of feature level 2 stays readable.
 
 golden/feature_level_2.tar.xz is what a broker left when it was killed after `write_sample`. Never
-write it again with a newer broker; add another sample for a new level.
+write it again with a newer broker; add another sample for a new level. Commit 9d68b577 added it.
 """
 import json
 import pathlib

@@ -1,7 +1,7 @@
 """The data directory of feature level 6 stays readable.
 
 The sample is what the only survivor of three brokers left when it was killed after `write_sample`.
-docs/internals/formats.md names its commit. Never write it again with a newer broker. It was written with:
+The broker was of commit 20a1ca2e. Never write it again with a newer broker. It was written with:
 
     VARVED=... VARVE=... PYTHONPATH=tests/support:tests/kafka python3 tests/upgrade/level_6_sample_test.py
 """

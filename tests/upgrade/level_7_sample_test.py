@@ -1,7 +1,7 @@
 """The data directory of feature level 7 stays readable.
 
 The sample is what one broker left when it was killed after `write_sample`.
-docs/internals/formats.md names its commit. Never write it again with a newer broker. It was written with:
+The broker was of commit 202c88a2. Never write it again with a newer broker. It was written with:
 
     VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_7_sample_test.py
 """

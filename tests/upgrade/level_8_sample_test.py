@@ -1,7 +1,7 @@
 """The data directory and the object store of feature level 8 stay readable.
 
 The sample is what one broker left when it was killed after `write_sample`.
-docs/internals/formats.md names its commit. Never write it again with a newer broker. It was written with:
+The broker was of commit 7b321c38. Never write it again with a newer broker. It was written with:
 
     VARVED=... VARVE=... PYTHONPATH=tests/support python3 tests/upgrade/level_8_sample_test.py
 """

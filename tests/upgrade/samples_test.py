@@ -1,7 +1,7 @@
 """The data directories of feature levels 4 and 5 stay readable.
 
-Each file in golden/ is what a broker left when it was killed after `write_sample`; docs/internals/formats.md names its
-commit. Never write one again with a newer broker. To add the sample of a new level:
+Each file in golden/ is what a broker left when it was killed after `write_sample`. Commit 764c297a wrote level 4,
+and 63c73600 level 5. Never write one again with a newer broker. To add the sample of a new level:
 
     samples_test.py VARVED VARVE --write LEVEL
 """
