@@ -163,6 +163,8 @@ def check_go(tree: Tree, chosen: set[str]) -> list[Problem]:
         fetched = _go(tree.root / package, "go", "mod", "download")
         if fetched.returncode:
             raise Unavailable(f"needs the Go modules of {package}: {' '.join(fetched.stderr.split())[-200:]}")
+        if (tree.root / package.parent / "generate.go").exists():  # The package imports generated stubs.
+            _go(tree.root / package.parent, "go", "generate")
         done = _go(tree.root / package, "go", "vet", ".")
         if done.returncode:
             problems.append(Problem(name, 1, "go-vet", done.stderr.strip()))
