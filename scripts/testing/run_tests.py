@@ -34,6 +34,7 @@ DEEP_STAGES = {
     "seeds": (5, deep_stages.seeds),
     "clients": (12, deep_stages.clients),
     "differential": (8, deep_stages.differential),
+    "benchmarks": (8, deep_stages.benchmarks),
     "upgrade": (12, deep_stages.upgrade),
 }
 # Each needs another build of nearly everything, which does not fit into the deep run's hour.

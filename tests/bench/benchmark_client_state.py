@@ -2,25 +2,20 @@
 
 import contextlib
 import functools
-import os
-import sys
 import time
-from pathlib import Path
 from typing import TYPE_CHECKING
 
-from benchmark_broker import Bench
-from benchmark_rows import Row
+from benchmark_broker import Bench, Figures, Row
 
 if TYPE_CHECKING:
     from varve_harness.client_churn import ClientChurn, Producer
 
-CLIENTS = int(os.environ.get("BENCHMARK_CLIENTS", "1000000"))
 AT_ONCE = 4096
 MEMORY_MIB = 512
 
 
-def use(churn: "ClientChurn", kind: str, start: int) -> "list[Producer]":
-    names = [f"job-{number % 32}-{number // 32}" for number in range(start, min(start + AT_ONCE, CLIENTS))]
+def use(churn: "ClientChurn", kind: str, start: int, clients: int) -> "list[Producer]":
+    names = [f"job-{number % 32}-{number // 32}" for number in range(start, min(start + AT_ONCE, clients))]
     if kind == "groups":
         churn.commit_offsets(names)
         return []
@@ -32,22 +27,19 @@ def use(churn: "ClientChurn", kind: str, start: int) -> "list[Producer]":
     return producers
 
 
-def measure(kind: str, bench: Bench) -> dict[str, float]:
+def measure(kind: str, bench: Bench) -> Figures:
     """All clients use one partition. At the end, the first one must still be remembered, and all are listed."""
-    # Imported here, because the other rows do not need the harness's packages.
-    sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/support"))
-    from varve_harness import Cluster
-    from varve_harness.client_churn import ClientChurn
+    from varve_harness.client_churn import ClientChurn  # The other rows do not need its packages.
 
-    with Cluster(1, {"memory.limit": f"{MEMORY_MIB}MiB"}, varved=str(bench.varved), varve=str(bench.program),
-                 small=False, parent=bench.directory) as cluster:
+    clients = bench.size("CLIENTS", 1_000_000, 300)
+    with bench.cluster(1, {"memory.limit": f"{MEMORY_MIB}MiB"}) as cluster:
         cluster.create_topic("t")
         with contextlib.closing(ClientChurn(cluster.bootstrap, "t", connections=256)) as churn:
             churn.await_coordinators()
             started = time.monotonic()
-            first = use(churn, kind, 0)[:1]
-            for start in range(AT_ONCE, CLIENTS, AT_ONCE):
-                use(churn, kind, start)
+            first = use(churn, kind, 0, clients)[:1]
+            for start in range(AT_ONCE, clients, AT_ONCE):
+                use(churn, kind, start, clients)
             seconds = time.monotonic() - started
             listed = churn.count_listed(kind)
             listing_seconds = time.monotonic() - started - seconds
@@ -58,13 +50,13 @@ def measure(kind: str, bench: Bench) -> dict[str, float]:
             else:
                 churn.commit(["job-0-0"], first)
                 remembered = churn.init(["job-0-0"])[0][0] == first[0][0]
-        return {"clients": CLIENTS, "seconds": seconds, "refusals": len(churn.refusals), "first remembered": remembered,
+        return {"clients": clients, "seconds": seconds, "refusals": len(churn.refusals), "first remembered": remembered,
                 "listed": listed, "listing seconds": listing_seconds,
                 "broker CPU s": cluster[1].cpu_seconds(), "peak resident MiB": cluster[1].memory_mib("VmHWM")}
 
 
-def met(figures: dict[str, float]) -> bool:
-    return (not figures["refusals"] and figures["first remembered"] == 1 and figures["listed"] >= CLIENTS
+def met(figures: Figures) -> bool:
+    return (not figures["refusals"] and figures["first remembered"] == 1 and figures["listed"] >= figures["clients"]
             and figures["peak resident MiB"] <= MEMORY_MIB)
 
 

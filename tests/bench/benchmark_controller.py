@@ -3,8 +3,7 @@
 import json
 import subprocess
 
-from benchmark_broker import Bench, BenchmarkError
-from benchmark_rows import Row
+from benchmark_broker import Bench, BenchmarkError, Figures, Row
 
 SMALL, LARGE = 10_000, 100_000
 SCENARIOS = ("create", "restart", "add", "lose_rack")
@@ -12,14 +11,12 @@ SCENARIOS = ("create", "restart", "add", "lose_rack")
 ALLOWANCE = 1.5
 # Each is judged by itself, because the rolling restart would hide the others in a sum.
 GROWING = (*(f"{scenario}: cpu_seconds" for scenario in SCENARIOS), "heap MB")
-Figures = dict[str, float]
 
 
 def simulate(bench: Bench, partitions: int) -> Figures:
-    program = bench.build / "tests/sim/scale/varve-scale-sim"
-    if not program.exists():
-        raise BenchmarkError(f"{program} is missing; build the target varve-scale-sim")
-    done = subprocess.run([program, "--partitions", str(partitions)], capture_output=True, text=True, check=False)
+    program = bench.built("tests/sim/scale/varve-scale-sim")
+    sizes = ["--partitions", str(partitions // 20 if bench.tiny else partitions)]
+    done = subprocess.run([program, *sizes], capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise BenchmarkError(done.stderr.strip())
     report = json.loads(done.stdout)

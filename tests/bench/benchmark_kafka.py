@@ -5,7 +5,6 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 import time
 from collections.abc import Iterator
@@ -13,25 +12,17 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmark_broker import Bench, BenchmarkError, Cluster, status_field
-from benchmark_cluster import RECORD_BYTES
-from benchmark_rows import Row
-from reserved_ports import reserved_ports
+import java_programs
+import registry_clients
+from benchmark_broker import RECORD_BYTES, Bench, BenchmarkError, Figures, Row, perf
+from varve_harness import Cluster, reserved_ports
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/kafka/clients"))
-import java_programs  # noqa: E402
-import registry_clients  # noqa: E402
-
-# A cold JVM takes a third of what a warm one does.
-WARM_UP_SECONDS = int(os.environ.get("BENCHMARK_WARM_UP_SECONDS", "180"))
-ROUNDS = int(os.environ.get("BENCHMARK_ROUNDS", "3"))
-SECONDS = int(os.environ.get("BENCHMARK_SECONDS", "8"))
 # At 2,000 records/s a broker fills a journal file in about 16 s, and syncs all partitions once for each.
 JOURNAL_CYCLE_SECONDS = 20
 TMPFS = Path(os.environ.get("BENCHMARK_TMPFS", "/dev/shm"))
 # The same for both systems. Retention bounds the space of eight partitions at about 5 GB.
 TOPIC_SETTINGS = ("retention.bytes=134217728", "segment.bytes=67108864", "min.insync.replicas=2")
-Figures = dict[str, float]
+CLIENT = "tests/bench/kafka_load"
 
 
 @dataclass(frozen=True)
@@ -47,7 +38,16 @@ class System:
 
     def peak_resident_mib(self) -> float:
         """Of the largest broker, since its start."""
-        return max(status_field(Path(f"/proc/{pid}/status"), "VmHWM") for pid in self.pids) / 1024
+        return max(int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0])
+                   for pid in self.pids) / 1024
+
+
+def load_seconds(bench: Bench) -> int:
+    return bench.size("SECONDS", 8, 1)
+
+
+def rounds(bench: Bench) -> range:
+    return range(bench.size("ROUNDS", 3, 1))
 
 
 def process_cpu_seconds(pid: int) -> float:
@@ -77,10 +77,7 @@ def await_brokers(bootstrap: str) -> None:
 
 @contextlib.contextmanager
 def kafka_cluster(directory: Path) -> Iterator[System]:
-    try:
-        classpath = registry_clients.java_classpath()
-    except registry_clients.Skip as reason:
-        raise BenchmarkError(f"Kafka is not available: it {reason}") from reason
+    classpath = registry_clients.java_classpath()
     directory.mkdir()
     ports = reserved_ports(6)
     processes: list[subprocess.Popen[bytes]] = []
@@ -112,15 +109,9 @@ def create_varve_topic(cluster: Cluster, name: str, partitions: int) -> None:
 def varve_system(bench: Bench, cluster: Cluster) -> System:
     """Creates the topic, and writes until the brokers have made their journal files, which they then reuse."""
     create_varve_topic(cluster, "load", 8)
-    brokers = cluster.brokers.values()
-    varve = System("varve", ",".join(broker.kafka for broker in brokers), [broker.process.pid for broker in brokers])
-    load(bench, varve, "produce", 20_000, 12)
+    varve = System("varve", cluster.bootstrap, [broker.pid for broker in cluster])
+    load(bench, varve, "produce", 20_000, 1 if bench.tiny else 12)
     return varve
-
-
-def require_client(bench: Bench) -> None:
-    if not (bench.build / "tests/bench/kafka_load").exists():
-        raise BenchmarkError(f"the client is missing: cmake --build {bench.build} --target kafka_load")
 
 
 def create_topic(system: System) -> None:
@@ -128,11 +119,12 @@ def create_topic(system: System) -> None:
                        "--replication-factor", "3", *(f"--config={setting}" for setting in TOPIC_SETTINGS))
 
 
-def load(bench: Bench, system: System, mode: str, number: int, seconds: int = SECONDS, topic: str = "load",
+def load(bench: Bench, system: System, mode: str, number: int, seconds: int = 0, topic: str = "load",
          settings: tuple[str, ...] = ()) -> Figures:
     """Runs tests/bench/kafka_load, and then syncs, so that no system pays for the other's dirty pages."""
+    seconds = seconds or load_seconds(bench)
     cpu, written = system.cpu_seconds(), bench.written_bytes()
-    done = subprocess.run([bench.build / "tests/bench/kafka_load", system.bootstrap, topic, str(seconds), mode,
+    done = subprocess.run([bench.built(CLIENT), system.bootstrap, topic, str(seconds), mode,
                            str(number), *settings], capture_output=True, text=True, timeout=seconds + 120, check=False)
     cpu = system.cpu_seconds() - cpu
     if done.returncode != 0:
@@ -148,10 +140,11 @@ def named(prefix: str, figures: Figures, *names: str) -> Figures:
     return {prefix + name: figures[name] for name in names or figures}
 
 
-def deliver(bench: Bench, system: System, rate: int, topic: str = "load", seconds: int = SECONDS) -> Figures:
+def deliver(bench: Bench, system: System, rate: int, topic: str = "load", seconds: int = 0) -> Figures:
     """The latency from producer to consumer, and that of 50 bare syncs a second on the same disk meanwhile."""
+    seconds = seconds or load_seconds(bench)
     with ThreadPoolExecutor() as pool:
-        bare = pool.submit(bench.perf, None, "fsync", "--dir", str(bench.directory), "--rate", "50",
+        bare = pool.submit(perf, bench.cli, "fsync", "--dir", str(bench.directory), "--rate", "50",
                            "--duration", f"{seconds + 1}s")
         report = load(bench, system, "deliver", rate, seconds, topic)
     return {"p50 ms": report["p50_ms"], "p99 ms": report["p99_ms"], "CPU s/GB": report["CPU s/GB"],
@@ -162,7 +155,7 @@ def measure(bench: Bench, system: System) -> Figures:
     """One round. Light loads come first, and a rest follows the heavy one, whose retention stalls the disk."""
     figures = named("100 records/s ", deliver(bench, system, 100), "p50 ms", "p99 ms", "bare sync p99 ms")
     figures |= named("15 MB/s ", deliver(bench, system, 15_000_000 // RECORD_BYTES))
-    report = load(bench, system, "transactions", 1, max(SECONDS // 2, 1))
+    report = load(bench, system, "transactions", 1, max(load_seconds(bench) // 2, 1))
     figures["transactions/s"] = report["count"] / report["seconds"]
     figures |= named("", load(bench, system, "produce", 0), "MB/s", "CPU s/GB", "device bytes per byte and replica")
     bench.rest()
@@ -179,12 +172,13 @@ def with_ratios(figures: Figures) -> Figures:
 
 @contextlib.contextmanager
 def both_systems(bench: Bench) -> Iterator[tuple[System, System]]:
-    """Kafka is warmed with every kind of load."""
-    require_client(bench)
+    """Kafka is warmed with every kind of load, because a cold JVM takes a third of what a warm one does."""
+    bench.built(CLIENT)
+    warm_up = bench.size("WARM_UP_SECONDS", 180, 1)
     with kafka_cluster(bench.directory / "kafka") as kafka, bench.cluster() as cluster:
         create_topic(kafka)
         for mode, number, tenths in (("transactions", 1, 1), ("produce", 0, 5), ("read", 0, 0), ("deliver", 10_000, 4)):
-            load(bench, kafka, mode, number, max(WARM_UP_SECONDS * tenths // 10, 1))
+            load(bench, kafka, mode, number, max(warm_up * tenths // 10, 1))
             bench.rest()
         yield kafka, varve_system(bench, cluster)
 
@@ -192,13 +186,13 @@ def both_systems(bench: Bench) -> Iterator[tuple[System, System]]:
 def versus_kafka(bench: Bench) -> list[Figures]:
     with both_systems(bench) as (kafka, varve):
         return [with_ratios(measure(bench, kafka) | measure(bench, varve)
-                            | {"bare synced stream MB/s": bench.bare_stream()}) for _ in range(ROUNDS)]
+                            | {"bare synced stream MB/s": bench.bare_stream()}) for _ in rounds(bench)]
 
 
 def versus_kafka_on_tmpfs(on_disk: Bench) -> list[Figures]:
     """A sync costs nothing there, so this shows the software's own limit. It needs about 16 GB of memory."""
     with tempfile.TemporaryDirectory(dir=TMPFS) as directory:
-        bench = Bench(on_disk.build, Path(directory))
+        bench = Bench(on_disk.build, Path(directory), on_disk.tiny)
 
         def saturate(system: System) -> Figures:
             report = load(bench, system, "produce", 0)
@@ -206,31 +200,25 @@ def versus_kafka_on_tmpfs(on_disk: Bench) -> list[Figures]:
             return named(f"{system.name}: on tmpfs ", report, "MB/s", "CPU s/GB")
 
         with both_systems(bench) as (kafka, varve):
-            return [with_ratios(saturate(kafka) | saturate(varve)) for _ in range(ROUNDS)]
+            return [with_ratios(saturate(kafka) | saturate(varve)) for _ in rounds(bench)]
 
 
 def kafka_partitions(bench: Bench) -> Figures:
     """varve alone, with many partitions against few."""
-    require_client(bench)
+    bench.built(CLIENT)
     with bench.cluster() as cluster:
         varve = varve_system(bench, cluster)
-        create_varve_topic(cluster, "hundred", 100)
-        create_varve_topic(cluster, "thousand", 1000)
+        create_varve_topic(cluster, "hundred", 4 if bench.tiny else 100)
+        create_varve_topic(cluster, "thousand", 12 if bench.tiny else 1000)
         load(bench, varve, "produce", 2000, topic="thousand")  # The first record of a partition creates its files.
         figures = named("8 partitions: ", deliver(bench, varve, 2000))
-        figures |= named("1,000 partitions: ", deliver(bench, varve, 2000, "thousand", JOURNAL_CYCLE_SECONDS))
+        seconds = 1 if bench.tiny else JOURNAL_CYCLE_SECONDS
+        figures |= named("1,000 partitions: ", deliver(bench, varve, 2000, "thousand", seconds))
         # The client's queue is too small to fill a batch for each partition.
         report = load(bench, varve, "produce", 0, topic="hundred", settings=("linger.ms=100",))
         figures |= named("100 partitions: ", report, "MB/s", "CPU s/GB")
         return figures | {"peak resident MiB": varve.peak_resident_mib(),
                           "bare synced stream MB/s": bench.bare_stream()}
-
-
-def kafka_quick(bench: Bench) -> Figures:
-    """One round of varve alone, for tuning. It needs no Java."""
-    require_client(bench)
-    with bench.cluster() as cluster:
-        return measure(bench, varve_system(bench, cluster)) | {"bare synced stream MB/s": bench.bare_stream()}
 
 
 def own_budgets_met(figures: Figures) -> bool:
@@ -259,5 +247,4 @@ ROWS = [Row("versus-kafka",
         Row("versus-kafka-tmpfs", "2 x Kafka's throughput, both on tmpfs", versus_kafka_on_tmpfs,
             lambda figures: figures["varve / Kafka: on tmpfs MB/s"] >= 2),
         Row("kafka-partitions", f"p50 over 1,000 partitions at most 3 x that over 8; {DISK_BUDGETS}", kafka_partitions,
-            partitions_met),
-        Row("kafka-quick", OWN_BUDGETS, kafka_quick, own_budgets_met)]
+            partitions_met)]

@@ -3,9 +3,9 @@
 import json
 import time
 
-from benchmark_broker import Bench
-from benchmark_memory import LIMIT_MIB, Figures, limited_broker, size
-from benchmark_rows import Row
+from benchmark_broker import Bench, Figures, Row
+from benchmark_memory import LIMIT_MIB, limited_broker
+from varve_harness.management import Management
 
 REQUESTS = {"one queue": "queues/%2F/queue-0", "last page": "queues?page={pages}&page_size=100",
             "longest queues": "queues?page=1&sort=messages&sort_reverse=true", "overview": "overview",
@@ -13,8 +13,7 @@ REQUESTS = {"one queue": "queues/%2F/queue-0", "last page": "queues?page={pages}
 
 
 def management_api(bench: Bench) -> Figures:
-    from varve_harness.management import Management  # benchmark_memory has put it on the path.
-    count, figures = size("QUEUES", 100_000), {}
+    count, figures = bench.size("QUEUES", 100_000, 200), {}
     with limited_broker(bench) as cluster:
         file = cluster.directory / "definitions.json"
         file.write_text(json.dumps({"queues": [{"name": f"queue-{number}", "vhost": "/"} for number in range(count)]}))

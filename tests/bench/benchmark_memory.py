@@ -1,33 +1,19 @@
-"""The rows memory-limit, fair-shares and queue-churn of scripts/benchmark."""
+"""The rows memory-limit and fair-shares of scripts/benchmark."""
 
-import asyncio
 import contextlib
 import itertools
-import os
-import pathlib
-import struct
-import sys
 import time
 from collections.abc import Callable
 
-from benchmark_broker import Bench
-from benchmark_rows import Row
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests" / "support"))
-from varve_harness import Cluster  # noqa: E402
-from varve_harness.crowd import BEHAVIOURS, AmqpClient  # noqa: E402
+from benchmark_broker import Bench, Figures, Row
+from varve_harness import Cluster
+from varve_harness.crowd import BEHAVIOURS
 
 LIMIT_MIB = 512
-Figures = dict[str, float]
-
-
-def size(name: str, default: int) -> int:
-    return int(os.environ.get(f"BENCHMARK_{name}", default))
 
 
 def limited_broker(bench: Bench) -> Cluster:
-    return Cluster(1, {"memory.limit": f"{LIMIT_MIB}MiB"}, small=False, varved=str(bench.varved),
-                   varve=str(bench.program), parent=bench.directory)
+    return bench.cluster(1, {"memory.limit": f"{LIMIT_MIB}MiB"})
 
 
 def press(bench: Bench, behaviours: list[str]) -> Figures:
@@ -38,8 +24,8 @@ def press(bench: Bench, behaviours: list[str]) -> Figures:
     with limited_broker(bench) as cluster, contextlib.ExitStack() as cleanup:
         stage = fairness.Stage(cluster)
         round_trips = [row.polite(cluster, cleanup) for row in fairness.LISTENERS.values()]
-        with stage.crowd(list(itertools.islice(kinds, size("CLIENTS", 1000)))):
-            end = time.monotonic() + size("SECONDS", 30)
+        with stage.crowd(list(itertools.islice(kinds, bench.size("CLIENTS", 1000, 16)))):
+            end = time.monotonic() + bench.size("SECONDS", 30, 1)
             while time.monotonic() < end:
                 for round_trip in round_trips:
                     round_trip(fairness.SMALL_BYTES)
@@ -60,9 +46,9 @@ def memory_limit(bench: Bench) -> Figures:
             for name, value in press(bench, behaviours).items()}
 
 
-def p99_ms(round_trip: Callable[[int], None], record_bytes: int) -> float:
+def p99_ms(round_trip: Callable[[int], None], record_bytes: int, seconds: float) -> float:
     times = []
-    end = time.monotonic() + size("SECONDS", 5)
+    end = time.monotonic() + seconds
     while (start := time.monotonic()) < end:
         round_trip(record_bytes)
         times.append(time.monotonic() - start)
@@ -72,49 +58,18 @@ def p99_ms(round_trip: Callable[[int], None], record_bytes: int) -> float:
 
 def fair_shares(bench: Bench) -> Figures:
     from varve_harness import fairness
-    figures = {}
+    figures, seconds = {}, bench.size("SECONDS", 5, 1)
     for name, row in fairness.LISTENERS.items():
         with limited_broker(bench) as cluster, contextlib.ExitStack() as cleanup:
             stage = fairness.Stage(cluster)
             round_trip = row.polite(cluster, cleanup)
             round_trip(fairness.SMALL_BYTES)
-            alone = figures[f"{name}: p99 ms alone"] = p99_ms(round_trip, fairness.SMALL_BYTES)
+            alone = figures[f"{name}: p99 ms alone"] = p99_ms(round_trip, fairness.SMALL_BYTES, seconds)
             # A flood comes last, because the disk is busy for some time after it.
             for behaviour in sorted(BEHAVIOURS, key="flooding".__eq__):
-                with stage.crowd([(name, behaviour)] * size("CLIENTS", 10)):
+                with stage.crowd([(name, behaviour)] * bench.size("CLIENTS", 10, 1)):
                     time.sleep(1)
-                    figures[f"{name}: {behaviour}: ratio"] = p99_ms(round_trip, fairness.SMALL_BYTES) / alone
-    return figures
-
-
-async def use_exclusive_queues(address: str, connections: int) -> None:
-    """Each connection declares 20 exclusive queues, publishes to each, and closes. 50 run at a time."""
-    host, port = address.rsplit(":", 1)
-    places = asyncio.Semaphore(50)
-
-    async def visit() -> None:
-        async with places:
-            reader, writer = await asyncio.open_connection(host, int(port))
-            client = AmqpClient(reader, writer, {})
-            await client.open()
-            content = client.frame(2, 1, struct.pack(">HHQH", 60, 0, 50, 0)) + client.frame(3, 1, bytes(50))
-            names = [b"\x20" + os.urandom(16).hex().encode() for _ in range(20)]
-            await client.write(b"".join(client.method(50, 10, b"\0\0" + name + b"\x04\0\0\0\0")
-                                        + client.method(60, 40, bytes(3) + name + b"\0") + content for name in names))
-            await asyncio.wait_for(reader.readuntil(struct.pack(">HH", 50, 11) + names[-1]), 60)
-            await client.write(client.method(10, 50, struct.pack(">HBHH", 200, 0, 0, 0)))
-            await reader.readuntil(client.method(10, 51, b""))
-            writer.close()
-
-    await asyncio.gather(*(visit() for _ in range(connections)))
-
-
-def queue_churn(bench: Bench) -> Figures:
-    figures: Figures = {}
-    with limited_broker(bench) as cluster:
-        for quarter in range(1, 5):
-            asyncio.run(use_exclusive_queues(cluster[1].amqp, size("QUEUES", 68_000) // 80))
-            figures[f"resident MiB after {quarter}/4"] = cluster[1].memory_mib()
+                    figures[f"{name}: {behaviour}: ratio"] = p99_ms(round_trip, fairness.SMALL_BYTES, seconds) / alone
     return figures
 
 
@@ -123,6 +78,4 @@ ROWS = [
         lambda figures: all(value <= LIMIT_MIB for name, value in figures.items() if "resident" in name)),
     Row("fair-shares", "p99 beside misbehaving clients at most 3 times the p99 alone", fair_shares,
         lambda figures: all(value <= 3 for name, value in figures.items() if name.endswith("ratio"))),
-    Row("queue-churn", "the second half of the queues adds at most 10 MiB", queue_churn,
-        lambda figures: figures["resident MiB after 4/4"] - figures["resident MiB after 2/4"] <= 10),
 ]

@@ -6,19 +6,13 @@ import os
 import pathlib
 import shutil
 import statistics
-import sys
 import tempfile
 import time
-from collections.abc import Iterator, Mapping
-from typing import Any
+from collections.abc import Iterator
 
-from benchmark_broker import Bench, BenchmarkError
-from benchmark_kafka import System, load, require_client
-from benchmark_memory import Figures, size
-from benchmark_rows import SPREAD, Row
-
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "tests" / "support"))
-from varve_harness import Cluster, run, wait_for  # noqa: E402
+from benchmark_broker import SPREAD, Bench, BenchmarkError, Figures, Row, perf
+from benchmark_kafka import CLIENT, System, load
+from varve_harness import Cluster, run, wait_for
 
 LIMIT_MIB = 512
 
@@ -32,26 +26,14 @@ def store_directory(bench: Bench) -> Iterator[pathlib.Path]:
         yield pathlib.Path(directory)
 
 
-def brokers(bench: Bench, count: int, settings: Mapping[str, object], start: bool = True) -> Cluster:
-    return Cluster(count, settings, start, small=False, varved=str(bench.varved), varve=str(bench.program),
-                   parent=bench.directory)
-
-
-def perf(cluster: Cluster, *arguments: object) -> Any:
-    report = cluster.cli.json("perf", *arguments, "-q")
-    if report["failed"]:
-        raise BenchmarkError(f"{report['command']}: {report['failed']} failed")
-    return report
-
-
 def fill(cluster: Cluster, records: int, *options: object) -> None:
     """Writes records of 1 KiB to the topic t."""
-    perf(cluster, "produce", "--topic", "t", "--size", "1KiB", "--records", records, "--warmup", "0s", *options)
+    perf(cluster.cli, "produce", "--topic", "t", "--size", "1KiB", "--records", records, "--warmup", "0s", *options)
 
 
 def read_all(cluster: Cluster, records: int) -> float:
     """The MB/s of reading the topic t from its start."""
-    report = perf(cluster, "consume", "--topic", "t")
+    report = perf(cluster.cli, "consume", "--topic", "t")
     if report["records"] != records:
         raise BenchmarkError(f"the topic has {report['records']} records instead of {records}")
     return float(report["bytes_per_second"]) / 1e6
@@ -59,7 +41,7 @@ def read_all(cluster: Cluster, records: int) -> float:
 
 def read_with_kafka(bench: Bench, cluster: Cluster, records: int) -> Figures:
     """As read_all with librdkafka, which takes 8 MiB in each fetch."""
-    system = System("varve", cluster.bootstrap, [cluster[1].process.pid])
+    system = System("varve", cluster.bootstrap, [cluster[1].pid])
     report = load(bench, system, "read", 0, topic="t", settings=(f"max.partition.fetch.bytes={8 << 20}",))
     if report["count"] != records:
         raise BenchmarkError(f"the topic has {report['count']} records instead of {records}")
@@ -92,16 +74,16 @@ def copy_rates(bench: Bench, store: pathlib.Path) -> tuple[float, float]:
 def backup_latency(bench: Bench) -> Figures:
     """Runs without, with, with and without a backup, so that a drift of the machine affects both alike."""
     latencies: dict[bool, list[dict[str, float]]] = {False: [], True: []}
-    seconds, points = size("SECONDS", 10), 0
+    seconds, points = bench.size("SECONDS", 10, 2), 0
     for backup in (False, True, True, False):
         with store_directory(bench) as store:
             settings = {"object_store.url": f"file://{store}", "backup.interval": "1s"} if backup else {}
-            with brokers(bench, 3, settings) as cluster:
+            with bench.cluster(3, settings) as cluster:
                 cluster.create_topic("t", 3)
                 cluster.await_healthy()
                 bench.rest()
                 before = len(list(store.glob("backup/*/points/*")))
-                report = perf(cluster, "produce", "--topic", "t", "--size", "1KiB", "--rate", 500, "--linger", "0s",
+                report = perf(cluster.cli, "produce", "--topic", "t", "--size", "1KiB", "--rate", 500, "--linger", "0s",
                               "--warmup", "1s", "--duration", f"{seconds}s", *SPREAD)
                 latencies[backup].append(report["latency_us"])
                 points += len(list(store.glob("backup/*/points/*"))) - before
@@ -115,14 +97,14 @@ def backup_latency(bench: Bench) -> Figures:
 
 def restore(bench: Bench) -> Figures:
     """The time runs from the start of the process until the broker is ready."""
-    records = size("MIB", 2048) * 1024
+    records = bench.size("MIB", 2048, 4) * 1024
     with store_directory(bench) as store:
-        with brokers(bench, 1, {"object_store.url": f"file://{store}", "backup.interval": "0s"}) as cluster:
+        with bench.cluster(1, {"object_store.url": f"file://{store}", "backup.interval": "0s"}) as cluster:
             cluster.create_topic("t", 8)
             fill(cluster, records)
             cluster.varve("backup", "now")
         before = copy_rates(bench, store)[1]
-        with brokers(bench, 1, {"restore": f"file://{store}"}, start=False) as cluster:
+        with bench.cluster(1, {"restore": f"file://{store}"}, start=False) as cluster:
             started = time.monotonic()
             cluster.start()
             seconds = time.monotonic() - started
@@ -135,10 +117,10 @@ def restore(bench: Bench) -> Figures:
 
 def remote_read(bench: Bench) -> Figures:
     """One consumer reads one partition. It stores nothing, so the baseline is a copy that is not synced."""
-    require_client(bench)
-    records = size("MIB", 2048) * 1024
-    with store_directory(bench) as store, brokers(
-            bench, 1, {"object_store.url": f"file://{store}", "backup.interval": "0s"}) as cluster:
+    bench.built(CLIENT)
+    records = bench.size("MIB", 2048, 4) * 1024
+    with store_directory(bench) as store, bench.cluster(
+            1, {"object_store.url": f"file://{store}", "backup.interval": "0s"}) as cluster:
         cluster.create_topic("t", settings={"remote.storage.enable": "true", "segment.ms": 3000})
         fill(cluster, records)
         wait_for(lambda: partitions_of(cluster)[0]["remote_bytes"] >= records * 1024, "the upload", 300, pause=0.5)
@@ -159,22 +141,23 @@ def remote_read(bench: Bench) -> Figures:
 def count_requests(bench: Bench, partitions: int) -> "collections.Counter[str]":
     """Three brokers take the records in five parts, and make a restore point after each."""
     from varve_harness.s3_server import KEY_VARIABLES, S3Server  # It needs botocore, which other rows do not.
-    with S3Server() as s3, brokers(bench, 3, {"object_store.url": "s3://bucket/varve", "backup.interval": "0s",
-                                              "object_store.endpoint": s3.endpoint}, start=False) as cluster:
+    with S3Server() as s3, bench.cluster(3, {"object_store.url": "s3://bucket/varve", "backup.interval": "0s",
+                                             "object_store.endpoint": s3.endpoint}, start=False) as cluster:
         for broker in cluster:
-            broker.environment.update(KEY_VARIABLES)
+            broker.environment.update(KEY_VARIABLES, AWS_EC2_METADATA_DISABLED="true")
         cluster.start()
         cluster.create_topic("t", partitions, settings={"remote.storage.enable": "true"})
         cluster.await_healthy(120)
         for _ in range(5):
-            fill(cluster, size("MIB", 250) * 1024 // 5, *SPREAD)
+            fill(cluster, bench.size("MIB", 250, 1) * 1024 // 5, *SPREAD)
             cluster.varve("backup", "now")
         return collections.Counter(request.method for request in s3.requests)
 
 
 def store_requests(bench: Bench) -> Figures:
-    counts = {partitions: count_requests(bench, partitions) for partitions in (100, 1000)}
-    figures: Figures = {"ratio": counts[1000].total() / counts[100].total()}
+    few, many = (1, 10) if bench.tiny else (100, 1000)
+    counts = {partitions: count_requests(bench, partitions) for partitions in (few, many)}
+    figures: Figures = {"ratio": counts[many].total() / counts[few].total()}
     for partitions, count in counts.items():
         figures |= {f"{partitions:,} partitions: requests": count.total(),
                     f"{partitions:,} partitions: PUTs": count["PUT"]}
@@ -184,10 +167,10 @@ def store_requests(bench: Bench) -> Figures:
 def remote_segments(bench: Bench) -> Figures:
     """Each partition closes a small segment every second, and all are read back. The broker's directory is on the
     store's file system, because a disk is slow to sync that many files."""
-    wanted, partitions = size("SEGMENTS", 100_000), size("PARTITIONS", 1000)
-    with store_directory(bench) as store, Cluster(
+    wanted, partitions = bench.size("SEGMENTS", 100_000, 8), bench.size("PARTITIONS", 1000, 4)
+    with store_directory(bench) as store, bench.cluster(
             1, {"object_store.url": f"file://{store}", "backup.interval": "10s", "memory.limit": f"{LIMIT_MIB}MiB"},
-            small=False, varved=str(bench.varved), varve=str(bench.program), parent=store.parent) as cluster:
+            parent=store.parent) as cluster:
         def all_evicted() -> bool:
             return sum(each["local_start"] for each in partitions_of(cluster)) == records
 

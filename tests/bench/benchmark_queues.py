@@ -1,15 +1,13 @@
 """The row queue-backlog of scripts/benchmark: a long queue is filled and drained while one old message is held."""
 
 import contextlib
-import json
-import os
 import shutil
 import subprocess
 import time
 from collections.abc import Callable, Iterator
 
-from benchmark_broker import Bench, BenchmarkError, Cluster
-from benchmark_rows import Row
+from benchmark_broker import Bench, BenchmarkError, Figures, Row
+from varve_harness import Cluster
 
 MESSAGE_BYTES = 1024
 CLIENTS = 4
@@ -18,24 +16,23 @@ RECLAIM_SECONDS = 600
 # Journal files and active segments stay, whatever the queue holds.
 FIXED_DISK_MIB = 256
 MIB = 1 << 20
-Figures = dict[str, float]
 
 
 def describe(cluster: Cluster) -> dict[str, int]:
-    return json.loads(cluster.varve("queue", "describe", QUEUE, "-o", "json"))[0]
+    return cluster.cli.json("queue", "describe", QUEUE)[0]
 
 
 def disk_mib(cluster: Cluster) -> float:
     """What the largest data directory occupies."""
     # du fails when compaction removes a file under it, and still prints the totals.
-    done = subprocess.run(["du", "-s", "-B1", *(broker.directory for broker in cluster.brokers.values())],
+    done = subprocess.run(["du", "-s", "-B1", *(broker.data_dir for broker in cluster)],
                           capture_output=True, text=True, check=False)
     return max(int(line.split()[0]) for line in done.stdout.splitlines()) / MIB
 
 
 def queue_command(bench: Bench, cluster: Cluster, client: int, *arguments: str) -> list[str]:
     """Clients take turns at the brokers."""
-    address = cluster.brokers[client % 3 + 1].address
+    address = cluster[client % 3 + 1].grpc
     return [str(bench.program), "queue", *arguments, "-q", "--timeout", "120s", "-s", address]
 
 
@@ -80,7 +77,7 @@ def drain(bench: Bench, cluster: Cluster) -> float:
 
 
 def queue_backlog(bench: Bench) -> Figures:
-    messages = int(os.environ.get("BENCHMARK_MESSAGES", 10_000_000))
+    messages = bench.size("MESSAGES", 10_000_000, 1000)
     needed = 4 * messages * MESSAGE_BYTES  # three replicas, and room for compaction
     if shutil.disk_usage(bench.directory).free < needed:
         raise BenchmarkError(f"queue-backlog needs {needed / 1e9:.0f} GB; use --dir, or set BENCHMARK_MESSAGES")
@@ -100,7 +97,8 @@ def queue_backlog(bench: Bench) -> Figures:
                 time.sleep(1)
             return {"messages": messages, "fill messages/s": messages / fill_seconds,
                     "drain messages/s": messages / drain_seconds,
-                    "peak resident MiB": cluster.peak_resident_kib() / 1024, "disk when full MiB": full - empty,
+                    "peak resident MiB": max(broker.memory_mib("VmHWM") for broker in cluster),
+                    "disk when full MiB": full - empty,
                     "disk afterwards MiB": left, "until the space is back s": time.monotonic() - drained}
 
 

@@ -8,18 +8,14 @@ import shutil
 import signal
 import statistics
 import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmark_broker import Bench, BenchmarkError, Cluster
-from benchmark_rows import Row
-from reserved_ports import reserved_ports
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests/kafka/clients"))
-import registry_clients  # noqa: E402
+import registry_clients
+from benchmark_broker import Bench, BenchmarkError, Figures, Row
+from varve_harness import reserved_ports
 
 PACKAGES = Path(__file__).resolve().parents[2] / "tests/differential/rabbitmq_packages.txt"
 START_SECONDS = 180
@@ -29,7 +25,6 @@ HEAVY_LOAD = ("--producers", "3", "--consumers", "3", "--confirm", "500", "--qos
 WIDE_LOAD = ("--producers", "100", "--consumers", "100", "--confirm", "50", "--qos", "100", "--multi-ack-every", "25",
              "--queue-pattern-from", "1", "--queue-pattern-to", "100")
 LIGHT_LOAD = ("--producers", "1", "--consumers", "1", "--confirm", "100", "--qos", "100", "--rate", "100")
-Figures = dict[str, float]
 
 
 @dataclass(frozen=True)
@@ -42,24 +37,18 @@ class System:
 
 def perf_test_classpath() -> Path:
     manifest = Path(__file__).with_suffix(".pom.xml")
-    try:
-        registry_clients.need("java", "mvn")
-        return registry_clients.install("Maven Central", [manifest], [
-            "mvn", "--batch-mode", "--quiet", "--file", manifest.name, registry_clients.COPY_DEPENDENCIES,
-            "-DoutputDirectory=lib"]) / "lib/*"
-    except registry_clients.Skip as reason:
-        raise BenchmarkError(f"perf-test is not available: it {reason}") from reason
+    registry_clients.need("java", "mvn")
+    return registry_clients.install("Maven Central", [manifest], [
+        "mvn", "--batch-mode", "--quiet", "--file", manifest.name, registry_clients.COPY_DEPENDENCIES,
+        "-DoutputDirectory=lib"]) / "lib/*"
 
 
 def rabbitmq_prefix() -> Path:
     """RabbitMQ 4, as in the differential test."""
-    try:
-        registry_clients.need("micromamba")
-        return registry_clients.install("conda-forge", [PACKAGES], [
-            "micromamba", "create", "--yes", "--quiet", "--prefix", "./env", "--override-channels",
-            "--channel", "conda-forge", "--file", PACKAGES.name]) / "env"
-    except registry_clients.Skip as reason:
-        raise BenchmarkError(f"RabbitMQ is not available: it {reason}") from reason
+    registry_clients.need("micromamba")
+    return registry_clients.install("conda-forge", [PACKAGES], [
+        "micromamba", "create", "--yes", "--quiet", "--prefix", "./env", "--override-channels",
+        "--channel", "conda-forge", "--file", PACKAGES.name]) / "env"
 
 
 def rabbitmq_environment(directory: Path, node: int, ports: list[int]) -> dict[str, str]:
@@ -110,17 +99,6 @@ def rabbitmq_cluster(directory: Path) -> Iterator[System]:
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
         shutil.rmtree(directory, ignore_errors=True)
-
-
-@contextlib.contextmanager
-def varve_cluster(bench: Bench) -> Iterator[System]:
-    def amqp_addresses(cluster: Cluster) -> list[str]:
-        return [dict(word.split("=", 1) for word in broker.ready.read_text().split())["amqp"]
-                for broker in cluster.brokers.values()]
-
-    os.environ["VARVE_AMQP_ADDRESS"] = "127.0.0.1:0"
-    with bench.cluster() as cluster:
-        yield System("varve", amqp_addresses(cluster))
 
 
 def perf_test(system: System, queue: str, seconds: int, *arguments: str) -> str:
@@ -178,10 +156,11 @@ def measure(bench: Bench, system: System, number: int, seconds: int) -> Figures:
 
 def versus_rabbitmq(bench: Bench) -> list[Figures]:
     """Returns rounds in which the systems take turns."""
-    seconds = int(os.environ.get("BENCHMARK_SECONDS", 30))
-    count = int(os.environ.get("BENCHMARK_ROUNDS", 3))
+    seconds = bench.size("SECONDS", 30, 4)
+    count = bench.size("ROUNDS", 3, 1)
     perf_test_classpath()
-    with rabbitmq_cluster(bench.directory.resolve() / "rabbitmq") as rabbitmq, varve_cluster(bench) as varve:
+    with rabbitmq_cluster(bench.directory / "rabbitmq") as rabbitmq, bench.cluster() as cluster:
+        varve = System("varve", [broker.amqp for broker in cluster])
         return [measure(bench, rabbitmq, number, seconds) | measure(bench, varve, number, seconds)
                 for number in range(count)]
 

@@ -1,5 +1,5 @@
 """Three real brokers are restarted one after the other at 1,000 records/s over 30 partitions: no client
-sees an error. `scripts/benchmark rolling-restart` judges the gaps of writes that this prints."""
+sees an error. It also prints the gaps in the writes."""
 import bisect
 import json
 import os

@@ -2,8 +2,8 @@
 
 Leaders of three real brokers are killed, frozen and cut off, in the order of a seed, while plain producers write to
 one topic and transactions to another. What the clients saw is judged by varve-history-check, and the stopped replicas
-must hold equal sequences of entries. VARVE_SLOW=1 runs for a quarter of an hour; `scripts/benchmark storm` judges
-the times that it prints. The history of a run that failed stays in its directory."""
+must hold equal sequences of entries. VARVE_SLOW=1 runs for a quarter of an hour, and prints how long
+writes waited. The history of a run that failed stays in its directory."""
 import bisect
 import itertools
 import json
