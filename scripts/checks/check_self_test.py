@@ -47,7 +47,7 @@ CLEAN = {
                                          "  kVoteTwice,  // in one term\n  kTimersOf32Bits,\n};\n"),
     "tests/sim/raft/defect_names.cc": 'constexpr const char* kDefectNames[3] = {"none", "vote-twice", '
                                       '"timers-of-32-bits"};\n',
-    "docs/development/raft_traps.md": "| 1 | a | `vote-twice` | `CoreTest.Holds`, `scenario story` |\n"
+    "tests/raft/traps.md": "| 1 | a | `vote-twice` | `CoreTest.Holds`, `scenario story` |\n"
                           "| 26 | b | | open |\n"
                           + "".join(f"| {trap} | c | `timers-of-32-bits` | open |\n"
                                     for trap in range(2, 52) if trap != 26),
@@ -93,12 +93,12 @@ PLANTED = [
     ("links", "docs/a.md", "[gone](b.md#gone)\n", "heading"),
     ("links", "storage/log.cc", "// See docs/gone.md.\n"),
     ("tests", "tests/raft/forgotten_test.py", "assert False\n"),
-    ("traps", "docs/development/raft_traps.md", "| 51 | x | | open |\n", "second row"),
-    ("traps", "docs/development/raft_traps.md", "| 52 | x | | `CoreTest.Gone` |\n", "CoreTest.Gone"),
-    ("traps", "docs/development/raft_traps.md", "| 52 | x | | `scenario gone` |\n", "scenario gone"),
-    ("traps", "docs/development/raft_traps.md", "| 52 | x | | later |\n", "no test"),
-    ("traps", "docs/development/raft_traps.md", "| 52 | x | `vote-thrice` | open |\n", "vote-thrice"),
-    ("traps", "docs/development/raft_traps.md", "| 52 | x | | open |\n", "name the defect"),
+    ("traps", "tests/raft/traps.md", "| 51 | x | | open |\n", "second row"),
+    ("traps", "tests/raft/traps.md", "| 52 | x | | `CoreTest.Gone` |\n", "CoreTest.Gone"),
+    ("traps", "tests/raft/traps.md", "| 52 | x | | `scenario gone` |\n", "scenario gone"),
+    ("traps", "tests/raft/traps.md", "| 52 | x | | later |\n", "no test"),
+    ("traps", "tests/raft/traps.md", "| 52 | x | `vote-thrice` | open |\n", "vote-thrice"),
+    ("traps", "tests/raft/traps.md", "| 52 | x | | open |\n", "name the defect"),
     ("traps", "tests/sim/raft/defect_names.cc", 'constexpr const char* kDefectNames[1] = {"other"};\n',
      "stands where"),
     ("size", "storage/log.cc", "int a;\n" * 701),

@@ -1,11 +1,11 @@
-"""docs/development/raft_traps.md: every known trap of Raft has its row, and every test and defect that it names exists."""
+"""tests/raft/traps.md: every known trap of Raft has its row, and every test and defect that it names exists."""
 
 import itertools
 import re
 
 from check_base import Problem
 
-TABLE = "docs/development/raft_traps.md"
+TABLE = "tests/raft/traps.md"
 TRAPS = 51
 # Their guards are of storage, the codec or the shell: no defect of raft/core removes them.
 OUTSIDE_THE_CORE = {26, 33, 38, 42, 43, 44, 47, 48, 49, 51}

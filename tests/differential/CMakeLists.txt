@@ -1,4 +1,4 @@
-# varve against real Kafka and RabbitMQ: docs/development/process-tests.md
+# varve against real Kafka and RabbitMQ: tests/differential/README.md
 varve_pytest(differential.kafka_test kafka_test.py LABELS differential TIMEOUT 1800)
 varve_pytest(differential.rabbitmq_test rabbitmq_test.py LABELS differential TIMEOUT 1800)
 # This one needs neither of them.

@@ -1,4 +1,4 @@
-# Histories of what clients saw, and the checker that judges them (docs/development/history.md). Without gRPC.
+# Histories of what clients saw, and the checker that judges them (tests/history/README.md). Without gRPC.
 varve_library(varve_history
   FOLDERS .
   DEPS varve_common

@@ -1,4 +1,4 @@
-// Checker: what a history proves wrong about the log (docs/development/history.md has the
+// Checker: what a history proves wrong about the log (tests/history/README.md has the
 // definitions).
 #ifndef VARVE_TESTS_HISTORY_CHECKER_H_
 #define VARVE_TESTS_HISTORY_CHECKER_H_

@@ -1,5 +1,5 @@
 // History: what clients of a run asked of the log and what they were answered
-// (docs/development/history.md).
+// (tests/history/README.md).
 #ifndef VARVE_TESTS_HISTORY_HISTORY_H_
 #define VARVE_TESTS_HISTORY_HISTORY_H_
 

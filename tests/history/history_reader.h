@@ -13,7 +13,7 @@ namespace varve::history {
 inline constexpr size_t kMaxLineBytes = 16 * 1024 * 1024;
 inline constexpr size_t kMaxKeys = 100'000;
 
-// The input is hostile: whatever is not exactly docs/development/history.md is an InvalidArgument
+// The input is hostile: whatever is not exactly tests/history/README.md is an InvalidArgument
 // error that names the line, and nothing is allocated that the bytes read so far do not justify.
 // What was sent and has no outcome becomes a produce of unknown outcome. Checks, too, that each
 // transaction has one end, that values are unique per key, numbers unique per process, and that the

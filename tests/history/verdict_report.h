@@ -10,7 +10,7 @@
 namespace varve::history {
 
 void WriteTable(const History& history, const Verdict& verdict, std::ostream& out);
-// One object; docs/development/history.md names its keys.
+// One object; tests/history/README.md names its keys.
 void WriteJson(const History& history, const Verdict& verdict, std::ostream& out);
 
 }  // namespace varve::history

@@ -54,7 +54,7 @@ varve_script_test(cluster_status_test LABELS process TIMEOUT 120 COMMAND python3
   ${CMAKE_CURRENT_SOURCE_DIR}/cluster_status_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   ${CMAKE_BINARY_DIR}/tmp/cluster_status)
 
-# A load whose clients write down what they saw (docs/development/history.md).
+# A load whose clients write down what they saw (tests/history/README.md).
 varve_library(varve_history_recorder COLD
   FOLDERS recorder
   DEPS varve::client varve_history nlohmann_json::nlohmann_json)

@@ -1,5 +1,5 @@
 """Three real brokers: they form a cluster, leaders are killed under a recorded load, and then all brokers at once.
-Every write is acknowledged, the checker of histories finds nothing wrong (docs/development/history.md), and the stopped replicas
+Every write is acknowledged, the checker of histories finds nothing wrong (tests/history/README.md), and the stopped replicas
 hold equal sequences of entries."""
 import json
 import os

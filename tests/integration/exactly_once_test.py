@@ -2,7 +2,7 @@
 topic to another while they, and three real brokers, are killed and frozen, and leaders are handed over. At
 the end the output is the input, record by record and in order, and a reader of committed records has seen just
 that all along. Meanwhile money goes from account to account, which leaves the sum of all accounts as it was; and
-recorded producers, plain ones and ones of transactions, write what the checker of histories judges (docs/development/history.md).
+recorded producers, plain ones and ones of transactions, write what the checker of histories judges (tests/history/README.md).
 The stopped replicas must hold equal sequences of entries.
 
 VARVE_SLOW=1 runs for ten minutes."""

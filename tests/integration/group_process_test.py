@@ -1,6 +1,6 @@
 """A group on three real brokers: leaders, coordinators, members and producers are killed. Every record is in the log
 once, or not at all when its producer died without an answer, and is delivered; no committed offset goes back, but for
-those of a second group, by resets alone. The checker of histories judges (docs/development/history.md), and the stopped replicas must
+those of a second group, by resets alone. The checker of histories judges (tests/history/README.md), and the stopped replicas must
 hold equal sequences of entries.
 
 VARVE_SLOW=1 runs for ten minutes."""

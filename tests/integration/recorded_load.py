@@ -1,4 +1,4 @@
-"""A load of varve-history-record on a topic, and the judge of what its clients saw (docs/development/history.md)."""
+"""A load of varve-history-record on a topic, and the judge of what its clients saw (tests/history/README.md)."""
 import json
 import subprocess
 import threading

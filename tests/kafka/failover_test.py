@@ -1,7 +1,7 @@
 """Debian's three Kafka clients on three brokers, while a leader and the coordinators are killed.
 
 The clients record what they sent and saw, and the history checker judges it
-(docs/development/history.md).
+(tests/history/README.md).
 """
 import collections
 import concurrent.futures

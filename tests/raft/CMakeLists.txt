@@ -1,4 +1,4 @@
-# Scenarios as text (docs/development/raft_script.md). The program is built with the tests and not installed.
+# Scenarios as text (tests/raft/script/README.md). The program is built with the tests and not installed.
 varve_library(varve_raft_script COLD FOLDERS script DEPS varve_raft_test_support nlohmann_json::nlohmann_json)
 add_executable(varve-raft-script script/main.cc)
 target_link_libraries(varve-raft-script PRIVATE varve_raft_script GTest::gtest)
@@ -15,7 +15,7 @@ if(VARVE_PLANTED_DEFECTS)
   list(APPEND raft_sources raft_traps_test.cc)
   set(traps DEPS varve_raft_defect_names NEEDS raft_core_test
     DEFINES VARVE_RAFT_CORE_TEST="$<TARGET_FILE:raft_core_test>"
-      VARVE_RAFT_TRAPS="${CMAKE_SOURCE_DIR}/docs/development/raft_traps.md")
+      VARVE_RAFT_TRAPS="${CMAKE_SOURCE_DIR}/tests/raft/traps.md")
 endif()
 varve_test(raft_test ${traps}
   FOLDERS shell SOURCES ${raft_sources}

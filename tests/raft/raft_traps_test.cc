@@ -1,4 +1,4 @@
-// docs/development/raft_traps.md as a test: with the guard of a trap removed (a defect of
+// tests/raft/traps.md as a test: with the guard of a trap removed (a defect of
 // raft/core/defect.h that its row names), a test that its row names fails; and each of those tests
 // fails with one of them.
 //

@@ -175,7 +175,7 @@ int Main(int argc, char** argv) {
   Options options;
   CLI::App app(
       "Loads a topic until standard input ends, reads it once more, and writes down what its "
-      "clients saw (docs/development/history.md). Counters go to standard output, a JSON object "
+      "clients saw (tests/history/README.md). Counters go to standard output, a JSON object "
       "every 100 ms.");
   app.add_option("--server", options.servers, "host:port of brokers")->required()->delimiter(',');
   app.add_option("--topic", options.topic, "An existing topic without retention")->required();

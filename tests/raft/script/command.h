@@ -1,4 +1,4 @@
-// One line of a Raft script, taken apart. docs/development/raft_script.md gives the grammar.
+// One line of a Raft script, taken apart. tests/raft/script/README.md gives the grammar.
 #ifndef VARVE_TESTS_RAFT_SCRIPT_COMMAND_H_
 #define VARVE_TESTS_RAFT_SCRIPT_COMMAND_H_
 

@@ -1,4 +1,4 @@
-// varve-raft-script: runs the Raft script on standard input. docs/development/raft_script.md.
+// varve-raft-script: runs the Raft script on standard input. tests/raft/script/README.md.
 #include <iostream>
 
 #include "tests/raft/script/script.h"

@@ -1,5 +1,5 @@
 // Runs Raft scripts: commands in, one line of JSON for each out. Equal scripts give equal output.
-// docs/development/raft_script.md gives the grammar.
+// tests/raft/script/README.md gives the grammar.
 #ifndef VARVE_TESTS_RAFT_SCRIPT_SCRIPT_H_
 #define VARVE_TESTS_RAFT_SCRIPT_SCRIPT_H_
 

@@ -1,5 +1,5 @@
 // What a Raft script shows after a command: one line of JSON whose field names and order are the
-// ones that docs/development/raft_script.md gives.
+// ones that tests/raft/script/README.md gives.
 #ifndef VARVE_TESTS_RAFT_SCRIPT_SNAPSHOT_H_
 #define VARVE_TESTS_RAFT_SCRIPT_SNAPSHOT_H_
 

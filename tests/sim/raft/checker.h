@@ -1,6 +1,6 @@
 // What checkers see of a run, and the base of all of them. One small class per family of
-// invariants; their numbers (I1, ..., L4) are those of docs/development/testing.md, "The Raft
-// simulator". Checkers are incremental: each looks only at what the last event changed.
+// invariants; their numbers (I1, ..., L4) are those of tests/sim/README.md, "The invariants of
+// Raft". Checkers are incremental: each looks only at what the last event changed.
 #ifndef VARVE_TESTS_SIM_RAFT_CHECKER_H_
 #define VARVE_TESTS_SIM_RAFT_CHECKER_H_
 

@@ -1,6 +1,6 @@
 // Every planted defect is caught. From seed 1 on, or from one that is known to notice it where the
 // first does after minutes; VARVE_SLOW=1 begins where VARVE_SEED says. Prints the table of defects
-// for docs/development/testing.md.
+// for tests/sim/README.md.
 #include <gtest/gtest.h>
 
 #include <cstdio>

@@ -1,6 +1,5 @@
 // Why a commit whose trailer nobody looks at is never seen by the fault campaign: every byte that
-// recovery takes from a commit has another checksum. docs/development/testing.md, "The storage
-// fault campaign".
+// recovery takes from a commit has another checksum. See README.md in this folder.
 #include <gtest/gtest.h>
 
 #include "common/base/limits.h"
