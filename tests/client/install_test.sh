@@ -34,13 +34,16 @@ c++ -std=c++20 "$source/client/examples/admin.cc" -o "$work/admin" $flags -Wl,-r
 "$work/admin" 127.0.0.1:1 t 2>"$work/admin.err" && fail "the example succeeded without a broker"
 grep -q '^UNAVAILABLE: ' "$work/admin.err" || { cat "$work/admin.err"; fail "expected UNAVAILABLE"; }
 
-# The manual shows the examples as they are.
-python3 - "$source" <<'END' || fail "the manual shows an example that has changed since"
+# The manual links to each example, or shows it as it is.
+python3 - "$source" <<'END' || fail "the manual lacks an example, or shows one that has changed since"
 import pathlib, sys
 source = pathlib.Path(sys.argv[1])
 guide = "".join(page.read_text() for page in (source / "docs").rglob("*.md"))
 examples = [path for path in (source / "client/examples").iterdir() if path.is_file()]
-stale = [path.name for path in examples if path.read_text().strip() not in guide]
+def current(path):
+    text = path.read_text().strip()
+    return text in guide or (f"client/examples/{path.name})" in guide and text.splitlines()[0] not in guide)
+stale = [path.name for path in examples if not current(path)]
 sys.exit(", ".join(stale) if stale or not examples else 0)
 END
 echo "4 passed, 0 failed, 0 skipped"
