@@ -15,7 +15,9 @@ GROWING = (*(f"{scenario}: cpu_seconds" for scenario in SCENARIOS), "heap MB")
 
 def simulate(bench: Bench, partitions: int) -> Figures:
     program = bench.built("tests/sim/scale/varve-scale-sim")
-    sizes = ["--partitions", str(partitions // 20 if bench.tiny else partitions)]
+    sizes = ["--partitions", str(partitions)]
+    if bench.tiny:
+        sizes = ["--partitions", str(partitions // 10), "--brokers", "20", "--restart", "2"]
     done = subprocess.run([program, *sizes], capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise BenchmarkError(done.stderr.strip())
