@@ -70,11 +70,14 @@ if(VARVE_GRPC)
   varve_library(varve_server_management COLD FOLDERS listeners/management DEPS varve_definitions varve_server
     PRIVATE_DEPS PkgConfig::RE2 absl::time)
 
-  # The web console: its files, and the bridge from HTTP to the gRPC methods of any broker.
+  # Takes a client's unary call to the brokers that can answer it.
+  varve_library(varve_server_forward COLD FOLDERS listeners/forward DEPS varve_server_rpc)
+
+  # The web console's files, and the bridges from HTTP to the gRPC methods.
   include(${CMAKE_SOURCE_DIR}/cmake/VarveConsole.cmake)
   varve_library(varve_server_console COLD
     FOLDERS listeners/console
-    DEPS varve_server_http varve_server_rpc
+    DEPS varve_server_http varve_server_forward
     PRIVATE_DEPS varve_server_management varve_console_assets varve_value nlohmann_json::nlohmann_json)
 
   # The process varved.

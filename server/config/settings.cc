@@ -50,8 +50,8 @@ constexpr auto kSettings = std::to_array<Setting>({
     {.key = "http.console",
      .type = SettingType::kFlag,
      .initial = "true",
-     .description = "Whether the HTTP port serves the web console and RabbitMQ's management API, "
-                    "which can do what a client can."},
+     .description = "Whether the HTTP port serves the web console, the JSON API and RabbitMQ's "
+                    "management API, which can do what a client can."},
     {.key = "http.allowed_hosts",
      .type = SettingType::kList,
      .initial = "",

@@ -32,6 +32,7 @@ constexpr HttpRouteRow kHttpRoutes[] = {
     {"/admin/fold", false, Operation::kDescribe},
     {"/admin/peers", false, Operation::kDescribe},
     {"/api", false, Operation::kNone},  // all paths below it, and the rows of the methods they call
+    {"/v1", false, Operation::kNone},   // likewise
     {"/console/api/call", false, Operation::kNone},  // and the method's row in rpc_table.cc
     {"/console/api/decode", false, Operation::kNone},
     {"/console/api/health", false, Operation::kDescribe},
@@ -159,14 +160,15 @@ HttpAccessCheck MakeHttpAccessCheck(const Config& config, const AdminView& view)
   };
 }
 
-std::unique_ptr<Console> MakeConsole(const Config& config, const AdminView& view) {
+std::unique_ptr<Console> MakeConsole(const Config& config, const AdminView& view,
+                                     BrokerCalls& calls) {
   const auto admit = [access = HttpAccess(config, view)](
                          const std::string& path,
                          const HttpCaller& caller) -> absl::StatusOr<RequestContext> {
     if (const HttpRouteRow* row = FindHttpRoute(path)) return access.Admit(row->on_cluster, caller);
     return MakeError(Reason::INVALID_REQUEST, "the console has no path ", QuoteText(path));
   };
-  return Console::Create({view.files, view.data_dir, AllowedHosts(config), admit});
+  return Console::Create({calls, view.files, view.data_dir, AllowedHosts(config), admit});
 }
 
 }  // namespace varve::server

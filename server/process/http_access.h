@@ -14,8 +14,9 @@ namespace varve::server {
 // It refuses a page that has no row in its table of rights, also with authentication off, so that
 // the first test of a new page fails. `view` must outlive the result.
 HttpAccessCheck MakeHttpAccessCheck(const Config& config, const AdminView& view);
-// A console whose API has its rows in the same table. `view` must outlive the result.
-std::unique_ptr<Console> MakeConsole(const Config& config, const AdminView& view);
+// A console whose API has its rows in the same table. `view` and `calls` must outlive it.
+std::unique_ptr<Console> MakeConsole(const Config& config, const AdminView& view,
+                                     BrokerCalls& calls);
 
 }  // namespace varve::server
 

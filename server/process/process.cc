@@ -83,6 +83,7 @@ BrokerProcess::BrokerProcess(Config config, std::string ready_file, std::functio
 BrokerProcess::~BrokerProcess() {
   // Pages may be looking at the broker.
   if (console_ != nullptr) console_->Stop();
+  calls_->Stop();
   http_.reset();
   kafka_.listener.reset();
   amqp_.listener.reset();
@@ -186,7 +187,7 @@ absl::Status BrokerProcess::AsOperatorsError(const absl::Status& status) {
 
 absl::Status BrokerProcess::OpenHttp() {
   const HostPort address = config_.Address("http.address");
-  console_ = MakeConsole(config_, view_);
+  console_ = MakeConsole(config_, view_, *calls_);
   HttpApplication* console = config_.Flag("http.console") ? console_.get() : nullptr;
   VARVE_ASSIGN_OR_RETURN(http_,
                          HttpServer::Start({.host = address.host,
@@ -212,7 +213,8 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> BrokerProcess::StartGrpc(
                             .security = broker_->services().security_service,
                             .queues = broker_->services().queues,
                             .backup = broker_->services().backup,
-                            .external = external},
+                            .external = external,
+                            .forwarder = calls_.get()},
                            broker_->service(), broker_->groups(), broker_->transactions(),
                            broker_->gate(), broker_->workers(), RealClock(), *timers_);
 }
@@ -382,7 +384,8 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
   VARVE_RETURN_IF_ERROR(OpenPeerDoor());
   VARVE_RETURN_IF_ERROR(OpenBroker());
   VARVE_ASSIGN_OR_RETURN(grpc_, StartGrpc(FormatHostPort(address.host, address.port), nullptr));
-  console_->Attach(*broker_, grpc_->local_calls(), tls_.get(), ClientAddress());
+  console_->SetOwnAddress(ClientAddress());
+  calls_->Attach(*broker_, grpc_->local_calls(), tls_.get(), *timers_);
   VARVE_RETURN_IF_ERROR(OpenKafka());
   VARVE_RETURN_IF_ERROR(OpenExternalGrpc());
   VARVE_RETURN_IF_ERROR(OpenAmqp());

@@ -19,6 +19,7 @@
 #include "server/config/config.h"
 #include "server/controller/formation.h"
 #include "server/listeners/console/console.h"
+#include "server/listeners/forward/broker_calls.h"
 #include "server/listeners/grpc/grpc_server.h"
 #include "server/listeners/http/http_server.h"
 #include "server/listeners/peer/peer_client.h"
@@ -133,6 +134,7 @@ class BrokerProcess {
   std::unique_ptr<ObjectStore> object_store_;  // null: no backup
   bool joined_ = false;                        // this start has found a cluster to join
   AdminView view_;
+  const std::unique_ptr<BrokerCalls> calls_ = BrokerCalls::Create();
   std::unique_ptr<Console> console_;  // answers other brokers also if http.console is false
   Executor* peer_loop_ = nullptr;
   std::unique_ptr<PeerDoor> peer_door_;

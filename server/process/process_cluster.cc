@@ -35,7 +35,7 @@ absl::Status BrokerProcess::OpenPeerDoor() {
                                                       .tls = tls_.get(),
                                                       .relay_threads = RelayThreads(),
                                                       .queue_inbox = queue_link_->inbox(),
-                                                      .console = &console_->peer_service()}));
+                                                      .console = &calls_->peer_service()}));
   executors_.peers = AddExecutor("peers");
   peer_client_ = NewPeerClient(*peer_loop_, tls_.get(), peer_door_->threads());
   return absl::OkStatus();

@@ -2,18 +2,18 @@
 
 #include <algorithm>
 #include <limits>
-#include <optional>
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/base/limits.h"
 #include "common/base/text.h"
-#include "common/base/units.h"
 #include "server/listeners/console/assets.h"
 #include "server/listeners/console/console_reports.h"
 #include "server/listeners/console/console_router.h"
+#include "server/listeners/console/counter_sample.h"
+#include "server/listeners/console/json_api.h"
 #include "server/listeners/console/json_mapping.h"
 #include "server/listeners/console/management_backend.h"
+#include "server/listeners/console/request_input.h"
 #include "server/listeners/http/browser_policy.h"
 #include "server/listeners/http/http_status.h"
 
@@ -21,8 +21,6 @@ namespace varve::server {
 namespace {
 
 constexpr std::string_view kApiPrefix = "/console/api/";
-// A record of the default maximum size fits, in base64.
-constexpr size_t kMaxConsoleBodyBytes = 2 * limits::kMiB;
 constexpr uint64_t kDefaultCallMs = 5'000;
 constexpr uint64_t kLongestCallMs = 60'000;
 
@@ -57,53 +55,25 @@ HttpResponse MethodNotAllowed(const std::string& allowed) {
           .headers = {{"Allow", allowed}}};
 }
 
-std::string_view Parameter(const HttpRequest& request, const std::string& name) {
-  const auto found = request.query.find(name);
-  return found == request.query.end() ? std::string_view() : std::string_view(found->second);
-}
-
-absl::StatusOr<uint64_t> NumberParameter(const HttpRequest& request, const std::string& name,
-                                         uint64_t absent, uint64_t most) {
-  if (!request.query.contains(name)) return absent;
-  const std::optional<uint64_t> number = units::ParseCount(Parameter(request, name));
-  if (number && *number <= most) return *number;
-  return MakeError(Reason::INVALID_REQUEST, name, " must be a number from 0 to ", most);
-}
-
-absl::StatusOr<std::string> ReadRequestBody(const HttpRequest& request) {
-  const std::optional<uint64_t> length = units::ParseCount(request.caller.Header("content-length"));
-  if (!length || request.caller.headers.contains("transfer-encoding"))
-    return MakeError(Reason::INVALID_REQUEST, "the request needs a Content-Length");
-  if (*length > kMaxConsoleBodyBytes)
-    return MakeError(Reason::REQUEST_TOO_LARGE, "the request has ", *length,
-                     " bytes, and the console's limit is ", kMaxConsoleBodyBytes);
-  std::optional<std::string> body = request.read_body(*length);
-  if (!body) return MakeError(Reason::INVALID_REQUEST, "the request's body did not arrive in time");
-  return *std::move(body);
-}
-
 class ConsoleImpl final : public Console {
  public:
   explicit ConsoleImpl(ConsoleOptions options)
-      : options_(std::move(options)),
-        policy_(options_.allowed_hosts),
-        target_(options_.files, options_.data_dir) {}
+      : options_(std::move(options)), policy_(options_.allowed_hosts) {
+    options_.calls.AddMethod(kSampleMethod, [&files = options_.files, dir = options_.data_dir](
+                                                Broker& broker, const RequestContext& caller) {
+      return SampleCounters(broker, caller, files, dir);
+    });
+  }
 
-  RawService& peer_service() override { return target_.peer_service(); }
-  void Attach(Broker& broker, LocalCalls& calls, const CertificateStore* tls,
-              std::string address) override {
-    router_.Attach(broker, tls, std::move(address));
-    target_.Attach(broker, calls);
-  }
-  void Stop() override {
-    router_.Stop();
-    target_.Detach();
-  }
+  void SetOwnAddress(std::string address) override { router_.SetOwnAddress(std::move(address)); }
+  void Stop() override { router_.Stop(); }
 
   [[nodiscard]] bool Owns(std::string_view path) const override {
-    return path == "/" || path.starts_with("/console/") || management::IsManagementPath(path);
+    return path == "/" || path.starts_with("/console/") || JsonApi::Owns(path) ||
+           management::IsManagementPath(path);
   }
   HttpResponse Answer(const HttpRequest& request) override {
+    if (JsonApi::Owns(request.path)) return json_api_.Answer(request);
     if (management::IsManagementPath(request.path))
       return WithBrowserHeaders(AnswerManagement(request));
     if (!request.path.starts_with(kApiPrefix)) return WithBrowserHeaders(AnswerFile(request));
@@ -111,6 +81,7 @@ class ConsoleImpl final : public Console {
     return WithBrowserHeaders(JsonResponse(AnswerApi(request)));
   }
   [[nodiscard]] HttpResponse Busy(std::string_view path) const override {
+    if (JsonApi::Owns(path)) return JsonApi::Busy();
     if (management::IsManagementPath(path))
       return WithBrowserHeaders(management::ErrorAnswer(
           MakeError(Reason::OVERLOADED, "the HTTP port has too many requests")));
@@ -127,8 +98,8 @@ class ConsoleImpl final : public Console {
 
   const ConsoleOptions options_;
   const BrowserPolicy policy_;
-  ConsoleTarget target_;
-  ConsoleRouter router_{target_};
+  ConsoleRouter router_{options_.calls};
+  JsonApi json_api_{options_, policy_};
   // The bodies and sorted lists of the management API together get the memory of one client.
   const ClientRef management_client_ = std::make_shared<ClientShare>();
 };
@@ -152,7 +123,7 @@ absl::StatusOr<std::string> ConsoleImpl::AnswerApi(const HttpRequest& request) {
   const std::string_view name = std::string_view(request.path).substr(kApiPrefix.size());
   if (name == "health") return ReportHealth(router_, caller);
   if (name == "samples") return ReportSamples(router_, caller);
-  if (name == "decode") return ReportValues(Parameter(request, "format"), body);
+  if (name == "decode") return ReportValues(QueryParameter(request, "format"), body);
   return CallMethod(request, caller, body);
 }
 
@@ -172,7 +143,7 @@ HttpResponse ConsoleImpl::AnswerManagement(const HttpRequest& request) {
 absl::StatusOr<std::string> ConsoleImpl::CallMethod(const HttpRequest& request,
                                                     const RequestContext& caller,
                                                     const std::string& body) {
-  const std::string_view name = Parameter(request, "method");
+  const std::string_view name = QueryParameter(request, "method");
   VARVE_ASSIGN_OR_RETURN(const google::protobuf::MethodDescriptor* method, FindUnaryMethod(name));
   VARVE_ASSIGN_OR_RETURN(const uint64_t node,
                          NumberParameter(request, "node", 0, std::numeric_limits<uint32_t>::max()));

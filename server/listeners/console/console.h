@@ -1,5 +1,5 @@
-// Console: the web console's files, its API, and RabbitMQ's management API on the HTTP port
-// (docs/internals/console.md).
+// Console: the web console's files, its API, the JSON API and RabbitMQ's management API on the
+// HTTP port (docs/internals/console.md).
 #ifndef VARVE_SERVER_LISTENERS_CONSOLE_CONSOLE_H_
 #define VARVE_SERVER_LISTENERS_CONSOLE_CONSOLE_H_
 
@@ -14,12 +14,10 @@
 
 namespace varve::server {
 
-class Broker;
-class CertificateStore;
-class LocalCalls;
-class RawService;
+class BrokerCalls;
 
 struct ConsoleOptions {
+  BrokerCalls& calls;
   FileSystem& files;
   std::string data_dir;
   std::string allowed_hosts;  // as BrowserPolicy takes them
@@ -27,17 +25,13 @@ struct ConsoleOptions {
   std::function<absl::StatusOr<RequestContext>(const std::string& path, const HttpCaller&)> admit;
 };
 
-// It must outlive the HTTP server and the peer port. Thread-safe.
+// It must outlive the HTTP server. Thread-safe.
 class Console : public HttpApplication {
  public:
   static std::unique_ptr<Console> Create(ConsoleOptions options);
 
-  // Answers the calls of other brokers' consoles on the peer port.
-  virtual RawService& peer_service() = 0;
-  // The API answers STARTING before this. The arguments must live until Stop has returned and the
-  // HTTP server has ended. `tls` may be null. `address` is that of this broker's gRPC port.
-  virtual void Attach(Broker& broker, LocalCalls& calls, const CertificateStore* tls,
-                      std::string address) = 0;
+  // The address of this broker's gRPC port.
+  virtual void SetOwnAddress(std::string address) = 0;
   // Refuses further calls, and makes the HTTP server's threads give up those under way.
   virtual void Stop() = 0;
 };

@@ -10,6 +10,7 @@
 #include "common/base/findings.h"
 #include "common/value/value_format.h"
 #include "server/api/gate.h"
+#include "server/listeners/console/counter_sample.h"
 #include "server/listeners/console/json_mapping.h"
 #include "server/listeners/grpc/request_decoder.h"
 #include "varve/v1/cluster.pb.h"

@@ -1,9 +1,8 @@
-// ConsoleRouter: takes a call of the console to any broker of the cluster.
+// ConsoleRouter: makes the console's calls, and waits for their answers.
 #ifndef VARVE_SERVER_LISTENERS_CONSOLE_CONSOLE_ROUTER_H_
 #define VARVE_SERVER_LISTENERS_CONSOLE_CONSOLE_ROUTER_H_
 
 #include <atomic>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <span>
@@ -14,22 +13,18 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/types.h"
-#include "server/listeners/console/console_target.h"
+#include "server/listeners/forward/broker_calls.h"
 
 namespace varve::server {
 
-class CertificateStore;
-
-// Other brokers are reached through their peer ports, where this broker vouches for the caller's
-// identity. Thread-safe.
+// Thread-safe.
 class ConsoleRouter {
  public:
   using Answer = absl::StatusOr<std::string>;
 
-  // `target` must outlive this object.
-  explicit ConsoleRouter(ConsoleTarget& target) : target_(target) {}
-  // Calls fail with STARTING before this. The arguments must outlive every call; `tls` may be null.
-  void Attach(Broker& broker, const CertificateStore* tls, std::string address);
+  // `calls` must outlive this object.
+  explicit ConsoleRouter(BrokerCalls& calls) : calls_(calls) {}
+  void SetOwnAddress(std::string address);
   // Of this broker's gRPC port. GetCluster omits it unless it is advertised.
   std::string own_address();
   // Ends the calls under way soon, and every later one.
@@ -47,25 +42,22 @@ class ConsoleRouter {
   // CallEach for several requests to this broker.
   std::vector<Answer> CallHere(std::string_view method, std::span<const std::string> requests,
                                const RequestContext& caller, Nanos timeout);
-  // Null before Attach.
-  Broker* broker() { return broker_.load(); }
+  // Null while the broker starts.
+  Broker* broker() { return calls_.broker(); }
 
  private:
   struct Pending;
+  Pending Begin(NodeId node, std::string_view method, const std::string& request,
+                RequestContext caller, Nanos timeout);
   std::vector<Answer> AwaitAll(std::vector<Pending>& calls);
-  void Begin(Pending& call, std::string_view method, const std::string& request);
-  void BeginRemote(Pending& call, Broker& broker, std::string_view method,
-                   const std::string& request);
   Answer Await(Pending& call);
-  std::shared_ptr<grpc::Channel> ChannelTo(NodeId node, const std::string& address);
 
-  ConsoleTarget& target_;
-  std::atomic<Broker*> broker_{nullptr};
+  BrokerCalls& calls_;
+  // All of the console together gets the memory and the workers' time of one client.
+  const ClientRef client_ = std::make_shared<ClientShare>();
   std::atomic<bool> stopped_{false};
-  std::mutex mutex_;  // guards the three below
-  const CertificateStore* tls_ = nullptr;
+  std::mutex mutex_;  // guards own_address_
   std::string own_address_;
-  std::map<NodeId, std::pair<std::string, std::shared_ptr<grpc::Channel>>> channels_;
 };
 
 }  // namespace varve::server

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <string_view>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_replace.h"
 #include "common/base/host_port.h"
 #include "common/base/limits.h"
@@ -17,6 +18,7 @@ namespace {
 
 // Version 00 has 55 characters; later versions may append fields.
 constexpr size_t kMaxTraceparentBytes = 256;
+constexpr Nanos kLongestBackupCall = kSecond * 24 * 3600;
 
 std::string_view MetadataValue(const grpc::CallbackServerContext& call, const char* name) {
   const auto at = call.client_metadata().find(name);
@@ -70,6 +72,29 @@ ClientRef ClientShares::Of(const std::string& peer) {
   return share;
 }
 
+// The gate refuses an id that is too long.
+void SetClientMetadata(std::string_view client_id, std::string_view trace,
+                       RequestContext* context) {
+  context->client_id = client_id.size() > limits::kMaxClientIdBytes
+                           ? std::string(client_id)
+                           : ToValidUtf8(client_id, limits::kMaxClientIdBytes);
+  if (trace.size() <= kMaxTraceparentBytes && EscapeText(trace) == trace) context->trace = trace;
+}
+
+absl::StatusOr<bool> AsksForForwarding(const grpc::CallbackServerContext& call) {
+  const std::string_view value = MetadataValue(call, "varve-forward");
+  if (value.empty() || absl::EqualsIgnoreCase(ToAbsl(value), "false")) return false;
+  if (absl::EqualsIgnoreCase(ToAbsl(value), "true")) return true;
+  return MakeError(Reason::INVALID_REQUEST, "the metadata varve-forward is ", QuoteText(value, 64),
+                   ", but must be true or false");
+}
+
+Nanos LongestCall(Rpc rpc) {
+  const bool moves_backup = rpc == Rpc::kCreateRestorePoint || rpc == Rpc::kVerifyRestorePoint ||
+                            rpc == Rpc::kRestoreTopic;
+  return moves_backup ? kLongestBackupCall : kDefaultDeadline;
+}
+
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts) {
   RequestContext context;
   context.listener = "grpc";
@@ -83,13 +108,8 @@ RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorPart
   const auto nanos = std::chrono::duration_cast<std::chrono::nanoseconds>(left).count();
   // No deadline is one of centuries.
   context.deadline = parts.clock.Now() + std::min<Nanos>(nanos, kDefaultDeadline);
-  // HTTP/2 lets any bytes through in metadata. The gate refuses an id that is too long.
-  const std::string_view id = MetadataValue(call, "varve-client-id");
-  context.client_id = id.size() > limits::kMaxClientIdBytes
-                          ? std::string(id)
-                          : ToValidUtf8(id, limits::kMaxClientIdBytes);
-  const std::string_view trace = MetadataValue(call, "traceparent");
-  if (trace.size() <= kMaxTraceparentBytes && EscapeText(trace) == trace) context.trace = trace;
+  SetClientMetadata(MetadataValue(call, "varve-client-id"), MetadataValue(call, "traceparent"),
+                    &context);
   IdentifyCaller(call, parts, context);
   return context;
 }

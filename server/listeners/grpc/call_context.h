@@ -9,6 +9,7 @@
 #include <mutex>
 #include <set>
 #include <string>
+#include <string_view>
 #include <unordered_map>
 
 #include "common/env/executor.h"
@@ -24,6 +25,7 @@ namespace varve::server {
 
 class CallLogins;
 class ExternalRewriter;
+class Forwarder;
 class LocalCalls;
 
 // A unary call without a deadline gets this one; a stream may live this long at a time without any.
@@ -91,7 +93,15 @@ struct DoorParts {
   const CallLogins* logins = nullptr;          // null without TLS and authentication
   LocalCalls* local_calls = nullptr;           // every unary method is added to it
   const ExternalRewriter* external = nullptr;  // null on the main listener
+  Forwarder* forwarder = nullptr;              // null: this broker answers every call itself
 };
+
+// Takes the values of varve-client-id and traceparent, which may be any bytes.
+void SetClientMetadata(std::string_view client_id, std::string_view trace, RequestContext* context);
+// Whether the call has the metadata "varve-forward: true". INVALID_REQUEST for an unknown value.
+absl::StatusOr<bool> AsksForForwarding(const grpc::CallbackServerContext& call);
+// The longest time that a unary call of this method may take.
+Nanos LongestCall(Rpc rpc);
 
 RequestContext ContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts);
 // The same, with UsedRights.

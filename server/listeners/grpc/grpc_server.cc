@@ -117,6 +117,7 @@ absl::Status GrpcServerImpl::OpenPort(const GrpcServerOptions& options,
 
 absl::Status GrpcServerImpl::Listen(const GrpcServerOptions& options) {
   parts_.external = options.external;
+  parts_.forwarder = options.forwarder;
   grpc::ServerBuilder builder;
   VARVE_RETURN_IF_ERROR(OpenPort(options, builder));
   Register(builder, *api_);

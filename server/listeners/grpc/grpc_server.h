@@ -19,6 +19,7 @@ namespace varve::server {
 
 class CertificateStore;
 class ExternalRewriter;
+class Forwarder;
 class LocalCalls;
 class BackupService;
 class SecurityService;
@@ -35,6 +36,8 @@ struct GrpcServerOptions {
   BackupService* backup = nullptr;           // null: varve.v1.BackupService is not served
   // Makes this the external listener. It must outlive the server.
   const ExternalRewriter* external = nullptr;
+  // For calls with varve-forward. It must outlive the server. Null: there are no other brokers.
+  Forwarder* forwarder = nullptr;
 };
 
 // Everything here is gRPC's callback API: its threads parse, copy and hand over, and never wait.
@@ -53,7 +56,7 @@ class GrpcServer {
                                                            const Clock& clock, Executor& timers);
   virtual ~GrpcServer() = default;
   [[nodiscard]] virtual int port() const = 0;
-  // The unary methods, for the console. Shutdown closes it.
+  // The unary methods, for BrokerCalls. Shutdown closes it.
   virtual LocalCalls& local_calls() = 0;
   // What grpc.health.v1 answers: "" is the process, "varve.v1.LogService" and "ready" follow this.
   virtual void SetServing(bool serving) = 0;

@@ -12,14 +12,15 @@ void LocalCalls::Add(const DoorParts& parts, const UnaryMethod& method) {
   methods_[RowOf(method.rpc).method] = {&parts, &method};
 }
 
-void LocalCalls::Call(std::string_view method, RequestContext context, const std::string& request,
-                      Done done) {
+void LocalCalls::Call(std::string_view method, RequestContext context, Reach reach,
+                      const std::string& request, Done done) {
   const auto found = methods_.find(method);
   if (found == methods_.end())
     return done(MakeError(Reason::UNSUPPORTED_FEATURE, "there is no method ", QuoteText(method)));
   const std::shared_ptr<Cancellation> call = context.cancellation;
   if (!Enter(call)) return done(MakeError(Reason::SHUTTING_DOWN, "this broker is stopping"));
-  UnaryCall::BeginLocal(*found->second.parts, *found->second.method, std::move(context), request,
+  UnaryCall::BeginLocal(*found->second.parts, *found->second.method, std::move(context), reach,
+                        request,
                         [this, call, done = std::move(done)](absl::StatusOr<std::string> reply) {
                           done(std::move(reply));
                           Leave(call);

@@ -3,6 +3,7 @@
 #define VARVE_SERVER_LISTENERS_GRPC_LOCAL_CALLS_H_
 
 #include <condition_variable>
+#include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
@@ -19,6 +20,12 @@ namespace varve::server {
 struct DoorParts;
 struct UnaryMethod;
 
+// Which brokers may answer a call.
+enum class Reach : uint8_t {
+  kThisBroker,  // It answers NOT_LEADER for what it does not lead.
+  kCluster,     // The Forwarder takes the call to the leaders.
+};
+
 // A call is decoded, authorised and answered by the same code as one that arrives over gRPC, but
 // the caller supplies the identity. Thread-safe once all methods have been added.
 class LocalCalls {
@@ -29,7 +36,8 @@ class LocalCalls {
   void Add(const DoorParts& parts, const UnaryMethod& method);
   // `method` is like "varve.v1.LogService/Fetch". `request` and the result are serialised messages.
   // `done` runs once, within the call or on any thread.
-  void Call(std::string_view method, RequestContext context, const std::string& request, Done done);
+  void Call(std::string_view method, RequestContext context, Reach reach,
+            const std::string& request, Done done);
   // Refuses new calls, cancels the others, and waits until they have been answered.
   void Close();
 

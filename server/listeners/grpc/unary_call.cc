@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/listeners/grpc/external_rewriter.h"
+#include "server/listeners/grpc/forwarder.h"
 #include "server/listeners/grpc/raw_service.h"
 #include "server/listeners/grpc/request_decoder.h"
 
@@ -14,17 +15,13 @@ namespace varve::server {
 namespace {
 
 constexpr Nanos kUnreadReplyTimeout = 60 * kSecond;
-constexpr std::chrono::hours kLongestBackupCall{24};
 
-// Calls that move a backup's data may take longer than others.
 RequestContext UnaryContextOf(const grpc::CallbackServerContext& call, const DoorParts& parts,
                               Rpc rpc) {
   RequestContext context = ContextOf(call, parts);
-  if (rpc == Rpc::kCreateRestorePoint || rpc == Rpc::kVerifyRestorePoint ||
-      rpc == Rpc::kRestoreTopic) {
+  if (const Nanos longest = LongestCall(rpc); longest > kDefaultDeadline) {
     const std::chrono::nanoseconds left = call.deadline() - std::chrono::system_clock::now();
-    context.deadline =
-        parts.clock.Now() + std::min<std::chrono::nanoseconds>(left, kLongestBackupCall).count();
+    context.deadline = parts.clock.Now() + std::min<Nanos>(left.count(), longest);
   }
   return context;
 }
@@ -36,6 +33,12 @@ UnaryCall* UnaryCall::Begin(const DoorParts& parts, const UnaryMethod& method,
                             grpc::ByteBuffer* reply) {
   const auto self = std::make_shared<UnaryCall>(parts, method, call, reply);
   self->self_ = self;
+  const absl::StatusOr<bool> forwards = AsksForForwarding(*call);
+  if (!forwards.ok()) {
+    self->Refuse(forwards.status());
+    return self.get();
+  }
+  if (*forwards) self->reach_ = Reach::kCluster;
   // The buffer belongs to this call, and gRPC would keep its bytes until the call is done.
   self->Decode(const_cast<grpc::ByteBuffer*>(request));
   return self.get();
@@ -52,11 +55,12 @@ UnaryCall::UnaryCall(const DoorParts& parts, const UnaryMethod& method,
       call_(call) {}
 
 void UnaryCall::BeginLocal(const DoorParts& parts, const UnaryMethod& method,
-                           RequestContext context, const std::string& request,
+                           RequestContext context, Reach reach, const std::string& request,
                            LocalCalls::Done done) {
   const auto self = std::make_shared<UnaryCall>(parts, method, std::move(context));
   const grpc::Slice bytes(request);
   self->local_request_ = grpc::ByteBuffer(&bytes, 1);
+  self->reach_ = reach;
   self->local_done_ = std::move(done);
   self->self_ = self;
   self->Decode(&self->local_request_);
@@ -95,7 +99,7 @@ void UnaryCall::Decode(grpc::ByteBuffer* request) {
   if (const auto message = NewRequest();
       DecodeRequest(*request, kCheapDecode, message.get()).ok()) {
     request->Clear();
-    return method_.invoke(std::move(context_), *message, *this);
+    return Invoke(*message);
   }
   auto memory = parts_.gate.Reserve(client_, MemoryUse::kRequests, request->Length());
   if (!memory.ok()) {
@@ -114,7 +118,22 @@ void UnaryCall::DecodeOnWorker(grpc::ByteBuffer* request) {
   request->Clear();
   memory_ = MemoryPermit();
   if (!decoded.ok()) return Refuse(decoded);
-  method_.invoke(std::move(context_), *message, *this);
+  Invoke(*message);
+}
+
+void UnaryCall::Invoke(google::protobuf::Message& request) {
+  if (reach_ == Reach::kCluster) {
+    context_.forward = true;
+    const auto done = [this](const absl::StatusOr<google::protobuf::Message*>& reply) {
+      if (!reply.ok()) return Refuse(reply.status());
+      if (parts_.external != nullptr) parts_.external->Rewrite(*reply);
+      Answer(**reply);
+    };
+    if (parts_.forwarder != nullptr &&
+        parts_.forwarder->Forward(method_.rpc, context_, request, done))
+      return;
+  }
+  method_.invoke(std::move(context_), request, *this);
 }
 
 // The reply to a request that changed something must be sent, whatever memory is left.

@@ -37,7 +37,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
             grpc::ByteBuffer* reply);
   // A call from within the process, which ends by running `done`.
   static void BeginLocal(const DoorParts& parts, const UnaryMethod& method, RequestContext context,
-                         const std::string& request, LocalCalls::Done done);
+                         Reach reach, const std::string& request, LocalCalls::Done done);
   UnaryCall(const DoorParts& parts, const UnaryMethod& method, RequestContext context);
 
   void Answer(const google::protobuf::MessageLite& reply);
@@ -49,6 +49,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
  private:
   void Decode(grpc::ByteBuffer* request);
   void DecodeOnWorker(grpc::ByteBuffer* request);
+  void Invoke(google::protobuf::Message& request);
   [[nodiscard]] std::unique_ptr<google::protobuf::Message> NewRequest() const;
   absl::Status HoldReply(size_t bytes);
   void DropUnreadReply();
@@ -57,6 +58,7 @@ class UnaryCall final : public grpc::ServerUnaryReactor,
   const DoorParts& parts_;
   const UnaryMethod& method_;
   RequestContext context_;  // until the service gets it
+  Reach reach_ = Reach::kThisBroker;
   const std::shared_ptr<Cancellation> cancellation_;
   const ClientRef client_;
   grpc::ByteBuffer* const reply_;

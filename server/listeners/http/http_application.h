@@ -17,6 +17,9 @@ inline constexpr size_t kApplicationThreads = 8;
 // Requests that are served or wait. They never take more than half of the port's connections.
 inline constexpr size_t kMaxApplicationRequests = 64;
 
+// Takes the function that makes the answer, which then runs on a thread of the application.
+using HttpResume = std::function<void(std::function<HttpResponse()>)>;
+
 struct HttpRequest {
   std::string method;
   std::string path;
@@ -27,6 +30,10 @@ struct HttpRequest {
   // a caller that has been admitted: it lifts the limits of an unknown client.
   std::function<std::optional<std::string>(size_t bytes)> read_body;
   std::string target = {};  // the path and the query as the client sent them
+  // Makes the server discard the answer, and wait for one call of the result instead. The request
+  // holds no thread meanwhile. That call may come from any thread, but must come before the server
+  // is destroyed or within Answer.
+  std::function<HttpResume()> defer = {};
 };
 
 // The server gives it threads of its own, so that the other pages answer however busy it is.

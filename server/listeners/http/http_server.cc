@@ -44,6 +44,16 @@ std::string_view TargetInHead(std::string_view head) {
 // Which threads serve a request, and how.
 enum class HttpLane : uint8_t { kProbes, kPages, kPagesBusy, kApplication, kApplicationBusy };
 
+// An answer that the application has deferred. `on_ready` runs when the server and the application
+// have both dropped the object.
+struct DeferredAnswer {
+  ~DeferredAnswer() {
+    if (on_ready) on_ready(std::move(make));
+  }
+  std::function<HttpResponse()> make;
+  HttpResume on_ready;
+};
+
 // One connection with its one request.
 struct HttpExchange {
   HttpCaller caller;
@@ -52,7 +62,9 @@ struct HttpExchange {
   std::shared_ptr<HttpTransfer> transfer = {};  // Its input is the body.
   std::string head = {};
   bool awaits_body = false;
-  std::shared_ptr<ResponseStream> stream = {};  // of an answer that comes in parts
+  std::shared_ptr<ResponseStream> stream = {};     // of an answer that comes in parts
+  std::shared_ptr<DeferredAnswer> deferred = {};   // while the application is asked
+  std::function<HttpResponse()> make_answer = {};  // once a deferred answer is ready
 };
 
 // The relay collects the head of a TLS connection, so a slow handshake occupies no worker either.
@@ -170,6 +182,7 @@ class HttpServerImpl final : public HttpServer {
   void Begin(UniqueFd socket, HttpExchange exchange);
   void Enqueue(HttpExchange exchange);
   void Serve(HttpExchange exchange);
+  void AwaitDeferred(HttpExchange exchange);
   void SendParts(const HttpExchange& exchange, std::shared_ptr<void> place);
   [[nodiscard]] HttpResponse Answer(const httplib::Request& request, HttpExchange& exchange) const;
   [[nodiscard]] HttpResponse AnswerPage(const httplib::Request& request,
@@ -277,6 +290,7 @@ void HttpServerImpl::Serve(HttpExchange exchange) {
   const std::shared_ptr<HttpTransfer> transfer = exchange.transfer;
   transfer->output = server_.Respond(exchange);
   transfer->sent = 0;
+  if (exchange.deferred != nullptr) return AwaitDeferred(std::move(exchange));
   // An answer in parts keeps its place among the application's requests until it ends.
   if (exchange.stream != nullptr)
     return SendParts(exchange, {nullptr, [this](void*) { --application_requests_; }});
@@ -295,6 +309,15 @@ void HttpServerImpl::Serve(HttpExchange exchange) {
                     [socket = transfer->socket.get()] { EndHttpConnection(socket); });
 }
 
+// The request keeps its place among the application's requests.
+void HttpServerImpl::AwaitDeferred(HttpExchange exchange) {
+  const std::shared_ptr<DeferredAnswer> deferred = std::exchange(exchange.deferred, nullptr);
+  deferred->on_ready = [this, exchange](std::function<HttpResponse()> make) mutable {
+    exchange.make_answer = std::move(make);
+    application_workers_.enqueue([this, exchange] { Serve(exchange); });
+  };
+}
+
 // Each part waits for a thread anew, so a long answer takes turns with the other requests.
 void HttpServerImpl::SendParts(const HttpExchange& exchange, std::shared_ptr<void> place) {
   ::setpriority(PRIO_PROCESS, 0, kApplicationNiceness);
@@ -308,6 +331,7 @@ void HttpServerImpl::SendParts(const HttpExchange& exchange, std::shared_ptr<voi
 }
 
 HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpExchange& exchange) const {
+  if (exchange.make_answer) return exchange.make_answer();
   if (!exchange.caller.tls && options_.tls != nullptr && !options_.tls->accepts_plaintext())
     return {.status = 400,
             .body = "this port requires TLS, and the request was plaintext; use https://\n"};
@@ -330,8 +354,17 @@ HttpResponse HttpServerImpl::AnswerApplication(const httplib::Request& request,
     transfer.input.resize(bytes);
     return std::exchange(transfer.input, {});
   };
-  HttpResponse answer = options_.application->Answer(
-      {request.method, request.path, QueryOf(request), exchange.caller, read_body, request.target});
+  const auto defer = [&exchange]() -> HttpResume {
+    exchange.deferred = std::make_shared<DeferredAnswer>();
+    // Copies of the function may live on, so they share the reference that the call drops.
+    return [held = std::make_shared<std::shared_ptr<DeferredAnswer>>(exchange.deferred)](
+               std::function<HttpResponse()> make) {
+      std::exchange(*held, nullptr)->make = std::move(make);
+    };
+  };
+  HttpResponse answer =
+      options_.application->Answer({request.method, request.path, QueryOf(request), exchange.caller,
+                                    read_body, request.target, defer});
   if (!answer.next_part) return answer;
   exchange.stream =
       std::make_shared<ResponseStream>(std::move(answer), request.method, request.version);

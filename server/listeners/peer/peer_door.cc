@@ -28,8 +28,9 @@ namespace {
 
 namespace pb = varve::internal::v1;
 
-// Two lanes of a node need one connection each; calls are few.
-constexpr int kMaxStreamsPerConnection = 16;
+// Forwarded calls share a connection and may wait for long, so none must queue behind the others.
+// The memory for streams bounds their number.
+constexpr int kMaxStreamsPerConnection = 16'384;
 // Calls under way at once.
 constexpr int kMaxCalls = 64;
 // A sender may have so much under way before this side has read it.

@@ -21,9 +21,9 @@ def start_nginx(cluster: Cluster) -> str:
     nginx = shutil.which("nginx") or shutil.which("/usr/sbin/nginx") or pytest.skip("needs the package nginx")
     address, directory = reserved_address(), pathlib.Path(tempfile.mkdtemp(dir=cluster.directory))
     site = (SOURCE / "client/examples/nginx.conf").read_text().replace("127.0.0.1:9600", address)
-    site = re.sub(r"(    server \S+;\n)+", "".join(f"    server {broker.grpc};\n" for broker in cluster), site)
+    site = re.sub(r"(?:    server \S+(.*;\n))+", "".join(rf"    server {broker.grpc}\1" for broker in cluster), site)
     paths = "".join(f"{name}_temp_path {directory};\n" for name in TEMPORARY_PATHS)
-    # Without a master process, killing the one process leaves no worker behind.
+    # nginx runs as a single process, so that killing it leaves no worker behind.
     (directory / "nginx.conf").write_text(
         f"daemon off; master_process off; pid {directory}/pid; events {{}}\nhttp {{ access_log off;\n{paths}{site}}}\n")
     process = cluster.spawn([nginx, "-e", directory / "log", "-p", directory, "-c", directory / "nginx.conf"])

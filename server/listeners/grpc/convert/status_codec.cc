@@ -45,6 +45,18 @@ void EncodeStatus(const absl::Status& status, varve::v1::Status* out) {
   any->set_value(details.SerializeAsString());
 }
 
+absl::Status DecodeStatus(const varve::v1::Status& encoded) {
+  if (encoded.code() == 0) return absl::OkStatus();
+  varve::v1::ErrorInfo details;
+  if (encoded.details().empty() || !details.ParseFromString(encoded.details(0).value()))
+    details.Clear();
+  absl::Status status = MakeErrorText(ReasonNamed(details.reason()), encoded.message());
+  for (const auto& [name, value] : details.metadata())
+    if (name != "outcome" && name != "retryable" && name != "advice")
+      SetErrorDetail(name, value, &status);
+  return status;
+}
+
 grpc::Status ToGrpcStatus(const absl::Status& status) {
   if (status.ok()) return grpc::Status::OK;
   varve::v1::Status encoded;

@@ -17,7 +17,9 @@ std::string_view NameOf(Outcome outcome);
 // Code, text and one ErrorInfo with reason, outcome, retryable and advice. An OK status gives an
 // empty one.
 void EncodeStatus(const absl::Status& status, varve::v1::Status* out);
-// The same as the status of a whole call, the details in the trailer.
+// The reverse of EncodeStatus. An unknown reason becomes INTERNAL.
+absl::Status DecodeStatus(const varve::v1::Status& encoded);
+// EncodeStatus for the status of a whole call, the details in the trailer.
 grpc::Status ToGrpcStatus(const absl::Status& status);
 
 }  // namespace varve::server

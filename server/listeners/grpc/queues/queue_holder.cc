@@ -25,6 +25,7 @@ struct Receipt {
 
   static Receipt Parse(std::string_view text) {
     Receipt receipt;
+    text = text.substr(0, text.find('@'));  // A forwarded Receive appends the broker's node.
     const char* const end = text.data() + text.size();
     const auto first = std::from_chars(text.data(), end, receipt.holder);
     if (first.ec != std::errc() || first.ptr == end || *first.ptr != '-') return {};

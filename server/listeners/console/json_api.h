@@ -1,0 +1,37 @@
+// JsonApi: the unary methods of varve.v1 over HTTP (docs/reference/json-api.md).
+#ifndef VARVE_SERVER_LISTENERS_CONSOLE_JSON_API_H_
+#define VARVE_SERVER_LISTENERS_CONSOLE_JSON_API_H_
+
+#include <string_view>
+
+#include "server/listeners/console/console.h"
+#include "server/listeners/grpc/call_context.h"
+#include "server/listeners/http/browser_policy.h"
+
+namespace varve::server {
+
+// Every call is forwarded as with varve-forward, and holds no thread while it waits. Thread-safe.
+class JsonApi {
+ public:
+  // Both arguments must outlive this object.
+  JsonApi(const ConsoleOptions& options, const BrowserPolicy& policy)
+      : options_(options), policy_(policy) {}
+
+  static bool Owns(std::string_view path) { return path.starts_with(kPrefix); }
+  HttpResponse Answer(const HttpRequest& request);
+  static HttpResponse Busy();
+
+ private:
+  static constexpr std::string_view kPrefix = "/v1/";
+
+  absl::Status Begin(const HttpRequest& request, const RpcRow& row,
+                     const google::protobuf::MethodDescriptor& method);
+
+  const ConsoleOptions& options_;
+  const BrowserPolicy& policy_;
+  ClientShares clients_;  // The calls of one user from one address count as one connection.
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_LISTENERS_CONSOLE_JSON_API_H_

@@ -1,0 +1,241 @@
+// Which broker serves which method, and the plan of a request that goes to one broker as a whole.
+#include "server/listeners/forward/call_plan.h"
+
+#include <functional>
+#include <utility>
+
+#include "common/base/murmur2.h"
+#include "server/cluster/catalogue.h"
+#include "server/listeners/forward/cluster_plans.h"
+#include "server/listeners/forward/split_plan.h"
+#include "varve/v1/cluster.pb.h"
+#include "varve/v1/group.pb.h"
+#include "varve/v1/log.pb.h"
+#include "varve/v1/queue.pb.h"
+#include "varve/v1/security.pb.h"
+#include "varve/v1/transaction.pb.h"
+
+namespace varve::server {
+namespace {
+
+namespace v1 = varve::v1;
+using Repeat = CallPlan::Repeat;
+
+// Where a whole request goes.
+struct WholeRoute {
+  std::function<absl::StatusOr<NodeId>()> locate;
+  Repeat repeat = Repeat::kNever;
+  MemoryUse use = MemoryUse::kRequests;
+  Reason confirmed_by = Reason::OK;  // as CallPlan::Confirms
+  // Changes the reply of a node.
+  std::function<void(google::protobuf::Message&, NodeId)> amend = {};
+};
+
+class WholePlan final : public CallPlan {
+ public:
+  WholePlan(const google::protobuf::Message& request, const google::protobuf::Message& reply_type,
+            WholeRoute route)
+      : route_(std::move(route)), request_(request.SerializeAsString()), reply_(reply_type.New()) {}
+
+  [[nodiscard]] size_t size() const override { return 1; }
+  // The broker that gets the request checks the rights, so this one checks only the identity.
+  [[nodiscard]] RequestScope Scope() const override {
+    static constexpr Rights kNone;
+    return {.bytes = request_.size(), .use = route_.use, .rights = &kNone};
+  }
+  [[nodiscard]] Repeat RepeatOf(size_t /*item*/) const override { return route_.repeat; }
+  std::vector<absl::StatusOr<NodeId>> Locate(const Items& /*items*/) override {
+    return {route_.locate()};
+  }
+  std::string Request(const Items& /*items*/, MonoTime /*now*/) override { return request_; }
+  absl::StatusOr<Statuses> Take(const Items& /*items*/, NodeId node,
+                                const std::string& reply) override {
+    if (!reply_->ParseFromString(reply)) return MalformedReply(node);
+    if (route_.amend) route_.amend(*reply_, node);
+    return Statuses(1);
+  }
+  google::protobuf::Message& Reply() override { return *reply_; }
+  [[nodiscard]] bool Confirms(const absl::Status& error) const override {
+    return ReasonOf(error) == route_.confirmed_by;
+  }
+
+ private:
+  const WholeRoute route_;
+  const std::string request_;
+  const std::unique_ptr<google::protobuf::Message> reply_;
+};
+
+void AppendNodeToReceipts(google::protobuf::Message& reply, NodeId node) {
+  for (auto& delivery : *static_cast<v1::ReceiveMessagesReply&>(reply).mutable_deliveries())
+    if (!delivery.receipt().empty()) delivery.set_receipt(StrCat(delivery.receipt(), "@", node));
+}
+
+class Planner {
+ public:
+  using Plan = std::unique_ptr<CallPlan>;
+
+  Planner(google::protobuf::Message& request, const ClusterAccess& cluster)
+      : request_(request), cluster_(cluster) {}
+
+  Plan ForLog(Rpc rpc, MonoTime now);
+  Plan ForGroups(Rpc rpc);
+  Plan ForTransactions(Rpc rpc);
+  Plan ForOthers(Rpc rpc);
+
+ private:
+  template <class ProtoRequest>
+  ProtoRequest& As() {
+    return static_cast<ProtoRequest&>(request_);
+  }
+  template <class ProtoReply>
+  Plan Whole(WholeRoute route) {
+    return std::make_unique<WholePlan>(request_, ProtoReply::default_instance(), std::move(route));
+  }
+  template <class ProtoRequest, class ProtoReply, Repeat kRepeat>
+  Plan ByPartition() {
+    if (As<ProtoRequest>().items().empty()) return nullptr;
+    return std::make_unique<PartitionsPlan<ProtoRequest, ProtoReply, kRepeat>>(As<ProtoRequest>(),
+                                                                               cluster_);
+  }
+  // The controller creates the internal topic for the first request that needs it.
+  [[nodiscard]] std::function<absl::StatusOr<NodeId>()> ToCoordinator(std::string_view topic,
+                                                                      std::string key) const {
+    return [&cluster = cluster_, topic, key = std::move(key)] {
+      const uint32_t count = cluster.PartitionCount(topic);
+      return count == 0 ? cluster.Controller()
+                        : cluster.LeaderOf(topic, PartitionForKey(key, count));
+    };
+  }
+  template <class ProtoRequest>
+  auto OfGroup() {
+    return ToCoordinator(kGroupsTopic, As<ProtoRequest>().group());
+  }
+  template <class ProtoRequest>
+  auto OfTransaction() {
+    return ToCoordinator(kTransactionsTopic, As<ProtoRequest>().transactional_id());
+  }
+  [[nodiscard]] auto ToController() const {
+    return [&cluster = cluster_] { return cluster.Controller(); };
+  }
+  [[nodiscard]] auto ToBroker(NodeId node) const {
+    return [&cluster = cluster_, node] { return RequireLiveBroker(cluster, node); };
+  }
+  static Repeat ReadOnlyIf(bool dry_run) { return dry_run ? Repeat::kReadOnly : Repeat::kNever; }
+
+  google::protobuf::Message& request_;
+  const ClusterAccess& cluster_;
+};
+
+Planner::Plan Planner::ForLog(Rpc rpc, MonoTime now) {
+  switch (rpc) {
+    case Rpc::kProduce:
+      return PlanProduce(request_, cluster_, now);
+    case Rpc::kFetch:
+      return PlanFetch(request_, cluster_, now);
+    case Rpc::kListOffsets:
+      return ByPartition<v1::ListOffsetsRequest, v1::ListOffsetsReply, Repeat::kReadOnly>();
+    case Rpc::kDeleteRecords:
+      return ByPartition<v1::DeleteRecordsRequest, v1::DeleteRecordsReply, Repeat::kIdempotent>();
+    case Rpc::kDescribeProducer: {
+      const auto& asked = As<v1::DescribeProducerRequest>();
+      const auto leader = [&cluster = cluster_, topic = asked.topic(), at = asked.partition()] {
+        return cluster.LeaderOf(topic, at);
+      };
+      return Whole<v1::DescribeProducerReply>({leader, Repeat::kReadOnly});
+    }
+    case Rpc::kInitProducer:
+      // This broker gets its producer ids from the controller, so it may have to wait for one.
+      if (As<v1::InitProducerRequest>().transactional_id().empty())
+        return Whole<v1::InitProducerReply>({ToBroker(cluster_.Self()), Repeat::kReadOnly});
+      return Whole<v1::InitProducerReply>(
+          {OfTransaction<v1::InitProducerRequest>(), Repeat::kIdempotent});
+    default:
+      return nullptr;
+  }
+}
+
+Planner::Plan Planner::ForGroups(Rpc rpc) {
+  switch (rpc) {
+    case Rpc::kHeartbeat:
+      return Whole<v1::HeartbeatReply>(
+          {OfGroup<v1::HeartbeatRequest>(), Repeat::kIdempotent, MemoryUse::kStreams});
+    case Rpc::kLeaveGroup:
+      return Whole<v1::LeaveGroupReply>({.locate = OfGroup<v1::LeaveGroupRequest>(),
+                                         .repeat = Repeat::kIdempotent,
+                                         .confirmed_by = Reason::UNKNOWN_MEMBER});
+    case Rpc::kCommitOffsets:
+      return Whole<v1::CommitOffsetsReply>(
+          {OfGroup<v1::CommitOffsetsRequest>(), Repeat::kIdempotent});
+    case Rpc::kFetchOffsets:
+      return Whole<v1::FetchOffsetsReply>({OfGroup<v1::FetchOffsetsRequest>(), Repeat::kReadOnly});
+    case Rpc::kDescribeGroup:
+      return Whole<v1::DescribeGroupReply>(
+          {OfGroup<v1::DescribeGroupRequest>(), Repeat::kReadOnly});
+    case Rpc::kResetOffsets:
+      return Whole<v1::ResetOffsetsReply>({OfGroup<v1::ResetOffsetsRequest>(),
+                                           ReadOnlyIf(As<v1::ResetOffsetsRequest>().dry_run())});
+    case Rpc::kDeleteGroup:
+      return Whole<v1::DeleteGroupReply>({OfGroup<v1::DeleteGroupRequest>()});
+    case Rpc::kListGroups:
+      return PlanListGroups(request_, cluster_);
+    default:
+      return nullptr;
+  }
+}
+
+Planner::Plan Planner::ForTransactions(Rpc rpc) {
+  switch (rpc) {
+    case Rpc::kEndTransaction:
+      return Whole<v1::EndTransactionReply>(
+          {OfTransaction<v1::EndTransactionRequest>(), Repeat::kIdempotent});
+    case Rpc::kAbortTransaction:
+      return Whole<v1::AbortTransactionReply>({OfTransaction<v1::AbortTransactionRequest>()});
+    case Rpc::kDescribeTransaction:
+      return Whole<v1::DescribeTransactionReply>(
+          {OfTransaction<v1::DescribeTransactionRequest>(), Repeat::kReadOnly});
+    case Rpc::kListTransactions:
+      return PlanListTransactions(request_, cluster_);
+    default:
+      return nullptr;
+  }
+}
+
+// The services take changes of topics, users, queues and backups to their leaders themselves.
+Planner::Plan Planner::ForOthers(Rpc rpc) {
+  switch (rpc) {
+    case Rpc::kSetBrokerDuty:
+      return Whole<v1::SetBrokerDutyReply>({ToController()});
+    case Rpc::kRebalance:
+      return Whole<v1::RebalanceReply>(
+          {ToController(), ReadOnlyIf(As<v1::RebalanceRequest>().dry_run())});
+    case Rpc::kPinPartitions:
+      return Whole<v1::PinPartitionsReply>({ToController()});
+    case Rpc::kCompactTopic:
+      return PlanCompactTopic(request_, cluster_);
+    case Rpc::kCloseConnection: {
+      const NodeId node(As<v1::CloseConnectionRequest>().node());
+      return node == NodeId() ? nullptr : Whole<v1::CloseConnectionReply>({ToBroker(node)});
+    }
+    case Rpc::kReceiveMessages:
+      return Whole<v1::ReceiveMessagesReply>({.locate = ToBroker(cluster_.Self()),
+                                              .use = MemoryUse::kStreams,
+                                              .amend = AppendNodeToReceipts});
+    case Rpc::kSettleMessages:
+      return PlanSettle(request_, cluster_);
+    default:
+      return nullptr;
+  }
+}
+
+}  // namespace
+
+std::unique_ptr<CallPlan> PlanCall(Rpc rpc, google::protobuf::Message& request,
+                                   const ClusterAccess& cluster, MonoTime now) {
+  Planner planner(request, cluster);
+  std::unique_ptr<CallPlan> plan = planner.ForLog(rpc, now);
+  if (plan == nullptr) plan = planner.ForGroups(rpc);
+  if (plan == nullptr) plan = planner.ForTransactions(rpc);
+  return plan != nullptr ? std::move(plan) : planner.ForOthers(rpc);
+}
+
+}  // namespace varve::server

@@ -1,0 +1,29 @@
+// Forwarder: takes a unary call to the brokers that can answer it (docs/internals/forwarding.md).
+#ifndef VARVE_SERVER_LISTENERS_GRPC_FORWARDER_H_
+#define VARVE_SERVER_LISTENERS_GRPC_FORWARDER_H_
+
+#include <google/protobuf/message.h>
+
+#include <functional>
+
+#include "absl/status/statusor.h"
+#include "server/api/gate.h"
+
+namespace varve::server {
+
+// Thread-safe.
+class Forwarder {
+ public:
+  // The reply is valid, and may be changed, until the function returns.
+  using Done = std::function<void(absl::StatusOr<google::protobuf::Message*>)>;
+
+  virtual ~Forwarder() = default;
+  // Returns false, and does nothing, if every broker serves the request itself. Otherwise it takes
+  // the contents of `request`, and runs `done` once, within the call or on any thread.
+  virtual bool Forward(Rpc rpc, const RequestContext& caller, google::protobuf::Message& request,
+                       Done done) = 0;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_LISTENERS_GRPC_FORWARDER_H_

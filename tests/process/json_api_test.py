@@ -1,0 +1,101 @@
+"""The JSON API on the HTTP port."""
+import base64
+import concurrent.futures
+import http.client
+import json
+import re
+
+import pytest
+from varve_harness import SOURCE, run, wait_for
+
+
+def post(broker, method, body=None, headers=None, verb="POST"):
+    connection = http.client.HTTPConnection(broker.http, timeout=60)
+    try:
+        connection.request(verb, f"/v1/{method}", body if isinstance(body, bytes) else json.dumps(body or {}),
+                           {"content-type": "application/json"} | broker.authorization() | (headers or {}))
+        response = connection.getresponse()
+        text = response.read()
+        return response.status, json.loads(text) if text.startswith(b"{") else text
+    finally:
+        connection.close()
+
+
+def outcome(*arguments, **options):
+    status, error = post(*arguments, **options)
+    return status, error["details"][0]["reason"]
+
+
+@pytest.fixture(scope="module")
+def trio(make_shared_cluster):
+    return make_shared_cluster(3)
+
+
+def test_the_manuals_commands_work_at_every_broker(trio):
+    script = "".join(re.findall(r"```sh\n(.*?)```", (SOURCE / "docs/reference/json-api.md").read_text(), re.DOTALL))
+    for broker in trio:
+        commands = script.replace("localhost:9644", broker.http).replace("orders", f"orders-{broker.node}")
+        fetched = json.loads(run(["bash", "-ec", commands], environment=trio.cli.environment).splitlines()[-1])
+        assert [base64.b64decode(record["value"]) for record in fetched["results"][0]["records"]] == [b"paid"]
+
+
+def test_waiting_calls_hold_no_thread(trio, name):
+    trio.create_topic(name)
+    leader = trio.api.leader(name)
+    other = trio[leader.node % 3 + 1]
+    fetch = {"partitions": [{"topic": name}], "plainRecords": True, "minBytes": 1, "maxWaitMs": 25_000}
+    with concurrent.futures.ThreadPoolExecutor(12) as pool:
+        waiting = [pool.submit(post, other, "LogService/Fetch", fetch) for _ in range(12)]
+        wait_for(lambda: leader.metric("varve_requests_in_flight") >= 12, "all fetches to wait", 20)
+        value = base64.b64encode(bytes(1_000_000)).decode()
+        produce = {"topic": name, "items": [{"records": {"records": [{"value": value}]}}]}
+        assert post(other, "LogService/Produce", produce, {"Expect": "100-continue"})[0] == 200
+        assert all(each.result()[1]["results"][0]["records"][0]["value"] == value for each in waiting)
+
+
+def test_bad_requests_get_a_status_and_a_reason(trio, name):
+    broker, topics = trio[1], "TopicService/ListTopics"
+    with_bom = b"\xef\xbb\xbf{\r\n}\r\n"
+    assert post(broker, topics, with_bom, {"content-type": "Application/JSON; charset=utf-8"})[0] == 200
+    assert outcome(broker, topics, verb="GET") == (405, "INVALID_REQUEST")
+    assert outcome(broker, topics, headers={"content-type": "text/plain"}) == (415, "INVALID_REQUEST")
+    assert outcome(broker, topics, headers={"Content-Length": str(3 << 20)}) == (413, "REQUEST_TOO_LARGE")
+    for method in "LogService/Subscribe", "sample", "", "../console/api/health":
+        assert outcome(broker, method) == (404, "INVALID_REQUEST"), method
+    for method, body in (topics, {"pageSizes": 1}), (topics, b"{"), (topics + "?node=2", {}), (
+            topics + "?timeout_ms=60001", {}):
+        assert outcome(broker, method, body) == (400, "INVALID_REQUEST"), method
+    assert outcome(broker, "GroupService/DescribeGroup", {"group": name}) == (404, "UNKNOWN_GROUP")
+    trio.create_topic(name)
+    trio.api.call("Heartbeat", group=name, member="m", session=1, subscription={"topics": [name]})
+    assert outcome(broker, "GroupService/DeleteGroup", {"group": name}) == (409, "GROUP_NOT_EMPTY")
+
+
+def test_a_web_page_can_change_nothing(trio):
+    for headers in ({"Origin": "http://other.example"}, {"Origin": "null"}, {"Sec-Fetch-Site": "cross-site"},
+                    {"Host": "other.example", "Origin": "http://other.example"}, {"Accept-Language": "en"}):
+        assert outcome(trio[1], "TopicService/CreateTopic", {"name": "planted"}, headers) == (403, "PERMISSION_DENIED")
+    assert post(trio[1], "TopicService/GetTopic", {"name": "planted"}, {"Host": "any.example"})[0] == 404
+
+
+def test_a_login_and_its_rights_are_required(make_cluster):
+    broker = make_cluster(login=True)[1]
+    wait_for(lambda: post(broker, "SecurityService/CreateUser", {"user": "ann", "password": "a password"})[0] == 200,
+             "the admin to exist")
+    for broker.login, expected in ((None, (401, "UNAUTHENTICATED")), (("ann", "wrong"), (401, "UNAUTHENTICATED")),
+                                   (("ann", "a password"), (403, "PERMISSION_DENIED"))):
+        assert outcome(broker, "LogService/Fetch", {"partitions": [{"topic": "t"}]}) == expected
+
+
+def test_it_is_off_with_the_console(make_cluster):
+    assert post(make_cluster(1, {"http.console": False})[1], "TopicService/ListTopics")[0] == 405
+
+
+def test_a_broker_stops_while_a_call_waits(cluster):
+    cluster.create_topic("t")
+    fetch = {"partitions": [{"topic": "t"}], "minBytes": 1, "maxWaitMs": 25_000}
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        waiting = pool.submit(post, cluster[1], "LogService/Fetch", fetch)
+        wait_for(lambda: cluster[1].metric("varve_requests_in_flight") >= 1, "the fetch to wait")
+        cluster[1].stop()
+        assert waiting.exception() or waiting.result()[0] == 503
