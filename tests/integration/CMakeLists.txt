@@ -17,9 +17,6 @@ varve_test(integration_test
     VARVE_EXAMPLE_ONCE="$<TARGET_FILE:varve_example_process_once>"
     VARVE_EXAMPLE_TRANSACTION="$<TARGET_FILE:varve_example_transaction>"
     VARVE_EXAMPLE_TRANSFORM="$<TARGET_FILE:varve_example_transform>"
-    VARVE_EXAMPLE_PYTHON="${CMAKE_SOURCE_DIR}/client/examples/plain_records.py"
-    VARVE_EXAMPLE_PYTHON_GROUP="${CMAKE_SOURCE_DIR}/client/examples/group_member.py"
-    VARVE_EXAMPLE_PYTHON_TRANSACTION="${CMAKE_SOURCE_DIR}/client/examples/plain_transaction.py"
   LABELS process TIMEOUT 300)
 
 # docs/reference/errors.md comes from the error table; the test compares.
@@ -47,9 +44,6 @@ varve_script_test(monitoring_test LABELS process TIMEOUT 120 COMMAND /usr/bin/py
 varve_script_test(broker_addresses_process_test LABELS process TIMEOUT 300 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/broker_addresses_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   ${CMAKE_BINARY_DIR}/tmp/broker_addresses)
-varve_script_test(python_examples_test LABELS process TIMEOUT 300 COMMAND python3 -B
-  ${CMAKE_CURRENT_SOURCE_DIR}/python_examples_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve> ${CMAKE_SOURCE_DIR}
-  ${CMAKE_BINARY_DIR}/tmp/python_examples)
 varve_script_test(cluster_status_test LABELS process TIMEOUT 120 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/cluster_status_test.py $<TARGET_FILE:varved> $<TARGET_FILE:varve>
   ${CMAKE_BINARY_DIR}/tmp/cluster_status)

@@ -1,30 +1,29 @@
-// The examples of the client library, and the Python ones without it, against a real broker.
+// The examples of the client library, against a real broker.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include <algorithm>
 #include <fstream>
-#include <future>
-#include <set>
-#include <sstream>
 
 #include "tests/integration/support/run_program.h"
 #include "tests/integration/support/test_broker.h"
-#include "tests/integration/support/wait_until.h"
 #include "varve/varve.h"
 
 namespace varve::testing {
 namespace {
 
-using std::chrono::seconds;
 using ::testing::AllOf;
 using ::testing::AnyOf;
 using ::testing::ContainsRegex;
-using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::Not;
 
-constexpr seconds kPatience{30};
+void CreateWithThreeRecords(TestBroker& broker, const std::string& topic) {
+  Admin admin(*Client::Create({.bootstrap = {broker.address()}}));
+  ASSERT_TRUE(admin.CreateTopic({.name = topic, .partitions = 1}).ok());
+  const RunResult produce = RunProgram({VARVE_EXAMPLE_PRODUCE, broker.address(), topic},
+                                       {.input = "key-0=value 0\nkey-1=value 1\nkey-2=value 2\n"});
+  ASSERT_EQ(produce.exit_code, 0) << produce;
+}
 
 // In the file of the example, whatever comes again, and however it ended before.
 void ExpectEachLineOnce(TestBroker& broker, const std::string& topic) {
@@ -50,23 +49,8 @@ TEST(Examples, DoWhatTheySay) {
   EXPECT_THAT(admin.out, HasSubstr("created shown with 4 partitions"));
   EXPECT_THAT(admin.out, HasSubstr("deleted shown"));
 
-  const std::string topic = "from-python";
-  const RunResult python =
-      RunProgram({"/usr/bin/python3", VARVE_EXAMPLE_PYTHON, broker.address(), topic},
-                 {.timeout = seconds(60)});
-  ASSERT_EQ(python.exit_code, 0) << python;
-
-  // A member of a group reads on from what the one before has committed.
-  const std::vector<std::string> member = {"/usr/bin/python3", VARVE_EXAMPLE_PYTHON_GROUP,
-                                           broker.address(), topic, "python"};
-  const RunResult first = RunProgram(member, {.timeout = seconds(60)});
-  EXPECT_EQ(first.exit_code, 0) << first;
-  EXPECT_EQ(first.out, "0/0 value 0\n0/1 value 1\n0/2 value 2\n");
-  const RunResult second = RunProgram(member, {.timeout = seconds(60)});
-  EXPECT_EQ(second.exit_code, 0) << second;
-  EXPECT_EQ(second.out, "");
-
-  // Appends to the topic that Python made, and reads everything back.
+  const std::string topic = "lines";
+  CreateWithThreeRecords(broker, topic);
   std::string lines;
   for (int i = 0; i < 500; ++i)
     lines += "key-" + std::to_string(i) + "=value-" + std::to_string(i) + "\n";
@@ -100,12 +84,7 @@ TEST(Examples, DoWhatTheySay) {
 TEST(Examples, EachRecordIsTransformedOnce) {
   TestBroker broker;
   ASSERT_TRUE(broker.Start());
-  for (const std::string topic : {"words", "capitals"}) {
-    const RunResult python =
-        RunProgram({"/usr/bin/python3", VARVE_EXAMPLE_PYTHON, broker.address(), topic},
-                   {.timeout = seconds(60)});
-    ASSERT_EQ(python.exit_code, 0) << python;
-  }
+  for (const std::string topic : {"words", "capitals"}) CreateWithThreeRecords(broker, topic);
   for (const std::string done : {"3 records\n", "0 records\n"}) {
     const RunResult transform =
         RunProgram({VARVE_EXAMPLE_TRANSFORM, broker.address(), "words", "capitals", "one"});
@@ -115,82 +94,6 @@ TEST(Examples, EachRecordIsTransformedOnce) {
   const RunResult read = RunProgram({VARVE_EXAMPLE_READ, broker.address(), "capitals"});
   EXPECT_THAT(read.out, HasSubstr("VALUE 2"));
   EXPECT_THAT(read.out, HasSubstr("6 records"));
-  broker.StopCleanly();
-}
-
-// The first partition begins with more than one reply of a fetch holds, none of it for readers.
-void FillShared(const Client& client) {
-  auto aborted = TransactionalProducer::Create(client, {.transactional_id = "till"});
-  ASSERT_EQ(aborted->Begin(kPatience).ToString(), "OK");
-  const std::string large(700'000, 'x');
-  for (int i = 0; i < 3; ++i)
-    ASSERT_TRUE(aborted->SendSync({.topic = "shared", .partition = 0, .value = large}).ok());
-  ASSERT_EQ(aborted->Abort(kPatience).ToString(), "OK");
-  auto producer = Producer::Create(client);
-  for (uint32_t p = 0; p < 4; ++p) {
-    const std::string value = "of " + std::to_string(p);
-    ASSERT_TRUE(producer->SendSync({.topic = "shared", .partition = p, .value = value}).ok());
-  }
-  // The partition hears of the transaction's end a little later than its producer.
-  EXPECT_TRUE(WaitUntil(
-      [&client] {
-        const auto ends = Admin(client).ListOffsets({{{"shared", 0}, StartPosition::End()}});
-        return ends.ok() && (*ends)[0].offset == 5;
-      },
-      kPatience));
-}
-
-TEST(Examples, ANewGroupInPythonBeginsAtTheLogStart) {
-  TestBroker broker;
-  ASSERT_TRUE(broker.Start());
-  const RunResult written =
-      RunProgram({"/usr/bin/python3", VARVE_EXAMPLE_PYTHON, broker.address(), "trimmed"},
-                 {.timeout = seconds(60)});
-  ASSERT_EQ(written.exit_code, 0) << written;
-  Admin admin(*Client::Create({.bootstrap = {broker.address()}}));
-  ASSERT_TRUE(admin.DeleteRecords({"trimmed", 0}, 2).ok());
-  const RunResult read = RunProgram(
-      {"/usr/bin/python3", VARVE_EXAMPLE_PYTHON_GROUP, broker.address(), "trimmed", "python"},
-      {.timeout = seconds(60)});
-  EXPECT_EQ(read.exit_code, 0) << read;
-  EXPECT_EQ(read.out, "0/2 value 2\n");
-}
-
-// Another member holds all partitions until both have joined, so that neither gets any at first.
-TEST(Examples, MembersInPythonShareATopic) {
-  TestBroker broker;
-  ASSERT_TRUE(broker.Start());
-  const Client client = *Client::Create({.bootstrap = {broker.address()}});
-  Admin admin(client);
-  ASSERT_TRUE(admin.CreateTopic({.name = "shared", .partitions = 4}).ok());
-  Consumer holder = *Consumer::Create(client, {.group = "python", .topics = {"shared"}});
-  ASSERT_TRUE(WaitUntil(
-      [&] { return holder.Poll(seconds(0)).ok() && holder.assignment().size() == 4; }, kPatience));
-  FillShared(client);
-
-  std::future<RunResult> members[2];
-  for (std::future<RunResult>& member : members)
-    member = std::async(std::launch::async, [&broker] {
-      return RunProgram(
-          {"/usr/bin/python3", VARVE_EXAMPLE_PYTHON_GROUP, broker.address(), "shared", "python"},
-          {.timeout = seconds(60)});
-    });
-  EXPECT_TRUE(WaitUntil(
-      [&] {
-        const Result<GroupDescription> group = admin.DescribeGroup("python");
-        return group.ok() && group->members.size() == 3;
-      },
-      kPatience));
-  EXPECT_EQ(holder.Close(kPatience).ToString(), "OK");
-  std::multiset<std::string> printed;
-  for (std::future<RunResult>& member : members) {
-    const RunResult run = member.get();
-    EXPECT_EQ(run.exit_code, 0) << run;
-    EXPECT_EQ(std::count(run.out.begin(), run.out.end(), '\n'), 2) << run;
-    std::istringstream lines(run.out);
-    for (std::string line; std::getline(lines, line);) printed.insert(line);
-  }
-  EXPECT_THAT(printed, ElementsAre("0/4 of 0", "1/0 of 1", "2/0 of 2", "3/0 of 3"));
   broker.StopCleanly();
 }
 
@@ -208,12 +111,6 @@ TEST(Examples, AbortedTransactionsAreNotSeen) {
                                           HasSubstr("\n2 records\n")));
   read.emplace_back("uncommitted");
   EXPECT_THAT(RunProgram(read).out, AllOf(HasSubstr("0:0 -=-100\n"), HasSubstr("\n3 records\n")));
-
-  const RunResult python = RunProgram(
-      {"/usr/bin/python3", VARVE_EXAMPLE_PYTHON_TRANSACTION, broker.address(), "bookings"},
-      {.timeout = seconds(60)});
-  EXPECT_EQ(python.exit_code, 0) << python;
-  EXPECT_EQ(python.out, "kept\n");
 
   // Offset 1 follows the record that was aborted, and no reader gets it: the marker.
   broker.StopCleanly();

@@ -5,16 +5,15 @@ import queue
 import socket
 import ssl
 import struct
-import sys
 import time
+import types
 import unittest
 
 import grpc
-from tls_cluster import ADMIN_PASSWORD, HOST, SOURCE, Authority, Cluster, basic, main, wait_until
+from tls_cluster import ADMIN_PASSWORD, HOST, Authority, Cluster, basic, main, wait_until
+from varve_harness import rpc
 
-sys.path.insert(0, str(SOURCE / "client/examples"))
-from varve_grpc import log  # noqa: E402
-
+log = types.SimpleNamespace(**rpc.MESSAGES)
 ADMIN = basic("admin", ADMIN_PASSWORD)
 WHO_AM_I = "/varve.v1.SecurityService/WhoAmI"
 HELLO = "/varve.internal.v1.PeerService/Hello"
