@@ -64,12 +64,20 @@ Status Metadata::CheckCluster(const Question& question) {
   const std::string& id = question.cluster_reply->cluster_id();
   if (id.find_first_not_of('\0') == std::string::npos) return {};  // still bootstrapping
   if (cluster_id_.empty() && question.status.ok()) cluster_id_ = id;
-  if (cluster_id_.empty() || id == cluster_id_) return {};
+  if (cluster_id_.empty() || id == cluster_id_) {
+    foreign_since_.reset();
+    return {};
+  }
+  // If no broker of the first cluster answers any more, it was replaced, as by a restore.
+  constexpr Nanos kForeignClusterPatience = 10 * kSecond;
+  if (!foreign_since_) foreign_since_ = core_.Now();
+  const bool replaced = core_.Now() - *foreign_since_ >= kForeignClusterPatience;
   core_.AskSomebodyElse(question.answered_by);
   return WithOutcome(
-      Error(Reason::UNAVAILABLE, "the broker at ", question.answered_by, " belongs to cluster ",
-            absl::BytesToHexString(id), ", but this client was connected to cluster ",
-            absl::BytesToHexString(cluster_id_), "; restart the client to use the new cluster"),
+      Error(replaced ? Reason::FOREIGN_CLUSTER : Reason::UNAVAILABLE, "the broker at ",
+            question.answered_by, " belongs to cluster ", absl::BytesToHexString(id),
+            ", but this client was connected to cluster ", absl::BytesToHexString(cluster_id_),
+            "; restart the client to use the new cluster"),
       RequestOutcome::kNotApplied);
 }
 

@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -51,8 +52,9 @@ class Metadata {
   Status CheckCluster(const Question& question);
 
   ClientCore& core_;
-  std::string cluster_id_;  // empty until the first topic is found
-  bool doubted_ = false;    // a leader that the metadata named does not lead, or is not there
+  std::string cluster_id_;                 // empty until the first topic is found
+  std::optional<MonoTime> foreign_since_;  // only another cluster has answered since then
+  bool doubted_ = false;  // a leader that the metadata named does not lead, or is not there
   std::map<std::string, std::shared_ptr<const TopicInfo>> topics_;
   std::map<std::string, std::shared_ptr<Question>> under_way_;
 };
