@@ -8,6 +8,7 @@
 #include "common/env/wake_batch.h"
 #include "server/api/defect.h"
 #include "server/partition/replicas/forced_voter.h"
+#include "server/partition/replicas/missing_voters.h"
 
 namespace varve::server {
 
@@ -318,14 +319,20 @@ void PartitionHost::ForEach(std::function<void(Partition&)> use, Task done) {
 // Whoever asks does not wait for the shards, which may be gone by the time that they run.
 void PartitionHost::Count(std::function<void(size_t, const PartitionCensus&)> take) {
   for (size_t i = 0; i < shards_.size(); ++i) {
-    shards_[i]->executor->Post([i, weak = std::weak_ptr<Shard>(shards_[i]), take] {
-      const auto shard = weak.lock();
-      if (shard == nullptr) return;
-      PartitionCensus census;
-      for (const auto& [group, partition] : shard->partitions) census.Add(*partition);
-      for (const auto& [group, coordinator] : shard->coordinators) coordinator->AddTo(&census);
-      take(i, census);
-    });
+    shards_[i]->executor->Post(
+        [i, weak = std::weak_ptr<Shard>(shards_[i]), take, &catalogue = catalogue_, &view = view_] {
+          const auto shard = weak.lock();
+          if (shard == nullptr) return;
+          PartitionCensus census;
+          for (const auto& [group, partition] : shard->partitions) {
+            census.Add(*partition);
+            const VoterCount voters = CountVoters(*partition, catalogue, view);
+            if (voters.present < voters.promised && partition->VotersOutOfSync() == 0)
+              ++census.under_replicated;
+          }
+          for (const auto& [group, coordinator] : shard->coordinators) coordinator->AddTo(&census);
+          take(i, census);
+        });
   }
 }
 

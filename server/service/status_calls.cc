@@ -9,6 +9,7 @@
 #include "common/base/error.h"
 #include "server/api/version.h"
 #include "server/cluster/rack_conditions.h"
+#include "server/partition/replicas/missing_voters.h"
 #include "server/service/listener_conditions.h"
 #include "server/service/local_service.h"
 #include "server/service/visibility.h"
@@ -107,6 +108,17 @@ void AddBelowDefaultReplication(const LocalServiceParts& parts, std::vector<Cond
                     NodeId{}, topic->partitions.front().group, topic->name, PartitionId{}});
     return true;
   });
+}
+
+// A replica that is still being filled does not vote, so the leader does not call it out of sync.
+void AddMissingVoters(const LocalServiceParts& parts, const Partition& partition,
+                      std::vector<Condition>* out) {
+  const VoterCount voters = CountVoters(partition, parts.catalogue, parts.view);
+  if (voters.present >= voters.assigned || partition.VotersOutOfSync() > 0) return;
+  out->push_back({ConditionCode::kUnderReplicated, 0,
+                  StrCat(voters.present, " of ", voters.assigned,
+                         " replicas in sync; the others are still being copied"),
+                  NodeId{}, partition.group()});
 }
 
 void NamePartitions(const Catalogue& catalogue, std::vector<Condition>* conditions) {
@@ -229,10 +241,14 @@ void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest 
         out->reply.conditions.push_back(std::move(lost));
     const bool somebody_silent = std::any_of(sight.peers.begin(), sight.peers.end(),
                                              [](const auto& peer) { return !peer.live; });
+    // This comes first: once the replicas are assigned, the partitions report them as missing.
+    if (out->reply.controller == parts_.self)
+      AddBelowDefaultReplication(parts_, &out->reply.conditions);
     parts_.host.ForEach(
-        [out](Partition& partition) {
+        [this, out](Partition& partition) {
           std::vector<Condition> conditions;
           partition.AddConditions(&conditions);
+          AddMissingVoters(parts_, partition, &conditions);
           std::lock_guard lock(out->mutex);
           out->open.push_back(partition.group());
           auto& all = out->reply.conditions;
@@ -243,7 +259,6 @@ void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest 
           AddMissingReplicas(parts_, std::move(out->open), &out->reply.conditions);
           DropLeaderlessOfLost(&out->reply.conditions);
           if (out->reply.controller == parts_.self) {
-            AddBelowDefaultReplication(parts_, &out->reply.conditions);
             AddSharedRacks(parts_.catalogue, parts_.view, &out->reply.conditions);
             AddMissingExternalListeners(parts_.view.brokers(), &out->reply.conditions);
           }

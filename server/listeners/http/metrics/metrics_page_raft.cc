@@ -28,7 +28,7 @@ void AddCluster(MetricFamilies& page, const MetricsInput::BrokerPart& broker) {
   page.Gauge("varve_leaderless_partitions", "Partitions without a leader, as seen by this broker.",
              static_cast<double>(cluster.leaderless_partitions));
   page.Gauge("varve_under_replicated_partitions",
-             "Partitions led here that have a voter out of sync.",
+             "Partitions led here with fewer in-sync replicas than they should have.",
              static_cast<double>(broker.census.under_replicated));
   page.Gauge("varve_partitions_without_spare",
              "Partitions led here that lose their majority if one more replica fails.",
