@@ -38,6 +38,21 @@ Result<varve::RestorePoint> AskForPoint(ClientCore& core, CallKind kind, std::st
                         [](const Reply& reply) { return ReadPoint(reply.point()); });
 }
 
+Result<RestoredTopic> AskForTopic(ClientCore& core, const TopicToRestore& topic, bool accept_loss) {
+  if (Status status = CheckUtf8("the new topic name", topic.new_name); !status.ok()) return status;
+  wire::RestoreTopicRequest request;
+  request.set_topic(topic.topic);
+  request.set_new_name(topic.new_name);
+  request.set_time_ms(topic.time_ms);
+  request.set_accept_loss(accept_loss);
+  return Perform<wire::RestoreTopicReply>(
+      core, CallKind::kWrite, "RestoreTopic", std::move(request),
+      [](const wire::RestoreTopicReply& reply) {
+        return RestoredTopic{ReadPoint(reply.point()),
+                             {reply.losses().begin(), reply.losses().end()}};
+      });
+}
+
 }  // namespace
 }  // namespace client::backup_wire
 
@@ -72,14 +87,13 @@ Result<RestorePoint> BackupAdmin::VerifyRestorePoint(int64_t time_ms) {
 }
 
 Result<RestorePoint> BackupAdmin::RestoreTopic(const TopicToRestore& topic) {
-  if (Status status = client::CheckUtf8("the new topic name", topic.new_name); !status.ok())
-    return status;
-  wire::RestoreTopicRequest request;
-  request.set_topic(topic.topic);
-  request.set_new_name(topic.new_name);
-  request.set_time_ms(topic.time_ms);
-  return client::backup_wire::AskForPoint<wire::RestoreTopicReply>(
-      *core_, client::CallKind::kWrite, "RestoreTopic", std::move(request));
+  const Result<RestoredTopic> restored = client::backup_wire::AskForTopic(*core_, topic, false);
+  if (!restored.ok()) return restored.status();
+  return restored->point;
+}
+
+Result<RestoredTopic> BackupAdmin::RestoreTopicAcceptingLoss(const TopicToRestore& topic) {
+  return client::backup_wire::AskForTopic(*core_, topic, true);
 }
 
 }  // namespace varve

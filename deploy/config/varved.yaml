@@ -192,6 +192,7 @@ object_store:
 # restore.point: 2026-03-01T12:00:00Z
 # restore.generation: ""
 # restore.without_topics: []
+# restore.accept_loss: false
 
 rebalance:
   # Whether replicas move by themselves: to new brokers, off dead ones and out of shared racks.

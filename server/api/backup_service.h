@@ -19,6 +19,7 @@ struct RestorePointInfo {
   uint64_t partitions = 0;
   uint64_t bytes = 0;
   std::vector<std::string> stale_partitions = {};
+  std::vector<std::string> losses = {};  // only of a restored topic
 };
 
 struct CreateRestorePointRequest {
@@ -42,6 +43,7 @@ struct RestoreTopicRequest {
   std::string topic;
   std::string new_name = {};
   WallTime time = {};
+  bool accept_loss = false;
   std::vector<std::string> required_features = {};
 };
 

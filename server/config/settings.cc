@@ -493,6 +493,11 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kList,
      .description =
          "Topics that the restore leaves out, for example because their backup is damaged."},
+    {.key = "restore.accept_loss",
+     .type = SettingType::kFlag,
+     .initial = "false",
+     .description = "Whether the restore goes on without objects that are missing or damaged. It "
+                    "logs each loss, with the partition and its offsets."},
     {.key = "rebalance.auto",
      .type = SettingType::kFlag,
      .initial = "true",

@@ -24,6 +24,12 @@ std::string_view Trimmed(std::string_view text) {
   return text;
 }
 
+// A node that awaits a restore names its directory and says that it is not empty. A first seed of
+// an earlier release then waits too, and does not found an empty cluster.
+bool AwaitsRestore(const HelloReply& answer) {
+  return !answer.directory_empty && !answer.directory.empty();
+}
+
 // What asking again cannot change.
 bool IsFinal(const absl::Status& status) {
   switch (ReasonOf(status)) {
@@ -175,7 +181,7 @@ void Formation::Judge() {
       if (known.node != seed.node)
         silent += StrCat(silent.empty() ? "" : ", ", seed.address, " (it is node ", known.node,
                          ", not node ", seed.node, ")");
-      else if (!known.directory_empty)
+      else if (!known.directory_empty && !AwaitsRestore(known))
         silent += StrCat(silent.empty() ? "" : ", ", seed.address, " (its directory is not empty)");
       else
         callers_.erase(seed.node);  // It is looking for a cluster itself.
@@ -197,7 +203,20 @@ void Formation::Judge() {
 void Formation::FoundUnlessCalled() {
   if (!callers_.empty() || clock_.Now() < founds_from_)
     return Again("a running cluster may still call this broker as one of its members");
-  std::exchange(done_, nullptr)(Formed{.founds = true});
+  Formed formed;
+  formed.founds = true;
+  for (const auto& [node, answer] : answers_) {
+    if (!AwaitsRestore(*answer)) {
+      formed.without_restore.push_back(node);
+    } else if (!options_.restores) {
+      return std::exchange(done_, nullptr)(
+          MakeError(Reason::CONFIG_FILE_INVALID, "node ", node,
+                    " was started with --restore, but this broker, the first of bootstrap.nodes, "
+                    "was not, and would create an empty cluster: give every broker the same "
+                    "restore settings"));
+    }
+  }
+  std::exchange(done_, nullptr)(std::move(formed));
 }
 
 void Formation::NoteCaller(const BrokerInfo& caller) {
@@ -254,7 +273,8 @@ void Formation::Again(std::string waiting_for) {
 void Formation::Hello(HelloRequest /*request*/, Reply<HelloReply> reply) {
   HelloReply out;
   out.node = options_.self.node;
-  out.directory_empty = options_.directory_empty;
+  out.directory_empty = options_.directory_empty && !options_.restores;
+  if (options_.directory_empty && options_.restores) out.directory = options_.self.directory;
   home_.Post([reply = std::move(reply), out = std::move(out)]() mutable { reply(std::move(out)); });
 }
 

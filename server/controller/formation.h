@@ -53,6 +53,8 @@ struct FormationOptions {
   // Whether a running cluster may know this node's address. The node then waits for a call from
   // that cluster before it creates another one.
   bool awaits_callers = true;
+  // The node was told to restore a backup. A first seed that was not refuses to found a cluster.
+  bool restores = false;
 };
 
 struct Formed {
@@ -61,6 +63,8 @@ struct Formed {
   ReplicaEpoch metadata_epoch{1};
   std::vector<BrokerInfo> known;  // those in the cluster, and the seeds
   uint64_t recovery_number = 0;   // of the cluster
+  // For a founder: the other seeds that were not told to restore a backup.
+  std::vector<NodeId> without_restore = {};
 };
 
 // Without seeds a node founds a cluster by itself. With seeds only the first of

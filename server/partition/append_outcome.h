@@ -15,6 +15,9 @@ struct AppendOptions {
   bool verify_only = false;
   // The records get the append time of the entry as their timestamp.
   bool log_append_time = false;
+  // When the partition was created or restored. A restore may have lost the latest batches of a
+  // producer that has not written since, so `any_first_sequence` lets that one skip ahead too.
+  WallTime restored = {};
 };
 
 struct AppendOutcome {

@@ -23,7 +23,8 @@ Appender::Admission Appender::AdmitProducer(Waiting* next) {
     state_.Wake();
     return Admission::kWait;
   }
-  ProducerLedger::Verdict verdict = ledger_.Judge(next->produced, next->options.any_first_sequence);
+  ProducerLedger::Verdict verdict =
+      ledger_.Judge(next->produced, next->options.any_first_sequence, next->options.restored);
   if (std::holds_alternative<ProducerLedger::Append>(verdict) && !next->produced.is_marker() &&
       ledger_.IsNew(next->produced.producer)) {
     if (absl::Status admitted = AdmitNewProducer(); !admitted.ok()) verdict = std::move(admitted);

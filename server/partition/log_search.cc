@@ -14,6 +14,13 @@ std::vector<EpochStart>::const_iterator FirstEpochAfter(const std::vector<EpochS
                           [](Term epoch, const EpochStart& start) { return epoch < start.term; });
 }
 
+bool IsFromAnotherRestore(const std::vector<EpochStart>& epochs, Term term) {
+  constexpr uint64_t kMostUnknownElections = 1000;
+  const auto later = FirstEpochAfter(epochs, term);
+  return later != epochs.begin() && later != epochs.end() &&
+         term - std::prev(later)->term > kMostUnknownElections;
+}
+
 absl::Status NoArchiveHere(const LocalReplica& replica) {
   return MakeError(Reason::OFFSET_NOT_AVAILABLE, "the records are in the object store, and node ",
                    replica.self().node, " has no object_store.url");
@@ -132,6 +139,8 @@ LogSearch::Match LogSearch::LocalEpochEnd(Term epoch) const {
   if (epoch > replica_.leader_epoch()) return std::nullopt;
   const std::vector<EpochStart>& epochs = replica_.core().log().epochs();
   const auto later = FirstEpochAfter(epochs, epoch);
+  if (IsFromAnotherRestore(epochs, epoch))
+    return OffsetMatch{replica_.log_start(), std::prev(later)->term};
   return OffsetMatch{later == epochs.end() ? replica_.bounds().high_watermark : later->offset,
                      later == epochs.begin() ? epoch : std::prev(later)->term};
 }

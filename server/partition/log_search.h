@@ -15,6 +15,9 @@ namespace varve::server {
 // The first epoch that is later than `term`.
 std::vector<EpochStart>::const_iterator FirstEpochAfter(const std::vector<EpochStart>& epochs,
                                                         Term term);
+// Whether `term` lies so far behind the log's last earlier epoch that another restore must have
+// begun it. The log then cannot tell how much of it a reader of that epoch has seen.
+bool IsFromAnotherRestore(const std::vector<EpochStart>& epochs, Term term);
 // The error for archived records on a broker without an object store.
 absl::Status NoArchiveHere(const LocalReplica& replica);
 

@@ -114,6 +114,8 @@ absl::Status PartitionReader::CheckHistory(const ReadPoint& point) const {
   if (point.leader_epoch == Term{} || point.leader_epoch >= replica_.leader_epoch())
     return absl::OkStatus();
   const std::vector<EpochStart>& epochs = replica_.core().log().epochs();
+  if (IsFromAnotherRestore(epochs, point.leader_epoch) && point.offset > replica_.log_start())
+    return DivergedAt(replica_.log_start(), point);
   const auto later = FirstEpochAfter(epochs, point.leader_epoch);
   if (later == epochs.end() || later->offset >= point.offset) return absl::OkStatus();
   return DivergedAt(std::max(later->offset, replica_.log_start()), point);

@@ -35,6 +35,8 @@ absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
   for (const char* key : {"restore.point", "restore.generation", "restore.without_topics"})
     if (config.Text("restore.url").empty() && !config.Text(key).empty())
       return MakeError(Reason::CONFIG_FILE_INVALID, key, " needs restore.url");
+  if (config.Text("restore.url").empty() && config.Flag("restore.accept_loss"))
+    return MakeError(Reason::CONFIG_FILE_INVALID, "restore.accept_loss needs restore.url");
   RestoreOptions options;
   if (const std::string& text = config.Text("restore.point"); !text.empty()) {
     const std::optional<WallTime> time = ParsePointTime(text);
@@ -87,7 +89,8 @@ void LogRestoreProgress(const RestoreProgress& progress, std::optional<MonoTime>
 absl::Status ExplainRestoreError(const absl::Status& status) {
   if (ReasonOf(status) == Reason::DATA_LOSS)
     return MakeError(Reason::CONFIG_FILE_INVALID, "restore: ", MessageOf(status),
-                     "; put the object back, or set restore.point or restore.without_topics");
+                     "; put the object back, choose another restore.point, or set "
+                     "restore.accept_loss=true to restore the rest and log what is missing");
   if (ReasonOf(status) == Reason::UNAVAILABLE)
     return MakeError(Reason::CONFIG_FILE_INVALID, "restore: ", MessageOf(status),
                      "; the next start continues the restore");
@@ -132,12 +135,20 @@ BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store, const Me
 }
 
 absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* own_store,
-                            FileSystem& files, bool joins, Executor& executor) {
+                            FileSystem& files, const std::optional<Formed>& formed,
+                            Executor& executor) {
   VARVE_ASSIGN_OR_RETURN(RestoreOptions options, RestoreOptionsOf(config));
   VARVE_ASSIGN_OR_RETURN(const std::unique_ptr<ObjectStore> store, OpenRestoreStore(config));
   std::optional<MonoTime> logged;
   options.store = store.get();
   options.own_store = own_store;
+  if (formed) options.brokers_without_restore = formed->without_restore;
+  size_t losses = 0;
+  if (config.Flag("restore.accept_loss"))
+    options.accept_loss = [&losses](const std::string& loss) {
+      ++losses;
+      Log(LogLevel::kWarn, "restore", "accepted a loss", {{"loss", loss}});
+    };
   options.progress = [&logged](const RestoreProgress& now) { LogRestoreProgress(now, &logged); };
   auto restore = std::make_unique<ClusterRestore>(
       RestoreParts{files, config.Text("data_dir"), broker.directory(),
@@ -147,13 +158,14 @@ absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* o
   const auto finish = [&](const absl::Status& status) {
     executor.Post([&, status] {
       if (status.ok() && restore->loaded())
-        Log(LogLevel::kInfo, "restore", "the restore point is loaded");
+        Log(losses == 0 ? LogLevel::kInfo : LogLevel::kWarn, "restore",
+            "the restore point is loaded", {{"losses", losses}});
       restore.reset();
       std::promise<absl::Status>(std::move(outcome)).set_value(status);
     });
   };
   std::future<absl::Status> result = outcome.get_future();
-  executor.Post([&] { restore->Run(joins, finish); });
+  executor.Post([&] { restore->Run(formed && !formed->founds, finish); });
   return ExplainRestoreError(result.get());
 }
 

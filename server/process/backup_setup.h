@@ -3,11 +3,13 @@
 #define VARVE_SERVER_PROCESS_BACKUP_SETUP_H_
 
 #include <memory>
+#include <optional>
 
 #include "common/object_store/object_store.h"
 #include "server/api/memory_plan.h"
 #include "server/broker.h"
 #include "server/config/config.h"
+#include "server/controller/formation.h"
 
 namespace varve::server {
 
@@ -19,9 +21,10 @@ absl::StatusOr<std::unique_ptr<ObjectStore>> OpenBackupStore(const Config& confi
 BackupOptions BackupOptionsOf(const Config& config, ObjectStore* store, const MemoryPlan& memory);
 
 // Blocks until the directory of the broker, which is open and not started, has what restore.url
-// asks for. `joins`: this start has found a cluster to join.
+// asks for. `formed` is set if this start has looked for a cluster.
 absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* own_store,
-                            FileSystem& files, bool joins, Executor& executor);
+                            FileSystem& files, const std::optional<Formed>& formed,
+                            Executor& executor);
 
 }  // namespace varve::server
 

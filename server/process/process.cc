@@ -275,7 +275,7 @@ absl::Status BrokerProcess::OpenBroker() {
   }
   VARVE_RETURN_IF_ERROR(opened);
   if (peer_door_ != nullptr && !formed) VARVE_RETURN_IF_ERROR(GoOnEntering());
-  VARVE_RETURN_IF_ERROR(RestoreIfAsked(config_, *broker_, object_store_.get(), *files_, joined_,
+  VARVE_RETURN_IF_ERROR(RestoreIfAsked(config_, *broker_, object_store_.get(), *files_, formed_,
                                        *executors_.background));
   broker_->gate().security()->connections().Attach(
       broker_->directory().identity().node,

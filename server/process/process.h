@@ -132,7 +132,7 @@ class BrokerProcess {
   BrokerExecutors executors_;
   Executor* timers_ = nullptr;
   std::unique_ptr<ObjectStore> object_store_;  // null: no backup
-  bool joined_ = false;                        // this start has found a cluster to join
+  std::optional<Formed> formed_;  // if this start has found a cluster to join, or founds one
   AdminView view_;
   const std::unique_ptr<BrokerCalls> calls_ = BrokerCalls::Create();
   std::unique_ptr<Console> console_;  // answers other brokers also if http.console is false

@@ -186,6 +186,7 @@ absl::StatusOr<Formed> BrokerProcess::FormCluster(const storage::DirectoryGlance
   options.self.rack = config_.Text("rack");
   options.directory_empty = glance.empty;
   options.cluster = wanted;
+  options.restores = !config_.Text("restore.url").empty();
   // No cluster knows a port that the system has just chosen.
   options.awaits_callers = config_.Address("peer.address").port != 0;
   formation_ = std::make_unique<Formation>(std::move(options), *peer_client_, *executors_.peers,
@@ -202,7 +203,7 @@ absl::StatusOr<Formed> BrokerProcess::FormCluster(const storage::DirectoryGlance
   });
   absl::StatusOr<Formed> formed = promise.get_future().get();
   if (!formed.ok()) return formed;
-  joined_ = !formed->founds;
+  formed_ = *formed;
   Log(LogLevel::kInfo, "cluster", formed->founds ? "this broker creates the cluster" : "joined",
       {{"cluster", formed->founds ? "" : formed->cluster.ToString()},
        {"metadata_epoch", formed->metadata_epoch.value()}});

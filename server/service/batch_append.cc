@@ -99,9 +99,11 @@ absl::StatusOr<ValidBatch> ValidateItem(const Catalogue& catalogue, const Append
 void AppendValidBatch(const LocalServiceParts& parts, Partition& partition, ValidBatch batch,
                       MonoTime began, BatchAppend append) {
   const std::shared_ptr<const AppendTarget> target = append.target;
-  const AppendOptions options{.any_first_sequence = batch.may_resume,
-                              .verify_only = target->verify_only,
-                              .log_append_time = UsesLogAppendTime(target->topic->config)};
+  const AppendOptions options{
+      .any_first_sequence = batch.may_resume,
+      .verify_only = target->verify_only,
+      .log_append_time = UsesLogAppendTime(target->topic->config),
+      .restored = target->topic->partitions[batch.partition.value()].created};
   AppendDone done =
       [&parts, began, target, options, log_start = partition.log_start(), number = batch.partition,
        records = batch.records, bytes = batch.frame.payload_bytes(),

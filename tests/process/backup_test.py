@@ -3,12 +3,13 @@ import contextlib
 import os
 import pathlib
 import re
+import subprocess
 import sys
 import threading
 
 import celery
 import confluent_kafka
-from varve_harness import wait_for
+from varve_harness import run, wait_for
 from varve_harness.manual import run_page
 from varve_harness.s3_server import KEY_VARIABLES, S3Server
 
@@ -131,6 +132,54 @@ def test_a_restore_refuses_a_directory_in_use_and_an_empty_store(make_cluster, t
         prepare()
         cluster[1].launch()
         assert cluster[1].await_exit() == 78 and complaint in cluster[1].log()
+
+
+def test_clients_that_run_across_a_restore_go_on_or_fail_clearly(make_cluster, tmp_path):
+    cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s"})
+    cluster.create_topic("orders")
+    settings = {"bootstrap.servers": cluster.bootstrap, "log_level": 0, "reconnect.backoff.max.ms": 200}
+    producer = confluent_kafka.Producer({**settings, "enable.idempotence": True})
+    consumer = confluent_kafka.Consumer({**settings, "group.id": "shop", "auto.offset.reset": "earliest"})
+    consumer.subscribe(["orders"])
+    readers = [cluster.spawn([cluster.cli.program, "consume", "orders", *group], text=True,
+                             stdout=subprocess.PIPE, stderr=subprocess.PIPE) for group in ((), ("-g", "native"))]
+    seen = []
+
+    def pass_through(*values):
+        for value in values:
+            producer.produce("orders", value)
+            assert producer.flush(30) == 0
+        wait_for(lambda: seen.extend(m.value() for m in consumer.consume(10, 0.1)) or values[-1] in seen, "the records")
+
+    pass_through(b"kept")
+    cluster.varve("backup", "now")
+    pass_through(b"lost")
+    assert [reader.stdout.readline() for reader in readers] == ["kept\n"] * 2
+    cluster[1].wipe()
+    cluster.configure({"restore": f"file://{tmp_path}"})
+    cluster.start()
+    pass_through(b"first", b"second")
+    consumer.close()
+    assert b"first" in seen
+    for reader in readers:
+        assert "restart the client" in reader.communicate(timeout=60)[1] and reader.returncode != 0
+
+
+def test_a_topic_returns_without_a_lost_pack_and_kafka_clients_pass_the_gap(make_cluster, tmp_path):
+    cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s"})
+    cluster.create_topic("orders")
+    for value in ("first", "second", "third"):
+        cluster.varve("produce", "orders", value)
+        cluster.varve("backup", "now")
+    cluster.varve("topic", "delete", "orders", "--yes")
+    pack = next(path for path in tmp_path.glob("backup/*/packs/*") if b"second" in path.read_bytes())
+    pack.unlink()
+    assert "accepting the loss" in cluster.cli.attempt("topic", "restore", "orders").stderr
+    report = cluster.cli.json("topic", "restore", "orders", "--accept-loss", code=8)
+    assert f"orders/0: offsets 1 to 1 are lost (object {pack.relative_to(tmp_path)} is missing)" in report["losses"]
+    assert committed(cluster, "orders") == ["0:first", "2:third"]
+    cluster[1].stop()
+    run([cluster[1].program, "inspect", cluster[1].data_dir])
 
 
 def test_the_manual_works_as_written(make_cluster):

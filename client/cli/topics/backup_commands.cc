@@ -5,6 +5,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <string>
+#include <vector>
 
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/terminal.h"
@@ -18,6 +19,8 @@ namespace {
 struct PointOptions {
   std::string point;
   TopicToRestore topic;
+  bool accept_loss = false;
+  std::vector<std::string> losses;  // that the restore has accepted
 };
 
 // These calls take as long as the data does.
@@ -54,19 +57,24 @@ nlohmann::ordered_json RestorePointJson(const RestorePoint& point) {
           {"complete", point.complete}};
 }
 
-CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoint>& point) {
+CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoint>& point,
+                            const PointOptions& options) {
   if (!point.ok()) return point.status();
   nlohmann::ordered_json json = RestorePointJson(*point);
   json["partitions"] = point->partitions;
   json["bytes"] = point->bytes;
   json["stale_partitions"] = point->stale_partitions;
+  if (options.accept_loss) json["losses"] = options.losses;
+  const bool complete = point->complete && options.losses.empty();
+  json["complete"] = complete;
   Table table({{"POINT"}, {"STATE"}, {"PARTITIONS", Align::kRight}, {"SIZE", Align::kRight}});
-  table.AddRow({FormatTime(point->time_ms), point->complete ? "complete" : "partial",
+  table.AddRow({FormatTime(point->time_ms), complete ? "complete" : "partial",
                 std::to_string(point->partitions), HumanSize(point->bytes)});
   const Status written =
       WriteOut(global.output == OutputFormat::kTable ? table.Render(UseColour(STDOUT_FILENO))
                                                      : DumpBackupJson(json));
-  if (!written.ok() || point->complete) return written;
+  if (!written.ok() || complete) return written;
+  for (const std::string& loss : options.losses) WriteErr(EscapeText(loss) + "\n");
   for (const std::string& stale : point->stale_partitions)
     WriteErr("lacks its latest records: " + EscapeText(stale) + "\n");
   return {kExitPartial, Status()};
@@ -104,7 +112,7 @@ void RunAboutPoint(CLI::App& command, CommandContext& context,
   command.callback([&context, options, call] {
     context.action = [&context, options, call] {
       return ShowRestorePoint(context.options,
-                              CallAboutPoint(context.options, options->point, call));
+                              CallAboutPoint(context.options, options->point, call), *options);
     };
   });
 }
@@ -144,10 +152,17 @@ void AddTopicRestore(CLI::App& topic, CommandContext& context) {
   command->add_option(
       "--point", options->point,
       "The newest point at or before this time (default: the last before its deletion)");
-  RunAboutPoint(*command, context, options, [options](BackupAdmin& admin, int64_t time) {
+  command->add_flag("--accept-loss", options->accept_loss,
+                    "Leave out the records whose objects are missing or damaged, and list them");
+  const auto restore = [options](BackupAdmin& admin, int64_t time) -> Result<RestorePoint> {
     options->topic.time_ms = time;
-    return admin.RestoreTopic(options->topic);
-  });
+    if (!options->accept_loss) return admin.RestoreTopic(options->topic);
+    const Result<RestoredTopic> restored = admin.RestoreTopicAcceptingLoss(options->topic);
+    if (!restored.ok()) return restored.status();
+    options->losses = restored->losses;
+    return restored->point;
+  };
+  RunAboutPoint(*command, context, options, restore);
 }
 
 }  // namespace varve::cli

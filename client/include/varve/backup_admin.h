@@ -38,6 +38,12 @@ struct TopicToRestore {
   int64_t time_ms = 0;
 };
 
+struct RestoredTopic {
+  RestorePoint point;  // with the partitions and bytes of the topic
+  // "orders/3: offsets 100 to 199 are lost (object K is missing)"; empty if nothing is.
+  std::vector<std::string> losses;
+};
+
 // Thread-safe. All calls block, for at most ClientOptions::request_timeout, which should be long
 // for a large backup. All but the listing fail with INVALID_CONFIG if the cluster has no object
 // store or cannot use it. Listing requires kDescribe on the cluster, and all other calls kAlter.
@@ -53,6 +59,8 @@ class VARVE_API BackupAdmin {
   Result<RestorePoint> VerifyRestorePoint(int64_t time_ms = 0);
   // Returns the point, with the partitions and bytes of the topic. UNKNOWN_TOPIC, TOPIC_EXISTS.
   Result<RestorePoint> RestoreTopic(const TopicToRestore& topic);
+  // The same, but it leaves out the records whose objects are missing or damaged, and lists them.
+  Result<RestoredTopic> RestoreTopicAcceptingLoss(const TopicToRestore& topic);
 
  private:
   std::shared_ptr<client::ClientCore> core_;

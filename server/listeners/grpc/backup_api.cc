@@ -18,7 +18,7 @@ VerifyRestorePointRequest Read(const v1::VerifyRestorePointRequest& in) {
   return {WallTime(in.time_ms())};
 }
 RestoreTopicRequest Read(const v1::RestoreTopicRequest& in) {
-  return {in.topic(), in.new_name(), WallTime(in.time_ms())};
+  return {in.topic(), in.new_name(), WallTime(in.time_ms()), in.accept_loss()};
 }
 
 void WritePoint(const RestorePointInfo& in, v1::RestorePoint* out) {
@@ -31,6 +31,10 @@ void WritePoint(const RestorePointInfo& in, v1::RestorePoint* out) {
 template <class ProtoReply>
 void Write(const RestorePointInfo& in, ProtoReply* out) {
   WritePoint(in, out->mutable_point());
+}
+void Write(const RestorePointInfo& in, v1::RestoreTopicReply* out) {
+  WritePoint(in, out->mutable_point());
+  for (const std::string& loss : in.losses) out->add_losses(loss);
 }
 void Write(const ListRestorePointsReply& in, v1::ListRestorePointsReply* out) {
   for (const RestorePointInfo& point : in.points) WritePoint(point, out->add_points());

@@ -25,26 +25,54 @@ void ArchiveCopy::Advance() {
   }
   if (!parts_.empty() || walking_ || calls_ >= kArchiveCallsAtOnce) return;
   if (walked_) {
-    if (calls_ == 0) std::exchange(done_, nullptr)(absl::OkStatus());
+    if (calls_ == 0) StorePatches();
     return;
   }
   walking_ = true;
   ++calls_;
   walk_.Next(lifetime_.Guard(
-      [this](const absl::StatusOr<std::optional<ArchiveWalk::Step>>& step) { OnStep(step); }));
+      [this, row = walk_.upcoming()](const absl::StatusOr<std::optional<ArchiveWalk::Step>>& step) {
+        OnStep(row, step);
+      }));
 }
 
-void ArchiveCopy::OnStep(const absl::StatusOr<std::optional<ArchiveWalk::Step>>& step) {
+// They replace copied objects, so they come when all of those are stored.
+void ArchiveCopy::StorePatches() {
+  if (patcher_ && patcher_->has_losses()) {
+    absl::StatusOr<ArchiveList> list = patcher_->Finish(&patches_);
+    if (!list.ok()) return std::exchange(done_, nullptr)(list.status());
+    list_ = *std::move(list);
+    patcher_.reset();
+  }
+  if (patches_.empty()) return std::exchange(done_, nullptr)(absl::OkStatus());
+  auto patch = patches_.extract(patches_.begin());
+  ++calls_;
+  Store(patch.key(), SharedBytes::Take(std::move(patch.mapped())), 0);
+}
+
+bool ArchiveCopy::Accepts(const absl::Status& status) const {
+  return patcher_ && ReasonOf(status) == Reason::DATA_LOSS;
+}
+
+void ArchiveCopy::FailRow(const ArchiveRow& row, const absl::Status& status) {
+  if (!Accepts(status)) return EndCall(status, 0);
+  patcher_->NoteLostRow(row, status);
+  EndCall(absl::OkStatus(), 0);
+}
+
+void ArchiveCopy::OnStep(const ArchiveRow& row,
+                         const absl::StatusOr<std::optional<ArchiveWalk::Step>>& step) {
   walking_ = false;
-  const std::optional<ArchiveWalk::Step> next = step.value_or(std::nullopt);
+  if (!step.ok()) return FailRow(row, step.status());
+  const std::optional<ArchiveWalk::Step>& next = *step;
   walked_ = !next;
-  if (!next) return EndCall(step.status(), 0);
-  const ArchiveRow row = next->row;
+  if (!next) return EndCall(absl::OkStatus(), 0);
+  if (row.level > 0 && patcher_) patcher_->NotePage(row, next->page);
   if (row.level > 0) return Store(RowKey(target_.place, row), next->page, 0);
   source_.store->Get(RowKey(source_.place, row), {0, row.object_bytes}, home_,
                      lifetime_.Guard([this, row](const absl::StatusOr<ObjectPart>& index) {
                        const absl::Status status = OnIndex(row, index);
-                       if (!status.ok()) return EndCall(status, 0);
+                       if (!status.ok()) return FailRow(row, status);
                        Store(RowKey(target_.place, row), index->bytes, 0);
                      }));
   Advance();
@@ -56,8 +84,9 @@ absl::Status ArchiveCopy::OnIndex(const ArchiveRow& row, absl::StatusOr<ObjectPa
                          WholeRangeOf(key, {0, row.object_bytes}, std::move(object)));
   const absl::StatusOr<SegmentIndex> index = DecodeSegmentIndex(row, bytes.view());
   if (!index.ok()) return AddContext(index.status(), StrCat("object ", key));
+  const auto shared = patcher_ ? std::make_shared<const SegmentIndex>(*index) : nullptr;
   for (const ArchiveBlock& block : index->blocks) {
-    if (block.position == 0) parts_.push_back({row.id, {}});
+    if (block.position == 0) parts_.push_back({row.id, {}, shared});
     parts_.back().blocks.push_back(block);
   }
   return absl::OkStatus();
@@ -79,12 +108,19 @@ void ArchiveCopy::ReadPart(const Part& part) {
   const std::string key = PartKey(source_.place, part.id, part.number());
   const ObjectRange range{0, part.bytes()};
   auto take = [this, part, key, range](absl::StatusOr<ObjectPart> object) {
-    const absl::StatusOr<SharedBytes> bytes = WholeRangeOf(key, range, std::move(object));
-    if (!bytes.ok()) return EndCall(bytes.status(), part.bytes());
+    absl::StatusOr<SharedBytes> bytes = WholeRangeOf(key, range, std::move(object));
+    absl::Status status = bytes.status();
     for (const ArchiveBlock& block : part.blocks) {
-      const absl::Status status =
-          VerifyArchiveBlock(block, bytes->view().substr(block.position, block.bytes));
-      if (!status.ok()) return EndCall(AddContext(status, StrCat("object ", key)), part.bytes());
+      if (!status.ok()) break;
+      status = VerifyArchiveBlock(block, bytes->view().substr(block.position, block.bytes));
+      if (!status.ok()) status = AddContext(status, StrCat("object ", key));
+    }
+    if (Accepts(status)) {
+      bytes = SharedBytes::Take(patcher_->PatchPart(part.id, *part.index, part.number(),
+                                                    bytes.ok() ? bytes->view() : std::string_view(),
+                                                    status));
+    } else if (!status.ok()) {
+      return EndCall(status, part.bytes());
     }
     if (progress_) progress_(part.bytes());
     Store(PartKey(target_.place, part.id, part.number()), *bytes, part.bytes());

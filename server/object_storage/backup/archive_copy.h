@@ -5,10 +5,12 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "server/object_storage/backup/archive_walk.h"
+#include "server/object_storage/backup/restore/archive_patcher.h"
 
 namespace varve::server {
 
@@ -25,7 +27,13 @@ class ArchiveCopy {
         source_(source),
         target_(target),
         progress_(std::move(progress)),
+        list_(list),
         walk_(home, list, source) {}
+
+  // Makes the copy go on without objects that are missing or damaged. Requires a target.
+  void AcceptLoss(LossReport report) { patcher_.emplace(list_, target_.place, std::move(report)); }
+  // Names the objects at the target, once the copy is complete.
+  [[nodiscard]] const ArchiveList& list() const { return list_; }
 
   // DATA_LOSS names an object that is missing or damaged. `done` may destroy this object.
   void Run(ObjectStore::Done done);
@@ -34,6 +42,7 @@ class ArchiveCopy {
   struct Part {
     ArchiveId id;
     std::vector<ArchiveBlock> blocks;
+    std::shared_ptr<const SegmentIndex> index;
     [[nodiscard]] uint32_t number() const { return blocks.front().part; }
     [[nodiscard]] size_t bytes() const {
       return size_t{blocks.back().position} + blocks.back().bytes;
@@ -41,7 +50,11 @@ class ArchiveCopy {
   };
 
   void Advance();
-  void OnStep(const absl::StatusOr<std::optional<ArchiveWalk::Step>>& step);
+  void StorePatches();
+  [[nodiscard]] bool Accepts(const absl::Status& status) const;
+  // Ends the call for a page or an index that could not be read.
+  void FailRow(const ArchiveRow& row, const absl::Status& status);
+  void OnStep(const ArchiveRow& row, const absl::StatusOr<std::optional<ArchiveWalk::Step>>& step);
   absl::Status OnIndex(const ArchiveRow& row, absl::StatusOr<ObjectPart> object);
   void BeginPart(const Part& part);
   void ReadPart(const Part& part);
@@ -53,7 +66,10 @@ class ArchiveCopy {
   const ArchiveSite source_;
   const ArchiveSite target_;
   const Progress progress_;
+  ArchiveList list_;
   ArchiveWalk walk_;
+  std::optional<ArchivePatcher> patcher_;
+  ArchivePatcher::Objects patches_;  // that are still to be stored
   ObjectStore::Done done_;
   std::deque<Part> parts_;
   bool walking_ = false;

@@ -30,6 +30,8 @@ class ArchiveWalk {
   // The next row in the order of offsets, a page before its rows; none at the end. DATA_LOSS names
   // a page that is missing or damaged.
   void Next(Reply<std::optional<Step>> reply);
+  // The row that Next will return or fail at. After a failure, the walk goes on behind that page.
+  [[nodiscard]] ArchiveRow upcoming() const { return left_.empty() ? ArchiveRow{} : left_.back(); }
 
  private:
   absl::StatusOr<std::optional<Step>> Open(const ArchiveRow& page, absl::StatusOr<ObjectPart> part);

@@ -234,8 +234,7 @@ void BackupEngine::Verify(Manifest point, BackupReply reply) {
 void BackupEngine::RestoreTopic(Manifest point, const stored::BackupCall& call, BackupReply reply) {
   if (topic_restore_ != nullptr)
     return reply(MakeError(Reason::OVERLOADED, "another topic is being restored"));
-  topic_restore_ =
-      std::make_unique<TopicRestore>(parts_, std::move(point), call.topic(), call.new_name());
+  topic_restore_ = std::make_unique<TopicRestore>(parts_, std::move(point), call);
   topic_restore_->Run(
       [this, reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
         topic_restore_.reset();

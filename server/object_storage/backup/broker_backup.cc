@@ -44,6 +44,7 @@ RestorePointInfo OnlyPointIn(const stored::BackupAnswer& answer) {
   RestorePointInfo point = points.empty() ? RestorePointInfo{} : points.front();
   point.partitions = answer.partitions();
   point.bytes = answer.bytes();
+  point.losses.assign(answer.losses().begin(), answer.losses().end());
   for (const stored::StalePartition& stale : answer.stale())
     point.stale_partitions.push_back(StrCat(stale.name(), ": ", stale.cause()));
   return point;
@@ -170,6 +171,7 @@ void BrokerBackup::RestoreTopic(RequestContext context, RestoreTopicRequest requ
                                 Reply<RestorePointInfo> reply) {
   stored::BackupCall call = CallOfKind(stored::BackupCall::KIND_RESTORE_TOPIC, request.time);
   call.set_topic(request.topic);
+  call.set_accept_loss(request.accept_loss);
   call.set_new_name(request.new_name.empty() ? request.topic : request.new_name);
   Ask(context, Rpc::kRestoreTopic, request, call, std::move(reply), &OnlyPointIn);
 }

@@ -1,12 +1,14 @@
 #include "server/object_storage/backup/cluster_restore.h"
 
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <utility>
 
 #include "common/base/error.h"
 #include "server/controller/entity_key.h"
-#include "server/object_storage/backup/restored_state.h"
+#include "server/object_storage/backup/restore/restored_groups.h"
+#include "server/object_storage/backup/restore/restored_ids.h"
 #include "server/partition/clock_watch.h"
 
 namespace varve::server {
@@ -144,27 +146,34 @@ void ClusterRestore::ReadPoint(const PointName& point) {
       status = MakeError(Reason::CONFIG_FILE_INVALID,
                          "a restored cluster needs a new id, which keeps the former brokers out: "
                          "change or remove cluster_id, and empty the data directory");
+    if (status.ok()) status = CheckOtherBrokers(point.time);
     if (status.ok()) status = WriteRestoreMarker(parts_.files, parts_.path, {point, WallTime{}});
     status.ok() ? ReadStateMachines() : done_(status);
   });
 }
 
+// Each broker pauses retention by itself, so one that knows nothing of the restore would not.
+absl::Status ClusterRestore::CheckOtherBrokers(WallTime point_time) const {
+  if (options_.brokers_without_restore.empty() || parts_.clock.Wall() - point_time <= kOldPointMs)
+    return absl::OkStatus();
+  return MakeError(Reason::CONFIG_FILE_INVALID, "node ", options_.brokers_without_restore.front(),
+                   " was started without --restore, so its retention would delete the old records "
+                   "of this restore point at once: give every broker the same restore settings");
+}
+
 void ClusterRestore::ReadStateMachines() {
   jobs_.emplace(parts_.home, PartitionNames(point_));
-  const DirectoryId generation = NameOf(point_).generation;
-  jobs_->AddRead(*options_.store, generation, *FindImage(point_, kMetadataGroup), &metadata_);
-  for (uint32_t i = 0; i < kTransactionsPartitions; ++i)
-    if (const GroupId group = kFirstTransactionsPartition + i;
-        const auto* image = FindImage(point_, group))
-      jobs_->AddRead(*options_.store, generation, *image, &transactions_[group]);
-  jobs_->Run([this](absl::Status status) {
+  began_ = parts_.clock.Wall();
+  serves_from_ = parts_.clock.Now() + kRestoredTermLead;
+  state_.emplace(*options_.store, parts_.home, point_, options_.accept_loss);
+  state_->Read([this](absl::Status status) {
     if (status.ok()) status = PlanTopics();
     status.ok() ? LoadPartitions() : done_(status);
   });
 }
 
 absl::Status ClusterRestore::PlanTopics() {
-  VARVE_ASSIGN_OR_RETURN(topics_, ReadTopics(metadata_));
+  VARVE_ASSIGN_OR_RETURN(topics_, state_->Topics());
   std::erase_if(topics_, [this](const TopicEntry& topic) {
     return options_.without_topics.contains(topic.name);
   });
@@ -185,8 +194,13 @@ absl::Status ClusterRestore::PlanTopics() {
 }
 
 LoaderParts ClusterRestore::loader_parts() const {
-  return {*options_.store, NameOf(point_).generation, parts_.directory,
-          parts_.home,     options_.own_store,        parts_.directory.identity().directory};
+  return {*options_.store,
+          NameOf(point_),
+          parts_.directory,
+          parts_.home,
+          began_,
+          options_.own_store,
+          parts_.directory.identity().directory};
 }
 
 // A stale partition that was never uploaded has no image, and begins like a new one.
@@ -196,23 +210,48 @@ void ClusterRestore::LoadPartitions() {
     if (options_.progress) options_.progress({point_, bytes_, total_bytes_});
   };
   note(0);
-  for (const TopicEntry& topic : topics_) {
-    for (const PartitionPlacement& placement : topic.partitions) {
+  const std::map<GroupId, std::string> names = PartitionNames(point_);
+  for (TopicEntry& topic : topics_) {
+    for (PartitionPlacement& placement : topic.partitions) {
       const GroupId group = placement.group;
       LogLoad load{.group = group,
                    .replica = placement.founders.front(),
                    .image = FindImage(point_, group),
-                   .on_loaded = note};
-      if (transactions_.contains(group))
-        load.add_tail = [this, group](LogTail& tail, const StateItems& /*state*/) {
-          const auto number = static_cast<uint32_t>(group - kFirstTransactionsPartition);
-          return FenceProducers(metadata_, transactions_.at(group), number, &tail);
-        };
-      if (load.image != nullptr)
-        jobs_->Add(group, LogLoader::AsJob(loader_parts(), std::move(load)));
+                   .report_loss = AboutPartition(options_.accept_loss, names.at(group)),
+                   .on_loaded = note,
+                   .on_complete = [&placement](WallTime time) { placement.created = time; }};
+      if (load.image == nullptr) continue;
+      PlanTail(&load);
+      jobs_->Add(group, LogLoader::AsJob(loader_parts(), std::move(load)));
     }
   }
   jobs_->Run([this](const absl::Status& status) { status.ok() ? LoadMetadata() : done_(status); });
+}
+
+void ClusterRestore::PlanTail(LogLoad* load) const {
+  const GroupId group = load->group;
+  const auto is_among = [group](GroupId first, uint32_t count) {
+    return group >= first && group < first + count;
+  };
+  if (is_among(kFirstTransactionsPartition, kTransactionsPartitions)) {
+    load->keeps_key = [](std::string_view /*key*/) { return true; };
+    load->add_tail = [this, group](LogTail& tail, const LoadedImage& loaded) {
+      return FenceProducers(parts_.directory.identity().directory, loaded.values,
+                            static_cast<uint32_t>(group - kFirstTransactionsPartition), &tail);
+    };
+  } else if (is_among(kFirstGroupsPartition, kGroupsPartitions)) {
+    load->keeps_key = IsMembershipKey;
+    load->add_tail = [this](LogTail& tail, const LoadedImage& loaded) {
+      return FenceGroupMembers(loaded.values, parts_.clock.Wall(),
+                               loaded.damaged || state_->strands_transactions(), &tail);
+    };
+  } else if (group >= kFirstTopicGroup && state_->strands_transactions()) {
+    load->needs_state = true;
+    load->add_tail = [this](LogTail& tail, const LoadedImage& loaded) {
+      EndTransactions(loaded.state, state_->markers(), &tail);
+      return absl::OkStatus();
+    };
+  }
 }
 
 // It comes last, because a directory with a metadata log counts as a member of its cluster.
@@ -220,8 +259,8 @@ void ClusterRestore::LoadMetadata() {
   LogLoad load{kMetadataGroup, self_, FindImage(point_, kMetadataGroup), /*copies_entries=*/false};
   const NewMetadata next{parts_.directory.identity(), self_, Index(load.image->cut().last_index()),
                          std::min(WallTime(point_.time_ms()), parts_.clock.Wall())};
-  load.add_tail = [this, next](LogTail& tail, const StateItems& /*state*/) {
-    return WriteMetadata(metadata_, topics_, next, &tail);
+  load.add_tail = [this, next](LogTail& tail, const LoadedImage& /*loaded*/) {
+    return WriteMetadata(state_->metadata(), topics_, next, &tail);
   };
   jobs_->Add(kMetadataGroup, LogLoader::AsJob(loader_parts(), std::move(load)));
   jobs_->Run([this](const absl::Status& status) {
@@ -234,7 +273,9 @@ void ClusterRestore::Finish(WallTime point_time) {
   const RestoreMarker marker{std::nullopt,
                              now - point_time > kOldPointMs ? now + kRestorePauseMs : WallTime{}};
   ApplyPause(marker);
-  done_(WriteRestoreMarker(parts_.files, parts_.path, marker));
+  const absl::Status written = WriteRestoreMarker(parts_.files, parts_.path, marker);
+  if (!written.ok() || !loaded()) return done_(written);
+  parts_.home.RunAt(serves_from_, lifetime_.Guard([this] { done_(absl::OkStatus()); }));
 }
 
 void ClusterRestore::ApplyPause(const RestoreMarker& marker) {

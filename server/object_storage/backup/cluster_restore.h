@@ -3,7 +3,6 @@
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_CLUSTER_RESTORE_H_
 
 #include <functional>
-#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -12,6 +11,7 @@
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/log_loader.h"
 #include "server/object_storage/backup/point_finder.h"
+#include "server/object_storage/backup/restore/point_state.h"
 #include "server/object_storage/backup/restore_marker.h"
 
 namespace varve::server {
@@ -31,6 +31,8 @@ struct RestoreOptions {
   std::set<std::string> without_topics;
   size_t brokers = 1;                                    // that the new cluster will have
   std::function<void(const RestoreProgress&)> progress;  // at the start, and after each piece
+  LossReport accept_loss;  // empty: a missing or damaged object ends the restore
+  std::vector<NodeId> brokers_without_restore;  // that will join, and were not told of the restore
 };
 
 struct RestoreParts {
@@ -60,7 +62,9 @@ class ClusterRestore {
   void ReadPoint(const PointName& point);
   void ReadStateMachines();
   absl::Status PlanTopics();
+  [[nodiscard]] absl::Status CheckOtherBrokers(WallTime point_time) const;
   void LoadPartitions();
+  void PlanTail(LogLoad* load) const;
   void LoadMetadata();
   [[nodiscard]] LoaderParts loader_parts() const;
   void Finish(WallTime point_time);
@@ -73,12 +77,14 @@ class ClusterRestore {
   std::optional<PointFinder> finder_;
   std::optional<StoreCalls> calls_;
   Manifest point_;
-  KeyedValues metadata_;
-  std::map<GroupId, KeyedValues> transactions_;
+  std::optional<PointState> state_;
   std::vector<TopicEntry> topics_;
   uint64_t bytes_ = 0;
   uint64_t total_bytes_ = 0;
   std::optional<PartitionJobs> jobs_;
+  WallTime began_;
+  MonoTime serves_from_;
+  Lifetime lifetime_;
 };
 
 }  // namespace varve::server

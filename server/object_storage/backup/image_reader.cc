@@ -14,10 +14,14 @@ namespace {
 constexpr int kExtentsAhead = 16;
 constexpr uint64_t kBytesAhead = uint64_t{12} << 20;
 
-absl::Status ApplyKeyedEntries(const std::vector<Entry>& entries, KeyedValues* values) {
+}  // namespace
+
+absl::Status ApplyKeyedEntries(const std::vector<Entry>& entries, KeyedValues* values,
+                               const std::function<bool(std::string_view key)>& keeps) {
   for (const Entry& entry : entries) {
     VARVE_ASSIGN_OR_RETURN(std::vector<KeyedChange> changes, DecodeKeyedEntry(entry));
     for (KeyedChange& change : changes) {
+      if (keeps && !keeps(change.key)) continue;
       if (change.value) {
         values->insert_or_assign(std::move(change.key), *std::move(change.value));
       } else {
@@ -27,8 +31,6 @@ absl::Status ApplyKeyedEntries(const std::vector<Entry>& entries, KeyedValues* v
   }
   return absl::OkStatus();
 }
-
-}  // namespace
 
 ImageReader::ImageReader(ObjectStore& store, Executor& home, DirectoryId generation,
                          const stored::LogImage& image)
@@ -40,18 +42,31 @@ void ImageReader::ReadState(Reply<std::string> reply) {
     return home_.Post(
         lifetime_.Guard([reply = std::move(reply)]() mutable { reply(std::string()); }));
   auto verify = [this, reply = std::move(reply)](const absl::StatusOr<SharedBytes>& bytes) mutable {
-    if (!bytes.ok()) return reply(bytes.status());
-    StateItems items;
-    absl::StatusOr<StateSummary> summary = DecodeState(bytes->view(), &items);
-    for (const auto& [key, value] : items.table(StateSection::kArchive))
-      archive_state_.Put(StateSection::kArchive, key, value);
-    if (summary.ok() && (summary->at.group != GroupId(image_.cut().group_id()) ||
-                         summary->at.index != Index(image_.state_index())))
-      summary = MakeError(Reason::DATA_LOSS, "it holds the state of another log");
-    if (summary.ok()) return reply(std::string(bytes->view()));
-    reply(AddContext(summary.status(), StrCat("object ", PackKey(generation_, image_.state()))));
+    absl::StatusOr<std::string> state = VerifyState(bytes);
+    if (!Skips(state.status())) return reply(std::move(state));
+    on_damage_(nullptr, state.status());
+    reply(std::string());
   };
   calls_.ReadSlice(generation_, image_.state(), std::move(verify));
+}
+
+absl::StatusOr<std::string> ImageReader::VerifyState(const absl::StatusOr<SharedBytes>& bytes) {
+  VARVE_RETURN_IF_ERROR(bytes.status());
+  StateItems items;
+  absl::StatusOr<StateSummary> summary = DecodeState(bytes->view(), &items);
+  if (summary.ok() && (summary->at.group != GroupId(image_.cut().group_id()) ||
+                       summary->at.index != Index(image_.state_index())))
+    summary = MakeError(Reason::DATA_LOSS, "it holds the state of another log");
+  if (!summary.ok())
+    return AddContext(summary.status(), StrCat("object ", PackKey(generation_, image_.state())));
+  for (const auto& [key, value] : items.table(StateSection::kArchive))
+    archive_state_.Put(StateSection::kArchive, key, value);
+  state_index_ = summary->at.index;
+  return std::string(bytes->view());
+}
+
+bool ImageReader::Skips(const absl::Status& status) const {
+  return on_damage_ && ReasonOf(status) == Reason::DATA_LOSS;
 }
 
 void ImageReader::Next(Reply<std::vector<Entry>> reply) {
@@ -80,14 +95,19 @@ void ImageReader::Deliver() {
   const auto node = arrived_.extract(next_);
   if (node.empty()) return;
   const absl::StatusOr<SharedBytes>& bytes = node.mapped();
-  if (!bytes.ok()) return std::exchange(waiting_, nullptr)(bytes.status());
+  if (!bytes.ok() && !Skips(bytes.status()))
+    return std::exchange(waiting_, nullptr)(bytes.status());
   const stored::LogExtent& extent = image_.extents(next_++);
   bytes_ahead_ -= extent.slice().bytes();
   ReadAhead();
-  absl::StatusOr<std::vector<Entry>> entries = Decode(extent, *bytes);
-  if (!entries.ok())
+  absl::StatusOr<std::vector<Entry>> entries =
+      bytes.ok() ? Decode(extent, *bytes) : absl::StatusOr<std::vector<Entry>>(bytes.status());
+  if (bytes.ok() && !entries.ok())
     entries = AddContext(entries.status(), StrCat("object ", PackKey(generation_, extent.slice())));
-  std::exchange(waiting_, nullptr)(std::move(entries));
+  if (!Skips(entries.status())) return std::exchange(waiting_, nullptr)(std::move(entries));
+  behind_gap_ = true;
+  on_damage_(&extent, entries.status());
+  home_.Post(lifetime_.Guard([this] { Deliver(); }));
 }
 
 absl::StatusOr<std::vector<Entry>> ImageReader::Decode(const stored::LogExtent& extent,
@@ -102,11 +122,11 @@ absl::StatusOr<std::vector<Entry>> ImageReader::Decode(const stored::LogExtent& 
                              ? header.base_offset == *next_offset_
                              : header.first_index == start && header.kind == EntryKind::kMeta &&
                                    IsSegmentStart(entry.payload());
-    if (!follows)
+    if (!std::exchange(behind_gap_, false) && !follows)
       return MakeError(Reason::DATA_LOSS, "entry ", header.first_index,
                        " does not continue the log");
     next_offset_ = header.next_offset();
-    if (!image_.has_state() || header.first_index > Index(image_.state_index()))
+    if (header.first_index > state_index_)
       VARVE_RETURN_IF_ERROR(ArchiveFold().Apply(entry, &archive_state_));
   }
   return entries;

@@ -16,6 +16,10 @@ namespace varve::server {
 // The newest value of each key of a compacted log.
 using KeyedValues = std::map<std::string, std::string>;
 
+// Applies the records of the entries. With `keeps`, it leaves the other keys out.
+absl::Status ApplyKeyedEntries(const std::vector<Entry>& entries, KeyedValues* values,
+                               const std::function<bool(std::string_view key)>& keeps = {});
+
 // Confined to `home`, where the callbacks run, never from within a call. One call at a time. A
 // missing or damaged object is DATA_LOSS that names it, and never a shorter log.
 class ImageReader {
@@ -23,6 +27,11 @@ class ImageReader {
   // The image comes from a decoded manifest, and must outlive the reader.
   ImageReader(ObjectStore& store, Executor& home, DirectoryId generation,
               const stored::LogImage& image);
+
+  // Makes it pass over what is missing or damaged, and call `on_damage` instead of failing. The
+  // extent is null for the state. Archived segments are not covered.
+  using OnDamage = std::function<void(const stored::LogExtent* extent, const absl::Status& why)>;
+  void SkipDamage(OnDamage on_damage) { on_damage_ = std::move(on_damage); }
 
   // The encoded derived state; empty if the image has none.
   void ReadState(Reply<std::string> reply);
@@ -35,6 +44,8 @@ class ImageReader {
   void ReadAll(KeyedValues* values, ObjectStore::Done done);
 
  private:
+  absl::StatusOr<std::string> VerifyState(const absl::StatusOr<SharedBytes>& bytes);
+  [[nodiscard]] bool Skips(const absl::Status& status) const;
   void ReadAhead();
   void Deliver();
   absl::StatusOr<std::vector<Entry>> Decode(const stored::LogExtent& extent,
@@ -52,6 +63,9 @@ class ImageReader {
   uint64_t bytes_ahead_ = 0;
   std::map<int, absl::StatusOr<SharedBytes>> arrived_;
   std::optional<Offset> next_offset_;
+  OnDamage on_damage_;
+  bool behind_gap_ = false;
+  Index state_index_;  // of the state that was read
   Reply<std::vector<Entry>> waiting_;
   StateItems archive_state_;
   std::unique_ptr<ArchiveCopy> archive_check_;

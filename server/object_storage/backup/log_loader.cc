@@ -4,13 +4,10 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "common/log/producer_state.h"
+#include "server/object_storage/backup/restore/restored_ids.h"
 
 namespace varve::server {
 namespace {
-
-// The lost cluster may have held this many elections after the restore point.
-constexpr uint64_t kTermsSkippedByRestore = 100'000;
 
 Configuration SoleVoter(ReplicaId replica) {
   Configuration alone;
@@ -29,8 +26,16 @@ absl::Status NoStoreForArchive() {
 LogLoader::LogLoader(const LoaderParts& parts, LogLoad load)
     : parts_(parts),
       load_(std::move(load)),
-      term_(std::min(Term(load_.image->cut().last_term() + kTermsSkippedByRestore), kMaxTerm)),
-      reader_(parts.store, parts.home, parts.generation, *load_.image) {}
+      term_(RestoredTerm(Term(load_.image->cut().last_term()), parts.began)),
+      reader_(parts.store, parts.home, parts.point.generation, *load_.image),
+      patcher_(*load_.image,
+               {load_.group, SoleVoter(load_.replica), parts.point.time,
+                load_.needs_state || load_.report_loss != nullptr, load_.report_loss}) {
+  if (load_.report_loss)
+    reader_.SkipDamage([this](const stored::LogExtent* extent, const absl::Status& why) {
+      OnDamage(extent, why);
+    });
+}
 
 PartitionJobs::Job LogLoader::AsJob(const LoaderParts& parts, LogLoad load) {
   return [parts, load = std::move(load)](ObjectStore::Done done) mutable -> std::shared_ptr<void> {
@@ -64,8 +69,10 @@ void LogLoader::OnLog(absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log
   log_ = *std::move(log);
   if (log_->end().last_index != Index{}) {
     if (load_.on_loaded) load_.on_loaded(HistoryBytes(*load_.image));
+    if (load_.on_complete) load_.on_complete(log_->end().append_time);
     return done_(absl::OkStatus());
   }
+  term_ = std::max(term_, log_->hard_state().term);
   LogWrite write;
   write.hard_state = HardState{term_, ReplicaId{}};
   log_->Write(std::move(write), Then([this] {
@@ -74,90 +81,132 @@ void LogLoader::OnLog(absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log
                 staged_->SetConsistentFrom(Index(load_.image->consistent_from()));
                 reader_.ReadState([this](absl::StatusOr<std::string> state) {
                   const absl::Status status =
-                      state.ok() ? TakeState(*std::move(state)) : state.status();
+                      state.ok() ? patcher_.SetSavedState(*std::move(state)) : state.status();
                   status.ok() ? CopyOn() : done_(status);
                 });
               }));
 }
 
-absl::Status LogLoader::TakeState(std::string state) {
-  if (state.empty()) return absl::OkStatus();
-  if (regroups()) {
-    StateItems items;
-    VARVE_ASSIGN_OR_RETURN(StateSummary summary, DecodeState(state, &items));
-    summary.at.group = load_.group;
-    state = EncodeState(summary.at, items);
-    if (summary.at.index >= Index(load_.image->consistent_from()))
-      VARVE_RETURN_IF_ERROR(state_.emplace(load_.group, AllStateFolds()).Decode(state));
+void LogLoader::OnDamage(const stored::LogExtent* extent, const absl::Status& why) {
+  if (extent == nullptr) {
+    state_lost_ = true;
+    load_.report_loss(
+        StrCat("the state of its producers is lost, and is rebuilt (", MessageOf(why), ")"));
+  } else if (load_.group >= kFirstTopicGroup) {
+    patcher_.NoteLost(*extent, why);
+  } else {
+    truncation_.Update(why);
   }
-  return staged_->SetState(std::move(state));
 }
 
 void LogLoader::CopyOn() {
   reader_.Next([this](absl::StatusOr<std::vector<Entry>> entries) {
     if (!entries.ok()) return done_(entries.status());
-    if (entries->empty()) return CopyArchive();
+    if (entries->empty() || !truncation_.ok()) return EndImage();
     uint64_t bytes = 0;
     for (const Entry& entry : *entries) bytes += entry.frame.size();
     if (load_.on_loaded) load_.on_loaded(bytes);
-    if (const absl::Status status = regroups() ? Regroup(&*entries) : absl::OkStatus();
-        !status.ok())
-      return done_(status);
+    absl::Status status = patcher_.Pass(&*entries);
+    if (status.ok() && load_.keeps_key)
+      status = ApplyKeyedEntries(*entries, &values_, load_.keeps_key);
+    if (!status.ok()) return done_(status);
     staged_->Append(*std::move(entries), Then([this] { CopyOn(); }));
   });
+}
+
+void LogLoader::EndImage() {
+  has_image_entries_ = true;
+  if (!truncation_.ok()) {
+    ReportTruncation();
+    return AppendTail();
+  }
+  absl::StatusOr<std::vector<Entry>> rest = patcher_.Finish();
+  if (!rest.ok()) return done_(rest.status());
+  if (rest->empty()) return CopyArchive();
+  staged_->Append(*std::move(rest), Then([this] { CopyArchive(); }));
+}
+
+// The first entries of a compacted log are no state that ever existed.
+void LogLoader::ReportTruncation() {
+  if (!staged_->empty() && staged_->end().last_index >= staged_->consistent_from())
+    return load_.report_loss(StrCat("all changes after ",
+                                    FormatPointTime(staged_->end().append_time), " are lost (",
+                                    MessageOf(truncation_), ")"));
+  load_.report_loss(StrCat("all of it is lost (", MessageOf(truncation_), ")"));
+  staged_ = log_->Stage();
+  values_.clear();
+  has_image_entries_ = false;
 }
 
 // The collector of the point's cluster may delete the originals, so the new log gets its own.
 void LogLoader::CopyArchive() {
   const std::optional<ArchiveList> list = reader_.archived();
+  if (patched() && load_.image->cut().archive_bytes() > 0) ReportUnlistedArchive(list);
   if (!list) return AppendTail();
   if (parts_.own_store == nullptr) return done_(NoStoreForArchive());
   archive_ = std::make_unique<ArchiveCopy>(
       parts_.home, *list,
-      ArchiveSite{&parts_.store, {parts_.generation, GroupId(load_.image->cut().group_id())}},
+      ArchiveSite{&parts_.store, {parts_.point.generation, GroupId(load_.image->cut().group_id())}},
       ArchiveSite{parts_.own_store, {parts_.own_generation, load_.group}}, load_.on_loaded);
+  if (load_.report_loss) archive_->AcceptLoss(load_.report_loss);
   archive_->Run(Then([this] { AppendTail(); }));
 }
 
-// Without a saved state, the state is empty at the first segment that compaction has not touched.
-absl::Status LogLoader::Regroup(std::vector<Entry>* entries) {
-  for (Entry& entry : *entries) {
-    EntryHeader header = entry.header;
-    header.group = load_.group;
-    entry = FrameBuffer::Copy(entry.payload()).Seal(header);
-    if (!state_ && header.first_index > Index(load_.image->consistent_from()) &&
-        header.kind == EntryKind::kMeta && IsSegmentStart(entry.payload()))
-      state_.emplace(load_.group, AllStateFolds())
-          .StartAt({load_.group, header.first_index - 1, header.term, header.base_offset});
-    if (state_ && header.first_index > state_->position().index)
-      VARVE_RETURN_IF_ERROR(state_->Apply(entry));
-  }
-  return absl::OkStatus();
+void LogLoader::ReportUnlistedArchive(const std::optional<ArchiveList>& list) const {
+  const Offset from = list ? list->end() : Offset{};
+  const Offset to = std::max(Offset(load_.image->cut().start_offset()), staged_->base_offset());
+  if (from >= to) return;
+  load_.report_loss(LostOffsets(
+      from, to, MakeError(Reason::DATA_LOSS, "the list of their remote segments is lost")));
 }
 
 void LogLoader::AppendTail() {
-  LogTail tail(load_.group, term_, staged_->end());
-  if (load_.add_tail) {
-    const StateItems none;
-    if (const absl::Status added = load_.add_tail(tail, state_ ? state_->items() : none);
-        !added.ok())
-      return done_(added);
-  }
-  tail.Add(EntryKind::kConfig, EncodeConfiguration(SoleVoter(load_.replica)));
-  staged_->SetConsistentFrom(std::max(staged_->consistent_from(), tail.consistent_from()));
-  staged_->Append(tail.TakeEntries(), Then([this, last = tail.end().last_index] {
-                    staged_->Finish(Then([this, last] { Install(last); }));
-                  }));
+  absl::StatusOr<std::vector<Entry>> tail = MakeTail();
+  if (const absl::Status status = tail.ok() ? StageState(*tail) : tail.status(); !status.ok())
+    return done_(status);
+  staged_->Append(*std::move(tail), Then([this] { staged_->Finish(Then([this] { Install(); })); }));
 }
 
-void LogLoader::Install(Index config_index) {
+absl::StatusOr<std::vector<Entry>> LogLoader::MakeTail() {
+  LogEnd end = staged_->end();
+  ++end.append_time;
+  LogTail tail(load_.group, term_, end);
+  if (load_.copies_entries && !has_image_entries_) {
+    SegmentStart start;
+    start.config = SoleVoter(load_.replica);
+    tail.Add(EntryKind::kMeta, EncodeMeta(start));
+  }
+  if (archive_ != nullptr && (patched() || archive_->list() != *reader_.archived()))
+    tail.Add(EntryKind::kMeta, EncodeMeta(archive_->list()));
+  if (load_.add_tail)
+    VARVE_RETURN_IF_ERROR(load_.add_tail(tail, {patcher_.items(), values_, !truncation_.ok()}));
+  tail.Add(EntryKind::kConfig, EncodeConfiguration(SoleVoter(load_.replica)));
+  if (patched() && truncation_.ok()) tail.MarkCompacted();
+  staged_->SetConsistentFrom(std::max(staged_->consistent_from(), tail.consistent_from()));
+  return tail.TakeEntries();
+}
+
+// The entries of a patched log do not add up to the digests in its segment starts. It therefore
+// counts as compacted up to its end, where its state is saved.
+absl::Status LogLoader::StageState(const std::vector<Entry>& tail) {
+  if (!truncation_.ok()) return absl::OkStatus();
+  if (!patched())
+    return patcher_.saved_state().empty() ? absl::OkStatus()
+                                          : staged_->SetState(patcher_.saved_state());
+  for (const Entry& entry : tail) VARVE_RETURN_IF_ERROR(patcher_.Follow(entry));
+  return staged_->SetState(patcher_.EncodeCurrentState());
+}
+
+void LogLoader::Install() {
   storage::InstalledLog as;
   const stored::LogCut& cut = load_.image->cut();
-  if (load_.copies_entries)
-    as.start = {Index(cut.start_index()),
-                std::max(Offset(cut.start_offset()), staged_->base_offset()),
-                Term(cut.previous_term())};
-  as.configurations.committed = {config_index, SoleVoter(load_.replica)};
+  if (has_image_entries_)
+    as.start = {
+        Index(cut.start_index()),
+        std::clamp(Offset(cut.start_offset()), staged_->base_offset(), staged_->end().next_offset),
+        Term(cut.previous_term())};
+  as.configurations.committed = {staged_->end().last_index, SoleVoter(load_.replica)};
+  if (load_.on_complete) load_.on_complete(staged_->end().append_time);
   log_->Install(std::move(staged_), std::move(as), Then([this] { done_(absl::OkStatus()); }));
 }
 

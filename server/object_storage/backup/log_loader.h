@@ -12,27 +12,42 @@
 #include "server/object_storage/backup/image_reader.h"
 #include "server/object_storage/backup/log_tail.h"
 #include "server/object_storage/backup/partition_jobs.h"
+#include "server/object_storage/backup/restore/log_patcher.h"
 #include "storage/data_directory.h"
 #include "storage/log/staged_log.h"
 
 namespace varve::server {
+
+// What a log holds behind its image.
+struct LoadedImage {
+  const StateItems& state;    // requires LogLoad::needs_state
+  const KeyedValues& values;  // those that LogLoad::keeps_key chooses
+  bool damaged = false;
+};
 
 struct LogLoad {
   GroupId group;  // of the new replica; it may differ from the image's
   ReplicaId replica;
   const stored::LogImage* image = nullptr;  // it must outlive the loader
   bool copies_entries = true;               // false: the log consists of the tail alone
-  // May add entries behind the image. If the group differs, it gets the derived state at that
-  // point.
-  std::function<absl::Status(LogTail& tail, const StateItems& state)> add_tail = {};
+  bool needs_state = false;
+  std::function<bool(std::string_view key)> keeps_key = {};
+  // May add entries behind the image.
+  std::function<absl::Status(LogTail& tail, const LoadedImage& loaded)> add_tail = {};
+  // Accepts the loss of objects. A topic's log then has no records in their place. An internal log
+  // ends before the first of them, since its later entries build on the lost ones.
+  LossReport report_loss = {};
   std::function<void(uint64_t bytes)> on_loaded = {};  // called for each piece
+  // Gets the append time of the tail, which is after that of every entry of the image.
+  std::function<void(WallTime)> on_complete = {};
 };
 
 struct LoaderParts {
   ObjectStore& store;
-  DirectoryId generation;
+  PointName point;
   storage::DataDirectory& directory;
   Executor& home;
+  WallTime began;  // when the restore did, which decides the new term
   // Where the running cluster keeps its archived segments. Null: it has no object store.
   ObjectStore* own_store = nullptr;
   DirectoryId own_generation = {};
@@ -54,25 +69,31 @@ class LogLoader {
 
  private:
   void OnLog(absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log);
-  absl::Status TakeState(std::string state);
+  void OnDamage(const stored::LogExtent* extent, const absl::Status& why);
   void CopyOn();
+  void EndImage();
+  void ReportTruncation();
   void CopyArchive();
-  absl::Status Regroup(std::vector<Entry>* entries);
+  void ReportUnlistedArchive(const std::optional<ArchiveList>& list) const;
   void AppendTail();
-  void Install(Index config_index);
+  absl::StatusOr<std::vector<Entry>> MakeTail();
+  absl::Status StageState(const std::vector<Entry>& tail);
+  void Install();
   // Wraps the next step so that an error ends the load instead.
   template <class Step>
   auto Then(Step step);
-  [[nodiscard]] bool regroups() const {
-    return load_.group != GroupId(load_.image->cut().group_id());
-  }
+  [[nodiscard]] bool patched() const { return state_lost_ || patcher_.has_gaps(); }
 
   const LoaderParts parts_;
   const LogLoad load_;
-  const Term term_;
+  Term term_;
   ImageReader reader_;
+  LogPatcher patcher_;
   std::unique_ptr<ArchiveCopy> archive_;
-  std::optional<DerivedState> state_;  // only if it regroups
+  KeyedValues values_;
+  absl::Status truncation_;  // why an internal log ends early
+  bool state_lost_ = false;
+  bool has_image_entries_ = false;
   std::unique_ptr<storage::PartitionLog> log_;
   std::unique_ptr<storage::StagedLog> staged_;
   ObjectStore::Done done_;

@@ -66,8 +66,8 @@ absl::Status PartitionJobs::Outcome() const {
   absl::Status why = MakeError(Reason::DATA_LOSS, "the backup of ", names,
                                " is damaged: ", MessageOf(damaged_.begin()->second));
   SetErrorDetail("advice",
-                 "Put the object back into the object store, or use another restore point. See "
-                 "docs/operations/backup.md.",
+                 "Put the object back into the object store, use another restore point, or restore "
+                 "the rest by accepting the loss. See docs/operations/backup.md.",
                  &why);
   return why;
 }

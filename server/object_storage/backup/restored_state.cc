@@ -6,29 +6,26 @@
 #include "common/base/error.h"
 #include "server/api/defect.h"
 #include "server/controller/metadata_fold.h"
+#include "server/object_storage/backup/restore/restored_ids.h"
 #include "server/transactions/transactional_id.h"
 #include "varve/state/v1/metadata.pb.h"
 
 namespace varve::server {
 namespace {
 
-// The lost cluster gave out ids after the restore point, and its clients may still use them.
-constexpr int64_t kSkippedProducerIds = int64_t{1} << 36;
-constexpr uint64_t kSkippedGroupIds = uint64_t{1} << 24;
-// Above the skipped ones, each partition of @transactions has so many for its transactional ids.
+// Each partition of @transactions has so many new ids for its transactional ids.
 constexpr int64_t kFencingProducerIds = int64_t{1} << 30;
 
 absl::StatusOr<stored::ClusterValue> ReadClusterValue(const KeyedValues& metadata) {
   const auto at = metadata.find(EncodeEntityKey(ClusterKey()));
   stored::ClusterValue value;
-  if (at == metadata.end() || !value.ParseFromString(at->second) || value.next_producer_id() < 0 ||
-      value.next_producer_id() > INT64_MAX / 2)
+  if (at == metadata.end() || !value.ParseFromString(at->second))
     return MakeError(Reason::DATA_LOSS, "the metadata does not describe a cluster");
   return value;
 }
 
-int64_t FirstFencingId(const stored::ClusterValue& cluster, uint32_t number) {
-  return cluster.next_producer_id() + kSkippedProducerIds + number * kFencingProducerIds;
+int64_t FirstFencingId(const DirectoryId& directory, uint32_t number) {
+  return FirstRestoredProducerId(directory) + number * kFencingProducerIds;
 }
 
 bool OutlivesBrokers(const EntityKey& key) {
@@ -100,9 +97,10 @@ absl::Status WriteMetadata(const KeyedValues& metadata, const std::vector<TopicE
   VARVE_ASSIGN_OR_RETURN(stored::ClusterValue cluster, ReadClusterValue(metadata));
   cluster.set_cluster_id(StoredId(next.identity.cluster));
   cluster.set_generation(StoredId(next.identity.directory));
-  cluster.set_next_group_id(std::max(cluster.next_group_id(), kFirstTopicGroup.value()) +
-                            kSkippedGroupIds);
-  cluster.set_next_producer_id(FirstFencingId(cluster, kTransactionsPartitions));
+  const DirectoryId& directory = next.identity.directory;
+  cluster.set_next_group_id(
+      FirstRestoredGroupId(GroupId(cluster.next_group_id()), directory).value());
+  cluster.set_next_producer_id(FirstFencingId(directory, kTransactionsPartitions));
   std::vector<EntityChange> entities = {{ClusterKey(), cluster.SerializeAsString()}};
   for (const TopicEntry& topic : topics) {
     entities.push_back(TopicChange(topic));
@@ -125,11 +123,10 @@ absl::Status WriteMetadata(const KeyedValues& metadata, const std::vector<TopicE
   return absl::OkStatus();
 }
 
-absl::Status FenceProducers(const KeyedValues& metadata, const KeyedValues& transactions,
+absl::Status FenceProducers(const DirectoryId& directory, const KeyedValues& transactions,
                             uint32_t number, LogTail* tail) {
   if (Planted(Defect::kProducerSurvives)) return absl::OkStatus();
-  VARVE_ASSIGN_OR_RETURN(const stored::ClusterValue cluster, ReadClusterValue(metadata));
-  int64_t producer = FirstFencingId(cluster, number);
+  int64_t producer = FirstFencingId(directory, number);
   std::vector<KeyedChange> changes;
   for (const auto& [key, value] : transactions) {
     VARVE_ASSIGN_OR_RETURN(const TransactionKey entity, DecodeTransactionKey(key));
@@ -163,7 +160,6 @@ void EndTransactions(const StateItems& state, const PendingMarkers& decided, Log
         at != decided.end() ? at->second : TransactionMarker{open.pair};
     tail->Add(EntryKind::kData, EncodeMarker(marker, time), 1);
   }
-  tail->Add(EntryKind::kMeta, EncodeMeta(ProducerExpiry{time + 1}));
 }
 
 }  // namespace varve::server

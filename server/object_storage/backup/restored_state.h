@@ -33,14 +33,14 @@ absl::Status WriteMetadata(const KeyedValues& metadata, const std::vector<TopicE
 // Aborts the open transactions of partition `number` of @transactions, and gives every
 // transactional id a new producer id. A producer that survived the disaster could otherwise commit
 // a transaction that has lost some of its records.
-absl::Status FenceProducers(const KeyedValues& metadata, const KeyedValues& transactions,
+absl::Status FenceProducers(const DirectoryId& directory, const KeyedValues& transactions,
                             uint32_t number, LogTail* tail);
 
 // The markers of the transactions that were decided and not yet finished in all partitions.
 using PendingMarkers = std::map<ProducerPair, TransactionMarker>;
 absl::StatusOr<PendingMarkers> FindPendingMarkers(const KeyedValues& transactions);
-// For a topic that is restored alone: ends its open transactions as the restore point decided them,
-// and forgets its producers.
+// For a log that no coordinator will mark: ends its open transactions as the restore point decided
+// them, and aborts the others.
 void EndTransactions(const StateItems& state, const PendingMarkers& decided, LogTail* tail);
 
 }  // namespace varve::server

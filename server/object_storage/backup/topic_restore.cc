@@ -6,17 +6,14 @@
 #include "common/base/error.h"
 #include "server/cluster/cluster_view.h"
 #include "server/cluster/tier_settings.h"
+#include "server/cluster/topic_lineage.h"
 #include "server/controller/controller.h"
+#include "server/object_storage/backup/restore/restored_ids.h"
 
 namespace varve::server {
 namespace {
 
-// The generation is random, and no group id is used twice within it.
-TopicId RestoredTopicId(TopicId id, const DirectoryId& generation, GroupId first) {
-  for (size_t i = 0; i < id.bytes.size(); ++i)
-    id.bytes[i] ^= generation.bytes[i] ^ static_cast<uint8_t>(first.value() >> (8 * (i % 8)));
-  return id;
-}
+constexpr uint64_t kMostListedLosses = 10'000;
 
 Term ControllerTerm(const ClusterView& view) {
   return view.LeaderOf(kMetadataGroup).value_or(ClusterView::Leader{}).term;
@@ -26,39 +23,39 @@ absl::Status NoController() { return MakeError(Reason::SHUTTING_DOWN, "the broke
 
 }  // namespace
 
-TopicRestore::TopicRestore(const BackupParts& parts, Manifest point, std::string topic,
-                           std::string new_name)
+TopicRestore::TopicRestore(const BackupParts& parts, Manifest point, const stored::BackupCall& call)
     : parts_(parts),
       point_(std::move(point)),
-      source_(std::move(topic)),
-      name_(std::move(new_name)),
+      source_(call.topic()),
+      name_(call.new_name()),
+      report_loss_(call.accept_loss()
+                       ? LossReport([this](const std::string& loss) { NoteLoss(loss); })
+                       : LossReport()),
+      state_(*parts.options.store, parts.home, point_, report_loss_),
       jobs_(parts.home, PartitionNames(point_)) {}
+
+void TopicRestore::NoteLoss(const std::string& loss) {
+  if (++losses_ <= kMostListedLosses) answer_.add_losses(loss);
+}
 
 void TopicRestore::Run(Reply<stored::BackupAnswer> reply) {
   reply_ = std::move(reply);
   controller_term_ = ControllerTerm(parts_.view);
-  ObjectStore& store = *parts_.options.store;
-  const DirectoryId generation = NameOf(point_).generation;
-  jobs_.AddRead(store, generation, *FindImage(point_, kMetadataGroup), &metadata_);
-  for (uint32_t i = 0; i < kTransactionsPartitions; ++i)
-    if (const auto* image = FindImage(point_, kFirstTransactionsPartition + i))
-      jobs_.AddRead(store, generation, *image, &transactions_);
-  jobs_.Run([this](absl::Status status) {
+  began_ = parts_.clock.Wall();
+  serves_from_ = parts_.clock.Now() + kRestoredTermLead;
+  state_.Read([this](absl::Status status) {
     if (status.ok()) status = FindTopic();
     status.ok() ? ReserveGroups() : Finish(status);
   });
 }
 
 absl::Status TopicRestore::FindTopic() {
-  VARVE_ASSIGN_OR_RETURN(markers_, FindPendingMarkers(transactions_));
-  VARVE_ASSIGN_OR_RETURN(const std::vector<TopicEntry> topics, ReadTopics(metadata_));
-  const auto at = std::find_if(topics.begin(), topics.end(),
-                               [this](const TopicEntry& topic) { return topic.name == source_; });
-  if (at == topics.end())
+  VARVE_ASSIGN_OR_RETURN(const std::vector<TopicEntry> topics, state_.Topics(source_));
+  if (topics.empty())
     return MakeError(Reason::UNKNOWN_TOPIC, "restore point ",
                      FormatPointTime(WallTime(point_.time_ms())), " has no topic \"", source_,
                      "\"");
-  topic_ = *at;
+  topic_ = topics.front();
   topic_.name = name_;
   for (const PartitionPlacement& placement : topic_.partitions) {
     const stored::LogImage* image = FindImage(point_, placement.group);
@@ -90,8 +87,9 @@ void TopicRestore::ReserveGroups() {
 
 void TopicRestore::Load(ReplicaId broker, GroupId first) {
   const DirectoryId generation = NameOf(point_).generation;
-  const LoaderParts loader{*parts_.options.store, generation,           parts_.directory,
-                           parts_.home,           parts_.options.store, generation};
+  const LoaderParts loader{
+      *parts_.options.store, NameOf(point_), parts_.directory, parts_.home, began_,
+      parts_.options.store,  generation};
   PlaceRestoredTopic(broker, parts_.view.brokers().size(), &topic_);
   topic_.id = RestoredTopicId(topic_.id, generation, first);
   for (size_t i = 0; i < topic_.partitions.size(); ++i) {
@@ -99,14 +97,21 @@ void TopicRestore::Load(ReplicaId broker, GroupId first) {
     const GroupId source = std::exchange(placement.group, first + i);
     LogLoad load{placement.group, placement.founders.front(), FindImage(point_, source)};
     if (load.image == nullptr) continue;
-    load.add_tail = [this](LogTail& tail, const StateItems& state) {
-      EndTransactions(state, markers_, &tail);
+    load.report_loss = AboutPartition(report_loss_, StrCat(source_, "/", i));
+    load.needs_state = true;
+    load.add_tail = [this](LogTail& tail, const LoadedImage& loaded) {
+      EndTransactions(loaded.state, state_.markers(), &tail);
+      // The topic has a new id, so its producers begin again.
+      tail.Add(EntryKind::kMeta, EncodeMeta(ProducerExpiry{tail.end().append_time + 1}));
       return absl::OkStatus();
     };
     created_.push_back(placement.group);
     jobs_.Add(source, LogLoader::AsJob(loader, std::move(load)));
   }
-  jobs_.Run([this](const absl::Status& status) { status.ok() ? Create() : Finish(status); });
+  jobs_.Run([this](const absl::Status& status) {
+    if (!status.ok()) return Finish(status);
+    parts_.home.RunAt(serves_from_, lifetime_.Guard([this] { Create(); }));
+  });
 }
 
 void TopicRestore::Create() {
@@ -125,6 +130,8 @@ void TopicRestore::Create() {
 
 // If the outcome is unknown, the topic may exist and own the logs.
 void TopicRestore::Finish(const absl::Status& status) {
+  if (losses_ > kMostListedLosses)
+    answer_.add_losses(StrCat("and ", losses_ - kMostListedLosses, " more losses"));
   if (status.ok()) return std::exchange(reply_, nullptr)(std::move(answer_));
   if (ReasonOf(status) != Reason::OUTCOME_UNKNOWN)
     for (const GroupId group : created_)

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "server/object_storage/backup/log_loader.h"
-#include "server/object_storage/backup/restored_state.h"
+#include "server/object_storage/backup/restore/point_state.h"
 
 namespace varve::server {
 
@@ -15,12 +15,13 @@ namespace varve::server {
 // added afterwards. A crash before the creation leaves the logs behind unused.
 class TopicRestore {
  public:
-  TopicRestore(const BackupParts& parts, Manifest point, std::string topic, std::string new_name);
+  TopicRestore(const BackupParts& parts, Manifest point, const stored::BackupCall& call);
 
   // `reply` may destroy this object.
   void Run(Reply<stored::BackupAnswer> reply);
 
  private:
+  void NoteLoss(const std::string& loss);
   absl::Status FindTopic();
   void ReserveGroups();
   void Load(ReplicaId broker, GroupId first);
@@ -34,12 +35,14 @@ class TopicRestore {
   Reply<stored::BackupAnswer> reply_;
   stored::BackupAnswer answer_;
   Term controller_term_;
-  KeyedValues metadata_;
-  KeyedValues transactions_;
-  PendingMarkers markers_;
+  uint64_t losses_ = 0;
+  const LossReport report_loss_;
+  PointState state_;
   TopicEntry topic_;
   std::vector<GroupId> created_;
   PartitionJobs jobs_;
+  WallTime began_;
+  MonoTime serves_from_;
   Lifetime lifetime_;
 };
 

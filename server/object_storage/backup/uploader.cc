@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/catalogue.h"
 #include "server/object_storage/archive/archive_objects.h"
 #include "server/partition/log_pin.h"
 #include "server/partition/partition_host.h"
@@ -159,6 +160,8 @@ void Uploader::AddEntries(const std::vector<Entry>& entries) {
     stored::LogExtent& extent = *extents.rbegin();
     extent.mutable_slice()->set_bytes(slice.position() + slice.bytes() - extent.slice().position());
     extent.set_last_index(entry.header.last_index.value());
+    if (parts_.catalogue.feature_level() >= kFeatureLevel9)
+      extent.set_next_offset(entry.header.next_offset().value());
   }
   plan_.from = entries.back().header.last_index + 1;
   last_term_ = entries.back().header.term;

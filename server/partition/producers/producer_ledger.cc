@@ -157,8 +157,8 @@ ProducerLedger::Verdict ProducerLedger::JudgeNewcomer(const ProducedBatch& batch
   return Append{};
 }
 
-ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch,
-                                              bool any_first_sequence) const {
+ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch, bool any_first_sequence,
+                                              WallTime restored) const {
   if (batch.is_marker()) return JudgeMarker(batch);
   const Items* items = Planted(Defect::kRepetitionsAppended) ? nullptr : ItemsOf(batch.producer);
   const std::optional<ProducerState> state = FindProducer(folded_, batch.producer);
@@ -168,8 +168,9 @@ ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch,
                      " is at work");
   if (absl::Status status = CheckTransaction(batch, now); !status.ok()) return status;
   if (items == nullptr && !state) return JudgeNewcomer(batch, any_first_sequence);
+  const bool may_skip = any_first_sequence && items == nullptr && state->last_append < restored;
   if (batch.epoch > now.epoch)
-    return batch.first_sequence == 0 ? JudgeNext(items) : Verdict(WhyNotNext(0, batch));
+    return batch.first_sequence == 0 || may_skip ? JudgeNext(items) : Verdict(WhyNotNext(0, batch));
   if (const Item* equal = items == nullptr ? nullptr : FindEqual(*items, batch)) {
     if (!equal->committed) return UnderWay{equal->id};
     return JudgeDuplicate(batch, now, {equal->base_offset, equal->append_time});
@@ -181,6 +182,7 @@ ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch,
   const int32_t next = SequencePlus(now.last_sequence, 1);
   if (batch.first_sequence == next) return JudgeNext(items);
   absl::Status why = WhyNotNext(next, batch);
+  if (may_skip && SequenceDistance(next, batch.first_sequence) < kSequencesBehind) return Append{};
   const bool outside = batch.transactional && !now.open_epoch;
   return outside && ReasonOf(why) == Reason::DUPLICATE_SEQUENCE ? WhyNotInTransaction(batch) : why;
 }

@@ -9,6 +9,7 @@
 #include "server/api/gate.h"
 #include "server/api/security.h"
 #include "server/cluster/cluster_view.h"
+#include "server/cluster/topic_lineage.h"
 #include "server/queues/core/policies/policy_keys.h"
 #include "server/queues/service/feed_monitor.h"
 #include "server/service/offset_lookup.h"
@@ -24,6 +25,17 @@ constexpr Nanos kFeedObstacleGrace = 10 * kSecond;
 // Longer than the default transaction timeout.
 constexpr Nanos kOpenTransactionGrace = 90 * kSecond;
 constexpr size_t kPartitionsPerFetch = 500;
+constexpr int kMostFormerCursors = 4;
+
+// `next` replaces `previous`, and remembers it if that belongs to an earlier topic of this name.
+void KeepFormerCursors(pb::QueueTopicCursor previous, pb::QueueTopicCursor* next) {
+  auto older = std::move(*previous.mutable_former());
+  previous.clear_former();
+  if (previous.topic_id() != next->topic_id() && previous.next_offset() > 0)
+    *next->add_former() = std::move(previous);
+  for (pb::QueueTopicCursor& cursor : older)
+    if (next->former_size() < kMostFormerCursors) *next->add_former() = std::move(cursor);
+}
 
 }  // namespace
 
@@ -161,6 +173,7 @@ void TopicFeed::Continue() {
       continue;
     }
     source.busy = true;
+    if (!HasCursor(*topic, partition) && ReturnToFormerCursor(*topic, partition, 0)) continue;
     if (!HasCursor(*topic, partition) || source.failure == Reason::OFFSET_OUT_OF_RANGE) {
       Locate(topic, partition);
       continue;
@@ -176,8 +189,22 @@ void TopicFeed::Continue() {
 bool TopicFeed::HasCursor(const TopicEntry& topic, uint32_t partition) const {
   if (partition >= sources_.size()) return false;
   const Source& source = sources_[partition];
-  return source.cursor && source.cursor->topic_id() == BytesOf(topic.id) &&
+  return source.cursor && HaveSameLineage(source.cursor->topic_id(), BytesOf(topic.id)) &&
          source.failure != Reason::LOG_DIVERGED;
+}
+
+bool TopicFeed::ReturnToFormerCursor(const TopicEntry& topic, uint32_t partition, int64_t offset) {
+  const std::optional<pb::QueueTopicCursor>& current = sources_[partition].cursor;
+  if (!current || current->topic_id() == BytesOf(topic.id)) return false;
+  const auto found = std::ranges::find_if(current->former(), [&](const auto& former) {
+    return HaveSameLineage(former.topic_id(), BytesOf(topic.id)) && former.next_offset() > offset;
+  });
+  if (found == current->former().end()) return false;
+  pb::QueueFeed feed;
+  *feed.mutable_cursor() = *found;
+  feed.mutable_cursor()->mutable_former()->Add(std::next(found), current->former().end());
+  Submit(std::move(feed));
+  return true;
 }
 
 // A queue that was created below feature level 6 has only its time of creation to go by.
@@ -224,7 +251,9 @@ void TopicFeed::Fetch(const TopicRef& topic, std::vector<uint32_t> partitions) {
     from.set_partition(partition);
     const Source& source = sources_[partition];
     from.set_offset(source.cursor->next_offset());
-    from.set_leader_epoch(source.cursor->leader_epoch());
+    // A restored topic may have other records before the cursor, so the leader must check it.
+    const bool inherited = source.cursor->topic_id() != fetch.topic_id();
+    from.set_leader_epoch(std::max<uint64_t>(source.cursor->leader_epoch(), inherited ? 1 : 0));
     if (source.cursor->has_end()) *from.mutable_end() = source.cursor->end();
     from.set_one_batch(source.failure == Reason::DATA_LOSS);
   }
@@ -276,8 +305,15 @@ void TopicFeed::OnFetched(const TopicRef& topic, uint32_t partition, pb::LinkFet
 // first of them if the leader knows it, and otherwise to the start.
 void TopicFeed::OnFetchError(const TopicRef& topic, uint32_t partition,
                              const pb::LinkFetched& fetched) {
-  if (fetched.has_divergent_offset())
-    return Commit(topic, partition, fetched.divergent_offset(), {});
+  if (fetched.has_divergent_offset()) {
+    if (ReturnToFormerCursor(*topic, partition, fetched.divergent_offset())) return;
+    // The records before that offset are the same under the cursor's epoch.
+    pb::QueueFeed feed;
+    if (const auto& cursor = sources_[partition].cursor;
+        fetched.divergent_offset() < cursor->next_offset())
+      feed.mutable_cursor()->set_leader_epoch(cursor->leader_epoch());
+    return Commit(topic, partition, fetched.divergent_offset(), std::move(feed));
+  }
   const absl::Status why = queues::FromQueueError(fetched.error());
   sources_[partition].failure = ReasonOf(why);
   Stall(partition, why);
@@ -316,7 +352,15 @@ void TopicFeed::Commit(const TopicRef& topic, uint32_t partition, int64_t next_o
   cursor.set_topic_id(BytesOf(topic->id));
   if (HasCursor(*topic, partition) && next_offset < source.cursor->end().high_watermark())
     *cursor.mutable_end() = source.cursor->end();
-  *feed.mutable_cursor() = cursor;
+  if (source.cursor && parts_.catalogue.feature_level() >= kFeatureLevel9)
+    KeepFormerCursors(*source.cursor, &cursor);
+  *feed.mutable_cursor() = std::move(cursor);
+  Submit(std::move(feed));
+}
+
+void TopicFeed::Submit(pb::QueueFeed feed) {
+  pb::QueueTopicCursor cursor = feed.cursor();
+  Source& source = sources_[cursor.partition()];
   if (parts_.catalogue.feature_level() < kFeatureLevel6)
     feed.mutable_cursor()->clear_leader_epoch();
   if (source.cursor) feed.set_expected_offset(source.cursor->next_offset());

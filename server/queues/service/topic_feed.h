@@ -50,7 +50,11 @@ class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
   TopicRef ReadableTopic();
   void MeasureLag();
   void Continue();
+  // Whether the cursor is in this topic, or in one that shares its history through a restore.
   [[nodiscard]] bool HasCursor(const TopicEntry& topic, uint32_t partition) const;
+  // Goes back to the newest former cursor that shares the topic's history, if that lies beyond
+  // `offset`. Returns whether it does.
+  bool ReturnToFormerCursor(const TopicEntry& topic, uint32_t partition, int64_t offset);
   // The cursor's offset, or where the queue starts in a partition without a valid cursor.
   [[nodiscard]] Position PositionIn(const TopicEntry& topic, uint32_t partition) const;
   void Locate(const TopicRef& topic, uint32_t partition);
@@ -60,6 +64,7 @@ class TopicFeed : public std::enable_shared_from_this<TopicFeed> {
   void OnFetchError(const TopicRef& topic, uint32_t partition, const pb::LinkFetched& fetched);
   void CutToLengthLimits(pb::LinkFetched& fetched);
   void Commit(const TopicRef& topic, uint32_t partition, int64_t next_offset, pb::QueueFeed feed);
+  void Submit(pb::QueueFeed feed);
   // Reports why the partition cannot be copied now, and tries again after a pause.
   void Stall(uint32_t partition, const absl::Status& why);
   [[nodiscard]] std::string PlaceOf(uint32_t partition) const;

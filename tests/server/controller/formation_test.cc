@@ -114,8 +114,10 @@ class FormationTest : public testing::Test {
   static JoinReply Joined(uint8_t cluster = 7) {
     return {SomeCluster(cluster), ReplicaEpoch{4}, {{NodeId{1}, {}, "", "host1:1"}}};
   }
-  void Begin(uint32_t node, ClusterId wanted = {}) {
+  void Begin(uint32_t node, ClusterId wanted = {}, bool restores = false) {
     FormationOptions options;
+    options.restores = restores;
+    options.self.directory.bytes.fill(1);
     options.self.node = NodeId{node};
     options.self.peer_address = StrCat("host", node, ":1");
     options.seeds = *ParseSeeds("1@host1:1,2@host2:1,3@host3:1");
@@ -141,6 +143,21 @@ TEST_F(FormationTest, TheFirstFoundsWhenAllOthersAreEmpty) {
   Begin(1);
   ASSERT_TRUE(result && result->ok());
   EXPECT_TRUE((*result)->founds);
+}
+
+TEST_F(FormationTest, NoEmptyClusterFormsIfAnySeedAwaitsARestore) {
+  Begin(2, {}, /*restores=*/true);
+  formation->Hello({}, [this](absl::StatusOr<HelloReply> reply) {
+    answers.hellos = {{"host2:1", *reply}, {"host3:1", Empty(3)}};
+  });
+  scheduler.RunFor(kMillisecond);
+  Begin(1);
+  ASSERT_TRUE(result.has_value());
+  EXPECT_NE(MessageOf(result->status()).find("node 2 was started with --restore"),
+            std::string::npos);
+  Begin(1, {}, /*restores=*/true);
+  ASSERT_TRUE(result->ok() && (*result)->founds);
+  EXPECT_EQ((*result)->without_restore, std::vector<NodeId>{NodeId(3)});
 }
 
 TEST_F(FormationTest, TheFirstWaitsForThoseWhoDoNotAnswer) {

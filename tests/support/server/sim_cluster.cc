@@ -180,10 +180,13 @@ void SimNode::Start() {
 }
 
 void SimNode::Form(ClusterId wanted, std::function<void(const Formed&)> then) {
-  formation_ = std::make_unique<Formation>(
-      FormationOptions{
-          .self = self_, .seeds = options_.seeds, .cluster = wanted, .awaits_callers = ran_before_},
-      *client_, *home_, clock_);
+  formation_ =
+      std::make_unique<Formation>(FormationOptions{.self = self_,
+                                                   .seeds = options_.seeds,
+                                                   .cluster = wanted,
+                                                   .awaits_callers = ran_before_,
+                                                   .restores = options_.restore != nullptr},
+                                  *client_, *home_, clock_);
   calls_.Serve(PeerAddress(id_), formation_.get());
   home_->Post([this, then = std::move(then)]() mutable {
     formation_->Run([this](const std::string& what) { waits_for_ = what; },

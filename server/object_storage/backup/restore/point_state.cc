@@ -1,0 +1,176 @@
+#include "server/object_storage/backup/restore/point_state.h"
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <set>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/cluster/topic_lineage.h"
+#include "server/cluster/topic_settings.h"
+#include "server/controller/metadata_fold.h"
+#include "varve/state/v1/metadata.pb.h"
+
+namespace varve::server {
+namespace {
+
+// The topic and partition records that are left of damaged metadata. Some may be outdated.
+struct SurvivingRecords {
+  std::map<TopicId, TopicEntry> topics;
+  std::map<GroupId, std::pair<TopicId, PartitionPlacement>> partitions;
+  std::set<TopicId> placed;  // the topics of `partitions`
+
+  absl::Status Read(const KeyedValues& metadata) {
+    for (const auto& [key, value] : metadata) {
+      VARVE_ASSIGN_OR_RETURN(const EntityKey entity, DecodeEntityKey(key));
+      if (entity.type == EntityType::kTopic) {
+        VARVE_ASSIGN_OR_RETURN(const auto topic, ReadTopicValue(entity.topic, value));
+        topics[entity.topic] = *topic;
+      } else if (entity.type == EntityType::kPartition) {
+        VARVE_ASSIGN_OR_RETURN(const PartitionPlacement placement, ReadPartitionValue(value));
+        partitions[placement.group] = {entity.topic, placement};
+        placed.insert(entity.topic);
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  // A record of the same name with other partitions belongs to a topic that was deleted.
+  [[nodiscard]] TopicId IdOf(const stored::ManifestTopic& listed) const {
+    for (const uint64_t group : listed.group_ids())
+      if (const auto at = partitions.find(GroupId(group)); at != partitions.end())
+        return at->second.first;
+    const TopicEntry* newest = nullptr;
+    for (const auto& [id, topic] : topics)
+      if (topic.name == listed.name() && !placed.contains(id) &&
+          (newest == nullptr || topic.created > newest->created))
+        newest = &topic;
+    return newest != nullptr ? newest->id : TopicId{};
+  }
+
+  [[nodiscard]] PartitionPlacement PlacementOf(GroupId group) const {
+    constexpr uint32_t kLostReplicaEpochs = 10'000;
+    const auto at = partitions.find(group);
+    PartitionPlacement placement =
+        at != partitions.end() ? at->second.second : PartitionPlacement{};
+    placement.group = group;
+    placement.last_epoch = placement.last_epoch + kLostReplicaEpochs;
+    return placement;
+  }
+};
+
+}  // namespace
+
+void PointState::AddRead(const stored::LogImage& image, KeyedValues* values,
+                         ImageReader::OnDamage on_damage) {
+  if (!report_) on_damage = nullptr;
+  jobs_.Add(GroupId(image.cut().group_id()),
+            [this, &image, values, on_damage](ObjectStore::Done done) -> std::shared_ptr<void> {
+              auto reader =
+                  std::make_shared<ImageReader>(store_, home_, NameOf(point_).generation, image);
+              reader->SkipDamage(on_damage);
+              reader->ReadAll(values, std::move(done));
+              return reader;
+            });
+}
+
+void PointState::Read(ObjectStore::Done done) {
+  AddRead(*FindImage(point_, kMetadataGroup), &metadata_,
+          [this](const stored::LogExtent* extent, const absl::Status& why) {
+            if (extent == nullptr) return;
+            metadata_damaged_ = true;
+            report_(StrCat("the metadata: entries ", extent->first_index(), " to ",
+                           extent->last_index(), " are lost, so check the settings of topics, and ",
+                           "the users, ACLs and quotas (", MessageOf(why), ")"));
+          });
+  for (uint32_t i = 0; i < kTransactionsPartitions; ++i)
+    if (const auto* image = FindImage(point_, kFirstTransactionsPartition + i))
+      AddRead(*image, &transactions_,
+              [this](const stored::LogExtent* /*extent*/, const absl::Status& /*why*/) {
+                transactions_damaged_ = true;
+              });
+  jobs_.Run([this, done = std::move(done)](const absl::Status& status) mutable {
+    done(status.ok() ? Complete() : status);
+  });
+}
+
+absl::Status PointState::Complete() {
+  if (!transactions_damaged_) {
+    VARVE_ASSIGN_OR_RETURN(markers_, FindPendingMarkers(transactions_));
+  }
+  transactions_.clear();
+  if (!metadata_damaged_) return absl::OkStatus();
+  std::string& value = metadata_[EncodeEntityKey(ClusterKey())];
+  stored::ClusterValue cluster;
+  if (!cluster.ParseFromString(value)) cluster.Clear();
+  uint32_t level = std::max(cluster.feature_level(), kFeatureLevel7);
+  for (const stored::LogImage& image : point_.logs()) {
+    if (image.cut().archive_bytes() > 0) level = std::max(level, kFeatureLevel8);
+    if (image.extents().rbegin()->has_next_offset()) level = std::max(level, kFeatureLevel9);
+    cluster.set_next_group_id(std::max(cluster.next_group_id(), image.cut().group_id() + 1));
+  }
+  cluster.set_feature_level(level);
+  value = cluster.SerializeAsString();
+  for (const KeyedChange& change : KeyedChanges({FeatureLevelChange(level)}))
+    metadata_[change.key] = *change.value;
+  return absl::OkStatus();
+}
+
+absl::StatusOr<std::vector<TopicEntry>> PointState::Topics(const std::string& only) const {
+  if (metadata_damaged_) return RecoverTopics(only);
+  VARVE_ASSIGN_OR_RETURN(std::vector<TopicEntry> topics, ReadTopics(metadata_));
+  std::erase_if(topics,
+                [&](const TopicEntry& topic) { return !only.empty() && topic.name != only; });
+  return topics;
+}
+
+// The manifest has the name and the partitions of every topic.
+absl::StatusOr<std::vector<TopicEntry>> PointState::RecoverTopics(const std::string& only) const {
+  SurvivingRecords records;
+  VARVE_RETURN_IF_ERROR(records.Read(metadata_));
+  std::vector<TopicEntry> topics;
+  for (const stored::ManifestTopic& listed : point_.topics()) {
+    if (listed.group_ids().empty() || (!only.empty() && listed.name() != only)) continue;
+    const TopicId id = records.IdOf(listed);
+    const auto defined = records.topics.find(id);
+    TopicEntry& topic = topics.emplace_back(
+        defined != records.topics.end() ? defined->second : UndefinedTopic(listed));
+    if (!id.empty()) topic.id = id;
+    topic.partitions.clear();
+    for (const uint64_t group : listed.group_ids())
+      topic.partitions.push_back(records.PlacementOf(GroupId(group)));
+    if (HasRemoteSegments(listed)) topic.config.texts["remote.storage.enable"] = "true";
+  }
+  return topics;
+}
+
+bool PointState::HasRemoteSegments(const stored::ManifestTopic& listed) const {
+  return std::ranges::any_of(listed.group_ids(), [this](uint64_t group) {
+    const stored::LogImage* image = FindImage(point_, GroupId(group));
+    return image != nullptr && image->cut().archive_bytes() > 0;
+  });
+}
+
+TopicEntry PointState::UndefinedTopic(const stored::ManifestTopic& listed) const {
+  constexpr uint32_t kReplicasOfUndefinedTopic = 3;
+  TopicEntry topic;
+  topic.name = listed.name();
+  // The half of the id that differs between topics must be the one that names their lineage.
+  topic.id = RestoredTopicId({NameOf(point_).generation.bytes}, NameOf(point_).generation,
+                             GroupId(listed.group_ids(0)));
+  std::rotate(topic.id.bytes.begin(), topic.id.bytes.begin() + kTopicLineageBytes,
+              topic.id.bytes.end());
+  topic.replication_factor = kReplicasOfUndefinedTopic;
+  topic.created = WallTime(point_.time_ms());
+  if (IsInternalTopic(topic.name)) {
+    topic.config = InternalConfig();
+    return topic;
+  }
+  topic.config.retention_ms = -1;
+  report_(StrCat(topic.name, ": the topic's settings are lost, so it has the defaults with ",
+                 "unlimited retention; the offsets of its groups may be lost too"));
+  return topic;
+}
+
+}  // namespace varve::server

@@ -1,0 +1,60 @@
+// PointState: the metadata and the transaction outcomes of a restore point.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_POINT_STATE_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_POINT_STATE_H_
+
+#include <string>
+#include <vector>
+
+#include "server/object_storage/backup/partition_jobs.h"
+#include "server/object_storage/backup/restore/lost_records.h"
+#include "server/object_storage/backup/restored_state.h"
+
+namespace varve::server {
+
+// Confined to `home`. The point must outlive it. With a `report`, it reads on behind lost extents,
+// and takes from the manifest what the metadata then lacks.
+class PointState {
+ public:
+  PointState(ObjectStore& store, Executor& home, const Manifest& point, LossReport report)
+      : store_(store),
+        home_(home),
+        point_(point),
+        report_(std::move(report)),
+        jobs_(home, PartitionNames(point)) {}
+
+  // The other methods require that `done` has got OK.
+  void Read(ObjectStore::Done done);
+
+  [[nodiscard]] const KeyedValues& metadata() const { return metadata_; }
+  // All topics, or only the one of that name.
+  [[nodiscard]] absl::StatusOr<std::vector<TopicEntry>> Topics(const std::string& only = "") const;
+  // Empty if a part of @transactions is lost, because the outcomes may then be outdated.
+  [[nodiscard]] const PendingMarkers& markers() const { return markers_; }
+  // Whether a partition may have an open transaction that its coordinator will never end.
+  [[nodiscard]] bool strands_transactions() const {
+    return transactions_damaged_ || !point_.stale().empty();
+  }
+
+ private:
+  void AddRead(const stored::LogImage& image, KeyedValues* values, ImageReader::OnDamage on_damage);
+  absl::Status Complete();
+  [[nodiscard]] absl::StatusOr<std::vector<TopicEntry>> RecoverTopics(
+      const std::string& only) const;
+  [[nodiscard]] TopicEntry UndefinedTopic(const stored::ManifestTopic& listed) const;
+  [[nodiscard]] bool HasRemoteSegments(const stored::ManifestTopic& listed) const;
+
+  ObjectStore& store_;
+  Executor& home_;
+  const Manifest& point_;
+  const LossReport report_;
+  KeyedValues metadata_;
+  KeyedValues transactions_;
+  PendingMarkers markers_;
+  bool metadata_damaged_ = false;
+  bool transactions_damaged_ = false;
+  PartitionJobs jobs_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_POINT_STATE_H_

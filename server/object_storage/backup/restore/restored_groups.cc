@@ -1,0 +1,59 @@
+#include "server/object_storage/backup/restore/restored_groups.h"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "common/base/error.h"
+#include "server/groups/group_state.h"
+
+namespace varve::server {
+namespace {
+
+// The term differs between restores. An epoch must stay far below 2^24, because librdkafka 2.16
+// reads a member id up to the next zero byte, which it expects to be the epoch's first one.
+uint64_t RestoredEpoch(uint64_t epoch, Term term) {
+  constexpr uint64_t kLastRaisedEpoch = uint64_t{1} << 23;
+  constexpr uint64_t kMostSkippedEpochs = uint64_t{1} << 20;
+  return epoch < kLastRaisedEpoch ? epoch + 1 + term.value() % kMostSkippedEpochs : epoch;
+}
+
+absl::StatusOr<std::string> WithoutMembers(std::string_view value, Term term, WallTime now) {
+  std::string name;
+  Group group;
+  VARVE_RETURN_IF_ERROR(ReadGroupValue(value, &name, &group));
+  if (group.type != GroupType::kNone && group.idle_since)
+    group.idle_since = std::max(*group.idle_since, now);
+  group.type = GroupType::kNone;
+  group.epoch = GroupEpoch(RestoredEpoch(group.epoch.value(), term));
+  if (group.classic != ClassicHeader{})
+    group.classic = {
+        ClassicState::kEmpty,
+        static_cast<int32_t>(RestoredEpoch(static_cast<uint64_t>(group.classic.generation), term)),
+        group.classic.protocol_type, "", ""};
+  return GroupValue(name, group);
+}
+
+}  // namespace
+
+bool IsMembershipKey(std::string_view key) {
+  if (key.empty()) return false;
+  const auto type = static_cast<GroupEntity>(key.front());
+  return type == GroupEntity::kGroup || type == GroupEntity::kMember ||
+         type == GroupEntity::kAssignment || type == GroupEntity::kPendingOffset;
+}
+
+absl::Status FenceGroupMembers(const KeyedValues& groups, WallTime now, bool drops_pending,
+                               LogTail* tail) {
+  std::vector<KeyedChange> changes;
+  for (const auto& [key, value] : groups) {
+    VARVE_ASSIGN_OR_RETURN(const GroupKey entity, DecodeGroupKey(key));
+    if (entity.type == GroupEntity::kPendingOffset && !drops_pending) continue;
+    changes.push_back({key, std::nullopt});
+    if (entity.type != GroupEntity::kGroup) continue;
+    VARVE_ASSIGN_OR_RETURN(changes.back().value, WithoutMembers(value, tail->term(), now));
+  }
+  return tail->AddChanges(changes);
+}
+
+}  // namespace varve::server

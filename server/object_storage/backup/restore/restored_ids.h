@@ -1,0 +1,28 @@
+// The identities that a restored cluster hands out. They must differ from those of the lost cluster
+// and of every other restore, about which the store may know nothing. All functions are pure.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_RESTORED_IDS_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_RESTORED_IDS_H_
+
+#include <cstdint>
+
+#include "common/base/types.h"
+#include "common/env/clock.h"
+
+namespace varve::server {
+
+// The term in which a log continues whose last term was `last`. Kafka clients ignore a leader epoch
+// that falls, and it has only 31 bits, so it follows the clock: two terms for each second.
+Term RestoredTerm(Term last, WallTime now);
+// A restore waits so long before its logs serve. The clock then stays ahead of their first
+// elections, and so does the term of the next restore.
+inline constexpr Nanos kRestoredTermLead = 2 * kSecond;
+
+// These derive from the random id of the directory that is being restored, so a restore that is
+// resumed gets the same. The results stay below 2^53, which JSON readers represent exactly.
+int64_t FirstRestoredProducerId(const DirectoryId& directory);
+// `next` is the next group id at the restore point.
+GroupId FirstRestoredGroupId(GroupId next, const DirectoryId& directory);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_RESTORE_RESTORED_IDS_H_

@@ -1,0 +1,346 @@
+// The rules that every restore keeps, on simulated brokers.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <deque>
+#include <regex>
+#include <set>
+
+#include "common/base/error_detail.h"
+#include "server/api/status_messages.h"
+#include "server/object_storage/backup/restore/restored_ids.h"
+#include "server/partition/partition_host.h"
+#include "tests/server/object_storage/archive/tiered_cluster.h"
+#include "tests/server/queues/service/queue_client.h"
+
+namespace varve::server::restore_invariants_test {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+
+constexpr WallTime kToday(1'800'000'000'000);
+constexpr int64_t kYearMs = int64_t{365} * 24 * 3600 * 1000;
+
+class RestoreInvariantsTest : public testing::Test {
+ protected:
+  static BackupOptions Manual() { return {.interval = 0, .part_bytes = 32 << 10}; }
+  TieredCluster& Begin(size_t nodes, const std::vector<TopicSetting>& settings = {}) {
+    TieredCluster& cluster = clusters_.emplace_back(1, nodes, Manual());
+    cluster.sim.scheduler.SetWall(kToday);
+    EXPECT_EQ(cluster.AwaitStart(), absl::OkStatus());
+    EXPECT_EQ(cluster.CreateTopic("t", settings), absl::OkStatus());
+    return cluster;
+  }
+  // The cluster gets a copy of the store, so it learns nothing of other restores.
+  TieredCluster& Restore(const StoredObjects& objects, RestoreOptions options = {},
+                         size_t nodes = 1) {
+    const WallTime now = clusters_.back().Wall();
+    TieredCluster& cluster = clusters_.emplace_back(++seed_, nodes, Manual(), options, objects);
+    cluster.sim.scheduler.SetWall(now);
+    EXPECT_EQ(cluster.AwaitStart(), absl::OkStatus());
+    return cluster;
+  }
+  static StoredObjects BackUp(TieredCluster& cluster) {
+    EXPECT_TRUE(cluster.Backup().value().complete);
+    const std::string generation = cluster.sim.node(0).broker().catalogue().generation().ToString();
+    StoredObjects own = cluster.bucket().objects();
+    std::erase_if(own,
+                  [&](const auto& one) { return one.first.find(generation) == one.first.npos; });
+    return own;
+  }
+  static void Write(TieredCluster& cluster, const std::string& prefix, int count) {
+    for (int i = 0; i < count; ++i) ASSERT_TRUE(cluster.Write({"t", StrCat(prefix, i)}).ok());
+  }
+  static absl::StatusOr<ProduceResult> WriteAsKafka(TieredCluster& cluster, ProducerPair pair,
+                                                    int32_t sequence) {
+    return cluster.AskLeader<ProduceReply, ProduceRequest>(&BrokerService::Produce, [=] {
+      ProduceRequest request = SentRecord{"t", StrCat(sequence), {}, {}, pair}.Request();
+      request.items.front().first_sequence = sequence;
+      request.items.front().may_resume = true;
+      return request;
+    });
+  }
+  static absl::StatusOr<HeartbeatReply> Beat(TieredCluster& cluster, GroupEpoch epoch) {
+    HeartbeatRequest request{"g", "m", 7, epoch, Subscription{{"t"}}};
+    request.subscription->session_timeout = request.subscription->progress_timeout = 60 * kSecond;
+    return cluster.Await<HeartbeatReply>(
+        BackedUpCluster::Method(&Broker::groups, &GroupService::Heartbeat, request));
+  }
+  static absl::StatusOr<RestorePointInfo> RestoreTopic(TieredCluster& cluster,
+                                                       const RestoreTopicRequest& request) {
+    return cluster.Await<RestorePointInfo>(
+        BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic, request));
+  }
+  static void DeleteTopic(TieredCluster& cluster) {
+    ASSERT_TRUE(
+        cluster.sim.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t", {}, {}}).ok());
+  }
+  // Makes the cluster hand out one identity of each kind, and checks that it is new.
+  void ExpectNewIdentities(TieredCluster& cluster) {
+    const std::string name = StrCat("new-", clusters_.size());
+    ASSERT_EQ(cluster.CreateTopic(name), absl::OkStatus());
+    const TopicRef topic = cluster.sim.node(0).broker().catalogue().Find(name);
+    for (const std::string& identity :
+         {StrCat("producer ", cluster.Open("").value().producer),
+          StrCat("producer ", cluster.Open("shop").value().producer),
+          StrCat("leader epoch ", cluster.Write({"t", "x"}).value().leader_epoch),
+          StrCat("member epoch ", Beat(cluster, {}).value().epoch),
+          StrCat("group ", topic->partitions.front().group), topic->id.ToString()})
+      EXPECT_TRUE(identities_.insert(identity).second) << identity;
+  }
+
+  // Checks that `topic` has every record of `written` that `losses` does not list, and no other.
+  static void ExpectExactLosses(TieredCluster& cluster, const std::string& topic,
+                                const ReadRecords& written,
+                                const std::vector<std::string>& losses) {
+    std::map<Offset, std::string> expected, found;
+    for (const PlainRecord& record : written) expected[record.offset] = *record.value;
+    const std::regex range("^t/0: (the records of producer \\d+ at )?offsets (\\d+) to (\\d+)");
+    for (const std::string& loss : losses) {
+      std::smatch match;
+      if (!std::regex_search(loss, match, range)) continue;
+      std::erase_if(expected, [&](const auto& record) {
+        return record.first >= Offset(std::stoll(match[2])) &&
+               record.first <= Offset(std::stoll(match[3])) &&
+               (!match[1].matched || record.second.starts_with("committed"));
+      });
+    }
+    const absl::StatusOr<ReadRecords> read = cluster.Read(topic, cluster.Start(topic));
+    ASSERT_EQ(read.status(), absl::OkStatus());
+    for (const PlainRecord& record : *read) found[record.offset] = *record.value;
+    EXPECT_TRUE(found == expected) << found.size() << " records in place of " << expected.size()
+                                   << " after " << testing::PrintToString(losses);
+  }
+  // Restores without the object, and checks the losses, the replicas and the next backup.
+  void ExpectLossOfOnly(const StoredObjects& damaged, const ReadRecords& written, size_t nodes) {
+    std::vector<std::string> losses;
+    RestoreOptions options;
+    options.accept_loss = [&](const std::string& loss) { losses.push_back(loss); };
+    TieredCluster& restored = Restore(damaged, options, nodes);
+    ASSERT_FALSE(HasFatalFailure() || !restored.sim.node(0).ready());
+    ExpectExactLosses(restored, "t", written, losses);
+    EXPECT_EQ(restored.CommittedOffset("g", "t").status(), absl::OkStatus());
+    const StoredObjects again = BackUp(restored);
+    EXPECT_EQ(restored.Verify().status(), absl::OkStatus());
+    restored.RunFor(nodes > 1 ? 5 * kSecond : 0);
+    restored.sim.node(0).Crash();
+    if (nodes == 1) restored.sim.node(0).Start();
+    ExpectExactLosses(restored, "t", written, losses);
+    EXPECT_GT(restored.Write({"t", "next"}).value().base_offset, written.back().offset);
+    ExpectExactLosses(Restore(again), "t", written, losses);
+    while (clusters_.size() > 1) clusters_.pop_back();
+  }
+
+  std::deque<TieredCluster> clusters_;
+  std::set<std::string> identities_;
+  uint64_t seed_ = 1;
+};
+
+TEST_F(RestoreInvariantsTest, NoTwoClustersHandOutTheSameIdentity) {
+  TieredCluster& first = Begin(1);
+  ExpectNewIdentities(first);
+  const StoredObjects point = BackUp(first);
+  ExpectNewIdentities(Restore(point));
+  ExpectNewIdentities(Restore(point));
+  const StoredObjects of_restored = BackUp(clusters_.back());
+  ExpectNewIdentities(Restore(of_restored));
+  ExpectNewIdentities(Restore(of_restored));
+  for (const int64_t years : {-40, 0, 120, 0}) {
+    clusters_.back().sim.scheduler.StepWall(years * kYearMs);
+    ExpectNewIdentities(Restore(point));
+  }
+}
+
+TEST(RestoredTermTest, RisesWithTheClockAndLeavesRoomForElections) {
+  const Term first = RestoredTerm(Term(7), kToday);
+  const WallTime later = kToday + kRestoredTermLead / kMillisecond;
+  EXPECT_GT(RestoredTerm(Term(7), later), first + 3);
+  EXPECT_EQ(RestoredTerm(first + 3, later), RestoredTerm(Term(7), later));
+  for (int64_t years = -60; years < 200; ++years) {
+    EXPECT_GT(RestoredTerm(first, kToday + years * kYearMs) + (years == 0 ? 1 : 0), first);
+    EXPECT_LT(RestoredTerm(first, kToday + years * kYearMs), kMaxTerm - 1'000'000);
+  }
+}
+
+TEST_F(RestoreInvariantsTest, AnIdempotentProducerGoesOnAndWritesNothingTwice) {
+  TieredCluster& first = Begin(1);
+  const ProducerPair pair = first.Open("").value();
+  ASSERT_TRUE(WriteAsKafka(first, pair, 0).ok());
+  EXPECT_EQ(ReasonOf(WriteAsKafka(first, pair, 2).status()), Reason::OUT_OF_ORDER_SEQUENCE);
+  const StoredObjects point = BackUp(first);
+  TieredCluster& restored = Restore(point);
+  EXPECT_TRUE(WriteAsKafka(restored, pair, 0).value().duplicate);
+  EXPECT_EQ(WriteAsKafka(restored, pair, 5).status(), absl::OkStatus());
+  EXPECT_EQ(ReasonOf(WriteAsKafka(restored, pair, 7).status()), Reason::OUT_OF_ORDER_SEQUENCE);
+  EXPECT_THAT(restored.Values("t"), ElementsAre("0", "5"));
+  EXPECT_EQ(WriteAsKafka(Restore(point), {pair.producer, 1}, 3).status(), absl::OkStatus());
+}
+
+// Whichever two points are restored in turn, a reader is sent back to where the logs agree.
+TEST_F(RestoreInvariantsTest, AReaderNeverSkipsARecord) {
+  TieredCluster& first = Begin(1);
+  std::vector<StoredObjects> points;
+  for (const char* prefix : {"a", "b"}) {
+    Write(first, prefix, 4);
+    points.push_back(BackUp(first));
+  }
+  for (const size_t point : {1, 0, 0, 1, 1}) {
+    TieredCluster& before = clusters_.back();
+    Write(before, StrCat("lost", clusters_.size()), 2);
+    const std::vector<std::string> seen = before.Values("t");
+    const Term epoch = before.Fetch("t", Offset(0)).value().leader_epoch;
+    TieredCluster& after = Restore(points[point]);
+    Write(after, "new", 3);
+    FetchRequest request;
+    request.partitions.push_back({"t", PartitionId(0), Offset(std::ssize(seen)), 0, epoch});
+    const absl::Status status =
+        after.sim.Ask(0, &BrokerService::Fetch, request).value().results.front().status;
+    ASSERT_EQ(ReasonOf(status), Reason::LOG_DIVERGED) << clusters_.size();
+    const int64_t same =
+        std::ranges::mismatch(seen, clusters_.back().Values("t")).in1 - seen.begin();
+    EXPECT_LE(std::stoll(ErrorDetail("divergent_offset", status)), same);
+  }
+}
+
+TEST_F(RestoreInvariantsTest, AGroupMemberMustJoinAgainAndFindsTheRestoredOffset) {
+  TieredCluster& first = Begin(1);
+  Write(first, "a", 3);
+  ASSERT_TRUE(first.Await<bool>(BackedUpCluster::Commit("g", "t", Offset(2))).ok());
+  const GroupEpoch epoch = Beat(first, {}).value().epoch;
+  TieredCluster& restored = Restore(BackUp(first));
+  EXPECT_EQ(ReasonOf(Beat(restored, epoch).status()), Reason::UNKNOWN_MEMBER);
+  const HeartbeatReply joined = Beat(restored, {}).value();
+  EXPECT_EQ(joined.assignment.value().size(), 1);
+  EXPECT_LT(joined.epoch, GroupEpoch(1 << 24)) << "librdkafka cannot join such a group";
+  EXPECT_EQ(restored.CommittedOffset("g", "t").value(), Offset(2));
+}
+
+// The queue gets each record once, however often its topic is deleted, replaced and restored.
+TEST_F(RestoreInvariantsTest, AQueueKeepsItsPlaceInARestoredTopic) {
+  TieredCluster& cluster = Begin(1);
+  SimQueueClient client(cluster.sim, 0);
+  client.Declare("q", {{"x-varve-topic", "t"}});
+  client.Consume("q");
+  std::vector<std::string> expected;
+  const auto write = [&](const std::string& prefix) {
+    Write(cluster, prefix, 2);
+    expected.insert(expected.end(), {prefix + "0", prefix + "1"});
+    EXPECT_EQ(client.Received(expected.size()), expected);
+  };
+  const auto bring_back = [&](WallTime point) {
+    DeleteTopic(cluster);
+    ASSERT_EQ(RestoreTopic(cluster, {"t", "", point}).status(), absl::OkStatus());
+    const TopicId id = cluster.sim.node(0).broker().catalogue().Find("t")->id;
+    EXPECT_TRUE(identities_.insert(id.ToString()).second);
+  };
+  write("a");
+  const WallTime point = cluster.Backup().value().time;
+  write("after the point");
+  bring_back(point);
+  write("b");
+  bring_back(point);
+  write("c");
+  const WallTime of_restored = cluster.Backup().value().time;
+  DeleteTopic(cluster);
+  ASSERT_EQ(cluster.CreateTopic("t"), absl::OkStatus());
+  write("in another topic");
+  bring_back(of_restored);
+  write("d");
+}
+
+TEST_F(RestoreInvariantsTest, SomeConditionAndTheMetricLastUntilAllReplicasExist) {
+  TieredCluster& first = Begin(3);
+  Write(first, std::string(10'000, 'x'), 40);
+  ASSERT_TRUE(first.Await<bool>(BackedUpCluster::Commit("g", "t", Offset(2))).ok());
+  TieredCluster& restored = Restore(BackUp(first), {}, 3);
+  int short_of_replicas = 0;
+  for (int round = 0; round < 400; ++round, restored.RunFor(round * kMillisecond / 20)) {
+    size_t conditions = 0, counted = 0, lacking = 0;
+    for (size_t node = 0; node < 3; ++node) {
+      conditions += restored.sim.Ask(node, &BrokerService::DescribeBroker, DescribeBrokerRequest{})
+                        .value()
+                        .conditions.size();
+      restored.sim.node(node).broker().partitions().Count(
+          [&](size_t, const PartitionCensus& census) { counted += census.under_replicated; });
+    }
+    restored.RunFor(kMillisecond);
+    restored.OnReplica(restored.Leader("t"), "t", [&](Partition& partition) {
+      lacking = 3 - partition.core().log().configuration().voters.size();
+    });
+    short_of_replicas += lacking > 0 ? 1 : 0;
+    if (lacking > 0) ASSERT_TRUE(conditions > 0 && counted > 0) << conditions << " " << counted;
+    if (round == 399) EXPECT_EQ(conditions + counted + lacking, 0);
+  }
+  EXPECT_GT(short_of_replicas, 0);
+}
+
+TEST_F(RestoreInvariantsTest, ALostPackCostsExactlyWhatIsListed) {
+  TieredCluster& first = Begin(1);
+  ProducerPair pair = first.Open("shop").value();
+  StoredObjects objects;
+  for (int round = 0; round < 6; ++round) {
+    // Each transaction ends in the pack after its record.
+    if (round > 0) pair = first.Finish("shop", pair, round % 2 == 0).value().next;
+    Write(first, StrCat(round, std::string(10'000, 'x')), 4);
+    ASSERT_TRUE(first.Await<bool>(BackedUpCluster::Commit("g", "t", Offset(round))).ok());
+    if (round < 5)
+      ASSERT_TRUE(
+          first.Write({"t", round % 2 == 1 ? "committed" : "aborted", 0, "shop", pair, 0}).ok());
+    objects = BackUp(first);
+  }
+  const ReadRecords written = first.Read("t").value();
+  StoredObjects without_packs = objects;
+  for (const auto& [key, bytes] : objects) {
+    if (key.find("/packs/") == key.npos) continue;
+    SCOPED_TRACE(key);
+    StoredObjects damaged = objects;
+    damaged.erase(key);
+    without_packs.erase(key);
+    ExpectLossOfOnly(damaged, written, 1);
+    // Without the first pack, the topic has lost its settings and gets three replicas.
+    ExpectLossOfOnly(without_packs, written, objects.size() - without_packs.size() == 2 ? 3 : 1);
+  }
+}
+
+TEST_F(RestoreInvariantsTest, ALostRemoteObjectCostsExactlyWhatIsListed) {
+  TieredCluster& first = Begin(1, Tiered());
+  Write(first, std::string(10'000, 'x'), 520);
+  first.RunFor(5 * kSecond);
+  const StoredObjects objects = BackUp(first);
+  const ReadRecords written = first.Read("t").value();
+  const ArchiveList list = first.Archived("t");
+  const ArchivePlace place{
+      first.sim.node(0).broker().catalogue().generation(),
+      first.sim.node(0).broker().catalogue().FindGroup("t", PartitionId(0)).value()};
+  ASSERT_EQ(list.rows.at(kArchivePageRows).level, 1);
+  const std::string page = RowKey(place, list.rows[kArchivePageRows]);
+  const ArchiveRow in_page =
+      DecodeArchivePage(list.rows[kArchivePageRows], objects.at(page)).value().at(3);
+  for (const std::string& key : {page, RowKey(place, in_page), PartKey(place, in_page.id, 1),
+                                 PartKey(place, list.rows.back().id, 0), std::string("packs")}) {
+    SCOPED_TRACE(key);
+    StoredObjects damaged = objects;
+    std::erase_if(damaged, [&](const auto& one) { return one.first.find(key) != key.npos; });
+    ExpectLossOfOnly(damaged, written, 1);
+  }
+  first.bucket().objects().at(PartKey(place, in_page.id, 0)).back() ^= 1;
+  EXPECT_EQ(ReasonOf(RestoreTopic(first, {"t", "copy"}).status()), Reason::DATA_LOSS);
+  const std::vector<std::string> losses =
+      RestoreTopic(first, {"t", "copy", {}, true}).value().losses;
+  EXPECT_THAT(losses, ElementsAre(HasSubstr(PartKey(place, in_page.id, 0))));
+  ExpectExactLosses(first, "copy", written, losses);
+}
+
+// These bytes are as release 0.3.0 writes them. Never change them.
+TEST(RestoreFormatTest, ReadsTheFieldsOfFeatureLevel9) {
+  stored::LogExtent extent;
+  ASSERT_TRUE(extent.ParseFromString("\x10\x01\x18\x05\xd0\x05\x2a"));
+  EXPECT_EQ(extent.next_offset(), 42);
+  stored::QueueTopicCursor cursor;
+  ASSERT_TRUE(cursor.ParseFromString("\x10\x07\xd2\x05\x04\x10\x32\x20\x03"));
+  EXPECT_EQ(cursor.former(0).next_offset(), 50);
+  EXPECT_THAT(cursor.former(0).former(), IsEmpty());
+}
+
+}  // namespace varve::server::restore_invariants_test
