@@ -303,6 +303,19 @@ def test_the_command_line_and_monitoring_show_the_virtual_host(scene: Scene, nam
         cli.run(*command, code=code)
 
 
+def test_a_dry_run_says_when_it_may_not_see_every_queue(scene: Scene, name: str) -> None:
+    scene.open(scene.a).queue_declare(name)
+    scene.acl("allow", "--cluster", "--alter", "--describe")
+    cli, dry_run = scene.cluster.command_line(login=(name, "secret")), ("vhost", "delete", scene.a, "--dry-run")
+    assert "may be incomplete" in cli.attempt(*dry_run, "-q").stderr
+    assert cli.json(*dry_run)["incomplete"]
+    assert "may not have been checked" in cli.attempt("doctor").stderr
+    scene.acl("allow", "--vhost", scene.a, "--queue", "*", "--describe")
+    assert cli.json(*dry_run) == {"name": scene.a, "queues": 1, "messages": 0, "dry_run": True}
+    scene.acl("deny", "--vhost", scene.a, "--queue", name, "--describe")
+    assert cli.json(*dry_run)["incomplete"]
+
+
 def test_a_deletion_closes_connections_and_leaves_nothing(scene: Scene, name: str) -> None:
     scene.acl("allow", "--vhost", scene.a, "--queue", "*", "--all")
     scene.cluster.varve("policy", "set", "short", ".", "--max-length", 1, "--vhost", scene.a)

@@ -6,6 +6,7 @@
 #include <memory>
 #include <utility>
 
+#include "client/cli/core/hidden_names.h"
 #include "client/cli/core/local_files.h"
 #include "client/cli/core/terminal.h"
 #include "common/base/limits.h"
@@ -52,6 +53,11 @@ class LibraryCalls final : public definitions::ClusterCalls {
       answers.emplace_back(MakeErrorText(ReasonNamed(last_error_.reason()), last_error_.message()));
     }
     return answers;
+  }
+
+  void WarnOfHidden(const DefinitionsOptions& options, std::string_view consequence) const {
+    WarnOfHiddenNames(client_, {AclResource::kQueue, AclResource::kExchange},
+                      options.virtual_host.empty() ? "*" : options.virtual_host, consequence);
   }
 
   // The library's advice is kept, because it explains a failure to connect.
@@ -107,6 +113,7 @@ CommandEnd RunImport(LibraryCalls& calls, const GlobalOptions& global,
       calls, *std::move(file), {options.virtual_host, options.dry_run});
   if (!report.ok()) return calls.ToStatus(report.status());
   const Status written = WriteOut(RenderImport(*report, global.output));
+  if (options.dry_run) calls.WarnOfHidden(options, "the counts may be wrong");
   if (options.dry_run) Note(global, "nothing was changed");
   return written;
 }

@@ -7,6 +7,7 @@
 #include <memory>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/hidden_names.h"
 #include "client/cli/core/position.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/groups/group_output.h"
@@ -123,6 +124,8 @@ CommandEnd Reset(const GlobalOptions& global, const GroupOptions& options) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
   Admin admin(*client);
+  if (options.all_topics)
+    WarnOfHiddenNames(*client, {AclResource::kTopic}, "", "some topics may be left out");
   const Result<std::vector<OffsetReset>> resets = ResetsOfTopics(admin, options.name, reset);
   if (!resets.ok()) return resets.status();
   const auto results = admin.ResetOffsets(options.name, *resets, options.dry_run);
@@ -146,6 +149,16 @@ Status Confirm(const GroupOptions& options) {
                          "deleting a group deletes its committed offsets");
 }
 
+// Why the deletion would fail, if it would.
+Status PreviewGroupDeletion(Admin& admin, const std::string& name) {
+  const Result<GroupDescription> group = admin.DescribeGroup(name);
+  if (!group.ok() || group->summary.members == 0) return group.status();
+  return Status({.reason = "GROUP_NOT_EMPTY",
+                 .message = "group \"" + name + "\" has members",
+                 .advice = "It would not be deleted. Stop its consumers first.",
+                 .outcome = RequestOutcome::kNotApplied});
+}
+
 CommandEnd Delete(const GlobalOptions& global, const GroupOptions& options) {
   if (Status status = Confirm(options); !status.ok()) return status;
   const Result<Client> client = Connect(global);
@@ -154,7 +167,7 @@ CommandEnd Delete(const GlobalOptions& global, const GroupOptions& options) {
   size_t deleted = 0;
   for (const std::string& name : options.names) {
     const Status status =
-        options.dry_run ? admin.DescribeGroup(name).status() : admin.DeleteGroup(name);
+        options.dry_run ? PreviewGroupDeletion(admin, name) : admin.DeleteGroup(name);
     if (!status.ok()) return deleted > 0 ? CommandEnd(kExitPartial, status) : CommandEnd(status);
     ++deleted;
     Note(global, "group \"" + name + (options.dry_run ? "\" would be deleted" : "\" deleted"));

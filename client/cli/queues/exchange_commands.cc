@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/hidden_names.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
 #include "client/cli/queues/exchange_output.h"
@@ -139,6 +140,10 @@ CommandEnd DeleteExchanges(const GlobalOptions& global, ExchangeClient& client,
         !status.ok())
       return status;
   }
+  if (options.dry_run && options.if_unused)
+    if (const Result<Client> caller = Connect(global); caller.ok())
+      WarnOfHiddenNames(*caller, {AclResource::kQueue, AclResource::kExchange, AclResource::kTopic},
+                        options.virtual_host, "bindings may have been missed");
   std::vector<Json> deleted;
   CommandEnd end;
   for (const std::string& name : options.names) {

@@ -103,6 +103,9 @@ Result<uint64_t> PreviewRemoval(QueueClient& queues, const std::string& name,
   if (conditions.if_unused && queue->statistics.consumers > 0)
     return refused("QUEUE_IN_USE", "consumers");
   if (conditions.if_empty && messages > 0) return refused("QUEUE_NOT_EMPTY", "messages");
+  if (const uint64_t held = queue->statistics.unacknowledged; held > 0)
+    WriteErrLine("note: the count leaves out " + MessageCountText(held) + " that consumers of " +
+                 QuoteText(name) + " hold");
   return messages;
 }
 

@@ -1,6 +1,7 @@
 // The part of `varve doctor` that checks the queues.
 #include <algorithm>
 
+#include "client/cli/core/hidden_names.h"
 #include "client/cli/queues/queue_commands.h"
 #include "common/base/findings.h"
 #include "common/base/strings.h"
@@ -28,6 +29,8 @@ void CheckQueues(const GlobalOptions& global, std::chrono::nanoseconds patience,
       Note(global, StrCat("note: queues were not checked: ", queues.status().message()));
     return;
   }
+  if (!global.quiet)
+    WarnOfHiddenNames(*client, {AclResource::kQueue}, "*", "some queues may not have been checked");
   for (const QueueDescription& queue : *queues) {
     const QueueStatistics& now = queue.statistics;
     for (const QueueProblem& problem : now.problems)

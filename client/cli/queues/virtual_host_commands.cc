@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "client/cli/core/command_options.h"
+#include "client/cli/core/hidden_names.h"
 #include "client/cli/core/quantity.h"
 #include "client/cli/core/status_json.h"
 #include "client/cli/core/terminal.h"
@@ -91,15 +92,19 @@ CommandEnd RunVirtualHostDelete(const GlobalOptions& global, const Client& clien
     return Status();
   }
   if (!deleted.ok()) return deleted.status();
+  const bool incomplete = options.dry_run && WarnOfHiddenNames(client, {AclResource::kQueue}, name,
+                                                               "the count may be incomplete");
   Note(global, "virtual host " + QuoteText(name) + (options.dry_run ? " would be" : "") +
-                   " deleted (" + std::to_string(deleted->queues) +
+                   (incomplete ? " deleted (at least " : " deleted (") +
+                   std::to_string(deleted->queues) +
                    (deleted->queues == 1 ? " queue, " : " queues, ") +
                    MessageCountText(deleted->messages) + ")");
   if (global.output == OutputFormat::kTable) return Status();
-  const Json json = Json::object({{"name", name},
-                                  {"queues", deleted->queues},
-                                  {"messages", deleted->messages},
-                                  {"dry_run", options.dry_run}});
+  Json json = Json::object({{"name", name},
+                            {"queues", deleted->queues},
+                            {"messages", deleted->messages},
+                            {"dry_run", options.dry_run}});
+  if (incomplete) json["incomplete"] = true;
   return WriteOut(DumpJson(json, -1));
 }
 
