@@ -44,6 +44,8 @@ class RecentMessages {
 
 void LogForGrpc(bool is_error, const std::string& message) {
   static auto* const recent = new RecentMessages();  // gRPC's threads may log during the exit
+  // gRPC calls it an error when it gives up connecting to a broker that does not answer.
+  if (message.find("cancel_check_peer") != std::string::npos) return;
   // An error ends with attributes in braces, whose time and order differ in every repetition.
   if (!is_error)
     Log(LogLevel::kInfo, "grpc", message);

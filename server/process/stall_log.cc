@@ -29,7 +29,7 @@ void StallLog::OnThread(const raft::ExecutorStall& stall) {
   const std::string thread = stall.shard ? StrCat("shard-", *stall.shard) : "peers";
   LogShort("varved",
            "a thread did not get to its tasks: one of them took long, or the machine is short of "
-           "processors",
+           "processors, or the process was frozen",
            {"thread", thread}, stall.length);
 }
 

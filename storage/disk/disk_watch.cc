@@ -4,6 +4,12 @@
 #include <utility>
 
 namespace varve::storage {
+namespace {
+
+// A process that stands still for two of these is noticed, before that could be a notable stall.
+constexpr Nanos kDiskWatchTick = kNotableStall / 2;
+
+}  // namespace
 
 DiskWatch::DiskWatch(std::string directory, Executor* executor, const Clock& clock,
                      Nanos stall_after)
@@ -31,15 +37,22 @@ MonoTime DiskWatch::Begin() {
   return under_way_.back();
 }
 
-// A timer that came late missed a stall: it is told all the same.
+bool DiskWatch::TimerIsLate(MonoTime now) const { return armed_ && now - due_ >= kDiskWatchTick; }
+
+MonoTime DiskWatch::CountedFrom(MonoTime begun, MonoTime now) const {
+  return TimerIsLate(now) && !stats_.slow ? now : std::max(begun, resumed_);
+}
+
+// A stall that ends just before the timer runs is told all the same.
 void DiskWatch::End(MonoTime begun) {
   const std::lock_guard lock(mutex_);
   under_way_.erase(std::find(under_way_.begin(), under_way_.end(), begun));
   if (executor_ == nullptr) return;
   const MonoTime now = clock_.Now();
+  begun = CountedFrom(begun, now);
   Remember(now, (now - begun) / kMillisecond);
   if (!under_way_.empty()) {
-    const MonoTime overdue = under_way_.front() + stall_after_;
+    const MonoTime overdue = CountedFrom(under_way_.front(), now) + stall_after_;
     if (now >= overdue) return;  // the stall goes on
     if (!armed_) Arm(overdue);
   }
@@ -73,16 +86,18 @@ void DiskWatch::Detach() {
 void DiskWatch::Arm(MonoTime when) {
   if (executor_ == nullptr) return;
   armed_ = true;
-  executor_->RunAt(when, [weak = weak_from_this()] {
+  due_ = std::min(when, clock_.Now() + kDiskWatchTick);
+  executor_->RunAt(due_, [weak = weak_from_this()] {
     if (const auto self = weak.lock()) self->Look();
   });
 }
 
 void DiskWatch::Look() {
   const std::lock_guard lock(mutex_);
+  if (TimerIsLate(clock_.Now())) resumed_ = clock_.Now();
   armed_ = false;
   if (under_way_.empty() || stats_.slow) return;
-  begun_ = under_way_.front();
+  begun_ = std::max(under_way_.front(), resumed_);
   if (clock_.Now() < begun_ + stall_after_) return Arm(begun_ + stall_after_);
   Report(DiskEvent::Kind::kSlow);
 }
@@ -107,7 +122,8 @@ DiskWatchStats DiskWatch::stats() const {
   DiskWatchStats stats = stats_;
   const MonoTime now = clock_.Now();
   if (stats.slow) stats.stalled += now - begun_;
-  int64_t longest = under_way_.empty() ? 0 : (now - under_way_.front()) / kMillisecond;
+  int64_t longest =
+      under_way_.empty() ? 0 : (now - CountedFrom(under_way_.front(), now)) / kMillisecond;
   for (const auto& [end, duration] : recent_ms_)
     if (now - end <= stall_after_) longest = std::max(longest, duration);
   stats.latency_ms = static_cast<uint32_t>(std::min<int64_t>(longest, UINT32_MAX));

@@ -40,7 +40,8 @@ struct DiskWatchStats {
 };
 
 // The one who does the I/O says when it begins and ends; a timer on an executor that no disk can
-// block looks at it. At most one timer is armed, and none once nothing was under way.
+// block looks at it. At most one timer is armed, and none once nothing was under way. If the timer
+// itself is late, the whole process has stood still, and that time is not the disk's.
 //
 // Thread-safe. Calls of several threads may overlap; a stall lasts until none of them is overdue.
 class DiskWatch : public std::enable_shared_from_this<DiskWatch> {
@@ -79,6 +80,9 @@ class DiskWatch : public std::enable_shared_from_this<DiskWatch> {
 
  private:
   void Arm(MonoTime when);
+  [[nodiscard]] bool TimerIsLate(MonoTime now) const;
+  // The time from which a call counts.
+  [[nodiscard]] MonoTime CountedFrom(MonoTime begun, MonoTime now) const;
   void Look();
   void Remember(MonoTime now, int64_t duration_ms);
   void Report(DiskEvent::Kind kind);
@@ -92,7 +96,9 @@ class DiskWatch : public std::enable_shared_from_this<DiskWatch> {
   Executor* executor_;
   std::vector<MonoTime> under_way_;  // when each call began, ascending
   bool armed_ = false;
-  MonoTime begun_;  // of the call that is being reported
+  MonoTime due_;      // of the timer
+  MonoTime resumed_;  // when the process last ran again after standing still
+  MonoTime begun_;    // of the call that is being reported
   DiskWatchStats stats_;
   // End and duration of recent calls of a millisecond or more. Each is longer than all later ones.
   std::vector<std::pair<MonoTime, int64_t>> recent_ms_;

@@ -181,8 +181,13 @@ absl::Status CallLogins::LogInWithoutPassword(grpc::ServerContextBase& call,
 
 absl::Status CallLogins::Accept(grpc::ServerContextBase& call,
                                 const absl::StatusOr<Identity>& identity) {
-  if (!identity.ok()) return identity.status();
   const std::lock_guard lock(mutex_);
+  if (const Reason reason = ReasonOf(identity.status()); !identity.ok()) {
+    const GrpcConnection& connection = *calls_.at(&call).connection;
+    if ((reason == Reason::STARTING || reason == Reason::OVERLOADED) && !connection.closed())
+      put_off_.insert(&connection);
+    return identity.status();
+  }
   // Under the lock, so that a removal is seen either here or by EndRevoked.
   VARVE_RETURN_IF_ERROR(security_->CheckIdentity(*identity));
   Call& entry = calls_.at(&call);
@@ -251,11 +256,14 @@ std::string CallLogins::TenantOfPeer(const RelayClient& client) const {
 }
 
 void CallLogins::OnConnectionEnd(const GrpcConnection& connection) {
+  std::unique_lock lock(mutex_);
+  const bool put_off = put_off_.erase(&connection) > 0;
+  lock.unlock();
   // Not every client shows the text of a GOAWAY frame.
-  if (security_ != nullptr && !connection.admitted() && connection.Spent())
+  if (security_ != nullptr && !put_off && !connection.admitted() && connection.Spent())
     security_->Audit(AuditKind::kLoginFailed, ClientOf(connection), "login",
                      connection.DescribeLimits());
-  const std::lock_guard lock(mutex_);
+  lock.lock();
   connections_.erase(&connection);
   const std::lock_guard users_lock(first_users_mutex_);
   first_users_.erase(connection.client().socket_name);

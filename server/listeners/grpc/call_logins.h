@@ -11,6 +11,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -112,6 +113,8 @@ class CallLogins {
   std::unordered_map<const GrpcConnection*, ConnectionLogins> connections_;
   // The calls with LoginRule::kOptional that have not logged in.
   std::unordered_map<const GrpcConnection*, grpc::ServerContextBase*> yielding_;
+  // Their credentials could not be checked, because the broker was starting or busy.
+  std::set<const GrpcConnection*> put_off_;
   // The InputPool asks under its own lock, so no other lock is taken under this one.
   mutable std::mutex first_users_mutex_;
   std::unordered_map<std::string, std::string> first_users_;  // by RelayClient::socket_name

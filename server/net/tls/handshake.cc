@@ -98,8 +98,7 @@ std::string DescribeHandshakeFailure(const SSL* session, uint64_t error) {
     return std::string(known);
   const char* text = ERR_reason_error_string(error);
   if (error == 0 || text == nullptr || reason == SSL_R_UNEXPECTED_EOF_WHILE_READING)
-    return "the client closed the connection during the TLS handshake; it may have refused this "
-           "broker's certificate";
+    return "the client closed the connection during the TLS handshake; its own log has the reason";
   return StrCat("the TLS handshake failed: ", text);
 }
 

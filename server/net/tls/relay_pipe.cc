@@ -150,7 +150,7 @@ RelayPipe::Next RelayPipe::Step(std::span<char> buffer) {
 RelayPipe::Next RelayPipe::Handshake() {
   const absl::StatusOr<bool> complete = client_.socket.Handshake();
   if (!complete.ok()) {
-    NoteRefusal(MessageOf(complete.status()));
+    if (ReasonOf(complete.status()) != Reason::CANCELLED) NoteRefusal(MessageOf(complete.status()));
     return BeginClosing();
   }
   if (!*complete) return client_.socket.readable() ? Next::kAgain : Next::kWait;

@@ -91,6 +91,7 @@ absl::StatusOr<bool> SecureSocket::Handshake() {
   if (session_ == nullptr) return true;
   allowance_ = kReceiveAllowance;
   ERR_clear_error();
+  const bool unanswered = SSL_get_state(session_) == TLS_ST_BEFORE;
   const int result = SSL_do_handshake(session_);
   failed_ = result != 1 && SSL_get_error(session_, result) != SSL_ERROR_WANT_READ;
   Flush();
@@ -98,6 +99,10 @@ absl::StatusOr<bool> SecureSocket::Handshake() {
   if (!failed_) return result == 1;
   const std::string cause = DescribeHandshakeFailure(session_, ERR_peek_error());
   ERR_clear_error();
+  // The end of the connection was already waiting behind a valid hello.
+  const OSSL_HANDSHAKE_STATE state = SSL_get_state(session_);
+  if (unanswered && at_eof_ && state != TLS_ST_BEFORE && state != TLS_ST_SR_CLNT_HELLO)
+    return MakeError(Reason::CANCELLED, "the client left before the broker had answered");
   return MakeErrorText(Reason::PERMISSION_DENIED, cause);
 }
 

@@ -105,6 +105,21 @@ TEST_F(DiskWatchTest, StallsOfHalfASecondAreToldAndCountedOnceTheyAreOver) {
   EXPECT_EQ(watch->stats().stalls, 1u) << "of stall_after";
 }
 
+TEST_F(DiskWatchTest, AFrozenProcessIsNoStallOfTheDisk) {
+  for (const bool timer_runs_first : {false, true}) {
+    begun = watch->Begin();
+    SimScheduler::Freeze(*executor);
+    scheduler.RunFor(10 * kSecond);
+    EXPECT_EQ(watch->stats().latency_ms, 0u);
+    SimScheduler::Thaw(*executor);
+    if (timer_runs_first) scheduler.RunFor(10 * kMillisecond);
+    watch->End(begun);
+    scheduler.RunFor(2 * kSecond);
+  }
+  EXPECT_EQ(heard, std::vector<std::string>{});
+  EXPECT_EQ(watch->stats().notable, 0u);
+}
+
 TEST_F(DiskWatchTest, EveryStallIsToldOnceAlsoToWhoComesLate) {
   for (int i = 0; i < 3; ++i) {
     const DiskWatch::Scope watched(watch.get());
