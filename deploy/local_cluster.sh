@@ -1,19 +1,20 @@
 #!/bin/sh
 # Runs three brokers on this machine, for development. Their data survives `stop`.
 #
-#   deploy/local_cluster.sh start|stop|status|wipe [DIRECTORY]
+#   deploy/local_cluster.sh start|prometheus|stop|status|wipe [DIRECTORY]
 #
+# `prometheus` starts a Prometheus that scrapes the brokers and evaluates the shipped alerts. `stop` ends it too.
 # Data, logs and process ids are in DIRECTORY (default: ./varve-cluster). `wipe` also removes the data.
 # VARVED names the broker program. By default the script looks in its own source tree or install prefix, then in PATH.
-# PORT is the first of the 25 ports that the brokers may use (default: 9640). Kafka clients connect to 9092 and AMQP
+# PORT is the first of the 26 ports that the brokers and Prometheus may use (default: 9640). Kafka clients connect to 9092 and AMQP
 # clients to 5672, or to the addresses that `start` prints if such a port is taken or PORT is set.
 set -eu
 
 command=${1:-}
 directory=${2:-varve-cluster}
+here=$(dirname "$(realpath "$0")")
 varved=${VARVED:-}
 if [ -z "$varved" ]; then
-  here=$(dirname "$0")
   for varved in "$here/../build/release/server/varved" "$here/../build/quick/server/varved" \
     "$here/../../bin/varved" "$(command -v varved || true)"; do
     [ ! -x "$varved" ] || break
@@ -33,13 +34,15 @@ fail() {
 runs() {
   [ -f "$directory/$1.pid" ] || return 1
   process=/proc/$(cat "$directory/$1.pid")
-  data=$(sed -zn 's/^--data_dir=//p' "$process/cmdline" 2>/dev/null | tr -d '\0')
+  data=$(sed -zn 's/^--\(data_dir\|storage.tsdb.path\)=//p' "$process/cmdline" 2>/dev/null | tr -d '\0')
   case $data in
     '') return 1 ;;
     /*) ;;
     *) data=$process/cwd/$data ;;
   esac
-  [ "$(realpath -m "$data")" = "$(realpath -m "$directory/data$1")" ]
+  wanted=$directory/data$1
+  [ "$1" != prometheus ] || wanted=$directory/prometheus
+  [ "$(realpath -m "$data")" = "$(realpath -m "$wanted")" ]
 }
 
 start_node() {
@@ -75,17 +78,52 @@ start() {
   echo "three brokers are ready: varve --server $clients"
   echo "Kafka clients connect to $(sed 's/.*kafka=//; s/ .*//' "$directory"/[123].ready | paste -sd ,)"
   echo "AMQP clients connect to $(sed 's/.*amqp=//; s/ .*//' "$directory"/[123].ready | paste -sd ,)"
+  for node in 1 2 3; do
+    echo "broker $node has its console at http://$(http_address $node)/"
+  done
+}
+
+http_address() {
+  sed 's/.*http=//; s/ .*//' "$directory/$1.ready"
+}
+
+start_prometheus() {
+  command -v prometheus >/dev/null || fail "prometheus is not installed: apt-get install prometheus"
+  for node in 1 2 3; do
+    [ -f "$directory/$node.ready" ] || fail "broker $node has not been started: run 'start' first"
+  done
+  home=$directory/prometheus
+  if ! runs prometheus; then
+    mkdir -p "$home"
+    cp "$here/prometheus/prometheus.yml" "$here/prometheus/alerts.yml" "$home"
+    echo "- targets: [\"$(http_address 1)\", \"$(http_address 2)\", \"$(http_address 3)\"]" >"$home/targets.yml"
+    # The port after the last broker's.
+    last=$(http_address 3)
+    echo "127.0.0.1:$((${last##*:} + 1))" >"$home/address"
+    rm -f "$directory/prometheus.log"
+    prometheus --config.file="$home/prometheus.yml" --storage.tsdb.path="$home" \
+      --web.listen-address="$(cat "$home/address")" >"$directory/prometheus.log" 2>&1 &
+    echo $! >"$directory/prometheus.pid"
+  fi
+  tries=0
+  until grep -qs 'Server is ready' "$directory/prometheus.log"; do
+    kill -0 "$(cat "$directory/prometheus.pid")" 2>/dev/null || fail "Prometheus exited; see $directory/prometheus.log"
+    tries=$((tries + 1))
+    [ $tries -lt 300 ] || fail "Prometheus is not ready after 30 s; see $directory/prometheus.log"
+    sleep 0.1
+  done
+  echo "Prometheus scrapes the brokers, and shows their alerts at http://$(cat "$home/address")/alerts"
 }
 
 stop() {
-  for node in 1 2 3; do
+  for node in 1 2 3 prometheus; do
     if runs $node; then kill "$(cat "$directory/$node.pid")"; fi
   done
-  for node in 1 2 3; do
+  for node in 1 2 3 prometheus; do
     tries=0
     while runs $node; do
       tries=$((tries + 1))
-      [ $tries -lt 600 ] || fail "broker $node did not stop within 60 s; see $directory/$node.log"
+      [ $tries -lt 600 ] || fail "process $(cat "$directory/$node.pid") did not stop within 60 s; see $directory/$node.log"
       sleep 0.1
     done
     rm -f "$directory/$node.pid" "$directory/$node.ready"
@@ -100,10 +138,12 @@ status() {
       echo "broker $node does not run"
     fi
   done
+  if runs prometheus; then echo "Prometheus is at http://$(cat "$directory/prometheus/address")/"; fi
 }
 
 case "$command" in
   start) start ;;
+  prometheus) start_prometheus ;;
   stop) stop ;;
   status) status ;;
   wipe)
@@ -113,7 +153,8 @@ case "$command" in
     done
     stop
     for node in 1 2 3; do rm -rf "$directory/data$node" "$directory/$node.log"; done
+    [ ! -f "$directory/prometheus/address" ] || rm -rf "$directory/prometheus" "$directory/prometheus.log"
     rmdir "$directory" 2>/dev/null || true
     ;;
-  *) fail "usage: local_cluster.sh start|stop|status|wipe [DIRECTORY]" ;;
+  *) fail "usage: local_cluster.sh start|prometheus|stop|status|wipe [DIRECTORY]" ;;
 esac

@@ -42,6 +42,7 @@ def main():
     (DIRECTORY / "client").symlink_to(SOURCE / "client")
     (DIRECTORY / "deploy").mkdir()
     shutil.copy(SOURCE / "deploy/local_cluster.sh", DIRECTORY / "deploy")
+    shutil.copytree(SOURCE / "deploy/prometheus", DIRECTORY / "deploy/prometheus")
     wanted = steps()
     assert sum(bool(output) for _, output in wanted) >= 3, "the page shows less output than expected"
     script = "set -eo pipefail\nip link set lo up\n" + "".join(f"{text}printf -- '{END}'\n" for text, _ in wanted)

@@ -1,6 +1,7 @@
 """How deploy/local_cluster.sh watches its brokers start, with a mock in place of varved."""
 
 import os
+import re
 import subprocess
 
 from support.cases import SOURCE, attempt, run, run_cases, wait_until
@@ -8,7 +9,7 @@ from support.cases import SOURCE, attempt, run, run_cases, wait_until
 SCRIPT = SOURCE / "deploy/local_cluster.sh"
 MOCK = """#!/usr/bin/python3
 import pathlib, signal, sys
-pathlib.Path(sys.argv[-1].removeprefix("--ready-file=")).touch()
+pathlib.Path(sys.argv[-1].removeprefix("--ready-file=")).write_text(sys.argv[-3].replace("--http.address", "http"))
 signal.pause()
 """
 
@@ -52,6 +53,34 @@ def brokers_are_found_under_any_spelling_of_their_directory(work):
         run(SCRIPT, "wipe", "spelt", cwd=work)
 
 
+def prometheus_gets_the_brokers_and_the_alerts(work):
+    mock, cluster = work / "varved", work / "watched cluster"
+    mock.write_text(MOCK)
+    mock.chmod(0o755)
+    assert "run 'start' first" in attempt(SCRIPT, "prometheus", cluster).stderr
+    port = 9665
+    with (work / "printed").open("w") as printed:
+        subprocess.run([SCRIPT, "start", cluster], env=os.environ | {"VARVED": str(mock)},
+                       stdout=printed, check=True)
+    try:
+        consoles = re.findall(r"console at http://(.*)/", (work / "printed").read_text())
+        assert consoles == [f"127.0.0.1:{port - 21 + 10 * i}" for i in range(3)], consoles
+        # The mocks do not listen, so Prometheus would scrape ports that are not this test's.
+        stub = work / "bin/prometheus"
+        stub.parent.mkdir()
+        stub.write_text("#!/usr/bin/python3\nimport signal\nprint('Server is ready', flush=True)\nsignal.pause()\n")
+        stub.chmod(0o755)
+        for _ in range(2):
+            said = run(SCRIPT, "prometheus", cluster, env=os.environ | {"PATH": f"{stub.parent}:{os.environ['PATH']}"})
+            assert f"http://127.0.0.1:{port}/alerts" in said, said
+        assert all(console in (cluster / "prometheus/targets.yml").read_text() for console in consoles)
+        assert "alerts.yml\n  SUCCESS" in run("promtool", "check", "config", cluster / "prometheus/prometheus.yml")
+        assert "Prometheus is at" in run(SCRIPT, "status", cluster)
+    finally:
+        run(SCRIPT, "wipe", cluster)
+    assert not cluster.exists()
+
+
 def wipe_spares_a_directory_that_is_no_cluster(work):
     (work / "disks/data1").mkdir(parents=True)
     done = attempt(SCRIPT, "wipe", work / "disks")
@@ -60,4 +89,5 @@ def wipe_spares_a_directory_that_is_no_cluster(work):
 
 
 run_cases(work_directory, a_broker_that_is_slow_to_be_executed_is_waited_for, a_broker_that_exits_is_reported,
-          brokers_are_found_under_any_spelling_of_their_directory, wipe_spares_a_directory_that_is_no_cluster)
+          brokers_are_found_under_any_spelling_of_their_directory, prometheus_gets_the_brokers_and_the_alerts,
+          wipe_spares_a_directory_that_is_no_cluster)
