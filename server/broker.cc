@@ -14,6 +14,7 @@
 #include "server/coordinator/transaction_coordinator.h"
 #include "server/object_storage/archive/broker_archive.h"
 #include "server/object_storage/backup/broker_backup.h"
+#include "server/partition/clock_file.h"
 #include "server/security/broker_security.h"
 #include "server/service/first_admin.h"
 #include "server/service/local_group_service.h"
@@ -30,6 +31,8 @@ constexpr size_t kDrainSteps = 250;
 // It begins all hand-overs in the first so many, one in each where that is enough: elections that
 // come all at once, and the clients that follow them, hold up each other.
 constexpr size_t kPacedDrainSteps = 50;
+// Counting visits every replica.
+constexpr Nanos kConditionCountInterval = 5 * kSecond;
 
 }  // namespace
 
@@ -83,6 +86,7 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   broker->host_ =
       std::make_unique<PartitionHost>(*broker->directory_, broker->executors_.shards, clock,
                                       broker->view_, broker->catalogue_, random.Next());
+  broker->ResumeClock();
   if (broker->options_.make_transport) broker->MakeRelay();
   broker->transaction_links_ = std::make_unique<TransactionLinks>(
       TransactionLinksParts{*broker->host_, broker->catalogue_, broker->view_,
@@ -98,6 +102,13 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   broker->MakeArchive();
   VARVE_RETURN_IF_ERROR(broker->MakeSecurityServices());
   return broker;
+}
+
+void Broker::ResumeClock() {
+  ClockWatch& watch = host_->clock_watch();
+  if (options_.suspended_time) watch.CountSuspension(options_.suspended_time);
+  clock_file_ = std::make_unique<ClockFile>(*files_, options_.directory.path,
+                                            *executors_.background, watch, options_.boot_id);
 }
 
 // What this broker tells the controller and gets from it, wherever that is.
@@ -162,7 +173,7 @@ void Broker::MakeBackup() {
       BackupParts{.options = options_.backup,
                   .home = executors_.backup != nullptr ? *executors_.backup
                                                        : host_->ShardOf(kMetadataGroup),
-                  .clock = clock_,
+                  .clock = host_->clock_watch().best_clock(),
                   .directory = *directory_,
                   .host = *host_,
                   .catalogue = catalogue_,
@@ -234,7 +245,8 @@ void Broker::MakeServices() {
       .lag = peers_ == nullptr ? nullptr : &peers_->replica_lag(),
   });
   const OffsetLookup lookup(*host_, view_, directory_->identity().node, options_.peer_client);
-  group_survey_ = std::make_unique<GroupSurvey>(clock_, catalogue_, *host_, lookup);
+  group_survey_ =
+      std::make_unique<GroupSurvey>(host_->clock_watch().best_clock(), catalogue_, *host_, lookup);
   groups_ = std::make_unique<LocalGroupService>(LocalGroupServiceParts{
       .clock = clock_,
       .gate = gate_,
@@ -272,9 +284,9 @@ std::unique_ptr<Coordinator> Broker::MakeCoordinator(Partition& partition) {
   const uint64_t number = partition.group() - kFirstGroupsPartition;
   auto coordinator = std::make_unique<GroupCoordinator>(
       static_cast<uint32_t>(number), partition,
-      GroupCoordinatorParts{*store_, clock_, *executors_.background, topic_tables_, metrics_.groups,
-                            transaction_links_.get(), &host_->clock_watch(),
-                            options_.offsets_retention});
+      GroupCoordinatorParts{*store_, host_->clock_watch().best_clock(), *executors_.background,
+                            topic_tables_, metrics_.groups, transaction_links_.get(),
+                            &host_->clock_watch(), options_.offsets_retention});
   coordinator->Start();
   return coordinator;
 }
@@ -286,11 +298,11 @@ std::unique_ptr<Coordinator> Broker::MakeTransactionCoordinator(Partition& parti
     });
   };
   auto coordinator = std::make_unique<TransactionCoordinator>(
-      partition,
-      TransactionCoordinatorParts{*store_, clock_, *executors_.background, catalogue_,
-                                  *transaction_links_, metrics_.transactions,
-                                  std::move(take_producer_id), options_.last_transaction_epoch,
-                                  &host_->clock_watch(), options_.transactional_id_expiration});
+      partition, TransactionCoordinatorParts{
+                     *store_, host_->clock_watch().best_clock(), *executors_.background, catalogue_,
+                     *transaction_links_, metrics_.transactions, std::move(take_producer_id),
+                     options_.last_transaction_epoch, &host_->clock_watch(),
+                     options_.transactional_id_expiration});
   coordinator->Start();
   return coordinator;
 }
@@ -392,7 +404,7 @@ void Broker::Start(absl::AnyInvocable<void(absl::Status)> ready) {
   if (options_.entry.founds) {
     metadata.bootstrap.emplace();
     metadata.bootstrap->configuration.voters = {metadata.options.self};
-    metadata.bootstrap->append_time = clock_.Wall();
+    metadata.bootstrap->append_time = host_->clock_watch().BestWall();
   }
   host_->Place(std::move(metadata), [this, ready = std::move(ready)](absl::Status status) mutable {
     if (!status.ok()) return ready(AddContext(status, "opening the metadata partition"));
@@ -421,9 +433,9 @@ void Broker::StartController(absl::AnyInvocable<void(absl::Status)> ready) {
       peers_->AskToLead({group, to}, [](const absl::StatusOr<TransferReply>&) {});
     };
   view_.SetLive(identity.node, true);
-  controller_ = std::make_unique<Controller>(std::move(options), *host_, *metadata, *store_,
-                                             catalogue_, view_, security_->store(), random_, clock_,
-                                             *executors_.background);
+  controller_ = std::make_unique<Controller>(
+      std::move(options), *host_, *metadata, *store_, catalogue_, view_, security_->store(),
+      random_, host_->clock_watch().best_clock(), *executors_.background);
   reporter_->Start(host_->ShardOf(kMetadataGroup));
   room_watch_ = std::make_unique<RoomWatch>(*host_, *directory_, metadata->shard(), clock_);
   if (peers_ != nullptr) {
@@ -462,7 +474,7 @@ void Broker::Look(absl::AnyInvocable<void(BrokerSight)> use) {
       sight.disk_slow = directory_->disk_watch_stats().slow;
       // A clock that is off deletes nothing either: said once is enough.
       sight.clock_off = host_->clock_watch().Off();
-      if (sight.clock_off.empty()) sight.deletion_pause = host_->clock_watch().Check();
+      if (sight.clock_off.empty()) sight.deletion_pause = host_->clock_watch().WhyPaused();
       sight.not_joined = WhyNotJoined(metadata);
       // `bootstrap.nodes` may name brokers that have left the cluster since.
       if (view_.FindBroker(directory_->identity().node))
@@ -496,7 +508,14 @@ std::string Broker::WhyNotJoined(const Partition* metadata) const {
 }
 
 void Broker::NoteConditions() {
-  Look([this](const BrokerSight& sight) { watch_->Look(sight); });
+  if (catalogue_.feature_level() >= kFeatureLevel9) clock_file_->SaveIfDue();
+  const bool paused = !host_->clock_watch().Check().empty();
+  if (std::exchange(deletion_was_paused_, paused) && !paused) host_->ReviewRetention();
+  if (clock_.Now() < next_condition_count_)
+    return Look([this](const BrokerSight& sight) { watch_->Look(sight); });
+  next_condition_count_ = clock_.Now() + kConditionCountInterval;
+  static_cast<LocalService&>(*service_).Examine(
+      [this](const DescribeBrokerReply& found) { watch_->Count(found.conditions); });
 }
 
 void Broker::HandOver(Task done) {
@@ -523,6 +542,7 @@ void Broker::Drain(size_t step, size_t led, Task done) {
 void Broker::CloseDown(absl::AnyInvocable<void(absl::Status)> done) {
   ready_.store(false, std::memory_order_release);
   gate_.Close();
+  clock_file_->Refresh();
   // Queued work sees the closed gate and ends at once.
   queues_->Stop([this, done = std::move(done)]() mutable {
     workers_.WhenIdle([this, done = std::move(done)]() mutable {

@@ -43,6 +43,7 @@
 
 namespace varve::server {
 
+class ClockFile;
 class PeerCallCodec;
 class RelayCalls;
 
@@ -110,6 +111,11 @@ struct BrokerOptions {
   std::function<void(const queues::Drop&)> report_drop;
   // Adds what only the process knows, such as the state of its certificates. Called on a shard.
   std::function<void(BrokerSight&)> complete_sight;
+  // Changes whenever the monotonic clock starts anew. If empty, no restart can measure its
+  // downtime.
+  std::string boot_id;
+  // The total time that the monotonic clock has missed while the machine slept; null: none.
+  std::function<Nanos()> suspended_time;
 };
 
 // The composition root: owns everything below the doors, in the order in which it is built, and
@@ -176,12 +182,16 @@ class Broker {
   [[nodiscard]] bool ready() const { return ready_.load(std::memory_order_acquire); }
   // OK, or why this broker cannot do its work.
   [[nodiscard]] absl::Status health() const { return directory_->health(); }
-  // Looks at what is wrong about this broker, so that its age is known when somebody asks. Once a
-  // second is enough.
+  // Looks at what is wrong about this broker, so that its age is known when somebody asks, and
+  // saves the state of its clock. Once a second is enough. Calls must not overlap each other or a
+  // stop.
   void NoteConditions();
+  // How many conditions of each code it reported a few seconds ago.
+  [[nodiscard]] std::map<ConditionCode, uint64_t> CountConditions() { return watch_->counts(); }
 
  private:
   Broker(const Clock& clock, Random& random, BrokerOptions options, BrokerExecutors executors);
+  void ResumeClock();
   void MakeControllerClients();
   void WatchDisk();
   void MakeRelay();
@@ -228,6 +238,9 @@ class Broker {
   std::unique_ptr<BrokerArchive> archive_;  // likewise; null without an object store
   std::unique_ptr<PartitionHost> host_;
   std::unique_ptr<BrokerWatch> watch_;
+  std::unique_ptr<ClockFile> clock_file_;
+  bool deletion_was_paused_ = false;  // at the previous NoteConditions
+  MonoTime next_condition_count_;
   // Touched on the metadata partition's shard only.
   std::unique_ptr<Controller> controller_;
   std::unique_ptr<ProducerIds> producer_ids_;

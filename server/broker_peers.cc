@@ -110,9 +110,9 @@ void BrokerPeers::ArmAddressReview() {
 
 // Marks: what the node says of its directory, and what it remembers of this one.
 void BrokerPeers::OnHeartbeat(NodeId from, const raft::NodeHeartbeat& heartbeat) {
-  parts_.host.clock_watch().Hear(from, heartbeat.clock);
-  JudgeClock();
   const auto note = DecodeMarkNote(heartbeat.note, from, parts_.self.node);
+  parts_.host.clock_watch().Hear(from, heartbeat.clock, note.ok() ? note->clock : std::nullopt);
+  JudgeClock();
   if (!note.ok()) return;
   parts_.view.NoteRunningLevel(from, note->max_feature_level);
   parts_.transport.SetSupported(
@@ -182,6 +182,7 @@ std::string BrokerPeers::NoteFor(NodeId node) {
   note.peer_address = parts_.self.peer_address;
   note.lag = replica_lag_.ReportOf(parts_.self.node);
   note.disk_latency_ms = parts_.directory.disk_watch_stats().latency_ms;
+  note.clock = parts_.host.clock_watch().Record().report;
   note.said = parts_.directory.own_marks();
   if (const auto at = directories_.find(node); at != directories_.end())
     note.remembered = parts_.directory.MarkOf(node, at->second);

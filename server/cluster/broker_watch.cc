@@ -25,6 +25,23 @@ std::optional<int64_t> ClockOffMs(const std::vector<raft::PeerState>& peers) {
   return -median;
 }
 
+void JudgeDiskSpace(uint64_t free_bytes, uint64_t total_bytes,
+                    absl::FunctionRef<uint64_t()> log_bytes, BrokerSight* sight) {
+  // A large disk that mostly holds other files is no reason for an early warning.
+  constexpr uint64_t kAmpleBytes = uint64_t{10} << 30;
+  if (total_bytes == 0) return;
+  const double share = static_cast<double>(free_bytes) / static_cast<double>(total_bytes);
+  if (share >= 0.15) return;
+  std::string cause =
+      StrCat(static_cast<int>(100 * share), " % of the data directory's disk is free (",
+             free_bytes >> 20, " of ", total_bytes >> 20, " MiB)");
+  if (share < 0.05) {
+    sight->disk_nearly_full = std::move(cause);
+  } else if (free_bytes < kAmpleBytes || free_bytes < log_bytes()) {
+    sight->disk_filling = std::move(cause);
+  }
+}
+
 // With the age of what is known by itself; the rest is 0.
 std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now) const {
   std::vector<Condition> out;
@@ -34,6 +51,12 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
   if (!sight.health.ok()) add(ConditionCode::kDiskFailed, std::string(MessageOf(sight.health)));
   if (!sight.room.ok() && sight.health.ok())
     add(ConditionCode::kDiskFull, std::string(MessageOf(sight.room)));
+  if (sight.room.ok() && !sight.disk_nearly_full.empty())
+    add(ConditionCode::kDiskNearlyFull, sight.disk_nearly_full);
+  if (sight.room.ok() && !sight.disk_filling.empty())
+    add(ConditionCode::kDiskFilling, sight.disk_filling);
+  if (sight.not_joined.empty() && !sight.not_ready.empty())
+    add(ConditionCode::kNotReady, sight.not_ready);
   if (sight.disk_slow)
     add(ConditionCode::kDiskSlow, "a write or sync of the journal does not come back");
   if (!sight.not_joined.empty()) add(ConditionCode::kNotJoined, sight.not_joined);
@@ -63,6 +86,18 @@ std::vector<Condition> BrokerWatch::Judge(const BrokerSight& sight, MonoTime now
                    peer.node, GroupId{}});
   }
   return out;
+}
+
+void BrokerWatch::Count(const std::vector<Condition>& conditions) {
+  std::map<ConditionCode, uint64_t> counts;
+  for (const Condition& condition : conditions) ++counts[condition.code];
+  std::lock_guard lock(mutex_);
+  counts_ = std::move(counts);
+}
+
+std::map<ConditionCode, uint64_t> BrokerWatch::counts() {
+  std::lock_guard lock(mutex_);
+  return counts_;
 }
 
 std::vector<Condition> BrokerWatch::Look(const BrokerSight& sight) {

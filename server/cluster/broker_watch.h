@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "common/env/clock.h"
 #include "raft/shell/peer_hub.h"
@@ -21,6 +22,9 @@ struct BrokerSight {
   absl::Status health;  // of the data directory
   absl::Status room;    // whether records are admitted
   bool disk_slow = false;
+  std::string disk_nearly_full;
+  std::string disk_filling;
+  std::string not_ready;
   std::string clock_off;       // why this broker's clock is off; empty: it is not
   std::string deletion_pause;  // why deletion by age is paused; empty: it is not
   std::string not_joined;      // why it is no member of the metadata group; empty: it is
@@ -44,6 +48,9 @@ class BrokerWatch {
   BrokerWatch(NodeId self, const Clock& clock);
 
   std::vector<Condition> Look(const BrokerSight& sight);
+  // Keeps the number of conditions of each code for the metrics.
+  void Count(const std::vector<Condition>& conditions);
+  [[nodiscard]] std::map<ConditionCode, uint64_t> counts();
   [[nodiscard]] MonoTime started() const { return started_; }
 
  private:
@@ -55,7 +62,13 @@ class BrokerWatch {
   const MonoTime started_;
   std::mutex mutex_;
   std::map<Key, MonoTime> since_;
+  std::map<ConditionCode, uint64_t> counts_;
 };
+
+// Sets `disk_nearly_full` or `disk_filling` by the rules of the alerts with these names.
+// `log_bytes` returns the size of all logs on the disk.
+void JudgeDiskSpace(uint64_t free_bytes, uint64_t total_bytes,
+                    absl::FunctionRef<uint64_t()> log_bytes, BrokerSight* sight);
 
 // What the answering broker's clock is off the median of the live ones by; none of fewer than
 // three.

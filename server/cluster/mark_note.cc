@@ -1,9 +1,11 @@
 #include "server/cluster/mark_note.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "common/base/bytes.h"
 #include "common/base/error.h"
+#include "raft/shell/packet.h"
 
 namespace varve::server {
 namespace {
@@ -40,11 +42,13 @@ void PutLagReport(const LagReport& report, ByteWriter* out) {
 }
 
 // Older releases send none.
-LagReport GetLagReport(ByteReader in) {
-  LagReport report(std::min<size_t>(in.Get<uint8_t>(), kMaxLagRanges));
-  for (LagRange& range : report)
+void GetReports(ByteReader in, MarkNote* note) {
+  LagReport lag(std::min<size_t>(in.Get<uint8_t>(), kMaxLagRanges));
+  for (LagRange& range : lag)
     range = {NodeId{in.Get<uint32_t>()}, GroupId{in.Get<uint64_t>()}, GroupId{in.Get<uint64_t>()}};
-  return in.ok() ? report : LagReport{};
+  if (in.ok()) note->lag = std::move(lag);
+  const WallTime time{in.Get<int64_t>()};
+  if (auto history = ClockHistory::Decode(&in)) note->clock = {time, *std::move(history)};
 }
 
 }  // namespace
@@ -59,15 +63,22 @@ std::string EncodeMarkNote(const MarkNote& note) {
   out.Put(note.said.settled_epoch);
   PutMark(note.remembered, &out);
   // The first release's note ends here, and its readers ignore the rest.
-  if (note.max_feature_level == kBaseFeatureLevel && note.peer_address.empty() && note.lag.empty())
+  const bool has_reports = !note.lag.empty() || note.clock.has_value();
+  if (note.max_feature_level == kBaseFeatureLevel && note.peer_address.empty() && !has_reports)
     return bytes;
   out.Put(note.max_feature_level);
   const std::string_view address =
       note.peer_address.size() <= kMaxNoteAddressBytes ? note.peer_address : std::string_view();
   out.Put(static_cast<uint16_t>(address.size()));
   out.PutBytes(address);
-  if (note.disk_latency_ms > 0 || !note.lag.empty()) out.Put(note.disk_latency_ms);
-  if (!note.lag.empty()) PutLagReport(note.lag, &out);
+  if (note.disk_latency_ms > 0 || has_reports) out.Put(note.disk_latency_ms);
+  if (has_reports) PutLagReport(note.lag, &out);
+  if (note.clock) {
+    out.Put<int64_t>(note.clock->time.value());
+    ClockHistory history = note.clock->history;
+    history.ShortenTo(raft::kMaxNoteBytes - bytes.size());
+    history.Encode(&out);
+  }
   return bytes;
 }
 
@@ -87,7 +98,7 @@ absl::StatusOr<MarkNote> DecodeMarkNote(std::string_view bytes, NodeId from, Nod
     if (size <= std::min(kMaxNoteAddressBytes, in.remaining())) {
       note.peer_address = in.GetBytes(size);
       if (in.remaining() >= sizeof(uint32_t)) note.disk_latency_ms = in.Get<uint32_t>();
-      note.lag = GetLagReport(in);
+      GetReports(in, &note);
     }
   }
   if (!in.ok() || version != kVersion || recovered > 1)

@@ -4,11 +4,13 @@
 #ifndef VARVE_SERVER_CLUSTER_MARK_NOTE_H_
 #define VARVE_SERVER_CLUSTER_MARK_NOTE_H_
 
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "absl/status/statusor.h"
 #include "server/api/feature_level.h"
+#include "server/cluster/clock_history.h"
 #include "server/cluster/replica_lag.h"
 #include "storage/restored_image.h"
 
@@ -21,6 +23,7 @@ struct MarkNote {
   std::string peer_address = {};                   // of the sender; empty: it does not say
   LagReport lag = {};                              // in the groups that the sender leads
   uint32_t disk_latency_ms = 0;                    // of the sender; 0 from an older one
+  std::optional<ClockReport> clock = {};           // older releases send none
 };
 
 std::string EncodeMarkNote(const MarkNote& note);

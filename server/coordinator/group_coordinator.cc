@@ -81,8 +81,10 @@ GroupCoordinator::Log::Owner GroupCoordinator::MakeOwner() {
 }
 
 void GroupCoordinator::Advance(GroupCore& core, const GroupTimes& times) const {
-  core.Advance(times, parts_.offsets_retention,
-               [watch = parts_.clock_watch] { return watch == nullptr || watch->Check().empty(); });
+  ClockWatch* const watch = parts_.clock_watch;
+  const Nanos retention = parts_.offsets_retention;
+  core.Advance(times, watch == nullptr ? retention : watch->Extend(retention),
+               [watch] { return watch == nullptr || watch->Check().empty(); });
 }
 
 void GroupCoordinator::OnSettled(GroupCore* core) {

@@ -61,9 +61,10 @@ void TransactionCoordinator::Stop() {
 void TransactionCoordinator::Prepare(TransactionCore& core, const TransactionTimes& times) const {
   core.UnloadIdle();
   core.EndOverdue(times);
-  core.ExpireIdle(times, parts_.id_expiration, [watch = parts_.clock_watch] {
-    return watch == nullptr || watch->Check().empty();
-  });
+  ClockWatch* const watch = parts_.clock_watch;
+  const Nanos expiration = parts_.id_expiration;
+  core.ExpireIdle(times, watch == nullptr ? expiration : watch->Extend(expiration),
+                  [watch] { return watch == nullptr || watch->Check().empty(); });
 }
 
 // --- Producers

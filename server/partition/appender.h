@@ -58,6 +58,7 @@ struct AppenderParts {
 class Appender {
  public:
   explicit Appender(AppenderParts parts);
+  [[nodiscard]] ClockWatch& clock_watch() const { return parts_.clock_watch; }
   ~Appender();
 
   // Before anything else; the group outlives the appender's last call.

@@ -175,7 +175,7 @@ void Appender::ExpireIdle() {
       !parts_.clock_watch.Check().empty())
     return;
   const std::vector<WallTime> appends = LastAppends();
-  WallTime cutoff = producer_budget_.Cutoff(appends, parts_.clock_watch.stamp_clock().Wall());
+  WallTime cutoff = producer_budget_.Cutoff(appends, parts_.clock_watch);
   if (const auto open = FirstOpenTransaction(state_.items()))
     cutoff = std::min(cutoff, open->begun);
   if (appends.empty() || *std::min_element(appends.begin(), appends.end()) >= cutoff) return;

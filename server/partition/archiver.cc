@@ -296,10 +296,11 @@ bool Archiver::Evict(Space space, ArchiveList* list) {
                          bytes >= static_cast<uint64_t>(policy.local_retention_bytes);
     if (space == Space::kEnough && !surplus) {
       if (policy.local_retention_ms < 0) break;
-      const int64_t age_ms = replica_.clock().Wall() - segments[i].max_append_time;
+      const WallTime now = parts_.appender.clock_watch().TimeForLimit(policy.local_retention_ms);
+      const int64_t age_ms = now - segments[i].max_append_time;
       if (age_ms < policy.local_retention_ms) {
-        const int64_t wait_ms =
-            std::min(policy.local_retention_ms - age_ms, kLongestEvictionWaitMs);
+        const int64_t wait_ms = std::min(policy.local_retention_ms - std::max<int64_t>(age_ms, 0),
+                                         kLongestEvictionWaitMs);
         ReviewAt(replica_.clock().Now() + wait_ms * kMillisecond);
         break;
       }

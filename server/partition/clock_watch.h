@@ -1,8 +1,8 @@
-// ClockWatch: whether this broker's wall clock may decide that records are old enough to delete,
-// and give records their append time.
+// ClockWatch: the time with which this broker dates what it stores, and by which it deletes.
 #ifndef VARVE_SERVER_PARTITION_CLOCK_WATCH_H_
 #define VARVE_SERVER_PARTITION_CLOCK_WATCH_H_
 
+#include <functional>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -10,13 +10,21 @@
 
 #include "absl/status/status.h"
 #include "common/env/clock.h"
+#include "server/cluster/clock_history.h"
 
 namespace varve::server {
 
-// Thread-safe. A wall clock that jumped would delete what is young: so deletion by age pauses when
-// the wall clock and the monotonic clock have parted by over a minute, or when the wall clock at
-// the start is over a day beyond the newest append time of the directory. It goes on when a
-// majority of the brokers agrees with this clock, an operator confirms it, or a day has passed.
+// What the next process needs to continue the broker's time.
+struct ClockRecord {
+  int64_t uptime_ms = 0;  // of the machine, including suspension
+  int64_t jump_ms = 0;    // of the wall clock, which the broker's time has not followed
+  ClockReport report;
+};
+
+// Thread-safe. The *broker's time* is the wall clock, except that it follows a jump of over a
+// minute only when an operator confirms it, brokers that saw no jump agree with it, or a day has
+// passed. Until then it runs on with the monotonic clock, and deletion by age pauses. A jump that
+// it follows never counts as age: whoever deletes by age must allow for UnprovenMs.
 //
 // Where three or more brokers live, the median of their clocks judges this one. While that is over
 // kMostOffMs away, nothing is deleted by age, no records of users are taken and stamp_clock() gives
@@ -29,20 +37,29 @@ class ClockWatch {
   static constexpr int64_t kMostGapMs = 24 * 3600 * int64_t{1000};
   static constexpr Nanos kLongestPause = 24 * 3600 * kSecond;
   static constexpr int64_t kMostOffMs = 1'000;
-  // A process that was frozen hears old heartbeats first.
   static constexpr Nanos kOffAfter = kSecond;
   // What a heartbeat said counts so long although later ones seem to say less: they took longer.
   static constexpr Nanos kSampleAge = 2 * kSecond;
+  // After a freeze or a cut link, heartbeats that were held up may arrive for this long.
+  static constexpr Nanos kBacklogTime = 5 * kSecond;
 
   // `newest_append_time`: of all replicas; 0 when there is nothing to compare with.
   ClockWatch(const Clock& clock, WallTime newest_append_time);
 
-  // What another broker's clock said just now; it lives no more.
-  void Hear(NodeId node, WallTime its_clock);
+  // `suspended` returns the total time that the monotonic clock has missed while the machine slept.
+  void CountSuspension(std::function<Nanos()> suspended);
+  // Continues the time of the previous process. Call it before anything is dated.
+  void Resume(const ClockRecord& record, bool same_boot);
+  [[nodiscard]] ClockRecord Record();
+
+  // What another broker's clock said just now; it lives no more. Older releases send no report.
+  void Hear(NodeId node, WallTime its_clock, const std::optional<ClockReport>& report = {});
   void Forget(NodeId node);
 
   // Looks at all clocks; why nothing is deleted by age, or empty when nothing keeps it.
   [[nodiscard]] std::string Check();
+  // The same without the median: the pause that an operator can end.
+  [[nodiscard]] std::string WhyPaused();
   // Why the clock is off, or empty when it is not.
   [[nodiscard]] std::string Off();
   // CLOCK_OFF while the median disagrees.
@@ -52,28 +69,43 @@ class ClockWatch {
   // Pauses deletion by age until that time or a confirmation, whatever the other clocks say.
   void PauseUntil(WallTime until, std::string why);
 
-  // The wall clock, or the median of the brokers while that disagrees with it.
+  // The broker's time, or the median of all brokers' times while that disagrees with it.
   [[nodiscard]] WallTime BestWall();
+  // How much younger than its date something may be, if it was written at `since` or later.
+  [[nodiscard]] int64_t UnprovenMs(WallTime since);
+  // The time to compare with an age limit: what is dated `limit_ms` before it is really that old.
+  [[nodiscard]] WallTime TimeForLimit(int64_t limit_ms);
+  // The same as a longer limit, to compare with BestWall.
+  [[nodiscard]] Nanos Extend(Nanos limit);
 
-  // For append times: its wall clock stands at 0, so that the entry before counts, while the median
+  // Its wall clock is BestWall.
+  [[nodiscard]] const Clock& best_clock() const { return best_clock_; }
+  // For append times: the broker's time, or 0, so that the entry before counts, while the median
   // disagrees.
   [[nodiscard]] const Clock& stamp_clock() const { return stamp_clock_; }
 
  private:
-  class StampClock final : public Clock {
+  class DerivedClock final : public Clock {
    public:
-    explicit StampClock(ClockWatch& watch) : watch_(watch) {}
+    DerivedClock(ClockWatch& watch, WallTime (ClockWatch::*read)()) : watch_(watch), read_(read) {}
     [[nodiscard]] MonoTime Now() const override { return watch_.clock_.Now(); }
-    [[nodiscard]] WallTime Wall() const override { return watch_.Stamp(); }
+    [[nodiscard]] WallTime Wall() const override { return (watch_.*read_)(); }
 
    private:
     ClockWatch& watch_;
+    WallTime (ClockWatch::*const read_)();
   };
   struct Sample {
     WallTime wall;
     MonoTime at;
+    int64_t jump_ms = 0;  // that the peer doubts
+    ClockHistory history = {};
   };
-
+  struct Contact {
+    MonoTime last;
+    MonoTime resumed;  // after the latest silence
+    int64_t silence_ms = 0;
+  };
   struct Middle {
     int64_t nearer;        // in ms: the median, or of two the one that is nearer to this clock
     bool majority_agrees;  // with this clock, which may be the median without that
@@ -81,23 +113,41 @@ class ClockWatch {
 
   WallTime Stamp();
   // mutex_ held.
+  void ReadClocks();
+  // Reads the clocks, and brings everything up to date.
+  void Look();
+  [[nodiscard]] WallTime time() const { return wall_ - jump_ms_; }
+  [[nodiscard]] WallTime BestTime() const;
   void Pause(std::string why);
-  void Trust();
+  void NoteGap(WallTime from);
+  void FollowWallClock();
   void LookAtDrift();
-  [[nodiscard]] std::optional<Middle> FindMiddle() const;
+  [[nodiscard]] bool MayBeHeldUp(NodeId node, WallTime its_clock);
+  [[nodiscard]] int64_t LeadOf(const Sample& sample) const;
+  void Learn(const Sample& sample);
+  [[nodiscard]] std::optional<Middle> FindMiddle(bool of_wall_clocks) const;
+  [[nodiscard]] bool PeersConfirmJump() const;
   void Judge();
   [[nodiscard]] std::string WhyAstray() const;
+  [[nodiscard]] std::string PauseReason() const;
 
   const Clock& clock_;
-  StampClock stamp_clock_;
+  DerivedClock best_clock_{*this, &ClockWatch::BestWall};
+  DerivedClock stamp_clock_{*this, &ClockWatch::Stamp};
   std::mutex mutex_;  // guards all below
-  WallTime wall_;     // both clocks when they were last trusted, or last seen to part
-  MonoTime monotonic_;
+  std::function<Nanos()> suspended_;
+  MonoTime now_;  // the latest readings of the three clocks
+  WallTime wall_;
+  int64_t uptime_ms_ = 0;
+  WallTime boot_time_;   // the broker's time less the uptime
+  int64_t jump_ms_ = 0;  // the wall clock less the broker's time
+  ClockHistory history_;
   std::string why_;  // empty: not paused
   MonoTime paused_at_;
   WallTime forced_until_;  // of PauseUntil
   std::string forced_why_;
-  std::map<NodeId, Sample> heard_;        // of the brokers that live, but this one
+  std::map<NodeId, Sample> heard_;  // of the brokers that live, but this one
+  std::map<NodeId, Contact> contacts_;
   std::optional<MonoTime> astray_since_;  // the median disagrees
   int64_t lead_ms_ = 0;                   // of the median, when it last disagreed
   bool off_ = false;

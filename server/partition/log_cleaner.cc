@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/time/time.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
@@ -19,6 +20,7 @@ namespace {
 
 constexpr int64_t kUnbounded = -1;
 constexpr int64_t kPausedReviewMs = 60'000;
+constexpr int64_t kLongestReviewMs = 365 * ClockWatch::kMostGapMs;
 constexpr int64_t kShortestTieredSegmentMs = 1'000;
 // Keeps a refused trim or roll from being proposed again at once.
 constexpr int64_t kLeastReviewMs = 10;
@@ -165,7 +167,7 @@ void LogCleaner::ReviewRetention() {
     return appender_.WantSegment();  // The new segment triggers another check.
   const bool stale = replica_.archived() != nullptr && !replica_.state().current();
   if (!retention_trim_ && !rolls && !stale) {
-    const Offset from = RetainedFrom(now);
+    const Offset from = RetainedFrom(clock_watch_.TimeForLimit(policy_.retention_ms));
     if (from > replica_.log_start()) retention_trim_ = ProposeTrim(from);
   }
   ArmReview();
@@ -244,10 +246,25 @@ void LogCleaner::ArmReview() {
   if (!replica_.serving() || appender_.segment_under_way() || retention_trim_) return;
   const std::optional<WallTime> next = NextReview();
   if (!next) return;
-  // A pause of age-based deletion ends without an event, so overdue segments are polled.
-  const int64_t wait_ms = std::max<int64_t>(*next - replica_.clock().Wall(),
-                                            ages_count_ ? kLeastReviewMs : kPausedReviewMs);
+  // A pause or a delay of deletion ends without an event, so overdue segments are polled.
+  const WallTime now = clock_watch_.BestWall();
+  int64_t least_ms = ages_count_ ? kLeastReviewMs : kPausedReviewMs;
+  if (ages_count_ && *next <= now && clock_watch_.TimeForLimit(policy_.retention_ms) < *next)
+    least_ms = std::clamp(policy_.retention_ms / 10, 10 * kLeastReviewMs, kPausedReviewMs);
+  const int64_t wait_ms = std::clamp(*next - now, least_ms, kLongestReviewMs);
   review_timer_.Arm(wait_ms * kMillisecond, [this] { ReviewRetention(); });
+}
+
+// Append times never decrease within a log. Those of internal logs are not shown to clients.
+void LogCleaner::AddConditions(std::vector<Condition>* out) const {
+  if (!replica_.serving() || replica_.group() < kFirstTopicGroup) return;
+  const WallTime newest = replica_.log().end().append_time;
+  if (newest - clock_watch_.BestWall() <= ClockWatch::kMostDriftMs) return;
+  const std::string date = absl::FormatTime(
+      "%Y-%m-%dT%H:%M:%SZ", absl::FromUnixMillis(newest.value()), absl::UTCTimeZone());
+  out->push_back({ConditionCode::kFutureAppendTimes, 0,
+                  StrCat("new records are dated ", date, " until the clock reaches that time"),
+                  NodeId{}, replica_.group()});
 }
 
 // --- Compaction
@@ -358,7 +375,7 @@ std::optional<WallTime> LogCleaner::CompactionDeadline() const {
 void LogCleaner::ArmCompactionDeadline() {
   const std::optional<WallTime> deadline = CompactionDeadline();
   if (!deadline) return;
-  const int64_t wait_ms = std::clamp<int64_t>(*deadline - replica_.clock().Wall(), kLeastReviewMs,
+  const int64_t wait_ms = std::clamp<int64_t>(*deadline - clock_watch_.BestWall(), kLeastReviewMs,
                                               kLongestCompactionWait / kMillisecond);
   compaction_wait_ = 0;
   compaction_timer_.Cancel();
@@ -375,13 +392,28 @@ CompactionBacklog LogCleaner::compaction_backlog() const {
   if (live_bytes_) out.mostly_garbage = IsMostlyGarbage();
   const std::optional<WallTime> deadline = CompactionDeadline();
   out.min_dirty_ratio =
-      deadline && *deadline <= replica_.clock().Wall() ? 0 : policy_.min_dirty_ratio;
+      deadline && *deadline <= clock_watch_.BestWall() ? 0 : policy_.min_dirty_ratio;
   return out;
 }
 
 void LogCleaner::PauseCompaction(bool paused) {
   paused_ = paused;
   if (!paused && std::exchange(pass_postponed_, false)) ReviewCompaction();
+}
+
+// docs/internals/design-notes.md explains the choice of times.
+void LogCleaner::SetCompactionTimes(storage::CompactionOptions* options) const {
+  const WallTime newest = replica_.log().ends().front().append_time;
+  const WallTime now = std::min(newest, clock_watch_.BestWall());
+  options->now = std::min(now, clock_watch_.TimeForLimit(policy_.delete_retention_ms));
+  // Tombstones that are marked in this pass get their full time from `now` on.
+  options->delete_retention_ms =
+      std::min(policy_.delete_retention_ms, kLatestClockReading.value()) + (now - options->now);
+  // A deadline must also hold in a log that gets no more writes.
+  WallTime aged_to = clock_watch_.TimeForLimit(policy_.min_compaction_lag_ms);
+  if (!CompactionDeadline()) aged_to = std::min(aged_to, newest);
+  options->newest =
+      policy_.min_compaction_lag_ms == 0 ? newest : aged_to - policy_.min_compaction_lag_ms;
 }
 
 void LogCleaner::ReviewCompaction() {
@@ -409,13 +441,7 @@ void LogCleaner::ReviewCompaction() {
   options.again = again;
   tombstones_wait_ = !again;
   options.transactions = VerdictsIn(state.items());
-  const WallTime newest = replica_.log().ends().front().append_time;
-  options.now = std::min(newest, replica_.clock().Wall());  // docs/internals/design-notes.md
-  // A deadline must also hold in a log that gets no more writes.
-  const WallTime aged_to = CompactionDeadline() ? replica_.clock().Wall() : options.now;
-  options.newest =
-      policy_.min_compaction_lag_ms == 0 ? newest : aged_to - policy_.min_compaction_lag_ms;
-  options.delete_retention_ms = policy_.delete_retention_ms;
+  SetCompactionTimes(&options);
   // Retention requires equal segment boundaries on all replicas, which rules out merging.
   options.segment_bytes = policy_.retains_all ? policy_.segment_bytes : 0;
   options.bytes_per_second = kCompactionBytesPerSecond;

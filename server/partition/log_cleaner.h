@@ -5,9 +5,11 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
+#include "server/api/status_messages.h"
 #include "server/partition/local_replica.h"
 #include "server/partition/partition_types.h"
 #include "server/partition/shard_timer.h"
@@ -48,6 +50,8 @@ class LogCleaner {
   // Sets the retention timer to the next time at which a segment becomes too old.
   void ArmReview();
 
+  void AddConditions(std::vector<Condition>* out) const;
+
   uint64_t CompactNow();
   // While paused, no pass starts.
   void PauseCompaction(bool paused);
@@ -79,6 +83,7 @@ class LogCleaner {
   void ArmCompactionDeadline();
   void ArmCompaction();
   void ArmCompactionSoon();
+  void SetCompactionTimes(storage::CompactionOptions* options) const;
   void ReviewCompaction();
   void FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report, bool rewrote);
 

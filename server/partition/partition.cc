@@ -429,6 +429,7 @@ PartitionStatus Partition::Describe(const std::vector<ReplicaId>& placed) {
 size_t Partition::VotersOutOfSync() const { return health_->VotersOutOfSync(); }
 void Partition::AddConditions(std::vector<Condition>* out) {
   health_->AddConditions(out);
+  cleaner_->AddConditions(out);
   appender_->reached_limit().AddCondition(out);
   if (archiver_ != nullptr) archiver_->AddConditions(out);
   reader_->AddConditions(out);

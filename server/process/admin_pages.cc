@@ -149,6 +149,21 @@ std::string DescribeShortage(const AdminView& view) {
   return view.connections.WhyNotAccepting();
 }
 
+void DescribeProcess(const AdminView& view, BrokerSight* sight) {
+  Broker* broker = view.broker.load(std::memory_order_acquire);
+  if (broker == nullptr) return;
+  if (!broker->ready())
+    sight->not_ready = view.draining.load() ? "the broker is stopping" : "the broker is starting";
+  const absl::StatusOr<SpaceInfo> space = view.files.Space(view.data_dir);
+  if (!space.ok()) return;
+  const auto log_bytes = [broker] {
+    uint64_t bytes = 0;
+    for (const storage::LogStats& log : broker->directory().log_stats()) bytes += log.bytes;
+    return bytes;
+  };
+  JudgeDiskSpace(space->free_bytes, space->total_bytes, log_bytes, sight);
+}
+
 std::map<std::string, HttpHandler> AdminPages(AdminView& view) {
   return {
       {"/metrics", [source = std::make_shared<MetricsSource>(view)](

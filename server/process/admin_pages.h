@@ -37,6 +37,8 @@ struct AdminView {
 // The shortage of connections, descriptors or memory that keeps the broker from serving for now;
 // empty if there is none.
 std::string DescribeShortage(const AdminView& view);
+// Adds the broker's readiness and its disk's free space.
+void DescribeProcess(const AdminView& view, BrokerSight* sight);
 
 // /metrics, /healthz (503 once the disk failed), /readyz (503 while starting and draining, and
 // during a shortage),

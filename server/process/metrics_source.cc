@@ -128,7 +128,10 @@ void MetricsSource::AskThreads(Broker& broker, MetricsInput::BrokerPart* part) c
   part->links = board_->links;
   part->cluster.clock_off_ms = ClockOffMs(board_->peers).value_or(0);
   const MonoTime now = RealClock().Now();
+  const ClusterView& view = broker.cluster_view();
   for (const raft::PeerState& peer : board_->peers) {
+    // `bootstrap.nodes` may name brokers that have left the cluster since.
+    if (view.FindBroker(part->cluster.node) && !view.FindBroker(peer.node)) continue;
     const auto& [control_up, bulk_up] = peer.lanes_up;
     MetricsInput::PeerRow row{peer.node,    peer.live,           control_up,        bulk_up,
                               std::nullopt, peer.clock_ahead_ms, peer.waiting_bytes};
@@ -155,9 +158,12 @@ MetricsInput::BrokerPart MetricsSource::CollectBroker(Broker& broker) const {
       .partitions = broker.catalogue().partition_count(),
       .disk_failed = !broker.health().ok(),
       .retention_paused = !broker.partitions().clock_watch().Check().empty(),
+      .conditions = broker.CountConditions(),
   };
   if (const std::optional<BackupHealth> backup = broker.backup().health()) {
-    part.backup_age_seconds = static_cast<double>(RealClock().Wall() - backup->safe_until) / 1000;
+    part.backup_age_seconds =
+        static_cast<double>(broker.partitions().clock_watch().BestWall() - backup->safe_until) /
+        1000;
     part.backup_failing = !backup->failure.empty();
   }
   part.archive = &broker.archive_metrics();

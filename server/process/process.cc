@@ -18,6 +18,7 @@
 #include "server/process/fold_store.h"
 #include "server/process/http_access.h"
 #include "server/process/logging.h"
+#include "server/process/machine_time.h"
 #include "server/process/paced_deletion.h"
 #include "server/process/processors.h"
 #include "server/process/queue_logs.h"
@@ -141,7 +142,12 @@ size_t BrokerProcess::RelayThreads() const {
 
 BrokerOptions BrokerProcess::MakeOptions() const {
   BrokerOptions options;
-  options.complete_sight = [this](BrokerSight& sight) { tls_.Describe(sight); };
+  options.complete_sight = [this](BrokerSight& sight) {
+    tls_.Describe(sight);
+    DescribeProcess(view_, &sight);
+  };
+  options.boot_id = ReadBootId();
+  options.suspended_time = ReadSuspendedTime;
   options.report_drop = LogQueueDrop;
   options.advertised_address = config_.Text("advertise");
   options.recovery_rate = static_cast<uint64_t>(config_.Number("recovery_rate"));
@@ -398,6 +404,7 @@ absl::Status BrokerProcess::StartDoorsAndBroker() {
 absl::Status BrokerProcess::Run() {
   VARVE_RETURN_IF_ERROR(StartDoorsAndBroker());
   SetServing(true);
+  broker_->NoteConditions();
   VARVE_RETURN_IF_ERROR(Announce());
   if (on_ready_) on_ready_();
   WatchUntilStop();
@@ -413,7 +420,7 @@ void BrokerProcess::WatchUntilStop() {
   std::string shortage;
   std::unique_lock lock(mutex_);
   while (!changed_.wait_for(lock, kHealthInterval, [&] { return stop_; })) {
-    if (std::string why = broker_->partitions().clock_watch().Check(); why != paused) {
+    if (std::string why = broker_->partitions().clock_watch().WhyPaused(); why != paused) {
       paused = std::move(why);
       Log(paused.empty() ? LogLevel::kInfo : LogLevel::kWarn, "retention",
           paused.empty() ? "deletion by age resumes"

@@ -103,6 +103,8 @@ class LocalService final : public BrokerService {
                     Reply<ConfirmClockReply> reply) override;
   void DescribeBroker(RequestContext context, DescribeBrokerRequest request,
                       Reply<DescribeBrokerReply> reply) override;
+  // The answer to DescribeBroker with all conditions, unsorted. `done` runs on a shard.
+  void Examine(std::function<void(DescribeBrokerReply)> done);
   void DescribePartitions(RequestContext context, DescribePartitionsRequest request,
                           Reply<DescribePartitionsReply> reply) override;
   absl::StatusOr<std::unique_ptr<ProduceSession>> OpenProduce(RequestContext context,

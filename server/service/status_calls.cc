@@ -227,7 +227,15 @@ void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest 
                                   Reply<DescribeBrokerReply> reply) {
   auto pending = Admit(context, Rpc::kDescribeBroker, request, std::move(reply));
   if (!pending) return;
-  parts_.look([this, pending, most = request.max_conditions](BrokerSight sight) {
+  Examine([this, pending, most = request.max_conditions](DescribeBrokerReply found) {
+    Bound(most, &found);
+    NamePartitions(parts_.catalogue, &found.conditions);
+    pending->Answer(std::move(found));
+  });
+}
+
+void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
+  parts_.look([this, done = std::move(done)](BrokerSight sight) {
     struct Gathered {
       std::mutex mutex;
       DescribeBrokerReply reply;
@@ -254,7 +262,7 @@ void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest 
           auto& all = out->reply.conditions;
           std::move(conditions.begin(), conditions.end(), std::back_inserter(all));
         },
-        [this, out, pending, most, somebody_silent] {
+        [this, out, done, somebody_silent] {
           if (somebody_silent) AddAbandoned(parts_, parts_.clock.Now(), &out->reply.conditions);
           AddMissingReplicas(parts_, std::move(out->open), &out->reply.conditions);
           DropLeaderlessOfLost(&out->reply.conditions);
@@ -262,9 +270,7 @@ void LocalService::DescribeBroker(RequestContext context, DescribeBrokerRequest 
             AddSharedRacks(parts_.catalogue, parts_.view, &out->reply.conditions);
             AddMissingExternalListeners(parts_.view.brokers(), &out->reply.conditions);
           }
-          Bound(most, &out->reply);
-          NamePartitions(parts_.catalogue, &out->reply.conditions);
-          pending->Answer(std::move(out->reply));
+          done(std::move(out->reply));
         });
   });
 }

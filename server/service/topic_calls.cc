@@ -275,11 +275,16 @@ void LocalService::ConfirmClock(RequestContext context, ConfirmClockRequest requ
                                 Reply<ConfirmClockReply> reply) {
   auto pending = Admit(context, Rpc::kConfirmClock, request, std::move(reply));
   if (!pending) return;
-  ConfirmClockReply out{parts_.host.clock_watch().Check()};
-  parts_.host.clock_watch().Confirm();
-  if (!out.paused_because.empty()) parts_.host.ReviewRetention();
-  parts_.host.ShardOf(kMetadataGroup).Post([pending, out = std::move(out)]() mutable {
-    pending->Answer(std::move(out));
+  ClockWatch& watch = parts_.host.clock_watch();
+  ConfirmClockReply out{watch.Check()};
+  watch.Confirm();
+  // The other brokers contradict the operator.
+  const bool refused = !watch.WhyPaused().empty();
+  parts_.host.ReviewRetention();
+  parts_.host.ShardOf(kMetadataGroup).Post([pending, refused, out = std::move(out)]() mutable {
+    if (!refused) return pending->Answer(std::move(out));
+    pending->Answer(MakeError(Reason::INVALID_REQUEST, "the clock cannot be confirmed, because ",
+                              out.paused_because, "; correct it with NTP"));
   });
 }
 

@@ -262,6 +262,22 @@ TEST_F(ConditionsTest, AFollowerThatGetsNoEntriesIsCatchingUp) {
   EXPECT_TRUE(Find(leader, ConditionCode::kCatchingUp).empty());
 }
 
+TEST(DiskSpaceTest, FollowsTheAlerts) {
+  constexpr uint64_t kGiB = uint64_t{1} << 30;
+  const auto judge = [](uint64_t free, uint64_t total, uint64_t logs) {
+    BrokerSight sight;
+    JudgeDiskSpace(
+        free, total, [logs] { return logs; }, &sight);
+    return StrCat(sight.disk_nearly_full.empty() ? "" : "nearly full",
+                  sight.disk_filling.empty() ? "" : "filling");
+  };
+  EXPECT_EQ(judge(15, 100, 80), "");
+  EXPECT_EQ(judge(14, 100, 0), "filling");
+  EXPECT_EQ(judge(100 * kGiB, 1000 * kGiB, kGiB), "");
+  EXPECT_EQ(judge(100 * kGiB, 1000 * kGiB, 800 * kGiB), "filling");
+  EXPECT_EQ(judge(30 * kGiB, 1000 * kGiB, kGiB), "nearly full");
+}
+
 TEST_F(ConditionsTest, AClockThatIsOffSaysSo) {
   cluster.node(1).StepWall(5'000);
   cluster.scheduler.RunFor(4 * kSecond);

@@ -4,6 +4,7 @@
 
 #include "server/partition/producers/state_keeper.h"
 #include "tests/support/server/sim_cluster.h"
+#include "tests/support/server/sim_suspension.h"
 
 namespace varve::server {
 namespace {
@@ -48,10 +49,7 @@ class LogUpkeepTest : public testing::Test {
     });
     return known;
   }
-  void PassDays(int64_t days) {
-    node.StepWall(days * 24 * 3'600'000);
-    node.broker().partitions().clock_watch().Confirm();
-  }
+  void PassDays(int64_t days) { Suspend(node, node.broker(), days * 24 * 3'600'000); }
 
   SimCluster cluster{
       5, 1, {.directory = {.dirty_budget_bytes = 1 << 20, .reserve_bytes = 4 << 20}}};

@@ -105,7 +105,7 @@ void ArchiveCollector::AskLeader() {
   if (!at) return ConfirmDeleted();
   turn_.recovered_at = LeastTermAfterRecovery(at->placement().abandoned_through);
   if (const int64_t ms = EffectiveSetting("retention.ms", at->topic->config); ms != kUnlimited)
-    turn_.expired_before = begun_ - ms;
+    turn_.expired_before = parts_.host.clock_watch().TimeForLimit(ms) - ms;
   const auto leader = parts_.view.LeaderOf(group);
   if (!leader) return NextPartition();
   stored::BackupCall call;
@@ -222,7 +222,8 @@ bool ArchiveCollector::Judge(const ArchiveId& id) {
   const auto noted = turn_.noted.find(id);
   if (noted == turn_.noted.end() && MayBeLostHistory(id)) return false;
   const WallTime since = noted != turn_.noted.end() ? noted->second : turn_.answered;
-  if (noted != turn_.noted.end() && since <= begun_ - margin_ms_ && !MayBeInPoint(id, since) &&
+  const WallTime aged_to = std::min(begun_, parts_.host.clock_watch().TimeForLimit(margin_ms_));
+  if (noted != turn_.noted.end() && since <= aged_to - margin_ms_ && !MayBeInPoint(id, since) &&
       guard_.permits_deletion())
     return true;
   if (noted != turn_.noted.end() || turn_.kept.size() < kMostNotedUploads)

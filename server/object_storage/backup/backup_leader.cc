@@ -221,7 +221,8 @@ void BackupLeader::CollectIfDue() {
   next_collection_ = parts_.clock.Now() + parts_.options.retention / kCollectionsPerRetention;
   collector_ = std::make_unique<Collector>(*parts_.options.store, parts_.home, generation_);
   collector_->Run(
-      parts_.clock.Wall() - parts_.options.retention / kMillisecond,
+      parts_.clock.Wall() -
+          parts_.host.clock_watch().Extend(parts_.options.retention) / kMillisecond,
       [this](const absl::Status& status) {
         const bool shown = health_.failure == collector_failure_;
         collector_failure_ =

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/error.h"
+#include "server/partition/clock_watch.h"
 
 namespace varve::server {
 namespace {
@@ -29,16 +30,18 @@ absl::Status ProducerBudget::AdmitNew() const {
       " recent producers (producers.max_remembered), with ", count_, " in this partition");
 }
 
-WallTime ProducerBudget::Cutoff(std::vector<WallTime> last_appends, WallTime now) const {
-  const WallTime expired = now - limits_->options.producer_expiration / kMillisecond;
+WallTime ProducerBudget::Cutoff(std::vector<WallTime> last_appends, ClockWatch& clock) const {
+  const auto ago = [&clock](Nanos limit) {
+    return clock.TimeForLimit(limit / kMillisecond) - limit / kMillisecond;
+  };
+  const WallTime expired = ago(limits_->options.producer_expiration);
   size_t keep = kUsualProducersPerPartition / 8 * 7;
   if (limits_->producers > limits_->options.max_producers / 2)
     keep = std::clamp(last_appends.size() / 2, kFewestKeptProducers, keep);
   if (last_appends.size() <= keep) return expired;
   const auto newest_dropped = last_appends.end() - static_cast<ptrdiff_t>(keep) - 1;
   std::nth_element(last_appends.begin(), newest_dropped, last_appends.end());
-  return std::max(expired,
-                  std::min(*newest_dropped + 1, now - kProducerRetryWindow / kMillisecond));
+  return std::max(expired, std::min(*newest_dropped + 1, ago(kProducerRetryWindow)));
 }
 
 Nanos ProducerBudget::review_interval() const {

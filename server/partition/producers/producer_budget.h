@@ -10,6 +10,8 @@
 
 namespace varve::server {
 
+class ClockWatch;
+
 // The replica's share of the broker's limit, which it gives back when destroyed. Not thread-safe.
 class ProducerBudget {
  public:
@@ -23,7 +25,7 @@ class ProducerBudget {
   // OVERLOADED if there is no space for a new producer.
   [[nodiscard]] absl::Status AdmitNew() const;
   // Producers whose last append is before the result should be forgotten.
-  [[nodiscard]] WallTime Cutoff(std::vector<WallTime> last_appends, WallTime now) const;
+  [[nodiscard]] WallTime Cutoff(std::vector<WallTime> last_appends, ClockWatch& clock) const;
   // How often the leader should look for such producers.
   [[nodiscard]] Nanos review_interval() const;
 

@@ -54,7 +54,9 @@ class QueueLeader final : public QueueCoordinator, private KeyedState {
   absl::Status Store() override { return store_.Store(); }
   void OnDeciding() override { Schedule(); }
 
-  [[nodiscard]] queues::QueueTimes Times() const { return {parts_.clock.Now(), parts_.wall()}; }
+  [[nodiscard]] queues::QueueTimes Times() const {
+    return {parts_.clock.Now(), parts_.wall(), parts_.unproven_ms};
+  }
   // Why the core may not decide, if there is one.
   [[nodiscard]] absl::Status CheckCore() const;
   // Wraps the callback of a cycle's step. If the core was discarded meanwhile, the cycle ends.

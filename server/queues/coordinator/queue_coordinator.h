@@ -32,7 +32,8 @@ struct QueueCoordinatorParts {
   std::string directory = {};
   // Gets the drops of each step once it is committed. It is called on the shard.
   std::function<void(std::vector<queues::Drop>)> count_drops;
-  std::function<WallTime()> wall;  // the best estimate of the true time
+  std::function<WallTime()> wall;                          // the best estimate of the true time
+  std::function<int64_t(WallTime)> unproven_ms = nullptr;  // see QueueTimes
   std::function<uint32_t()> feature_level;
   std::function<size_t()> memory_bytes;  // MemoryPlan::total
 };

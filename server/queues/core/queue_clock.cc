@@ -8,7 +8,9 @@ namespace varve::server::queues {
 void QueueClock::Start(const QueueTimes& times, const state::v1::QueueClockValue& stored) {
   started_at_ = times.now;
   ahead_ms_ = stored.ahead_ms();
-  start_ms_ = std::max(times.wall.value() + ahead_ms_, stored.time_ms());
+  const int64_t unproven_ms =
+      times.unproven_ms && stored.time_ms() != 0 ? times.unproven_ms(WallOf(stored.time_ms())) : 0;
+  start_ms_ = std::max(times.wall.value() + ahead_ms_ - unproven_ms, stored.time_ms());
   Set(times);
 }
 

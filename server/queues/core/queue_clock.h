@@ -3,6 +3,7 @@
 #define VARVE_SERVER_QUEUES_CORE_QUEUE_CLOCK_H_
 
 #include <cstdint>
+#include <functional>
 
 #include "common/env/clock.h"
 #include "varve/state/v1/queue_store.pb.h"
@@ -12,11 +13,14 @@ namespace varve::server::queues {
 struct QueueTimes {
   MonoTime now;
   WallTime wall;
+  // How much of the time since a reading of `wall` may never have passed; null: none.
+  std::function<int64_t(WallTime)> unproven_ms = nullptr;
 };
 
 // Pure. It starts at the wall clock and then runs with the monotonic clock, so setting the wall
 // clock moves no timer. A new leader continues from the stored reading: the wall clock tells it how
-// much time has passed since then, and the result is never earlier than that reading.
+// much time has passed since then, as far as that is proven, and the result is never earlier than
+// that reading.
 class QueueClock {
  public:
   // A smaller difference from the wall clock is ignored, and the stored reading may be this old.

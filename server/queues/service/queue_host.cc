@@ -185,18 +185,21 @@ std::unique_ptr<Coordinator> LocalQueueHost::MakeCoordinator(Partition& partitio
   };
   const PartitionId number(static_cast<uint32_t>(group - kFirstQueuesPartition));
   return StartQueueCoordinator(
-      partition, {.partition = number,
-                  .store = host_.store,
-                  .clock = host_.clock,
-                  .flusher = host_.flusher,
-                  .reader = host_.reader,
-                  .send = send,
-                  .files = &host_.files,
-                  .directory = host_.data_directory,
-                  .count_drops = count_drops,
-                  .wall = [this] { return host_.partitions.clock_watch().BestWall(); },
-                  .feature_level = [this] { return host_.catalogue.feature_level(); },
-                  .memory_bytes = [this] { return host_.gate.memory().plan.total; }});
+      partition,
+      {.partition = number,
+       .store = host_.store,
+       .clock = host_.clock,
+       .flusher = host_.flusher,
+       .reader = host_.reader,
+       .send = send,
+       .files = &host_.files,
+       .directory = host_.data_directory,
+       .count_drops = count_drops,
+       .wall = [this] { return host_.partitions.clock_watch().BestWall(); },
+       .unproven_ms =
+           [this](WallTime since) { return host_.partitions.clock_watch().UnprovenMs(since); },
+       .feature_level = [this] { return host_.catalogue.feature_level(); },
+       .memory_bytes = [this] { return host_.gate.memory().plan.total; }});
 }
 
 void LocalQueueHost::Send(NodeId to, pb::LinkPacket packet) {

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "server/partition/client_limits.h"
 #include "tests/support/server/sim_broker.h"
+#include "tests/support/server/sim_suspension.h"
 #include "tests/support/server/transaction_cluster.h"
 
 namespace varve::server {
@@ -84,6 +85,9 @@ TEST_F(ProducerExpiryTest, AWeekOfSilenceIsForgottenWhenASegmentBegins) {
   EXPECT_TRUE(Remembers(kQuiet)) << "by a clock that nobody trusts";
   ASSERT_TRUE(watch.Confirm());
   fill_segments(20);
+  EXPECT_TRUE(Remembers(kQuiet)) << "a jump is no age";
+  Suspend(broker.scheduler, broker.broker(), 8 * kDayMs);
+  fill_segments(30);
   EXPECT_FALSE(Remembers(kQuiet));
   EXPECT_TRUE(Remembers(kBusy));
   EXPECT_EQ(ReasonOf(Produce(kQuiet, 1)), Reason::PRODUCER_STATE_LOST);
@@ -101,6 +105,7 @@ TEST_F(ProducerExpiryTest, TheOldestMakeRoomButNobodyWhoIsAtWork) {
   broker.scheduler.RunFor(61 * kSecond);
   EXPECT_TRUE(Remembers(kRecent)) << "by a clock that nobody trusts";
   ASSERT_TRUE(broker.broker().partitions().clock_watch().Confirm());
+  Suspend(broker.scheduler, broker.broker(), 16 * kMinuteMs);
   ProduceByAll(0, kRecent, 1);
   broker.scheduler.RunFor(61 * kSecond);
   EXPECT_TRUE(Remembers(0));
@@ -129,10 +134,7 @@ TEST_F(OpenTransactionExpiryTest, WhoseTransactionIsOpenIsAtWork) {
   cluster_->scheduler.RunFor(kSecond);
   ASSERT_TRUE(Send("open", *open, "t", "b").ok());
 
-  cluster_->node(0).StepWall(8 * kDayMs);
-  ClockWatch& watch = cluster_->node(0).broker().partitions().clock_watch();
-  ASSERT_NE(watch.Check(), "");
-  ASSERT_TRUE(watch.Confirm());
+  Suspend(cluster_->node(0), cluster_->node(0).broker(), 8 * kDayMs);
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(cluster_->Append("t", 0, std::string(20'000, 'x')).ok());
   EXPECT_FALSE(remembers(*before));
   EXPECT_TRUE(remembers(*open));

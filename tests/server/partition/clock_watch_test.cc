@@ -257,26 +257,34 @@ TEST_F(ClockClusterTest, WhatABrokerGaveAwayIsNotHandedBackWhileItsClockIsOff) {
   EXPECT_EQ(count_led(), 2) << "back when the clock is right";
 }
 
-// All at once: no clock differs from the others, and what is too old by all of them goes.
-TEST_F(ClockClusterTest, WhenAllClocksAgreeTheRetentionRuns) {
+// The brokers may share a wrong source of time.
+TEST_F(ClockClusterTest, AJumpOfAllClocksDeletesAndMisdatesNothing) {
   cluster.scheduler.StepWall(8 * kDayMs);
   ASSERT_TRUE(cluster.Append("t", 0, "young").ok());
   // Timers were set by the clock before the step.
   for (size_t i = 0; i < 3; ++i) cluster.node(i).broker().partitions().ReviewRetention();
   cluster.scheduler.RunFor(90 * kSecond);
-  const GroupId group = *cluster.node(0).broker().catalogue().FindGroup("t", {});
-  cluster.OnReplica(*cluster.LeaderOf("t", 0), group, [](Partition* partition) {
-    EXPECT_GE(partition->bounds().log_start, Offset{24});
-    EXPECT_LE(partition->bounds().log_start, Offset{30});
-  });
+  ExpectEverythingIsThere(31);
+  EXPECT_LT(NewestAhead(), -7 * kDayMs);
+  // One confirmation is enough for all.
+  cluster.node(0).broker().partitions().clock_watch().Confirm();
+  cluster.scheduler.RunFor(kSecond);
+  for (size_t i = 0; i < 3; ++i) {
+    EXPECT_EQ(cluster.node(i).broker().partitions().clock_watch().Check(), "");
+    cluster.node(i).broker().partitions().ReviewRetention();
+  }
+  cluster.scheduler.RunFor(5 * kSecond);
+  ExpectEverythingIsThere(31);
 }
 
-// Two brokers have no median: the wrong time gets into the log, and stays its newest.
+// Two brokers have no median: a wrong time that is confirmed gets into the log, and stays its
+// newest.
 TEST_F(ClockClusterTest, ARecordFromTheFutureMakesNoOtherOneOld) {
   SimNode& away = cluster.node((leader + 1) % 3);
   away.Crash();
   cluster.scheduler.RunFor(5 * kSecond);
   cluster.node(leader).StepWall(30 * kDayMs);
+  cluster.node(leader).broker().partitions().clock_watch().Confirm();
   ASSERT_TRUE(ProduceAt(leader).ok());
   away.Start();
   ASSERT_TRUE(cluster.AwaitReady());

@@ -128,6 +128,8 @@ class SimNode {
   Executor& journal() { return *journal_; }
   // Its wall clock, also while it is down.
   void StepWall(int64_t ms) { clock_.Step(ms); }
+  // From the next start on, the node cannot tell how long it was down.
+  void Reboot() { ++boots_; }
   // Upgrades or downgrades the node's program; takes effect at the next start.
   void SetMaxFeatureLevel(uint32_t level) { max_feature_level_ = level; }
   [[nodiscard]] bool running() const { return running_; }
@@ -180,6 +182,7 @@ class SimNode {
   bool ready_ = false;
   bool frozen_ = false;
   bool ran_before_ = false;
+  int boots_ = 0;
   absl::Status failure_;
   std::string waits_for_;
 };

@@ -216,6 +216,17 @@ void AddStorage(Page& page, const MetricsInput::BrokerPart& broker) {
              broker.backup_failing ? 1 : 0);
 }
 
+void AddConditions(Page& page, const std::map<ConditionCode, uint64_t>& counts) {
+  MetricFamily& family = page.Add("varve_conditions", MetricType::Gauge,
+                                  "Conditions that this broker reports to 'varve doctor'.");
+  for (const ConditionInfo& info : AllConditions()) {
+    const auto found = counts.find(info.code);
+    Page::AddGauge(
+        family, found == counts.end() ? 0 : static_cast<double>(found->second),
+        {{"code", std::string(info.name)}, {"level", std::string(NameOf(info.severity))}});
+  }
+}
+
 void AddProcess(Page& page, const MetricsInput& input) {
   page.Gauge("varve_build_info", "Always 1; the version is the label.", 1,
              {{"version", input.version}});
@@ -292,6 +303,7 @@ std::string RenderMetrics(const MetricsInput& input) {
     AddMemory(page, *input.broker);
     AddStorage(page, *input.broker);
     AddLogs(page, *input.broker);
+    AddConditions(page, input.broker->conditions);
     AddRaft(page, *input.broker);
     AddPeers(page, *input.broker);
     AddConsumerGroups(page, *input.broker);

@@ -2,12 +2,14 @@
 #ifndef VARVE_SERVER_LISTENERS_HTTP_METRICS_METRICS_PAGE_H_
 #define VARVE_SERVER_LISTENERS_HTTP_METRICS_METRICS_PAGE_H_
 
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "common/base/condition.h"
 #include "common/env/file_system.h"
 #include "raft/shell/peer_hub.h"
 #include "server/api/amqp_metrics.h"
@@ -91,6 +93,7 @@ struct MetricsInput {
     uint64_t topics = 0, partitions = 0;
     bool disk_failed = false;
     bool retention_paused = false;
+    std::map<ConditionCode, uint64_t> conditions = {};
     double backup_age_seconds = 0;
     bool backup_failing = false;
     const ArchiveMetrics* archive = nullptr;

@@ -1,0 +1,266 @@
+// The invariant: whatever happens to the wall clocks, nothing is deleted before its age limit has
+// really passed. Only a minute of downtime or of disagreement between brokers is taken on trust.
+#include <gtest/gtest.h>
+
+#include <array>
+#include <map>
+#include <tuple>
+
+#include "absl/strings/escaping.h"
+#include "common/base/error.h"
+#include "server/cluster/mark_note.h"
+#include "server/partition/clock_file.h"
+#include "tests/server/queues/service/queue_client.h"
+#include "tests/support/server/sim_cluster.h"
+
+namespace varve::server {
+namespace {
+
+constexpr int64_t kOneHourMs = 3'600'000;
+constexpr int64_t kThirtyDaysMs = kOneHourMs * 24 * 30;
+constexpr int64_t kWrongClockRetentionMs = 90'000;
+
+// Brokers with a topic whose every record is watched.
+class WrongClockWorld {
+ public:
+  WrongClockWorld(uint64_t seed, size_t brokers) : cluster(seed, brokers), errors_ms_(brokers) {
+    EXPECT_TRUE(cluster.AwaitReady());
+    Pass(3);
+    CreateTopicRequest request;
+    request.name = "t";
+    request.partitions = 1;
+    request.replication_factor = static_cast<uint32_t>(brokers);
+    request.config.retention_ms = kWrongClockRetentionMs;
+    request.config.segment_ms = 2'000;
+    EXPECT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::CreateTopic, request).ok());
+    Write();
+  }
+
+  // Does what the process does each second, and checks the invariant.
+  void Pass(int seconds) {
+    for (int i = 0; i < seconds; ++i) {
+      for (size_t n = 0; n < cluster.size(); ++n)
+        if (cluster.node(n).ready()) cluster.node(n).broker().NoteConditions();
+      cluster.scheduler.RunFor(kSecond);
+      CheckAges();
+    }
+  }
+  void Write() {
+    const MonoTime before = cluster.scheduler.Now();
+    if (const auto result = cluster.Append("t", 0, "x", kSecond); result.ok()) {
+      kept[result->base_offset] = before;
+      last_date = result->append_time;
+    }
+  }
+  void SetError(size_t n, int64_t ms) {
+    cluster.node(n).StepWall(ms - std::exchange(errors_ms_[n], ms));
+  }
+  void Confirm(size_t n) {
+    cluster.Ask(n, &BrokerService::ConfirmClock, ConfirmClockRequest{}).IgnoreError();
+  }
+  bool Reports(ConditionCode code) {
+    for (size_t n = 0; n < cluster.size(); ++n) {
+      const auto reply = cluster.Ask(n, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
+      for (const Condition& condition : reply.value().conditions)
+        if (condition.code == code) return true;
+    }
+    return false;
+  }
+  // Restarts the brokers from `first` to before `end`, whose clocks have the error by then.
+  void Restart(size_t first, size_t end, bool reboot, std::optional<int64_t> error_ms) {
+    for (size_t n = first; n < end; ++n) {
+      cluster.node(n).Crash(reboot);
+      if (reboot) cluster.node(n).Reboot();
+      if (error_ms) SetError(n, *error_ms);
+    }
+    for (size_t n = first; n < end; ++n) cluster.node(n).Start();
+    ASSERT_TRUE(cluster.AwaitReady());
+  }
+  uint64_t ReadyMessages() {
+    SimQueueClient client(cluster, 0);
+    return client.Call(&QueueChannel::DescribeQueue, "q").value().info.statistics().ready();
+  }
+
+  SimCluster cluster;
+  std::map<Offset, MonoTime> kept;
+  WallTime last_date;
+
+ private:
+  void CheckAges() {
+    for (size_t n = 0; n < cluster.size() && !kept.empty(); ++n) {
+      if (!cluster.node(n).ready()) continue;
+      const auto group = cluster.node(n).broker().catalogue().FindGroup("t", {});
+      if (!group.ok()) continue;
+      cluster.OnReplica(n, *group, [this](Partition* replica) {
+        if (replica == nullptr) return;
+        replica->ReviewRetention();
+        for (auto at = kept.begin(); at != kept.end() && at->first < replica->log_start();
+             at = kept.erase(at))
+          EXPECT_GE((cluster.scheduler.Now() - at->second) / kMillisecond,
+                    kWrongClockRetentionMs - ClockWatch::kMostDriftMs)
+              << "offset " << at->first << " was deleted early";
+      });
+    }
+  }
+
+  std::vector<int64_t> errors_ms_;
+};
+
+class WrongClockStormTest : public ::testing::TestWithParam<std::tuple<size_t, int>> {};
+INSTANTIATE_TEST_SUITE_P(, WrongClockStormTest,
+                         ::testing::Combine(::testing::Values(1, 2, 3), ::testing::Range(1, 5)));
+
+TEST_P(WrongClockStormTest, NothingIsDeletedEarly) {
+  constexpr std::array<int64_t, 6> kErrorsMs = {
+      0, 0, 2 * kOneHourMs, -kOneHourMs, kThirtyDaysMs, -kThirtyDaysMs};
+  const auto [brokers, number] = GetParam();
+  const uint64_t seed = 100 * brokers + static_cast<uint64_t>(number);
+  const auto random = SeededRandom(seed);
+  WrongClockWorld world(seed, brokers);
+  {
+    SimQueueClient client(world.cluster, 0);
+    client.Declare("q", {{"x-message-ttl", "1800000"}});
+    client.Publish("", "q", "task");
+  }
+  for (int step = 0; step < 16 && !HasFailure(); ++step) {
+    const bool all = random->Next() % 2 == 0;
+    const size_t first = all ? 0 : random->Next() % brokers;
+    const size_t end = all ? brokers : first + 1;
+    const int64_t error_ms = kErrorsMs[random->Next() % kErrorsMs.size()];
+    const uint64_t action = random->Next() % 8;
+    SCOPED_TRACE(testing::Message() << "step " << step << ", action " << action);
+    for (size_t n = first; n < end && action < 5; ++n)
+      action < 3 ? world.SetError(n, error_ms) : world.Confirm(n);
+    if (action >= 5)
+      world.Restart(first, end, action > 5, action == 7 ? std::optional(error_ms) : std::nullopt);
+    world.Write();
+    world.Pass(3);
+  }
+  // The operator follows the advice.
+  for (size_t n = 0; n < brokers; ++n) world.SetError(n, 0);
+  world.Pass(4);
+  for (size_t n = 0; n < brokers; ++n) world.Confirm(n);
+  world.Pass(4);
+  EXPECT_FALSE(world.Reports(ConditionCode::kDeletionPaused));
+  EXPECT_EQ(world.ReadyMessages(), 1U);
+  world.Write();
+  if (world.Reports(ConditionCode::kFutureAppendTimes)) return world.Pass(10);
+  EXPECT_LE(std::abs(world.last_date - world.cluster.scheduler.clock().Wall()), 61'000);
+  world.Pass(kWrongClockRetentionMs / 1000 + 25);
+  EXPECT_TRUE(world.kept.empty()) << "retention does not resume";
+}
+
+TEST(WrongClockTest, AJumpDatesNoRecordEvenAfterARestartOrAReboot) {
+  for (const int64_t jump_ms : {kThirtyDaysMs, -kThirtyDaysMs}) {
+    WrongClockWorld world(1, 1);
+    world.SetError(0, jump_ms);
+    for (const bool reboot : {false, true}) {
+      world.Pass(2);
+      world.Restart(0, 1, reboot, std::nullopt);
+      world.Write();
+      EXPECT_LT(std::abs(world.last_date - world.cluster.scheduler.clock().Wall()), 1'000);
+      EXPECT_TRUE(world.Reports(ConditionCode::kDeletionPaused));
+    }
+    world.SetError(0, 0);
+    EXPECT_FALSE(world.Reports(ConditionCode::kDeletionPaused));
+  }
+}
+
+TEST(WrongClockTest, FutureDatesAreReported) {
+  WrongClockWorld world(1, 1);
+  world.Restart(0, 1, /*reboot=*/true, kThirtyDaysMs);
+  world.Write();
+  world.SetError(0, 0);
+  world.Confirm(0);
+  EXPECT_TRUE(world.Reports(ConditionCode::kFutureAppendTimes));
+  world.Pass(6);
+  EXPECT_EQ(world.cluster.node(0).broker().CountConditions()[ConditionCode::kFutureAppendTimes],
+            1U);
+}
+
+TEST(WrongClockTest, OnlyABrokerThatKeptRunningProvesDowntime) {
+  WrongClockWorld world(1, 3);
+  const auto unproven_ms = [&] {
+    world.Pass(3);
+    return world.cluster.node(0).broker().partitions().clock_watch().UnprovenMs(WallTime{1});
+  };
+  world.cluster.node(0).Crash();
+  world.Pass(70);
+  world.Restart(0, 1, /*reboot=*/true, std::nullopt);
+  EXPECT_EQ(unproven_ms(), 0);
+  world.Restart(0, 3, /*reboot=*/true, kThirtyDaysMs);
+  EXPECT_GE(unproven_ms(), kThirtyDaysMs);
+  world.cluster.node(0).Crash();
+  world.cluster.node(0).Wipe();
+  world.cluster.node(0).Start();
+  ASSERT_TRUE(world.cluster.AwaitReady());
+  EXPECT_GE(unproven_ms(), kThirtyDaysMs) << "a new broker learns of the gap";
+}
+
+TEST(WrongClockTest, LimitsAreExtendedUntilTheyHavePassedSinceTheJump) {
+  SimScheduler scheduler(1);
+  ClockWatch watch(scheduler.clock(), WallTime{});
+  scheduler.StepWall(kThirtyDaysMs);
+  watch.Confirm();
+  scheduler.RunFor(599 * kSecond);
+  EXPECT_EQ(watch.Extend(600 * kSecond), 600 * kSecond + kThirtyDaysMs * kMillisecond);
+  EXPECT_EQ(watch.Extend(INT64_MAX), INT64_MAX);
+  scheduler.RunFor(kSecond);
+  EXPECT_EQ(watch.Extend(600 * kSecond), 600 * kSecond);
+}
+
+TEST(WrongClockTest, TheOldestHeartbeatAfterAFreezeRaisesNoDoubt) {
+  SimScheduler scheduler(1);
+  ClockWatch watch(scheduler.clock(), WallTime{});
+  const WallTime before = scheduler.clock().Wall();
+  for (const Nanos frozen : {Nanos{0}, 300 * kSecond}) {
+    scheduler.RunFor(frozen);
+    for (const uint32_t node : {2U, 3U}) watch.Hear(NodeId(node), before);
+    EXPECT_EQ(watch.Check(), "");
+    EXPECT_EQ(watch.UnprovenMs(before), 0);
+  }
+}
+
+TEST(WrongClockTest, TheLargestNoteFitsAHeartbeatAndForgetsNoLag) {
+  MarkNote note;
+  note.peer_address = std::string(300, 'a');
+  note.lag.resize(kMaxLagRanges);
+  note.clock = ClockReport{WallTime{1'000}};
+  for (int i = 1; i < 100; ++i) note.clock->history.NoteLag(WallTime{i}, 100 - i);
+  const std::string bytes = EncodeMarkNote(note);
+  EXPECT_LE(bytes.size(), raft::kMaxNoteBytes);
+  const ClockReport read = DecodeMarkNote(bytes, NodeId{1}, NodeId{2}).value().clock.value();
+  for (int i = 1; i < 100; ++i) EXPECT_GE(read.history.UnprovenMs(WallTime{i - 1}), 100 - i);
+}
+
+// This file was written at feature level 9 and must never change.
+TEST(WrongClockTest, TheStoredClockStaysReadable) {
+  std::string bytes = absl::HexStringToBytes(
+      "5641525645434c4b010004000000626f6f748813000000000000402bfeffffffffff0068e5cf8b010000"
+      "c025d6cf8b010000804ddfcf8b0100000180d14ccf8b01000080ee360000000000dbecf239");
+  const StoredClock stored = DecodeStoredClock(bytes).value();
+  EXPECT_EQ(stored.boot_id, "boot");
+  EXPECT_EQ(stored.record.uptime_ms, 5'000);
+  EXPECT_EQ(stored.record.jump_ms, -120'000);
+  EXPECT_EQ(stored.record.report.time, WallTime{1'700'000'000'000});
+  EXPECT_EQ(stored.record.report.history.UnprovenMs(WallTime{1}), 600'000 + kOneHourMs);
+  EXPECT_EQ(EncodeStoredClock(stored), bytes);
+  for (char& byte : bytes) {
+    byte = static_cast<char>(~byte);
+    EXPECT_FALSE(DecodeStoredClock(bytes).has_value());
+    byte = static_cast<char>(~byte);
+  }
+}
+
+TEST(WrongClockTest, TheClockIsNotStoredBeforeFeatureLevel9) {
+  SimNodeOptions options;
+  options.max_feature_level = kFeatureLevel8;
+  SimCluster cluster(1, 1, options);
+  ASSERT_TRUE(cluster.AwaitReady());
+  cluster.node(0).broker().NoteConditions();
+  cluster.scheduler.RunFor(kSecond);
+  EXPECT_FALSE(ReadWholeFile(cluster.node(0).disk(), "data/clock", 4096).ok());
+}
+
+}  // namespace
+}  // namespace varve::server
