@@ -1,168 +1,193 @@
 # Alert rules for varve. docs/operations/alerts.md says what to do about each.
+#
+# The comment on each alert names the conditions that `varve doctor` reports while it fires. doctor looks at one
+# moment, so it has none for a trend or a past event. Rules that wait read gauges with last_over_time, because a
+# value that is missing from one scrape would otherwise restart the wait.
 groups:
   - name: varve
     rules:
-      - alert: VarveBrokerDown
+      - alert: VarveCriticalCondition  # doctor: any
+        expr: >-
+          sum by (code) (last_over_time(varve_conditions{level="critical",
+          code!~"broker_unreachable|not_ready|leaderless|suspect|disk_failed|disk_nearly_full|disk_full"}[45s])) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "varve doctor reports {{ $labels.code }}"
+          runbook: "docs/operations/alerts.md#varvecriticalcondition"
+      - alert: VarveCondition  # doctor: any
+        expr: >-
+          sum by (code) (last_over_time(varve_conditions{level="warning",
+          code!~"under_replicated|clock_off|deletion_paused|backup_late|archive_behind|damaged|disk_filling|disk_slow|transaction_hanging|certificate_expiring|certificate_not_reloaded"}[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "varve doctor reports {{ $labels.code }}"
+          runbook: "docs/operations/alerts.md#varvecondition"
+      - alert: VarveBrokerDown  # doctor: broker_unreachable
         expr: up{job="varve"} == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "varved on {{ $labels.instance }} does not answer"
           runbook: "docs/operations/alerts.md#varvebrokerdown"
-      - alert: VarveNotReady
-        expr: varve_ready == 0
+      - alert: VarveNotReady  # doctor: not_ready
+        expr: last_over_time(varve_ready[45s]) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "varved on {{ $labels.instance }} has not been ready for 2 minutes"
           runbook: "docs/operations/alerts.md#varvenotready"
-      - alert: VarveLeaderless
+      - alert: VarveLeaderless  # doctor: leaderless
         expr: max(varve_leaderless_partitions) > 0
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions have no leader and cannot be written or read"
           runbook: "docs/operations/alerts.md#varveleaderless"
-      - alert: VarveUnderReplicated
-        expr: sum(varve_under_replicated_partitions) > 0
+      - alert: VarveUnderReplicated  # doctor: under_replicated
+        expr: sum(last_over_time(varve_under_replicated_partitions[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions have fewer replicas in sync than they should"
           runbook: "docs/operations/alerts.md#varveunderreplicated"
-      - alert: VarveNoController
+      - alert: VarveNoController  # doctor: leaderless
         expr: max(varve_controller_is_leader) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "the cluster has no controller: topics cannot be created or changed"
           runbook: "docs/operations/alerts.md#varvenocontroller"
-      - alert: VarvePeerUnheard
-        expr: varve_peer_live == 0
+      - alert: VarvePeerUnheard  # doctor: broker_unreachable
+        expr: last_over_time(varve_peer_live[45s]) == 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} gets no heartbeats from broker {{ $labels.peer }}"
           runbook: "docs/operations/alerts.md#varvepeerunheard"
-      - alert: VarveLeadersMove
+      - alert: VarveLeadersMove  # doctor: trend
         expr: sum(increase(varve_raft_leader_changes_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "leaders have been changing for 10 minutes"
           runbook: "docs/operations/alerts.md#varveleadersmove"
-      - alert: VarveElections
+      - alert: VarveElections  # doctor: trend
         expr: sum by (instance) (increase(varve_raft_elections_total[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "replicas on {{ $labels.instance }} have been starting elections for 10 minutes"
           runbook: "docs/operations/alerts.md#varveelections"
-      - alert: VarveClockOff
-        expr: abs(varve_clock_off_seconds) > 1
+      - alert: VarveClockOff  # doctor: clock_off
+        expr: abs(last_over_time(varve_clock_off_seconds[45s])) > 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "the clock of {{ $labels.instance }} is {{ $value }} s from the median of the brokers"
           runbook: "docs/operations/alerts.md#varveclockoff"
-      - alert: VarveRetentionPaused
-        expr: varve_retention_paused == 1
+      - alert: VarveRetentionPaused  # doctor: deletion_paused clock_off
+        expr: last_over_time(varve_retention_paused[2m]) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "deletion by age is paused on {{ $labels.instance }}: its clock jumped"
           runbook: "docs/operations/alerts.md#varveretentionpaused"
-      - alert: VarveBackupLate
-        expr: varve_backup_age_seconds > 900
+      - alert: VarveBackupLate  # doctor: backup_late
+        expr: varve_backup_age_seconds > 900 unless on (instance) varve_conditions{code="backup_late"} == 0
         labels: {severity: warning}
         annotations:
           summary: "the controller {{ $labels.instance }} has made no complete restore point for 15 minutes"
           runbook: "docs/operations/alerts.md#varvebackuplate"
-      - alert: VarveArchiveBehind
+      - alert: VarveArchiveBehind  # doctor: archive_behind
         expr: varve_archive_lag_seconds > 300
         labels: {severity: warning}
         annotations:
           summary: "segments on {{ $labels.instance }} have waited over 5 minutes for the object store"
           runbook: "docs/operations/alerts.md#varvearchivebehind"
-      - alert: VarveArchiveReadsFail
+      - alert: VarveArchiveReadsFail  # doctor: archive_failing
         expr: increase(varve_archive_reads_failed_total[2m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot read tiered records from the object store"
           runbook: "docs/operations/alerts.md#varvearchivereadsfail"
-      - alert: VarveSuspectReplica
+      - alert: VarveSuspectReplica  # doctor: suspect
         expr: varve_suspect_replicas > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} lost acknowledged data and do not vote"
           runbook: "docs/operations/alerts.md#varvesuspectreplica"
-      - alert: VarveDamagedReplica
-        expr: varve_damaged_replicas > 0
+      - alert: VarveDamagedReplica  # doctor: damaged
+        expr: last_over_time(varve_damaged_replicas[2m]) > 0
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} replicas on {{ $labels.instance }} are damaged and could not be repaired from other replicas"
           runbook: "docs/operations/alerts.md#varvedamagedreplica"
-      - alert: VarveShardStalled
+      - alert: VarveShardStalled  # doctor: broker_unreachable
         expr: varve_shards_stalled > 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "a thread of varved on {{ $labels.instance }} is stalled"
           runbook: "docs/operations/alerts.md#varveshardstalled"
-      - alert: VarveDiskFailed
+      - alert: VarveDiskFailed  # doctor: disk_failed
         expr: varve_disk_failed == 1
         labels: {severity: critical}
         annotations:
           summary: "the disk of varved on {{ $labels.instance }} reported an error; writes are refused"
           runbook: "docs/operations/alerts.md#varvediskfailed"
-      - alert: VarveDiskFilling
-        expr: varve_disk_free_bytes / varve_disk_total_bytes < 0.15
+      - alert: VarveDiskFilling  # doctor: disk_filling disk_nearly_full disk_full
+        expr: >-
+          last_over_time(varve_disk_free_bytes[2m]) / last_over_time(varve_disk_total_bytes[2m]) < 0.15
+          and (last_over_time(varve_disk_free_bytes[2m]) < 10 * 1024 ^ 3
+          or last_over_time(varve_disk_free_bytes[2m]) < on (instance) group_left () sum by (instance) (last_over_time(varve_log_size_bytes[2m])))
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "less than 15 % of the disk of {{ $labels.instance }} is free"
           runbook: "docs/operations/alerts.md#varvediskfilling"
-      - alert: VarveSlowSyncs
+      - alert: VarveSlowSyncs  # doctor: trend
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(varve_journal_sync_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "1 % of the syncs of {{ $labels.instance }} take over 100 ms"
           runbook: "docs/operations/alerts.md#varveslowsyncs"
-      - alert: VarveDiskNearlyFull
-        expr: varve_disk_free_bytes / varve_disk_total_bytes < 0.05
+      - alert: VarveDiskNearlyFull  # doctor: disk_nearly_full disk_full
+        expr: last_over_time(varve_disk_free_bytes[45s]) / last_over_time(varve_disk_total_bytes[45s]) < 0.05
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "less than 5 % of the disk of {{ $labels.instance }} is free"
           runbook: "docs/operations/alerts.md#varvedisknearlyfull"
-      - alert: VarveDiskFull
+      - alert: VarveDiskFull  # doctor: disk_full
         expr: varve_disk_full == 1
         labels: {severity: critical}
         annotations:
           summary: "the disk of {{ $labels.instance }} is full; appends are refused"
           runbook: "docs/operations/alerts.md#varvediskfull"
-      - alert: VarveDiskSlow
+      - alert: VarveDiskSlow  # doctor: disk_slow
         expr: varve_disk_slow == 1 or increase(varve_disk_stalls_total[10m]) > 0
         labels: {severity: warning}
         annotations:
           summary: "the disk of {{ $labels.instance }} stalls for seconds"
           runbook: "docs/operations/alerts.md#varvediskslow"
-      - alert: VarveDamagedSegment
+      - alert: VarveDamagedSegment  # doctor: past event
         expr: increase(varve_scrub_damaged_total[1h]) > 0 or increase(varve_scrub_errors_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "a segment of {{ $labels.instance }} fails its checksum or cannot be read"
           runbook: "docs/operations/alerts.md#varvedamagedsegment"
-      - alert: VarveRestarted
+      - alert: VarveRestarted  # doctor: past event
         expr: changes(varve_start_timestamp_seconds[5m]) > 0
         labels: {severity: info}
         annotations:
           summary: "varved on {{ $labels.instance }} restarted within the last 5 minutes"
           runbook: "docs/operations/alerts.md#varverestarted"
-      - alert: VarveErrors
+      - alert: VarveErrors  # doctor: trend
         expr: >-
           sum by (instance) (rate(varve_request_errors_total{reason=~"INTERNAL|DATA_LOSS|DISK_FAILED|NO_SPACE|OVERLOADED"}[5m]))
           > 0.01 * sum by (instance) (rate(varve_requests_total[5m]))
@@ -171,14 +196,14 @@ groups:
         annotations:
           summary: "more than 1 % of the requests to {{ $labels.instance }} fail on the broker's side"
           runbook: "docs/operations/alerts.md#varveerrors"
-      - alert: VarveSlowProduce
+      - alert: VarveSlowProduce  # doctor: trend
         expr: histogram_quantile(0.95, sum by (instance, le) (rate(varve_produce_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "5 % of the batches sent to {{ $labels.instance }} wait over 100 ms for their acknowledgement"
           runbook: "docs/operations/alerts.md#varveslowproduce"
-      - alert: VarveBatchesRepeated
+      - alert: VarveBatchesRepeated  # doctor: trend
         expr: >-
           sum by (instance) (rate(varve_batches_repeated_total[5m]))
           > 0.01 * sum by (instance) (rate(varve_batches_in_total[5m]))
@@ -187,16 +212,16 @@ groups:
         annotations:
           summary: "more than 1 % of the batches sent to {{ $labels.instance }} are duplicates, because acknowledgements are lost or late"
           runbook: "docs/operations/alerts.md#varvebatchesrepeated"
-      - alert: VarveGroupFallsBehind
+      - alert: VarveGroupFallsBehind  # doctor: trend
         expr: >-
-          max by (group) (varve_group_lag_seconds) > 300
+          max by (group) (last_over_time(varve_group_lag_seconds[2m])) > 300
           and max by (group) (deriv(varve_group_lag_records[15m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "group {{ $labels.group }} falls behind: a record has waited for {{ $value | humanizeDuration }}"
           runbook: "docs/operations/alerts.md#varvegroupfallsbehind"
-      - alert: VarveGroupStandsStill
+      - alert: VarveGroupStandsStill  # doctor: trend
         expr: >-
           sum by (group) (increase(varve_group_commits_total[10m])) == 0
           and max by (group) (delta(varve_group_lag_records[10m])) > 0
@@ -205,38 +230,38 @@ groups:
         annotations:
           summary: "group {{ $labels.group }} has committed nothing for 10 minutes while records come in"
           runbook: "docs/operations/alerts.md#varvegroupstandsstill"
-      - alert: VarveGroupRecordWaits
-        expr: max by (group) (varve_group_lag_seconds) > 3600
+      - alert: VarveGroupRecordWaits  # doctor: trend
+        expr: max by (group) (last_over_time(varve_group_lag_seconds[2m])) > 3600
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "a record has waited for group {{ $labels.group }} for {{ $value | humanizeDuration }}"
           runbook: "docs/operations/alerts.md#varvegrouprecordwaits"
-      - alert: VarveGroupWithoutMembers
+      - alert: VarveGroupWithoutMembers  # doctor: trend
         expr: >-
-          max by (group) (varve_group_lag_records) > 0
-          and max by (group) (varve_group_members) == 0
+          max by (group) (last_over_time(varve_group_lag_records[2m])) > 0
+          and max by (group) (last_over_time(varve_group_members[2m])) == 0
           and sum by (group) (increase(varve_group_commits_total[5m])) == 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "group {{ $labels.group }} has no members, and {{ $value }} records wait for it"
           runbook: "docs/operations/alerts.md#varvegroupwithoutmembers"
-      - alert: VarveGroupNeverSettles
+      - alert: VarveGroupNeverSettles  # doctor: trend
         expr: sum by (group) (increase(varve_group_rebalances_total{group!="_other"}[15m])) >= 2
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "partitions of group {{ $labels.group }} have been rebalancing for half an hour"
           runbook: "docs/operations/alerts.md#varvegroupneversettles"
-      - alert: VarveTransactionHoldsBack
-        expr: varve_held_back_seconds > 900
+      - alert: VarveTransactionHoldsBack  # doctor: transaction_hanging
+        expr: last_over_time(varve_held_back_seconds[45s]) > 900
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "read-committed consumers wait on {{ $labels.instance }} for a transaction that has been open for {{ $value | humanizeDuration }}"
           runbook: "docs/operations/alerts.md#varvetransactionholdsback"
-      - alert: VarveTransactionsTimeOut
+      - alert: VarveTransactionsTimeOut  # doctor: trend
         expr: sum by (by) (increase(varve_transactions_total{outcome="aborted", by=~"timeout|successor"}[10m])) > 0
         for: 10m
         labels: {severity: warning}
@@ -244,73 +269,73 @@ groups:
           summary: "producers leave transactions open until their {{ $labels.by }} aborts them"
           runbook: "docs/operations/alerts.md#varvetransactionstimeout"
       # Under load some markers are always pending, so the threshold is one second's worth of transactions.
-      - alert: VarveMarkersMissing
+      - alert: VarveMarkersMissing  # doctor: trend
         expr: >-
-          sum by (instance) (varve_transaction_markers_missing)
+          sum by (instance) (last_over_time(varve_transaction_markers_missing[2m]))
           > sum by (instance) (rate(varve_transactions_total[1m]))
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions still lack transaction markers from {{ $labels.instance }}"
           runbook: "docs/operations/alerts.md#varvemarkersmissing"
-      - alert: VarveProducersFenced
+      - alert: VarveProducersFenced  # doctor: trend
         expr: sum(increase(varve_request_errors_total{reason="PRODUCER_FENCED"}[5m])) > 5
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "producers keep sending after newer instances have fenced them"
           runbook: "docs/operations/alerts.md#varveproducersfenced"
-      - alert: VarveCompactionFails
+      - alert: VarveCompactionFails  # doctor: past event
         expr: increase(varve_compactions_failed_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "compaction of a log failed on {{ $labels.instance }}"
           runbook: "docs/operations/alerts.md#varvecompactionfails"
-      - alert: VarveCompactionBehind
-        expr: varve_compactions_due > 0
+      - alert: VarveCompactionBehind  # doctor: trend
+        expr: last_over_time(varve_compactions_due[2m]) > 0
         for: 2h
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} logs on {{ $labels.instance }} have been due for compaction for 2 hours"
           runbook: "docs/operations/alerts.md#varvecompactionbehind"
-      - alert: VarveCertificateExpiring
-        expr: (varve_tls_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+      - alert: VarveCertificateExpiring  # doctor: certificate_expiring
+        expr: (last_over_time(varve_tls_expiry_timestamp_seconds[2m]) > 0) - time() < 14 * 86400
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "tls.{{ $labels.file }} of {{ $labels.instance }} expires within 14 days, or has expired"
           runbook: "docs/operations/alerts.md#varvecertificateexpiring"
-      - alert: VarveCertificateNotReloaded
-        expr: varve_tls_reload_failed == 1
+      - alert: VarveCertificateNotReloaded  # doctor: certificate_not_reloaded
+        expr: last_over_time(varve_tls_reload_failed[2m]) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "the TLS files of {{ $labels.instance }} are not valid, and it would not restart with them"
           runbook: "docs/operations/alerts.md#varvecertificatenotreloaded"
-      - alert: VarveQueueNotDrained
-        expr: max by (queue, vhost) (varve_queue_stalled_seconds) > 900
+      - alert: VarveQueueNotDrained  # doctor: queue_not_drained
+        expr: max by (queue, vhost) (last_over_time(varve_queue_stalled_seconds[45s])) > 900
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "nobody has taken a message from queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} for {{ $value | humanizeDuration }}"
           runbook: "docs/operations/alerts.md#varvequeuenotdrained"
-      - alert: VarveQueueStuck
+      - alert: VarveQueueStuck  # doctor: queue_feed_stopped queue_publishers_blocked queue_unacknowledged_limit queue_messages_unreadable queue_redelivery_loop
         expr: max by (queue, vhost) (max_over_time(varve_queue_problems[1m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "clients of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} cannot make progress"
           runbook: "docs/operations/alerts.md#varvequeuestuck"
-      - alert: VarveQueueBehind
+      - alert: VarveQueueBehind  # doctor: trend
         expr: >-
-          max by (queue, vhost) (varve_queue_oldest_age_seconds) > 1800
+          max by (queue, vhost) (last_over_time(varve_queue_oldest_age_seconds[2m])) > 1800
           and sum by (queue, vhost) (rate(varve_queue_acknowledged_total[5m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "the consumers of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} are {{ $value | humanizeDuration }} behind"
           runbook: "docs/operations/alerts.md#varvequeuebehind"
-      - alert: VarveQueueRedelivers
+      - alert: VarveQueueRedelivers  # doctor: trend
         expr: >-
           sum by (queue, vhost) (rate(varve_queue_redelivered_total[5m]))
           > 0.5 * sum by (queue, vhost) (rate(varve_queue_delivered_total[5m]))
@@ -320,7 +345,7 @@ groups:
           summary: "most deliveries of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} are redeliveries"
           runbook: "docs/operations/alerts.md#varvequeueredelivers"
       # Queues that nobody consumes pass their messages on by design, after a TTL.
-      - alert: VarveQueueDeadLetters
+      - alert: VarveQueueDeadLetters  # doctor: trend
         expr: >-
           sum by (queue, vhost) (increase(varve_queue_dead_letters_total[10m])) > 0
           and sum by (queue, vhost) (increase(varve_queue_delivered_total[10m])) > 0
@@ -329,20 +354,20 @@ groups:
         annotations:
           summary: "messages of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} keep becoming dead letters"
           runbook: "docs/operations/alerts.md#varvequeuedeadletters"
-      - alert: VarveQueueDeadLettersDropped
+      - alert: VarveQueueDeadLettersDropped  # doctor: past event
         expr: sum by (instance, reason) (increase(varve_queue_discarded_messages_total{reason=~"dead_letter_.*"}[1h])) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has dropped dead letters ({{ $labels.reason }})"
           runbook: "docs/operations/alerts.md#varvequeuedeadlettersdropped"
-      - alert: VarveQueueDeadLettersRefused
+      - alert: VarveQueueDeadLettersRefused  # doctor: queue_not_drained
         expr: sum by (queue, vhost) (max_over_time(varve_queue_refused_dead_letters[1m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "dead letters of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} cannot be published"
           runbook: "docs/operations/alerts.md#varvequeuedeadlettersrefused"
-      - alert: VarveQueueLostRecords
+      - alert: VarveQueueLostRecords  # doctor: past event
         expr: sum by (queue, vhost) (increase(varve_queue_topic_records_lost_total[1h])) > 0
         labels: {severity: critical}
         annotations:

@@ -1044,3 +1044,91 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueLostRecords
         exp_alerts: []
+  - name: VarveCriticalCondition fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_conditions{job="varve", instance="b1:9644", code="replicas_lost", level="critical"}', values: '2x10'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveCriticalCondition
+        exp_alerts:
+          - exp_labels: {code: replicas_lost, severity: critical}
+            exp_annotations:
+              summary: 'varve doctor reports replicas_lost'
+              runbook: docs/operations/alerts.md#varvecriticalcondition
+  - name: VarveCriticalCondition is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_conditions{job="varve", instance="b1:9644", code="replicas_lost", level="critical"}', values: '0x10'}
+      - {series: 'varve_conditions{job="varve", instance="b1:9644", code="leaderless", level="critical"}', values: '1x10'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveCriticalCondition
+        exp_alerts: []
+  - name: VarveCondition fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_conditions{job="varve", instance="b1:9644", code="backup_failing", level="warning"}', values: '1x30'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveCondition
+        exp_alerts:
+          - exp_labels: {code: backup_failing, severity: warning}
+            exp_annotations:
+              summary: 'varve doctor reports backup_failing'
+              runbook: docs/operations/alerts.md#varvecondition
+  - name: VarveCondition is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_conditions{job="varve", instance="b1:9644", code="catching_up", level="warning"}', values: '1x10 0x20'}
+      - {series: 'varve_conditions{job="varve", instance="b1:9644", code="clock_off", level="warning"}', values: '1x30'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveCondition
+        exp_alerts: []
+  - name: VarveBackupLate allows for a long interval
+    interval: 15s
+    input_series:
+      - {series: 'varve_backup_age_seconds{job="varve", instance="b1:9644"}', values: '3000x10'}
+      - {series: 'varve_conditions{job="varve", instance="b1:9644", code="backup_late", level="warning"}', values: '0x10'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveBackupLate
+        exp_alerts: []
+  - name: VarveDiskFilling spares a large disk of other files
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_free_bytes{job="varve", instance="b1:9644"}', values: '100000000000x40'}
+      - {series: 'varve_disk_total_bytes{job="varve", instance="b1:9644"}', values: '1000000000000x40'}
+      - {series: 'varve_log_size_bytes{job="varve", instance="b1:9644", topic="t"}', values: '1000x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveDiskFilling
+        exp_alerts: []
+  - name: VarveDiskFilling fires for a large disk of logs
+    interval: 15s
+    input_series:
+      - {series: 'varve_disk_free_bytes{job="varve", instance="b1:9644"}', values: '100000000000x40'}
+      - {series: 'varve_disk_total_bytes{job="varve", instance="b1:9644"}', values: '1000000000000x40'}
+      - {series: 'varve_log_size_bytes{job="varve", instance="b1:9644", topic="t"}', values: '900000000000x40'}
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: VarveDiskFilling
+        exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'less than 15 % of the disk of b1:9644 is free'
+              runbook: docs/operations/alerts.md#varvediskfilling
+  - name: VarveGroupFallsBehind outlasts a scrape without a lag
+    interval: 15s
+    input_series:
+      - {series: 'varve_group_lag_seconds{job="varve", instance="b1:9644", group="billing"}', values: '600x39 stale 600x40'}
+      - {series: 'varve_group_lag_records{job="varve", instance="b1:9644", group="billing"}', values: '0+100x39 stale 4100+100x40'}
+    alert_rule_test:
+      - eval_time: 17m
+        alertname: VarveGroupFallsBehind
+        exp_alerts:
+          - exp_labels: {group: billing, severity: warning}
+            exp_annotations:
+              summary: 'group billing falls behind: a record has waited for 10m 0s'
+              runbook: docs/operations/alerts.md#varvegroupfallsbehind

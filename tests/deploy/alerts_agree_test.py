@@ -1,0 +1,63 @@
+"""The shipped alerts and the conditions of `varve doctor` cover each other, and no missing scrape restarts an alert."""
+import re
+from pathlib import Path
+
+import yaml
+
+SOURCE = Path(__file__).resolve().parents[2]
+TEXT = (SOURCE / "deploy/prometheus/alerts.yml").read_text()
+RULES = {rule["alert"]: rule for group in yaml.safe_load(TEXT)["groups"] for rule in group["rules"]}
+DOCTOR = dict(re.findall(r"- alert: (\w+) +# doctor: (.*)", TEXT))
+SEVERITY = {code: severity.lower() for code, severity in re.findall(
+    r'^VARVE_CONDITION\(\w+, "(\w+)", k(\w+)', (SOURCE / "common/base/condition_table.inc").read_text(), re.MULTILINE)}
+NO_CONDITION = ("trend", "past event", "any")
+# doctor finds these by trying, as a client. No broker can know them.
+PROBED = {"kafka_unreachable", "queues_unavailable"}
+
+
+def seconds(text):
+    return int(text[:-1]) * {"s": 1, "m": 60, "h": 3600}[text[-1]]
+
+
+def conditions_of(alert):
+    return set() if DOCTOR[alert] in NO_CONDITION else set(DOCTOR[alert].split())
+
+
+def every_alert_has_a_condition_or_needs_history():
+    assert set(DOCTOR) == set(RULES), f"these lack the comment '# doctor: ...': {set(RULES) - set(DOCTOR)}"
+    for alert, rule in RULES.items():
+        assert conditions_of(alert) <= set(SEVERITY), f"{alert} names an unknown condition"
+        if DOCTOR[alert] == "trend":
+            assert rule["labels"]["severity"] != "critical", f"{alert} is critical, so doctor must report it"
+            assert seconds(rule["for"]) >= 300, f"{alert} is no trend"
+        if DOCTOR[alert] == "past event":
+            assert re.match(r"(sum by \(.*?\) \()?(increase|changes)\(", rule["expr"]), f"{alert} counts no events"
+
+
+def every_condition_has_an_alert():
+    named = set().union(*map(conditions_of, RULES))
+    for alert, severity in (("VarveCriticalCondition", "critical"), ("VarveCondition", "warning")):
+        rule = RULES[alert]
+        assert f'level="{severity}"' in rule["expr"] and rule["labels"]["severity"] == severity
+        for code in re.search(r'code!~"(.*?)"', rule["expr"])[1].split("|"):
+            assert SEVERITY.get(code) == severity, f"{alert} leaves out {code}, which it never sees"
+            assert any(code in conditions_of(other) and severity in ("warning", RULES[other]["labels"]["severity"])
+                       for other in RULES), f"{alert} leaves out {code}, which has no {severity} alert of its own"
+    # Queues report these in their descriptions, so varve_conditions does not count them.
+    assert {code for code in SEVERITY if code.startswith("queue")} <= named | PROBED
+
+
+def a_missing_value_restarts_no_wait():
+    for alert, rule in RULES.items():
+        wait = seconds(rule.get("for", "0s"))
+        if wait < 60:
+            continue
+        for metric, window in re.findall(r"\b(varve_\w+)(?:\{[^}]*\})?(?:\[(\w+)\])?", rule["expr"]):
+            assert window and seconds(window) >= 45, f"{alert} must read {metric} with last_over_time"
+        for window in re.findall(r"last_over_time\([^[]*\[(\w+)\]", rule["expr"]):
+            assert seconds(window) < wait, f"a single sample would fire {alert}"
+
+
+every_alert_has_a_condition_or_needs_history()
+every_condition_has_an_alert()
+a_missing_value_restarts_no_wait()
