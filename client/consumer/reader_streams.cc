@@ -6,8 +6,19 @@
 #include "client/consumer/reader_core.h"
 #include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
+#include "common/base/limits.h"
 
 namespace varve::client {
+namespace {
+
+// Each message costs both sides several thread wake-ups, so a backlog is read in large ones. The
+// window holds eight of them, so that the broker need not wait for credit.
+uint32_t MessageBytes(const ReaderOptions& options) {
+  return static_cast<uint32_t>(std::clamp(std::min(options.window_bytes / 8, options.poll_bytes),
+                                          limits::kMaxSubscribeMessageBytes, 2 * limits::kMiB));
+}
+
+}  // namespace
 
 void ReaderCore::Replace(const std::vector<Assignment>& assignments,
                          const std::vector<ReadEpoch>& epochs) {
@@ -85,7 +96,8 @@ void ReaderCore::Attach(Subscription& subscription) {
   route.link->Start(
       subscription,
       std::max<int64_t>(1, static_cast<int64_t>(options_.window_bytes) - route.held_bytes),
-      std::max<int64_t>(1, static_cast<int64_t>(options_.window_records) - route.held_records));
+      std::max<int64_t>(1, static_cast<int64_t>(options_.window_records) - route.held_records),
+      MessageBytes(options_));
   ArmWatch();
 }
 

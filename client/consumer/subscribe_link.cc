@@ -74,7 +74,8 @@ void SubscribeLink::Enter(Subscription& subscription, wire::SubscribePartition* 
   ToWire(subscription.Resume(), message->mutable_from());
 }
 
-void SubscribeLink::Start(Subscription& first, int64_t credit_bytes, int64_t credit_records) {
+void SubscribeLink::Start(Subscription& first, int64_t credit_bytes, int64_t credit_records,
+                          uint32_t message_bytes) {
   password_generation_ = core_.credentials().generation();
   stream_ =
       core_.connector().OpenStream(address_, "/varve.v1.LogService/Subscribe",
@@ -84,6 +85,7 @@ void SubscribeLink::Start(Subscription& first, int64_t credit_bytes, int64_t cre
   Enter(first, open->add_partitions());
   open->mutable_credit()->set_bytes(credit_bytes);
   open->mutable_credit()->set_records(credit_records);
+  open->set_max_message_bytes(message_bytes);
   open->set_isolation(isolation_ == ReadIsolation::kCommitted ? wire::ISOLATION_READ_COMMITTED
                                                               : wire::ISOLATION_READ_UNCOMMITTED);
   stream_->Write({request.SerializeAsString(), nullptr});

@@ -69,7 +69,8 @@ class SubscribeLink : public std::enable_shared_from_this<SubscribeLink> {
                 SubscribeLinkOwner* owner);
 
   // Opens the stream with the initial credit.
-  void Start(Subscription& first, int64_t credit_bytes, int64_t credit_records);
+  void Start(Subscription& first, int64_t credit_bytes, int64_t credit_records,
+             uint32_t message_bytes);
   void Add(Subscription& subscription);
   void Seek(Subscription& subscription);
   void Remove(Subscription& subscription);

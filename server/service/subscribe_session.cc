@@ -9,6 +9,7 @@
 #include "server/api/throttle.h"
 #include "server/partition/partition_reader.h"
 #include "server/service/batch_intake.h"
+#include "server/service/subscribe_lane.h"
 
 namespace varve::server {
 namespace {
@@ -18,6 +19,7 @@ constexpr size_t kHandleBytes = 400;
 constexpr size_t kLookUpBytes = 200;
 // A session that finds no memory for its next read tries again after so long.
 constexpr Nanos kReadMemoryPause = 50 * kMillisecond;
+constexpr uint64_t kMessagesPerQuotaSecond = 10;
 
 // What a reader that gets no further is told to go on with: what it named, or else `before`.
 ReadPoint NamedPoint(const Position& position, Term leader_epoch, const ReadPoint& before = {}) {
@@ -67,20 +69,8 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
     std::optional<Partition::WaiterId> waiter;  // while the phase is kWaiting
     MemoryPermit memory;
   };
-  // Names one use of a handle: stale after a seek or removal, also when the client gives the number
-  // to another partition, whose generations begin anew.
-  struct Ticket {
-    uint32_t id;
-    uint64_t generation;
-    uint64_t use;
-  };
-  // Partitions that take turns, with one read in flight.
-  struct Lane {
-    size_t read_bytes;              // to reserve; more while a larger batch waits for memory
-    std::deque<Ticket> ready = {};  // stale ones among them
-    bool reading = false;           // or waiting for memory to read
-    MemoryPermit memory = {};
-  };
+  using Ticket = SubscribeTicket;
+  using Lane = SubscribeLane;
 
   Executor& home() { return parts_.host.ShardOf(kMetadataGroup); }
   Handle* Find(Ticket ticket);    // null when stale or closed; mutex_ held
@@ -93,7 +83,8 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
                     absl::Status why);
   void Pump();
   void PumpLane(Lane& lane);  // mutex_ held
-  void Read(Lane& lane, Ticket ticket, const Handle& handle);
+  [[nodiscard]] size_t ReadBytes() const;
+  void Read(Lane& lane, Lane::Read read, const Handle& handle);
   // Without an outcome, the partition only moves to the lane of its tier.
   void OnRead(Lane& lane, Ticket ticket, Tier tier,
               std::optional<absl::StatusOr<ReadOutcome>> outcome);
@@ -102,9 +93,7 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   void AwaitMore(Ticket ticket, const Handle& handle);
   void StopWaiting(Handle& handle);                                       // mutex_ held
   absl::StatusOr<Handle> NewHandle(const SubscribePartition& partition);  // mutex_ held
-  // False when there is none; Pump then runs again later. mutex_ held.
-  bool ReserveForRead(Lane& lane, size_t bytes);
-  void PauseReading(Lane& lane, Nanos pause);  // mutex_ held
+  void PauseReading(Lane& lane, Nanos pause);                             // mutex_ held
   void ReviewRights();
   void OnProgressTimer();
 
@@ -119,8 +108,8 @@ class LocalSubscribeSession::Shared : public std::enable_shared_from_this<Shared
   SessionCredit credit_;
   std::map<uint32_t, Handle> handles_;
   uint64_t last_use_ = 0;
-  Lane local_{message_bytes_};
-  Lane archived_{message_bytes_};
+  Lane local_{parts_.gate, context_.client};
+  Lane archived_{parts_.gate, context_.client};
   TimerId progress_timer_;
   std::unique_ptr<Registration> rights_watch_;
 };
@@ -131,15 +120,12 @@ LocalSubscribeSession::Shared::Handle* LocalSubscribeSession::Shared::Find(Ticke
   return at == handles_.end() || at->second.use != ticket.use ? nullptr : &at->second;
 }
 
-// Each use has at most one ticket here. A client that seeks without ever reading makes them stale:
-// they go before they are many.
+// Each use has at most one ticket in a lane.
 void LocalSubscribeSession::Shared::PushReady(Ticket ticket) {
   Handle& handle = *Find(ticket);
   handle.phase = Phase::kReady;
-  std::deque<Ticket>& ready = (handle.tier == Tier::kArchived ? archived_ : local_).ready;
-  if (ready.size() > 2 * handles_.size() + 64)
-    std::erase_if(ready, [&](const Ticket& t) { return Find(t) == nullptr; });
-  ready.push_back(ticket);
+  (handle.tier == Tier::kArchived ? archived_ : local_)
+      .Push(ticket, handles_.size(), [this](const Ticket& t) { return Find(t) != nullptr; });
 }
 
 // --- From the door
@@ -243,8 +229,8 @@ void LocalSubscribeSession::Shared::Close() {
   events_ = nullptr;
   for (auto& [id, handle] : handles_) StopWaiting(handle);
   handles_.clear();
-  local_.ready.clear();
-  archived_.ready.clear();
+  local_.Clear();
+  archived_.Clear();
   permit_ = MemoryPermit();
   rights_watch_.reset();
   home().Cancel(progress_timer_);
@@ -321,24 +307,13 @@ void LocalSubscribeSession::Shared::End(Ticket ticket, absl::Status why) {
   events_->OnEnd(ticket.id, ticket.generation, node.mapped().next, std::move(why));
 }
 
-bool LocalSubscribeSession::Shared::ReserveForRead(Lane& lane, size_t bytes) {
-  lane.memory = MemoryPermit();
-  auto reserved = parts_.gate.Reserve(context_.client, MemoryUse::kReplies, bytes);
-  if (reserved.ok()) {
-    lane.memory = *std::move(reserved);
-    return true;
-  }
-  PauseReading(lane, kReadMemoryPause);
-  return false;
-}
-
 void LocalSubscribeSession::Shared::PauseReading(Lane& lane, Nanos pause) {
-  lane.reading = true;
+  lane.Pause();
   home().RunAt(parts_.clock.Now() + pause, [weak = weak_from_this(), &lane] {
     const auto self = weak.lock();
     if (!self) return;
     std::unique_lock lock(self->mutex_);
-    lane.reading = false;
+    lane.Resume();
     lock.unlock();
     self->Pump();
   });
@@ -372,22 +347,28 @@ void LocalSubscribeSession::Shared::Pump() {
 }
 
 void LocalSubscribeSession::Shared::PumpLane(Lane& lane) {
-  while (!lane.reading && HasCredit() && !lane.ready.empty()) {
-    if (const Nanos pause = throttle_.Pause(); pause > 0)
-      return PauseReading(lane, std::min(pause, kQuotaRecheck));
-    const Ticket ticket = lane.ready.front();
-    lane.ready.pop_front();
-    Handle* handle = Find(ticket);
-    if (handle == nullptr || handle->phase != Phase::kReady) continue;
-    if (!ReserveForRead(lane, lane.read_bytes)) return lane.ready.push_front(ticket);
-    handle->phase = Phase::kReading;
-    lane.reading = true;
-    Read(lane, ticket, *handle);
-  }
+  if (!HasCredit() || !lane.HasTurn([this](const Ticket& t) { return Find(t) != nullptr; })) return;
+  if (const Nanos pause = throttle_.Pause(); pause > 0)
+    return PauseReading(lane, std::min(pause, kQuotaRecheck));
+  const std::optional<Lane::Read> read = lane.BeginRead(ReadBytes());
+  if (!read) return PauseReading(lane, kReadMemoryPause);
+  Handle& handle = *Find(read->ticket);
+  handle.phase = Phase::kReading;
+  Read(lane, *read, handle);
 }
 
-void LocalSubscribeSession::Shared::Read(Lane& lane, Ticket ticket, const Handle& handle) {
-  parts_.host.With(handle.group, [self = shared_from_this(), &lane, ticket, group = handle.group,
+// Under a low quota, a large message would be followed by a long pause.
+size_t LocalSubscribeSession::Shared::ReadBytes() const {
+  if (message_bytes_ <= limits::kMaxSubscribeMessageBytes) return message_bytes_;
+  const uint64_t rate = throttle_.rate();
+  if (rate == 0) return message_bytes_;
+  return std::clamp<size_t>(rate / kMessagesPerQuotaSecond, limits::kMaxSubscribeMessageBytes,
+                            message_bytes_);
+}
+
+void LocalSubscribeSession::Shared::Read(Lane& lane, Lane::Read read, const Handle& handle) {
+  parts_.host.With(handle.group, [self = shared_from_this(), &lane, ticket = read.ticket,
+                                  max_bytes = read.max_bytes, group = handle.group,
                                   from = handle.next, assumed = handle.tier](Partition* partition) {
     if (partition == nullptr)
       return self->OnRead(lane, ticket, assumed, self->parts_.host.WhyMissing(group));
@@ -396,7 +377,7 @@ void LocalSubscribeSession::Shared::Read(Lane& lane, Ticket ticket, const Handle
       partition->reader().Prefetch(from.offset);
       return self->OnRead(lane, ticket, tier, std::nullopt);
     }
-    partition->Read(from, self->message_bytes_, self->isolation_,
+    partition->Read(from, max_bytes, self->isolation_,
                     [self, &lane, ticket, tier](absl::StatusOr<ReadOutcome> outcome) {
                       self->OnRead(lane, ticket, tier, std::move(outcome));
                     });
@@ -407,7 +388,7 @@ void LocalSubscribeSession::Shared::OnRead(Lane& lane, Ticket ticket, Tier tier,
                                            std::optional<absl::StatusOr<ReadOutcome>> outcome) {
   {
     std::lock_guard lock(mutex_);
-    lane.reading = false;
+    lane.Resume();
     if (Handle* handle = Find(ticket); handle != nullptr) {
       handle->tier = tier;
       if (!outcome)
@@ -417,7 +398,7 @@ void LocalSubscribeSession::Shared::OnRead(Lane& lane, Ticket ticket, Tier tier,
       else
         Deliver(lane, ticket, *handle, **std::move(outcome));
     }
-    lane.memory = MemoryPermit();  // the listener counts the message from here on
+    lane.ReleaseMemory();  // the listener counts the message from here on
   }
   Pump();
 }
@@ -426,9 +407,9 @@ void LocalSubscribeSession::Shared::Deliver(Lane& lane, Ticket ticket, Handle& h
                                             ReadOutcome outcome) {
   size_t bytes = 0;
   for (const Entry& entry : outcome.entries) bytes += entry.header.payload_bytes;
-  // A batch is sent whole, however large. Without memory for it, it is read again later.
-  if (bytes > lane.read_bytes && !ReserveForRead(lane, bytes)) {
-    lane.read_bytes = bytes;
+  // Without memory for a large batch, it is read again later.
+  if (!lane.HoldResult(bytes)) {
+    PauseReading(lane, kReadMemoryPause);
     return PushReady(ticket);
   }
   // Another connection has used up the quota since this read began, or the other lane the credit.
@@ -437,7 +418,6 @@ void LocalSubscribeSession::Shared::Deliver(Lane& lane, Ticket ticket, Handle& h
     if (handle.tier == Tier::kArchived) handle.tier = Tier::kDownloaded;
     return PushReady(ticket);
   }
-  lane.read_bytes = message_bytes_;
   handle.bounds = outcome.bounds;
   const bool moved = outcome.next_offset > handle.next.offset;
   handle.next = {outcome.next_offset, outcome.leader_epoch};

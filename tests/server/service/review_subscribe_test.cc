@@ -56,6 +56,35 @@ TEST(SubscribeSessionTest, ReadsWaitForMemoryAndAClosedSessionKeepsNone) {
       kSecond));
 }
 
+TEST(SubscribeSessionTest, LargeMessagesBecomeSmallWhileMemoryIsShort) {
+  struct Sizes final : SubscribeEvents {
+    void OnOpened(uint32_t, uint64_t, const Opened&) override {}
+    void OnData(uint32_t, uint64_t, Data data) override { records.push_back(data.records); }
+    void OnProgress(uint32_t, uint64_t, const ReadPoint&, const LogBounds&) override {}
+    void OnRefused(Request, uint32_t, uint64_t, absl::Status) override {}
+    void OnEnd(uint32_t, uint64_t, const ReadPoint&, absl::Status) override {}
+    std::vector<uint32_t> records;
+  };
+  SimBroker broker(1);
+  broker.CreateTopic("t", 1);
+  for (int i = 0; i < 8; ++i) broker.Append("t", 0, std::string(100'000, 'x'));
+  const auto read = [&] {
+    Sizes sizes;
+    auto session = broker.service()
+                       .OpenSubscribe(broker.Context(), {.max_message_bytes = 1 << 20}, sizes)
+                       .value();
+    session->AddCredit({1 << 30, 1 << 30});
+    session->Add({1, "t", PartitionId(0), StartPosition{}});
+    broker.scheduler.RunFor(kSecond);
+    return sizes.records;
+  };
+  EXPECT_EQ(read(), std::vector<uint32_t>{8});
+  Gate& gate = broker.broker().gate();
+  const MemoryPermit held =
+      gate.Charge(nullptr, MemoryUse::kReplies, gate.memory_limit(MemoryUse::kReplies) - 500'000);
+  EXPECT_EQ(read(), std::vector<uint32_t>(4, 2));
+}
+
 // The read of the partition that had the handle before may still be under way.
 TEST(SubscribeSessionTest, AHandleGivenToAnotherPartitionShowsThatPartitionOnly) {
   for (uint64_t seed = 1; seed <= 60; ++seed) {
