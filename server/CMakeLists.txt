@@ -60,10 +60,13 @@ varve_library(varve_server_http COLD
   PRIVATE_DEPS httplib::httplib prometheus-cpp::core)
 
 if(VARVE_GRPC)
+  # The group member that a broker runs for a client of ConsumeGroup.
+  varve_library(varve_server_consumer COLD FOLDERS consumer DEPS varve_server varve_proto_v1)
+
   # The gRPC listeners for clients and for other brokers; no other server code includes generated gRPC code.
   varve_library(varve_server_rpc COLD
     FOLDERS listeners/grpc listeners/grpc/convert listeners/grpc/queues listeners/peer
-    DEPS varve_server varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal
+    DEPS varve_server varve_server_consumer varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
 
   # RabbitMQ's management API, without sockets.

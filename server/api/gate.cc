@@ -17,7 +17,8 @@ namespace {
 
 constexpr auto kFeatures = std::to_array<std::string_view>(
     {"produce_stream", "subscribe", "plain_records", "append_time_lookup", "idempotence", "groups",
-     "transactions", "transactional_offsets", "client_quotas", "virtual_hosts", "forwarding"});
+     "consume_group", "transactions", "transactional_offsets", "client_quotas", "virtual_hosts",
+     "forwarding"});
 
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};

@@ -105,9 +105,10 @@ enum class Rpc : uint8_t {
   kVerifyRestorePoint,
   kRestoreTopic,
   kListConnections,
-  kCloseConnection,  // the last one
+  kCloseConnection,
+  kConsumeGroup,  // the last one
 };
-inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kCloseConnection) + 1;
+inline constexpr size_t kRpcCount = static_cast<size_t>(Rpc::kConsumeGroup) + 1;
 
 // The operation that a caller must be allowed on each resource that a request names, by its kind.
 // `cluster` is needed whatever the request names.

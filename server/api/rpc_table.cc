@@ -152,6 +152,7 @@ constexpr auto kRows = std::to_array<RpcRow>({
      "varve.v1.SecurityService/CloseConnection",
      {.cluster = kAlter},
      kChange},
+    {Rpc::kConsumeGroup, "varve.v1.GroupService/ConsumeGroup", {.topic = kRead, .group = kRead}},
 });
 
 constexpr bool RowsAreInOrder() {

@@ -186,6 +186,16 @@ class BrokerCallsImpl final : public BrokerCalls {
     ForwardedCall::Begin(cluster->parts(), rpc, caller, std::move(plan), std::move(done));
     return true;
   }
+  [[nodiscard]] const Topology* topology() const override {
+    AttachedCluster* cluster = attached_.load();
+    return cluster != nullptr ? &cluster->broker().services().topology : nullptr;
+  }
+  void Send(NodeId node, Rpc rpc, const RequestContext& caller, std::string request,
+            Answered done) override {
+    AttachedCluster& cluster = *attached_.load();
+    cluster.Send(node == NodeId() ? cluster.Self() : node, rpc, caller, std::move(request),
+                 std::move(done));
+  }
   void CallBroker(NodeId node, std::string_view method, const RequestContext& caller,
                   const std::string& request, Answered done) override {
     AttachedCluster* cluster = attached_.load();

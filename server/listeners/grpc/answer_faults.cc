@@ -25,7 +25,8 @@ constexpr std::string_view kProduceStream = "ProduceStream";
 std::string_view LastPart(std::string_view method) { return method.substr(method.rfind('/') + 1); }
 
 bool IsUnary(const RpcRow& row) {
-  return row.rpc != Rpc::kProduceStream && row.rpc != Rpc::kSubscribe && row.rpc != Rpc::kSession;
+  return row.rpc != Rpc::kProduceStream && row.rpc != Rpc::kSubscribe && row.rpc != Rpc::kSession &&
+         row.rpc != Rpc::kConsumeGroup;
 }
 
 struct InterceptorParts {

@@ -5,11 +5,14 @@
 #include <google/protobuf/message.h>
 
 #include <functional>
+#include <string>
 
 #include "absl/status/statusor.h"
 #include "server/api/gate.h"
 
 namespace varve::server {
+
+class Topology;
 
 // Thread-safe.
 class Forwarder {
@@ -22,6 +25,12 @@ class Forwarder {
   // the contents of `request`, and runs `done` once, within the call or on any thread.
   virtual bool Forward(Rpc rpc, const RequestContext& caller, google::protobuf::Message& request,
                        Done done) = 0;
+
+  // For a stream that routes its calls itself. Null until the broker has started.
+  [[nodiscard]] virtual const Topology* topology() const = 0;
+  // Requires topology(). Has `node`, where 0 is this broker, run one serialised request.
+  virtual void Send(NodeId node, Rpc rpc, const RequestContext& caller, std::string request,
+                    std::function<void(absl::StatusOr<std::string>)> done) = 0;
 };
 
 }  // namespace varve::server

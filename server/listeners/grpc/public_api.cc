@@ -3,6 +3,7 @@
 #include <deque>
 #include <utility>
 
+#include "server/listeners/grpc/consume_group_stream.h"
 #include "server/listeners/grpc/external_rewriter.h"
 #include "server/listeners/grpc/group_session_stream.h"
 #include "server/listeners/grpc/produce_stream.h"
@@ -131,6 +132,8 @@ void PublicApi::AddGroups(GroupService& groups) {
                                                       &GroupService::ResetOffsets);
   Add<v1::DeleteGroupRequest, v1::DeleteGroupReply>(Rpc::kDeleteGroup, groups,
                                                     &GroupService::DeleteGroup);
+  AddStream<grpc::ByteBuffer>(RowOf(Rpc::kConsumeGroup).method,
+                              [this](auto* call) { return NewConsumeGroupStream(parts_, call); });
   AddStream<v1::HeartbeatReply>(RowOf(Rpc::kSession).method, [this, &groups](auto* call) {
     return GroupSessionStream::Begin(parts_, groups, call);
   });

@@ -61,6 +61,7 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"ListQuotas", "cluster:describe_configs"},
     {"Heartbeat", "topic:describe group:read"},
     {"Session", "topic:describe group:read"},
+    {"ConsumeGroup", "topic:read group:read"},
     {"LeaveGroup", "group:read"},
     {"CommitOffsets", "topic:read group:read transactional_id:write"},
     {"FetchOffsets", "topic:describe group:describe"},

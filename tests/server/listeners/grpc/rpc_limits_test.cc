@@ -120,7 +120,7 @@ TEST_F(RpcLimitsTest, EveryMethodRefusesBadBytesByName) {
     EXPECT_THAT(CallRaw(row.method, "\x0a\x7f").error_message(), HasSubstr("is not a valid"))
         << row.method;
     if (row.rpc == Rpc::kProduceStream || row.rpc == Rpc::kSubscribe ||
-        row.rpc == Rpc::kConsumeQueue)
+        row.rpc == Rpc::kConsumeQueue || row.rpc == Rpc::kConsumeGroup)
       continue;
     EXPECT_THAT(CallRaw(row.method, WireField(15, "m\xfcller")).error_message(),
                 HasSubstr("required_features is not UTF-8"))

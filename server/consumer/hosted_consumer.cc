@@ -1,0 +1,241 @@
+#include "server/consumer/hosted_consumer.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "common/base/limits.h"
+#include "server/api/used_rights.h"
+#include "server/groups/group_limits.h"
+
+namespace varve::server {
+namespace {
+
+constexpr ReplySize kDefaultCredit{256, limits::kMiB};
+constexpr ReplySize kMaxCredit{100'000, 64 * limits::kMiB};
+// This broker sends the heartbeats, so a pause of the client does not count.
+constexpr uint32_t kDefaultHostedSessionMs = 10'000;
+constexpr Nanos kConsumerTick = 500 * kMillisecond;
+constexpr Nanos kCommitInterval = kSecond;
+// Proxies end a call that has been silent for about a minute.
+constexpr Nanos kKeepAliveInterval = 10 * kSecond;
+// Before an error about one partition, the client may report the records that precede it.
+constexpr Nanos kDrainBeforeError = 10 * kSecond;
+// A client that waits for the last commit gets the time of a failover.
+constexpr Nanos kCloseTimeout = 10 * kSecond;
+constexpr Nanos kCloseTimeoutAfterError = 3 * kSecond;
+// The memory of a consumer with its calls in flight, and of an open reply.
+constexpr size_t kConsumerBytes = 64 * limits::kKiB;
+constexpr size_t kOpenReplyBytes = 160;
+
+absl::Status CheckCredit(std::string_view name, int64_t value, int64_t most) {
+  if (value >= 0 && value <= most) return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST, "credit.", name, " must be 0 to ", most, ", not ",
+                   value);
+}
+
+// The coordinator checks the subscription.
+absl::Status CheckOptions(const v1::ConsumeGroupOpen& options) {
+  VARVE_RETURN_IF_ERROR(CheckFeatures(std::vector<std::string>(options.required_features().begin(),
+                                                               options.required_features().end())));
+  if (options.group().empty()) return MakeError(Reason::INVALID_REQUEST, "open names no group");
+  VARVE_RETURN_IF_ERROR(CheckCredit("records", options.credit().records(), kMaxCredit.records));
+  VARVE_RETURN_IF_ERROR(CheckCredit("bytes", options.credit().bytes(), kMaxCredit.bytes));
+  if (!v1::Isolation_IsValid(options.isolation()))
+    return MakeError(Reason::INVALID_REQUEST, "isolation ", static_cast<int>(options.isolation()),
+                     " is not known");
+  const v1::Position& start = options.start();
+  const bool valid = start.at_case() == v1::Position::AT_NOT_SET || start.start() || start.end() ||
+                     (start.has_append_time_ms() && start.append_time_ms() >= 0);
+  if (valid && start.leader_epoch() == 0) return absl::OkStatus();
+  return MakeError(Reason::INVALID_REQUEST,
+                   "start must be start, end or append_time_ms; ResetOffsets sets an offset");
+}
+
+void FillDefaults(v1::ConsumeGroupOpen* options) {
+  v1::Credit& credit = *options->mutable_credit();
+  if (credit.records() == 0) credit.set_records(kDefaultCredit.records);
+  if (credit.bytes() == 0) credit.set_bytes(kDefaultCredit.bytes);
+  if (options->start().at_case() == v1::Position::AT_NOT_SET)
+    options->mutable_start()->set_start(true);
+  v1::Subscription& wants = *options->mutable_subscription();
+  if (wants.session_timeout_ms() == 0) {
+    const uint32_t least = kMinSessionTimeout / kMillisecond;
+    const uint32_t progress = wants.progress_timeout_ms();
+    wants.set_session_timeout_ms(progress == 0
+                                     ? kDefaultHostedSessionMs
+                                     : std::clamp(progress, least, kDefaultHostedSessionMs));
+  }
+  if (wants.progress_timeout_ms() == 0)
+    wants.set_progress_timeout_ms(
+        std::max<uint32_t>(kDefaultProgressTimeout / kMillisecond, wants.session_timeout_ms()));
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<HostedConsumer>> HostedConsumer::Open(ConsumerParts parts,
+                                                                     RequestContext caller,
+                                                                     v1::ConsumeGroupOpen options,
+                                                                     uint64_t session,
+                                                                     ConsumerSink& sink) {
+  options.DiscardUnknownFields();
+  RequestScope scope{.bytes = kConsumerBytes + options.SpaceUsedLong(), .use = MemoryUse::kStreams};
+  scope.AddGroup(options.group());
+  for (const std::string& topic : options.subscription().topics()) scope.AddTopic(topic);
+  VARVE_ASSIGN_OR_RETURN(MemoryPermit memory, parts.gate.Admit(caller, Rpc::kConsumeGroup, scope));
+  VARVE_RETURN_IF_ERROR(CheckOptions(options));
+  FillDefaults(&options);
+  std::unique_ptr<HostedConsumer> consumer(new HostedConsumer(
+      parts, std::move(caller), std::move(options), session | 1, sink, std::move(memory)));
+  consumer->member_.Join();
+  consumer->Tick();
+  return consumer;
+}
+
+HostedConsumer::HostedConsumer(ConsumerParts parts, RequestContext caller,
+                               v1::ConsumeGroupOpen options, uint64_t session, ConsumerSink& sink,
+                               MemoryPermit memory)
+    : sink_(sink),
+      memory_(std::move(memory)),
+      context_(parts, std::move(caller), std::move(options)),
+      window_({context_.options().credit().records(), context_.options().credit().bytes()}),
+      member_(context_, session, *this),
+      finder_(context_, *this),
+      fetcher_(context_, *this),
+      deliver_alarm_(context_, [this] { Deliver(); }),
+      commit_alarm_(context_, [this] { member_.Commit(); }),
+      last_sent_(context_.Now()) {}
+
+void HostedConsumer::Tick() {
+  CheckRights();
+  if (phase_ >= Phase::kClosing) return;
+  const MonoTime now = context_.Now();
+  const uint32_t timeout_ms = context_.options().subscription().progress_timeout_ms();
+  if (const absl::Status contact = member_.CheckContact(); !contact.ok()) return Close(contact);
+  if (window_.Waited(now) >= timeout_ms * kMillisecond)
+    return Close(MakeError(Reason::CONSUMER_TOO_SLOW, "the oldest reply was not reported within ",
+                           timeout_ms, " ms; send the id of every reply in processed"));
+  if (now - last_sent_ >= kKeepAliveInterval && !sink_.IsBackedUp()) Send({});
+  fetcher_.Tick();
+  context_.RunAt(now + kConsumerTick, [this] { Tick(); });
+}
+
+absl::Status HostedConsumer::Authorize(Resource::Kind kind, const std::string& name) const {
+  return context_.gate().Authorize(context_.caller(), Operation::kRead, {kind, name});
+}
+
+void HostedConsumer::CheckRights() {
+  if (phase_ >= Phase::kClosing) return;
+  absl::Status rights = Authorize(Resource::Kind::kGroup, context_.options().group());
+  if (rights.ok()) rights = UsedRights::Check(context_.gate(), context_.caller());
+  if (!rights.ok()) Close(rights);
+}
+
+void HostedConsumer::Report(const google::protobuf::RepeatedField<uint64_t>& ids) {
+  if (phase_ >= Phase::kClosing) return;
+  const MonoTime now = context_.Now();
+  for (const uint64_t id : ids) {
+    const absl::StatusOr<bool> releasable = window_.Report(now, id);
+    if (!releasable.ok()) return Close(releasable.status());
+    commit_alarm_.Set(*releasable ? now : now + kCommitInterval);
+  }
+  if (phase_ == Phase::kDraining && window_.empty()) return Close(status_);
+  Deliver();
+}
+
+bool HostedConsumer::WantsRecords() const {
+  return phase_ == Phase::kRunning && member_.HasLease() && window_.HasCredit() &&
+         !sink_.IsBackedUp();
+}
+
+void HostedConsumer::Deliver() {
+  // Before a hold, so that the next records are read meanwhile.
+  fetcher_.Resume();
+  while (WantsRecords()) {
+    if (const auto until = window_.HoldUntil(context_.Now())) return deliver_alarm_.Set(*until);
+    std::optional<FetchedPart> part = fetcher_.Take(window_.NextLimit());
+    if (!part) return;
+    SendPart(*std::move(part));
+  }
+}
+
+void HostedConsumer::SendPart(FetchedPart part) {
+  // The records may have been buffered since before a right was taken away.
+  absl::Status rights = Authorize(Resource::Kind::kTopic, part.partition->topic);
+  if (rights.ok()) rights = Authorize(Resource::Kind::kGroup, context_.options().group());
+  if (!rights.ok()) return Close(rights);
+  v1::ConsumeGroupReply& reply = part.reply;
+  if (reply.records().empty() && part.gap.ok()) {
+    window_.Skip(*part.partition, part.next);
+    return commit_alarm_.Set(context_.Now() + kCommitInterval);
+  }
+  absl::StatusOr<MemoryPermit> memory = context_.Reserve(MemoryUse::kStreams, kOpenReplyBytes);
+  if (!memory.ok()) return Drain(memory.status(), kDrainBeforeError);
+  reply.set_id(window_.Open(context_.Now(), part.partition, {reply.records_size(), part.bytes},
+                            part.next, *std::move(memory)));
+  reply.set_topic(part.partition->topic);
+  reply.set_partition(part.partition->partition);
+  reply.set_next_offset(part.next.offset);
+  Send(std::move(reply), AtPartition(*part.partition, part.gap));
+}
+
+void HostedConsumer::Send(v1::ConsumeGroupReply reply, const absl::Status& gap) {
+  last_sent_ = context_.Now();
+  sink_.Send(std::move(reply), gap);
+}
+
+void HostedConsumer::OnAssignment(const std::vector<HeldRef>& added) {
+  if (phase_ != Phase::kRunning) return;
+  v1::ConsumeGroupReply reply;
+  member_.ListPartitions(reply.mutable_assignment()->mutable_topics());
+  Send(std::move(reply));
+  finder_.Find(added);
+}
+
+void HostedConsumer::OnPosition(const HeldRef& partition, LogPosition position,
+                                const absl::Status& gap) {
+  if (partition->processed != partition->committed) commit_alarm_.Set(context_.Now());
+  fetcher_.Add(partition, position, gap);
+  if (!gap.ok()) Deliver();
+}
+
+void HostedConsumer::OnOffsetGone(const HeldRef& partition, int64_t offset,
+                                  const absl::Status& why) {
+  finder_.Reset(partition, offset, why);
+}
+
+void HostedConsumer::OnReadFailed(const absl::Status& why) {
+  const Reason reason = ReasonOf(why);
+  if (reason == Reason::PERMISSION_DENIED || reason == Reason::UNAUTHENTICATED) return Close(why);
+  Drain(why, kDrainBeforeError);
+}
+
+void HostedConsumer::Drain(const absl::Status& why, Nanos patience) {
+  if (phase_ >= Phase::kClosing) return;
+  phase_ = Phase::kDraining;
+  status_.Update(why);
+  context_.RunAt(context_.Now() + (window_.empty() ? 0 : patience), [this] { Close(status_); });
+}
+
+void HostedConsumer::Close(const absl::Status& why) {
+  if (phase_ == Phase::kFinished) return;
+  // The outcome of the last commit matters more than a membership that ends meanwhile.
+  if (phase_ == Phase::kClosing && status_.ok() && member_.has_joined()) return;
+  status_.Update(why);
+  if (std::exchange(phase_, Phase::kClosing) == Phase::kClosing) return;
+  context_.RunAt(context_.Now() + (status_.ok() ? kCloseTimeout : kCloseTimeoutAfterError), [this] {
+    OnClosed(member_.IsCommitted()
+                 ? absl::OkStatus()
+                 : MakeError(Reason::OUTCOME_UNKNOWN, "the last commit was not confirmed within ",
+                             kCloseTimeout / kSecond, " s, so records may be delivered again"));
+  });
+  member_.Close(/*evict=*/ReasonOf(status_) == Reason::CONSUMER_TOO_SLOW);
+}
+
+void HostedConsumer::OnClosed(const absl::Status& commit) {
+  if (std::exchange(phase_, Phase::kFinished) == Phase::kFinished) return;
+  status_.Update(commit);
+  sink_.Finished(status_);
+}
+
+}  // namespace varve::server

@@ -1,0 +1,288 @@
+#include "server/consumer/record_fetcher.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/numbers.h"
+#include "common/base/error_detail.h"
+#include "common/base/limits.h"
+
+namespace varve::server {
+namespace {
+
+// The memory that the consumer has reserved for itself covers a fetch of this size.
+constexpr size_t kSmallestFetchBytes = limits::kUncountedCallBytes;
+constexpr size_t kLargestFetchBytes = limits::kMiB;
+constexpr uint32_t kFetchWaitMs = 500;
+constexpr Nanos kFetchTimeout = 15 * kSecond;
+constexpr Nanos kNoMemoryPause = 100 * kMillisecond;
+// A buffer that is taken more slowly makes the next fetch smaller, so that partitions take turns.
+constexpr Nanos kQuickBuffer = kSecond;
+// A buffer above kKeptBufferBytes is dropped when it is this old.
+constexpr Nanos kBufferLifetime = 10 * kSecond;
+constexpr size_t kKeptBufferBytes = 128 * limits::kKiB;
+// The memory of a parsed record or header, besides its bytes.
+constexpr size_t kParsedObjectBytes = 160;
+
+size_t MemoryOfRecords(const v1::FetchReply& reply) {
+  size_t bytes = 0;
+  for (const v1::FetchResult& result : reply.results())
+    for (const v1::PlainRecord& record : result.records())
+      bytes += record.ByteSizeLong() +
+               kParsedObjectBytes * (1 + static_cast<size_t>(record.headers_size()));
+  return bytes;
+}
+
+bool HasBacklog(const v1::FetchReply& reply) {
+  return std::any_of(reply.results().begin(), reply.results().end(), [](const auto& result) {
+    return result.next_offset() < result.last_stable_offset() ||
+           (result.records_size() > 0 && result.next_offset() < result.high_watermark());
+  });
+}
+
+}  // namespace
+
+RecordFetcher::RecordFetcher(ConsumerContext& context, Events& events)
+    : context_(context), events_(events), alarm_(context, [this] { Schedule(); }) {}
+
+void RecordFetcher::Add(const HeldRef& partition, LogPosition position, const absl::Status& gap) {
+  Cursor& cursor = cursors_[partition->number] = {partition, position};
+  if (!gap.ok()) AddGap(cursor, position, gap);
+  alarm_.Set(context_.Now());
+}
+
+void RecordFetcher::AddGap(Cursor& cursor, LogPosition next, const absl::Status& gap) {
+  v1::FetchResult result;
+  result.set_next_offset(next.offset);
+  result.set_leader_epoch(next.leader_epoch);
+  cursor.buffered = true;
+  chunks_.push_back({cursor.partition, std::move(result), gap});
+}
+
+void RecordFetcher::Resume() {
+  if (paused_ && events_.WantsRecords()) Schedule();
+}
+
+void RecordFetcher::Tick() {
+  std::erase_if(chunks_, [this](const Chunk& chunk) {
+    const bool expired = chunk.buffer && chunk.buffer->bytes > kKeptBufferBytes &&
+                         context_.Now() - chunk.buffer->filled >= kBufferLifetime;
+    if (!expired && !chunk.partition->revoked) return false;
+    if (expired) leaders_[chunk.buffer->leader].fetch_bytes = 0;
+    Unbuffer(chunk);
+    return true;
+  });
+  for (auto& [number, cursor] : cursors_) {
+    // A leader that hangs must not keep the partition from its successor.
+    if (cursor.fetch != 0 &&
+        context_.LeaderOf(*cursor.partition).value_or(cursor.asked) != cursor.asked)
+      cursor.fetch = 0;
+  }
+  Schedule();
+}
+
+bool RecordFetcher::IsDue(MonoTime when) {
+  if (when <= context_.Now()) return true;
+  alarm_.Set(when);
+  return false;
+}
+
+void RecordFetcher::Schedule() {
+  std::erase_if(cursors_, [](const auto& entry) { return entry.second.partition->revoked; });
+  paused_ = !events_.WantsRecords();
+  if (paused_) return;
+  std::map<NodeId, Numbers> due;
+  for (auto& [number, cursor] : cursors_) {
+    if (cursor.fetch != 0 || cursor.buffered || !IsDue(cursor.pacer.next_attempt())) continue;
+    if (const absl::StatusOr<NodeId> leader = context_.LeaderOf(*cursor.partition); leader.ok())
+      due[*leader].push_back(number);
+    else
+      Retry(cursor, leader.status());
+  }
+  for (auto& [node, numbers] : due) {
+    const Leader& leader = leaders_[node];
+    if (!leader.in_flight && leader.buffer.expired() && IsDue(leader.not_before))
+      Fetch(node, std::move(numbers));
+  }
+}
+
+void RecordFetcher::Fetch(NodeId node, Numbers numbers) {
+  Leader& leader = leaders_[node];
+  std::rotate(numbers.begin(), std::ranges::upper_bound(numbers, leader.last_served),
+              numbers.end());
+  if (numbers.size() > limits::kMaxRequestItems) {
+    numbers.resize(limits::kMaxRequestItems);
+    leader.last_served = numbers.back();
+  }
+  leader.fetch_bytes = std::clamp(leader.fetch_bytes, kSmallestFetchBytes, kLargestFetchBytes);
+  size_t max_bytes = leader.fetch_bytes;
+  const auto alone = std::ranges::find_if(numbers, [&](uint64_t n) { return cursors_[n].alone; });
+  if (alone != numbers.end()) {
+    numbers = Numbers(1, *alone);
+    max_bytes = static_cast<size_t>(context_.options().credit().bytes());
+  }
+  const size_t reserved =
+      std::max(std::min(max_bytes, limits::kMaxFetchBytes), leader.needed_bytes);
+  if (reserved > kSmallestFetchBytes) {
+    absl::StatusOr<MemoryPermit> memory = context_.Reserve(MemoryUse::kReplies, reserved);
+    if (!memory.ok()) {
+      leader.fetch_bytes = 0;
+      leader.not_before = context_.Now() + kNoMemoryPause;
+      alarm_.Set(leader.not_before);
+      for (const uint64_t number : numbers) Retry(cursors_[number], memory.status());
+      return;
+    }
+    leader.memory = *std::move(memory);
+  }
+  v1::FetchRequest request;
+  request.set_max_bytes(static_cast<uint32_t>(max_bytes));
+  request.set_min_bytes(1);
+  request.set_max_wait_ms(kFetchWaitMs);
+  request.set_isolation(context_.options().isolation());
+  request.set_plain_records(true);
+  ++last_fetch_;
+  for (const uint64_t number : numbers) {
+    Cursor& cursor = cursors_[number];
+    cursor.fetch = last_fetch_;
+    cursor.asked = node;
+    v1::FetchPartition* partition = request.add_partitions();
+    partition->set_topic(cursor.partition->topic);
+    partition->set_partition(cursor.partition->partition);
+    partition->set_offset(cursor.next.offset);
+    partition->set_leader_epoch(cursor.next.leader_epoch);
+    partition->set_max_bytes(request.max_bytes());
+  }
+  leader.in_flight = true;
+  context_.Call<v1::FetchReply>(node, Rpc::kFetch, request, kFetchTimeout,
+                                [this, node, fetch = last_fetch_, numbers = std::move(numbers)](
+                                    absl::StatusOr<v1::FetchReply> reply) {
+                                  OnFetch(node, fetch, numbers, std::move(reply));
+                                });
+}
+
+std::shared_ptr<RecordFetcher::Buffer> RecordFetcher::NewBuffer(NodeId node,
+                                                                const v1::FetchReply& reply) {
+  Leader& leader = leaders_[node];
+  const size_t bytes = MemoryOfRecords(reply);
+  absl::StatusOr<MemoryPermit> memory =
+      bytes == 0 ? MemoryPermit() : context_.Reserve(MemoryUse::kReplies, bytes);
+  if (!memory.ok()) {
+    // The first record may be far larger than the fetch. The next attempt then reserves it first.
+    leader.needed_bytes = leader.fetch_bytes <= kSmallestFetchBytes ? bytes : 0;
+    leader.fetch_bytes = 0;
+    return nullptr;
+  }
+  leader.needed_bytes = 0;
+  leader.fetch_bytes =
+      HasBacklog(reply) ? 2 * leader.fetch_bytes : std::min(leader.fetch_bytes, 2 * bytes);
+  const auto buffer =
+      std::make_shared<Buffer>(Buffer{*std::move(memory), bytes, context_.Now(), node});
+  leader.buffer = buffer;
+  return buffer;
+}
+
+void RecordFetcher::OnFetch(NodeId node, uint64_t fetch, const Numbers& numbers,
+                            absl::StatusOr<v1::FetchReply> reply) {
+  leaders_[node].in_flight = false;
+  leaders_[node].memory = MemoryPermit();
+  absl::Status error = reply.status();
+  if (error.ok() && reply->results_size() != std::ssize(numbers))
+    error = MakeError(Reason::INTERNAL, "the leader's reply lacks results");
+  std::shared_ptr<Buffer> buffer = error.ok() ? NewBuffer(node, *reply) : nullptr;
+  if (error.ok() && buffer == nullptr)
+    error = MakeError(Reason::OVERLOADED, "this broker has no memory for the records");
+  int index = -1;
+  for (const uint64_t number : numbers) {
+    ++index;
+    const auto found = cursors_.find(number);
+    if (found == cursors_.end() || found->second.fetch != fetch) continue;
+    Cursor& cursor = found->second;
+    cursor.fetch = 0;
+    if (cursor.partition->revoked) continue;
+    // A fetch names a topic, which may have been deleted and created again.
+    const absl::Status usable = error.ok() ? context_.LeaderOf(*cursor.partition).status() : error;
+    if (usable.ok())
+      TakeResult(cursor, std::move(*reply->mutable_results(index)), buffer);
+    else
+      Retry(cursor, usable);
+  }
+  buffer.reset();
+  events_.OnFetched();
+  Schedule();
+}
+
+void RecordFetcher::TakeResult(Cursor& cursor, v1::FetchResult result,
+                               const std::shared_ptr<Buffer>& buffer) {
+  if (result.has_error()) return TakeError(cursor, ErrorOf(result.error()), result.next_offset());
+  cursor.pacer.NoteSuccess();
+  cursor.alone = false;
+  if (result.next_offset() == cursor.next.offset) {
+    cursor.next.leader_epoch = result.leader_epoch();
+    return;
+  }
+  leaders_[buffer->leader].last_served = cursor.partition->number;
+  cursor.buffered = true;
+  chunks_.push_back({cursor.partition, std::move(result), {}, buffer});
+}
+
+void RecordFetcher::TakeError(Cursor& cursor, const absl::Status& error, int64_t next_offset) {
+  const v1::ConsumeGroupOpen& options = context_.options();
+  const Reason reason = ReasonOf(error);
+  if (reason == Reason::RECORD_UNREADABLE) {
+    cursor.alone = !cursor.alone;
+    if (cursor.alone) return;
+    if (options.skip_unreadable())
+      return AddGap(cursor, {next_offset, cursor.next.leader_epoch}, error);
+  }
+  const bool gone = reason == Reason::OFFSET_OUT_OF_RANGE || reason == Reason::LOG_DIVERGED;
+  if (!gone || options.fail_on_gap()) return Retry(cursor, error);
+  if (int64_t divergent = 0; absl::SimpleAtoi(ErrorDetail("divergent_offset", error), &divergent))
+    return AddGap(cursor, {divergent, 0}, error);
+  const auto forgotten = cursors_.extract(cursor.partition->number);
+  events_.OnOffsetGone(cursor.partition, cursor.next.offset, error);
+}
+
+void RecordFetcher::Retry(Cursor& cursor, const absl::Status& why) {
+  const absl::Status hopeless = cursor.pacer.NoteFailure(context_.Now(), why);
+  if (!hopeless.ok()) return events_.OnReadFailed(AtPartition(*cursor.partition, hopeless));
+  alarm_.Set(cursor.pacer.next_attempt());
+}
+
+void RecordFetcher::Unbuffer(const Chunk& chunk) {
+  if (const auto found = cursors_.find(chunk.partition->number); found != cursors_.end())
+    found->second.buffered = false;
+  if (chunk.buffer && context_.Now() - chunk.buffer->filled >= kQuickBuffer)
+    leaders_[chunk.buffer->leader].fetch_bytes /= 4;
+  if (chunk.buffer.use_count() <= 1) alarm_.Set(context_.Now());
+}
+
+std::optional<FetchedPart> RecordFetcher::Take(ReplySize limit) {
+  for (; !chunks_.empty() && chunks_.front().partition->revoked; chunks_.pop_front())
+    Unbuffer(chunks_.front());
+  if (chunks_.empty()) return std::nullopt;
+  Chunk chunk = std::move(chunks_.front());
+  chunks_.pop_front();
+  FetchedPart part{.partition = chunk.partition,
+                   .gap = chunk.gap,
+                   .next = {chunk.result.next_offset(), chunk.result.leader_epoch()}};
+  part.reply.set_high_watermark(chunk.result.high_watermark());
+  for (; chunk.taken < chunk.result.records_size(); ++chunk.taken) {
+    v1::PlainRecord& record = *chunk.result.mutable_records(chunk.taken);
+    const auto bytes = static_cast<int64_t>(record.ByteSizeLong());
+    const int count = part.reply.records_size();
+    if (count > 0 && (count >= limit.records || part.bytes + bytes > limit.bytes)) {
+      part.next.offset = record.offset();
+      break;
+    }
+    part.bytes += bytes;
+    part.reply.add_records()->Swap(&record);
+  }
+  cursors_.at(chunk.partition->number).next = part.next;
+  if (chunk.taken < chunk.result.records_size())
+    chunks_.push_back(std::move(chunk));
+  else
+    Unbuffer(chunk);
+  return part;
+}
+
+}  // namespace varve::server

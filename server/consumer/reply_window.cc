@@ -1,0 +1,83 @@
+#include "server/consumer/reply_window.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace varve::server {
+namespace {
+
+// The credit covers at least this many replies, so that the client need not wait between them.
+constexpr int64_t kRepliesPerCredit = 4;
+constexpr int64_t kFirstRepliesPerCredit = 256;
+constexpr Nanos kQuickReport = kSecond;
+constexpr Nanos kLongestHold = 10 * kMillisecond;
+
+}  // namespace
+
+ReplyWindow::ReplyWindow(ReplySize credit)
+    : credit_(credit),
+      free_(credit),
+      reply_records_(std::max<int64_t>(credit.records / kFirstRepliesPerCredit, 1)) {}
+
+ReplySize ReplyWindow::NextLimit() const {
+  return {std::min(free_.records, reply_records_),
+          std::min({free_.bytes, credit_.bytes / kRepliesPerCredit, kMaxReplyBytes})};
+}
+
+std::optional<MonoTime> ReplyWindow::HoldUntil(MonoTime now) const {
+  const bool full_size =
+      free_.records >= reply_records_ && free_.bytes >= credit_.bytes / kRepliesPerCredit;
+  if (full_size || !last_report_ || now >= *last_report_ + kLongestHold) return std::nullopt;
+  return *last_report_ + kLongestHold;
+}
+
+uint64_t ReplyWindow::Open(MonoTime now, const HeldRef& partition, ReplySize size, LogPosition next,
+                           MemoryPermit memory) {
+  if (empty()) oldest_since_ = now;
+  size.records = std::max<int64_t>(size.records, 1);
+  free_.records -= size.records;
+  free_.bytes -= size.bytes;
+  open_.emplace(++last_id_, OpenReply{partition, size, next, std::move(memory)});
+  partition->open_replies.push_back(last_id_);
+  return last_id_;
+}
+
+void ReplyWindow::Skip(HeldPartition& partition, LogPosition next) {
+  if (partition.open_replies.empty())
+    partition.processed = next;
+  else
+    open_.at(partition.open_replies.back()).next = next;
+}
+
+void ReplyWindow::AdaptReplySize(MonoTime now) {
+  const int64_t most = std::max<int64_t>(credit_.records / kRepliesPerCredit, 1);
+  const bool quick = now - oldest_since_ < kQuickReport;
+  reply_records_ = std::clamp<int64_t>(quick ? reply_records_ * 2 : reply_records_ / 2, 1, most);
+}
+
+absl::StatusOr<bool> ReplyWindow::Report(MonoTime now, uint64_t id) {
+  if (id > last_id_)
+    return MakeError(Reason::INVALID_REQUEST, "processed names the reply ", id,
+                     ", but the last id of this call is ", last_id_);
+  const auto reported = open_.find(id);
+  if (reported == open_.end()) return false;
+  reported->second.reported = true;
+  last_report_ = now;
+  if (reported == open_.begin()) {
+    AdaptReplySize(now);
+    oldest_since_ = now;
+  }
+  const HeldRef partition = reported->second.partition;
+  while (!partition->open_replies.empty()) {
+    const auto first = open_.find(partition->open_replies.front());
+    if (!first->second.reported) return false;
+    partition->processed = first->second.next;
+    free_.records += first->second.size.records;
+    free_.bytes += first->second.size.bytes;
+    open_.erase(first);
+    partition->open_replies.pop_front();
+  }
+  return partition->revoked;
+}
+
+}  // namespace varve::server

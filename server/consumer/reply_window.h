@@ -1,0 +1,70 @@
+// ReplyWindow: the replies that a client has been sent and has not reported yet.
+#ifndef VARVE_SERVER_CONSUMER_REPLY_WINDOW_H_
+#define VARVE_SERVER_CONSUMER_REPLY_WINDOW_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+
+#include "server/consumer/consumer_context.h"
+
+namespace varve::server {
+
+struct ReplySize {
+  int64_t records = 0;
+  int64_t bytes = 0;
+};
+
+// It keeps the client's credit, and moves HeldPartition::processed. A reply stays open, and keeps
+// its credit, until it and all earlier replies of its partition have been reported. It is pure:
+// time is an argument.
+class ReplyWindow {
+ public:
+  static constexpr int64_t kMaxReplyBytes = 1 << 20;
+
+  explicit ReplyWindow(ReplySize credit);
+
+  [[nodiscard]] bool empty() const { return open_.empty(); }
+  [[nodiscard]] bool HasCredit() const { return free_.records > 0 && free_.bytes > 0; }
+  // What the next reply may hold. Its first record may exceed the bytes.
+  [[nodiscard]] ReplySize NextLimit() const;
+  // While reports arrive quickly, the next reply should wait for more credit until this time.
+  // Otherwise each small reply would be followed by another small one.
+  [[nodiscard]] std::optional<MonoTime> HoldUntil(MonoTime now) const;
+  // How long the oldest open reply has been the oldest; 0 without one.
+  [[nodiscard]] Nanos Waited(MonoTime now) const { return empty() ? 0 : now - oldest_since_; }
+
+  // Returns the reply's id. A reply takes the credit of at least one record. `memory` is kept while
+  // the reply is open.
+  uint64_t Open(MonoTime now, const HeldRef& partition, ReplySize size, LogPosition next,
+                MemoryPermit memory);
+  // The partition has no record for the client between its last reply and `next`.
+  void Skip(HeldPartition& partition, LogPosition next);
+  // Returns whether a revoked partition has no open reply left. INVALID_REQUEST for an id that has
+  // not been given out.
+  absl::StatusOr<bool> Report(MonoTime now, uint64_t id);
+
+ private:
+  struct OpenReply {
+    HeldRef partition;
+    ReplySize size;
+    LogPosition next;
+    MemoryPermit memory;
+    bool reported = false;
+  };
+
+  void AdaptReplySize(MonoTime now);
+
+  const ReplySize credit_;
+  ReplySize free_;
+  std::map<uint64_t, OpenReply> open_;
+  uint64_t last_id_ = 0;
+  // It starts small and grows only for a quick client, so that a slow one commits often.
+  int64_t reply_records_;
+  MonoTime oldest_since_;
+  std::optional<MonoTime> last_report_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_CONSUMER_REPLY_WINDOW_H_
