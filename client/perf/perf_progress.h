@@ -10,9 +10,12 @@
 #include <string>
 #include <thread>
 
-#include "client/perf/histogram.h"
+#include "common/base/histogram.h"
 
 namespace varve::cli {
+
+using stats::ConcurrentHistogram;
+using stats::Histogram;
 
 // What happened so far.
 struct PerfSample {

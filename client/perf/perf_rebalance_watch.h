@@ -9,10 +9,13 @@
 #include <optional>
 #include <vector>
 
-#include "client/perf/histogram.h"
+#include "common/base/histogram.h"
 #include "varve/reader.h"
 
 namespace varve::cli {
+
+using stats::ConcurrentHistogram;
+using stats::Histogram;
 
 // Of one period, each partition once, in nanoseconds.
 struct RebalanceFigures {

@@ -11,9 +11,11 @@
 
 #include "client/cli/core/command.h"
 #include "client/cli/core/run_context.h"
-#include "client/perf/histogram.h"
+#include "common/base/histogram.h"
 
 namespace varve::cli {
+
+using stats::Histogram;
 
 struct PerfReport {
   std::string benchmark;         // "produce"

@@ -4,10 +4,14 @@
 #include <random>
 #include <thread>
 
-#include "client/perf/histogram.h"
+#include "common/base/histogram.h"
 
 namespace varve::cli {
 namespace {
+
+using stats::ConcurrentHistogram;
+using stats::Histogram;
+using stats::HistogramCells;
 
 TEST(HistogramCellsTest, CoverEveryValueInOrder) {
   uint64_t previous_upper = 0;

@@ -3,8 +3,8 @@
 // Every value from 0 to 2^63-1 has a cell; a cell spans less than 1/128 of the values in it, so
 // that a percentile is less than 0.8 % too high. ConcurrentHistogram counts from any thread without
 // a lock; Histogram is a value, for sums, differences and questions.
-#ifndef VARVE_CLIENT_PERF_HISTOGRAM_H_
-#define VARVE_CLIENT_PERF_HISTOGRAM_H_
+#ifndef VARVE_COMMON_BASE_HISTOGRAM_H_
+#define VARVE_COMMON_BASE_HISTOGRAM_H_
 
 #include <algorithm>
 #include <atomic>
@@ -15,7 +15,7 @@
 #include <memory>
 #include <vector>
 
-namespace varve::cli {
+namespace varve::stats {
 
 struct HistogramCells {
   static constexpr int kSubBits = 7;  // 128 cells for each power of two
@@ -119,6 +119,6 @@ class ConcurrentHistogram {
   std::atomic<uint64_t> max_ = 0;
 };
 
-}  // namespace varve::cli
+}  // namespace varve::stats
 
-#endif  // VARVE_CLIENT_PERF_HISTOGRAM_H_
+#endif  // VARVE_COMMON_BASE_HISTOGRAM_H_
