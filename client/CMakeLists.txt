@@ -56,6 +56,7 @@ target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++)
 varve_hidden_objects(varve_client_core COLD FOLDERS core consumer producer admin queue EXCEPT core/grpc_connector.cc)
 add_dependencies(varve_client_core varve_client_wire)
 target_link_libraries(varve_client_core PUBLIC varve_client_net)
+target_compile_definitions(varve_client_core PRIVATE VARVE_STATUS_CHECKS=2)
 target_precompile_headers(varve_client_core PRIVATE ${VARVE_PCH})
 
 add_library(varve_client SHARED)
@@ -95,9 +96,12 @@ if(VARVE_CLIENT_ONLY)
 endif()
 
 add_compile_options(${VARVE_COLD_OPTIONS})  # for the programs below
-foreach(name produce read admin consume_group process_once queue_worker secure transaction transform)
+foreach(name produce read admin consume_group process_once queue_worker secure tracing transaction transform)
   add_executable(varve_example_${name} examples/${name}.cc)
   target_link_libraries(varve_example_${name} PRIVATE varve::client)
+  # As a user would compile them.
+  target_compile_options(varve_example_${name} PRIVATE -Wmissing-field-initializers -Wunused-parameter)
+  target_compile_definitions(varve_example_${name} PRIVATE VARVE_STATUS_CHECKS=2)
 endforeach()
 add_executable(varve_example_test_cluster examples/test_cluster.cc)
 target_link_libraries(varve_example_test_cluster PRIVATE varve::testing)

@@ -21,7 +21,7 @@ std::shared_ptr<RawAnswer> BeginRawCall(ClientCore& core, const RawCalls& calls,
                                         const std::string& bytes) {
   auto answer = std::make_shared<RawAnswer>();
   OpaqueMessage request;
-  Status status;
+  Status status = core.CheckCaller();
   if (!request.ParseFromString(bytes))
     status = Error(Reason::INVALID_REQUEST, "the request is not a serialised message");
   if (core.executor().InExecutor())
@@ -59,7 +59,8 @@ std::vector<Result<std::string>> PerformCalls(const Client& client, const RawCal
   replies.reserve(answers.size());
   for (const auto& answer : answers)
     replies.push_back(answer->Wait(until - core.Now())
-                          .value_or(client::Error(Reason::DEADLINE_EXCEEDED, "no answer in time")));
+                          .value_or(client::OrInterrupted(
+                              client::Error(Reason::DEADLINE_EXCEEDED, "no answer in time"))));
   return replies;
 }
 

@@ -12,6 +12,10 @@ inline namespace v0 {
 
 using client::ConsumerCore;
 using client::Error;
+using client::RestoreMax;
+
+constexpr std::chrono::minutes kLongestSession{30};
+constexpr std::chrono::hours kLongestProgress{24};
 
 Status ConsumerOptions::Validate() const {
   const auto bad = [](const char* field, const char* what) {
@@ -31,10 +35,12 @@ Status ConsumerOptions::Validate() const {
     return bad("start", "must be the start, the end or a time");
   if (auto_commit && auto_commit_interval.count() <= 0)
     return bad("auto_commit_interval", "must be positive");
-  if (session_timeout.count() < 1'000 || session_timeout.count() > 1'800'000)
+  const std::chrono::milliseconds session = client::MaxAs(session_timeout, kLongestSession);
+  const std::chrono::milliseconds progress = client::MaxAs(progress_timeout, kLongestProgress);
+  if (session.count() < 1'000 || session > kLongestSession)
     return bad("session_timeout", "must be between 1 s and 30 min");
   if (disconnect_timeout.count() <= 0) return bad("disconnect_timeout", "must be positive");
-  if (progress_timeout < session_timeout || progress_timeout.count() > 86'400'000)
+  if (progress < session || progress > kLongestProgress)
     return bad("progress_timeout", "must be between the session timeout and one day");
   if (!(redelivery.probability >= 0 && redelivery.probability <= 1))
     return bad("redelivery.probability", "must be between 0 and 1");
@@ -42,8 +48,15 @@ Status ConsumerOptions::Validate() const {
 }
 
 Result<Consumer> Consumer::Create(const Client& client, ConsumerOptions options) {
+  return Create(client, std::move(options), {});
+}
+
+Result<Consumer> Consumer::Create(const Client& client, ConsumerOptions options,
+                                  ReaderHooks hooks) {
   if (Status status = options.Validate(); !status.ok()) return status;
-  auto core = std::make_shared<ConsumerCore>(client.core_, std::move(options));
+  options.session_timeout = client::MaxAs(options.session_timeout, kLongestSession);
+  options.progress_timeout = client::MaxAs(options.progress_timeout, kLongestProgress);
+  auto core = std::make_shared<ConsumerCore>(client.core_, std::move(options), std::move(hooks));
   core->Start();
   return Consumer(std::move(core));
 }
@@ -58,22 +71,34 @@ Consumer& Consumer::operator=(Consumer&& other) noexcept {
   return *this;
 }
 Consumer::~Consumer() {
-  if (core_) (void)core_->Close(std::chrono::seconds(5), false);
+  if (!core_) return;
+  (void)core_->Close(std::chrono::seconds(5), false);
+  client::ReleaseHandle(core_, core_->reader().client());
 }
 
 Result<Records> Consumer::Poll(std::chrono::milliseconds timeout) { return core_->Poll(timeout); }
 void Consumer::SetCallback(std::function<void(Result<Records>)> callback) {
   core_->SetCallback(std::move(callback));
 }
+Status Consumer::SetMaxPollRecords(size_t records) {
+  return core_->reader().SetMaxPollRecords(records);
+}
+Status Consumer::Subscribe(std::vector<std::string> topics, std::string pattern) {
+  return core_->Subscribe(std::move(topics), std::move(pattern));
+}
+std::vector<std::string> Consumer::missing_topics() const { return core_->missing_topics(); }
+Result<std::vector<PartitionLag>> Consumer::Lag(std::chrono::milliseconds timeout) const {
+  return core_->Lag(RestoreMax(timeout));
+}
 Status Consumer::Commit(std::chrono::milliseconds timeout) {
-  return core_->CommitAndWait(std::nullopt, timeout);
+  return core_->CommitAndWait(std::nullopt, RestoreMax(timeout));
 }
 Status Consumer::Commit(std::vector<PartitionOffset> offsets, std::chrono::milliseconds timeout) {
-  return core_->CommitAndWait(std::move(offsets), timeout);
+  return core_->CommitAndWait(std::move(offsets), RestoreMax(timeout));
 }
 void Consumer::CommitAsync(std::vector<PartitionOffset> offsets,
                            std::function<void(const Status&)> done) {
-  core_->Commit(std::move(offsets), std::move(done));
+  core_->CommitAsync(std::move(offsets), std::move(done));
 }
 Status Consumer::Seek(const TopicPartition& partition, StartPosition to) {
   if (to.kind == StartPosition::Kind::kOffset && to.value < 0)
@@ -89,7 +114,9 @@ Status Consumer::Resume(const std::vector<TopicPartition>& partitions) {
 std::vector<PartitionOffset> Consumer::assignment() const { return core_->assignment(); }
 bool Consumer::settled() const { return core_->settled(); }
 ConsumerStats Consumer::stats() const { return core_->stats(); }
-Status Consumer::Close(std::chrono::milliseconds timeout) { return core_->Close(timeout, true); }
+Status Consumer::Close(std::chrono::milliseconds timeout) {
+  return core_->Close(RestoreMax(timeout), true);
+}
 
 }  // namespace v0
 }  // namespace varve

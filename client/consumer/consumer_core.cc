@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <exception>
 #include <utility>
 
 #include "client/core/blocking.h"
@@ -12,6 +13,8 @@ namespace {
 
 // The brokers know of a new partition one after another.
 constexpr Nanos kUnknownPartitionPause = 500 * kMillisecond;
+// As max.poll.records of Kafka's Java client. It leaves 120 ms a record in a transaction of 60 s.
+constexpr size_t kDefaultMaxPollRecords = 500;
 
 std::string MemberName(const ConsumerOptions& options, const std::string& client_id,
                        uint64_t session) {
@@ -22,7 +25,7 @@ std::string MemberName(const ConsumerOptions& options, const std::string& client
 uint64_t NewSession() { return std::max<uint64_t>(SystemRandom()->Next(), 1); }
 
 Status AwaitCommit(Answer<Status>& answer, std::chrono::milliseconds timeout) {
-  auto status = answer.Wait(timeout.count() * kMillisecond);
+  auto status = answer.Wait(ToNanos(timeout));
   if (status) return *std::move(status);
   return Error(Reason::DEADLINE_EXCEEDED, "the offset commit did not complete within ",
                timeout.count(), " ms");
@@ -44,13 +47,15 @@ int64_t DivergentOffset(const Status& status) {
 
 }  // namespace
 
-ConsumerCore::ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions options)
+ConsumerCore::ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions options,
+                           ReaderHooks hooks)
     : core_(std::move(core)),
       options_(std::move(options)),
       session_(NewSession()),
       member_name_(MemberName(options_, core_->options().client_id, session_)),
-      reader_(std::make_shared<ReaderCore>(core_, options_.reader)),
-      member_(options_.session_timeout.count() * kMillisecond),
+      reader_(std::make_shared<ReaderCore>(core_, options_.reader, std::move(hooks))),
+      member_(ToNanos(options_.session_timeout)),
+      subscription_(options_.topics, options_.pattern),
       redelivery_(options_.redelivery),
       returned_(core_->Now()) {}
 
@@ -65,6 +70,7 @@ void ConsumerCore::Start() {
     if (self->has_callback_) self->Post([](ConsumerCore& core) { core.Deliver(); });
   });
   reader_->Start();
+  reader_->inbox().SetMaxRecords(kDefaultMaxPollRecords);
   link_ = std::make_shared<CoordinatorLink>(core_, [weak](const Status& trouble) {
     const std::shared_ptr<ConsumerCore> self = weak.lock();
     if (self == nullptr) return;
@@ -74,6 +80,7 @@ void ConsumerCore::Start() {
   Post([](ConsumerCore& self) {
     self.SendBeat();
     self.ArmAutoCommit();
+    self.WatchTopics(0);
   });
 }
 
@@ -119,19 +126,31 @@ void ConsumerCore::SyncReader() {
 Result<Records> ConsumerCore::Poll(std::chrono::milliseconds timeout) {
   if (turn_thread_.load() == std::this_thread::get_id())
     return Error(Reason::INVALID_REQUEST, "Poll cannot be called by a rebalance listener");
-  const auto deadline = std::chrono::steady_clock::now() + timeout;
-  const bool in_executor = core_->executor().InExecutor();
-  std::unique_lock turn(turn_mutex_, std::defer_lock);
-  if (in_executor ? !turn.try_lock() : !turn.try_lock_until(deadline)) return Records();
+  if (Status status = core_->CheckCaller(); !status.ok()) return status;
+  const std::shared_ptr<ConsumerCore> self = shared_from_this();  // a listener may drop the handle
+  if (core_->executor().InExecutor()) timeout = std::chrono::milliseconds(0);
+  Result<Records> records = TakeTurn(DeadlineAfter(timeout));
+  reader_->BeforeReturn(records);
+  return records;
+}
+
+Result<Records> ConsumerCore::TakeTurn(MonoTime deadline) {
+  std::unique_lock turn(turn_mutex_, std::try_to_lock);
+  // In slices, because a stop request cannot wake a thread that waits for a mutex.
+  while (!turn.owns_lock()) {
+    const Nanos left = deadline - core_->Now();
+    if (StopRequested()) return Interrupted(RequestOutcome::kNotApplied);
+    if (left <= 0) return Records();
+    (void)turn.try_lock_for(std::chrono::nanoseconds(std::min(left, 50 * kMillisecond)));
+  }
   Lock lock(mutex_);
   BeginTurn();
   std::optional<Result<Records>> out;
   while (!(out = Step(lock))) {
-    const bool woken =
-        !in_executor && changed_.wait_until(lock, deadline, [this] { return signalled_; });
+    const bool woken = WaitFor(changed_, lock, deadline, [this] { return signalled_; });
     signalled_ = false;
-    if (woken) continue;
-    const Status trouble = Trouble();
+    if (woken && !StopRequested()) continue;
+    const Status trouble = StopRequested() ? Interrupted(RequestOutcome::kNotApplied) : Trouble();
     out = trouble.ok() ? Result<Records>(Records()) : trouble;
     break;
   }
@@ -142,8 +161,8 @@ Result<Records> ConsumerCore::Poll(std::chrono::milliseconds timeout) {
 void ConsumerCore::BeginAsking() {
   polling_ = true;
   // So long a silence of the application costs the member its partitions.
-  const bool silent = !has_callback_ &&
-                      core_->Now() - returned_ >= options_.progress_timeout.count() * kMillisecond;
+  const bool silent =
+      !has_callback_ && core_->Now() - returned_ >= ToNanos(options_.progress_timeout);
   if (silent) member_.Distrust(core_->Now());
   if (std::exchange(may_join_, true) && !silent) return;
   beat_wanted_ = true;
@@ -167,12 +186,13 @@ void ConsumerCore::BeginTurn() {
 
 std::optional<Result<Records>> ConsumerCore::Step(Lock& lock) {
   while (true) {
-    if (closing_) return Error(Reason::SHUTTING_DOWN, "the consumer is closed");
-    if (const ConsumerMember::News news = member_.TakeNews(); !news.empty()) {
+    if (closing_ || reader_->callbacks().closed()) return Closed("consumer");
+    if (const ConsumerMember::News news = TakeNews(); !news.empty()) {
       Tell(lock, news);
       continue;
     }
     if (!fatal_.ok()) return fatal_;
+    if (!subscription_refusal_.ok()) return std::exchange(subscription_refusal_, Status());
     if (!member_.MayDeliver(core_->Now())) return std::nullopt;
     std::vector<ReaderPosition> reached;
     Result<Records> records = reader_->inbox().Take(&reached);
@@ -188,23 +208,52 @@ std::optional<Result<Records>> ConsumerCore::Step(Lock& lock) {
   }
 }
 
-void ConsumerCore::Tell(Lock& lock, const ConsumerMember::News& news) {
+ConsumerMember::News ConsumerCore::TakeNews() {
+  ConsumerMember::News news = member_.TakeNews();
   stats_.lost += news.lost.size();
   stats_.revoked += news.revoked.size();
   stats_.assigned += news.assigned.size();
+  if (unannounced_.empty()) return news;
+  std::set<TopicPartition> again(unannounced_.begin(), unannounced_.end());
+  unannounced_.clear();
+  for (const TopicPartition& partition : news.assigned) again.erase(partition);
+  for (const PartitionOffset& owned : member_.Owned())
+    if (again.contains(owned.partition)) news.assigned.push_back(owned.partition);
+  return news;
+}
+
+void ConsumerCore::Tell(Lock& lock, const ConsumerMember::News& news) {
   EndAsking();
   lock.unlock();
   turn_thread_ = std::this_thread::get_id();
-  const RebalanceListener& listener = options_.listener;
-  if (!news.lost.empty() && listener.lost) listener.lost(news.lost);
-  if (!news.revoked.empty() && listener.revoked) listener.revoked(news.revoked);
-  if (!news.assigned.empty() && listener.assigned) listener.assigned(news.assigned);
+  std::exception_ptr thrown;
+  const auto call = [&](const auto& listener, const Partitions& partitions) {
+    if (partitions.empty() || !listener) return true;
+    const CallbackGate::Pass pass(reader_->callbacks());
+    try {
+      if (pass) listener(partitions);
+      return true;
+    } catch (...) {
+      if (thrown)
+        core_->RunCallback("a rebalance listener", [] { throw; });  // only one can leave Poll
+      else
+        thrown = std::current_exception();
+      return false;
+    }
+  };
+  call(options_.listener.lost, news.lost);
+  const bool revoked = call(options_.listener.revoked, news.revoked);
+  const bool assigned = call(options_.listener.assigned, news.assigned);
   turn_thread_ = std::thread::id();
   lock.lock();
   BeginAsking();
-  if (options_.auto_commit && !news.revoked.empty()) member_.CommitProcessed();
+  if (!assigned) unannounced_ = news.assigned;
+  if (options_.auto_commit && revoked && !news.revoked.empty()) member_.CommitProcessed();
   member_.Release(news.revoked);
   Changed();
+  if (!thrown) return;
+  EndAsking();
+  std::rethrow_exception(thrown);
 }
 
 // What the application is to hear; nullopt: nothing.
@@ -260,23 +309,36 @@ void ConsumerCore::SetCallback(Callback callback) {
 // One turn a task, so that a busy consumer leaves the executor to others in between.
 void ConsumerCore::Deliver() {
   if (!callback_ || std::exchange(delivering_, true)) return;
-  Post([](ConsumerCore& self) {
-    self.delivering_ = false;
-    const Callback callback = self.callback_;  // it may replace itself
-    std::unique_lock turn(self.turn_mutex_, std::try_to_lock);
-    if (!callback || !turn.owns_lock()) return;
-    Lock lock(self.mutex_);
-    if (self.closing_) return;
-    self.BeginTurn();
-    std::optional<Result<Records>> out = self.Step(lock);
-    self.EndAsking();
-    if (!self.fatal_.ok()) self.callback_ = nullptr;  // there is nothing more to come
-    lock.unlock();
-    turn.unlock();
-    if (!out) return;
-    callback(*std::move(out));
-    self.Deliver();
+  Post([](ConsumerCore& self) { self.RunRecordsCallback(); });
+}
+
+void ConsumerCore::RunRecordsCallback() {
+  delivering_ = false;
+  const Callback callback = callback_;  // it may replace itself
+  // Close waits for this, so it never counts records as processed that the callback has not had.
+  const CallbackGate::Pass pass(reader_->callbacks());
+  std::optional<Result<Records>> out;
+  bool returned = core_->RunCallback("a rebalance listener", [&] {
+    const std::unique_lock turn(turn_mutex_, std::try_to_lock);
+    if (!pass || !callback || !turn.owns_lock()) return;
+    Lock lock(mutex_);
+    BeginTurn();
+    out = Step(lock);
+    EndAsking();
+    if (!fatal_.ok()) callback_ = nullptr;  // there is nothing more to come
+    if (out && !out->ok() && reader_->callbacks().closed()) out.reset();
   });
+  if (out) {
+    reader_->BeforeReturn(*out);
+    returned = core_->RunCallback("a records callback", [&] { callback(*std::move(out)); });
+    if (returned) return Deliver();
+    const std::lock_guard lock(mutex_);
+    member_.Redeliver();
+    Changed();
+  }
+  if (returned) return;
+  delivering_ = true;
+  After(kPauseAfterException, [](ConsumerCore& self) { self.RunRecordsCallback(); });
 }
 
 // --- What the application asks for
@@ -312,20 +374,27 @@ void ConsumerCore::Commit(std::optional<std::vector<PartitionOffset>> named,
   if (!closing_) {
     member_.Commit(std::move(offsets), std::move(done));
   } else if (done) {
-    Post([done = std::move(done)](ConsumerCore&) {
-      done(Error(Reason::SHUTTING_DOWN, "the consumer is closed"));
-    });
+    Post([done = std::move(done)](ConsumerCore&) { done(Closed("consumer")); });
   }
   Changed();
+}
+
+void ConsumerCore::CommitAsync(std::vector<PartitionOffset> offsets, CommitQueue::Done done) {
+  if (!done) return Commit(std::move(offsets), nullptr);
+  Commit(std::move(offsets),
+         reader_->callbacks().Track([&core = *core_, done = std::move(done)](const Status& status) {
+           core.RunCallback("the callback of CommitAsync", [&] { done(status); });
+         }));
 }
 
 Status ConsumerCore::CommitAndWait(std::optional<std::vector<PartitionOffset>> offsets,
                                    std::chrono::milliseconds timeout) {
   if (core_->executor().InExecutor())
     return Error(Reason::INVALID_REQUEST, "Commit blocks; use CommitAsync in a callback");
+  if (Status status = core_->CheckCaller(); !status.ok()) return status;
   auto answer = std::make_shared<Answer<Status>>();
   Commit(std::move(offsets), [answer](const Status& status) { answer->Set(status); });
-  return AwaitCommit(*answer, timeout);
+  return OrInterrupted(AwaitCommit(*answer, timeout));
 }
 
 Status ConsumerCore::CommitWithin(OffsetTransaction transaction,
@@ -333,7 +402,7 @@ Status ConsumerCore::CommitWithin(OffsetTransaction transaction,
   auto answer = std::make_shared<Answer<Status>>();
   {
     std::lock_guard lock(mutex_);
-    if (closing_) return Error(Reason::SHUTTING_DOWN, "the consumer is closed");
+    if (closing_) return Closed("consumer");
     if (!fatal_.ok()) return fatal_;
     if (member_.HasLostRecords())
       return Error(
@@ -380,7 +449,7 @@ std::vector<PartitionOffset> ConsumerCore::assignment() const {
 
 bool ConsumerCore::settled() const {
   std::lock_guard lock(mutex_);
-  return member_.IsSettled();
+  return member_.IsSettled() && !subscription_.pending() && unannounced_.empty();
 }
 
 ConsumerStats ConsumerCore::stats() const {

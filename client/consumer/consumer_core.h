@@ -9,11 +9,13 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <thread>
 #include <vector>
 
 #include "client/consumer/consumer_member.h"
+#include "client/consumer/group_subscription.h"
 #include "client/consumer/reader_core.h"
 #include "client/consumer/redelivery_draw.h"
 #include "client/core/client_core.h"
@@ -37,13 +39,19 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   using Callback = std::function<void(Result<Records>)>;
   using Partitions = std::vector<TopicPartition>;
 
-  ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions options);
+  ConsumerCore(std::shared_ptr<ClientCore> core, ConsumerOptions options, ReaderHooks hooks);
   // Call once, when owned by a shared_ptr.
   void Start();
 
   // Thread-safe.
   Result<Records> Poll(std::chrono::milliseconds timeout);
   void SetCallback(Callback callback);
+  [[nodiscard]] ReaderCore& reader() const { return *reader_; }
+  Status Subscribe(std::vector<std::string> topics, std::string pattern);
+  [[nodiscard]] std::vector<std::string> missing_topics() const;
+  Result<std::vector<PartitionLag>> Lag(std::chrono::milliseconds timeout) const;
+  // For a callback of the user.
+  void CommitAsync(std::vector<PartitionOffset> offsets, CommitQueue::Done done);
   // Without offsets: all that was delivered.
   void Commit(std::optional<std::vector<PartitionOffset>> named, CommitQueue::Done done);
   // Of all that was delivered, without `offsets`.
@@ -69,6 +77,8 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void Post(std::function<void(ConsumerCore&)> task);
   void After(Nanos delay, std::function<void(ConsumerCore&)> task);
 
+  Result<Records> TakeTurn(MonoTime deadline);
+
   // --- The application's turns; with mutex_ held.
   void BeginTurn();
   // The application makes progress while it asks for records, and not while its listener runs: that
@@ -77,7 +87,10 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   void EndAsking();
   // Records or an error, if there is anything to return.
   std::optional<Result<Records>> Step(Lock& lock);
+  ConsumerMember::News TakeNews();
+  // Calls the listener, and rethrows its first exception when the consumer's state is in order.
   void Tell(Lock& lock, const ConsumerMember::News& news);
+  [[nodiscard]] std::set<std::string> HeldTopics() const;
   std::optional<Status> OnReadError(const Status& status);
   void PlanRedelivery(const Records& records);
   [[nodiscard]] Status Trouble() const;
@@ -88,7 +101,13 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   // --- On the executor
   void Work();
   void Deliver();
+  void RunRecordsCallback();
+  void WatchTopics(uint32_t round);
+  void CheckTopics(bool all);
+  void OnTopicChecked(const std::string& name, const Status& status);
   void SendBeat();
+  // False if the heartbeat was refused because of a changed subscription, which is undone.
+  bool OnSubscriptionAnswer(uint64_t version, const Status& status);
   void OnBeat(uint64_t number, const ConsumerMember::Beat& beat, const Status& status,
               const wire::HeartbeatReply& reply);
   void SendCommit(const CommitQueue::Request& request);
@@ -132,6 +151,9 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   ConsumerMember member_;
+  GroupSubscription subscription_;
+  Status subscription_refusal_;  // for the next Poll
+  Partitions unannounced_;       // the listener's `assigned` has thrown for them
   RedeliveryDraw redelivery_;
   std::map<TopicPartition, uint64_t> reading_;  // the stay of each that the reader has
   ConsumerStats stats_;
@@ -147,6 +169,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   bool beat_wanted_ = false;
   bool closing_ = false;
   bool ended_ = false;
+  bool finished_ = false;  // ended, and the callbacks of commits have run
   Status last_commit_;
   bool late_ = false;  // some commits were not through at the end
 
@@ -158,6 +181,7 @@ class ConsumerCore : public std::enable_shared_from_this<ConsumerCore> {
   bool leaving_ = false;
   Nanos beat_interval_ = 0;
   uint32_t search_failures_ = 0;
+  size_t topic_checks_ = 0;             // in flight
   std::shared_ptr<ConsumerCore> keep_;  // while it closes behind a callback's back
 };
 

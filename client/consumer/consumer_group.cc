@@ -6,6 +6,7 @@
 #include "client/core/blocking.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/group.pb.h"
+#include "varve/stop_scope.h"
 
 namespace varve::client {
 namespace {
@@ -29,10 +30,11 @@ wire::Assignor AssignorToWire(GroupAssignor assignor) {
   return wire::ASSIGNOR_STICKY;
 }
 
-void AddSubscription(const ConsumerOptions& options, wire::HeartbeatRequest* request) {
+void AddSubscription(const ConsumerOptions& options, const GroupSubscription::Topics& topics,
+                     wire::HeartbeatRequest* request) {
   wire::Subscription* wants = request->mutable_subscription();
-  for (const std::string& topic : options.topics) wants->add_topics(topic);
-  wants->set_pattern(options.pattern);
+  for (const auto& [name, since] : topics.names) wants->add_topics(name);
+  wants->set_pattern(topics.pattern);
   wants->set_assignor(AssignorToWire(options.assignor));
   wants->set_session_timeout_ms(static_cast<uint32_t>(options.session_timeout.count()));
   wants->set_progress_timeout_ms(static_cast<uint32_t>(options.progress_timeout.count()));
@@ -83,6 +85,8 @@ void ConsumerCore::Work() {
 
 void ConsumerCore::SendBeat() {
   ConsumerMember::Beat beat;
+  uint64_t version = 0;
+  bool may_wait = true;
   auto request = std::make_shared<wire::HeartbeatRequest>();
   {
     std::lock_guard lock(mutex_);
@@ -91,17 +95,21 @@ void ConsumerCore::SendBeat() {
     // Who waits for records makes progress.
     if (polling_ || has_callback_) ++progress_;
     request->set_progress(progress_);
+    version = subscription_.wanted().version;
+    may_wait = !subscription_.pending();
+    // Once it has changed, every heartbeat names it: an older one may still arrive and undo it.
+    if (beat.epoch == 0 || version > 0)
+      AddSubscription(options_, subscription_.wanted(), request.get());
   }
   request->set_group(options_.group);
   request->set_member(member_name_);
   request->set_session(session_);
   request->set_epoch(beat.epoch);
   if (beat.epoch == 0) {
-    AddSubscription(options_, request.get());
     request->set_rejoin(beat.membership > 1);
     joining_ = true;
   } else {
-    request->set_max_wait_ms(static_cast<uint32_t>(beat_interval_ / kMillisecond));
+    if (may_wait) request->set_max_wait_ms(static_cast<uint32_t>(beat_interval_ / kMillisecond));
     wire::HeldPartitions* held = request->mutable_held();
     for (const HeldPartition& partition : beat.held) {
       wire::TopicPartitions* topic = held->add_topics();
@@ -110,19 +118,34 @@ void ConsumerCore::SendBeat() {
       topic->add_partitions(partition.partition.partition);
     }
   }
-  const Nanos session = options_.session_timeout.count() * kMillisecond;
+  const Nanos session = ToNanos(options_.session_timeout);
   const Nanos patience = beat_interval_ + std::clamp(session / 10, kSecond / 2, 3 * kSecond);
   auto reply = std::make_shared<wire::HeartbeatReply>();
-  link_->Call("/varve.v1.GroupService/Heartbeat", request, reply, patience,
-              [weak = weak_from_this(), number = ++beats_, beat, reply](const Status& status) {
-                if (const std::shared_ptr<ConsumerCore> self = weak.lock())
-                  self->OnBeat(number, beat, status, *reply);
-              });
+  link_->Call(
+      "/varve.v1.GroupService/Heartbeat", request, reply, patience,
+      [weak = weak_from_this(), number = ++beats_, beat, version, reply](const Status& status) {
+        const std::shared_ptr<ConsumerCore> self = weak.lock();
+        if (self == nullptr) return;
+        if (beat.epoch == 0) self->joining_ = false;
+        if (self->OnSubscriptionAnswer(version, status)) self->OnBeat(number, beat, status, *reply);
+      });
+}
+
+bool ConsumerCore::OnSubscriptionAnswer(uint64_t version, const Status& status) {
+  std::lock_guard lock(mutex_);
+  if (status.ok()) subscription_.OnAccepted(version);
+  const bool refused =
+      !status.ok() && status.reason() != "UNKNOWN_MEMBER" && status.reason() != "MEMBER_FENCED";
+  const bool current = version == subscription_.wanted().version;
+  if (!refused || !subscription_.OnRefused(version)) return true;
+  if (current) subscription_refusal_ = status;
+  beat_wanted_ = true;
+  Changed();
+  return false;
 }
 
 void ConsumerCore::OnBeat(uint64_t number, const ConsumerMember::Beat& beat, const Status& status,
                           const wire::HeartbeatReply& reply) {
-  if (beat.epoch == 0) joining_ = false;
   if (status.ok()) {
     std::lock_guard lock(mutex_);
     member_.OnAnswer(beat, reply.epoch(), AssignmentOf(reply));
@@ -160,7 +183,7 @@ void ConsumerCore::OnRefused(uint64_t membership, const Status& status) {
 
 void ConsumerCore::ArmAutoCommit() {
   if (!options_.auto_commit) return;
-  After(options_.auto_commit_interval.count() * kMillisecond, [](ConsumerCore& self) {
+  After(ToNanos(options_.auto_commit_interval), [](ConsumerCore& self) {
     {
       std::lock_guard lock(self.mutex_);
       if (self.closing_) return;
@@ -200,9 +223,14 @@ void ConsumerCore::SendCommit(const CommitQueue::Request& commit) {
   }
   auto reply = std::make_shared<wire::CommitOffsetsReply>();
   link_->Call("/varve.v1.GroupService/CommitOffsets", request, reply, kCommitPatience,
-              [weak = weak_from_this(), membership, commit, reply](const Status& status) {
-                if (const std::shared_ptr<ConsumerCore> self = weak.lock())
-                  self->OnCommit(membership, commit, status, *reply);
+              [weak = weak_from_this(), membership, commit, reply,
+               began = core_->Now()](const Status& status) {
+                const std::shared_ptr<ConsumerCore> self = weak.lock();
+                if (self == nullptr) return;
+                if (status.ok())
+                  self->core_->latencies().Record(LatencyOf::kOffsetCommit,
+                                                  self->core_->Now() - began);
+                self->OnCommit(membership, commit, status, *reply);
               });
 }
 
@@ -242,8 +270,13 @@ void ConsumerCore::NoteLastCommit(const Status& status) {
 }
 
 Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
-  const auto deadline = std::chrono::steady_clock::now() + timeout;
+  if (core_->inherited()) return InheritedThroughFork();
+  const StopScope uninterrupted({});
   const bool in_executor = core_->executor().InExecutor();
+  CallbackGate& callbacks = reader_->callbacks();
+  callbacks.Close();
+  if (!in_executor) callbacks.Wait();
+  const MonoTime deadline = DeadlineAfter(timeout);
   Lock lock(mutex_);
   if (!std::exchange(closing_, true)) {
     if (processed) member_.Processed();
@@ -252,16 +285,18 @@ Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
     Changed();
     // Whoever waits here owns this object; behind a callback's back it owns itself.
     if (in_executor) keep_ = shared_from_this();
-    After(timeout.count() * kMillisecond, [](ConsumerCore& late) { late.End(); });
+    After(ToNanos(timeout), [](ConsumerCore& late) { late.End(); });
   }
   if (in_executor) return {};
   // The executor is late only while a callback blocks it.
-  const auto patience = deadline + std::chrono::milliseconds(200);
-  const bool in_time = changed_.wait_until(lock, patience, [this] { return ended_; });
+  const bool in_time =
+      WaitFor(changed_, lock, deadline + 200 * kMillisecond, [this] { return finished_; });
   const bool all_answered = !late_;
   Status last_commit = last_commit_;
   lock.unlock();
   reader_->Close();
+  callbacks.Finish(Error(Reason::OUTCOME_UNKNOWN, "the consumer was closed"));
+  callbacks.Wait();
   if (in_time && all_answered) return last_commit;
   return Error(Reason::DEADLINE_EXCEEDED, "not everything was committed within ", timeout.count(),
                " ms");
@@ -301,9 +336,11 @@ void ConsumerCore::End() {
       late_ = true;
     }
     done = member_.commits().TakeDone();
-    changed_.notify_all();
   }
   for (const std::function<void()>& each : done) each();
+  std::lock_guard lock(mutex_);
+  finished_ = true;
+  changed_.notify_all();
 }
 
 }  // namespace varve::client

@@ -134,6 +134,14 @@ void ConsumerMember::Processed() {
   }
 }
 
+void ConsumerMember::Redeliver() {
+  for (const TopicPartition& partition : std::exchange(delivered_, {})) {
+    const Partition* at = FindOwned(partition);
+    if (at != nullptr && at->processed < at->position)
+      Seek(partition, StartPosition::Offset(at->processed, at->leader_epoch));
+  }
+}
+
 // Whether an offset is one of this stay: of what was committed before a seek, none need be.
 bool ConsumerMember::IsReached(const Partition& at, int64_t offset) {
   return at.begun <= offset && offset <= at.position;

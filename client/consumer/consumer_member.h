@@ -69,6 +69,8 @@ class ConsumerMember {
   void Delivered(const TopicPartition& partition, int64_t next_offset, uint32_t leader_epoch = 0);
   // All that was delivered is processed.
   void Processed();
+  // What was delivered and is not processed is delivered again.
+  void Redeliver();
   // After Delivered: as if the member died now and another one went on; Rewind does so.
   void PlanRewind(const TopicPartition& partition);
   // How many partitions went back. What the group has does not: until they are there again, commits

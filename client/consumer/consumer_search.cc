@@ -17,9 +17,11 @@ constexpr Nanos kPatience = 3 * kSecond;
 constexpr Nanos kDescribeTimeout = 15 * kSecond;
 
 // The earliest time at which the group is known to have subscribed to the topic: the oldest of its
-// commits in that topic, or the join of a member that subscribes to it.
+// commits in that topic, or the join of a member that subscribes to it. A join does not count for a
+// topic that Subscribe has added later.
 std::optional<int64_t> SubscribedSince(const wire::DescribeGroupReply& group,
-                                       const std::string& topic, const std::string& pattern) {
+                                       const std::string& topic, const GroupSubscription& own) {
+  const std::string& pattern = own.wanted().pattern;
   std::optional<int64_t> since;
   const auto note = [&](int64_t time_ms) { since = std::min(since.value_or(time_ms), time_ms); };
   for (const wire::GroupPartition& partition : group.partitions()) {
@@ -30,7 +32,7 @@ std::optional<int64_t> SubscribedSince(const wire::DescribeGroupReply& group,
     const auto& topics = member.subscription().topics();
     if (std::find(topics.begin(), topics.end(), topic) != topics.end() ||
         (!pattern.empty() && member.subscription().pattern() == pattern))
-      note(member.joined_ms());
+      note(std::max<int64_t>(member.joined_ms(), own.SinceMs(topic)));
   }
   return since;
 }
@@ -131,11 +133,14 @@ void ConsumerCore::FindEnds(const std::vector<Search>& searches,
         const std::shared_ptr<ConsumerCore> self = weak.lock();
         if (self == nullptr) return;
         if (!status.ok()) reply->Clear();  // the present end is all that can be known
+        Lock lock(self->mutex_);
+        const GroupSubscription own = self->subscription_;
+        lock.unlock();
         const auto pending = std::make_shared<size_t>(searches.size());
         std::map<std::string, std::optional<int64_t>> since;
         for (const Search& search : searches) {
           const auto [at, fresh] = since.try_emplace(search.partition.topic);
-          if (fresh) at->second = SubscribedSince(*reply, at->first, self->options_.pattern);
+          if (fresh) at->second = SubscribedSince(*reply, at->first, own);
           self->FindEndAt(search, at->second,
                           [search, pending, done](ConsumerCore& core, const StartPosition& found) {
                             core.OnFound(search, found, false);

@@ -164,7 +164,7 @@ void OffsetLookup::EndRound() {
 void LookUpOffsets(ClientCore& core, const std::vector<OffsetQuery>& queries,
                    ReadIsolation isolation, std::chrono::milliseconds timeout,
                    std::function<void(Result<Answers>)> done) {
-  const MonoTime deadline = core.Now() + timeout.count() * kMillisecond;
+  const MonoTime deadline = core.Now() + ToNanos(timeout);
   const auto lookup = std::make_shared<OffsetLookup>(core, queries, isolation, deadline);
   const auto late = [lookup]() -> Result<Answers> { return lookup->answers(); };
   lookup->OnEnd(TellOnce<Result<Answers>>(core, deadline, late, std::move(done)));

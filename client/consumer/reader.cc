@@ -26,8 +26,12 @@ Status ReaderOptions::Validate() const {
 }
 
 Result<Reader> Reader::Create(const Client& client, ReaderOptions options) {
+  return Create(client, std::move(options), {});
+}
+
+Result<Reader> Reader::Create(const Client& client, ReaderOptions options, ReaderHooks hooks) {
   if (Status status = options.Validate(); !status.ok()) return status;
-  auto core = std::make_shared<ReaderCore>(client.core_, std::move(options));
+  auto core = std::make_shared<ReaderCore>(client.core_, std::move(options), std::move(hooks));
   core->Start();
   return Reader(std::move(core));
 }
@@ -42,7 +46,9 @@ Reader& Reader::operator=(Reader&& other) noexcept {
   return *this;
 }
 Reader::~Reader() {
-  if (core_) core_->Close();
+  if (!core_) return;
+  core_->Close();
+  client::ReleaseHandle(core_, core_->client());
 }
 
 Status Reader::Assign(std::vector<Assignment> assignments) {
@@ -69,6 +75,7 @@ Status Reader::AssignTopic(std::string_view topic, StartPosition from,
   }
   if (from.kind == StartPosition::Kind::kOffset && from.value < 0)
     return Error(Reason::INVALID_REQUEST, "cannot begin at the negative offset ", from.value);
+  if (Status status = core->CheckCaller(); !status.ok()) return status;
   using Found = std::pair<Status, std::shared_ptr<const client::TopicInfo>>;
   auto answer = std::make_shared<client::Answer<Found>>();
   core->executor().Post([core, name = std::string(topic), answer] {
@@ -76,10 +83,10 @@ Status Reader::AssignTopic(std::string_view topic, StartPosition from,
       answer->Set({status, std::move(info)});
     });
   });
-  const auto found = answer->Wait(timeout.count() * kMillisecond);
+  const auto found = answer->Wait(client::ToNanos(timeout));
   if (!found) {
-    return Error(Reason::DEADLINE_EXCEEDED, "no answer about topic \"", topic, "\" within ",
-                 timeout.count(), " ms");
+    return client::OrInterrupted(Error(Reason::DEADLINE_EXCEEDED, "no answer about topic \"", topic,
+                                       "\" within ", timeout.count(), " ms"));
   }
   if (!found->first.ok()) return found->first;
   core_->AssignTopic(*found->second, from);
@@ -100,10 +107,9 @@ Status Reader::Resume(const std::vector<TopicPartition>& partitions) {
   return core_->Pause(partitions, false);
 }
 
-Result<Records> Reader::Poll(std::chrono::milliseconds timeout) {
-  if (core_->client()->executor().InExecutor()) timeout = std::chrono::milliseconds(0);
-  return core_->inbox().Poll(timeout);
-}
+Result<Records> Reader::Poll(std::chrono::milliseconds timeout) { return core_->Poll(timeout); }
+
+Status Reader::SetMaxPollRecords(size_t records) { return core_->SetMaxPollRecords(records); }
 
 void Reader::SetCallback(RecordsCallback callback) { core_->SetCallback(std::move(callback)); }
 

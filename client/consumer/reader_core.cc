@@ -1,9 +1,11 @@
 #include "client/consumer/reader_core.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "client/core/blocking.h"
 #include "client/core/status_mapping.h"
+#include "varve/stop_scope.h"
 
 namespace varve::client {
 namespace {
@@ -15,8 +17,8 @@ Status NotAssigned(const TopicPartition& partition) {
 
 }  // namespace
 
-ReaderCore::ReaderCore(std::shared_ptr<ClientCore> core, ReaderOptions options)
-    : core_(std::move(core)), options_(std::move(options)) {}
+ReaderCore::ReaderCore(std::shared_ptr<ClientCore> core, ReaderOptions options, ReaderHooks hooks)
+    : core_(std::move(core)), options_(std::move(options)), hooks_(std::move(hooks)) {}
 
 void ReaderCore::Start() {
   inbox_ = std::make_unique<ReaderInbox>(
@@ -158,6 +160,33 @@ Status ReaderCore::Pause(const std::vector<TopicPartition>& partitions, bool pau
   return status;
 }
 
+Result<Records> ReaderCore::Poll(std::chrono::milliseconds timeout) {
+  if (Status status = core_->CheckCaller(); !status.ok()) return status;
+  if (core_->executor().InExecutor()) timeout = std::chrono::milliseconds(0);
+  Result<Records> records = inbox_->Poll(timeout);
+  BeforeReturn(records);
+  return records;
+}
+
+Status ReaderCore::SetMaxPollRecords(size_t records) {
+  if (records == 0)
+    return Error(Reason::INVALID_CONFIG, "a Poll must be allowed at least 1 record");
+  inbox_->SetMaxRecords(records);
+  return {};
+}
+
+void ReaderCore::BeforeReturn(const Result<Records>& records) {
+  if (!records.ok() || records->empty()) return;
+  if (const int64_t timestamp_ms = (*records)[0].timestamp_ms; timestamp_ms >= 0) {
+    const std::chrono::milliseconds age(RealClock().Wall().value() - timestamp_ms);
+    core_->latencies().Record(LatencyOf::kEndToEnd, ToNanos(age));
+  }
+  if (!hooks_.on_receive) return;
+  const CallbackGate::Pass pass(*callbacks_);
+  for (size_t i = 0; pass && i < records->size() && !closed_; ++i)
+    core_->RunCallback("the on_receive hook", [&] { hooks_.on_receive((*records)[i]); });
+}
+
 void ReaderCore::SetCallback(Reader::RecordsCallback callback) {
   Post([callback = std::move(callback)](ReaderCore& self) {
     self.callback_ = callback;
@@ -166,6 +195,10 @@ void ReaderCore::SetCallback(Reader::RecordsCallback callback) {
 }
 
 void ReaderCore::Close() {
+  if (core_->inherited()) return;
+  const StopScope uninterrupted({});
+  callbacks_->Close();
+  if (!core_->executor().InExecutor()) callbacks_->Wait();
   if (closed_.exchange(true)) return;
   inbox_->Close();
   // Owned by the task until it has run, but no longer: this object, and with it perhaps the
@@ -196,14 +229,31 @@ void ReaderCore::Deliver() {
   if (ready_) ready_();
   if (!callback_ || delivering_ || !inbox_->HasItems()) return;
   delivering_ = true;
-  Post([](ReaderCore& self) {
-    self.delivering_ = false;
-    if (!self.callback_ || !self.inbox_->HasItems()) return;
-    Result<Records> records = self.inbox_->Poll(std::chrono::milliseconds(0));
-    const Reader::RecordsCallback callback = self.callback_;  // it may replace itself
-    if (!records.ok() || !records->empty()) callback(std::move(records));
-    self.Deliver();
-  });
+  Post([](ReaderCore& self) { self.RunRecordsCallback(); });
+}
+
+void ReaderCore::RunRecordsCallback() {
+  delivering_ = false;
+  const CallbackGate::Pass pass(*callbacks_);
+  if (!pass || !callback_ || !inbox_->HasItems()) return;
+  Result<Records> records = inbox_->Poll(std::chrono::milliseconds(0));
+  if (records.ok() && records->empty()) return Deliver();
+  BeforeReturn(records);
+  std::map<TopicPartition, int64_t> first_offsets;
+  for (size_t i = 0; records.ok() && i < records->size(); ++i) {
+    const ReadRecord& record = (*records)[i];
+    const ReadRecord& previous = (*records)[std::max<size_t>(i, 1) - 1];
+    if (i == 0 || record.partition != previous.partition ||
+        record.topic.data() != previous.topic.data())
+      first_offsets.try_emplace({std::string(record.topic), record.partition}, record.offset);
+  }
+  const Reader::RecordsCallback callback = callback_;  // it may replace itself
+  if (closed_ || core_->RunCallback("a records callback", [&] { callback(std::move(records)); }))
+    return Deliver();
+  for (const auto& [partition, offset] : first_offsets)
+    (void)Seek(partition, StartPosition::Offset(offset));  // it may not be assigned any more
+  delivering_ = true;
+  After(kPauseAfterException, [](ReaderCore& self) { self.RunRecordsCallback(); });
 }
 
 }  // namespace varve::client

@@ -20,11 +20,14 @@
 
 namespace varve::client {
 
+// A records callback that has thrown gets its records again after this pause.
+inline constexpr Nanos kPauseAfterException = kSecond;
+
 // Pollers meet the executor in the inbox. Methods in the first part are thread-safe, all others run
 // on the executor. Each subscription is at any time on a link, waiting, or ended.
 class ReaderCore : public SubscribeLinkOwner, public std::enable_shared_from_this<ReaderCore> {
  public:
-  ReaderCore(std::shared_ptr<ClientCore> core, ReaderOptions options);
+  ReaderCore(std::shared_ptr<ClientCore> core, ReaderOptions options, ReaderHooks hooks);
   // Call once, when owned by a shared_ptr.
   void Start();
 
@@ -40,6 +43,11 @@ class ReaderCore : public SubscribeLinkOwner, public std::enable_shared_from_thi
   void Remove(const TopicPartition& partition);
   Status Seek(const TopicPartition& partition, StartPosition to);
   Status Pause(const std::vector<TopicPartition>& partitions, bool paused);
+  Result<Records> Poll(std::chrono::milliseconds timeout);
+  Status SetMaxPollRecords(size_t records);
+  // Call without locks, just before the application gets the records. Runs the hook.
+  void BeforeReturn(const Result<Records>& records);
+  CallbackGate& callbacks() { return *callbacks_; }
   void SetCallback(Reader::RecordsCallback callback);
   // Before Start. `call` runs on the executor whenever the inbox has something new.
   void OnReady(std::function<void()> call) { ready_ = std::move(call); }
@@ -95,9 +103,12 @@ class ReaderCore : public SubscribeLinkOwner, public std::enable_shared_from_thi
   void AskAbout(const std::shared_ptr<SubscribeLink>& link);
   void OnLeaders(SubscribeLink& link, const TopicInfo& topic);
   void Deliver();
+  void RunRecordsCallback();
 
   const std::shared_ptr<ClientCore> core_;
   const ReaderOptions options_;
+  const ReaderHooks hooks_;
+  const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();
   std::mutex change_mutex_;  // so that the executor hears of changes in the order of the inbox
   std::shared_ptr<FollowedTopic> followed_;  // under change_mutex_; null without AssignTopic
   std::unique_ptr<ReaderInbox> inbox_;

@@ -6,6 +6,7 @@
 
 #include "client/consumer/record_decoder.h"
 #include "client/core/status_mapping.h"
+#include "client/core/waiting.h"
 
 namespace varve::client {
 
@@ -133,7 +134,7 @@ bool ReaderInbox::AtStop() const {
 
 bool ReaderInbox::Push(InboxItem item) {
   std::lock_guard lock(mutex_);
-  const bool news_only = item.batches == nullptr && item.error.ok();
+  const bool news_only = item.news_only();
   const auto at = places_.find(item.epoch);
   const bool paused = at != places_.end() && at->second.paused;
   if (at == places_.end() || at->second.failed || (paused && !news_only)) {
@@ -144,7 +145,7 @@ bool ReaderInbox::Push(InboxItem item) {
   }
   // News replaces older news, so that a program that does not poll costs nothing.
   if (news_only && !items_.empty() && items_.back().epoch == item.epoch &&
-      items_.back().batches == nullptr && items_.back().error.ok()) {
+      items_.back().news_only()) {
     items_.back() = std::move(item);
   } else {
     items_.push_back(std::move(item));
@@ -173,6 +174,11 @@ void ReaderInbox::Close() {
   changed_.notify_all();
 }
 
+void ReaderInbox::SetMaxRecords(size_t records) {
+  std::lock_guard lock(mutex_);
+  max_records_ = records;
+}
+
 bool ReaderInbox::HasItems() const {
   std::lock_guard lock(mutex_);
   return !items_.empty() || !deferred_.ok();
@@ -193,6 +199,35 @@ Status ReaderInbox::WithPartition(const Status& status, const TopicPartition& pa
       status, {{"topic", partition.topic}, {"partition", std::to_string(partition.partition)}});
 }
 
+void ReaderInbox::PutBack(const InboxItem& item, size_t limit, size_t kept_from,
+                          int64_t next_offset, Records* out) {
+  std::vector<ReadRecord>& records = RecordsAccess::records(*out);
+  const auto& keep = RecordsAccess::keep(*out);
+  Records rest;
+  RecordsAccess::records(rest).assign(records.begin() + static_cast<ptrdiff_t>(limit),
+                                      records.end());
+  RecordsAccess::keep(rest).assign(keep.begin() + static_cast<ptrdiff_t>(kept_from), keep.end());
+  records.resize(limit);
+  items_.push_front({.epoch = item.epoch,
+                     .next_offset = next_offset,
+                     .leader_epoch = item.leader_epoch,
+                     .rest = std::make_shared<const Records>(std::move(rest))});
+}
+
+void ReaderInbox::TakeRest(InboxItem item, Place& place, int64_t until, Records* out) {
+  const Records& rest = *item.rest;
+  RecordsAccess::keep(*out).push_back(item.rest);
+  for (; item.rest_taken < rest.size() && rest[item.rest_taken].offset < until; ++item.rest_taken) {
+    if (out->size() >= max_records_) {
+      place.next_offset = rest[item.rest_taken].offset;
+      return items_.push_front(std::move(item));
+    }
+    RecordsAccess::records(*out).push_back(rest[item.rest_taken]);
+    ++records_;
+  }
+  place.next_offset = std::min(item.next_offset, until);
+}
+
 Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
   const InboxItem item = std::move(items_.front());
   items_.pop_front();
@@ -203,6 +238,10 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
   if (!item.error.ok()) return WithPartition(item.error, *place.partition);
   moved_.insert(item.epoch);
   const int64_t until = place.stop_at >= 0 ? place.stop_at : std::numeric_limits<int64_t>::max();
+  if (item.rest != nullptr) {
+    TakeRest(item, place, until, out);
+    return {};
+  }
   if (item.batches == nullptr) {
     if (item.next_offset < place.next_offset || place.next_offset >= until) return {};
     place.next_offset = std::min(item.next_offset, until);
@@ -214,6 +253,7 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
   lock.unlock();  // decoding takes long, and only pollers change positions
   const auto size = static_cast<int64_t>(item.batches->size());
   const size_t before = out->size();
+  const size_t kept_before = RecordsAccess::keep(*out).size();
   const Status status = DecodeBatches(item.batches, partition, from, until, out);
   return_credit_(item.address, size, item.records);
   if (!status.ok()) on_bad_data_(item.epoch);
@@ -224,26 +264,34 @@ Status ReaderInbox::TakeOne(Lock& lock, Records* out, size_t* bytes) {
     return {};
   }
   *bytes += static_cast<size_t>(size);
-  records_ += out->size() - before;
   bytes_ += static_cast<uint64_t>(size);
-  again->second.leader_epoch = item.leader_epoch;
+  Place& reached = again->second;
+  reached.leader_epoch = item.leader_epoch;
   if (status.ok()) {
-    again->second.next_offset = std::min(item.next_offset, until);
-    return {};
+    reached.next_offset = std::min(item.next_offset, until);
+  } else {
+    if (out->size() > before) reached.next_offset = (*out)[out->size() - 1].offset + 1;
+    reached.failed = true;
+    Drop(lock, item.epoch);
+    items_.push_front({.epoch = item.epoch, .error = status});  // after the records before it
   }
-  if (out->size() > before) again->second.next_offset = (*out)[out->size() - 1].offset + 1;
-  again->second.failed = true;
-  Drop(lock, item.epoch);
-  return WithPartition(status, *partition);
+  // The limit may have been lowered meanwhile, below the records of earlier items.
+  if (const size_t limit = std::max(max_records_, before); out->size() > limit) {
+    const int64_t end = std::exchange(reached.next_offset, (*out)[limit].offset);
+    PutBack(item, limit, kept_before, end, out);
+  }
+  records_ += out->size() - before;
+  return {};
 }
 
 std::optional<Result<Records>> ReaderInbox::TakeReady(Lock& lock) {
   Records out;
   while (true) {
-    if (closed_) return Error(Reason::SHUTTING_DOWN, "the reader is closed");
+    if (closed_) return Closed("reader");
     if (!deferred_.ok()) return std::exchange(deferred_, Status());
     size_t bytes = 0;
-    while (!items_.empty() && bytes < poll_bytes_ && deferred_.ok() && !closed_) {
+    while (!items_.empty() && bytes < poll_bytes_ && out.size() < max_records_ && deferred_.ok() &&
+           !closed_) {
       deferred_epoch_ = items_.front().epoch;
       deferred_ = TakeOne(lock, &out, &bytes);
     }
@@ -253,17 +301,18 @@ std::optional<Result<Records>> ReaderInbox::TakeReady(Lock& lock) {
 }
 
 Result<Records> ReaderInbox::Poll(std::chrono::milliseconds timeout) {
-  const auto deadline = std::chrono::steady_clock::now() + timeout;
-  std::unique_lock turn(poll_mutex_);
-  Lock lock(mutex_);
+  const MonoTime deadline = DeadlineAfter(timeout);
   while (true) {
+    std::unique_lock turn(poll_mutex_);
+    Lock lock(mutex_);
     if (auto ready = TakeReady(lock)) return *std::move(ready);
     if (AtStopLocked()) return Records();
+    turn.unlock();
     const auto more = [&] { return closed_ || !items_.empty() || AtStopLocked(); };
-    if (!changed_.wait_until(lock, deadline, more)) {
-      if (!trouble_.ok()) return trouble_;
-      return Records();
-    }
+    if (WaitFor(changed_, lock, deadline, more)) continue;
+    if (StopRequested()) return Interrupted(RequestOutcome::kNotApplied);
+    if (!trouble_.ok()) return trouble_;
+    return Records();
   }
 }
 

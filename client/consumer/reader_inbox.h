@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <limits>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -42,6 +43,12 @@ struct InboxItem {
   Status error;               // the partition ends here
   std::string address;        // whose credit the item took
   uint32_t leader_epoch = 0;  // belongs to next_offset
+  // Instead of batches: records that were decoded for a Poll and exceeded its limit. They have
+  // returned their credit.
+  std::shared_ptr<const Records> rest = {};
+  size_t rest_taken = 0;
+
+  [[nodiscard]] bool news_only() const { return !batches && !rest && error.ok(); }
 };
 
 // Thread-safe. The executor pushes, pollers take.
@@ -74,6 +81,7 @@ class ReaderInbox {
   void SetTrouble(Status trouble);
   void Close();
 
+  void SetMaxRecords(size_t records);
   Result<Records> Poll(std::chrono::milliseconds timeout);
   // What is there now, be it nothing. Says nothing of trouble.
   // `reached`, unless null, gets the partitions that moved on and where they are now: some have no
@@ -119,12 +127,17 @@ class ReaderInbox {
   std::optional<Result<Records>> TakeReady(Lock& lock);
   // Takes and decodes one item into *out.
   Status TakeOne(Lock& lock, Records* out, size_t* bytes);
+  // Puts the records of *out beyond the limit back. They are the end of `item`, and point into what
+  // *out keeps from index `kept_from` on.
+  void PutBack(const InboxItem& item, size_t limit, size_t kept_from, int64_t next_offset,
+               Records* out);
+  void TakeRest(InboxItem item, Place& place, int64_t until, Records* out);
   Status WithPartition(const Status& status, const TopicPartition& partition) const;
 
   const size_t poll_bytes_;
   const ReturnCredit return_credit_;
   std::function<void(ReadEpoch)> on_bad_data_;
-  std::mutex poll_mutex_;  // pollers take turns; taken before mutex_
+  std::mutex poll_mutex_;  // pollers take turns at decoding; taken before mutex_
 
   mutable std::mutex mutex_;
   std::condition_variable changed_;
@@ -132,6 +145,7 @@ class ReaderInbox {
   std::deque<InboxItem> items_;
   std::set<ReadEpoch> moved_;  // since Take began
   ReadEpoch next_epoch_ = 1;
+  size_t max_records_ = std::numeric_limits<size_t>::max();
   Status trouble_;
   // An error that waits until the records before it have been returned, and whose it is.
   Status deferred_;

@@ -14,7 +14,7 @@ namespace varve::client {
 
 // By when a call that begins now is answered.
 inline MonoTime CallDeadline(const ClientCore& core) {
-  return core.Now() + core.options().request_timeout.count() * kMillisecond;
+  return core.Now() + ToNanos(core.options().request_timeout);
 }
 
 // Who waits for an answer: a Status, or a Result.
@@ -55,7 +55,10 @@ template <class R>
 std::function<void(R)> TellOnce(ClientCore& core, MonoTime until, std::function<R()> late,
                                 std::function<void(R)> done) {
   Executor& executor = core.executor();
-  const auto asker = std::make_shared<Asker<R>>(Asker<R>{std::move(done), {}});
+  auto guarded = [&core, done = std::move(done)](R answer) {
+    if (done) core.RunCallback("a completion callback", [&] { done(std::move(answer)); });
+  };
+  const auto asker = std::make_shared<Asker<R>>(Asker<R>{std::move(guarded), {}});
   asker->timer = executor.RunAt(until, LastWord<R>(asker, std::move(late)));
   return [&executor, asker](R answer) {
     // Before the timer goes, whose last word it would be; and `done` may drop the client.

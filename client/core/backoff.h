@@ -20,7 +20,8 @@ struct BackoffLimits {
 // beside those before it that who waits for a new leader does not sleep long past its election.
 inline Nanos BackoffAfter(uint32_t failures, const BackoffLimits& limits, Random& random) {
   const uint32_t doublings = std::min(failures > 0 ? (failures - 1) / 4 : 0, 20u);
-  const Nanos full = std::min(limits.most, limits.first << doublings);
+  const Nanos full =
+      limits.first > limits.most >> doublings ? limits.most : limits.first << doublings;
   return full - static_cast<Nanos>(random.Below(static_cast<uint64_t>(full / 2 + 1)));
 }
 

@@ -27,10 +27,10 @@ class Answer {
     if (!value_) value_.emplace(std::move(value));
     ready_.notify_all();
   }
-  // The value, or nullopt when the time is over.
+  // The value, or nullopt when the time is over or a StopScope interrupts.
   std::optional<T> Wait(Nanos timeout) {
     std::unique_lock lock(mutex_);
-    ready_.wait_for(lock, std::chrono::nanoseconds(timeout), [&] { return value_.has_value(); });
+    WaitFor(ready_, lock, RealClock().Now() + timeout, [&] { return value_.has_value(); });
     return std::move(value_);
   }
 
@@ -48,12 +48,14 @@ R Await(ClientCore& core, std::chrono::milliseconds timeout, const Start& start)
     return Error(Reason::INVALID_REQUEST,
                  "this call blocks, so it cannot be made from a callback; use its Async form");
   }
+  if (Status status = core.CheckCaller(); !status.ok()) return status;
   const auto answer = std::make_shared<Answer<R>>();
   start([answer](R result) { answer->Set(std::move(result)); });
   // Later only while a callback blocks the client's thread.
-  auto result = answer->Wait(timeout.count() * kMillisecond + 2 * kSecond);
+  auto result = answer->Wait(ToNanos(timeout) + 2 * kSecond);
   if (result) return *std::move(result);
-  return Error(Reason::DEADLINE_EXCEEDED, "no answer within ", timeout.count(), " ms");
+  return OrInterrupted(
+      Error(Reason::DEADLINE_EXCEEDED, "no answer within ", timeout.count(), " ms"));
 }
 
 // What a callback gets, and the last of some types.

@@ -3,19 +3,19 @@
 #include <google/protobuf/message_lite.h>
 
 #include <algorithm>
-#include <thread>
+#include <cstdio>
 #include <utility>
 
+#include "client/core/blocking.h"
 #include "client/core/credentials.h"
 #include "client/core/metadata.h"
 #include "client/core/renewing_connector.h"
 #include "client/core/secure_connector.h"
 #include "client/core/status_mapping.h"
 #include "client_wire/cluster.pb.h"
-#include "common/base/limits.h"
+#include "varve/stop_scope.h"
 
-namespace varve {
-namespace client {
+namespace varve::client {
 namespace {
 
 using google::protobuf::MessageLite;
@@ -27,8 +27,29 @@ constexpr uint32_t kMostRedirects = 5;
 // the first round, which may meet one that is frozen; later ones may be about slow brokers.
 constexpr Nanos kFirstAttemptTimeout = kSecond;
 constexpr Nanos kAttemptTimeout = 5 * kSecond;
+// The list of brokers is refreshed this often while the client makes requests.
+constexpr Nanos kLearnInterval = 30 * kSecond;
+constexpr Nanos kVerifiedFor = 5 * kSecond;
+constexpr char kGetCluster[] = "/varve.v1.ClusterService/GetCluster";
 
-Nanos ToNanos(std::chrono::milliseconds span) { return span.count() * kMillisecond; }
+bool IsSilence(const Status& status) {
+  return status.reason() == "UNAVAILABLE" || status.reason() == "DEADLINE_EXCEEDED" ||
+         status.reason() == "TLS_FAILED";
+}
+
+// Whether a write had no effect, and may succeed at another broker or after an election.
+bool MayResendWrite(const Status& status) {
+  if (IsSilence(status)) {
+    return status.outcome() == RequestOutcome::kNotApplied ||
+           status.message().starts_with("cannot connect to broker");
+  }
+  return status.reason() == "LEADER_UNKNOWN" || status.reason() == "NOT_LEADER" ||
+         status.reason() == "STARTING" || status.reason() == "BROKER_LEFT";
+}
+
+bool IsSecurityMethod(std::string_view method) {
+  return method.starts_with("/varve.v1.SecurityService/");
+}
 
 }  // namespace
 
@@ -39,11 +60,12 @@ struct ClientCore::CallState {
   std::shared_ptr<MessageLite> reply;
   MonoTime deadline;
   Done done;
-  size_t first_broker = 0;
-  size_t asked = 0;  // in this round
+  std::vector<std::string> brokers;  // in the order in which they are asked
+  size_t asked = 0;                  // in this round
   uint32_t rounds = 0;
   uint32_t redirects = 0;
   Status tls_failure = {};  // of a broker in this round
+  Status refusal = {};      // the latest error that a broker has answered with
 };
 
 ClientCore::ClientCore(ClientOptions options, std::shared_ptr<Credentials> credentials)
@@ -56,7 +78,7 @@ ClientCore::ClientCore(ClientOptions options, std::shared_ptr<Credentials> crede
           credentials_)),
       random_(SystemRandom()),
       metadata_(std::make_unique<Metadata>(*this)),
-      brokers_(options_.bootstrap.size()),
+      brokers_(options_.bootstrap),
       executor_(ThreadExecutor("varve-client")),
       mailbox_(std::make_shared<Mailbox>(executor_.get())) {}
 
@@ -82,7 +104,31 @@ void ClientCore::RunAfter(Nanos delay, Task task) {
 void ClientCore::Log(LogLevel level, std::string_view text) {
   if (!options_.log) return;
   std::lock_guard lock(log_mutex_);
-  options_.log(level, text);
+  try {
+    options_.log(level, text);
+  } catch (...) {
+    std::fprintf(stderr, "varve: %s\n", CaughtException("the log sink").ToString().c_str());
+  }
+}
+
+// A program without a log sink must still learn of its own exceptions.
+void ClientCore::LogException(std::string_view what) {
+  const std::string text(CaughtException(what).message());
+  if (options_.log) return Log(LogLevel::kError, text);
+  std::fprintf(stderr, "varve: %s\n", text.c_str());
+}
+
+Status ClientCore::CheckCaller() const {
+  if (inherited()) return InheritedThroughFork();
+  return StopRequested() ? Interrupted(RequestOutcome::kNotApplied) : Status();
+}
+
+void ClientCore::AwaitRunningTask() {
+  if (executor_->InExecutor()) return;
+  const StopScope uninterrupted({});
+  const auto passed = std::make_shared<Answer<bool>>();
+  executor_->Post([passed] { passed->Set(true); });
+  passed->Wait(200 * kMillisecond);
 }
 
 void ClientCore::CallAt(const std::string& address, const std::string& method,
@@ -111,142 +157,140 @@ void ClientCore::Call(CallKind kind, const std::string& method,
          });
     return;
   }
-  auto call =
-      std::make_shared<CallState>(CallState{kind, method, std::move(request), std::move(reply),
-                                            deadline, std::move(done), brokers_.first()});
-  Attempt(std::move(call));
+  std::vector<std::string> brokers = brokers_.InOrder();
+  // The request may hold a new password, and the caller has checked only the bootstrap addresses.
+  if (IsSecurityMethod(method)) {
+    std::erase_if(brokers, [this](const std::string& address) {
+      return std::ranges::find(options_.bootstrap, address) == options_.bootstrap.end() &&
+             !credentials_->CheckPasswordRoute(address).ok();
+    });
+  }
+  const auto timed = [this, began = Now(), done = std::move(done)](const Status& status,
+                                                                   const std::string& address) {
+    if (status.ok()) latencies_.Record(LatencyOf::kRequest, Now() - began);
+    done(status, address);
+  };
+  auto call = std::make_shared<CallState>(CallState{
+      kind, method, std::move(request), std::move(reply), deadline, timed, std::move(brokers)});
+  if (executor_->InExecutor()) return Attempt(std::move(call));
+  executor_->Post([this, call] { Attempt(call); });
 }
 
-void ClientCore::AskSomebodyElse(const std::string& than) {
-  const std::vector<std::string>& brokers = options_.bootstrap;
-  const auto named = std::find(brokers.begin(), brokers.end(), than);
-  if (named != brokers.end()) brokers_.OnSilence(static_cast<size_t>(named - brokers.begin()));
-  brokers_.TurnToNext();
-}
-
-void ClientCore::Attempt(std::shared_ptr<CallState> call) {
-  const size_t broker = (call->first_broker + call->asked) % options_.bootstrap.size();
-  const Nanos left = std::max<Nanos>(call->deadline - Now(), kMillisecond);
-  const bool alone = call->kind == CallKind::kWrite || options_.bootstrap.size() == 1;
-  const Nanos patience = call->rounds == 0 ? kFirstAttemptTimeout : kAttemptTimeout;
-  CallAt(options_.bootstrap[broker], call->method, *call->request, call->reply,
-         alone ? left : std::min(left, patience),
-         [this, call, broker](const Status& status, const std::string&) {
-           AfterAttempt(call, status, broker);
+void ClientCore::CallKnown(const std::string& address, const std::string& method,
+                           std::shared_ptr<const MessageLite> request,
+                           std::shared_ptr<MessageLite> reply, Nanos timeout, Done done) {
+  const auto answered = [this, method, reply, done](const Status& status, const std::string& from) {
+    if (IsSilence(status)) {
+      verified_until_.erase(from);
+    } else if (status.ok() && method == kGetCluster) {
+      // The reply of a raw call has another type.
+      wire::GetClusterReply cluster;
+      if (cluster.ParseFromString(reply->SerializeAsString())) Learn(cluster);
+    } else if (status.ok() || status.reason() == "NOT_LEADER") {
+      LearnFrom(from);
+    }
+    done(status, from);
+  };
+  if (!brokers_.IsLearnt(address) || Now() < verified_until_[address])
+    return CallAt(address, method, *request, reply, timeout, answered);
+  const auto cluster = std::make_shared<wire::GetClusterReply>();
+  const Nanos patience = std::clamp(timeout / 4, kFirstAttemptTimeout, kAttemptTimeout);
+  CallAt(address, kGetCluster, wire::GetClusterRequest(), cluster, std::min(timeout, patience),
+         [=, this, deadline = Now() + timeout](Status status, const std::string&) {
+           if (status.ok() && !Learn(*cluster))
+             status = Error(Reason::UNAVAILABLE, "the broker at ", address,
+                            " now belongs to another cluster");
+           if (!status.ok()) return done(WithOutcome(status, RequestOutcome::kNotApplied), address);
+           verified_until_[address] = Now() + kVerifiedFor;
+           CallAt(address, method, *request, reply, std::max<Nanos>(deadline - Now(), kMillisecond),
+                  answered);
          });
 }
 
+void ClientCore::LearnFrom(const std::string& address) {
+  if (Now() < learn_again_) return;
+  learn_again_ = Now() + kFirstAttemptTimeout;  // until this request has succeeded
+  const auto cluster = std::make_shared<wire::GetClusterReply>();
+  CallAt(address, kGetCluster, wire::GetClusterRequest(), cluster, kAttemptTimeout,
+         [this, cluster](const Status& status, const std::string&) {
+           if (status.ok()) Learn(*cluster);
+         });
+}
+
+bool ClientCore::Learn(const wire::GetClusterReply& cluster) {
+  // A broker that is still bootstrapping has no cluster id.
+  if (cluster.cluster_id().find_first_not_of('\0') == std::string::npos) return false;
+  if (cluster_id_.empty()) cluster_id_ = cluster.cluster_id();
+  if (cluster_id_ != cluster.cluster_id()) return false;
+  std::vector<std::string> addresses;
+  for (const wire::Broker& broker : cluster.brokers()) {
+    if (!broker.address().empty() && credentials_->CheckDestination(broker.address()).ok())
+      addresses.push_back(broker.address());
+  }
+  brokers_.Learn(addresses);
+  std::erase_if(verified_until_, [now = Now()](const auto& one) { return one.second < now; });
+  const bool complete = static_cast<int>(addresses.size()) == cluster.brokers_size();
+  learn_again_ = Now() + (complete ? kLearnInterval : kFirstAttemptTimeout);
+  return true;
+}
+
+void ClientCore::AskSomebodyElse(const std::string& than) {
+  brokers_.OnSilence(than);
+  brokers_.TurnToNext();
+}
+
+Nanos ClientCore::AttemptTimeout(const CallState& call) const {
+  const Nanos left = std::max<Nanos>(call.deadline - Now(), kMillisecond);
+  if (call.kind == CallKind::kWrite || brokers_.alone() || call.brokers.size() == 1) return left;
+  if (call.rounds == 0) return std::min(left, kFirstAttemptTimeout);
+  // If no broker has answered in a whole round, the request may be a slow one.
+  return std::min(left, call.refusal.ok() ? std::max(kAttemptTimeout, left / 2) : kAttemptTimeout);
+}
+
+void ClientCore::Attempt(std::shared_ptr<CallState> call) {
+  CallKnown(call->brokers[call->asked], call->method, call->request, call->reply,
+            AttemptTimeout(*call), [this, call](const Status& status, const std::string& address) {
+              AfterAttempt(call, status, address);
+            });
+}
+
 void ClientCore::AfterAttempt(std::shared_ptr<CallState> call, const Status& status,
-                              size_t broker) {
-  const std::string& address = options_.bootstrap[broker];
+                              const std::string& address) {
   if (status.reason() == "TLS_FAILED") call->tls_failure = status;
-  const bool silent = status.reason() == "UNAVAILABLE" || status.reason() == "DEADLINE_EXCEEDED" ||
-                      status.reason() == "TLS_FAILED";
+  const bool silent = IsSilence(status);
   somebody_answered_ = !silent;
-  silent ? brokers_.OnSilence(broker) : brokers_.OnAnswer(broker);
+  silent ? brokers_.OnSilence(address) : brokers_.OnAnswer(address);
+  if (!silent) call->refusal = status;
   // Decisions are the controller's, and whoever is asked says where that is.
   // Any broker forwards a security change, and a new password must go to no unchecked address.
-  const bool forwarded = call->method.starts_with("/varve.v1.SecurityService/");
-  const std::string leader(forwarded ? "" : status.Detail("leader_address"));
+  const std::string leader(IsSecurityMethod(call->method) ? "" : status.Detail("leader_address"));
   if (status.reason() == "NOT_LEADER" && !leader.empty() && call->redirects++ < kMostRedirects &&
       Now() < call->deadline) {
     return CallAt(leader, call->method, *call->request, call->reply,
                   std::max<Nanos>(call->deadline - Now(), kMillisecond),
-                  [this, call, broker](const Status& redirected, const std::string&) {
-                    AfterAttempt(call, redirected, broker);
+                  [this, call, address](const Status& redirected, const std::string&) {
+                    AfterAttempt(call, redirected, address);
                   });
   }
   // One broker's bad certificate does not stop a read. If no other broker answers, it is the cause.
   if (silent && call->kind == CallKind::kRead && !call->tls_failure.ok()) {
-    if (++call->asked < options_.bootstrap.size() && Now() < call->deadline)
+    if (++call->asked < call->brokers.size() && Now() < call->deadline)
       return Attempt(std::move(call));
     return call->done(call->tls_failure, address);
   }
-  // While a controller is being elected nothing was done, so that a write may be asked again too.
-  const bool no_controller = status.reason() == "LEADER_UNKNOWN" ||
-                             status.reason() == "NOT_LEADER" || status.reason() == "STARTING" ||
-                             status.reason() == "BROKER_LEFT";
   const bool again =
-      !status.ok() && status.retryable() && (call->kind == CallKind::kRead || no_controller);
+      status.retryable() && (call->kind == CallKind::kRead || MayResendWrite(status));
   if (!again || Now() >= call->deadline) return call->done(status, address);
-  if (++call->asked < options_.bootstrap.size()) return Attempt(std::move(call));
+  if (++call->asked < call->brokers.size()) return Attempt(std::move(call));
   call->asked = 0;
   call->tls_failure = {};
   const Nanos pause = BackoffFor(++call->rounds);
   if (call->rounds >= kReadRounds || Now() + pause >= call->deadline) {
-    return call->done(status, address);
+    // An answer says more than the silence of a learnt address, which may be out of reach.
+    const bool prefer_refusal = !call->refusal.ok() && brokers_.IsLearnt(address);
+    return call->done(prefer_refusal ? call->refusal : status, address);
   }
   RunAfter(pause, [this, call]() mutable { Attempt(std::move(call)); });
 }
 
-}  // namespace client
-
-inline namespace v0 {
-
-Status ClientOptions::Validate() const {
-  using client::Error;
-  if (bootstrap.empty())
-    return Error(Reason::INVALID_CONFIG, "bootstrap: at least one address is required");
-  for (const std::string& address : bootstrap) {
-    if (address.find(':') == std::string::npos) {
-      return Error(Reason::INVALID_CONFIG, "bootstrap: \"", address, "\" is not host:port");
-    }
-  }
-  if (client_id.empty() || client_id.size() > limits::kMaxClientIdBytes) {
-    return Error(Reason::INVALID_CONFIG, "client_id: must have 1 to ", limits::kMaxClientIdBytes,
-                 " bytes");
-  }
-  for (const char c : client_id) {
-    if (c < 0x20 || c > 0x7e) {
-      return Error(Reason::INVALID_CONFIG, "client_id: must be printable ASCII");
-    }
-  }
-  if (request_timeout.count() <= 0) {
-    return Error(Reason::INVALID_CONFIG, "request_timeout: must be positive");
-  }
-  if (retry_backoff.count() <= 0 || retry_backoff_max < retry_backoff) {
-    return Error(Reason::INVALID_CONFIG,
-                 "retry_backoff: must be positive and at most retry_backoff_max");
-  }
-  return {};
-}
-
-Result<Client> Client::Create(ClientOptions options) { return Create(std::move(options), {}); }
-
-Result<Client> Client::Create(ClientOptions options, const SecurityOptions& security) {
-  return Create(std::move(options), security, {});
-}
-
-Result<Client> Client::Create(ClientOptions options, const SecurityOptions& security,
-                              const TokenOptions& tokens) {
-  if (Status status = options.Validate(); !status.ok()) return status;
-  const Result<std::shared_ptr<client::Credentials>> credentials =
-      client::Credentials::Create(security);
-  if (!credentials.ok()) return credentials.status();
-  if (Status status = (*credentials)->UseTokens(tokens); !status.ok()) return status;
-  for (const std::string& address : options.bootstrap) {
-    if (Status status = (*credentials)->CheckDestination(address); !status.ok()) return status;
-  }
-  // The last reference may go in a callback, and a thread cannot wait for itself: another one takes
-  // the core down then, when what runs on it has returned.
-  const auto take_down = [](client::ClientCore* core) {
-    if (!core->executor().InExecutor()) return delete core;
-    std::thread([core] { delete core; }).detach();
-  };
-  return Client(std::shared_ptr<client::ClientCore>(
-      new client::ClientCore(std::move(options), *credentials), take_down));
-}
-
-Client::Client(std::shared_ptr<client::ClientCore> core) : core_(std::move(core)) {}
-Client::Client(const Client&) = default;
-Client& Client::operator=(const Client&) = default;
-Client::Client(Client&&) noexcept = default;
-Client& Client::operator=(Client&&) noexcept = default;
-Client::~Client() = default;
-
-Status Client::SetPassword(std::string_view password) {
-  return core_->credentials().SetPassword(password);
-}
-
-}  // namespace v0
-}  // namespace varve
+}  // namespace varve::client

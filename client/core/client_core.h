@@ -4,14 +4,20 @@
 
 #include <atomic>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "client/core/backoff.h"
 #include "client/core/broker_choice.h"
+#include "client/core/callbacks.h"
+#include "client/core/fork_guard.h"
+#include "client/core/latency_table.h"
 #include "client/core/rpc.h"
+#include "client/core/waiting.h"
 #include "common/env/clock.h"
 #include "common/env/executor.h"
 #include "common/env/random.h"
@@ -21,6 +27,9 @@
 namespace varve::client {
 
 class Metadata;
+namespace wire {
+class GetClusterReply;
+}
 
 // The way from threads of the transport to the executor, for as long as that exists. Thread-safe.
 class Mailbox {
@@ -67,13 +76,33 @@ class ClientCore {
   Nanos SeekPauseFor(uint32_t failures);
   void RunAfter(Nanos delay, Task task);
   void Log(LogLevel level, std::string_view text);
+  LatencyTable& latencies() { return latencies_; }
+  [[nodiscard]] const BrokerChoice& brokers() const { return brokers_; }
+  // Whether this is a copy in a forked child, where nothing runs the executor.
+  [[nodiscard]] bool inherited() const { return ForkGeneration() != fork_generation_; }
+  // Fails if a blocking call must not begin: after a fork, or in a StopScope that has stopped.
+  [[nodiscard]] Status CheckCaller() const;
+
+  // Runs a function of the user. If it throws, logs the exception and returns false.
+  template <class Function>
+  bool RunCallback(std::string_view what, Function&& function) {
+    try {
+      std::forward<Function>(function)();
+      return true;
+    } catch (...) {
+      LogException(what);
+      return false;
+    }
+  }
+  // Waits briefly until the task that the executor is running has ended.
+  void AwaitRunningTask();
 
   // Runs on the executor, with the address that answered.
   using Done = std::function<void(const Status&, const std::string& address)>;
-  // Asks the brokers of the bootstrap list in turn, beginning with the one that answered last.
+  // Asks the bootstrap and learnt brokers in turn, beginning with the one that answered last.
   // kRead: goes on while nobody answers or the error is retryable, until `deadline`, five rounds at
   // most. kWrite: sends once, to a broker that has just answered or answers a question first, and
-  // again only where it was refused for want of the controller. Both follow hints to the leader.
+  // again only where it has had no effect. Both follow hints to the leader.
   // `reply` is filled when the status is OK.
   void Call(CallKind kind, const std::string& method,
             std::shared_ptr<const google::protobuf::MessageLite> request,
@@ -86,11 +115,24 @@ class ClientCore {
   void CallAt(const std::string& address, const std::string& method,
               const google::protobuf::MessageLite& request,
               std::shared_ptr<google::protobuf::MessageLite> reply, Nanos timeout, Done done);
+  // The same for an address of brokers(). A learnt address may have passed to another cluster, so
+  // its cluster id is checked first unless it has just answered. On the executor.
+  void CallKnown(const std::string& address, const std::string& method,
+                 std::shared_ptr<const google::protobuf::MessageLite> request,
+                 std::shared_ptr<google::protobuf::MessageLite> reply, Nanos timeout, Done done);
+  // Asks a broker that has just answered for the others, unless they were learnt recently. On the
+  // executor.
+  void LearnFrom(const std::string& address);
 
  private:
   struct CallState;
   void Attempt(std::shared_ptr<CallState> call);
-  void AfterAttempt(std::shared_ptr<CallState> call, const Status& status, size_t broker);
+  void AfterAttempt(std::shared_ptr<CallState> call, const Status& status,
+                    const std::string& address);
+  [[nodiscard]] Nanos AttemptTimeout(const CallState& call) const;
+  // False if the reply comes from another cluster than the first one did.
+  bool Learn(const wire::GetClusterReply& cluster);
+  void LogException(std::string_view what);
 
   const ClientOptions options_;
   const std::shared_ptr<Credentials> credentials_;
@@ -99,10 +141,30 @@ class ClientCore {
   std::unique_ptr<Metadata> metadata_;
   std::mutex log_mutex_;
   BrokerChoice brokers_;
+  LatencyTable latencies_;
+  const uint32_t fork_generation_ = ForkGeneration();
+  // Executor only.
+  std::string cluster_id_;
+  MonoTime learn_again_;
+  std::map<std::string, MonoTime> verified_until_;  // of learnt addresses
   std::atomic<bool> somebody_answered_{false};
   std::unique_ptr<Executor> executor_;
   std::shared_ptr<Mailbox> mailbox_;
 };
+
+// Drops a handle's reference to its implementation. A task may hold that for a moment longer, and
+// the ClientCore must not outlive the user's last handle through it: its callbacks would run late.
+template <class Implementation>
+void ReleaseHandle(std::shared_ptr<Implementation>& implementation,
+                   std::shared_ptr<ClientCore> core) {
+  if (core->inherited()) {
+    // Its destructor would wait for threads that the fork has not copied.
+    static_cast<void>(new std::shared_ptr<Implementation>(std::move(implementation)));
+    return;
+  }
+  implementation.reset();
+  core->AwaitRunningTask();
+}
 
 }  // namespace varve::client
 

@@ -40,16 +40,27 @@ void CoordinatorLink::Call(std::string method,
       Request{std::move(method), std::move(request), std::move(reply), patience, std::move(done)}));
 }
 
+std::string CoordinatorLink::NextBroker() {
+  const std::vector<std::string> brokers = core_->brokers().InOrder();
+  for (const std::string& address : brokers)
+    if (!tried_.contains(address)) return address;
+  tried_.clear();
+  return brokers.front();
+}
+
 void CoordinatorLink::Attempt(std::shared_ptr<Request> request) {
   if (closed_) return;
-  const std::vector<std::string>& brokers = core_->options().bootstrap;
-  const std::string address =
-      coordinator_.empty() ? brokers[next_broker_ % brokers.size()] : coordinator_;
-  core_->CallAt(address, request->method, *request->message, request->reply, request->patience,
-                [weak = weak_from_this(), request](const Status& status, const std::string& asked) {
-                  const std::shared_ptr<CoordinatorLink> self = weak.lock();
-                  if (self != nullptr && !self->closed_) self->OnAnswer(request, asked, status);
-                });
+  const auto answered = [weak = weak_from_this(), request](const Status& status,
+                                                           const std::string& asked) {
+    const std::shared_ptr<CoordinatorLink> self = weak.lock();
+    if (self != nullptr && !self->closed_) self->OnAnswer(request, asked, status);
+  };
+  if (coordinator_.empty()) {
+    return core_->CallKnown(NextBroker(), request->method, request->message, request->reply,
+                            request->patience, answered);
+  }
+  core_->CallAt(coordinator_, request->method, *request->message, request->reply, request->patience,
+                answered);
 }
 
 void CoordinatorLink::OnAnswer(std::shared_ptr<Request> request, const std::string& address,
@@ -60,11 +71,13 @@ void CoordinatorLink::OnAnswer(std::shared_ptr<Request> request, const std::stri
     const auto failed = [&](const std::string& broker) {
       return request->tls_failures.contains(broker);
     };
-    if (!std::ranges::all_of(core_->options().bootstrap, failed))
+    if (!std::ranges::all_of(core_->brokers().InOrder(), failed))
       return OnAnswer(std::move(request), address, Error(Reason::UNAVAILABLE, status.message()));
   }
   if (status.ok() || !MayRepeat(status)) {
     coordinator_ = address;
+    tried_.clear();
+    core_->LearnFrom(address);
     if (std::exchange(in_trouble_, false)) on_trouble_(Status());
     return request->done(status);
   }
@@ -82,7 +95,7 @@ void CoordinatorLink::OnAnswer(std::shared_ptr<Request> request, const std::stri
   } else if (coordinator_ == address || coordinator_.empty()) {
     // Somebody else knows better, or will soon.
     coordinator_.clear();
-    ++next_broker_;
+    tried_.insert(address);
   }
   if (!std::exchange(in_trouble_, true))
     core_->Log(LogLevel::kWarning, StrCat("the coordinator does not answer: ", status.message()));

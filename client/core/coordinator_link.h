@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 
 #include "client/core/client_core.h"
@@ -30,11 +31,12 @@ class CoordinatorLink : public std::enable_shared_from_this<CoordinatorLink> {
  private:
   struct Request;
   void Attempt(std::shared_ptr<Request> request);
+  std::string NextBroker();
   void OnAnswer(std::shared_ptr<Request> request, const std::string& address, const Status& status);
 
   const std::shared_ptr<ClientCore> core_;
-  std::string coordinator_;  // empty: not known
-  size_t next_broker_ = 0;
+  std::string coordinator_;      // empty: not known
+  std::set<std::string> tried_;  // in the search for the coordinator
   const Done on_trouble_;
   bool in_trouble_ = false;
   bool closed_ = false;

@@ -4,6 +4,7 @@
 #include <grpcpp/grpcpp.h>
 #include <grpcpp/impl/codegen/proto_utils.h>
 
+#include <algorithm>
 #include <chrono>
 #include <condition_variable>
 #include <deque>
@@ -14,6 +15,7 @@
 #include <utility>
 
 #include "client/core/credentials.h"
+#include "client/core/fork_guard.h"
 #include "client/core/rpc.h"
 #include "common/base/limits.h"
 #include "common/base/strings.h"
@@ -31,6 +33,10 @@ constexpr int kConnectTimeoutMs = 2'000;
 // gRPC resolves a name again after a connection fails, by default at most every 30 s.
 constexpr int kMinResolutionIntervalMs = 250;
 constexpr std::chrono::seconds kCloseTimeout{5};
+
+int BackoffMs(Nanos backoff) {
+  return static_cast<int>(std::min(backoff, 3'600 * kSecond) / kMillisecond);
+}
 
 RpcStatus FromGrpc(const grpc::Status& status) {
   return {static_cast<int>(status.error_code()), status.error_message(), status.error_details()};
@@ -111,6 +117,7 @@ class CountedContext {
 };
 
 struct Destination {
+  GrpcUse use;
   std::shared_ptr<grpc::Channel> channel;
   std::shared_ptr<grpc::GenericStub> stub;
   std::shared_ptr<const ClientTls> renewed;  // the channel's TLS files, unless they are the first
@@ -218,8 +225,9 @@ struct UnaryCall {
   void Finish(const grpc::Status& status) {
     RpcStatus out = FromGrpc(status);
     if (status.ok() && !Parse(&reply_bytes, reply.get())) {
-      out = {static_cast<int>(grpc::StatusCode::INTERNAL), "the broker's reply cannot be parsed",
-             ""};
+      out.code = static_cast<int>(grpc::StatusCode::INTERNAL);
+      out.message = "the broker's reply cannot be parsed";
+      out.cause = Status({.reason = "INTERNAL", .message = out.message});
     }
     done(std::move(out));
   }
@@ -235,12 +243,10 @@ class Connector : public RpcConnector {
     arguments_.SetInt(GRPC_ARG_KEEPALIVE_TIME_MS, kKeepaliveMs);
     arguments_.SetInt(GRPC_ARG_KEEPALIVE_TIMEOUT_MS, kKeepaliveTimeoutMs);
     arguments_.SetInt(GRPC_ARG_HTTP2_MAX_PINGS_WITHOUT_DATA, 0);
-    arguments_.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS,
-                      static_cast<int>(first_backoff / kMillisecond));
+    arguments_.SetInt(GRPC_ARG_INITIAL_RECONNECT_BACKOFF_MS, BackoffMs(first_backoff));
     // Its name notwithstanding, this is how long an attempt to connect may take.
     arguments_.SetInt(GRPC_ARG_MIN_RECONNECT_BACKOFF_MS, kConnectTimeoutMs);
-    arguments_.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS,
-                      static_cast<int>(most_backoff / kMillisecond));
+    arguments_.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS, BackoffMs(most_backoff));
     arguments_.SetInt(GRPC_ARG_DNS_MIN_TIME_BETWEEN_RESOLUTIONS_MS, kMinResolutionIntervalMs);
     arguments_.SetInt(GRPC_ARG_ENABLE_CHANNELZ, 0);
     // Retries are this library's own: a blind one could append a batch twice.

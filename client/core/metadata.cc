@@ -40,7 +40,7 @@ void Metadata::Refresh(const std::string& topic, Done done) {
   question = std::make_shared<Question>();
   question->topic = topic;
   question->done.push_back(std::move(done));
-  const MonoTime deadline = core_.Now() + core_.options().request_timeout.count() * kMillisecond;
+  const MonoTime deadline = core_.Now() + ToNanos(core_.options().request_timeout);
   auto request = std::make_shared<wire::GetTopicRequest>();
   request->set_name(topic);
   const auto answer = [this, question](const Status& status, const std::string&) {

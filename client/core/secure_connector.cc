@@ -7,6 +7,7 @@
 
 #include "client/core/credentials.h"
 #include "client/core/failure_explainer.h"
+#include "client/core/fork_guard.h"
 
 namespace varve::client {
 namespace {
@@ -70,7 +71,8 @@ class SecuredConnector final : public RpcConnector {
  private:
   // Callers expect `done` on another thread. The error is final, so there are few such threads.
   bool Refuse(const std::string& address, const FailureExplainer::Done& done) const {
-    Status refusal = credentials_->CheckDestination(address);
+    Status refusal = GrpcUse::CheckUsable();
+    if (refusal.ok()) refusal = credentials_->CheckDestination(address);
     if (refusal.ok()) return false;
     std::thread(done, FailedLocally(std::move(refusal))).detach();
     return true;

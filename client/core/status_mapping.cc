@@ -40,7 +40,7 @@ StatusParts Copy(const Status& status) {
   parts.outcome = status.outcome();
   for (const char* name : {"topic", "partition", "leader_node", "leader_address", "log_start",
                            "log_end", "retry_after_ms", "divergent_offset", "producer_id",
-                           "producer_epoch", "first_sequence", "last_sequence"}) {
+                           "producer_epoch", "first_sequence", "last_sequence", "failed_records"}) {
     if (const std::string_view value = status.Detail(name); !value.empty()) {
       parts.details.emplace_back(name, value);
     }
@@ -116,6 +116,16 @@ Status WithAdvice(const Status& status, std::string advice) {
   return Status(std::move(parts));
 }
 
+Status NotRetryable(const Status& status) {
+  StatusParts parts = Copy(status);
+  parts.retryable = false;
+  return Status(std::move(parts));
+}
+
+Status Closed(std::string_view what, Reason reason) {
+  return NotRetryable(WithAdvice(Error(reason, "the ", what, " is closed"), ""));
+}
+
 Status CheckUtf8(std::string_view what, std::string_view text) {
   if (IsUtf8(text)) return {};
   return WithAdvice(Error(Reason::INVALID_REQUEST, what, " is not UTF-8"), "Convert it to UTF-8.");
@@ -151,9 +161,11 @@ Status FromRpc(const RpcStatus& status, std::string_view address) {
   if (!status.details.empty() && details.ParseFromString(status.details) && details.code() != 0) {
     return FromWire(details);
   }
-  // A broker that is short of memory resets streams, whatever they have done so far. gRPC gives
-  // that the code of a message that is too large.
-  const bool reset = status.code == static_cast<int>(absl::StatusCode::kResourceExhausted) &&
+  // A broker's own errors have details. These come from a proxy, or from a stream that was reset,
+  // as by a broker that is short of memory.
+  const auto code = static_cast<absl::StatusCode>(status.code);
+  const bool reset = code == absl::StatusCode::kInternal || code == absl::StatusCode::kUnknown ||
+                     code == absl::StatusCode::kAborted || code == absl::StatusCode::kDataLoss ||
                      status.message.find("RST_STREAM") != std::string::npos;
   const Reason reason = reset ? Reason::UNAVAILABLE : ReasonOfCode(status.code);
   const auto says = [&](std::string_view words) {

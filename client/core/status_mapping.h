@@ -31,6 +31,9 @@ Status WithDetails(const Status& status, std::vector<std::pair<std::string, std:
 // INVALID_REQUEST unless `text` is UTF-8, which Protobuf requires of every string field.
 Status CheckUtf8(std::string_view what, std::string_view text);
 Status WithAdvice(const Status& status, std::string advice);
+Status NotRetryable(const Status& status);
+// The error of an object that its program has closed. A loop that retries must end on it.
+Status Closed(std::string_view what, Reason reason = Reason::SHUTTING_DOWN);
 
 Status FromAbsl(const absl::Status& status);
 // An error inside of a reply. OK for code 0. A reason that this library does not know is kept, with

@@ -32,7 +32,8 @@ int main(int argc, char** argv) {
   auto ends = admin.ListOffsets(
       {{{argv[2], 0}, varve::StartPosition::Start()}, {{argv[2], 0}, varve::StartPosition::End()}});
   if (!ends.ok()) return Fail(ends.status());
-  if (!(*ends)[1].status.ok()) return Fail((*ends)[1].status);
+  for (const varve::OffsetAnswer& end : *ends)
+    if (!end.status.ok()) return Fail(end.status);
   std::cout << "partition 0 holds " << (*ends)[1].offset - (*ends)[0].offset << " records\n";
 
   auto all = admin.ListTopics();

@@ -3,8 +3,8 @@
 #include <varve/varve.h>
 
 #include <chrono>
+#include <cstdlib>
 #include <iostream>
-#include <string>
 
 namespace {
 
@@ -17,7 +17,8 @@ void Say(const char* what, const std::vector<varve::TopicPartition>& partitions)
 }  // namespace
 
 int main(int argc, char** argv) {
-  if (argc != 5) {
+  const std::chrono::seconds idle(argc == 5 ? std::atoi(argv[4]) : 0);
+  if (idle.count() <= 0) {
     std::cerr << "usage: consume_group HOST:PORT GROUP TOPIC SECONDS\n";
     return 2;
   }
@@ -38,7 +39,7 @@ int main(int argc, char** argv) {
   uint64_t count = 0;
   while (true) {
     // Each Poll marks the records of the previous one as processed.
-    auto records = consumer->Poll(std::chrono::seconds(std::stoi(argv[4])));
+    auto records = consumer->Poll(idle);
     if (!records.ok()) {
       std::cerr << records.status().ToString() << "\n";
       if (records.status().retryable()) continue;
@@ -50,7 +51,10 @@ int main(int argc, char** argv) {
                 << "\n";
     count += records->size();
   }
+  const bool missing = !consumer->missing_topics().empty();
   const varve::Status status = consumer->Close(std::chrono::seconds(10));
   std::cout << count << " records\n";
-  return status.ok() ? 0 : 1;
+  if (!status.ok()) std::cerr << status.ToString() << "\n";
+  if (missing) std::cerr << "the topic " << argv[3] << " does not exist\n";
+  return status.ok() && !missing ? 0 : 1;
 }

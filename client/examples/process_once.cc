@@ -12,10 +12,7 @@
 #include <string>
 
 int main(int argc, char** argv) {
-  if (argc != 5) {
-    std::cerr << "usage: process_once HOST:PORT GROUP TOPIC FILE\n";
-    return 2;
-  }
+  if (argc != 5) return std::cerr << "usage: process_once HOST:PORT GROUP TOPIC FILE\n", 2;
   std::map<uint32_t, int64_t> next;  // by partition: the first offset that is not in the file
   uintmax_t whole = 0;
   std::ifstream former(argv[4]);
@@ -37,7 +34,9 @@ int main(int argc, char** argv) {
   uint64_t once = 0, again = 0;
   while (true) {
     auto records = consumer->Poll(std::chrono::seconds(3));
-    if (!records.ok()) return std::cerr << records.status().ToString() << "\n", 1;
+    if (!records.ok()) std::cerr << records.status().ToString() << "\n";
+    if (records.status().retryable()) continue;
+    if (!records.ok()) return 1;
     if (records->empty()) break;
     for (const varve::ReadRecord& record : *records) {
       int64_t& expected = next[record.partition];
@@ -50,9 +49,11 @@ int main(int argc, char** argv) {
       ++once;
     }
     if (!file.flush()) return std::cerr << "cannot write " << argv[4] << "\n", 1;
-    (void)consumer->Commit(std::chrono::seconds(10));  // a failure only causes duplicates
+    const varve::Status committed = consumer->Commit(std::chrono::seconds(10));
+    if (!committed.ok()) std::cerr << committed.ToString() << "\n";  // it only causes duplicates
   }
+  if (!consumer->missing_topics().empty()) return std::cerr << "no topic " << argv[3] << "\n", 1;
   const varve::Status closed = consumer->Close(std::chrono::seconds(10));
   std::cout << once << " records, " << again << " delivered again\n";
-  return closed.ok() ? 0 : 1;
+  if (!closed.ok()) return std::cerr << closed.ToString() << "\n", 1;
 }

@@ -1,10 +1,9 @@
 // Writes records to two partitions, so that they become visible together or not at all.
 //   varve_example_transaction [host:port [topic]]       The topic must not exist yet.
+#include <varve/varve.h>
+
 #include <chrono>
 #include <cstdio>
-#include <string>
-
-#include "varve/varve.h"
 
 namespace {
 
@@ -36,17 +35,18 @@ int main(int argc, char** argv) {
   varve::ClientOptions options;
   if (argc > 1) options.bootstrap = {argv[1]};
   const std::string topic = argc > 2 ? argv[2] : "bookings";
-  const varve::Client client = *varve::Client::Create(options);
-  const auto created = varve::Admin(client).CreateTopic({.name = topic, .partitions = 2});
+  const auto client = varve::Client::Create(options);
+  if (!client.ok()) return Fail(client.status());
+  const auto created = varve::Admin(*client).CreateTopic({.name = topic, .partitions = 2});
   if (!created.ok()) return Fail(created.status());
 
   varve::TransactionalProducer producer =
-      *varve::TransactionalProducer::Create(client, {.transactional_id = "example-till"});
+      *varve::TransactionalProducer::Create(*client, {.transactional_id = "example-till"});
   varve::Status status = Pay(producer, topic, 100);
   if (status.ok()) status = Pay(producer, topic, 20);
   if (!status.ok()) return Fail(status);
 
-  varve::Reader reader = *varve::Reader::Create(client);
+  varve::Reader reader = *varve::Reader::Create(*client);
   status = reader.AssignTopic(topic, varve::StartPosition::Start(), kPatience);
   if (!status.ok()) return Fail(status);
   for (int seen = 0; seen < 2;) {

@@ -1,5 +1,7 @@
 #include "client/producer/memory_budget.h"
 
+#include "client/core/waiting.h"
+
 namespace varve::client {
 
 bool MemoryBudget::TryTake(size_t bytes) {
@@ -14,8 +16,8 @@ bool MemoryBudget::Take(size_t bytes, std::chrono::milliseconds timeout) {
   std::unique_lock lock(mutex_);
   ++waiting_;  // before the next attempt, so that no release goes unnoticed
   bool taken = false;
-  changed_.wait_for(lock, timeout, [&] {
-    if (closed_) return true;
+  WaitFor(changed_, lock, DeadlineAfter(timeout), [&] {
+    if (closed_ || taken) return true;
     const size_t before = used_.fetch_add(bytes);
     taken = before == 0 || before + bytes <= limit_;
     if (!taken) used_.fetch_sub(bytes);

@@ -80,7 +80,7 @@ PartitionQueue::Appended PartitionQueue::Append(const ProducerRecord& record, Mo
   if (!record.headers.empty()) headers = ToCommon(record.headers);
 
   std::lock_guard lock(mutex_);
-  if (closed_) return {Error(Reason::SHUTTING_DOWN, "the producer is closed"), false};
+  if (closed_) return {Closed("producer"), false};
   if (limits_.requires_key && !record.key) return {MissingKey(record.topic), false};
   const auto fits = [&] {
     return !batches_.empty() && batches_.back()->records < limits::kMaxBatchRecords &&

@@ -16,6 +16,7 @@ Result<Delivery> SendAndWait(const ProducerCore& core,
     return Error(Reason::INVALID_REQUEST,
                  "SendSync blocks, so it cannot be called from a callback");
   }
+  if (Status status = core.client()->CheckCaller(); !status.ok()) return status;
   const auto answer = std::make_shared<Answer<Result<Delivery>>>();
   const Status accepted = send([answer](const DeliveryReport& report) {
     if (report.status.ok()) {
@@ -26,8 +27,9 @@ Result<Delivery> SendAndWait(const ProducerCore& core,
   });
   if (!accepted.ok()) return accepted;
   // The report comes within the delivery timeout, unless a callback blocks the client's thread.
-  auto result = answer->Wait(core.delivery_timeout().count() * kMillisecond + 5 * kSecond);
-  if (!result) return Error(Reason::DEADLINE_EXCEEDED, "no report within the delivery timeout");
+  auto result = answer->Wait(ToNanos(core.delivery_timeout()) + 5 * kSecond);
+  if (!result)
+    return OrInterrupted(Error(Reason::DEADLINE_EXCEEDED, "no report within the delivery timeout"));
   return *std::move(result);
 }
 
@@ -50,7 +52,8 @@ Status ProducerOptions::Validate() const {
   if (buffer_bytes < batch_max_bytes)
     return bad("buffer_bytes", "must be at least batch_max_bytes");
   if (delivery_timeout.count() <= 0) return bad("delivery_timeout", "must be positive");
-  if (delivery_timeout < linger) return bad("delivery_timeout", "must be at least linger");
+  if (client::ToNanos(delivery_timeout) < client::ToNanos(linger))
+    return bad("delivery_timeout", "must be at least linger");
   if (static_cast<int>(compression) < 0 || static_cast<int>(compression) >= kCodecCount) {
     return bad("compression", "is not a known codec");
   }
@@ -60,8 +63,14 @@ Status ProducerOptions::Validate() const {
 }
 
 Result<Producer> Producer::Create(const Client& client, ProducerOptions options) {
+  return Create(client, std::move(options), {});
+}
+
+Result<Producer> Producer::Create(const Client& client, ProducerOptions options,
+                                  ProducerHooks hooks) {
   if (Status status = options.Validate(); !status.ok()) return status;
-  return Producer(std::make_shared<ProducerCore>(client.core_, std::move(options)));
+  return Producer(
+      std::make_shared<ProducerCore>(client.core_, std::move(options), std::move(hooks)));
 }
 
 Producer::Producer(std::shared_ptr<ProducerCore> core) : core_(std::move(core)) {}
@@ -74,7 +83,12 @@ Producer& Producer::operator=(Producer&& other) noexcept {
   return *this;
 }
 Producer::~Producer() {
-  if (core_) core_->Close(std::chrono::seconds(5));
+  if (!core_) return;
+  const Status status = core_->Close(std::chrono::seconds(5));
+  if (!status.ok() && !core_->client()->inherited())
+    core_->client()->Log(LogLevel::kError,
+                         StrCat("the producer was destroyed: ", status.message()));
+  client::ReleaseHandle(core_, core_->client());
 }
 
 Status Producer::Send(const ProducerRecord& record, DeliveryCallback callback) {
@@ -86,11 +100,15 @@ Result<Delivery> Producer::SendSync(const ProducerRecord& record) {
       *core_, [&](DeliveryCallback callback) { return core_->Send(record, std::move(callback)); });
 }
 
-Status Producer::Flush(std::chrono::milliseconds timeout) { return core_->Flush(timeout); }
+Status Producer::Flush(std::chrono::milliseconds timeout) {
+  return core_->Flush(client::RestoreMax(timeout));
+}
 void Producer::FlushAsync(std::function<void(const Status&)> done) {
   core_->FlushAsync(std::move(done));
 }
-Status Producer::Close(std::chrono::milliseconds timeout) { return core_->Close(timeout); }
+Status Producer::Close(std::chrono::milliseconds timeout) {
+  return core_->Close(client::RestoreMax(timeout));
+}
 ProducerStats Producer::stats() const { return core_->stats(); }
 
 }  // namespace v0

@@ -7,6 +7,7 @@
 #include "client/core/blocking.h"
 #include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
+#include "varve/stop_scope.h"
 
 namespace varve::client {
 namespace {
@@ -30,13 +31,17 @@ Status StillOnTheirWay(uint64_t records, std::chrono::milliseconds timeout) {
 }  // namespace
 
 ProducerCore::ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions options,
-                           std::string transactional_id)
+                           ProducerHooks hooks, std::string transactional_id)
     : core_(std::move(core)),
       options_(std::move(options)),
+      hooks_(std::move(hooks)),
       transactional_id_(std::move(transactional_id)),
-      delivery_timeout_(options_.delivery_timeout.count() * kMillisecond),
+      delivery_timeout_(ToNanos(options_.delivery_timeout)),
       budget_(options_.buffer_bytes),
-      topics_(options_) {}
+      topics_(options_, hooks_.partitioner),
+      reports_(*core_, [this](const DeliveryReports::Group& group) {
+        Finished(group.records, group.charged, group.report.status.ok());
+      }) {}
 
 void ProducerCore::Post(std::function<void(ProducerCore&)> task) {
   core_->executor().Post([weak = weak_from_this(), task = std::move(task)] {
@@ -57,13 +62,51 @@ bool ProducerCore::MayBlock() const {
 Status ProducerCore::Reserve(size_t bytes) {
   if (budget_.TryTake(bytes)) return {};
   if (MayBlock() && budget_.Take(bytes, options_.delivery_timeout)) return {};
-  if (closed_) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
+  if (closed_) return Closed("producer");
+  if (MayBlock() && StopRequested()) return Interrupted(RequestOutcome::kNotApplied);
   return Error(Reason::OVERLOADED, "the producer's ", options_.buffer_bytes,
                " bytes of buffer are full");
 }
 
 Status ProducerCore::Send(const ProducerRecord& record, DeliveryCallback callback) {
-  if (closed_) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
+  if (core_->inherited()) return InheritedThroughFork();
+  if (closed_) return Closed("producer");
+  if (!hooks_.on_send && !hooks_.partitioner) return Accept(record, std::move(callback));
+  const CallbackGate::Pass pass(*callbacks_);
+  if (!pass) return Closed("producer");
+  if (!hooks_.on_send) return Accept(record, std::move(callback));
+  return SendThroughHook(record, std::move(callback));
+}
+
+Status ProducerCore::SendThroughHook(const ProducerRecord& record, DeliveryCallback callback) {
+  SendAdditions additions;
+  try {
+    additions = hooks_.on_send(record);
+  } catch (...) {
+    return CaughtException("the on_send hook");
+  }
+  std::vector<HeaderView> headers(record.headers.begin(), record.headers.end());
+  for (const auto& added : additions.headers)
+    std::erase_if(headers, [&](const HeaderView& own) { return own.key == added.first; });
+  for (const auto& [key, value] : additions.headers) headers.push_back({key, value});
+  ProducerRecord extended = record;
+  extended.headers = headers;
+  if (!additions.on_delivery) return Accept(extended, std::move(callback));
+  const auto hook = [this, run = std::make_shared<DeliveryCallback>(
+                               std::move(additions.on_delivery))](const DeliveryReport& report) {
+    core_->RunCallback("the on_delivery hook", [&] { (*run)(report); });
+  };
+  Status status =
+      Accept(extended, [this, hook, callback = std::move(callback)](const DeliveryReport& report) {
+        if (!callback && !report.status.ok()) reports_.NoteUnheardFailure(report.status, 1);
+        hook(report);
+        if (callback) callback(report);
+      });
+  if (!status.ok()) hook({record.topic, record.partition.value_or(0), -1, -1, status});
+  return status;
+}
+
+Status ProducerCore::Accept(const ProducerRecord& record, DeliveryCallback callback) {
   if (record.topic.empty() || record.topic.size() > limits::kMaxTopicNameBytes) {
     return Error(Reason::INVALID_REQUEST, "topic: must have 1 to ", limits::kMaxTopicNameBytes,
                  " bytes");
@@ -93,7 +136,7 @@ Status ProducerCore::Enqueue(const ProducerRecord& record, size_t bytes,
   bool refreshed = false;
   while (true) {
     ProducerTopic* topic = topics_.Get(record.topic);
-    if (topic == nullptr) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
+    if (topic == nullptr) return Closed("producer");
     const bool doubtful = bytes > options_.batch_max_bytes && !topic->resolved();
     if (!doubtful || refreshed || !MayBlock()) {
       const MonoTime now = core_->Now();
@@ -104,7 +147,9 @@ Status ProducerCore::Enqueue(const ProducerRecord& record, size_t bytes,
         Post([partition = added.wake](ProducerCore& self) { self.Dispatch(*partition); });
       if (added.status.ok()) return {};
       if (topic->retired()) continue;
-      if (refreshed || closed_ || !MayBlock()) return added.status;
+      // Fresh metadata would not help a partitioner that has thrown.
+      const bool threw = added.status.reason() == "INVALID_REQUEST";
+      if (refreshed || threw || closed_ || !MayBlock()) return added.status;
     }
     AwaitMetadata(*topic);
     refreshed = true;
@@ -135,19 +180,32 @@ void ProducerCore::Finished(size_t records, size_t bytes, bool delivered) {
 }
 
 Status ProducerCore::Flush(std::chrono::milliseconds timeout) {
+  const Status status = AwaitReports(timeout);
+  return status.ok() ? reports_.TakeUnheardFailure() : OrInterrupted(status);
+}
+
+Status ProducerCore::AwaitReports(std::chrono::milliseconds timeout) {
+  if (core_->inherited()) return InheritedThroughFork();
   if (InExecutor()) {
     return Error(Reason::INVALID_REQUEST, "Flush blocks, so it cannot be called from a callback");
   }
   ++flushing_;
   Post([](ProducerCore& self) { self.FlushLingering(); });
   std::unique_lock lock(done_mutex_);
-  const bool done = all_done_.wait_for(lock, timeout, [&] { return outstanding_ == 0; });
+  const bool done =
+      WaitFor(all_done_, lock, DeadlineAfter(timeout), [&] { return outstanding_ == 0; });
   --flushing_;
   if (done) return {};
   return StillOnTheirWay(outstanding_, timeout);
 }
 
 void ProducerCore::FlushAsync(std::function<void(const Status&)> done) {
+  // It runs while this object exists, because Close finishes what is tracked.
+  done = callbacks_->Track([this, done = std::move(done)](const Status& status) {
+    if (!done) return;
+    const Status result = status.ok() ? reports_.TakeUnheardFailure() : status;
+    core_->RunCallback("the callback of FlushAsync", [&] { done(result); });
+  });
   ++flushing_;
   {
     std::lock_guard lock(done_mutex_);
@@ -177,41 +235,55 @@ void ProducerCore::TellFlushed() {
 }
 
 Status ProducerCore::Close(std::chrono::milliseconds timeout) {
-  if (closed_.exchange(true)) return {};
+  if (core_->inherited()) return InheritedThroughFork();
+  const StopScope uninterrupted({});
+  const std::shared_ptr<ProducerCore> self = shared_from_this();  // a callback may drop the handle
+  const bool first = !closed_.exchange(true);
   topics_.Seal();
   budget_.Close();
-  const Status why = Error(Reason::DEADLINE_EXCEEDED, "the producer was closed");
-  if (InExecutor()) {
-    Shutdown(why, nullptr);
-    return {};
+  callbacks_->Close();
+  Status status;
+  if (!first) {
+    const std::lock_guard lock(done_mutex_);
+    if (!shut_down_ && outstanding_ > 0) return {};  // another thread is closing it
+  } else if (InExecutor()) {
+    Shutdown();
+  } else {
+    status = AwaitReports(timeout);
+    AwaitShutdown();
   }
-  Status status = Flush(timeout);
-  // Owned by the task until it has run, but no longer: this object, and with it perhaps the
-  // executor, should end on the caller's thread.
-  core_->executor().Post([self = shared_from_this(), why]() mutable {
-    ProducerCore& producer = *self;
-    producer.Shutdown(why, std::move(self));
-  });
-  // The executor is late only while a callback blocks it; then what is left is abandoned.
-  constexpr std::chrono::milliseconds kGrace{200};
-  std::unique_lock lock(done_mutex_);
-  all_done_.wait_for(lock, kGrace, [&] { return shut_down_; });
-  return status;
+  callbacks_->Finish(Status());
+  if (!InExecutor()) callbacks_->Wait();
+  // A transaction reports its failed records in Commit.
+  if (!first || transactional()) return status;
+  const Status failure = reports_.TakeUnheardFailure();
+  if (status.ok()) return failure;
+  return failure.ok()
+             ? status
+             : WithDetails(status,
+                           {{"failed_records", std::string(failure.Detail("failed_records"))}});
 }
 
-void ProducerCore::Shutdown(const Status& why, std::shared_ptr<ProducerCore> self) {
+void ProducerCore::AwaitShutdown() {
+  core_->executor().Post([self = shared_from_this()] { self->Shutdown(); });
+  std::unique_lock lock(done_mutex_);
+  // The executor is late only while a callback blocks it. That matters only if reports are owed.
+  all_done_.wait_for(lock, std::chrono::milliseconds(200), [&] { return shut_down_; });
+  all_done_.wait(lock, [&] { return shut_down_ || outstanding_ == 0; });
+}
+
+void ProducerCore::Shutdown() {
   for (ProducerTopic* topic : topics_.Current()) topic->Close();
-  FailEverything(why);
+  FailEverything(Error(Reason::DEADLINE_EXCEEDED, "the producer was closed"));
   for (auto& [address, route] : routes_) {
     if (route.link) route.link->Abandon();
   }
   for (const auto& link : draining_) link->Abandon();
-  // Whoever waits owns this object as well, and cannot go on before the lock is free.
-  std::unique_lock lock(done_mutex_);
+  reports_.Drain();
+  callbacks_->Finish(Status());
+  std::lock_guard lock(done_mutex_);
   shut_down_ = true;
   all_done_.notify_all();
-  if (self.use_count() > 1) self.reset();
-  lock.unlock();
 }
 
 ProducerStats ProducerCore::stats() const {
@@ -312,11 +384,11 @@ void ProducerCore::ExpireWaiting(ProducerTopic& topic) {
 
 void ProducerCore::FailWaiting(ProducerTopic& topic, WaitingRecord& record, const Status& status) {
   NoteFailure(status);
-  if (record.callback) {
-    record.callback({topic.name(), record.partition.value_or(0), -1, -1,
-                     WithOutcome(status, RequestOutcome::kNotApplied)});
-  }
-  Finished(1, record.charged, false);
+  QueueReports({{topic.name(), record.partition.value_or(0), -1, -1,
+                 WithOutcome(status, RequestOutcome::kNotApplied)},
+                {std::move(record.callback)},
+                1,
+                record.charged});
 }
 
 }  // namespace varve::client

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "client/core/client_core.h"
+#include "client/producer/delivery_reports.h"
 #include "client/producer/memory_budget.h"
 #include "client/producer/produce_link.h"
 #include "client/producer/producer_topic.h"
@@ -29,14 +30,17 @@ struct TopicInfo;
 class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_this<ProducerCore> {
  public:
   // With a transactional id, all records belong to transactions, whose pairs AdoptPair names.
-  ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions options,
+  ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions options, ProducerHooks hooks,
                std::string transactional_id = {});
 
   Status Send(const ProducerRecord& record, DeliveryCallback callback);
   Status Flush(std::chrono::milliseconds timeout);
+  // The same without the report of failed records.
+  Status AwaitReports(std::chrono::milliseconds timeout);
   // For little longer than the delivery timeout.
   void FlushAsync(std::function<void(const Status&)> done);
   Status Close(std::chrono::milliseconds timeout);
+  [[nodiscard]] const std::shared_ptr<ClientCore>& client() const { return core_; }
   [[nodiscard]] bool InExecutor() const { return core_->executor().InExecutor(); }
   [[nodiscard]] ProducerStats stats() const;
   [[nodiscard]] std::chrono::milliseconds delivery_timeout() const {
@@ -72,6 +76,8 @@ class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_thi
   void Post(std::function<void(ProducerCore&)> task);
   void After(Nanos delay, std::function<void(ProducerCore&)> task);
 
+  Status SendThroughHook(const ProducerRecord& record, DeliveryCallback callback);
+  Status Accept(const ProducerRecord& record, DeliveryCallback callback);
   Status Reserve(size_t bytes);
   [[nodiscard]] bool MayBlock() const;
   // Queues the record, whose `bytes` are reserved. Consumes the callback on success only.
@@ -113,6 +119,7 @@ class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_thi
   void Recount(ProducerPartition& partition);
   void Report(ProducerPartition& partition, PartitionWindow::Endings endings, const Ack& ack);
   void Complete(ProducerPartition& partition, std::unique_ptr<ProducerBatch> batch, const Ack& ack);
+  void QueueReports(DeliveryReports::Group group);
   void FailAll(ProducerPartition& partition, const Status& status);
   void FailEverything(const Status& status);
   void Finished(size_t records, size_t bytes, bool delivered);
@@ -124,16 +131,22 @@ class ProducerCore : public ProduceLinkOwner, public std::enable_shared_from_thi
   void Watch();
   void AskAbout(const std::shared_ptr<ProduceLink>& link);
   void OnLeaders(ProduceLink& link, const TopicInfo& topic);
-  void Shutdown(const Status& why, std::shared_ptr<ProducerCore> self);
+  // Not on the executor. Returns when every record has been reported.
+  void AwaitShutdown();
+  void Shutdown();
   Route& RouteTo(const std::string& address) { return routes_[address]; }
 
   const std::shared_ptr<ClientCore> core_;
   const ProducerOptions options_;
+  const ProducerHooks hooks_;
   const std::string transactional_id_;
   const Nanos delivery_timeout_;
   MemoryBudget budget_;
 
   TopicTable topics_;
+  DeliveryReports reports_;
+  // The hooks within Send, and the callbacks of FlushAsync.
+  const std::shared_ptr<CallbackGate> callbacks_ = std::make_shared<CallbackGate>();
 
   mutable std::mutex done_mutex_;
   std::condition_variable all_done_;

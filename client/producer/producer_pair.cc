@@ -28,7 +28,7 @@ bool ProducerCore::HasPair(ProducerPartition& partition) {
 void ProducerCore::AskForPair(uint32_t failures) {
   if (std::exchange(asking_for_pair_, true)) return;
   const auto reply = std::make_shared<wire::InitProducerReply>();
-  const MonoTime deadline = core_->Now() + core_->options().request_timeout.count() * kMillisecond;
+  const MonoTime deadline = core_->Now() + ToNanos(core_->options().request_timeout);
   // It may be asked twice: an id that nobody uses does no harm.
   core_->Call(CallKind::kRead, "/varve.v1.LogService/InitProducer",
               std::make_shared<wire::InitProducerRequest>(), reply, deadline,
@@ -78,6 +78,7 @@ void ProducerCore::OnPair(const Status& status, const ProducerPair& pair, uint32
 void ProducerCore::AdoptPair(const ProducerPair& pair) {
   pair_ = pair;
   ++producer_ids_;
+  (void)reports_.TakeUnheardFailure();  // of the transaction that has ended
   for (const ProducerTopic* topic : topics_.Current()) {
     for (const auto& partition : topic->partitions()) partition->window.Retire();
   }

@@ -23,7 +23,7 @@ bool ProducerCore::Idle() const {
 // linger: many small ones would cost everybody more than they bring.
 bool ProducerCore::SendNow(const ProducerPartition& partition,
                            const PartitionQueue::Waiting& waiting) const {
-  const Nanos linger = options_.linger.count() * kMicrosecond;
+  const Nanos linger = ToNanos(options_.linger);
   return (Idle() && partition.window.empty()) || waiting.full || flushing_ > 0 ||
          core_->Now() - waiting.created >= linger;
 }
@@ -67,11 +67,10 @@ void ProducerCore::Dispatch(ProducerPartition& partition) {
 void ProducerCore::Linger(ProducerPartition& partition, MonoTime created) {
   if (!std::exchange(partition.lingering, true)) lingering_.push_back(&partition);
   if (std::exchange(partition.linger_armed, true)) return;
-  After(created + options_.linger.count() * kMicrosecond - core_->Now(),
-        [&partition](ProducerCore& self) {
-          partition.linger_armed = false;
-          self.Dispatch(partition);
-        });
+  After(created + ToNanos(options_.linger) - core_->Now(), [&partition](ProducerCore& self) {
+    partition.linger_armed = false;
+    self.Dispatch(partition);
+  });
 }
 
 void ProducerCore::WakeLingering() {
@@ -301,14 +300,17 @@ void ProducerCore::Expire(ProducerPartition& partition) {
 void ProducerCore::Complete(ProducerPartition& partition, std::unique_ptr<ProducerBatch> batch,
                             const Ack& ack) {
   if (!ack.status.ok()) NoteFailure(ack.status);
-  DeliveryReport report{partition.topic.name(), partition.number, -1, ack.append_time_ms,
-                        ack.status};
-  for (size_t i = 0; i < batch->callbacks.size(); ++i) {
-    if (!batch->callbacks[i]) continue;
-    if (ack.base_offset >= 0) report.offset = ack.base_offset + static_cast<int64_t>(i);
-    batch->callbacks[i](report);
-  }
-  Finished(batch->records, batch->charged, ack.status.ok());
+  if (ack.status.ok())
+    core_->latencies().Record(LatencyOf::kDelivery, core_->Now() - batch->created);
+  QueueReports({{partition.topic.name(), partition.number, std::max<int64_t>(ack.base_offset, -1),
+                 ack.append_time_ms, ack.status},
+                std::move(batch->callbacks),
+                batch->records,
+                batch->charged});
+}
+
+void ProducerCore::QueueReports(DeliveryReports::Group group) {
+  if (reports_.Add(std::move(group))) Post([](ProducerCore& self) { self.reports_.Drain(); });
 }
 
 void ProducerCore::FailAll(ProducerPartition& partition, const Status& status) {
@@ -322,6 +324,9 @@ void ProducerCore::FailAll(ProducerPartition& partition, const Status& status) {
 }
 
 void ProducerCore::FailEverything(const Status& status) {
+  for (ProducerTopic* topic : topics_.Retired()) {
+    for (const auto& partition : topic->partitions()) FailAll(*partition, status);
+  }
   for (ProducerTopic* topic : topics_.Current()) {
     for (WaitingRecord& record : topic->TakeWaiting()) FailWaiting(*topic, record, status);
     for (const auto& partition : topic->partitions()) FailAll(*partition, status);

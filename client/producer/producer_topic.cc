@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "client/core/callbacks.h"
 #include "client/core/status_mapping.h"
 #include "common/base/murmur2.h"
 
@@ -28,18 +29,25 @@ WaitingRecord WaitingRecord::Copy(const ProducerRecord& record) {
   return out;
 }
 
-ProducerPartition* ProducerTopic::Choose(std::optional<uint32_t> partition,
-                                         const std::optional<std::string_view>& key,
-                                         Status* status) {
+ProducerPartition* ProducerTopic::Choose(const ProducerRecord& record, Status* status) {
   std::shared_lock lock(partitions_mutex_);
   const auto count = static_cast<uint32_t>(partitions_.size());
+  std::optional<uint32_t> partition = record.partition;
+  if (!partition && partitioner_ != nullptr) {
+    try {
+      partition = (*partitioner_)(record, count);
+    } catch (...) {
+      *status = CaughtException("the partitioner");
+      return nullptr;
+    }
+  }
   if (partition) {
     if (*partition < count) return partitions_[*partition].get();
     *status = Error(Reason::UNKNOWN_PARTITION, "topic \"", name_, "\" has ", count,
                     " partitions, and no partition ", *partition);
     return nullptr;
   }
-  if (key) return partitions_[PartitionForKey(*key, count)].get();
+  if (record.key) return partitions_[PartitionForKey(*record.key, count)].get();
   return partitions_[sticky_ % count].get();
 }
 
@@ -54,7 +62,7 @@ ProducerTopic::Added ProducerTopic::Add(const ProducerRecord& record, MonoTime n
                                         DeliveryCallback& callback, size_t batch_bytes) {
   if (!resolved_) {
     std::lock_guard lock(mutex_);
-    if (closed_) return {Error(Reason::SHUTTING_DOWN, "the producer is closed")};
+    if (closed_) return {Closed("producer")};
     if (!resolved_) {
       WaitingRecord waiting = WaitingRecord::Copy(record);
       waiting.charged = charged;
@@ -65,7 +73,7 @@ ProducerTopic::Added ProducerTopic::Add(const ProducerRecord& record, MonoTime n
     }
   }
   Added added;
-  ProducerPartition* partition = Choose(record.partition, record.key, &added.status);
+  ProducerPartition* partition = Choose(record, &added.status);
   // Who names a partition that is not known here may know better.
   const Nanos interval = partition == nullptr ? kRefusalInterval : kResolveInterval;
   added.resolve = now - resolved_at_.load() >= interval;
@@ -106,7 +114,7 @@ std::vector<ProducerPartition*> ProducerTopic::Resolve(uint32_t partitions,
     for (const auto& [key, value] : waiting.headers) headers.push_back({key, value});
     const ProducerRecord view{name_,         waiting.partition, waiting.key,
                               waiting.value, headers,           waiting.timestamp_ms};
-    ProducerPartition* partition = Choose(view.partition, view.key, &status);
+    ProducerPartition* partition = Choose(view, &status);
     if (partition != nullptr) {
       auto appended = partition->queue.Append(view, now, waiting.charged, waiting.callback);
       if (appended.wake) wake.push_back(partition);

@@ -21,6 +21,8 @@ namespace varve::client {
 class ProduceLink;
 class ProducerTopic;
 
+using Partitioner = decltype(ProducerHooks::partitioner);
+
 // What the sending side knows of a partition. All but `queue` belongs to the executor.
 struct ProducerPartition {
   ProducerPartition(ProducerTopic& of, uint32_t index, PartitionQueue::Limits limits,
@@ -70,8 +72,10 @@ class ProducerTopic {
   // While records come, the partitions and settings are refreshed at this interval.
   static constexpr Nanos kResolveInterval = 10 * kSecond;
 
-  ProducerTopic(std::string name, uint32_t first_sticky, const PartitionWindow::Options& window)
-      : name_(std::move(name)), window_(window), sticky_(first_sticky) {}
+  // `partitioner` may be null, and must outlive this object.
+  ProducerTopic(std::string name, uint32_t first_sticky, const PartitionWindow::Options& window,
+                const Partitioner* partitioner = nullptr)
+      : name_(std::move(name)), window_(window), partitioner_(partitioner), sticky_(first_sticky) {}
 
   [[nodiscard]] const std::string& name() const { return name_; }
   // Executor: the id of the topic, set before the first Resolve. The object serves this topic only;
@@ -111,12 +115,12 @@ class ProducerTopic {
 
  private:
   // The partition for a record, or null and an error.
-  ProducerPartition* Choose(std::optional<uint32_t> partition,
-                            const std::optional<std::string_view>& key, Status* status);
+  ProducerPartition* Choose(const ProducerRecord& record, Status* status);
   void CountSticky(size_t bytes, size_t batch_bytes);
 
   const std::string name_;
   const PartitionWindow::Options window_;
+  const Partitioner* const partitioner_;
   std::string id_;
   std::atomic<bool> retired_{false};
   std::atomic<bool> resolved_{false};

@@ -7,7 +7,8 @@
 
 namespace varve::client {
 
-TopicTable::TopicTable(const ProducerOptions& options) {
+TopicTable::TopicTable(const ProducerOptions& options, Partitioner partitioner)
+    : partitioner_(std::move(partitioner)) {
   window_.numbered = options.idempotent;
   window_.most = options.idempotent ? static_cast<size_t>(options.max_in_flight) : 1;
   window_.retry_unknown = options.retry_unknown;
@@ -22,8 +23,9 @@ ProducerTopic* TopicTable::Get(std::string_view name) {
   if (sealed_) return nullptr;
   std::unique_ptr<ProducerTopic>& topic = current_[std::string(name)];
   if (topic == nullptr) {
-    topic = std::make_unique<ProducerTopic>(
-        std::string(name), static_cast<uint32_t>(SystemRandom()->Below(1 << 20)), window_);
+    topic = std::make_unique<ProducerTopic>(std::string(name),
+                                            static_cast<uint32_t>(SystemRandom()->Below(1 << 20)),
+                                            window_, partitioner_ ? &partitioner_ : nullptr);
   }
   return topic.get();
 }
@@ -40,6 +42,14 @@ std::vector<ProducerTopic*> TopicTable::Current() {
   std::vector<ProducerTopic*> topics;
   topics.reserve(current_.size());
   for (const auto& [name, topic] : current_) topics.push_back(topic.get());
+  return topics;
+}
+
+std::vector<ProducerTopic*> TopicTable::Retired() {
+  std::shared_lock lock(mutex_);
+  std::vector<ProducerTopic*> topics;
+  topics.reserve(retired_.size());
+  for (const auto& topic : retired_) topics.push_back(topic.get());
   return topics;
 }
 

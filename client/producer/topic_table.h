@@ -18,7 +18,7 @@ namespace varve::client {
 // Pointers stay valid as long as the table, also after Retire, because timers and links hold them.
 class TopicTable {
  public:
-  explicit TopicTable(const ProducerOptions& options);
+  TopicTable(const ProducerOptions& options, Partitioner partitioner);
 
   // Creates the topic on first use. Returns null for a new name after Seal.
   ProducerTopic* Get(std::string_view name);
@@ -26,9 +26,11 @@ class TopicTable {
   void Retire(ProducerTopic& topic);
   // The topics that are not retired.
   std::vector<ProducerTopic*> Current();
+  std::vector<ProducerTopic*> Retired();
   void Seal();
 
  private:
+  const Partitioner partitioner_;
   PartitionWindow::Options window_;
   std::shared_mutex mutex_;
   std::map<std::string, std::unique_ptr<ProducerTopic>, std::less<>> current_;

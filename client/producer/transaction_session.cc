@@ -7,6 +7,7 @@
 #include "client/core/status_mapping.h"
 #include "client_wire/log.pb.h"
 #include "client_wire/transaction.pb.h"
+#include "varve/stop_scope.h"
 
 namespace varve::client {
 namespace {
@@ -16,11 +17,12 @@ constexpr Nanos kCoordinatorPatience = 3 * kSecond;
 
 }  // namespace
 
-TransactionSession::TransactionSession(std::shared_ptr<ClientCore> core, TransactionOptions options)
+TransactionSession::TransactionSession(std::shared_ptr<ClientCore> core, TransactionOptions options,
+                                       ProducerHooks hooks)
     : core_(std::move(core)),
       options_(std::move(options)),
-      producer_(
-          std::make_shared<ProducerCore>(core_, options_.producer, options_.transactional_id)) {
+      producer_(std::make_shared<ProducerCore>(core_, options_.producer, std::move(hooks),
+                                               options_.transactional_id)) {
   OpenLink();
 }
 
@@ -33,8 +35,9 @@ Nanos TransactionSession::Left(MonoTime deadline) const {
 Status TransactionSession::TakeTurn(std::string_view call) {
   if (producer_->InExecutor())
     return Error(Reason::INVALID_REQUEST, call, " blocks, so it cannot be called from a callback");
+  if (Status status = core_->CheckCaller(); !status.ok()) return status;
   std::lock_guard lock(mutex_);
-  if (closed_) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
+  if (closed_) return Closed("producer");
   if (turn_taken_)
     return Error(Reason::INVALID_REQUEST, call,
                  ": another thread is beginning or ending a transaction");
@@ -63,7 +66,7 @@ TransactionSession::State TransactionSession::state() const {
 Status TransactionSession::Send(const ProducerRecord& record, DeliveryCallback callback) {
   {
     std::lock_guard lock(mutex_);
-    if (closed_) return Error(Reason::SHUTTING_DOWN, "the producer is closed");
+    if (closed_) return Closed("producer");
     if (state_ == State::kOver) return why_over_;
     if (state_ != State::kOpen || turn_taken_)
       return Error(Reason::INVALID_REQUEST, "no transaction is open: call Begin before Send");
@@ -78,8 +81,7 @@ Status TransactionSession::Send(const ProducerRecord& record, DeliveryCallback c
 
 bool TransactionSession::AwaitSenders(MonoTime deadline) {
   std::unique_lock lock(mutex_);
-  return changed_.wait_for(lock, std::chrono::nanoseconds(Left(deadline)),
-                           [&] { return sending_ == 0; });
+  return WaitFor(changed_, lock, deadline, [&] { return sending_ == 0; });
 }
 
 // --- The coordinator
@@ -138,7 +140,7 @@ Status TransactionSession::AskToEnd(bool commit, MonoTime deadline) {
 
 Status TransactionSession::Begin(std::shared_ptr<ConsumerCore> input,
                                  std::chrono::milliseconds timeout) {
-  const MonoTime deadline = core_->Now() + timeout.count() * kMillisecond;
+  const MonoTime deadline = core_->Now() + ToNanos(timeout);
   if (Status status = TakeTurn("Begin"); !status.ok()) return status;
   if (state_ != State::kNone)
     return EndTurn(state_, Error(Reason::INVALID_REQUEST,
@@ -160,7 +162,7 @@ Status TransactionSession::Begin(std::shared_ptr<ConsumerCore> input,
 }
 
 Status TransactionSession::Commit(std::chrono::milliseconds timeout) {
-  const MonoTime deadline = core_->Now() + timeout.count() * kMillisecond;
+  const MonoTime deadline = core_->Now() + ToNanos(timeout);
   if (Status status = TakeTurn("Commit"); !status.ok()) return status;
   if (state_ == State::kNone)
     return EndTurn(state_, Error(Reason::INVALID_REQUEST, "no transaction is open to commit"));
@@ -193,11 +195,11 @@ void TransactionSession::EndInput(bool committed) {
 Status TransactionSession::FinishOpen(MonoTime deadline) {
   if (!AwaitSenders(deadline))
     return Error(Reason::DEADLINE_EXCEEDED, "another thread is still in Send");
-  return producer_->Flush(std::chrono::milliseconds(Left(deadline) / kMillisecond));
+  return producer_->AwaitReports(std::chrono::milliseconds(Left(deadline) / kMillisecond));
 }
 
 Status TransactionSession::Abort(std::chrono::milliseconds timeout) {
-  const MonoTime deadline = core_->Now() + timeout.count() * kMillisecond;
+  const MonoTime deadline = core_->Now() + ToNanos(timeout);
   if (Status status = TakeTurn("Abort"); !status.ok()) return status;
   if (state_ == State::kNone)
     return EndTurn(state_, Error(Reason::INVALID_REQUEST, "no transaction is open to abort"));
@@ -214,7 +216,8 @@ Status TransactionSession::AbortOpen(MonoTime deadline) {
                    Error(Reason::DEADLINE_EXCEEDED, "another thread is still in Send"));
   producer_->GiveUp(why);
   const std::chrono::milliseconds left(Left(deadline) / kMillisecond);
-  if (Status status = producer_->Flush(left); !status.ok()) return EndTurn(State::kFailed, status);
+  if (Status status = producer_->AwaitReports(left); !status.ok())
+    return EndTurn(State::kFailed, status);
   return End(false, deadline);
 }
 
@@ -241,7 +244,9 @@ Status TransactionSession::End(bool commit, MonoTime deadline) {
 }
 
 Status TransactionSession::Close(std::chrono::milliseconds timeout) {
-  const MonoTime deadline = core_->Now() + timeout.count() * kMillisecond;
+  if (core_->inherited()) return InheritedThroughFork();
+  const StopScope uninterrupted({});
+  const MonoTime deadline = core_->Now() + ToNanos(timeout);
   const bool may_wait = !producer_->InExecutor();
   bool abort = false;
   {

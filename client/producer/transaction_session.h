@@ -23,7 +23,8 @@ namespace varve::client {
 class TransactionSession {
  public:
   using State = TransactionalProducer::State;
-  TransactionSession(std::shared_ptr<ClientCore> core, TransactionOptions options);
+  TransactionSession(std::shared_ptr<ClientCore> core, TransactionOptions options,
+                     ProducerHooks hooks);
 
   // `input`: null if the records are not made from a consumer's.
   Status Begin(std::shared_ptr<ConsumerCore> input, std::chrono::milliseconds timeout);

@@ -11,7 +11,11 @@ namespace varve {
 inline namespace v0 {
 
 using client::Error;
+using client::OrInterrupted;
+using client::RestoreMax;
 using client::TransactionSession;
+
+constexpr std::chrono::minutes kLongestTransaction{15};
 
 Status TransactionOptions::Validate() const {
   const auto bad = [](const char* field, const char* what) {
@@ -19,7 +23,8 @@ Status TransactionOptions::Validate() const {
   };
   if (transactional_id.empty() || transactional_id.size() > limits::kMaxResourceNameBytes)
     return bad("transactional_id", "must have 1 to 32767 bytes");
-  if (transaction_timeout.count() < 1'000 || transaction_timeout.count() > 900'000)
+  if (transaction_timeout.count() < 1'000 ||
+      client::MaxAs(transaction_timeout, kLongestTransaction) > kLongestTransaction)
     return bad("transaction_timeout", "must be between 1 s and 15 min");
   if (!IsUtf8(transactional_id)) return bad("transactional_id", "is not UTF-8");
   if (!producer.idempotent) return bad("producer.idempotent", "must be true for transactions");
@@ -28,9 +33,16 @@ Status TransactionOptions::Validate() const {
 
 Result<TransactionalProducer> TransactionalProducer::Create(const Client& client,
                                                             TransactionOptions options) {
+  return Create(client, std::move(options), {});
+}
+
+Result<TransactionalProducer> TransactionalProducer::Create(const Client& client,
+                                                            TransactionOptions options,
+                                                            ProducerHooks hooks) {
   if (Status status = options.Validate(); !status.ok()) return status;
+  options.transaction_timeout = client::MaxAs(options.transaction_timeout, kLongestTransaction);
   return TransactionalProducer(
-      std::make_shared<TransactionSession>(client.core_, std::move(options)));
+      std::make_shared<TransactionSession>(client.core_, std::move(options), std::move(hooks)));
 }
 
 TransactionalProducer::TransactionalProducer(std::shared_ptr<TransactionSession> session)
@@ -44,20 +56,26 @@ TransactionalProducer& TransactionalProducer::operator=(TransactionalProducer&& 
   return *this;
 }
 TransactionalProducer::~TransactionalProducer() {
-  if (session_) (void)session_->Close(std::chrono::seconds(5));
+  if (!session_) return;
+  (void)session_->Close(std::chrono::seconds(5));
+  client::ReleaseHandle(session_, session_->producer().client());
 }
 
 Status TransactionalProducer::Begin(std::chrono::milliseconds timeout) {
-  return session_->Begin(nullptr, timeout);
+  return OrInterrupted(session_->Begin(nullptr, RestoreMax(timeout)));
 }
 Status TransactionalProducer::Begin(const Consumer& input, std::chrono::milliseconds timeout) {
-  return session_->Begin(input.core_, timeout);
+  return OrInterrupted(session_->Begin(input.core_, RestoreMax(timeout)));
 }
 Status TransactionalProducer::Commit(std::chrono::milliseconds timeout) {
-  return session_->Commit(timeout);
+  client::ClientCore& core = *session_->producer().client();
+  const MonoTime began = core.Now();
+  const Status status = session_->Commit(RestoreMax(timeout));
+  if (status.ok()) core.latencies().Record(LatencyOf::kTransactionCommit, core.Now() - began);
+  return OrInterrupted(status);
 }
 Status TransactionalProducer::Abort(std::chrono::milliseconds timeout) {
-  return session_->Abort(timeout);
+  return OrInterrupted(session_->Abort(RestoreMax(timeout)));
 }
 Status TransactionalProducer::Send(const ProducerRecord& record, DeliveryCallback callback) {
   return session_->Send(record, std::move(callback));
@@ -68,12 +86,12 @@ Result<Delivery> TransactionalProducer::SendSync(const ProducerRecord& record) {
   });
 }
 Status TransactionalProducer::Flush(std::chrono::milliseconds timeout) {
-  return session_->producer().Flush(timeout);
+  return session_->producer().Flush(RestoreMax(timeout));
 }
 TransactionalProducer::State TransactionalProducer::state() const { return session_->state(); }
 ProducerStats TransactionalProducer::stats() const { return session_->producer().stats(); }
 Status TransactionalProducer::Close(std::chrono::milliseconds timeout) {
-  return session_->Close(timeout);
+  return session_->Close(RestoreMax(timeout));
 }
 
 }  // namespace v0

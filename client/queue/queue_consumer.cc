@@ -5,6 +5,7 @@
 #include "client/core/client_access.h"
 #include "client/queue/queue_consumer_core.h"
 #include "varve/queue.h"
+#include "varve/stop_scope.h"
 
 namespace varve {
 namespace client {
@@ -42,7 +43,8 @@ Status QueueConsumerOptions::Validate() const {
   if (queue.empty()) return Error(Reason::INVALID_CONFIG, "queue: a name is required");
   if (prefetch < 1 || prefetch > client::kMaxQueuePrefetch)
     return Error(Reason::INVALID_CONFIG, "prefetch: must be from 1 to ", client::kMaxQueuePrefetch);
-  if (lease < std::chrono::seconds(1) || lease > std::chrono::hours(12))
+  if (lease.count() < 1'000 ||
+      client::MaxAs(lease, std::chrono::hours(12)) > std::chrono::hours(12))
     return Error(Reason::INVALID_CONFIG, "lease: must be from 1 s to 12 h");
   if (Status status = client::CheckUtf8("the virtual host", virtual_host); !status.ok())
     return status;
@@ -66,17 +68,22 @@ QueueConsumer::QueueConsumer(QueueConsumer&&) noexcept = default;
 
 QueueConsumer& QueueConsumer::operator=(QueueConsumer&& other) noexcept {
   if (this == &other) return *this;
-  Close();
+  const QueueConsumer old(std::move(*this));
   core_ = std::move(other.core_);
   return *this;
 }
 
-QueueConsumer::~QueueConsumer() { Close(); }
+QueueConsumer::~QueueConsumer() {
+  if (!core_) return;
+  Close();
+  client::ReleaseHandle(core_, core_->shared_client());
+}
 
 Result<std::vector<QueueDelivery>> QueueConsumer::Poll(std::chrono::milliseconds timeout,
                                                        size_t max_messages) {
   if (core_->client().executor().InExecutor())
     return client::Error(Reason::INVALID_REQUEST, "Poll cannot be called from a callback");
+  if (Status status = core_->client().CheckCaller(); !status.ok()) return status;
   return core_->inbox().Take(timeout, std::max<size_t>(max_messages, 1));
 }
 
@@ -103,8 +110,9 @@ Status QueueConsumer::Settle(const std::vector<QueueDelivery>& deliveries,
 }
 
 void QueueConsumer::Close() {
-  if (!core_) return;
-  core_->inbox().End(client::Error(Reason::CANCELLED, "the consumer is closed"));
+  if (!core_ || core_->client().inherited()) return;
+  const StopScope uninterrupted({});
+  core_->inbox().End(client::Closed("consumer", Reason::CANCELLED));
   const Status closed = client::AwaitConsumer(
       core_, client::kQueueCloseTimeout,
       [](client::QueueConsumerCore& core, const auto& done) { core.Close(done); });

@@ -61,25 +61,14 @@ void QueueConsumerCore::Start(Done opened) {
   FindBroker();
 }
 
-// Asks the bootstrap brokers, and falls back on those that the cluster has named before.
 void QueueConsumerCore::FindBroker() {
   const auto cluster = std::make_shared<wire::GetClusterReply>();
-  const auto found = [weak = weak_from_this(), attempt = attempt_, cluster](
-                         const Status& status, const std::string& broker) {
+  const auto found = [weak = weak_from_this(), attempt = attempt_](const Status& status,
+                                                                   const std::string& broker) {
     const auto self = weak.lock();
     if (!self || self->attempt_ != attempt) return;
-    if (!status.ok()) {
-      if (self->learnt_.empty() || !status.retryable()) return self->OnStreamEnd(status);
-      return self->Open(self->learnt_[self->failures_ % self->learnt_.size()]);
-    }
-    self->learnt_.clear();
-    for (const wire::Broker& known : cluster->brokers())
-      if (!known.address().empty()) self->learnt_.push_back(known.address());
-    // A broker can answer this and still be cut off from the others.
-    const bool failed_before = self->failures_ > 1 && broker == self->broker_;
-    self->Open(failed_before && !self->learnt_.empty()
-                   ? self->learnt_[self->failures_ % self->learnt_.size()]
-                   : broker);
+    if (!status.ok()) return self->OnStreamEnd(status);
+    self->Open(broker);
   };
   client_->Call(CallKind::kRead, "/varve.v1.ClusterService/GetCluster",
                 std::make_shared<wire::GetClusterRequest>(), cluster,
@@ -114,8 +103,7 @@ void QueueConsumerCore::Tick() {
       *renewals->add_settlements() = SettlementToWire(receipt, {QueueSettlement::Action::kRenew});
     Write(request);
   }
-  RunAfter(std::min(options_.lease.count() * kMillisecond / 3, kMaxRenewalInterval),
-           &QueueConsumerCore::Tick);
+  RunAfter(std::min(ToNanos(options_.lease) / 3, kMaxRenewalInterval), &QueueConsumerCore::Tick);
 }
 
 void QueueConsumerCore::OnReply(wire::ConsumeQueueReply& reply) {

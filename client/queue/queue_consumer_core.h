@@ -27,6 +27,7 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
       : client_(std::move(client)), options_(std::move(options)) {}
 
   ClientCore& client() { return *client_; }
+  const std::shared_ptr<ClientCore>& shared_client() { return client_; }
   QueueInbox& inbox() { return inbox_; }
 
   // `opened` runs when the first stream is open, or when the consumer has given up.
@@ -52,8 +53,7 @@ class QueueConsumerCore : public std::enable_shared_from_this<QueueConsumerCore>
   const QueueConsumerOptions options_;
   QueueInbox inbox_;
 
-  std::vector<std::string> learnt_;  // the brokers that the cluster has named
-  std::string broker_;               // of the current or last stream
+  std::string broker_;  // of the current or last stream
   std::shared_ptr<RpcStream> stream_;
   uint64_t attempt_ = 0;  // Timers and stream events of earlier attempts are ignored.
   uint32_t failures_ = 0;

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "client/core/waiting.h"
 #include "varve/queue_types.h"
 #include "varve/status.h"
 
@@ -48,11 +49,10 @@ class QueueInbox {
   }
 
   Result<std::vector<QueueDelivery>> Take(std::chrono::milliseconds timeout, size_t most) {
-    // A longer wait would overflow the clock.
-    constexpr std::chrono::milliseconds kLongest = std::chrono::hours(24 * 365);
     std::unique_lock lock(mutex_);
-    changed_.wait_for(lock, std::min(timeout, kLongest),
-                      [&] { return ended_ || !waiting_.empty(); });
+    const bool ready = WaitFor(changed_, lock, DeadlineAfter(timeout),
+                               [&] { return ended_ || !waiting_.empty(); });
+    if (!ready && StopRequested()) return Interrupted(RequestOutcome::kNotApplied);
     if (!trouble_.ok()) return trouble_;
     const auto end = waiting_.begin() + static_cast<ptrdiff_t>(std::min(most, waiting_.size()));
     std::vector<QueueDelivery> taken(std::make_move_iterator(waiting_.begin()),

@@ -37,7 +37,7 @@ class QueueRequest : public std::enable_shared_from_this<QueueRequest> {
 
   // kWrite sends the request once, and after a silence first finds a broker that answers.
   void Attempt() {
-    const bool alone = parts_.repeat == Repeat::kNever || core_.options().bootstrap.size() == 1;
+    const bool alone = parts_.repeat == Repeat::kNever || core_.brokers().alone();
     const MonoTime until =
         alone ? parts_.deadline : std::min(parts_.deadline, core_.Now() + kQueueAttemptTimeout);
     core_.Call(CallKind::kWrite, parts_.method, parts_.request, parts_.reply, until,

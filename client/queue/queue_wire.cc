@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "client/core/status_mapping.h"
+#include "client/core/waiting.h"
 #include "common/base/text.h"
 
 namespace varve::client {
@@ -195,7 +196,8 @@ Status QueueMessageToWire(QueueMessage message, wire::QueueMessage* out) {
 }
 
 uint32_t LeaseToWire(std::chrono::milliseconds lease) {
-  return static_cast<uint32_t>(std::clamp<int64_t>(lease.count(), 1, UINT32_MAX));
+  return static_cast<uint32_t>(
+      std::clamp<int64_t>(MaxAs(lease, std::chrono::hours(12)).count(), 1, UINT32_MAX));
 }
 
 wire::QueueSettlement SettlementToWire(const std::string& receipt,

@@ -15,6 +15,8 @@ varve_test(client_test
 
 varve_script_test(varve_client_install_test
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/install_test.sh ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR} LABELS compile)
+varve_script_test(client.released_programs_test LABELS compile COMMAND python3 -B
+  ${CMAKE_CURRENT_SOURCE_DIR}/released_programs_test.py $<TARGET_FILE:varve_client> $<TARGET_FILE:varved>)
 
 # The security commands as a user types them. tests/tls/tls_cluster.py reads the arguments.
 add_executable(varve_rotating_client security/rotating_client.cc)

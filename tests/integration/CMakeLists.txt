@@ -7,14 +7,15 @@ target_compile_definitions(varve_integration_support PRIVATE VARVE_VARVED_PATH="
 
 varve_test(integration_test
   FOLDERS . EXCEPT error_docs.cc faulty_machine.cc without_sync.cc
-  DEPS varve_integration_support varve::client varve_common nlohmann_json::nlohmann_json
+  DEPS varve_integration_support varve_demo varve::client varve_common nlohmann_json::nlohmann_json
   NEEDS varved varve varve_example_admin varve_example_consume_group varve_example_process_once
-    varve_example_produce varve_example_read varve_example_transaction varve_example_transform
+    varve_example_produce varve_example_read varve_example_tracing varve_example_transaction varve_example_transform
   DEFINES VARVE_CLI_PATH="$<TARGET_FILE:varve>"
     VARVE_EXAMPLE_ADMIN="$<TARGET_FILE:varve_example_admin>" VARVE_EXAMPLE_READ="$<TARGET_FILE:varve_example_read>"
     VARVE_EXAMPLE_PRODUCE="$<TARGET_FILE:varve_example_produce>"
     VARVE_EXAMPLE_GROUP="$<TARGET_FILE:varve_example_consume_group>"
     VARVE_EXAMPLE_ONCE="$<TARGET_FILE:varve_example_process_once>"
+    VARVE_EXAMPLE_TRACING="$<TARGET_FILE:varve_example_tracing>"
     VARVE_EXAMPLE_TRANSACTION="$<TARGET_FILE:varve_example_transaction>"
     VARVE_EXAMPLE_TRANSFORM="$<TARGET_FILE:varve_example_transform>"
   LABELS process TIMEOUT 300)

@@ -81,6 +81,22 @@ TEST(Examples, DoWhatTheySay) {
   broker.StopCleanly();
 }
 
+TEST(Examples, CarryATraceAndNameAMissingTopic) {
+  TestBroker broker;
+  ASSERT_TRUE(broker.Start());
+  ASSERT_TRUE(Admin(*Client::Create({.bootstrap = {broker.address()}})).CreateTopic({"t"}).ok());
+  const RunResult traced = RunProgram({VARVE_EXAMPLE_TRACING, broker.address(), "t"});
+  ASSERT_THAT(traced.out, ContainsRegex("^send trace=[0-9a-f]{32} span=[0-9a-f]{16} OK")) << traced;
+  EXPECT_THAT(traced.out, HasSubstr("receive trace=" + traced.out.substr(11, 32) +
+                                    " parent=" + traced.out.substr(49, 16)));
+  for (const RunResult& run :
+       {RunProgram({VARVE_EXAMPLE_TRANSFORM, broker.address(), "t", "misspelt", "one"}),
+        RunProgram({VARVE_EXAMPLE_GROUP, broker.address(), "g", "misspelt", "1"})}) {
+    EXPECT_EQ(run.exit_code, 1) << run;
+    EXPECT_THAT(run.err, HasSubstr("misspelt"));
+  }
+}
+
 TEST(Examples, EachRecordIsTransformedOnce) {
   TestBroker broker;
   ASSERT_TRUE(broker.Start());

@@ -20,6 +20,11 @@ namespace {
 
 using std::chrono::milliseconds;
 
+// As in the guides. The client must learn the other brokers.
+Client ClientOfOneAddress(const TestCluster& cluster) {
+  return *Client::Create({.bootstrap = {cluster.bootstrap().front()}});
+}
+
 // Goes on asking for records, whatever comes, until `condition` holds.
 template <class Condition>
 bool PollUntil(Consumer& consumer, Condition condition, milliseconds patience = kPatience) {
@@ -30,7 +35,7 @@ bool PollUntil(Consumer& consumer, Condition condition, milliseconds patience = 
 // Each broker has its turn, whatever it leads and coordinates.
 TEST(ClientFaults, AConsumerReadsOnWhenBrokersAreKilled) {
   TestCluster cluster = Started({.brokers = 3});
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 3);
   Producer producer = *Producer::Create(client);
   Consumer consumer = *Consumer::Create(client, {.group = "g", .topics = {"t"}});
@@ -49,7 +54,7 @@ TEST(ClientFaults, AConsumerReadsOnWhenBrokersAreKilled) {
 
 TEST(ClientFaults, ARecordWhoseAcknowledgementsAreLostIsThereOnce) {
   TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   Producer producer = *Producer::Create(client);
   ExpectOk(cluster.FailAnswers("Produce", 2));
@@ -62,7 +67,7 @@ TEST(ClientFaults, ARecordWhoseAcknowledgementsAreLostIsThereOnce) {
 
 TEST(ClientFaults, AnAnswerThatComesTooLateLeavesTheOutcomeUnknown) {
   TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   Producer producer = *Producer::Create(client, {.delivery_timeout = milliseconds(3'000)});
   ExpectOk(producer.SendSync({.topic = "t", .value = "a"}).status());
@@ -81,7 +86,7 @@ TEST(ClientFaults, AnAnswerThatComesTooLateLeavesTheOutcomeUnknown) {
 
 TEST(ClientFaults, AMemberIsFencedByAnAnswer) {
   TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   Consumer consumer = *Consumer::Create(client, {.group = "g", .topics = {"t"}});
   EXPECT_TRUE(PollUntil(consumer, [&](const auto&) { return consumer.assignment().size() == 1; }));
@@ -95,7 +100,7 @@ TEST(ClientFaults, AMemberIsFencedByAnAnswer) {
 // One partition is found later than the others: who stops at the end waits for it.
 TEST(ClientFaults, AConsumerKnowsWhenItHasAllItsPartitions) {
   TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   ExpectOk(Admin(client).CreateTopic({.name = "t", .partitions = 3}).status());
   ExpectOk(cluster.DelayAnswers("ListOffsets", 1, milliseconds(500)));
   Consumer consumer = *Consumer::Create(client, {.group = "g", .topics = {"t"}});
@@ -112,7 +117,7 @@ TEST(ClientFaults, AConsumerKnowsWhenItHasAllItsPartitions) {
 
 TEST(ClientFaults, APartitionWhoseFirstCommitIsRefusedIsReadNevertheless) {
   TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   ExpectOk(Producer::Create(client)->SendSync({.topic = "t", .value = "a"}).status());
   ExpectOk(cluster.FailAnswers("CommitOffsets", 1, "REQUEST_TOO_LARGE"));
@@ -132,7 +137,7 @@ TEST(ClientFaults, FaultsOfNothingAreRefused) {
 // Its heartbeats go on, but say that it makes no progress; it joins again when it asks for records.
 void ExpectItsPartitionGoesOnWithoutIt(bool hangs_in_listener) {
   const TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   std::promise<void> end;
   const std::shared_future<void> ended = end.get_future().share();
@@ -182,7 +187,7 @@ TEST(ClientFaults, AListenerThatHangsLosesItsPartitions) {
 
 TEST(ClientFaults, CloseSaysThatTheLastCommitWasRefused) {
   TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   ExpectOk(Producer::Create(client)->SendSync({.topic = "t", .value = "a"}).status());
   for (const char* reason : {"UNKNOWN_MEMBER", "REQUEST_TOO_LARGE"}) {
@@ -195,7 +200,7 @@ TEST(ClientFaults, CloseSaysThatTheLastCommitWasRefused) {
 
 TEST(ClientFaults, AStaticMemberThatWakesUpLeavesItsSuccessorAlone) {
   const TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   const ConsumerOptions options{.group = "g", .topics = {"t"}, .member = "m"};
   ConsumerOptions hasty = options;
@@ -213,7 +218,7 @@ TEST(ClientFaults, AStaticMemberThatWakesUpLeavesItsSuccessorAlone) {
 // Two topics of one partition: by ranges the first member gets both.
 TEST(ClientFaults, MembersChooseTheAssignor) {
   const TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   CreateTopic(client, "u", 1);
   for (const bool range : {true, false}) {
@@ -233,7 +238,7 @@ TEST(ClientFaults, MembersChooseTheAssignor) {
 
 TEST(ClientFaults, AProducerAtWorkGetsToNewPartitions) {
   const TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   Producer producer = *Producer::Create(client);
   ExpectOk(producer.SendSync({.topic = "t", .value = "a"}).status());
@@ -246,7 +251,7 @@ TEST(ClientFaults, AProducerAtWorkGetsToNewPartitions) {
 
 TEST(ClientFaults, WhatWasReturnedBeforeTheMembershipEndedIsNotSaidToBeCommitted) {
   TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   ExpectOk(Producer::Create(client)->SendSync({.topic = "t", .value = "a"}).status());
   Consumer consumer = *Consumer::Create(client, {.group = "g",
@@ -261,7 +266,7 @@ TEST(ClientFaults, WhatWasReturnedBeforeTheMembershipEndedIsNotSaidToBeCommitted
 
 TEST(ClientFaults, AConsumerThatIsDestroyedInACallbackStillCommits) {
   const TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   std::optional<Consumer> consumer = *Consumer::Create(client, {.group = "g", .topics = {"t"}});
   ASSERT_TRUE(PollUntil(*consumer, [&](const auto&) { return !consumer->assignment().empty(); }));
@@ -276,7 +281,7 @@ TEST(ClientFaults, AConsumerThatIsDestroyedInACallbackStillCommits) {
 
 TEST(ClientFaults, TheErrorOfAPositionDoesNotEndTheNextOne) {
   const TestCluster cluster = Started();
-  const Client client = ClientOf(cluster);
+  const Client client = ClientOfOneAddress(cluster);
   CreateTopic(client, "t", 1);
   ExpectOk(Producer::Create(client)->SendSync({.topic = "t", .value = "a"}).status());
   Reader reader = *Reader::Create(client);

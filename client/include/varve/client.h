@@ -3,6 +3,7 @@
 #define VARVE_CLIENT_H_
 
 #include <chrono>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
@@ -26,7 +27,8 @@ enum class LogLevel { kInfo, kWarning, kError };
 using LogSink = std::function<void(LogLevel level, std::string_view message)>;
 
 struct VARVE_API ClientOptions {
-  // host:port of some brokers; the others are learnt from them.
+  // host:port of some brokers; an entry may be a comma-separated list. The client learns the other
+  // brokers from them, and goes on with those when all of these are gone.
   std::vector<std::string> bootstrap = {"localhost:9640"};
   // Shown in the broker's logs and metrics; at most 1,024 bytes.
   std::string client_id = "varve-client";
@@ -37,10 +39,25 @@ struct VARVE_API ClientOptions {
   std::chrono::milliseconds retry_backoff{50};
   std::chrono::milliseconds retry_backoff_max{1'000};
   // Receives messages about connection problems. By default they are dropped.
-  LogSink log;
+  LogSink log = {};
 
   // INVALID_CONFIG naming the field, or success.
   [[nodiscard]] Status Validate() const;
+};
+
+// What Client::TakeLatency measures.
+enum class LatencyOf {
+  kDelivery,           // from Send to the acknowledgement, for the oldest record of each batch
+  kEndToEnd,           // from a record's timestamp to its return, for the first record of each Poll
+  kOffsetCommit,       // a Consumer's commit request, with its retries
+  kTransactionCommit,  // TransactionalProducer::Commit
+  kRequest,            // a request for metadata, administration or queues, with its retries
+};
+
+// Of the operations that succeeded. The percentiles are less than 1 % too high.
+struct Latency {
+  uint64_t count = 0;
+  std::chrono::microseconds mean{0}, p50{0}, p99{0}, p999{0}, max{0};
 };
 
 // Thread-safe; copies share the same connections. Contacts nobody until something is asked of it.
@@ -66,6 +83,9 @@ class VARVE_API Client {
   // Later calls and streams log in with this password. Streams that are open switch to it when the
   // cluster ends them because the old one was removed. INVALID_CONFIG if the client has no user.
   Status SetPassword(std::string_view password);
+
+  // The latency of everything made from this client, since the previous call with this argument.
+  Latency TakeLatency(LatencyOf operation) const;
 
  private:
   friend struct client::ClientAccess;

@@ -39,15 +39,19 @@ struct PartitionOffset {
 
 // What happens to the member's partitions. Any function may be empty. Called where records are
 // delivered: within Poll, or on the client's thread with SetCallback. May seek, pause and commit.
+//
+// An exception leaves Poll, or is logged with SetCallback, and the consumer remains usable. If
+// `assigned` threw, it is called again before any record is delivered. If `revoked` threw, the
+// partitions move without a last automatic commit.
 struct RebalanceListener {
   using Partitions = std::vector<TopicPartition>;
   // They are read from now on; a Seek counts from the first record.
-  std::function<void(const Partitions&)> assigned;
+  std::function<void(const Partitions&)> assigned = {};
   // They go to other members. Nothing of them is delivered any more; who gets them begins when this
   // has returned and the commits that were asked for by then are through.
-  std::function<void(const Partitions&)> revoked;
+  std::function<void(const Partitions&)> revoked = {};
   // They may be others' already: too late to commit. What was not committed is delivered again.
-  std::function<void(const Partitions&)> lost;
+  std::function<void(const Partitions&)> lost = {};
 };
 
 // For tests of a program that has to bear that records are delivered again.
@@ -99,6 +103,14 @@ struct ConsumerStats {
   uint64_t rewound = 0;  // by RedeliveryOptions
 };
 
+// How far a member is behind in one of its partitions.
+struct PartitionLag {
+  TopicPartition partition;
+  int64_t next_offset = 0;  // of the record that Poll returns next
+  int64_t end_offset = 0;   // with kCommitted, the first record of the oldest open transaction
+  int64_t lag = 0;          // the offsets between them
+};
+
 // Delivers every record of its partitions at least once, those of a partition in order. A record is
 // delivered again when it was not committed before its member failed.
 //
@@ -108,6 +120,7 @@ class VARVE_API Consumer {
  public:
   // Joins in the background.
   static Result<Consumer> Create(const Client& client, ConsumerOptions options);
+  static Result<Consumer> Create(const Client& client, ConsumerOptions options, ReaderHooks hooks);
   Consumer(Consumer&&) noexcept;
   Consumer& operator=(Consumer&&) noexcept;
   // Close(5 s), but the records of the last Poll do not count as processed: an exception may have
@@ -124,8 +137,20 @@ class VARVE_API Consumer {
   //   UNAVAILABLE and its like: nothing came because of the connection, which is being retried.
   Result<Records> Poll(std::chrono::milliseconds timeout);
   // Instead of Poll: `callback` gets what Poll would return, on the client's thread. It may not
-  // block. Records count as processed when it returns. An empty function ends it.
+  // block. Records count as processed when it returns. An empty function ends it. If it throws, it
+  // gets the same records again a second later.
   void SetCallback(std::function<void(Result<Records>)> callback);
+  // The most records that one Poll or callback gets; at least 1, and 500 by default. The program
+  // must process so many within the progress timeout, and within its transaction's timeout.
+  Status SetMaxPollRecords(size_t records);
+
+  // Replaces the topics and the pattern. It returns at once, and a rebalance follows: partitions of
+  // topics that stay are read on, and the others until they are revoked. If the group refuses, Poll
+  // returns that error once and the previous subscription stays.
+  Status Subscribe(std::vector<std::string> topics, std::string pattern = {});
+  // The subscribed topics that did not exist at the last check. The consumer logs a warning for
+  // each, and reads it as soon as it is created.
+  [[nodiscard]] std::vector<std::string> missing_topics() const;
 
   // Commits all that was returned so far, and waits for it. PARTITION_NOT_HELD: the partition of
   // the details went to another member, which reads on from what was committed before; the others
@@ -147,10 +172,14 @@ class VARVE_API Consumer {
   // Whether it has joined, and assignment() has all partitions that the group has given it so far.
   [[nodiscard]] bool settled() const;
   [[nodiscard]] ConsumerStats stats() const;
+  // Asks the leaders of assignment() for their ends. Leaves out partitions whose position is being
+  // looked up. Never from a callback on the client's thread.
+  Result<std::vector<PartitionLag>> Lag(std::chrono::milliseconds timeout) const;
 
   // The records that were returned count as processed; commits, leaves the group, and ends. For at
   // most `timeout`. The listener is not called. Poll returns SHUTTING_DOWN afterwards. An error
   // says that the commit was refused or is not through: its records may be delivered again.
+  // It also waits for a callback or listener that is running on another thread.
   Status Close(std::chrono::milliseconds timeout);
 
  private:

@@ -79,9 +79,9 @@ struct GroupDescription {
 
 struct OffsetReset {
   std::string topic;
-  std::vector<uint32_t> partitions;  // empty: all of the topic
-  StartPosition to;
-  std::optional<int64_t> shift;  // instead of `to`: from the committed offset on
+  std::vector<uint32_t> partitions = {};  // empty: all of the topic
+  StartPosition to = {};
+  std::optional<int64_t> shift = {};  // instead of `to`: from the committed offset on
 };
 
 struct OffsetResetResult {

@@ -7,7 +7,11 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
+#include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
 #include "varve/api.h"
 #include "varve/client.h"
@@ -61,6 +65,26 @@ struct DeliveryReport {
 // records: then a full buffer fails instead of blocking.
 using DeliveryCallback = std::function<void(const DeliveryReport&)>;
 
+// What ProducerHooks::on_send adds to a record.
+struct SendAdditions {
+  // They replace the record's own headers with the same names.
+  std::vector<std::pair<std::string, std::string>> headers = {};
+  // Runs once: before the record's own callback, or within Send if that refuses the record.
+  DeliveryCallback on_delivery = {};
+};
+
+// Either may be empty. They run for each record, on several threads at once if several send. If one
+// throws, the record fails with INVALID_REQUEST and is not sent.
+struct ProducerHooks {
+  // Chooses the partition of a record that names none; nullopt leaves it to the default rule. Runs
+  // within Send, or on the client's thread for records that waited for the topic's metadata. It
+  // must not block or call the producer.
+  std::function<std::optional<uint32_t>(const ProducerRecord& record, uint32_t partitions)>
+      partitioner = {};
+  // Runs once, at the beginning of Send and on its thread.
+  std::function<SendAdditions(const ProducerRecord& record)> on_send = {};
+};
+
 struct Delivery {
   uint32_t partition = 0;
   int64_t offset = -1;
@@ -95,6 +119,8 @@ class VARVE_API Producer {
  public:
   // INVALID_CONFIG when the options do not validate.
   static Result<Producer> Create(const Client& client, ProducerOptions options = {});
+  static Result<Producer> Create(const Client& client, ProducerOptions options,
+                                 ProducerHooks hooks);
   Producer(Producer&&) noexcept;
   Producer& operator=(Producer&&) noexcept;
   // Close(5 s).
@@ -109,13 +135,16 @@ class VARVE_API Producer {
   Result<Delivery> SendSync(const ProducerRecord& record);
   // Sends what lingers and waits until every accepted record has been reported. DEADLINE_EXCEEDED
   // when that takes longer; the records stay on their way.
+  // If records that were sent without a callback have failed, it returns the first one's error,
+  // with their number as the detail "failed_records". Flush and Close report each failure once.
   Status Flush(std::chrono::milliseconds timeout);
   // The same without waiting, and so for callbacks too: `done` gets the result once, at the latest
   // shortly after the delivery timeout, on the client's thread, and must not block. CANCELLED as
   // with the callbacks of Admin.
   void FlushAsync(std::function<void(const Status&)> done);
-  // Takes no more records, flushes, then fails what is left (DEADLINE_EXCEEDED). Returns at the
-  // latest shortly after `timeout`, whatever the network does. Further calls return at once.
+  // Takes no more records, flushes, then fails what is left (DEADLINE_EXCEEDED). Returns shortly
+  // after `timeout` at the latest, whatever the network does, but not before the last callback has
+  // returned. The result is that of Flush. Further calls return at once.
   Status Close(std::chrono::milliseconds timeout);
   [[nodiscard]] ProducerStats stats() const;
 

@@ -74,6 +74,12 @@ struct VARVE_API ReaderOptions {
   [[nodiscard]] Status Validate() const;
 };
 
+struct ReaderHooks {
+  // Runs for each record just before Poll or the callback gets it, on the same thread. If it
+  // throws, the exception is logged and the record is still returned.
+  std::function<void(const ReadRecord& record)> on_receive = {};
+};
+
 struct ReaderStats {
   uint64_t records = 0;
   uint64_t batch_bytes = 0;
@@ -89,6 +95,7 @@ struct ReaderStats {
 class VARVE_API Reader {
  public:
   static Result<Reader> Create(const Client& client, ReaderOptions options = {});
+  static Result<Reader> Create(const Client& client, ReaderOptions options, ReaderHooks hooks);
   Reader(Reader&&) noexcept;
   Reader& operator=(Reader&&) noexcept;
   ~Reader();
@@ -118,9 +125,12 @@ class VARVE_API Reader {
   // offsets, from "divergent_offset" of the details on, if it is there: Seek to it.
   Result<Records> Poll(std::chrono::milliseconds timeout);
   // Instead of Poll: `callback` gets what Poll would return, on the client's thread. It may not
-  // block. An empty function ends it.
+  // block. An empty function ends it. If it throws, it gets the same records again a second later.
   using RecordsCallback = std::function<void(Result<Records>)>;
   void SetCallback(RecordsCallback callback);
+  // The most records that one Poll or callback gets; at least 1. By default only poll_bytes limits
+  // them.
+  Status SetMaxPollRecords(size_t records);
 
   // Reads each partition up to the end it has now and no further: the high watermark, or with
   // kCommitted the first record of its oldest open transaction.
@@ -131,7 +141,8 @@ class VARVE_API Reader {
 
   [[nodiscard]] std::vector<ReaderPosition> positions() const;
   [[nodiscard]] ReaderStats stats() const;
-  // Ends the streams. Poll returns SHUTTING_DOWN afterwards. Never hangs.
+  // Ends the streams. Poll returns SHUTTING_DOWN afterwards. Waits only for a callback that is
+  // running.
   void Close();
 
  private:

@@ -15,6 +15,10 @@
 
 #include "varve/api.h"
 
+#if VARVE_STATUS_CHECKS == 1
+#pragma GCC diagnostic warning "-Wunused-result"
+#endif
+
 namespace varve {
 inline namespace v0 {
 
@@ -33,7 +37,7 @@ struct StatusParts {
 };
 
 // Success, or a reason with its explanation. Cheap to copy.
-class VARVE_API Status {
+class [[gnu::visibility("default"), VARVE_NODISCARD]] Status {
  public:
   Status() = default;  // success
   explicit Status(StatusParts parts);
@@ -58,7 +62,7 @@ class VARVE_API Status {
 
 // A value, or why there is none.
 template <class T>
-class Result {
+class [[VARVE_NODISCARD]] Result {
  public:
   Result(T value) : state_(std::in_place_index<1>, std::move(value)) {}        // NOLINT: converts
   Result(Status status) : state_(std::in_place_index<0>, std::move(status)) {  // NOLINT: converts

@@ -25,7 +25,7 @@ struct VARVE_API TransactionOptions {
   // before is fenced.
   std::string transactional_id;
   // The cluster aborts a transaction that is open longer; counted from its first record. 1 s to 15
-  // min.
+  // min; max() means 15 min.
   std::chrono::milliseconds transaction_timeout{60'000};
   ProducerOptions producer = {};  // idempotent
 
@@ -51,6 +51,8 @@ class VARVE_API TransactionalProducer {
 
   // Contacts nobody.
   static Result<TransactionalProducer> Create(const Client& client, TransactionOptions options);
+  static Result<TransactionalProducer> Create(const Client& client, TransactionOptions options,
+                                              ProducerHooks hooks);
   TransactionalProducer(TransactionalProducer&&) noexcept;
   TransactionalProducer& operator=(TransactionalProducer&&) noexcept;
   // Close(5 s).

@@ -180,6 +180,34 @@ TEST_F(ReaderInboxTest, TroubleIsToldOnlyWhenNothingCame) {
   EXPECT_EQ(Poll().status().reason(), "UNAVAILABLE");
 }
 
+TEST_F(ReaderInboxTest, ALimitedPollLeavesTheRestOfABatchForTheNext) {
+  inbox_.SetMaxRecords(4);
+  Opened(0);
+  Push(Batch(0, 10, Codec::kLz4), 11);
+  Opened(11);
+  std::string damaged = Batch(16, 1);
+  damaged.back() ^= 1;
+  Push(Batch(11, 5) + damaged, 17);
+  std::string values;
+  for (const int64_t position : {4, 8, 13, 16}) {
+    const Result<Records> records = Poll();
+    for (const ReadRecord& record : *records) values += std::string(*record.value) + " ";
+    EXPECT_EQ(inbox_.positions()[0].next_offset, position);
+  }
+  EXPECT_EQ(values, "0 1 2 3 4 5 6 7 8 9 11 12 13 14 15 ");
+  EXPECT_EQ(inbox_.records_returned(), 15u);
+  EXPECT_EQ(Poll().status().reason(), "CORRUPT_BATCH");
+}
+
+TEST_F(ReaderInboxTest, ASeekDropsTheRestOfABatch) {
+  inbox_.SetMaxRecords(4);
+  Opened(0);
+  Push(Batch(0, 10), 10);
+  EXPECT_EQ(Poll()->size(), 4u);
+  inbox_.Seek(kFirstPartition, StartPosition::Offset(1));
+  EXPECT_TRUE(Poll()->empty());
+}
+
 TEST_F(ReaderInboxTest, AClosedInboxSaysSo) {
   inbox_.Close();
   EXPECT_EQ(inbox_.Poll(std::chrono::seconds(20)).status().reason(), "SHUTTING_DOWN");

@@ -53,8 +53,8 @@ TEST(StatusMappingTest, ACallsDetailsSayMoreThanItsCode) {
 TEST(StatusMappingTest, ErrorsWithoutReasonAreNamedByTheirCode) {
   const std::pair<int, const char*> rows[] = {
       {1, "CANCELLED"},         {3, "INVALID_REQUEST"},      {4, "DEADLINE_EXCEEDED"},
-      {8, "REQUEST_TOO_LARGE"}, {12, "UNSUPPORTED_FEATURE"}, {13, "INTERNAL"},
-      {14, "UNAVAILABLE"},      {16, "UNAUTHENTICATED"}};
+      {8, "REQUEST_TOO_LARGE"}, {12, "UNSUPPORTED_FEATURE"}, {13, "UNAVAILABLE"},
+      {2, "UNAVAILABLE"},       {14, "UNAVAILABLE"},         {16, "UNAUTHENTICATED"}};
   for (const auto& [code, reason] : rows) {
     const Status status = FromRpc({code, "text", ""}, "b:1");
     EXPECT_EQ(status.reason(), reason);

@@ -338,7 +338,7 @@ TEST_F(ProducerFaultTest, ALogSinkHearsOfItsOwnClientAlone) {
     ASSERT_TRUE(
         sinks[i]->changed.wait_for(lock, kPatience, [&] { return !sinks[i]->messages.empty(); }));
   }
-  for (Producer& producer : producers) producer.Close(milliseconds(1));
+  for (Producer& producer : producers) (void)producer.Close(milliseconds(1));
   for (size_t i = 0; i < sinks.size(); ++i) {
     std::lock_guard lock(sinks[i]->mutex);
     for (const std::string& message : sinks[i]->messages)

@@ -1,0 +1,85 @@
+// A client that knows one address of three brokers, after that broker has failed.
+#include <gtest/gtest.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <optional>
+#include <set>
+#include <string>
+
+#include "client/demo/demo_cluster.h"
+#include "tests/integration/consumer_fixture.h"
+
+namespace varve::testing {
+namespace {
+
+TEST(ClientBootstrap, EveryKindOfClientGoesOnWithTheBrokersThatItHasLearnt) {
+  const TempDirectory directory;
+  demo::DemoCluster cluster(VarvedPath(), directory.path());
+  ASSERT_EQ(cluster.Start(), "");
+  // A Client for each, so that none profits from what another has learnt.
+  const auto connect = [&] { return *Client::Create({.bootstrap = {cluster.address(0)}}); };
+  Admin admin(connect());
+  ASSERT_TRUE(admin.CreateTopic({.name = "t", .partitions = 3, .replication_factor = 3}).ok());
+  QueueClient queues(connect());
+  ASSERT_EQ(queues.Create({.name = "q"}).status().ToString(), "OK");
+  QueueConsumer worker = *QueueConsumer::Create(connect(), {.queue = "q"});
+  auto producer = *TransactionalProducer::Create(connect(), {.transactional_id = "id"});
+  ASSERT_TRUE(producer.Begin(kPatience).ok());
+  Consumer consumer = *Consumer::Create(connect(), {.group = "g", .topics = {"t"}});
+  ASSERT_TRUE(WaitUntil([&] { return consumer.Poll(milliseconds(20)).ok() && consumer.settled(); },
+                        kPatience));
+
+  cluster.Kill(0);
+  for (uint32_t partition = 0; partition < 3; ++partition)
+    ASSERT_TRUE(producer.Send({.topic = "t", .partition = partition, .value = "v"}).ok());
+  ASSERT_EQ(producer.Commit(kPatience).ToString(), "OK");
+  std::set<uint32_t> read;
+  EXPECT_TRUE(WaitUntil(
+      [&] {
+        if (const auto records = consumer.Poll(milliseconds(50)); records.ok())
+          for (const ReadRecord& record : *records) read.insert(record.partition);
+        return read.size() == 3;
+      },
+      kPatience));
+  EXPECT_EQ(consumer.Close(kPatience).ToString(), "OK");
+  EXPECT_EQ(admin.DeleteTopic("t").ToString(), "OK");
+  EXPECT_EQ(queues.Send("q", {.body = "job"}).ToString(), "OK");
+  EXPECT_TRUE(WaitUntil(
+      [&] {
+        const auto jobs = worker.Poll(milliseconds(50));
+        return jobs.ok() && !jobs->empty() && worker.Acknowledge(jobs->front()).ok();
+      },
+      kPatience));
+}
+
+TEST_F(ConsumerTest, AnAddressMayBeAList) {
+  const auto client =
+      Client::Create({.bootstrap = {"127.0.0.1:1, " + broker_.address() + ",\r\n"}});
+  EXPECT_EQ(Admin(*client).GetTopic("t").status().ToString(), "OK");
+  EXPECT_EQ(Client::Create({.bootstrap = {"a:1,b"}}).status().message(),
+            "bootstrap: \"b\" is not host:port");
+  EXPECT_EQ(Client::Create({.bootstrap = {" , "}}).status().reason(), "INVALID_CONFIG");
+}
+
+TEST_F(ConsumerTest, AForkedChildIsToldOfTheForkAndCanExit) {
+  std::optional<Producer> producer = *Producer::Create(Connect());
+  ASSERT_TRUE(producer->SendSync({.topic = "t", .value = "parent"}).ok());
+  const pid_t child = fork();
+  if (child == 0) {
+    alarm(20);
+    const auto names_fork = [](const Status& status) {
+      return !status.retryable() && status.message().find("fork") != std::string::npos;
+    };
+    const bool inherited = names_fork(producer->Send({.topic = "t", .value = "child"}));
+    producer.reset();
+    _exit(inherited && names_fork(Admin(Connect()).GetTopic("t").status()) ? 0 : 1);
+  }
+  int result = -1;
+  ASSERT_EQ(waitpid(child, &result, 0), child);
+  EXPECT_EQ(result, 0);
+  EXPECT_TRUE(producer->SendSync({.topic = "t", .value = "parent"}).ok());
+}
+
+}  // namespace
+}  // namespace varve::testing
