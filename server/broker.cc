@@ -98,8 +98,8 @@ absl::StatusOr<std::unique_ptr<Broker>> Broker::Open(FileSystem& files, const Cl
   broker->host_->recovery_pace().SetLimit(broker->options_.recovery_rate);
   if (broker->options_.make_transport) broker->MakePeers();
   broker->MakeServices();
-  broker->MakeBackup();
   broker->MakeArchive();
+  broker->MakeBackup();
   VARVE_RETURN_IF_ERROR(broker->MakeSecurityServices());
   return broker;
 }
@@ -178,6 +178,7 @@ void Broker::MakeBackup() {
                   .host = *host_,
                   .catalogue = catalogue_,
                   .view = view_,
+                  .archive = archive_.get(),
                   .client = options_.peer_client,
                   .controller = [this] { return controller_.get(); }},
       gate_, metrics_);

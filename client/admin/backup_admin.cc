@@ -66,15 +66,42 @@ Result<RestorePoint> BackupAdmin::CreateRestorePoint() {
       *core_, client::CallKind::kRead, "CreateRestorePoint", wire::CreateRestorePointRequest());
 }
 
+Result<RestorePoint> BackupAdmin::AdoptStore() {
+  wire::CreateRestorePointRequest request;
+  request.set_adopt_store(true);
+  return client::backup_wire::AskForPoint<wire::CreateRestorePointReply>(
+      *core_, client::CallKind::kWrite, "CreateRestorePoint", std::move(request));
+}
+
+Result<RestorePoint> BackupAdmin::DropBranch(const std::string& id) {
+  if (id.empty()) return client::Error(Reason::INVALID_REQUEST, "the branch id is empty");
+  if (Status status = client::CheckUtf8("the branch id", id); !status.ok()) return status;
+  wire::CreateRestorePointRequest request;
+  request.set_drop_branch(id);
+  return client::backup_wire::AskForPoint<wire::CreateRestorePointReply>(
+      *core_, client::CallKind::kWrite, "CreateRestorePoint", std::move(request));
+}
+
 Result<BackupDescription> BackupAdmin::ListRestorePoints(uint32_t limit) {
+  const Result<BackupReport> report = DescribeBackup(limit);
+  if (!report.ok()) return report.status();
+  return report->backup;
+}
+
+Result<BackupReport> BackupAdmin::DescribeBackup(uint32_t limit) {
   wire::ListRestorePointsRequest request;
   request.set_limit(limit);
   return client::backup_wire::Perform<wire::ListRestorePointsReply>(
       *core_, client::CallKind::kRead, "ListRestorePoints", std::move(request),
       [](const wire::ListRestorePointsReply& reply) {
-        BackupDescription out{reply.store_url(), reply.generation(), reply.failure(), {}};
+        BackupReport out{{reply.store_url(), reply.generation(), reply.failure(), {}},
+                         {reply.damaged_times_ms().begin(), reply.damaged_times_ms().end()},
+                         {}};
         for (const wire::RestorePoint& point : reply.points())
-          out.points.push_back(client::backup_wire::ReadPoint(point));
+          out.backup.points.push_back(client::backup_wire::ReadPoint(point));
+        for (const wire::BackupBranch& branch : reply.other_branches())
+          out.other_branches.push_back(
+              {branch.id(), {branch.times_ms().begin(), branch.times_ms().end()}});
         return out;
       });
 }

@@ -176,7 +176,7 @@ class DirectoryBlockingStore final : public BlockingStore {
         if (later || query.start_after.starts_with(entry.name))
           VARVE_RETURN_IF_ERROR(Walk(entry.name, query, page));
       } else if (later) {
-        page.more = page.objects.size() == query.limit;
+        page.more = page.objects.size() == (query.long_page ? kMaxObjectsPerLongPage : query.limit);
         if (!page.more) page.objects.push_back({std::move(entry.name), entry.size});
       }
     }

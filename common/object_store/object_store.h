@@ -22,6 +22,7 @@ inline constexpr uint64_t kMaxObjectBytes = uint64_t{5} << 30;  // S3's limit fo
 inline constexpr size_t kMaxObjectReadBytes = size_t{64} << 20;
 inline constexpr size_t kMaxObjectKeyBytes = 512;
 inline constexpr size_t kMaxObjectsPerPage = 1000;
+inline constexpr size_t kMaxObjectsPerLongPage = 100'000;
 
 // The bytes of an object that is being stored. The store reads them in pieces of at most 1 MiB, on
 // a thread of its own where Read may block. It may read them several times, each time from 0 on.
@@ -51,11 +52,14 @@ struct ObjectQuery {
   std::string prefix = {};       // any beginning of a key, not only whole folders
   std::string start_after = {};  // the last key of the previous page
   size_t limit = kMaxObjectsPerPage;
+  // Allows kMaxObjectsPerLongPage objects in a store that reads a whole folder for every page.
+  bool long_page = false;
 };
 struct ObjectInfo {
   std::string key;
   uint64_t size = 0;
   WallTime modified = WallTime(0);  // by the store's clock; 0 if the store does not say
+  bool frozen = false;              // it is in an archive storage class, and cannot be read
 };
 struct ObjectPage {
   std::vector<ObjectInfo> objects;  // in the byte order of their keys
@@ -108,6 +112,7 @@ enum class StoreFault : uint8_t {
   kCertificate,
   kFull,
   kRefused,  // any other refusal
+  kFrozen,   // the object is in an archive storage class
 };
 absl::Status StoreError(StoreFault fault, std::string_view text);
 StoreFault StoreFaultOf(const absl::Status& status);

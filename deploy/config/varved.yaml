@@ -191,6 +191,7 @@ object_store:
 # restore.url: s3://BUCKET/PREFIX
 # restore.point: 2026-03-01T12:00:00Z
 # restore.generation: ""
+# restore.branch: ""
 # restore.without_topics: []
 # restore.accept_loss: false
 

@@ -23,17 +23,25 @@ struct RestorePointInfo {
 };
 
 struct CreateRestorePointRequest {
+  bool adopt_store = false;
+  std::string drop_branch = {};
   std::vector<std::string> required_features = {};
 };
 struct ListRestorePointsRequest {
   uint32_t limit = 0;
   std::vector<std::string> required_features = {};
 };
+struct BackupBranchInfo {
+  std::string id;
+  std::vector<WallTime> times;
+};
 struct ListRestorePointsReply {
   std::vector<RestorePointInfo> points;
   std::string store_url;
   std::string generation;
   std::string failure;
+  std::vector<WallTime> damaged = {};
+  std::vector<BackupBranchInfo> other_branches = {};
 };
 struct VerifyRestorePointRequest {
   WallTime time;

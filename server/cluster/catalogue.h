@@ -127,6 +127,9 @@ class Catalogue {
   // cluster has a new one.
   [[nodiscard]] DirectoryId generation() const;
   void SetGeneration(DirectoryId generation);
+  // Names the object by which the cluster recognises its store. 0: it has none yet.
+  [[nodiscard]] uint32_t store_token() const { return store_token_.load(); }
+  void SetStoreToken(uint32_t token) { store_token_.store(token); }
 
   // Around the changes of one entry.
   void BeginChange();
@@ -149,6 +152,7 @@ class Catalogue {
   uint64_t partitions_ = 0;
   Index revision_;
   DirectoryId generation_;
+  std::atomic<uint32_t> store_token_{0};
   bool changing_ = true;
   std::atomic<uint32_t> feature_level_{kBaseFeatureLevel};
 };

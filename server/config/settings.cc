@@ -489,6 +489,10 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kText,
      .description = "Which backup is restored, if the store holds those of several clusters. The "
                     "error without it lists them."},
+    {.key = "restore.branch",
+     .type = SettingType::kText,
+     .description = "Which history is restored, if several copies of one cluster have written to "
+                    "the store. The error without it lists them."},
     {.key = "restore.without_topics",
      .type = SettingType::kList,
      .description =

@@ -10,6 +10,7 @@
 #include "server/api/defect.h"
 #include "server/cluster/tier_settings.h"
 #include "server/cluster/topic_settings.h"
+#include "varve/state/v1/backup.pb.h"
 #include "varve/state/v1/metadata.pb.h"
 
 namespace varve::server {
@@ -380,6 +381,13 @@ void Controller::ReviewFeatureLevel() {
   proposed_level_ = level;
   std::vector<EntityChange> changes = {ClusterChange(next_group_)};
   if (level > kBaseFeatureLevel) changes.push_back(FeatureLevelChange(level));
+  // Earlier levels did not record that they used a store, and it may not be mounted just now.
+  if (level >= kFeatureLevel9 && catalogue_.feature_level() < kFeatureLevel9 &&
+      !catalogue_.generation().empty() && host_.has_archive()) {
+    state::ObjectStoreValue store;
+    store.set_had_store(true);
+    changes.push_back({ObjectStoreKey(), store.SerializeAsString()});
+  }
   ProposeBeforeServing(changes, [this](const absl::Status&) { proposed_level_ = 0; });
 }
 

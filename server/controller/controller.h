@@ -119,6 +119,11 @@ class Controller final : private KeyedState {
   void ReserveGroups(const TopicEntry& topic, Reply<GroupId> reply);
   void AdoptTopic(const TopicEntry& topic, TopicDone done);
 
+  // The encoded ObjectStoreValue, which is empty at first. NOT_LEADER and the like unless this
+  // broker is the controller of that term. A write is answered when it is applied.
+  absl::StatusOr<std::string> ReadObjectStore(Term term) const;
+  void WriteObjectStore(Term term, std::string value, Done done);
+
   // Answered when it is applied. UNKNOWN_BROKER, INVALID_REQUEST, UNSUPPORTED_FEATURE.
   void AlterBrokerSettings(const AlterBrokerSettingsRequest& request, Done done);
 

@@ -1,10 +1,23 @@
-// Controller: topics whose logs were filled from a backup before the metadata names them.
+// Controller: what the cluster remembers of its object store, and topics whose logs were filled
+// from a backup before the metadata names them.
 #include <utility>
 
 #include "common/base/error.h"
 #include "server/controller/controller.h"
 
 namespace varve::server {
+
+absl::StatusOr<std::string> Controller::ReadObjectStore(Term term) const {
+  VARVE_RETURN_IF_ERROR(CheckDeciding());
+  if (log_.deciding_in() != term)
+    return MakeError(Reason::NOT_LEADER, "the controller has changed");
+  return fold_.object_store();
+}
+
+void Controller::WriteObjectStore(Term term, std::string value, Done done) {
+  if (const auto before = ReadObjectStore(term); !before.ok()) return done(before.status());
+  ProposeAndFold({{ObjectStoreKey(), std::move(value)}}, std::move(done));
+}
 
 absl::Status Controller::CheckNewTopic(const TopicEntry& topic) const {
   VARVE_RETURN_IF_ERROR(CheckDeciding());

@@ -60,6 +60,7 @@ EntityKey RemovedGroupKey(GroupId group) {
 
 EntityKey BrokerKey(NodeId node) { return {.type = EntityType::kBroker, .node = node}; }
 EntityKey FeatureLevelKey() { return {.type = EntityType::kFeatureLevel}; }
+EntityKey ObjectStoreKey() { return {.type = EntityType::kObjectStore}; }
 EntityKey SecurityKey(std::string key) {
   return {.type = EntityType::kSecurity, .security = std::move(key)};
 }
@@ -83,6 +84,7 @@ std::string EncodeEntityKey(const EntityKey& key) {
   switch (key.type) {
     case EntityType::kCluster:
     case EntityType::kFeatureLevel:
+    case EntityType::kObjectStore:
       break;
     case EntityType::kTopic:
       PutScope(&out, key.name_space);
@@ -115,7 +117,7 @@ absl::StatusOr<EntityKey> DecodeEntityKey(std::string_view bytes) {
   EntityKey key;
   const auto type = in.Get<uint8_t>();
   const auto version = in.Get<uint8_t>();
-  if (type < 1 || type > static_cast<uint8_t>(EntityType::kBrokerSetting) || version != kKeyVersion)
+  if (type < 1 || type > static_cast<uint8_t>(EntityType::kObjectStore) || version != kKeyVersion)
     return MakeError(Reason::UNSUPPORTED_FEATURE, "metadata key of type ", +type, " version ",
                      +version, " is not known to this version");
   key.type = static_cast<EntityType>(type);
@@ -123,6 +125,7 @@ absl::StatusOr<EntityKey> DecodeEntityKey(std::string_view bytes) {
   switch (key.type) {
     case EntityType::kCluster:
     case EntityType::kFeatureLevel:
+    case EntityType::kObjectStore:
       break;
     case EntityType::kTopic:
       ok = GetScope(in, &key);

@@ -20,6 +20,7 @@ enum class EntityType : uint8_t {
   kFeatureLevel = 6,   // FeatureLevelValue
   kSecurity = 7,       // a SecurityRecord
   kBrokerSetting = 8,  // the value as text
+  kObjectStore = 9,    // ObjectStoreValue
 };
 
 // Only the fields that belong to the type are set; the others stay at their defaults.
@@ -41,6 +42,7 @@ EntityKey PartitionKey(std::string name_space, TopicId topic, PartitionId partit
 EntityKey RemovedGroupKey(GroupId group);
 EntityKey BrokerKey(NodeId node);
 EntityKey FeatureLevelKey();
+EntityKey ObjectStoreKey();
 EntityKey SecurityKey(std::string key);
 EntityKey BrokerSettingKey(NodeId node, std::string name);
 

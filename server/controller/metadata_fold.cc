@@ -7,6 +7,7 @@
 #include "common/base/limits.h"
 #include "server/cluster/broker_settings.h"
 #include "server/security/security_store.h"
+#include "varve/state/v1/backup.pb.h"
 #include "varve/state/v1/metadata.pb.h"
 
 namespace varve::server {
@@ -160,10 +161,21 @@ absl::Status MetadataFold::ReadEntity(const EntityKey& key, std::string_view val
     case EntityType::kBrokerSetting:
       if (settings_ != nullptr) settings_->Set(key.node, key.setting, std::string(value));
       return absl::OkStatus();
+    case EntityType::kObjectStore:
+      return ReadObjectStore(value);
     case EntityType::kSecurity:  // The SecurityStore takes those of an entry together.
       return absl::OkStatus();
   }
   return MakeError(Reason::DATA_LOSS, "unknown entity type");
+}
+
+absl::Status MetadataFold::ReadObjectStore(std::string_view value) {
+  state::ObjectStoreValue store;
+  if (!store.ParseFromArray(value.data(), static_cast<int>(value.size())))
+    return MakeError(Reason::DATA_LOSS, "the value for the object store does not parse");
+  object_store_ = value;
+  catalogue_.SetStoreToken(store.token());
+  return absl::OkStatus();
 }
 
 absl::Status MetadataFold::AdoptFeatureLevel(uint32_t level) {

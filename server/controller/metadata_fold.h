@@ -70,6 +70,8 @@ class MetadataFold {
   [[nodiscard]] int64_t next_producer() const { return next_producer_; }
   [[nodiscard]] bool has_cluster() const { return has_cluster_; }
   [[nodiscard]] ClusterId cluster() const { return cluster_; }
+  // An encoded ObjectStoreValue; empty if there is none.
+  [[nodiscard]] const std::string& object_store() const { return object_store_; }
   // All that have ever joined, those that left included.
   [[nodiscard]] const std::map<NodeId, BrokerRecord>& brokers() const { return brokers_; }
   // Removals that are decided and not yet reported done.
@@ -90,6 +92,7 @@ class MetadataFold {
   absl::Status ReadEntity(const EntityKey& key, std::string_view value,
                           std::map<TopicId, Draft>* drafts, MetadataChanges* changes);
   absl::Status ReadBroker(NodeId node, std::string_view value);
+  absl::Status ReadObjectStore(std::string_view value);
   absl::Status AdoptFeatureLevel(uint32_t level);
   void RemoveEntity(const EntityKey& key);
   absl::Status Publish(std::map<TopicId, Draft> drafts, MetadataChanges* changes);
@@ -103,6 +106,7 @@ class MetadataFold {
   int64_t next_producer_ = 0;
   bool has_cluster_ = false;
   ClusterId cluster_;
+  std::string object_store_;
   std::map<GroupId, std::vector<ReplicaId>> removed_groups_;
   std::map<NodeId, BrokerRecord> brokers_;
   BrokerSettings* settings_ = nullptr;

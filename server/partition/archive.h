@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "common/log/archive_list.h"
@@ -45,9 +46,20 @@ struct SegmentUpload {
   Offset from;
   Offset end;
   std::shared_ptr<const StateItems> outcomes;
-  // Earlier rows of the log. The upload counts only in a store that has one of them.
+  // Earlier rows of the log. They identify the store until the cluster has a token for it.
   std::vector<ArchiveRow> witnesses;
   std::weak_ptr<const void> wanted;  // the upload is abandoned when this expires
+};
+
+// A segment or page that a list names, and that the store cannot serve.
+struct SegmentFault {
+  GroupId group;
+  ArchiveRow row;
+  std::string key;
+  std::string cause;
+  ArchiveRow listed;               // the row of the list that is `row`, or the page that holds it
+  std::vector<ArchiveRow> before;  // the rows within `listed` that precede `row`
+  bool local = false;              // the disks still have all its records
 };
 
 // Thread-safe. Replies run on the group's shard, never within the call, and are dropped when the
@@ -69,6 +81,11 @@ class Archive {
   virtual void Upload(SegmentUpload upload, Reply<ArchiveRow> reply) = 0;
   virtual void WritePage(GroupId group, ArchiveId id, std::vector<ArchiveRow> rows,
                          Reply<ArchiveRow> reply) = 0;
+
+  // Looks for the objects of the range in the store as it is now, and answers with the first fault.
+  virtual void Check(ArchivedRange range, Reply<std::optional<SegmentFault>> reply) = 0;
+  // The fault that an audit has found since the last call, if any.
+  virtual std::optional<SegmentFault> TakeFault(GroupId group) = 0;
 
   // Whether this broker's disk has so little space left that local retention yields.
   [[nodiscard]] virtual bool disk_low() const = 0;

@@ -33,6 +33,17 @@ bool ReplacePageByRows(const ArchiveRow& page, const std::vector<ArchiveRow>& ro
   return true;
 }
 
+bool DropRowsFrom(const ArchiveRow& listed, const std::vector<ArchiveRow>& before,
+                  ArchiveList* list) {
+  const auto first = std::ranges::find(list->rows, listed);
+  const Offset from = before.empty() ? listed.span.base_offset : before.back().span.next_offset;
+  if (first == list->rows.end() || std::max(from, list->start) < list->local_start) return false;
+  list->rows.erase(first, list->rows.end());
+  list->rows.insert(list->rows.end(), before.begin(), before.end());
+  list->TrimTo(list->start);
+  return true;
+}
+
 // The first rows stay, or a page that was just opened would be written again.
 std::vector<ArchiveRow> RowsForNextPage(const ArchiveList& list) {
   size_t run = 0;

@@ -20,6 +20,11 @@ bool ReplaceRowsByPage(const std::vector<ArchiveRow>& rows, const ArchiveRow& pa
 bool ReplacePageByRows(const ArchiveRow& page, const std::vector<ArchiveRow>& rows,
                        ArchiveList* list);
 
+// Drops the row `listed` and all later ones, so that their records are uploaded again. The rows
+// `before` take its place. It changes nothing if one of the dropped records has left the disks.
+bool DropRowsFrom(const ArchiveRow& listed, const std::vector<ArchiveRow>& before,
+                  ArchiveList* list);
+
 // The rows that should move into a page next; empty if there are none. Each level then has fewer
 // than a page's rows at either end of the list, so the list grows with the logarithm of the log.
 std::vector<ArchiveRow> RowsForNextPage(const ArchiveList& list);

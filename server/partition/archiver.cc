@@ -20,6 +20,7 @@ constexpr size_t kMostRowsBeforeUpload = kMaxArchiveRows / 2;
 constexpr Nanos kFirstArchiveRetry = 250 * kMillisecond;
 constexpr int kMostArchiveRetryDoublings = 5;
 constexpr Nanos kRefusedListRetry = 100 * kMillisecond;
+constexpr Nanos kCheckValidFor = 5 * kSecond;
 constexpr int64_t kLongestEvictionWaitMs = 3'600'000;
 constexpr uint64_t kSegmentBytesOnLowDisk = 16 * limits::kMiB;
 constexpr int64_t kArchiveBehindMs = 300'000;
@@ -48,7 +49,9 @@ void Archiver::Reset() {
   awaits_state_ = false;
   awaited_stable_.reset();
   damage_ = {};
-  uploads_ = pages_ = {};
+  uploads_ = pages_ = checks_ = {};
+  check_.reset();
+  fault_.reset();
 }
 
 void Archiver::OnStateChanged() {
@@ -88,7 +91,9 @@ void Archiver::Review() {
   const TierPolicy& policy = parts_.policy;
   ArchiveList list = CommittedList();
   bool changed = false;
-  if (policy.enabled) {
+  if (policy.enabled && DropFaulty(&list)) {
+    changed = true;
+  } else if (policy.enabled) {
     const bool idle = work_ == nullptr || work_->in_flight == 0;
     changed = idle && work_ != nullptr && ApplyWork(&list);
     if (idle && !changed) BeginWork(list);
@@ -280,18 +285,18 @@ void Archiver::CloseSegmentIfShort(Space space) {
     parts_.appender.WantSegment();
 }
 
-bool Archiver::Evict(Space space, ArchiveList* list) {
+Offset Archiver::WantedLocalStart(Space space, const ArchiveList& list) {
   const TierPolicy& policy = parts_.policy;
-  if (!policy.copies || list->rows.empty()) return false;
+  Offset wanted = list.local_start;
+  if (!policy.copies || list.rows.empty()) return wanted;
   const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
-  const Offset before = list->local_start;
   const Offset archived =
-      Planted(Defect::kEvictedBeforeArchived) ? replica_.bounds().last_stable : list->end();
+      Planted(Defect::kEvictedBeforeArchived) ? replica_.bounds().last_stable : list.end();
   uint64_t bytes = 0;
   for (const storage::SegmentSpan& segment : segments) bytes += segment.bytes;
   for (size_t i = 0; i + 1 < segments.size() && segments[i + 1].base_offset <= archived; ++i) {
     bytes -= segments[i].bytes;
-    if (segments[i + 1].base_offset <= list->local_start) continue;
+    if (segments[i + 1].base_offset <= wanted) continue;
     const bool surplus = policy.local_retention_bytes >= 0 &&
                          bytes >= static_cast<uint64_t>(policy.local_retention_bytes);
     if (space == Space::kEnough && !surplus) {
@@ -305,9 +310,58 @@ bool Archiver::Evict(Space space, ArchiveList* list) {
         break;
       }
     }
-    list->local_start = segments[i + 1].base_offset;
+    wanted = segments[i + 1].base_offset;
   }
-  return list->local_start != before;
+  return wanted;
+}
+
+bool Archiver::Evict(Space space, ArchiveList* list) {
+  const Offset wanted = WantedLocalStart(space, *list);
+  if (wanted == list->local_start) checks_ = {};
+  if (wanted == list->local_start || (check_ != nullptr && !check_->passed_at)) return false;
+  if (check_ != nullptr && check_->end > list->local_start &&
+      replica_.clock().Now() - check_->passed_at.value_or(MonoTime{}) <= kCheckValidFor) {
+    list->local_start = std::min(wanted, check_->end);
+    return true;
+  }
+  if (replica_.archive() != nullptr && MayTry(checks_)) BeginCheck(*list, wanted);
+  return false;
+}
+
+void Archiver::BeginCheck(const ArchiveList& list, Offset end) {
+  check_ = std::make_shared<Check>(Check{end});
+  auto take = [this, weak = std::weak_ptr(check_)](
+                  const absl::StatusOr<std::optional<SegmentFault>>& found) {
+    if (weak.expired()) return;
+    absl::Status status = found.status();
+    if (const std::optional<SegmentFault> fault = found.value_or(std::nullopt)) {
+      fault_ = fault;
+      status = MakeError(Reason::DATA_LOSS, "no segment leaves the disk, because ", fault->cause,
+                         "; put it back, or trim the partition");
+    }
+    Note(status, &checks_);
+    check_->passed_at = replica_.clock().Now();
+    if (!status.ok()) check_.reset();
+    Review();
+  };
+  replica_.archive()->Check(
+      {replica_.group(), std::make_shared<const ArchiveList>(list), list.local_start, end}, take);
+}
+
+// The fault is kept until the list lacks its row, because the proposal may be refused. While the
+// log is damaged, a later row may be the only sound copy of its records.
+bool Archiver::DropFaulty(ArchiveList* list) {
+  if (replica_.archive() == nullptr) return false;
+  if (auto found = replica_.archive()->TakeFault(replica_.group())) fault_ = std::move(found);
+  if (!fault_) return false;
+  check_.reset();
+  if (!replica_.log().damaged_ranges().empty() ||
+      !DropRowsFrom(fault_->listed, fault_->before, list)) {
+    fault_.reset();
+    return false;
+  }
+  work_.reset();
+  return true;
 }
 
 // A replica that has lost its derived state finds the list in its log, so the entry that carries
@@ -339,7 +393,8 @@ ArchiveBacklog Archiver::backlog() const {
 
 void Archiver::AddConditions(std::vector<Condition>* out) const {
   const NodeId node = replica_.self().node;
-  if (const Failure& failure = uploads_.why.ok() ? pages_ : uploads_; !failure.why.ok())
+  const Failure& of_reads = pages_.why.ok() ? checks_ : pages_;
+  if (const Failure& failure = uploads_.why.ok() ? of_reads : uploads_; !failure.why.ok())
     out->push_back({ConditionCode::kArchiveFailing, replica_.clock().Now() - failure.since,
                     StrCat("on node ", node, ", ", MessageOf(failure.why)), node,
                     replica_.group()});

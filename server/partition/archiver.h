@@ -21,7 +21,8 @@ class Appender;
 
 // Acts while this replica leads. It uploads a few segments at a time, and then proposes the list
 // that names them and says what leaves the disks. Each list is derived from the committed one while
-// no other change is in flight, so nothing is evicted before it is committed as archived
+// no other change is in flight, so nothing is evicted before it is committed as archived. Just
+// before an eviction, it checks that the store still has the objects
 // (docs/internals/tiered-storage.md). Confined to the shard.
 class Archiver {
  public:
@@ -75,6 +76,11 @@ class Archiver {
     MonoTime lost_at;
     Offset readable_to;  // the end of the run that is to be uploaded next
   };
+  // A check of the objects whose records are to be evicted.
+  struct Check {
+    Offset end;
+    std::optional<MonoTime> passed_at = {};
+  };
   struct Failure {
     absl::Status why;
     MonoTime since;
@@ -103,7 +109,12 @@ class Archiver {
 
   [[nodiscard]] Space FindSpace() const;
   void CloseSegmentIfShort(Space space);
+  // The local start that the policy and the space ask for.
+  Offset WantedLocalStart(Space space, const ArchiveList& list);
   bool Evict(Space space, ArchiveList* list);
+  void BeginCheck(const ArchiveList& list, Offset end);
+  // Takes the segments from a fault on out of the list, if the disks still have their records.
+  bool DropFaulty(ArchiveList* list);
   [[nodiscard]] bool MustRestate(const ArchiveList& list) const;
 
   const Parts parts_;
@@ -116,6 +127,9 @@ class Archiver {
   Damage damage_;
   Failure uploads_;
   Failure pages_;  // of reads
+  Failure checks_;
+  std::shared_ptr<Check> check_;
+  std::optional<SegmentFault> fault_;
   ShardTimer timer_;
   MonoTime timer_at_;
 };

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_split.h"
 #include "common/base/error.h"
 #include "server/controller/formation.h"
@@ -32,7 +33,8 @@ absl::StatusOr<std::unique_ptr<ObjectStore>> OpenRestoreStore(const Config& conf
 }
 
 absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
-  for (const char* key : {"restore.point", "restore.generation", "restore.without_topics"})
+  for (const char* key :
+       {"restore.point", "restore.generation", "restore.branch", "restore.without_topics"})
     if (config.Text("restore.url").empty() && !config.Text(key).empty())
       return MakeError(Reason::CONFIG_FILE_INVALID, key, " needs restore.url");
   if (config.Text("restore.url").empty() && config.Flag("restore.accept_loss"))
@@ -49,6 +51,7 @@ absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
       !text.empty() && !DirectoryId::Parse(text, &options.choice.generation))
     return MakeError(Reason::CONFIG_FILE_INVALID,
                      "restore.generation must be an id as 'varve backup list' shows it");
+  options.choice.branch = absl::AsciiStrToLower(config.Text("restore.branch"));
   for (const absl::string_view name : absl::StrSplit(config.Text("restore.without_topics"),
                                                      absl::ByAnyChar(", "), absl::SkipEmpty()))
     options.without_topics.emplace(name);

@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,9 @@ struct PointOptions {
   TopicToRestore topic;
   bool accept_loss = false;
   std::vector<std::string> losses;  // that the restore has accepted
+  std::string branch;
+  bool yes = false;
+  bool dry_run = false;
 };
 
 // These calls take as long as the data does.
@@ -76,26 +80,38 @@ CommandEnd ShowRestorePoint(const GlobalOptions& global, const Result<RestorePoi
   if (!written.ok() || complete) return written;
   for (const std::string& loss : options.losses) WriteErr(EscapeText(loss) + "\n");
   for (const std::string& stale : point->stale_partitions)
-    WriteErr("lacks its latest records: " + EscapeText(stale) + "\n");
+    WriteErr("lacks records: " + EscapeText(stale) + "\n");
   return {kExitPartial, Status()};
 }
 
 CommandEnd ListRestorePoints(const GlobalOptions& global) {
   const Result<Client> client = Connect(global);
   if (!client.ok()) return client.status();
-  const Result<BackupDescription> backup = BackupAdmin(*client).ListRestorePoints();
-  if (!backup.ok()) return backup.status();
+  const Result<BackupReport> report = BackupAdmin(*client).DescribeBackup();
+  if (!report.ok()) return report.status();
+  const BackupDescription* backup = &report->backup;
+  const std::set<int64_t> damaged(report->damaged_times_ms.begin(), report->damaged_times_ms.end());
   nlohmann::ordered_json points = nlohmann::ordered_json::array();
   Table table({{"POINT"}, {"STATE"}});
   for (const RestorePoint& point : backup->points) {
     points.push_back(RestorePointJson(point));
-    table.AddRow({FormatTime(point.time_ms), point.complete ? "complete" : "partial"});
+    points.back()["damaged"] = damaged.contains(point.time_ms);
+    const char* const flaw = damaged.contains(point.time_ms) ? "damaged" : "partial";
+    table.AddRow({FormatTime(point.time_ms), point.complete ? "complete" : flaw});
+  }
+  nlohmann::ordered_json branches = nlohmann::ordered_json::array();
+  for (const BackupBranch& branch : report->other_branches) {
+    std::vector<std::string> times;
+    for (const int64_t time : branch.times_ms)
+      table.AddRow({times.emplace_back(FormatTime(time)), "in branch " + EscapeText(branch.id)});
+    branches.push_back({{"id", branch.id}, {"points", times}});
   }
   if (global.output != OutputFormat::kTable)
     return WriteOut(DumpBackupJson({{"store_url", backup->store_url},
                                     {"generation", backup->generation},
                                     {"failure", backup->failure},
-                                    {"points", points}}));
+                                    {"points", points},
+                                    {"other_branches", branches}}));
   if (backup->store_url.empty()) {
     Note(global, "there is no backup, because object_store.url is not set");
     return Status();
@@ -103,6 +119,38 @@ CommandEnd ListRestorePoints(const GlobalOptions& global) {
   Note(global, EscapeText("generation " + backup->generation + " in " + backup->store_url));
   if (!backup->failure.empty()) Note(global, "the backup fails: " + EscapeText(backup->failure));
   return WriteOut(table.Render(UseColour(STDOUT_FILENO)));
+}
+
+CommandEnd PreviewDrop(const GlobalOptions& global, const std::string& id) {
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return client.status();
+  const Result<BackupReport> report = BackupAdmin(*client).DescribeBackup();
+  if (!report.ok()) return report.status();
+  for (const BackupBranch& branch : report->other_branches) {
+    if (branch.id != id) continue;
+    std::vector<std::string> times;
+    Table table({{"BRANCH"}, {"WOULD DELETE"}});
+    for (const int64_t time : branch.times_ms)
+      table.AddRow({EscapeText(id), times.emplace_back(FormatTime(time))});
+    return WriteOut(global.output == OutputFormat::kTable
+                        ? table.Render(UseColour(STDOUT_FILENO))
+                        : DumpBackupJson({{"id", id}, {"points", times}}));
+  }
+  return UsageError("the store has no other branch " + ShellQuote(id), "See 'varve backup list'.");
+}
+
+CommandEnd DropBranch(const GlobalOptions& global, const PointOptions& options) {
+  if (options.dry_run) return PreviewDrop(global, options.branch);
+  if (!options.yes) {
+    const Status status =
+        ConfirmDeletion("Delete the restore points of branch " + ShellQuote(options.branch) + "?",
+                        "dropping a branch deletes its restore points");
+    if (!status.ok()) return status;
+  }
+  const auto drop = [&](BackupAdmin& admin, int64_t /*time*/) {
+    return admin.DropBranch(options.branch);
+  };
+  return ShowRestorePoint(global, CallAboutPoint(global, "", drop), options);
 }
 
 template <class Call>
@@ -114,6 +162,26 @@ void RunAboutPoint(CLI::App& command, CommandContext& context,
       return ShowRestorePoint(context.options,
                               CallAboutPoint(context.options, options->point, call), *options);
     };
+  });
+}
+
+void AddStoreCommands(CLI::App& backup, CommandContext& context) {
+  const auto options = std::make_shared<PointOptions>();
+  RunAboutPoint(*AddCommand(backup, "adopt",
+                            "Use object_store.url as a new store, and make a restore point there",
+                            {"varve backup adopt", "varve backup adopt -o json"}),
+                context, options,
+                [](BackupAdmin& admin, int64_t /*time*/) { return admin.AdoptStore(); });
+  CLI::App* drop = AddCommand(
+      backup, "drop-branch", "Delete the restore points of another copy of the cluster",
+      {"varve backup drop-branch 1a2b3c4d --dry-run", "varve backup drop-branch 1a2b3c4d --yes"});
+  drop->add_option("ID", options->branch, "The branch, as 'varve backup list' shows it")
+      ->required();
+  drop->add_flag("-y,--yes", options->yes, "Do not ask; required without a terminal");
+  drop->add_flag("--dry-run", options->dry_run, "Show the points, and delete nothing");
+  AddCommonOptions(*drop, context.options, {"table", "json"});
+  drop->callback([&context, options] {
+    context.action = [&context, options] { return DropBranch(context.options, *options); };
   });
 }
 
@@ -139,6 +207,7 @@ void AddBackupCommands(CLI::App& root, CommandContext& context) {
                      "The newest point at or before this time (default: the newest)");
   RunAboutPoint(*verify, context, options,
                 [](BackupAdmin& admin, int64_t time) { return admin.VerifyRestorePoint(time); });
+  AddStoreCommands(*backup, context);
 }
 
 void AddTopicRestore(CLI::App& topic, CommandContext& context) {

@@ -1,4 +1,4 @@
-// varve backup now | list | verify, and varve topic restore.
+// varve backup now | list | verify | adopt | drop-branch, and varve topic restore.
 #ifndef VARVE_CLIENT_CLI_TOPICS_BACKUP_COMMANDS_H_
 #define VARVE_CLIENT_CLI_TOPICS_BACKUP_COMMANDS_H_
 

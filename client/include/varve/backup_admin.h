@@ -16,7 +16,7 @@ inline namespace v0 {
 
 struct RestorePoint {
   int64_t time_ms = 0;   // also its name
-  bool complete = true;  // false: some partitions are as in an earlier point
+  bool complete = true;  // false: some partitions are as in an earlier point, or an object is lost
   // A listing leaves the following out.
   uint64_t partitions = 0;
   uint64_t bytes = 0;
@@ -28,6 +28,18 @@ struct BackupDescription {
   std::string generation;            // names this cluster's objects in the store
   std::string failure;               // why the latest attempt failed; empty if it succeeded
   std::vector<RestorePoint> points;  // the newest first
+};
+
+// The restore points of another copy of the cluster, such as one that was started from disk images.
+struct BackupBranch {
+  std::string id;
+  std::vector<int64_t> times_ms;  // the newest first
+};
+
+struct BackupReport {
+  BackupDescription backup;
+  std::vector<int64_t> damaged_times_ms;  // the points that need a missing or damaged object
+  std::vector<BackupBranch> other_branches;
 };
 
 struct TopicToRestore {
@@ -53,8 +65,13 @@ class VARVE_API BackupAdmin {
 
   // Returns when a point is stored that has everything that was acknowledged before the call.
   Result<RestorePoint> CreateRestorePoint();
+  // The same, after making object_store.url the cluster's store, even if that location is empty.
+  Result<RestorePoint> AdoptStore();
+  // The same, after deleting the points that only this other branch has.
+  Result<RestorePoint> DropBranch(const std::string& id);
   // `limit` 0: all.
   Result<BackupDescription> ListRestorePoints(uint32_t limit = 0);
+  Result<BackupReport> DescribeBackup(uint32_t limit = 0);
   // Reads and checks the newest point at or before the time; 0: the newest. DATA_LOSS.
   Result<RestorePoint> VerifyRestorePoint(int64_t time_ms = 0);
   // Returns the point, with the partitions and bytes of the topic. UNKNOWN_TOPIC, TOPIC_EXISTS.

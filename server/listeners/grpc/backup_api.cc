@@ -12,7 +12,9 @@ namespace {
 
 namespace v1 = varve::v1;
 
-CreateRestorePointRequest Read(const v1::CreateRestorePointRequest& /*in*/) { return {}; }
+CreateRestorePointRequest Read(const v1::CreateRestorePointRequest& in) {
+  return {in.adopt_store(), in.drop_branch()};
+}
 ListRestorePointsRequest Read(const v1::ListRestorePointsRequest& in) { return {in.limit()}; }
 VerifyRestorePointRequest Read(const v1::VerifyRestorePointRequest& in) {
   return {WallTime(in.time_ms())};
@@ -41,6 +43,12 @@ void Write(const ListRestorePointsReply& in, v1::ListRestorePointsReply* out) {
   out->set_store_url(in.store_url);
   out->set_generation(in.generation);
   out->set_failure(in.failure);
+  for (const WallTime time : in.damaged) out->add_damaged_times_ms(time.value());
+  for (const BackupBranchInfo& branch : in.other_branches) {
+    v1::BackupBranch& added = *out->add_other_branches();
+    added.set_id(branch.id);
+    for (const WallTime time : branch.times) added.add_times_ms(time.value());
+  }
 }
 
 template <class ProtoRequest, class ProtoReply, class Request, class Answer>

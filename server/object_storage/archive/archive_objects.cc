@@ -32,14 +32,6 @@ uint64_t HexAt(std::string_view text, size_t at, size_t digits) {
   return value;
 }
 
-// A directory store lists a whole folder for each page, so the uploads are spread over 256.
-std::string UploadStem(const ArchivePlace& place, const ArchiveId& id) {
-  return StrCat(ArchivePrefix(place), HexDigits(id.salt + id.sequence, 2), "/",
-                HexDigits(id.term.value(), 8), "-", HexDigits(id.sequence, 8), "-",
-                HexDigits(static_cast<uint64_t>(id.created.value()), 16), "-",
-                HexDigits(id.salt, 8), ".");
-}
-
 std::string SealObject(std::string_view magic, std::string_view body) {
   std::string bytes(magic);
   ByteWriter out(&bytes);
@@ -154,14 +146,28 @@ std::string ArchivePrefix(const ArchivePlace& place) {
   return StrCat(ArchivePrefix(place.generation), HexDigits(place.group.value(), 16), "/");
 }
 
-std::string IdentityKey(const DirectoryId& generation) {
-  return StrCat("backup/", generation.ToString(), "/identity");
+// A directory store lists a whole folder for each page, so the uploads are spread over 256.
+std::string UploadStem(const ArchivePlace& place, const ArchiveId& id) {
+  return StrCat(ArchivePrefix(place), HexDigits(id.salt + id.sequence, 2), "/",
+                HexDigits(id.term.value(), 8), "-", HexDigits(id.sequence, 8), "-",
+                HexDigits(static_cast<uint64_t>(id.created.value()), 16), "-",
+                HexDigits(id.salt, 8), ".");
+}
+
+std::string IdentityKey(const DirectoryId& generation, uint32_t token) {
+  return StrCat("backup/", generation.ToString(), "/identity",
+                token == 0 ? "" : "-" + HexDigits(token, 8));
 }
 
 absl::Status ForeignStore(const ObjectStore& store) {
   return MakeError(Reason::INVALID_CONFIG, store.url(),
-                   " lacks what the controller wrote there: all brokers must have the "
-                   "same object_store.url, and a directory must be shared between them");
+                   " lacks this cluster's identity object: mount it or correct object_store.url "
+                   "(a directory must be shared between all brokers); if the former store is lost "
+                   "for good, run 'varve backup adopt'");
+}
+
+bool IsUnreadable(const absl::Status& status) {
+  return ReasonOf(status) == Reason::DATA_LOSS || StoreFaultOf(status) == StoreFault::kFrozen;
 }
 
 absl::Status EmptiedStore(const ObjectStore& store) {

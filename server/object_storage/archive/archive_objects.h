@@ -28,12 +28,17 @@ struct ArchivePlace {
 
 std::string ArchivePrefix(const DirectoryId& generation);
 std::string ArchivePrefix(const ArchivePlace& place);
-// The controller writes this object, so a broker that finds it sees the same store.
-std::string IdentityKey(const DirectoryId& generation);
+// The controller writes this object, so a broker that finds it sees the cluster's own store.
+// `token`: Catalogue::store_token.
+std::string IdentityKey(const DirectoryId& generation, uint32_t token = 0);
 // The error for a store without it.
 absl::Status ForeignStore(const ObjectStore& store);
+// Whether the error of a read says that the object is damaged or in an archive storage class.
+bool IsUnreadable(const absl::Status& status);
 // The error for a store that has nothing of a partition with archived segments.
 absl::Status EmptiedStore(const ObjectStore& store);
+// The keys of all objects of one upload begin with this text.
+std::string UploadStem(const ArchivePlace& place, const ArchiveId& id);
 // Of the row's index or page.
 std::string RowKey(const ArchivePlace& place, const ArchiveRow& row);
 std::string PartKey(const ArchivePlace& place, const ArchiveId& id, uint32_t part);

@@ -34,18 +34,22 @@ Reply<T> WithReadersAdvice(Reply<T> reply) {
 }  // namespace
 
 struct BrokerArchive::Engine {
-  explicit Engine(const ArchiveParts& parts)
-      : reader(parts), uploader(parts), timer(parts.home, parts.clock) {}
+  explicit Engine(BrokerArchive& owner)
+      : reader(owner.parts_),
+        uploader(owner.parts_),
+        auditor(owner.parts_, [&owner](const SegmentFault& fault) { owner.OnFault(fault); }),
+        timer(owner.parts_.home, owner.parts_.clock) {}
 
   ArchiveReader reader;
   SegmentUploader uploader;
+  ArchiveAuditor auditor;
   ShardTimer timer;
 };
 
 BrokerArchive::BrokerArchive(const ArchiveParts& parts, DiskSpace space)
     : parts_(parts),
       space_(std::move(space)),
-      owned_(std::make_shared<Engine>(parts_)),
+      owned_(std::make_shared<Engine>(*this)),
       engine_(owned_) {}
 
 BrokerArchive::~BrokerArchive() = default;
@@ -127,6 +131,47 @@ void BrokerArchive::Upload(SegmentUpload upload, Reply<ArchiveRow> reply) {
   Post([upload = std::move(upload), reply = std::move(reply)](Engine& engine) mutable {
     engine.uploader.Upload(std::move(upload), std::move(reply));
   });
+}
+
+void BrokerArchive::Check(ArchivedRange range, Reply<std::optional<SegmentFault>> reply) {
+  Reply<std::optional<SegmentFault>> note =
+      [this, done = OnShard(range.group, std::move(reply), parts_.metrics.uploads_failed)](
+          const absl::StatusOr<std::optional<SegmentFault>>& found) mutable {
+        if (const std::optional<SegmentFault> fault = found.value_or(std::nullopt))
+          NoteFailure(fault->group, MakeErrorText(Reason::DATA_LOSS, fault->cause),
+                      parts_.metrics.uploads_failed);
+        done(found);
+      };
+  Post([range = std::move(range), note = std::move(note)](Engine& engine) mutable {
+    engine.auditor.Check(std::move(range), std::move(note));
+  });
+}
+
+void BrokerArchive::Audit(std::vector<ArchivedRange> ranges, std::set<std::string> unreadable,
+                          Reply<ArchiveFindings> reply) {
+  Post([ranges = std::move(ranges), unreadable = std::move(unreadable),
+        reply = std::move(reply)](Engine& engine) mutable {
+    engine.auditor.Audit(std::move(ranges), std::move(unreadable), std::move(reply));
+  });
+}
+
+void BrokerArchive::OnFault(const SegmentFault& fault) {
+  if (!fault.local) return;
+  NoteFailure(fault.group, MakeErrorText(Reason::DATA_LOSS, fault.cause),
+              parts_.metrics.uploads_failed);
+  {
+    const std::lock_guard lock(mutex_);
+    faults_.insert_or_assign(fault.group, fault);
+  }
+  parts_.host.With(fault.group, [](Partition* partition) {
+    if (partition != nullptr) partition->ReviewArchive();
+  });
+}
+
+std::optional<SegmentFault> BrokerArchive::TakeFault(GroupId group) {
+  const std::lock_guard lock(mutex_);
+  auto node = faults_.extract(group);
+  return node.empty() ? std::nullopt : std::optional(std::move(node.mapped()));
 }
 
 void BrokerArchive::WritePage(GroupId group, ArchiveId id, std::vector<ArchiveRow> rows,

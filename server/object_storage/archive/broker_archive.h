@@ -4,9 +4,12 @@
 
 #include <atomic>
 #include <functional>
+#include <map>
 #include <memory>
+#include <mutex>
 
 #include "common/env/file_system.h"
+#include "server/object_storage/archive/archive_auditor.h"
 #include "server/object_storage/archive/archive_parts.h"
 #include "server/partition/archive.h"
 
@@ -35,6 +38,13 @@ class BrokerArchive final : public Archive {
   void WritePage(GroupId group, ArchiveId id, std::vector<ArchiveRow> rows,
                  Reply<ArchiveRow> reply) override;
   [[nodiscard]] bool disk_low() const override { return disk_low_.load(); }
+  void Check(ArchivedRange range, Reply<std::optional<SegmentFault>> reply) override;
+  std::optional<SegmentFault> TakeFault(GroupId group) override;
+
+  // As ArchiveAuditor::Audit; `reply` runs on the archive's executor. The leaders then upload again
+  // what they still have.
+  void Audit(std::vector<ArchivedRange> ranges, std::set<std::string> unreadable,
+             Reply<ArchiveFindings> reply);
 
  private:
   struct Engine;
@@ -47,12 +57,15 @@ class BrokerArchive final : public Archive {
   Reply<T> OnShard(GroupId group, Reply<T> reply, Counter& failures);
   void NoteFailure(GroupId group, const absl::Status& why, Counter& failures);
   void Poll(Engine& engine);
+  void OnFault(const SegmentFault& fault);
 
   const ArchiveParts parts_;
   const DiskSpace space_;
   std::atomic<bool> disk_low_{false};
-  MonoTime next_report_;           // on the archive's executor
-  std::shared_ptr<Engine> owned_;  // reset on the archive's executor
+  std::mutex mutex_;
+  std::map<GroupId, SegmentFault> faults_;  // guarded by the mutex
+  MonoTime next_report_;                    // on the archive's executor
+  std::shared_ptr<Engine> owned_;           // reset on the archive's executor
   const std::weak_ptr<Engine> engine_;
 };
 

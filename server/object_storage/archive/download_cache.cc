@@ -103,17 +103,20 @@ DownloadCache::Items::iterator DownloadCache::FindOrBegin(const Download& downlo
   return at;
 }
 
-// A directory that is not mounted lacks every object of the partition, and has lost none. The
-// identity object proves nothing, because a controller writes it into an empty store.
+// A directory that is not mounted lacks every object, and has lost none. An identity object without
+// a token proves nothing, because a controller of release 0.2.0 writes it into an empty store.
 void DownloadCache::OnMissing(const Download& download, const absl::Status& missing) {
-  auto judge = [this, download, missing](const absl::StatusOr<ObjectPage>& others) {
-    if (!others.ok()) return OnDownloaded(download, others.status());
-    OnDownloaded(download, others->objects.empty() ? EmptiedStore(parts_.store) : missing);
-  };
   const DirectoryId generation = parts_.catalogue.generation();
+  const uint32_t token = parts_.catalogue.store_token();
   const GroupId group = GroupOfArchiveKey(generation, download.key).value_or(GroupId{});
-  parts_.store.List({ArchivePrefix(ArchivePlace{generation, group}), "", 1}, parts_.home,
-                    lifetime_.Guard(std::move(judge)));
+  auto judge = [this, download, missing, token](const absl::StatusOr<ObjectPage>& proof) {
+    if (!proof.ok()) return OnDownloaded(download, proof.status());
+    if (!proof->objects.empty()) return OnDownloaded(download, missing);
+    OnDownloaded(download, token != 0 ? ForeignStore(parts_.store) : EmptiedStore(parts_.store));
+  };
+  const std::string prefix =
+      token != 0 ? IdentityKey(generation, token) : ArchivePrefix(ArchivePlace{generation, group});
+  parts_.store.List({prefix, "", 1}, parts_.home, lifetime_.Guard(std::move(judge)));
 }
 
 bool DownloadCache::MakeRoom(size_t bytes, bool speculative) {

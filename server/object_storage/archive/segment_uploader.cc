@@ -36,20 +36,19 @@ void SegmentUploader::WritePage(GroupId group, const ArchiveId& id,
                                 const std::vector<ArchiveRow>& rows, Reply<ArchiveRow> reply) {
   ArchiveRow page;
   std::string bytes = EncodeArchivePage(id, rows, &page);
-  const ArchivePlace place = PlaceOf(group);
-  const std::vector witnesses{RowKey(place, rows.front()), RowKey(place, rows.back())};
-  auto check = [this, page, witnesses, reply = std::move(reply)](const absl::Status& put) mutable {
+  const std::vector witnesses{rows.front(), rows.back()};
+  auto check = [this, group, page, witnesses,
+                reply = std::move(reply)](const absl::Status& put) mutable {
     if (!put.ok()) return reply(put);
-    FindWitness(witnesses, EmptiedStore(parts_.store),
-                [page, done = std::move(reply)](const absl::Status& found) mutable {
-                  found.ok() ? done(page) : done(found);
-                });
+    Identify(group, witnesses, [page, done = std::move(reply)](const absl::Status& found) mutable {
+      found.ok() ? done(page) : done(found);
+    });
   };
-  FindWitness(witnesses, EmptiedStore(parts_.store),
-              [this, key = RowKey(place, page), bytes = std::move(bytes),
-               check = std::move(check)](const absl::Status& found) mutable {
-                found.ok() ? Put(std::move(key), std::move(bytes), std::move(check)) : check(found);
-              });
+  Identify(group, witnesses,
+           [this, key = RowKey(PlaceOf(group), page), bytes = std::move(bytes),
+            check = std::move(check)](const absl::Status& found) mutable {
+             found.ok() ? Put(std::move(key), std::move(bytes), std::move(check)) : check(found);
+           });
 }
 
 void SegmentUploader::DropAbandoned() {
@@ -77,22 +76,28 @@ void SegmentUploader::Advance() {
 }
 
 // Segments must not leave the disk for a directory that is not mounted, or that the other brokers
-// do not see. A controller gives such a directory a new identity, so earlier segments are better
-// proof.
+// do not see.
 void SegmentUploader::CheckStore(uint64_t number, Task next) {
   const SegmentUpload& upload = Find(number)->builder.upload();
-  const ArchivePlace place = PlaceOf(upload.group);
-  std::vector<std::string> keys;
-  keys.reserve(upload.witnesses.size() + 1);
-  for (const ArchiveRow& row : upload.witnesses) keys.push_back(RowKey(place, row));
-  const bool first = keys.empty();
-  if (first) keys.push_back(IdentityKey(place.generation));
-  FindWitness(std::move(keys), first ? ForeignStore(parts_.store) : EmptiedStore(parts_.store),
-              [this, number, next = std::move(next)](const absl::Status& status) mutable {
-                if (Find(number) == nullptr) return;
-                status.ok() ? next() : End(number, status);
-                Advance();
-              });
+  Identify(upload.group, upload.witnesses,
+           [this, number, next = std::move(next)](const absl::Status& status) mutable {
+             if (Find(number) == nullptr) return;
+             status.ok() ? next() : End(number, status);
+             Advance();
+           });
+}
+
+// A controller of release 0.2.0 writes an identity without a token into any empty directory, so
+// earlier segments are better proof than that.
+void SegmentUploader::Identify(GroupId group, const std::vector<ArchiveRow>& witnesses,
+                               ObjectStore::Done done) {
+  const ArchivePlace place = PlaceOf(group);
+  const uint32_t token = parts_.catalogue.store_token();
+  if (token != 0 || witnesses.empty())
+    return FindWitness({IdentityKey(place.generation, token)}, ForeignStore(parts_.store),
+                       std::move(done));
+  FindWitness({RowKey(place, witnesses.front()), RowKey(place, witnesses.back())},
+              EmptiedStore(parts_.store), std::move(done));
 }
 
 void SegmentUploader::FindWitness(std::vector<std::string> keys, absl::Status missing,

@@ -43,6 +43,8 @@ class SegmentUploader {
   // Null if the upload has ended.
   Job* Find(uint64_t number);
   void Advance();
+  // Succeeds if the store is the cluster's own. `witnesses`: earlier rows of the log.
+  void Identify(GroupId group, const std::vector<ArchiveRow>& witnesses, ObjectStore::Done done);
   // Succeeds if the store has one of the objects with these keys; else it fails with `missing`.
   void FindWitness(std::vector<std::string> keys, absl::Status missing, ObjectStore::Done done);
   // Calls `next` if the store is the one that the log uses, and else ends the upload.

@@ -86,8 +86,8 @@ void ArchiveCollector::NextPartition() {
     if (points_) return AskLeader();
     calls_.ListPoints(generation_, [this](absl::StatusOr<std::vector<PointName>> points) {
       if (!points.ok()) return Finish(points.status());
-      // A later controller, or the original of a cluster that was started from a disk image.
-      if (!points->empty() && points->back().round.term > options_.term.value()) return Finish({});
+      // The points of a later controller, or of another copy of the cluster, may name anything.
+      if (!std::ranges::all_of(*points, options_.is_own, &PointName::round)) return Finish({});
       if (!points->empty() && points->back().round <= options_.head)
         newest_upload_ = options_.newest_upload;
       points->insert(points->end(), options_.pending_points.begin(), options_.pending_points.end());

@@ -41,7 +41,8 @@ std::vector<PointSpan> SpansOfPoints(std::vector<PointName> points);
 class ArchiveCollector {
  public:
   struct Options {
-    Term term;  // of the controller
+    // Whether this history has made the point.
+    std::function<bool(RoundId)> is_own;
     // Points that may reach the store, though no listing shows them yet.
     std::vector<PointName> pending_points;
     // No point up to the round `head` names an upload that was created later. None: not known.

@@ -162,6 +162,8 @@ void ArchiveGuard::Claim(Verdict verdict, bool has_segments) {
   if (!verdict.claimed || !has_segments) claimed_at_.reset();
   if (verdict.current && !has_segments) verdict.stale.push_back(verdict.own_claim);
   auto clean_up = [this, has_segments, stale = std::move(verdict.stale)](const absl::Status& put) {
+    // The earlier claim still stands, and only deletions can make room.
+    if (claimed_at_ && StoreFaultOf(put) == StoreFault::kFull) return EndLook({});
     if (!put.ok()) return EndLook(put);
     if (has_segments && !claimed_at_) claimed_at_ = parts_.clock.Now();
     calls_.DeleteKeys(stale, [this](const absl::Status& status) { EndLook(status); });

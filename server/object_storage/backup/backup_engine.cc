@@ -52,6 +52,37 @@ WallTime WantedTime(const stored::BackupCall& call, const Manifest& newest,
   return time;
 }
 
+stored::BackupAnswer ListingOf(const StoreInventory& inventory, size_t most) {
+  stored::BackupAnswer answer;
+  const std::vector<PointName>& points = inventory.points();
+  for (size_t i = 0; i < std::min(most, points.size()); ++i) {
+    const PointName& point = points[points.size() - 1 - i];
+    const bool damaged = point.complete && inventory.damaged().contains(point.round);
+    answer.add_times_ms(point.time.value());
+    answer.add_complete(point.complete && !damaged);
+    if (damaged) answer.add_damaged_ms(point.time.value());
+  }
+  for (const Branch& branch : inventory.other_branches()) {
+    stored::OtherBranch& added = *answer.add_other_branches();
+    added.set_id(branch.id);
+    for (auto at = branch.points.rbegin(); at != branch.points.rend(); ++at)
+      if (std::cmp_less(added.times_ms_size(), most) &&
+          !std::ranges::binary_search(points, at->round, {}, &PointName::round))
+        added.add_times_ms(at->time.value());
+  }
+  return answer;
+}
+
+// Only its exact time selects a point of another branch.
+absl::StatusOr<PointName> ChoosePoint(const StoreInventory& inventory, WallTime time) {
+  absl::StatusOr<PointName> own = FindPoint(inventory.points(), time);
+  if (own.ok() && own->time == time) return own;
+  for (const Branch& branch : inventory.other_branches())
+    for (const PointName& point : branch.points)
+      if (point.time == time) return point;
+  return own;
+}
+
 }  // namespace
 
 struct BackupEngine::Verification {
@@ -139,9 +170,18 @@ void BackupEngine::Serve(const stored::BackupCall& call, BackupReply reply) {
                              lifetime_.GuardOn(parts_.home, std::move(reply)));
     case stored::BackupCall::KIND_CHECK_HISTORY:
       return CheckHistory(parts_.host, call, lifetime_.GuardOn(parts_.home, std::move(reply)));
+    case stored::BackupCall::KIND_AUDIT_ARCHIVES:
+      return Audit(call, lifetime_.GuardOn(parts_.home, std::move(reply)));
     default:
       return ServeAsController(call, std::move(reply));
   }
+}
+
+void BackupEngine::Audit(const stored::BackupCall& call, BackupReply reply) {
+  if (call.round() == 0) return AuditLedArchives(parts_, call, std::move(reply));
+  auto ranges = cuts_.ArchivesAt({call.term(), call.round()});
+  if (!ranges.ok()) return reply(ranges.status());
+  AuditArchives(parts_, call, *std::move(ranges), std::move(reply));
 }
 
 void BackupEngine::Upload(const stored::BackupCall& call, BackupReply reply) {
@@ -163,7 +203,10 @@ void BackupEngine::ServeAsController(const stored::BackupCall& call, BackupReply
     return reply(MakeError(Reason::NOT_LEADER, "this broker is not the controller"));
   switch (call.kind()) {
     case stored::BackupCall::KIND_CREATE:
+    case stored::BackupCall::KIND_ADOPT_STORE:
+    case stored::BackupCall::KIND_DROP_BRANCH:
       return leader_->CreatePoint(
+          {call.kind() == stored::BackupCall::KIND_ADOPT_STORE, call.branch()},
           [reply = std::move(reply)](const absl::StatusOr<const Manifest*>& point) mutable {
             if (!point.ok()) return reply(point.status());
             reply(SummaryOf(**point));
@@ -185,33 +228,34 @@ void BackupEngine::ServeAsController(const stored::BackupCall& call, BackupReply
   }
 }
 
+// Clients ask for a single point to learn whether the cluster answers, which needs no survey.
 void BackupEngine::List(size_t most, BackupReply reply) {
-  leader_->WithChain([this, most = std::min(most, kMostListedPoints),
-                      reply = std::move(reply)](const absl::StatusOr<PointChain*>& chain) mutable {
-    if (!chain.ok()) return reply(chain.status());
-    stored::BackupAnswer answer;
-    const std::vector<PointName>& points = (*chain)->points();
-    for (size_t i = 0; i < std::min(most, points.size()); ++i) {
-      answer.add_times_ms(points[points.size() - 1 - i].time.value());
-      answer.add_complete(points[points.size() - 1 - i].complete);
-    }
+  leader_->AwaitInventory(most > 1, [this, most = std::min(most, kMostListedPoints),
+                                     reply = std::move(reply)](const absl::Status& status) mutable {
+    if (!status.ok()) return reply(status);
+    stored::BackupAnswer answer = ListingOf(leader_->inventory(), most);
     answer.set_failure(leader_->failure());
     reply(std::move(answer));
   });
 }
 
 void BackupEngine::ReadPoint(const stored::BackupCall& call, Reply<Manifest> reply) {
-  leader_->WithChain(
-      [this, call, reply = std::move(reply)](const absl::StatusOr<PointChain*>& chain) mutable {
-        if (!chain.ok()) return reply(chain.status());
-        const auto point =
-            FindPoint((*chain)->points(), WantedTime(call, (*chain)->head(), parts_.catalogue));
-        if (!point.ok()) return reply(point.status());
-        calls_.ReadManifest(*point, std::move(reply));
-      });
+  auto read = [this, call, reply = std::move(reply)](const absl::Status& status) mutable {
+    if (!status.ok()) return reply(status);
+    const auto point =
+        ChoosePoint(leader_->inventory(), WantedTime(call, leader_->head(), parts_.catalogue));
+    if (!point.ok()) return reply(point.status());
+    calls_.ReadManifest(*point, [this, name = *point, done = std::move(reply)](
+                                    absl::StatusOr<Manifest> manifest) mutable {
+      if (!IsUnreadable(manifest.status())) return done(std::move(manifest));
+      NoteVerification(
+          name, {{GroupId{}, manifest.status()}},
+          [why = manifest.status(), answer = std::move(done)]() mutable { answer(why); });
+    });
+  };
+  leader_->AwaitInventory(/*fresh=*/false, std::move(read));
 }
 
-// Later points would build on the damaged objects, so their logs are uploaded anew.
 void BackupEngine::Verify(Manifest point, BackupReply reply) {
   if (verification_ != nullptr)
     return reply(MakeError(Reason::OVERLOADED, "another restore point is being verified"));
@@ -221,14 +265,27 @@ void BackupEngine::Verify(Manifest point, BackupReply reply) {
     verification_->jobs.AddRead(*parts_.options.store, generation, image, nullptr);
   verification_->jobs.Run([this, reply = std::move(reply)](const absl::Status& status) mutable {
     const std::shared_ptr<Verification> done = std::exchange(verification_, nullptr);
-    if (status.ok()) return reply(SummaryOf(done->point));
-    if (leader_ != nullptr)
-      leader_->WithChain([done](const absl::StatusOr<PointChain*>& chain) {
-        for (const auto& [group, why] : done->jobs.damaged())
-          if (chain.ok()) (*chain)->Distrust(group);
-      });
-    reply(status);
+    std::map<GroupId, absl::Status> errors = done->jobs.damaged();
+    if (StoreFaultOf(status) == StoreFault::kFrozen) errors.emplace(GroupId{}, status);
+    if (!status.ok() && errors.empty()) return reply(status);
+    NoteVerification(
+        NameOf(done->point), std::move(errors),
+        [status, summary = SummaryOf(done->point), answer = std::move(reply)]() mutable {
+          status.ok() ? answer(std::move(summary)) : answer(status);
+        });
   });
+}
+
+// Every object is missing from a directory that is not mounted, and none of them is damaged.
+void BackupEngine::NoteVerification(const PointName& point, std::map<GroupId, absl::Status> errors,
+                                    Task done) {
+  auto note = [this, point, errors = std::move(errors),
+               done = std::move(done)](const absl::StatusOr<ObjectPart>& identity) mutable {
+    if (!identity.ok() || leader_ == nullptr) return done();
+    leader_->NoteVerification(point, errors, std::move(done));
+  };
+  parts_.options.store->Get(IdentityKey(point.generation, parts_.catalogue.store_token()), {0, 1},
+                            parts_.home, lifetime_.Guard(std::move(note)));
 }
 
 void BackupEngine::RestoreTopic(Manifest point, const stored::BackupCall& call, BackupReply reply) {

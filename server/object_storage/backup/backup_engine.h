@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_ENGINE_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_ENGINE_H_
 
+#include <map>
 #include <memory>
 
 #include "server/object_storage/backup/backup_leader.h"
@@ -32,11 +33,13 @@ class BackupEngine {
   void Call(NodeId node, const stored::BackupCall& call, Nanos timeout,
             Reply<stored::BackupAnswer> reply);
   void Upload(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
+  void Audit(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
   void ServeAsController(const stored::BackupCall& call, Reply<stored::BackupAnswer> reply);
   void List(size_t most, Reply<stored::BackupAnswer> reply);
   // Reads the manifest that the call names.
   void ReadPoint(const stored::BackupCall& call, Reply<Manifest> reply);
   void Verify(Manifest point, Reply<stored::BackupAnswer> reply);
+  void NoteVerification(const PointName& point, std::map<GroupId, absl::Status> errors, Task done);
   void RestoreTopic(Manifest point, const stored::BackupCall& call,
                     Reply<stored::BackupAnswer> reply);
 

@@ -4,10 +4,11 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/controller/entity_key.h"
-#include "server/object_storage/archive/archive_objects.h"
+#include "common/base/text.h"
+#include "server/cluster/cluster_view.h"
 #include "server/object_storage/backup/cut_taker.h"
 #include "server/partition/partition_host.h"
+#include "storage/data_directory.h"
 
 namespace varve::server {
 namespace {
@@ -15,18 +16,30 @@ namespace {
 constexpr Nanos kFirstHold = 100 * kMillisecond;
 // The retries of a cut with gaps take about six seconds, which outlasts an election.
 constexpr int kCutRetries = 5;
+constexpr int kMostRepeats = 4;
 constexpr Nanos kFirstCutRetry = 200 * kMillisecond;
 constexpr Nanos kFirstFailureRetry = 500 * kMillisecond;
 constexpr int kMostFailureDoublings = 6;
 constexpr size_t kMostWaitingRequests = 1000;
-// Expired objects stay for at most this part of the retention.
-constexpr int kCollectionsPerRetention = 100;
-// Controllers may change more often than the collector's interval.
-constexpr Nanos kFirstArchiveCollection = 60 * kSecond;
-constexpr Nanos kIdentityRetry = 2 * kSecond;
+constexpr Nanos kLoadRetry = 50 * kMillisecond;
+// Without points there is no other traffic, and tiered topics wait for the store's identity.
+constexpr Nanos kStoreRetry = 2 * kSecond;
+constexpr Nanos kLongestPause = 60 * kSecond;
+constexpr Nanos kReadersPatience = 2 * kSecond;
+constexpr int kManifestsPerAttempt = 8;
+constexpr int kManifestsPerListing = 128;
 
 absl::Status TooManyWaiting() {
   return MakeError(Reason::OVERLOADED, kMostWaitingRequests, " requests wait for the backup");
+}
+
+// The key of the generation's object that the error of a read names; empty if there is none.
+std::string KeyNamedIn(const absl::Status& error, const DirectoryId& generation) {
+  const std::string_view text = MessageOf(error);
+  const size_t at =
+      std::min(text.find(GenerationPrefix(generation)), text.find(ArchivePrefix(generation)));
+  if (at == std::string_view::npos) return "";
+  return std::string(text.substr(at, text.find_first_of(" :;,", at) - at));
 }
 
 }  // namespace
@@ -38,97 +51,237 @@ BackupLeader::BackupLeader(const BackupParts& parts, CallBroker call, Term term,
       term_(term),
       generation_(parts.catalogue.generation()),
       status_(status),
-      calls_(*parts.options.store, parts.home),
       restores_topic_(std::move(restores_topic)),
-      archive_guard_(parts, term, [this] { ShowArchiveFailure(); }),
-      archive_timer_(parts.home, parts.clock),
+      calls_(*parts.options.store, parts.home),
+      memory_(parts, term),
+      inventory_(parts, memory_, [this] { ShowHealth(); }),
+      cleaner_(parts, call_, term,
+               {[this] { return ArchiveOptions(); },
+                [this](const std::set<RoundId>& expired) {
+                  inventory_.NoteExpired(expired);
+                  ShowHealth();
+                }}),
       timer_(parts.home, parts.clock) {
   health_.safe_until = parts.clock.Wall();
   status_.Set(health_);
-  timer_.Arm(0, [this] { Attempt(); });
-  archive_timer_.Arm(std::min(parts.options.collection_interval, kFirstArchiveCollection),
-                     [this] { CollectArchives(); });
+  Retry(0);
 }
 
 void BackupLeader::Resign(const absl::Status& why) {
   status_.Set(std::nullopt);
   for (auto* waiting : {&served_, &asking_})
-    for (PointDone& done : std::exchange(*waiting, {})) done(why);
-  for (ChainDone& done : std::exchange(readers_, {})) done(why);
+    for (Waiter& waiter : std::exchange(*waiting, {})) waiter.done(why);
+  AnswerReaders(why);
 }
 
-void BackupLeader::CreatePoint(PointDone done) {
+// --- Requests
+
+void BackupLeader::CreatePoint(Request request, PointDone done) {
   if (asking_.size() + served_.size() >= kMostWaitingRequests) return done(TooManyWaiting());
-  asking_.push_back(std::move(done));
+  asking_.push_back({std::move(request), std::move(done)});
   if (!busy_) Attempt();
 }
 
-void BackupLeader::WithChain(ChainDone done) {
-  if (chain_) return done(&*chain_);
-  if (readers_.size() >= kMostWaitingRequests) return done(TooManyWaiting());
-  readers_.push_back(std::move(done));
-  if (!busy_) Attempt();
+bool BackupLeader::KnowsPoints() const {
+  return inventory_.surveyed() && (chain_ || !memory_.MayUse(inventory_.identities()));
 }
+
+void BackupLeader::AwaitInventory(bool fresh, ObjectStore::Done done) {
+  if (KnowsPoints() && !fresh) return done(absl::OkStatus());
+  if (readers_.size() >= kMostWaitingRequests) return done(TooManyWaiting());
+  if (!KnowsPoints()) {
+    readers_.emplace(++last_reader_, std::move(done));
+    return busy_ ? void() : Attempt();
+  }
+  const std::function<void()> answer = AddReader(std::move(done));
+  inventory_.Survey(kManifestsPerListing, [this, answer](const absl::Status& status) {
+    status.ok() && memory_.MayUse(inventory_.identities()) ? AuditArchives(answer) : answer();
+  });
+}
+
+std::function<void()> BackupLeader::AddReader(ObjectStore::Done done) {
+  readers_.emplace(++last_reader_, std::move(done));
+  const auto answer = [this, reader = last_reader_] {
+    if (auto node = readers_.extract(reader); !node.empty()) node.mapped()(absl::OkStatus());
+  };
+  parts_.home.RunAt(parts_.clock.Now() + kReadersPatience, lifetime_.Guard(answer));
+  return answer;
+}
+
+void BackupLeader::AnswerReaders(const absl::Status& status) {
+  for (auto& [number, done] : std::exchange(readers_, {})) done(status);
+}
+
+// Later points would build on the damaged objects, and an eviction would rely on them.
+void BackupLeader::NoteVerification(const PointName& point,
+                                    const std::map<GroupId, absl::Status>& errors, Task done) {
+  if (!memory_.loaded() || !InLineage(memory_.lineage(), point.round)) return done();
+  if (errors.empty()) memory_.NoteVerified(point.time);
+  for (const auto& [group, error] : errors) {
+    const std::string key = KeyNamedIn(error, generation_);
+    const GroupId named = GroupOfArchiveKey(generation_, key).value_or(group);
+    const std::optional<ArchiveId> upload = IdOfArchiveKey({generation_, named}, key);
+    memory_.NoteDamage(key.empty() ? PointKey(point) : key,
+                       upload ? std::min(upload->created, point.time) : point.time, point.time,
+                       /*unreadable=*/true);
+    if (chain_ && !upload) chain_->Distrust(group);
+  }
+  if (!errors.empty()) next_point_at_ = parts_.clock.Now();
+  AuditArchives([this, answer = AddReader(
+                           [done = std::move(done)](const absl::Status&) mutable { done(); })] {
+    answer();
+    if (!busy_) EndAttempt(kLongestPause);
+  });
+}
+
+// --- Attempts
 
 // The store is asked first, so that no proposal is held while it is down.
 void BackupLeader::Attempt() {
   busy_ = true;
   timer_.Cancel();
-  for (PointDone& done : std::exchange(asking_, {})) served_.push_back(std::move(done));
-  parts_.options.store->Get(IdentityKey(generation_), {0, 1}, parts_.home,
-                            lifetime_.Guard([this](const absl::StatusOr<ObjectPart>& part) {
-                              OnIdentity(part.status());
-                            }));
+  if (!memory_.loaded())
+    return memory_.Load(
+        [this](const absl::Status& /*status*/) { Retry(memory_.loaded() ? 0 : kLoadRetry); });
+  for (Waiter& waiter : std::exchange(asking_, {})) served_.push_back(std::move(waiter));
+  const bool prepares = std::ranges::any_of(served_, [](const Waiter& waiter) {
+    return waiter.request.adopts_store || !waiter.request.dropped_branch.empty();
+  });
+  const bool surveys =
+      !chain_ || failures_ > 0 || prepares || inventory_.due() || cleaner_.IsDue(/*urgent=*/false);
+  surveys ? Survey() : OnStore();
 }
 
-void BackupLeader::OnIdentity(const absl::Status& status) {
-  if (status.ok()) return chain_ ? BeginRound() : LoadChain();
-  if (!absl::IsNotFound(status)) return Fail(status);
-  // The store is new, or it was emptied.
-  chain_.reset();
-  const std::string text =
-      StrCat("varve backup of cluster ", parts_.directory.identity().cluster.ToString(), "\n");
-  parts_.options.store->Put(
-      IdentityKey(generation_), BytesSource(SharedBytes::Copy(text)), parts_.home,
-      lifetime_.Guard([this](const absl::Status& put) { put.ok() ? LoadChain() : Fail(put); }));
-}
-
-void BackupLeader::LoadChain() {
-  calls_.ListPoints(generation_, [this](absl::StatusOr<std::vector<PointName>> points) {
-    if (!points.ok()) return Fail(points.status());
-    if (points->empty()) return OnChain({}, {});
-    const PointName newest = points->back();
-    calls_.ReadManifest(newest,
-                        [this, points = *std::move(points)](absl::StatusOr<Manifest> read) mutable {
-                          if (!read.ok() && ReasonOf(read.status()) != Reason::DATA_LOSS)
-                            return Fail(read.status());
-                          OnChain(std::move(points), read.ok() ? *std::move(read) : Manifest());
-                        });
+void BackupLeader::Survey() {
+  inventory_.Survey(kManifestsPerAttempt, [this](const absl::Status& status) {
+    status.ok() ? OnSurvey() : Fail(status);
   });
 }
 
-void BackupLeader::OnChain(std::vector<PointName> points, Manifest newest) {
-  PointChain& chain = chain_.emplace(std::move(points), std::move(newest));
-  health_.has_point = chain.newest_complete().has_value();
-  health_.safe_until = chain.newest_complete().value_or(health_.safe_until);
-  ShowFailure("");
-  for (ChainDone& done : std::exchange(readers_, {})) done(&chain);
-  if (parts_.options.interval == 0 && asking_.empty() && served_.empty()) return EndAttempt(0);
-  BeginRound();
+// Old points expire before anything is written, because the store may be full.
+void BackupLeader::OnSurvey() {
+  const bool adopts = std::ranges::any_of(
+      served_, [](const Waiter& waiter) { return waiter.request.adopts_store; });
+  if (!adopts && !memory_.MayUse(inventory_.identities())) {
+    AnswerReaders(absl::OkStatus());
+    return Fail(ForeignStore(*parts_.options.store));
+  }
+  if (!chain_)
+    return LoadChain([this] {
+      AnswerReaders(absl::OkStatus());
+      OnSurvey();
+    });
+  for (Waiter& waiter : served_)
+    if (!waiter.request.dropped_branch.empty()) return DropBranch(waiter);
+  memory_.ForgetDamage(std::bind_front(&StoreInventory::HasOutlived, &inventory_));
+  if (cleaner_.IsDue(/*urgent=*/failures_ > 0)) cleaner_.CollectPoints(PlanCollection());
+  memory_.Adopt(inventory_.identities(), [this](const absl::Status& status) {
+    if (!status.ok()) return Fail(status);
+    for (Waiter& waiter : served_) waiter.request.adopts_store = false;
+    inventory_.NoteIdentity(memory_.identity_key());
+    OnStore();
+  });
 }
 
+void BackupLeader::LoadChain(Task next) {
+  if (inventory_.points().empty()) {
+    chain_.emplace(Manifest());
+    return next();
+  }
+  calls_.ReadManifest(inventory_.points().back(),
+                      [this, next = std::move(next)](absl::StatusOr<Manifest> read) mutable {
+                        if (!read.ok() && !IsUnreadable(read.status())) return Fail(read.status());
+                        chain_.emplace(read.ok() ? *std::move(read) : Manifest());
+                        next();
+                      });
+}
+
+void BackupLeader::DropBranch(Waiter& waiter) {
+  const std::vector<Branch>& others = inventory_.other_branches();
+  const std::string id = std::exchange(waiter.request.dropped_branch, {});
+  if (std::ranges::find(others, id, &Branch::id) != others.end())
+    return cleaner_.DropBranch(PlanCollection(), id,
+                               [this, &waiter, id](const absl::Status& status) {
+                                 if (status.ok()) return Survey();
+                                 waiter.request.dropped_branch = id;
+                                 Fail(status);
+                               });
+  PointDone done = std::move(waiter.done);
+  served_.erase(served_.begin() + (&waiter - served_.data()));
+  done(MakeError(Reason::INVALID_REQUEST, "the store has no other branch ", QuoteText(id),
+                 others.empty() ? "" : "; it has ", DescribeBranches(others)));
+  OnSurvey();
+}
+
+Collector::Plan BackupLeader::PlanCollection() const {
+  const Nanos retention = parts_.host.clock_watch().Extend(parts_.options.retention);
+  return {.horizon = parts_.clock.Wall() - retention / kMillisecond,
+          .points = inventory_.points(),
+          .damaged = inventory_.damaged(),
+          .own = memory_.lineage(),
+          .others = inventory_.other_branches(),
+          .in_use = chain_ ? chain_->PacksInUse(generation_) : PackSizes(),
+          .failed = failures_ > 0 ? std::optional(memory_.last_round()) : std::nullopt,
+          .store_full = store_full_};
+}
+
+// The points of a new copy pass for this history's continuation until this one makes another.
+bool BackupLeader::IsPointDue() const {
+  const std::vector<PointName>& points = inventory_.points();
+  const auto hides = [&](const Branch& other) {
+    return other.lineage && InLineage(*other.lineage, points.back().round);
+  };
+  if (was_alone_ && !points.empty() && std::ranges::any_of(inventory_.other_branches(), hides))
+    return true;
+  const bool lost =
+      !points.empty() && points.back().complete && !inventory_.newest_damage().empty();
+  return parts_.options.interval != 0 && (lost || parts_.clock.Now() >= next_point_at_);
+}
+
+void BackupLeader::OnStore() {
+  was_alone_ = was_alone_ || inventory_.other_branches().empty();
+  store_failure_.clear();
+  ShowHealth();
+  if (!served_.empty() || in_point_ || IsPointDue()) return BeginRound();
+  failures_ = 0;
+  AuditArchives([this] { EndAttempt(kLongestPause); });
+}
+
+void BackupLeader::AuditArchives(Task done) {
+  const NodeId self = parts_.directory.identity().node;
+  std::set<NodeId> nodes = {self};
+  for (const BrokerInfo& broker : parts_.view.brokers())
+    if (parts_.view.IsLive(broker.node)) nodes.insert(broker.node);
+  const WallTime newest =
+      inventory_.points().empty() ? WallTime{} : inventory_.points().back().time;
+  const auto show = [this] {
+    inventory_.Judge();
+    ShowHealth();
+  };
+  show();
+  auto take = [this, newest, show,
+               done = std::move(done)](const absl::StatusOr<SegmentFindings>& findings) mutable {
+    NoteFindings(findings.value_or(SegmentFindings()), newest, &memory_);
+    show();
+    memory_.Save([done = std::move(done)](const absl::Status& /*status*/) mutable { done(); });
+  };
+  AskForAudits(call_, nodes, {}, memory_.UnreadableKeys(), lifetime_.Guard(std::move(take)));
+}
+
+// --- Points
+
 void BackupLeader::BeginRound() {
-  if (!chain_) return LoadChain();
-  for (PointDone& done : std::exchange(asking_, {})) served_.push_back(std::move(done));
-  // Rounds name the objects, so a round that is used again would overwrite packs of stored points.
-  if (!chain_->points().empty() && chain_->points().back().round > RoundId{term_.value(), rounds_})
+  if (!chain_) return Attempt();
+  in_point_ = true;
+  // Rounds without a salt would overwrite the packs of the other history.
+  if (!memory_.durable() && !inventory_.other_branches().empty())
     return Fail(MakeError(Reason::INVALID_CONFIG,
                           "the store has restore points from a later state of this cluster, as "
-                          "after a start from a disk image: restore from them, or move ",
-                          GenerationPrefix(generation_), " out of the store"));
+                          "after a start from a disk image: finish the upgrade to feature level ",
+                          kFeatureLevel9));
   cut_at_ = parts_.clock.Now();
   round_begun_ = parts_.clock.Wall();
-  const RoundOptions options{{term_.value(), ++rounds_},
+  const RoundOptions options{memory_.NextRound(),
                              std::min(kFirstHold << retries_, CutTaker::kLongestHold),
                              /*accepts_gaps=*/retries_ == kCutRetries};
   round_ = std::make_unique<BackupRound>(parts_, call_, options, chain_->BeginRound());
@@ -142,137 +295,121 @@ void BackupLeader::OnRound(const absl::StatusOr<RoundResult>& result) {
     return Fail(result.status());
   if (result.ok() && result->behind) {
     failures_ = 0;
-    ShowFailure("");
+    point_failure_.clear();
+    ShowHealth();
     return Retry(kFirstCutRetry);
   }
   if (may_retry && (!result.ok() || !result->gaps.empty()))
     return Retry(kFirstCutRetry << retries_++);
   if (const auto gap = result->gaps.find(kMetadataGroup); gap != result->gaps.end())
     return Fail(MakeError(Reason::UNAVAILABLE, "the metadata was not uploaded: ", gap->second));
-  Publish(*result);
+  if (!chain_) return Attempt();
+  publisher_ = std::make_unique<PointPublisher>(parts_, call_, memory_, inventory_, *chain_);
+  publisher_->Run(*result, repeats_ < kMostRepeats,
+                  [this](const absl::StatusOr<PointPublisher::Outcome>& how) { OnPublished(how); });
+}
+
+void BackupLeader::OnPublished(const absl::StatusOr<PointPublisher::Outcome>& outcome) {
+  publisher_.reset();
+  if (!outcome.ok()) return Fail(outcome.status());
+  if (*outcome == PointPublisher::Outcome::kRepeat) {
+    ShowHealth();
+    return Retry(kFirstCutRetry << repeats_++);
+  }
+  const Manifest& point = head();
+  last_stored_ = NameOf(point);
+  failures_ = 0;
+  store_full_ = false;
+  point_failure_ =
+      point.stale().empty()
+          ? ""
+          : StrCat("the newest restore point lacks records of ", point.stale_size(),
+                   " partition(s), such as ", point.stale(0).name(), ": ", point.stale(0).cause());
+  ShowHealth();
+  for (Waiter& waiter : std::exchange(served_, {})) waiter.done(&point);
+  next_point_at_ = cut_at_ + parts_.options.interval;
+  EndAttempt(kLongestPause);
 }
 
 void BackupLeader::Retry(Nanos delay) {
   timer_.Arm(delay, [this] { Attempt(); });
 }
 
-// A Put that fails may still take effect, so the next manifest is derived from this one anyway.
-void BackupLeader::Publish(const RoundResult& result) {
-  if (!chain_) return LoadChain();
-  Manifest header;
-  header.set_generation(StoredId(generation_));
-  header.set_cluster_id(StoredId(parts_.directory.identity().cluster));
-  header.set_term(term_.value());
-  header.set_round(rounds_);
-  chain_->Advance(std::move(header), result, result.time - parts_.options.retention / kMillisecond);
-  parts_.options.store->Put(PointKey(NameOf(chain_->head())),
-                            BytesSource(SharedBytes::Take(EncodeManifest(chain_->head()))),
-                            parts_.home, lifetime_.Guard([this](const absl::Status& status) {
-                              status.ok() ? OnPublished() : Fail(status);
-                            }));
-}
-
-void BackupLeader::OnPublished() {
-  if (!chain_) return LoadChain();
-  chain_->NoteStored();
-  const Manifest& point = chain_->head();
-  failures_ = 0;
-  if (point.stale().empty()) {
-    health_.has_point = true;
-    health_.safe_until = WallTime(point.time_ms());
-    ShowFailure(collector_failure_);
-  } else {
-    ShowFailure(StrCat("the newest restore point lacks the latest records of ", point.stale_size(),
-                       " partition(s), such as ", point.stale(0).name(), ": ",
-                       point.stale(0).cause()));
-  }
-  for (PointDone& done : std::exchange(served_, {})) done(&point);
-  CollectIfDue();
-  EndAttempt(cut_at_ + parts_.options.interval - parts_.clock.Now());
-}
-
 // Those who wait get one more attempt, since the failure may be a passing one.
 void BackupLeader::Fail(const absl::Status& why) {
-  ShowFailure(std::string(MessageOf(why)));
+  (in_point_ ? point_failure_ : store_failure_) = std::string(MessageOf(why));
+  store_full_ = StoreFaultOf(why) == StoreFault::kFull;
+  ShowHealth();
   const Nanos delay = kFirstFailureRetry << std::min(failures_++, kMostFailureDoublings);
-  const bool awaited = !served_.empty() || !readers_.empty();
+  const bool awaited = !served_.empty() || (!readers_.empty() && !KnowsPoints());
   if (awaited && !std::exchange(failed_once_, true)) return Retry(kFirstFailureRetry);
   const absl::Status told = MakeError(Reason::INVALID_CONFIG, "the backup fails: ", MessageOf(why));
-  for (PointDone& done : std::exchange(served_, {})) done(told);
-  for (ChainDone& done : std::exchange(readers_, {})) done(told);
-  EndAttempt(std::min(delay, parts_.options.interval));
+  for (Waiter& waiter : std::exchange(served_, {})) waiter.done(told);
+  AnswerReaders(KnowsPoints() ? absl::OkStatus() : told);
+  const Nanos interval = parts_.options.interval;
+  const Nanos pause = std::min(delay, interval != 0 ? interval : kStoreRetry);
+  if (in_point_ || next_point_at_ <= parts_.clock.Now())
+    next_point_at_ = parts_.clock.Now() + pause;
+  EndAttempt(pause);
 }
 
-void BackupLeader::EndAttempt(Nanos next_in) {
-  busy_ = false;
-  failed_once_ = false;
-  retries_ = 0;
+void BackupLeader::EndAttempt(Nanos longest_pause) {
+  busy_ = in_point_ = failed_once_ = false;
+  retries_ = repeats_ = 0;
   if (!asking_.empty()) return Attempt();
-  if (parts_.options.interval != 0) return Retry(std::max<Nanos>(next_in, 0));
-  // Tiered topics need the store's identity even if no restore points are made.
-  if (!chain_) Retry(kIdentityRetry);
+  if (parts_.options.interval == 0) return Retry(longest_pause);
+  Retry(std::clamp<Nanos>(next_point_at_ - parts_.clock.Now(), 0, longest_pause));
 }
 
-// A clock that has jumped must not make restore points expire.
-void BackupLeader::CollectIfDue() {
-  if (collector_ != nullptr || parts_.clock.Now() < next_collection_ ||
-      !parts_.host.clock_watch().Check().empty())
-    return;
-  next_collection_ = parts_.clock.Now() + parts_.options.retention / kCollectionsPerRetention;
-  collector_ = std::make_unique<Collector>(*parts_.options.store, parts_.home, generation_);
-  collector_->Run(
-      parts_.clock.Wall() -
-          parts_.host.clock_watch().Extend(parts_.options.retention) / kMillisecond,
-      [this](const absl::Status& status) {
-        const bool shown = health_.failure == collector_failure_;
-        collector_failure_ =
-            status.ok() ? "" : StrCat("expired objects are not deleted: ", MessageOf(status));
-        if (shown) ShowFailure(collector_failure_);
-        if (!status.ok()) next_collection_ = parts_.clock.Now();
-        if (chain_) chain_->NoteExpired(collector_->expired());
-        collector_.reset();
-      });
-}
-
-void BackupLeader::CollectArchives() {
-  archive_timer_.Arm(parts_.options.collection_interval, [this] { CollectArchives(); });
-  if (archive_collector_ != nullptr || parts_.catalogue.feature_level() < kFeatureLevel8 ||
-      !parts_.host.clock_watch().Check().empty())
-    return;
+// The round in flight may reach the store, and so may a head whose Put has failed.
+std::optional<ArchiveCollector::Options> BackupLeader::ArchiveOptions() const {
+  if (!chain_ || !memory_.MayUse(inventory_.identities())) return std::nullopt;
   ArchiveCollector::Options options;
-  options.term = term_;
+  options.is_own = [this](RoundId round) { return InLineage(memory_.lineage(), round); };
   options.restores_topic = restores_topic_;
-  // The round in flight, and a head whose Put has failed, on which the next point builds.
-  if (round_ != nullptr)
+  const bool in_round = round_ != nullptr || publisher_ != nullptr;
+  if (in_round)
     options.pending_points.push_back({generation_, {}, round_begun_, /*complete=*/false});
-  if (chain_ && chain_->head().time_ms() != 0) {
-    const Manifest& head = chain_->head();
-    options.pending_points.push_back(NameOf(head));
-    options.head = NameOf(head).round;
-    if (round_ == nullptr && head.newest_upload_ms() != 0)
-      options.newest_upload = WallTime(head.newest_upload_ms());
+  if (head().time_ms() != 0) {
+    options.pending_points.push_back(NameOf(head()));
+    options.head = NameOf(head()).round;
+    if (!in_round && head().newest_upload_ms() != 0)
+      options.newest_upload = WallTime(head().newest_upload_ms());
   }
-  archive_collector_ =
-      std::make_unique<ArchiveCollector>(parts_, call_, archive_guard_, std::move(options));
-  archive_collector_->Run([this](const absl::Status& status) {
-    archive_failure_ =
-        status.ok() ? "" : StrCat("unneeded segments are not deleted: ", MessageOf(status));
-    ShowArchiveFailure();
-    archive_collector_.reset();
-  });
+  return options;
 }
 
-void BackupLeader::ShowArchiveFailure() {
-  health_.archive_failure =
-      archive_guard_.failure().empty() ? archive_failure_ : archive_guard_.failure();
-  status_.Set(health_);
+// --- Health
+
+std::string BackupLeader::FindFailure() const {
+  if (!store_failure_.empty()) return store_failure_;
+  if (inventory_.surveyed() && !memory_.MayUse(inventory_.identities()))
+    return std::string(MessageOf(ForeignStore(*parts_.options.store)));
+  if (!point_failure_.empty()) return point_failure_;
+  const std::vector<PointName>& points = inventory_.points();
+  if (!inventory_.newest_damage().empty())
+    return StrCat("the newest restore point cannot be restored, because object ",
+                  inventory_.newest_damage(),
+                  " is missing, damaged or in an archive storage class; run 'varve backup now'");
+  if (last_stored_ && (points.empty() || points.back().round < last_stored_->round))
+    return StrCat("the store has lost restore point ", FormatPointTime(last_stored_->time),
+                  "; run 'varve backup now'");
+  if (const std::vector<Branch>& others = inventory_.other_branches(); !others.empty())
+    return StrCat("another copy of this cluster has written to the store, as branch ",
+                  others.front().id,
+                  ", so a restore must choose, and the shared points do not expire; on the copy "
+                  "that is to stay, run 'varve backup drop-branch' once the other has stopped");
+  return cleaner_.point_failure();
 }
 
-void BackupLeader::ShowFailure(std::string failure) {
-  const bool changed = failure != health_.failure;
-  health_.failure = std::move(failure);
+void BackupLeader::ShowHealth() {
+  const std::optional<WallTime> sound = inventory_.newest_sound();
+  health_.has_point = sound.has_value();
+  health_.safe_until = sound.value_or(health_.safe_until);
+  health_.archive_failure = cleaner_.archive_failure();
+  const std::string before = std::exchange(health_.failure, FindFailure());
   status_.Set(health_);
-  if (changed && parts_.options.report) parts_.options.report(health_.failure);
+  if (health_.failure != before && parts_.options.report) parts_.options.report(health_.failure);
 }
 
 }  // namespace varve::server

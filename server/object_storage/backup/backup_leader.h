@@ -2,24 +2,30 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_LEADER_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_BACKUP_LEADER_H_
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "server/object_storage/backup/archive_collector.h"
-#include "server/object_storage/backup/backup_round.h"
 #include "server/object_storage/backup/backup_status.h"
-#include "server/object_storage/backup/collector.h"
-#include "server/object_storage/backup/point_chain.h"
-#include "server/object_storage/backup/store_calls.h"
+#include "server/object_storage/backup/point_publisher.h"
+#include "server/object_storage/backup/store_cleaner.h"
 
 namespace varve::server {
 
 // Exists for one term of the metadata log. Confined to the backup's executor. All that it knows
-// comes from the store, so its successor needs nothing from it.
+// comes from the store and the metadata log, so its successor needs nothing from it.
+//
+// An *attempt* surveys the store, lets old points expire, and makes a point if one is due.
 class BackupLeader {
  public:
+  // What the operator wants done before a point is made.
+  struct Request {
+    bool adopts_store = false;
+    std::string dropped_branch = {};
+  };
+
   // `restores_topic` tells whether this broker is restoring a topic.
   BackupLeader(const BackupParts& parts, CallBroker call, Term term, BackupStatus& status,
                std::function<bool()> restores_topic);
@@ -27,58 +33,83 @@ class BackupLeader {
   [[nodiscard]] Term term() const { return term_; }
   // Answers with the manifest of a point that was cut after this call, once that is stored.
   using PointDone = absl::AnyInvocable<void(absl::StatusOr<const Manifest*>)>;
-  void CreatePoint(PointDone done);
-  // Answers when the store's points are known. The chain is valid during the callback only.
-  using ChainDone = absl::AnyInvocable<void(absl::StatusOr<PointChain*>)>;
-  void WithChain(ChainDone done);
+  void CreatePoint(Request request, PointDone done);
+  // Calls `done` when the store's points are known. With `fresh`, it first looks at the store, and
+  // waits a moment for that.
+  void AwaitInventory(bool fresh, ObjectStore::Done done);
+  [[nodiscard]] const StoreInventory& inventory() const { return inventory_; }
+  // The manifest that the next one is derived from; empty if there is none.
+  [[nodiscard]] const Manifest& head() const {
+    return chain_ ? chain_->head() : Manifest::default_instance();
+  }
+  // Takes the outcome of a verification: the errors by log, which name objects.
+  void NoteVerification(const PointName& point, const std::map<GroupId, absl::Status>& errors,
+                        Task done);
   [[nodiscard]] const std::string& failure() const { return health_.failure; }
   // Answers all who wait with `why`. The leader must be destroyed next.
   void Resign(const absl::Status& why);
 
  private:
+  struct Waiter {
+    Request request;
+    PointDone done;
+  };
+
+  [[nodiscard]] bool KnowsPoints() const;
   void Attempt();
-  void OnIdentity(const absl::Status& status);
-  void LoadChain();
-  void OnChain(std::vector<PointName> points, Manifest newest);
+  void Survey();
+  void OnSurvey();
+  void LoadChain(Task next);
+  void DropBranch(Waiter& waiter);
+  [[nodiscard]] Collector::Plan PlanCollection() const;
+  [[nodiscard]] bool IsPointDue() const;
+  void OnStore();
+  void AuditArchives(Task done);
   void BeginRound();
   void OnRound(const absl::StatusOr<RoundResult>& result);
-  void Publish(const RoundResult& result);
-  void OnPublished();
+  void OnPublished(const absl::StatusOr<PointPublisher::Outcome>& outcome);
   void Retry(Nanos delay);
   void Fail(const absl::Status& why);
-  void EndAttempt(Nanos next_in);
-  void CollectIfDue();
-  void CollectArchives();
-  void ShowArchiveFailure();
-  void ShowFailure(std::string failure);
+  void EndAttempt(Nanos longest_pause);
+  // Returns the function that calls `done`. That also happens after a short time, and at Resign.
+  std::function<void()> AddReader(ObjectStore::Done done);
+  void AnswerReaders(const absl::Status& status);
+  [[nodiscard]] std::optional<ArchiveCollector::Options> ArchiveOptions() const;
+  [[nodiscard]] std::string FindFailure() const;
+  void ShowHealth();
 
   const BackupParts& parts_;
   const CallBroker call_;
   const Term term_;
   const DirectoryId generation_;
   BackupStatus& status_;
+  const std::function<bool()> restores_topic_;
   BackupHealth health_;
   StoreCalls calls_;
+  StoreMemory memory_;
+  StoreInventory inventory_;
+  StoreCleaner cleaner_;
   std::optional<PointChain> chain_;
   std::unique_ptr<BackupRound> round_;
-  std::unique_ptr<Collector> collector_;
-  const std::function<bool()> restores_topic_;
-  ArchiveGuard archive_guard_;
-  std::string archive_failure_;  // of the latest pass
-  std::unique_ptr<ArchiveCollector> archive_collector_;
-  ShardTimer archive_timer_;
+  std::unique_ptr<PointPublisher> publisher_;
   WallTime round_begun_;
-  uint64_t rounds_ = 0;
+  std::optional<PointName> last_stored_;
+  bool was_alone_ = false;  // a survey in this term found no other branch
   bool busy_ = false;
+  bool in_point_ = false;     // the attempt has begun a round
   bool failed_once_ = false;  // while somebody waited
-  int retries_ = 0;           // of the current point
+  bool store_full_ = false;   // at the last failure
+  int retries_ = 0;           // of the current point, for gaps
+  int repeats_ = 0;           // of the current point, for lost objects
   int failures_ = 0;          // in a row
   MonoTime cut_at_;
-  MonoTime next_collection_;
-  std::string collector_failure_;
-  std::vector<PointDone> asking_;  // they wait for the next cut
-  std::vector<PointDone> served_;  // they asked before the current one
-  std::vector<ChainDone> readers_;
+  MonoTime next_point_at_;
+  std::string store_failure_;   // of the latest attempt, before its round
+  std::string point_failure_;   // of the latest point
+  std::vector<Waiter> asking_;  // they wait for the next attempt
+  std::vector<Waiter> served_;  // they asked before the current one
+  std::map<uint64_t, ObjectStore::Done> readers_;
+  uint64_t last_reader_ = 0;
   ShardTimer timer_;
   Lifetime lifetime_;
 };

@@ -15,6 +15,7 @@ class DataDirectory;
 
 namespace varve::server {
 
+class BrokerArchive;
 class Catalogue;
 class ClusterView;
 class Controller;
@@ -30,6 +31,7 @@ struct BackupParts {
   PartitionHost& host;
   const Catalogue& catalogue;
   const ClusterView& view;
+  BrokerArchive* archive = nullptr;         // null only without a store
   PeerClient* client = nullptr;             // null: this broker is alone
   std::function<Controller*()> controller;  // on the metadata partition's shard; may return null
 };

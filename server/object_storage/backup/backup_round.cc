@@ -114,6 +114,7 @@ void BackupRound::PlanUploads() {
           absent_.empty() ? "it had no leader" : StrCat("no leader answered (", absent_, ")");
       continue;
     }
+    if (cut->second.led.has_archive()) result_.archiving.insert(cut->second.leader);
     const auto image = images_.find(group);
     if (auto task =
             PlanUploadTask(cut->second.led, image == images_.end() ? nullptr : &image->second))

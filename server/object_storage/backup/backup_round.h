@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -28,10 +29,12 @@ struct RoundOptions {
 };
 
 struct RoundResult {
-  WallTime time;                        // all that was acknowledged before it is in the cut
-  std::vector<TopicRef> topics;         // at the cut
-  std::map<GroupId, std::string> gaps;  // logs whose image does not reach the cut, and why
-  bool behind = false;                  // the time for uploads was too short
+  WallTime time;                           // all that was acknowledged before it is in the cut
+  std::vector<TopicRef> topics;            // at the cut
+  std::map<GroupId, std::string> gaps;     // logs whose image does not reach the cut, and why
+  bool behind = false;                     // the time for uploads was too short
+  std::set<NodeId> archiving;              // the leaders of logs with archived segments
+  std::map<GroupId, std::string> lacking;  // logs that name a segment which the store has lost
 };
 
 // Confined to the backup's executor. It advances `images` as uploads become durable, also if the

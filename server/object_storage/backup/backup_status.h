@@ -12,7 +12,7 @@
 namespace varve::server {
 
 struct BackupHealth {
-  // The time of the newest complete point; without one, when this broker became the controller.
+  // The time of the newest sound point; without one, when this broker became the controller.
   WallTime safe_until;
   bool has_point = false;
   std::string failure;          // of the latest attempt; empty if it made a complete point

@@ -22,6 +22,7 @@ static RequestScope ScopeOf(const RestoreTopicRequest& request) {
 
 namespace {
 
+constexpr size_t kMostBranchIdBytes = 64;
 constexpr int kLateIntervals = 5;
 constexpr Nanos kLeastLate = 300 * kSecond;
 
@@ -140,8 +141,11 @@ void BrokerBackup::Ask(const RequestContext& context, Rpc rpc, const Request& re
 
 void BrokerBackup::CreateRestorePoint(RequestContext context, CreateRestorePointRequest request,
                                       Reply<RestorePointInfo> reply) {
-  Ask(context, Rpc::kCreateRestorePoint, request, CallOfKind(stored::BackupCall::KIND_CREATE),
-      std::move(reply), &OnlyPointIn);
+  stored::BackupCall call = CallOfKind(stored::BackupCall::KIND_CREATE);
+  if (!request.drop_branch.empty()) call.set_kind(stored::BackupCall::KIND_DROP_BRANCH);
+  if (request.adopt_store) call.set_kind(stored::BackupCall::KIND_ADOPT_STORE);
+  call.set_branch(request.drop_branch.substr(0, kMostBranchIdBytes));
+  Ask(context, Rpc::kCreateRestorePoint, request, call, std::move(reply), &OnlyPointIn);
 }
 
 void BrokerBackup::ListRestorePoints(RequestContext context, ListRestorePointsRequest request,
@@ -156,8 +160,15 @@ void BrokerBackup::ListRestorePoints(RequestContext context, ListRestorePointsRe
   call.set_most_points(request.limit);
   Ask(context, Rpc::kListRestorePoints, request, call, std::move(reply),
       [this](const stored::BackupAnswer& answer) {
-        return ListRestorePointsReply{PointsIn(answer), parts_.options.store->url(),
-                                      parts_.catalogue.generation().ToString(), answer.failure()};
+        ListRestorePointsReply out{PointsIn(answer), parts_.options.store->url(),
+                                   parts_.catalogue.generation().ToString(), answer.failure()};
+        for (const int64_t time : answer.damaged_ms()) out.damaged.emplace_back(time);
+        for (const stored::OtherBranch& branch : answer.other_branches()) {
+          out.other_branches.push_back({branch.id(), {}});
+          for (const int64_t time : branch.times_ms())
+            out.other_branches.back().times.emplace_back(time);
+        }
+        return out;
       });
 }
 

@@ -275,7 +275,15 @@ void ClusterRestore::Finish(WallTime point_time) {
   ApplyPause(marker);
   const absl::Status written = WriteRestoreMarker(parts_.files, parts_.path, marker);
   if (!written.ok() || !loaded()) return done_(written);
-  parts_.home.RunAt(serves_from_, lifetime_.Guard([this] { done_(absl::OkStatus()); }));
+  const auto serve = [this](const absl::Status& /*put*/) {
+    parts_.home.RunAt(serves_from_, lifetime_.Guard([this] { done_(absl::OkStatus()); }));
+  };
+  if (point_.has_lineage() || options_.own_store == nullptr) return serve({});
+  // Metadata below feature level 9 cannot say that the new cluster never had a store. If this Put
+  // fails, the backup asks the operator to adopt the store.
+  options_.own_store->Put(IdentityKey(parts_.directory.identity().directory),
+                          BytesSource(SharedBytes::Copy("varve backup\n")), parts_.home,
+                          lifetime_.Guard(serve));
 }
 
 void ClusterRestore::ApplyPause(const RestoreMarker& marker) {

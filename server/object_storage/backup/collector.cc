@@ -3,73 +3,105 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/error.h"
 #include "server/api/defect.h"
+#include "server/object_storage/archive/archive_objects.h"
 
 namespace varve::server {
 
-void Collector::Run(WallTime horizon, ObjectStore::Done done) {
-  done_ = std::move(done);
-  calls_.ListPoints(generation_,
-                    [this, horizon](const absl::StatusOr<std::vector<PointName>>& points) {
-                      if (!points.ok() || points->empty() || points->front().time > horizon)
-                        return Finish(points.status());
-                      Choose(*points, horizon);
-                    });
-}
-
 // Manifests go first, so that no listed point lacks a pack.
-void Collector::Choose(const std::vector<PointName>& points, WallTime horizon) {
-  size_t oldest = 0;
-  while (oldest + 1 < points.size() && points[oldest + 1].time <= horizon) ++oldest;
-  oldest_ = points[oldest].round;
-  const auto complete = std::find_if(points.rbegin(), points.rend(),
-                                     [](const PointName& point) { return point.complete; });
-  std::vector<std::string> keys;
-  for (size_t i = 0; i < points.size(); ++i) {
-    const PointName& point = points[i];
-    const bool spared = i < oldest && complete != points.rend() && point == *complete;
-    const bool begins_term = i > oldest && point.round.term != points[i - 1].round.term;
-    if (i == oldest || spared || begins_term) {
-      consulted_.push_back(point);
-    } else if (i < oldest) {
-      expired_.insert(point.round);
-      keys.push_back(PointKey(point));
-    }
-  }
-  calls_.DeleteKeys(std::move(keys), [this](const absl::Status& status) {
-    status.ok() ? ReadNextManifest() : Finish(status);
+void Collector::Run(Plan plan, ObjectStore::Done done) {
+  plan_ = std::move(plan);
+  done_ = std::move(done);
+  calls_.DeleteKeys(Choose(), [this](const absl::Status& status) {
+    status.ok() && (oldest_ != RoundId{} || plan_.failed) ? ReadNextManifest() : Finish(status);
   });
 }
 
+void Collector::Drop(Plan plan, const std::string& branch, ObjectStore::Done done) {
+  plan_ = std::move(plan);
+  done_ = std::move(done);
+  const auto at = std::ranges::find(plan_.others, branch, &Branch::id);
+  const Branch& dropped = dropped_.emplace(std::move(*at));
+  plan_.others.erase(at);
+  std::vector<std::string> keys;
+  for (const PointName& point : dropped.points)
+    if (!InLineage(plan_.own, point.round) && !InOtherBranch(point.round))
+      keys.push_back(PointKey(point));
+  calls_.DeleteKeys(std::move(keys), [this](const absl::Status& status) {
+    status.ok() ? DeletePacks() : Finish(status);
+  });
+}
+
+bool Collector::InOtherBranch(RoundId round) const {
+  return std::ranges::any_of(plan_.others, [&](const Branch& other) {
+    return !other.lineage || InLineage(*other.lineage, round);
+  });
+}
+
+std::vector<std::string> Collector::Choose() {
+  const std::vector<PointName>& points = plan_.points;
+  if (points.empty() || points.front().time > plan_.horizon) return {};
+  size_t oldest = 0;
+  while (oldest + 1 < points.size() && points[oldest + 1].time <= plan_.horizon) ++oldest;
+  oldest_ = points[oldest].round;
+  // Without a sound point, the operator may still put back what the last complete one lacks.
+  std::optional<size_t> sound;
+  std::optional<size_t> complete;
+  for (size_t i = 0; i < points.size(); ++i) {
+    if (points[i].complete) complete = i;
+    if (points[i].complete && i <= oldest && !plan_.damaged.contains(points[i].round)) sound = i;
+  }
+  std::vector<std::string> keys;
+  for (size_t i = 0; i < points.size(); ++i) {
+    const bool begins_term = i > oldest && !SameWriter(points[i].round, points[i - 1].round);
+    if (i == oldest || begins_term || (i < oldest && (i == sound || i == complete))) {
+      consulted_.push_back(i);
+    } else if (i < oldest && !InOtherBranch(points[i].round)) {
+      expired_.insert(points[i].round);
+      keys.push_back(PointKey(points[i]));
+    }
+  }
+  return keys;
+}
+
+// The next point stands in for one whose manifest is lost.
 void Collector::ReadNextManifest() {
   if (consulted_.empty()) return DeletePacks();
-  calls_.ReadManifest(consulted_.back(), [this](const absl::StatusOr<Manifest>& manifest) {
-    if (!manifest.ok()) return Finish(manifest.status());
-    consulted_.pop_back();
-    Note(*manifest);
+  const size_t at = consulted_.back();
+  consulted_.pop_back();
+  calls_.ReadManifest(plan_.points[at], [this, at](const absl::StatusOr<Manifest>& manifest) {
+    const RoundId round = plan_.points[at].round;
+    const bool lost = IsUnreadable(manifest.status()) && plan_.damaged.contains(round);
+    if (!manifest.ok() && !lost) return Finish(manifest.status());
+    if (manifest.ok()) plan_.in_use.merge(PacksOf(*manifest));
+    if (lost && round >= oldest_ && at + 1 < plan_.points.size()) consulted_.push_back(at + 1);
     ReadNextManifest();
   });
 }
 
-void Collector::Note(const Manifest& manifest) {
-  for (const stored::LogImage& image : manifest.logs()) {
-    if (Planted(Defect::kCollectsNamedPacks)) continue;
-    if (image.has_state()) named_packs_.insert(PackKey(generation_, image.state()));
-    for (const stored::LogExtent& extent : image.extents())
-      named_packs_.insert(PackKey(generation_, extent.slice()));
-  }
+// A round is in the lineage before its manifest is sent, so no manifest names a pack outside it.
+bool Collector::IsGarbage(RoundId pack) const {
+  const bool own = InLineage(plan_.own, pack);
+  if (InOtherBranch(pack)) return false;
+  if (dropped_) return !own && dropped_->lineage && InLineage(*dropped_->lineage, pack);
+  if (pack <= oldest_) return own || plan_.others.empty();
+  if (own || !plan_.failed || pack > *plan_.failed) return false;
+  return SameWriter(pack, *plan_.failed) || (plan_.store_full && plan_.others.empty());
 }
 
 void Collector::DeletePacks() {
+  if (Planted(Defect::kCollectsNamedPacks)) plan_.in_use.clear();
   const std::string newer = PackKey(generation_, {oldest_.term, oldest_.number + 1}, 0, 0);
-  calls_.ListKeys(
-      PacksPrefix(generation_), newer, [this](absl::StatusOr<std::vector<std::string>> keys) {
-        if (!keys.ok()) return Finish(keys.status());
-        std::erase_if(*keys, [this](const std::string& key) {
-          return !RoundOfPack(key) || named_packs_.contains(key);
-        });
-        calls_.DeleteKeys(*std::move(keys), [this](const absl::Status& status) { Finish(status); });
-      });
+  auto take = [this](absl::StatusOr<std::vector<std::string>> keys) {
+    if (!keys.ok()) return Finish(keys.status());
+    std::erase_if(*keys, [this](const std::string& key) {
+      const std::optional<RoundId> round = RoundOfPack(key);
+      return !round || !IsGarbage(*round) || plan_.in_use.contains(key);
+    });
+    calls_.DeleteKeys(*std::move(keys), [this](const absl::Status& status) { Finish(status); });
+  };
+  calls_.ListKeys(PacksPrefix(generation_), dropped_ || plan_.failed ? "" : newer, take);
 }
 
 void Collector::Finish(const absl::Status& status) { std::exchange(done_, nullptr)(status); }

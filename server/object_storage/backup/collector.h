@@ -2,11 +2,12 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_COLLECTOR_H_
 #define VARVE_SERVER_OBJECT_STORAGE_BACKUP_COLLECTOR_H_
 
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
-#include "server/object_storage/backup/store_calls.h"
+#include "server/object_storage/backup/lineage.h"
 
 namespace varve::server {
 
@@ -19,29 +20,46 @@ namespace varve::server {
 // on, so the first point of each later term is consulted too.
 class Collector {
  public:
+  struct Plan {
+    WallTime horizon;
+    std::vector<PointName> points;  // of this history, from a fresh listing
+    std::set<RoundId> damaged;
+    Lineage own;
+    std::vector<Branch> others;  // nothing that belongs to these is deleted
+    PackSizes in_use;            // by the next point
+    // The controller's last round, if it failed. The packs of failed rounds then go at once, since
+    // they may be what fills the store.
+    std::optional<RoundId> failed;
+    bool store_full = false;  // so do the packs that earlier controllers left behind
+  };
+
   Collector(ObjectStore& store, Executor& home, DirectoryId generation)
       : calls_(store, home), generation_(generation) {}
 
-  // Keeps the newest point at or before `horizon`, all later ones, and the newest complete one.
-  // `done` may destroy the collector.
-  void Run(WallTime horizon, ObjectStore::Done done);
+  // Keeps the newest point at or before the horizon, the newest sound and complete one among those,
+  // and all later ones. `done` may destroy the collector.
+  void Run(Plan plan, ObjectStore::Done done);
+  // Deletes what only this one of the plan's other branches has.
+  void Drop(Plan plan, const std::string& branch, ObjectStore::Done done);
   // The points that the pass deletes.
   [[nodiscard]] const std::set<RoundId>& expired() const { return expired_; }
 
  private:
-  void Choose(const std::vector<PointName>& points, WallTime horizon);
+  std::vector<std::string> Choose();
   void ReadNextManifest();
-  void Note(const Manifest& manifest);
+  [[nodiscard]] bool InOtherBranch(RoundId round) const;
+  [[nodiscard]] bool IsGarbage(RoundId pack) const;
   void DeletePacks();
   void Finish(const absl::Status& status);
 
   StoreCalls calls_;
   const DirectoryId generation_;
+  Plan plan_;
+  std::optional<Branch> dropped_;
   ObjectStore::Done done_;
   std::set<RoundId> expired_;
   RoundId oldest_;
-  std::vector<PointName> consulted_;
-  std::set<std::string> named_packs_;
+  std::vector<size_t> consulted_;  // of the points
 };
 
 }  // namespace varve::server

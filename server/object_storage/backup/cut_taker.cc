@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "server/api/defect.h"
+#include "server/object_storage/backup/archive_audits.h"
 #include "server/partition/archive_edits.h"
 #include "server/partition/archiver.h"
 #include "server/partition/partition_host.h"
@@ -21,6 +22,7 @@ using NotedTerms = std::map<std::pair<GroupId, ReplicaId>, uint64_t>;
 struct SharedCuts {
   std::mutex mutex;
   stored::BackupAnswer answer;
+  std::vector<ArchivedRange> archives;
 };
 
 void NoteVoters(const std::vector<ReplicaId>& voters, ReplicaList* out) {
@@ -50,7 +52,8 @@ void LeaveOutArchived(const Partition& partition, const ArchiveList& list, store
   }
 }
 
-void NoteReplica(const Partition& partition, MonoTime held_since, stored::NotedCuts* out) {
+void NoteReplica(const Partition& partition, MonoTime held_since, SharedCuts* cuts) {
+  stored::NotedCuts* out = cuts->answer.mutable_cuts();
   if (!partition.suspicion().ok()) return;
   const raft::Core& core = partition.core();
   out->add_group_ids(partition.group().value());
@@ -72,8 +75,10 @@ void NoteReplica(const Partition& partition, MonoTime held_since, stored::NotedC
   cut.set_previous_term(start.previous_term.value());
   cut.set_last_index(core.commit_index().value());
   cut.set_last_term(core.log().TermAt(core.commit_index()).value_or(Term{}).value());
-  if (const auto& list = partition.archived(); list != nullptr && partition.state().current())
-    LeaveOutArchived(partition, *list, &cut);
+  if (partition.archived() == nullptr || !partition.state().current()) return;
+  LeaveOutArchived(partition, *partition.archived(), &cut);
+  led.set_has_archive(true);
+  cuts->archives.push_back(WholeArchiveOf(partition));
 }
 
 bool MajorityConfirms(const stored::LedCut& led, const ReplicaList& voters,
@@ -109,17 +114,24 @@ void CutTaker::Release(RoundId round, Reply<stored::BackupAnswer> reply) {
       MakeError(Reason::DEADLINE_EXCEEDED, "the hold on proposals ended before the cut was noted");
   if (round_ != round) return reply(lapsed);
   auto cuts = std::make_shared<SharedCuts>();
-  auto finish = [this, cuts, lapsed, hold = holds_, reply = std::move(reply)]() mutable {
+  auto finish = [this, cuts, lapsed, round, hold = holds_, reply = std::move(reply)]() mutable {
     if (hold != holds_) return reply(lapsed);
     EndHold();
+    noted_round_ = round;
+    archives_ = std::move(cuts->archives);
     reply(std::move(cuts->answer));
   };
   parts_.host.ForEach(
       [cuts, since = began_](const Partition& partition) {
         const std::lock_guard lock(cuts->mutex);
-        NoteReplica(partition, since, cuts->answer.mutable_cuts());
+        NoteReplica(partition, since, cuts.get());
       },
       lifetime_.GuardOn(parts_.home, std::move(finish)));
+}
+
+absl::StatusOr<std::vector<ArchivedRange>> CutTaker::ArchivesAt(RoundId round) const {
+  if (round == noted_round_) return archives_;
+  return MakeError(Reason::CANCELLED, "another round has begun");
 }
 
 std::map<GroupId, ConfirmedCut> ConfirmCuts(const std::map<NodeId, stored::NotedCuts>& noted) {

@@ -8,6 +8,7 @@
 #include "server/api/broker_service.h"
 #include "server/object_storage/backup/backup_parts.h"
 #include "server/object_storage/backup/manifest.h"
+#include "server/partition/archive.h"
 #include "server/partition/shard_timer.h"
 
 namespace varve::server {
@@ -25,9 +26,13 @@ class CutTaker {
   // Fails if the hold did not last until then.
   void Release(RoundId round, Reply<stored::BackupAnswer> reply);
   void EndHold();
+  // The archived segments of the logs that this broker led at the round's cut.
+  [[nodiscard]] absl::StatusOr<std::vector<ArchivedRange>> ArchivesAt(RoundId round) const;
 
  private:
   const BackupParts& parts_;
+  RoundId noted_round_;
+  std::vector<ArchivedRange> archives_;
   ShardTimer timer_;
   std::optional<RoundId> round_;
   MonoTime began_;

@@ -145,6 +145,22 @@ std::string PackKey(const DirectoryId& generation, const stored::PackSlice& slic
   return PackKey(generation, {slice.term(), slice.round()}, slice.node(), slice.number());
 }
 
+void AddPacksOf(const DirectoryId& generation, const stored::LogImage& image, PackSizes* packs) {
+  const auto add = [&](const stored::PackSlice& slice) {
+    uint64_t& size = (*packs)[PackKey(generation, slice)];
+    size = std::max(size, slice.position() + slice.bytes());
+  };
+  if (image.has_state()) add(image.state());
+  for (const stored::LogExtent& extent : image.extents()) add(extent.slice());
+}
+
+PackSizes PacksOf(const Manifest& manifest) {
+  const DirectoryId generation = NameOf(manifest).generation;
+  PackSizes packs;
+  for (const stored::LogImage& image : manifest.logs()) AddPacksOf(generation, image, &packs);
+  return packs;
+}
+
 uint64_t ImageBytes(const stored::LogImage& image) {
   uint64_t bytes = 0;
   for (const stored::LogExtent& extent : image.extents()) bytes += extent.slice().bytes();

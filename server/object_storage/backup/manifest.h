@@ -35,6 +35,10 @@ absl::StatusOr<std::vector<Entry>> DecodeExtent(GroupId group, const stored::Log
                                                 const SharedBytes& bytes);
 
 std::string PackKey(const DirectoryId& generation, const stored::PackSlice& slice);
+// The keys of packs, and the least size that each must have.
+using PackSizes = std::map<std::string, uint64_t>;
+void AddPacksOf(const DirectoryId& generation, const stored::LogImage& image, PackSizes* packs);
+PackSizes PacksOf(const Manifest& manifest);
 uint64_t ImageBytes(const stored::LogImage& image);
 // The same with the archived segments that the image names.
 uint64_t HistoryBytes(const stored::LogImage& image);

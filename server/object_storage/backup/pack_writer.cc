@@ -38,6 +38,10 @@ void PackWriter::AwaitRoom(ObjectStore::Done done) {
   parts_.home.Post(lifetime_.Guard([this] { Review(); }));
 }
 
+void PackWriter::Seal() {
+  if (!open_.empty() && puts_ < kPutsAtOnce) Send();
+}
+
 void PackWriter::Finish(ObjectStore::Done done) {
   finishing_ = true;
   AwaitRoom(std::move(done));

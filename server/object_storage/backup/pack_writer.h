@@ -24,6 +24,8 @@ class PackWriter {
   // Sends the open pack if it is full, and calls `done` when more may be added, or with the first
   // error of the store. Neither call may be made while `done` is pending.
   void AwaitRoom(ObjectStore::Done done);
+  // Sends the open pack now, unless it is empty or too many are on their way.
+  void Seal();
   // Calls `done` when everything that was added is durable in the store.
   void Finish(ObjectStore::Done done);
   [[nodiscard]] uint32_t next_number() const { return name_.number(); }

@@ -5,10 +5,7 @@
 
 namespace varve::server {
 
-PointChain::PointChain(std::vector<PointName> points, Manifest newest)
-    : points_(std::move(points)), head_(std::move(newest)) {
-  ResetImages();
-}
+PointChain::PointChain(Manifest newest) : head_(std::move(newest)) { ResetImages(); }
 
 void PointChain::ResetImages() {
   images_.clear();
@@ -16,10 +13,22 @@ void PointChain::ResetImages() {
     images_.emplace(GroupId(image.cut().group_id()), image);
 }
 
-std::optional<WallTime> PointChain::newest_complete() const {
-  for (auto at = points_.rbegin(); at != points_.rend(); ++at)
-    if (at->complete) return at->time;
-  return std::nullopt;
+std::set<GroupId> PointChain::DistrustPacks(const std::set<std::string>& packs) {
+  std::set<GroupId> groups;
+  for (const stored::LogImage& image : head_.logs()) {
+    PackSizes needed;
+    AddPacksOf(NameOf(head_).generation, image, &needed);
+    if (std::ranges::any_of(needed, [&](const auto& pack) { return packs.contains(pack.first); }))
+      groups.emplace(image.cut().group_id());
+  }
+  distrusted_.insert(groups.begin(), groups.end());
+  return groups;
+}
+
+PackSizes PointChain::PacksInUse(const DirectoryId& generation) const {
+  PackSizes packs = PacksOf(head_);
+  for (const auto& [group, image] : images_) AddPacksOf(generation, image, &packs);
+  return packs;
 }
 
 LogImages& PointChain::BeginRound() {
@@ -32,14 +41,18 @@ void PointChain::AddLogs(const RoundResult& result, Manifest* next) const {
   for (const auto& [group, name] : PartitionNames(*next)) {
     const auto gap = result.gaps.find(group);
     const auto image = images_.find(group);
+    const auto note_stale = [next, id = group, &shown = name](const std::string& cause) {
+      stored::StalePartition& stale = *next->add_stale();
+      stale.set_group_id(id.value());
+      stale.set_name(shown);
+      stale.set_cause(cause);
+    };
     if (gap == result.gaps.end() && image != images_.end()) {
       *next->add_logs() = image->second;
+      if (result.lacking.contains(group)) note_stale(result.lacking.at(group));
       continue;
     }
-    stored::StalePartition& stale = *next->add_stale();
-    stale.set_group_id(group.value());
-    stale.set_name(name);
-    stale.set_cause(gap != result.gaps.end() ? gap->second : "it was not uploaded");
+    note_stale(gap != result.gaps.end() ? gap->second : "it was not uploaded");
     if (const stored::LogImage* earlier = FindImage(head_, group)) *next->add_logs() = *earlier;
   }
 }
@@ -79,10 +92,6 @@ void PointChain::Advance(Manifest header, const RoundResult& result, WallTime ho
     if (!images_.contains(group)) Distrust(group);
   head_ = std::move(next);
   ResetImages();
-}
-
-void PointChain::NoteExpired(const std::set<RoundId>& rounds) {
-  std::erase_if(points_, [&](const PointName& point) { return rounds.contains(point.round); });
 }
 
 }  // namespace varve::server

@@ -16,7 +16,7 @@ void PointFinder::Run(Reply<PointName> reply) {
 }
 
 void PointFinder::ListNext() {
-  if (unlisted_.empty()) return reply_(Choose());
+  if (unlisted_.empty()) return ChooseGeneration();
   calls_.ListPoints(unlisted_.back(), [this](absl::StatusOr<std::vector<PointName>> points) {
     if (!points.ok()) return reply_(points.status());
     if (!points->empty()) points_[unlisted_.back()] = *std::move(points);
@@ -25,19 +25,45 @@ void PointFinder::ListNext() {
   });
 }
 
-absl::StatusOr<PointName> PointFinder::Choose() const {
-  if (points_.empty()) return MakeError(Reason::CONFIG_FILE_INVALID, url_, " has no restore point");
-  if (choice_.generation.empty() && points_.size() == 1)
-    return ChooseAmong(points_.begin()->second);
-  if (const auto at = points_.find(choice_.generation); at != points_.end())
-    return ChooseAmong(at->second);
+void PointFinder::ChooseGeneration() {
+  if (points_.empty())
+    return reply_(MakeError(Reason::CONFIG_FILE_INVALID, url_, " has no restore point"));
+  const bool only = choice_.generation.empty() && points_.size() == 1;
+  if (const auto at = only ? points_.begin() : points_.find(choice_.generation);
+      at != points_.end())
+    return branches_.Run(
+        at->second, at->second, [this](const absl::StatusOr<std::vector<Branch>>& branches) {
+          branches.ok() ? reply_(ChooseBranch(*branches)) : reply_(branches.status());
+        });
   std::string choices;
   for (const auto& [generation, points] : points_)
     choices += StrCat(choices.empty() ? "" : ", ", generation.ToString(), " (",
                       FormatPointTime(points.front().time), " to ",
                       FormatPointTime(points.back().time), ")");
-  return MakeError(Reason::CONFIG_FILE_INVALID, "set restore.generation to one of the backups in ",
-                   url_, ": ", choices);
+  reply_(MakeError(Reason::CONFIG_FILE_INVALID, "set restore.generation to one of the backups in ",
+                   url_, ": ", choices));
+}
+
+// No choice is needed for a time before the fork, or for the exact time of a point.
+absl::StatusOr<PointName> PointFinder::ChooseBranch(const std::vector<Branch>& branches) const {
+  if (!choice_.branch.empty()) {
+    if (const Branch* chosen = FindBranch(branches, choice_.branch))
+      return ChooseAmong(chosen->points);
+    return MakeError(Reason::CONFIG_FILE_INVALID, "restore.branch must be one of ",
+                     DescribeBranches(branches));
+  }
+  std::map<RoundId, const Branch*> candidates;
+  for (const Branch& branch : branches) {
+    const absl::StatusOr<PointName> found = FindPoint(branch.points, choice_.time);
+    if (found.ok() && found->time == choice_.time) return *found;
+    if (found.ok()) candidates.emplace(found->round, &branch);
+  }
+  if (candidates.size() <= 1)
+    return ChooseAmong(candidates.empty() ? branches.front().points
+                                          : candidates.begin()->second->points);
+  return MakeError(Reason::CONFIG_FILE_INVALID, "several copies of the cluster have written to ",
+                   url_, ", as after a start from disk images: set restore.branch to one of ",
+                   DescribeBranches(branches));
 }
 
 absl::StatusOr<PointName> PointFinder::ChooseAmong(const std::vector<PointName>& points) const {
@@ -51,8 +77,8 @@ absl::StatusOr<PointName> PointFinder::ChooseAmong(const std::vector<PointName>&
       complete = StrCat(", or to ", FormatPointTime(point.time), " for the last complete point");
   return MakeError(
       Reason::CONFIG_FILE_INVALID,
-      "some partitions of the restore point are older than the others, so transactions "
-      "may be split: set restore.point to ",
+      "the restore point is partial, so transactions may be split, or remote segments may be "
+      "missing: set restore.point to ",
       FormatPointTime(found->time), " to accept that", complete);
 }
 

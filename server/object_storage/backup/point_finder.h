@@ -6,18 +6,19 @@
 #include <string>
 #include <vector>
 
-#include "server/object_storage/backup/store_calls.h"
+#include "server/object_storage/backup/lineage.h"
 
 namespace varve::server {
 
 struct PointChoice {
-  DirectoryId generation;  // empty: the only one in the store
-  WallTime time;           // the newest point at or before it; 0: the newest
+  DirectoryId generation;   // empty: the only one in the store
+  WallTime time;            // the newest point at or before it; 0: the newest
+  std::string branch = {};  // needed if copies of the cluster have written to the generation
 };
 
-// Confined to `home`. It never guesses: several generations must be told apart by the operator, and
-// so must a point with stale partitions be named exactly. Errors are CONFIG_FILE_INVALID, and list
-// the choices.
+// Confined to `home`. It never guesses: the operator must choose among several generations or
+// branches, and must name a partial point exactly. Errors are CONFIG_FILE_INVALID, and list the
+// choices.
 class PointFinder {
  public:
   PointFinder(ObjectStore& store, Executor& home, PointChoice choice)
@@ -27,10 +28,12 @@ class PointFinder {
 
  private:
   void ListNext();
-  [[nodiscard]] absl::StatusOr<PointName> Choose() const;
+  void ChooseGeneration();
+  [[nodiscard]] absl::StatusOr<PointName> ChooseBranch(const std::vector<Branch>& branches) const;
   [[nodiscard]] absl::StatusOr<PointName> ChooseAmong(const std::vector<PointName>& points) const;
 
   StoreCalls calls_;
+  BranchFinder branches_{calls_};
   const std::string url_;
   const PointChoice choice_;
   Reply<PointName> reply_;

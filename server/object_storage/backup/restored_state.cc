@@ -35,6 +35,7 @@ bool OutlivesBrokers(const EntityKey& key) {
     case EntityType::kPartition:
     case EntityType::kRemovedGroup:
     case EntityType::kBroker:
+    case EntityType::kObjectStore:
       return false;
     default:
       return key.node == NodeId{};

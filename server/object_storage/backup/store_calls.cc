@@ -45,6 +45,7 @@ void StoreCalls::ListKeys(std::string prefix, std::string before,
 
 void StoreCalls::ListOn(std::unique_ptr<Listing> listing) {
   ObjectQuery query{listing->prefix, listing->keys.empty() ? "" : listing->keys.back()};
+  query.long_page = true;
   auto take = [this, listing = std::move(listing)](absl::StatusOr<ObjectPage> page) mutable {
     if (!page.ok()) return listing->reply(page.status());
     for (ObjectInfo& object : page->objects) {

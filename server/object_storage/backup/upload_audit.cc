@@ -80,7 +80,7 @@ void UploadAudit::Next() {
       named != newest_named_.end() && named->second.salt != id.salt)
     return Report(id, "is from another leader of the same term");
   auto take = [this, id](const absl::StatusOr<ObjectPart>& index) {
-    if (absl::IsNotFound(index.status())) return Next();
+    if (absl::IsNotFound(index.status()) || IsUnreadable(index.status())) return Next();
     if (!index.ok()) return Finish(index.status());
     const absl::StatusOr<ArchiveSpan> span = SpanOfSegmentIndex(index->bytes.view());
     if (span.ok()) return Check(id, *span);

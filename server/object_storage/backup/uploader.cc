@@ -68,7 +68,7 @@ void Uploader::Run(Reply<stored::BackupAnswer> reply) {
       if (partition != nullptr) partition->pin().Set(pinned);
     });
   parts_.options.store->Get(
-      IdentityKey(generation_), {0, 1}, parts_.home,
+      IdentityKey(generation_, parts_.catalogue.store_token()), {0, 1}, parts_.home,
       step_.Guard([this](const absl::StatusOr<ObjectPart>& part) { OnIdentity(part.status()); }));
 }
 
@@ -183,6 +183,8 @@ void Uploader::EndLog(Outcome outcome, const absl::Status& cause) {
     *result.mutable_image() = std::move(plan_.image);
     result.set_replaces_all(plan_.replaces_all);
   }
+  // The metadata grows with every point, and must not keep the packs of deleted topics alive.
+  if (GroupId(result.group_id()) == kMetadataGroup) packs_.Seal();
   if (!partial) Unpin(current_);
   ++current_;
   parts_.home.Post(step_.Guard([this] { BeginLog(); }));

@@ -125,10 +125,10 @@ std::string S3Client::Explain(const S3Refusal& refusal, const AwsCredentials& cr
       return StrCat(server, " is overloaded or limits the rate of requests");
     case StoreFault::kFull:
       return "the store is full";
+    case StoreFault::kFrozen:
+      return "the object is in an archive storage class; restore it, and remove the lifecycle "
+             "rule that moved it";
     default:
-      if (refusal.code == "InvalidObjectState")
-        return "the object is in an archive storage class; restore it, and remove the lifecycle "
-               "rule that moved it";
       if (refusal.code.starts_with("KMS."))
         return "the KMS key cannot be used; check object_store.kms_key or the bucket's own key";
       return StrCat(server, refusal.code.empty() ? " did not answer like S3" : " refused it");

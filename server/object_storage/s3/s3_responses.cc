@@ -34,7 +34,7 @@ constexpr std::pair<std::string_view, StoreFault> kFaultsByCode[] = {
     {"RequestLimitExceeded", StoreFault::kThrottled},
     {"QuotaExceeded", StoreFault::kFull},
     {"XMinioAdminBucketQuotaExceeded", StoreFault::kFull},
-    {"InvalidObjectState", StoreFault::kRefused},  // Its status 403 is no lack of a permission.
+    {"InvalidObjectState", StoreFault::kFrozen},  // Its status 403 is no lack of a permission.
     {"RequestTimeout", StoreFault::kUnreachable},
     {"OperationAborted", StoreFault::kUnreachable},
     {"IDPCommunicationError", StoreFault::kUnreachable},
@@ -123,6 +123,8 @@ std::optional<S3Listing> DecodeListing(std::string_view xml) {
     if (!listing.objects.empty() && object.key <= listing.objects.back().key) return std::nullopt;
     object.modified =
         ParseWallTime(absl::RFC3339_full, entry.child_value("LastModified")).value_or(WallTime(0));
+    const std::string_view storage_class = entry.child_value("StorageClass");
+    object.frozen = storage_class == "GLACIER" || storage_class == "DEEP_ARCHIVE";
     listing.objects.push_back(std::move(object));
   }
   if (result.child("IsTruncated").text().as_bool()) {

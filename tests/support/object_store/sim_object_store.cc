@@ -64,6 +64,16 @@ std::map<std::string, std::string>& SimBucket::objects() {
   return objects_;
 }
 
+std::map<std::string, std::string> SimBucket::Mount(std::map<std::string, std::string> other) {
+  return std::exchange(objects(), std::move(other));
+}
+
+uint64_t SimBucket::bytes() {
+  uint64_t sum = 0;
+  for (const auto& [key, content] : objects()) sum += content.size();
+  return sum;
+}
+
 absl::Status SimBucket::Admit() {
   objects();
   if (!faults_.down && (faults_.fail_one_in == 0 || !random_->OneIn(faults_.fail_one_in)))
@@ -83,6 +93,7 @@ absl::Status SimBucket::Submit(Change change) {
 }
 
 void SimBucket::Apply(Change change, MonoTime when) {
+  frozen_.erase(change.key);
   if (change.bytes.has_value()) {
     objects_[change.key] = std::move(*change.bytes);
     modified_[change.key] = clock_.Wall() - (clock_.Now() - when) / kMillisecond;
@@ -95,6 +106,8 @@ void SimBucket::Apply(Change change, MonoTime when) {
 absl::Status SimBucket::Put(const std::string& key, ObjectSource& source) {
   VARVE_RETURN_IF_ERROR(CheckObjectPut(key, source));
   ++counts_.puts;
+  if (faults_.capacity != UINT64_MAX && this->bytes() + source.size() > faults_.capacity)
+    return StoreError(StoreFault::kFull, "the simulated object store is full");
   constexpr size_t kPiece = size_t{1} << 20;
   std::string bytes(source.size(), '\0');
   for (size_t at = 0; at < bytes.size(); at += kPiece)
@@ -110,6 +123,8 @@ absl::StatusOr<ObjectPart> SimBucket::Get(const std::string& key, ObjectRange ra
   VARVE_RETURN_IF_ERROR(Admit());
   const auto found = objects_.find(key);
   if (found == objects_.end()) return MissingObject(kSimUrl, key);
+  if (frozen_.contains(key))
+    return StoreError(StoreFault::kFrozen, StrCat("object ", key, " is in an archive class"));
   const std::string_view whole = found->second;
   const std::string_view part =
       whole.substr(std::min<uint64_t>(range.position, whole.size()), range.length);
@@ -126,7 +141,9 @@ absl::StatusOr<ObjectPage> SimBucket::List(const ObjectQuery& query) {
                                              : objects_.upper_bound(query.start_after);
   for (; at != objects_.end() && at->first.starts_with(query.prefix) && !page.more; ++at) {
     page.more = page.objects.size() == query.limit;
-    if (!page.more) page.objects.push_back({at->first, at->second.size(), modified_[at->first]});
+    if (!page.more)
+      page.objects.push_back(
+          {at->first, at->second.size(), modified_[at->first], frozen_.contains(at->first)});
   }
   return page;
 }

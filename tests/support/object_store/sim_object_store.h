@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "common/env/clock.h"
@@ -22,6 +23,7 @@ struct SimStoreFaults {
   // Such a Put or Delete reports a timeout, and takes effect up to `late_by` afterwards.
   uint64_t late_put_one_in = 0;
   Nanos late_by = 10 * kSecond;
+  uint64_t capacity = UINT64_MAX;  // a Put that would exceed so many bytes fails with kFull
 };
 
 struct SimStoreCounts {
@@ -46,6 +48,11 @@ class SimBucket {
   SimStoreCounts& counts() { return counts_; }
   // A test may damage, add and remove objects.
   std::map<std::string, std::string>& objects();
+  // Mounts other objects, and returns the former ones. This unmounts, exchanges or rolls back.
+  std::map<std::string, std::string> Mount(std::map<std::string, std::string> other);
+  // The keys in an archive storage class. They are listed and cannot be read, until they are put.
+  std::set<std::string>& frozen() { return frozen_; }
+  uint64_t bytes();
 
  private:
   class Connection;
@@ -67,6 +74,7 @@ class SimBucket {
   SimStoreFaults faults_;
   SimStoreCounts counts_;
   std::map<std::string, std::string> objects_;
+  std::set<std::string> frozen_;
   std::map<std::string, WallTime> modified_;
   std::multimap<MonoTime, Change> late_;
 };

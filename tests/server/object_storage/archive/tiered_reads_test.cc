@@ -286,7 +286,6 @@ TEST_F(TieredTopicTest, AStoreThatIsDownOrSilentGivesARetriableError) {
   EXPECT_EQ(live_->Values("t"), values_);
 }
 
-// The controller takes the empty directory for a new store, and writes its identity there.
 TEST_F(TieredTopicTest, AStartWithoutTheMountGivesARetriableError) {
   Start(1);
   WriteAndSettle(20);

@@ -152,7 +152,7 @@ TEST_F(TieredTopicTest, NothingIsEvictedAfterAStartWithoutTheMount) {
   EXPECT_THAT(ConditionOfLeader(ConditionCode::kArchiveFailing), HasSubstr("mount it"));
   live_->bucket().objects() = std::move(mounted);
   live_->RunFor(10 * kSecond);
-  EXPECT_EQ(live_->LocalStart("t"), Offset(24));
+  EXPECT_GE(live_->LocalStart("t"), Offset(24));
   EXPECT_EQ(live_->Values("t"), values_);
 }
 

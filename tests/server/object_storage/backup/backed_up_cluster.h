@@ -158,19 +158,20 @@ class BackedUpCluster {
     return Await<TopicInfo>(Method(&Broker::service, &BrokerService::CreateTopic, request))
         .status();
   }
-  absl::StatusOr<RestorePointInfo> Backup() {
-    return Await<RestorePointInfo>(Method(&Broker::backup, &BrokerBackup::CreateRestorePoint, {}));
+  absl::StatusOr<RestorePointInfo> Backup(const CreateRestorePointRequest& request = {}) {
+    return Await<RestorePointInfo>(
+        Method(&Broker::backup, &BrokerBackup::CreateRestorePoint, request));
   }
   absl::StatusOr<RestorePointInfo> Verify(WallTime time = {}) {
     return Await<RestorePointInfo>(
         Method(&Broker::backup, &BrokerBackup::VerifyRestorePoint, {time}));
   }
-  std::vector<RestorePointInfo> Points() {
+  ListRestorePointsReply Listing() {
     return Await<ListRestorePointsReply>(
                Method(&Broker::backup, &BrokerBackup::ListRestorePoints, {}))
-        .value()
-        .points;
+        .value();
   }
+  std::vector<RestorePointInfo> Points() { return Listing().points; }
   // -1 if the group has none.
   absl::StatusOr<Offset> CommittedOffset(const std::string& group, const std::string& topic) {
     const FetchOffsetsRequest request{group, {{topic, {}, {PartitionId(0)}}}, {}};

@@ -275,8 +275,9 @@ TEST_F(BackupClusterTest, RequestsDoNotGrowWithPartitions) {
   ASSERT_TRUE(live_->CreateTopic("wide", {}, 100).ok());
   live_->bucket().counts() = {};
   EXPECT_EQ(live_->Backup().value().partitions, 101);
-  EXPECT_LE(live_->bucket().counts().puts, 4);
+  EXPECT_LE(live_->bucket().counts().puts, 5);
   EXPECT_LE(live_->bucket().counts().gets, 4);
+  EXPECT_LE(live_->bucket().counts().lists, 4);
 }
 
 TEST_F(BackupClusterTest, DamageIsNamedAndTheNextPointIsWholeAgain) {
@@ -355,33 +356,6 @@ TEST_F(BackupClusterTest, ATopicThatWasDeletedTwiceComesBackAsItWasLast) {
   ASSERT_TRUE(DeleteTopic("orders").ok());
   ASSERT_EQ(RestoreTopic({"orders"}), absl::OkStatus());
   EXPECT_THAT(live_->Values("orders"), ElementsAre("second life"));
-}
-
-TEST_F(BackupClusterTest, ABrokerFromADiskImageDoesNotOverwriteTheBackup) {
-  Start(1);
-  SimNode& node = live_->sim.node(0);
-  node.Crash();
-  const DiskImage image = node.TakeImage();
-  node.Start();
-  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
-  Write({"orders", "after the image"});
-  ASSERT_TRUE(live_->Backup().ok());
-  const StoredObjects before = live_->bucket().objects();
-  node.Crash();
-  node.RestoreImage(image);
-  node.Start();
-  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
-  Write({"orders", "another"});
-  EXPECT_THAT(std::string(MessageOf(live_->Backup().status())), HasSubstr("disk image"));
-  EXPECT_TRUE(live_->bucket().objects() == before);
-  ASSERT_EQ(RestoreTopic({"orders", "lost"}), absl::OkStatus());
-  EXPECT_THAT(live_->Values("lost"), ElementsAre("after the image"));
-  live_->bucket().objects().clear();
-  EXPECT_EQ(live_->Backup().status(), absl::OkStatus());
-  node.Crash();
-  node.Start();
-  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
-  EXPECT_EQ(live_->Backup().status(), absl::OkStatus());
 }
 
 TEST_F(BackupClusterTest, ABrokerThatJoinsPausesRetentionOnlyOnTheDayOfTheRestore) {

@@ -1,0 +1,59 @@
+// PointPublisher: turns a round into a restore point, if the store has all that the point needs.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_POINT_PUBLISHER_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_POINT_PUBLISHER_H_
+
+#include <cstdint>
+#include <set>
+#include <string>
+
+#include "server/object_storage/backup/archive_audits.h"
+#include "server/object_storage/backup/point_chain.h"
+#include "server/object_storage/backup/store_inventory.h"
+
+namespace varve::server {
+
+// Remembers the findings. The point of time `point`, and earlier ones, may name their segments.
+void NoteFindings(const SegmentFindings& findings, WallTime point, StoreMemory* memory);
+
+// One attempt, on the controller. Confined to the backup's executor. In this order, it
+//  1. has the leaders audit the archived segments that the round names,
+//  2. looks for the packs that the point names, old and new,
+//  3. adds the round to the cluster's lineage,
+//  4. writes the manifest, and
+//  5. looks for the manifest and the identity, since the store may have been exchanged meanwhile.
+class PointPublisher {
+ public:
+  enum class Outcome : uint8_t {
+    kStored,  // the chain's head is the point
+    kRepeat,  // objects were lost, and another round can upload their records again
+  };
+
+  // The references must outlive the publisher.
+  PointPublisher(const BackupParts& parts, const CallBroker& call, StoreMemory& memory,
+                 StoreInventory& inventory, PointChain& chain)
+      : parts_(parts), call_(call), memory_(memory), inventory_(inventory), chain_(chain) {}
+
+  // `reply` may destroy the publisher, but nothing else may while the inventory exists.
+  void Run(RoundResult result, bool may_repeat, Reply<Outcome> reply);
+
+ private:
+  void OnAudited(const SegmentFindings& findings);
+  void OnPacksChecked(const std::set<std::string>& unusable);
+  void WriteManifest();
+  void Confirm(uint64_t bytes);
+  void Finish(absl::StatusOr<Outcome> outcome);
+
+  const BackupParts& parts_;
+  const CallBroker& call_;
+  StoreMemory& memory_;
+  StoreInventory& inventory_;
+  PointChain& chain_;
+  RoundResult result_;
+  bool may_repeat_ = false;
+  Reply<Outcome> reply_;
+  Lifetime lifetime_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_POINT_PUBLISHER_H_

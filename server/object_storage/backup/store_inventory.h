@@ -1,0 +1,105 @@
+// StoreInventory: which restore points the store has now, whose they are, and which are sound.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_INVENTORY_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_INVENTORY_H_
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "server/object_storage/archive/object_scan.h"
+#include "server/object_storage/backup/store_memory.h"
+
+namespace varve::server {
+
+// Exists on the controller, confined to the backup's executor.
+//
+// A *survey* lists the generation's folder. It compares the listing with the objects that the
+// points need, which it learns from their manifests: from the new ones as they are made, and from a
+// few older ones each time. A point whose manifest it has not read yet counts as sound.
+class StoreInventory {
+ public:
+  // `memory` must be loaded before the first survey. `changed` is called after each survey.
+  StoreInventory(const BackupParts& parts, const StoreMemory& memory,
+                 std::function<void()> changed);
+
+  // Calls `done` after a survey that began after this call, and that read up to so many manifests.
+  void Survey(int manifests, ObjectStore::Done done);
+  [[nodiscard]] bool surveyed() const { return surveyed_; }
+  // A small folder is always due, and a large one after a time that grows with its size.
+  [[nodiscard]] bool due() const { return parts_.clock.Now() >= due_at_; }
+
+  [[nodiscard]] const Identities& identities() const { return identities_; }
+  // Of this history, ascending.
+  [[nodiscard]] const std::vector<PointName>& points() const { return points_; }
+  [[nodiscard]] const std::vector<Branch>& other_branches() const { return others_; }
+  // The points that need a missing or damaged object.
+  [[nodiscard]] const std::set<RoundId>& damaged() const { return damaged_; }
+  // Names such an object of the newest point; empty if that is sound.
+  [[nodiscard]] const std::string& newest_damage() const { return newest_damage_; }
+  [[nodiscard]] std::optional<WallTime> newest_sound() const;
+  // Whether all the points that the damage concerns have expired.
+  [[nodiscard]] bool HasOutlived(const stored::StoreDamage& damage) const;
+
+  // Answers with those of the objects that the store cannot serve now. One call at a time.
+  void FindUnusable(PackSizes objects, Reply<std::set<std::string>> reply);
+
+  void NoteIdentity(const std::string& key) { identities_[key] = true; }
+  // Call the first before the manifest is sent, and the second when it is stored.
+  void NotePublishing(const Manifest& point, uint64_t bytes);
+  void NoteStored(const PointName& point);
+  void NoteExpired(const std::set<RoundId>& rounds);
+  // Call it when the memory's damage has changed.
+  void Judge();
+
+ private:
+  // Each point is derived from the one before it, so consecutive points need an object.
+  struct Need {
+    uint64_t bytes = 0;
+    RoundId first;
+    RoundId last;
+    bool usable = true;
+  };
+
+  void BeginSurvey();
+  void OnListed();
+  void ReadManifests(std::vector<PointName> unread);
+  void Note(const Manifest& point, uint64_t bytes);
+  void Apply();
+  void EndSurvey(const absl::Status& status);
+
+  const BackupParts& parts_;
+  const StoreMemory& memory_;
+  const std::function<void()> changed_;
+  const DirectoryId generation_;
+  StoreCalls calls_;
+  BranchFinder finder_{calls_};
+  ObjectScan survey_;
+  ObjectScan check_;
+  std::vector<ObjectStore::Done> served_;  // by the survey in flight
+  std::vector<ObjectStore::Done> waiting_;
+  int manifests_ = 0;  // for the next survey
+  int manifests_left_ = 0;
+  // Of the survey in flight.
+  std::map<std::string, uint64_t> sizes_;  // without the objects that cannot be read
+  Identities listed_identities_;
+  std::vector<PointName> listed_;
+  std::vector<Branch> listed_others_;
+  std::optional<RoundId> unlisted_from_;  // the points since then may be missing in the listing
+
+  bool surveyed_ = false;
+  MonoTime due_at_;
+  Identities identities_;
+  std::vector<PointName> points_;
+  std::vector<Branch> others_;
+  std::map<std::string, Need> needs_;
+  std::set<RoundId> unreadable_;  // manifests
+  std::set<RoundId> damaged_;
+  std::string newest_damage_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_INVENTORY_H_

@@ -1,0 +1,66 @@
+// StoreMemory: what the cluster remembers of its object store.
+#ifndef VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_MEMORY_H_
+#define VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_MEMORY_H_
+
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "server/object_storage/backup/backup_parts.h"
+#include "server/object_storage/backup/lineage.h"
+
+namespace varve::server {
+
+// The keys of a generation's identity objects, and whether each can be read.
+using Identities = std::map<std::string, bool>;
+
+// The controller's copy of the ObjectStoreValue in the metadata log: which store is the cluster's
+// own, which restore points it made, and which objects it found damaged. Changes are durable after
+// Save. Below feature level 9 they last only for the term. Confined to the backup's executor.
+class StoreMemory {
+ public:
+  StoreMemory(const BackupParts& parts, Term term) : parts_(parts), term_(term) {}
+
+  // Fails until the controller has applied all earlier entries. Nothing else may be called before.
+  void Load(ObjectStore::Done done);
+  [[nodiscard]] bool loaded() const { return loaded_; }
+  // `done` may run within the call.
+  void Save(ObjectStore::Done done);
+  [[nodiscard]] bool durable() const;
+
+  [[nodiscard]] std::string identity_key() const;
+  // False if the cluster has had a store, and this is another one.
+  [[nodiscard]] bool MayUse(const Identities& listed) const;
+  // Makes the store the cluster's own, or keeps it so. `done` may run within the call.
+  void Adopt(const Identities& listed, ObjectStore::Done done);
+
+  [[nodiscard]] const Lineage& lineage() const { return value_.lineage(); }
+  RoundId NextRound();
+  [[nodiscard]] RoundId last_round() const { return last_round_; }
+  // Counts the round as this history's. `forked`: the store has another history too.
+  void NotePoint(RoundId round, bool forked);
+
+  [[nodiscard]] const auto& damage() const { return value_.damage(); }
+  [[nodiscard]] std::vector<std::string> UnreadableKeys() const;
+  // The point of time `named` needs the object, and so may the earlier ones back to `from`.
+  void NoteDamage(const std::string& key, WallTime from, WallTime named, bool unreadable);
+  void NoteVerified(WallTime point);
+  void ForgetDamage(const std::function<bool(const stored::StoreDamage&)>& is_past);
+
+ private:
+  [[nodiscard]] uint32_t Draw() const;
+  void PutIdentities(std::vector<std::string> keys, uint32_t token, ObjectStore::Done done);
+
+  const BackupParts& parts_;
+  const Term term_;
+  bool loaded_ = false;
+  stored::ObjectStoreValue value_;
+  std::string saved_;
+  RoundId last_round_;
+  Lifetime lifetime_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_OBJECT_STORAGE_BACKUP_STORE_MEMORY_H_

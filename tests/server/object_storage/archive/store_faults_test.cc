@@ -1,0 +1,298 @@
+// Restore points and remote segments in a store that is unmounted, exchanged, rolled back or full,
+// or that loses objects.
+#include <cstdlib>
+
+#include "tests/server/object_storage/archive/store_fault_test.h"
+
+namespace varve::server {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::IsEmpty;
+
+TEST_F(StoreFaultTest, AnEmptyLocationIsRefusedUntilItIsAdopted) {
+  Begin(1);
+  WritePlain();
+  ExpectSoundPoint();
+  const StoredObjects former = live_->bucket().Mount({});
+  Restart(0);
+  WriteAndSettle(20);
+  EXPECT_THAT(TextOf(live_->Backup().status()), HasSubstr("varve backup adopt"));
+  EXPECT_THAT(Failure(), HasSubstr("mount it"));
+  EXPECT_THAT(live_->Points(), IsEmpty());
+  EXPECT_THAT(KeysWith(""), IsEmpty());
+  ExpectSoundPoint({.adopt_store = true});
+  EXPECT_EQ(Failure(), "");
+  live_->bucket().Mount(former);
+  EXPECT_FALSE(live_->Backup().ok());
+  WriteAndSettle(20);
+  EXPECT_TRUE(objects() == former);
+}
+
+TEST_F(StoreFaultTest, AnUnmountAtAnyMomentOfAPointSpoilsNothing) {
+  Begin(1);
+  for (Nanos after = 0; after < 40 * kMillisecond; after += 3 * kMillisecond) {
+    WritePlain();
+    std::optional<absl::StatusOr<RestorePointInfo>> point;
+    live_->Send<RestorePointInfo>(
+        BackedUpCluster::Method(&Broker::backup, &BrokerBackup::CreateRestorePoint, {}),
+        [&](const absl::StatusOr<RestorePointInfo>& got) { point = got; });
+    live_->RunFor(after);
+    StoredObjects mounted = live_->bucket().Mount({});
+    live_->RunFor(7 * kMillisecond);
+    live_->bucket().Mount(std::move(mounted));
+    ASSERT_TRUE(live_->sim.scheduler.RunUntil([&] { return point.has_value(); }, 30 * kSecond));
+    ASSERT_EQ(point->status(), absl::OkStatus());
+    ExpectAllRestored({{}, (*point)->time});
+  }
+}
+
+TEST_F(StoreFaultTest, AClusterOfLevel8KnowsItsStoreAfterTheUpgrade) {
+  std::optional<SimBucket> bucket;
+  SimNodeOptions options{.max_feature_level = kFeatureLevel8};
+  options.connect_store = [&bucket](Executor& executor) { return bucket->Connect(executor); };
+  SimCluster sim(1, 1, options);
+  bucket.emplace(sim.scheduler.clock(), 1);
+  ASSERT_TRUE(sim.AwaitReady());
+  bucket->objects()[IdentityKey(sim.node(0).broker().catalogue().generation())] = "varve backup";
+  const auto count_points = [&] {
+    sim.scheduler.RunFor(40 * kSecond);
+    return std::ranges::count_if(
+        bucket->objects(), [](const auto& one) { return ParsePointKey(one.first).has_value(); });
+  };
+  ASSERT_EQ(count_points(), 1);
+  EXPECT_EQ(sim.node(0).broker().catalogue().store_token(), 0);
+  StoredObjects mounted = bucket->Mount({});
+  sim.node(0).SetMaxFeatureLevel(kFeatureLevel9);
+  for (int start = 0; start < 2; ++start) {
+    sim.node(0).Crash();
+    sim.node(0).Start();
+    ASSERT_TRUE(sim.AwaitReady());
+    count_points();
+    EXPECT_TRUE(bucket->objects().empty());
+  }
+  bucket->Mount(std::move(mounted));
+  EXPECT_GE(count_points(), 2);
+  EXPECT_EQ(sim.node(0).broker().backup().health().value().failure, "");
+}
+
+TEST_F(StoreFaultTest, ALostPackIsReportedAndUploadedAgain) {
+  Begin(1);
+  const WallTime sound = live_->Backup().value().time;
+  WritePlain();
+  const WallTime spoiled = live_->Backup().value().time;
+  live_->bucket().frozen().insert(KeysWith("/packs/").back());
+  live_->RunFor(61 * kSecond);
+  EXPECT_THAT(Failure(), HasSubstr("cannot be restored"));
+  ExpectSoundPoint();
+  EXPECT_EQ(Failure(), "");
+  Restart(0);
+  EXPECT_THAT(live_->Listing().damaged, ElementsAre(spoiled));
+  EXPECT_EQ(Restore({{}, sound}), absl::OkStatus());
+}
+
+TEST_F(StoreFaultTest, WhatAVerificationFoundOutlivesTheController) {
+  Begin(1);
+  WritePlain();
+  ASSERT_TRUE(live_->Backup().ok());
+  const std::string pack = KeysWith("/packs/").back();
+  objects()[pack].back() ^= 1;
+  ASSERT_FALSE(live_->Verify().ok());
+  Restart(0);
+  live_->RunFor(kSecond);
+  EXPECT_THAT(Failure(), HasSubstr(pack));
+  ExpectSoundPoint();
+  EXPECT_EQ(Failure(), "");
+  const WallTime spoiled = live_->Listing().damaged.at(0);
+  objects()[pack].back() ^= 1;
+  ASSERT_TRUE(live_->Verify(spoiled).ok());
+  EXPECT_THAT(live_->Listing().damaged, IsEmpty());
+}
+
+TEST_F(StoreFaultTest, NoSegmentIsEvictedInFavourOfALostObject) {
+  for (const std::string_view suffix : {".0", ".index", ".page"}) {
+    Begin(1);
+    WriteAndSettle(70, 33'000);
+    const ArchiveRow page = live_->Archived("t").rows.at(kArchivePageRows);
+    const auto rows = DecodeArchivePage(page, objects().at(RowKey(Place(), page))).value();
+    const ArchiveId lost = suffix == ".page" ? page.id : rows.at(5).id;
+    ASSERT_EQ(objects().erase(StrCat(UploadStem(Place(), lost), suffix.substr(1))), 1);
+    Evict();
+    EXPECT_EQ(live_->LocalStart("t"), Offset(69));
+    EXPECT_TRUE(live_->Values("t") == values_);
+  }
+}
+
+TEST_F(StoreFaultTest, ASegmentThatFailsItsVerificationIsUploadedAgain) {
+  Begin(3);
+  WriteAndSettle(20);
+  ASSERT_TRUE(live_->Backup().ok());
+  objects().at(PartKey(Place(), live_->Archived("t").rows.at(1).id, 0)).back() ^= 1;
+  ASSERT_FALSE(live_->Verify().ok());
+  Evict();
+  EXPECT_TRUE(live_->Values("t") == values_);
+  ExpectSoundPoint();
+}
+
+TEST_F(StoreFaultTest, APointThatLacksAnEvictedSegmentIsPartial) {
+  Begin(1);
+  WriteAndSettle(20);
+  Evict();
+  const WallTime spoiled = live_->Backup().value().time;
+  const std::string key = PartKey(Place(), live_->Archived("t").rows.at(0).id, 1);
+  objects().erase(key);
+  EXPECT_THAT(live_->Backup().value().stale_partitions, ElementsAre(HasSubstr(key)));
+  EXPECT_THAT(Failure(), HasSubstr(key));
+  ASSERT_TRUE(live_->Trim("t", Offset(6)).ok());
+  ExpectSoundPoint({}, Offset(6));
+  EXPECT_THAT(live_->Listing().damaged, ElementsAre(spoiled));
+}
+
+TEST_F(StoreFaultTest, TheLastSoundPointDoesNotExpire) {
+  Begin(1, {.interval = 0, .retention = 10 * kSecond});
+  const WallTime sound = live_->Backup().value().time;
+  WritePlain();
+  ASSERT_TRUE(live_->Backup().ok());
+  objects().erase(KeysWith("/packs/").back());
+  live_->RunFor(200 * kSecond);
+  EXPECT_EQ(Restore({{}, sound}), absl::OkStatus());
+}
+
+TEST_F(StoreFaultTest, AFullStoreLosesItsExpiredPointsAndTheRemainsOfFailedRounds) {
+  Begin(1, {.interval = kSecond, .retention = 20 * kSecond, .pack_bytes = 16 << 10});
+  for (int topic = 0; topic < 4; ++topic) {
+    ASSERT_TRUE(live_->CreateTopic("bulk").ok());
+    ASSERT_TRUE(live_->Write({"bulk", std::string(900'000, 'b')}).ok());
+    live_->RunFor(3 * kSecond);
+    ASSERT_TRUE(
+        live_->sim.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"bulk", {}, {}}).ok());
+  }
+  ASSERT_TRUE(live_->Backup().ok());
+  live_->bucket().faults().capacity = live_->bucket().bytes();
+  for (int i = 0; i < 30; ++i) WritePlain(100'000);
+  live_->RunFor(2 * kSecond);
+  EXPECT_THAT(Failure(), HasSubstr("full"));
+  live_->RunFor(30 * kSecond);
+  ExpectSoundPoint();
+}
+
+TEST_F(StoreFaultTest, TheChecksDoNotGrowWithTieredPartitions) {
+  Begin(1);
+  ASSERT_TRUE(live_->CreateTopic("wide", Tiered(), 20).ok());
+  for (uint32_t i = 0; i < 40; ++i)
+    ASSERT_TRUE(
+        live_->Write({.topic = "wide", .value = std::string(40'000, 'x'), .partition = i % 20})
+            .ok());
+  live_->RunFor(3 * kSecond);
+  ASSERT_EQ(live_->Keys(".index").size(), 20);
+  live_->bucket().counts() = {};
+  ASSERT_TRUE(live_->Backup().value().complete);
+  EXPECT_LE(live_->bucket().counts().lists + live_->bucket().counts().gets, 7);
+}
+
+// The invariants:
+//  1. A point that a request or a listing calls complete can be restored from the store as it is.
+//  2. No record that a disk held when the store failed is lost.
+//  3. Nothing is written to a location that the cluster has not adopted.
+class StoreStormTest : public StoreFaultTest {
+ protected:
+  void RunStorm(uint64_t seed) {
+    random_ = SeededRandom(seed);
+    Begin(seed % 2 == 0 ? 3 : 1);
+    start_ = {};
+    snapshot_ = objects();
+    for (int step = 0; step < 8 && !HasFailure(); ++step) {
+      SCOPED_TRACE(StrCat("seed ", seed, ", step ", step));
+      WritePlain();
+      WriteAndSettle(random_->Below(15));
+      if (random_->OneIn(4)) snapshot_ = objects();
+      const Offset local = live_->LocalStart("t");
+      const bool needs_adoption = Disturb();
+      if (random_->OneIn(3)) Restart(live_->sim.Controller().value());
+      if (random_->OneIn(2)) Evict();
+      ASSERT_FALSE(needs_adoption && live_->Backup().ok());
+      CheckPoints(needs_adoption, local);
+    }
+  }
+
+ private:
+  // Returns whether the store is no longer the cluster's own.
+  bool Disturb() {
+    switch (random_->Below(7)) {
+      case 0:
+        Unmount();
+        return false;
+      case 1:
+        live_->bucket().Mount({});
+        return true;
+      case 2:
+        live_->bucket().Mount(snapshot_);
+        return false;
+      case 3:
+        live_->bucket().faults().capacity = live_->bucket().bytes() + random_->Below(3000);
+        WriteAndSettle(7);
+        (void)live_->Backup();
+        live_->bucket().faults() = {};
+        return false;
+      case 4:
+        objects().erase(Victim());
+        return false;
+      case 5:
+        live_->bucket().frozen().insert(Victim());
+        return false;
+      default:
+        if (const auto at = objects().find(Victim()); at != objects().end()) at->second.resize(9);
+        return false;
+    }
+  }
+
+  void Unmount() {
+    StoredObjects mounted = live_->bucket().Mount({});
+    WriteAndSettle(7);
+    EXPECT_FALSE(live_->Backup().ok());
+    EXPECT_THAT(KeysWith(""), IsEmpty());
+    live_->bucket().Mount(std::move(mounted));
+  }
+
+  std::string Victim() {
+    std::vector<std::string> keys = KeysWith(random_->OneIn(3) ? "/points/" : "/packs/");
+    const ArchiveList list = live_->Archived("t");
+    if (!list.rows.empty() && random_->OneIn(2))
+      keys = KeysWith(UploadStem(Place(), list.rows[random_->Below(list.rows.size())].id));
+    return keys.empty() ? "" : keys[random_->Below(keys.size())];
+  }
+
+  // `local`: the records from there on were on the disks when the store failed.
+  void CheckPoints(bool adopts, Offset local) {
+    const absl::StatusOr<RestorePointInfo> point = live_->Backup({.adopt_store = adopts});
+    ASSERT_EQ(point.status(), absl::OkStatus());
+    if (point->complete) {
+      ExpectAllRestored({{}, point->time}, start_);
+    } else {
+      EXPECT_NE(Failure(), "");
+      ASSERT_TRUE(live_->Trim("t", start_ = local).ok());
+      ExpectSoundPoint({}, start_);
+    }
+    if (adopts) snapshot_ = objects();
+    EXPECT_EQ(Failure(), "");
+    EXPECT_TRUE(live_->Values("t", start_) == ValuesFrom(start_));
+    for (const RestorePointInfo& listed : live_->Points())
+      EXPECT_EQ(listed.complete ? live_->Verify(listed.time).status() : absl::OkStatus(),
+                absl::OkStatus());
+  }
+
+  std::unique_ptr<Random> random_;
+  Offset start_;
+  StoredObjects snapshot_;
+};
+
+TEST_F(StoreStormTest, EveryCompletePointCanBeRestored) {
+  const char* const seeds = std::getenv("VARVE_SEEDS");  // NOLINT(concurrency-mt-unsafe)
+  for (uint64_t seed = 1; seed <= (seeds != nullptr ? std::stoull(seeds) : 4) && !HasFailure();
+       ++seed)
+    RunStorm(seed);
+}
+
+}  // namespace
+}  // namespace varve::server
