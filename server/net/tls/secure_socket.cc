@@ -2,6 +2,7 @@
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <poll.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -91,18 +92,19 @@ absl::StatusOr<bool> SecureSocket::Handshake() {
   if (session_ == nullptr) return true;
   allowance_ = kReceiveAllowance;
   ERR_clear_error();
-  const bool unanswered = SSL_get_state(session_) == TLS_ST_BEFORE;
+  // After a freeze, the backlog is full of clients that have given up waiting.
+  pollfd end{.fd = socket_.get(), .events = POLLRDHUP, .revents = 0};
+  const bool gave_up = SSL_get_state(session_) == TLS_ST_BEFORE && ::poll(&end, 1, 0) > 0;
   const int result = SSL_do_handshake(session_);
   failed_ = result != 1 && SSL_get_error(session_, result) != SSL_ERROR_WANT_READ;
   Flush();
   buffered_ = result == 1;  // the first request may have come with the handshake's last message
+  if (const OSSL_HANDSHAKE_STATE state = SSL_get_state(session_);
+      gave_up && (!failed_ || at_eof_) && state != TLS_ST_BEFORE && state != TLS_ST_SR_CLNT_HELLO)
+    return MakeError(Reason::CANCELLED, "the client left before the broker had answered");
   if (!failed_) return result == 1;
   const std::string cause = DescribeHandshakeFailure(session_, ERR_peek_error());
   ERR_clear_error();
-  // The end of the connection was already waiting behind a valid hello.
-  const OSSL_HANDSHAKE_STATE state = SSL_get_state(session_);
-  if (unanswered && at_eof_ && state != TLS_ST_BEFORE && state != TLS_ST_SR_CLNT_HELLO)
-    return MakeError(Reason::CANCELLED, "the client left before the broker had answered");
   return MakeErrorText(Reason::PERMISSION_DENIED, cause);
 }
 
