@@ -72,7 +72,7 @@ TEST_F(MedianTest, HalfOfTheBrokersDoNotConfirmAJump) {
   Beat(kSecond);
   clock.Step(30 * kDayMs);
   watch.Hear(NodeId(2), scheduler.clock().Wall() + 30 * kDayMs);
-  EXPECT_EQ(Stamp(), clock.Wall()) << "nor do they say that it is wrong";
+  EXPECT_EQ(Stamp(), scheduler.clock().Wall()) << "nor do they say that it is wrong";
   EXPECT_NE(watch.Check(), "");
   watch.Hear(NodeId(3), scheduler.clock().Wall() + 30 * kDayMs);
   EXPECT_EQ(watch.Check(), "") << "three of four agree";
