@@ -64,9 +64,15 @@ void RecordFetcher::Resume() {
 }
 
 void RecordFetcher::Tick() {
-  std::erase_if(chunks_, [this](const Chunk& chunk) {
-    const bool expired = chunk.buffer && chunk.buffer->bytes > kKeptBufferBytes &&
-                         context_.Now() - chunk.buffer->filled >= kBufferLifetime;
+  // While the share is used up, the listener closes connections whose reply memory does not move.
+  const Gate& gate = context_.gate();
+  const bool is_short =
+      gate.memory_used(MemoryUse::kReplies) > gate.memory_limit(MemoryUse::kReplies);
+  std::erase_if(chunks_, [this, is_short](const Chunk& chunk) {
+    const Nanos age = chunk.buffer ? context_.Now() - chunk.buffer->filled : 0;
+    const bool expired = is_short
+                             ? age >= kQuickBuffer
+                             : age >= kBufferLifetime && chunk.buffer->bytes > kKeptBufferBytes;
     if (!expired && !chunk.partition->revoked) return false;
     if (expired) leaders_[chunk.buffer->leader].fetch_bytes = 0;
     Unbuffer(chunk);

@@ -48,7 +48,7 @@ class RecordFetcher {
   std::optional<FetchedPart> Take(ReplySize limit);
   // Sends the fetches that had to wait for Events::WantsRecords.
   void Resume();
-  // Call it regularly. It follows leader changes, and frees large buffers that are not taken.
+  // Call it regularly. It follows leader changes, and frees buffers that are not taken.
   void Tick();
 
  private:

@@ -9,7 +9,7 @@ namespace {
 // The credit covers at least this many replies, so that the client need not wait between them.
 constexpr int64_t kRepliesPerCredit = 4;
 constexpr int64_t kFirstRepliesPerCredit = 256;
-constexpr Nanos kQuickReport = kSecond;
+constexpr Nanos kQuickReport = 500 * kMillisecond;
 constexpr Nanos kLongestHold = 10 * kMillisecond;
 
 }  // namespace
@@ -49,10 +49,13 @@ void ReplyWindow::Skip(HeldPartition& partition, LogPosition next) {
     open_.at(partition.open_replies.back()).next = next;
 }
 
-void ReplyWindow::AdaptReplySize(MonoTime now) {
+// A quick report of a small reply says nothing about a full one.
+void ReplyWindow::AdaptReplySize(MonoTime now, int64_t reported_records) {
   const int64_t most = std::max<int64_t>(credit_.records / kRepliesPerCredit, 1);
-  const bool quick = now - oldest_since_ < kQuickReport;
-  reply_records_ = std::clamp<int64_t>(quick ? reply_records_ * 2 : reply_records_ / 2, 1, most);
+  if (now - oldest_since_ >= kQuickReport)
+    reply_records_ = std::max<int64_t>(reported_records / 2, 1);
+  else
+    reply_records_ = std::min(std::max(reply_records_, 2 * reported_records), most);
 }
 
 absl::StatusOr<bool> ReplyWindow::Report(MonoTime now, uint64_t id) {
@@ -64,7 +67,7 @@ absl::StatusOr<bool> ReplyWindow::Report(MonoTime now, uint64_t id) {
   reported->second.reported = true;
   last_report_ = now;
   if (reported == open_.begin()) {
-    AdaptReplySize(now);
+    AdaptReplySize(now, reported->second.size.records);
     oldest_since_ = now;
   }
   const HeldRef partition = reported->second.partition;

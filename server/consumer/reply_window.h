@@ -53,7 +53,7 @@ class ReplyWindow {
     bool reported = false;
   };
 
-  void AdaptReplySize(MonoTime now);
+  void AdaptReplySize(MonoTime now, int64_t reported_records);
 
   const ReplySize credit_;
   ReplySize free_;

@@ -286,6 +286,39 @@ TEST_F(HostedConsumerTest, BuffersCountAsMemoryAndAreGivenBack) {
   EXPECT_EQ(gate.memory_used(MemoryUse::kStreams) + gate.memory_used(MemoryUse::kReplies), 0u);
 }
 
+TEST_F(HostedConsumerTest, ABufferThatWaitsForCreditIsDroppedWhenMemoryIsShort) {
+  Start(1);
+  Append(0, 3, 1'000);
+  open_.mutable_credit()->set_records(1);
+  const Call call = Open(0, std::nullopt);
+  Gate& gate = cluster().node(0).broker().gate();
+  RunFor(5 * kSecond);
+  EXPECT_GT(gate.memory_used(MemoryUse::kReplies), 2'000u);
+  const size_t share = gate.memory_limit(MemoryUse::kReplies);
+  const MemoryPermit others = gate.Charge(nullptr, MemoryUse::kReplies, share);
+  RunFor(2 * kSecond);
+  EXPECT_EQ(gate.memory_used(MemoryUse::kReplies), share);
+  call->report_within = 0;
+  call->ReportAll();
+  EXPECT_TRUE(Until([&] { return call->values.size() == 3; }));
+}
+
+TEST(ReplyWindowTest, RepliesGrowOnlyAsFarAsTheClientHasShownToBeQuick) {
+  ReplyWindow window({256, 1 << 20});
+  const auto partition = std::make_shared<HeldPartition>();
+  MonoTime now;
+  const auto process = [&](int64_t records, Nanos time) {
+    const uint64_t id = window.Open(now, partition, {records, 10}, {}, {});
+    now = now + time;
+    EXPECT_TRUE(window.Report(now, id).ok());
+    return window.NextLimit().records;
+  };
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(process(1, 100 * kMillisecond), 2);
+  for (const int64_t records : {2, 4, 8, 16, 32}) EXPECT_EQ(process(records, 0), 2 * records);
+  EXPECT_EQ(process(64, 0), 64);
+  EXPECT_EQ(process(64, 5 * kSecond), 32);
+}
+
 // Clients come, stall and go while brokers crash, links break and calls are lost.
 void HostedConsumerTest::RunChaos(uint64_t seed) {
   constexpr uint32_t kPartitions = 4;
