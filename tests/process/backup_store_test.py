@@ -1,0 +1,56 @@
+"""The backup in a store that is exchanged, that loses an object, or that a copy of the cluster shares."""
+import shutil
+
+
+def values(cluster):
+    return [value for _, value in cluster.api.read("orders")]
+
+
+def test_an_exchanged_store_must_be_adopted_and_a_lost_pack_is_uploaded_again(make_cluster, tmp_path):
+    store = tmp_path / "store"
+    store.mkdir()
+    live = make_cluster(3, {"object_store.url": f"file://{store}", "backup.interval": "0s"})
+    live.create_topic("orders")
+    live.api.produce("orders", ["first"])
+    live.varve("backup", "now")
+    store.rename(tmp_path / "former")
+    store.mkdir()
+    assert "varve backup adopt" in live.cli.attempt("backup", "now").stderr
+    assert not list(store.iterdir())
+    assert live.cli.json("backup", "adopt")["complete"]
+
+    for pack in store.glob("backup/*/packs/*"):
+        pack.unlink()
+    assert "damaged" in live.varve("backup", "list")
+    live.varve("backup", "now")
+    assert [point["complete"] for point in live.cli.json("backup", "list")["points"]] == [True, False]
+    live.close()
+    assert values(make_cluster(1, {"restore": f"file://{store}"})) == ["first"]
+
+
+def test_a_restore_asks_for_a_branch_until_the_other_one_is_dropped(make_cluster, tmp_path):
+    url = f"file://{tmp_path}"
+    live, clone = (make_cluster(1, {"object_store.url": url, "backup.interval": "0s"}, start=start)
+                   for start in (True, False))
+    live.create_topic("orders")
+    live.varve("backup", "now")
+    live[1].stop()
+    shutil.copytree(live[1].data_dir, clone[1].data_dir, dirs_exist_ok=True)
+    for cluster, value in ((live, "original"), (clone, "cloned")):
+        cluster.start()
+        cluster.api.produce("orders", [value])
+        cluster.varve("backup", "now")
+    clone.close()
+    [branch] = live.cli.json("backup", "list")["other_branches"]
+
+    restored = make_cluster(1, {"restore": url}, start=False)
+    restored[1].launch()
+    assert restored[1].await_exit() == 78 and branch["id"] in restored[1].log()
+    restored.configure({"restore.branch": branch["id"]})
+    restored.start()
+    assert values(restored) == ["cloned"]
+
+    assert branch["points"][0] in live.varve("backup", "drop-branch", branch["id"], "--dry-run")
+    assert "--yes" in live.cli.attempt("backup", "drop-branch", branch["id"]).stderr
+    live.varve("backup", "drop-branch", branch["id"], "--yes")
+    assert values(make_cluster(1, {"restore": url})) == ["original"]
