@@ -256,7 +256,7 @@ Status ProducerCore::Close(std::chrono::milliseconds timeout) {
   if (!InExecutor()) callbacks_->Wait();
   // A transaction reports its failed records in Commit.
   if (!first || transactional()) return status;
-  const Status failure = reports_.TakeUnheardFailure();
+  Status failure = reports_.TakeUnheardFailure();
   if (status.ok()) return failure;
   return failure.ok()
              ? status

@@ -34,7 +34,7 @@ def form_cluster():
 
 def record(name, *options):
     """One producer for each partition, which sends what is unknown again."""
-    return RecordedLoad(RECORDER, CLUSTER.servers, os.path.join(DIRECTORY, name), partitions=PARTITIONS,
+    return RecordedLoad(RECORDER, CLUSTER.servers.split(",")[0], os.path.join(DIRECTORY, name), partitions=PARTITIONS,
                         options=["--seed", str(SEED), "--writers", "1", "--rate", str(RATE), *options])
 
 

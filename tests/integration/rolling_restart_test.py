@@ -124,7 +124,7 @@ def main():
         cluster.varve("topic", "create", "t", "--partitions", str(PARTITIONS))
         await_balance(cluster)
         bare = BareSync(os.path.join(DIRECTORY, "bare_sync"))
-        load = RecordedLoad(RECORDER, cluster.servers, os.path.join(DIRECTORY, "history.jsonl"),
+        load = RecordedLoad(RECORDER, cluster.servers.split(",")[0], os.path.join(DIRECTORY, "history.jsonl"),
                             partitions=PARTITIONS,
                             options=["--writers", "1", "--readers", "1", "--rate", str(RATE)])
         load.await_progress()
