@@ -11,8 +11,9 @@ if(VARVE_GRPC)
   set(VARVE_GRPC_PCH <google/protobuf/generated_message_reflection.h> <google/protobuf/message.h> <grpcpp/grpcpp.h>)
 endif()
 
-# Development builds do not optimise code that the tests spend little time in.
-set(VARVE_COLD_OPTIONS $<$<CONFIG:Dev>:-O0>)
+# Development builds do not optimise code that the tests spend little time in. The quickstart's build optimises that
+# code only where records pass through it.
+set(VARVE_COLD_OPTIONS $<$<CONFIG:Dev,Quick>:-O0>)
 if(VARVE_FUZZ)
   # Fuzzers need coverage feedback from every library. Tracing comparisons as well makes the unit tests, which
   # share these libraries, several times slower.
@@ -37,7 +38,13 @@ function(varve_pch name kind)
   target_compile_options(${name} PRIVATE ${A_OPTIONS})
   target_precompile_headers(${name} PRIVATE ${A_HEADERS})
 endfunction()
-varve_pch(varve_pch library HEADERS ${VARVE_PCH} OPTIONS ${VARVE_LIBRARY_OPTIONS})
+# clang reads only the parts of a precompiled header that a file uses, so one header serves all modules.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND NOT VARVE_CLIENT_ONLY)
+  set(stored_message_headers <google/protobuf/generated_message_reflection.h> <google/protobuf/message.h>
+    <google/protobuf/extension_set.h> <google/protobuf/io/coded_stream.h>)
+endif()
+varve_pch(varve_pch library HEADERS ${VARVE_PCH} ${stored_message_headers} OPTIONS ${VARVE_LIBRARY_OPTIONS})
+varve_pch(varve_data_path_pch library HEADERS ${VARVE_PCH} ${VARVE_GRPC_PCH} OPTIONS ${VARVE_LIBRARY_OPTIONS})
 varve_pch(varve_cold_pch library HEADERS ${VARVE_PCH} ${VARVE_GRPC_PCH}
   OPTIONS ${VARVE_LIBRARY_OPTIONS} ${VARVE_COLD_OPTIONS})
 
@@ -80,11 +87,12 @@ function(varve_group_sources target sources alone)
 endfunction()
 
 # varve_library(NAME [FOLDERS folder ...] [SOURCES a.cc ...] [EXCEPT a.cc ...] [ALONE a.cc ...]
-#               [DEPS target ...] [PRIVATE_DEPS target ...] [HOT | COLD] [OBJECT])
+#               [DEPS target ...] [PRIVATE_DEPS target ...] [HOT | COLD | DATA_PATH] [OBJECT])
 # Include paths start at the repository root. Development builds always optimise a HOT module and never a COLD
-# one; they optimise the others unless VARVE_EDIT_LOOP is on.
+# one; they optimise the others unless VARVE_EDIT_LOOP is on. DATA_PATH is COLD, except that the quickstart's build
+# optimises it.
 function(varve_library name)
-  cmake_parse_arguments(A "HOT;COLD;OBJECT" "" "FOLDERS;SOURCES;EXCEPT;ALONE;DEPS;PRIVATE_DEPS" ${ARGN})
+  cmake_parse_arguments(A "HOT;COLD;DATA_PATH;OBJECT" "" "FOLDERS;SOURCES;EXCEPT;ALONE;DEPS;PRIVATE_DEPS" ${ARGN})
   varve_sources_in(sources ${A_FOLDERS})
   list(FILTER sources EXCLUDE REGEX "_test\\.cc$")
   if(A_EXCEPT)
@@ -103,7 +111,9 @@ function(varve_library name)
     # With -fPIC, gcc would otherwise not inline any function that has external linkage.
     target_compile_options(${name} PRIVATE -fno-semantic-interposition)
   endif()
-  if(A_COLD OR (VARVE_EDIT_LOOP AND NOT A_HOT))
+  if(A_DATA_PATH AND CMAKE_BUILD_TYPE STREQUAL "Quick")
+    set(pch varve_data_path_pch)
+  elseif(A_COLD OR A_DATA_PATH OR (VARVE_EDIT_LOOP AND NOT A_HOT))
     target_compile_options(${name} PRIVATE ${VARVE_COLD_OPTIONS})
     set(pch varve_cold_pch)
   else()

@@ -16,13 +16,13 @@ varve_library(varve_server
 # The Kafka protocol without sockets: codec, sessions and handlers.
 include(${CMAKE_SOURCE_DIR}/cmake/VarveKafka.cmake)
 varve_generate_kafka_messages(kafka_messages)
-varve_library(varve_kafka COLD FOLDERS listeners/kafka SOURCES ${kafka_messages}
+varve_library(varve_kafka DATA_PATH FOLDERS listeners/kafka SOURCES ${kafka_messages}
   DEPS varve_server PRIVATE_DEPS PkgConfig::RE2)
-varve_library(varve_kafka_listener COLD FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
+varve_library(varve_kafka_listener DATA_PATH FOLDERS listeners/kafka/net DEPS varve_kafka varve_server_asio)
 
 # AMQP 0-9-1 without sockets: codec, sessions and channels.
-varve_library(varve_amqp COLD FOLDERS listeners/amqp DEPS varve_server)
-varve_library(varve_amqp_listener COLD FOLDERS listeners/amqp/net DEPS varve_amqp varve_server_asio)
+varve_library(varve_amqp DATA_PATH FOLDERS listeners/amqp DEPS varve_server)
+varve_library(varve_amqp_listener DATA_PATH FOLDERS listeners/amqp/net DEPS varve_amqp varve_server_asio)
 
 # Verifies the tokens of an OpenID Connect provider.
 set(oidc_deps varve_server varve_http_client PRIVATE_DEPS nlohmann_json::nlohmann_json)
@@ -46,11 +46,11 @@ varve_library(varve_s3_store COLD FOLDERS object_storage/s3
 varve_library(varve_server_net COLD FOLDERS net DEPS varve_common)
 
 # Certificates, TLS sessions, and the relay that ends TLS for gRPC and HTTP.
-varve_library(varve_server_tls COLD FOLDERS net/tls DEPS varve_server_net OpenSSL::SSL
+varve_library(varve_server_tls DATA_PATH FOLDERS net/tls DEPS varve_server_net OpenSSL::SSL
   PRIVATE_DEPS Threads::Threads PkgConfig::RE2 varve_credentials)
 
 # Threads, sockets and TLS streams for the Kafka and AMQP listeners, and for direct connections between brokers.
-varve_library(varve_server_asio COLD FOLDERS net/streams
+varve_library(varve_server_asio DATA_PATH FOLDERS net/streams
   DEPS varve_server_net varve_server_tls PRIVATE_DEPS Threads::Threads)
 
 # The HTTP listener: metrics, health, admin.
@@ -61,10 +61,10 @@ varve_library(varve_server_http COLD
 
 if(VARVE_GRPC)
   # The group member that a broker runs for a client of ConsumeGroup.
-  varve_library(varve_server_consumer COLD FOLDERS consumer DEPS varve_server varve_proto_v1)
+  varve_library(varve_server_consumer DATA_PATH FOLDERS consumer DEPS varve_server varve_proto_v1)
 
   # The gRPC listeners for clients and for other brokers; no other server code includes generated gRPC code.
-  varve_library(varve_server_rpc COLD
+  varve_library(varve_server_rpc DATA_PATH
     FOLDERS listeners/grpc listeners/grpc/convert listeners/grpc/queues listeners/peer
     DEPS varve_server varve_server_consumer varve_server_asio varve_server_tls varve_proto_v1 varve_proto_internal
     PRIVATE_DEPS gRPC::grpc++ ZLIB::ZLIB)
