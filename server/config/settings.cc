@@ -367,8 +367,8 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "true",
      .description =
          "Whether a broker replaces a data directory that is too damaged to open, if the other "
-         "brokers hold all its data. It moves the old contents to DIR/damaged, which you must "
-         "delete. If false, the broker exits with code 10 instead."},
+         "brokers hold all its data. It moves the old contents to DIR/damaged, and deletes "
+         "them a day later. If false, the broker exits with code 10 instead."},
     {.key = "log.format",
      .type = SettingType::kChoice,
      .initial = "text",

@@ -175,6 +175,7 @@ BrokerOptions BrokerProcess::MakeOptions() const {
   directory.max_unsynced_files = descriptors_.unsynced_segments;
   directory.sync_interval = config_.Number("storage.sync_interval");
   directory.tail_delay = 6 * directory.sync_interval;
+  directory.trash_delay = 5 * kSecond;
   directory.reference_bytes = static_cast<size_t>(config_.Number("storage.reference_bytes"));
   directory.stall_after = config_.Number("storage.stall_after");
   directory.scrub_period = config_.Number("storage.scrub_period");

@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "common/log/meta_entry.h"
+#include "storage/directory/set_aside.h"
 #include "storage/format/file_header.h"
 #include "storage/format/segment_names.h"
 
@@ -127,6 +128,7 @@ absl::Status LocalDirectory::Start(Random& random) {
   reserve_->Start(replicas_.size());
   scrubber_->Start();
   ArmTrash();
+  ArmQuarantineRemoval(kQuarantineKept);
   return absl::OkStatus();
 }
 

@@ -100,6 +100,8 @@ class LocalDirectory final : public DataDirectory {
   absl::Status MoveToTrash(const ReplicaFiles& replica, FileNumber number);
   void EmptyTrash();
   void ArmTrash();
+  // Deletes the quarantined contents after `wait`, or later if the replicas are not refilled yet.
+  void ArmQuarantineRemoval(Nanos wait);
 
   FileSystem& files_;
   const Clock& clock_;

@@ -1,10 +1,12 @@
 // LocalDirectory: how replicas and their files go.
+#include <algorithm>
 #include <utility>
 
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "storage/directory/local_directory.h"
+#include "storage/directory/set_aside.h"
 #include "storage/format/segment_names.h"
 
 namespace varve::storage {
@@ -12,6 +14,20 @@ namespace {
 
 // How often a removal that found no room is tried again.
 constexpr Nanos kBurialRetry = 100 * kMillisecond;
+constexpr Nanos kQuarantineRetry = 3600 * kSecond;
+
+// What cannot be removed is tried again after the next start.
+void RemoveContents(FileSystem& files, const std::string& directory) {
+  const auto entries = files.List(directory);
+  if (!entries.ok()) return;
+  for (const DirectoryEntry& entry : *entries) {
+    const std::string path = JoinPath(directory, entry.name);
+    // Removing a symbolic link this way keeps the recursion out of its target.
+    if (files.RemoveFile(path).ok() || !entry.is_directory) continue;
+    RemoveContents(files, path);
+    files.RemoveDirectory(path).IgnoreError();
+  }
+}
 
 }  // namespace
 
@@ -130,21 +146,24 @@ void LocalDirectory::ArmTrash() {
 
 // What lies there for a shorter time goes a little early: the delay protects from mistakes, not
 // from crashes.
-void LocalDirectory::EmptyTrash() {
-  const auto entries = files_.List(paths_.trash);
-  if (!entries.ok()) return;
-  for (const DirectoryEntry& entry : *entries) {
-    const std::string path = JoinPath(paths_.trash, entry.name);
-    if (!entry.is_directory) {
-      files_.RemoveFile(path).IgnoreError();
-      continue;
-    }
-    if (const auto inside = files_.List(path); inside.ok())
-      for (const DirectoryEntry& file : *inside)
-        files_.RemoveFile(JoinPath(path, file.name)).IgnoreError();
-    // What could not be removed is tried again after the next start.
-    files_.RemoveDirectory(path).IgnoreError();
-  }
+void LocalDirectory::EmptyTrash() { RemoveContents(files_, paths_.trash); }
+
+void LocalDirectory::ArmQuarantineRemoval(Nanos wait) {
+  const std::string path = JoinPath(paths_.root, kAsideName);
+  if (!files_.Stat(path).ok()) return;
+  executors_.sync->RunAt(
+      clock_.Now() + wait, WhileAlive([this, path] {
+        const auto replicas = Replicas();
+        const bool refilled =
+            std::all_of(replicas.begin(), replicas.end(), [](const auto& replica) {
+              const std::lock_guard lock(replica->mutex);
+              return replica->suspicion.ok() && replica->scalars.commit_index > Index{};
+            });
+        if (replicas.empty() || !refilled) return ArmQuarantineRemoval(kQuarantineRetry);
+        if (files_.RemoveFile(path).ok()) return;
+        RemoveContents(files_, path);
+        files_.RemoveDirectory(path).IgnoreError();
+      }));
 }
 
 }  // namespace varve::storage

@@ -18,8 +18,11 @@
 namespace varve::storage {
 
 // Where the content goes, within the data directory: that is one file system, and who runs a broker
-// need not be allowed to write beside it. Only an operator deletes it.
+// need not be allowed to write beside it.
 inline constexpr std::string_view kAsideName = "damaged";
+// The content may hold records that were deleted since, so a broker that has run this long deletes
+// it.
+inline constexpr Nanos kQuarantineKept = 24 * 3600 * kSecond;
 
 // Whether DataDirectory::Open ended with `opened` because stored bytes are lost or do not verify.
 // `trace` is of that call.

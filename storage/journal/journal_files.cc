@@ -106,7 +106,7 @@ absl::Status JournalFiles::Inherit(const std::vector<JournalFileRef>& listed) {
       inherited_.push_back(*number);
     } else {
       // Also for the first Roll: a new file would have to be filled before the start goes on.
-      AddSpare(*number, /*filled=*/true);
+      AddSpare({*number, /*filled=*/true, kUnknownResidue});
     }
     next_file_->store(std::max(next_file_->load(), number->value() + 1));
   }
@@ -273,36 +273,61 @@ void JournalFiles::Activate(LiveFile target) {
     return spare.file == target.ref.file;
   });
   if (used_again != spare_.end()) {
+    target.residue = used_again->residue;
     spare_.erase(used_again);
     ++recycled_;
   }
+  if (!target.residue.since) target.residue.since = target.ref.generation;
   if (active_.file != nullptr) {
     active_.file.reset();
+    active_.residue.end = std::max(active_.residue.end, active_.position);
     older_.push_back(std::move(active_));
   }
   active_ = std::move(target);
   const auto needed = older_.begin() + static_cast<std::ptrdiff_t>(FirstNeeded());
-  for (auto at = older_.begin(); at != needed; ++at) AddSpare(at->ref.file, /*filled=*/true);
+  for (auto at = older_.begin(); at != needed; ++at)
+    AddSpare({at->ref.file, /*filled=*/true, at->residue});
   older_.erase(older_.begin(), needed);
-  for (const FileNumber file : inherited_) AddSpare(file, /*filled=*/true);
+  for (const FileNumber file : inherited_) AddSpare({file, /*filled=*/true, kUnknownResidue});
   for (const FileNumber file : std::exchange(unfinished_, {}))
     files_.RemoveFile(PathOf(file)).IgnoreError();
   inherited_.clear();
 }
 
-void JournalFiles::AddSpare(FileNumber file, bool filled) {
+void JournalFiles::AddSpare(const Spare& spare) {
   if (spare_.size() < kMaxSpareFiles) {
-    spare_.push_back({file, filled});
+    spare_.push_back(spare);
     return;
   }
   // Recovery ignores the file either way: it is listed nowhere.
-  files_.RemoveFile(PathOf(file)).IgnoreError();
+  files_.RemoveFile(PathOf(spare.file)).IgnoreError();
+}
+
+std::optional<JournalFiles::SpareWork> JournalFiles::TakeUsedSpare(Generation through) {
+  const auto used = std::find_if(spare_.begin(), spare_.end(),
+                                 [&](const Spare& spare) { return spare.residue.Holds(through); });
+  if (used == spare_.end()) return std::nullopt;
+  const SpareWork work{used->file, true, used->residue.end, used->residue.since};
+  spare_.erase(used);
+  return work;
+}
+
+bool JournalFiles::LiveFileHolds(Generation through) const {
+  return active_.residue.Holds(through) ||
+         std::any_of(older_.begin(), older_.end(),
+                     [&](const LiveFile& file) { return file.residue.Holds(through); });
+}
+
+bool JournalFiles::RollHelpsErase(Generation through) const {
+  return active_.residue.Holds(through) ||
+         std::none_of(older_.begin() + static_cast<std::ptrdiff_t>(FirstNeeded()), older_.end(),
+                      [&](const LiveFile& file) { return file.residue.Holds(through); });
 }
 
 // At a quarter of the active file: zeros are written long before they are needed, and light load
 // had its segments synced, so that the next Roll frees a file.
-std::optional<JournalFiles::SpareWork> JournalFiles::TakeSpareWork() {
-  if (active_.position < active_.size / 4) return std::nullopt;
+std::optional<JournalFiles::SpareWork> JournalFiles::TakeSpareWork(bool at_once) {
+  if (!at_once && active_.position < active_.size / 4) return std::nullopt;
   const auto filled =
       std::count_if(spare_.begin(), spare_.end(), [](const Spare& spare) { return spare.filled; });
   const bool only_reserve = spare_.size() == 1 && FreedByRoll() == 0;

@@ -76,10 +76,24 @@ class JournalFiles {
     FileNumber file;
     bool exists = false;
     uint64_t bytes = 0;
+    // Set if the file is only to be cleared: the oldest generation whose frames it may hold.
+    std::optional<Generation> used_since = std::nullopt;
   };
-  std::optional<SpareWork> TakeSpareWork();
+  // `at_once`: however little the active file holds.
+  std::optional<SpareWork> TakeSpareWork(bool at_once = false);
   // `filled`: with zeros, durably, and so quick to write to.
-  void AddSpare(FileNumber file, bool filled);
+  void AddSpare(FileNumber file, bool filled) { AddSpare({file, filled, {}}); }
+  // Takes back a file that could not be cleared.
+  void ReturnUsedSpare(const SpareWork& work) {
+    AddSpare({work.file, true, {work.used_since, work.bytes}});
+  }
+
+  // For erasure; each concerns the frames that were written up to generation `through`.
+  // A spare file that may hold such frames. It is left to the caller until AddSpare.
+  std::optional<SpareWork> TakeUsedSpare(Generation through);
+  [[nodiscard]] bool LiveFileHolds(Generation through) const;
+  // Whether a Roll would leave the active file that holds them, or make all older ones spare.
+  [[nodiscard]] bool RollHelpsErase(Generation through) const;
   [[nodiscard]] size_t spares() const { return spare_.size(); }
   [[nodiscard]] const std::string& directory() const { return directory_; }
   [[nodiscard]] bool ActiveHalfFull() const { return active_.position >= active_.size / 2; }
@@ -89,19 +103,29 @@ class JournalFiles {
 
  private:
   using Pins = absl::btree_map<std::pair<GroupId, ReplicaEpoch>, FrameSequence>;
+  // The frames that a file may hold, also those of its earlier uses.
+  struct Residue {
+    std::optional<Generation> since;  // none: only zeros follow the head
+    uint64_t end = 0;
+    [[nodiscard]] bool Holds(Generation through) const { return since && *since <= through; }
+  };
+  static constexpr Residue kUnknownResidue{Generation{}, UINT64_MAX};
   struct LiveFile {
     JournalFileRef ref;
     std::unique_ptr<File> file;  // null for older ones
     uint64_t size = 0;
     uint64_t position = 0;  // where the next commit goes
     Pins pins;  // last frame of each replica that is not known to be durable in segments
+    Residue residue;
   };
 
   struct Spare {
     FileNumber file;
     bool filled = false;
+    Residue residue;
   };
 
+  void AddSpare(const Spare& spare);
   absl::Status OpenTarget(LiveFile* target, bool* created);
   absl::Status PrepareTarget(LiveFile* target, bool created, uint64_t size, uint64_t least);
   absl::Status SyncNames();

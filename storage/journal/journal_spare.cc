@@ -23,6 +23,14 @@ void JournalSpare::Make(FileSystem& files, const std::string& directory, const s
       ->PostSlice();
 }
 
+void JournalSpare::Clear(FileSystem& files, const std::string& directory, const std::string& name,
+                         uint64_t bytes, Executor& executor, Owner owner, Done done) {
+  const std::shared_ptr<JournalSpare> spare(new JournalSpare(
+      files, directory, name, /*exists=*/true, bytes, executor, std::move(owner), std::move(done)));
+  spare->clears_ = true;
+  spare->PostSlice();
+}
+
 JournalSpare::JournalSpare(FileSystem& files, const std::string& directory, const std::string& name,
                            bool exists, uint64_t bytes, Executor& executor, Owner owner, Done done)
     : files_(files),
@@ -44,7 +52,8 @@ void JournalSpare::Slice() {
   const uint64_t bytes =
       std::clamp(kCommitsPerSlice * commit_bytes->load(), kLeastSliceBytes, kZeroSliceBytes);
   commit_bytes.reset();  // or Finish would not see an owner that went during the write
-  if (const absl::Status status = FillSlice(bytes); !status.ok()) return Finish(status);
+  if (const absl::Status status = clears_ ? ClearSlice(bytes) : FillSlice(bytes); !status.ok())
+    return Finish(status);
   if (filled_ < bytes_) return PostSlice();
   file_.reset();
   Finish(files_.SyncDirectory(directory_));
@@ -66,6 +75,22 @@ absl::Status JournalSpare::FillSlice(uint64_t slice_bytes) {
   VARVE_RETURN_IF_ERROR(file_->SyncData());
   filled_ = end;
   return absl::OkStatus();
+}
+
+absl::Status JournalSpare::ClearSlice(uint64_t slice_bytes) {
+  if (file_ == nullptr) {
+    VARVE_ASSIGN_OR_RETURN(file_, files_.Open(path_, OpenMode::kReadWrite));
+    VARVE_ASSIGN_OR_RETURN(const uint64_t size, file_->Size());
+    bytes_ = std::min(bytes_, size);
+    filled_ = std::min(bytes_, kFileHeaderBytes);
+  }
+  const std::string zeros(std::min(bytes_ - filled_, slice_bytes), '\0');
+  std::string found = zeros;
+  VARVE_RETURN_IF_ERROR(file_->ReadAt(filled_, found.size(), found.data()).status());
+  if (found != zeros) VARVE_RETURN_IF_ERROR(file_->WriteAt(filled_, zeros));
+  filled_ += zeros.size();
+  // A process that crashed may have left its zeros in the page cache.
+  return found != zeros || filled_ == bytes_ ? file_->SyncData() : absl::OkStatus();
 }
 
 void JournalSpare::Finish(absl::Status status) {

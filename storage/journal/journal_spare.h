@@ -35,6 +35,9 @@ class JournalSpare : public std::enable_shared_from_this<JournalSpare> {
   using Done = absl::AnyInvocable<void(absl::Status)>;
   static void Make(FileSystem& files, const std::string& directory, const std::string& name,
                    bool exists, uint64_t bytes, Executor& executor, Owner owner, Done done);
+  // Overwrites what is not zero in the first `bytes` of a file that exists, but for its header.
+  static void Clear(FileSystem& files, const std::string& directory, const std::string& name,
+                    uint64_t bytes, Executor& executor, Owner owner, Done done);
 
  private:
   JournalSpare(FileSystem& files, const std::string& directory, const std::string& name,
@@ -42,12 +45,14 @@ class JournalSpare : public std::enable_shared_from_this<JournalSpare> {
   void PostSlice();
   void Slice();
   absl::Status FillSlice(uint64_t slice_bytes);
+  absl::Status ClearSlice(uint64_t slice_bytes);
   void Finish(absl::Status status);
 
   FileSystem& files_;
   const std::string directory_, path_;
   const bool exists_;
-  const uint64_t bytes_;
+  bool clears_ = false;
+  uint64_t bytes_;
   Executor& executor_;
   const Owner owner_;
   Done done_;

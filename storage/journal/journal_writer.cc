@@ -73,7 +73,12 @@ absl::Status JournalWriter::Begin() {
   return absl::OkStatus();
 }
 
-void JournalWriter::ScheduleFirstSeal() { Post(&JournalWriter::ArmSeal); }
+void JournalWriter::ScheduleFirstSeal() {
+  // The former process may have stopped between a deletion and its erasure.
+  const bool inherited = files_.active().generation > Generation{1};
+  Post(&JournalWriter::ArmSeal);
+  if (inherited) Post(&JournalWriter::NoteDeletion);
+}
 
 void JournalWriter::Post(void (JournalWriter::*step)()) {
   executor_.Post([self = shared_from_this(), step] { ((*self).*step)(); });
@@ -257,9 +262,11 @@ void JournalWriter::NoteFrame(const JournalFrame& frame) {
   files_.Pin(frame.group, frame.replica_epoch, frame.sequence);
   if (state_.replicas.Find(frame.group) == nullptr) {
     last_truncation_.erase(frame.group);
-    return;
+    return NoteDeletion();
   }
   for (const JournalStep& step : frame.steps) {
+    if (const auto* set = std::get_if<SegmentSetStep>(&step); set && !set->removed.empty())
+      NoteDeletion();
     if (std::holds_alternative<CreateReplicaStep>(step)) last_truncation_.erase(frame.group);
     if (std::holds_alternative<TruncateStep>(step)) last_truncation_[frame.group] = frame.sequence;
   }

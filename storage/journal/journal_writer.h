@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -92,7 +93,19 @@ class JournalWriter : public std::enable_shared_from_this<JournalWriter> {
   void AskForSegmentSync();
   void AskWhenSpaceIsShort();
   void MakeSpareAhead();
+  void StartSpareWork(const JournalFiles::SpareWork& work);
   void PostSpare(const JournalFiles::SpareWork& work, absl::Status status);
+
+  // --- Erasure: journal_writer_erasure.cc
+  // The files may hold records that their logs have deleted.
+  void NoteDeletion();
+  void ArmErasure(Nanos wait, void (JournalWriter::*step)());
+  [[nodiscard]] bool IsRunning() const;
+  void ScheduleErasure();
+  void PrepareErasure();
+  void BeginErasure();
+  void ContinueErasure();
+  void RetryErasureLater();
 
   void ArmSeal();
   void OnSealTimer();
@@ -148,6 +161,10 @@ class JournalWriter : public std::enable_shared_from_this<JournalWriter> {
   TimerId seal_timer_;
   TimerId marks_timer_;
   TimerId suspicion_timer_;
+  TimerId erasure_timer_;
+  std::optional<MonoTime> deleted_since_;    // the first deletion that no erasure covers
+  std::optional<Generation> erase_through_;  // of the erasure in progress
+  uint64_t bytes_before_erasure_ = 0;
   std::vector<Journal::Done> suspicions_;  // wait for a checkpoint
   Journal::Settle settle_;                 // of a Close, until it was called
   bool settling_ = false;                  // until it answers

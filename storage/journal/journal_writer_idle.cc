@@ -24,6 +24,7 @@ void JournalWriter::NoteDurableInSegments(GroupId group, FrameSequence through, 
     if (truncation == self->last_truncation_.end() || truncation->second <= through) {
       self->state_.replicas.RaiseSyncPoint(group, point);
     }
+    self->ContinueErasure();
     if (!std::exchange(self->blocked_, false)) return;
     const std::lock_guard lock(self->mutex_);
     self->PostDrain();
@@ -85,14 +86,19 @@ void JournalWriter::FailFor(absl::Status why) {
 // A full disk is no failure here: the reserve is there, and the next file tries again.
 void JournalWriter::MakeSpareAhead() {
   if (spare_executor_ == nullptr || making_spare_ || spare_refused_) return;
-  const auto work = files_.TakeSpareWork();
-  if (!work) return;
+  if (const auto work = files_.TakeSpareWork()) StartSpareWork(*work);
+}
+
+void JournalWriter::StartSpareWork(const JournalFiles::SpareWork& work) {
   making_spare_ = true;
-  const auto done = [self = weak_from_this(), work = *work](absl::Status status) {
+  const auto done = [self = weak_from_this(), work](absl::Status status) {
     if (const auto alive = self.lock()) alive->PostSpare(work, std::move(status));
   };
-  JournalSpare::Make(file_system_, files_.directory(), JournalName(work->file), work->exists,
-                     work->bytes, *spare_executor_, commit_bytes_, done);
+  if (work.used_since)
+    return JournalSpare::Clear(file_system_, files_.directory(), JournalName(work.file), work.bytes,
+                               *spare_executor_, commit_bytes_, done);
+  JournalSpare::Make(file_system_, files_.directory(), JournalName(work.file), work.exists,
+                     work.bytes, *spare_executor_, commit_bytes_, done);
 }
 
 // On the spare's executor. The lock keeps the journal's own executor alive: it outlives Abandon.
@@ -102,10 +108,14 @@ void JournalWriter::PostSpare(const JournalFiles::SpareWork& work, absl::Status 
   executor_.Post([self = shared_from_this(), work, status = std::move(status)] {
     self->making_spare_ = false;
     const bool full = ReasonOf(status) == Reason::NO_SPACE;
-    if (status.ok() || (full && work.exists)) self->files_.AddSpare(work.file, status.ok());
-    if (status.ok()) return;
+    if (full && work.used_since) {
+      self->files_.ReturnUsedSpare(work);
+    } else if (status.ok() || (full && work.exists)) {
+      self->files_.AddSpare(work.file, status.ok());
+    }
+    if (status.ok()) return self->ContinueErasure();
     self->spare_refused_ = true;
-    if (!full) self->FailFor(status);
+    full ? self->RetryErasureLater() : self->FailFor(status);
   });
 }
 
@@ -183,7 +193,7 @@ void JournalWriter::FinishClose() {
   // On a full disk the present file and its seal serve the next start as well.
   if (status.ok()) status = Roll(0);
   if (!status.ok() && ReasonOf(status) != Reason::NO_SPACE) return Fail(status);
-  for (TimerId* timer : {&seal_timer_, &marks_timer_, &suspicion_timer_})
+  for (TimerId* timer : {&seal_timer_, &marks_timer_, &suspicion_timer_, &erasure_timer_})
     if (*timer != TimerId{}) executor_.Cancel(std::exchange(*timer, TimerId{}));
   AnswerSuspicion(status);
   std::exchange(close_done_, nullptr)(absl::OkStatus());
