@@ -27,6 +27,7 @@ class ReplicationThrottle {
   ReplicationThrottle(const Catalogue& catalogue, const ClusterView& view, const Clock& clock)
       : catalogue_(catalogue), view_(view), clock_(clock) {}
   [[nodiscard]] BrokerSettings& settings() { return settings_; }
+  [[nodiscard]] const Catalogue& catalogue() const { return catalogue_; }
 
   // In bytes per second; absent if the copy is not throttled.
   std::optional<double> RateOf(Copy copy);

@@ -8,6 +8,7 @@
 #include "common/log/meta_entry.h"
 #include "common/record/record_batch.h"
 #include "server/api/defect.h"
+#include "server/partition/producers/state_rebuilder.h"
 
 namespace varve::server {
 namespace {
@@ -170,8 +171,10 @@ bool Appender::BeginWantedSegment() {
   const Configurations& configurations = parts_.log.configurations();
   const ConfigurationAt& current =
       configurations.uncommitted ? *configurations.uncommitted : configurations.committed;
-  const std::string body = EncodeMeta(SegmentStart{current.index, current.configuration,
-                                                   parts_.log.epochs(), ledger_.DigestAhead()});
+  // A replica that has seen the lost entries must not take its better state for wrong.
+  const StateDigest digest = SkippedEntries(state_.items()) ? StateDigest{} : ledger_.DigestAhead();
+  const std::string body =
+      EncodeMeta(SegmentStart{current.index, current.configuration, parts_.log.epochs(), digest});
   roll_ = raft_->Propose(FrameBuffer::Copy(body), EntryKind::kMeta, 0, raft_->core().term());
   bytes_in_segment_ = kEntryHeaderBytes + body.size();
   segment_wanted_ = false;

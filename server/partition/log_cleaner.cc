@@ -32,6 +32,9 @@ constexpr uint64_t kCompactionBytesPerSecond = 1024 * limits::kMiB;
 // Garbage that is not worth a pass.
 constexpr uint64_t kToleratedGarbageBytes = 4 * limits::kMiB;
 constexpr Nanos kGarbageReviewInterval = 5 * kSecond;
+// A pass reads the whole log, so one that only erases waits longer the more is stored.
+constexpr Nanos kLeastErasureWait = 30 * kSecond;
+constexpr uint64_t kErasureBytesPerSecond = limits::kMiB;
 
 // Retention, compaction and eviction act only on closed segments, so their time limits end a
 // segment too.
@@ -65,7 +68,9 @@ LogCleaner::LogCleaner(const LocalReplica& replica, Appender& appender, ClockWat
       policy_(policy),
       review_timer_(replica.shard(), replica.clock()),
       compaction_timer_(replica.shard(), replica.clock()),
-      garbage_timer_(replica.shard(), replica.clock()) {
+      garbage_timer_(replica.shard(), replica.clock()),
+      erasure_timer_(replica.shard(), replica.clock()),
+      trim_eraser_(replica, appender, policy_, [this] { return paused_ || compacting_; }) {
   appender_.SetSegmentBytes(policy_.segment_bytes);
 }
 
@@ -83,6 +88,8 @@ void LogCleaner::Stop() {
   review_timer_.Cancel();
   compaction_timer_.Cancel();
   garbage_timer_.Cancel();
+  erasure_timer_.Cancel();
+  trim_eraser_.Stop();
   const absl::Status unknown = MakeError(
       Reason::OUTCOME_UNKNOWN, "the broker stopped before the trim was known to be committed");
   for (auto& [id, done] : std::exchange(trims_, {})) ReplyTrim(std::move(done), unknown);
@@ -150,6 +157,7 @@ void LogCleaner::FinishTrim(TrimDone done, const raft::ProposalResult& result) {
 void LogCleaner::ApplyTrims(Index committed) {
   if (Planted(Defect::kTrimmedBeforeCommitted)) committed = replica_.log().end().last_index;
   if (replica_.log().TrimDue(committed)) TellLogOfCommit(replica_.log(), committed);
+  trim_eraser_.NoteLogStart();
   const LogStart start = replica_.log().start();
   if (start.index <= replica_.core().log().start().index) return;
   replica_.raft().Give(raft::LogStartMoved{start});
@@ -286,9 +294,11 @@ uint64_t LogCleaner::apply_lag() const {
 }
 
 // A replica below the compaction floor must copy the whole log. In the log of a queue partition,
-// the floor therefore passes an absent replica only when a pass would free most of the space.
+// the floor therefore passes an absent replica only when a pass would free most of the space,
+// or when deleted messages must be erased and there is little to copy.
 bool LogCleaner::KeepsEntriesForAbsentReplica() const {
   if (!live_bytes_ || IsMostlyGarbage()) return false;
+  if (erasure_due_ && *live_bytes_ <= kToleratedGarbageBytes) return false;
   for (const auto& [id, follower] : replica_.core().followers())
     if (follower.ticks_silent >= kQueueFloorSilenceTicks) return true;
   const auto& voters = replica_.core().log().configuration().voters;
@@ -319,8 +329,39 @@ uint64_t LogCleaner::CompactNow() {
 }
 
 void LogCleaner::NoteLiveBytes(uint64_t bytes) {
+  // The former process may have stopped between a deletion and its erasure.
+  const bool deleted =
+      live_bytes_ ? bytes < *live_bytes_ : replica_.log().end().next_offset > Offset{};
   live_bytes_ = bytes;
+  if (deleted) {
+    deleted_through_ = replica_.log().end().last_index;
+    ArmErasure();
+  }
   ArmGarbageReview();
+}
+
+void LogCleaner::ArmErasure() {
+  if (erasure_timer_.armed() || replica_.stopped()) return;
+  const auto seconds = static_cast<Nanos>(live_bytes_.value_or(0) / kErasureBytesPerSecond);
+  erasure_timer_.Arm(kLeastErasureWait + seconds * kSecond, [this] { ReviewErasure(); });
+}
+
+// Repeats until a pass has covered the deletions, because the leader may change meanwhile.
+void LogCleaner::ReviewErasure() {
+  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
+  if (segments.empty()) return;
+  const storage::SegmentSpan& active = segments.back();
+  const bool has_records = replica_.log().end().next_offset > active.base_offset;
+  const Index through =
+      has_records ? deleted_through_ : std::min(deleted_through_, active.first_index - 1);
+  erasure_due_ = replica_.log().compacted_through() < through;
+  if (!erasure_due_) return;
+  asked_through_ = std::max(asked_through_, through);
+  if (through >= active.first_index && replica_.serving() && !appender_.segment_under_way())
+    appender_.WantSegment();
+  NoteClosedSegments();
+  ArmCompactionSoon();
+  ArmErasure();
 }
 
 bool LogCleaner::IsMostlyGarbage() const {
@@ -441,6 +482,10 @@ void LogCleaner::ReviewCompaction() {
   options.again = again;
   tombstones_wait_ = !again;
   options.transactions = VerdictsIn(state.items());
+  // Lost entries do not end the pass; only a transactional batch of unknown outcome does.
+  const std::optional<OpenTransaction> open = FirstOpenTransaction(state.items());
+  options.transactions.undecided_from =
+      open ? open->first_offset : TransactionVerdicts{}.undecided_from;
   SetCompactionTimes(&options);
   // Retention requires equal segment boundaries on all replicas, which rules out merging.
   options.segment_bytes = policy_.retains_all ? policy_.segment_bytes : 0;

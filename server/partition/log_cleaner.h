@@ -13,6 +13,7 @@
 #include "server/partition/local_replica.h"
 #include "server/partition/partition_types.h"
 #include "server/partition/shard_timer.h"
+#include "server/partition/trim_eraser.h"
 
 namespace varve::server {
 
@@ -55,12 +56,13 @@ class LogCleaner {
   uint64_t CompactNow();
   // While paused, no pass starts.
   void PauseCompaction(bool paused);
-  [[nodiscard]] bool compacting() const { return compacting_; }
+  [[nodiscard]] bool compacting() const { return compacting_ || trim_eraser_.rewriting(); }
   [[nodiscard]] CompactionBacklog compaction_backlog() const;
   // Schedules compaction if more closed segments have been applied.
   void NoteClosedSegments();
   void NoteFolded(Index durable);
   void NoteApplied(Index applied) { applied_ = applied; }
+  // A fall of the estimate means that values were deleted, which a pass must erase in time.
   void NoteLiveBytes(uint64_t bytes);
   [[nodiscard]] uint64_t apply_lag() const;
 
@@ -78,6 +80,8 @@ class LogCleaner {
   [[nodiscard]] bool KeepsEntriesForAbsentReplica() const;
   void ArmGarbageReview();
   void ReviewGarbage();
+  void ArmErasure();
+  void ReviewErasure();
   // When max.compaction.lag.ms ends for the oldest closed segment that awaits its first pass.
   [[nodiscard]] std::optional<WallTime> CompactionDeadline() const;
   void ArmCompactionDeadline();
@@ -112,6 +116,11 @@ class LogCleaner {
   bool tombstones_wait_ = false;  // The last pass has marked them, and another one removes them.
 
   ShardTimer garbage_timer_;
+
+  Index deleted_through_;  // the log's end when values were last deleted
+  bool erasure_due_ = false;
+  ShardTimer erasure_timer_;
+  TrimEraser trim_eraser_;
 };
 
 }  // namespace varve::server

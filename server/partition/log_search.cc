@@ -5,8 +5,23 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
+namespace {
+
+// A record that the archive lacks just before the first match on disk may have matched too.
+absl::Status CheckNoGapBefore(Offset match, const ArchiveList* list) {
+  for (size_t i = 1; list != nullptr && i < list->rows.size(); ++i) {
+    const Offset from = std::max(list->rows[i - 1].span.next_offset, list->start);
+    if (list->rows[i].span.base_offset == match && from < match)
+      return storage::GapError({{}, {}, from, match},
+                               MakeError(Reason::DATA_LOSS, "they were lost before their upload"));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
 
 std::vector<EpochStart>::const_iterator FirstEpochAfter(const std::vector<EpochStart>& epochs,
                                                         Term term) {
@@ -97,6 +112,11 @@ void LogSearch::Continue(TimeSearch search) {
     const bool evicts = replica_.tiered() || replica_.archived() != nullptr;
     if (!remote && evicts && replica_.local_start() > search.from)
       return Continue(std::move(search));
+    if (const Match& match = *found;
+        match && !remote && search.query.kind != ArchiveQuery::Kind::kMaxRecordTime) {
+      if (absl::Status gap = CheckNoGapBefore(match->offset, replica_.archived().get()); !gap.ok())
+        return search.done(std::move(gap));
+    }
     if (const Match& match = *found;
         match && (!search.best || match->timestamp > search.best->timestamp))
       search.best = match;

@@ -26,6 +26,7 @@
 #include "server/partition/replicas/replica_health.h"
 #include "server/partition/replicas/replica_repair.h"
 #include "server/partition/replicas/replica_space.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -93,7 +94,7 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
                                           options_.policy);
   repair_ = std::make_unique<ReplicaRepair>(
       *replica_, ReplicaRepair::Parts{*log_store_, *appender_, *health_, cleaner_->policy(),
-                                      context.peers, context.recovery, metrics});
+                                      members_->goal(), context.peers, context.recovery, metrics});
   reader_ = std::make_unique<PartitionReader>(
       *replica_, [this](absl::Status why) { return repair_->WhyUnreadable(std::move(why)); });
 }
@@ -209,8 +210,8 @@ void Partition::TrimTo(std::optional<Offset> before, TrimDone done) {
 }
 
 // If the derived state cannot be rebuilt and this is the only copy of the log, the state restarts
-// from what is left. Otherwise another replica leads, and this one is repaired if it is damaged and
-// replaced if it is not.
+// from what is left. Otherwise another replica leads for now. This one gets its state past damaged
+// entries with the help of the others, and is replaced if the failure has another cause.
 void Partition::OnStateChanged() {
   if (replica_->stopped()) return;
   cleaner_->ApplyTrims(commit_index());
@@ -227,7 +228,9 @@ void Partition::OnStateChanged() {
   }
   const bool failed = !state.failure().ok();
   if (std::exchange(state_failed_, failed) != failed) leadership_->UpdateCore();
-  if (failed && log_->damaged_ranges().empty()) members_->ReportSuspect();
+  repair_->ReviewState();
+  if (failed && !storage::GapOf(state.failure()) && log_->damaged_ranges().empty())
+    members_->ReportSuspect();
 }
 
 // --- Raft events

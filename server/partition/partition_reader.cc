@@ -12,6 +12,7 @@
 #include "server/api/defect.h"
 #include "server/partition/offset_gaps.h"
 #include "server/partition/producers/state_keeper.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -277,6 +278,10 @@ void PartitionReader::Deliver(PendingRead pending, std::vector<Entry> entries,
     if (entry.header.kind != EntryKind::kData || entry.header.next_offset() <= pending.from.offset)
       continue;
     if (entry.header.base_offset >= pending.end + (Planted(Defect::kStableIncluded) ? 1 : 0)) break;
+    if (storage::IsPlaceholder(entry)) {
+      if (out.next_offset != pending.from.offset) break;
+      return pending.done(explain_(storage::PlaceholderError(entry)));
+    }
     if (absl::Status unknown =
             committed ? CheckOutcomeOf(entry, replica_, outcomes) : absl::OkStatus();
         !unknown.ok()) {

@@ -9,12 +9,14 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "common/record/record_batch.h"
+#include "storage/lost_entries.h"
 
 namespace varve::storage {
 namespace {
 
 // One pass over the log for records whose timestamps reach a threshold. To find the maximum, the
-// pass raises the threshold above each match and continues.
+// pass raises the threshold above each match and continues. A search for a time fails if its match
+// directly follows unreadable records, which may have matched as well.
 class RecordTimeScan {
  public:
   RecordTimeScan(WallTime threshold, Offset end, bool to_maximum)
@@ -24,11 +26,17 @@ class RecordTimeScan {
     while (!finished_ && SkipAhead(files)) {
       const absl::StatusOr<ReadResult> result = read(at_, 2 * limits::kIndexIntervalBytes);
       if (ReasonOf(result.status()) == Reason::OFFSET_OUT_OF_RANGE && WasTrimmed(files)) continue;
+      if (const std::optional<LogGap> gap = GapOf(result.status())) {
+        if (!to_maximum_) doubt_.Update(result.status());
+        at_ = std::max(at_ + 1, gap->next_offset);
+        continue;
+      }
       if (!result.ok()) return result.status();
       const Offset before = at_;
       for (const Entry& entry : result->entries) VARVE_RETURN_IF_ERROR(Visit(entry));
       if (at_ == before) break;
     }
+    if (!doubt_.ok()) return doubt_;
     return found_;
   }
 
@@ -47,9 +55,11 @@ class RecordTimeScan {
                                              ? placed.segment->BeforeRecordTime(threshold_)
                                              : placed.segment->base_offset();
       if (!from) continue;
+      if (*from > at_) doubt_ = absl::OkStatus();
       at_ = std::max(at_, *from);
       return at_ < end_;
     }
+    if (at_ < end_) doubt_ = absl::OkStatus();  // All later records are older.
     return false;
   }
 
@@ -64,7 +74,11 @@ class RecordTimeScan {
     const Offset from = at_;
     at_ = std::max(at_, entry.header.next_offset());
     VARVE_ASSIGN_OR_RETURN(const RecordBatchView batch, RecordBatchView::Parse(entry.payload()));
-    if (batch.max_timestamp() < threshold_) return absl::OkStatus();
+    if (batch.max_timestamp() < threshold_) {
+      doubt_ = absl::OkStatus();
+      return absl::OkStatus();
+    }
+    if (!to_maximum_ && IsPlaceholder(entry)) return PlaceholderError(entry);
     RecordBatchReader reader(batch);
     while (const RecordView* record = reader.Next()) {
       if (record->offset < from || record->timestamp < threshold_) continue;
@@ -73,6 +87,7 @@ class RecordTimeScan {
       if (finished_) break;
       threshold_ = record->timestamp + 1;
     }
+    if (!found_ || found_->offset > from) doubt_ = absl::OkStatus();
     return reader.status();
   }
 
@@ -82,6 +97,7 @@ class RecordTimeScan {
   Offset at_;
   bool finished_ = false;
   std::optional<RecordLookup> found_;
+  absl::Status doubt_;  // names the gap that the scan has just passed
 };
 
 // Returns thresholds from which to search for the maximum, the highest first. A search from the

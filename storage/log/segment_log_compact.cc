@@ -51,10 +51,16 @@ void SegmentLog::Compact(const CompactionOptions& options, CompactionDone done) 
                               const LogCompaction::Progress& progress, Done adopted) {
     AdoptCompacted(std::move(staged), progress, copies, std::move(adopted));
   };
+  // A pass reads the files directly, so the damage that ends it is not known to anybody yet.
+  auto examine = [scrubber = parts_.scrubber, files = files_, sources] {
+    for (const LogCompaction::Source& source : sources)
+      scrubber->Examine(files, source.segment->file());
+  };
   compaction_ = std::make_shared<LogCompaction>(
       LogCompaction::Parts{shard_, parts_.reader, parts_.clock, parts_.compactions, parts_.pacer},
       std::move(host), options, std::move(sources), nothing.through,
-      [this, done = std::move(done)](absl::StatusOr<CompactionReport> report) mutable {
+      [this, examine, done = std::move(done)](absl::StatusOr<CompactionReport> report) mutable {
+        if (ReasonOf(report.status()) == Reason::DATA_LOSS) parts_.reader.Post(examine);
         compaction_ = nullptr;
         done(std::move(report));
       });

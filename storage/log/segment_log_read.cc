@@ -5,8 +5,11 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/base/limits.h"
+#include "storage/log/damaged_segment.h"
 #include "storage/log/record_time_search.h"
 #include "storage/log/segment_log.h"
+#include "storage/lost_entries.h"
 
 namespace varve::storage {
 namespace {
@@ -57,7 +60,18 @@ struct FilePlace {
   Index last_in_file;   // entries beyond lie in the next segment or in memory
   absl::Status damage;  // why the file ends early, if it does
   uint64_t end_before_damage = 0;
+  GroupId group = {};
+  Offset next_offset = {};  // behind `last_in_file`
+  bool suspect = false;     // then the log does not know what the file should hold
 };
+
+// The offset behind the entries that are in files. The mutex is held.
+Offset WrittenOffset(const ReplicaFiles& files) {
+  const auto next = std::partition_point(
+      files.cache.begin(), files.cache.end(),
+      [&](const Entry& entry) { return entry.header.last_index <= files.written_index; });
+  return next == files.cache.end() ? files.scalars.end.next_offset : next->header.base_offset;
+}
 
 // The segment with the entry at `index`, or with `offset`. The mutex is held.
 FilePlace Locate(const ReplicaFiles& files, std::optional<Offset> offset, Index index) {
@@ -68,8 +82,14 @@ FilePlace Locate(const ReplicaFiles& files, std::optional<Offset> offset, Index 
   const PlacedSegment& placed = files.segments[i];
   FilePlace out{placed.segment, placed.written_end, {}, files.written_index, placed.damage};
   out.end_before_damage = placed.end_before_damage;
-  if (i + 1 < files.segments.size())
-    out.last_in_file = std::min(out.last_in_file, files.segments[i + 1].segment->first_index() - 1);
+  out.group = files.group;
+  out.next_offset = WrittenOffset(files);
+  out.suspect = !files.suspicion.ok();
+  if (i + 1 < files.segments.size()) {
+    const Segment& next = *files.segments[i + 1].segment;
+    out.last_in_file = std::min(out.last_in_file, next.first_index() - 1);
+    out.next_offset = std::min(out.next_offset, next.base_offset());
+  }
   out.start = offset ? placed.segment->Before(*offset) : placed.segment->Before(index);
   return out;
 }
@@ -97,20 +117,24 @@ absl::Status CheckTerms(const ReplicaFiles& files, const FilePlace& place,
   return absl::OkStatus();
 }
 
-// A reader that asks for an offset behind a damaged entry gets it if it verifies, so that one bad
-// batch does not hide the rest of its segment. It never gets a later entry in place of its own.
+// Every entry that verifies can be read, so that one bad batch does not hide its neighbours. A
+// reader never gets a later entry in place of its own.
 absl::StatusOr<std::vector<Entry>> ReadPlace(const FilePlace& place, Index from, Index through,
-                                             std::optional<Offset> offset, size_t max_bytes) {
-  const auto read = [&](uint64_t end) {
-    return place.segment->Read(place.start, end, from, std::min(through, place.last_in_file),
-                               offset, max_bytes);
-  };
-  auto entries = read(place.end);
-  if (!entries.ok() || !entries->empty() || !offset || place.end_before_damage == 0) return entries;
-  auto behind = read(place.end_before_damage);
-  if (behind.ok() && !behind->empty() && behind->front().header.base_offset <= *offset)
-    return behind;
-  return entries;
+                                             std::optional<Offset> offset, size_t max_bytes,
+                                             absl::FunctionRef<void()> found_damage) {
+  through = std::min(through, place.last_in_file);
+  absl::Status cause = place.damage;
+  if (cause.ok() || place.suspect) {
+    auto entries = place.segment->Read(place.start, place.end, from, through, offset, max_bytes);
+    if (ReasonOf(entries.status()) != Reason::DATA_LOSS) return entries;
+    found_damage();
+    if (place.suspect) return entries;
+    cause = entries.status();
+  }
+  return ReadAroundDamage(
+      {*place.segment, place.group, std::max(place.end, place.end_before_damage),
+       place.last_in_file + 1, place.next_offset, !place.damage.ok(), std::move(cause)},
+      from, through, offset, max_bytes);
 }
 
 // One read: memory, then file after file until something is found. On the reader's executor. A
@@ -140,16 +164,15 @@ absl::StatusOr<ReadResult> ReadBlocking(const std::shared_ptr<ReplicaFiles>& rep
       truncations = files.truncations;
       trims = files.trims;
     }
-    auto entries = ReadPlace(place, from, through, offset, max_bytes);
-    if (ReasonOf(entries.status()) == Reason::DATA_LOSS)
-      scrubber.Examine(replica, place.segment->file());
+    auto entries = ReadPlace(place, from, through, offset, max_bytes,
+                             [&] { scrubber.Examine(replica, place.segment->file()); });
     std::lock_guard lock(files.mutex);
     if (files.truncations != truncations || files.trims != trims) continue;
     if (!entries.ok()) return entries.status();
     VARVE_RETURN_IF_ERROR(CheckTerms(files, place, *entries));
     if (!entries->empty())
       return WithCachedTail(ReadResult{*std::move(entries)}, files.cache, through, max_bytes);
-    if (!place.damage.ok()) return place.damage;  // never what lies behind it instead
+    if (place.suspect && !place.damage.ok()) return place.damage;  // never what lies behind it
     if (!sought && place.last_in_file < from)
       return MakeError(Reason::INTERNAL, "group ", files.group, ": index ", from,
                        " is neither in memory nor in segment \"", place.segment->path(), "\"");
@@ -220,6 +243,56 @@ struct OffsetRead {
   }
 };
 
+// Searches the entries [from, last] of a damaged segment. Append times only grow, so unreadable
+// records matter only if no sound entry behind them is older than `time`.
+absl::Status SearchDamaged(const std::shared_ptr<ReplicaFiles>& replica, Scrubber& scrubber,
+                           Index from, Index last, WallTime time,
+                           absl::FunctionRef<bool(const EntryHeader&)> visit) {
+  absl::Status doubt;
+  // The entry behind the segment may clear the doubt.
+  while (from <= last || !doubt.ok()) {
+    const auto read = ReadBlocking(replica, scrubber, from, std::nullopt, std::max(from, last),
+                                   limits::kIndexIntervalBytes);
+    if (const std::optional<LogGap> gap = GapOf(read.status())) {
+      if (gap->has_records()) doubt.Update(read.status());
+      from = gap->next_index;
+      continue;
+    }
+    if (!read.ok()) return read.status();
+    if (read->entries.empty()) break;
+    for (const Entry& entry : read->entries) {
+      if (entry.header.append_time >= time && !doubt.ok()) return doubt;
+      doubt = absl::OkStatus();
+      if (!visit(entry.header)) return doubt;
+      from = entry.header.last_index + 1;
+    }
+  }
+  return doubt;
+}
+
+absl::Status SearchSegments(const std::shared_ptr<ReplicaFiles>& replica, Scrubber& scrubber,
+                            const std::vector<PlacedSegment>& places, Index written, WallTime time,
+                            absl::FunctionRef<bool(const EntryHeader&)> visit) {
+  bool goes_on = true;
+  const auto step = [&](const EntryHeader& header) { return goes_on = visit(header); };
+  for (size_t i = 0; i < places.size() && goes_on; ++i) {
+    const PlacedSegment& placed = places[i];
+    Segment& segment = *placed.segment;
+    if (placed.damage.ok()) {
+      if (segment.max_append_time() < time) continue;
+      const absl::Status status =
+          segment.Walk(segment.BeforeTime(time), placed.written_end, false,
+                       [&](const EntryHeader& header, uint64_t) { return step(header); });
+      if (status.ok()) continue;
+      if (ReasonOf(status) != Reason::DATA_LOSS) return status;
+    }
+    const Index last = i + 1 < places.size() ? places[i + 1].segment->first_index() - 1 : written;
+    VARVE_RETURN_IF_ERROR(
+        SearchDamaged(replica, scrubber, segment.BeforeTime(time).first_index, last, time, step));
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<std::optional<TimeLookup>> FindTimeBlocking(
     const std::shared_ptr<ReplicaFiles>& replica, Scrubber& scrubber, WallTime time,
     Index through) {
@@ -251,16 +324,7 @@ absl::StatusOr<std::optional<TimeLookup>> FindTimeBlocking(
       log_start = files.scalars.start.offset;
       written = files.written_index;
     }
-    absl::Status status;
-    for (const PlacedSegment& placed : places) {
-      if (placed.segment->max_append_time() < time && placed.damage.ok()) continue;
-      status.Update(
-          placed.segment->Walk(placed.segment->BeforeTime(time), placed.written_end, false,
-                               [&](const EntryHeader& header, uint64_t) { return visit(header); }));
-      if (ReasonOf(status) == Reason::DATA_LOSS) scrubber.Examine(replica, placed.segment->file());
-      if (!found) status.Update(placed.damage);
-      if (found || !status.ok()) break;
-    }
+    absl::Status status = SearchSegments(replica, scrubber, places, written, time, visit);
     std::lock_guard lock(files.mutex);
     const bool changed = files.truncations != truncations || files.trims != trims;
     if (!status.ok() && !changed) return status;

@@ -94,6 +94,13 @@ std::vector<SegmentSpan> SegmentLog::Segments() const {
     out.push_back({placed.segment->first_index(), placed.segment->base_offset(), placed.end,
                    placed.begin_time == WallTime{} ? newest : placed.begin_time, newest});
   }
+  // The index of a damaged segment may lack its newest records, which retention must not delete
+  // early. They are no newer than the next segment.
+  for (size_t i = out.size(); i > 1; --i) {
+    if (files_->segments[i - 2].damage.ok()) continue;
+    out[i - 2].max_append_time = std::max(out[i - 2].max_append_time, out[i - 1].begin_time);
+    if (out[i - 2].begin_time == WallTime{}) out[i - 2].begin_time = out[i - 2].max_append_time;
+  }
   return out;
 }
 

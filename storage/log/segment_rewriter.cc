@@ -4,9 +4,11 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "common/log/aborted_ranges.h"
 #include "common/log/meta_entry.h"
 #include "common/record/record_batch.h"
 #include "common/record/record_batch_thin.h"
+#include "storage/lost_entries.h"
 
 namespace varve::storage {
 namespace {
@@ -19,9 +21,19 @@ absl::Status Unreadable(const Entry& entry, const absl::Status& why) {
 // Stays for whoever asks what the log went through; all else that has no records is also known from
 // the journal, or from the segment start behind it.
 bool IsKeptForever(const Entry& entry) {
-  if (entry.header.kind != EntryKind::kMeta) return false;
+  if (entry.header.kind != EntryKind::kMeta) return IsPlaceholder(entry);
   const auto body = DecodeMeta(entry.payload());
   return !body.ok() || std::holds_alternative<RecordedLoss>(*body);
+}
+
+// Ranges of unknown outcomes have no producer, and so come last in the table.
+bool HasUnknownOutcome(const TransactionVerdicts& transactions, Offset offset) {
+  for (auto at = transactions.aborted.rbegin(); at != transactions.aborted.rend(); ++at) {
+    const AbortedRange range = DecodeAbortedRange(at->first, at->second);
+    if (range.pair.exists()) break;
+    if (range.first <= offset && offset <= range.marker) return true;
+  }
+  return false;
 }
 
 }  // namespace
@@ -33,6 +45,8 @@ absl::StatusOr<bool> KeyScan::Take(const Entry& entry) {
     if (full_) return false;
     const auto batch = RecordBatchView::Parse(entry.payload());
     if (!batch.ok()) return Unreadable(entry, batch.status());
+    if (batch->is_transactional() && HasUnknownOutcome(transactions_, entry.header.base_offset))
+      return false;
     RecordBatchReader reader(*batch);
     while (const RecordView* record = transactions_.Counts(*batch) ? reader.Next() : nullptr)
       if (record->key) newest_.Put(*record->key, record->offset);

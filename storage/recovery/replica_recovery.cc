@@ -216,7 +216,10 @@ absl::Status ReplicaRecovery::LoadSegment(const SegmentRef& ref) {
       return RefusalOf(row, MessageOf(why));
     case RecoveryVerdict::kDamaged:
       ++report_->damaged;
-      return AddDamaged(ref, RefusalOf(row, MessageOf(why)));
+      VARVE_RETURN_IF_ERROR(AddDamaged(ref, RefusalOf(row, MessageOf(why))));
+      if (segment_seen == SegmentSeen::kMismatch || segment_seen == SegmentSeen::kShorter)
+        files_->segments.back().end_before_damage = ref.end_position;
+      return absl::OkStatus();
     case RecoveryVerdict::kSuspect:
       why = RefusalOf(row, MessageOf(why));
       Suspect(MessageOf(why));

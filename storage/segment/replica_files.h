@@ -27,7 +27,7 @@ struct PlacedSegment {
   uint64_t written_end = 0;        // position behind the last entry in the file
   WallTime begin_time;             // append time of the segment start; 0: not read
   absl::Status damage;             // entries at `end` and beyond are damaged, and why; OK: none
-  uint64_t end_before_damage = 0;  // `written_end` until the scrubber found the damage; else 0
+  uint64_t end_before_damage = 0;  // sound frames may lie up to here; 0: none behind `end`
 };
 
 // Where segments stand after the writer has carried out a frame.

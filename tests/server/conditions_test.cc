@@ -380,7 +380,8 @@ TEST(ConditionsOfOneBrokerTest, Damaged) {
   // Which entries, where, and the file that is at fault.
   EXPECT_THAT(
       reply->conditions[0].cause,
-      testing::MatchesRegex("entries [0-9]+ to [0-9]+ on node 1 do not verify: .*\\.log.* is "
+      testing::MatchesRegex("offsets 6 to 11 are damaged on every replica, .* at offset 12; "
+                            "entries [0-9]+ to [0-9]+ on node 1 do not verify: .*\\.log.* is "
                             "missing.*"));
   EXPECT_GE(reply->conditions[0].age, 10 * kSecond);
   EXPECT_LT(reply->conditions[0].age, 12 * kSecond);

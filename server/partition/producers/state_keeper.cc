@@ -10,6 +10,7 @@
 #include "common/log/producer_state.h"
 #include "server/api/defect.h"
 #include "server/partition/producers/state_rebuilder.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -87,7 +88,8 @@ void StateKeeper::OnRebuilt(absl::StatusOr<DerivedState> rebuilt) {
   state_ = *std::move(rebuilt);
   reading_ = false;
   began_at_ = Index{};
-  QueueSave(/*segment_start=*/false);
+  // The rebuilder saved nothing at the segment starts that it passed, so trims wait for this.
+  QueueSave(/*segment_start=*/true);
   Pump();
   if (current()) changed_();
 }
@@ -216,14 +218,21 @@ bool StateKeeper::Fold(const std::vector<Entry>& entries) {
     if (entry.header.last_index > committed_) break;
     const bool segment_start =
         entry.header.kind == EntryKind::kMeta && IsSegmentStart(entry.payload());
+    if (segment_start) ResetIfStatedEmpty(entry, &state_);
     if (segment_start && !Compare(entry).ok()) return false;
-    if (absl::Status status = state_.Apply(entry); !status.ok()) {
+    const bool had_archive = !items().table(StateSection::kArchive).empty();
+    if (storage::IsPlaceholder(entry) && state_.Continues(entry.header)) {
+      SkipPlaceholder(entry.header, log_.start().offset, &state_);
+    } else if (absl::Status status = state_.Apply(entry); !status.ok()) {
       Fail(std::move(status));
       return false;
     }
     unsaved_bytes_ += entry.frame.size();
     if (segment_start) {
       NoteSegmentStart(entry.header.first_index);
+    } else if (!had_archive && !items().table(StateSection::kArchive).empty()) {
+      // Without a second copy of the first list, damage would make its segments look trimmed.
+      QueueSave(/*segment_start=*/false);
     } else if (unsaved_bytes_ >=
                std::max(kSaveInterval, state_.digest().items * kLogBytesPerSavedItem)) {
       QueueSave(/*segment_start=*/false);
@@ -241,7 +250,8 @@ absl::Status StateKeeper::Compare(const Entry& segment_start) {
     return body.status();
   }
   const StateDigest& stated = std::get<SegmentStart>(*body).digest;
-  if (!IsStated(stated) || stated == state_.digest()) return absl::OkStatus();
+  if (!IsStated(stated) || stated == state_.digest() || SkippedEntries(items()))
+    return absl::OkStatus();
   const Index index = segment_start.header.first_index;
   const absl::Status differs = MakeError(
       Reason::DATA_LOSS, "group ", group_, ": the state of the producers before index ", index,

@@ -4,8 +4,10 @@
 #include <utility>
 
 #include "common/base/limits.h"
+#include "common/log/aborted_ranges.h"
 #include "common/log/producer_state.h"
 #include "common/log/transaction_state.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -17,6 +19,46 @@ StatePosition PositionBehind(const EntryHeader& header) {
 }
 
 }  // namespace
+
+void SkipLostEntries(const StatePosition& at, Offset log_start, DerivedState* state) {
+  const StateItems& before = state->items();
+  Offset unknown_from = state->position().next_offset;
+  if (at.next_offset == unknown_from) return state->ResumeAt(at, before);
+  StateItems items;
+  for (const StateSection section : {StateSection::kAbortedRanges, StateSection::kArchive})
+    for (const auto& [key, value] : before.table(section)) items.Put(section, key, value);
+  // A marker is an entry with exactly one offset.
+  if (at.index == state->position().index + 1 && at.next_offset > unknown_from + 1) {
+    for (const auto& [key, value] : before.table(StateSection::kOpenTransactions)) {
+      items.Put(StateSection::kOpenTransactions, key, value);
+      if (const std::string* producer = before.Find(StateSection::kProducers, key))
+        items.Put(StateSection::kProducers, key, *producer);
+    }
+  } else if (const auto open = FirstOpenTransaction(before)) {
+    unknown_from = open->first_offset;
+  }
+  if (at.next_offset > log_start) AddUnknownOutcomes(unknown_from, at.next_offset, &items);
+  state->ResumeAt(at, std::move(items));
+}
+
+void SkipPlaceholder(const EntryHeader& header, Offset log_start, DerivedState* state) {
+  SkipLostEntries(PositionBehind(header), log_start, state);
+}
+
+// Ranges of unknown outcomes have no producer, and so come last in their table.
+bool SkippedEntries(const StateItems& items) {
+  const StateItems::Table& ranges = items.table(StateSection::kAbortedRanges);
+  return !ranges.empty() &&
+         !DecodeAbortedRange(ranges.rbegin()->first, ranges.rbegin()->second).pair.exists();
+}
+
+void ResetIfStatedEmpty(const Entry& entry, DerivedState* state) {
+  if (entry.header.kind != EntryKind::kMeta || !SkippedEntries(state->items())) return;
+  const auto body = DecodeMeta(entry.payload());
+  const auto* start = body.ok() ? std::get_if<SegmentStart>(&*body) : nullptr;
+  if (start != nullptr && start->digest == EmptyStateDigest())
+    state->ResumeAt(state->position(), StateItems());
+}
 
 DerivedState StateRebuilder::EmptyAtLogStart(const storage::PartitionLog& log) {
   DerivedState state(log.group(), AllStateFolds());
@@ -50,6 +92,8 @@ void StateRebuilder::OnRead(const absl::StatusOr<storage::ReadResult>& read) {
   if (read.ok() && !read->entries.empty()) {
     for (const Entry& entry : read->entries)
       if (entry.header.last_index >= next_) Take(entry);
+  } else if (const std::optional<storage::LogGap> gap = storage::GapOf(read.status())) {
+    next_ = std::max(next_ + 1, gap->next_index);
   } else if (single_bytes_ == 0) {
     single_bytes_ = kRebuildReadBytes;
   } else {
@@ -83,6 +127,8 @@ void StateRebuilder::Take(const Entry& entry) {
     single_bytes_ = 0;
   }
   if (header.first_index <= log_.consistent_from()) return TakeCompacted(entry);
+  if (storage::IsPlaceholder(entry)) return SkipPlaceholder(header, log_.start().offset, &state_);
+  ResetIfStatedEmpty(entry, &state_);
   if (!state_.Apply(entry).ok()) ResumeBehindGap(PositionBehind(header));
 }
 
@@ -105,15 +151,7 @@ void StateRebuilder::TakeCompacted(const Entry& entry) {
 }
 
 void StateRebuilder::ResumeBehindGap(const StatePosition& at) {
-  const StateItems& before = state_.items();
-  Offset unknown_from = state_.position().next_offset;
-  if (const auto open = FirstOpenTransaction(before)) unknown_from = open->first_offset;
-  StateItems items;
-  for (const StateSection section : {StateSection::kAbortedRanges, StateSection::kArchive})
-    for (const auto& [key, value] : before.table(section)) items.Put(section, key, value);
-  if (at.next_offset > log_.start().offset)
-    AddUnknownOutcomes(unknown_from, at.next_offset, &items);
-  state_.ResumeAt(at, std::move(items));
+  SkipLostEntries(at, log_.start().offset, &state_);
 }
 
 void StateRebuilder::Finish(const absl::Status& status) {

@@ -1,5 +1,5 @@
-// StateRebuilder: derives the producer and transaction state of a log that has no other copy from
-// the entries that can still be read.
+// StateRebuilder: derives the producer and transaction state of a log from the entries that can
+// still be read, when no other replica has the rest.
 #ifndef VARVE_SERVER_PARTITION_PRODUCERS_STATE_REBUILDER_H_
 #define VARVE_SERVER_PARTITION_PRODUCERS_STATE_REBUILDER_H_
 
@@ -14,9 +14,19 @@
 
 namespace varve::server {
 
+// Continues `state` at `at`, behind entries that cannot be read. See StateRebuilder for the rules.
+void SkipLostEntries(const StatePosition& at, Offset log_start, DerivedState* state);
+// The same for a placeholder.
+void SkipPlaceholder(const EntryHeader& header, Offset log_start, DerivedState* state);
+// Whether the state lacks what some entries said, so that it may differ between replicas.
+bool SkippedEntries(const StateItems& items);
+// Makes such a state exact again if this segment start says that the true state is empty.
+void ResetIfStatedEmpty(const Entry& entry, DerivedState* state);
+
 // Never guesses an outcome. A marker follows its batches, so the readable entries behind a gap
 // decide their own transactions. Transactions that were open when a gap began, and the gap itself,
-// are recorded as unknown (AddUnknownOutcomes), and all producers are forgotten there.
+// are recorded as unknown (AddUnknownOutcomes), and all producers are forgotten there. A gap
+// that cannot have been a marker leaves the open transactions and their producers as they are.
 //
 // Confined to the log's shard; the log must outlive it. Destroying it cancels the work. It stores
 // nothing: the owner saves the result.

@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "server/cluster/cluster_view.h"
 #include "server/partition/producers/state_keeper.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -14,6 +15,7 @@ namespace {
 constexpr Nanos kLeaderlessPatience = kSecond;
 // A follower counts as in sync until it has been behind for this long.
 constexpr Nanos kBehindPatience = 2 * kSecond;
+constexpr Nanos kLossReportedFor = 24 * 3600 * kSecond;
 constexpr Nanos kTick = 50 * kMillisecond;
 
 PartitionRole RoleOf(raft::Role role) {
@@ -100,7 +102,27 @@ void ReplicaHealth::Track(bool present, std::optional<MonoTime>* since) const {
 
 void ReplicaHealth::NoteLeaderKnown() { Track(!replica_.leader_is_known(), &leaderless_since_); }
 void ReplicaHealth::NoteSuspect() { Track(true, &suspect_since_); }
-void ReplicaHealth::NoteDamage(bool damaged) { Track(damaged, &damaged_since_); }
+
+void ReplicaHealth::NoteDamage(bool damaged) {
+  Track(damaged, &damaged_since_);
+  if (!damaged) unreadable_.clear();
+}
+
+void ReplicaHealth::NoteUnreadable(const absl::Status& why, bool everywhere) {
+  const std::optional<storage::LogGap> gap = storage::GapOf(why);
+  unreadable_.clear();
+  if (!gap || !gap->has_records()) return;
+  unreadable_ = StrCat("offsets ", gap->first_offset, " to ", gap->next_offset - 1);
+  unreadable_ += everywhere
+                     ? StrCat(" are damaged on every replica, and consumers can continue at ",
+                              "offset ", gap->next_offset, "; ")
+                     : std::string(" are damaged; ");
+}
+
+void ReplicaHealth::NoteLoss(const absl::Status& why) {
+  loss_ = why;
+  loss_seen_ = replica_.clock().Now();
+}
 
 void ReplicaHealth::NoteFoldFailure(const absl::Status& why) {
   fold_failure_ = why;
@@ -282,10 +304,13 @@ void ReplicaHealth::AddConditions(std::vector<Condition>* out) {
   if (const auto damaged = replica_.log().damaged_ranges(); !damaged.empty()) {
     if (!damaged_since_) damaged_since_ = now;
     add(ConditionCode::kDamaged, *damaged_since_,
-        StrCat("entries ", damaged.front().first, " to ", damaged.front().last, " on node ",
-               replica_.self().node, " do not verify: ", damaged.front().why),
+        StrCat(unreadable_, "entries ", damaged.front().first, " to ", damaged.front().last,
+               " on node ", replica_.self().node, " do not verify: ", damaged.front().why),
         replica_.self().node);
   }
+  if (const std::optional<storage::LogGap> lost = storage::GapOf(loss_);
+      lost && lost->next_offset > replica_.log_start() && now - loss_seen_ < kLossReportedFor)
+    add(ConditionCode::kDamaged, loss_seen_, std::string(MessageOf(loss_)), replica_.self().node);
   if (fold_failed_since_)
     add(ConditionCode::kFoldFailed, *fold_failed_since_,
         StrCat("node ", replica_.self().node,

@@ -30,6 +30,10 @@ class ReplicaHealth {
   void NoteLeaderKnown();
   void NoteSuspect();
   void NoteDamage(bool damaged);
+  // `why` is what a read of the first damaged entry gives; `everywhere`: no replica has it.
+  void NoteUnreadable(const absl::Status& why, bool everywhere);
+  // `why` is the error of a placeholder that was written or read.
+  void NoteLoss(const absl::Status& why);
   // `why` is OK when the state machine has recovered.
   void NoteFoldFailure(const absl::Status& why);
   // Starts sampling the followers' progress. Sampling ends when all of them are up to date, so call
@@ -54,6 +58,9 @@ class ReplicaHealth {
   std::optional<MonoTime> leaderless_since_;
   std::optional<MonoTime> suspect_since_;
   std::optional<MonoTime> damaged_since_;
+  std::string unreadable_;  // names the offsets of the first damage
+  absl::Status loss_;
+  MonoTime loss_seen_;
   std::optional<MonoTime> fold_failed_since_;
   absl::Status fold_failure_;
   ReplicaWatch watch_;  // used while this replica leads

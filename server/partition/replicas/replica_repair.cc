@@ -6,11 +6,14 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/base/limits.h"
+#include "server/cluster/catalogue.h"
 #include "server/partition/appender.h"
 #include "server/partition/log_store_adapter.h"
 #include "server/partition/partition_metrics.h"
 #include "server/partition/replicas/replica_health.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -18,11 +21,30 @@ namespace {
 constexpr Nanos kRepairRetry = 2 * kSecond;
 // Readers get a retriable error for this long, which is enough to ask every replica several times.
 constexpr Nanos kRepairPatience = 20 * kSecond;
+// An attempt may copy a whole log, so those that keep failing are repeated less often.
+constexpr Nanos kLongestRepairRetry = 30 * kSecond;
+// For this long every replica must keep saying that it lacks an entry before that counts as lost.
+constexpr Nanos kLossPatience = 120 * kSecond;
+
+const Catalogue* CatalogueOf(const LocalReplica& replica) {
+  return replica.throttle() == nullptr ? nullptr : &replica.throttle()->catalogue();
+}
+
+std::string PartitionNameOf(const LocalReplica& replica) {
+  const Catalogue* catalogue = CatalogueOf(replica);
+  const auto at = catalogue == nullptr ? std::nullopt : catalogue->FindPlacement(replica.group());
+  if (!at) return StrCat("group ", replica.group());
+  return StrCat("partition ", at->partition, " of topic ", at->topic->name);
+}
 
 }  // namespace
 
 ReplicaRepair::ReplicaRepair(LocalReplica& replica, const Parts& parts)
-    : replica_(replica), parts_(parts), retry_timer_(replica.shard(), replica.clock()) {
+    : replica_(replica),
+      parts_(parts),
+      finder_(replica, parts.peers, parts.goal, /*number=*/2),
+      rescue_(replica, parts.peers, parts.goal),
+      retry_timer_(replica.shard(), replica.clock()) {
   if (parts.peers != nullptr)
     puller_.emplace(replica.group(), replica.self(), *parts.peers, replica.shard(), replica.clock(),
                     parts.pace, replica.throttle());
@@ -30,6 +52,9 @@ ReplicaRepair::ReplicaRepair(LocalReplica& replica, const Parts& parts)
 
 void ReplicaRepair::Stop() {
   retry_timer_.Cancel();
+  finder_.Cancel();
+  rescue_.Stop();
+  mender_.reset();
   if (puller_) puller_->Cancel();
 }
 
@@ -39,6 +64,8 @@ void ReplicaRepair::ReceivePiece(raft::PieceMessage piece) {
   if (const auto* request = std::get_if<raft::StateRequest>(&piece)) return ServeState(*request);
   if (auto* state = std::get_if<raft::StatePiece>(&piece))
     return puller_->OnStatePiece(std::move(*state));
+  finder_.OnPiece(std::get<raft::Piece>(piece));
+  rescue_.OnPiece(std::get<raft::Piece>(piece));
   puller_->OnPiece(std::get<raft::Piece>(std::move(piece)));
 }
 
@@ -95,6 +122,8 @@ void ReplicaRepair::ServePiece(const raft::PieceRequest& request) {
                       [this, through, edition, answer = std::move(answer)](
                           absl::StatusOr<storage::ReadResult> read) mutable {
                         --pieces_being_read_;
+                        // An empty answer would count towards the loss of the entry.
+                        if (absl::IsResourceExhausted(read.status())) return;
                         const bool readable =
                             read.ok() && replica_.log().Edition(through) == edition;
                         answer(readable ? std::move(read->entries) : std::vector<Entry>());
@@ -152,18 +181,9 @@ void ReplicaRepair::OnStageInstall(const raft::StageInstall& stage) {
 
 void ReplicaRepair::ArmRepair() {
   if (retry_timer_.armed() || replica_.stopped()) return;
-  retry_timer_.Arm(kRepairRetry, [this] { RepairDamage(); });
-}
-
-// Rotates through the other members, because their copies may be damaged too.
-ReplicaId ReplicaRepair::RepairSource() {
-  const Configuration& now = replica_.core().log().configuration();
-  std::vector<ReplicaId> others;
-  for (const auto* members : {&now.voters, &now.outgoing, &now.learners})
-    for (const ReplicaId member : *members)
-      if (member.node != replica_.self().node) others.push_back(member);
-  if (others.empty()) return {};
-  return others[repair_attempts_++ % others.size()];
+  const auto slower = static_cast<Nanos>(repair_attempts_ / 4);
+  retry_timer_.Arm(std::min((1 + slower) * kRepairRetry, kLongestRepairRetry),
+                   [this] { RepairDamage(); });
 }
 
 void ReplicaRepair::RepairDamage() {
@@ -171,36 +191,83 @@ void ReplicaRepair::RepairDamage() {
   parts_.health.NoteDamage(!damaged.empty());
   if (damaged.empty()) {
     unreadable_since_.reset();
+    missing_.reset();
     gave_way_ = false;
   }
-  if (replica_.stopped() || !puller_ || damaged.empty()) return;
-  const ReplicaId source = RepairSource();
+  if (replica_.stopped() || damaged.empty() || !replica_.log().suspicion().ok()) return;
   // Transfer leadership only once, because the next leader may be damaged as well.
   if (replica_.serving() && replica_.HasReadySuccessor() && !std::exchange(gave_way_, true))
     replica_.HandOver();
-  if (source.empty() || puller_->pulling()) return ArmRepair();
-  const std::vector<storage::SegmentSpan> segments = replica_.log().Segments();
-  const Index broken = damaged.front().first;
-  for (size_t i = 0; i + 1 < segments.size(); ++i) {
-    Index first = segments[i].first_index;
-    Index last = segments[i + 1].first_index - 1;
-    if (broken < first || broken > last) continue;
-    if (parts_.policy.compacts || repairs_whole_ || replica_.log().consistent_from() > Index{}) {
-      first = segments.front().first_index;
-      last = segments.back().first_index - 1;
-    }
-    return puller_->Pull(source, first, last, /*with_state=*/false, replica_.log().Stage(),
-                         [this](auto staged) { FinishRepair(std::move(staged)); });
-  }
-  // The damage is in the active segment, which the leader must close first.
+  if (surveying_ || mender_ != nullptr || (puller_ && puller_->pulling())) return ArmRepair();
+  surveying_ = true;
+  const Index index = std::max(damaged.front().first, replica_.log().start().index);
+  replica_.log().Read(index, index, 1, [this, index](const auto& read) {
+    if (!replica_.stopped()) AskForDamaged(index, read.status());
+  });
+}
+
+void ReplicaRepair::AskForDamaged(Index index, const absl::Status& local) {
+  finder_.Find(index, index, [this, index, local](const EntryFinder::Found& found) {
+    surveying_ = false;
+    OnSurveyed(index, local, found);
+  });
+}
+
+// `local` is OK if the entry is still in memory, or if only its file's header is damaged.
+void ReplicaRepair::OnSurveyed(Index index, const absl::Status& local,
+                               const EntryFinder::Found& found) {
+  const MonoTime now = replica_.clock().Now();
+  if (!found.nowhere() || (missing_ && missing_->index != index)) missing_.reset();
+  if (found.nowhere() && !missing_) missing_ = {index, now};
+  parts_.health.NoteUnreadable(local, /*everywhere=*/found.nowhere());
+  if (!found.entries.empty()) return BeginRepair(index, /*accepts_loss=*/false);
+  if (missing_ && now - missing_->since >= kLossPatience && (local.ok() || MayRecordLoss()))
+    return BeginRepair(index, MayRecordLoss());
+  ArmRepair();
+}
+
+// A state machine that skipped a lost update would go on with a wrong state.
+bool ReplicaRepair::MayRecordLoss() const {
+  const Catalogue* catalogue = CatalogueOf(replica_);
+  return !parts_.policy.is_folded && catalogue != nullptr &&
+         catalogue->feature_level() >= kFeatureLevel9;
+}
+
+// Tries the copy of each other member in turn, and then to combine all copies.
+void ReplicaRepair::BeginRepair(Index index, bool accepts_loss) {
+  const auto range =
+      SegmentsToReplace(replica_.log(), index, parts_.policy.compacts || repairs_whole_);
+  if (!range) RequestClose(index);
+  if (!range || (puller_ && puller_->pulling())) return ArmRepair();
+  const std::vector<ReplicaId> others = OtherMembers(replica_);
+  const size_t turn = repair_attempts_++ % (others.size() + 1);
+  if (missing_ || !puller_ || turn == others.size()) return Mend(*range, accepts_loss);
+  puller_->Pull(others[turn], range->first, range->last, /*with_state=*/false,
+                replica_.log().Stage(), [this](auto staged) { FinishRepair(std::move(staged)); });
+  ArmRepair();  // A snapshot cancels the pull without an answer.
+}
+
+void ReplicaRepair::Mend(ClosedSegments range, bool accepts_loss) {
+  if (range.last >= replica_.foldable_index()) return ArmRepair();
+  const SegmentMender::Options options{&finder_, accepts_loss, !parts_.policy.is_folded};
+  mender_ = std::make_unique<SegmentMender>(
+      replica_, range, options, [this](const absl::StatusOr<std::vector<Entry>>& placeholders) {
+        mender_.reset();
+        if (placeholders.ok() && !placeholders->empty())
+          parts_.health.NoteLoss(storage::PlaceholderError(placeholders->front()));
+        OnRepaired(placeholders.status());
+      });
+}
+
+// The leader must close the active segment before it can be replaced.
+void ReplicaRepair::RequestClose(Index index) {
   const ReplicaId leader = replica_.core().leader();
   if (leader == replica_.self()) {
-    CloseSegmentOf(broken);
-  } else if (!leader.empty()) {
+    CloseSegmentOf(index);
+  } else if (!leader.empty() && parts_.peers != nullptr) {
     parts_.peers->SendPiece(
-        raft::PieceRequest{replica_.group(), replica_.self(), leader, 0, broken, broken, 0});
+        raft::PieceRequest{replica_.group(), replica_.self(), leader, 0, index, index, 0});
   }
-  ArmRepair();
 }
 
 void ReplicaRepair::CloseSegmentOf(Index index) {
@@ -211,23 +278,37 @@ void ReplicaRepair::CloseSegmentOf(Index index) {
 }
 
 absl::Status ReplicaRepair::WhyUnreadable(absl::Status why) {
-  if (ReasonOf(why) != Reason::DATA_LOSS || replica_.is_sole_voter()) return why;
-  if (!unreadable_since_) unreadable_since_ = replica_.clock().Now();
-  if (replica_.clock().Now() - *unreadable_since_ >= kRepairPatience) return why;
-  return MakeError(Reason::OFFSET_NOT_AVAILABLE,
-                   "being repaired from another replica: ", MessageOf(why));
+  if (ReasonOf(why) != Reason::DATA_LOSS) return why;
+  const std::optional<storage::LogGap> gap = storage::GapOf(why);
+  const bool lost = !ErrorDetail("lost", why).empty();
+  if (lost) parts_.health.NoteLoss(why);
+  const std::string partition = PartitionNameOf(replica_);
+  if (lost || replica_.is_sole_voter()) return AddContext(why, partition);
+  if (gap && missing_ && missing_->index == gap->first_index)
+    return AddContext(why, StrCat(partition, " is damaged on every replica"));
+  const MonoTime now = replica_.clock().Now();
+  unreadable_since_ = unreadable_since_.value_or(now);
+  if (now - *unreadable_since_ >= kRepairPatience) return AddContext(why, partition);
+  return MakeError(Reason::OFFSET_NOT_AVAILABLE, partition,
+                   " is being repaired from another replica: ",
+                   gap ? StrCat("offsets ", gap->first_offset, " to ", gap->next_offset - 1,
+                                " are damaged on node ", replica_.self().node)
+                       : std::string(MessageOf(why)));
 }
 
 void ReplicaRepair::FinishRepair(absl::StatusOr<std::unique_ptr<storage::StagedLog>> staged) {
   if (!staged.ok()) return ArmRepair();
   repairs_whole_ = (*staged)->consistent_from() > Index{};
-  replica_.log().Repair(*std::move(staged), replica_.Guard([this](const absl::Status& status) {
-    if (!status.ok()) return ArmRepair();
-    if (parts_.metrics != nullptr) parts_.metrics->segments_repaired.Add();
-    repair_attempts_ = 0;
-    if (!replica_.state().failure().ok()) replica_.state().Restart(replica_.commit_index());
-    RepairDamage();  // continues with the next damaged segment
-  }));
+  replica_.log().Repair(*std::move(staged),
+                        replica_.Guard([this](const absl::Status& status) { OnRepaired(status); }));
+}
+
+void ReplicaRepair::OnRepaired(const absl::Status& status) {
+  if (!status.ok() || replica_.stopped()) return ArmRepair();
+  if (parts_.metrics != nullptr) parts_.metrics->segments_repaired.Add();
+  repair_attempts_ = 0;
+  if (!replica_.state().failure().ok()) replica_.state().Restart(replica_.commit_index());
+  RepairDamage();  // continues with the next damaged segment
 }
 
 }  // namespace varve::server

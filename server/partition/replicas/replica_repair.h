@@ -9,7 +9,10 @@
 #include "absl/status/statusor.h"
 #include "server/partition/local_replica.h"
 #include "server/partition/partition_types.h"
+#include "server/partition/replicas/entry_finder.h"
 #include "server/partition/replicas/log_puller.h"
+#include "server/partition/replicas/segment_mender.h"
+#include "server/partition/replicas/state_rescue.h"
 #include "server/partition/shard_timer.h"
 
 namespace varve::server {
@@ -20,8 +23,8 @@ class ReplicaHealth;
 struct PartitionMetrics;
 
 // Serves chunks of this log to other replicas, fetches a snapshot when the leader offers one, and
-// replaces damaged segments with another replica's copy. Fetched data is staged beside the log and
-// takes effect in one durable write. Confined to the shard.
+// repairs damaged segments (docs/internals/recovery.md, "Damaged"). Fetched data is staged beside
+// the log and takes effect in one durable write. Confined to the shard.
 class ReplicaRepair {
  public:
   // Everything must outlive this object.
@@ -30,6 +33,7 @@ class ReplicaRepair {
     Appender& appender;
     ReplicaHealth& health;
     const LogPolicy& policy;
+    const ReplicaGoal& goal;
     raft::GroupPeers* peers;    // null: no other broker can be reached
     RecoveryPace* pace;         // null: no rate limit
     PartitionMetrics* metrics;  // null: nothing is counted
@@ -42,7 +46,10 @@ class ReplicaRepair {
   void OnStageInstall(const raft::StageInstall& stage);
   // Repairs the first damaged range, and continues until none is left.
   void RepairDamage();
-  // Turns DATA_LOSS into a retriable error for as long as a repair may still succeed.
+  // Call when the derived state has changed.
+  void ReviewState() { rescue_.Review(); }
+  // Names the partition in a DATA_LOSS, or turns it into a retriable error for as long as a repair
+  // may still succeed.
   absl::Status WhyUnreadable(absl::Status why);
   void Stop();
 
@@ -50,7 +57,13 @@ class ReplicaRepair {
   [[nodiscard]] std::optional<raft::InstallPoint> MakeInstallPoint(Index at_least) const;
   void ServePiece(const raft::PieceRequest& request);
   void ServeState(const raft::StateRequest& request);
-  [[nodiscard]] ReplicaId RepairSource();
+  void AskForDamaged(Index index, const absl::Status& local);
+  void OnSurveyed(Index index, const absl::Status& local, const EntryFinder::Found& found);
+  void BeginRepair(Index index, bool accepts_loss);
+  void Mend(ClosedSegments range, bool accepts_loss);
+  [[nodiscard]] bool MayRecordLoss() const;
+  void RequestClose(Index index);
+  void OnRepaired(const absl::Status& status);
   void CloseSegmentOf(Index index);
   void FinishRepair(absl::StatusOr<std::unique_ptr<storage::StagedLog>> staged);
   void ArmRepair();
@@ -58,6 +71,16 @@ class ReplicaRepair {
   LocalReplica& replica_;
   const Parts parts_;
   std::optional<LogPuller> puller_;  // set if there are peers
+  EntryFinder finder_;
+  StateRescue rescue_;
+  std::unique_ptr<SegmentMender> mender_;
+  bool surveying_ = false;
+  // The first damaged entry, if no replica has had it since `since`.
+  struct Missing {
+    Index index;
+    MonoTime since;
+  };
+  std::optional<Missing> missing_;
   ShardTimer retry_timer_;
   uint64_t repair_attempts_ = 0;
   bool repairs_whole_ = false;                // the source has compacted its copy

@@ -67,6 +67,7 @@ void QueueStore::TakeTotals(std::string_view value) {
 
 absl::Status QueueStore::Apply(const Entry& entry) {
   std::vector<KeyedChange> changes;
+  bool deletes_messages = false;
   if (entry.header.kind == EntryKind::kData) {
     VARVE_ASSIGN_OR_RETURN(const RecordBatchView batch, RecordBatchView::Parse(entry.payload()));
     const std::string totals_key = queues::Key(queues::KeyKind::kTotals);
@@ -74,6 +75,7 @@ absl::Status QueueStore::Apply(const Entry& entry) {
     while (const RecordView* record = reader.Next()) {
       if (!record->key || record->key->empty()) return queues::BadRecord("");
       changes.push_back({std::string(*record->key), std::nullopt});
+      if (!record->value && queues::IsChunkKey(*record->key)) deletes_messages = true;
       if (!record->value) continue;
       VARVE_ASSIGN_OR_RETURN(changes.back().value,
                              queues::StoredValueOf(*record->key, *record->value, record->offset));
@@ -81,6 +83,8 @@ absl::Status QueueStore::Apply(const Entry& entry) {
     }
     VARVE_RETURN_IF_ERROR(reader.status());
   }
+  // A fall of the estimate starts an erasure, and the stored one is too coarse to show every fall.
+  if (deletes_messages) partition_.NoteLiveBytes(live_bytes_ + 1);
   partition_.NoteLiveBytes(live_bytes_);
   return state_.Apply(entry, std::move(changes));
 }

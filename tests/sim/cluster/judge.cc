@@ -300,14 +300,17 @@ void Judge::CheckSurvives(size_t without) {
   storm_.End();
 }
 
-void Judge::ShowBatch(const Place& place, const Entry& entry) {
+void Judge::ShowBatch(const Place& place, const Entry& entry, Offset log_start) {
   const auto view = RecordBatchView::Parse(entry.payload());
   if (!view.ok())
     return world_.oracle.Violate("a batch does not parse: ", MessageOf(view.status()));
   RecordBatchReader reader(*view);
-  Offset offset = entry.header.base_offset;
-  while (const RecordView* record = reader.Next())
+  // The records below the log start may have been erased.
+  Offset offset = std::clamp(log_start, entry.header.base_offset, entry.header.next_offset());
+  while (const RecordView* record = reader.Next()) {
+    if (record->offset < log_start) continue;
     world_.oracle.Found(place, std::exchange(offset, offset + 1), record->value.value_or(""));
+  }
   if (offset != entry.header.next_offset())
     world_.oracle.Violate("a batch ends at offset ", offset, " and its entry at ",
                           entry.header.next_offset());
@@ -334,8 +337,9 @@ void Judge::ReadLog(size_t i, GroupId group, const std::optional<Place>& place) 
         world_.oracle.Violate("broker ", i + 1, ": entry ", entry.header.first_index, " at offset ",
                               entry.header.base_offset, " where ", at->next, " at offset ", at->end,
                               " ought to be");
-      if (!at->compacted) checker_.Compare(i, entry.header, Crc32c(entry.payload()));
-      if (place && entry.header.kind == EntryKind::kData) ShowBatch(*place, entry);
+      if (!at->compacted && entry.header.base_offset >= at->start)
+        checker_.Compare(i, entry.header, Crc32c(entry.payload()));
+      if (place && entry.header.kind == EntryKind::kData) ShowBatch(*place, entry, at->start);
       at->next = entry.header.last_index + 1;
       at->end = entry.header.next_offset();
     }

@@ -60,7 +60,7 @@ class Judge {
                              const std::vector<Replica>& found);
   void ReadLog(size_t node, GroupId group, const std::optional<Place>& place);
   [[nodiscard]] bool IsJudgedByOffset(const std::string& topic) const;
-  void ShowBatch(const Place& place, const Entry& entry);
+  void ShowBatch(const Place& place, const Entry& entry, Offset log_start);
 
   World& world_;
   Storm& storm_;

@@ -212,7 +212,8 @@ TEST_F(LocalDirectoryTest, ReadsAShorterSegmentAsFarAsItGoes) {
   EXPECT_EQ(next, range.first);
   EXPECT_EQ(ReasonOf(host.Read(kGroup, range.first, last, 1).status()), Reason::DATA_LOSS);
   EXPECT_TRUE(host.Read(kGroup, range.last + 1, last, 1).ok());
-  EXPECT_EQ(ReasonOf(host.FindTime(kGroup, WallTime{1LL << 60}, last).status()), Reason::DATA_LOSS);
+  // The entries behind the damage show that the lost one is older than this time.
+  EXPECT_EQ(host.FindTime(kGroup, WallTime{1LL << 60}, last).status(), absl::OkStatus());
 }
 
 // A flipped bit is told when the directory opens or when the entry is read; never a shorter log.

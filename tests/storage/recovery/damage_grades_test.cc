@@ -130,7 +130,10 @@ TEST_F(DamageGradesTest, ADamagedReplicaVotesAndAcknowledges) {
   const Index behind = log().damaged_ranges()[0].last + 1;
   EXPECT_TRUE(host.Read(kGroup, behind, script.image().end().last_index, 1).ok());
   EXPECT_EQ(ReasonOf(host.Read(kGroup, Index{1}, behind, 1).status()), Reason::DATA_LOSS);
-  EXPECT_EQ(ReasonOf(host.ReadOffset(kGroup, Offset{0}, behind, 1).status()), Reason::DATA_LOSS);
+  // The damaged entries hold no records, so a consumer misses nothing.
+  const auto records = host.ReadOffset(kGroup, Offset{0}, behind, 1);
+  ASSERT_TRUE(records.ok()) << records.status();
+  EXPECT_EQ(records->entries.at(0).header.base_offset, Offset{0});
   // Until it leaves the log.
   host.Crash(true);
   ASSERT_TRUE(host.Open().ok());

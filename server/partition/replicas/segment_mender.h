@@ -1,0 +1,76 @@
+// SegmentMender: writes closed segments of a replica anew, entry by entry.
+#ifndef VARVE_SERVER_PARTITION_REPLICAS_SEGMENT_MENDER_H_
+#define VARVE_SERVER_PARTITION_REPLICAS_SEGMENT_MENDER_H_
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "absl/functional/any_invocable.h"
+#include "absl/status/status.h"
+#include "server/partition/lifetime.h"
+#include "server/partition/local_replica.h"
+#include "server/partition/replicas/entry_finder.h"
+#include "storage/log/staged_log.h"
+
+namespace varve::server {
+
+// The entries of whole closed segments, both ends included.
+struct ClosedSegments {
+  Index first, last;
+};
+// What must be replaced for the sake of entry `index`: its segment, or all closed segments if the
+// log was compacted or `whole` is set. None while the entry is in the active segment.
+std::optional<ClosedSegments> SegmentsToReplace(const storage::PartitionLog& log, Index index,
+                                                bool whole);
+
+// Copies the local entries beside the log, takes those that are damaged from any replica that has
+// them, and replaces the segments in one durable write. Confined to the shard. Destroying it
+// abandons the work.
+class SegmentMender {
+ public:
+  struct Options {
+    EntryFinder* finder = nullptr;  // null: damage ends the work
+    bool accepts_loss = false;      // placeholders stand in for what no replica has
+    bool mixes_compacted = false;   // from a log that was compacted exactly as far as this one
+    // Records before this offset are left out. If it is set and there are none, nothing is written.
+    std::optional<Offset> erase_below = std::nullopt;
+    WallTime delete_horizon = {};  // for the tombstones of a batch that loses some records
+  };
+  // Gets the placeholders that were written. Never runs within the call; may destroy the mender.
+  using Done = absl::AnyInvocable<void(absl::StatusOr<std::vector<Entry>>)>;
+
+  // The entry behind `range` must be committed and durable.
+  SegmentMender(const LocalReplica& replica, ClosedSegments range, Options options, Done done);
+
+ private:
+  void ReadNext();
+  void OnRead(absl::StatusOr<storage::ReadResult> read);
+  void AskOthers();
+  void OnFound(EntryFinder::Found found);
+  void Take(std::vector<Entry> entries);
+  [[nodiscard]] absl::Status CheckLossAllowed(const EntryHeader& behind) const;
+  void AddPlaceholders(const Entry& behind, std::vector<Entry>* out);
+  // Returns whether the entry has changed.
+  absl::StatusOr<bool> Erase(Entry* entry) const;
+  void Replace();
+  void Finish(const absl::Status& status);
+
+  const LocalReplica& replica_;
+  const ClosedSegments range_;
+  const Options options_;
+  const uint64_t edition_;
+  Done done_;
+  bool probing_;  // for a record to erase
+  Index next_;
+  Offset next_offset_;
+  Index damaged_until_;             // the first local entry behind the current damage
+  std::optional<Index> lost_from_;  // no replica has the entries from here up to `next_`
+  std::vector<Entry> placeholders_;
+  std::unique_ptr<storage::StagedLog> staged_;
+  Lifetime lifetime_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_REPLICAS_SEGMENT_MENDER_H_

@@ -1,0 +1,46 @@
+// TrimEraser: removes trimmed records from the segment that holds the log start.
+#ifndef VARVE_SERVER_PARTITION_TRIM_ERASER_H_
+#define VARVE_SERVER_PARTITION_TRIM_ERASER_H_
+
+#include <functional>
+#include <memory>
+
+#include "server/partition/local_replica.h"
+#include "server/partition/partition_types.h"
+#include "server/partition/replicas/segment_mender.h"
+#include "server/partition/shard_timer.h"
+
+namespace varve::server {
+
+class Appender;
+
+// A trim deletes only the files that lie wholly below the log start. Some time later, the leader
+// closes the segment that is left, and every replica writes it anew without the trimmed records.
+// Confined to the shard.
+class TrimEraser {
+ public:
+  // The references must outlive the eraser. `must_wait` tells that the files must stay as they are.
+  TrimEraser(const LocalReplica& replica, Appender& appender, const LogPolicy& policy,
+             std::function<bool()> must_wait);
+
+  // Call when the log start may have moved. Cheap.
+  void NoteLogStart();
+  [[nodiscard]] bool rewriting() const { return mender_ != nullptr; }
+  void Stop();
+
+ private:
+  void Review();
+  void ReviewIn(Nanos wait);
+
+  const LocalReplica& replica_;
+  Appender& appender_;
+  const LogPolicy& policy_;
+  const std::function<bool()> must_wait_;
+  Offset erased_below_;
+  ShardTimer timer_;
+  std::unique_ptr<SegmentMender> mender_;
+};
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_PARTITION_TRIM_ERASER_H_

@@ -1,0 +1,40 @@
+// Entries that a log has lost: the error that names them, and the placeholder that stands for them.
+#ifndef VARVE_STORAGE_LOST_ENTRIES_H_
+#define VARVE_STORAGE_LOST_ENTRIES_H_
+
+#include <optional>
+
+#include "absl/status/status.h"
+#include "common/base/types.h"
+#include "common/log/entry.h"
+
+namespace varve::storage {
+
+// A run of unreadable entries. The `next` values belong to the first entry behind it.
+struct LogGap {
+  Index first_index;
+  Index next_index;
+  Offset first_offset;
+  Offset next_offset;
+  bool operator==(const LogGap&) const = default;
+
+  [[nodiscard]] bool has_records() const { return first_offset < next_offset; }
+};
+
+// DATA_LOSS with the text of `cause`, which names the gap and carries it for GapOf.
+absl::Status GapError(const LogGap& gap, const absl::Status& cause);
+std::optional<LogGap> GapOf(const absl::Status& status);
+
+// A valid entry with this header and no records, for entries that are damaged on every replica
+// (docs/internals/formats.md, "Lost batches"). One without offsets is a plain barrier.
+Entry MakePlaceholder(EntryHeader header, WallTime max_timestamp);
+bool IsPlaceholder(const Entry& entry);
+// The GapError for a reader that reaches the placeholder.
+absl::Status PlaceholderError(const Entry& placeholder);
+
+// The same Data entry without its records. It gives the same derived state.
+Entry WithoutRecords(const Entry& entry);
+
+}  // namespace varve::storage
+
+#endif  // VARVE_STORAGE_LOST_ENTRIES_H_

@@ -1,0 +1,261 @@
+// Invariant: damage costs only what was damaged. Every record that some replica still has can be
+// read, and a reader is told exactly which offsets no replica has.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "common/base/error.h"
+#include "common/base/error_detail.h"
+#include "storage/format/segment_names.h"
+#include "tests/support/server/sim_cluster.h"
+
+namespace varve::server {
+namespace {
+
+using ::testing::HasSubstr;
+using Offsets = std::set<int64_t>;
+
+// Each record is a batch of its own, and six of them fill a segment.
+class DamagedCluster {
+ public:
+  static constexpr int kRecords = 22;  // The last four are in the active segment.
+  static constexpr int kInRecords = 100, kInHeader = -130;
+  static constexpr Nanos kUntilLossIsRecorded = 200 * kSecond;
+
+  struct Shape {
+    uint64_t seed = 1;
+    size_t brokers = 3;
+    bool idempotent = false;
+    bool compacted = false;
+    uint32_t level = kMaxFeatureLevel;
+  };
+  explicit DamagedCluster(const Shape& shape)
+      : cluster(
+            shape.seed, shape.brokers,
+            {.directory = {.journal = {.file_bytes = 1 << 20}}, .max_feature_level = shape.level}) {
+    EXPECT_TRUE(cluster.AwaitReady());
+    cluster.scheduler.RunFor(3 * kSecond);
+    CreateTopicRequest request;
+    request.name = "t";
+    request.partitions = 1;
+    request.replication_factor = static_cast<uint32_t>(shape.brokers);
+    request.config.segment_bytes = 64 << 10;
+    if (shape.compacted) {
+      request.config.cleanup_policy = static_cast<int64_t>(CleanupPolicy::kCompact);
+      request.config.min_compaction_lag_ms = 60'000;
+    }
+    EXPECT_TRUE(cluster.Ask(*cluster.Controller(), &BrokerService::CreateTopic, request).ok());
+    group = *cluster.node(*cluster.Controller()).broker().catalogue().FindGroup("t", {});
+    cluster.scheduler.RunFor(2 * kSecond);
+    if (shape.idempotent)
+      producer_ = cluster.Ask(0, &BrokerService::InitProducer, InitProducerRequest{})->producer_id;
+    for (int i = 0; i < kRecords; ++i) Write(StrCat(i));
+    cluster.scheduler.RunFor(12 * kSecond);
+  }
+
+  void Write(const std::string& key) {
+    cluster.scheduler.RunFor(10 * kMillisecond);
+    PlainRecord record;
+    record.key = key;
+    record.value = NameOf(written) + std::string(10'000, 'x');
+    ProduceRequest request;
+    request.topic = "t";
+    request.items.push_back({PartitionId(0), std::vector{record}});
+    if (producer_)
+      request.items[0] = {PartitionId(0), std::vector{record}, {*producer_, 0}, written};
+    times.push_back(cluster.scheduler.clock().Wall());
+    EXPECT_EQ(cluster.Ask(Leader(), &BrokerService::Produce, std::move(request))->results[0].status,
+              absl::OkStatus());
+    ++written;
+  }
+
+  // Overwrites bytes near these records of each broker, and starts the brokers again.
+  void Damage(const std::vector<Offsets>& of_broker, int distance = kInRecords) {
+    for (size_t i = 0; i < cluster.size(); ++i) cluster.node(i).Stop();
+    for (size_t i = 0; i < cluster.size(); ++i) {
+      for (const auto& [path, bytes] : cluster.node(i).TakeImage().files)
+        for (const int64_t offset : of_broker[i])
+          if (const size_t at = bytes.find(NameOf(offset));
+              at != bytes.npos && path.ends_with(".log"))
+            ASSERT_TRUE(cluster.node(i).disk().Corrupt(path, at + distance, "????????").ok());
+    }
+    for (size_t i = 0; i < cluster.size(); ++i) cluster.node(i).Start();
+    ASSERT_TRUE(cluster.AwaitReady());
+  }
+  void Restart() { Damage(std::vector<Offsets>(cluster.size())); }
+
+  size_t Leader() {
+    for (int attempt = 0; attempt < 600; ++attempt) {
+      if (const auto leader = cluster.LeaderOf("t", 0)) return *leader;
+      cluster.scheduler.RunFor(100 * kMillisecond);
+    }
+    ADD_FAILURE() << "no leader";
+    return 0;
+  }
+  // Retries as a client does.
+  template <class Attempt>
+  auto Insist(Attempt attempt) {
+    auto result = attempt();
+    for (int i = 0; i < 400 && !result.status.ok() && InfoOf(ReasonOf(result.status)).retryable;
+         ++i) {
+      cluster.scheduler.RunFor(100 * kMillisecond);
+      result = attempt();
+    }
+    return result;
+  }
+  FetchResult Fetch(int64_t offset) {
+    return Insist([&] {
+      FetchRequest request;
+      request.plain_records = true;
+      request.partitions.push_back({"t", PartitionId(0), Offset{offset}, 0});
+      return cluster.Ask(Leader(), &BrokerService::Fetch, std::move(request))->results.at(0);
+    });
+  }
+  ListOffsetsResult Find(Position position, std::optional<OffsetQuery> query = {}) {
+    return Insist([&] {
+      ListOffsetsRequest request;
+      request.items.push_back({"t", PartitionId(0), position, query});
+      return cluster.Ask(Leader(), &BrokerService::ListOffsets, std::move(request))->results.at(0);
+    });
+  }
+  std::string Findings(size_t broker) {
+    std::vector<Condition> conditions;
+    cluster.OnReplica(broker, group, [&](Partition* one) { one->AddConditions(&conditions); });
+    std::string text;
+    for (const Condition& condition : conditions) text += condition.cause;
+    return text;
+  }
+
+  // The invariant.
+  void ExpectOnlyLost(const Offsets& lost) {
+    EXPECT_EQ(Find(EndPosition{}).offset, Offset{written});
+    Offsets skipped;
+    for (int64_t next = 0; next < written;) {
+      const FetchResult read = Fetch(next);
+      if (read.status.ok()) {
+        ASSERT_FALSE(read.records.empty()) << next;
+        for (const PlainRecord& record : read.records)
+          ASSERT_THAT(record.value.value_or(""), testing::StartsWith(NameOf(next++)));
+        continue;
+      }
+      ASSERT_EQ(ReasonOf(read.status), Reason::DATA_LOSS) << read.status;
+      const int64_t behind = std::stoll(ErrorDetail("next_offset", read.status));
+      ASSERT_GT(behind, next);
+      EXPECT_THAT(std::string(MessageOf(read.status)), HasSubstr("partition 0 of topic t"));
+      EXPECT_THAT(std::string(MessageOf(read.status)),
+                  HasSubstr(StrCat("offsets ", next, " to ", behind - 1)));
+      while (next < behind) skipped.insert(next++);
+    }
+    EXPECT_EQ(skipped, lost);
+    for (int64_t offset = 0; offset < written; ++offset) {
+      if (lost.contains(offset) || lost.contains(offset - 1)) continue;
+      const WallTime time = times[static_cast<size_t>(offset)];
+      const ListOffsetsResult appended = Find(TimePosition{time});
+      EXPECT_EQ(appended.offset, Offset{offset}) << appended.status;
+      const ListOffsetsResult stamped = Find(StartPosition{}, RecordTimeQuery{time});
+      EXPECT_EQ(stamped.match.value_or(OffsetMatch{}).offset, Offset{offset}) << stamped.status;
+    }
+  }
+
+  SimCluster cluster;
+  GroupId group;
+  int32_t written = 0;
+  std::vector<WallTime> times;
+
+ private:
+  static std::string NameOf(int64_t offset) { return StrCat("record ", offset, ":"); }
+  std::optional<int64_t> producer_;
+};
+
+TEST(DamageTest, ABatchThatNoReplicaHasCostsOnlyItsOffsets) {
+  for (const bool idempotent : {false, true}) {
+    for (const int64_t offset : {2, 11, 19}) {
+      SCOPED_TRACE(StrCat("offset ", offset, idempotent ? ", idempotent" : ""));
+      DamagedCluster world({.seed = static_cast<uint64_t>(offset), .idempotent = idempotent});
+      world.Damage({{offset}, {offset}, {offset}});
+      world.ExpectOnlyLost({offset});
+      EXPECT_THAT(world.Findings(world.Leader()),
+                  HasSubstr(StrCat("offsets ", offset, " to ", offset)));
+      for (int i = 0; i < 8; ++i) world.Write("later");
+      world.Restart();
+      world.ExpectOnlyLost({offset});
+    }
+  }
+}
+
+TEST(DamageTest, ADamagedFrameHeaderHidesNoNeighbour) {
+  for (const size_t brokers : {1, 3}) {
+    DamagedCluster world({.brokers = brokers});
+    world.Damage(std::vector<Offsets>(brokers, {2, 3, 8}), DamagedCluster::kInHeader);
+    world.ExpectOnlyLost({2, 3, 8});
+  }
+}
+
+TEST(DamageTest, ReplicasThatAreDamagedInDifferentBatchesRepairEachOther) {
+  for (const int64_t first : {1, 18}) {
+    SCOPED_TRACE(first);
+    DamagedCluster world({.idempotent = true});
+    world.Damage({{first}, {first + 1}, {first + 2}});
+    world.ExpectOnlyLost({});
+    world.cluster.scheduler.RunFor(30 * kSecond);
+    for (size_t i = 0; i < 3; ++i) EXPECT_EQ(world.Findings(i), "");
+  }
+}
+
+TEST(DamageTest, ALostBatchDoesNotKeepANewReplicaFromBeingFilled) {
+  DamagedCluster world({.idempotent = true});
+  world.Damage({{8, 19}, {8, 9, 19}, {8, 19}});
+  world.Fetch(8);
+  world.Fetch(19);
+  const size_t wiped = (world.Leader() + 1) % 3;
+  if (wiped == 0) world.cluster.scheduler.RunFor(30 * kSecond);
+  world.cluster.node(wiped).Crash();
+  world.cluster.node(wiped).Wipe();
+  world.cluster.node(wiped).Start();
+  world.cluster.scheduler.RunFor(3 * DamagedCluster::kUntilLossIsRecorded);
+  world.Write("later");
+  world.cluster.node((wiped + 1) % 3).Crash();
+  world.Write("with the new replica");
+  world.ExpectOnlyLost({8, 19});
+  EXPECT_THAT(world.Findings(world.Leader()), HasSubstr("are lost"));
+}
+
+TEST(DamageTest, NothingIsGivenUpWhileAReplicaIsDown) {
+  DamagedCluster world({});
+  world.Damage({{8}, {8}, {}});
+  world.cluster.node(2).Crash();
+  world.Fetch(8);
+  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  world.ExpectOnlyLost({8});
+  world.cluster.node(2).Start();
+  world.cluster.scheduler.RunFor(60 * kSecond);
+  world.ExpectOnlyLost({});
+}
+
+TEST(DamageTest, AnOlderClusterWritesNoPlaceholder) {
+  DamagedCluster world({.brokers = 1, .level = kFeatureLevel8});
+  world.Damage({{8}});
+  world.ExpectOnlyLost({8});
+  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  EXPECT_EQ(ErrorDetail("lost", world.Fetch(8).status), "");
+}
+
+TEST(DamageTest, CompactionPassesALostBatchAndKeepsItsPlaceholder) {
+  DamagedCluster world({.compacted = true});
+  world.Damage({{2}, {2}, {2}});
+  world.Fetch(2);
+  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  // The records must be older than the compaction lag, which is measured in append times.
+  for (int round = 0; round < 2; ++round) {
+    for (int i = 0; i < 15; ++i) world.Write("15");
+    world.cluster.scheduler.RunFor(70 * kSecond);
+  }
+  EXPECT_EQ(ErrorDetail("next_offset", world.Fetch(2).status), "3");
+  EXPECT_EQ(world.Fetch(15).records.at(0).offset, Offset{16});
+}
+
+}  // namespace
+}  // namespace varve::server
