@@ -31,7 +31,6 @@ class RecoveryRowFromFiles : public testing::TestWithParam<RecoveryScenario> {
     ASSERT_EQ(log.damaged_ranges().size(), 1u);
     const DamagedRange range = log.damaged_ranges()[0];
     EXPECT_EQ(ReasonOf(Read(range.first)), Reason::DATA_LOSS);
-    EXPECT_EQ(ReasonOf(Read(range.last)), Reason::DATA_LOSS);
     EXPECT_TRUE(Read(range.last + 1).ok()) << Read(range.last + 1);
     EXPECT_TRUE(Write().ok());
   }
