@@ -4,6 +4,7 @@
 
 #include "common/base/error.h"
 #include "common/object_store/directory_store.h"
+#include "server/object_storage/s3/s3_responses.h"
 #include "tests/support/object_store/sim_object_store.h"
 #include "tests/support/sim/sim_file_system.h"
 
@@ -23,6 +24,15 @@ struct DirectoryOnSimDisk {
   SimFileSystem disk;
   std::unique_ptr<BlockingStore> store = DirectoryStore(disk, scheduler.clock(), "/root", 1);
 };
+
+TEST(S3ListingTest, SaysWhichStorageClassesCannotBeRead) {
+  for (const std::string name : {"STANDARD", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE"}) {
+    const auto listing =
+        DecodeListing("<ListBucketResult><Contents><Key>k</Key><Size>1</Size><StorageClass>" +
+                      name + "</StorageClass></Contents></ListBucketResult>");
+    EXPECT_EQ(listing.value().objects.at(0).frozen, name == "GLACIER" || name == "DEEP_ARCHIVE");
+  }
+}
 
 TEST(DirectoryStoreTest, APowerCutLeavesAWholeObjectOrNone) {
   const std::string bytes(5000, 'x');
