@@ -186,7 +186,8 @@ void PositionFinder::TakeBounds(Search& search, const v1::ListOffsetsReply& repl
   // The end comes first if a transaction is open.
   const v1::ListOffsetsResult& found = from_end && end.offset() < wanted.offset() ? end : wanted;
   const LogPosition position{found.offset(), found.leader_epoch()};
-  if (from_end && search.gap.ok() && !search.partition->revoked)
+  // The next member would find a later end, and may name a later time.
+  if (!context_.options().start().start() && search.gap.ok() && !search.partition->revoked)
     search.partition->processed = position;
   Finish(search, position);
 }
