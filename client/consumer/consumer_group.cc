@@ -257,6 +257,9 @@ void ConsumerCore::OnCommit(uint64_t membership, const CommitQueue::Request& req
   }
   std::lock_guard lock(mutex_);
   ++stats_.commits;
+  // A new partition is not read before its start is committed, so no reader would report this.
+  if (status.reason() == "PERMISSION_DENIED" && !member_.IsSettled())
+    subscription_refusal_ = status;
   for (const Status& result : results) NoteLastCommit(result);
   member_.OnCommitted(request.number, results);
   Changed();

@@ -18,8 +18,11 @@ std::shared_ptr<const TopicTable> TopicTables::Now() {
   next->feature_level = catalogue_.feature_level();
   // A change of rights advances the catalogue's revision too, so the groups then ask again.
   if (security_ != nullptr) {
-    next->visible = [security = security_](const Subscription& wants, const std::string& topic) {
-      return security->AllowsUser(wants.user, wants.address, Operation::kDescribe,
+    next->visible = [security = security_](const GroupMember& member, const std::string& topic) {
+      // One unreadable topic fails a native member's whole fetch or commit. Kafka's protocol
+      // reports it for each partition, and its patterns match what the user may describe.
+      const Operation needed = member.consumer ? Operation::kDescribe : Operation::kRead;
+      return security->AllowsUser(member.subscription.user, member.subscription.address, needed,
                                   {Resource::Kind::kTopic, topic});
     };
   }

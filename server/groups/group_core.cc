@@ -297,7 +297,7 @@ void GroupCore::Resolve(GroupMember* member) const {
   const RE2 pattern(wants.pattern, PatternOptions());
   const bool sees_all = wants.user.empty() || !topics_->visible;
   for (const auto& [name, topic] : topics_->topics)
-    if (RE2::FullMatch(name, pattern) && (sees_all || topics_->visible(wants, name)))
+    if (RE2::FullMatch(name, pattern) && (sees_all || topics_->visible(*member, name)))
       member->topics.insert(topic);
 }
 

@@ -33,8 +33,8 @@ struct TopicTable {
   std::map<std::string, TopicId> topics;   // by name
   std::map<TopicId, uint32_t> partitions;  // of each of them
   uint32_t feature_level = 1;              // of the cluster
-  // Whether the subscription's user may describe the topic. Null: every user may.
-  std::function<bool(const Subscription&, const std::string& topic)> visible = {};
+  // Whether the rights of the member's user let its pattern match the topic. Null: always.
+  std::function<bool(const GroupMember&, const std::string& topic)> visible = {};
 };
 
 struct GroupTimes {

@@ -104,6 +104,12 @@ def new_user(cluster, name, kinds=("TOPIC", "GROUP")):
     return {"authorization": "Basic " + base64.b64encode(f"{name}:{PASSWORD}".encode()).decode()}
 
 
+def allow_writing(cluster, user, topic):
+    cluster.varve("acl", "allow", user, "--topic", topic, "--write")
+    wanted = {"user": user, "operation": "ACL_OPERATION_WRITE"}
+    wait_for(lambda: all(each.call("ListAcls", filter=wanted).acls for each in cluster), "the right on every broker")
+
+
 def test_the_protos_keep_the_names_of_generated_code():
     for proto in SOURCE.glob("proto/varve/v1/*.proto"):
         text = proto.read_text()
@@ -164,6 +170,17 @@ def test_a_record_without_a_plain_form_is_never_skipped_silently(brokers, topic)
     assert (skipping.close(), roomy.close()) == ("OK", "OK")
 
 
+def test_a_start_at_a_time_is_found_once_for_the_group(brokers, topic):
+    later = brokers.api.produce(topic, ["old"]).append_time_ms + 1
+    first = Consumer(brokers[1], topic, start={"append_time_ms": later})
+    wait_for(first.partitions, "the assignment")
+    wait_for(lambda: committed(brokers, topic) == 1, "the start to be committed", seconds=10)
+    assert (first.close(), first.values()) == ("OK", [])
+    later = brokers.api.produce(topic, ["between the calls"]).append_time_ms + 1
+    second = Consumer(brokers[1], topic, start={"append_time_ms": later})
+    assert (second.await_values(1), second.close()) == (["between the calls"], "OK")
+
+
 def test_it_shares_a_group_with_the_library(brokers, name):
     brokers.create_topic(name, partitions=4)
     hosted = Consumer(brokers[1], name)
@@ -196,14 +213,24 @@ def test_each_right_is_needed_for_as_long_as_the_call_lasts(brokers, topic, kind
     assert (consumer.end(), consumer.values()) == ("PERMISSION_DENIED", ["a"])
 
 
-def test_a_pattern_gives_no_topic_that_the_user_may_not_see(brokers, topic):
-    brokers.create_topic(f"{topic}-secret")
-    for each in f"{topic}-secret", topic:
+def test_a_pattern_gives_no_topic_that_the_user_may_not_read(brokers, topic):
+    for each in f"{topic}-secret", f"{topic}-output", topic:
+        brokers.create_topic(each)
         brokers.api.produce(each, [each])
-    consumer = Consumer(brokers[1], topic, new_user(brokers, topic), subscription={"pattern": ".*"})
+    login = new_user(brokers, topic)
+    allow_writing(brokers, topic, f"{topic}-output")
+    consumer = Consumer(brokers[1], topic, login, subscription={"pattern": ".*"})
     assert consumer.await_values(1) == [topic]
     assert consumer.close() == "OK"
     assert {each.topic for reply in consumer.replies for each in reply.assignment.topics} == {topic}
+
+
+def test_the_library_reports_a_topic_that_its_user_may_only_write(brokers, topic):
+    new_user(brokers, topic, ["GROUP"])
+    allow_writing(brokers, topic, topic)
+    done = brokers.command_line((topic, PASSWORD)).attempt("consume", topic, "--group", topic, seconds=20)
+    assert done.returncode != 0
+    assert f'lacks the right read on topic "{topic}"' in done.stderr
 
 
 def test_the_call_ends_with_its_token(brokers, topic, provider):

@@ -129,14 +129,14 @@ def check_level_5(cluster):
     plan = json.loads(cluster.admin("cluster", "rebalance", "--dry-run", "-o", "json"))
     assert plan["pinned"] == [{"topic": "checked", "partition": 1}] and plan["brokers"][0]["rack"] == "east", plan
 
-    # The pattern still matches only what ann may see.
+    # The pattern still matches only what ann may read from her address.
     def assigned():
         (member,) = cluster.call("GroupService/DescribeGroup", "admin", 1, group="readers").members
         return sorted(topic.topic for topic in member.assigned)
 
     cluster.admin("topic", "create", "hidden", "log-later", "-p", "1")
     wait_for(lambda: "log-later" in assigned(), "the new topic")
-    assert assigned() == ["log-events", "log-later", "log-secret"]
+    assert assigned() == ["log-events", "log-later"]
     # The queue still reads its topic as ann.
     cluster.admin("acl", "deny", "ann", "--topic", "log-events", "--read")
     wait_for(lambda: "has stopped copying" in cluster.brokers[1].log(), "the feed to pause")
