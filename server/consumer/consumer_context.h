@@ -52,6 +52,7 @@ struct HeldPartition {
   std::string topic;
   std::string topic_id;
   uint32_t partition = 0;
+  bool announced = false;             // The client may know of it.
   bool revoked = false;               // Nothing more is read or sent.
   std::deque<uint64_t> open_replies;  // from the oldest one that the client has not reported
   LogPosition processed;              // The client has reported everything before it.

@@ -104,6 +104,7 @@ HostedConsumer::HostedConsumer(ConsumerParts parts, RequestContext caller,
       fetcher_(context_, *this),
       deliver_alarm_(context_, [this] { Deliver(); }),
       commit_alarm_(context_, [this] { member_.Commit(); }),
+      start_alarm_(context_, [this] { StartCommittedPartitions(); }),
       last_sent_(context_.Now()) {}
 
 void HostedConsumer::Tick() {
@@ -184,17 +185,44 @@ void HostedConsumer::Send(v1::ConsumeGroupReply reply, const absl::Status& gap) 
   sink_.Send(std::move(reply), gap);
 }
 
+void HostedConsumer::SendAssignment() {
+  v1::ConsumeGroupReply reply;
+  member_.ListPartitions(/*only_announced=*/true, reply.mutable_assignment()->mutable_topics());
+  Send(std::move(reply));
+}
+
+// The end depends on when it is looked up. The client therefore gets neither a partition nor its
+// records before the start is committed, or the next member could start later and skip records.
 void HostedConsumer::OnAssignment(const std::vector<HeldRef>& added) {
   if (phase_ != Phase::kRunning) return;
-  v1::ConsumeGroupReply reply;
-  member_.ListPartitions(reply.mutable_assignment()->mutable_topics());
-  Send(std::move(reply));
+  const bool from_end = context_.options().start().end();
+  for (const HeldRef& partition : added) partition->announced = !from_end;
+  if (!from_end || added.empty()) SendAssignment();
   finder_.Find(added);
+}
+
+void HostedConsumer::StartCommittedPartitions() {
+  if (phase_ != Phase::kRunning) return;
+  bool started = false;
+  for (auto& [partition, position] : std::exchange(starting_, {})) {
+    if (partition->revoked) continue;
+    if (partition->processed != partition->committed) {
+      starting_.emplace_back(std::move(partition), position);
+      continue;
+    }
+    started = partition->announced = true;
+    fetcher_.Add(partition, position, absl::OkStatus());
+  }
+  if (started) SendAssignment();
 }
 
 void HostedConsumer::OnPosition(const HeldRef& partition, LogPosition position,
                                 const absl::Status& gap) {
   if (partition->processed != partition->committed) commit_alarm_.Set(context_.Now());
+  if (!partition->announced) {
+    starting_.emplace_back(partition, position);
+    return start_alarm_.Set(context_.Now());
+  }
   fetcher_.Add(partition, position, gap);
   if (!gap.ok()) Deliver();
 }

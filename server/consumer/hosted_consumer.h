@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "server/consumer/consumer_context.h"
@@ -56,6 +57,7 @@ class HostedConsumer final : HostedMember::Events, PositionFinder::Events, Recor
 
   void OnAssignment(const std::vector<HeldRef>& added) override;
   void OnHeartbeat() override { Deliver(); }
+  void OnCommitted() override { start_alarm_.Set(context_.Now()); }
   void OnMemberFailed(const absl::Status& why) override { Close(why); }
   void OnClosed(const absl::Status& commit) override;
   void OnPosition(const HeldRef& partition, LogPosition position, const absl::Status& gap) override;
@@ -65,6 +67,8 @@ class HostedConsumer final : HostedMember::Events, PositionFinder::Events, Recor
   void OnOffsetGone(const HeldRef& partition, int64_t offset, const absl::Status& why) override;
 
   void Tick();
+  void StartCommittedPartitions();
+  void SendAssignment();
   void SendPart(FetchedPart part);
   void Send(v1::ConsumeGroupReply reply, const absl::Status& gap = {});
   [[nodiscard]] absl::Status Authorize(Resource::Kind kind, const std::string& name) const;
@@ -78,6 +82,8 @@ class HostedConsumer final : HostedMember::Events, PositionFinder::Events, Recor
   RecordFetcher fetcher_;
   ConsumerAlarm deliver_alarm_;
   ConsumerAlarm commit_alarm_;
+  ConsumerAlarm start_alarm_;
+  std::vector<std::pair<HeldRef, LogPosition>> starting_;  // found, but not announced
   Phase phase_ = Phase::kRunning;
   absl::Status status_;
   MonoTime last_sent_;

@@ -50,9 +50,10 @@ absl::Status HostedMember::CheckContact() const {
 }
 
 void HostedMember::ListPartitions(
-    google::protobuf::RepeatedPtrField<v1::TopicPartitions>* out) const {
+    bool only_announced, google::protobuf::RepeatedPtrField<v1::TopicPartitions>* out) const {
   v1::TopicPartitions* topic = nullptr;
   for (const auto& [key, held] : held_) {
+    if (only_announced && !held->announced) continue;
     if (topic == nullptr || topic->topic_id() != held->topic_id) {
       topic = out->Add();
       topic->set_topic(held->topic);
@@ -72,7 +73,7 @@ void HostedMember::SendHeartbeat() {
   request.set_session(session_);
   request.set_epoch(epoch_);
   if (epoch_ == 0) *request.mutable_subscription() = context_.options().subscription();
-  ListPartitions(request.mutable_held()->mutable_topics());
+  ListPartitions(/*only_announced=*/false, request.mutable_held()->mutable_topics());
   // The consumer applies the progress timeout itself, because it can then commit and name the
   // cause.
   request.set_progress(++last_heartbeat_);
@@ -195,6 +196,7 @@ void HostedMember::SendCommit(Positions positions) {
         committing_ = false;
         commit_refusal_ = status;
         if (!status.ok()) return Fail(status);
+        events_.OnCommitted();
         if (commit_again_ || closing_) return Commit();
         ReleaseFinished();
       });

@@ -23,6 +23,8 @@ class HostedMember {
     virtual void OnAssignment(const std::vector<HeldRef>& added) = 0;
     // The coordinator has answered a heartbeat. Partitions may have been revoked.
     virtual void OnHeartbeat() = 0;
+    // The coordinator has answered a commit.
+    virtual void OnCommitted() = 0;
     // The membership has ended or cannot continue. The owner must call Close.
     virtual void OnMemberFailed(const absl::Status& why) = 0;
     // Follows Close. `commit` is OK if all processed positions are durable.
@@ -45,7 +47,8 @@ class HostedMember {
   [[nodiscard]] bool HasLease() const;
   // UNAVAILABLE if the coordinator has not answered for clearly longer than the session timeout.
   [[nodiscard]] absl::Status CheckContact() const;
-  void ListPartitions(google::protobuf::RepeatedPtrField<v1::TopicPartitions>* out) const;
+  void ListPartitions(bool only_announced,
+                      google::protobuf::RepeatedPtrField<v1::TopicPartitions>* out) const;
 
  private:
   enum class Phase : uint8_t { kJoining, kMember, kFailed, kLeaving };

@@ -219,6 +219,27 @@ TEST_F(HostedConsumerTest, TheEndIsFoundOnceForTheGroup) {
   EXPECT_THAT(call->values, ElementsAre("0", "1"));
 }
 
+TEST_F(HostedConsumerTest, AClientSeesNothingBeforeItsStartAtTheEndIsCommitted) {
+  Start(1);
+  Append(0, 3);
+  RunFor(kSecond);
+  open_.mutable_start()->set_end(true);
+  world_->lose_commits = true;
+  Call call = Open(0, std::nullopt);
+  RunFor(3 * kSecond);
+  Append(0, 2);
+  RunFor(3 * kSecond);
+  EXPECT_THAT(call->assigned, IsEmpty());
+  EXPECT_THAT(call->values, IsEmpty());
+  world_->lose_commits = false;
+  ASSERT_TRUE(Until([&] { return !call->assigned.empty(); }));
+  cluster().node(0).Crash();
+  RunFor(20 * kSecond);
+  call = Open(1);
+  RunFor(3 * kSecond);
+  EXPECT_THAT(call->values, ElementsAre("0", "1"));
+}
+
 TEST_F(HostedConsumerTest, DeletedRecordsAreReportedAsAGapOrAnError) {
   Start(1);
   Append(0, 1);

@@ -27,6 +27,7 @@ struct ConsumerWorld {
   std::unique_ptr<Executor> executor = cluster.scheduler.NewExecutor("consumers");
   std::set<size_t> isolated;
   uint64_t lose_one_in = 0;  // of the requests, and of the replies; 0: none
+  bool lose_commits = false;
   // How often each record was reported, by partition and offset.
   std::map<uint32_t, std::map<int64_t, int>> reported;
   std::function<void(const v1::CommitOffsetsRequest&)> on_commit;
@@ -106,6 +107,7 @@ class SimClusterCalls final : public ClusterCalls {
       return Invoke<v1::DescribeGroupRequest, v1::DescribeGroupReply>(call, groups,
                                                                       &GroupService::DescribeGroup);
     ASSERT_EQ(call.rpc, Rpc::kCommitOffsets);
+    if (world.lose_commits) return;
     v1::CommitOffsetsRequest commit;
     if (world.on_commit && commit.ParseFromString(call.request)) world.on_commit(commit);
     Invoke<v1::CommitOffsetsRequest, v1::CommitOffsetsReply>(call, groups,
