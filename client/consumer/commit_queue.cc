@@ -4,6 +4,7 @@
 #include <iterator>
 #include <memory>
 
+#include "client/core/status_mapping.h"
 #include "common/base/limits.h"
 
 namespace varve::client {
@@ -77,7 +78,9 @@ std::vector<PartitionOffset> CommitQueue::OnAnswer(uint64_t number,
 }
 
 void CommitQueue::FailAll(const Status& why) {
-  for (Commit& commit : std::exchange(sent_, {})) Finish(commit, why);
+  // The coordinator may have taken what was sent.
+  for (Commit& commit : std::exchange(sent_, {}))
+    Finish(commit, WithOutcome(why, RequestOutcome::kUnknown));
   for (Commit& commit : std::exchange(waiting_, {})) Finish(commit, why);
 }
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "client/core/status_mapping.h"
+#include "client_wire/group.pb.h"
 
 namespace varve::client {
 namespace {
@@ -17,6 +18,22 @@ constexpr uint32_t kMostHints = 3;
 // Requests to coordinators do no harm when they are done twice.
 bool MayRepeat(const Status& status) {
   return status.retryable() || status.outcome() == RequestOutcome::kUnknown;
+}
+
+// A partition that is refused now may have been committed by an earlier attempt.
+Status DoubtRefusedCommit(const Status& status, google::protobuf::MessageLite& reply) {
+  auto* commit = dynamic_cast<wire::CommitOffsetsReply*>(&reply);
+  if (commit == nullptr) return status;
+  if (!status.ok()) return WithOutcome(status, RequestOutcome::kUnknown);
+  for (wire::CommitOffsetResult& result : *commit->mutable_results()) {
+    wire::ErrorInfo info;
+    if (result.error().details().empty() ||
+        !info.ParseFromString(result.error().details(0).value()))
+      continue;
+    (*info.mutable_metadata())["outcome"] = "UNKNOWN";
+    result.mutable_error()->mutable_details(0)->set_value(info.SerializeAsString());
+  }
+  return status;
 }
 
 }  // namespace
@@ -30,6 +47,7 @@ struct CoordinatorLink::Request {
   uint32_t hints = 0;
   uint32_t failures = 0;
   std::set<std::string> tls_failures = {};  // by address
+  bool in_doubt = false;                    // An attempt may have taken effect.
 };
 
 void CoordinatorLink::Call(std::string method,
@@ -79,8 +97,9 @@ void CoordinatorLink::OnAnswer(std::shared_ptr<Request> request, const std::stri
     tried_.clear();
     core_->LearnFrom(address);
     if (std::exchange(in_trouble_, false)) on_trouble_(Status());
-    return request->done(status);
+    return request->done(request->in_doubt ? DoubtRefusedCommit(status, *request->reply) : status);
   }
+  if (status.outcome() == RequestOutcome::kUnknown) request->in_doubt = true;
   const auto again = [weak = weak_from_this(), request] {
     if (const std::shared_ptr<CoordinatorLink> self = weak.lock()) self->Attempt(request);
   };

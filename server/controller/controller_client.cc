@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "common/base/error.h"
+#include "common/base/error_outcome.h"
 #include "server/controller/entity_values.h"
 
 namespace varve::server {
@@ -29,6 +30,70 @@ bool IsWorthForwardingAgain(const absl::Status& status) {
       return IsTopicBusy(status);
   }
 }
+
+bool ChangesMetadata(const ForwardRequest& request) {
+  if (std::holds_alternative<DescribeQuorumRequest>(request)) return false;
+  return std::visit(
+      [](const auto& one) {
+        if constexpr (requires { one.validate_only; }) return !one.validate_only;
+        return true;
+      },
+      request);
+}
+
+// Sends one request until the controller gives a final answer, or until the deadline.
+class ControllerAttempts : public std::enable_shared_from_this<ControllerAttempts> {
+ public:
+  // The references must be valid until `done` runs, or until `*client` is null.
+  ControllerAttempts(const ControllerClientParts& parts, std::shared_ptr<ControllerClient*> client,
+                     const ForwardRequest& request, MonoTime deadline, Reply<ForwardReply> done)
+      : parts_(parts),
+        client_(std::move(client)),
+        request_(request),
+        deadline_(deadline),
+        done_(std::move(done)) {}
+
+  void Send() {
+    auto answer = [self = shared_from_this(),
+                   &home = parts_.home](absl::StatusOr<ForwardReply> reply) {
+      home.Post([self, reply = std::move(reply)]() mutable {
+        if (*self->client_ != nullptr) self->OnAnswer(std::move(reply));
+      });
+    };
+    const Nanos left = deadline_ - parts_.clock.Now();
+    if (left <= 0)
+      return answer(MakeError(Reason::DEADLINE_EXCEEDED, "no controller answered in time"));
+    const auto leader = parts_.view.LeaderOf(kMetadataGroup);
+    Controller* local = parts_.controller();
+    if (local != nullptr && (parts_.client == nullptr || (leader && leader->node == parts_.self)))
+      return ExecuteForwarded(*local, request_, std::move(answer));
+    const auto broker = leader ? parts_.view.FindBroker(leader->node) : std::nullopt;
+    if (!broker || broker->node == parts_.self || !parts_.view.IsLive(broker->node))
+      return answer(MakeError(Reason::LEADER_UNKNOWN, "no controller is known"));
+    parts_.client->Forward(broker->peer_address, request_, std::min(left, kForwardTimeout),
+                           std::move(answer));
+  }
+
+ private:
+  void OnAnswer(absl::StatusOr<ForwardReply> reply) {
+    if (reply.ok()) return done_(std::move(reply));
+    const absl::Status& error = reply.status();
+    const MonoTime again = parts_.clock.Now() + kForwardRetryInterval;
+    if (!IsWorthForwardingAgain(error) || again >= deadline_)
+      return done_(in_doubt_ ? AfterUnknownOutcome(error) : error);
+    if (OutcomeOf(error) == Outcome::UNKNOWN && ChangesMetadata(request_)) in_doubt_ = true;
+    parts_.home.RunAt(again, [self = shared_from_this()] {
+      if (*self->client_ != nullptr) self->Send();
+    });
+  }
+
+  const ControllerClientParts& parts_;
+  const std::shared_ptr<ControllerClient*> client_;
+  const ForwardRequest& request_;
+  const MonoTime deadline_;
+  Reply<ForwardReply> done_;
+  bool in_doubt_ = false;  // An attempt may have taken effect.
+};
 
 }  // namespace
 
@@ -115,35 +180,16 @@ void ControllerClient::StartQueued() {
 }
 
 void ControllerClient::Send(uint64_t id) {
-  auto answer = [self = self_, id, &home = parts_.home](absl::StatusOr<ForwardReply> reply) {
-    home.Post([self, id, reply = std::move(reply)]() mutable {
-      if (*self != nullptr) (*self)->OnReply(id, std::move(reply));
-    });
-  };
   const Call& call = calls_.at(id);
-  const Nanos left = call.deadline - parts_.clock.Now();
-  if (left <= 0)
-    return answer(MakeError(Reason::DEADLINE_EXCEEDED, "no controller answered in time"));
-  const auto leader = parts_.view.LeaderOf(kMetadataGroup);
-  Controller* local = parts_.controller();
-  if (local != nullptr && (parts_.client == nullptr || (leader && leader->node == parts_.self)))
-    return ExecuteForwarded(*local, call.request, std::move(answer));
-  const auto broker = leader ? parts_.view.FindBroker(leader->node) : std::nullopt;
-  if (!broker || broker->node == parts_.self || !parts_.view.IsLive(broker->node))
-    return answer(MakeError(Reason::LEADER_UNKNOWN, "no controller is known"));
-  parts_.client->Forward(broker->peer_address, call.request, std::min(left, kForwardTimeout),
-                         std::move(answer));
+  std::make_shared<ControllerAttempts>(
+      parts_, self_, call.request, call.deadline,
+      [this, id](absl::StatusOr<ForwardReply> reply) { OnReply(id, std::move(reply)); })
+      ->Send();
 }
 
 void ControllerClient::OnReply(uint64_t id, absl::StatusOr<ForwardReply> reply) {
-  const MonoTime now = parts_.clock.Now();
-  if (reply.ok()) return AwaitCatalogue(id, *std::move(reply), now + kCataloguePatience);
-  const MonoTime again = now + kForwardRetryInterval;
-  if (!IsWorthForwardingAgain(reply.status()) || again >= calls_.at(id).deadline)
-    return Finish(id, reply.status());
-  parts_.home.RunAt(again, [self = self_, id] {
-    if (*self != nullptr) (*self)->Send(id);
-  });
+  if (!reply.ok()) return Finish(id, reply.status());
+  AwaitCatalogue(id, *std::move(reply), parts_.clock.Now() + kCataloguePatience);
 }
 
 void ControllerClient::AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime until) {

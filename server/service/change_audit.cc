@@ -1,6 +1,7 @@
 #include "server/service/change_audit.h"
 
 #include "common/base/error.h"
+#include "common/base/error_outcome.h"
 #include "common/base/text.h"
 #include "server/api/security.h"
 
@@ -12,7 +13,7 @@ void AuditOutcome(const Gate& gate, AuditKind kind, const RequestContext& contex
   const ErrorInfo& error = InfoOf(ReasonOf(outcome));
   const bool denied = ReasonOf(outcome) == Reason::PERMISSION_DENIED;
   // Any user can cause refusals cheaply, and changes have no rate limit.
-  if (!outcome.ok() && !denied && error.outcome == Outcome::NOT_APPLIED) return;
+  if (!outcome.ok() && !denied && OutcomeOf(outcome) == Outcome::NOT_APPLIED) return;
   gate.security()->Audit(denied ? AuditKind::kDenied : kind, context, action,
                          StrCat(outcome.ok() ? std::string_view("OK") : error.name, ": ", what));
 }

@@ -4,6 +4,7 @@
 #include <functional>
 #include <utility>
 
+#include "common/base/error_outcome.h"
 #include "common/base/murmur2.h"
 #include "server/cluster/catalogue.h"
 #include "server/listeners/forward/cluster_plans.h"
@@ -29,6 +30,8 @@ struct WholeRoute {
   Reason confirmed_by = Reason::OK;  // as CallPlan::Confirms
   // Changes the reply of a node.
   std::function<void(google::protobuf::Message&, NodeId)> amend = {};
+  // Corrects the errors within a reply that follows an attempt with an unknown outcome.
+  void (*doubt_results)(google::protobuf::Message&) = nullptr;
 };
 
 class WholePlan final : public CallPlan {
@@ -52,8 +55,10 @@ class WholePlan final : public CallPlan {
                                 const std::string& reply) override {
     if (!reply_->ParseFromString(reply)) return MalformedReply(node);
     if (route_.amend) route_.amend(*reply_, node);
+    if (in_doubt_ && route_.doubt_results != nullptr) route_.doubt_results(*reply_);
     return Statuses(1);
   }
+  void NoteUnknownOutcome(size_t /*item*/) override { in_doubt_ = true; }
   google::protobuf::Message& Reply() override { return *reply_; }
   [[nodiscard]] bool Confirms(const absl::Status& error) const override {
     return ReasonOf(error) == route_.confirmed_by;
@@ -63,7 +68,17 @@ class WholePlan final : public CallPlan {
   const WholeRoute route_;
   const std::string request_;
   const std::unique_ptr<google::protobuf::Message> reply_;
+  bool in_doubt_ = false;
 };
+
+void DoubtRefusedCommits(google::protobuf::Message& reply) {
+  for (auto& result : *static_cast<v1::CommitOffsetsReply&>(reply).mutable_results()) {
+    if (!result.has_error()) continue;
+    const absl::Status error = AfterUnknownOutcome(DecodeStatus(result.error()));
+    result.clear_error();
+    EncodeStatus(error, result.mutable_error());
+  }
+}
 
 void AppendNodeToReceipts(google::protobuf::Message& reply, NodeId node) {
   for (auto& delivery : *static_cast<v1::ReceiveMessagesReply&>(reply).mutable_deliveries())
@@ -164,8 +179,9 @@ Planner::Plan Planner::ForGroups(Rpc rpc) {
                                          .repeat = Repeat::kIdempotent,
                                          .confirmed_by = Reason::UNKNOWN_MEMBER});
     case Rpc::kCommitOffsets:
-      return Whole<v1::CommitOffsetsReply>(
-          {OfGroup<v1::CommitOffsetsRequest>(), Repeat::kIdempotent});
+      return Whole<v1::CommitOffsetsReply>({.locate = OfGroup<v1::CommitOffsetsRequest>(),
+                                            .repeat = Repeat::kIdempotent,
+                                            .doubt_results = DoubtRefusedCommits});
     case Rpc::kFetchOffsets:
       return Whole<v1::FetchOffsetsReply>({OfGroup<v1::FetchOffsetsRequest>(), Repeat::kReadOnly});
     case Rpc::kDescribeGroup:

@@ -52,6 +52,8 @@ class CallPlan {
   // Corrects which of the items of one attempt are sent again, for items that have an order.
   virtual void KeepOrder(const Items& /*items*/, const Statuses& /*statuses*/,
                          std::vector<bool>* /*again*/) const {}
+  // Called before an item is repeated after an attempt that may have taken effect.
+  virtual void NoteUnknownOutcome(size_t /*item*/) {}
   // Whether this error of a repeated attempt shows that the purpose of the call is achieved.
   [[nodiscard]] virtual bool Confirms(const absl::Status& /*error*/) const { return false; }
   // How long a failing item may delay the reply once another item has succeeded. Absent: until the

@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "common/base/error_outcome.h"
 #include "common/base/limits.h"
 
 namespace varve::server {
@@ -171,8 +172,10 @@ void ForwardedCall::Judge(const Attempt& attempt, const CallPlan::Statuses& stat
     const size_t item = attempt.items[i];
     if (again[i]) {
       retried.push_back(item);
-      if (!read_only_ && InfoOf(ReasonOf(statuses[i])).outcome == Outcome::UNKNOWN)
+      if (!read_only_ && OutcomeOf(statuses[i]) == Outcome::UNKNOWN) {
         items_[item].in_doubt = true;
+        plan_->NoteUnknownOutcome(item);
+      }
       continue;
     }
     --open_items_;
@@ -206,20 +209,18 @@ bool ForwardedCall::MayRetry(size_t item, const absl::Status& error, const Attem
     case Reason::NO_SPACE:
       return false;
     default:
-      return info.retryable && (info.outcome == Outcome::NOT_APPLIED ||
+      return info.retryable && (OutcomeOf(error) == Outcome::NOT_APPLIED ||
                                 plan_->RepeatOf(item) != CallPlan::Repeat::kNever);
   }
 }
 
 void ForwardedCall::FailItem(size_t item, absl::Status error, bool of_call) {
   const ErrorInfo& info = InfoOf(ReasonOf(error));
-  const bool denies_effect =
-      info.outcome == Outcome::NOT_APPLIED && info.reason != Reason::TRANSACTION_ABORTED;
-  if (items_[item].in_doubt && denies_effect && info.retryable) {
+  if (items_[item].in_doubt && info.outcome == Outcome::NOT_APPLIED && info.retryable) {
     error = MakeError(Reason::OUTCOME_UNKNOWN,
                       "an attempt got no answer, and the last one failed: ", MessageOf(error));
-  } else if (items_[item].in_doubt && denies_effect) {
-    SetErrorDetail("outcome", "UNKNOWN", &error);
+  } else if (items_[item].in_doubt) {
+    error = AfterUnknownOutcome(error);
   } else if (info.reason == Reason::NOT_LEADER) {  // The caller has asked not to look for leaders.
     error = MakeError(Reason::LEADER_UNKNOWN, "the leader is changing: ", MessageOf(error));
   }

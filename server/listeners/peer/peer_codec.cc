@@ -7,6 +7,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "common/base/error_outcome.h"
 #include "server/listeners/grpc/convert/status_codec.h"
 
 namespace varve::server {
@@ -322,8 +323,12 @@ absl::Status FromPeerGrpcStatus(const grpc::Status& status) {
       details.ParseFromString(encoded.details(0).value()))
     reason = ReasonNamed(details.reason());
   absl::Status out = MakeError(reason, status.error_message());
-  for (const auto& [name, value] : details.metadata())
-    if (name != kOutcome && name != kRetryable) SetErrorDetail(name, value, &out);
+  for (const auto& [name, value] : details.metadata()) {
+    if (name == kOutcome)
+      KeepUnknownOutcome(value, &out);
+    else if (name != kRetryable)
+      SetErrorDetail(name, value, &out);
+  }
   return out;
 }
 

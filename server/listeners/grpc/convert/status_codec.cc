@@ -3,6 +3,7 @@
 #include <string>
 
 #include "common/base/error_detail.h"
+#include "common/base/error_outcome.h"
 #include "common/base/text.h"
 
 namespace varve::server {
@@ -51,9 +52,12 @@ absl::Status DecodeStatus(const varve::v1::Status& encoded) {
   if (encoded.details().empty() || !details.ParseFromString(encoded.details(0).value()))
     details.Clear();
   absl::Status status = MakeErrorText(ReasonNamed(details.reason()), encoded.message());
-  for (const auto& [name, value] : details.metadata())
-    if (name != "outcome" && name != "retryable" && name != "advice")
+  for (const auto& [name, value] : details.metadata()) {
+    if (name == "outcome")
+      KeepUnknownOutcome(value, &status);
+    else if (name != "retryable" && name != "advice")
       SetErrorDetail(name, value, &status);
+  }
   return status;
 }
 

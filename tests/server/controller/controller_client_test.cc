@@ -1,0 +1,97 @@
+// What a broker reports when the controller's reply to a change is lost.
+#include <gtest/gtest.h>
+
+#include <optional>
+
+#include "common/base/error_outcome.h"
+#include "server/broker_peers.h"
+#include "tests/support/server/sim_cluster.h"
+
+namespace varve::server {
+namespace {
+
+// The controller's peer port. It can lose the reply to a request that the controller has run.
+class ControllerClientTest : public testing::Test, public PeerService {
+ protected:
+  void SetUp() override {
+    ASSERT_TRUE(cluster_.AwaitReady());
+    cluster_.scheduler.RunFor(kSecond);
+    controller_ = cluster_.Controller().value();
+    cluster_.calls().Serve(SimNode::PeerAddress(cluster_.node(controller_).id()), this);
+  }
+  // Calls a broker that is not the controller.
+  template <class Answer, class Request>
+  absl::Status Change(void (BrokerService::*method)(RequestContext, Request, Reply<Answer>),
+                      Request request, bool lose_reply) {
+    lose_reply_ = lose_reply;
+    RequestContext context = cluster_.Context();
+    context.forward = true;
+    std::optional<absl::Status> status;
+    (cluster_.node((controller_ + 1) % 3).broker().service().*method)(
+        context, std::move(request),
+        [&](const absl::StatusOr<Answer>& got) { status = got.status(); });
+    EXPECT_TRUE(cluster_.scheduler.RunUntil([&] { return status.has_value(); }, 60 * kSecond));
+    return status.value();
+  }
+
+ private:
+  PeerService& real() { return *cluster_.node(controller_).broker().peers(); }
+  void Forward(ForwardRequest request, Reply<ForwardReply> reply) override {
+    if (std::holds_alternative<BackupPeerRequest>(request) || !std::exchange(lose_reply_, false))
+      return real().Forward(std::move(request), std::move(reply));
+    real().Forward(std::move(request),
+                   [reply = std::move(reply)](const absl::StatusOr<ForwardReply>&) mutable {
+                     reply(MakeError(Reason::UNAVAILABLE, "the connection ended"));
+                   });
+  }
+  void Hello(HelloRequest request, Reply<HelloReply> reply) override {
+    real().Hello(std::move(request), std::move(reply));
+  }
+  void Join(JoinRequest request, Reply<JoinReply> reply) override {
+    real().Join(std::move(request), std::move(reply));
+  }
+  void Report(ReportRequest request, Reply<ReportReply> reply) override {
+    real().Report(std::move(request), std::move(reply));
+  }
+  void Transfer(TransferRequest request, Reply<TransferReply> reply) override {
+    real().Transfer(std::move(request), std::move(reply));
+  }
+  void LookUp(LookUpRequest request, Reply<LookUpReply> reply) override {
+    real().LookUp(std::move(request), std::move(reply));
+  }
+  void Enlist(EnlistRequest request, Reply<EnlistReply> reply) override {
+    real().Enlist(std::move(request), std::move(reply));
+  }
+  void Mark(MarkRequest request, Reply<MarkReply> reply) override {
+    real().Mark(std::move(request), std::move(reply));
+  }
+  void CheckLoss(CheckLossRequest request, Reply<CheckLossReply> reply) override {
+    real().CheckLoss(std::move(request), std::move(reply));
+  }
+  void TakeProducerIds(ProducerIdsRequest request, Reply<ProducerIdBlock> reply) override {
+    real().TakeProducerIds(std::move(request), std::move(reply));
+  }
+
+  SimCluster cluster_{1, 3};
+  size_t controller_ = 0;
+  bool lose_reply_ = false;
+};
+
+TEST_F(ControllerClientTest, ARefusalAfterALostReplyHasAnUnknownOutcome) {
+  CreateTopicRequest create;
+  create.name = "t";
+  const absl::Status created = Change(&BrokerService::CreateTopic, create, true);
+  EXPECT_EQ(ReasonOf(created), Reason::TOPIC_EXISTS);
+  EXPECT_EQ(OutcomeOf(created), Outcome::UNKNOWN);
+  EXPECT_EQ(OutcomeOf(Change(&BrokerService::CreateTopic, create, false)), Outcome::NOT_APPLIED);
+  create.validate_only = true;
+  EXPECT_EQ(OutcomeOf(Change(&BrokerService::CreateTopic, create, true)), Outcome::NOT_APPLIED);
+
+  const absl::Status deleted =
+      Change(&BrokerService::DeleteTopic, DeleteTopicRequest{"t", {}, {}}, true);
+  EXPECT_EQ(ReasonOf(deleted), Reason::UNKNOWN_TOPIC);
+  EXPECT_EQ(OutcomeOf(deleted), Outcome::UNKNOWN);
+}
+
+}  // namespace
+}  // namespace varve::server
