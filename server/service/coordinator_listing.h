@@ -13,6 +13,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/api/required_coordinators.h"
 #include "server/service/pending_reply.h"
 
 namespace varve::server {
@@ -37,24 +38,43 @@ struct ListedRows {
   bool cut = false;  // the coordinator has more
 };
 
-// Thread-safe. It answers after `parts` calls of Add. An error other than NOT_LEADER fails the
-// page.
+// Thread-safe. It answers after one call of Begin, and one of Add for each partition. An error
+// fails the page, except for NOT_LEADER from a coordinator that is not required.
 template <class Page, class Row, std::vector<Row> Page::*kRows>
 class CoordinatorListing {
  public:
-  CoordinatorListing(std::shared_ptr<PendingReply<Page>> pending, size_t parts, uint32_t page_size)
+  CoordinatorListing(std::shared_ptr<PendingReply<Page>> pending, size_t partitions,
+                     uint32_t page_size, const RequiredCoordinators& required)
       : pending_(std::move(pending)),
         page_size_(page_size == 0 ? kMaxPageSize : std::min(page_size, kMaxPageSize)),
-        left_(parts) {}
+        required_(required),
+        left_(partitions + 1),
+        status_(required.CheckKnown(partitions)) {}
 
   [[nodiscard]] size_t page_size() const { return page_size_; }
-  void Add(absl::StatusOr<ListedRows<Row>> part) {
+  void Begin() { Merge(ListedRows<Row>{}); }
+  void Add(size_t partition, absl::StatusOr<ListedRows<Row>> part) {
+    if (required_.Skips(partition)) return Merge(ListedRows<Row>{});
+    if (ReasonOf(part.status()) == Reason::NOT_LEADER) return AddAbsent(partition);
+    Merge(std::move(part));
+  }
+  // Add for a partition that this broker does not coordinate.
+  void AddAbsent(size_t partition) {
+    if (absl::Status needed = required_.CheckAbsent(partition); !needed.ok())
+      return Merge(std::move(needed));
+    Merge(ListedRows<Row>{});
+  }
+
+ private:
+  static constexpr uint32_t kMaxPageSize = 1'000;
+
+  void Merge(absl::StatusOr<ListedRows<Row>> part) {
     std::unique_lock lock(mutex_);
     if (part.ok()) {
       if (part->cut && (!complete_through_ || part->rows.rbegin()->first < *complete_through_))
         complete_through_ = part->rows.rbegin()->first;
       rows_.merge(part->rows);
-    } else if (ReasonOf(part.status()) != Reason::NOT_LEADER) {
+    } else {
       status_.Update(part.status());
     }
     if (--left_ > 0) return;
@@ -62,9 +82,6 @@ class CoordinatorListing {
     if (!status_.ok()) return pending_->Answer(status_);
     pending_->Answer(TakePage());
   }
-
- private:
-  static constexpr uint32_t kMaxPageSize = 1'000;
 
   Page TakePage() {
     Page page;
@@ -80,6 +97,7 @@ class CoordinatorListing {
 
   const std::shared_ptr<PendingReply<Page>> pending_;
   const size_t page_size_;
+  const RequiredCoordinators required_;
   std::mutex mutex_;
   size_t left_;
   absl::Status status_;

@@ -106,30 +106,30 @@ void HideTopicsOfGroup(const Visibility& visible, DescribeGroupReply* group) {
 
 void LocalGroupService::ListGroups(RequestContext context, ListGroupsRequest request,
                                    Reply<ListGroupsReply> reply) {
+  const auto required = RequiredCoordinators::Take(&request.required_features);
   auto pending = Admit(context, Rpc::kListGroups, request, std::move(reply));
   if (!pending) return;
   const TopicRef topic = parts_.catalogue.Find(kGroupsTopic);
   auto gathering = std::make_shared<GroupsGathering>(
-      std::move(pending), 1 + (topic ? topic->partitions.size() : 0), request.page_size);
-  parts_.host.ShardOf(kMetadataGroup).Post([gathering] {
-    gathering->Add(ListedRows<GroupSummary>{});
-  });
+      std::move(pending), topic ? topic->partitions.size() : 0, request.page_size, required);
+  parts_.host.ShardOf(kMetadataGroup).Post([gathering] { gathering->Begin(); });
   if (!topic) return;
   const Visibility visible(parts_.gate, context);
-  for (const PartitionPlacement& placement : topic->partitions) {
-    const GroupId at = placement.group;
-    parts_.host.With(at, [this, at, gathering, visible, after = request.page_token](Partition*) {
-      auto* coordinator = static_cast<GroupCoordinator*>(parts_.host.FindCoordinator(at));
-      if (coordinator == nullptr) return gathering->Add(ListedRows<GroupSummary>{});
-      coordinator->Ask<ListedRows<GroupSummary>>(
-          0,
-          [after, visible, limit = gathering->page_size()](GroupCore& core, const GroupTimes&) {
-            return GroupsAfter(core, after, visible, limit);
-          },
-          [gathering](absl::StatusOr<ListedRows<GroupSummary>> got) {
-            gathering->Add(std::move(got));
-          });
-    });
+  for (size_t index = 0; index < topic->partitions.size(); ++index) {
+    const GroupId at = topic->partitions[index].group;
+    parts_.host.With(
+        at, [this, at, index, gathering, visible, after = request.page_token](Partition*) {
+          auto* coordinator = static_cast<GroupCoordinator*>(parts_.host.FindCoordinator(at));
+          if (coordinator == nullptr) return gathering->AddAbsent(index);
+          coordinator->Ask<ListedRows<GroupSummary>>(
+              0,
+              [after, visible, limit = gathering->page_size()](GroupCore& core, const GroupTimes&) {
+                return GroupsAfter(core, after, visible, limit);
+              },
+              [gathering, index](absl::StatusOr<ListedRows<GroupSummary>> got) {
+                gathering->Add(index, std::move(got));
+              });
+        });
   }
 }
 

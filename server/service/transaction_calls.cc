@@ -118,27 +118,31 @@ void LocalTransactionService::AbortTransaction(RequestContext context,
 void LocalTransactionService::ListTransactions(RequestContext context,
                                                ListTransactionsRequest request,
                                                Reply<ListTransactionsReply> reply) {
+  const auto required = RequiredCoordinators::Take(&request.required_features);
   auto pending = Admit(context, Rpc::kListTransactions, request, std::move(reply));
   if (!pending) return;
   const TopicRef topic = parts_.catalogue.Find(kTransactionsTopic);
   auto gathering = std::make_shared<TransactionsGathering>(
-      std::move(pending), 1 + (topic ? topic->partitions.size() : 0), request.page_size);
-  parts_.host.ShardOf(kMetadataGroup).Post([gathering] { gathering->Add(Summaries{}); });
+      std::move(pending), topic ? topic->partitions.size() : 0, request.page_size, required);
+  parts_.host.ShardOf(kMetadataGroup).Post([gathering] { gathering->Begin(); });
   if (!topic) return;
   const Visibility visible(parts_.gate, context);
-  for (const PartitionPlacement& placement : topic->partitions) {
-    const GroupId at = placement.group;
-    parts_.host.With(at, [this, at, gathering, visible, after = request.page_token](Partition*) {
-      auto* coordinator = static_cast<TransactionCoordinator*>(parts_.host.FindCoordinator(at));
-      if (coordinator == nullptr) return gathering->Add(Summaries{});
-      coordinator->Ask<Summaries>(
-          0,
-          [after, visible, limit = gathering->page_size()](TransactionCore& core,
-                                                           const TransactionTimes&) {
-            return TransactionsAfter(core, after, visible, limit);
-          },
-          [gathering](absl::StatusOr<Summaries> got) { gathering->Add(std::move(got)); });
-    });
+  for (size_t index = 0; index < topic->partitions.size(); ++index) {
+    const GroupId at = topic->partitions[index].group;
+    parts_.host.With(
+        at, [this, at, index, gathering, visible, after = request.page_token](Partition*) {
+          auto* coordinator = static_cast<TransactionCoordinator*>(parts_.host.FindCoordinator(at));
+          if (coordinator == nullptr) return gathering->AddAbsent(index);
+          coordinator->Ask<Summaries>(
+              0,
+              [after, visible, limit = gathering->page_size()](TransactionCore& core,
+                                                               const TransactionTimes&) {
+                return TransactionsAfter(core, after, visible, limit);
+              },
+              [gathering, index](absl::StatusOr<Summaries> got) {
+                gathering->Add(index, std::move(got));
+              });
+        });
   }
 }
 

@@ -120,6 +120,16 @@ def test_groups_and_transactions_work_at_every_broker(trio, name):
             if not (token := page.next_page_token):
                 break
         assert listed == names
+        # Only its leader may answer for a coordinator, whatever the forwarding broker believes.
+        answers = []
+        for broker in trio:
+            try:
+                broker.call(method, required_features=["coordinators:5"])
+                answers.append("OK")
+            except Refused as error:
+                answers.append(error.reason)
+        assert sorted(answers) == ["LEADER_UNKNOWN", "LEADER_UNKNOWN", "OK"]
+        assert refusal(trio[1], method, required_features=["coordinators:x"]).reason == "UNSUPPORTED_FEATURE"
     for each in names:
         forward(trio[3], "DeleteGroup", group=each)
 

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/units.h"
+#include "server/api/required_coordinators.h"
 #include "server/cluster/catalogue.h"
 #include "server/listeners/forward/split_plan.h"
 #include "varve/v1/group.pb.h"
@@ -26,6 +27,7 @@ const std::string& ListedName(const varve::v1::TransactionSummary& row) {
 
 // Merges the pages of all coordinators. The items are the partitions of their internal topic, so
 // that the listing waits for a coordinator that is being elected, instead of leaving out its rows.
+// Each broker is told which coordinators it must have, because this broker's metadata may lag.
 template <class ProtoRequest, class ProtoReply, class Row>
 class ListingPlan final : public CallPlan {
  public:
@@ -45,8 +47,10 @@ class ListingPlan final : public CallPlan {
       nodes.push_back(cluster_.LeaderOf(topic_, static_cast<uint32_t>(i)));
     return nodes;
   }
-  std::string Request(const Items& /*items*/, MonoTime /*now*/) override {
-    return request_.SerializeAsString();
+  std::string Request(const Items& items, MonoTime /*now*/) override {
+    ProtoRequest part = request_;
+    part.add_required_features(RequiredCoordinators::Feature(items));
+    return part.SerializeAsString();
   }
   absl::StatusOr<Statuses> Take(const Items& items, NodeId node,
                                 const std::string& reply) override {
@@ -56,13 +60,7 @@ class ListingPlan final : public CallPlan {
     const std::string& token = page.next_page_token();
     if (!token.empty() && (complete_through_.empty() || token < complete_through_))
       complete_through_ = token;
-    Statuses statuses;
-    statuses.reserve(items.size());
-    for (const absl::StatusOr<NodeId>& leader : Locate(items))
-      statuses.push_back(leader.ok() && *leader == node
-                             ? absl::OkStatus()
-                             : MakeError(Reason::LEADER_UNKNOWN, "a coordinator is moving"));
-    return statuses;
+    return Statuses(items.size());
   }
   google::protobuf::Message& Reply() override {
     const uint32_t asked = request_.page_size();

@@ -1,6 +1,7 @@
 // The rules for repeating and joining, against brokers whose answers the test writes.
 #include "server/listeners/forward/forwarded_call.h"
 
+#include <gmock/gmock.h>
 #include <google/protobuf/text_format.h>
 #include <gtest/gtest.h>
 
@@ -10,8 +11,11 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "common/base/error_outcome.h"
 #include "server/listeners/grpc/convert/status_codec.h"
+#include "server/listeners/peer/peer_codec.h"
 #include "tests/support/sim/sim_scheduler.h"
+#include "varve/v1/group.pb.h"
 #include "varve/v1/log.pb.h"
 
 namespace varve::server {
@@ -147,6 +151,49 @@ TEST_F(ForwardedCallTest, AnUnknownOutcomeOutlastsAFinalRefusal) {
   Answer(1, MakeError(Reason::PERMISSION_DENIED, "revoked"));
   EXPECT_EQ(ReasonOf(status_.value()), Reason::PERMISSION_DENIED);
   EXPECT_EQ(ErrorDetail("outcome", status_.value()), "UNKNOWN");
+}
+
+TEST_F(ForwardedCallTest, ARepeatedCommitDoesNotDenyTheFirstOne) {
+  v1::CommitOffsetsReply refused;
+  refused.add_results();
+  EncodeStatus(MakeError(Reason::PARTITION_NOT_HELD, "why"),
+               refused.add_results()->mutable_error());
+  for (const Reason first : {Reason::NOT_LEADER, Reason::UNAVAILABLE}) {
+    sent_.clear();
+    Begin<v1::CommitOffsetsRequest>(Rpc::kCommitOffsets, "group: 'g'");
+    Answer(0, MakeError(first, "why"));
+    Answer(1, refused.SerializeAsString());
+    const auto reply = Parse<v1::CommitOffsetsReply>(reply_);
+    ASSERT_EQ(reply.results_size(), 2);
+    EXPECT_FALSE(reply.results(0).has_error());
+    const absl::Status error = DecodeStatus(reply.results(1).error());
+    EXPECT_EQ(ReasonOf(error), Reason::PARTITION_NOT_HELD);
+    EXPECT_EQ(OutcomeOf(error), InfoOf(first).outcome);
+  }
+}
+
+TEST_F(ForwardedCallTest, AnUnknownOutcomeSurvivesTheWayBetweenBrokers) {
+  const absl::Status refusal = MakeError(Reason::TOPIC_EXISTS, "why");
+  for (const absl::Status& error : {refusal, AfterUnknownOutcome(refusal)})
+    EXPECT_EQ(FromPeerGrpcStatus(ToPeerGrpcStatus(error)), error);
+}
+
+TEST_F(ForwardedCallTest, AListingFollowsACoordinatorThatHasMoved) {
+  const auto listed = [](const char* group) {
+    v1::ListGroupsReply reply;
+    reply.add_groups()->set_group(group);
+    return reply.SerializeAsString();
+  };
+  Begin<v1::ListGroupsRequest>(Rpc::kListGroups, "");
+  Answer(0, listed("a"));
+  leaders_[1] = NodeId(2);
+  Answer(1, MakeError(Reason::LEADER_UNKNOWN, "it has moved"));
+  Answer(2, listed("b"));
+  EXPECT_EQ(sent_.at(2).node, NodeId(2));
+  for (const size_t attempt : {1, 2})
+    EXPECT_THAT(Parse<v1::ListGroupsRequest>(sent_.at(attempt).request).required_features(),
+                testing::ElementsAre("coordinators:1"));
+  EXPECT_EQ(Parse<v1::ListGroupsReply>(reply_).groups_size(), 2);
 }
 
 TEST_F(ForwardedCallTest, AnItemIsNotAppendedBehindALaterOne) {
