@@ -168,7 +168,8 @@ std::unique_ptr<Console> MakeConsole(const Config& config, const AdminView& view
     if (const HttpRouteRow* row = FindHttpRoute(path)) return access.Admit(row->on_cluster, caller);
     return MakeError(Reason::INVALID_REQUEST, "the console has no path ", QuoteText(path));
   };
-  return Console::Create({calls, view.files, view.data_dir, AllowedHosts(config), admit});
+  return Console::Create({calls, view.files, view.data_dir, AllowedHosts(config), admit,
+                          view.connections.http->limit()});
 }
 
 }  // namespace varve::server

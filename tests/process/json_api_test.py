@@ -87,6 +87,37 @@ def test_a_login_and_its_rights_are_required(make_cluster):
         assert outcome(broker, "LogService/Fetch", {"partitions": [{"topic": "t"}]}) == expected
 
 
+def test_long_polls_leave_requests_for_other_users_and_the_console(make_cluster):
+    cluster = make_cluster(login=True)
+    broker = cluster[1]
+    users = [f"user-{number}" for number in range(7)]
+    wait_for(lambda: broker.http_get("/metrics")[0] == 200, "the admin to exist")
+    for user in users:
+        broker.call("CreateUser", user=user, password="a password", super_user=True)
+    cluster.create_topic("t")
+    fetch = {"partitions": [{"topic": "t"}], "minBytes": 1, "maxWaitMs": 25_000}
+    idle, waiting, shares = broker.metric("varve_requests_in_flight"), [], []
+    with concurrent.futures.ThreadPoolExecutor(70) as pool:
+        for user in users:
+            login = {"authorization": "Basic " + base64.b64encode(f"{user}:a password".encode()).decode()}
+            before = len(waiting)
+            while len(waiting) < 64:
+                call = pool.submit(post, broker, "LogService/Fetch", fetch, login)
+                wait_for(lambda call=call: call.done()
+                         or broker.metric("varve_requests_in_flight") > idle + len(waiting), "the fetch")
+                if call.done():
+                    assert (call.result()[0], call.result()[1]["details"][0]["reason"]) == (429, "OVERLOADED")
+                    break
+                waiting.append(call)
+            shares.append(len(waiting) - before)
+        pages = [broker.http_get(path)[0] for path in ("/metrics", "/readyz", "/api/whoami")]
+        cluster.api.produce("t", ["x"])
+    assert shares == [24, 12, 6, 3, 2, 1, 0]
+    assert pages == [200, 200, 200]
+    assert {call.result()[0] for call in waiting} == {200}
+    assert post(broker, "LogService/Fetch", fetch, login)[0] == 200
+
+
 def test_it_is_off_with_the_console(make_cluster):
     assert post(make_cluster(1, {"http.console": False})[1], "TopicService/ListTopics")[0] == 405
 

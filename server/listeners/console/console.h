@@ -23,6 +23,7 @@ struct ConsoleOptions {
   std::string allowed_hosts;  // as BrowserPolicy takes them
   // Logs the caller in, and checks the right that the path requires.
   std::function<absl::StatusOr<RequestContext>(const std::string& path, const HttpCaller&)> admit;
+  size_t connections = 0;  // the most that the HTTP port takes
 };
 
 // It must outlive the HTTP server. Thread-safe.

@@ -69,6 +69,12 @@ absl::StatusOr<Nanos> TimeoutOf(const HttpRequest& request, Rpc rpc) {
 
 }  // namespace
 
+// A quarter of the application's requests is left to the console and the management API.
+JsonApi::JsonApi(const ConsoleOptions& options, const BrowserPolicy& policy)
+    : options_(options),
+      policy_(policy),
+      slots_(std::min(kMaxApplicationRequests, options.connections / 2) * 3 / 4) {}
+
 HttpResponse JsonApi::Busy() {
   return JsonApiError(MakeError(Reason::OVERLOADED, "the HTTP port has too many requests"));
 }
@@ -103,9 +109,14 @@ absl::Status JsonApi::Begin(const HttpRequest& request, const RpcRow& row,
   caller.client = clients_.Of(StrCat(request.caller.address, " ", caller.identity.user));
   caller.deadline = RealClock().Now() + timeout;
   caller.cancellation = std::make_shared<Cancellation>();
-  const auto answered = [&calls = options_.calls, &type = *method.output_type(),
-                         client = caller.client,
+  const std::string holder = caller.identity.user.empty()
+                                 ? StrCat("address ", request.caller.address)
+                                 : StrCat("user ", caller.identity.user);
+  VARVE_RETURN_IF_ERROR(slots_.Take(holder));
+  const auto answered = [&calls = options_.calls, &slots = slots_, holder,
+                         &type = *method.output_type(), client = caller.client,
                          resume = request.defer()](absl::StatusOr<std::string> reply) {
+    slots.Release(holder);
     if (!reply.ok()) return resume([error = reply.status()] { return JsonApiError(error); });
     const auto memory = std::make_shared<MemoryPermit>(
         calls.broker()->gate().Charge(client, MemoryUse::kReplies, reply->size()));

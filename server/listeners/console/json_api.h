@@ -4,6 +4,7 @@
 
 #include <string_view>
 
+#include "server/listeners/console/call_slots.h"
 #include "server/listeners/console/console.h"
 #include "server/listeners/grpc/call_context.h"
 #include "server/listeners/http/browser_policy.h"
@@ -14,8 +15,7 @@ namespace varve::server {
 class JsonApi {
  public:
   // Both arguments must outlive this object.
-  JsonApi(const ConsoleOptions& options, const BrowserPolicy& policy)
-      : options_(options), policy_(policy) {}
+  JsonApi(const ConsoleOptions& options, const BrowserPolicy& policy);
 
   static bool Owns(std::string_view path) { return path.starts_with(kPrefix); }
   HttpResponse Answer(const HttpRequest& request);
@@ -29,6 +29,7 @@ class JsonApi {
 
   const ConsoleOptions& options_;
   const BrowserPolicy& policy_;
+  CallSlots slots_;
   ClientShares clients_;  // The calls of one user from one address count as one connection.
 };
 
