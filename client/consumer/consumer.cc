@@ -33,13 +33,16 @@ Status ConsumerOptions::Validate() const {
     return bad("topics", "at least one topic or a pattern is required");
   if (start.kind == StartPosition::Kind::kOffset)
     return bad("start", "must be the start, the end or a time");
-  if (auto_commit && auto_commit_interval.count() <= 0)
+  if (auto_commit && RestoreMax(auto_commit_interval).count() <= 0)
     return bad("auto_commit_interval", "must be positive");
-  const std::chrono::milliseconds session = client::MaxAs(session_timeout, kLongestSession);
-  const std::chrono::milliseconds progress = client::MaxAs(progress_timeout, kLongestProgress);
+  const std::chrono::milliseconds session =
+      client::MaxAs(RestoreMax(session_timeout), kLongestSession);
+  const std::chrono::milliseconds progress =
+      client::MaxAs(RestoreMax(progress_timeout), kLongestProgress);
   if (session.count() < 1'000 || session > kLongestSession)
     return bad("session_timeout", "must be between 1 s and 30 min");
-  if (disconnect_timeout.count() <= 0) return bad("disconnect_timeout", "must be positive");
+  if (RestoreMax(disconnect_timeout).count() <= 0)
+    return bad("disconnect_timeout", "must be positive");
   if (progress < session || progress > kLongestProgress)
     return bad("progress_timeout", "must be between the session timeout and one day");
   if (!(redelivery.probability >= 0 && redelivery.probability <= 1))
@@ -54,8 +57,10 @@ Result<Consumer> Consumer::Create(const Client& client, ConsumerOptions options)
 Result<Consumer> Consumer::Create(const Client& client, ConsumerOptions options,
                                   ReaderHooks hooks) {
   if (Status status = options.Validate(); !status.ok()) return status;
-  options.session_timeout = client::MaxAs(options.session_timeout, kLongestSession);
-  options.progress_timeout = client::MaxAs(options.progress_timeout, kLongestProgress);
+  options.session_timeout = client::MaxAs(RestoreMax(options.session_timeout), kLongestSession);
+  options.progress_timeout = client::MaxAs(RestoreMax(options.progress_timeout), kLongestProgress);
+  options.disconnect_timeout = RestoreMax(options.disconnect_timeout);
+  options.auto_commit_interval = RestoreMax(options.auto_commit_interval);
   auto core = std::make_shared<ConsumerCore>(client.core_, std::move(options), std::move(hooks));
   core->Start();
   return Consumer(std::move(core));
@@ -76,7 +81,9 @@ Consumer::~Consumer() {
   client::ReleaseHandle(core_, core_->reader().client());
 }
 
-Result<Records> Consumer::Poll(std::chrono::milliseconds timeout) { return core_->Poll(timeout); }
+Result<Records> Consumer::Poll(std::chrono::milliseconds timeout) {
+  return core_->Poll(RestoreMax(timeout));
+}
 void Consumer::SetCallback(std::function<void(Result<Records>)> callback) {
   core_->SetCallback(std::move(callback));
 }

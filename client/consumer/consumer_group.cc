@@ -290,7 +290,12 @@ Status ConsumerCore::Close(std::chrono::milliseconds timeout, bool processed) {
     if (in_executor) keep_ = shared_from_this();
     After(ToNanos(timeout), [](ConsumerCore& late) { late.End(); });
   }
-  if (in_executor) return {};
+  if (in_executor) {
+    // The commits continue in the background, but their callbacks must not outlive this call.
+    lock.unlock();
+    callbacks.Finish(Error(Reason::OUTCOME_UNKNOWN, "the consumer was closed"));
+    return {};
+  }
   // The executor is late only while a callback blocks it.
   const bool in_time =
       WaitFor(changed_, lock, deadline + 200 * kMillisecond, [this] { return finished_; });

@@ -83,7 +83,7 @@ Status Reader::AssignTopic(std::string_view topic, StartPosition from,
       answer->Set({status, std::move(info)});
     });
   });
-  const auto found = answer->Wait(client::ToNanos(timeout));
+  const auto found = answer->Wait(client::ToNanos(client::RestoreMax(timeout)));
   if (!found) {
     return client::OrInterrupted(Error(Reason::DEADLINE_EXCEEDED, "no answer about topic \"", topic,
                                        "\" within ", timeout.count(), " ms"));
@@ -107,7 +107,9 @@ Status Reader::Resume(const std::vector<TopicPartition>& partitions) {
   return core_->Pause(partitions, false);
 }
 
-Result<Records> Reader::Poll(std::chrono::milliseconds timeout) { return core_->Poll(timeout); }
+Result<Records> Reader::Poll(std::chrono::milliseconds timeout) {
+  return core_->Poll(client::RestoreMax(timeout));
+}
 
 Status Reader::SetMaxPollRecords(size_t records) { return core_->SetMaxPollRecords(records); }
 
@@ -119,8 +121,8 @@ Status Reader::StopAtEnd(std::chrono::milliseconds timeout) {
   for (const ReaderPosition& position : positions()) {
     queries.push_back({position.partition, StartPosition::End()});
   }
-  Result<std::vector<OffsetAnswer>> ends =
-      client::LookUpOffsets(core_->client(), queries, core_->isolation(), timeout);
+  Result<std::vector<OffsetAnswer>> ends = client::LookUpOffsets(
+      core_->client(), queries, core_->isolation(), client::RestoreMax(timeout));
   if (!ends.ok()) return ends.status();
   for (const OffsetAnswer& end : *ends) {
     if (!end.status.ok()) return end.status;

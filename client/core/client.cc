@@ -52,10 +52,11 @@ Status ClientOptions::Validate() const {
       return Error(Reason::INVALID_CONFIG, "client_id: must be printable ASCII");
     }
   }
-  if (request_timeout.count() <= 0) {
+  if (client::RestoreMax(request_timeout).count() <= 0) {
     return Error(Reason::INVALID_CONFIG, "request_timeout: must be positive");
   }
-  if (retry_backoff.count() <= 0 || retry_backoff_max < retry_backoff) {
+  const std::chrono::milliseconds backoff = client::RestoreMax(retry_backoff);
+  if (backoff.count() <= 0 || client::RestoreMax(retry_backoff_max) < backoff) {
     return Error(Reason::INVALID_CONFIG,
                  "retry_backoff: must be positive and at most retry_backoff_max");
   }
@@ -71,6 +72,8 @@ Result<Client> Client::Create(ClientOptions options, const SecurityOptions& secu
 Result<Client> Client::Create(ClientOptions options, const SecurityOptions& security,
                               const TokenOptions& tokens) {
   if (Status status = options.Validate(); !status.ok()) return status;
+  for (auto* span : {&options.request_timeout, &options.retry_backoff, &options.retry_backoff_max})
+    *span = client::RestoreMax(*span);
   options.bootstrap = client::SplitAddresses(options.bootstrap);
   const Result<std::shared_ptr<client::Credentials>> credentials =
       client::Credentials::Create(security);

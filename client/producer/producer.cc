@@ -5,6 +5,7 @@
 #include "client/core/blocking.h"
 #include "client/core/status_mapping.h"
 #include "client/producer/producer_core.h"
+#include "client/producer/producer_durations.h"
 #include "common/base/limits.h"
 
 namespace varve {
@@ -48,11 +49,12 @@ Status ProducerOptions::Validate() const {
   if (batch_max_bytes < batch_bytes) return bad("batch_max_bytes", "must be at least batch_bytes");
   if (batch_max_bytes > limits::kMaxBatchBytes)
     return bad("batch_max_bytes", "must be at most 32 MiB");
-  if (linger.count() < 0) return bad("linger", "must not be negative");
+  const ProducerOptions times = client::WithMaxRestored(*this);
+  if (times.linger.count() < 0) return bad("linger", "must not be negative");
   if (buffer_bytes < batch_max_bytes)
     return bad("buffer_bytes", "must be at least batch_max_bytes");
-  if (delivery_timeout.count() <= 0) return bad("delivery_timeout", "must be positive");
-  if (client::ToNanos(delivery_timeout) < client::ToNanos(linger))
+  if (times.delivery_timeout.count() <= 0) return bad("delivery_timeout", "must be positive");
+  if (client::ToNanos(times.delivery_timeout) < client::ToNanos(times.linger))
     return bad("delivery_timeout", "must be at least linger");
   if (static_cast<int>(compression) < 0 || static_cast<int>(compression) >= kCodecCount) {
     return bad("compression", "is not a known codec");

@@ -7,6 +7,7 @@
 #include "client/core/blocking.h"
 #include "client/core/metadata.h"
 #include "client/core/status_mapping.h"
+#include "client/producer/producer_durations.h"
 #include "varve/stop_scope.h"
 
 namespace varve::client {
@@ -33,7 +34,7 @@ Status StillOnTheirWay(uint64_t records, std::chrono::milliseconds timeout) {
 ProducerCore::ProducerCore(std::shared_ptr<ClientCore> core, ProducerOptions options,
                            ProducerHooks hooks, std::string transactional_id)
     : core_(std::move(core)),
-      options_(std::move(options)),
+      options_(WithMaxRestored(std::move(options))),
       hooks_(std::move(hooks)),
       transactional_id_(std::move(transactional_id)),
       delivery_timeout_(ToNanos(options_.delivery_timeout)),

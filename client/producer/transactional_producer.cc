@@ -23,8 +23,8 @@ Status TransactionOptions::Validate() const {
   };
   if (transactional_id.empty() || transactional_id.size() > limits::kMaxResourceNameBytes)
     return bad("transactional_id", "must have 1 to 32767 bytes");
-  if (transaction_timeout.count() < 1'000 ||
-      client::MaxAs(transaction_timeout, kLongestTransaction) > kLongestTransaction)
+  const auto timeout = client::MaxAs(RestoreMax(transaction_timeout), kLongestTransaction);
+  if (timeout.count() < 1'000 || timeout > kLongestTransaction)
     return bad("transaction_timeout", "must be between 1 s and 15 min");
   if (!IsUtf8(transactional_id)) return bad("transactional_id", "is not UTF-8");
   if (!producer.idempotent) return bad("producer.idempotent", "must be true for transactions");
@@ -40,7 +40,8 @@ Result<TransactionalProducer> TransactionalProducer::Create(const Client& client
                                                             TransactionOptions options,
                                                             ProducerHooks hooks) {
   if (Status status = options.Validate(); !status.ok()) return status;
-  options.transaction_timeout = client::MaxAs(options.transaction_timeout, kLongestTransaction);
+  options.transaction_timeout =
+      client::MaxAs(RestoreMax(options.transaction_timeout), kLongestTransaction);
   return TransactionalProducer(
       std::make_shared<TransactionSession>(client.core_, std::move(options), std::move(hooks)));
 }

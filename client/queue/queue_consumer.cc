@@ -43,8 +43,8 @@ Status QueueConsumerOptions::Validate() const {
   if (queue.empty()) return Error(Reason::INVALID_CONFIG, "queue: a name is required");
   if (prefetch < 1 || prefetch > client::kMaxQueuePrefetch)
     return Error(Reason::INVALID_CONFIG, "prefetch: must be from 1 to ", client::kMaxQueuePrefetch);
-  if (lease.count() < 1'000 ||
-      client::MaxAs(lease, std::chrono::hours(12)) > std::chrono::hours(12))
+  const auto time = client::MaxAs(client::RestoreMax(lease), std::chrono::hours(12));
+  if (time.count() < 1'000 || time > std::chrono::hours(12))
     return Error(Reason::INVALID_CONFIG, "lease: must be from 1 s to 12 h");
   if (Status status = client::CheckUtf8("the virtual host", virtual_host); !status.ok())
     return status;
@@ -53,6 +53,7 @@ Status QueueConsumerOptions::Validate() const {
 
 Result<QueueConsumer> QueueConsumer::Create(const Client& client, QueueConsumerOptions options) {
   if (Status status = options.Validate(); !status.ok()) return status;
+  options.lease = client::RestoreMax(options.lease);
   QueueConsumer consumer(std::make_shared<client::QueueConsumerCore>(
       client::ClientAccess::CoreOf(client), std::move(options)));
   Status opened = client::AwaitConsumer(
@@ -84,7 +85,7 @@ Result<std::vector<QueueDelivery>> QueueConsumer::Poll(std::chrono::milliseconds
   if (core_->client().executor().InExecutor())
     return client::Error(Reason::INVALID_REQUEST, "Poll cannot be called from a callback");
   if (Status status = core_->client().CheckCaller(); !status.ok()) return status;
-  return core_->inbox().Take(timeout, std::max<size_t>(max_messages, 1));
+  return core_->inbox().Take(client::RestoreMax(timeout), std::max<size_t>(max_messages, 1));
 }
 
 Status QueueConsumer::Acknowledge(const QueueDelivery& delivery) {

@@ -49,13 +49,18 @@ std::string OverflowName(QueueOverflow overflow) {
   return overflow == QueueOverflow::kRejectPublish ? "reject-publish" : "reject-publish-dlx";
 }
 
+// max() stands for the ten years that a broker accepts.
+int64_t QueueDurationToWire(std::chrono::milliseconds span) {
+  return MaxAs(RestoreMax(span), std::chrono::days(3'650)).count();
+}
+
 QueueTable ArgumentsOf(const NewQueue& queue) {
   QueueTable arguments = queue.arguments;
   const auto add = [&](const char* name, const auto& value) {
     if (value) arguments.push_back({name, *value});
   };
   const auto add_duration = [&](const char* name, QueueSettings::Duration value) {
-    if (value) arguments.push_back({name, int64_t{value->count()}});
+    if (value) arguments.push_back({name, QueueDurationToWire(*value)});
   };
   const QueueSettings& settings = queue.settings;
   add_duration("x-message-ttl", settings.message_ttl);
@@ -190,14 +195,14 @@ Status QueueMessageToWire(QueueMessage message, wire::QueueMessage* out) {
   out->set_body(std::move(message.body));
   out->set_priority(message.priority);
   out->set_timestamp(message.timestamp);
-  if (message.ttl) out->set_ttl_ms(message.ttl->count());
-  out->set_delay_ms(message.delay.count());
+  if (message.ttl) out->set_ttl_ms(QueueDurationToWire(*message.ttl));
+  out->set_delay_ms(QueueDurationToWire(message.delay));
   return QueueTableToWire(message.headers, out->mutable_headers());
 }
 
 uint32_t LeaseToWire(std::chrono::milliseconds lease) {
   return static_cast<uint32_t>(
-      std::clamp<int64_t>(MaxAs(lease, std::chrono::hours(12)).count(), 1, UINT32_MAX));
+      std::clamp<int64_t>(MaxAs(RestoreMax(lease), std::chrono::hours(12)).count(), 1, UINT32_MAX));
 }
 
 wire::QueueSettlement SettlementToWire(const std::string& receipt,
@@ -211,7 +216,7 @@ wire::QueueSettlement SettlementToWire(const std::string& receipt,
   if (settlement.time && settlement.action == Action::kRenew)
     out.set_lease_ms(LeaseToWire(*settlement.time));
   if (settlement.time && settlement.action == Action::kRelease)
-    out.set_delay_ms(std::max<int64_t>(0, settlement.time->count()));
+    out.set_delay_ms(std::max<int64_t>(0, QueueDurationToWire(*settlement.time)));
   return out;
 }
 

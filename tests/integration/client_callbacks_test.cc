@@ -92,6 +92,57 @@ TEST_F(CallbacksTest, TheLongestDurationsMeanNoLimit) {
   EXPECT_TRUE(QueueConsumer::Create(client, {.queue = "q", .lease = kForever}).ok());
 }
 
+// What a caller's conversion of Unit::max() yields. The overflow itself would stop the sanitizers.
+template <class Unit>
+constexpr Unit kOverflowed{-1};
+
+TEST_F(CallbacksTest, TheLongestDurationsOfCoarserUnitsMeanNoLimitToo) {
+  const milliseconds no_limit[] = {kOverflowed<seconds>, kOverflowed<std::chrono::minutes>,
+                                   kOverflowed<std::chrono::hours>};
+  for (const milliseconds max : no_limit) {
+    const std::string name = "n" + std::to_string(-max.count());
+    const Result<Client> client = Client::Create(
+        {.bootstrap = {broker_.address()}, .request_timeout = max, .retry_backoff_max = max});
+    ASSERT_TRUE(client.ok()) << client.status().ToString();
+    ASSERT_TRUE(Admin(*client).CreateTopic({.name = name}).ok());
+    Reader reader = *Reader::Create(*client);
+    ASSERT_TRUE(reader.AssignTopic(name, StartPosition::Start(), max).ok());
+    ExpectInterrupted([&] { return reader.Poll(max).status(); });
+    EXPECT_TRUE(reader.StopAtEnd(max).ok());
+    Consumer consumer = *Consumer::Create(*client, {.group = name,
+                                                    .topics = {name},
+                                                    .auto_commit_interval = max,
+                                                    .session_timeout = max,
+                                                    .disconnect_timeout = max,
+                                                    .progress_timeout = max});
+    ExpectInterrupted([&] { return consumer.Poll(max).status(); });
+    auto worker = *TransactionalProducer::Create(
+        *client, {.transactional_id = name,
+                  .transaction_timeout = max,
+                  .producer = {.linger = max, .delivery_timeout = max}});
+    ASSERT_EQ(worker.Begin(max).ToString(), "OK");
+    ASSERT_TRUE(worker.Send({.topic = name, .value = "a"}).ok());
+    ASSERT_EQ(worker.Commit(max).ToString(), "OK");
+    EXPECT_EQ(consumer.Poll(max)->size(), 1u);
+
+    QueueClient queues(*client);
+    ASSERT_TRUE(
+        queues.Create({.name = name, .settings = {.message_ttl = max, .expires = kForever}}).ok());
+    ASSERT_TRUE(queues.Send(name, {.body = "never", .delay = max}).ok());
+    ASSERT_TRUE(queues.Send(name, {.body = "job", .ttl = max}).ok());
+    QueueConsumer jobs = *QueueConsumer::Create(*client, {.queue = name, .lease = max});
+    const auto taken = jobs.Poll(max);
+    ASSERT_EQ(taken->size(), 1u);
+    EXPECT_TRUE(jobs.Release(taken->front(), max).ok());
+    ExpectInterrupted([&] { return jobs.Poll(max).status(); });
+    ExpectInterrupted([&] { return queues.Receive(name, {.wait = max, .lease = max}).status(); });
+    EXPECT_TRUE(jobs.Poll(milliseconds(-5))->empty()) << "another negative time does not wait";
+  }
+  EXPECT_TRUE((ProducerOptions{.linger = kOverflowed<milliseconds>, .delivery_timeout = kForever})
+                  .Validate()
+                  .ok());
+}
+
 TEST_F(CallbacksTest, AStopRequestEndsEveryWait) {
   const Client client = Connect();
   QueueClient queues(client);

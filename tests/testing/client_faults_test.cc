@@ -270,13 +270,22 @@ TEST(ClientFaults, AConsumerThatIsDestroyedInACallbackStillCommits) {
   CreateTopic(client, "t", 1);
   std::optional<Consumer> consumer = *Consumer::Create(client, {.group = "g", .topics = {"t"}});
   ASSERT_TRUE(PollUntil(*consumer, [&](const auto&) { return !consumer->assignment().empty(); }));
-  std::atomic<bool> committed = false;
+  std::atomic<int> reports = 0, at_destruction = -1;
   Admin(client).GetFeaturesAsync([&](const auto&) {
-    consumer->CommitAsync({{{"t", 0}, 0, "last"}},
-                          [&](const Status& status) { committed = status.ok(); });
+    consumer->CommitAsync({{{"t", 0}, 7}}, [&](const Status& status) {
+      EXPECT_EQ(status.reason(), "OUTCOME_UNKNOWN");
+      ++reports;
+    });
     consumer.reset();
+    at_destruction = reports.load();
   });
-  EXPECT_TRUE(WaitUntil([&] { return committed.load(); }, kPatience));
+  const auto committed_and_left = [&] {
+    const Result<GroupDescription> group = Admin(client).DescribeGroup("g");
+    return group.ok() && group->members.empty() && group->partitions.at(0).committed == 7;
+  };
+  EXPECT_TRUE(WaitUntil(committed_and_left, kPatience));
+  EXPECT_EQ(at_destruction, 1) << "no callback runs after the destructor";
+  EXPECT_EQ(reports, 1);
 }
 
 TEST(ClientFaults, TheErrorOfAPositionDoesNotEndTheNextOne) {

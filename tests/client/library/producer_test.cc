@@ -294,7 +294,7 @@ TEST_F(ProducerTest, OptionsThatMakeNoSenseNameTheirField) {
       {{.batch_bytes = 1}, "batch_bytes"},
       {{.batch_max_bytes = 1'024}, "batch_max_bytes"},
       {{.batch_max_bytes = 33 << 20}, "batch_max_bytes"},
-      {{.linger = milliseconds(-1)}, "linger"},
+      {{.linger = milliseconds(-2)}, "linger"},
       {{.buffer_bytes = 1}, "buffer_bytes"},
       {{.delivery_timeout = milliseconds(0)}, "delivery_timeout"},
       {{.max_in_flight = 6}, "max_in_flight"},
