@@ -142,6 +142,17 @@ def test_bad_options_are_refused(brokers, name, options, reason):
     assert Consumer(brokers[1], name, **options).end() == reason
 
 
+def test_calls_and_refusals_are_counted(brokers, topic):
+    def counts():
+        return [brokers[1].metric(name, api="varve", method="varve.v1.GroupService/ConsumeGroup") or 0
+                for name in ("varve_requests_total", "varve_request_errors_total")]
+
+    calls, errors = counts()
+    assert Consumer(brokers[1], topic).close() == "OK"
+    assert Consumer(brokers[1], topic, isolation=7).end() == "INVALID_REQUEST"
+    assert counts() == [calls + 2, errors + 1]
+
+
 def test_only_committed_records_are_read_and_markers_leave_no_lag(brokers, topic):
     producer = brokers.api.init_producer(topic)
     for value, commit in ("aborted", False), ("kept", True):

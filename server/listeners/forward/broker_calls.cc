@@ -190,6 +190,7 @@ class BrokerCallsImpl final : public BrokerCalls {
     AttachedCluster* cluster = attached_.load();
     return cluster != nullptr ? &cluster->broker().services().topology : nullptr;
   }
+  BrokerMetrics& metrics() override { return attached_.load()->broker().metrics(); }
   void Send(NodeId node, Rpc rpc, const RequestContext& caller, std::string request,
             Answered done) override {
     AttachedCluster& cluster = *attached_.load();
@@ -244,7 +245,8 @@ absl::Status BrokerCallsImpl::ServePeer(grpc::CallbackServerContext& call, grpc:
   bytes.Clear();
   const std::shared_lock lock(mutex_);
   AttachedCluster* cluster = attached_.load();
-  if (cluster == nullptr || stopped_) return NotAttached();
+  if (cluster == nullptr || stopped_)
+    return MakeError(Reason::STARTING, "the peer broker is starting or stopping");
   const storage::DirectoryIdentity& identity = cluster->broker().directory().identity();
   VARVE_RETURN_IF_ERROR(CheckCallerCluster(call.client_metadata(), identity.cluster));
   if (identity.node != NodeId(request.node()))

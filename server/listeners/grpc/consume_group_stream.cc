@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/env/random.h"
+#include "server/api/broker_metrics.h"
 #include "server/consumer/hosted_consumer.h"
 #include "server/listeners/grpc/forwarder.h"
 #include "server/listeners/grpc/incoming.h"
@@ -103,8 +104,12 @@ class ConsumeGroupStream final : public RawService::Stream<grpc::ByteBuffer>,
       const Topology* topology = parts_.forwarder ? parts_.forwarder->topology() : nullptr;
       if (topology == nullptr) return MakeError(Reason::STARTING, "the broker is starting");
       const ConsumerParts parts{parts_.clock, parts_.timers, parts_.gate, *topology, *this};
-      VARVE_ASSIGN_OR_RETURN(consumer_, HostedConsumer::Open(parts, context_, request.open(),
-                                                             SystemRandom()->Next(), *this));
+      auto opened =
+          HostedConsumer::Open(parts, context_, request.open(), SystemRandom()->Next(), *this);
+      BrokerMetrics& metrics = parts_.forwarder->metrics();
+      metrics.rpc(Rpc::kConsumeGroup).requests.Add(1);
+      if (!opened.ok()) metrics.CountError(Rpc::kConsumeGroup, ReasonOf(opened.status()));
+      VARVE_ASSIGN_OR_RETURN(consumer_, std::move(opened));
     }
     consumer_->Report(request.processed());
     return absl::OkStatus();

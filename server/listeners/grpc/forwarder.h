@@ -12,6 +12,7 @@
 
 namespace varve::server {
 
+class BrokerMetrics;
 class Topology;
 
 // Thread-safe.
@@ -28,6 +29,8 @@ class Forwarder {
 
   // For a stream that routes its calls itself. Null until the broker has started.
   [[nodiscard]] virtual const Topology* topology() const = 0;
+  // Requires topology().
+  virtual BrokerMetrics& metrics() = 0;
   // Requires topology(). Has `node`, where 0 is this broker, run one serialised request.
   virtual void Send(NodeId node, Rpc rpc, const RequestContext& caller, std::string request,
                     std::function<void(absl::StatusOr<std::string>)> done) = 0;

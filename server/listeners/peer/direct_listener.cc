@@ -71,7 +71,7 @@ class DirectListener::Connection final : public LinkHandler,
     } else {
       VARVE_ASSIGN_OR_RETURN(handshake_, DecodePacketOpening(frame));
       std::shared_ptr<InboundStreams> streams = listener_.inbound();
-      if (streams == nullptr) return MakeError(Reason::STARTING, "this broker is starting");
+      if (streams == nullptr) return MakeError(Reason::STARTING, "the peer broker is starting");
       VARVE_RETURN_IF_ERROR(streams->Insert(handshake_, shared_from_this()));
       streams_ = std::move(streams);
       link_->Establish(PacketLinkLimits());
@@ -161,7 +161,8 @@ void DirectListener::Call(const DirectCall& call,
   auto decoded = FromProto(request);
   if (!decoded.ok()) return answer(decoded.status());
   const std::shared_lock lock(mutex_);
-  if (service_ == nullptr) return answer(MakeError(Reason::STARTING, "this broker is starting"));
+  if (service_ == nullptr)
+    return answer(MakeError(Reason::STARTING, "the peer broker is starting"));
   if (absl::Status foreign = CheckCallerCluster(call.cluster, cluster_); !foreign.ok())
     return answer(std::move(foreign));
   (service_->*method)(*std::move(decoded), [permit = call_permit_, answer = std::move(answer)](

@@ -18,7 +18,7 @@ grpc::ServerGenericBidiReactor* PacketStream::Open(std::shared_ptr<InboundStream
 }
 
 absl::Status PacketStream::Accept(grpc::CallbackServerContext* context) {
-  if (!streams_) return MakeError(Reason::STARTING, "this broker is starting");
+  if (!streams_) return MakeError(Reason::STARTING, "the peer broker is starting");
   VARVE_ASSIGN_OR_RETURN(handshake_, ReadHandshake(context->client_metadata()));
   VARVE_RETURN_IF_ERROR(streams_->Insert(handshake_, shared_from_this()));
   std::lock_guard lock(mutex_);

@@ -128,7 +128,8 @@ class PeerCalls final : public RawService {
     auto decoded = FromProto(request);
     if (!decoded.ok()) return refuse(decoded.status());
     std::shared_lock lock(mutex_);
-    if (service_ == nullptr) return refuse(MakeError(Reason::STARTING, "this broker is starting"));
+    if (service_ == nullptr)
+      return refuse(MakeError(Reason::STARTING, "the peer broker is starting"));
     if (absl::Status foreign = CheckCallerCluster(context.client_metadata(), cluster_);
         !foreign.ok())
       return refuse(foreign);

@@ -53,7 +53,7 @@ absl::Status QueueInbox::Reader::Take(std::string_view chunk) {
 
 absl::StatusOr<QueueInbox::Reader> QueueInbox::Accept(std::shared_ptr<QueueInbox> inbox,
                                                       const PeerHandshake& handshake) {
-  if (inbox == nullptr) return MakeError(Reason::STARTING, "this broker is starting");
+  if (inbox == nullptr) return MakeError(Reason::STARTING, "the peer broker is starting");
   VARVE_ASSIGN_OR_RETURN(const uint64_t number, inbox->Admit(handshake));
   return Reader(std::move(inbox), handshake.from, number);
 }
@@ -76,7 +76,7 @@ void QueueInbox::SetReceiver(QueueLink::Receiver receiver) {
 
 absl::StatusOr<uint64_t> QueueInbox::Admit(const PeerHandshake& handshake) {
   std::lock_guard lock(mutex_);
-  if (!receiver_) return MakeError(Reason::STARTING, "this broker is starting");
+  if (!receiver_) return MakeError(Reason::STARTING, "the peer broker is starting");
   if (handshake.cluster != cluster_)
     return MakeError(Reason::FOREIGN_CLUSTER, "this broker belongs to cluster ",
                      cluster_.ToString());

@@ -217,6 +217,9 @@ class PeerDoorTest : public ::testing::Test {
 TEST_F(PeerDoorTest, AnswersStartingUntilThereIsAService) {
   EXPECT_EQ(ReasonOf(Hello({.node = NodeId(1)}).status()), Reason::STARTING);
   EXPECT_EQ(ReasonOf(Join({.broker = BrokerOf(1)}).status()), Reason::STARTING);
+  // The caller logs this text, so it must not say "this broker".
+  EXPECT_TRUE(
+      MessageOf(Hello({.node = NodeId(1)}).status()).ends_with("the peer broker is starting"));
   door_->SetService(&service_);
   EXPECT_TRUE(Hello({.node = NodeId(1)}).ok());
   door_->SetService(nullptr);
