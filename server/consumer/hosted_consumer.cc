@@ -191,13 +191,13 @@ void HostedConsumer::SendAssignment() {
   Send(std::move(reply));
 }
 
-// The end depends on when it is looked up. The client therefore gets neither a partition nor its
-// records before the start is committed, or the next member could start later and skip records.
+// The next member would find a later end, or may name a later time. So that it skips no records,
+// the client gets neither a partition nor its records before such a start is committed.
 void HostedConsumer::OnAssignment(const std::vector<HeldRef>& added) {
   if (phase_ != Phase::kRunning) return;
-  const bool from_end = context_.options().start().end();
-  for (const HeldRef& partition : added) partition->announced = !from_end;
-  if (!from_end || added.empty()) SendAssignment();
+  const bool from_log_start = context_.options().start().start();
+  for (const HeldRef& partition : added) partition->announced = from_log_start;
+  if (from_log_start || added.empty()) SendAssignment();
   finder_.Find(added);
 }
 

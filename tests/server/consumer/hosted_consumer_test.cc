@@ -240,6 +240,19 @@ TEST_F(HostedConsumerTest, AClientSeesNothingBeforeItsStartAtTheEndIsCommitted) 
   EXPECT_THAT(call->values, ElementsAre("0", "1"));
 }
 
+TEST_F(HostedConsumerTest, AClientSeesNothingBeforeItsStartAtATimeIsCommitted) {
+  Start(1);
+  Append(0, 2);
+  open_.mutable_start()->set_append_time_ms(1);
+  world_->lose_commits = true;
+  const Call call = Open(0, std::nullopt);
+  RunFor(5 * kSecond);
+  EXPECT_THAT(call->assigned, IsEmpty());
+  world_->lose_commits = false;
+  ASSERT_TRUE(Until([&] { return call->values.size() == 2; }));
+  EXPECT_EQ(Committed(0), 0);
+}
+
 TEST_F(HostedConsumerTest, DeletedRecordsAreReportedAsAGapOrAnError) {
   Start(1);
   Append(0, 1);
