@@ -185,7 +185,7 @@ def test_a_start_at_a_time_is_found_once_for_the_group(brokers, topic):
     later = brokers.api.produce(topic, ["old"]).append_time_ms + 1
     first = Consumer(brokers[1], topic, start={"append_time_ms": later})
     wait_for(first.partitions, "the assignment")
-    wait_for(lambda: committed(brokers, topic) == 1, "the start to be committed", seconds=10)
+    assert committed(brokers, topic) == 1
     assert (first.close(), first.values()) == ("OK", [])
     later = brokers.api.produce(topic, ["between the calls"]).append_time_ms + 1
     second = Consumer(brokers[1], topic, start={"append_time_ms": later})
