@@ -81,9 +81,7 @@ Consumer::~Consumer() {
   client::ReleaseHandle(core_, core_->reader().client());
 }
 
-Result<Records> Consumer::Poll(std::chrono::milliseconds timeout) {
-  return core_->Poll(RestoreMax(timeout));
-}
+Result<Records> Consumer::Poll(std::chrono::milliseconds timeout) { return core_->Poll(timeout); }
 void Consumer::SetCallback(std::function<void(Result<Records>)> callback) {
   core_->SetCallback(std::move(callback));
 }

@@ -107,9 +107,7 @@ Status Reader::Resume(const std::vector<TopicPartition>& partitions) {
   return core_->Pause(partitions, false);
 }
 
-Result<Records> Reader::Poll(std::chrono::milliseconds timeout) {
-  return core_->Poll(client::RestoreMax(timeout));
-}
+Result<Records> Reader::Poll(std::chrono::milliseconds timeout) { return core_->Poll(timeout); }
 
 Status Reader::SetMaxPollRecords(size_t records) { return core_->SetMaxPollRecords(records); }
 

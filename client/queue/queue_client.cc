@@ -221,8 +221,7 @@ Result<std::vector<QueueDelivery>> QueueClient::Receive(const std::string& queue
   request.set_lease_ms(client::LeaseToWire(options.lease));
   const MonoTime began = core_->Now();
   const auto left = [&] {
-    const Nanos wait = client::ToNanos(client::RestoreMax(options.wait));
-    return milliseconds((began + wait - core_->Now()) / kMillisecond);
+    return milliseconds((began + client::ToNanos(options.wait) - core_->Now()) / kMillisecond);
   };
   while (true) {
     request.set_wait_ms(static_cast<uint32_t>(

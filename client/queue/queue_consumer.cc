@@ -85,7 +85,7 @@ Result<std::vector<QueueDelivery>> QueueConsumer::Poll(std::chrono::milliseconds
   if (core_->client().executor().InExecutor())
     return client::Error(Reason::INVALID_REQUEST, "Poll cannot be called from a callback");
   if (Status status = core_->client().CheckCaller(); !status.ok()) return status;
-  return core_->inbox().Take(client::RestoreMax(timeout), std::max<size_t>(max_messages, 1));
+  return core_->inbox().Take(timeout, std::max<size_t>(max_messages, 1));
 }
 
 Status QueueConsumer::Acknowledge(const QueueDelivery& delivery) {

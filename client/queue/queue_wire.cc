@@ -51,7 +51,7 @@ std::string OverflowName(QueueOverflow overflow) {
 
 // max() stands for the ten years that a broker accepts.
 int64_t QueueDurationToWire(std::chrono::milliseconds span) {
-  return MaxAs(RestoreMax(span), std::chrono::days(3'650)).count();
+  return MaxAs(span, std::chrono::days(3'650)).count();
 }
 
 QueueTable ArgumentsOf(const NewQueue& queue) {

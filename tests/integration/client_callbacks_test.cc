@@ -107,7 +107,7 @@ TEST_F(CallbacksTest, TheLongestDurationsOfCoarserUnitsMeanNoLimitToo) {
     ASSERT_TRUE(Admin(*client).CreateTopic({.name = name}).ok());
     Reader reader = *Reader::Create(*client);
     ASSERT_TRUE(reader.AssignTopic(name, StartPosition::Start(), max).ok());
-    ExpectInterrupted([&] { return reader.Poll(max).status(); });
+    EXPECT_TRUE(reader.Poll(max)->empty()) << "a remaining time of -1 s must not wait for ever";
     EXPECT_TRUE(reader.StopAtEnd(max).ok());
     Consumer consumer = *Consumer::Create(*client, {.group = name,
                                                     .topics = {name},
@@ -115,7 +115,7 @@ TEST_F(CallbacksTest, TheLongestDurationsOfCoarserUnitsMeanNoLimitToo) {
                                                     .session_timeout = max,
                                                     .disconnect_timeout = max,
                                                     .progress_timeout = max});
-    ExpectInterrupted([&] { return consumer.Poll(max).status(); });
+    EXPECT_TRUE(consumer.Poll(max)->empty());
     auto worker = *TransactionalProducer::Create(
         *client, {.transactional_id = name,
                   .transaction_timeout = max,
@@ -123,20 +123,21 @@ TEST_F(CallbacksTest, TheLongestDurationsOfCoarserUnitsMeanNoLimitToo) {
     ASSERT_EQ(worker.Begin(max).ToString(), "OK");
     ASSERT_TRUE(worker.Send({.topic = name, .value = "a"}).ok());
     ASSERT_EQ(worker.Commit(max).ToString(), "OK");
-    EXPECT_EQ(consumer.Poll(max)->size(), 1u);
+    EXPECT_EQ(consumer.Poll(kForever)->size(), 1u);
 
     QueueClient queues(*client);
     ASSERT_TRUE(
-        queues.Create({.name = name, .settings = {.message_ttl = max, .expires = kForever}}).ok());
-    ASSERT_TRUE(queues.Send(name, {.body = "never", .delay = max}).ok());
-    ASSERT_TRUE(queues.Send(name, {.body = "job", .ttl = max}).ok());
+        queues.Create({.name = name, .settings = {.message_ttl = kForever, .expires = kForever}})
+            .ok());
+    ASSERT_TRUE(queues.Send(name, {.body = "never", .delay = kForever}).ok());
+    ASSERT_TRUE(queues.Send(name, {.body = "job", .ttl = kForever}).ok());
     QueueConsumer jobs = *QueueConsumer::Create(*client, {.queue = name, .lease = max});
-    const auto taken = jobs.Poll(max);
+    const auto taken = jobs.Poll(kForever);
     ASSERT_EQ(taken->size(), 1u);
     EXPECT_TRUE(jobs.Release(taken->front(), max).ok());
-    ExpectInterrupted([&] { return jobs.Poll(max).status(); });
-    ExpectInterrupted([&] { return queues.Receive(name, {.wait = max, .lease = max}).status(); });
-    EXPECT_TRUE(jobs.Poll(milliseconds(-5))->empty()) << "another negative time does not wait";
+    EXPECT_EQ(jobs.Poll(seconds(30))->size(), 1u) << "a delay of -1 s is no delay";
+    EXPECT_TRUE(jobs.Poll(max)->empty());
+    EXPECT_TRUE(queues.Receive(name, {.wait = max, .lease = max})->empty());
   }
   EXPECT_TRUE((ProducerOptions{.linger = kOverflowed<milliseconds>, .delivery_timeout = kForever})
                   .Validate()
