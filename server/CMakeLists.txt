@@ -7,7 +7,8 @@ varve_library(varve_queues FOLDERS api/queue_types queues/core queues/core/polic
 # The broker without its listeners; the simulator links this.
 varve_library(varve_server
   FOLDERS api security cluster cluster/relay partition partition/producers partition/replicas partition/state_machine
-    controller coordinator service object_storage/archive object_storage/backup object_storage/backup/restore
+    controller coordinator service object_storage/archive object_storage/backup object_storage/backup/audit
+    object_storage/backup/restore
     queues/routes queues/coordinator queues/service queues/service/clients .
   DEPS varve_common varve_storage varve_raft varve_groups varve_transactions varve_queues varve_proto_state
     varve_object_store

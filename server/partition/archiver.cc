@@ -20,6 +20,8 @@ constexpr size_t kMostRowsBeforeUpload = kMaxArchiveRows / 2;
 constexpr Nanos kFirstArchiveRetry = 250 * kMillisecond;
 constexpr int kMostArchiveRetryDoublings = 5;
 constexpr Nanos kRefusedListRetry = 100 * kMillisecond;
+// The check reads all that is evicted, so a long history leaves the disks in steps.
+constexpr uint64_t kBytesPerEviction = uint64_t{256} << 20;
 constexpr Nanos kCheckValidFor = 5 * kSecond;
 constexpr int64_t kLongestEvictionWaitMs = 3'600'000;
 constexpr uint64_t kSegmentBytesOnLowDisk = 16 * limits::kMiB;
@@ -293,6 +295,7 @@ Offset Archiver::WantedLocalStart(Space space, const ArchiveList& list) {
   const Offset archived =
       Planted(Defect::kEvictedBeforeArchived) ? replica_.bounds().last_stable : list.end();
   uint64_t bytes = 0;
+  uint64_t evicted = 0;
   for (const storage::SegmentSpan& segment : segments) bytes += segment.bytes;
   for (size_t i = 0; i + 1 < segments.size() && segments[i + 1].base_offset <= archived; ++i) {
     bytes -= segments[i].bytes;
@@ -311,6 +314,8 @@ Offset Archiver::WantedLocalStart(Space space, const ArchiveList& list) {
       }
     }
     wanted = segments[i + 1].base_offset;
+    evicted += segments[i].bytes;
+    if (evicted >= kBytesPerEviction) break;
   }
   return wanted;
 }

@@ -30,10 +30,15 @@ class ArchiveAuditor {
 
   // `found` is called for each fault of an audit.
   ArchiveAuditor(const ArchiveParts& parts, std::function<void(const SegmentFault&)> found)
-      : parts_(parts), found_(std::move(found)), timer_(parts.home, parts.clock) {}
+      : parts_(parts),
+        found_(std::move(found)),
+        verifier_(parts.store, parts.home),
+        timer_(parts.home, parts.clock) {}
 
   // As Archive::Check.
   void Check(ArchivedRange range, Reply<std::optional<SegmentFault>> reply);
+  // Takes the error of a read. The next audit reads the object that it names.
+  void Suspect(const absl::Status& error);
   // Audits run one after another. `unreadable`: the keys that a verification found damaged.
   void Audit(std::vector<ArchivedRange> ranges, std::set<std::string> unreadable,
              Reply<ArchiveFindings> reply);
@@ -44,6 +49,7 @@ class ArchiveAuditor {
     Reply<ArchiveFindings> reply;
   };
 
+  void AddSuspect(const std::string& key);
   void BeginAudit();
   void EndAudit(const absl::StatusOr<std::vector<SegmentFault>>& faults);
   void AnswerOverdue();
@@ -51,7 +57,10 @@ class ArchiveAuditor {
 
   const ArchiveParts& parts_;
   const std::function<void(const SegmentFault&)> found_;
+  SegmentVerifier verifier_;
   std::set<std::string> unreadable_;
+  std::set<std::string> suspects_;          // keys
+  std::set<std::string> audited_suspects_;  // by the audit in flight
   std::map<uint64_t, ArchiveCheck> checks_;
   uint64_t last_check_ = 0;
   std::map<GroupId, SegmentFault> earlier_;

@@ -30,6 +30,11 @@ ArchivePlace ArchiveCheck::PlaceOf(const Node& node) const {
   return {generation_, ranges_[node.range].group};
 }
 
+void ArchiveCheck::ReadBack(SegmentVerifier& verifier, std::optional<std::set<std::string>> keys) {
+  verifier_ = &verifier;
+  verified_keys_ = std::move(keys);
+}
+
 void ArchiveCheck::Run(Reply<std::vector<SegmentFault>> reply) {
   reply_ = std::move(reply);
   for (size_t i = ranges_.size(); i-- > 0;) Push(ranges_[i].list->rows, i, std::nullopt);
@@ -57,7 +62,7 @@ void ArchiveCheck::Walk() {
           lifetime_.Guard([this](const absl::StatusOr<ObjectPart>& object) { OnPage(object); }));
     Push(pages_[upload] = std::move(page.mapped()), node.range, nodes_.size() - 1);
   }
-  List();
+  Verify();
 }
 
 void ArchiveCheck::OnPage(const absl::StatusOr<ObjectPart>& object) {
@@ -74,6 +79,26 @@ void ArchiveCheck::OnPage(const absl::StatusOr<ObjectPart>& object) {
     node.unusable = key;
   }
   Walk();
+}
+
+// Reading takes long, so the listing comes last.
+void ArchiveCheck::Verify() {
+  std::vector<SegmentVerifier::Segment> segments;
+  if (verified_keys_) {
+    for (const std::string& key : *verified_keys_)
+      if (const Node* node = NodeOf(key); node != nullptr && node->row.level == 0)
+        segments.push_back({PlaceOf(*node), node->row, key});
+  } else {
+    for (const Node& node : nodes_)
+      if (node.row.level == 0) segments.push_back({PlaceOf(node), node.row});
+  }
+  if (verifier_ == nullptr || segments.empty()) return List();
+  verifier_->Verify(std::move(segments),
+                    lifetime_.Guard([this](absl::StatusOr<SegmentVerifier::Outcome> outcome) {
+                      if (!outcome.ok()) return Finish(outcome.status());
+                      read_back_ = *std::move(outcome);
+                      List();
+                    }));
 }
 
 void ArchiveCheck::List() {
@@ -105,24 +130,30 @@ void ArchiveCheck::Scan(std::string root, std::vector<std::string> prefixes) {
           });
 }
 
-void ArchiveCheck::Note(const ObjectInfo& object) {
-  const GroupId group = GroupOfArchiveKey(generation_, object.key).value_or(GroupId{});
-  const std::optional<ArchiveId> id = IdOfArchiveKey({generation_, group}, object.key);
+ArchiveCheck::Node* ArchiveCheck::NodeOf(const std::string& key) {
+  const GroupId group = GroupOfArchiveKey(generation_, key).value_or(GroupId{});
+  const std::optional<ArchiveId> id = IdOfArchiveKey({generation_, group}, key);
   const auto at = id ? node_of_.find({group, *id}) : node_of_.end();
-  if (at == node_of_.end()) return;
-  Node& node = nodes_[at->second];
+  return at == node_of_.end() ? nullptr : &nodes_[at->second];
+}
+
+void ArchiveCheck::Note(const ObjectInfo& object) {
+  Node* const found = NodeOf(object.key);
+  if (found == nullptr) return;
+  Node& node = *found;
   const std::string_view suffix = std::string_view(object.key).substr(object.key.rfind('.') + 1);
   uint32_t part = 0;
   std::from_chars(suffix.data(), suffix.data() + suffix.size(), part);
   if (object.key == RowKey(PlaceOf(node), node.row)) {
     node.object_bytes = object.size;
-  } else if (object.key == PartKey(PlaceOf(node), *id, part)) {
+  } else if (object.key == PartKey(PlaceOf(node), node.row.id, part)) {
     node.part_bytes += object.size;
     if (part < 64) node.parts_seen |= uint64_t{1} << part;
   } else {
     return;
   }
-  if (!object.frozen && !unreadable_.contains(object.key)) return;
+  if (!object.frozen && !unreadable_.contains(object.key) && !damaged().contains(object.key))
+    return;
   node.unusable = object.key;
   node.frozen = object.frozen;
 }
@@ -136,7 +167,7 @@ std::optional<SegmentFault> ArchiveCheck::FaultOf(const Node& node) const {
     what = node.object_bytes == 0 ? "is missing" : "is cut off";
   } else if (!node.unusable.empty()) {
     fault.key = node.unusable;
-    what = node.frozen ? "is in an archive storage class" : "cannot be read";
+    what = node.frozen ? std::string_view("is in an archive storage class") : kUnreadableObject;
   } else if (node.row.level == 0 && node.part_bytes < node.row.bytes) {
     const auto part = static_cast<uint32_t>(std::countr_one(node.parts_seen));
     fault.key = PartKey(place, node.row.id, part);
@@ -171,6 +202,7 @@ void ArchiveCheck::Judge() {
     Locate(node, &*fault);
     faults.push_back(*std::move(fault));
   }
+  if (faults.empty() && !read_back_.missing.ok()) return Finish(read_back_.missing);
   if (faults.empty()) return Finish(faults);
   parts_.store.Get(IdentityKey(generation_, parts_.catalogue.store_token()), {0, 1}, parts_.home,
                    lifetime_.Guard([this, faults](const absl::StatusOr<ObjectPart>& identity) {

@@ -1,4 +1,4 @@
-// ArchiveCheck: finds the archived segments that the store cannot serve, without reading them.
+// ArchiveCheck: finds the archived segments that the store cannot serve.
 #ifndef VARVE_SERVER_OBJECT_STORAGE_ARCHIVE_ARCHIVE_CHECK_H_
 #define VARVE_SERVER_OBJECT_STORAGE_ARCHIVE_ARCHIVE_CHECK_H_
 
@@ -13,12 +13,17 @@
 #include "server/object_storage/archive/archive_objects.h"
 #include "server/object_storage/archive/archive_parts.h"
 #include "server/object_storage/archive/object_scan.h"
+#include "server/object_storage/archive/segment_verifier.h"
 #include "server/partition/archive.h"
 
 namespace varve::server {
 
+// The cause of a fault ends with this text if a listing cannot show the fault.
+inline constexpr std::string_view kUnreadableObject = "cannot be read";
+
 // Compares listings with the sizes in the rows, so it finds objects that are missing, cut off or in
-// an archive storage class. It reads only pages. Confined to the archive's executor.
+// an archive storage class. It reads pages, and what ReadBack asks for. Confined to the archive's
+// executor.
 class ArchiveCheck {
  public:
   using Upload = std::pair<GroupId, ArchiveId>;
@@ -29,12 +34,16 @@ class ArchiveCheck {
   ArchiveCheck(const ArchiveParts& parts, std::vector<ArchivedRange> ranges,
                std::set<std::string> unreadable, Pages known = {});
 
+  // Makes the check read these objects too, or all objects if no keys are given.
+  void ReadBack(SegmentVerifier& verifier, std::optional<std::set<std::string>> keys);
   // Answers with the first fault of each log among its evicted records, and the first among its
   // local ones. A store that is not the cluster's own is an error. `reply` never runs within the
   // call, and may destroy the check.
   void Run(Reply<std::vector<SegmentFault>> reply);
   // The pages that the ranges name.
   Pages TakePages() { return std::move(pages_); }
+  // The keys that were read back, and are damaged.
+  [[nodiscard]] const std::set<std::string>& damaged() const { return read_back_.damaged; }
 
  private:
   // A row, and what the listing shows of its objects.
@@ -52,8 +61,10 @@ class ArchiveCheck {
   void Push(const std::vector<ArchiveRow>& rows, size_t range, std::optional<size_t> page);
   void Walk();
   void OnPage(const absl::StatusOr<ObjectPart>& object);
+  void Verify();
   void List();
   void Scan(std::string root, std::vector<std::string> prefixes);
+  Node* NodeOf(const std::string& key);
   void Note(const ObjectInfo& object);
   void Judge();
   [[nodiscard]] std::optional<SegmentFault> FaultOf(const Node& node) const;
@@ -65,6 +76,9 @@ class ArchiveCheck {
   const DirectoryId generation_;
   std::vector<ArchivedRange> ranges_;
   const std::set<std::string> unreadable_;
+  SegmentVerifier* verifier_ = nullptr;
+  std::optional<std::set<std::string>> verified_keys_;
+  SegmentVerifier::Outcome read_back_;
   Pages known_;
   Pages pages_;
   Reply<std::vector<SegmentFault>> reply_;

@@ -31,6 +31,15 @@ Reply<T> WithReadersAdvice(Reply<T> reply) {
   };
 }
 
+// Later restore points would otherwise rely on an object that a consumer cannot read.
+template <class T>
+Reply<T> Watched(ArchiveAuditor& auditor, Reply<T> reply) {
+  return [&auditor, reply = std::move(reply)](absl::StatusOr<T> result) mutable {
+    auditor.Suspect(result.status());
+    reply(std::move(result));
+  };
+}
+
 }  // namespace
 
 struct BrokerArchive::Engine {
@@ -105,7 +114,7 @@ void BrokerArchive::Poll(Engine& engine) {
 void BrokerArchive::Read(ArchivedRange range, size_t max_bytes, Reply<ArchivedEntries> reply) {
   reply = OnShard(range.group, WithReadersAdvice(std::move(reply)), parts_.metrics.reads_failed);
   Post([range = std::move(range), max_bytes, reply = std::move(reply)](Engine& engine) mutable {
-    engine.reader.Read(range, max_bytes, std::move(reply));
+    engine.reader.Read(range, max_bytes, Watched(engine.auditor, std::move(reply)));
   });
 }
 
@@ -117,7 +126,7 @@ void BrokerArchive::Find(ArchivedRange range, ArchiveQuery query,
                          Reply<std::optional<OffsetMatch>> reply) {
   reply = OnShard(range.group, WithReadersAdvice(std::move(reply)), parts_.metrics.reads_failed);
   Post([range = std::move(range), query, reply = std::move(reply)](Engine& engine) mutable {
-    engine.reader.Find(std::move(range), query, std::move(reply));
+    engine.reader.Find(std::move(range), query, Watched(engine.auditor, std::move(reply)));
   });
 }
 

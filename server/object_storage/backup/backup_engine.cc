@@ -7,6 +7,7 @@
 #include "common/base/error.h"
 #include "server/cluster/cluster_view.h"
 #include "server/controller/entity_key.h"
+#include "server/object_storage/archive/segment_verifier.h"
 
 namespace varve::server {
 namespace {
@@ -71,6 +72,21 @@ stored::BackupAnswer ListingOf(const StoreInventory& inventory, size_t most) {
         added.add_times_ms(at->time.value());
   }
   return answer;
+}
+
+// Whether a read would fail again until the operator acts, though the store answers.
+bool BarsRestore(const absl::Status& read) {
+  const StoreFault fault = StoreFaultOf(read);
+  return IsUnreadable(read) || fault == StoreFault::kAccess || fault == StoreFault::kRefused;
+}
+
+// The store's errors are UNAVAILABLE, which brokers and clients would repeat until their deadline.
+BackupReply WithoutVainRetries(BackupReply reply) {
+  return [reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
+    if (StoreFaultOf(answer.status()) < StoreFault::kBucket) return reply(std::move(answer));
+    reply(MakeError(Reason::INVALID_CONFIG,
+                    "the restore point cannot be read: ", MessageOf(answer.status())));
+  };
 }
 
 // Only its exact time selects a point of another branch.
@@ -216,6 +232,8 @@ void BackupEngine::ServeAsController(const stored::BackupCall& call, BackupReply
                   std::move(reply));
     case stored::BackupCall::KIND_VERIFY:
     case stored::BackupCall::KIND_RESTORE_TOPIC:
+      if (call.kind() == stored::BackupCall::KIND_VERIFY)
+        reply = WithoutVainRetries(std::move(reply));
       return ReadPoint(
           call, [this, call, reply = std::move(reply)](absl::StatusOr<Manifest> point) mutable {
             if (!point.ok()) return reply(point.status());
@@ -247,7 +265,7 @@ void BackupEngine::ReadPoint(const stored::BackupCall& call, Reply<Manifest> rep
     if (!point.ok()) return reply(point.status());
     calls_.ReadManifest(*point, [this, name = *point, done = std::move(reply)](
                                     absl::StatusOr<Manifest> manifest) mutable {
-      if (!IsUnreadable(manifest.status())) return done(std::move(manifest));
+      if (!BarsRestore(manifest.status())) return done(std::move(manifest));
       NoteVerification(
           name, {{GroupId{}, manifest.status()}},
           [why = manifest.status(), answer = std::move(done)]() mutable { answer(why); });
@@ -266,7 +284,8 @@ void BackupEngine::Verify(Manifest point, BackupReply reply) {
   verification_->jobs.Run([this, reply = std::move(reply)](const absl::Status& status) mutable {
     const std::shared_ptr<Verification> done = std::exchange(verification_, nullptr);
     std::map<GroupId, absl::Status> errors = done->jobs.damaged();
-    if (StoreFaultOf(status) == StoreFault::kFrozen) errors.emplace(GroupId{}, status);
+    if (BarsRestore(status) && ReasonOf(status) != Reason::DATA_LOSS)
+      errors.insert_or_assign(GroupId{}, status);
     if (!status.ok() && errors.empty()) return reply(status);
     NoteVerification(
         NameOf(done->point), std::move(errors),
@@ -291,11 +310,16 @@ void BackupEngine::NoteVerification(const PointName& point, std::map<GroupId, ab
 void BackupEngine::RestoreTopic(Manifest point, const stored::BackupCall& call, BackupReply reply) {
   if (topic_restore_ != nullptr)
     return reply(MakeError(Reason::OVERLOADED, "another topic is being restored"));
+  const PointName name = NameOf(point);
   topic_restore_ = std::make_unique<TopicRestore>(parts_, std::move(point), call);
   topic_restore_->Run(
-      [this, reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
+      [this, name, reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
         topic_restore_.reset();
-        reply(std::move(answer));
+        const absl::Status why = answer.status();
+        if (!IsUnreadable(why) || KeyNamedIn(why, name.generation).empty())
+          return reply(std::move(answer));
+        NoteVerification(name, {{GroupId{}, why}},
+                         [why, done = std::move(reply)]() mutable { done(why); });
       });
 }
 

@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "server/cluster/cluster_view.h"
+#include "server/object_storage/archive/segment_verifier.h"
 #include "server/object_storage/backup/cut_taker.h"
 #include "server/partition/partition_host.h"
 #include "storage/data_directory.h"
@@ -31,15 +32,6 @@ constexpr int kManifestsPerListing = 128;
 
 absl::Status TooManyWaiting() {
   return MakeError(Reason::OVERLOADED, kMostWaitingRequests, " requests wait for the backup");
-}
-
-// The key of the generation's object that the error of a read names; empty if there is none.
-std::string KeyNamedIn(const absl::Status& error, const DirectoryId& generation) {
-  const std::string_view text = MessageOf(error);
-  const size_t at =
-      std::min(text.find(GenerationPrefix(generation)), text.find(ArchivePrefix(generation)));
-  if (at == std::string_view::npos) return "";
-  return std::string(text.substr(at, text.find_first_of(" :;,", at) - at));
 }
 
 }  // namespace
@@ -95,7 +87,7 @@ void BackupLeader::AwaitInventory(bool fresh, ObjectStore::Done done) {
   }
   const std::function<void()> answer = AddReader(std::move(done));
   inventory_.Survey(kManifestsPerListing, [this, answer](const absl::Status& status) {
-    status.ok() && memory_.MayUse(inventory_.identities()) ? AuditArchives(answer) : answer();
+    status.ok() && memory_.MayUse(inventory_.identities()) ? AuditAllArchives(answer) : answer();
   });
 }
 
@@ -116,8 +108,12 @@ void BackupLeader::AnswerReaders(const absl::Status& status) {
 void BackupLeader::NoteVerification(const PointName& point,
                                     const std::map<GroupId, absl::Status>& errors, Task done) {
   if (!memory_.loaded() || !InLineage(memory_.lineage(), point.round)) return done();
-  if (errors.empty()) memory_.NoteVerified(point.time);
+  if (errors.empty()) {
+    memory_.NoteVerified(point.time);
+    refused_read_.clear();
+  }
   for (const auto& [group, error] : errors) {
+    if (!IsUnreadable(error)) refused_read_ = std::string(MessageOf(error));
     const std::string key = KeyNamedIn(error, generation_);
     const GroupId named = GroupOfArchiveKey(generation_, key).value_or(group);
     const std::optional<ArchiveId> upload = IdOfArchiveKey({generation_, named}, key);
@@ -268,6 +264,20 @@ void BackupLeader::AuditArchives(Task done) {
   AskForAudits(call_, nodes, {}, memory_.UnreadableKeys(), lifetime_.Guard(std::move(take)));
 }
 
+// The two run side by side, because the first audit of deleted topics may take long.
+void BackupLeader::AuditAllArchives(Task done) {
+  const auto end = [left = std::make_shared<int>(2),
+                    last = std::make_shared<Task>(std::move(done))] {
+    if (--*left == 0) std::move (*last)();
+  };
+  AuditArchives(end);
+  deleted_topics_.Run(head(), inventory_.points(), [this, end] {
+    inventory_.Judge();
+    ShowHealth();
+    memory_.Save([end](const absl::Status& /*status*/) { end(); });
+  });
+}
+
 // --- Points
 
 void BackupLeader::BeginRound() {
@@ -386,6 +396,9 @@ std::string BackupLeader::FindFailure() const {
   if (inventory_.surveyed() && !memory_.MayUse(inventory_.identities()))
     return std::string(MessageOf(ForeignStore(*parts_.options.store)));
   if (!point_failure_.empty()) return point_failure_;
+  if (!refused_read_.empty())
+    return StrCat("the store has refused to read a restore point: ", refused_read_,
+                  "; remove the cause, and run 'varve backup verify'");
   const std::vector<PointName>& points = inventory_.points();
   if (!inventory_.newest_damage().empty())
     return StrCat("the newest restore point cannot be restored, because object ",

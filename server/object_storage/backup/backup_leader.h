@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "server/object_storage/backup/audit/deleted_topics.h"
 #include "server/object_storage/backup/backup_status.h"
 #include "server/object_storage/backup/point_publisher.h"
 #include "server/object_storage/backup/store_cleaner.h"
@@ -65,6 +66,7 @@ class BackupLeader {
   [[nodiscard]] bool IsPointDue() const;
   void OnStore();
   void AuditArchives(Task done);
+  void AuditAllArchives(Task done);
   void BeginRound();
   void OnRound(const absl::StatusOr<RoundResult>& result);
   void OnPublished(const absl::StatusOr<PointPublisher::Outcome>& outcome);
@@ -88,6 +90,7 @@ class BackupLeader {
   StoreCalls calls_;
   StoreMemory memory_;
   StoreInventory inventory_;
+  DeletedTopicAudit deleted_topics_{parts_, memory_};
   StoreCleaner cleaner_;
   std::optional<PointChain> chain_;
   std::unique_ptr<BackupRound> round_;
@@ -106,6 +109,7 @@ class BackupLeader {
   MonoTime next_point_at_;
   std::string store_failure_;   // of the latest attempt, before its round
   std::string point_failure_;   // of the latest point
+  std::string refused_read_;    // until a verification passes, since new objects may be refused too
   std::vector<Waiter> asking_;  // they wait for the next attempt
   std::vector<Waiter> served_;  // they asked before the current one
   std::map<uint64_t, ObjectStore::Done> readers_;

@@ -5,12 +5,13 @@
 
 #include "common/base/error.h"
 #include "server/controller/entity_key.h"
-#include "server/object_storage/archive/archive_objects.h"
+#include "server/object_storage/archive/archive_check.h"
 #include "storage/data_directory.h"
 
 namespace varve::server {
 
-// One entry covers all findings, but a key that is remembered already keeps its own.
+// One entry covers all findings, but a key that is remembered already keeps its own, and so does
+// one that a listing cannot show to be damaged.
 void NoteFindings(const SegmentFindings& findings, WallTime point, StoreMemory* memory) {
   if (findings.empty()) return;
   const std::vector<std::string> known = memory->UnreadableKeys();
@@ -18,8 +19,9 @@ void NoteFindings(const SegmentFindings& findings, WallTime point, StoreMemory* 
   for (const stored::SegmentFinding& finding : findings) {
     const WallTime created(finding.created_ms());
     const bool remembered = std::ranges::find(known, finding.key()) != known.end();
-    if (created <= point && (remembered || &finding == &*oldest))
-      memory->NoteDamage(finding.key(), created, point, /*unreadable=*/false);
+    const bool unreadable = finding.cause().ends_with(kUnreadableObject);
+    if (created <= point && (remembered || unreadable || &finding == &*oldest))
+      memory->NoteDamage(finding.key(), created, point, unreadable);
   }
 }
 

@@ -2,6 +2,7 @@
 // or that loses objects.
 #include <cstdlib>
 
+#include "absl/strings/match.h"
 #include "tests/server/object_storage/archive/store_fault_test.h"
 
 namespace varve::server {
@@ -124,6 +125,82 @@ TEST_F(StoreFaultTest, NoSegmentIsEvictedInFavourOfALostObject) {
   }
 }
 
+TEST_F(StoreFaultTest, NoSegmentIsEvictedInFavourOfAnObjectWithFlippedBytes) {
+  for (const std::string_view suffix : {"0", "1", "index"}) {
+    Begin(suffix == "1" ? 3 : 1);
+    WriteAndSettle(20);
+    for (const size_t row : {0U, 2U})
+      objects()
+          .at(StrCat(UploadStem(Place(), live_->Archived("t").rows.at(row).id), suffix))
+          .back() ^= 1;
+    Evict();
+    EXPECT_EQ(live_->LocalStart("t"), live_->Archived("t").end());
+    EXPECT_TRUE(live_->Values("t") == values_);
+    ExpectSoundPoint();
+  }
+}
+
+TEST_F(StoreFaultTest, WhatAConsumerCannotReadMakesThePointsPartial) {
+  Begin(1);
+  WriteAndSettle(20);
+  Evict();
+  const WallTime spoiled = live_->Backup().value().time;
+  const std::string key = PartKey(Place(), live_->Archived("t").rows.at(0).id, 0);
+  std::string& bytes = objects().at(key);
+  bytes[bytes.size() / 2] ^= 1;
+  ASSERT_EQ(ReasonOf(live_->Read("t", {}).status()), Reason::DATA_LOSS);
+  EXPECT_THAT(live_->Backup().value().stale_partitions, ElementsAre(HasSubstr(key)));
+  Restart(0);
+  EXPECT_THAT(live_->Backup().value().stale_partitions, ElementsAre(HasSubstr(key)));
+  EXPECT_THAT(live_->Listing().damaged, ElementsAre(spoiled));
+  bytes[bytes.size() / 2] ^= 1;
+  ASSERT_TRUE(live_->Verify().ok());
+  ExpectSoundPoint();
+}
+
+TEST_F(StoreFaultTest, WhatARestoreOfATopicFoundIsUploadedAgain) {
+  Begin(1);
+  WritePlain(1000);
+  const WallTime spoiled = live_->Backup().value().time;
+  for (const std::string& pack : KeysWith("/packs/"))
+    if (const size_t at = objects()[pack].find(plain_[0]); at != std::string::npos)
+      objects()[pack][at] ^= 1;
+  RestoreTopicRequest request;
+  request.topic = "plain";
+  request.new_name = "copy";
+  const auto copy = live_->Await<RestorePointInfo>(
+      BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic, request));
+  ASSERT_EQ(ReasonOf(copy.status()), Reason::DATA_LOSS);
+  EXPECT_THAT(Failure(), HasSubstr("cannot be restored"));
+  EXPECT_THAT(live_->Listing().damaged, ElementsAre(spoiled));
+  ExpectSoundPoint();
+}
+
+TEST_F(StoreFaultTest, AVerificationEndsAtOnceWithAnErrorThatLasts) {
+  Begin(1);
+  WritePlain();
+  ASSERT_TRUE(live_->Backup().ok());
+  const std::string pack = KeysWith("/packs/").back();
+  live_->bucket().frozen().insert(pack);
+  const WallTime begun = live_->Wall();
+  EXPECT_THAT(TextOf(live_->Verify().status()), HasSubstr(pack));
+  EXPECT_LT(live_->Wall() - begun, 3000);
+}
+
+TEST_F(StoreFaultTest, ARefusedReadIsReportedUntilAVerificationPasses) {
+  Begin(1);
+  WritePlain();
+  ASSERT_TRUE(live_->Backup().ok());
+  live_->bucket().faults() = {.fault = StoreFault::kAccess, .fail_one_in = 4};
+  for (int i = 0; i < 50 && !absl::StrContains(Failure(), "refused to read"); ++i)
+    (void)live_->Verify();
+  live_->bucket().faults() = {};
+  ExpectSoundPoint();
+  EXPECT_THAT(Failure(), HasSubstr("refused to read"));
+  ASSERT_TRUE(live_->Verify().ok());
+  EXPECT_EQ(Failure(), "");
+}
+
 TEST_F(StoreFaultTest, ASegmentThatFailsItsVerificationIsUploadedAgain) {
   Begin(3);
   WriteAndSettle(20);
@@ -147,6 +224,23 @@ TEST_F(StoreFaultTest, APointThatLacksAnEvictedSegmentIsPartial) {
   ASSERT_TRUE(live_->Trim("t", Offset(6)).ok());
   ExpectSoundPoint({}, Offset(6));
   EXPECT_THAT(live_->Listing().damaged, ElementsAre(spoiled));
+}
+
+TEST_F(StoreFaultTest, ALostSegmentOfADeletedTopicDamagesThePointsThatHaveIt) {
+  Begin(1);
+  ASSERT_TRUE(live_->Backup().ok());
+  WriteAndSettle(20);
+  const WallTime spoiled = live_->Backup().value().time;
+  const std::string key = PartKey(Place(), live_->Archived("t").rows.at(1).id, 1);
+  ASSERT_TRUE(live_->sim.Ask(0, &BrokerService::DeleteTopic, DeleteTopicRequest{"t", {}, {}}).ok());
+  ASSERT_TRUE(live_->Backup().ok());
+  Restart(0);
+  EXPECT_THAT(live_->Listing().damaged, IsEmpty());
+  auto lost = objects().extract(key);
+  EXPECT_THAT(live_->Listing().damaged, ElementsAre(spoiled));
+  objects().insert(std::move(lost));
+  ASSERT_TRUE(live_->Verify(spoiled).ok());
+  EXPECT_THAT(live_->Listing().damaged, IsEmpty());
 }
 
 TEST_F(StoreFaultTest, TheLastSoundPointDoesNotExpire) {
