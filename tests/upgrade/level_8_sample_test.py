@@ -35,7 +35,7 @@ def local_start(cluster: Cluster) -> int:
 
 def write_sample() -> None:
     with tempfile.TemporaryDirectory() as folder, Cluster(1, settings(pathlib.Path(folder))) as cluster:
-        assert cluster.cli.json("cluster", "describe")["feature_level"] >= 8
+        assert cluster.cli.json("cluster", "describe")["feature_level"] == 8
         cluster.create_topic("history", settings=TIERED)
         for value in VALUES[:10]:
             cluster.api.produce("history", [value])
@@ -75,6 +75,16 @@ def test_the_restore_point_has_the_whole_history(sample: Cluster) -> None:
     sample.varve("backup", "verify")
     sample.varve("topic", "restore", "history", "--as", "earlier")
     assert values(sample, "earlier") == VALUES
+
+
+def test_the_backup_continues_in_the_same_store_without_adopting_it(sample: Cluster) -> None:
+    wait_for(lambda: sample.cli.json("cluster", "describe")["feature_level"] > 8, "the new feature level")
+    assert sample.cli.json("backup", "now")["complete"]
+    sample[1].restart()
+    assert sample.cli.json("backup", "now")["complete"]
+    listing = sample.cli.json("backup", "list")
+    assert not listing["failure"] and not listing["other_branches"]
+    sample.varve("backup", "verify")
 
 
 if __name__ == "__main__":
