@@ -1,8 +1,8 @@
 # Alert rules for varve. docs/operations/alerts.md says what to do about each.
 #
 # The comment on each alert names the conditions that `varve doctor` reports while it fires. doctor looks at one
-# moment, so it has none for a trend or a past event. Rules that wait read gauges with last_over_time, because a
-# value that is missing from one scrape would otherwise restart the wait.
+# moment, so it has none for a trend or a past event, and those alerts are never critical. Rules that wait read
+# gauges with last_over_time, because a value that is missing from one scrape would restart the wait.
 groups:
   - name: varve
     rules:
@@ -176,11 +176,17 @@ groups:
           summary: "the disk of {{ $labels.instance }} stalls for seconds"
           runbook: "docs/operations/alerts.md#varvediskslow"
       - alert: VarveDamagedSegment  # doctor: past event
-        expr: increase(varve_scrub_damaged_total[1h]) > 0 or increase(varve_scrub_errors_total[1h]) > 0
+        expr: increase(varve_scrub_damaged_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "a segment of {{ $labels.instance }} has failed its checksum within the last hour"
+          runbook: "docs/operations/alerts.md#varvedamagedsegment"
+      - alert: VarveDiskUnreadable  # doctor: damaged
+        expr: increase(varve_scrub_errors_total[1h]) > 0 and varve_scrub_errors_total > 0
         labels: {severity: critical}
         annotations:
-          summary: "a segment of {{ $labels.instance }} fails its checksum or cannot be read"
-          runbook: "docs/operations/alerts.md#varvedamagedsegment"
+          summary: "the disk of {{ $labels.instance }} has refused to read a segment"
+          runbook: "docs/operations/alerts.md#varvediskunreadable"
       - alert: VarveRestarted  # doctor: past event
         expr: changes(varve_start_timestamp_seconds[5m]) > 0
         labels: {severity: info}
@@ -369,7 +375,7 @@ groups:
           runbook: "docs/operations/alerts.md#varvequeuedeadlettersrefused"
       - alert: VarveQueueLostRecords  # doctor: past event
         expr: sum by (queue, vhost) (increase(varve_queue_topic_records_lost_total[1h])) > 0
-        labels: {severity: critical}
+        labels: {severity: warning}
         annotations:
           summary: "records were deleted from the topic of queue {{ $labels.queue }}{{ with $labels.vhost }} in virtual host {{ . }}{{ end }} before the queue copied them"
           runbook: "docs/operations/alerts.md#varvequeuelostrecords"

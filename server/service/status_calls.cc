@@ -121,6 +121,17 @@ void AddMissingVoters(const LocalServiceParts& parts, const Partition& partition
                   NodeId{}, partition.group()});
 }
 
+// A refused read marks no replica as damaged, and nothing repairs it.
+void AddReadErrors(const LocalServiceParts& parts, std::vector<Condition>* out) {
+  const uint64_t errors = parts.directory.scrub_stats().errors;
+  if (errors == 0) return;
+  out->push_back(
+      {ConditionCode::kDamaged, 0,
+       StrCat("the disk of node ", parts.self, " has refused to read stored data (", errors,
+              " times since the start); check the disk, and then restart the broker"),
+       parts.self, GroupId{}});
+}
+
 void NamePartitions(const Catalogue& catalogue, std::vector<Condition>* conditions) {
   std::multimap<GroupId, Condition*> unnamed;
   for (Condition& condition : *conditions)
@@ -244,6 +255,7 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
     auto out = std::make_shared<Gathered>();
     out->reply = DescribeSelf(sight);
     out->reply.conditions = parts_.watch.Look(sight);
+    AddReadErrors(parts_, &out->reply.conditions);
     if (const Controller* controller = parts_.controller())
       for (Condition& lost : controller->DescribeLostReplicas())
         out->reply.conditions.push_back(std::move(lost));

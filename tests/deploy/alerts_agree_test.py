@@ -27,8 +27,9 @@ def every_alert_has_a_condition_or_needs_history():
     assert set(DOCTOR) == set(RULES), f"these lack the comment '# doctor: ...': {set(RULES) - set(DOCTOR)}"
     for alert, rule in RULES.items():
         assert conditions_of(alert) <= set(SEVERITY), f"{alert} names an unknown condition"
-        if DOCTOR[alert] == "trend":
+        if DOCTOR[alert] in ("trend", "past event"):
             assert rule["labels"]["severity"] != "critical", f"{alert} is critical, so doctor must report it"
+        if DOCTOR[alert] == "trend":
             assert seconds(rule["for"]) >= 300, f"{alert} is no trend"
         if DOCTOR[alert] == "past event":
             assert re.match(r"(sum by \(.*?\) \()?(increase|changes)\(", rule["expr"]), f"{alert} counts no events"

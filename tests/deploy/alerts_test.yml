@@ -465,10 +465,30 @@ tests:
       - eval_time: 2m
         alertname: VarveDamagedSegment
         exp_alerts:
+          - exp_labels: {instance: 'b1:9644', job: varve, severity: warning}
+            exp_annotations:
+              summary: 'a segment of b1:9644 has failed its checksum within the last hour'
+              runbook: docs/operations/alerts.md#varvedamagedsegment
+  - name: VarveDiskUnreadable fires
+    interval: 15s
+    input_series:
+      - {series: 'varve_scrub_errors_total{job="varve", instance="b1:9644"}', values: '0 0 1x18'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveDiskUnreadable
+        exp_alerts:
           - exp_labels: {instance: 'b1:9644', job: varve, severity: critical}
             exp_annotations:
-              summary: 'a segment of b1:9644 fails its checksum or cannot be read'
-              runbook: docs/operations/alerts.md#varvedamagedsegment
+              summary: 'the disk of b1:9644 has refused to read a segment'
+              runbook: docs/operations/alerts.md#varvediskunreadable
+  - name: VarveDiskUnreadable is silent
+    interval: 15s
+    input_series:
+      - {series: 'varve_scrub_errors_total{job="varve", instance="b1:9644"}', values: '0 0 1 1 0x16'}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: VarveDiskUnreadable
+        exp_alerts: []
   - name: VarveDamagedSegment is silent
     interval: 15s
     input_series:
@@ -1032,7 +1052,7 @@ tests:
       - eval_time: 20m
         alertname: VarveQueueLostRecords
         exp_alerts:
-          - exp_labels: {queue: jobs, severity: critical}
+          - exp_labels: {queue: jobs, severity: warning}
             exp_annotations:
               summary: 'records were deleted from the topic of queue jobs before the queue copied them'
               runbook: docs/operations/alerts.md#varvequeuelostrecords

@@ -387,6 +387,24 @@ TEST(ConditionsOfOneBrokerTest, Damaged) {
   EXPECT_LT(reply->conditions[0].age, 12 * kSecond);
 }
 
+TEST(ConditionsOfOneBrokerTest, ARefusedReadIsReportedUntilTheRestart) {
+  SimCluster cluster(32, 1, {.scrub_period = 5 * kSecond});
+  ASSERT_TRUE(cluster.AwaitReady());
+  cluster.MakeSegments("t", 40);
+  const auto describe = [&] {
+    cluster.scheduler.RunFor(20 * kSecond);
+    return cluster.Ask(0, &BrokerService::DescribeBroker, DescribeBrokerRequest{}).value();
+  };
+  EXPECT_EQ(Causes(describe()), "");
+  cluster.node(0).disk().AddFault(
+      {.kind = SimFault::Kind::kReadError, .path_prefix = "data/groups", .count = 1});
+  EXPECT_THAT(Causes(describe()), testing::HasSubstr("has refused to read stored data"));
+  cluster.node(0).Crash();
+  cluster.node(0).Start();
+  ASSERT_TRUE(cluster.AwaitReady());
+  EXPECT_EQ(Causes(describe()), "");
+}
+
 TEST(ConditionsOfOneBrokerTest, DiskFailed) {
   SimBroker broker(33);
   broker.CreateTopic("t", 1);

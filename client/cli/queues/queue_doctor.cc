@@ -5,6 +5,7 @@
 #include "client/cli/queues/queue_commands.h"
 #include "common/base/findings.h"
 #include "common/base/strings.h"
+#include "common/base/text.h"
 #include "varve/queue.h"
 
 namespace varve::cli {
@@ -36,6 +37,10 @@ void CheckQueues(const GlobalOptions& global, std::chrono::nanoseconds patience,
     for (const QueueProblem& problem : now.problems)
       AddQueueProblem({queue.name, problem.code, problem.cause, problem.age_ms, queue.virtual_host},
                       cluster.conditions);
+    if (now.topic_records_lost > 0)
+      Note(global, StrCat("note: since queue ", QuoteText(queue.name),
+                          " was created, its topic has deleted ", now.topic_records_lost,
+                          " of the records that it had not copied"));
     CheckBacklog({queue.name, now.ready, now.unacknowledged, now.consumers,
                   std::chrono::milliseconds(now.stalled_ms), queue.virtual_host},
                  patience, cluster.conditions);
