@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <set>
@@ -12,6 +13,7 @@
 #include "client/cli/core/terminal.h"
 #include "common/base/table.h"
 #include "common/base/text.h"
+#include "varve/admin.h"
 #include "varve/backup_admin.h"
 
 namespace varve::cli {
@@ -153,6 +155,53 @@ CommandEnd DropBranch(const GlobalOptions& global, const PointOptions& options) 
   return ShowRestorePoint(global, CallAboutPoint(global, "", drop), options);
 }
 
+// The groups with a member that subscribes to the topic. Sets `unsure` if there may be more.
+std::vector<std::string> RunningGroupsOf(const GlobalOptions& global, const std::string& topic,
+                                         bool* unsure) {
+  *unsure = true;
+  const Result<Client> client = Connect(global);
+  if (!client.ok()) return {};
+  Admin admin(*client);
+  const Result<GroupSurvey> listed = admin.ListGroups();
+  if (!listed.ok()) return {};
+  *unsure = !listed->unanswered.empty();
+  std::vector<std::string> names;
+  for (const GroupSummary& summary : listed->groups) {
+    if (summary.members == 0) continue;
+    const Result<GroupDescription> group = admin.DescribeGroup(summary.group);
+    *unsure = *unsure || !group.ok();
+    if (!group.ok()) continue;
+    const auto subscribes = [&](const GroupMember& member) {
+      return std::ranges::count(member.topics, topic) > 0;
+    };
+    const auto has_pattern = [](const GroupMember& member) { return !member.pattern.empty(); };
+    if (std::ranges::any_of(group->members, subscribes)) {
+      names.push_back(summary.group);
+    } else if (std::ranges::any_of(group->members, has_pattern)) {
+      *unsure = true;
+    }
+  }
+  return names;
+}
+
+// The deletion of a topic deletes its offsets. This is printed even with --quiet.
+void WarnOfLostOffsets(const GlobalOptions& global, const TopicToRestore& restored) {
+  if (!restored.new_name.empty() && restored.new_name != restored.topic) return;
+  const auto reset = [&](const std::string& group) {
+    return "varve group reset " + group + " --topic " + ShellQuote(restored.topic) + " --to start";
+  };
+  bool unsure = false;
+  for (const std::string& group : RunningGroupsOf(global, restored.topic, &unsure))
+    WriteErrLine("warning: the running group " + ShellQuote(group) +
+                 " has lost its offsets, and skips the restored records if its reset policy is "
+                 "latest; stop its consumers and run: " +
+                 reset(ShellQuote(group)));
+  WriteErrLine(std::string("warning: committed offsets are not restored") +
+               (unsure ? ", and not all running groups could be checked" : "") +
+               "; before a group with the reset policy latest reads the topic again, run: " +
+               reset("GROUP"));
+}
+
 template <class Call>
 void RunAboutPoint(CLI::App& command, CommandContext& context,
                    const std::shared_ptr<PointOptions>& options, Call call) {
@@ -231,7 +280,12 @@ void AddTopicRestore(CLI::App& topic, CommandContext& context) {
     options->losses = restored->losses;
     return restored->point;
   };
-  RunAboutPoint(*command, context, options, restore);
+  RunAboutPoint(*command, context, options,
+                [&context, options, restore](BackupAdmin& admin, int64_t time) {
+                  Result<RestorePoint> point = restore(admin, time);
+                  if (point.ok()) WarnOfLostOffsets(context.options, options->topic);
+                  return point;
+                });
 }
 
 }  // namespace varve::cli
