@@ -15,6 +15,7 @@
 #include "server/object_storage/archive/broker_archive.h"
 #include "server/object_storage/backup/broker_backup.h"
 #include "server/partition/clock_file.h"
+#include "server/partition/clock_from_logs.h"
 #include "server/security/broker_security.h"
 #include "server/service/first_admin.h"
 #include "server/service/local_group_service.h"
@@ -109,6 +110,9 @@ void Broker::ResumeClock() {
   if (options_.suspended_time) watch.CountSuspension(options_.suspended_time);
   clock_file_ = std::make_unique<ClockFile>(*files_, options_.directory.path,
                                             *executors_.background, watch, options_.boot_id);
+  if (!clock_file_->resumed())
+    ResumeClockFromLogs(*directory_, *executors_.background, directory_->newest_append_time(),
+                        watch);
 }
 
 // What this broker tells the controller and gets from it, wherever that is.

@@ -55,8 +55,9 @@ ClockFile::ClockFile(FileSystem& files, const std::string& directory, Executor& 
       boot_id_(std::move(boot_id)) {
   const absl::StatusOr<std::string> bytes = ReadWholeFile(files_, path_, kMaxClockFileBytes);
   if (!bytes.ok()) return;
-  if (const std::optional<StoredClock> stored = DecodeStoredClock(*bytes))
-    watch_.Resume(stored->record, !boot_id_.empty() && stored->boot_id == boot_id_);
+  const std::optional<StoredClock> stored = DecodeStoredClock(*bytes);
+  resumed_ = stored.has_value();
+  if (stored) watch_.Resume(stored->record, !boot_id_.empty() && stored->boot_id == boot_id_);
 }
 
 void ClockFile::SaveIfDue() {

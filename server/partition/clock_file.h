@@ -24,7 +24,7 @@ std::string EncodeStoredClock(const StoredClock& clock);
 std::optional<StoredClock> DecodeStoredClock(std::string_view bytes);
 
 // Not thread-safe. Nothing waits for the file: an old one only makes more downtime unproven, and
-// without one the watch falls back on the newest append time. The references must outlive the
+// without one the broker uses ResumeClockFromLogs. The references must outlive the
 // object, and `files` must also outlive the tasks of `writer`.
 class ClockFile {
  public:
@@ -34,6 +34,8 @@ class ClockFile {
   ClockFile(FileSystem& files, const std::string& directory, Executor& writer, ClockWatch& watch,
             std::string boot_id);
 
+  // Whether there was a sound file.
+  [[nodiscard]] bool resumed() const { return resumed_; }
   // Writes the file in the background if it is old, or if the clock's state has changed.
   void SaveIfDue();
   // Brings a file that this process has written up to date.
@@ -47,6 +49,7 @@ class ClockFile {
   Executor& writer_;
   ClockWatch& watch_;
   const std::string boot_id_;
+  bool resumed_ = false;
   std::optional<ClockRecord> saved_;
   const std::shared_ptr<std::atomic<bool>> failed_ = std::make_shared<std::atomic<bool>>(false);
 };

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/restored_terms.h"
 #include "storage/lost_entries.h"
 
 namespace varve::server {
@@ -32,8 +33,11 @@ std::vector<EpochStart>::const_iterator FirstEpochAfter(const std::vector<EpochS
 bool IsFromAnotherRestore(const std::vector<EpochStart>& epochs, Term term) {
   constexpr uint64_t kMostUnknownElections = 1000;
   const auto later = FirstEpochAfter(epochs, term);
-  return later != epochs.begin() && later != epochs.end() &&
-         term - std::prev(later)->term > kMostUnknownElections;
+  if (later == epochs.begin() || later == epochs.end()) return false;
+  // In a log that was restored before, the next restore may have followed within seconds.
+  const Term known = std::prev(later)->term;
+  const bool restored = known.value() >= kTermsSkippedWithoutClock;
+  return term - known > (restored ? kTermsLeftForLostElections : kMostUnknownElections);
 }
 
 absl::Status NoArchiveHere(const LocalReplica& replica) {

@@ -9,7 +9,7 @@
 #include "server/controller/entity_key.h"
 #include "server/object_storage/backup/restore/restored_groups.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
-#include "server/partition/clock_watch.h"
+#include "server/partition/clock_from_logs.h"
 
 namespace varve::server {
 namespace {
@@ -148,7 +148,7 @@ void ClusterRestore::ReadPoint(const PointName& point) {
                          "change or remove cluster_id, and empty the data directory");
     if (status.ok()) status = CheckOtherBrokers(point.time);
     if (status.ok()) status = WriteRestoreMarker(parts_.files, parts_.path, {point, WallTime{}});
-    status.ok() ? ReadStateMachines() : done_(status);
+    status.ok() ? ReadUsedTerms() : done_(status);
   });
 }
 
@@ -161,11 +161,26 @@ absl::Status ClusterRestore::CheckOtherBrokers(WallTime point_time) const {
                    "of this restore point at once: give every broker the same restore settings");
 }
 
-void ClusterRestore::ReadStateMachines() {
+// An earlier restore may have written to the new cluster's store, which need not work yet.
+void ClusterRestore::ReadUsedTerms() {
+  source_terms_.emplace(*options_.store, parts_.home).Read([this](const absl::Status& status) {
+    if (!status.ok()) return done_(status);
+    const Term used = std::max(source_terms_->highest(), HighestTermIn(point_));
+    if (options_.own_store == nullptr || options_.own_store->url() == options_.store->url())
+      return ReadStateMachines(used);
+    own_terms_.emplace(*options_.own_store, parts_.home)
+        .Read([this, used](const absl::Status& /*read*/) {
+          ReadStateMachines(std::max(used, own_terms_->highest()));
+        });
+  });
+}
+
+void ClusterRestore::ReadStateMachines(Term used) {
   jobs_.emplace(parts_.home, PartitionNames(point_));
-  began_ = parts_.clock.Wall();
-  serves_from_ = parts_.clock.Now() + kRestoredTermLead;
-  state_.emplace(*options_.store, parts_.home, point_, options_.accept_loss);
+  const RestoredTerm next = ChooseRestoredTerm(used, parts_.clock.Wall());
+  term_ = next.term;
+  serves_from_ = parts_.clock.Now() + next.wait;
+  state_.emplace(*options_.store, parts_.home, point_, LossesOf(kMetadataGroup));
   state_->Read([this](absl::Status status) {
     if (status.ok()) status = PlanTopics();
     status.ok() ? LoadPartitions() : done_(status);
@@ -198,7 +213,7 @@ LoaderParts ClusterRestore::loader_parts() const {
           NameOf(point_),
           parts_.directory,
           parts_.home,
-          began_,
+          term_,
           options_.own_store,
           parts_.directory.identity().directory};
 }
@@ -217,9 +232,10 @@ void ClusterRestore::LoadPartitions() {
       LogLoad load{.group = group,
                    .replica = placement.founders.front(),
                    .image = FindImage(point_, group),
-                   .report_loss = AboutPartition(options_.accept_loss, names.at(group)),
+                   .report_loss = AboutPartition(LossesOf(group), names.at(group)),
                    .on_loaded = note,
-                   .on_complete = [&placement](WallTime time) { placement.created = time; }};
+                   .on_complete = [&placement](WallTime time) { placement.created = time; },
+                   .before_install = [this, group] { return losses_.Save(group); }};
       if (load.image == nullptr) continue;
       PlanTail(&load);
       jobs_->Add(group, LogLoader::AsJob(loader_parts(), std::move(load)));
@@ -262,10 +278,31 @@ void ClusterRestore::LoadMetadata() {
   load.add_tail = [this, next](LogTail& tail, const LoadedImage& /*loaded*/) {
     return WriteMetadata(state_->metadata(), topics_, next, &tail);
   };
+  load.before_install = [this] { return losses_.Save(kMetadataGroup); };
   jobs_->Add(kMetadataGroup, LogLoader::AsJob(loader_parts(), std::move(load)));
-  jobs_->Run([this](const absl::Status& status) {
+  jobs_->Run([this](absl::Status status) {
+    if (status.ok()) status = ReportLosses();
     status.ok() ? Finish(WallTime(point_.time_ms())) : done_(status);
   });
+}
+
+LossReport ClusterRestore::LossesOf(GroupId group) {
+  if (!options_.accept_loss) return {};
+  return [this, group](const std::string& loss) { losses_.Note(group, loss); };
+}
+
+// The list includes the logs that an earlier run has loaded.
+absl::Status ClusterRestore::ReportLosses() {
+  std::vector<GroupId> groups = {kMetadataGroup};
+  for (const TopicEntry& topic : topics_)
+    for (const PartitionPlacement& placement : topic.partitions) groups.push_back(placement.group);
+  VARVE_ASSIGN_OR_RETURN(const std::vector<std::string> losses, losses_.Read(groups));
+  if (!losses.empty() && !options_.accept_loss)
+    return MakeError(Reason::CONFIG_FILE_INVALID,
+                     "an earlier run of this restore has accepted a loss (", losses.front(),
+                     "): set restore.accept_loss=true again, or empty ", parts_.path);
+  for (const std::string& loss : losses) options_.accept_loss(loss);
+  return absl::OkStatus();
 }
 
 void ClusterRestore::Finish(WallTime point_time) {
@@ -273,6 +310,8 @@ void ClusterRestore::Finish(WallTime point_time) {
   const RestoreMarker marker{std::nullopt,
                              now - point_time > kOldPointMs ? now + kRestorePauseMs : WallTime{}};
   ApplyPause(marker);
+  // The brokers that join learn of the unproven time with the first heartbeat.
+  if (loaded()) ResumeClockFromLogs(parts_.directory, parts_.home, point_time, parts_.clock_watch);
   const absl::Status written = WriteRestoreMarker(parts_.files, parts_.path, marker);
   if (!written.ok() || !loaded()) return done_(written);
   const auto serve = [this](const absl::Status& /*put*/) {

@@ -11,7 +11,9 @@
 #include "server/cluster/catalogue.h"
 #include "server/object_storage/backup/log_loader.h"
 #include "server/object_storage/backup/point_finder.h"
+#include "server/object_storage/backup/restore/accepted_losses.h"
 #include "server/object_storage/backup/restore/point_state.h"
+#include "server/object_storage/backup/restore/used_terms.h"
 #include "server/object_storage/backup/restore_marker.h"
 
 namespace varve::server {
@@ -60,12 +62,15 @@ class ClusterRestore {
  private:
   void Join();
   void ReadPoint(const PointName& point);
-  void ReadStateMachines();
+  void ReadUsedTerms();
+  void ReadStateMachines(Term used);
   absl::Status PlanTopics();
   [[nodiscard]] absl::Status CheckOtherBrokers(WallTime point_time) const;
   void LoadPartitions();
   void PlanTail(LogLoad* load) const;
   void LoadMetadata();
+  [[nodiscard]] LossReport LossesOf(GroupId group);
+  absl::Status ReportLosses();
   [[nodiscard]] LoaderParts loader_parts() const;
   void Finish(WallTime point_time);
   void ApplyPause(const RestoreMarker& marker);
@@ -82,7 +87,10 @@ class ClusterRestore {
   uint64_t bytes_ = 0;
   uint64_t total_bytes_ = 0;
   std::optional<PartitionJobs> jobs_;
-  WallTime began_;
+  std::optional<UsedTerms> source_terms_;
+  std::optional<UsedTerms> own_terms_;
+  AcceptedLosses losses_{parts_.files, parts_.path};
+  Term term_;
   MonoTime serves_from_;
   Lifetime lifetime_;
 };

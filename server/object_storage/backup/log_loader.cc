@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "common/base/error.h"
-#include "server/object_storage/backup/restore/restored_ids.h"
+#include "server/cluster/catalogue.h"
 
 namespace varve::server {
 namespace {
@@ -13,6 +13,14 @@ Configuration SoleVoter(ReplicaId replica) {
   Configuration alone;
   alone.voters = {replica};
   return alone;
+}
+
+// What an operator loses with an internal partition.
+std::string_view ContentsOf(GroupId group) {
+  if (group >= kRoutesPartition) return "exchanges and bindings";
+  if (group >= kFirstQueuesPartition) return "queues and messages";
+  return group >= kFirstTransactionsPartition ? "transactional ids and transactions"
+                                              : "consumer groups and committed offsets";
 }
 
 }  // namespace
@@ -26,7 +34,7 @@ absl::Status NoStoreForArchive() {
 LogLoader::LogLoader(const LoaderParts& parts, LogLoad load)
     : parts_(parts),
       load_(std::move(load)),
-      term_(RestoredTerm(Term(load_.image->cut().last_term()), parts.began)),
+      term_(parts.term),
       reader_(parts.store, parts.home, parts.point.generation, *load_.image),
       patcher_(*load_.image,
                {load_.group, SoleVoter(load_.replica), parts.point.time,
@@ -129,10 +137,11 @@ void LogLoader::EndImage() {
 // The first entries of a compacted log are no state that ever existed.
 void LogLoader::ReportTruncation() {
   if (!staged_->empty() && staged_->end().last_index >= staged_->consistent_from())
-    return load_.report_loss(StrCat("all changes after ",
+    return load_.report_loss(StrCat("all changes to its ", ContentsOf(load_.group), " after ",
                                     FormatPointTime(staged_->end().append_time), " are lost (",
                                     MessageOf(truncation_), ")"));
-  load_.report_loss(StrCat("all of it is lost (", MessageOf(truncation_), ")"));
+  load_.report_loss(
+      StrCat("all its ", ContentsOf(load_.group), " are lost (", MessageOf(truncation_), ")"));
   staged_ = log_->Stage();
   values_.clear();
   has_image_entries_ = false;
@@ -198,6 +207,8 @@ absl::Status LogLoader::StageState(const std::vector<Entry>& tail) {
 }
 
 void LogLoader::Install() {
+  if (load_.before_install)
+    if (const absl::Status status = load_.before_install(); !status.ok()) return done_(status);
   storage::InstalledLog as;
   const stored::LogCut& cut = load_.image->cut();
   if (has_image_entries_)

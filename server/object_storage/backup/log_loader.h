@@ -40,6 +40,8 @@ struct LogLoad {
   std::function<void(uint64_t bytes)> on_loaded = {};  // called for each piece
   // Gets the append time of the tail, which is after that of every entry of the image.
   std::function<void(WallTime)> on_complete = {};
+  // Runs after the last report of a loss, unless the log was complete already.
+  std::function<absl::Status()> before_install = {};
 };
 
 struct LoaderParts {
@@ -47,7 +49,7 @@ struct LoaderParts {
   PointName point;
   storage::DataDirectory& directory;
   Executor& home;
-  WallTime began;  // when the restore did, which decides the new term
+  Term term;  // in which the logs continue; it must exceed that of every image
   // Where the running cluster keeps its archived segments. Null: it has no object store.
   ObjectStore* own_store = nullptr;
   DirectoryId own_generation = {};

@@ -41,8 +41,15 @@ void TopicRestore::NoteLoss(const std::string& loss) {
 void TopicRestore::Run(Reply<stored::BackupAnswer> reply) {
   reply_ = std::move(reply);
   controller_term_ = ControllerTerm(parts_.view);
-  began_ = parts_.clock.Wall();
-  serves_from_ = parts_.clock.Now() + kRestoredTermLead;
+  used_terms_.Read(
+      [this](const absl::Status& status) { status.ok() ? ReadState() : Finish(status); });
+}
+
+void TopicRestore::ReadState() {
+  const RestoredTerm next = ChooseRestoredTerm(
+      std::max(used_terms_.highest(), HighestTermIn(point_)), parts_.clock.Wall());
+  term_ = next.term;
+  serves_from_ = parts_.clock.Now() + next.wait;
   state_.Read([this](absl::Status status) {
     if (status.ok()) status = FindTopic();
     status.ok() ? ReserveGroups() : Finish(status);
@@ -88,7 +95,7 @@ void TopicRestore::ReserveGroups() {
 void TopicRestore::Load(ReplicaId broker, GroupId first) {
   const DirectoryId generation = NameOf(point_).generation;
   const LoaderParts loader{
-      *parts_.options.store, NameOf(point_), parts_.directory, parts_.home, began_,
+      *parts_.options.store, NameOf(point_), parts_.directory, parts_.home, term_,
       parts_.options.store,  generation};
   PlaceRestoredTopic(broker, parts_.view.brokers().size(), &topic_);
   topic_.id = RestoredTopicId(topic_.id, generation, first);

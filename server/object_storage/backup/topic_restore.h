@@ -7,6 +7,7 @@
 
 #include "server/object_storage/backup/log_loader.h"
 #include "server/object_storage/backup/restore/point_state.h"
+#include "server/object_storage/backup/restore/used_terms.h"
 
 namespace varve::server {
 
@@ -22,6 +23,7 @@ class TopicRestore {
 
  private:
   void NoteLoss(const std::string& loss);
+  void ReadState();
   absl::Status FindTopic();
   void ReserveGroups();
   void Load(ReplicaId broker, GroupId first);
@@ -41,7 +43,8 @@ class TopicRestore {
   TopicEntry topic_;
   std::vector<GroupId> created_;
   PartitionJobs jobs_;
-  WallTime began_;
+  UsedTerms used_terms_{*parts_.options.store, parts_.home};
+  Term term_;
   MonoTime serves_from_;
   Lifetime lifetime_;
 };

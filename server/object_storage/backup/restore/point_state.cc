@@ -76,14 +76,17 @@ void PointState::AddRead(const stored::LogImage& image, KeyedValues* values,
 }
 
 void PointState::Read(ObjectStore::Done done) {
-  AddRead(*FindImage(point_, kMetadataGroup), &metadata_,
-          [this](const stored::LogExtent* extent, const absl::Status& why) {
-            if (extent == nullptr) return;
-            metadata_damaged_ = true;
-            report_(StrCat("the metadata: entries ", extent->first_index(), " to ",
-                           extent->last_index(), " are lost, so check the settings of topics, and ",
-                           "the users, ACLs and quotas (", MessageOf(why), ")"));
-          });
+  AddRead(
+      *FindImage(point_, kMetadataGroup), &metadata_,
+      [this](const stored::LogExtent* extent, const absl::Status& why) {
+        if (extent == nullptr) return;
+        metadata_damaged_ = true;
+        report_(StrCat(
+            "the metadata: entries ", extent->first_index(), " to ", extent->last_index(),
+            " are lost, so users, passwords, ACLs, quotas, virtual hosts, policies and settings ",
+            "may be missing or outdated, and revoked access may be granted again (", MessageOf(why),
+            ")"));
+      });
   for (uint32_t i = 0; i < kTransactionsPartitions; ++i)
     if (const auto* image = FindImage(point_, kFirstTransactionsPartition + i))
       AddRead(*image, &transactions_,

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "server/cluster/restored_terms.h"
+
 namespace varve::server {
 namespace {
 
@@ -18,14 +20,18 @@ uint64_t RandomWordOf(const DirectoryId& directory, size_t word) {
 
 }  // namespace
 
-Term RestoredTerm(Term last, WallTime now) {
+RestoredTerm ChooseRestoredTerm(Term used, WallTime now) {
+  constexpr Nanos kLead = 2 * kSecond;
   // A time before the origin wraps around to a value above kLastClockTerm.
   const auto by_clock = static_cast<uint64_t>((now.value() - kTermClockOriginMs) / kMsPerTerm);
-  if (by_clock > last.value() && by_clock <= kLastClockTerm) return Term(by_clock);
+  const uint64_t term = std::max(by_clock, used.value() + kTermsLeftForLostElections + 1);
+  if (by_clock >= kTermsSkippedWithoutClock && term <= kLastClockTerm &&
+      term - by_clock <= 2 * kTermsLeftForLostElections)
+    return {Term(term), kLead + static_cast<int64_t>(term - by_clock) * kMsPerTerm * kMillisecond};
   // This clock is wrong, or that of an earlier restore was. It still tells restores apart.
-  constexpr uint64_t kLostElections = 100'000;
   constexpr uint64_t kTermsOfWrongClock = uint64_t{1} << 22;
-  return std::min(last + kLostElections + by_clock % kTermsOfWrongClock, kMaxTerm);
+  return {std::min(used + kTermsSkippedWithoutClock + by_clock % kTermsOfWrongClock, kMaxTerm),
+          kLead};
 }
 
 // Clusters that were never restored count from 0, and earlier releases skipped 2^36 and 2^34 ids.

@@ -10,12 +10,16 @@
 
 namespace varve::server {
 
-// The term in which a log continues whose last term was `last`. Kafka clients ignore a leader epoch
-// that falls, and it has only 31 bits, so it follows the clock: two terms for each second.
-Term RestoredTerm(Term last, WallTime now);
-// A restore waits so long before its logs serve. The clock then stays ahead of their first
-// elections, and so does the term of the next restore.
-inline constexpr Nanos kRestoredTermLead = 2 * kSecond;
+struct RestoredTerm {
+  Term term;
+  // The logs must not serve sooner. The clock then stays ahead of their first elections, and so
+  // does the term of the next restore.
+  Nanos wait = 0;
+};
+// The term in which restored logs continue, if `used` is the highest one that is known. Kafka
+// clients ignore a leader epoch that falls, and it has only 31 bits, so it follows the clock: two
+// terms for each second.
+RestoredTerm ChooseRestoredTerm(Term used, WallTime now);
 
 // These derive from the random id of the directory that is being restored, so a restore that is
 // resumed gets the same. The results stay below 2^53, which JSON readers represent exactly.

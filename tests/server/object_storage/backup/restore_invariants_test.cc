@@ -8,6 +8,7 @@
 
 #include "common/base/error_detail.h"
 #include "server/api/status_messages.h"
+#include "server/cluster/restored_terms.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
 #include "server/partition/partition_host.h"
 #include "tests/server/object_storage/archive/tiered_cluster.h"
@@ -132,6 +133,8 @@ class RestoreInvariantsTest : public testing::Test {
     while (clusters_.size() > 1) clusters_.pop_back();
   }
 
+  void ExpectNoReaderSkips(TieredCluster& first);
+
   std::deque<TieredCluster> clusters_;
   std::set<std::string> identities_;
   uint64_t seed_ = 1;
@@ -153,14 +156,40 @@ TEST_F(RestoreInvariantsTest, NoTwoClustersHandOutTheSameIdentity) {
 }
 
 TEST(RestoredTermTest, RisesWithTheClockAndLeavesRoomForElections) {
-  const Term first = RestoredTerm(Term(7), kToday);
-  const WallTime later = kToday + kRestoredTermLead / kMillisecond;
-  EXPECT_GT(RestoredTerm(Term(7), later), first + 3);
-  EXPECT_EQ(RestoredTerm(first + 3, later), RestoredTerm(Term(7), later));
+  const RestoredTerm first = ChooseRestoredTerm(Term(7), kToday);
+  const WallTime later = kToday + first.wait / kMillisecond;
+  EXPECT_GT(ChooseRestoredTerm(Term(7), later).term, first.term + 3);
+  const RestoredTerm second = ChooseRestoredTerm(first.term + 3, later);
+  EXPECT_GT(second.term, first.term + 3 + kTermsLeftForLostElections);
+  EXPECT_GT(ChooseRestoredTerm(Term(7), later + second.wait / kMillisecond).term, second.term + 3);
   for (int64_t years = -60; years < 200; ++years) {
-    EXPECT_GT(RestoredTerm(first, kToday + years * kYearMs) + (years == 0 ? 1 : 0), first);
-    EXPECT_LT(RestoredTerm(first, kToday + years * kYearMs), kMaxTerm - 1'000'000);
+    const RestoredTerm next = ChooseRestoredTerm(first.term, kToday + years * kYearMs);
+    EXPECT_GT(next.term, first.term + kTermsLeftForLostElections);
+    EXPECT_LT(next.term, kMaxTerm - 1'000'000);
+    EXPECT_LE(next.wait, 18 * kSecond);
   }
+}
+
+TEST_F(RestoreInvariantsTest, AClockThatIsBehindChoosesNoEpochThatTheStoreShows) {
+  TieredCluster& first = Begin(1);
+  Write(first, "a", 1);
+  const StoredObjects point = BackUp(first);
+  RestoreOptions options;
+  options.choice.generation = first.sim.node(0).broker().catalogue().generation();
+  TieredCluster& second = Restore(point);
+  const Term seen = second.Write({"t", "x"}).value().leader_epoch;
+  ASSERT_TRUE(second.Backup().ok());
+  second.sim.scheduler.StepWall(-kYearMs);
+  TieredCluster& third = Restore(second.bucket().objects(), options);
+  EXPECT_GT(third.Write({"t", "x"}).value().leader_epoch, seen);
+
+  // A topic restore also knows the terms of the other generations.
+  first.bucket().objects() = second.bucket().objects();
+  first.sim.node(0).StepWall(-kYearMs);
+  first.sim.node(0).broker().partitions().clock_watch().Confirm();
+  DeleteTopic(first);
+  ASSERT_EQ(RestoreTopic(first, {"t"}).status(), absl::OkStatus());
+  EXPECT_GT(first.Write({"t", "x"}).value().leader_epoch, seen);
 }
 
 TEST_F(RestoreInvariantsTest, AnIdempotentProducerGoesOnAndWritesNothingTwice) {
@@ -178,8 +207,7 @@ TEST_F(RestoreInvariantsTest, AnIdempotentProducerGoesOnAndWritesNothingTwice) {
 }
 
 // Whichever two points are restored in turn, a reader is sent back to where the logs agree.
-TEST_F(RestoreInvariantsTest, AReaderNeverSkipsARecord) {
-  TieredCluster& first = Begin(1);
+void RestoreInvariantsTest::ExpectNoReaderSkips(TieredCluster& first) {
   std::vector<StoredObjects> points;
   for (const char* prefix : {"a", "b"}) {
     Write(first, prefix, 4);
@@ -201,6 +229,12 @@ TEST_F(RestoreInvariantsTest, AReaderNeverSkipsARecord) {
         std::ranges::mismatch(seen, clusters_.back().Values("t")).in1 - seen.begin();
     EXPECT_LE(std::stoll(ErrorDetail("divergent_offset", status)), same);
   }
+}
+
+TEST_F(RestoreInvariantsTest, AReaderNeverSkipsARecord) { ExpectNoReaderSkips(Begin(1)); }
+
+TEST_F(RestoreInvariantsTest, AReaderNeverSkipsARecordOfAClusterThatWasJustRestored) {
+  ExpectNoReaderSkips(Restore(BackUp(Begin(1))));
 }
 
 TEST_F(RestoreInvariantsTest, AGroupMemberMustJoinAgainAndFindsTheRestoredOffset) {
@@ -300,6 +334,60 @@ TEST_F(RestoreInvariantsTest, ALostPackCostsExactlyWhatIsListed) {
     ExpectLossOfOnly(damaged, written, 1);
     // Without the first pack, the topic has lost its settings and gets three replicas.
     ExpectLossOfOnly(without_packs, written, objects.size() - without_packs.size() == 2 ? 3 : 1);
+  }
+}
+
+TEST_F(RestoreInvariantsTest, TheListSaysWhatInternalLogsHaveLost) {
+  TieredCluster& first = Begin(1);
+  SimQueueClient(first.sim, 0).Declare("q");
+  ASSERT_TRUE(first.Await<bool>(BackedUpCluster::Commit("g", "t", Offset(0))).ok());
+  StoredObjects objects = BackUp(first);
+  std::erase_if(objects,
+                [](const auto& one) { return one.first.find("/packs/") != one.first.npos; });
+  std::vector<std::string> losses;
+  RestoreOptions options;
+  options.accept_loss = [&](const std::string& loss) { losses.push_back(loss); };
+  EXPECT_EQ(Restore(objects, options).CommittedOffset("g", "t").value(), Offset(-1));
+  for (const char* expected :
+       {"^the metadata: .*ACLs.* revoked access may be granted again",
+        "^@groups/[0-9]+: all its consumer groups and committed offsets are lost",
+        "^@queues/[0-9]+: all its queues and messages are lost",
+        "^@routes/0: all its exchanges and bindings are lost"})
+    EXPECT_THAT(losses, testing::Contains(testing::ContainsRegex(expected)));
+}
+
+TEST_F(RestoreInvariantsTest, AResumedRestoreListsWhatItsEarlierRunHasLost) {
+  TieredCluster& first = Begin(1);
+  StoredObjects objects;
+  for (const char* prefix : {"early", "unlucky", "late"}) {
+    Write(first, prefix, 2);
+    objects = BackUp(first);
+  }
+  const ReadRecords written = first.Read("t").value();
+  StoredObjects damaged = objects;
+  std::erase_if(damaged,
+                [](const auto& one) { return one.second.find("unlucky") != one.second.npos; });
+  // The object is back when the restore continues, so only a log that is loaded again is whole.
+  for (const bool installed : {false, true}) {
+    std::vector<std::string> losses;
+    RestoreOptions options;
+    options.accept_loss = [&](const std::string& loss) { losses.push_back(loss); };
+    TieredCluster& cluster = clusters_.emplace_back(++seed_, 1, Manual(), options, damaged);
+    cluster.sim.scheduler.SetWall(first.Wall());
+    SimNode& node = cluster.sim.node(0);
+    ASSERT_TRUE(cluster.sim.scheduler.RunUntil(
+        [&] {
+          return node.has_broker() &&
+                 (installed ? node.broker().in_cluster() : node.disk().Stat("data/losses").ok());
+        },
+        60 * kSecond));
+    node.Crash(/*power_loss=*/true);
+    ASSERT_THAT(losses, IsEmpty());
+    cluster.bucket().objects() = objects;
+    node.Start();
+    ASSERT_EQ(cluster.AwaitStart(), absl::OkStatus());
+    EXPECT_EQ(losses.size(), installed ? 1 : 0);
+    ExpectExactLosses(cluster, "t", written, losses);
   }
 }
 

@@ -1,0 +1,90 @@
+// Without a clock file, as after a restore or an upgrade, a fast clock deletes nothing early.
+#include <gtest/gtest.h>
+
+#include "server/partition/partition_host.h"
+#include "tests/server/object_storage/archive/tiered_cluster.h"
+
+namespace varve::server::unproven_time_test {
+
+constexpr int64_t kMonthMs = int64_t{30} * 24 * 3600 * 1000;
+
+class UnprovenTimeTest : public testing::TestWithParam<size_t> {
+ protected:
+  void SetUp() override {
+    ASSERT_EQ(live_.AwaitStart(), absl::OkStatus());
+    live_.RunFor(3 * kSecond);
+    ASSERT_EQ(live_.CreateTopic("t", {{"retention.ms", "60000"}}), absl::OkStatus());
+    for (int i = 0; i < 20; ++i) ASSERT_TRUE(live_.Write({"t", std::string(10'000, 'x')}).ok());
+  }
+  // Ends every pause, as an operator or a day would, and returns the log start.
+  static Offset StartAfter(TieredCluster& cluster, Nanos time) {
+    cluster.RunFor(time);
+    for (size_t n = 0; n < cluster.sim.size(); ++n) {
+      PartitionHost& host = cluster.sim.node(n).broker().partitions();
+      host.clock_watch().Confirm();
+      EXPECT_EQ(host.clock_watch().Check(), "");
+      host.ReviewRetention();
+    }
+    cluster.RunFor(2 * kSecond);
+    return cluster.Start("t");
+  }
+  static void ExpectRecordsToLastTheirRetention(TieredCluster& cluster) {
+    EXPECT_EQ(StartAfter(cluster, 10 * kSecond), Offset(0));
+    EXPECT_GT(StartAfter(cluster, 70 * kSecond), Offset(0));
+  }
+  static void RestartWithoutClockFiles(TieredCluster& cluster, int64_t step_ms) {
+    for (size_t n = 0; n < cluster.sim.size(); ++n) {
+      cluster.sim.node(n).Crash();
+      cluster.sim.node(n).disk().RemoveFile("data/clock").IgnoreError();
+    }
+    cluster.sim.scheduler.StepWall(step_ms);
+    for (size_t n = 0; n < cluster.sim.size(); ++n) cluster.sim.node(n).Start();
+    ASSERT_EQ(cluster.AwaitStart(), absl::OkStatus());
+    cluster.RunFor(5 * kSecond);
+  }
+
+  TieredCluster live_{1, GetParam(), {.interval = 0}};
+};
+INSTANTIATE_TEST_SUITE_P(, UnprovenTimeTest, testing::Values(1, 3));
+
+TEST_P(UnprovenTimeTest, TheTimeSinceARestorePointIsNoAge) {
+  ASSERT_TRUE(live_.Backup().ok());
+  for (const int64_t ahead_ms : {kMonthMs, int64_t{600'000}}) {
+    TieredCluster restored(2, GetParam(), {.interval = 0}, RestoreOptions(),
+                           live_.bucket().objects());
+    restored.sim.scheduler.SetWall(live_.Wall() + ahead_ms);
+    ASSERT_EQ(restored.AwaitStart(), absl::OkStatus());
+    restored.RunFor(5 * kSecond);
+    for (size_t n = 0; n < GetParam(); ++n)
+      EXPECT_GE(restored.sim.node(n).broker().partitions().clock_watch().UnprovenMs(live_.Wall()),
+                ahead_ms);
+    ExpectRecordsToLastTheirRetention(restored);
+  }
+}
+
+// The first process dates a record by the fast clock, so the second one sees no downtime.
+TEST_P(UnprovenTimeTest, AJumpBeforeTheLastStartIsNoAge) {
+  RestartWithoutClockFiles(live_, kMonthMs);
+  EXPECT_EQ(StartAfter(live_, kSecond), Offset(0));
+  ASSERT_EQ(live_.CreateTopic("other"), absl::OkStatus());
+  ASSERT_TRUE(live_.Write({"other", "x"}).ok());
+  RestartWithoutClockFiles(live_, 0);
+  ExpectRecordsToLastTheirRetention(live_);
+}
+
+TEST_P(UnprovenTimeTest, AJumpBeforeTheRestorePointIsNoAge) {
+  RestartWithoutClockFiles(live_, kMonthMs);
+  ASSERT_TRUE(live_.Backup().ok());
+  TieredCluster restored(2, GetParam(), {.interval = 0}, RestoreOptions(),
+                         live_.bucket().objects());
+  restored.sim.scheduler.SetWall(live_.Wall());
+  ASSERT_EQ(restored.AwaitStart(), absl::OkStatus());
+  ExpectRecordsToLastTheirRetention(restored);
+}
+
+TEST_P(UnprovenTimeTest, ARightClockDelaysNothing) {
+  RestartWithoutClockFiles(live_, 0);
+  EXPECT_EQ(live_.sim.node(0).broker().partitions().clock_watch().UnprovenMs(WallTime{1}), 0);
+}
+
+}  // namespace varve::server::unproven_time_test
