@@ -173,6 +173,17 @@ TEST_F(ErasureTest, QueueMessagesThatWereAcknowledgedPurgedExpiredOrDeleted) {
   EXPECT_THAT(client.Received(2), ElementsAre(kSecret, "kept"));
 }
 
+TEST_F(ErasureTest, AQueueMessageBesideOneThatStays) {
+  SimQueueClient client(cluster, 0);
+  client.Declare("q");
+  for (const char* body : {"first", "kept", kSecret, "last"}) client.Send("", "q", body);
+  ASSERT_TRUE(client.AwaitOutcomes());
+  client.Consume("q");
+  ASSERT_EQ(client.Received(4).size(), 4U);
+  ASSERT_TRUE(client.Call(&QueueChannel::Settle, {{.tag = client.seen->deliveries[2].tag}}).ok());
+  ExpectErasedWithin(kForRewrites);
+}
+
 TEST_F(ErasureTest, ABrokerThatIsDownDoesNotKeepQueueMessagesOnTheOthers) {
   SimQueueClient client(cluster, 0);
   client.Declare("q");

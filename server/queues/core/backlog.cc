@@ -19,8 +19,28 @@ constexpr size_t kReadAheadBytes = 1 * limits::kMiB;
 void Backlog::Restore(const pb::QueueProgressValue& progress) {
   for (const pb::QueueLaneProgress& lane : progress.lanes())
     lanes_.try_emplace(PriorityOf(lane.head()), context_, queue_, lane);
+  for (const auto& [priority, lane] : lanes_)
+    if (lane.size() > 0) restored_lanes_.insert(priority);
   overflowed_ = progress.overflowed();
   turns_ = {progress.lane_turn(), progress.passes()};
+}
+
+// The former leader may have left messages that are gone in the chunk.
+absl::Status Backlog::RestoreTaken(const Row& row) {
+  if (absl::Status status = taken_.Restore(row); !status.ok()) return status;
+  std::vector<MessageRef> taken;
+  ListTaken(NumberAt(row.key, 1 + kKeyNumberBytes), &taken);
+  size_t bytes = 0;
+  for (const MessageRef& message : taken) bytes += message.size;
+  if (!taken.empty() && bytes < taken.front().chunk_bytes) thinned_.push_back(taken.front());
+  return absl::OkStatus();
+}
+
+void Backlog::CheckRestoredHead(uint32_t priority) {
+  if (restored_lanes_.empty()) return;
+  const std::deque<MessageRef>& window = lanes_.at(priority).window();
+  if (!window.empty() && restored_lanes_.erase(priority) > 0 && window.front().position > 0)
+    thinned_.push_back(window.front());
 }
 
 void Backlog::Append(const NewMessage& message, bool consumed) {
@@ -99,6 +119,7 @@ bool Backlog::IsInLane(uint64_t id) const {
 
 void Backlog::LeaveLane(uint64_t id) {
   if (!IsInLane(id)) return;
+  CheckRestoredHead(PriorityOf(id));
   lanes_.at(PriorityOf(id)).Pop();
   if (weighted_) turns_.lane = (turns_.lane + 1) % ReadyOrder::kLaneTurns;
 }
@@ -112,6 +133,7 @@ void Backlog::Erase(const MessageRef& message) {
   LeaveLane(message.id);
   taken_.Erase(message);
   if (message.shared != 0) shared_of_[message.chunk] = message.shared;
+  if (thinned_.empty() || thinned_.back().chunk != message.chunk) thinned_.push_back(message);
 }
 
 void Backlog::NoteDelivery(const Taken& front) {
@@ -136,10 +158,42 @@ void Backlog::ClearLanes() {
     uint64_t from = lane.progress().head();
     // The chunk at the head stays while a message of it is taken.
     auto before = taken_.all().lower_bound(from);
-    if (before != taken_.all().begin()) from = std::max(from, (--before)->second.message.chunk + 1);
+    if (before != taken_.all().begin() && (--before)->second.message.chunk >= from) {
+      from = before->second.message.chunk + 1;
+      thinned_.push_back(before->second.message);
+    }
     lane.Clear();
     context_.sweeper.Add(ChunkKey(queue_, from), ChunkKey(queue_, lane.progress().next()));
   }
+}
+
+void Backlog::ListTaken(uint64_t chunk, std::vector<MessageRef>* out) const {
+  const std::map<uint64_t, Taken>& all = taken_.all();
+  for (auto at = all.upper_bound(chunk);
+       at != all.begin() && (--at)->second.message.chunk == chunk;)
+    out->push_back(at->second.message);
+}
+
+bool Backlog::ListKept(uint64_t chunk, std::vector<MessageRef>* kept) const {
+  ListTaken(chunk, kept);
+  if (!IsInLane(chunk)) return true;
+  for (const MessageRef& message : lanes_.at(PriorityOf(chunk)).window()) {
+    if (message.chunk == chunk) kept->push_back(message);
+    if (message.id == chunk) return true;
+  }
+  return false;
+}
+
+void Backlog::ReportThinnedChunks() {
+  for (const auto& [priority, lane] : lanes_) CheckRestoredHead(priority);
+  for (const MessageRef& message : thinned_) {
+    if (IsInLane(message.chunk) || taken_.Pins(message.chunk)) {
+      context_.eraser.Note(queue_, message);
+    } else {
+      context_.eraser.Forget(queue_, message);
+    }
+  }
+  thinned_ = std::vector<MessageRef>();
 }
 
 std::string Backlog::KeyOfBytes(const MessageRef& message) const {
@@ -213,6 +267,7 @@ void Backlog::Save(pb::QueueProgressValue* progress) {
       context_.shared.Release(shared->second);
   }
   shared_of_.clear();
+  ReportThinnedChunks();
   for (const auto& [priority, lane] : lanes_) *progress->add_lanes() = lane.progress();
   progress->set_overflowed(overflowed_);
   progress->set_lane_turn(turns_.lane);

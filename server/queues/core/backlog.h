@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,7 +22,7 @@ class Backlog {
   Backlog(QueueContext& context, uint64_t queue, bool weighted)
       : context_(context), queue_(queue), weighted_(weighted), taken_(context, queue) {}
   void Restore(const pb::QueueProgressValue& progress);
-  absl::Status RestoreTaken(const Row& row) { return taken_.Restore(row); }
+  absl::Status RestoreTaken(const Row& row);
 
   // The message can be found only after Seal. `consumed` is as in Lane.
   void Append(const NewMessage& message, bool consumed);
@@ -51,6 +52,9 @@ class Backlog {
   // Removes the messages that were never delivered.
   void ClearLanes();
 
+  // As ChunkEraser::ListKept.
+  bool ListKept(uint64_t chunk, std::vector<MessageRef>* kept) const;
+
   // The serialized message if its chunk is in memory.
   std::optional<std::string_view> BytesOf(const MessageRef& message);
   [[nodiscard]] bool IsUnreadable(const MessageRef& message) const;
@@ -78,6 +82,9 @@ class Backlog {
   [[nodiscard]] ReadyOrder Order() const;
   [[nodiscard]] bool IsInLane(uint64_t id) const;
   void LeaveLane(uint64_t id);
+  void ListTaken(uint64_t chunk, std::vector<MessageRef>* out) const;
+  void CheckRestoredHead(uint32_t priority);
+  void ReportThinnedChunks();
   // The key of the record that has the message's bytes.
   [[nodiscard]] std::string KeyOfBytes(const MessageRef& message) const;
   // Wants the message's chunk, and returns whether `*bytes` still allows another.
@@ -92,6 +99,8 @@ class Backlog {
   uint64_t overflowed_ = 0;
   // The shared chunk of each chunk that has lost a message in this step, if it has one.
   std::map<uint64_t, uint64_t> shared_of_;
+  std::vector<MessageRef> thinned_;    // a message of each chunk to report to the eraser
+  std::set<uint32_t> restored_lanes_;  // whose first chunk has not been seen yet
 };
 
 }  // namespace varve::server::queues

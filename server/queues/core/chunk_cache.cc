@@ -34,6 +34,11 @@ std::optional<std::string_view> ChunkCache::Find(const std::string& key, size_t 
   return std::string_view(found->second.value).substr(position, size);
 }
 
+const std::string* ChunkCache::Peek(const std::string& key) const {
+  const auto found = chunks_.find(key);
+  return found == chunks_.end() ? nullptr : &found->second.value;
+}
+
 // Evicting a quarter at a time keeps the sort rare.
 void ChunkCache::Shrink() {
   if (bytes_ <= kBytes) return;

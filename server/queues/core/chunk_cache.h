@@ -27,6 +27,8 @@ class ChunkCache {
   void Drop(const std::string& key);
   // A part of the chunk, valid until the next Drop or Shrink; nullopt if it is not in memory.
   std::optional<std::string_view> Find(const std::string& key, size_t position, size_t size);
+  // The whole chunk, valid as long; null if it is not in memory.
+  [[nodiscard]] const std::string* Peek(const std::string& key) const;
   // Evicts the least recently used chunks. It runs at the end of a step, so that every fetched
   // chunk is in memory for one step at least.
   void Shrink();

@@ -38,6 +38,7 @@ class Queue {
   [[nodiscard]] size_t taken() const { return backlog_.taken().all().size(); }
   [[nodiscard]] size_t dead_letters() const { return backlog_.taken().outbound(); }
   [[nodiscard]] bool deleted() const { return stored_.has_deleted_ms(); }
+  [[nodiscard]] const Backlog& backlog() const { return backlog_; }
   [[nodiscard]] Dispatcher& dispatcher() { return dispatcher_; }
   [[nodiscard]] Consumers& consumers() { return dispatcher_.consumers(); }
 

@@ -5,6 +5,7 @@
 #include "absl/status/status.h"
 #include "server/api/queue_types/drops.h"
 #include "server/queues/core/chunk_cache.h"
+#include "server/queues/core/chunk_eraser.h"
 #include "server/queues/core/consumers.h"
 #include "server/queues/core/queue_limits.h"
 #include "server/queues/core/shared_chunks.h"
@@ -19,6 +20,7 @@ struct QueueContext {
   ChunkCache chunks;
   SharedChunks shared{step, chunks};
   Sweeper sweeper{step, shared};
+  ChunkEraser eraser{step, chunks, shared};
   int64_t blocked_since_ms = 0;  // while `room` is an error
   // The sessions that publish dead letters, each as its consumer 0.
   Consumers forwarders{/*single_active=*/false};

@@ -70,6 +70,7 @@ std::vector<StoreRead> QueueCore::PlanReads(const QueueTimes& times) {
   if (!commands_pause_) scheduler_.PlanReads(&reads);
   queues_.PlanReads(&reads);
   context_.shared.PlanReads(&reads);
+  context_.eraser.PlanReads(&reads);
   const size_t first_sweep = reads.size();
   context_.sweeper.PlanReads(&reads);
   // The chunks of deleted and purged queues would otherwise stay until the cache is full.
@@ -89,6 +90,12 @@ absl::StatusOr<QueueCore::Decision> QueueCore::Decide(const QueueTimes& times,
   step.clock().Set(times);
   if (context_.room.ok()) context_.blocked_since_ms = step.clock_ms();
   context_.room = room;
+  context_.eraser.Advance(
+      [this](uint64_t id, uint64_t chunk, std::vector<MessageRef>* kept) {
+        const Queue* const queue = queues_.FindEvenIfDeleted(id);
+        return queue == nullptr || queue->backlog().ListKept(chunk, kept);
+      },
+      room.ok());
   for (const uint64_t id : sessions_.FindSilent()) lifecycle_.EndSession(*sessions_.Find(id));
   if (!commands_pause_) scheduler_.Run();
   const bool filled_by_commands = !commands_pause_ && !step.has_room();
@@ -99,6 +106,7 @@ absl::StatusOr<QueueCore::Decision> QueueCore::Decide(const QueueTimes& times,
   // Large publishes must not starve deliveries, and a large delayed message needs an empty step.
   commands_pause_ = filled_by_commands || (step.crowded() && !commands_pause_);
   queues_.Save();
+  context_.eraser.EndStep();
   Decision decision;
   decision.events = sessions_.Save(/*blocked=*/!room.ok());
   decision.changes = step.TakeChanges();
@@ -112,18 +120,21 @@ absl::StatusOr<QueueCore::Decision> QueueCore::Decide(const QueueTimes& times,
 void QueueCore::AddChunks(std::vector<Row> found, const std::vector<std::string>& missing) {
   context_.chunks.AddFetched(std::move(found), missing);
   queues_.OnChunksFetched();
+  context_.eraser.OnChunksFetched();
 }
 
 bool QueueCore::has_work() const {
   return scheduler_.has_work() || queues_.has_work() || lifecycle_.has_work() ||
-         runner_.has_work() || context_.sweeper.has_work() || context_.shared.has_work();
+         runner_.has_work() || context_.sweeper.has_work() || context_.shared.has_work() ||
+         context_.eraser.has_work();
 }
 
 std::optional<MonoTime> QueueCore::NextDeadline() const {
-  const std::optional<MonoTime> queues = queues_.NextDeadline();
-  const std::optional<MonoTime> sessions = sessions_.NextDeadline();
-  if (queues && sessions) return std::min(*queues, *sessions);
-  return queues ? queues : sessions;
+  std::optional<MonoTime> next;
+  for (const std::optional<MonoTime>& each :
+       {queues_.NextDeadline(), sessions_.NextDeadline(), context_.eraser.NextDeadline()})
+    if (each && (!next || *each < *next)) next = each;
+  return next;
 }
 
 std::vector<pb::QueueInfo> QueueCore::ListQueues(MonoTime now) const {

@@ -64,7 +64,9 @@ class QueueCore {
   absl::StatusOr<Decision> Decide(const QueueTimes& times, const absl::Status& room);
 
   // Whether TakeWantedChunks must be called, and then AddChunks with its result.
-  [[nodiscard]] bool wants_chunks() const { return queues_.awaits_chunks(); }
+  [[nodiscard]] bool wants_chunks() const {
+    return queues_.awaits_chunks() || context_.eraser.awaits_chunks();
+  }
   std::vector<std::string> TakeWantedChunks() { return context_.chunks.TakeWanted(); }
   void AddChunks(std::vector<Row> found, const std::vector<std::string>& missing);
   // Reports the wanted chunks that are damaged in the log. Call it before AddChunks.

@@ -76,7 +76,9 @@ std::string SharedChunks::Finish(ChunkBuilder& builder, pb::QueueChunkIndex* ind
 }
 
 void SharedChunks::Release(uint64_t number) {
-  if (number != 0) AddReferences(number, -1);
+  if (number == 0) return;
+  AddReferences(number, -1);
+  released_.push_back(number);
 }
 
 void SharedChunks::AddReferences(uint64_t number, int64_t references) {

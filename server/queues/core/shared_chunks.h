@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_QUEUES_CORE_SHARED_CHUNKS_H_
 #define VARVE_SERVER_QUEUES_CORE_SHARED_CHUNKS_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <set>
@@ -27,11 +28,19 @@ class SharedChunks {
   // Stores the message of a publish that has an audience.
   SharedPlace Store(const pb::QueuePublish& publish);
   // Whether a chunk of this step may still refer to a place that Store has returned.
-  [[nodiscard]] bool Has(const SharedPlace& place) const { return counts_.contains(place.chunk); }
+  [[nodiscard]] bool Has(const SharedPlace& place) const {
+    return place.chunk > rewritten_ && counts_.contains(place.chunk);
+  }
+  // Messages were erased from this shared chunk, so it must get no new reference.
+  void NoteRewritten(uint64_t number) { rewritten_ = std::max(rewritten_, number); }
   // As ChunkBuilder::Finish. It counts the reference if the chunk has one.
   std::string Finish(ChunkBuilder& builder, pb::QueueChunkIndex* index);
   // A chunk that refers to this shared chunk is deleted in this step. 0 is ignored.
   void Release(uint64_t number);
+  // The numbers that Release got since the last call.
+  std::vector<uint64_t> TakeReleased() { return std::exchange(released_, {}); }
+  // Whether the stored reference count is out of date.
+  [[nodiscard]] bool HasChange(uint64_t number) const { return changes_.contains(number); }
 
   [[nodiscard]] bool has_work() const { return !changes_.empty(); }
   void PlanReads(std::vector<StoreRead>* reads);
@@ -66,6 +75,8 @@ class SharedChunks {
   std::map<uint64_t, Change> changes_;
   std::set<uint64_t> touched_;  // changes of this step
   std::set<uint64_t> read_;     // earlier changes whose counts have been read
+  std::vector<uint64_t> released_;
+  uint64_t rewritten_ = 0;  // the highest such number
 };
 
 }  // namespace varve::server::queues
