@@ -10,6 +10,7 @@
 #include "storage/directory/set_aside.h"
 #include "storage/format/file_header.h"
 #include "storage/format/segment_names.h"
+#include "storage/log/placeholder_files.h"
 
 namespace varve::storage {
 namespace {
@@ -129,6 +130,7 @@ absl::Status LocalDirectory::Start(Random& random) {
   scrubber_->Start();
   ArmTrash();
   ArmQuarantineRemoval(kQuarantineKept);
+  PlaceholderFiles(context_, paths_.root, *executors_.reader, clock_).ExpireOldCopies();
   return absl::OkStatus();
 }
 

@@ -8,6 +8,7 @@
 #include "storage/directory/local_directory.h"
 #include "storage/directory/set_aside.h"
 #include "storage/format/segment_names.h"
+#include "storage/log/placeholder_files.h"
 
 namespace varve::storage {
 namespace {
@@ -17,10 +18,11 @@ constexpr Nanos kBurialRetry = 100 * kMillisecond;
 constexpr Nanos kQuarantineRetry = 3600 * kSecond;
 
 // What cannot be removed is tried again after the next start.
-void RemoveContents(FileSystem& files, const std::string& directory) {
+void RemoveContents(FileSystem& files, const std::string& directory, bool keeps_copies = false) {
   const auto entries = files.List(directory);
   if (!entries.ok()) return;
   for (const DirectoryEntry& entry : *entries) {
+    if (keeps_copies && PlaceholderFiles::IsCopy(entry.name)) continue;
     const std::string path = JoinPath(directory, entry.name);
     // Removing a symbolic link this way keeps the recursion out of its target.
     if (files.RemoveFile(path).ok() || !entry.is_directory) continue;
@@ -161,7 +163,7 @@ void LocalDirectory::ArmQuarantineRemoval(Nanos wait) {
             });
         if (replicas.empty() || !refilled) return ArmQuarantineRemoval(kQuarantineRetry);
         if (files_.RemoveFile(path).ok()) return;
-        RemoveContents(files_, path);
+        RemoveContents(files_, path, /*keeps_copies=*/true);  // Each copy has its own timer.
         files_.RemoveDirectory(path).IgnoreError();
       }));
 }

@@ -13,16 +13,10 @@
 #include "absl/status/statusor.h"
 #include "common/env/file_system.h"
 #include "storage/journal.h"
+#include "storage/quarantine.h"
 #include "storage/recovery_table.h"
 
 namespace varve::storage {
-
-// Where the content goes, within the data directory: that is one file system, and who runs a broker
-// need not be allowed to write beside it.
-inline constexpr std::string_view kAsideName = "damaged";
-// The content may hold records that were deleted since, so a broker that has run this long deletes
-// it.
-inline constexpr Nanos kQuarantineKept = 24 * 3600 * kSecond;
 
 // Whether DataDirectory::Open ended with `opened` because stored bytes are lost or do not verify.
 // `trace` is of that call.

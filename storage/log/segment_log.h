@@ -13,6 +13,7 @@
 #include "storage/log/scrubber.h"
 #include "storage/log/staged_log.h"
 #include "storage/partition_log.h"
+#include "storage/placeholder_lookup.h"
 #include "storage/segment/entry_cache.h"
 #include "storage/segment/reference_writer.h"
 #include "storage/segment/segment_writer.h"
@@ -38,7 +39,7 @@ struct LogParts {
 
 // Shard-confined like every PartitionLog; the files behind it (ReplicaFiles) outlive it until what
 // it wrote is carried out.
-class SegmentLog final : public PartitionLog {
+class SegmentLog final : public PartitionLog, public PlaceholderLookup {
  public:
   SegmentLog(const LogParts& parts, std::shared_ptr<ReplicaFiles> files, Executor& shard);
   ~SegmentLog() override;
@@ -81,6 +82,7 @@ class SegmentLog final : public PartitionLog {
   [[nodiscard]] std::unique_ptr<StagedLog> Stage() override;
   void Install(std::unique_ptr<StagedLog> staged, InstalledLog as, Done done) override;
   void Repair(std::unique_ptr<StagedLog> staged, Done done) override;
+  void FindLastPlaceholder(absl::AnyInvocable<void(Index)> found) override;
 
   void SaveState(const StatePosition& at, std::string state, Done done) override;
   [[nodiscard]] std::vector<SavedState> SavedStates() const override;

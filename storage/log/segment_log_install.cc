@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "storage/log/placeholder_files.h"
 #include "storage/log/segment_log.h"
 #include "storage/log/state_files.h"
 
@@ -14,11 +15,33 @@ PlacedSegment Place(StagedSegment staged) {
   return {std::move(staged.segment), staged.end, staged.end, staged.begin_time, absl::OkStatus()};
 }
 
+// The directory of a replica is DIR/groups/ID.
+PlaceholderFiles PlaceholderFilesOf(const LogParts& parts, const ReplicaFiles& files) {
+  const std::string groups = files.directory.substr(0, files.directory.rfind('/'));
+  return {parts.context, groups.substr(0, groups.rfind('/')), parts.reader, parts.clock};
+}
+
 }  // namespace
 
 std::unique_ptr<StagedLog> SegmentLog::Stage() {
   VARVE_CHECK(shard_.InExecutor());
-  return std::make_unique<StagedLog>(parts_.journal, parts_.writer, parts_.context, files_, shard_);
+  return std::make_unique<StagedLog>(
+      parts_.journal, parts_.writer, parts_.context, files_, shard_,
+      [placeholders = PlaceholderFilesOf(parts_, *files_), files = files_](const auto& indices) {
+        return placeholders.Prepare(*files, indices);
+      });
+}
+
+void SegmentLog::FindLastPlaceholder(absl::AnyInvocable<void(Index)> found) {
+  parts_.reader.Post([placeholders = PlaceholderFilesOf(parts_, *files_), group = group(),
+                      start = start().index, &shard = shard_, self = self_,
+                      found = std::move(found)]() mutable {
+    const std::optional<Index> last = placeholders.FindLast(group, start);
+    if (!last) return;
+    shard.Post([self, found = std::move(found), index = *last]() mutable {
+      if (*self != nullptr) found(index);
+    });
+  });
 }
 
 void SegmentLog::Refuse(Done done, absl::Status why) {

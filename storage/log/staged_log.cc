@@ -8,6 +8,7 @@
 #include "storage/format/file_header.h"
 #include "storage/format/segment_names.h"
 #include "storage/log/state_files.h"
+#include "storage/lost_entries.h"
 #include "storage/segment/replica_files.h"
 #include "storage/segment/segment_writer.h"
 
@@ -22,12 +23,13 @@ constexpr size_t kUncachedStagedBytes = 64 << 10;
 
 StagedLog::StagedLog(Journal& journal, std::shared_ptr<SegmentWriter> writer,
                      const SegmentContext& context, std::shared_ptr<ReplicaFiles> files,
-                     Executor& shard)
+                     Executor& shard, OnPlaceholders on_placeholders)
     : journal_(journal),
       writer_(std::move(writer)),
       context_(context),
       files_(std::move(files)),
       shard_(shard),
+      on_placeholders_(std::move(on_placeholders)),
       self_(std::make_shared<StagedLog*>(this)) {}
 
 StagedLog::~StagedLog() {
@@ -103,6 +105,7 @@ absl::Status StagedLog::Plan(std::vector<Entry> entries, std::vector<Piece>* pie
       epochs_.push_back({header.term, header.first_index, header.base_offset});
     }
     end_ = {header.last_index, header.term, header.next_offset(), header.append_time};
+    if (IsPlaceholder(entry)) placeholders_.push_back(header.first_index);
     pieces->back().entries.push_back(std::move(entry));
   }
   return absl::OkStatus();
@@ -216,8 +219,11 @@ void StagedLog::Finish(Done done) {
   if (!failure_.ok()) return Answer(std::move(done), failure_);
   writer_->RunOnSyncer([self = self_, &shard = shard_, context = context_, writer = writer_,
                         files = files_, segments = segments_, name = state_name_,
+                        placeholders = placeholders_, on_placeholders = on_placeholders_,
                         state = std::exchange(state_, {}), done = std::move(done)]() mutable {
     absl::Status status = Sync(*writer, segments);
+    if (status.ok() && on_placeholders && !placeholders.empty())
+      status = on_placeholders(placeholders);
     if (status.ok() && name) {
       status = WriteStateFile(context, *writer, JoinPath(files->directory, StateFileName(*name)),
                               files->group, *name, state);

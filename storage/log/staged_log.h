@@ -3,6 +3,7 @@
 #ifndef VARVE_STORAGE_LOG_STAGED_LOG_H_
 #define VARVE_STORAGE_LOG_STAGED_LOG_H_
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -38,8 +39,11 @@ struct StagedSegment {
 class StagedLog {
  public:
   using Done = absl::AnyInvocable<void(absl::Status)>;
+  // Runs on the sync executor, with the indices of the staged placeholders. An error fails Finish.
+  using OnPlaceholders = std::function<absl::Status(const std::vector<Index>&)>;
   StagedLog(Journal& journal, std::shared_ptr<SegmentWriter> writer, const SegmentContext& context,
-            std::shared_ptr<ReplicaFiles> files, Executor& shard);
+            std::shared_ptr<ReplicaFiles> files, Executor& shard,
+            OnPlaceholders on_placeholders = {});
   ~StagedLog();
 
   // The next entries, contiguous in index and offset; the first of all is a segment start, and each
@@ -95,6 +99,8 @@ class StagedLog {
   const SegmentContext context_;
   const std::shared_ptr<ReplicaFiles> files_;
   Executor& shard_;
+  const OnPlaceholders on_placeholders_;
+  std::vector<Index> placeholders_;
   std::vector<StagedSegment> segments_;
   size_t synced_ = 0;  // of them, or being synced
   std::optional<SavedState> state_name_;

@@ -89,7 +89,7 @@ bool BelongsAtTop(const DirectoryEntry& entry) {
   if (!entry.is_directory)
     return name == "LOCK" || name == "identity" || name == "reserve" || name == "scrub";
   return name == "fold" || name == "groups" || name == "journal" || name == "trash" ||
-         name == kAsideName;
+         name == kAsideName || name == kLostName;
 }
 
 absl::StatusOr<InspectReport> Inspection::Run() {
