@@ -1,4 +1,4 @@
-// LogCleaner: decides when a log rolls, is trimmed and is compacted.
+// LogCleaner: decides when a log rolls and is trimmed.
 #ifndef VARVE_SERVER_PARTITION_LOG_CLEANER_H_
 #define VARVE_SERVER_PARTITION_LOG_CLEANER_H_
 
@@ -11,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "server/api/status_messages.h"
 #include "server/partition/local_replica.h"
+#include "server/partition/log_compactor.h"
 #include "server/partition/partition_types.h"
 #include "server/partition/shard_timer.h"
 #include "server/partition/trim_eraser.h"
@@ -22,14 +23,11 @@ class ClockWatch;
 struct PartitionMetrics;
 
 // Applies the topic's LogPolicy. The leader replicates each roll and trim as a log entry, so they
-// are durable once committed; every replica compacts its own files (docs/internals/compaction.md,
-// "When"). Confined to the shard. A method that Partition also has is documented there.
+// are durable once committed. It owns the policy, and the compactor that shares it. Confined to
+// the shard. A method that Partition also has is documented there.
 class LogCleaner {
  public:
   using TrimDone = absl::AnyInvocable<void(absl::StatusOr<Offset>)>;
-  // All traffic of a queue passes through its log, so a silent follower may hold back compaction
-  // for only 3 s.
-  static constexpr uint64_t kQueueFloorSilenceTicks = 60;
 
   // The references must outlive the cleaner. `metrics` may be null.
   LogCleaner(const LocalReplica& replica, Appender& appender, ClockWatch& clock_watch,
@@ -53,18 +51,11 @@ class LogCleaner {
 
   void AddConditions(std::vector<Condition>* out) const;
 
-  uint64_t CompactNow();
-  // While paused, no pass starts.
-  void PauseCompaction(bool paused);
-  [[nodiscard]] bool compacting() const { return compacting_ || trim_eraser_.rewriting(); }
-  [[nodiscard]] CompactionBacklog compaction_backlog() const;
-  // Schedules compaction if more closed segments have been applied.
-  void NoteClosedSegments();
-  void NoteFolded(Index durable);
-  void NoteApplied(Index applied) { applied_ = applied; }
-  // A fall of the estimate means that values were deleted, which a pass must erase in time.
-  void NoteLiveBytes(uint64_t bytes);
-  [[nodiscard]] uint64_t apply_lag() const;
+  [[nodiscard]] LogCompactor& compactor() { return compactor_; }
+  // Whether closed segments are being rewritten.
+  [[nodiscard]] bool compacting() const {
+    return compactor_.compacting() || trim_eraser_.rewriting();
+  }
 
  private:
   raft::ProposalId ProposeTrim(Offset log_start);
@@ -75,26 +66,10 @@ class LogCleaner {
   [[nodiscard]] std::vector<storage::SegmentSpan> SegmentsOfBothTiers() const;
   [[nodiscard]] Offset RetainedFrom(WallTime now) const;
   [[nodiscard]] std::optional<WallTime> NextReview() const;
-  [[nodiscard]] Index dispensable_index() const;
-  [[nodiscard]] bool IsMostlyGarbage() const;
-  [[nodiscard]] bool KeepsEntriesForAbsentReplica() const;
-  void ArmGarbageReview();
-  void ReviewGarbage();
-  void ArmErasure();
-  void ReviewErasure();
-  // When max.compaction.lag.ms ends for the oldest closed segment that awaits its first pass.
-  [[nodiscard]] std::optional<WallTime> CompactionDeadline() const;
-  void ArmCompactionDeadline();
-  void ArmCompaction();
-  void ArmCompactionSoon();
-  void SetCompactionTimes(storage::CompactionOptions* options) const;
-  void ReviewCompaction();
-  void FinishCompaction(const absl::StatusOr<storage::CompactionReport>& report, bool rewrote);
 
   const LocalReplica& replica_;
   Appender& appender_;
   ClockWatch& clock_watch_;
-  PartitionMetrics* const metrics_;
   LogPolicy policy_;
 
   bool ages_count_ = true;  // false while deletion by age is paused
@@ -102,24 +77,7 @@ class LogCleaner {
   std::optional<raft::ProposalId> retention_trim_;  // in flight
   ShardTimer review_timer_;
 
-  Index folded_;           // the log's state machine has durably applied entries up to here
-  Index applied_;          // the same, in memory
-  Index asked_through_;    // CompactNow forces compaction up to here
-  Index closed_reported_;  // last entry of the closed segments, as reported to the Raft core
-  bool compacting_ = false;
-  bool paused_ = false;
-  bool pass_postponed_ = false;  // by the pause
-  Nanos compaction_wait_ = 0;
-  ShardTimer compaction_timer_;
-
-  std::optional<uint64_t> live_bytes_;
-  bool tombstones_wait_ = false;  // The last pass has marked them, and another one removes them.
-
-  ShardTimer garbage_timer_;
-
-  Index deleted_through_;  // the log's end when values were last deleted
-  bool erasure_due_ = false;
-  ShardTimer erasure_timer_;
+  LogCompactor compactor_;
   TrimEraser trim_eraser_;
 };
 

@@ -23,7 +23,7 @@ void LogPin::Set(Nanos duration) {
   const uint64_t bytes = log().size_bytes();
   most_bytes_ = bytes + std::max(kLeastGrowth, bytes / 4);
   replica_.state().KeepFiles(true);
-  cleaner_.PauseCompaction(true);
+  cleaner_.compactor().PauseCompaction(true);
   timer_.Arm(kPinReviewInterval, [this] { Review(); });
 }
 
@@ -32,7 +32,7 @@ void LogPin::Release() {
   timer_.Cancel();
   if (replica_.stopped()) return;
   replica_.state().KeepFiles(false);
-  cleaner_.PauseCompaction(false);
+  cleaner_.compactor().PauseCompaction(false);
   cleaner_.ApplyTrims(replica_.commit_index());
 }
 

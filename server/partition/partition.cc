@@ -70,7 +70,7 @@ Partition::Partition(PartitionOptions options, std::unique_ptr<storage::Partitio
   core.prompt_commits = options_.group == kMetadataGroup;  // every broker acts on it
   if (options_.group >= kFirstQueuesPartition &&
       options_.group < kFirstQueuesPartition + kQueuesPartitions)
-    core.floor_silence_ticks = LogCleaner::kQueueFloorSilenceTicks;
+    core.floor_silence_ticks = LogCompactor::kQueueFloorSilenceTicks;
   raft_ =
       std::make_unique<raft::Group>(core, *log_store_, shard_, context.clock_watch.stamp_clock(),
                                     static_cast<raft::GroupListener&>(*this), context.peers,
@@ -216,7 +216,7 @@ void Partition::OnStateChanged() {
   if (replica_->stopped()) return;
   cleaner_->ApplyTrims(commit_index());
   StateKeeper& state = appender_->state();
-  if (!state.failure().ok() && replica_->is_sole_voter()) state.BeginWithWhatIsLeft();
+  repair_->ReviewState();
   reader_->ReadAgain();
   reader_->WakeReaders();
   if (archiver_ != nullptr) {
@@ -228,8 +228,8 @@ void Partition::OnStateChanged() {
   }
   const bool failed = !state.failure().ok();
   if (std::exchange(state_failed_, failed) != failed) leadership_->UpdateCore();
-  repair_->ReviewState();
-  if (failed && !storage::GapOf(state.failure()) && log_->damaged_ranges().empty())
+  if (failed && !replica_->is_sole_voter() && !storage::GapOf(state.failure()) &&
+      log_->damaged_ranges().empty())
     members_->ReportSuspect();
 }
 
@@ -287,7 +287,7 @@ void Partition::OnDurable() {
   if (foldable <= foldable_told_) return;
   foldable_told_ = foldable;
   if (commit_listener_) commit_listener_(foldable);
-  cleaner_->NoteClosedSegments();
+  cleaner_->compactor().NoteClosedSegments();
 }
 
 // A journal frame carries the commit index of its time, so no frame says that the last entry is
@@ -392,12 +392,14 @@ void Partition::ReviewRetention() {
   cleaner_->ReviewRetention();
   ReviewArchive();
 }
-uint64_t Partition::CompactNow() { return cleaner_->CompactNow(); }
-CompactionBacklog Partition::compaction_backlog() const { return cleaner_->compaction_backlog(); }
-void Partition::NoteFolded(Index durable) { cleaner_->NoteFolded(durable); }
-void Partition::NoteApplied(Index applied) { cleaner_->NoteApplied(applied); }
-void Partition::NoteLiveBytes(uint64_t bytes) { cleaner_->NoteLiveBytes(bytes); }
-uint64_t Partition::apply_lag() const { return cleaner_->apply_lag(); }
+uint64_t Partition::CompactNow() { return cleaner_->compactor().CompactNow(); }
+CompactionBacklog Partition::compaction_backlog() const {
+  return cleaner_->compactor().compaction_backlog();
+}
+void Partition::NoteFolded(Index durable) { cleaner_->compactor().NoteFolded(durable); }
+void Partition::NoteApplied(Index applied) { cleaner_->compactor().NoteApplied(applied); }
+void Partition::NoteLiveBytes(uint64_t bytes) { cleaner_->compactor().NoteLiveBytes(bytes); }
+uint64_t Partition::apply_lag() const { return cleaner_->compactor().apply_lag(); }
 
 void Partition::ReceivePiece(raft::PieceMessage piece) { repair_->ReceivePiece(std::move(piece)); }
 void Partition::RepairDamage() { repair_->RepairDamage(); }

@@ -9,6 +9,8 @@
 
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
+#include "server/partition/producers/state_keeper.h"
+#include "server/partition/producers/state_rebuilder.h"
 #include "storage/format/segment_names.h"
 #include "tests/support/server/sim_cluster.h"
 
@@ -56,20 +58,28 @@ class DamagedCluster {
     cluster.scheduler.RunFor(12 * kSecond);
   }
 
-  void Write(const std::string& key) {
-    cluster.scheduler.RunFor(10 * kMillisecond);
+  // Sends the record with this number, which is also its sequence.
+  ProduceResult Send(const std::string& key, int32_t number) {
     PlainRecord record;
     record.key = key;
-    record.value = NameOf(written) + std::string(10'000, 'x');
+    record.value = NameOf(number) + std::string(10'000, 'x');
     ProduceRequest request;
     request.topic = "t";
     request.items.push_back({PartitionId(0), std::vector{record}});
     if (producer_)
-      request.items[0] = {PartitionId(0), std::vector{record}, {*producer_, 0}, written};
+      request.items[0] = {PartitionId(0), std::vector{record}, {*producer_, 0}, number};
+    return cluster.Ask(Leader(), &BrokerService::Produce, std::move(request))->results.at(0);
+  }
+  void Write(const std::string& key) {
+    cluster.scheduler.RunFor(10 * kMillisecond);
     times.push_back(cluster.scheduler.clock().Wall());
-    EXPECT_EQ(cluster.Ask(Leader(), &BrokerService::Produce, std::move(request))->results[0].status,
-              absl::OkStatus());
-    ++written;
+    EXPECT_EQ(Send(key, written++).status, absl::OkStatus());
+  }
+  void WriteWithoutProducer() {
+    const std::optional<int64_t> producer = std::exchange(producer_, std::nullopt);
+    Write("plain");
+    producer_ = producer;
+    cluster.scheduler.RunFor(12 * kSecond);
   }
 
   // Overwrites bytes near these records of each broker, and starts the brokers again.
@@ -127,6 +137,31 @@ class DamagedCluster {
     std::string text;
     for (const Condition& condition : conditions) text += condition.cause;
     return text;
+  }
+
+  // Whether the broker's derived state has gone on without some entries.
+  bool Skipped(size_t broker) {
+    bool skipped = false;
+    cluster.OnReplica(broker, group,
+                      [&](Partition* one) { skipped = SkippedEntries(one->state().items()); });
+    return skipped;
+  }
+  void FailReads(size_t broker) {
+    cluster.node(broker).disk().AddFault(
+        {.kind = SimFault::Kind::kReadError,
+         .path_prefix = JoinPath("data/groups", storage::GroupDirectoryName(group))});
+  }
+  // Makes the next start derive the state from the whole log.
+  void RemoveSavedStates(size_t broker) {
+    SimFileSystem& disk = cluster.node(broker).disk();
+    const std::string directory = JoinPath("data/groups", storage::GroupDirectoryName(group));
+    const std::vector<DirectoryEntry> files = disk.List(directory).value();
+    for (const DirectoryEntry& file : files)
+      if (storage::ParseStateFileName(file.name))
+        ASSERT_TRUE(disk.RemoveFile(JoinPath(directory, file.name)).ok());
+  }
+  void WakeState(size_t broker) {
+    cluster.OnReplica(broker, group, [](Partition* one) { one->WakeState(); });
   }
 
   // The invariant.
@@ -233,6 +268,109 @@ TEST(DamageTest, NothingIsGivenUpWhileAReplicaIsDown) {
   world.cluster.node(2).Start();
   world.cluster.scheduler.RunFor(60 * kSecond);
   world.ExpectOnlyLost({});
+}
+
+TEST(DamageTest, TheStateWaitsForAReplicaThatIsDownOrCannotRead) {
+  for (const bool down : {true, false}) {
+    SCOPED_TRACE(down);
+    DamagedCluster world({.idempotent = true});
+    world.WriteWithoutProducer();
+    world.Damage({{21}, {21}, {}});
+    down ? world.cluster.node(2).Crash() : world.FailReads(2);
+    for (size_t i = 0; i < 2; ++i) world.WakeState(i);
+    world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+    for (size_t i = 0; i < 2; ++i) EXPECT_FALSE(world.Skipped(i));
+    down ? world.cluster.node(2).Start() : world.cluster.node(2).disk().ClearFaults();
+    world.cluster.scheduler.RunFor(60 * kSecond);
+    EXPECT_EQ(world.Send("21", 21).status, absl::OkStatus());
+    world.ExpectOnlyLost({});
+  }
+}
+
+TEST(DamageTest, TheStateSkipsOnlyTheEntriesThatNoReplicaHas) {
+  DamagedCluster world({.idempotent = true});
+  for (size_t i = 0; i < 3; ++i) world.RemoveSavedStates(i);
+  world.Damage({{8, 9, 19}, {8, 9, 20}, {8, 19, 20}});
+  for (size_t i = 0; i < 3; ++i) world.WakeState(i);
+  world.cluster.scheduler.RunFor(20 * kSecond);
+  for (size_t i = 0; i < 3; ++i) {
+    world.cluster.OnReplica(i, world.group, [](Partition* one) {
+      ASSERT_TRUE(one->state().current());
+      for (int64_t offset = 0; offset < DamagedCluster::kRecords; ++offset)
+        EXPECT_EQ(CheckOutcomeKnown(one->state().items(), Offset{offset}).ok(), offset != 8)
+            << offset;
+    });
+  }
+}
+
+TEST(DamageTest, NoRetryIsStoredAgainAfterALoss) {
+  DamagedCluster world({.idempotent = true});
+  world.WriteWithoutProducer();
+  world.Damage({{21}, {21}, {21}});
+  for (size_t i = 0; i < 3; ++i) world.WakeState(i);
+  world.cluster.scheduler.RunFor(20 * kSecond);
+  EXPECT_EQ(world.Send("20", 20).status, absl::OkStatus());
+  EXPECT_EQ(ReasonOf(world.Send("0", 0).status), Reason::DUPLICATE_SEQUENCE);
+  EXPECT_EQ(ReasonOf(world.Send("21", 21).status), Reason::PRODUCER_STATE_LOST);
+  world.ExpectOnlyLost({21});
+}
+
+TEST(DamageTest, SeveralLostEntriesAreNeverTakenForOneBatch) {
+  DamagedCluster world({.brokers = 1});
+  world.Damage({{8, 9, 10}});
+  world.Fetch(8);
+  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  // One offset is what a transaction marker has, so open transactions become unknown there.
+  EXPECT_EQ(ErrorDetail("next_offset", world.Fetch(8).status), "9");
+  world.ExpectOnlyLost({8, 9, 10});
+}
+
+TEST(DamageTest, AReadErrorOfTheOnlyReplicaGivesNothingUp) {
+  DamagedCluster world({.brokers = 1, .idempotent = true});
+  world.Restart();
+  world.FailReads(0);
+  world.WakeState(0);
+  world.cluster.scheduler.RunFor(60 * kSecond);
+  world.cluster.node(0).disk().ClearFaults();
+  world.cluster.scheduler.RunFor(5 * kSecond);
+  EXPECT_FALSE(world.Skipped(0));
+  EXPECT_EQ(world.Send("21", 21).status, absl::OkStatus());
+  world.FailReads(0);
+  EXPECT_FALSE(world.Fetch(2).status.ok());
+  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  world.cluster.node(0).disk().ClearFaults();
+  world.ExpectOnlyLost({});
+}
+
+TEST(DamageTest, ReadErrorsDoNotCountTowardsAPlaceholder) {
+  DamagedCluster world({.brokers = 1});
+  world.Damage({{8}});
+  world.Fetch(8);
+  world.cluster.scheduler.RunFor(5 * kSecond);
+  world.FailReads(0);
+  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  world.cluster.node(0).disk().ClearFaults();
+  world.cluster.scheduler.RunFor(60 * kSecond);
+  EXPECT_EQ(ErrorDetail("lost", world.Fetch(8).status), "");
+  world.cluster.scheduler.RunFor(90 * kSecond);
+  EXPECT_EQ(ErrorDetail("lost", world.Fetch(8).status), "true");
+}
+
+TEST(DamageTest, APlaceholderLeavesTheBytesInQuarantineAndIsReportedAfterARestart) {
+  DamagedCluster world({.brokers = 1});
+  world.Damage({{8}});
+  world.Fetch(8);
+  world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
+  world.Restart();
+  world.cluster.scheduler.RunFor(kSecond);
+  EXPECT_THAT(world.Findings(0), HasSubstr("offsets 8 to 8"));
+  SimFileSystem& disk = world.cluster.node(0).disk();
+  const std::vector<DirectoryEntry> copies = disk.List("data/damaged").value();
+  ASSERT_EQ(copies.size(), 1U);
+  const std::string copy =
+      ReadWholeFile(disk, JoinPath("data/damaged", copies[0].name), 1 << 20).value();
+  EXPECT_TRUE(copy.find("record 8:") != copy.npos && copy.find("????????") != copy.npos);
+  EXPECT_THAT(disk.List("data/lost").value()[0].name, testing::MatchesRegex("[0-9a-f]{16}-[0-9]+"));
 }
 
 TEST(DamageTest, AnOlderClusterWritesNoPlaceholder) {

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "server/api/defect.h"
+#include "server/partition/producers/state_rebuilder.h"
 #include "server/transactions/transaction_defect.h"
 
 namespace varve::server {
@@ -29,6 +30,21 @@ absl::Status WhyNotNext(int32_t next, const ProducedBatch& batch) {
 absl::Status WhyNotInTransaction(const ProducedBatch& batch) {
   return MakeError(Reason::INVALID_TRANSACTION_STATE, NameOf(batch),
                    " were used before the current transaction");
+}
+
+// A consumer may have read the lost batch, so its retry must not be appended unnoticed. A
+// transaction's retry does no harm: read-committed consumers cannot have seen the original.
+absl::Status CheckNotLost(const StateItems& items, const std::optional<ProducerState>& state,
+                          const ProducedBatch& batch) {
+  if (batch.transactional || !SkippedEntries(items)) return absl::OkStatus();
+  const bool known = state && !state->batches.empty();
+  // Nothing tells the first batch of a new producer from its retry.
+  if (!known && batch.first_sequence == 0) return absl::OkStatus();
+  const int64_t records = int64_t{SequenceDistance(batch.first_sequence, batch.last_sequence)} + 1;
+  if (!MayBeLostBatch(items, known ? state->batches.back().base_offset : Offset{-1}, records))
+    return absl::OkStatus();
+  return MakeError(Reason::PRODUCER_STATE_LOST, NameOf(batch),
+                   " may have been appended before, in a part of the log that was lost");
 }
 
 }  // namespace
@@ -167,6 +183,10 @@ ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch, bool a
     return MakeError(Reason::PRODUCER_FENCED, NameOf(batch), ", but epoch ", now.epoch,
                      " is at work");
   if (absl::Status status = CheckTransaction(batch, now); !status.ok()) return status;
+  const int32_t next = SequencePlus(now.last_sequence, 1);
+  if (items == nullptr && (!state || (batch.epoch == now.epoch && batch.first_sequence == next))) {
+    if (absl::Status status = CheckNotLost(folded_, state, batch); !status.ok()) return status;
+  }
   if (items == nullptr && !state) return JudgeNewcomer(batch, any_first_sequence);
   const bool may_skip = any_first_sequence && items == nullptr && state->last_append < restored;
   if (batch.epoch > now.epoch)
@@ -179,7 +199,6 @@ ProducerLedger::Verdict ProducerLedger::Judge(const ProducedBatch& batch, bool a
     if (const RememberedBatch* equal = state->Find(batch))
       return JudgeDuplicate(batch, now, {equal->base_offset, equal->append_time});
   }
-  const int32_t next = SequencePlus(now.last_sequence, 1);
   if (batch.first_sequence == next) return JudgeNext(items);
   absl::Status why = WhyNotNext(next, batch);
   if (may_skip && SequenceDistance(next, batch.first_sequence) < kSequencesBehind) return Append{};

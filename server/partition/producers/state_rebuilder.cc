@@ -25,15 +25,13 @@ void SkipLostEntries(const StatePosition& at, Offset log_start, DerivedState* st
   Offset unknown_from = state->position().next_offset;
   if (at.next_offset == unknown_from) return state->ResumeAt(at, before);
   StateItems items;
-  for (const StateSection section : {StateSection::kAbortedRanges, StateSection::kArchive})
+  for (const StateSection section :
+       {StateSection::kProducers, StateSection::kAbortedRanges, StateSection::kArchive})
     for (const auto& [key, value] : before.table(section)) items.Put(section, key, value);
   // A marker is an entry with exactly one offset.
   if (at.index == state->position().index + 1 && at.next_offset > unknown_from + 1) {
-    for (const auto& [key, value] : before.table(StateSection::kOpenTransactions)) {
+    for (const auto& [key, value] : before.table(StateSection::kOpenTransactions))
       items.Put(StateSection::kOpenTransactions, key, value);
-      if (const std::string* producer = before.Find(StateSection::kProducers, key))
-        items.Put(StateSection::kProducers, key, *producer);
-    }
   } else if (const auto open = FirstOpenTransaction(before)) {
     unknown_from = open->first_offset;
   }
@@ -50,6 +48,16 @@ bool SkippedEntries(const StateItems& items) {
   const StateItems::Table& ranges = items.table(StateSection::kAbortedRanges);
   return !ranges.empty() &&
          !DecodeAbortedRange(ranges.rbegin()->first, ranges.rbegin()->second).pair.exists();
+}
+
+bool MayBeLostBatch(const StateItems& items, Offset after, int64_t records) {
+  const StateItems::Table& ranges = items.table(StateSection::kAbortedRanges);
+  for (auto at = ranges.rbegin(); at != ranges.rend(); ++at) {
+    const AbortedRange range = DecodeAbortedRange(at->first, at->second);
+    if (range.pair.exists() || range.marker <= after) break;
+    if (range.marker - range.first + 1 >= records) return true;
+  }
+  return false;
 }
 
 void ResetIfStatedEmpty(const Entry& entry, DerivedState* state) {

@@ -20,13 +20,15 @@ void SkipLostEntries(const StatePosition& at, Offset log_start, DerivedState* st
 void SkipPlaceholder(const EntryHeader& header, Offset log_start, DerivedState* state);
 // Whether the state lacks what some entries said, so that it may differ between replicas.
 bool SkippedEntries(const StateItems& items);
+// Whether a batch of so many records fits the skipped entries behind the offset `after`.
+bool MayBeLostBatch(const StateItems& items, Offset after, int64_t records);
 // Makes such a state exact again if this segment start says that the true state is empty.
 void ResetIfStatedEmpty(const Entry& entry, DerivedState* state);
 
 // Never guesses an outcome. A marker follows its batches, so the readable entries behind a gap
 // decide their own transactions. Transactions that were open when a gap began, and the gap itself,
-// are recorded as unknown (AddUnknownOutcomes), and all producers are forgotten there. A gap
-// that cannot have been a marker leaves the open transactions and their producers as they are.
+// are recorded as unknown (AddUnknownOutcomes), but a gap that cannot have been a marker leaves the
+// open transactions as they are. Producers keep their state from before the gap.
 //
 // Confined to the log's shard; the log must outlive it. Destroying it cancels the work. It stores
 // nothing: the owner saves the result.

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "common/base/limits.h"
+#include "server/api/feature_level.h"
+#include "server/cluster/cluster_view.h"
 #include "storage/lost_entries.h"
 
 namespace varve::server {
@@ -12,6 +14,10 @@ namespace {
 constexpr Nanos kFinderRepeat = 500 * kMillisecond;
 constexpr int kFinderRounds = 6;
 constexpr uint32_t kFinderBytes = 256 * limits::kKiB;
+// The highest byte of a token is the finder's number. A LogPuller counts from 0.
+constexpr int kFinderNumberShift = 56;
+// A broker that is being removed may restart meanwhile.
+constexpr Nanos kRemovedBrokerPatience = 120 * kSecond;
 
 }  // namespace
 
@@ -25,12 +31,17 @@ std::vector<ReplicaId> OtherMembers(const LocalReplica& replica) {
   return others;
 }
 
+bool IsSearch(const raft::PieceRequest& request) {
+  return (request.token >> kFinderNumberShift) != 0;
+}
+
 EntryFinder::EntryFinder(const LocalReplica& replica, raft::GroupPeers* peers,
                          const ReplicaGoal& goal, uint8_t number)
     : replica_(replica),
       peers_(peers),
       goal_(goal),
-      token_(uint64_t{number} << 56),
+      created_(replica.clock().Now()),
+      token_(uint64_t{number} << kFinderNumberShift),
       timer_(replica.shard(), replica.clock()) {}
 
 void EntryFinder::Find(Index from, Index through, Done done) {
@@ -44,11 +55,20 @@ void EntryFinder::Find(Index from, Index through, Done done) {
   Ask(0);
 }
 
-// A replica that is being replaced may be gone for good, so its silence counts as an answer.
+// A replica that is merely moved, as those of a dead broker are, may come back with the entry. Only
+// a new replica on its broker, or an operator's removal of that broker, says that it will not.
+bool EntryFinder::IsGivenUp(ReplicaId member) const {
+  if (goal_.replicas.empty() || std::ranges::count(goal_.replicas, member) > 0) return false;
+  if (std::ranges::count(goal_.replicas, member.node, &ReplicaId::node) > 0) return true;
+  const ClusterView& view = replica_.view();
+  return view.LeavingFor(member.node).has_value() && !view.IsLive(member.node) &&
+         replica_.clock().Now() - view.LostSince(member.node).value_or(created_) >=
+             kRemovedBrokerPatience;
+}
+
 void EntryFinder::Ask(int round) {
-  const bool needed = std::ranges::any_of(awaited_, [this](ReplicaId member) {
-    return goal_.replicas.empty() || std::ranges::count(goal_.replicas, member) > 0;
-  });
+  const bool needed =
+      !std::ranges::all_of(awaited_, [this](ReplicaId member) { return IsGivenUp(member); });
   if (round >= (needed ? kFinderRounds : 2)) return Finish({{}, {}, /*silent=*/needed});
   for (const ReplicaId member : awaited_)
     peers_->SendPiece(raft::PieceRequest{replica_.group(), replica_.self(), member, token_, from_,
@@ -58,11 +78,20 @@ void EntryFinder::Ask(int round) {
 
 void EntryFinder::OnPiece(const raft::Piece& piece) {
   if (!busy() || piece.token != token_ || piece.from != from_ ||
-      std::erase(awaited_, piece.from_replica) == 0)
+      std::ranges::count(awaited_, piece.from_replica) == 0)
     return;
-  const auto end = std::ranges::find_if(piece.entries, storage::IsPlaceholder);
+  // The other replica may not know what is committed, so the terms must match this log's.
+  const auto end = std::ranges::find_if(piece.entries, [this](const Entry& entry) {
+    return storage::IsPlaceholder(entry) ||
+           replica_.log().TermAt(entry.header.last_index).value_or(entry.header.term) !=
+               entry.header.term;
+  });
   if (end != piece.entries.begin())
     return Finish({std::vector(piece.entries.begin(), end), piece.consistent_from});
+  // An older release also answers with nothing after a read error, and behind its own damage.
+  const uint32_t level = replica_.view().RunningLevel(piece.from_replica.node);
+  if (level != 0 && level < kFeatureLevel9) return;
+  std::erase(awaited_, piece.from_replica);
   if (awaited_.empty()) Finish({});
 }
 

@@ -16,6 +16,9 @@ namespace varve::server {
 // The voters and learners on other brokers.
 std::vector<ReplicaId> OtherMembers(const LocalReplica& replica);
 
+// Whether a finder has sent this request. An empty answer to it states that the entry is not here.
+bool IsSearch(const raft::PieceRequest& request);
+
 // Runs one search at a time. Confined to the shard; `done` never runs within the call.
 class EntryFinder {
  public:
@@ -40,12 +43,14 @@ class EntryFinder {
   [[nodiscard]] bool busy() const { return done_ != nullptr; }
 
  private:
+  [[nodiscard]] bool IsGivenUp(ReplicaId member) const;
   void Ask(int round);
   void Finish(Found found);
 
   const LocalReplica& replica_;
   raft::GroupPeers* const peers_;
   const ReplicaGoal& goal_;
+  const MonoTime created_;
   uint64_t token_;
   Index from_, through_;
   std::vector<ReplicaId> awaited_;

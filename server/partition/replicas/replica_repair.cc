@@ -14,6 +14,7 @@
 #include "server/partition/partition_metrics.h"
 #include "server/partition/replicas/replica_health.h"
 #include "storage/lost_entries.h"
+#include "storage/placeholder_lookup.h"
 
 namespace varve::server {
 namespace {
@@ -98,12 +99,14 @@ void ReplicaRepair::OnPrepareInstall(const raft::PrepareInstall& prepare) {
   }
 }
 
-// Serves committed entries only. Each replica requests one chunk at a time, so requests beyond the
-// number of replicas are dropped.
+// Serves committed entries only, except to a search, which checks their terms. Each replica
+// requests one chunk at a time, so requests beyond the number of replicas are dropped.
 void ReplicaRepair::ServePiece(const raft::PieceRequest& request) {
   if (request.to_replica != replica_.self() || pieces_being_read_ >= limits::kMaxReplicas) return;
   if (request.max_bytes == 0) return CloseSegmentOf(request.from);
-  const Index through = std::min(request.through, replica_.commit_index());
+  const Index through =
+      std::min(request.through,
+               IsSearch(request) ? replica_.log().end().last_index : replica_.commit_index());
   const uint64_t edition = replica_.log().Edition(through);
   auto answer = [this, request, edition](std::vector<Entry> entries) {
     parts_.peers->SendPiece(raft::Piece{request.group, request.to_replica, request.from_replica,
@@ -118,16 +121,17 @@ void ReplicaRepair::ServePiece(const raft::PieceRequest& request) {
   }
   const size_t most = std::clamp<size_t>(request.max_bytes, 1, 1 * limits::kMiB);
   ++pieces_being_read_;
-  replica_.log().Read(request.from, through, most,
-                      [this, through, edition, answer = std::move(answer)](
-                          absl::StatusOr<storage::ReadResult> read) mutable {
-                        --pieces_being_read_;
-                        // An empty answer would count towards the loss of the entry.
-                        if (absl::IsResourceExhausted(read.status())) return;
-                        const bool readable =
-                            read.ok() && replica_.log().Edition(through) == edition;
-                        answer(readable ? std::move(read->entries) : std::vector<Entry>());
-                      });
+  replica_.log().Read(
+      request.from, through, most,
+      [this, through, edition, search = IsSearch(request),
+       answer = std::move(answer)](absl::StatusOr<storage::ReadResult> read) mutable {
+        --pieces_being_read_;
+        if (absl::IsResourceExhausted(read.status())) return;
+        const bool readable = read.ok() && replica_.log().Edition(through) == edition;
+        // An empty answer counts towards the loss of the entry.
+        if (search && !readable && ReasonOf(read.status()) != Reason::DATA_LOSS) return;
+        answer(readable ? std::move(read->entries) : std::vector<Entry>());
+      });
 }
 
 // The saved state has a few chunks at most, so it is read again for each one.
@@ -186,7 +190,20 @@ void ReplicaRepair::ArmRepair() {
                    [this] { RepairDamage(); });
 }
 
+// A loss must be reported without a reader, also after a restart.
+void ReplicaRepair::FindPlaceholder() {
+  auto* const lookup = dynamic_cast<storage::PlaceholderLookup*>(&replica_.log());
+  if (lookup == nullptr) return;
+  lookup->FindLastPlaceholder(replica_.Guard([this](Index index) {
+    replica_.log().Read(index, index, 1, replica_.Guard([this](const auto& read) {
+      if (read.ok() && !read->entries.empty() && storage::IsPlaceholder(read->entries.front()))
+        parts_.health.NoteLoss(storage::PlaceholderError(read->entries.front()));
+    }));
+  }));
+}
+
 void ReplicaRepair::RepairDamage() {
+  if (!std::exchange(sought_placeholder_, true)) FindPlaceholder();
   const std::vector<storage::DamagedRange> damaged = replica_.log().damaged_ranges();
   parts_.health.NoteDamage(!damaged.empty());
   if (damaged.empty()) {
@@ -217,9 +234,11 @@ void ReplicaRepair::AskForDamaged(Index index, const absl::Status& local) {
 void ReplicaRepair::OnSurveyed(Index index, const absl::Status& local,
                                const EntryFinder::Found& found) {
   const MonoTime now = replica_.clock().Now();
-  if (!found.nowhere() || (missing_ && missing_->index != index)) missing_.reset();
-  if (found.nowhere() && !missing_) missing_ = {index, now};
-  parts_.health.NoteUnreadable(local, /*everywhere=*/found.nowhere());
+  // A read error says nothing about the stored bytes.
+  const bool missing = found.nowhere() && (local.ok() || ReasonOf(local) == Reason::DATA_LOSS);
+  if (!missing || (missing_ && missing_->index != index)) missing_.reset();
+  if (missing && !missing_) missing_ = {index, now};
+  parts_.health.NoteUnreadable(local, /*everywhere=*/missing);
   if (!found.entries.empty()) return BeginRepair(index, /*accepts_loss=*/false);
   if (missing_ && now - missing_->since >= kLossPatience && (local.ok() || MayRecordLoss()))
     return BeginRepair(index, MayRecordLoss());
@@ -307,6 +326,7 @@ void ReplicaRepair::OnRepaired(const absl::Status& status) {
   if (!status.ok() || replica_.stopped()) return ArmRepair();
   if (parts_.metrics != nullptr) parts_.metrics->segments_repaired.Add();
   repair_attempts_ = 0;
+  sought_placeholder_ = false;
   if (!replica_.state().failure().ok()) replica_.state().Restart(replica_.commit_index());
   RepairDamage();  // continues with the next damaged segment
 }

@@ -57,6 +57,7 @@ class ReplicaRepair {
   [[nodiscard]] std::optional<raft::InstallPoint> MakeInstallPoint(Index at_least) const;
   void ServePiece(const raft::PieceRequest& request);
   void ServeState(const raft::StateRequest& request);
+  void FindPlaceholder();
   void AskForDamaged(Index index, const absl::Status& local);
   void OnSurveyed(Index index, const absl::Status& local, const EntryFinder::Found& found);
   void BeginRepair(Index index, bool accepts_loss);
@@ -75,6 +76,7 @@ class ReplicaRepair {
   StateRescue rescue_;
   std::unique_ptr<SegmentMender> mender_;
   bool surveying_ = false;
+  bool sought_placeholder_ = false;  // since the start or the last repair
   // The first damaged entry, if no replica has had it since `since`.
   struct Missing {
     Index index;

@@ -58,6 +58,13 @@ void SegmentMender::OnRead(absl::StatusOr<storage::ReadResult> read) {
   if (read.ok()) return Take(std::move(read->entries));
   const std::optional<storage::LogGap> gap = storage::GapOf(read.status());
   if (!gap || options_.finder == nullptr || next_ > range_.last) return Finish(read.status());
+  // Only damage that two reads find alike may be given up.
+  if (options_.accepts_loss && last_gap_ != gap) {
+    if (last_gap_ && last_gap_->next_index > next_)
+      return Finish(CannotMend(next_, "two reads of it differ"));
+    last_gap_ = gap;
+    return ReadNext();
+  }
   damaged_until_ = gap->next_index;
   AskOthers();
 }
@@ -128,14 +135,17 @@ absl::Status SegmentMender::CheckLossAllowed(const EntryHeader& behind) const {
   return one_batch || !may_be_vital ? absl::OkStatus() : CannotMend(from, "it may be no batch");
 }
 
-// The first placeholder of each term takes that term's offsets. Only a compacted frame may cover
-// several indices, because followers ask for single entries elsewhere.
+// Only a compacted frame may cover several indices, because followers ask for single entries
+// elsewhere. The derived state takes one entry with several offsets for a batch. Several lost
+// entries may include a transaction marker, so their first placeholder gets one offset, like a
+// marker, and the second gets the rest of the term's offsets.
 void SegmentMender::AddPlaceholders(const Entry& behind, std::vector<Entry>* out) {
   const storage::PartitionLog& log = replica_.log();
   WallTime max_timestamp = behind.header.append_time;
   if (const auto batch = RecordBatchView::Parse(behind.payload()); batch.ok())
     max_timestamp = batch->max_timestamp();
   EntryHeader header = behind.header;
+  Index term_end;
   for (Index index = lost_from_.value_or(next_); index < next_; index = header.last_index + 1) {
     EpochStart end{Term{}, next_, behind.header.base_offset};
     for (const EpochStart& epoch : log.epochs())
@@ -144,6 +154,8 @@ void SegmentMender::AddPlaceholders(const Entry& behind, std::vector<Entry>* out
     header.last_index = std::max(index, std::min(end.index - 1, log.consistent_from()));
     header.term = log.TermAt(index).value_or(behind.header.term);
     header.base_offset = next_offset_;
+    if (std::exchange(term_end, end.index) != end.index && header.last_index + 1 < end.index)
+      end.offset = std::min(end.offset, next_offset_ + 1);
     next_offset_ = std::clamp(end.offset, next_offset_, behind.header.base_offset);
     header.last_offset = next_offset_ - 1;
     out->push_back(storage::MakePlaceholder(header, max_timestamp));

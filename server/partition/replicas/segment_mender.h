@@ -12,6 +12,7 @@
 #include "server/partition/local_replica.h"
 #include "server/partition/replicas/entry_finder.h"
 #include "storage/log/staged_log.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 
@@ -64,8 +65,9 @@ class SegmentMender {
   bool probing_;  // for a record to erase
   Index next_;
   Offset next_offset_;
-  Index damaged_until_;             // the first local entry behind the current damage
-  std::optional<Index> lost_from_;  // no replica has the entries from here up to `next_`
+  Index damaged_until_;                      // the first local entry behind the current damage
+  std::optional<Index> lost_from_;           // no replica has the entries from here up to `next_`
+  std::optional<storage::LogGap> last_gap_;  // as the first of two reads found it
   std::vector<Entry> placeholders_;
   std::unique_ptr<storage::StagedLog> staged_;
   Lifetime lifetime_;

@@ -1,17 +1,19 @@
 #include "server/partition/replicas/state_rescue.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "common/base/error.h"
 #include "common/log/producer_state.h"
 #include "server/partition/producers/state_keeper.h"
-#include "storage/lost_entries.h"
+#include "server/partition/producers/state_rebuilder.h"
 
 namespace varve::server {
 namespace {
 
 constexpr Nanos kRescueRetry = kSecond;
-// A replica that is down holds up the partition this long, because it may have the entries.
-constexpr Nanos kRescuePatience = 20 * kSecond;
+// The only replica retries a read that its disk fails for this long.
+constexpr Nanos kReadErrorPatience = 120 * kSecond;
 
 }  // namespace
 
@@ -27,38 +29,69 @@ void StateRescue::Stop() {
 }
 
 void StateRescue::Review() {
-  if (replica_.state().failure().ok()) return silent_since_.reset();
-  const std::optional<storage::LogGap> gap = storage::GapOf(replica_.state().failure());
-  if (!gap || replica_.stopped() || finder_.busy() || saving_ || timer_.armed()) return;
-  finder_.Find(
-      gap->first_index, gap->next_index - 1,
-      [this, index = gap->first_index](const EntryFinder::Found& found) { OnFound(index, found); });
+  const StateKeeper& state = replica_.state();
+  if (state.current()) read_errors_since_.reset();
+  if (state.failure().ok() || replica_.stopped()) return;
+  const std::optional<storage::LogGap> gap = storage::GapOf(state.failure());
+  if (replica_.is_sole_voter() && (!gap || OtherMembers(replica_).empty()))
+    return ReviewSoleVoter();
+  if (!gap || finder_.busy() || saving_ || timer_.armed()) return;
+  const Index from = std::clamp(state.folded() + 1, gap->first_index, gap->next_index - 1);
+  Search(*gap, from, from);
 }
 
-void StateRescue::OnFound(Index index, const EntryFinder::Found& found) {
-  const std::optional<storage::LogGap> gap = storage::GapOf(replica_.state().failure());
-  if (!gap || gap->first_index != index) return Review();
+// No other copy exists, but a read error may pass.
+void StateRescue::ReviewSoleVoter() {
+  StateKeeper& state = replica_.state();
+  if (ReasonOf(state.failure()) != Reason::DISK_FAILED) return state.BeginWithWhatIsLeft();
+  const MonoTime now = replica_.clock().Now();
+  read_errors_since_ = read_errors_since_.value_or(now);
+  if (now - *read_errors_since_ >= kReadErrorPatience) return state.BeginWithWhatIsLeft();
+  if (timer_.armed()) return;
+  timer_.Arm(kRescueRetry, [this] {
+    if (!replica_.state().failure().ok()) replica_.state().Restart(replica_.commit_index());
+  });
+}
+
+void StateRescue::Search(const storage::LogGap& gap, Index from, Index index) {
+  finder_.Find(index, gap.next_index - 1,
+               [this, gap, from, index](const EntryFinder::Found& found) {
+                 OnFound(gap, from, index, found);
+               });
+}
+
+void StateRescue::OnFound(const storage::LogGap& gap, Index from, Index index,
+                          const EntryFinder::Found& found) {
+  if (storage::GapOf(replica_.state().failure()) != gap) return Review();
+  if (found.silent) return RetryLater();
   if (!found.entries.empty()) {
     // A compacted entry no longer says who produced it, so the state must wait for the repair.
-    if (found.consistent_from >= index || !ContinueWith(found.entries)) RetryLater();
+    if (found.consistent_from >= index || !Continue(gap, from, found.entries)) RetryLater();
     return;
   }
-  const MonoTime now = replica_.clock().Now();
-  silent_since_ = silent_since_.value_or(now);
-  if (found.silent && now - *silent_since_ < kRescuePatience) return RetryLater();
-  replica_.state().BeginWithWhatIsLeft();
+  if (index + 1 < gap.next_index) return Search(gap, from, index + 1);
+  // This fails if there is no state to continue, or if the gap reaches beyond the commit index.
+  if (!Continue(gap, from, {})) replica_.state().BeginWithWhatIsLeft();
 }
 
-// The damage may end inside what another replica has; the keeper then stops at the same gap again.
-bool StateRescue::ContinueWith(const std::vector<Entry>& entries) {
-  const EntryHeader& first = entries.front().header;
-  const std::optional<Term> term = replica_.log().TermAt(first.first_index - 1);
-  if (!term || replica_.state().folded() + 1 != first.first_index ||
-      entries.back().header.last_index > replica_.foldable_index())
+// The keeper then stops at the next damaged entry, about which the replicas are asked in turn.
+bool StateRescue::Continue(const storage::LogGap& gap, Index from,
+                           const std::vector<Entry>& entries) {
+  const Index next = entries.empty() ? gap.next_index : entries.front().header.first_index;
+  const Offset next_offset = entries.empty() ? gap.next_offset : entries.front().header.base_offset;
+  const Index last = entries.empty() ? next - 1 : entries.back().header.last_index;
+  const std::optional<Term> term = replica_.log().TermAt(next - 1);
+  if (!term || replica_.state().folded() + 1 != from || next < from ||
+      last > replica_.foldable_index())
     return false;
+  const StatePosition before_entries{replica_.group(), next - 1, *term, next_offset};
   DerivedState state(replica_.group(), AllStateFolds());
-  state.StartAt({replica_.group(), first.first_index - 1, *term, first.base_offset});
+  // Offsets within a gap are not known, so a skip counts from its beginning.
+  state.StartAt(
+      next == from ? before_entries
+                   : StatePosition{replica_.group(), gap.first_index - 1, *term, gap.first_offset});
   state.ResumeAt(state.position(), replica_.state().items());
+  if (next > from) SkipLostEntries(before_entries, replica_.log().start().offset, &state);
   for (const Entry& entry : entries)
     if (!state.Apply(entry).ok()) return false;
   saving_ = true;

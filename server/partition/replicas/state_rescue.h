@@ -3,37 +3,46 @@
 #define VARVE_SERVER_PARTITION_REPLICAS_STATE_RESCUE_H_
 
 #include <optional>
+#include <vector>
 
 #include "server/partition/local_replica.h"
 #include "server/partition/replicas/entry_finder.h"
 #include "server/partition/shard_timer.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 
 // A replica cannot lead without its derived state, and a repair may need a leader. So the state
-// continues with another replica's copy of the entries, and without them if no replica has one.
-// Confined to the shard.
+// continues with another replica's copy of the entries. It skips an entry only when every replica
+// has said that it lacks it, because that step is saved and cannot be undone. Confined to the
+// shard.
 class StateRescue {
  public:
   // The references must outlive this object. `peers` may be null.
   StateRescue(const LocalReplica& replica, raft::GroupPeers* peers, const ReplicaGoal& goal);
 
-  // Call when the state has changed. Does nothing unless the state has stopped at damage.
+  // Call when the state has changed. Does nothing unless the state has stopped at damage, or has
+  // failed on the only voter.
   void Review();
   void OnPiece(const raft::Piece& piece) { finder_.OnPiece(piece); }
   void Stop();
 
  private:
-  void OnFound(Index index, const EntryFinder::Found& found);
-  // Saves the state behind these entries, and has the keeper load it. False if they do not fit.
-  bool ContinueWith(const std::vector<Entry>& entries);
+  void ReviewSoleVoter();
+  // No replica has the entries of the gap from `from` up to, but without, `index`.
+  void Search(const storage::LogGap& gap, Index from, Index index);
+  void OnFound(const storage::LogGap& gap, Index from, Index index,
+               const EntryFinder::Found& found);
+  // Skips the entries from `from` up to `entries`, or to the end of the gap if there are none, and
+  // applies `entries`. Saves the result and has the keeper load it. False if they do not fit.
+  bool Continue(const storage::LogGap& gap, Index from, const std::vector<Entry>& entries);
   void RetryLater();
 
   const LocalReplica& replica_;
   EntryFinder finder_;
   ShardTimer timer_;
   bool saving_ = false;
-  std::optional<MonoTime> silent_since_;
+  std::optional<MonoTime> read_errors_since_;
 };
 
 }  // namespace varve::server
