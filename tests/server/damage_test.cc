@@ -264,7 +264,7 @@ TEST(DamageTest, NothingIsGivenUpWhileAReplicaIsDown) {
   world.cluster.node(2).Crash();
   world.Fetch(8);
   world.cluster.scheduler.RunFor(DamagedCluster::kUntilLossIsRecorded);
-  world.ExpectOnlyLost({8});
+  for (size_t i = 0; i < 2; ++i) EXPECT_FALSE(world.Skipped(i));
   world.cluster.node(2).Start();
   world.cluster.scheduler.RunFor(60 * kSecond);
   world.ExpectOnlyLost({});

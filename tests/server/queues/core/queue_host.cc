@@ -110,10 +110,12 @@ std::vector<std::vector<std::string>> QueueHost::SharedBodies() const {
     std::vector<std::string>& bodies = chunks.emplace_back();
     size_t position = 0;
     for (const uint32_t size : index.sizes()) {
-      pb::QueueMessage message;
-      VARVE_CHECK(message.ParseFromString(value.substr(position, size)));
-      bodies.push_back(message.body());
+      const std::string bytes = value.substr(position, size);
       position += size;
+      if (bytes == std::string(size, '\0')) continue;  // erased
+      pb::QueueMessage message;
+      VARVE_CHECK(message.ParseFromString(bytes));
+      bodies.push_back(message.body());
     }
   }
   return chunks;
