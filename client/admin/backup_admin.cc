@@ -12,6 +12,9 @@ namespace varve {
 namespace client::backup_wire {
 namespace {
 
+// A broker without it would ignore adopt_store and drop_branch, and just make a point.
+constexpr const char* kStoresFeature = "backup_stores";
+
 template <class Reply, class Request, class Read>
 auto Perform(ClientCore& core, CallKind kind, std::string_view method, Request request, Read read) {
   using R = Result<std::invoke_result_t<Read, const Reply&>>;
@@ -69,6 +72,7 @@ Result<RestorePoint> BackupAdmin::CreateRestorePoint() {
 Result<RestorePoint> BackupAdmin::AdoptStore() {
   wire::CreateRestorePointRequest request;
   request.set_adopt_store(true);
+  request.add_required_features(client::backup_wire::kStoresFeature);
   return client::backup_wire::AskForPoint<wire::CreateRestorePointReply>(
       *core_, client::CallKind::kWrite, "CreateRestorePoint", std::move(request));
 }
@@ -78,6 +82,7 @@ Result<RestorePoint> BackupAdmin::DropBranch(const std::string& id) {
   if (Status status = client::CheckUtf8("the branch id", id); !status.ok()) return status;
   wire::CreateRestorePointRequest request;
   request.set_drop_branch(id);
+  request.add_required_features(client::backup_wire::kStoresFeature);
   return client::backup_wire::AskForPoint<wire::CreateRestorePointReply>(
       *core_, client::CallKind::kWrite, "CreateRestorePoint", std::move(request));
 }

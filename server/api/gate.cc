@@ -18,7 +18,7 @@ namespace {
 constexpr auto kFeatures = std::to_array<std::string_view>(
     {"produce_stream", "subscribe", "plain_records", "append_time_lookup", "idempotence", "groups",
      "consume_group", "transactions", "transactional_offsets", "client_quotas", "virtual_hosts",
-     "forwarding"});
+     "forwarding", "backup_stores"});
 
 constexpr std::array<std::string_view, kMemoryUseCount> kMemoryUseNames = {"requests", "replies",
                                                                            "streams"};

@@ -152,6 +152,10 @@ absl::Status RestoreIfAsked(const Config& config, Broker& broker, ObjectStore* o
       ++losses;
       Log(LogLevel::kWarn, "restore", "accepted a loss", {{"loss", loss}});
     };
+  options.report_placeholder = [&losses](const std::string& loss) {
+    ++losses;
+    Log(LogLevel::kWarn, "restore", "the restore point lacks records", {{"loss", loss}});
+  };
   options.progress = [&logged](const RestoreProgress& now) { LogRestoreProgress(now, &logged); };
   auto restore = std::make_unique<ClusterRestore>(
       RestoreParts{files, config.Text("data_dir"), broker.directory(),

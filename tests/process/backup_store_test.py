@@ -1,5 +1,8 @@
 """The backup in a store that is exchanged, that loses an object, or that a copy of the cluster shares."""
 import shutil
+from concurrent.futures import ThreadPoolExecutor
+
+from varve_harness import reserved_address, rpc
 
 
 def values(cluster):
@@ -54,3 +57,37 @@ def test_a_restore_asks_for_a_branch_until_the_other_one_is_dropped(make_cluster
     assert "--yes" in live.cli.attempt("backup", "drop-branch", branch["id"]).stderr
     live.varve("backup", "drop-branch", branch["id"], "--yes")
     assert values(make_cluster(1, {"restore": url})) == ["original"]
+
+
+class ProxyWithoutTheFeature(rpc.grpc.GenericRpcHandler):
+    """Renames the required feature, so that the broker lacks it as release 0.2.0 does."""
+
+    def __init__(self, broker):
+        self.broker = broker
+
+    def service(self, details):
+        def forward(request, context):
+            call = self.broker.channel.unary_unary(details.method)
+            try:
+                return call(request.replace(b"backup_stores", b"backup_future"), timeout=20)
+            except rpc.grpc.RpcError as error:
+                context.set_trailing_metadata(error.trailing_metadata())
+                return context.abort(error.code(), error.details())
+
+        return rpc.grpc.unary_unary_rpc_method_handler(forward)
+
+
+def test_adopt_and_drop_branch_fail_at_a_broker_that_would_ignore_them(make_cluster, tmp_path):
+    address = reserved_address()
+    cluster = make_cluster(1, {"object_store.url": f"file://{tmp_path}", "backup.interval": "0s", "advertise": address})
+    server = rpc.grpc.server(ThreadPoolExecutor(4), [ProxyWithoutTheFeature(cluster[1])])
+    server.add_insecure_port(address)
+    server.start()
+    cluster.servers = address
+    try:
+        cluster.varve("backup", "now")
+        for command in (["adopt"], ["drop-branch", "1a2b3c4d", "--yes"]):
+            refused = cluster.cli.attempt("backup", *command)
+            assert refused.returncode != 0 and "is not known here" in refused.stderr
+    finally:
+        server.stop(None)

@@ -264,14 +264,14 @@ void BackupLeader::AuditArchives(Task done) {
   AskForAudits(call_, nodes, {}, memory_.UnreadableKeys(), lifetime_.Guard(std::move(take)));
 }
 
-// The two run side by side, because the first audit of deleted topics may take long.
+// The two run side by side, because the first audit of dropped segments may take long.
 void BackupLeader::AuditAllArchives(Task done) {
   const auto end = [left = std::make_shared<int>(2),
                     last = std::make_shared<Task>(std::move(done))] {
     if (--*left == 0) std::move (*last)();
   };
   AuditArchives(end);
-  deleted_topics_.Run(head(), inventory_.points(), [this, end] {
+  dropped_segments_.Run(head(), inventory_.points(), [this, end] {
     inventory_.Judge();
     ShowHealth();
     memory_.Save([end](const absl::Status& /*status*/) { end(); });

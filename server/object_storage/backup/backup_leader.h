@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "server/object_storage/backup/audit/deleted_topics.h"
+#include "server/object_storage/backup/audit/dropped_segments.h"
 #include "server/object_storage/backup/backup_status.h"
 #include "server/object_storage/backup/point_publisher.h"
 #include "server/object_storage/backup/store_cleaner.h"
@@ -90,7 +90,7 @@ class BackupLeader {
   StoreCalls calls_;
   StoreMemory memory_;
   StoreInventory inventory_;
-  DeletedTopicAudit deleted_topics_{parts_, memory_};
+  DroppedSegmentAudit dropped_segments_{parts_, call_, memory_};
   StoreCleaner cleaner_;
   std::optional<PointChain> chain_;
   std::unique_ptr<BackupRound> round_;

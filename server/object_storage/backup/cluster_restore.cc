@@ -233,6 +233,9 @@ void ClusterRestore::LoadPartitions() {
                    .replica = placement.founders.front(),
                    .image = FindImage(point_, group),
                    .report_loss = AboutPartition(LossesOf(group), names.at(group)),
+                   .report_placeholder = AboutPartition(
+                       [this, group](const std::string& loss) { losses_.Note(group, loss); },
+                       names.at(group)),
                    .on_loaded = note,
                    .on_complete = [&placement](WallTime time) { placement.created = time; },
                    .before_install = [this, group] { return losses_.Save(group); }};
@@ -297,11 +300,17 @@ absl::Status ClusterRestore::ReportLosses() {
   for (const TopicEntry& topic : topics_)
     for (const PartitionPlacement& placement : topic.partitions) groups.push_back(placement.group);
   VARVE_ASSIGN_OR_RETURN(const std::vector<std::string> losses, losses_.Read(groups));
-  if (!losses.empty() && !options_.accept_loss)
-    return MakeError(Reason::CONFIG_FILE_INVALID,
-                     "an earlier run of this restore has accepted a loss (", losses.front(),
-                     "): set restore.accept_loss=true again, or empty ", parts_.path);
-  for (const std::string& loss : losses) options_.accept_loss(loss);
+  for (const std::string& loss : losses) {
+    if (options_.accept_loss) {
+      options_.accept_loss(loss);
+    } else if (loss.ends_with(StrCat("(", kLostBeforePoint, ")"))) {
+      if (options_.report_placeholder) options_.report_placeholder(loss);
+    } else {
+      return MakeError(Reason::CONFIG_FILE_INVALID,
+                       "an earlier run of this restore has accepted a loss (", loss,
+                       "): set restore.accept_loss=true again, or empty ", parts_.path);
+    }
+  }
   return absl::OkStatus();
 }
 

@@ -33,7 +33,8 @@ struct RestoreOptions {
   std::set<std::string> without_topics;
   size_t brokers = 1;                                    // that the new cluster will have
   std::function<void(const RestoreProgress&)> progress;  // at the start, and after each piece
-  LossReport accept_loss;  // empty: a missing or damaged object ends the restore
+  LossReport accept_loss;         // empty: a missing or damaged object ends the restore
+  LossReport report_placeholder;  // without accept_loss, gets the batches lost before the point
   std::vector<NodeId> brokers_without_restore;  // that will join, and were not told of the restore
 };
 

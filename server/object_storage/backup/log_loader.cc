@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/cluster/catalogue.h"
+#include "storage/lost_entries.h"
 
 namespace varve::server {
 namespace {
@@ -114,12 +115,23 @@ void LogLoader::CopyOn() {
     uint64_t bytes = 0;
     for (const Entry& entry : *entries) bytes += entry.frame.size();
     if (load_.on_loaded) load_.on_loaded(bytes);
+    if (load_.report_placeholder) ReportPlaceholders(*entries);
     absl::Status status = patcher_.Pass(&*entries);
     if (status.ok() && load_.keeps_key)
       status = ApplyKeyedEntries(*entries, &values_, load_.keeps_key);
     if (!status.ok()) return done_(status);
     staged_->Append(*std::move(entries), Then([this] { CopyOn(); }));
   });
+}
+
+void LogLoader::ReportPlaceholders(const std::vector<Entry>& entries) const {
+  for (const Entry& entry : entries) {
+    const Offset from =
+        std::max(entry.header.base_offset, Offset(load_.image->cut().start_offset()));
+    if (from < entry.header.next_offset() && storage::IsPlaceholder(entry))
+      load_.report_placeholder(LostOffsets(from, entry.header.next_offset(),
+                                           MakeError(Reason::DATA_LOSS, kLostBeforePoint)));
+  }
 }
 
 void LogLoader::EndImage() {

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/log/derived_state.h"
@@ -17,6 +18,10 @@
 #include "storage/log/staged_log.h"
 
 namespace varve::server {
+
+// The cause in the line about a placeholder. No restore needs permission for this loss.
+inline constexpr std::string_view kLostBeforePoint =
+    "they were damaged on every replica before the restore point";
 
 // What a log holds behind its image.
 struct LoadedImage {
@@ -37,6 +42,7 @@ struct LogLoad {
   // Accepts the loss of objects. A topic's log then has no records in their place. An internal log
   // ends before the first of them, since its later entries build on the lost ones.
   LossReport report_loss = {};
+  LossReport report_placeholder = {};  // gets the batches that the log had lost before the point
   std::function<void(uint64_t bytes)> on_loaded = {};  // called for each piece
   // Gets the append time of the tail, which is after that of every entry of the image.
   std::function<void(WallTime)> on_complete = {};
@@ -73,6 +79,7 @@ class LogLoader {
   void OnLog(absl::StatusOr<std::unique_ptr<storage::PartitionLog>> log);
   void OnDamage(const stored::LogExtent* extent, const absl::Status& why);
   void CopyOn();
+  void ReportPlaceholders(const std::vector<Entry>& entries) const;
   void EndImage();
   void ReportTruncation();
   void CopyArchive();

@@ -162,6 +162,9 @@ void StoreCalls::DeleteOn(const std::shared_ptr<Deletion>& deletion) {
 
 absl::StatusOr<PointName> FindPoint(const std::vector<PointName>& points, WallTime time) {
   if (points.empty()) return MakeError(Reason::INVALID_REQUEST, "there is no restore point yet");
+  // After a clock was set back, later points have earlier times. A point's time still names it.
+  for (auto at = points.rbegin(); at != points.rend(); ++at)
+    if (at->time == time) return *at;
   for (auto at = points.rbegin(); at != points.rend(); ++at)
     if (time == WallTime{} || at->time <= time) return *at;
   return MakeError(Reason::INVALID_REQUEST, "there is no restore point at or before ",

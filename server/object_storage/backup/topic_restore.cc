@@ -14,6 +14,7 @@ namespace varve::server {
 namespace {
 
 constexpr uint64_t kMostListedLosses = 10'000;
+constexpr int kMostListedPlaceholders = 100;
 
 Term ControllerTerm(const ClusterView& view) {
   return view.LeaderOf(kMetadataGroup).value_or(ClusterView::Leader{}).term;
@@ -105,6 +106,16 @@ void TopicRestore::Load(ReplicaId broker, GroupId first) {
     LogLoad load{placement.group, placement.founders.front(), FindImage(point_, source)};
     if (load.image == nullptr) continue;
     load.report_loss = AboutPartition(report_loss_, StrCat(source_, "/", i));
+    load.report_placeholder = load.report_loss;
+    if (!load.report_placeholder)
+      load.report_placeholder = [this, source, i](const std::string& loss) {
+        answer_.set_complete(0, false);
+        if (answer_.stale_size() >= kMostListedPlaceholders) return;
+        stored::StalePartition& stale = *answer_.add_stale();
+        stale.set_group_id(source.value());
+        stale.set_name(StrCat(source_, "/", i));
+        stale.set_cause(loss);
+      };
     load.needs_state = true;
     load.add_tail = [this](LogTail& tail, const LoadedImage& loaded) {
       EndTransactions(loaded.state, state_.markers(), &tail);

@@ -1,8 +1,10 @@
 // Restore points and remote segments in a store that is unmounted, exchanged, rolled back or full,
 // or that loses objects.
 #include <cstdlib>
+#include <utility>
 
 #include "absl/strings/match.h"
+#include "server/object_storage/backup/store_calls.h"
 #include "tests/server/object_storage/archive/store_fault_test.h"
 
 namespace varve::server {
@@ -241,6 +243,81 @@ TEST_F(StoreFaultTest, ALostSegmentOfADeletedTopicDamagesThePointsThatHaveIt) {
   objects().insert(std::move(lost));
   ASSERT_TRUE(live_->Verify(spoiled).ok());
   EXPECT_THAT(live_->Listing().damaged, IsEmpty());
+}
+
+// Each point has three rounds of writes, and a trim has dropped the earlier ones.
+TEST_F(StoreFaultTest, ALostSegmentThatWasTrimmedDamagesExactlyThePointsThatNeedIt) {
+  Begin(1);
+  std::vector<WallTime> points = {live_->Backup().value().time};
+  std::vector<std::string> keys;
+  for (int64_t round = 0; round < 7; ++round) {
+    WriteAndSettle(12);
+    keys.push_back(PartKey(Place(), live_->Archived("t").rows.back().id, 0));
+    if (round > 2) ASSERT_TRUE(live_->Trim("t", Offset(12 * (round - 2))).ok());
+    live_->RunFor(3 * kSecond);
+    points.insert(points.begin(), live_->Backup().value().time);
+  }
+  ASSERT_TRUE(live_->Trim("t", Offset(76)).ok());
+  Restart(0);
+  EXPECT_THAT(live_->Listing().damaged, IsEmpty());
+  for (const std::string& key : keys) {
+    auto lost = objects().extract(key);
+    const std::vector<WallTime> listed = live_->Listing().damaged;
+    std::vector<WallTime> failing;
+    for (const WallTime point : points)
+      if (!live_->Verify(point).ok()) failing.push_back(point);
+    EXPECT_FALSE(failing.empty()) << key;
+    EXPECT_EQ(listed, failing) << key;
+    objects().insert(std::move(lost));
+    for (const WallTime point : failing) ASSERT_TRUE(live_->Verify(point).ok());
+    ASSERT_THAT(live_->Listing().damaged, IsEmpty());
+  }
+}
+
+TEST_F(StoreFaultTest, ARestoreListsTheBatchesThatItsPointHadLost) {
+  Begin(1);
+  for (int i = 0; i < 22; ++i) WritePlain(10'000);
+  live_->RunFor(12 * kSecond);
+  SimNode& node = live_->sim.node(0);
+  node.Stop();
+  for (const auto& [path, bytes] : node.TakeImage().files)
+    if (const size_t at = bytes.find("8pppp"); at != bytes.npos && path.ends_with(".log"))
+      if (bytes[at - 1] != '1') ASSERT_TRUE(node.disk().Corrupt(path, at + 100, "????").ok());
+  node.Start();
+  ASSERT_EQ(live_->AwaitStart(), absl::OkStatus());
+  ASSERT_FALSE(live_->Read("plain").ok());
+  live_->RunFor(200 * kSecond);
+  ASSERT_THAT(live_->Backup().value().stale_partitions, IsEmpty());
+  const auto restore = [&](const RestoreTopicRequest& request) {
+    return live_
+        ->Await<RestorePointInfo>(
+            BackedUpCluster::Method(&Broker::backup, &BrokerBackup::RestoreTopic, request))
+        .value();
+  };
+  const auto names_loss = ElementsAre(HasSubstr("plain/0: offsets 8 to 8 are lost"));
+  const RestorePointInfo unasked = restore({"plain", "copy"});
+  EXPECT_FALSE(unasked.complete);
+  EXPECT_THAT(unasked.stale_partitions, names_loss);
+  EXPECT_THAT(restore({"plain", "accepted", {}, true}).losses, names_loss);
+
+  std::vector<std::string> losses;
+  RestoreOptions options;
+  options.accept_loss = [&](const std::string& loss) { losses.push_back(loss); };
+  restored_.emplace(8, 1, BackupOptions{.interval = 0}, options, objects());
+  ASSERT_EQ(restored_->AwaitStart(), absl::OkStatus());
+  EXPECT_THAT(losses, names_loss);
+  losses.clear();
+  options.report_placeholder = std::exchange(options.accept_loss, nullptr);
+  restored_.emplace(8, 1, BackupOptions{.interval = 0}, options, objects());
+  ASSERT_EQ(restored_->AwaitStart(), absl::OkStatus());
+  EXPECT_THAT(losses, names_loss);
+}
+
+TEST(FindPointTest, TheTimeOfAPointNamesItAfterTheClockWasSetBack) {
+  const std::vector<PointName> points = {
+      {{}, {1, 1}, WallTime(100)}, {{}, {1, 2}, WallTime(900)}, {{}, {1, 3}, WallTime(50)}};
+  for (const PointName& point : points) EXPECT_TRUE(FindPoint(points, point.time).value() == point);
+  EXPECT_TRUE(FindPoint(points, WallTime{}).value() == points.back());
 }
 
 TEST_F(StoreFaultTest, TheLastSoundPointDoesNotExpire) {
