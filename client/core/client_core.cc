@@ -31,6 +31,7 @@ constexpr Nanos kAttemptTimeout = 5 * kSecond;
 constexpr Nanos kLearnInterval = 30 * kSecond;
 constexpr Nanos kVerifiedFor = 5 * kSecond;
 constexpr char kGetCluster[] = "/varve.v1.ClusterService/GetCluster";
+constexpr char kGetFeatures[] = "/varve.v1.ClusterService/GetFeatures";
 
 bool IsSilence(const Status& status) {
   return status.reason() == "UNAVAILABLE" || status.reason() == "DEADLINE_EXCEEDED" ||
@@ -145,10 +146,10 @@ void ClientCore::CallAt(const std::string& address, const std::string& method,
 void ClientCore::Call(CallKind kind, const std::string& method,
                       std::shared_ptr<const MessageLite> request,
                       std::shared_ptr<MessageLite> reply, MonoTime deadline, Done done) {
-  if (kind == CallKind::kWrite && !somebody_answered_) {
+  if (kind == CallKind::kWrite && Now() >= answered_until_.load()) {
     auto probe = std::make_shared<wire::GetFeaturesReply>();
-    Call(CallKind::kRead, "/varve.v1.ClusterService/GetFeatures",
-         std::make_shared<wire::GetFeaturesRequest>(), probe, deadline,
+    Call(CallKind::kRead, kGetFeatures, std::make_shared<wire::GetFeaturesRequest>(), probe,
+         deadline,
          [this, method, request = std::move(request), reply = std::move(reply), deadline,
           done = std::move(done)](const Status& status, const std::string& address) {
            // Nothing was sent, whatever became of the question.
@@ -185,7 +186,7 @@ void ClientCore::CallKnown(const std::string& address, const std::string& method
     } else if (status.ok() && method == kGetCluster) {
       // The reply of a raw call has another type.
       wire::GetClusterReply cluster;
-      if (cluster.ParseFromString(reply->SerializeAsString())) Learn(cluster);
+      if (cluster.ParseFromString(reply->SerializeAsString())) Learn(cluster, from);
     } else if (status.ok() || status.reason() == "NOT_LEADER") {
       LearnFrom(from);
     }
@@ -197,7 +198,7 @@ void ClientCore::CallKnown(const std::string& address, const std::string& method
   const Nanos patience = std::clamp(timeout / 4, kFirstAttemptTimeout, kAttemptTimeout);
   CallAt(address, kGetCluster, wire::GetClusterRequest(), cluster, std::min(timeout, patience),
          [=, this, deadline = Now() + timeout](Status status, const std::string&) {
-           if (status.ok() && !Learn(*cluster))
+           if (status.ok() && !Learn(*cluster, address))
              status = Error(Reason::UNAVAILABLE, "the broker at ", address,
                             " now belongs to another cluster");
            if (!status.ok()) return done(WithOutcome(status, RequestOutcome::kNotApplied), address);
@@ -212,20 +213,23 @@ void ClientCore::LearnFrom(const std::string& address) {
   learn_again_ = Now() + kFirstAttemptTimeout;  // until this request has succeeded
   const auto cluster = std::make_shared<wire::GetClusterReply>();
   CallAt(address, kGetCluster, wire::GetClusterRequest(), cluster, kAttemptTimeout,
-         [this, cluster](const Status& status, const std::string&) {
-           if (status.ok()) Learn(*cluster);
+         [this, cluster](const Status& status, const std::string& from) {
+           if (status.ok()) Learn(*cluster, from);
          });
 }
 
-bool ClientCore::Learn(const wire::GetClusterReply& cluster) {
+bool ClientCore::Learn(const wire::GetClusterReply& cluster, const std::string& answered_by) {
   // A broker that is still bootstrapping has no cluster id.
   if (cluster.cluster_id().find_first_not_of('\0') == std::string::npos) return false;
   if (cluster_id_.empty()) cluster_id_ = cluster.cluster_id();
   if (cluster_id_ != cluster.cluster_id()) return false;
   std::vector<std::string> addresses;
   for (const wire::Broker& broker : cluster.brokers()) {
-    if (!broker.address().empty() && credentials_->CheckDestination(broker.address()).ok())
-      addresses.push_back(broker.address());
+    // A broker without the setting `advertise` leaves its own address empty.
+    const bool dialled = broker.address().empty() && broker.node() == cluster.answering_node();
+    const std::string& address = dialled ? answered_by : broker.address();
+    if (!address.empty() && credentials_->CheckDestination(address).ok())
+      addresses.push_back(address);
   }
   brokers_.Learn(addresses);
   std::erase_if(verified_until_, [now = Now()](const auto& one) { return one.second < now; });
@@ -258,7 +262,7 @@ void ClientCore::AfterAttempt(std::shared_ptr<CallState> call, const Status& sta
                               const std::string& address) {
   if (status.reason() == "TLS_FAILED") call->tls_failure = status;
   const bool silent = IsSilence(status);
-  somebody_answered_ = !silent;
+  answered_until_ = silent ? MonoTime() : Now() + kVerifiedFor;
   silent ? brokers_.OnSilence(address) : brokers_.OnAnswer(address);
   if (!silent) call->refusal = status;
   // Decisions are the controller's, and whoever is asked says where that is.
@@ -266,11 +270,21 @@ void ClientCore::AfterAttempt(std::shared_ptr<CallState> call, const Status& sta
   const std::string leader(IsSecurityMethod(call->method) ? "" : status.Detail("leader_address"));
   if (status.reason() == "NOT_LEADER" && !leader.empty() && call->redirects++ < kMostRedirects &&
       Now() < call->deadline) {
-    return CallAt(leader, call->method, *call->request, call->reply,
-                  std::max<Nanos>(call->deadline - Now(), kMillisecond),
-                  [this, call, address](const Status& redirected, const std::string&) {
-                    AfterAttempt(call, redirected, address);
-                  });
+    // The hint may name a broker that has just frozen, so the request follows only an answer.
+    const auto left = [this, call] {
+      return std::max<Nanos>(call->deadline - Now(), kMillisecond);
+    };
+    const auto asked = [=, this](const Status& answer, const std::string&) {
+      if (IsSilence(answer))
+        return AfterAttempt(call, WithOutcome(answer, RequestOutcome::kNotApplied), address);
+      CallAt(leader, call->method, *call->request, call->reply, left(),
+             [this, call, address](const Status& redirected, const std::string&) {
+               AfterAttempt(call, redirected, address);
+             });
+    };
+    return CallAt(leader, kGetFeatures, wire::GetFeaturesRequest(),
+                  std::make_shared<wire::GetFeaturesReply>(),
+                  std::min<Nanos>(left(), call->redirects * kFirstAttemptTimeout), asked);
   }
   // One broker's bad certificate does not stop a read. If no other broker answers, it is the cause.
   if (silent && call->kind == CallKind::kRead && !call->tls_failure.ok()) {

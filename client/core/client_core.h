@@ -131,7 +131,7 @@ class ClientCore {
                     const std::string& address);
   [[nodiscard]] Nanos AttemptTimeout(const CallState& call) const;
   // False if the reply comes from another cluster than the first one did.
-  bool Learn(const wire::GetClusterReply& cluster);
+  bool Learn(const wire::GetClusterReply& cluster, const std::string& answered_by);
   void LogException(std::string_view what);
 
   const ClientOptions options_;
@@ -147,7 +147,7 @@ class ClientCore {
   std::string cluster_id_;
   MonoTime learn_again_;
   std::map<std::string, MonoTime> verified_until_;  // of learnt addresses
-  std::atomic<bool> somebody_answered_{false};
+  std::atomic<MonoTime> answered_until_{};          // Until then a write needs no question first.
   std::unique_ptr<Executor> executor_;
   std::shared_ptr<Mailbox> mailbox_;
 };

@@ -37,6 +37,7 @@ class DemoCluster {
   void Stop();
 
   [[nodiscard]] bool running(size_t broker) const { return brokers_[broker]->running(); }
+  [[nodiscard]] pid_t pid(size_t broker) const { return brokers_[broker]->pid(); }
   // Of the broker with node id `broker` + 1.
   [[nodiscard]] const std::string& address(size_t broker) const {
     return brokers_[broker]->grpc_address();

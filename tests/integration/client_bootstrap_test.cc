@@ -3,6 +3,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <csignal>
 #include <optional>
 #include <set>
 #include <string>
@@ -51,6 +52,24 @@ TEST(ClientBootstrap, EveryKindOfClientGoesOnWithTheBrokersThatItHasLearnt) {
         return jobs.ok() && !jobs->empty() && worker.Acknowledge(jobs->front()).ok();
       },
       kPatience));
+}
+
+TEST(ClientBootstrap, AChangeDoesNotFollowAHintToAFrozenController) {
+  const TempDirectory directory;
+  demo::DemoCluster cluster(VarvedPath(), directory.path());
+  ASSERT_EQ(cluster.Start(), "");
+  Admin first(*Client::Create({.bootstrap = {cluster.address(0)}}));
+  ASSERT_EQ(first.CreateTopic({.name = "first"}).status().ToString(), "OK");
+  const size_t controller = first.DescribeCluster()->controller_node - 1;
+  Admin admin(*Client::Create({.bootstrap = {cluster.address((controller + 1) % 3)}}));
+  // This leaves a connection to the controller open.
+  ASSERT_EQ(admin.CreateTopic({.name = "before"}).status().ToString(), "OK");
+
+  ASSERT_EQ(kill(cluster.pid(controller), SIGSTOP), 0);
+  siginfo_t stopped;
+  ASSERT_EQ(waitid(P_PID, static_cast<id_t>(cluster.pid(controller)), &stopped, WSTOPPED), 0);
+  EXPECT_EQ(admin.CreateTopic({.name = "after", .replication_factor = 1}).status().ToString(),
+            "OK");
 }
 
 TEST_F(ConsumerTest, AnAddressMayBeAList) {
