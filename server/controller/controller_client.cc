@@ -14,6 +14,7 @@ namespace {
 constexpr Nanos kForwardRetryInterval = 20 * kMillisecond;
 // One attempt; a controller that hangs is replaced well within this time.
 constexpr Nanos kForwardTimeout = 15 * kSecond;
+constexpr Nanos kControllerWatchInterval = 250 * kMillisecond;
 constexpr Nanos kCataloguePollInterval = 2 * kMillisecond;
 // The change has taken effect, so a broker whose catalogue lags for longer answers anyway.
 constexpr Nanos kCataloguePatience = 2 * kSecond;
@@ -54,10 +55,11 @@ class ControllerAttempts : public std::enable_shared_from_this<ControllerAttempt
         done_(std::move(done)) {}
 
   void Send() {
-    auto answer = [self = shared_from_this(),
+    auto answer = [self = shared_from_this(), attempt = attempt_,
                    &home = parts_.home](absl::StatusOr<ForwardReply> reply) {
-      home.Post([self, reply = std::move(reply)]() mutable {
-        if (*self->client_ != nullptr) self->OnAnswer(std::move(reply));
+      home.Post([self, attempt, reply = std::move(reply)]() mutable {
+        if (*self->client_ != nullptr && self->attempt_ == attempt)
+          self->OnAnswer(std::move(reply));
       });
     };
     const Nanos left = deadline_ - parts_.clock.Now();
@@ -72,10 +74,27 @@ class ControllerAttempts : public std::enable_shared_from_this<ControllerAttempt
       return answer(MakeError(Reason::LEADER_UNKNOWN, "no controller is known"));
     parts_.client->Forward(broker->peer_address, request_, std::min(left, kForwardTimeout),
                            std::move(answer));
+    Watch(broker->node);
   }
 
  private:
+  // A frozen controller keeps its connections, so the attempt would last for its whole timeout.
+  void Watch(NodeId asked) {
+    const auto check = [weak = weak_from_this(), attempt = attempt_, asked] {
+      const auto self = weak.lock();
+      if (!self || *self->client_ == nullptr || self->attempt_ != attempt) return;
+      const auto leader = self->parts_.view.LeaderOf(kMetadataGroup);
+      if (self->parts_.view.IsLive(asked) || !leader || leader->node == asked)
+        return self->Watch(asked);
+      self->OnAnswer(AfterUnknownOutcome(
+          MakeError(Reason::UNAVAILABLE, "the controller was replaced before it answered")));
+    };
+    watch_ = parts_.home.RunAt(parts_.clock.Now() + kControllerWatchInterval, check);
+  }
+
   void OnAnswer(absl::StatusOr<ForwardReply> reply) {
+    ++attempt_;
+    parts_.home.Cancel(watch_);
     if (reply.ok()) return done_(std::move(reply));
     const absl::Status& error = reply.status();
     const MonoTime again = parts_.clock.Now() + kForwardRetryInterval;
@@ -92,6 +111,8 @@ class ControllerAttempts : public std::enable_shared_from_this<ControllerAttempt
   const ForwardRequest& request_;
   const MonoTime deadline_;
   Reply<ForwardReply> done_;
+  TimerId watch_;
+  uint32_t attempt_ = 0;   // Answers to earlier ones are ignored.
   bool in_doubt_ = false;  // An attempt may have taken effect.
 };
 
