@@ -87,6 +87,27 @@ def test_a_login_and_its_rights_are_required(make_cluster):
         assert outcome(broker, "LogService/Fetch", {"partitions": [{"topic": "t"}]}) == expected
 
 
+def test_a_call_counts_against_the_connection_quota(make_cluster):
+    cluster = make_cluster(login=True)
+    broker = cluster[1]
+    wait_for(lambda: broker.http_get("/metrics")[0] == 200, "the admin to exist")
+    broker.call("CreateUser", user="ann", password="a password", super_user=True)
+    broker.call("AlterQuota", user="ann", connections=1)
+    cluster.create_topic("t")
+    ann = {"authorization": "Basic " + base64.b64encode(b"ann:a password").decode()}
+    fetch = {"partitions": [{"topic": "t"}], "minBytes": 1, "maxWaitMs": 25_000}
+    idle = broker.metric("varve_requests_in_flight")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        waiting = pool.submit(post, broker, "LogService/Fetch", fetch, ann)
+        wait_for(lambda: broker.metric("varve_requests_in_flight") > idle, "the fetch to wait")
+        status, error = post(broker, "TopicService/ListTopics", {}, ann)
+        cluster.api.produce("t", ["x"])
+    assert status == 429
+    assert error["details"][0]["reason"] == "QUOTA_EXCEEDED"
+    assert waiting.result()[0] == 200
+    assert [post(broker, "TopicService/ListTopics", {}, ann)[0] for _ in range(5)] == [200] * 5
+
+
 def test_long_polls_leave_requests_for_other_users_and_the_console(make_cluster):
     cluster = make_cluster(login=True)
     broker = cluster[1]

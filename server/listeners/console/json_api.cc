@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/security.h"
 #include "server/broker.h"
 #include "server/listeners/console/json_mapping.h"
 #include "server/listeners/console/request_input.h"
@@ -112,11 +113,17 @@ absl::Status JsonApi::Begin(const HttpRequest& request, const RpcRow& row,
   const std::string holder = caller.identity.user.empty()
                                  ? StrCat("address ", request.caller.address)
                                  : StrCat("user ", caller.identity.user);
+  // A connection carries one request, so the call counts as one of the user's connections.
+  const auto permit = std::make_shared<std::unique_ptr<Registration>>();
+  if (Broker* broker = options_.calls.broker()) {
+    VARVE_ASSIGN_OR_RETURN(*permit, broker->gate().security()->quotas().OpenConnection(caller));
+  }
   VARVE_RETURN_IF_ERROR(slots_.Take(holder));
-  const auto answered = [&calls = options_.calls, &slots = slots_, holder,
+  const auto answered = [&calls = options_.calls, &slots = slots_, holder, permit,
                          &type = *method.output_type(), client = caller.client,
                          resume = request.defer()](absl::StatusOr<std::string> reply) {
     slots.Release(holder);
+    permit->reset();
     if (!reply.ok()) return resume([error = reply.status()] { return JsonApiError(error); });
     const auto memory = std::make_shared<MemoryPermit>(
         calls.broker()->gate().Charge(client, MemoryUse::kReplies, reply->size()));
