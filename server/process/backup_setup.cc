@@ -62,7 +62,7 @@ absl::StatusOr<RestoreOptions> RestoreOptionsOf(const Config& config) {
 
 void LogArchiveFailure(GroupId group, const absl::Status& why) {
   Log(ReasonOf(why) == Reason::DATA_LOSS ? LogLevel::kError : LogLevel::kWarn, "archive",
-      "a read or an upload of archived segments failed",
+      "a read or an upload of remote segments failed",
       {{"group", group.value()}, {"because", MessageOf(why)}});
 }
 

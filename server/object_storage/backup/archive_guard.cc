@@ -195,7 +195,7 @@ void ArchiveGuard::Hold(const std::string& cause, ObjectStore::Done done) {
 }
 
 void ArchiveGuard::ShowHold() {
-  Show(StrCat("no archived segment is deleted, because ", hold_cause_,
+  Show(StrCat("no remote segment is deleted, because ", hold_cause_,
               "; stop every other copy of the cluster, restore what you need, and then delete the "
               "object ",
               hold_key_, ", which gives up the segments that this cluster does not name"));
