@@ -4,6 +4,7 @@ import concurrent.futures
 import http.client
 import json
 import re
+import socket
 
 import pytest
 from varve_harness import SOURCE, run, wait_for
@@ -51,6 +52,28 @@ def test_waiting_calls_hold_no_thread(trio, name):
         produce = {"topic": name, "items": [{"records": {"records": [{"value": value}]}}]}
         assert post(other, "LogService/Produce", produce, {"Expect": "100-continue"})[0] == 200
         assert all(each.result()[1]["results"][0]["records"][0]["value"] == value for each in waiting)
+
+
+def test_a_receive_takes_no_message_after_its_client_has_hung_up(trio, name):
+    trio.api.call("CreateQueue", queue=name)
+    receive = json.dumps({"queue": name, "waitMs": 10_000, "autoAcknowledge": True})
+    connection = http.client.HTTPConnection(trio[1].http, timeout=30)
+    connection.request("POST", "/v1/QueueService/Receive", receive, {"content-type": "application/json"})
+    connection.sock.shutdown(socket.SHUT_WR)  # The broker sees a hang-up, and the test still gets the answer.
+    assert b"CANCELLED" in connection.getresponse().read()
+    trio.api.call("Send", queue=name, messages=[{"body": b"job"}])
+    assert [each.message.body for each in trio.api.call("Receive", queue=name).deliveries] == [b"job"]
+
+
+def test_a_fetch_over_tls_ends_when_its_client_hangs_up(make_cluster):
+    cluster = make_cluster(1, tls=True)
+    cluster.create_topic("t")
+    fetch = json.dumps({"partitions": [{"topic": "t"}], "minBytes": 1, "maxWaitMs": 25_000})
+    connection = http.client.HTTPSConnection(cluster[1].http, context=cluster.authority.context())
+    connection.request("POST", "/v1/LogService/Fetch", fetch, {"content-type": "application/json"})
+    wait_for(lambda: cluster[1].metric("varve_requests_in_flight") >= 1, "the fetch to wait", 20)
+    connection.close()
+    wait_for(lambda: cluster[1].metric("varve_requests_in_flight") == 0, "the fetch to end", 10)
 
 
 def test_bad_requests_get_a_status_and_a_reason(trio, name):

@@ -68,6 +68,24 @@ absl::StatusOr<Nanos> TimeoutOf(const HttpRequest& request, Rpc rpc) {
   return static_cast<Nanos>(timeout_ms) * kMillisecond;
 }
 
+// What Answer passes to Begin.
+struct CancellableRequest : HttpRequest {
+  std::shared_ptr<Cancellation> cancellation = std::make_shared<Cancellation>();
+};
+
+// Without its client, a Receive would take messages that nobody gets, and a Fetch would keep its
+// slot. Other calls run to their end, also for a client that has only closed its sending side.
+HttpResponse DeferredResponse(Rpc rpc, std::shared_ptr<Cancellation> cancellation) {
+  HttpResponse response;
+  if (rpc != Rpc::kReceiveMessages && rpc != Rpc::kFetch) return response;
+  // The server calls this if the client hangs up before the answer.
+  response.next_part = [cancellation = std::move(cancellation)] {
+    cancellation->Cancel();
+    return std::string();
+  };
+  return response;
+}
+
 }  // namespace
 
 // A quarter of the application's requests is left to the console and the management API.
@@ -93,9 +111,10 @@ HttpResponse JsonApi::Answer(const HttpRequest& request) {
   const std::string name = StrCat("varve.v1.", request.path.substr(kPrefix.size()));
   const auto method = FindUnaryMethod(name);
   if (!method.ok()) return JsonApiError(method.status(), 404);
-  const absl::Status begun =
-      Begin(request, *std::ranges::find(RpcRows(), name, &RpcRow::method), **method);
-  return begun.ok() ? HttpResponse() : JsonApiError(begun);
+  const RpcRow& row = *std::ranges::find(RpcRows(), name, &RpcRow::method);
+  const CancellableRequest call{request};
+  const absl::Status begun = Begin(call, row, **method);
+  return begun.ok() ? DeferredResponse(row.rpc, call.cancellation) : JsonApiError(begun);
 }
 
 absl::Status JsonApi::Begin(const HttpRequest& request, const RpcRow& row,
@@ -109,7 +128,7 @@ absl::Status JsonApi::Begin(const HttpRequest& request, const RpcRow& row,
                     &caller);
   caller.client = clients_.Of(StrCat(request.caller.address, " ", caller.identity.user));
   caller.deadline = RealClock().Now() + timeout;
-  caller.cancellation = std::make_shared<Cancellation>();
+  caller.cancellation = static_cast<const CancellableRequest&>(request).cancellation;
   const std::string holder = caller.identity.user.empty()
                                  ? StrCat("address ", request.caller.address)
                                  : StrCat("user ", caller.identity.user);

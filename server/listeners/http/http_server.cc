@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <cstdint>
 #include <string_view>
 #include <utility>
 
@@ -52,6 +53,7 @@ struct DeferredAnswer {
   }
   std::function<HttpResponse()> make;
   HttpResume on_ready;
+  std::function<void()> on_hangup;
 };
 
 // One connection with its one request.
@@ -146,6 +148,7 @@ class HttpServerImpl final : public HttpServer {
       : options_(std::move(options)),
         handlers_(std::move(handlers)),
         transfers_(connections() / 4, options_.memory_bytes / 2, options_.memory_used),
+        hangups_(SIZE_MAX, SIZE_MAX, std::make_shared<std::atomic<size_t>>(0)),
         workers_(static_cast<size_t>(options_.threads)),
         application_workers_(options_.application != nullptr ? kApplicationThreads : 1) {
     server_.set_payload_max_length(0);
@@ -160,6 +163,7 @@ class HttpServerImpl final : public HttpServer {
     if (relay_ != nullptr) relay_->AwaitEmpty(kLastAnswersTime);
     relay_.reset();
     transfers_.Stop();
+    hangups_.Stop();
     probe_worker_.shutdown();
     workers_.shutdown();
     application_workers_.shutdown();
@@ -183,6 +187,7 @@ class HttpServerImpl final : public HttpServer {
   void Enqueue(HttpExchange exchange);
   void Serve(HttpExchange exchange);
   void AwaitDeferred(HttpExchange exchange);
+  void WatchForHangup(std::shared_ptr<HttpTransfer> transfer, std::weak_ptr<DeferredAnswer> answer);
   void SendParts(const HttpExchange& exchange, std::shared_ptr<void> place);
   [[nodiscard]] HttpResponse Answer(const httplib::Request& request, HttpExchange& exchange) const;
   [[nodiscard]] HttpResponse AnswerPage(const httplib::Request& request,
@@ -195,6 +200,7 @@ class HttpServerImpl final : public HttpServer {
   const std::map<std::string, HttpHandler> handlers_;
   BoundedServer server_;
   SlowTransfers transfers_;
+  SlowTransfers hangups_;                // The limit on the application's requests bounds these.
   httplib::ThreadPool probe_worker_{1};  // also refuses the requests that find their lane full
   httplib::ThreadPool workers_;
   httplib::ThreadPool application_workers_;
@@ -312,10 +318,27 @@ void HttpServerImpl::Serve(HttpExchange exchange) {
 // The request keeps its place among the application's requests.
 void HttpServerImpl::AwaitDeferred(HttpExchange exchange) {
   const std::shared_ptr<DeferredAnswer> deferred = std::exchange(exchange.deferred, nullptr);
-  deferred->on_ready = [this, exchange](std::function<HttpResponse()> make) mutable {
+  const bool watched = deferred->on_hangup != nullptr;
+  if (watched) WatchForHangup(exchange.transfer, deferred);
+  deferred->on_ready = [this, exchange, watched](std::function<HttpResponse()> make) mutable {
+    if (watched) ::shutdown(exchange.transfer->socket.get(), SHUT_RD);  // This ends the watch.
     exchange.make_answer = std::move(make);
     application_workers_.enqueue([this, exchange] { Serve(exchange); });
   };
+}
+
+// The client has nothing more to send, so a further read ends only with the connection.
+void HttpServerImpl::WatchForHangup(std::shared_ptr<HttpTransfer> transfer,
+                                    std::weak_ptr<DeferredAnswer> answer) {
+  const std::shared_ptr<HttpTransfer> watch(
+      new HttpTransfer, [transfer, answer](HttpTransfer* ended) {
+        (void)ended->socket.Release();  // It belongs to `transfer`.
+        delete ended;
+        if (const auto waiting = answer.lock()) waiting->on_hangup();
+      });
+  watch->socket = UniqueFd(transfer->socket.get());
+  watch->wanted = kMaxHeadBytes;
+  hangups_.Finish(watch, std::chrono::hours(24), [] {});
 }
 
 // Each part waits for a thread anew, so a long answer takes turns with the other requests.
@@ -366,6 +389,11 @@ HttpResponse HttpServerImpl::AnswerApplication(const httplib::Request& request,
       options_.application->Answer({request.method, request.path, QueryOf(request), exchange.caller,
                                     read_body, request.target, defer});
   if (!answer.next_part) return answer;
+  // A deferred request has no parts. Its `next_part` tells the application that the client is gone.
+  if (exchange.deferred != nullptr) {
+    exchange.deferred->on_hangup = [notify = std::move(answer.next_part)] { (void)notify(); };
+    return {};
+  }
   exchange.stream =
       std::make_shared<ResponseStream>(std::move(answer), request.method, request.version);
   return {};
