@@ -51,7 +51,7 @@ varve_hidden_objects(varve_client_wire COLD SOURCES ${wire_sources})
 if(NOT VARVE_PROTO_UNITY)
   set_target_properties(varve_client_wire PROPERTIES UNITY_BUILD OFF)
 endif()
-varve_hidden_objects(varve_client_rpc COLD SOURCES core/grpc_connector.cc)
+varve_hidden_objects(varve_client_rpc DATA_PATH SOURCES core/grpc_connector.cc)
 target_link_libraries(varve_client_rpc PRIVATE gRPC::grpc++)
 varve_hidden_objects(varve_client_core DATA_PATH FOLDERS core consumer producer admin queue EXCEPT core/grpc_connector.cc)
 add_dependencies(varve_client_core varve_client_wire)
@@ -94,6 +94,10 @@ install(FILES ${CMAKE_CURRENT_BINARY_DIR}/varve-client.pc
 if(VARVE_CLIENT_ONLY)
   return()
 endif()
+
+# The load generators of `varve perf`. They and the command line call each other.
+varve_library(varve_perf DATA_PATH FOLDERS perf DEPS varve::client
+  PRIVATE_DEPS varve_cli varve_common nlohmann_json::nlohmann_json)
 
 add_compile_options(${VARVE_COLD_OPTIONS})  # for the programs below
 foreach(name produce read admin consume_group process_once queue_worker secure tracing transaction transform)
