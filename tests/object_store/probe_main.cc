@@ -14,7 +14,7 @@ namespace {
 
 constexpr auto kFaultNames =
     std::to_array({"other", "unreachable", "throttled", "bucket", "credentials", "access", "region",
-                   "clock", "certificate", "full", "refused"});
+                   "clock", "certificate", "full", "refused", "frozen"});
 
 absl::StatusOr<std::unique_ptr<ObjectStore>> Open(std::span<char*> flags) {
   std::vector<GivenValue> given;

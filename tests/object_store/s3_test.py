@@ -119,7 +119,7 @@ def test_names_what_is_wrong(s3: S3Server) -> None:
     check("region", "to eu-north-1", probe(s3.endpoint, "get"))
     check("access", "s3:ListBucket", probe(s3.endpoint, "get"))
     s3.script = [refusal(403, "InvalidObjectState"), refusal(400, "KMS.DisabledException")]
-    check("refused", "archive storage class", probe(s3.endpoint, "get"))
+    check("frozen", "archive storage class", probe(s3.endpoint, "get"))
     check("refused", "object_store.kms_key", probe(s3.endpoint, "get"))
     s3.clock_offset = 3600
     check("clock", " s behind the store's", probe(s3.endpoint, "get"))
