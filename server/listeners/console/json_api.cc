@@ -68,22 +68,11 @@ absl::StatusOr<Nanos> TimeoutOf(const HttpRequest& request, Rpc rpc) {
   return static_cast<Nanos>(timeout_ms) * kMillisecond;
 }
 
-// What Answer passes to Begin.
-struct CancellableRequest : HttpRequest {
-  std::shared_ptr<Cancellation> cancellation = std::make_shared<Cancellation>();
-};
-
 // Without its client, a Receive would take messages that nobody gets, and a Fetch would keep its
 // slot. Other calls run to their end, also for a client that has only closed its sending side.
-HttpResponse DeferredResponse(Rpc rpc, std::shared_ptr<Cancellation> cancellation) {
-  HttpResponse response;
-  if (rpc != Rpc::kReceiveMessages && rpc != Rpc::kFetch) return response;
-  // The server calls this if the client hangs up before the answer.
-  response.next_part = [cancellation = std::move(cancellation)] {
-    cancellation->Cancel();
-    return std::string();
-  };
-  return response;
+std::function<void()> OnHangup(Rpc rpc, std::shared_ptr<Cancellation> cancellation) {
+  if (rpc != Rpc::kReceiveMessages && rpc != Rpc::kFetch) return nullptr;
+  return [cancellation = std::move(cancellation)] { cancellation->Cancel(); };
 }
 
 }  // namespace
@@ -112,9 +101,8 @@ HttpResponse JsonApi::Answer(const HttpRequest& request) {
   const auto method = FindUnaryMethod(name);
   if (!method.ok()) return JsonApiError(method.status(), 404);
   const RpcRow& row = *std::ranges::find(RpcRows(), name, &RpcRow::method);
-  const CancellableRequest call{request};
-  const absl::Status begun = Begin(call, row, **method);
-  return begun.ok() ? DeferredResponse(row.rpc, call.cancellation) : JsonApiError(begun);
+  const absl::Status begun = Begin(request, row, **method);
+  return begun.ok() ? HttpResponse() : JsonApiError(begun);
 }
 
 absl::Status JsonApi::Begin(const HttpRequest& request, const RpcRow& row,
@@ -128,7 +116,7 @@ absl::Status JsonApi::Begin(const HttpRequest& request, const RpcRow& row,
                     &caller);
   caller.client = clients_.Of(StrCat(request.caller.address, " ", caller.identity.user));
   caller.deadline = RealClock().Now() + timeout;
-  caller.cancellation = static_cast<const CancellableRequest&>(request).cancellation;
+  caller.cancellation = std::make_shared<Cancellation>();
   const std::string holder = caller.identity.user.empty()
                                  ? StrCat("address ", request.caller.address)
                                  : StrCat("user ", caller.identity.user);
@@ -138,9 +126,10 @@ absl::Status JsonApi::Begin(const HttpRequest& request, const RpcRow& row,
     VARVE_ASSIGN_OR_RETURN(*permit, broker->gate().security()->quotas().OpenConnection(caller));
   }
   VARVE_RETURN_IF_ERROR(slots_.Take(holder));
+  const HttpResume resume = request.defer(OnHangup(row.rpc, caller.cancellation));
   const auto answered = [&calls = options_.calls, &slots = slots_, holder, permit,
                          &type = *method.output_type(), client = caller.client,
-                         resume = request.defer()](absl::StatusOr<std::string> reply) {
+                         resume](absl::StatusOr<std::string> reply) {
     slots.Release(holder);
     permit->reset();
     if (!reply.ok()) return resume([error = reply.status()] { return JsonApiError(error); });

@@ -33,7 +33,8 @@ struct HttpRequest {
   // Makes the server discard the answer, and wait for one call of the result instead. The request
   // holds no thread meanwhile. That call may come from any thread, but must come before the server
   // is destroyed or within Answer.
-  std::function<HttpResume()> defer = {};
+  // The argument may be null; otherwise the server calls it if the client hangs up first.
+  std::function<HttpResume(std::function<void()> on_hangup)> defer = {};
 };
 
 // The server gives it threads of its own, so that the other pages answer however busy it is.

@@ -377,8 +377,9 @@ HttpResponse HttpServerImpl::AnswerApplication(const httplib::Request& request,
     transfer.input.resize(bytes);
     return std::exchange(transfer.input, {});
   };
-  const auto defer = [&exchange]() -> HttpResume {
+  const auto defer = [&exchange](std::function<void()> on_hangup) -> HttpResume {
     exchange.deferred = std::make_shared<DeferredAnswer>();
+    exchange.deferred->on_hangup = std::move(on_hangup);
     // Copies of the function may live on, so they share the reference that the call drops.
     return [held = std::make_shared<std::shared_ptr<DeferredAnswer>>(exchange.deferred)](
                std::function<HttpResponse()> make) {
@@ -389,11 +390,6 @@ HttpResponse HttpServerImpl::AnswerApplication(const httplib::Request& request,
       options_.application->Answer({request.method, request.path, QueryOf(request), exchange.caller,
                                     read_body, request.target, defer});
   if (!answer.next_part) return answer;
-  // A deferred request has no parts. Its `next_part` tells the application that the client is gone.
-  if (exchange.deferred != nullptr) {
-    exchange.deferred->on_hangup = [notify = std::move(answer.next_part)] { (void)notify(); };
-    return {};
-  }
   exchange.stream =
       std::make_shared<ResponseStream>(std::move(answer), request.method, request.version);
   return {};
