@@ -13,11 +13,11 @@ class Cost(NamedTuple):
 # Process tests mostly wait, and at most four run at a time.
 COSTS = {
     "install": Cost(2, 1),
-    "build-ci": Cost(13, 32),
-    "unit": Cost(4, 8),
-    "sim": Cost(2, 4),
+    "build-ci": Cost(20, 32),
+    "unit": Cost(6, 8),
+    "sim": Cost(3, 4),
     "fuzz": Cost(0.1, 2),
-    "process": Cost(10, 3),
+    "process": Cost(12, 3),
     "check": Cost(2, 4),
 }
 
