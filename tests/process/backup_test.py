@@ -149,7 +149,9 @@ def test_clients_that_run_across_a_restore_go_on_or_fail_clearly(make_cluster, t
         for value in values:
             producer.produce("orders", value)
             assert producer.flush(30) == 0
-        wait_for(lambda: seen.extend(m.value() for m in consumer.consume(10, 0.1)) or values[-1] in seen, "the records")
+        # A librdkafka without leader epochs may fetch at its old position until a heartbeat makes it rejoin.
+        wait_for(lambda: seen.extend(m.value() for m in consumer.consume(10, 0.1)) or set(values) <= set(seen),
+                 "the records")
 
     pass_through(b"kept")
     cluster.varve("backup", "now")
@@ -160,7 +162,6 @@ def test_clients_that_run_across_a_restore_go_on_or_fail_clearly(make_cluster, t
     cluster.start()
     pass_through(b"first", b"second")
     consumer.close()
-    assert b"first" in seen
     for reader in readers:
         assert "restart the client" in reader.communicate(timeout=60)[1] and reader.returncode != 0
 
