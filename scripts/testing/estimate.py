@@ -14,11 +14,11 @@ class Cost(NamedTuple):
 COSTS = {
     "install": Cost(2, 1),
     "build-ci": Cost(20, 32),
-    "unit": Cost(6, 8),
-    "sim": Cost(3, 4),
+    "unit": Cost(4.6, 8),
+    "sim": Cost(1.1, 4),
     "fuzz": Cost(0.1, 2),
-    "process": Cost(12, 3),
-    "check": Cost(2, 4),
+    "process": Cost(11.2, 3),
+    "check": Cost(1, 4),
 }
 
 
