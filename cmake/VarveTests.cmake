@@ -14,11 +14,13 @@ file(STRINGS ${CMAKE_SOURCE_DIR}/tests/durations.txt VARVE_TEST_DURATIONS REGEX 
 # Rules for every ctest entry. docs/development/testing.md lists the labels: slow keeps an entry out of the
 # default run, and serial keeps other tests off the machine while it runs. Temporary files stay inside the build
 # directory. A script that cannot run here exits with 77 and prints "SKIP: reason".
-# Brokers take free Kafka and AMQP ports, so that tests do not compete for 9092 and 5672.
+# Brokers take free Kafka and AMQP ports, so that tests do not compete for 9092 and 5672. No test may ask
+# the machine's instance metadata service for a role.
 function(varve_set_test_rules name timeout)
   set(free_ports "VARVE_KAFKA_ADDRESS=127.0.0.1:0;VARVE_AMQP_ADDRESS=127.0.0.1:0")
+  set(no_role "AWS_EC2_METADATA_DISABLED=true")
   set_tests_properties(${name} PROPERTIES LABELS "${ARGN}" TIMEOUT ${timeout} SKIP_RETURN_CODE 77
-    ENVIRONMENT "TMPDIR=${CMAKE_BINARY_DIR}/tmp;TEST_TMPDIR=${CMAKE_BINARY_DIR}/tmp;${free_ports}")
+    ENVIRONMENT "TMPDIR=${CMAKE_BINARY_DIR}/tmp;TEST_TMPDIR=${CMAKE_BINARY_DIR}/tmp;${free_ports};${no_role}")
   math(EXPR seconds "${timeout} / 100")
   if(";${VARVE_TEST_DURATIONS}" MATCHES ";${name} ([0-9]+)")
     set(seconds ${CMAKE_MATCH_1})

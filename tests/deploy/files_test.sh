@@ -2,6 +2,7 @@
 # What cmake --install places for an operator: complete, valid by systemd's own word, and a local cluster that runs.
 #   files_test.sh BUILD_DIR DIRECTORY
 set -eu
+export AWS_EC2_METADATA_DISABLED=true
 build=$1
 work=$2
 rm -rf "$work"

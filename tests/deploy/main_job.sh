@@ -3,6 +3,7 @@
 # serve them to a group, and a transaction and a queue work.
 #   main_job.sh PREFIX
 set -eu
+export AWS_EC2_METADATA_DISABLED=true
 PATH=$1/bin:$PATH
 cluster=$1/share/varve/local_cluster.sh
 cd "$(mktemp -d)"

@@ -27,7 +27,8 @@ def endpoint(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     home, address = tmp_path_factory.mktemp("minio"), reserved_address()
     (home / "data/bucket").mkdir(parents=True)
     variables = {"HOME": str(home), "MINIO_ROOT_USER": KEY_ID, "MINIO_ROOT_PASSWORD": SECRET, "MINIO_UPDATE": "off",
-                 "MINIO_CALLHOME_ENABLE": "off", "MINIO_BROWSER": "off", "MINIO_SITE_REGION": "us-east-1"}
+                 "MINIO_CALLHOME_ENABLE": "off", "MINIO_BROWSER": "off", "MINIO_SITE_REGION": "us-east-1",
+                 "AWS_EC2_METADATA_DISABLED": "true"}
     command = [str(install()), "server", "--quiet", "--address", address, str(home / "data")]
     with subprocess.Popen(command, env=variables) as server:
         try:

@@ -131,7 +131,8 @@ def test_a_waiting_fetch_gets_no_record_after_its_right_is_removed():
 def test_a_producer_of_the_library_reports_the_lost_right():
     cluster.create_topics("diary")
     create_user("pam", "--topic diary --write")
-    login = {"VARVE_USER": "pam", "VARVE_PASSWORD": password_of("pam"), "VARVE_TLS_CA": str(cluster.ca)}
+    login = {"VARVE_USER": "pam", "VARVE_PASSWORD": password_of("pam"), "VARVE_TLS_CA": str(cluster.ca),
+             "AWS_EC2_METADATA_DISABLED": "true"}
     with subprocess.Popen([sys.argv[2], "produce", "diary", "--server", cluster.servers], env=login, text=True,
                           stdin=subprocess.PIPE, stderr=subprocess.PIPE) as producer:
         print("before", file=producer.stdin, flush=True)

@@ -1,6 +1,7 @@
 # What tests of installed libraries share: builds `target` and installs the component client into a prefix of its own,
 # which goes at the end. Sourced, with `target` set, by scripts whose arguments are BUILD_DIR SOURCE_DIR.
 set -eu
+export AWS_EC2_METADATA_DISABLED=true
 build=$1
 source=$2
 work=$(mktemp -d "${TMPDIR:-/tmp}/varve-install-XXXXXX")

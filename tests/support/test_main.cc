@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include <cstdio>
+#include <cstdlib>
 #include <string>
 #include <string_view>
 
@@ -27,6 +28,8 @@ std::string FilterForFile(std::string_view file) {
 }  // namespace
 
 int main(int argc, char** argv) {
+  // No test may ask the machine's instance metadata service for a role.
+  setenv("AWS_EC2_METADATA_DISABLED", "true", 1);  // NOLINT(concurrency-mt-unsafe): one thread
   testing::InitGoogleMock(&argc, argv);
   constexpr std::string_view kOnlyFile = "--only_file=";
   for (int i = 1; i < argc; ++i) {

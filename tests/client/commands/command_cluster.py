@@ -31,6 +31,7 @@ def cluster():
 
 def environment():
     return {"PATH": f"{VARVE.parent}:/usr/bin:/bin", "HOME": str(cluster().directory), "TERM": "xterm",
+            "AWS_EC2_METADATA_DISABLED": "true",
             "LANG": "C.UTF-8", "VARVE_SERVER": cluster().servers}
 
 

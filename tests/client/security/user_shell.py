@@ -34,7 +34,8 @@ class Shell:
         return Shell(self.directory, **{**self.variables, **variables})
 
     def start(self, line, program=VARVE, **streams):
-        environment = {"PATH": os.environ["PATH"], "HOME": self.directory, **self.variables}
+        environment = {"PATH": os.environ["PATH"], "HOME": self.directory, "AWS_EC2_METADATA_DISABLED": "true",
+                       **self.variables}
         streams = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE, **streams}
         return subprocess.Popen([os.path.abspath(program), *shlex.split(line)], cwd=self.directory, text=True,
                                 env={name: str(value) for name, value in environment.items()}, **streams)

@@ -13,6 +13,9 @@ from pathlib import Path
 SOURCE = Path(__file__).resolve().parents[3]
 BUILD = Path(sys.argv[1]).resolve()
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "varve"
+# No test may ask the machine's instance metadata service for a role.
+NO_INSTANCE_ROLE = {"AWS_EC2_METADATA_DISABLED": "true"}
+os.environ.update(NO_INSTANCE_ROLE)
 
 
 class Skip(Exception):
@@ -20,6 +23,8 @@ class Skip(Exception):
 
 
 def attempt(*command, timeout=600, **options):
+    if "env" in options:
+        options["env"] = NO_INSTANCE_ROLE | options["env"]
     if "input" not in options:
         options["stdin"] = subprocess.DEVNULL
     return subprocess.run([str(word) for word in command], capture_output=True, text=True, errors="replace",

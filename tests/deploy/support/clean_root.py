@@ -55,7 +55,7 @@ class CleanRoot:
     def shell(self, script, *, user="root", network=False, variables=None, directory="/", timeout=1800):
         """Returns the output of a script, which must succeed. Its processes end with it."""
         own_network = [] if network else ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
-        environment = {"PATH": PATH, "HOME": "/tmp"} | (variables or {})
+        environment = {"PATH": PATH, "HOME": "/tmp", "AWS_EC2_METADATA_DISABLED": "true"} | (variables or {})
         return run(*own_network, "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
                    f"--root={self.directory}", f"--wd={directory}",
                    "setpriv", f"--reuid={user}", f"--regid={self.group_of(user)}", "--clear-groups",

@@ -118,7 +118,7 @@ class Container:
     def __init__(self, image, log, *, command=None, variables=None, mounts=(), network=None, user=None):
         self.log = log
         uid, gid = (user or image.settings["USER"]).split(":")
-        environment = image.environment | (variables or {})
+        environment = image.environment | {"AWS_EC2_METADATA_DISABLED": "true"} | (variables or {})
         self.as_user = ["setpriv", f"--reuid={uid}", f"--regid={gid}", "--clear-groups", "--no-new-privs",
                         "--bounding-set=-all", "--pdeathsig=keep",
                         "env", "-i", *(f"{name}={value}" for name, value in environment.items())]

@@ -26,7 +26,7 @@ class Rollout:
         shutil.copy(api.authority, directory / "ca.crt")
         variables = {entry["name"]: entry["value"] for entry in container["env"]} | {
             "PATH": os.environ["PATH"], "API_SERVER": f"https://{ADDRESS}", "ACCOUNT": str(directory),
-            "DONE_FILE": str(self.done), "INTERVAL": "1"}
+            "DONE_FILE": str(self.done), "INTERVAL": "1", "AWS_EC2_METADATA_DISABLED": "true"}
         command = [word.replace("/chart", str(directory)) for word in container["command"]]
         with self.log.open("w") as log:
             self.process = subprocess.Popen([*DIES_WITH_TEST, *command], env=variables, stdin=subprocess.DEVNULL,

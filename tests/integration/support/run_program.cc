@@ -46,7 +46,7 @@ std::vector<char*> Pointers(const std::vector<std::string>& texts) {
 }
 
 std::vector<std::string> Environment(const std::vector<std::string>& more) {
-  std::vector<std::string> out;
+  std::vector<std::string> out = {"AWS_EC2_METADATA_DISABLED=true"};
   for (char** entry = environ; *entry != nullptr; ++entry) out.emplace_back(*entry);
   out.insert(out.end(), more.begin(), more.end());
   return out;

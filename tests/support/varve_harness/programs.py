@@ -9,6 +9,9 @@ from typing import Any
 from .waiting import wait_for
 
 SOURCE = pathlib.Path(__file__).resolve().parents[3]
+# No test or benchmark may ask the machine's instance metadata service for a role.
+NO_INSTANCE_ROLE = {"AWS_EC2_METADATA_DISABLED": "true"}
+os.environ.update(NO_INSTANCE_ROLE)
 
 
 def program(variable: str) -> str:
@@ -22,12 +25,13 @@ def program(variable: str) -> str:
 def clean_environment() -> dict[str, str]:
     """This process's environment without the settings of varve and AWS, and without proxies."""
     return {name: value for name, value in os.environ.items()
-            if not name.startswith(("VARVE_", "AWS_")) and not name.lower().endswith("_proxy")}
+            if not name.startswith(("VARVE_", "AWS_")) and not name.lower().endswith("_proxy")} | NO_INSTANCE_ROLE
 
 
 def _attempt(command: Sequence[object], stdin: str | None, environment: Mapping[str, str] | None,
              seconds: float) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([str(word) for word in command], input=stdin or "", env=environment, text=True,
+    variables = None if environment is None else {**NO_INSTANCE_ROLE, **environment}
+    return subprocess.run([str(word) for word in command], input=stdin or "", env=variables, text=True,
                           errors="replace", capture_output=True, timeout=seconds, check=False)
 
 
