@@ -9,9 +9,13 @@ find_path(MSGPACK_INCLUDE_DIR msgpack.hpp REQUIRED)
 varve_library(varve_value HOT FOLDERS value DEPS varve_common PRIVATE_DEPS nlohmann_json::nlohmann_json)
 target_include_directories(varve_value SYSTEM PRIVATE ${MSGPACK_INCLUDE_DIR})
 
+# Regular expressions as RabbitMQ evaluates them.
+varve_library(varve_pattern FOLDERS pattern DEPS varve_common PRIVATE_DEPS PkgConfig::PCRE2)
+
 if(VARVE_GRPC)
   # RabbitMQ's definitions in terms of the public API, for the management API and the command line.
-  varve_library(varve_definitions COLD FOLDERS definitions DEPS varve_common varve_proto_v1 nlohmann_json::nlohmann_json)
+  varve_library(varve_definitions COLD FOLDERS definitions
+    DEPS varve_common varve_pattern varve_proto_v1 nlohmann_json::nlohmann_json)
 endif()
 
 add_subdirectory(credentials)

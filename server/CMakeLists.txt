@@ -2,7 +2,7 @@
 varve_library(varve_groups FOLDERS groups DEPS varve_common varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 varve_library(varve_transactions FOLDERS transactions DEPS varve_common varve_proto_state)
 varve_library(varve_queues FOLDERS api/queue_types queues/core queues/core/policies
-  DEPS varve_common varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
+  DEPS varve_common varve_pattern varve_proto_state PRIVATE_DEPS PkgConfig::RE2)
 
 # The broker without its listeners; the simulator links this.
 varve_library(varve_server

@@ -83,7 +83,7 @@ VARVE_ERROR(77, OFFSET_METADATA_TOO_LARGE, ADMISSION, NOT_APPLIED, false, kInval
 VARVE_ERROR(78, FENCED_MEMBER_EPOCH, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, 110, 1, "The coordinator did not give the member this epoch: give up all partitions and join again.")
 VARVE_ERROR(79, UNRELEASED_INSTANCE_ID, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, 111, 4, "Another member still uses this group.instance.id: stop it, or wait for its session to end.")
 VARVE_ERROR(80, UNSUPPORTED_ASSIGNOR, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 112, 2, "Choose the assignor uniform or range.")
-VARVE_ERROR(81, INVALID_PATTERN, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 128, 2, "Write the subscription pattern in RE2 syntax.")
+VARVE_ERROR(81, INVALID_PATTERN, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 128, 2, "Write a subscription in RE2 syntax, and RabbitMQ's patterns in PCRE2 syntax.")
 VARVE_ERROR(90, UNKNOWN_USER, ADMISSION, NOT_APPLIED, false, kNotFound, 91, 3, "Check the user's name with 'varve user list'.")
 VARVE_ERROR(91, USER_EXISTS, ADMISSION, NOT_APPLIED, false, kAlreadyExists, 92, 4, "Change the existing user, or choose another name.")
 VARVE_ERROR(92, INVALID_CREDENTIAL, ADMISSION, NOT_APPLIED, false, kInvalidArgument, 93, 2, "Correct the user name or the credential as the message says.")

@@ -1,0 +1,79 @@
+#include "common/pattern/pattern.h"
+
+#define PCRE2_CODE_UNIT_WIDTH 8
+#include <pcre2.h>
+
+#include <algorithm>
+#include <array>
+
+#include "common/base/error.h"
+
+namespace varve {
+namespace {
+
+constexpr uint32_t kHeapLimitKib = 4 * 1024;
+// The steps for each starting position, however long the name is.
+constexpr size_t kMinStepsPerPosition = 1000;
+
+template <auto Free>
+struct Deleter {
+  template <class T>
+  void operator()(T* pointer) const {
+    Free(pointer);
+  }
+};
+
+// PCRE2 before 10.43 refuses a null pointer, which an empty view may hold.
+PCRE2_SPTR BytesOf(std::string_view text) {
+  return reinterpret_cast<PCRE2_SPTR>(text.empty() ? "" : text.data());
+}
+
+}  // namespace
+
+struct Pattern::Code {
+  std::unique_ptr<pcre2_code, Deleter<pcre2_code_free>> compiled;
+  bool anchored = false;
+};
+
+absl::StatusOr<Pattern> Pattern::Compile(std::string_view expression, Case letter_case) {
+  if (expression.size() > kMaxBytes)
+    return MakeError(Reason::INVALID_PATTERN, "the regular expression has ", expression.size(),
+                     " bytes, and the limit is ", kMaxBytes);
+  int error = 0;
+  PCRE2_SIZE offset = 0;
+  auto code = std::make_shared<Code>();
+  code->compiled.reset(pcre2_compile(BytesOf(expression), expression.size(),
+                                     letter_case == Case::kIgnored ? PCRE2_CASELESS : 0, &error,
+                                     &offset, nullptr));
+  if (!code->compiled) {
+    std::array<PCRE2_UCHAR, 256> cause = {};
+    pcre2_get_error_message(error, cause.data(), cause.size());
+    return MakeError(Reason::INVALID_PATTERN, "the regular expression is invalid at offset ",
+                     offset, ": ", std::string_view(reinterpret_cast<const char*>(cause.data())));
+  }
+  uint32_t options = 0;
+  pcre2_pattern_info(code->compiled.get(), PCRE2_INFO_ALLOPTIONS, &options);
+  code->anchored = (options & PCRE2_ANCHORED) != 0;
+  return Pattern(std::move(code));
+}
+
+Pattern::Result Pattern::Search(std::string_view name) const {
+  const std::unique_ptr<pcre2_match_data, Deleter<pcre2_match_data_free>> data(
+      pcre2_match_data_create(1, nullptr));
+  const std::unique_ptr<pcre2_match_context, Deleter<pcre2_match_context_free>> context(
+      pcre2_match_context_create(nullptr));
+  if (!data || !context) return Result::kLimitExceeded;
+  // PCRE2 counts the steps anew at each starting position, so the positions share the limit.
+  const size_t positions = code_->anchored ? 1 : name.size() + 1;
+  const size_t steps = std::max(kMatchLimit / positions, kMinStepsPerPosition);
+  pcre2_set_match_limit(context.get(), static_cast<uint32_t>(steps));
+  pcre2_set_heap_limit(context.get(), kHeapLimitKib);
+  const int found = pcre2_match(code_->compiled.get(), BytesOf(name), name.size(), 0, 0, data.get(),
+                                context.get());
+  if (found >= 0) return Result::kMatch;
+  const bool exceeded = found == PCRE2_ERROR_MATCHLIMIT || found == PCRE2_ERROR_DEPTHLIMIT ||
+                        found == PCRE2_ERROR_HEAPLIMIT || found == PCRE2_ERROR_NOMEMORY;
+  return exceeded ? Result::kLimitExceeded : Result::kNoMatch;
+}
+
+}  // namespace varve
