@@ -122,3 +122,4 @@ VARVE_ERROR(135, UNKNOWN_VIRTUAL_HOST, ADMISSION, NOT_APPLIED, false, kNotFound,
 VARVE_ERROR(136, INVALID_POLICY, ADMISSION, NOT_APPLIED, false, kInvalidArgument, -1, 2, "Correct the name, pattern or key that the message names.")
 VARVE_ERROR(137, UNKNOWN_POLICY, ADMISSION, NOT_APPLIED, false, kNotFound, -1, 3, "Check the name with 'varve policy list'.")
 VARVE_ERROR(140, UNKNOWN_BINDING, ADMISSION, NOT_APPLIED, false, kNotFound, -1, 3, "Check the routing key and the arguments with 'varve exchange bindings'.")
+VARVE_ERROR(150, STORE_UNAVAILABLE, ADMISSION, NOT_APPLIED, false, kFailedPrecondition, -1, 6, "The message names what keeps the brokers from using the object store. Repeat the command when that has passed.")

@@ -7,6 +7,7 @@
 #include "absl/strings/cord.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
+#include "common/base/error_detail.h"
 #include "common/base/text.h"
 
 namespace varve {
@@ -81,6 +82,24 @@ bool BeginsObjectKey(std::string_view text) {
   return text.size() <= kMaxObjectKeyBytes;
 }
 
+// Empty where the advice of the error's reason fits.
+std::string_view AdviceForFault(StoreFault fault) {
+  switch (fault) {
+    case StoreFault::kCredentials:
+      return "Correct the source of the broker's credentials that the message names.";
+    case StoreFault::kAccess:
+      return "Give the broker access to the store; see docs/operations/object-storage.md.";
+    case StoreFault::kClock:
+      return "Correct the broker's clock.";
+    case StoreFault::kFull:
+      return "Free space in the object store, or raise its quota.";
+    case StoreFault::kFrozen:
+      return "Restore the object from its archive storage class, and repeat the command.";
+    default:
+      return "";
+  }
+}
+
 }  // namespace
 
 std::shared_ptr<ObjectSource> BytesSource(SharedBytes bytes) {
@@ -105,6 +124,16 @@ absl::Status StoreError(StoreFault fault, std::string_view text) {
 StoreFault StoreFaultOf(const absl::Status& status) {
   const auto payload = status.GetPayload(kStoreFaultPayload);
   return payload.has_value() ? static_cast<StoreFault>((*payload)[0]) : StoreFault::kNone;
+}
+
+absl::Status FinalStoreError(const absl::Status& why, std::string_view context) {
+  const StoreFault fault = StoreFaultOf(why);
+  const bool lasting = fault >= StoreFault::kBucket && fault != StoreFault::kFull;
+  const bool misconfigured = lasting || ReasonOf(why) == Reason::INVALID_CONFIG;
+  absl::Status error = MakeError(misconfigured ? Reason::INVALID_CONFIG : Reason::STORE_UNAVAILABLE,
+                                 context, ": ", MessageOf(why));
+  SetErrorDetail("advice", AdviceForFault(fault), &error);
+  return error;
 }
 
 absl::Status CheckObjectKey(std::string_view key) {

@@ -116,6 +116,10 @@ enum class StoreFault : uint8_t {
 };
 absl::Status StoreError(StoreFault fault, std::string_view text);
 StoreFault StoreFaultOf(const absl::Status& status);
+// The error that ends an operator's command after work with the store has failed. It is
+// INVALID_CONFIG if the configuration is at fault, and STORE_UNAVAILABLE otherwise. Brokers and
+// clients repeat neither, because the store has had its retries.
+absl::Status FinalStoreError(const absl::Status& why, std::string_view context);
 
 // For implementations: the checks that give INVALID_REQUEST, and the error of a missing object.
 absl::Status CheckObjectKey(std::string_view key);

@@ -83,9 +83,8 @@ bool BarsRestore(const absl::Status& read) {
 // The store's errors are UNAVAILABLE, which brokers and clients would repeat until their deadline.
 BackupReply WithoutVainRetries(BackupReply reply) {
   return [reply = std::move(reply)](absl::StatusOr<stored::BackupAnswer> answer) mutable {
-    if (StoreFaultOf(answer.status()) < StoreFault::kBucket) return reply(std::move(answer));
-    reply(MakeError(Reason::INVALID_CONFIG,
-                    "the restore point cannot be read: ", MessageOf(answer.status())));
+    if (StoreFaultOf(answer.status()) == StoreFault::kNone) return reply(std::move(answer));
+    reply(FinalStoreError(answer.status(), "the restore point cannot be read"));
   };
 }
 

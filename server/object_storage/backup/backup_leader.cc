@@ -353,7 +353,7 @@ void BackupLeader::Fail(const absl::Status& why) {
   const Nanos delay = kFirstFailureRetry << std::min(failures_++, kMostFailureDoublings);
   const bool awaited = !served_.empty() || (!readers_.empty() && !KnowsPoints());
   if (awaited && !std::exchange(failed_once_, true)) return Retry(kFirstFailureRetry);
-  const absl::Status told = MakeError(Reason::INVALID_CONFIG, "the backup fails: ", MessageOf(why));
+  const absl::Status told = FinalStoreError(why, "the backup fails");
   for (Waiter& waiter : std::exchange(served_, {})) waiter.done(told);
   AnswerReaders(KnowsPoints() ? absl::OkStatus() : told);
   const Nanos interval = parts_.options.interval;
