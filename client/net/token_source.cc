@@ -12,11 +12,12 @@
 #include "common/base/text.h"
 #include "common/http/json_fields.h"
 #include "common/http/oidc_discovery.h"
+#include "common/http/redaction.h"
 
 namespace varve::client {
 namespace {
 
-constexpr size_t kMaxAccessTokenBytes = 12 << 10;  // the broker's limit
+constexpr size_t kMaxAccessTokenBytes = 14 << 10;  // the broker's limit
 
 absl::Status CheckTokenOptions(const TokenOptions& options) {
   constexpr Reason kInvalid = Reason::INVALID_CONFIG;
@@ -100,7 +101,7 @@ absl::StatusOr<AccessToken> ReadTokenReply(const std::string& url,
   if (response.status != 200) {
     const bool refused = response.status == 400 || response.status == 401 || response.status == 403;
     std::string text =
-        StrCat(QuoteText(url), " answered the token request with HTTP status ", response.status);
+        StrCat(QuoteUrl(url), " answered the token request with HTTP status ", response.status);
     for (const char* field : {"error", "error_description"})
       if (const std::string said = JsonText(reply, field); !said.empty())
         text += ": " + EscapeText(said, 256);
@@ -108,7 +109,7 @@ absl::StatusOr<AccessToken> ReadTokenReply(const std::string& url,
   }
   AccessToken token{JsonText(reply, "access_token"), RenewalTimeOf(reply)};
   if (IsBearerToken(token.text)) return token;
-  return MakeError(Reason::UNAVAILABLE, "the answer of ", QuoteText(url),
+  return MakeError(Reason::UNAVAILABLE, "the answer of ", QuoteUrl(url),
                    " has no access_token of at most ", kMaxAccessTokenBytes, " bytes");
 }
 
@@ -159,13 +160,17 @@ absl::StatusOr<HttpClientResponse> TokenSource::Request(const std::string& secre
   if (!options_.scope.empty()) request.body += "&scope=" + FormEncoded(options_.scope);
   if (!options_.audience.empty()) request.body += "&audience=" + FormEncoded(options_.audience);
   const std::string id = FormEncoded(options_.client_id);
+  const std::string login = absl::Base64Escape(id + ":" + FormEncoded(secret));
   if (secret_in_body) {
     request.body += StrCat("&client_id=", id, "&client_secret=", FormEncoded(secret));
   } else {
-    request.headers["Authorization"] =
-        "Basic " + absl::Base64Escape(id + ":" + FormEncoded(secret));
+    request.headers["Authorization"] = "Basic " + login;
   }
-  return http_->Send(request);
+  absl::StatusOr<HttpClientResponse> response = http_->Send(request);
+  // A provider may repeat the request in its error.
+  if (response.ok() && response->status != 200)
+    response->body = HideSecrets(response->body, {login, FormEncoded(secret), secret});
+  return response;
 }
 
 }  // namespace varve::client

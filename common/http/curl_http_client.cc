@@ -7,9 +7,11 @@
 #include <vector>
 #include "absl/strings/ascii.h"
 #include "absl/strings/cord.h"
+#include "absl/strings/match.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
 #include "common/http/http_client.h"
+#include "common/http/redaction.h"
 
 namespace varve {
 namespace {
@@ -19,6 +21,14 @@ constexpr long kBulkBufferBytes = 512 << 10;
 
 // A handle keeps its connections open.
 using CurlHandle = std::unique_ptr<CURL, void (*)(CURL*)>;
+
+// libcurl quotes a proxy's URL that it cannot use, and that URL may hold a password.
+std::string WithoutProxyUrl(std::string_view error) {
+  const std::string_view before = error.substr(0, error.find('\''));
+  if (before.size() == error.size() || !absl::StrContains(ToAbsl(before), "proxy"))
+    return std::string(error);
+  return "the URL in the variable https_proxy or all_proxy is malformed or not supported";
+}
 
 // One request, and what libcurl's callbacks collect for it.
 class CurlTransfer {
@@ -47,7 +57,8 @@ class CurlTransfer {
     if (code_ == CURLE_OK) code_ = curl_easy_perform(handle_);
     if (received_ > request_.max_response_bytes)
       return Failure(StrCat("the response has more than ", request_.max_response_bytes, " bytes"));
-    if (code_ != CURLE_OK) return Failure(error_[0] != '\0' ? error_ : curl_easy_strerror(code_));
+    if (code_ != CURLE_OK)
+      return Failure(WithoutProxyUrl(error_[0] != '\0' ? error_ : curl_easy_strerror(code_)));
     long status = 0;
     curl_easy_getinfo(handle_, CURLINFO_RESPONSE_CODE, &status);
     response_.status = static_cast<int>(status);
@@ -82,6 +93,9 @@ class CurlTransfer {
     Set(CURLOPT_URL, request_.url.c_str());
     Set(CURLOPT_USERAGENT, "varve");
     Set(CURLOPT_NOSIGNAL, 1L);
+    // With HTTP/2, libcurl 7.88 polls without a pause while the server's window is closed.
+    Set(CURLOPT_HTTP_VERSION, static_cast<long>(CURL_HTTP_VERSION_1_1));
+    Set(CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);  // A proxy's headers are not the server's.
     SetTimeouts();
     for (const auto& [name, value] : request_.headers)
       headers_ = curl_slist_append(headers_, StrCat(name, ": ", value).c_str());
@@ -155,7 +169,7 @@ class CurlTransfer {
   }
 
   [[nodiscard]] absl::Status Failure(std::string_view cause) const {
-    absl::Status status = MakeError(Reason::UNAVAILABLE, "the request to ", QuoteText(request_.url),
+    absl::Status status = MakeError(Reason::UNAVAILABLE, "the request to ", QuoteUrl(request_.url),
                                     " failed: ", EscapeText(cause));
     if (code_ == CURLE_PEER_FAILED_VERIFICATION || code_ == CURLE_SSL_CACERT_BADFILE)
       status.SetPayload(kCertificatePayload, absl::Cord());

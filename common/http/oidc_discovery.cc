@@ -6,6 +6,7 @@
 #include "common/base/host_port.h"
 #include "common/base/text.h"
 #include "common/http/json_fields.h"
+#include "common/http/redaction.h"
 
 namespace varve {
 
@@ -21,18 +22,21 @@ bool IsProtectedUrl(std::string_view url) {
          IsLoopback(authority.substr(0, authority.find(':')));
 }
 
-absl::StatusOr<std::string> FetchDocument(HttpClient& http, const std::string& url) {
-  VARVE_ASSIGN_OR_RETURN(HttpClientResponse response, http.Send({.url = url}));
+absl::StatusOr<std::string> FetchDocument(HttpClient& http, const std::string& url,
+                                          std::string_view bearer) {
+  HttpClientRequest request{.url = url};
+  if (!bearer.empty()) request.headers["authorization"] = StrCat("Bearer ", bearer);
+  VARVE_ASSIGN_OR_RETURN(HttpClientResponse response, http.Send(request));
   if (response.status == 200) return std::move(response.body);
-  return MakeError(Reason::UNAVAILABLE, QuoteText(url), " answered with HTTP status ",
+  return MakeError(Reason::UNAVAILABLE, QuoteUrl(url), " answered with HTTP status ",
                    response.status);
 }
 
 absl::StatusOr<std::string> DiscoverEndpoint(HttpClient& http, std::string_view issuer,
-                                             std::string_view field) {
+                                             std::string_view field, std::string_view bearer) {
   const std::string url =
       StrCat(issuer, issuer.ends_with('/') ? "" : "/", ".well-known/openid-configuration");
-  VARVE_ASSIGN_OR_RETURN(const std::string text, FetchDocument(http, url));
+  VARVE_ASSIGN_OR_RETURN(const std::string text, FetchDocument(http, url, bearer));
   const nlohmann::json document = ParseJsonObject(text);
   if (document.is_null())
     return MakeError(Reason::UNAVAILABLE, QuoteText(url), " is not a JSON object");

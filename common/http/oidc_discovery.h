@@ -15,12 +15,14 @@ bool IsProtectedUrl(std::string_view url);
 inline constexpr std::string_view kProtectedUrlRule =
     "an https URL, or an http URL of a loopback address, without a login";
 
-// The body of a GET. UNAVAILABLE unless the status is 200.
-absl::StatusOr<std::string> FetchDocument(HttpClient& http, const std::string& url);
+// The body of a GET, which sends `bearer` as a token unless it is empty. UNAVAILABLE unless the
+// status is 200.
+absl::StatusOr<std::string> FetchDocument(HttpClient& http, const std::string& url,
+                                          std::string_view bearer = {});
 
 // The URL in `field` of the issuer's discovery document. UNAVAILABLE names the cause.
 absl::StatusOr<std::string> DiscoverEndpoint(HttpClient& http, std::string_view issuer,
-                                             std::string_view field);
+                                             std::string_view field, std::string_view bearer = {});
 
 }  // namespace varve
 
