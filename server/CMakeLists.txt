@@ -32,7 +32,7 @@ if(CJOSE_FOUND)
     DEPS ${oidc_deps} PkgConfig::CJOSE OpenSSL::Crypto)
 else()
   varve_library(varve_server_oidc COLD FOLDERS security/oidc EXCEPT security/oidc/public_key_cjose.cc
-    DEPS ${oidc_deps})
+    DEPS ${oidc_deps} OpenSSL::Crypto)
 endif()
 
 # Settings of the process: table, YAML file, environment, flags.
@@ -41,7 +41,7 @@ varve_library(varve_server_config COLD FOLDERS config DEPS varve_common PRIVATE_
 # S3, and the function that opens the configured object store.
 varve_library(varve_s3_store COLD FOLDERS object_storage/s3
   DEPS varve_object_store varve_server_config varve_http_client
-  PRIVATE_DEPS OpenSSL::Crypto pugixml::pugixml absl::time)
+  PRIVATE_DEPS OpenSSL::Crypto pugixml::pugixml nlohmann_json::nlohmann_json absl::time)
 
 # Listening sockets and connection budgets, for every port.
 varve_library(varve_server_net COLD FOLDERS net DEPS varve_common)

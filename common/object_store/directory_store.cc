@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cerrno>
 #include <charconv>
 #include <utility>
 #include <vector>
@@ -21,6 +22,13 @@ constexpr int kPublishAttempts = 8;
 std::string_view FolderOfKey(std::string_view key) {
   const size_t slash = key.rfind('/');
   return key.substr(0, slash == std::string_view::npos ? 0 : slash);
+}
+
+std::string_view AdviceForDenial(const absl::Status& status) {
+  if (MessageOf(status).ends_with(StrCat("(errno ", EROFS, ")")))
+    return "; mount the directory writable, and under systemd name it in the unit's "
+           "ReadWritePaths=";
+  return "; the directory must belong to the broker's user, with the same user id on all hosts";
 }
 
 class DirectoryBlockingStore final : public BlockingStore {
@@ -89,7 +97,8 @@ class DirectoryBlockingStore final : public BlockingStore {
     StoreFault fault = StoreFault::kUnreachable;
     if (ReasonOf(status) == Reason::NO_SPACE) fault = StoreFault::kFull;
     if (absl::IsPermissionDenied(status)) fault = StoreFault::kAccess;
-    return StoreError(fault, StrCat("the object store ", url(), " failed: ", MessageOf(status)));
+    return StoreError(fault, StrCat("the object store ", url(), " failed: ", MessageOf(status),
+                                    fault == StoreFault::kAccess ? AdviceForDenial(status) : ""));
   }
 
   absl::Status Classify(const absl::Status& status) {

@@ -23,6 +23,10 @@ absl::StatusOr<std::unique_ptr<ObjectStore>> Open(std::span<char*> flags) {
   ObjectStoreSettings settings = ObjectStoreSettingsOf(config);
   VARVE_CHECK(!settings.endpoint.empty() || !settings.environment["AWS_ENDPOINT_URL_S3"].empty(),
               "a test must name its own server");
+  VARVE_CHECK(
+      settings.environment["AWS_EC2_METADATA_DISABLED"] == "true" ||
+          settings.environment["AWS_EC2_METADATA_SERVICE_ENDPOINT"].starts_with("http://127."),
+      "a test must disable the metadata service or name its own");
   return OpenObjectStore(settings);
 }
 

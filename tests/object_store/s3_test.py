@@ -1,4 +1,5 @@
 """The S3 store against the server of varve_harness.s3_server."""
+import json
 import pathlib
 import time
 from collections.abc import Iterator
@@ -10,6 +11,8 @@ from varve_harness import Authority, reserved_address
 from varve_harness.s3_server import KEY_ID, KEY_VARIABLES, ROLE, SECRET, WEB_TOKEN, Answer, S3Server, refusal
 
 PROFILE = f"aws_access_key_id = {KEY_ID}\nAWS_Secret_Access_Key={SECRET}  # a comment\n"
+ROLE_KEY = Answer(body=json.dumps({"AccessKeyId": "role-key", "SecretAccessKey": "role-secret", "Token": "role-token",
+                                   "Expiration": "2999-01-01T00:00:00Z"}).encode())
 
 
 @pytest.fixture
@@ -154,6 +157,87 @@ def test_exchanges_a_web_identity_token(s3: S3Server, tmp_path: pathlib.Path) ->
     token.write_text("stale")
     text = probe(s3.endpoint, "get", variables=variables)
     assert text.startswith("credentials: ") and "InvalidIdentityToken" in text and "stale" not in text
+
+
+@pytest.fixture
+def agent(s3: S3Server) -> Iterator[S3Server]:
+    """A second server, whose script plays a role service."""
+    s3.keys = {"role-key": ("role-secret", "role-token")}
+    with S3Server() as server:
+        yield server
+
+
+def instance_variables(agent: S3Server) -> dict[str, str]:
+    return {"AWS_EC2_METADATA_SERVICE_ENDPOINT": agent.endpoint, "AWS_EC2_METADATA_DISABLED": "false"}
+
+
+def test_takes_the_role_of_an_instance(s3: S3Server, agent: S3Server) -> None:
+    agent.script = [Answer(503), Answer(body=b"session"), Answer(body=b"varve\n"), ROLE_KEY]
+    assert probe(s3.endpoint, "get", variables=instance_variables(agent)) == "123 of 5"
+    opening, *reads = agent.requests[1:]
+    assert (opening.method, opening.target) == ("PUT", "/latest/api/token")
+    assert 0 < int(opening.headers["x-aws-ec2-metadata-token-ttl-seconds"]) <= 21600
+    assert [(each.target, each.headers["x-aws-ec2-metadata-token"]) for each in reads] == [
+        ("/latest/meta-data/iam/security-credentials/" + role, "session") for role in ("", "varve")]
+
+
+@pytest.mark.parametrize(("script", "cause"), [
+    ([Answer(403)], "turned off"), ([Answer(0)], "hop limit"), ([Answer(body=b"session"), Answer(404)], "has no role"),
+    ([Answer(body=b"session"), Answer(body=b"varve"), Answer(body=b'{"Code": "AssumeRoleUnauthorizedAccess"}')],
+     "AssumeRoleUnauthorizedAccess")])
+def test_says_why_an_instance_has_no_key(s3: S3Server, agent: S3Server, script: list[Answer], cause: str) -> None:
+    agent.script = script * 2
+    text = probe(s3.endpoint, "get", variables=instance_variables(agent))
+    assert text.startswith("credentials: ") and cause in text, text
+
+
+def test_takes_the_role_of_a_container(s3: S3Server, agent: S3Server, tmp_path: pathlib.Path) -> None:
+    (tmp_path / "token").write_text("\ufeffpod-token\r\n")
+    variables = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": agent.endpoint + "/v2/credentials/task-id",
+                 "AWS_CONTAINER_AUTHORIZATION_TOKEN": "Basic fixed"}
+    with_file = {**variables, "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE": str(tmp_path / "token")}
+    agent.script = [ROLE_KEY, Answer(0), ROLE_KEY, *[Answer(400, b'{"message": "bad: pod-token"}')] * 2]
+    for given in (variables, with_file):
+        assert probe(s3.endpoint, "get", variables=given) == "123 of 5"
+    assert [each.headers["authorization"] for each in agent.requests] == ["Basic fixed", "pod-token", "pod-token"]
+    assert "bad: [hidden]" in probe(s3.endpoint, "get", variables=with_file)
+    agent.script = [Answer(0)] * 50
+    text = probe(s3.endpoint, "get", variables=variables, timeout="1s")
+    assert text.startswith("unreachable: ") and "task-id" not in text, text
+
+
+def denial(message: str, code: str = "AccessDenied") -> Answer:
+    return Answer(403, f"<Error><Code>{code}</Code><Message>{message}</Message></Error>".encode())
+
+
+@pytest.mark.parametrize("reason", ["with an explicit deny in a resource-based policy",
+                                    "because no VPC endpoint policy allows the s3:GetObject action"])
+def test_a_denial_keeps_its_reason(s3: S3Server, reason: str) -> None:
+    s3.script = [denial(f"User: {'u' * 200} is not authorized to perform: s3:GetObject on {'r' * 900} {reason}")]
+    text = probe(s3.endpoint, "get")
+    assert reason in text and "s3:ListBucket" not in text and len(text) < 900, text
+
+
+def test_an_error_repeats_no_secret(s3: S3Server) -> None:
+    s3.script = [denial("session-secret is bad", "InvalidArgument")]
+    text = probe(s3.endpoint, "get", variables={**KEY_VARIABLES, "AWS_SESSION_TOKEN": "session-secret"})
+    assert "[hidden] is bad" in text, text
+    for proxy in ("http://ann:pass word@127.0.0.1:x", "odd://ann:password@127.0.0.1:1"):
+        text = probe("https://" + reserved_address(), "get", variables={**KEY_VARIABLES, "https_proxy": proxy},
+                     timeout="1s")
+        assert "https_proxy" in text and "ann" not in text, text
+
+
+def test_retries_the_server_errors_of_a_proxy(s3: S3Server) -> None:
+    s3.script = [Answer(520), Answer(524)]
+    assert probe(s3.endpoint, "get") == "123 of 5"
+
+
+def test_does_not_offer_http_2(tmp_path: pathlib.Path) -> None:
+    authority = Authority(tmp_path, "ca")
+    with S3Server(authority.broker()) as server:
+        server.socket.context.set_alpn_protocols(["h2", "http/1.1"])  # type: ignore[attr-defined]
+        assert probe(server.endpoint, "put", ca=authority.cert, timeout="1s") == ""
 
 
 @pytest.mark.parametrize(("name", "value"), [

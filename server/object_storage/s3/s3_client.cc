@@ -17,6 +17,21 @@ constexpr Nanos kFirstPause = 50 * kMillisecond;
 constexpr Nanos kFirstThrottledPause = 500 * kMillisecond;
 constexpr Nanos kLongestPause = 20 * kSecond;
 
+// AWS says which kind of policy has denied a request, and the remedy depends on it.
+std::string ExplainDenial(const S3Refusal& refusal) {
+  const auto says = [&](const char* words) {
+    return refusal.message.find(words) != std::string::npos;
+  };
+  if (says("explicit deny"))
+    return " by an explicit deny, which no permission overrides; change the policy named below, or "
+           "meet its condition, as with object_store.encryption";
+  if (says("perform: kms:")) return " to the KMS key; it needs kms:GenerateDataKey and kms:Decrypt";
+  if (says("because no ") && !says("because no identity-based policy"))
+    return "; the policy named below must allow the action";
+  if (!refusal.code.empty() && refusal.code != "AccessDenied") return "";
+  return "; it needs s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket";
+}
+
 }  // namespace
 
 S3Client::S3Client(S3Options options, std::unique_ptr<HttpClient> http, FileSystem& files,
@@ -86,7 +101,8 @@ absl::StatusOr<HttpClientResponse> S3Client::Attempt(const S3Request& request,
     return Failure(request, StoreFault::kUnreachable, MessageOf(response.status()));
   if (response->status / 100 == 2 || (response->status == 416 && request.headers.contains("range")))
     return response;
-  const S3Refusal refusal = DecodeRefusal(*response);
+  const S3Refusal refusal = DecodeRefusal(*response, {credentials.session_token, credentials.secret,
+                                                      prepared.headers["authorization"]});
   // Any web server can answer 404, so only S3's own code proves that an object is missing.
   if (refusal.code == "NoSuchKey" && !request.key.empty() && request.body == nullptr)
     return MissingObject(options_.url, request.key);
@@ -109,9 +125,7 @@ std::string S3Client::Explain(const S3Refusal& refusal, const AwsCredentials& cr
       return refusal.code == "SignatureDoesNotMatch" ? StrCat("the secret of ", key, " is wrong")
                                                      : StrCat(key, " is unknown or has expired");
     case StoreFault::kAccess:
-      return StrCat(key,
-                    " is denied access; it needs s3:GetObject, s3:PutObject, s3:DeleteObject "
-                    "and s3:ListBucket");
+      return StrCat(key, " is denied access", ExplainDenial(refusal));
     case StoreFault::kRegion:
       return StrCat("the bucket is not in region ", options_.region, "; set object_store.region",
                     refusal.region.empty() ? "" : " to ", refusal.region);

@@ -4,8 +4,10 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/numbers.h"
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "common/http/oidc_discovery.h"
 #include "common/object_store/object_store.h"
 #include "server/object_storage/s3/aws_profile.h"
 #include "server/object_storage/s3/s3_responses.h"
@@ -76,7 +78,79 @@ std::string AwsEndpoint(std::string_view service, std::string_view region) {
                 region.starts_with("cn-") ? ".cn" : "");
 }
 
-absl::Status ResolveEndpoints(const ObjectStoreSettings& settings, S3Options& options) {
+// Plain HTTP may lead only to this machine, or to the agents of ECS and of EKS Pod Identity.
+bool IsContainerServiceUrl(std::string_view url) {
+  for (const char* agent :
+       {"http://169.254.170.2/", "http://169.254.170.23/", "http://[fd00:ec2::23]/"})
+    if (url.starts_with(agent)) return IsHeaderWord(url);
+  return IsProtectedUrl(url);
+}
+
+RoleService ContainerService(const ObjectStoreSettings& settings) {
+  const std::string path = Variable(settings, "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
+  RoleService service{.kind = RoleService::Kind::kContainer,
+                      .url = path.empty() ? Variable(settings, "AWS_CONTAINER_CREDENTIALS_FULL_URI")
+                                          : "http://169.254.170.2" + path,
+                      .token = Variable(settings, "AWS_CONTAINER_AUTHORIZATION_TOKEN"),
+                      .token_file = Variable(settings, "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")};
+  if (service.url.empty()) return {};
+  if (!path.empty() && !(path.starts_with('/') && IsHeaderWord(path)))
+    service.problem =
+        "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI must be a path that begins with \"/\"";
+  else if (!IsContainerServiceUrl(service.url))
+    service.problem =
+        "AWS_CONTAINER_CREDENTIALS_FULL_URI must be an https URL, or an http URL of a loopback "
+        "address or of the agent of ECS or EKS, without a login";
+  return service;
+}
+
+RoleService InstanceService(const ObjectStoreSettings& settings, AwsProfile profile, bool aws) {
+  const auto given = [&](const std::string& name) {
+    return FirstGiven({Variable(settings, "AWS_" + absl::AsciiStrToUpper(name)), profile[name]});
+  };
+  const std::string endpoint = given("ec2_metadata_service_endpoint");
+  if (absl::AsciiStrToLower(Variable(settings, "AWS_EC2_METADATA_DISABLED")) == "true" ||
+      (!aws && endpoint.empty()))
+    return {};
+  RoleService service{.kind = RoleService::Kind::kInstance};
+  const std::string mode = absl::AsciiStrToLower(given("ec2_metadata_service_endpoint_mode"));
+  const auto parts = SplitEndpoint(
+      FirstGiven({endpoint, mode == "ipv6" ? "http://[fd00:ec2::254]" : "http://169.254.169.254"}),
+      "AWS_EC2_METADATA_SERVICE_ENDPOINT");
+  int seconds = 0;
+  if (!parts.ok()) {
+    service.problem = MessageOf(parts.status());
+  } else if (!mode.empty() && mode != "ipv4" && mode != "ipv6") {
+    service.problem = "AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE must be IPv4 or IPv6";
+  } else if (!absl::SimpleAtoi(FirstGiven({given("metadata_service_timeout"), "2"}), &seconds) ||
+             seconds < 1 || seconds > 60) {
+    service.problem = "AWS_METADATA_SERVICE_TIMEOUT must be from 1 to 60 seconds";
+  } else {
+    service.url = parts->first + parts->second;
+    service.timeout = seconds * kSecond;
+  }
+  return service;
+}
+
+// The role must not stand in for a file or a profile that the operator named.
+void ResolveRoleService(const ObjectStoreSettings& settings, FileSystem& files, bool aws,
+                        CredentialSources& sources) {
+  if (!settings.credentials_file.empty()) return;
+  // The credential provider reports a file that cannot be read.
+  const auto profile = [&](const std::string& path) {
+    return ReadAwsProfile(files, path, sources.profile).value_or(AwsProfile());
+  };
+  const AwsProfile configured = profile(sources.config_file);
+  if (sources.profile != "default" && configured.empty() &&
+      profile(sources.credentials_file).empty())
+    return;
+  sources.role_service = ContainerService(settings);
+  if (sources.role_service.kind == RoleService::Kind::kNone)
+    sources.role_service = InstanceService(settings, configured, aws);
+}
+
+absl::Status ResolveEndpoints(const ObjectStoreSettings& settings, FileSystem& files,
+                              S3Options& options) {
   const std::string shared = Variable(settings, "AWS_ENDPOINT_URL");
   const std::string given =
       FirstGiven({settings.endpoint, Variable(settings, "AWS_ENDPOINT_URL_S3"), shared});
@@ -85,8 +159,7 @@ absl::Status ResolveEndpoints(const ObjectStoreSettings& settings, S3Options& op
       std::tie(options.scheme, options.host),
       SplitEndpoint(endpoint, settings.endpoint.empty() ? "AWS_ENDPOINT_URL or AWS_ENDPOINT_URL_S3"
                                                         : "object_store.endpoint"));
-  const bool aws =
-      options.host.ends_with(".amazonaws.com") || options.host.ends_with(".amazonaws.com.cn");
+  const bool aws = IsAmazonS3Host(options.host);
   // A certificate for *.HOST does not cover a bucket with a dot in its name.
   const bool fits_host = HasOnlyAlnumAnd(options.bucket, "-") &&
                          options.bucket == absl::AsciiStrToLower(options.bucket);
@@ -97,10 +170,13 @@ absl::Status ResolveEndpoints(const ObjectStoreSettings& settings, S3Options& op
     options.bucket_path = StrCat("/", options.bucket);
   // Other servers exchange tokens themselves, and a token that is meant for them must not go to
   // AWS.
-  const std::string service = FirstGiven({Variable(settings, "AWS_ENDPOINT_URL_STS"), shared,
-                                          aws ? AwsEndpoint("sts", options.region) : endpoint});
+  const std::string named = Variable(settings, "AWS_ENDPOINT_URL_STS");
+  const std::string service =
+      FirstGiven({named, aws ? AwsEndpoint("sts", options.region) : shared, endpoint});
   VARVE_ASSIGN_OR_RETURN(const auto parts, SplitEndpoint(service, "AWS_ENDPOINT_URL_STS"));
   options.credentials.token_service = StrCat(parts.first, parts.second, "/");
+  options.credentials.token_service_is_store = !aws && named.empty();
+  ResolveRoleService(settings, files, aws, options.credentials);
   return absl::OkStatus();
 }
 
@@ -154,6 +230,25 @@ absl::Status CheckAuthorityFile(FileSystem& files, const std::string& path) {
 
 }  // namespace
 
+// The name is [...]s3[-VARIANT][.dualstack][.REGION][.vpce].amazonaws.com[.cn].
+bool IsAmazonS3Host(std::string_view host) {
+  const auto drop = [&host](std::string_view suffix) {
+    const bool found = host.ends_with(suffix);
+    if (found) host.remove_suffix(suffix.size());
+    return found;
+  };
+  const auto last_label = [&host] { return host.substr(host.rfind('.') + 1); };
+  const auto names_s3 = [&] { return last_label() == "s3" || last_label().starts_with("s3-"); };
+  host = host.substr(0, host.find(':'));
+  if (!drop(".amazonaws.com") && !drop(".amazonaws.com.cn")) return false;
+  drop(".vpce");
+  if (names_s3()) return true;
+  const bool region = std::ranges::count(last_label(), '-') >= 2;
+  if (!region || !drop(StrCat(".", last_label()))) return false;
+  drop(".dualstack");
+  return names_s3();
+}
+
 absl::StatusOr<S3Options> ResolveS3Options(const ObjectStoreSettings& settings, FileSystem& files) {
   S3Options options;
   options.timeout = settings.timeout;
@@ -172,7 +267,7 @@ absl::StatusOr<S3Options> ResolveS3Options(const ObjectStoreSettings& settings, 
   if (!HasOnlyAlnumAnd(options.region, "-_"))
     return MakeError(kBadSetting, "the object store's region ", QuoteText(options.region),
                      " is not a name such as eu-west-1");
-  VARVE_RETURN_IF_ERROR(ResolveEndpoints(settings, options));
+  VARVE_RETURN_IF_ERROR(ResolveEndpoints(settings, files, options));
   VARVE_RETURN_IF_ERROR(ResolveEncryption(settings, options));
   options.ca = FirstGiven({settings.ca, Variable(settings, "AWS_CA_BUNDLE")});
   VARVE_RETURN_IF_ERROR(CheckAuthorityFile(files, options.ca));

@@ -2,6 +2,7 @@
 #ifndef VARVE_SERVER_OBJECT_STORAGE_S3_S3_OPTIONS_H_
 #define VARVE_SERVER_OBJECT_STORAGE_S3_S3_OPTIONS_H_
 
+#include <cstdint>
 #include <map>
 #include <string>
 
@@ -24,8 +25,21 @@ struct ObjectStoreSettings {
   std::map<std::string, std::string> environment = {};  // the process's variables
 };
 
-// The first of these that is complete provides the credentials: the key, the web identity, the
-// profile in the credentials file, and the profile in the configuration file.
+// The service that hands out the credentials of the container's or the instance's role.
+struct RoleService {
+  enum class Kind : uint8_t { kNone, kContainer, kInstance };
+  Kind kind = Kind::kNone;
+  std::string url = {};
+  std::string token = {};  // the container's authorization, unless `token_file` has it
+  std::string token_file = {};
+  Nanos timeout = 2 * kSecond;  // of each request
+  // What is wrong with the variables. It is an error only if no earlier source has a key.
+  std::string problem = {};
+};
+
+// The first of these that is set provides the credentials, as in AWS's SDKs: the key, the web
+// identity, the profile in the credentials file and in the configuration file, and the role
+// service.
 struct CredentialSources {
   std::string key_id = {};
   std::string secret = {};
@@ -37,6 +51,8 @@ struct CredentialSources {
   std::string profile = {};
   std::string credentials_file = {};
   std::string config_file = {};
+  bool token_service_is_store = false;  // The store is not AWS's, and no variable names a service.
+  RoleService role_service = {};
 };
 
 struct S3Options {
@@ -52,6 +68,10 @@ struct S3Options {
   Nanos timeout = 0;
   CredentialSources credentials;
 };
+
+// Whether `host` is an endpoint of Amazon S3. Other names below amazonaws.com, such as those of
+// load balancers, belong to AWS's customers.
+bool IsAmazonS3Host(std::string_view host);
 
 // CONFIG_FILE_INVALID names the setting or variable that is wrong. `settings.url` begins with
 // s3://.

@@ -4,11 +4,14 @@
 #include <pugixml.hpp>
 #include <utility>
 
+#include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/time.h"
 #include "common/base/strings.h"
 #include "common/base/text.h"
+#include "common/http/json_fields.h"
+#include "common/http/redaction.h"
 
 namespace varve::server {
 namespace {
@@ -52,6 +55,24 @@ std::optional<WallTime> ParseWallTime(const char* format, const std::string& tex
   return WallTime(absl::ToUnixMillis(time));
 }
 
+// AWS names the cause of a denial last, after two ARNs of any length.
+std::string ShortenMessage(std::string_view message) {
+  constexpr size_t kHeadBytes = 160, kTailBytes = 240;
+  const std::string text = EscapeText(message);
+  if (text.size() <= kHeadBytes + kTailBytes) return text;
+  size_t tail = text.size() - kTailBytes;
+  while (tail < text.size() && (text[tail] & 0xc0) == 0x80) ++tail;  // inside a character
+  return EscapeText(text, kHeadBytes) + text.substr(tail);
+}
+
+std::optional<RoleSession> SessionOf(AwsCredentials credentials, const std::string& expiration) {
+  const auto expiry = ParseWallTime(absl::RFC3339_full, expiration);
+  if (!expiry.has_value() || credentials.key_id.empty() || credentials.secret.empty() ||
+      !IsHeaderWord(credentials.key_id) || !IsHeaderWord(credentials.session_token))
+    return std::nullopt;
+  return RoleSession{std::move(credentials), *expiry};
+}
+
 }  // namespace
 
 bool IsHeaderWord(std::string_view text) {
@@ -63,7 +84,8 @@ std::string HeaderOf(const HttpClientResponse& response, const std::string& name
   return found == response.headers.end() ? std::string() : found->second;
 }
 
-S3Refusal DecodeRefusal(const HttpClientResponse& response) {
+S3Refusal DecodeRefusal(const HttpClientResponse& response,
+                        std::initializer_list<std::string_view> secrets) {
   pugi::xml_document document;
   document.load_buffer(response.body.data(), response.body.size());
   pugi::xml_node error = document.child("Error");
@@ -71,9 +93,15 @@ S3Refusal DecodeRefusal(const HttpClientResponse& response) {
   const std::string region = HeaderOf(response, "x-amz-bucket-region");
   uint32_t seconds = 0;
   if (!absl::SimpleAtoi(HeaderOf(response, "retry-after"), &seconds)) seconds = 0;
+  std::string code = error.child_value("Code"), message = error.child_value("Message");
+  if (error.empty()) {  // The role services answer in JSON.
+    const nlohmann::json object = ParseJsonObject(response.body);
+    code = JsonText(object, "Code") + JsonText(object, "code");
+    message = JsonText(object, "Message") + JsonText(object, "message");
+  }
   return {.status = response.status,
-          .code = EscapeText(error.child_value("Code"), 64),
-          .message = EscapeText(error.child_value("Message"), 300),
+          .code = EscapeText(HideSecrets(code, secrets), 64),
+          .message = ShortenMessage(HideSecrets(message, secrets)),
           .region = EscapeText(region.empty() ? error.child_value("Region") : region, 64),
           .server_time = ParseWallTime("%a, %d %b %Y %H:%M:%S GMT", HeaderOf(response, "date")),
           .retry_after = seconds * kSecond};
@@ -97,12 +125,12 @@ StoreFault FaultOfRefusal(const S3Refusal& refusal) {
       return StoreFault::kFull;
     case 307:  // S3 answers so for a while after a bucket was created
     case 408:
-    case 500:
-    case 502:
-    case 504:
       return StoreFault::kUnreachable;
-    default:
+    case 501:  // The server lacks the feature.
+    case 505:
       return StoreFault::kRefused;
+    default:  // Proxies have server errors of their own, such as 520 to 530.
+      return refusal.status / 100 == 5 ? StoreFault::kUnreachable : StoreFault::kRefused;
   }
 }
 
@@ -159,14 +187,30 @@ std::optional<RoleSession> DecodeRoleSession(std::string_view xml) {
   const pugi::xml_node given = document.child("AssumeRoleWithWebIdentityResponse")
                                    .child("AssumeRoleWithWebIdentityResult")
                                    .child("Credentials");
-  AwsCredentials credentials{.key_id = given.child_value("AccessKeyId"),
-                             .secret = given.child_value("SecretAccessKey"),
-                             .session_token = given.child_value("SessionToken")};
-  const auto expiry = ParseWallTime(absl::RFC3339_full, given.child_value("Expiration"));
-  if (!expiry.has_value() || credentials.key_id.empty() || credentials.secret.empty() ||
-      !IsHeaderWord(credentials.key_id) || !IsHeaderWord(credentials.session_token))
-    return std::nullopt;
-  return RoleSession{std::move(credentials), *expiry};
+  return SessionOf({.key_id = given.child_value("AccessKeyId"),
+                    .secret = given.child_value("SecretAccessKey"),
+                    .session_token = given.child_value("SessionToken")},
+                   given.child_value("Expiration"));
+}
+
+std::optional<RoleSession> DecodeRoleDocument(std::string_view json) {
+  const nlohmann::json given = ParseJsonObject(json);
+  return SessionOf({.key_id = JsonText(given, "AccessKeyId"),
+                    .secret = JsonText(given, "SecretAccessKey"),
+                    .session_token = JsonText(given, "Token")},
+                   JsonText(given, "Expiration"));
+}
+
+bool IsTokenForAws(std::string_view token) {
+  const std::vector<absl::string_view> parts = absl::StrSplit(ToAbsl(token), '.');
+  std::string text;
+  if (parts.size() != 3 || !absl::WebSafeBase64Unescape(parts[1], &text)) return false;
+  const nlohmann::json claims = ParseJsonObject(text);
+  for (const nlohmann::json& audience : JsonField(claims, "aud"))  // one value, or a list
+    if (audience.is_string() &&
+        audience.get<std::string>().find(".amazonaws.com") != std::string::npos)
+      return true;
+  return false;
 }
 
 }  // namespace varve::server

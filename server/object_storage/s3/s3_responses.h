@@ -1,7 +1,8 @@
-// Decodes what S3 and its token service answer. The input may be any bytes.
+// Decodes what S3, its token service and the role services answer. The input may be any bytes.
 #ifndef VARVE_SERVER_OBJECT_STORAGE_S3_S3_RESPONSES_H_
 #define VARVE_SERVER_OBJECT_STORAGE_S3_S3_RESPONSES_H_
 
+#include <initializer_list>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -25,7 +26,9 @@ struct S3Refusal {
   std::optional<WallTime> server_time = {};
   Nanos retry_after = 0;
 };
-S3Refusal DecodeRefusal(const HttpClientResponse& response);
+// The message lacks `secrets`, which a server may repeat from the request.
+S3Refusal DecodeRefusal(const HttpClientResponse& response,
+                        std::initializer_list<std::string_view> secrets = {});
 // kUnreachable and kThrottled are the faults that a retry may overcome.
 StoreFault FaultOfRefusal(const S3Refusal& refusal);
 // "HTTP 403 AccessDenied: Access Denied"
@@ -45,6 +48,10 @@ struct RoleSession {
   WallTime expiry;
 };
 std::optional<RoleSession> DecodeRoleSession(std::string_view xml);
+// The answer of a container's or an instance's role service.
+std::optional<RoleSession> DecodeRoleDocument(std::string_view json);
+// Whether a web identity token is a JWT with an audience at AWS.
+bool IsTokenForAws(std::string_view token);
 
 // Whether `text` has only visible ASCII characters, so that it cannot break out of a header.
 bool IsHeaderWord(std::string_view text);

@@ -34,6 +34,17 @@ TEST(S3ListingTest, SaysWhichStorageClassesCannotBeRead) {
   }
 }
 
+TEST(FinalStoreErrorTest, BlamesTheSettingsOnlyForALastingFault) {
+  const auto reason = [](StoreFault fault) {
+    return ReasonOf(FinalStoreError(StoreError(fault, "cause"), "context"));
+  };
+  for (const StoreFault fault :
+       {StoreFault::kUnreachable, StoreFault::kThrottled, StoreFault::kFull})
+    EXPECT_EQ(reason(fault), Reason::STORE_UNAVAILABLE);
+  for (const StoreFault fault : {StoreFault::kBucket, StoreFault::kAccess, StoreFault::kRegion})
+    EXPECT_EQ(reason(fault), Reason::INVALID_CONFIG);
+}
+
 TEST(DirectoryStoreTest, APowerCutLeavesAWholeObjectOrNone) {
   const std::string bytes(5000, 'x');
   bool stored = false;
