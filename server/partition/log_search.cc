@@ -45,6 +45,14 @@ absl::Status NoArchiveHere(const LocalReplica& replica) {
                    replica.self().node, " has no object_store.url");
 }
 
+absl::Status WithoutStoreDetails(const absl::Status& why) {
+  const Reason reason = ReasonOf(why);
+  if (reason != Reason::OFFSET_NOT_AVAILABLE && reason != Reason::UNAVAILABLE) return why;
+  return MakeError(Reason::OFFSET_NOT_AVAILABLE,
+                   "the records are in the object store, which fails or has not answered yet; the "
+                   "broker's log has the cause");
+}
+
 void LogSearch::Stop() {
   const absl::Status stopping = MakeError(Reason::SHUTTING_DOWN, "the broker is stopping");
   for (auto& [id, done] : std::exchange(in_flight_, {})) PostError(std::move(done), stopping);
@@ -66,7 +74,10 @@ LogSearch::Done LogSearch::Track(Done done) {
 void LogSearch::AskArchive(ArchiveQuery query, Offset from, Offset end, Done done) {
   if (replica_.archive() == nullptr) return PostError(std::move(done), NoArchiveHere(replica_));
   replica_.archive()->Find({replica_.group(), replica_.archived(), from, end}, query,
-                           Track(std::move(done)));
+                           [tracked = Track(std::move(done))](absl::StatusOr<Match> found) mutable {
+                             if (!found.ok()) return tracked(WithoutStoreDetails(found.status()));
+                             tracked(std::move(found));
+                           });
 }
 
 void LogSearch::AskLog(ArchiveQuery query, Offset end, Done done) {

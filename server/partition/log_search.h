@@ -20,6 +20,9 @@ std::vector<EpochStart>::const_iterator FirstEpochAfter(const std::vector<EpochS
 bool IsFromAnotherRestore(const std::vector<EpochStart>& epochs, Term term);
 // The error for archived records on a broker without an object store.
 absl::Status NoArchiveHere(const LocalReplica& replica);
+// What a client may learn of a failed read of the archive. The store's own error names its bucket,
+// the broker's key and the account, which only the log and the conditions show.
+absl::Status WithoutStoreDetails(const absl::Status& why);
 
 // Confined to the shard. A callback that gets an error may run after the replica is gone.
 class LogSearch {

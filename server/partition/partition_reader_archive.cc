@@ -77,7 +77,7 @@ void PartitionReader::FinishArchivedReads(Offset from, size_t max_bytes,
     if (trimmed)
       ReadAnew(std::move(read));
     else if (!status.ok())
-      read.done(status);
+      read.done(WithoutStoreDetails(status));
     else
       Deliver(std::move(read), result->entries, result->outcomes);
   }

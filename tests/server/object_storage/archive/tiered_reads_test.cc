@@ -294,7 +294,7 @@ TEST_F(TieredTopicTest, AStartWithoutTheMountGivesARetriableError) {
   live_->RunFor(5 * kSecond);
   const absl::Status status = FetchOnce(Offset(0)).status;
   EXPECT_EQ(ReasonOf(status), Reason::OFFSET_NOT_AVAILABLE) << status;
-  EXPECT_THAT(std::string(MessageOf(status)), HasSubstr("mount it"));
+  EXPECT_THAT(std::string(MessageOf(status)), testing::Not(HasSubstr("://")));
   EXPECT_THAT(ConditionOfLeader(ConditionCode::kArchiveFailing), HasSubstr("mount it"));
   live_->bucket().objects() = std::move(mounted);
   EXPECT_EQ(live_->Values("t"), values_);
