@@ -46,18 +46,28 @@ std::optional<size_t> QuotaOf(const TextReader& read, const std::string& directo
   return static_cast<size_t>((quota - 1) / period + 1);
 }
 
+// A container sees only its own cgroup, but version 1 also states its ancestors' limit there.
+std::string InheritedMemoryLimit(const std::string& statistics) {
+  for (const std::string& line : FieldsOf(statistics, '\n'))
+    if (line.starts_with("hierarchical_memory_limit ")) return line.substr(line.find(' '));
+  return "";
+}
+
 // Without a limit, version 2 says "max" and version 1 gives a number near 2^63. Above memory.high
 // the kernel throttles the process.
 std::optional<size_t> MemoryLimitOf(const TextReader& read, const std::string& directory,
                                     bool version2) {
   constexpr int64_t kUnlimited = int64_t{1} << 60;
-  const auto number = [&](const char* file) {
+  const auto number = [&](const std::string& text) {
     int64_t bytes = 0;
-    std::istringstream(read(directory + file)) >> bytes;
+    std::istringstream(text) >> bytes;
     return bytes > 0 ? bytes : int64_t{kUnlimited};
   };
-  const int64_t bytes = version2 ? std::min(number("/memory.max"), number("/memory.high"))
-                                 : number("/memory.limit_in_bytes");
+  const int64_t bytes =
+      version2 ? std::min(number(read(directory + "/memory.max")),
+                          number(read(directory + "/memory.high")))
+               : std::min(number(read(directory + "/memory.limit_in_bytes")),
+                          number(InheritedMemoryLimit(read(directory + "/memory.stat"))));
   if (bytes >= kUnlimited) return std::nullopt;
   return static_cast<size_t>(bytes);
 }

@@ -55,6 +55,9 @@ TEST(CgroupMemoryLimit, IsTheTightestOfAllAncestorsInBothVersions) {
   EXPECT_EQ(CgroupMemory(read), 2000U);
   files["/v1/job/memory.limit_in_bytes"] = "1000\n";
   EXPECT_EQ(CgroupMemory(read), 1000U);
+  files["/v1/job/memory.stat"] =
+      "rss 1\nhierarchical_memory_limit 500\nhierarchical_memsw_limit 9\n";
+  EXPECT_EQ(CgroupMemory(read), 500U);
 }
 
 TEST(CgroupQuota, Version2TakesTheTightestAncestorAndRoundsUp) {
