@@ -13,7 +13,7 @@
 
 namespace varve::server {
 
-inline constexpr size_t kMaxOpeningBytes = 8192;
+inline constexpr size_t kMaxOpeningBytes = 24 << 10;  // the head of an HTTP request with a token
 
 struct AcceptorOptions {
   std::string name;     // of the listener in health checks and metrics: "grpc"

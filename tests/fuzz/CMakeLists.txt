@@ -26,6 +26,7 @@ varve_fuzzer(transaction_fold_fuzz SOURCES transaction_fold_fuzz.cc DEPS varve_t
 if(VARVE_GRPC)
   varve_fuzzer(request_decoder_fuzz SOURCES request_decoder_fuzz.cc DEPS varve_server_rpc)
   varve_fuzzer(management_request_fuzz SOURCES management_request_fuzz.cc DEPS varve_server_management)
+  varve_fuzzer(request_head_fuzz SOURCES request_head_fuzz.cc DEPS varve_server_http)
   varve_fuzzer(link_frame_fuzz SOURCES link_frame_fuzz.cc DEPS varve_server_rpc)
   varve_fuzzer(relay_frame_fuzz SOURCES relay_frame_fuzz.cc DEPS varve_server_rpc)
   varve_fuzzer(forward_request_fuzz SOURCES forward_request_fuzz.cc DEPS varve_server_rpc)

@@ -15,6 +15,7 @@
 #include "common/base/host_port.h"
 #include "server/listeners/http/bounded_stream.h"
 #include "server/listeners/http/http_application.h"
+#include "server/listeners/http/request_head.h"
 #include "server/listeners/http/response_stream.h"
 #include "server/listeners/http/slow_transfers.h"
 #include "server/net/acceptor.h"
@@ -24,13 +25,7 @@
 namespace varve::server {
 namespace {
 
-constexpr size_t kMaxHeadBytes = 8192;
-
-// The size of the head with its empty line, or 0 if that has not arrived.
-size_t HeadSize(std::string_view bytes) {
-  const size_t end = std::min(bytes.find("\n\r\n"), bytes.find("\n\n"));
-  return end == std::string_view::npos ? 0 : bytes.find('\n', end + 1) + 1;
-}
+static_assert(kMaxHeadBytes == kMaxOpeningBytes);
 
 // Workers take a connection only when its head has arrived, so slow senders occupy none of them.
 bool IsWholeHead(std::string_view bytes) { return HeadSize(bytes) > 0; }
@@ -62,7 +57,7 @@ struct HttpExchange {
   std::weak_ptr<RelayedConnection> relayed = {};  // with TLS
   HttpLane lane = HttpLane::kPages;
   std::shared_ptr<HttpTransfer> transfer = {};  // Its input is the body.
-  std::string head = {};
+  RequestHead head = {};
   bool awaits_body = false;
   std::shared_ptr<ResponseStream> stream = {};     // of an answer that comes in parts
   std::shared_ptr<DeferredAnswer> deferred = {};   // while the application is asked
@@ -108,7 +103,7 @@ class BoundedServer final : public httplib::Server {
  public:
   // Returns the bytes of the response.
   std::string Respond(HttpExchange& exchange) {
-    BoundedStream stream(exchange.transfer->socket.get(), exchange.head);
+    BoundedStream stream(exchange.transfer->socket.get(), exchange.head.text);
     bool closed = false;
     current_http_exchange = &exchange;
 #ifdef CPPHTTPLIB_VERSION_NUM
@@ -256,7 +251,7 @@ HttpLane HttpServerImpl::ChooseLane(const HttpExchange& exchange) {
     requests.fetch_sub(1);
     return false;
   };
-  const std::string_view target = TargetInHead(exchange.head);
+  const std::string_view target = TargetInHead(exchange.head.text);
   if (options_.probes.contains(target)) return HttpLane::kProbes;
   if (options_.application == nullptr ||
       !options_.application->Owns(target.substr(0, target.find('?'))))
@@ -276,8 +271,9 @@ void HttpServerImpl::Begin(UniqueFd socket, HttpExchange exchange) {
   transfer.wanted = kMaxHeadBytes;
   transfer.Advance();
   const size_t size = HeadSize(transfer.input);
-  exchange.head = transfer.input.substr(0, size > 0 ? size : kMaxHeadBytes);
-  transfer.input.erase(0, exchange.head.size());
+  const std::string head = transfer.input.substr(0, size > 0 ? size : kMaxHeadBytes);
+  exchange.head = SplitRequestHead(head);
+  transfer.input.erase(0, head.size());
   Enqueue(std::move(exchange));
 }
 
@@ -358,10 +354,15 @@ HttpResponse HttpServerImpl::Answer(const httplib::Request& request, HttpExchang
   if (!exchange.caller.tls && options_.tls != nullptr && !options_.tls->accepts_plaintext())
     return {.status = 400,
             .body = "this port requires TLS, and the request was plaintext; use https://\n"};
+  if (exchange.head.too_large)
+    return {.status = 431,
+            .body = "a request's head may have 8 KiB, and 24 KiB with its Authorization header\n"};
   if (exchange.lane == HttpLane::kApplicationBusy) return options_.application->Busy(request.path);
   if (exchange.lane == HttpLane::kPagesBusy)
     return {.status = 503, .body = "too many requests are waiting; try again\n"};
   CopyHeaders(request, exchange.caller);
+  if (const auto& login = exchange.head.authorization)
+    exchange.caller.headers["authorization"] = *login;
   return exchange.lane == HttpLane::kApplication ? AnswerApplication(request, exchange)
                                                  : AnswerPage(request, exchange.caller);
 }

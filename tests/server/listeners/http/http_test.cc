@@ -131,9 +131,10 @@ TEST_F(Http, HeadsBeyondEightKibibytesAreNotServed) {
   const std::string line = "GET /hello HTTP/1.1\r\nA: " + std::string(20000, 'b') + "\r\n\r\n";
   for (const std::string& request :
        {many + "\r\n", line, "GET /" + std::string(20000, 'a') + " HTTP/1.1\r\n\r\n"})
-    EXPECT_THAT(Ask(request), testing::Not(HasSubstr(" 200 ")));
+    EXPECT_THAT(Ask(request), StartsWith("HTTP/1.1 431"));
   EXPECT_EQ(calls_, 0);
-  EXPECT_THAT(Ask("GET /hello HTTP/1.1\r\n\r\n"), HasSubstr(" 200 "));
+  EXPECT_THAT(Ask("GET /hello HTTP/1.1\r\nauthorization: " + std::string(15000, 'a') + "\r\n\r\n"),
+              HasSubstr(" 200 "));
 }
 
 TEST_F(Http, GarbageIsRefusedAndHarmsNobody) {
