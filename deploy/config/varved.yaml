@@ -84,9 +84,13 @@ security:
     # The claims that name the user and list its groups.
     user_claim: sub
     groups_claim: groups
+    # If true, a token without that claim is refused.
+    require_groups: false
     # Empty: the broker finds the keys through the issuer, and trusts the operating system's authorities.
     jwks_url: ""
     ca: ""
+    # The broker's own token, for a provider that shows its keys only after a login.
+    token_file: ""
     # A token is valid this long before its start and after its expiry.
     clock_skew: 30s
     # How often the broker fetches the provider's keys.

@@ -17,7 +17,8 @@
 
 namespace varve::server {
 
-inline constexpr size_t kMaxTokenBytes = 12 << 10;
+// A token of Entra ID with its 200 groups fits, and a login stays within the listeners' 16 KiB.
+inline constexpr size_t kMaxTokenBytes = 14 << 10;
 // The names that come from tokens have these prefixes. The name of a local user has no colon.
 inline constexpr std::string_view kTokenUserPrefix = "oidc:";
 inline constexpr std::string_view kTokenGroupPrefix = "group:";

@@ -198,10 +198,20 @@ constexpr auto kSettings = std::to_array<Setting>({
      .initial = "groups",
      .description = "The claim that lists the user's groups, which are group:NAME in ACLs. Dots "
                     "lead into nested claims."},
+    {.key = "security.oidc.require_groups",
+     .type = SettingType::kFlag,
+     .initial = "false",
+     .description = "Refuses a token that lacks the groups claim. Turn it on if a group has a deny "
+                    "and a client can get a token without its groups, as by leaving out a scope."},
     {.key = "security.oidc.jwks_url",
      .type = SettingType::kText,
-     .description = "The URL of the provider's keys. By default the broker finds it through the "
-                    "issuer's discovery document."},
+     .description = "The URL of the provider's keys, or file:///PATH. By default the broker finds "
+                    "it through the issuer's discovery document."},
+    {.key = "security.oidc.token_file",
+     .type = SettingType::kPath,
+     .description =
+         "A file with a token that the broker sends when it fetches the discovery document and the "
+         "keys, as the API server of Kubernetes requires. It is read at each fetch."},
     {.key = "security.oidc.ca",
      .type = SettingType::kPath,
      .description = "PEM file with the authorities that sign the provider's TLS certificate. The "
@@ -437,7 +447,7 @@ constexpr auto kSettings = std::to_array<Setting>({
      .type = SettingType::kPath,
      .description =
          "An AWS credentials file, which the broker reads again every ten seconds. By default the "
-         "credentials come from the AWS_* variables or from ~/.aws/credentials."},
+         "credentials come from the AWS_* variables, ~/.aws/credentials, or the machine's role."},
     {.key = "object_store.encryption",
      .type = SettingType::kChoice,
      .initial = "default",

@@ -25,11 +25,36 @@ TokenRules TokenRulesOf(const Config& config) {
   TokenRules rules{.issuer = config.Text("security.oidc.issuer"),
                    .user_claim = config.Text("security.oidc.user_claim"),
                    .groups_claim = config.Text("security.oidc.groups_claim"),
-                   .clock_skew = config.Number("security.oidc.clock_skew")};
+                   .clock_skew = config.Number("security.oidc.clock_skew"),
+                   .require_groups = config.Flag("security.oidc.require_groups")};
   for (const absl::string_view audience :
        absl::StrSplit(config.Text("security.oidc.audience"), ',', absl::SkipWhitespace()))
     rules.audiences.emplace_back(absl::StripAsciiWhitespace(audience));
   return rules;
+}
+
+absl::Status CheckKeySource(const Config& config, FileSystem& files) {
+  constexpr Reason kInvalid = Reason::CONFIG_FILE_INVALID;
+  const std::string& url = config.Text("security.oidc.jwks_url");
+  const std::string& token_file = config.Text("security.oidc.token_file");
+  if (url.starts_with("file:///")) {
+    if (!token_file.empty() || !config.Text("security.oidc.ca").empty())
+      return MakeError(kInvalid,
+                       "security.oidc.token_file and security.oidc.ca have no use when "
+                       "security.oidc.jwks_url names a file");
+    const auto text = ReadWholeFile(files, url.substr(kKeyFileScheme.size()), size_t{1} << 20);
+    const absl::Status read = text.ok() ? KeySet::Parse(*text).status() : text.status();
+    return read.ok()
+               ? read
+               : MakeError(kInvalid, "security.oidc.jwks_url cannot be read: ", MessageOf(read));
+  }
+  const char* fetched = url.empty() ? "security.oidc.issuer" : "security.oidc.jwks_url";
+  if (!IsProtectedUrl(config.Text(fetched)))
+    return MakeError(kInvalid, fetched, " must be ", kProtectedUrlRule,
+                     url.empty() ? "" : ", or file:///PATH");
+  if (token_file.empty()) return absl::OkStatus();
+  const absl::Status read = ReadProviderToken(files, token_file).status();
+  return read.ok() ? read : MakeErrorText(kInvalid, MessageOf(read));
 }
 
 absl::Status CheckProviderSettings(const Config& config, const TokenRules& rules,
@@ -47,10 +72,9 @@ absl::Status CheckProviderSettings(const Config& config, const TokenRules& rules
                      "security.oidc.issuer requires security.oidc.audience, so that tokens for "
                      "other services cannot log in");
   if (rules.user_claim.empty()) return MakeError(kInvalid, "security.oidc.user_claim is empty");
-  const char* fetched = config.Text("security.oidc.jwks_url").empty() ? "security.oidc.issuer"
-                                                                      : "security.oidc.jwks_url";
-  if (!IsProtectedUrl(config.Text(fetched)))
-    return MakeError(kInvalid, fetched, " must be ", kProtectedUrlRule);
+  if (rules.require_groups && rules.groups_claim.empty())
+    return MakeError(kInvalid, "security.oidc.require_groups requires security.oidc.groups_claim");
+  VARVE_RETURN_IF_ERROR(CheckKeySource(config, files));
   const std::string& ca = config.Text("security.oidc.ca");
   if (ca.empty()) return absl::OkStatus();
   const absl::StatusOr<std::string> pem = ReadWholeFile(files, ca, size_t{4} << 20);
@@ -76,11 +100,12 @@ absl::Status CheckTokenSettings(const Config& config, FileSystem& files) {
 absl::StatusOr<std::shared_ptr<TokenVerifier>> StartTokenVerifier(const Config& config,
                                                                   FileSystem& files) {
   OidcOptions options{TokenRulesOf(config), config.Text("security.oidc.jwks_url"),
-                      config.Number("security.oidc.refresh_interval"), LogProviderKeys};
+                      config.Number("security.oidc.refresh_interval"), LogProviderKeys,
+                      config.Text("security.oidc.token_file")};
   VARVE_RETURN_IF_ERROR(CheckTokenSettings(config, files));
   if (options.rules.issuer.empty()) return std::shared_ptr<TokenVerifier>();
   return std::shared_ptr<TokenVerifier>(std::make_shared<OidcVerifier>(
-      std::move(options), RealClock(), CurlHttpClient(config.Text("security.oidc.ca")),
+      std::move(options), RealClock(), files, CurlHttpClient(config.Text("security.oidc.ca")),
       ThreadExecutor("oidc")));
 }
 

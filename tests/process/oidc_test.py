@@ -6,10 +6,12 @@ import queue
 import struct
 import subprocess
 import time
+import uuid
 
 import grpc
 import pika
 import pytest
+from cryptography.hazmat.primitives.asymmetric import ed448, ed25519
 from pika import spec
 from raw_amqp import METHOD, Raw, frame, sized
 from varve_harness import Authority, CommandLine, Refused, program, rpc, wait_for
@@ -24,6 +26,7 @@ def provider():
     with IdentityProvider() as running:
         running.add_key("rsa", 2048)
         running.add_key("weak", 1024)
+        running.keys |= {"ed25519": ed25519.Ed25519PrivateKey.generate(), "ed448": ed448.Ed448PrivateKey.generate()}
         yield running
 
 
@@ -124,6 +127,15 @@ def test_rights_come_from_groups_and_never_from_a_local_user(secured, provider, 
 
 
 @every_listener
+def test_tokens_log_in_as_their_providers_issue_them(secured, provider, attempt):
+    largest = {"groups": ["staff", *(str(uuid.uuid4()) for _ in range(200))], "aio": "a" * 2600}
+    assert 14_000 < len(provider.token(**largest)) <= 14 << 10
+    for options in (largest, {"key": "ed25519", "algorithm": "EdDSA"}, {"key": "ed448", "algorithm": "EdDSA"},
+                    {"aud": None, "token_use": "access", "client_id": "varve"}, {"hasgroups": False}):
+        assert attempt(secured[1], provider.token(**{"groups": ["staff"], **options})) == "", options
+
+
+@every_listener
 def test_a_refusal_names_its_cause(secured, provider, attempt):
     for options, cause in [
             ({"iss": "another"}, 'issuer is "another"'), ({"aud": "billing"}, 'audience is "billing", not "varve"'),
@@ -133,6 +145,9 @@ def test_a_refusal_names_its_cause(secured, provider, attempt):
             ({"sub": None}, "user_claim"), ({"sub": "a\ngroup:staff"}, "control characters"),
             ({"groups": [7]}, "list of strings"), ({"groups": list(map(str, range(257)))}, "257 groups"),
             ({"_claim_names": {"groups": "elsewhere"}}, "fewer groups"), ({"cnf": {}}, "bearer"),
+            ({"hasgroups": True}, "fewer groups"), ({"aud": None, "client_id": "varve"}, "audience"),
+            ({"aud": None, "token_use": "access", "client_id": "billing"}, 'client_id is "billing"'),
+            ({"aud": "billing", "token_use": "access", "client_id": "varve"}, 'audience is "billing"'),
             ({"header": {"crit": ["b"]}}, "crit")]:
         token = provider.token(**options)
         assert cause in attempt(secured[1], token)
@@ -143,6 +158,9 @@ def test_only_a_published_and_strong_key_signs(secured, provider):
     forged = provider.token(groups=["staff"]).rsplit(".", 1)[0] + "." + provider.token().rsplit(".", 1)[1]
     assert "signature is wrong" in over_kafka(secured[1], forged)
     assert 'no usable key "weak"' in over_amqp(secured[1], provider.token(key="weak", algorithm="RS256"))
+    first, second = (provider.token(sub, "ed25519", "EdDSA").rsplit(".", 1) for sub in ("ann", "bob"))
+    assert "signature is wrong" in over_grpc(secured[1], f"{first[0]}.{second[1]}")
+    assert "no usable key" in over_grpc(secured[1], provider.token("ann", "ed25519", "EdDSA", {"kid": "rsa"}))
     assert "opaque" in over_grpc(secured[1], "not-a-jwt")
 
 
@@ -269,7 +287,8 @@ def test_keys_are_discovered_rotated_and_kept_through_an_outage(make_cluster, tm
                                   "security.oidc.ca": authority.cert, "security.oidc.refresh_interval": "1s",
                                   "security.oidc.user_claim": "k8s.io.name"})[1]
         old = signed_by("first")
-        assert "HTTP status 503" in outcome(old)
+        assert "cannot fetch" in outcome(old) and provider.issuer not in outcome(old)
+        wait_for(lambda: "HTTP status 503" in broker.log(), "the cause in the log")
         provider.down = False
         wait_for(lambda: outcome(old) == "oidc:app", "the first keys")
         provider.add_key("second")
@@ -284,7 +303,29 @@ def test_keys_are_discovered_rotated_and_kept_through_an_outage(make_cluster, tm
         broker.stop()
         broker.settings["security.oidc.ca"] = Authority(tmp_path, "stranger").cert
         broker.start()
-        assert "certificate" in outcome(signed_by("second"))
+        assert "cannot fetch" in outcome(signed_by("second"))
+        wait_for(lambda: "SSL certificate" in broker.log(), "the cause in the log")
+
+
+@pytest.mark.parametrize("source", ["token_file", "jwks_url"])
+def test_keys_come_from_a_provider_that_wants_a_login(make_cluster, tmp_path, source):
+    file = tmp_path / "file"
+    with IdentityProvider() as provider:
+        def publish(bearer):
+            provider.bearer = bearer
+            file.write_text("\ufeff" + (bearer if source == "token_file" else json.dumps(provider.key_set())) + "\r\n")
+
+        publish("first-token")
+        broker = make_cluster(1, {**provider.settings, "security.authentication": "optional",
+                                  f"security.oidc.{source}": file if source == "token_file" else f"file://{file}",
+                                  "security.oidc.groups_claim": "roles", "security.oidc.require_groups": True})[1]
+        assert call(broker.channel, provider.token(roles=[], hasgroups=True)).user == "oidc:ann"
+        provider.add_key("second")
+        publish("second-token")
+        assert call(broker.channel, provider.token(key="second", roles=[])).user == "oidc:ann"
+        assert "require_groups" in over_grpc(broker, provider.token())
+        assert "hasgroups" in over_grpc(broker, provider.token(hasgroups=True))
+        assert "first-token" not in broker.log()
 
 
 def test_settings_that_do_not_fit_are_refused(make_cluster, provider):
@@ -293,6 +334,8 @@ def test_settings_that_do_not_fit_are_refused(make_cluster, provider):
                            ({"security.oidc.issuer": None}, "requires security.oidc.issuer"),
                            ({"security.authentication": "off"}, "requires security.authentication"),
                            ({"security.oidc.issuer": provider.issuer.replace("//", "//a:b@")}, "an https URL"),
+                           ({"security.oidc.token_file": broker.directory / "missing"}, "cannot be read"),
+                           ({"security.oidc.jwks_url": f"file://{broker.directory}/missing"}, "cannot be read"),
                            ({"security.oidc.ca": broker.directory / "missing"}, "cannot be read")]:
         for action in ([], ["--check-config"]):
             done = subprocess.run([*broker.command(**changes), *action], capture_output=True, text=True, timeout=60,

@@ -58,13 +58,14 @@ absl::StatusOr<std::vector<std::string>> TextsOfClaim(const json& claims, std::s
 }
 
 absl::Status CheckTokenHeader(const json& header) {
-  constexpr std::string_view kAlgorithms[] = {"RS256", "RS384", "RS512", "PS256", "PS384",
-                                              "PS512", "ES256", "ES384", "ES512"};
+  constexpr std::string_view kAlgorithms[] = {"RS256", "RS384", "RS512",   "PS256",
+                                              "PS384", "PS512", "ES256",   "ES384",
+                                              "ES512", "EdDSA", "Ed25519", "Ed448"};
   const std::string algorithm = JsonText(header, "alg");
   if (std::find(std::begin(kAlgorithms), std::end(kAlgorithms), algorithm) == std::end(kAlgorithms))
-    return BadToken(
-        "the token's algorithm is ", QuoteText(algorithm, 32),
-        ", and the broker accepts only RS256, PS256, ES256 and their forms with 384 and 512");
+    return BadToken("the token's algorithm is ", QuoteText(algorithm, 32),
+                    ", and the broker accepts only EdDSA, RS256, PS256, ES256 and their forms with "
+                    "384 and 512");
   if (header.contains("crit"))
     return BadToken("the token requires extensions (crit) that the broker does not support");
   return absl::OkStatus();
@@ -74,10 +75,13 @@ absl::Status CheckTokenParties(const json& claims, const TokenRules& rules) {
   if (const std::string issuer = JsonText(claims, "iss"); issuer != rules.issuer)
     return BadToken("the token's issuer is ", QuoteText(issuer, kQuotedClaimBytes), ", not ",
                     QuoteText(rules.issuer));
-  VARVE_ASSIGN_OR_RETURN(const std::vector<std::string> audiences, TextsOfClaim(claims, "aud"));
+  // An access token of Amazon Cognito names its client in place of an audience.
+  const bool by_client = !claims.contains("aud") && JsonText(claims, "token_use") == "access";
+  VARVE_ASSIGN_OR_RETURN(const std::vector<std::string> audiences,
+                         TextsOfClaim(claims, by_client ? "client_id" : "aud"));
   if (std::find_first_of(audiences.begin(), audiences.end(), rules.audiences.begin(),
                          rules.audiences.end()) == audiences.end())
-    return BadToken("the token's audience is ",
+    return BadToken("the token's ", by_client ? "client_id" : "audience", " is ",
                     QuoteText(absl::StrJoin(audiences, ", "), kQuotedClaimBytes), ", not ",
                     QuoteText(absl::StrJoin(rules.audiences, " or ")));
   // Accepting it as a bearer token would undo its protection against theft.
@@ -129,12 +133,31 @@ absl::StatusOr<std::string> UserOfToken(const json& claims, std::string_view nam
                   " bytes without control characters");
 }
 
+// Returns the claim by which the provider says that it has left the groups out, or "".
+std::string_view OverageClaim(const json& claims, std::string_view name) {
+  const json& elsewhere = JsonField(claims, "_claim_names");
+  if (!JsonField(elsewhere, name).is_null() ||
+      !JsonField(elsewhere, name.substr(0, name.find('.'))).is_null())
+    return "_claim_names";
+  // Entra ID has the same markers when it is set to send the groups in another claim.
+  if (name != "groups" && !FindClaim(claims, name).is_null()) return "";
+  if (!JsonField(elsewhere, "groups").is_null()) return "_claim_names";
+  const json& has_groups = JsonField(claims, "hasgroups");
+  if (!has_groups.is_null() && has_groups != false && has_groups != "false") return "hasgroups";
+  return claims.contains("groups:src1") ? "groups:src1" : "";
+}
+
 // A group that is left out might have a deny, so only those are that no ACL can name.
-absl::StatusOr<std::vector<std::string>> GroupsOfToken(const json& claims, std::string_view name) {
+absl::StatusOr<std::vector<std::string>> GroupsOfToken(const json& claims,
+                                                       const TokenRules& rules) {
+  const std::string_view name = rules.groups_claim;
   if (name.empty()) return std::vector<std::string>();
-  if (!JsonField(JsonField(claims, "_claim_names"), name).is_null())
-    return BadToken("the provider has left the claim ", QuoteText(name),
-                    " out of the token (_claim_names); let it send fewer groups");
+  if (const std::string_view marker = OverageClaim(claims, name); !marker.empty())
+    return BadToken("the provider has left the claim ", QuoteText(name), " out of the token (",
+                    marker, "); let it send fewer groups");
+  if (rules.require_groups && FindClaim(claims, name).is_null())
+    return BadToken("the token lacks the claim ", QuoteText(name),
+                    ", which security.oidc.require_groups demands");
   VARVE_ASSIGN_OR_RETURN(std::vector<std::string> texts, TextsOfClaim(claims, name));
   if ((name == "scope" || name == "scp") && texts.size() == 1) {
     const std::string scopes = texts.front();
@@ -183,7 +206,7 @@ absl::StatusOr<UnverifiedToken> ReadToken(std::string_view token, const TokenRul
   UnverifiedToken read{JsonText(header, "alg"), JsonText(header, "kid"), {}};
   VARVE_RETURN_IF_ERROR(ReadTokenTimes(claims, rules.clock_skew / kMillisecond, now, &read.claims));
   VARVE_ASSIGN_OR_RETURN(read.claims.user, UserOfToken(claims, rules.user_claim));
-  VARVE_ASSIGN_OR_RETURN(read.claims.groups, GroupsOfToken(claims, rules.groups_claim));
+  VARVE_ASSIGN_OR_RETURN(read.claims.groups, GroupsOfToken(claims, rules));
   return read;
 }
 

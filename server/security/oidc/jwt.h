@@ -20,10 +20,11 @@ struct TokenRules {
   std::string user_claim = "sub";
   std::string groups_claim = "groups";  // empty: tokens have no groups
   Nanos clock_skew = 0;
+  bool require_groups = false;  // A token without the groups claim is refused.
 };
 
 struct UnverifiedToken {
-  std::string algorithm;  // one of RS, PS and ES, with 256, 384 or 512
+  std::string algorithm;  // RS, PS or ES with 256, 384 or 512; EdDSA, Ed25519 or Ed448
   std::string key_id;     // may be empty
   TokenClaims claims;
 };

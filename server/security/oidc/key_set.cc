@@ -15,12 +15,19 @@ std::string AlgorithmOfCurve(std::string_view curve) {
   return curve == "P-521" ? "ES512" : "";
 }
 
+// "EdDSA" stands for either curve (RFC 8037), and the curve's name for itself (RFC 9864).
+bool KeyServes(std::string_view of_key, std::string_view of_token) {
+  if (of_key.empty()) return of_token.starts_with("RS") || of_token.starts_with("PS");
+  return of_key == of_token || (of_token == "EdDSA" && of_key.starts_with("Ed"));
+}
+
 // The library gets only the public numbers, and only if they are all there.
 std::shared_ptr<const PublicKey> ImportSigningKey(const nlohmann::json& jwk) {
   const std::string type = JsonText(jwk, "kty"), use = JsonText(jwk, "use"),
                     curve = JsonText(jwk, "crv");
   const bool rsa = type == "RSA";
   if (!use.empty() && use != "sig") return nullptr;
+  if (type == "OKP") return PublicKey::ImportEdwards(curve, JsonText(jwk, "x"));
   if (!rsa && (type != "EC" || AlgorithmOfCurve(curve).empty())) return nullptr;
   std::string text = rsa ? R"({"kty":"RSA")" : StrCat(R"({"kty":"EC","crv":")", curve, "\"");
   for (const char* name : {rsa ? "n" : "x", rsa ? "e" : "y"}) {
@@ -45,6 +52,7 @@ absl::StatusOr<KeySet> KeySet::Parse(std::string_view text) {
   for (const nlohmann::json& jwk : keys) {
     Key key{JsonText(jwk, "kid"), JsonText(jwk, "alg"), ImportSigningKey(jwk)};
     if (key.algorithm.empty()) key.algorithm = AlgorithmOfCurve(JsonText(jwk, "crv"));
+    if (JsonText(jwk, "kty") == "OKP") key.algorithm = JsonText(jwk, "crv");
     if (key.key != nullptr) set.keys_.push_back(std::move(key));
   }
   return set;
@@ -58,8 +66,7 @@ absl::Status KeySet::CheckSignature(std::string_view token, const UnverifiedToke
   bool tried = false;
   for (const Key& key : keys_) {
     if (!read.key_id.empty() && key.id != read.key_id) continue;
-    if (key.algorithm.empty() ? read.algorithm.starts_with("ES") : key.algorithm != read.algorithm)
-      continue;
+    if (!KeyServes(key.algorithm, read.algorithm)) continue;
     if (key.key->HasSigned(token)) return absl::OkStatus();
     tried = true;
   }

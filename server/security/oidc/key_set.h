@@ -30,7 +30,7 @@ class KeySet {
  private:
   struct Key {
     std::string id;
-    std::string algorithm;  // empty: any for RSA
+    std::string algorithm;  // empty: any for RSA; for EdDSA, the curve
     std::shared_ptr<const PublicKey> key;
   };
   std::vector<Key> keys_;

@@ -2,16 +2,47 @@
 
 #include <algorithm>
 #include <utility>
+#include "absl/strings/ascii.h"
 #include "common/base/error.h"
 #include "common/http/oidc_discovery.h"
 #include "server/security/crypto.h"
 
 namespace varve::server {
 
-OidcVerifier::OidcVerifier(OidcOptions options, const Clock& clock,
+namespace {
+
+// libcurl's errors state how many milliseconds have passed.
+std::string CauseWithoutTimes(const absl::Status& status) {
+  std::string cause(MessageOf(status));
+  if (cause.find("HTTP status") == std::string::npos)
+    std::erase_if(cause, [](char c) { return c >= '0' && c <= '9'; });
+  return cause;
+}
+
+}  // namespace
+
+absl::StatusOr<std::string> ReadProviderToken(FileSystem& files, const std::string& path) {
+  constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
+  if (path.find("eyJ") != std::string::npos && path.size() > 255)  // The next error would quote it.
+    return MakeError(Reason::UNAVAILABLE,
+                     "security.oidc.token_file must be a file name, not the token itself");
+  absl::StatusOr<std::string> token = ReadWholeFile(files, path, kMaxTokenBytes);
+  if (!token.ok())
+    return MakeError(Reason::UNAVAILABLE,
+                     "security.oidc.token_file cannot be read: ", MessageOf(token.status()));
+  if (token->starts_with(kByteOrderMark)) token->erase(0, kByteOrderMark.size());
+  absl::StripAsciiWhitespace(&*token);
+  if (token->empty() || !std::ranges::all_of(*token, [](char c) { return c > ' ' && c <= '~'; }))
+    return MakeError(Reason::UNAVAILABLE,
+                     "security.oidc.token_file must hold one token, and nothing else");
+  return token;
+}
+
+OidcVerifier::OidcVerifier(OidcOptions options, const Clock& clock, FileSystem& files,
                            std::unique_ptr<HttpClient> http, std::unique_ptr<Executor> executor)
     : options_(std::move(options)),
       clock_(clock),
+      files_(files),
       http_(std::move(http)),
       last_fetch_at_(clock.Now()),
       executor_(std::move(executor)) {
@@ -56,8 +87,10 @@ void OidcVerifier::Check(std::string_view token, Done done, bool may_wait) {
   if (may_wait && executor_ != nullptr && next_fetch_at_ > soonest && executor_->Cancel(timer_))
     ScheduleFetch(soonest);
   if (!last_fetch_.ok()) {
+    // The cause names hosts and files, and this caller has not logged in.
     if (!keys->Contains(read->key_id))
-      status = AddContext(last_fetch_, "the broker cannot fetch the token's key");
+      status = MakeError(Reason::UNAVAILABLE,
+                         "the broker cannot fetch the token's key; its log has the cause");
   } else if (may_wait) {
     if (waiting_.size() < kMaxWaitingTokens)
       return waiting_.push_back({std::string(token), std::move(done)});
@@ -93,23 +126,35 @@ void OidcVerifier::Refresh() {
   if (!fetched.ok()) document_.clear();
   lock.lock();
   if (executor_ == nullptr) return;
-  const bool begins_to_fail = std::exchange(last_fetch_, fetched).ok() && !fetched.ok();
+  const absl::Status before = std::exchange(last_fetch_, fetched);
+  const bool fails_anew = !fetched.ok() && CauseWithoutTimes(fetched) != CauseWithoutTimes(before);
   last_fetch_at_ = clock_.Now();
   const Nanos interval = options_.refresh_interval;
   ScheduleFetch(last_fetch_at_ + (fetched.ok() ? interval : std::min(interval, kRetryPause)));
   std::vector<Waiting> waiting = std::exchange(waiting_, {});
   lock.unlock();
-  if (begins_to_fail && options_.report) options_.report(fetched);
+  if (fails_anew && options_.report) options_.report(fetched);
   for (size_t i = 0; i < waiting.size(); ++i)
     Check(waiting[i].token, std::move(waiting[i].done), /*may_wait=*/i >= earlier);
 }
 
-absl::Status OidcVerifier::FetchKeys() {
+absl::StatusOr<std::string> OidcVerifier::ReadKeyDocument() {
   std::string url = options_.jwks_url;
-  if (url.empty()) {
-    VARVE_ASSIGN_OR_RETURN(url, DiscoverEndpoint(*http_, options_.rules.issuer, "jwks_uri"));
+  if (url.starts_with(kKeyFileScheme))
+    return ReadWholeFile(files_, url.substr(kKeyFileScheme.size()), size_t{1} << 20);
+  std::string bearer;  // Kubernetes replaces the file, so each fetch reads it again.
+  if (!options_.token_file.empty()) {
+    VARVE_ASSIGN_OR_RETURN(bearer, ReadProviderToken(files_, options_.token_file));
   }
-  VARVE_ASSIGN_OR_RETURN(std::string document, FetchDocument(*http_, url));
+  if (url.empty()) {
+    VARVE_ASSIGN_OR_RETURN(url,
+                           DiscoverEndpoint(*http_, options_.rules.issuer, "jwks_uri", bearer));
+  }
+  return FetchDocument(*http_, url, bearer);
+}
+
+absl::Status OidcVerifier::FetchKeys() {
+  VARVE_ASSIGN_OR_RETURN(std::string document, ReadKeyDocument());
   if (!document.empty() && document == document_) return absl::OkStatus();
   VARVE_ASSIGN_OR_RETURN(KeySet keys, KeySet::Parse(document));
   document_ = std::move(document);

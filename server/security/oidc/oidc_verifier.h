@@ -9,22 +9,30 @@
 #include <string>
 #include <vector>
 #include "common/env/executor.h"
+#include "common/env/file_system.h"
 #include "common/http/http_client.h"
 #include "server/security/oidc/key_set.h"
 
 namespace varve::server {
 
+inline constexpr std::string_view kKeyFileScheme = "file://";
+
+// The token in the file of security.oidc.token_file. UNAVAILABLE names the cause.
+absl::StatusOr<std::string> ReadProviderToken(FileSystem& files, const std::string& path);
+
 struct OidcOptions {
   TokenRules rules = {};
-  std::string jwks_url = {};  // empty: found by discovery
+  std::string jwks_url = {};  // empty: found by discovery; may be file:///PATH
   Nanos refresh_interval = 300 * kSecond;
-  // Gets the number of usable keys when they change, and the error when fetching begins to fail.
+  // Gets the number of usable keys when they change, and the error when fetching begins to fail,
+  // or fails in another way.
   std::function<void(const absl::StatusOr<size_t>&)> report = {};
+  std::string token_file = {};  // the broker's own token for the provider, if that wants one
 };
 
 // It fetches the keys at its start, at each interval, and when none of them has signed a token;
 // such a token waits for the fetch. While the provider is down, the last keys stay in use. Nothing
-// is durable. Thread-safe. The clock must outlive it.
+// is durable. Thread-safe. The clock and the file system must outlive it.
 class OidcVerifier final : public TokenVerifier {
  public:
   // Anybody can send a token with an unknown key, so fetches are spaced and the queue is bounded.
@@ -34,8 +42,8 @@ class OidcVerifier final : public TokenVerifier {
   static constexpr size_t kMaxCacheBytes = 4 << 20;
 
   // Fetches block `executor`.
-  OidcVerifier(OidcOptions options, const Clock& clock, std::unique_ptr<HttpClient> http,
-               std::unique_ptr<Executor> executor);
+  OidcVerifier(OidcOptions options, const Clock& clock, FileSystem& files,
+               std::unique_ptr<HttpClient> http, std::unique_ptr<Executor> executor);
   ~OidcVerifier() override { Stop(); }
 
   void Verify(std::string_view token, Done done) override;
@@ -51,10 +59,12 @@ class OidcVerifier final : public TokenVerifier {
   void Remember(std::string digest, const TokenClaimsRef& claims);  // mutex_ held
   void ScheduleFetch(MonoTime when);                                // mutex_ held
   void Refresh();
+  absl::StatusOr<std::string> ReadKeyDocument();
   absl::Status FetchKeys();
 
   const OidcOptions options_;
   const Clock& clock_;
+  FileSystem& files_;
   const std::unique_ptr<HttpClient> http_;
   std::string document_;  // of the last fetch, if it succeeded; used on the executor only
 

@@ -15,6 +15,9 @@ class PublicKey {
   static bool Supported();
   // Null unless `jwk` is an elliptic-curve key, or an RSA key of 2,048 to 8,192 bits.
   static std::shared_ptr<const PublicKey> Import(const std::string& jwk);
+  // Null unless `curve` is Ed25519 or Ed448, and `x` is a key of it in base64url (RFC 8037).
+  static std::shared_ptr<const PublicKey> ImportEdwards(std::string_view curve,
+                                                        const std::string& x);
 
   virtual ~PublicKey() = default;
   // The caller must have checked the token's algorithm.

@@ -9,7 +9,8 @@ import urllib.parse
 from typing import Any, Self
 
 import jwt
-from cryptography.hazmat.primitives.asymmetric import ec, rsa
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, rsa
 
 from .certificates import Pair
 from .ports import HOST
@@ -22,6 +23,10 @@ def _number(value: int, size: int) -> str:
 
 
 def _public_jwk(name: str, key: Any) -> dict[str, str]:
+    if isinstance(key, ed25519.Ed25519PrivateKey | ed448.Ed448PrivateKey):
+        raw = key.public_key().public_bytes(serialization.Encoding.Raw, serialization.PublicFormat.Raw)
+        return {"kid": name, "kty": "OKP", "crv": "Ed25519" if len(raw) == 32 else "Ed448",
+                "x": _number(int.from_bytes(raw, "big"), len(raw))}
     public = key.public_key().public_numbers()
     if isinstance(key, rsa.RSAPrivateKey):
         return {"kid": name, "kty": "RSA", "n": _number(public.n, key.key_size // 8), "e": _number(public.e, 3)}
@@ -38,6 +43,7 @@ class IdentityProvider:
         self.keys: dict[str, Any] = {}
         self.add_key("first")
         self.down = False
+        self.bearer = ""  # If set, every request needs this token.
         self.lifetime = 3600
         self.requests: list[str] = []
         answer = self._answer
@@ -78,6 +84,9 @@ class IdentityProvider:
         key = rsa.generate_private_key(65537, rsa_bits) if rsa_bits else ec.generate_private_key(ec.SECP256R1())
         self.keys = {**self.keys, name: key}
 
+    def key_set(self) -> dict[str, object]:
+        return {"keys": [_public_jwk(name, key) for name, key in self.keys.items()]}
+
     def token(self, sub: object = "ann", key: str = "first", algorithm: str = "ES256",
               header: dict[str, Any] | None = None, **claims: object) -> str:
         """A claim with the value None is left out."""
@@ -90,11 +99,13 @@ class IdentityProvider:
         self.requests.append(path)
         if self.down:
             return 503, {}
+        if self.bearer and authorization != f"Bearer {self.bearer}":
+            return 403, {}
         if path == "/.well-known/openid-configuration":
             return 200, {"issuer": self.issuer, "jwks_uri": f"{self.issuer}/keys",
                          "token_endpoint": f"{self.issuer}/token"}
         if path == "/keys":
-            return 200, {"keys": [_public_jwk(name, key) for name, key in self.keys.items()]}
+            return 200, self.key_set()
         form = dict(urllib.parse.parse_qsl(body))
         if path != "/token" or form.get("grant_type") != "client_credentials":
             return 404, {}
