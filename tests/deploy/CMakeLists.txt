@@ -14,6 +14,7 @@ varve_script_test(readme_test LABELS process TIMEOUT 180 COMMAND python3 -B
 varve_script_test(security_page_test LABELS process TIMEOUT 180 COMMAND python3 -B
   ${CMAKE_CURRENT_SOURCE_DIR}/getting_started_test.py ${CMAKE_BINARY_DIR} ${CMAKE_SOURCE_DIR}
   ${CMAKE_BINARY_DIR}/tmp/security_page docs/operations/security.md)
+varve_pytest(deploy.rollout_script_test rollout_script_test.py)
 
 # Packages, the image and the chart. Most of the slow tests need root, Debian's archive or conda-forge.
 function(varve_deploy_test name timeout)

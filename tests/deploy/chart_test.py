@@ -110,6 +110,8 @@ def wrong_values_are_refused_with_their_cause(test):
                           ((*SECURE, "external.type=LoadBalancer", "external.hosts={a,b,a}"), "a host twice"),
                           ((*SECURE, "settings.external.kafka.address=off"), "the chart sets external.kafka"),
                           ((*SECURE, "serviceMonitor.enabled=true"), "serviceMonitor.loginSecret"),
+                          ((*SECURE, "extraEnv[0].name=VARVE_DATA_DIR"), "the chart sets VARVE_DATA_DIR"),
+                          ((*SECURE, "objectStore.url=file:///srv/varve"), "extraVolumeMounts"),
                           ((*SECURE, "settings.kafka.address=off"), "the chart sets kafka.address")]:
         done = helm(test, "template", CHART, values=values)
         assert done.returncode != 0 and cause in done.stderr, (values, done.stderr)
@@ -147,6 +149,22 @@ def the_memory_limit_reaches_the_broker(test):
     items = render(test, *SECURE, "resources.limits.memory=2Gi")
     (container,) = items["StatefulSet", "other-varve"]["spec"]["template"]["spec"]["containers"]
     assert {"name": "VARVE_MEMORY_LIMIT", "value": "2Gi"} in container["env"]
+
+
+def the_values_in_the_manual_reach_the_pods(test):
+    files = []
+    for page in ("kubernetes.md", "oidc.md"):
+        for text in re.findall(r"```yaml values\n(.*?)```", (SOURCE / "docs/operations" / page).read_text(), re.DOTALL):
+            files.append(test.work / f"values-{len(files)}.yaml")
+            files[-1].write_text(text)
+    assert files
+    for file in files:
+        given, items = yaml.safe_load(file.read_text()), render(test, *SECURE, options=["--values", file])
+        pod = items["StatefulSet", "other-varve"]["spec"]["template"]["spec"]
+        for key, found in (("extraVolumes", pod["volumes"]), ("extraEnv", pod["containers"][0]["env"]),
+                           ("extraVolumeMounts", pod["containers"][0]["volumeMounts"])):
+            assert all(each in found for each in given.get(key, [])), (key, found)
+        assert {port["appProtocol"] for port in items["Service", "other-varve-brokers"]["spec"]["ports"]} == {"tcp"}
 
 
 def the_backup_settings_reach_the_broker(test):
@@ -282,6 +300,7 @@ def an_update_gives_outside_clients_their_addresses(test):
 
 run_cases(empty_cluster, wrong_values_are_refused_with_their_cause, the_api_server_accepts_every_variant,
           newer_kubernetes_needs_no_cluster_role_for_the_rack, the_memory_limit_reaches_the_broker,
+          the_values_in_the_manual_reach_the_pods,
           the_backup_settings_reach_the_broker, three_brokers_form_a_secure_cluster,
           brokers_spread_over_zones_and_know_their_rack, the_service_monitor_describes_a_working_scrape,
           the_disruption_budget_allows_one_eviction, the_cluster_returns_after_all_addresses_change,

@@ -40,7 +40,7 @@ if command -v systemd-analyze >/dev/null; then
   sed -n 's/.*Overall exposure level/exposure level/p' "$work/security"
   mkdir -p "$work/root/etc"
   systemd-sysusers --root="$work/root" "$prefix/lib/sysusers.d/varve.conf" || fail "systemd-sysusers"
-  grep -q '^varve:' "$work/root/etc/passwd" || fail "there is no user varve"
+  grep -q '^varve:x:10001:10001:' "$work/root/etc/passwd" || fail "there is no user varve with the id 10001"
   passed=$((passed + 1))
 else
   echo "SKIP: deploy_files: systemd-analyze is not installed: the unit was not checked"

@@ -32,7 +32,7 @@ auth:
 
 # For the continuous backup and tiered topics; see docs/operations/object-storage.md. Further object_store.*, backup.*, archive.* and restore.* settings go under "settings".
 objectStore:
-  # s3://BUCKET/PREFIX. If empty, there is no backup and no tiered storage.
+  # s3://BUCKET/PREFIX, or file:///DIRECTORY on one of extraVolumes. If empty, there is no backup and no tiered storage.
   url: ""
   region: ""
   # Only for a server other than Amazon's.
@@ -55,6 +55,12 @@ serviceAccount:
 
 # Other settings of the broker, as in its configuration file. For example: {log.format: json, storage.cache_bytes: 256MiB}
 settings: {}
+
+# Variables, volumes and mounts for the broker's container, as in a pod's specification.
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
 
 storage:
   size: 20Gi
@@ -125,7 +131,10 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile:
     type: RuntimeDefault
+# The labels apply to the brokers and to the pod NAME-rollout.
+podLabels: {}
 podAnnotations: {}
+rolloutPodAnnotations: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

@@ -44,12 +44,14 @@ read_stateful_set() {
     return 1
   fi
   replicas=$(field spec.replicas) revision=$(field status.updateRevision) min_ready=$(field spec.minReadySeconds)
+  # A service mesh rewrites the probes of the pods, but not those of the template.
+  scheme=$(field spec.template.spec.containers.readinessProbe.httpGet.scheme) service=$(field spec.serviceName)
 }
 
-# Fills the arrays `outdated`, `unready`, `unavailable` and `urls`, whose indexes are node ids.
+# Fills the arrays `outdated`, `unready`, `unavailable` and `hosts`, whose indexes are node ids.
 read_pods() {
-  local id since host scheme
-  outdated=() unready=() unavailable=() urls=()
+  local id since host
+  outdated=() unready=() unavailable=() hosts=()
   for ((id = 1; id <= replicas; ++id)); do
     api "$pods/$STATEFUL_SET-$id" || return
     if [ -n "$(field metadata.deletionTimestamp)" ]; then
@@ -62,18 +64,30 @@ read_pods() {
     elif ((EPOCHSECONDS < since + min_ready)); then
       unavailable[id]="has not been ready for minReadySeconds"
     fi
-    host=$(field status.podIP) scheme=$(field spec.containers.readinessProbe.httpGet.scheme)
+    host=$(field status.podIP)
     [[ $host != *:* ]] || host="[$host]"
-    urls[id]=${scheme,,}://$host:9644
+    hosts[id]=$host
   done
 }
 
+# Like the kubelet's probes, this request carries no secret, and the certificate does not name the pod's address.
+# A sidecar routes plain HTTP by the pod's name. Usage: ask_broker ID SCHEME
+ask_broker() {
+  curl --silent --show-error --fail-with-body --insecure --globoff --noproxy '*' --max-time 5 \
+    --header "Host: $STATEFUL_SET-$1.${service:-$STATEFUL_SET-brokers}.$NAMESPACE.svc:9644" \
+    "$2://${hosts[$1]}:9644/readyz?replicas=in-sync" 2>&1
+}
+
 replicas_are_in_sync() {
-  local id answer
-  for id in "${!urls[@]}"; do
-    # Like the kubelet's probes, this request carries no secret, and the certificate does not name the pod's address.
-    answer=$(curl --silent --show-error --fail-with-body --insecure --globoff --noproxy '*' --max-time 5 \
-      "${urls[id]}/readyz?replicas=in-sync" 2>&1) && continue
+  local id answer again first=http second=https
+  [ "$scheme" != HTTPS ] || first=https second=http
+  for id in "${!hosts[@]}"; do
+    answer=$(ask_broker "$id" "$first") && continue
+    # While TLS is being turned on or off, an outdated pod has the other scheme.
+    if [ -n "${outdated[id]:-}" ] && [[ $answer != *"error: 503"* ]]; then
+      again=$(ask_broker "$id" "$second") && continue
+      [[ $again != *"error: 503"* ]] || answer=$again
+    fi
     echo "waiting: $STATEFUL_SET-$id does not report its replicas in sync: $answer"
     return 1
   done

@@ -40,6 +40,23 @@
 {{- fail "external.domain and external.hosts need external.type LoadBalancer or NodePort" -}}
 {{- end -}}
 
+{{- $variables := include "varve.environment" . -}}
+{{- range .Values.extraEnv -}}
+{{- if regexMatch (printf "name: %s[,\\n]" (regexQuoteMeta .name)) $variables -}}
+{{- fail (printf "the chart sets %s itself; remove it from extraEnv" .name) -}}
+{{- end -}}
+{{- end -}}
+{{- range $label := list "app.kubernetes.io/name" "app.kubernetes.io/instance" -}}
+{{- if hasKey ($.Values.podLabels | default dict) $label -}}
+{{- fail (printf "the chart sets %s itself; remove it from podLabels" $label) -}}
+{{- end -}}
+{{- end -}}
+{{- range $url := list (.Values.objectStore).url (.Values.restore).url -}}
+{{- if and (hasPrefix "file://" (toString $url)) (empty $.Values.extraVolumeMounts) -}}
+{{- fail (printf "%s needs a volume that all brokers share; add it to extraVolumes and extraVolumeMounts" $url) -}}
+{{- end -}}
+{{- end -}}
+
 {{- $own := list "data_dir" "node_id" "advertise" "grpc.address" "http.address" "kafka.address" "kafka.advertise" "amqp.address" "peer.address" "peer.advertise" "bootstrap.nodes" "security.authentication" "security.admin_password_file" "security.allow_anonymous" "tls.cert" "tls.key" "tls.ca" "rack" -}}
 {{- range $key, $value := .Values.settings -}}
 {{- $keys := list $key -}}

@@ -21,6 +21,12 @@ spec:
   template:
     metadata:
       labels: {{- include "varve.rolloutSelector" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with .Values.rolloutPodAnnotations }}
+      annotations: {{- toYaml . | nindent 8 }}
+      {{- end }}
     spec:
       serviceAccountName: {{ $name }}
       {{- include "varve.pod" . | nindent 6 }}

@@ -1,6 +1,8 @@
 {{- include "varve.checkValues" . -}}
 {{- $name := include "varve.name" . -}}
 {{- $ports := include "varve.clientPorts" . | fromYaml -}}
+{{- /* A service mesh takes a port named grpc or http for plaintext, unless appProtocol says otherwise. */ -}}
+{{- $opaque := empty .Values.tls.secretName | ternary "" ", appProtocol: tcp" -}}
 # Clients in Kubernetes connect here first, and then to the addresses that the brokers advertise.
 apiVersion: v1
 kind: Service
@@ -12,9 +14,9 @@ spec:
   selector: {{- include "varve.selector" . | nindent 4 }}
   ports:
     {{- range $listener, $port := $ports }}
-    - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}}
+    - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}{{ $opaque }}}
     {{- end }}
-    - {name: http, port: 9644, targetPort: http}
+    - {name: http, port: 9644, targetPort: http{{ $opaque }}}
 ---
 # It gives each pod a name. Brokers must find each other before any of them can be ready.
 apiVersion: v1
@@ -30,10 +32,10 @@ spec:
   selector: {{- include "varve.selector" . | nindent 4 }}
   ports:
     {{- range $listener, $port := $ports }}
-    - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}}
+    - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}{{ $opaque }}}
     {{- end }}
-    - {name: peer, port: 9641, targetPort: peer}
-    - {name: http, port: 9644, targetPort: http}
+    - {name: peer, port: 9641, targetPort: peer{{ $opaque }}}
+    - {name: http, port: 9644, targetPort: http{{ $opaque }}}
 {{- $external := .Values.external }}
 {{- if ne $external.type "none" }}
 {{- $externalListeners := include "varve.externalListeners" . | fromYaml }}
@@ -64,6 +66,9 @@ spec:
     - name: {{ $listener }}
       port: {{ $port }}
       targetPort: {{ hasKey $externalListeners $listener | ternary "external-" "" }}{{ $listener }}
+      {{- if $opaque }}
+      appProtocol: tcp
+      {{- end }}
       {{- if eq $external.type "NodePort" }}
       nodePort: {{ include "varve.externalPort" (list $ $id $listener) }}
       {{- end }}

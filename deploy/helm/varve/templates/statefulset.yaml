@@ -27,6 +27,9 @@ spec:
   template:
     metadata:
       labels: {{- include "varve.selector" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       annotations:
         # A change of the configuration files restarts the brokers.
         checksum/config: {{ list .Values.settings (pick .Values.external "type" "domain" "hosts" "nodePorts") | toJson | sha256sum | quote }}
@@ -83,6 +86,12 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           command: [varved]
           env: {{- include "varve.environment" . | nindent 12 }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: amqp, containerPort: 5672}
             - {name: kafka, containerPort: 9092}
@@ -128,6 +137,9 @@ spec:
             {{- if .Values.auth.adminPasswordSecret }}
             - {name: admin, mountPath: /etc/varve/admin, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: chart
           configMap: {name: {{ $name }}}
@@ -159,6 +171,9 @@ spec:
         {{- with .Values.auth.adminPasswordSecret }}
         - name: admin
           secret: {secretName: {{ quote . }}, defaultMode: 0440}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
