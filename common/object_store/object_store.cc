@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/cord.h"
 #include "common/base/check.h"
 #include "common/base/error.h"
 #include "common/base/error_detail.h"
@@ -13,7 +12,12 @@
 namespace varve {
 namespace {
 
-constexpr char kStoreFaultPayload[] = "varve/store_fault";
+// The fault is a detail of the error, so that it survives the way from another broker.
+constexpr std::string_view kStoreFaultDetail = "store_fault";
+constexpr std::string_view kStoreFaultNames[] = {
+    "",       "unreachable", "throttled",   "bucket", "credentials", "access",
+    "region", "clock",       "certificate", "full",   "refused",     "frozen"};
+static_assert(std::size(kStoreFaultNames) == static_cast<size_t>(StoreFault::kFrozen) + 1);
 
 class BytesObjectSource final : public ObjectSource {
  public:
@@ -117,13 +121,14 @@ std::shared_ptr<ObjectSource> JoinedSource(std::vector<std::shared_ptr<ObjectSou
 
 absl::Status StoreError(StoreFault fault, std::string_view text) {
   absl::Status status = MakeErrorText(Reason::UNAVAILABLE, text);
-  status.SetPayload(kStoreFaultPayload, absl::Cord(std::string(1, static_cast<char>(fault))));
+  SetErrorDetail(kStoreFaultDetail, kStoreFaultNames[static_cast<size_t>(fault)], &status);
   return status;
 }
 
 StoreFault StoreFaultOf(const absl::Status& status) {
-  const auto payload = status.GetPayload(kStoreFaultPayload);
-  return payload.has_value() ? static_cast<StoreFault>((*payload)[0]) : StoreFault::kNone;
+  const auto* name = std::ranges::find(kStoreFaultNames, ErrorDetail(kStoreFaultDetail, status));
+  return name == std::end(kStoreFaultNames) ? StoreFault::kNone
+                                            : static_cast<StoreFault>(name - kStoreFaultNames);
 }
 
 absl::Status FinalStoreError(const absl::Status& why, std::string_view context) {
