@@ -50,11 +50,11 @@ class Transfers:
         with rpc.open_channel(self.cluster[1].grpc, None) as channel:
             return rpc.call(channel, method, fields, {"varve-client-id": self.name}, 60)
 
-    def kafka_produce(self):
+    def kafka_produce(self, timeout_ms=30_000):
         builder = MemoryRecordsBuilder(2, 0, RATE)
         builder.append(int(time.time() * 1000), None, BODY, [])
         builder.close()
-        return self._kafka("Produce", 8, acks=-1, timeout_ms=30_000,
+        return self._kafka("Produce", 8, acks=-1, timeout_ms=timeout_ms,
                            topic_data=[{"name": self.name, "partition_data": [{"records": bytes(builder.buffer())}]}])
 
     def kafka_fetch(self):
@@ -114,6 +114,15 @@ def test_removing_a_quota_releases_a_waiting_transfer(transfers, kind):
         assert not concurrent.futures.wait([second], 0.3).done
         set_quota(transfers.cluster, transfers.name, None)
         second.result(30)
+
+
+def test_producers_that_share_a_quota_are_answered_before_their_timeout(transfers):
+    """Each request costs 100 s of the quota. The producers are told to pause for twice their timeout."""
+    set_quota(transfers.cluster, transfers.name, len(BODY) // 100)
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        replies = list(pool.map(transfers.kafka_produce, [4000] * 8, timeout=30))
+    assert [each["throttle_time_ms"] for each in replies] == [8000] * 8
+    assert len(transfers.cluster.api.read(transfers.name)) == 9
 
 
 def test_waiting_publishes_leave_room_for_others(cluster, name):

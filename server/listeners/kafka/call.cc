@@ -83,12 +83,14 @@ int32_t Call::AuthorizedOperations(const Resource& resource) const {
   return allowed;
 }
 
-int32_t Call::ChargeQuota(Traffic traffic, size_t bytes) {
+void Call::AwaitProduceQuota(Nanos patience, Task start) {
+  session_->AwaitProduceQuota(header_, patience, std::move(start));
+}
+
+int32_t Call::ChargeQuota(Traffic traffic, size_t bytes, Nanos longest_pause, Nanos longest_told) {
   const Nanos debt = session_->ThrottleOf(header_, traffic).Charge(bytes);
-  session_->Pause(std::min(debt, kMaxThrottle));
-  // A producer that came back too early would time out, while a consumer gets an empty response.
-  const Nanos told = traffic == Traffic::kProduce ? debt : std::min(debt, kMaxThrottle);
-  return static_cast<int32_t>((told + kMillisecond - 1) / kMillisecond);
+  session_->Pause(std::min(debt, longest_pause));
+  return static_cast<int32_t>((std::min(debt, longest_told) + kMillisecond - 1) / kMillisecond);
 }
 
 uint64_t Call::QuotaRate(Traffic traffic) const {

@@ -9,7 +9,6 @@
 #include "server/api/connection_registry.h"
 #include "server/listeners/kafka/wire/api_versions.h"
 #include "server/listeners/kafka/wire/fetch.h"
-#include "server/listeners/kafka/wire/produce.h"
 
 namespace varve::server::kafka {
 namespace {
@@ -131,32 +130,29 @@ bool Session::MayStart(int16_t api_key) const {
   return last.allows_next && last.api_key == api_key && in_flight_.size() < kMaxRequestsInFlight;
 }
 
-void Session::StartWaiting(bool has_turn) {
+void Session::StartWaiting() {
   if (!waiting_ || !MayStart(waiting_->header.api_key)) return;
-  if (waiting_->header.api_key == wire::kProduceApi.key && !has_turn && AwaitQuota()) return;
   Waiting request = *std::move(waiting_);
   waiting_.reset();
   if (const absl::Status started = Start(std::move(request)); !started.ok()) Close(started);
 }
 
-bool Session::AwaitQuota() {
-  // A client with a certificate is logged in by its first request.
-  if (const absl::Status admitted = login_.AdmitRequest(); !admitted.ok()) {
-    Close(admitted);
-    return true;
-  }
-  const Throttle throttle = ThrottleOf(waiting_->header, Traffic::kProduce);
-  if (throttle.Pause() == 0) return false;
-  Identify(waiting_->header.client_id);
+void Session::AwaitProduceQuota(const RequestHeader& header, Nanos patience, Task start) {
+  if (std::exchange(has_produced_, true)) return start();
+  const Throttle throttle = ThrottleOf(header, Traffic::kProduce);
+  if (throttle.Pause() == 0) return start();
   awaits_quota_ = true;
-  const auto start = [self = shared_from_this()] {
-    self->awaits_quota_ = false;
-    self->StartWaiting(/*has_turn=*/true);
-    self->ScheduleProgress();
-  };
-  throttle.WhenPaid(shared_->clock, *executor_, start,
-                    [this] { return closed() || long_polls_ended_; });
-  return true;
+  throttle.WhenPaid(
+      shared_->clock, *executor_,
+      [self = shared_from_this(), start = std::move(start)]() mutable {
+        self->awaits_quota_ = false;
+        if (self->closed()) return;
+        start();
+        self->ScheduleProgress();
+      },
+      [this, until = shared_->clock.Now() + patience] {
+        return closed() || long_polls_ended_ || shared_->clock.Now() >= until;
+      });
 }
 
 absl::Status Session::Start(Waiting request) {

@@ -119,9 +119,8 @@ class Session : public std::enable_shared_from_this<Session> {
   void Identify(const std::string& client_id);
   void ResumeIfDue();
   [[nodiscard]] bool MayStart(int16_t api_key) const;
-  void StartWaiting(bool has_turn = false);
-  // False if the waiting Produce request may start now.
-  bool AwaitQuota();
+  void StartWaiting();
+  void AwaitProduceQuota(const RequestHeader& header, Nanos patience, Task start);
   absl::Status Start(Waiting request);
   void RefuseApiVersions(const ApiTable::Row& row, int32_t correlation_id);
   void AllowNext(uint64_t number);
@@ -143,7 +142,8 @@ class Session : public std::enable_shared_from_this<Session> {
   std::optional<MonoTime> close_at_;  // After a lost right, for requests that do not end.
   bool checking_token_ = false;
   std::optional<MonoTime> paused_until_;
-  bool awaits_quota_ = false;  // `waiting_` is a Produce request behind a debt.
+  bool awaits_quota_ = false;  // The first Produce request waits behind a debt.
+  bool has_produced_ = false;
   std::optional<std::string> identified_user_;
   std::string client_id_;  // Of the latest request.
   bool progress_scheduled_ = false;
