@@ -43,13 +43,17 @@ def test_a_cut_off_broker_names_the_others_and_sends_clients_away(three):
         wait_for(lambda: is_disconnected(second, "FindCoordinator", key="g"), "a disconnect after FindCoordinator")
 
 
-def test_a_dead_broker_stays_in_metadata_and_is_described_as_fenced(three):
+def test_a_dead_broker_is_fenced_at_once_and_leaves_metadata_last_for_librdkafka(three):
     three[3].kill()
     wait_for(lambda: partition(three[1])["offline_replicas"] == [3], "broker 1 to notice the death")
     assert listed(three[1]) == [1, 2, 3]
     with WireClient(three[1].kafka) as client:
         described = client.ask("DescribeCluster", 2, include_fenced_brokers=True)["brokers"]
     assert {each["broker_id"]: each["is_fenced"] for each in described}[3]
+    wait_for(lambda: listed(three[1]) == [1, 2], "the broker to leave Metadata", seconds=20, pause=0.3)
+    with WireClient(three[1].kafka) as client:
+        client.ask("ApiVersions", 3, client_software_name="librdkafka", client_software_version="2")
+        assert len(client.ask("Metadata", 9)["brokers"]) == 3
 
 
 def test_the_last_broker_still_serves_its_unreplicated_partition(three):

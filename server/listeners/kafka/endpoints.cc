@@ -39,12 +39,12 @@ Endpoints::Endpoints(const Call& call)
   last_cut_off_ = call.last_cut_off();
 }
 
-std::map<NodeId, Endpoint> Endpoints::Listed() const {
+std::map<NodeId, Endpoint> Endpoints::Listed(Nanos patience) const {
   std::map<NodeId, Endpoint> listed = reachable_;
   for (const BrokerRoute& broker : cluster_.brokers) {
     const auto silent = silent_.find(broker.node);
     const MonoTime since = std::max(broker.lost_since.value_or(last_cut_off_), last_cut_off_);
-    if (silent != silent_.end() && now_ - since < kSilentBrokerListedFor) listed.insert(*silent);
+    if (silent != silent_.end() && now_ - since < patience) listed.insert(*silent);
   }
   return listed;
 }

@@ -19,11 +19,13 @@ struct Endpoint {
   std::optional<std::string> rack = {};
 };
 
-// How long Metadata goes on listing a silent broker. librdkafka destroys its handle of a broker
-// that is not listed, and a TxnOffsetCommit that waits for that handle never looks for a new
-// coordinator. But admin clients ask every listed broker for its groups, so a dead one must go
-// eventually.
-inline constexpr Nanos kSilentBrokerListedFor = 30 * kSecond;
+// How long Metadata goes on listing a silent broker. sarama reads from a follower, and admin
+// clients ask a broker for its groups, for as long as it is listed. With the time that it takes to
+// notice the silence, this is about Kafka's broker.session.timeout.ms.
+inline constexpr Nanos kSilentBrokerListedFor = 6 * kSecond;
+// librdkafka destroys its handle of a broker that is not listed, and a TxnOffsetCommit that waits
+// for that handle never looks for a new coordinator.
+inline constexpr Nanos kSilentBrokerListedForLibrdkafka = 30 * kSecond;
 
 // A snapshot of the cluster for one response. Not thread-safe.
 class Endpoints {
@@ -33,8 +35,8 @@ class Endpoints {
   // The live brokers that have the Kafka listener through which the client came, with their
   // addresses for that listener. This broker is always among them.
   [[nodiscard]] const std::map<NodeId, Endpoint>& reachable() const { return reachable_; }
-  // Those, and the silent brokers that clients should not forget yet.
-  [[nodiscard]] std::map<NodeId, Endpoint> Listed() const;
+  // Those, and the brokers that have been silent for less than `patience`.
+  [[nodiscard]] std::map<NodeId, Endpoint> Listed(Nanos patience) const;
   // The other brokers that have this listener.
   [[nodiscard]] const std::map<NodeId, Endpoint>& silent() const { return silent_; }
   [[nodiscard]] bool IsLive(NodeId node) const;

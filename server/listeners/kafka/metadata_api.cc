@@ -11,6 +11,7 @@
 #include "server/api/broker_service.h"
 #include "server/listeners/kafka/client_redirect.h"
 #include "server/listeners/kafka/endpoints.h"
+#include "server/listeners/kafka/offset_commit_watch.h"
 #include "server/listeners/kafka/wire/describe_cluster.h"
 #include "server/listeners/kafka/wire/describe_topic_partitions.h"
 #include "server/listeners/kafka/wire/metadata.h"
@@ -107,7 +108,10 @@ void RespondMetadata(Call& call, const wire::MetadataRequest& request,
                      const PendingTopics& pending) {
   const Endpoints endpoints(call);
   wire::MetadataResponse response;
-  for (const auto& [node, endpoint] : endpoints.Listed())
+  const Nanos patience = call.ConnectionState<OffsetCommitWatch>()->librdkafka()
+                             ? kSilentBrokerListedForLibrdkafka
+                             : kSilentBrokerListedFor;
+  for (const auto& [node, endpoint] : endpoints.Listed(patience))
     response.brokers.push_back({BrokerId(node), endpoint.host, endpoint.port, endpoint.rack});
   response.cluster_id = endpoints.cluster_id();
   response.controller_id = endpoints.controller_id();

@@ -19,6 +19,7 @@ namespace varve::server::kafka {
 class OffsetCommitWatch {
  public:
   void NoteSoftware(std::string_view name);
+  [[nodiscard]] bool librdkafka() const { return librdkafka_; }
   // Call it before the response to a successful AddOffsetsToTxn.
   void NoteGroupAdded(const CallPtr& call);
   // The producer has sent a later request of its transaction.
