@@ -55,6 +55,25 @@ absl::StatusOr<ProducerPair> FindOpenUnder(const ProducerPair& pair,
                    " has epoch ", at->open->pair.epoch, ", not ", pair.epoch);
 }
 
+// Kafka's tools ask each replica for its own view, as kafka-transactions find-hanging does. An idle
+// replica first has to load its state.
+template <class Use>
+void WithReplicasProducers(const LocalTransactionServiceParts& parts, GroupId group,
+                           std::shared_ptr<PendingReply<PartitionProducersReply>> pending,
+                           Use use) {
+  constexpr Nanos kLoadPoll = 10 * kMillisecond;
+  parts.host.With(group, [&parts, group, pending, use](Partition* partition) {
+    if (partition == nullptr) return pending->Answer(parts.host.WhyMissing(group));
+    if (partition->out_of_service() || !partition->state().failure().ok())
+      return pending->Answer(
+          MakeError(Reason::NOT_LEADER, "this replica does not know its producers"));
+    if (partition->WakeState()) return use(partition->state().items());
+    partition->shard().RunAt(parts.clock.Now() + kLoadPoll, [&parts, group, pending, use] {
+      if (!pending->answered()) WithReplicasProducers(parts, group, pending, use);
+    });
+  });
+}
+
 }  // namespace
 
 absl::Status LocalTransactionService::CheckClassicAllowed() const {
@@ -150,16 +169,19 @@ void LocalTransactionService::DescribePartitionProducers(RequestContext context,
                                                          Reply<PartitionProducersReply> reply) {
   auto pending = Admit(context, Rpc::kDescribeProducer, request, std::move(reply));
   if (!pending) return;
-  WithProducers(
-      request.topic, request.partition, pending,
-      [pending, first = request.first_producer](Partition&, const StateItems& items) {
-        PartitionProducersReply page{ActiveProducersIn(items, first, kProducersPerPage + 1)};
-        if (page.producers.size() > kProducersPerPage) {
-          page.next_producer = page.producers.back().producer;
-          page.producers.pop_back();
-        }
-        pending->Answer(std::move(page));
-      });
+  const auto describe = [pending, first = request.first_producer](const StateItems& items) {
+    PartitionProducersReply page{ActiveProducersIn(items, first, kProducersPerPage + 1)};
+    if (page.producers.size() > kProducersPerPage) {
+      page.next_producer = page.producers.back().producer;
+      page.producers.pop_back();
+    }
+    pending->Answer(std::move(page));
+  };
+  const absl::StatusOr<GroupId> group =
+      IsInternalTopic(request.topic) ? UnknownTopic(request.topic)
+                                     : parts_.catalogue.FindGroup(request.topic, request.partition);
+  if (!group.ok()) return AnswerLater<PartitionProducersReply>(std::move(pending), group.status());
+  WithReplicasProducers(parts_, *group, pending, describe);
 }
 
 void LocalTransactionService::AbortInPartition(RequestContext context,

@@ -67,6 +67,7 @@ SAMPLES = {
     "AlterPartitionReassignments": (0, {"topics": INDEXED}),
     "ListPartitionReassignments": (0, {}),
     "ElectLeaders": (0, {"topic_partitions": [{"topic": "t", "partitions": [0]}]}),
+    "AlterReplicaLogDirs": (2, {"dirs": [{"path": "/none", "topics": [{"name": "t", "partitions": [0]}]}]}),
     "DescribeLogDirs": (4, {}),
     "DescribeQuorum": (2, {"topics": [{"topic_name": "__cluster_metadata", "partitions": [{}]}]}),
     "ListConfigResources": (1, {}),

@@ -58,6 +58,7 @@ constexpr auto kRows = std::to_array<ApiRights>({
     {"AlterPartitionReassignments", {.cluster = kAlter}},
     {"ListPartitionReassignments", {.cluster = kDescribe}},
     {"ElectLeaders", {.cluster = kAlter}},
+    {"AlterReplicaLogDirs", {.cluster = kAlter}},
     {"DescribeLogDirs", {.cluster = kDescribe}},
     {"DescribeQuorum", {.cluster = kDescribe}},
     {"ListConfigResources", {.cluster = kDescribeConfigs}},

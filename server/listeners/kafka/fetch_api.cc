@@ -18,6 +18,9 @@
 namespace varve::server::kafka {
 namespace {
 
+// The replica id with which kafka-replica-verification reads from followers too.
+constexpr int32_t kDebuggingReplica = -2;
+
 // Where the connection's next oversized request begins to read.
 struct FetchRotation {
   size_t next = 0;
@@ -66,6 +69,9 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     fetch.isolation = IsolationOfLevel(request.isolation_level);
     if (slots_.size() > limits::kMaxRequestItems) TakeTurns(&fetch);
     if (!request.rack_id.empty() && ChooseReplicas(request.rack_id)) fetch.max_wait_ms = 0;
+    if (request.replica_id == kDebuggingReplica ||
+        request.replica_state.replica_id == kDebuggingReplica)
+      ReadOwnReplicas();
     fetch.partitions.reserve(slots_.size());
     for (const Slot& slot : slots_) fetch.partitions.push_back(slot.asked);
     if (slots_.empty()) return Finish();
@@ -140,6 +146,15 @@ class FetchExchange : public std::enable_shared_from_this<FetchExchange> {
     slots_.resize(limits::kMaxRequestItems);
     next += slots_.size();
     fetch->max_wait_ms = std::min(fetch->max_wait_ms, kLongestTurnMs);
+  }
+
+  void ReadOwnReplicas() {
+    const Topology& topology = call_->services().topology;
+    const NodeId self = topology.Cluster().self;
+    for (Slot& slot : slots_)
+      if (const auto route = topology.Route(slot.asked.topic, slot.asked.partition);
+          route && route->leader != self)
+        slot.asked.source = ReadSource::kAnyReplica;
   }
 
   // Returns whether the consumer is redirected for some partition.

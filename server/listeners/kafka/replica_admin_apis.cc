@@ -1,4 +1,4 @@
-// AlterPartitionReassignments, ListPartitionReassignments, ElectLeaders and DescribeLogDirs.
+// AlterPartitionReassignments, ListPartitionReassignments, ElectLeaders and the log directory.
 #include <algorithm>
 #include <map>
 #include <memory>
@@ -14,6 +14,7 @@
 #include "server/listeners/kafka/admin_apis.h"
 #include "server/listeners/kafka/endpoints.h"
 #include "server/listeners/kafka/wire/alter_partition_reassignments.h"
+#include "server/listeners/kafka/wire/alter_replica_log_dirs.h"
 #include "server/listeners/kafka/wire/describe_log_dirs.h"
 #include "server/listeners/kafka/wire/elect_leaders.h"
 #include "server/listeners/kafka/wire/list_partition_reassignments.h"
@@ -315,12 +316,42 @@ void HandleDescribeLogDirs(const CallPtr& call, const wire::DescribeLogDirsReque
                 std::move(response), "");
 }
 
+// A broker has one log directory, so nothing moves. The plans of kafka-reassign-partitions name
+// that directory, and the tool asks until the replica has been assigned to this broker.
+void HandleAlterReplicaLogDirs(const CallPtr& call,
+                               const wire::AlterReplicaLogDirsRequest& request) {
+  if (!AdmitLookUp(*call)) return;
+  const Topology& topology = call->services().topology;
+  const NodeId self = topology.Cluster().self;
+  const std::string path = topology.Storage().path;
+  const ErrorCode denied = call->Error(call->Authorize(kClusterResource));
+  const auto error_of = [&](const std::string& dir, const std::string& topic, int32_t index) {
+    if (denied != ErrorCode::NONE) return denied;
+    if (dir != path) return ErrorCode::LOG_DIR_NOT_FOUND;
+    const auto route = topology.Route(topic, AdminPartitionId(index));
+    return route && std::ranges::count(route->replicas, self) > 0
+               ? ErrorCode::NONE
+               : ErrorCode::REPLICA_NOT_AVAILABLE;
+  };
+  wire::AlterReplicaLogDirsResponse response;
+  for (const auto& dir : request.dirs) {
+    for (const auto& topic : dir.topics) {
+      auto& result = response.results.emplace_back();
+      result.topic_name = topic.name;
+      for (const int32_t index : topic.partitions)
+        result.partitions.push_back({index, error_of(dir.path, topic.name, index)});
+    }
+  }
+  call->Respond(std::move(response));
+}
+
 }  // namespace
 
 void AddReplicaAdminApis(ApiTable& table) {
   table.Add<wire::AlterPartitionReassignmentsRequest>(0, 1, HandleAlterReassignments);
   table.Add<wire::ListPartitionReassignmentsRequest>(0, 0, HandleListReassignments);
   table.Add<wire::ElectLeadersRequest>(0, 2, HandleElectLeaders);
+  table.Add<wire::AlterReplicaLogDirsRequest>(1, 2, HandleAlterReplicaLogDirs);
   table.Add<wire::DescribeLogDirsRequest>(1, 5, HandleDescribeLogDirs);
 }
 
