@@ -1,5 +1,6 @@
 #include "server/cluster/rack_conditions.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <string>
@@ -33,6 +34,22 @@ void AddSharedRacks(const Catalogue& catalogue, const ClusterView& view,
       out->push_back({ConditionCode::kSharedRack, 0, std::move(cause), NodeId{},
                       topic->partitions[i].group, topic->name, PartitionId(i)});
     }
+  }
+}
+
+void AddTwoReplicas(const Catalogue& catalogue, std::vector<Condition>* out) {
+  const auto has_two = [](const PartitionPlacement& p) { return p.replicas.size() == 2; };
+  for (const TopicRef& topic : catalogue.List("", SIZE_MAX)) {
+    if (IsInternalTopic(topic->name) || topic->promised_replication_factor > 2) continue;
+    const auto& partitions = topic->partitions;
+    const auto first = std::ranges::find_if(partitions, has_two);
+    if (first == partitions.end()) continue;
+    out->push_back({ConditionCode::kTwoReplicas, 0,
+                    StrCat("topic \"", topic->name, "\" has two replicas in ",
+                           std::ranges::count_if(partitions, has_two), " of its ",
+                           partitions.size(), " partitions, and needs both for a majority"),
+                    NodeId{}, first->group, topic->name,
+                    PartitionId(static_cast<uint32_t>(first - partitions.begin()))});
   }
 }
 

@@ -87,6 +87,12 @@ constexpr auto kSettings = std::to_array<Setting>({
      .min = 1,
      .max = limits::kMaxPartitionsPerTopic,
      .description = "Partitions of a topic that is created automatically."},
+    {.key = "kafka.raise_two_replicas",
+     .type = SettingType::kFlag,
+     .initial = "true",
+     .description =
+         "Whether a Kafka client that creates a topic with replication factor 2 gets "
+         "three replicas if the cluster has three brokers. Two replicas stop when either is down."},
     {.key = "kafka.idle_timeout",
      .type = SettingType::kDuration,
      .initial = "10m",

@@ -51,6 +51,7 @@ absl::StatusOr<KafkaPort> OpenKafkaPort(const Config& config, Services services,
   if (ports.empty()) return port;
   kafka::ListenerOptions options;
   options.handlers.auto_create_topics = config.Flag("kafka.auto_create_topics");
+  options.handlers.raise_two_replicas = config.Flag("kafka.raise_two_replicas");
   options.handlers.auto_create_partitions =
       static_cast<uint32_t>(config.Number("kafka.auto_create_partitions"));
   options.handlers.session_lifetime = config.Number("kafka.reauthenticate_after");

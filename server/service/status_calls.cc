@@ -280,6 +280,7 @@ void LocalService::Examine(std::function<void(DescribeBrokerReply)> done) {
           DropLeaderlessOfLost(&out->reply.conditions);
           if (out->reply.controller == parts_.self) {
             AddSharedRacks(parts_.catalogue, parts_.view, &out->reply.conditions);
+            AddTwoReplicas(parts_.catalogue, &out->reply.conditions);
             AddMissingExternalListeners(parts_.view.brokers(), &out->reply.conditions);
           }
           done(std::move(out->reply));

@@ -10,6 +10,7 @@ namespace varve::server::kafka {
 
 struct HandlerOptions {
   bool auto_create_topics = true;
+  bool raise_two_replicas = true;
   uint32_t auto_create_partitions = 1;
   Nanos session_lifetime = 0;  // Of a SASL login; 0: unlimited.
   Nanos max_transaction_timeout = 3600 * kSecond;

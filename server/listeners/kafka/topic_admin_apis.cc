@@ -93,6 +93,23 @@ void DescribeCreatedTopic(const Call& call, const TopicInfo& topic, CreatedTopic
         {.name = setting.name, .value = setting.value, .config_source = ConfigSourceOf(setting)});
 }
 
+// Kafka's users choose two replicas to survive the loss of a broker, and a majority needs three for
+// that. Only the controller knows whether the cluster has three brokers that are not leaving.
+void CreateSurvivingALoss(const CallPtr& call, const RequestContext& context,
+                          CreateTopicRequest create, Reply<TopicInfo> reply) {
+  BrokerService& broker = call->services().broker;
+  if (create.replication_factor != 2 || !call->options().raise_two_replicas)
+    return broker.CreateTopic(context, std::move(create), call->Then(std::move(reply)));
+  CreateTopicRequest raised = create;
+  raised.replication_factor = 3;
+  auto answered = [call, &broker, context, create = std::move(create),
+                   reply = std::move(reply)](absl::StatusOr<TopicInfo> info) mutable {
+    if (ReasonOf(info.status()) != Reason::INVALID_REPLICATION) return reply(std::move(info));
+    broker.CreateTopic(context, std::move(create), call->Then(std::move(reply)));
+  };
+  broker.CreateTopic(context, std::move(raised), call->Then(std::move(answered)));
+}
+
 void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) {
   auto repeated = RemoveRepeated(&request.topics, [](const auto& topic) { return topic.name; });
   const auto run = [call, repeated = std::move(repeated), validate_only = request.validate_only,
@@ -123,7 +140,7 @@ void HandleCreateTopics(const CallPtr& call, wire::CreateTopicsRequest request) 
       if (info.ok()) DescribeCreatedTopic(*call, *info, result);
       done();
     };
-    call->services().broker.CreateTopic(context, std::move(create), call->Then(std::move(created)));
+    CreateSurvivingALoss(call, context, std::move(create), std::move(created));
   };
   RespondPerItem(call, std::move(request.topics), &wire::CreateTopicsResponse::topics, run);
 }
