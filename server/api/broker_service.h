@@ -188,6 +188,11 @@ class BrokerService {
                               Reply<DescribeQuorumReply> reply) = 0;
   virtual void AlterBrokerSettings(RequestContext context, AlterBrokerSettingsRequest request,
                                    Reply<AlterBrokerSettingsReply> reply) = 0;
+  // The same for the defaults of topic settings. Only a change is forwarded.
+  virtual void GetTopicDefaults(RequestContext context, GetTopicDefaultsRequest request,
+                                Reply<TopicDefaultsReply> reply) = 0;
+  virtual void AlterTopicDefaults(RequestContext context, AlterTopicDefaultsRequest request,
+                                  Reply<TopicDefaultsReply> reply) = 0;
   // Looks up a value that AlterBrokerSettings has set. The caller checks the user's rights.
   [[nodiscard]] virtual std::optional<std::string> FindBrokerSetting(
       NodeId node, std::string_view name) const = 0;

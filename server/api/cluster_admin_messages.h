@@ -8,14 +8,39 @@
 
 namespace varve::server {
 
+// The defaults of topic settings have Kafka's broker names here, such as log.retention.ms.
 struct AlterBrokerSettingsRequest {
   NodeId node;  // 0: the defaults of all brokers
   std::vector<TopicSetting> set = {};
   std::vector<std::string> unset = {};
   bool validate_only = false;
   std::vector<std::string> required_features = {};
+  // As in AlterTopicRequest.
+  bool kafka_ranges = false;
+  std::vector<TopicSetting> append = {};
+  std::vector<TopicSetting> subtract = {};
 };
 struct AlterBrokerSettingsReply {};
+
+// These use the names of topic settings. The fields mean what proto/varve/v1/topic.proto says.
+struct GetTopicDefaultsRequest {
+  std::vector<std::string> required_features = {};
+};
+struct AlterTopicDefaultsRequest {
+  std::vector<TopicSetting> set = {};
+  std::vector<std::string> unset = {};
+  bool validate_only = false;
+  std::vector<std::string> required_features = {};
+};
+struct ShortenedTopic {
+  std::string topic;
+  std::string effect;
+};
+struct TopicDefaultsReply {
+  std::vector<TopicSetting> settings;
+  std::vector<ShortenedTopic> shortened = {};
+  uint64_t shortened_total = 0;
+};
 
 struct DescribeQuorumRequest {
   std::vector<std::string> required_features = {};

@@ -66,6 +66,8 @@ enum class Rpc : uint8_t {
   kCompactTopic,
   kRebalance,
   kPinPartitions,
+  kGetTopicDefaults,
+  kAlterTopicDefaults,
   kCreateUser,
   kAlterUser,
   kDeleteUser,

@@ -8,6 +8,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <variant>
@@ -243,13 +244,17 @@ struct TopicConfig {
   std::map<std::string, std::string, std::less<>> texts;
   // Requires feature level 5. 0: none; 1: json; 2: msgpack.
   std::optional<int64_t> value_format;
+  // The settings above that hold a default of the cluster. They are not stored with the topic.
+  std::set<std::string, std::less<>> inherited = {};
   bool operator==(const TopicConfig&) const = default;
 };
 // A setting as text: name and value as in docs/reference/topic-settings.md.
 struct TopicSetting {
   std::string name;
   std::string value;
-  bool is_default = false;  // replies only
+  // Replies only: the topic does not set it, and the value is then a default of the cluster.
+  bool is_default = false;
+  bool from_cluster = false;
 };
 struct PartitionInfo {
   PartitionId partition;

@@ -82,6 +82,8 @@ class Topology {
   // Fails like FindTopic.
   [[nodiscard]] virtual absl::StatusOr<TopicConfig> FindTopicConfig(
       std::string_view name) const = 0;
+  // The settings that topics inherit from the cluster.
+  [[nodiscard]] virtual TopicConfig TopicDefaults() const = 0;
   // In order of name.
   [[nodiscard]] virtual std::vector<TopicSummary> Topics() const = 0;
   // In order of partition; empty when the topic does not exist.

@@ -5,6 +5,7 @@
 #include <utility>
 #include "absl/strings/numbers.h"
 #include "common/base/error.h"
+#include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
 
 namespace varve::server {
@@ -17,26 +18,75 @@ std::optional<int64_t> ParseByteRate(const std::string& text) {
   return rate;
 }
 
+std::vector<std::string_view> NamesIn(const AlterBrokerSettingsRequest& request) {
+  std::vector<std::string_view> names(request.unset.begin(), request.unset.end());
+  for (const auto* settings : {&request.set, &request.append, &request.subtract})
+    for (const TopicSetting& setting : *settings) names.emplace_back(setting.name);
+  return names;
+}
+
+absl::Status NotDynamic(std::string_view name) {
+  const TopicSettingRow* meant = FindTopicSetting(name);
+  // Kafka's files also give times in hours or minutes.
+  if (name.ends_with(".hours") || name.ends_with(".minutes"))
+    meant = FindByBrokerName(StrCat(name.substr(0, name.rfind('.')), ".ms"));
+  return MakeError(Reason::INVALID_REQUEST, "the broker setting ", QuotedSetting(name),
+                   " cannot be changed at run time; ",
+                   meant != nullptr
+                       ? StrCat("use ", BrokerNameOf(*meant))
+                       : "only the replication throttles and the defaults of topic settings can");
+}
+
 }  // namespace
+
+bool IsThrottleRate(std::string_view name) {
+  return std::ranges::count(kDynamicBrokerSettings, name) > 0;
+}
 
 absl::Status CheckBrokerSettings(const AlterBrokerSettingsRequest& request) {
   std::set<std::string_view> seen;
-  const auto check_name = [&seen](std::string_view name) -> absl::Status {
-    if (std::count(kDynamicBrokerSettings.begin(), kDynamicBrokerSettings.end(), name) == 0)
-      return MakeError(Reason::INVALID_REQUEST, "the broker setting ", QuotedSetting(name),
-                       " cannot be changed at run time; only ", kLeaderThrottleRate, " and ",
-                       kFollowerThrottleRate, " can");
-    if (seen.insert(name).second) return absl::OkStatus();
-    return MakeError(Reason::INVALID_REQUEST, "the request names ", name, " more than once");
-  };
-  for (const std::string& name : request.unset) VARVE_RETURN_IF_ERROR(check_name(name));
-  for (const TopicSetting& setting : request.set) {
-    VARVE_RETURN_IF_ERROR(check_name(setting.name));
-    if (!ParseByteRate(setting.value))
+  for (const std::string_view name : NamesIn(request)) {
+    if (!IsThrottleRate(name) && FindByBrokerName(name) == nullptr) return NotDynamic(name);
+    if (!IsThrottleRate(name) && request.node != NodeId{})
+      return MakeError(Reason::INVALID_REQUEST, name,
+                       " is the same on all brokers: change it with --entity-default");
+    if (!seen.insert(name).second)
+      return MakeError(Reason::INVALID_REQUEST, "the request names ", name, " more than once");
+  }
+  for (const auto* edits : {&request.append, &request.subtract})
+    for (const TopicSetting& edit : *edits)
+      if (IsThrottleRate(edit.name))
+        return MakeError(Reason::INVALID_REQUEST, edit.name, " is not a list");
+  for (const TopicSetting& setting : request.set)
+    if (IsThrottleRate(setting.name) && !ParseByteRate(setting.value))
       return MakeError(Reason::INVALID_REQUEST, setting.name, " ", QuotedSetting(setting.value),
                        " is not a number of bytes per second from 0 to ", INT64_MAX);
-  }
   return absl::OkStatus();
+}
+
+bool FitsFeatureLevel6(const AlterBrokerSettingsRequest& request) {
+  return std::ranges::all_of(NamesIn(request), [](std::string_view name) {
+    return name == kLeaderThrottleRate || name == kFollowerThrottleRate;
+  });
+}
+
+std::optional<AlterTopicRequest> TopicDefaultsIn(const AlterBrokerSettingsRequest& request) {
+  if (std::ranges::all_of(NamesIn(request), IsThrottleRate)) return std::nullopt;
+  const auto renamed = [](const std::vector<TopicSetting>& settings) {
+    std::vector<TopicSetting> out;
+    for (const TopicSetting& setting : settings)
+      if (const TopicSettingRow* row = FindByBrokerName(setting.name))
+        out.push_back({std::string(row->name), setting.value});
+    return out;
+  };
+  AlterTopicRequest change;
+  change.kafka_ranges = request.kafka_ranges;
+  change.set = renamed(request.set);
+  change.append = renamed(request.append);
+  change.subtract = renamed(request.subtract);
+  for (const std::string& name : request.unset)
+    if (const TopicSettingRow* row = FindByBrokerName(name)) change.unset.emplace_back(row->name);
+  return change;
 }
 
 void BrokerSettings::Set(NodeId node, const std::string& name, std::string value) {

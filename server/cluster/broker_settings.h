@@ -1,4 +1,4 @@
-// BrokerSettings: the broker settings that operators change at run time through the Kafka API.
+// BrokerSettings: the broker settings that operators change at run time.
 #ifndef VARVE_SERVER_CLUSTER_BROKER_SETTINGS_H_
 #define VARVE_SERVER_CLUSTER_BROKER_SETTINGS_H_
 
@@ -17,10 +17,21 @@ namespace varve::server {
 // Both are in bytes per second.
 inline constexpr std::string_view kLeaderThrottleRate = "leader.replication.throttled.rate";
 inline constexpr std::string_view kFollowerThrottleRate = "follower.replication.throttled.rate";
-inline constexpr std::array kDynamicBrokerSettings = {kFollowerThrottleRate, kLeaderThrottleRate};
+// Kafka's reassignment tool sets it. It always holds, because a broker has one log directory.
+inline constexpr std::string_view kLogDirThrottleRate =
+    "replica.alter.log.dirs.io.max.bytes.per.second";
+// The settings that each broker has for itself. The others are the defaults of topic settings.
+inline constexpr std::array kDynamicBrokerSettings = {kFollowerThrottleRate, kLeaderThrottleRate,
+                                                      kLogDirThrottleRate};
 
-// Returns INVALID_REQUEST, as Kafka does, for another setting, a bad value or a repeated name.
+[[nodiscard]] bool IsThrottleRate(std::string_view name);
+// Returns INVALID_REQUEST, as Kafka does, for another setting, a bad rate or a repeated name. The
+// values of topic settings are checked when they are applied.
 absl::Status CheckBrokerSettings(const AlterBrokerSettingsRequest& request);
+// Whether the request names only the rates that feature level 6 can store.
+[[nodiscard]] bool FitsFeatureLevel6(const AlterBrokerSettingsRequest& request);
+// The request's changes of topic defaults, under the names of topic settings; none if it has none.
+std::optional<AlterTopicRequest> TopicDefaultsIn(const AlterBrokerSettingsRequest& request);
 
 // This broker's copy of the settings of all brokers, which the metadata log stores. Node 0 holds
 // the defaults. Thread-safe.

@@ -143,6 +143,16 @@ void Catalogue::SetGeneration(DirectoryId generation) {
   generation_ = generation;
 }
 
+TopicConfig Catalogue::topic_defaults() const {
+  const std::shared_lock lock(mutex_);
+  return topic_defaults_;
+}
+
+void Catalogue::SetTopicDefaults(TopicConfig defaults) {
+  const std::unique_lock lock(mutex_);
+  topic_defaults_ = std::move(defaults);
+}
+
 void Catalogue::BeginChange() {
   std::unique_lock lock(mutex_);
   changing_ = true;

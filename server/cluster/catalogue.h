@@ -59,7 +59,7 @@ struct TopicEntry {
   std::string name;
   TopicId id;
   uint32_t replication_factor = 1;
-  TopicConfig config;
+  TopicConfig config;  // in the Catalogue, with what it inherits from the cluster
   WallTime created;
   std::vector<PartitionPlacement> partitions;  // by number
   // The default replication factor, while too few brokers have joined for it; else 0.
@@ -130,6 +130,9 @@ class Catalogue {
   // Names the object by which the cluster recognises its store. 0: it has none yet.
   [[nodiscard]] uint32_t store_token() const { return store_token_.load(); }
   void SetStoreToken(uint32_t token) { store_token_.store(token); }
+  // The settings that topics inherit; see topic_defaults.h. The fold also updates the topics.
+  [[nodiscard]] TopicConfig topic_defaults() const;
+  void SetTopicDefaults(TopicConfig defaults);
 
   // Around the changes of one entry.
   void BeginChange();
@@ -152,6 +155,7 @@ class Catalogue {
   uint64_t partitions_ = 0;
   Index revision_;
   DirectoryId generation_;
+  TopicConfig topic_defaults_;
   std::atomic<uint32_t> store_token_{0};
   bool changing_ = true;
   std::atomic<uint32_t> feature_level_{kBaseFeatureLevel};

@@ -23,6 +23,8 @@ int64_t LocalLimit(std::string_view name, const TopicConfig& config) {
 absl::Status CheckLocalLimit(std::string_view name, const TopicConfig& config, bool copy_disabled) {
   const int64_t whole = EffectiveSetting(name, config);
   const int64_t local = LocalLimit(name, config);
+  // The cluster's default must suit topics of any retention, which then deletes first.
+  if (config.inherited.contains(StrCat("local.", name))) return absl::OkStatus();
   // A value that was clamped keeps its text.
   if (local == whole || local == StoredInteger(name, config)) return absl::OkStatus();
   if (whole != kUnlimited && (local == kUnlimited || local > whole))

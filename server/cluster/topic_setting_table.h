@@ -54,6 +54,8 @@ struct TopicSettingRow {
   bool may_be_unlimited = false;
   // Whether a Kafka client may set less than `least`, which then acts as `least`.
   bool kafka_may_set_less = false;
+  // Whether a value above `most` is accepted, up to the maximum of the type. It acts as `most`.
+  bool may_set_more = false;
   // An accepted value outside this range acts as the nearer end.
   int64_t acts_from = std::numeric_limits<int64_t>::min();
   int64_t acts_to = std::numeric_limits<int64_t>::max();

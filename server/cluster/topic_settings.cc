@@ -137,26 +137,35 @@ std::optional<int64_t> ValueOrDefault(const TopicSettingRow& row, const TopicCon
 }
 
 void Unset(const TopicSettingRow& row, TopicConfig* config) {
-  config->texts.erase(std::string(row.name));
+  const auto forget = [config](std::string_view name) {
+    config->texts.erase(std::string(name));
+    config->inherited.erase(std::string(name));
+  };
+  forget(row.name);
   if (row.field == nullptr) return;
   row.field->put(std::nullopt, config);
   for (const TopicSettingRow& alias : TopicSettingRows())
-    if (alias.field == row.field) config->texts.erase(std::string(alias.name));
+    if (alias.field == row.field) forget(alias.name);
 }
 
 // The value that a field gets in place of `given`. A time beyond ten years means "forever" in every
-// interface. Raising a small value never loses data. Lowering a batch limit would refuse batches
-// that the topic promised to take, so that is an error instead.
+// interface. Raising a small value never loses data. A generous limit is lowered, because tools
+// that copy a topic would otherwise create it without any of its settings.
 int64_t Clamped(const TopicSettingRow& row, int64_t given, bool kafka_ranges) {
   if (row.most == kLongestSettingMs && given > row.most)
     return row.may_be_unlimited ? kUnlimited : row.most;
-  return kafka_ranges && row.kafka_may_set_less && given >= 0 ? std::max(given, row.least) : given;
+  if (row.may_set_more && given > row.most && given <= std::numeric_limits<int32_t>::max())
+    return row.most;
+  if (!kafka_ranges || !row.kafka_may_set_less) return given;
+  // Kafka takes every negative size for "no limit".
+  if (given < 0) return row.name == "retention.bytes" ? kUnlimited : given;
+  return std::max(given, row.least);
 }
 
 // A number shows the value that acts, but a clamped time keeps its text, because tools wait until
 // they read back what they have set. That differs from the time that acts by at most a second, or
 // only after ten years.
-std::optional<TopicSetting> Describe(const TopicSettingRow& row, const TopicConfig& config) {
+std::optional<TopicSetting> DescribeValue(const TopicSettingRow& row, const TopicConfig& config) {
   const std::string name(row.name);
   const auto text = config.texts.find(row.name);
   std::optional<int64_t> own = OwnValue(row, config);
@@ -186,7 +195,7 @@ absl::Status EditList(const TopicSetting& edit, bool append, TopicConfig* config
   if (row == nullptr) return Unknown(edit.name);
   if (row->type != TopicSettingType::kList)
     return MakeError(Reason::INVALID_CONFIG, edit.name, " is not a list, so it can only be set");
-  const std::string before = Describe(*row, *config).value_or(TopicSetting{}).value;
+  const std::string before = DescribeSetting(*row, *config).value_or(TopicSetting{}).value;
   std::vector<std::string_view> items = SettingListItems(before);
   const std::vector<std::string_view> named = SettingListItems(edit.value);
   std::set<std::string_view> skipped(named.begin(), named.end());
@@ -236,6 +245,7 @@ absl::Status SetTopicSetting(std::string_view name, std::string_view value, Topi
   if (row->field == nullptr) {
     VARVE_RETURN_IF_ERROR(CheckSettingText(*row, value));
     config->texts[std::string(name)] = value;
+    config->inherited.erase(std::string(name));
     return absl::OkStatus();
   }
   VARVE_ASSIGN_OR_RETURN(const int64_t given, ParseNumber(*row, value));
@@ -366,11 +376,18 @@ int64_t MaxCompactionLag(const TopicConfig& config) {
   return std::max({lag, kSecondMs, EffectiveSetting("min.compaction.lag.ms", config)});
 }
 
+std::optional<TopicSetting> DescribeSetting(const TopicSettingRow& row, const TopicConfig& config) {
+  std::optional<TopicSetting> setting = DescribeValue(row, config);
+  if (setting && config.inherited.contains(row.name))
+    setting->is_default = setting->from_cluster = true;
+  return setting;
+}
+
 std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config) {
   std::vector<TopicSetting> out;
   for (const TopicSettingRow& row : TopicSettingRows()) {
     if (row.field == nullptr && !config.texts.contains(row.name)) continue;
-    if (std::optional<TopicSetting> setting = Describe(row, config))
+    if (std::optional<TopicSetting> setting = DescribeSetting(row, config))
       out.push_back(*std::move(setting));
   }
   return out;
@@ -379,7 +396,7 @@ std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config) {
 std::vector<TopicSetting> DescribeKafkaTopicConfig(const TopicConfig& config) {
   std::vector<TopicSetting> out;
   for (const TopicSettingRow& row : TopicSettingRows()) {
-    std::optional<TopicSetting> setting = Describe(row, config);
+    std::optional<TopicSetting> setting = DescribeSetting(row, config);
     if (!setting) continue;
     // Kafka would refuse varve's own names from a tool that copies all settings of a topic.
     const auto is_kafkas_name = [&row](const TopicSettingRow& other) {

@@ -58,6 +58,8 @@ bool IsCompacted(const TopicConfig& config);
 inline bool UsesLogAppendTime(const TopicConfig& config) { return config.timestamp_type == 1; }
 // Of varve's own keyed logs. Every replica folds them, so tombstones wait for nobody.
 TopicConfig InternalConfig();
+// None if the setting has no value and no default.
+std::optional<TopicSetting> DescribeSetting(const TopicSettingRow& row, const TopicConfig& config);
 // The settings that have a field, and the others that are set. In order of name.
 std::vector<TopicSetting> DescribeTopicConfig(const TopicConfig& config);
 // What a Kafka broker would list: only Kafka's names, and all defaults.

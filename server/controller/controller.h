@@ -124,7 +124,8 @@ class Controller final : private KeyedState {
   absl::StatusOr<std::string> ReadObjectStore(Term term) const;
   void WriteObjectStore(Term term, std::string value, Done done);
 
-  // Answered when it is applied. UNKNOWN_BROKER, INVALID_REQUEST, UNSUPPORTED_FEATURE.
+  // Answered when it is applied. UNKNOWN_BROKER, INVALID_REQUEST, UNSUPPORTED_FEATURE, and
+  // INVALID_CONFIG for a topic default that is invalid or does not suit some topic.
   void AlterBrokerSettings(const AlterBrokerSettingsRequest& request, Done done);
 
   // Carries out any of the requests above. The topic is null where the request returns none.
@@ -220,6 +221,11 @@ class Controller final : private KeyedState {
   absl::Status CheckAssignments(const std::vector<std::vector<NodeId>>& assignments,
                                 size_t replicas) const;
   absl::Status CheckSettings(const TopicConfig& config, uint32_t replicas) const;
+  absl::Status CheckTiering(const TopicConfig& before, const TopicConfig& config) const;
+  // controller_cluster_admin.cc
+  absl::StatusOr<TopicConfig> ChangedTopicDefaults(const AlterTopicRequest& change) const;
+  // Topics and their defaults are checked against each other, so they never change at once.
+  [[nodiscard]] bool WaitsForTopicDefaults(const ForwardRequest& request) const;
   // The brokers for a topic's new partitions, those with the fewest replicas first.
   std::vector<BrokerInfo> BrokersByLoad(const TopicEntry& topic);
   // Appends partitions to the topic until it has so many, and the changes that record them.
@@ -285,6 +291,7 @@ class Controller final : private KeyedState {
   std::map<std::string_view, std::vector<TopicDone>> opening_;  // internal ones
   std::multimap<TopicId, Done> deletes_;
   std::set<TopicId> altering_;
+  bool changing_defaults_ = false;
   std::set<TopicId>
       deleting_;  // decided or about to be: nothing may be written about them any more
   std::shared_ptr<Controller*> self_;

@@ -6,6 +6,7 @@
 
 #include "common/base/error.h"
 #include "common/base/error_outcome.h"
+#include "server/cluster/topic_defaults.h"
 #include "server/controller/entity_values.h"
 
 namespace varve::server {
@@ -225,7 +226,9 @@ void ControllerClient::AwaitCatalogue(uint64_t id, ForwardReply reply, MonoTime 
   if (reply.topic_value.empty()) return Finish(id, TopicRef(), std::move(reply.encoded_result));
   auto topic = ReadTopicValue(reply.topic, reply.topic_value);
   if (!topic.ok()) return Finish(id, topic.status());
-  // The value has no placements.
+  // The value has no inherited settings and no placements.
+  if (!IsInternalTopic((*topic)->name))
+    (*topic)->config = WithDefaults((*topic)->config, parts_.catalogue.topic_defaults());
   if (const TopicRef known = parts_.catalogue.FindById(reply.topic))
     std::copy_n(known->partitions.begin(),
                 std::min(known->partitions.size(), (*topic)->partitions.size()),

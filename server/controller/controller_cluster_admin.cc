@@ -2,29 +2,68 @@
 #include <utility>
 #include "common/base/error.h"
 #include "server/cluster/broker_settings.h"
+#include "server/cluster/topic_defaults.h"
+#include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
 #include "varve/state/v1/quorum.pb.h"
 
 namespace varve::server {
 
-// Each setting has its own key, so concurrent changes need not wait for each other.
+bool Controller::WaitsForTopicDefaults(const ForwardRequest& request) const {
+  if (!CheckDeciding().ok()) return false;
+  if (changing_defaults_) return true;
+  const auto* settings = std::get_if<AlterBrokerSettingsRequest>(&request);
+  return settings != nullptr && (!creating_.empty() || !altering_.empty()) &&
+         TopicDefaultsIn(*settings).has_value();
+}
+
+absl::StatusOr<TopicConfig> Controller::ChangedTopicDefaults(
+    const AlterTopicRequest& change) const {
+  TopicConfig defaults = catalogue_.topic_defaults();
+  VARVE_RETURN_IF_ERROR(ApplySettings(change, &defaults));
+  VARVE_RETURN_IF_ERROR(CheckTiering({}, defaults));
+  for (const TopicRef& topic : catalogue_.List("", SIZE_MAX)) {
+    if (IsInternalTopic(topic->name)) continue;
+    const TopicConfig config = WithDefaults(topic->config, defaults);
+    if (config == topic->config) continue;
+    if (const absl::Status suits = CheckTiering(topic->config, config); !suits.ok())
+      return AddContext(suits, StrCat("topic \"", topic->name, "\" cannot take the new defaults"));
+  }
+  return defaults;
+}
+
+// Each rate has its own key, so concurrent changes of rates need not wait for each other.
 void Controller::AlterBrokerSettings(const AlterBrokerSettingsRequest& request, Done done) {
   absl::Status status = CheckDeciding();
   status.Update(CheckBrokerSettings(request));
   if (request.node != NodeId{} && !fold_.brokers().contains(request.node))
     status.Update(MakeError(Reason::UNKNOWN_BROKER, "the cluster has no broker ", request.node));
+  if (!FitsFeatureLevel6(request))
+    status.Update(catalogue_.RequireFeatureLevel(kFeatureLevel9, "this setting"));
   const absl::Status storable =
       catalogue_.RequireFeatureLevel(kFeatureLevel6, "a replication throttle");
   if (!request.set.empty()) status.Update(storable);
-  if (!status.ok() || !storable.ok() || request.validate_only) return done(std::move(status));
+  if (!status.ok() || !storable.ok()) return done(std::move(status));
   std::vector<EntityChange> changes;
-  changes.reserve(request.set.size() + request.unset.size());
+  const std::optional<AlterTopicRequest> of_topics = TopicDefaultsIn(request);
+  if (of_topics) {
+    const absl::StatusOr<TopicConfig> defaults = ChangedTopicDefaults(*of_topics);
+    if (!defaults.ok()) return done(defaults.status());
+    changes.push_back(TopicDefaultsChange(*defaults));
+  }
   for (const TopicSetting& setting : request.set)
-    changes.push_back({BrokerSettingKey(request.node, setting.name), setting.value});
+    if (IsThrottleRate(setting.name))
+      changes.push_back({BrokerSettingKey(request.node, setting.name), setting.value});
   for (const std::string& name : request.unset)
-    changes.push_back({BrokerSettingKey(request.node, name), std::nullopt});
-  if (changes.empty()) return done(absl::OkStatus());
-  ProposeAndFold(changes, std::move(done));
+    if (IsThrottleRate(name))
+      changes.push_back({BrokerSettingKey(request.node, name), std::nullopt});
+  if (changes.empty() || request.validate_only) return done(absl::OkStatus());
+  if (!of_topics) return ProposeAndFold(changes, std::move(done));
+  changing_defaults_ = true;
+  ProposeAndFold(changes, [self = self_, done = std::move(done)](absl::Status applied) mutable {
+    if (*self != nullptr) (*self)->changing_defaults_ = false;
+    done(std::move(applied));
+  });
 }
 
 absl::StatusOr<std::string> Controller::DescribeQuorum() {

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/error.h"
+#include "server/cluster/topic_defaults.h"
 #include "server/controller/controller.h"
 
 namespace varve::server {
@@ -40,7 +41,10 @@ void Controller::ReserveGroups(const TopicEntry& topic, Reply<GroupId> reply) {
 
 void Controller::AdoptTopic(const TopicEntry& topic, TopicDone done) {
   if (absl::Status status = CheckNewTopic(topic); !status.ok()) return done(std::move(status));
-  std::vector<EntityChange> changes = {TopicChange(topic)};
+  // Today's defaults may be what deleted the records that are being restored.
+  TopicEntry adopted = topic;
+  adopted.config = KeepingValues(topic.config, catalogue_.topic_defaults());
+  std::vector<EntityChange> changes = {TopicChange(adopted)};
   for (uint32_t i = 0; i < topic.partitions.size(); ++i)
     changes.push_back(PartitionChange(topic.id, PartitionId(i), topic.partitions[i]));
   ProposeCreation(topic.id, topic.name, static_cast<uint32_t>(topic.partitions.size()), changes,

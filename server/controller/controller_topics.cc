@@ -8,6 +8,7 @@
 #include "common/base/error_detail.h"
 #include "common/base/limits.h"
 #include "server/cluster/tier_settings.h"
+#include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
 #include "server/controller/controller.h"
 
@@ -27,17 +28,6 @@ constexpr char kBusyDetail[] = "busy";
 absl::Status MarkedBusy(absl::Status status) {
   SetErrorDetail(kBusyDetail, "topic", &status);
   return status;
-}
-
-absl::Status CheckTiering(const TopicConfig& before, const TopicConfig& config,
-                          const PartitionHost& host) {
-  VARVE_RETURN_IF_ERROR(CheckTierSettings(before, config));
-  if (!TierSettingsOf(config).enabled || TierSettingsOf(before).enabled) return absl::OkStatus();
-  if (!host.has_archive())
-    return MakeError(Reason::INVALID_CONFIG,
-                     "remote.storage.enable requires an object store: set object_store.url on "
-                     "every broker");
-  return absl::OkStatus();
 }
 
 // Empty for a request that alters no existing topic.
@@ -100,8 +90,19 @@ absl::Status Controller::CheckCreate(CreateTopicRequest* request, uint32_t* prom
                      brokers);
   VARVE_RETURN_IF_ERROR(CheckAssignments(request->assignments, request->replication_factor));
   VARVE_RETURN_IF_ERROR(ApplySettings(*request, &request->config));
-  VARVE_RETURN_IF_ERROR(CheckTiering({}, request->config, host_));
+  request->config = WithDefaults(request->config, catalogue_.topic_defaults());
+  VARVE_RETURN_IF_ERROR(CheckTiering({}, request->config));
   return CheckSettings(request->config, std::max(request->replication_factor, *promised));
+}
+
+absl::Status Controller::CheckTiering(const TopicConfig& before, const TopicConfig& config) const {
+  VARVE_RETURN_IF_ERROR(CheckTierSettings(before, config));
+  if (!TierSettingsOf(config).enabled || TierSettingsOf(before).enabled) return absl::OkStatus();
+  if (!host_.has_archive())
+    return MakeError(Reason::INVALID_CONFIG,
+                     "remote.storage.enable requires an object store: set object_store.url on "
+                     "every broker");
+  return absl::OkStatus();
 }
 
 absl::Status Controller::CheckSettings(const TopicConfig& config, uint32_t replicas) const {
@@ -266,7 +267,8 @@ void Controller::AlterTopic(AlterTopicRequest request, TopicDone done) {
   auto altered = std::make_shared<TopicEntry>(**topic);
   std::vector<EntityChange> changes;
   absl::Status status = ApplySettings(request, &altered->config);
-  if (status.ok()) status = CheckTiering((*topic)->config, altered->config, host_);
+  altered->config = WithDefaults(altered->config, catalogue_.topic_defaults());
+  if (status.ok()) status = CheckTiering((*topic)->config, altered->config);
   if (status.ok() && request.replication_factor != 0) {
     altered->promised_replication_factor = 0;
     status = ChangeReplication(request.replication_factor, altered.get(), &changes);
@@ -382,7 +384,7 @@ void Controller::DeleteTopic(DeleteTopicRequest request, Done done) {
 }
 
 void Controller::Execute(ForwardRequest request, TopicDone done) {
-  if (IsBeingMoved(AlteredTopicOf(request))) {
+  if (IsBeingMoved(AlteredTopicOf(request)) || WaitsForTopicDefaults(request)) {
     return RetrySoon([request = std::move(request),
                       done = std::move(done)](const absl::StatusOr<Controller*>& self) mutable {
       if (!self.ok()) return done(self.status());

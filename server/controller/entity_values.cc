@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/limits.h"
+#include "server/cluster/topic_defaults.h"
 #include "varve/state/v1/metadata.pb.h"
 
 namespace varve::server {
@@ -55,33 +56,49 @@ std::vector<ReplicaId> ReadReplicas(const Placements& placements) {
 }  // namespace
 
 EntityChange TopicChange(const TopicEntry& topic) {
+  const TopicConfig config = OwnSettings(topic.config);
   state::TopicValue value;
   value.set_name(topic.name);
   value.set_id(StoredId(topic.id));
   value.set_partitions(static_cast<uint32_t>(topic.partitions.size()));
   value.set_replication_factor(topic.replication_factor);
-  value.set_max_batch_bytes(topic.config.max_batch_bytes);
-  value.set_segment_bytes(topic.config.segment_bytes);
+  value.set_max_batch_bytes(config.max_batch_bytes);
+  value.set_segment_bytes(config.segment_bytes);
   value.set_created_ms(topic.created.value());
-  if (topic.config.segment_ms) value.set_segment_ms(*topic.config.segment_ms);
-  if (topic.config.retention_ms) value.set_retention_ms(*topic.config.retention_ms);
-  if (topic.config.retention_bytes) value.set_retention_bytes(*topic.config.retention_bytes);
-  if (topic.config.cleanup_policy) value.set_cleanup_policy(*topic.config.cleanup_policy);
-  if (topic.config.delete_retention_ms)
-    value.set_delete_retention_ms(*topic.config.delete_retention_ms);
-  if (topic.config.min_compaction_lag_ms)
-    value.set_min_compaction_lag_ms(*topic.config.min_compaction_lag_ms);
-  if (topic.config.timestamp_type) value.set_timestamp_type(*topic.config.timestamp_type);
-  if (topic.config.min_insync_replicas)
-    value.set_min_insync_replicas(*topic.config.min_insync_replicas);
-  for (const auto& [name, text] : topic.config.texts) {
+  if (config.segment_ms) value.set_segment_ms(*config.segment_ms);
+  if (config.retention_ms) value.set_retention_ms(*config.retention_ms);
+  if (config.retention_bytes) value.set_retention_bytes(*config.retention_bytes);
+  if (config.cleanup_policy) value.set_cleanup_policy(*config.cleanup_policy);
+  if (config.delete_retention_ms) value.set_delete_retention_ms(*config.delete_retention_ms);
+  if (config.min_compaction_lag_ms) value.set_min_compaction_lag_ms(*config.min_compaction_lag_ms);
+  if (config.timestamp_type) value.set_timestamp_type(*config.timestamp_type);
+  if (config.min_insync_replicas) value.set_min_insync_replicas(*config.min_insync_replicas);
+  for (const auto& [name, text] : config.texts) {
     state::StoredSetting* setting = value.add_settings();
     setting->set_name(name);
     setting->set_value(text);
   }
-  if (topic.config.value_format) value.set_value_format(*topic.config.value_format);
+  if (config.value_format) value.set_value_format(*config.value_format);
   value.set_promised_replication_factor(topic.promised_replication_factor);
   return {TopicKey(std::string(kNamespace), topic.id), value.SerializeAsString()};
+}
+
+EntityKey TopicDefaultsKey() { return BrokerSettingKey(NodeId{}, "topic.defaults"); }
+
+bool IsTopicDefaultsKey(const EntityKey& key) {
+  return key.type == EntityType::kBrokerSetting && key.setting == TopicDefaultsKey().setting;
+}
+
+EntityChange TopicDefaultsChange(const TopicConfig& defaults) {
+  if (defaults == TopicConfig{}) return {TopicDefaultsKey(), std::nullopt};
+  TopicEntry carrier;
+  carrier.config = defaults;
+  return {TopicDefaultsKey(), TopicChange(carrier).value};
+}
+
+absl::StatusOr<TopicConfig> ReadTopicDefaults(std::string_view value) {
+  VARVE_ASSIGN_OR_RETURN(const auto carrier, ReadTopicValue({}, value));
+  return carrier->config;
 }
 
 EntityChange PartitionChange(TopicId topic, PartitionId partition,

@@ -38,7 +38,13 @@ struct BrokerRecord {
 // All entities of topics are in this namespace.
 inline constexpr std::string_view kNamespace = "default";
 
+// It leaves out the settings that the topic inherits.
 EntityChange TopicChange(const TopicEntry& topic);
+// The cluster's defaults for topic settings. The value is a TopicValue that has only settings.
+EntityKey TopicDefaultsKey();
+bool IsTopicDefaultsKey(const EntityKey& key);
+EntityChange TopicDefaultsChange(const TopicConfig& defaults);
+absl::StatusOr<TopicConfig> ReadTopicDefaults(std::string_view value);
 EntityChange PartitionChange(TopicId topic, PartitionId partition,
                              const PartitionPlacement& placement);
 EntityChange RemovedGroupChange(GroupId group, const std::vector<ReplicaId>& replicas,

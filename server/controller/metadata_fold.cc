@@ -6,6 +6,7 @@
 #include "common/base/error.h"
 #include "common/base/limits.h"
 #include "server/cluster/broker_settings.h"
+#include "server/cluster/topic_defaults.h"
 #include "server/security/security_store.h"
 #include "varve/state/v1/backup.pb.h"
 #include "varve/state/v1/metadata.pb.h"
@@ -66,6 +67,7 @@ absl::StatusOr<MetadataChanges> MetadataFold::ShowAll() {
   const std::map<NodeId, BrokerRecord> brokers = std::exchange(brokers_, {});
   removed_groups_.clear();
   if (settings_ != nullptr) settings_->Clear();
+  topic_defaults_ = {};
   std::map<TopicId, Draft> drafts;
   MetadataChanges changes;
   changes.brokers = true;
@@ -159,14 +161,22 @@ absl::Status MetadataFold::ReadEntity(const EntityKey& key, std::string_view val
       return AdoptFeatureLevel(level);
     }
     case EntityType::kBrokerSetting:
-      if (settings_ != nullptr) settings_->Set(key.node, key.setting, std::string(value));
-      return absl::OkStatus();
+      return ReadBrokerSetting(key, value);
     case EntityType::kObjectStore:
       return ReadObjectStore(value);
     case EntityType::kSecurity:  // The SecurityStore takes those of an entry together.
       return absl::OkStatus();
   }
   return MakeError(Reason::DATA_LOSS, "unknown entity type");
+}
+
+absl::Status MetadataFold::ReadBrokerSetting(const EntityKey& key, std::string_view value) {
+  if (IsTopicDefaultsKey(key)) {
+    VARVE_ASSIGN_OR_RETURN(topic_defaults_, ReadTopicDefaults(value));
+  } else if (settings_ != nullptr) {
+    settings_->Set(key.node, key.setting, std::string(value));
+  }
+  return absl::OkStatus();
 }
 
 absl::Status MetadataFold::ReadObjectStore(std::string_view value) {
@@ -204,6 +214,7 @@ absl::Status MetadataFold::ReadBroker(NodeId node, std::string_view value) {
 void MetadataFold::RemoveEntity(const EntityKey& key) {
   if (key.type == EntityType::kTopic) catalogue_.Remove(key.topic);
   if (key.type == EntityType::kRemovedGroup) removed_groups_.erase(key.group);
+  if (IsTopicDefaultsKey(key)) topic_defaults_ = {};
   if (key.type == EntityType::kBrokerSetting && settings_ != nullptr)
     settings_->Unset(key.node, key.setting);
   if (key.type != EntityType::kBroker) return;
@@ -212,8 +223,13 @@ void MetadataFold::RemoveEntity(const EntityKey& key) {
 }
 
 // A new topic and its partitions are written together; a partition alone replaces one of a known
-// topic, a topic alone its settings.
+// topic, a topic alone its settings. New defaults of the cluster change every topic.
 absl::Status MetadataFold::Publish(std::map<TopicId, Draft> drafts, MetadataChanges* changes) {
+  if (topic_defaults_ != catalogue_.topic_defaults()) {
+    catalogue_.SetTopicDefaults(topic_defaults_);
+    for (const TopicRef& topic : catalogue_.List("", SIZE_MAX))
+      if (!IsInternalTopic(topic->name)) drafts.try_emplace(topic->id);
+  }
   for (auto& [id, draft] : drafts) {
     const TopicRef known = catalogue_.FindById(id);
     if (draft.topic && known) {  // new settings: the partitions stay where they are
@@ -236,6 +252,8 @@ absl::Status MetadataFold::Publish(std::map<TopicId, Draft> drafts, MetadataChan
       if (draft.topic->partitions[i].group == GroupId{})
         return MakeError(Reason::DATA_LOSS, "topic \"", draft.topic->name, "\" lacks partition ",
                          i);
+    if (!IsInternalTopic(draft.topic->name))
+      draft.topic->config = WithDefaults(draft.topic->config, topic_defaults_);
     changes->put_topics.push_back(draft.topic);
     catalogue_.Put(std::move(draft.topic));
   }

@@ -92,6 +92,7 @@ class MetadataFold {
   absl::Status ReadEntity(const EntityKey& key, std::string_view value,
                           std::map<TopicId, Draft>* drafts, MetadataChanges* changes);
   absl::Status ReadBroker(NodeId node, std::string_view value);
+  absl::Status ReadBrokerSetting(const EntityKey& key, std::string_view value);
   absl::Status ReadObjectStore(std::string_view value);
   absl::Status AdoptFeatureLevel(uint32_t level);
   void RemoveEntity(const EntityKey& key);
@@ -107,6 +108,7 @@ class MetadataFold {
   bool has_cluster_ = false;
   ClusterId cluster_;
   std::string object_store_;
+  TopicConfig topic_defaults_;
   std::map<GroupId, std::vector<ReplicaId>> removed_groups_;
   std::map<NodeId, BrokerRecord> brokers_;
   BrokerSettings* settings_ = nullptr;

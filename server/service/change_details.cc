@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "common/base/text.h"
+#include "server/api/cluster_admin_messages.h"
 #include "server/api/group_service.h"
 #include "server/api/messages.h"
 #include "server/api/rebalance_messages.h"
@@ -19,6 +20,12 @@ std::string AuditedSettings(std::string_view verb, const std::vector<TopicSettin
   for (const TopicSetting& setting : settings)
     if (!setting.is_default)
       text += StrCat(", ", verb, " ", QuoteText(StrCat(setting.name, "=", setting.value)));
+  return text;
+}
+
+std::string AuditedUnsets(const std::vector<std::string>& names) {
+  std::string text;
+  for (const std::string& name : names) text += StrCat(", unset ", QuoteText(name));
   return text;
 }
 
@@ -54,12 +61,20 @@ std::string ChangeDetails(const CreateTopicRequest& request) {
 }
 
 std::string ChangeDetails(const AlterTopicRequest& request) {
-  std::string text = StrCat(
-      AuditedNumber("replicas", request.replication_factor),
-      request.replace_settings ? ", unset all" : "", AuditedSettings("set", request.set),
-      AuditedSettings("append", request.append), AuditedSettings("subtract", request.subtract));
-  for (const std::string& name : request.unset) text += StrCat(", unset ", QuoteText(name));
-  return text;
+  return StrCat(AuditedNumber("replicas", request.replication_factor),
+                request.replace_settings ? ", unset all" : "", AuditedSettings("set", request.set),
+                AuditedSettings("append", request.append),
+                AuditedSettings("subtract", request.subtract), AuditedUnsets(request.unset));
+}
+
+std::string ChangeDetails(const AlterTopicDefaultsRequest& request) {
+  return AuditedSettings("set", request.set) + AuditedUnsets(request.unset);
+}
+
+std::string ChangeDetails(const AlterBrokerSettingsRequest& request) {
+  return StrCat(AuditedNumber("broker", request.node.value()), AuditedSettings("set", request.set),
+                AuditedSettings("append", request.append),
+                AuditedSettings("subtract", request.subtract), AuditedUnsets(request.unset));
 }
 
 std::string ChangeDetails(const AddPartitionsRequest& request) {

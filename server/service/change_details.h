@@ -14,6 +14,8 @@ std::string ChangeDetails(const Message& /*message*/) {
 }
 std::string ChangeDetails(const struct CreateTopicRequest& request);
 std::string ChangeDetails(const struct AlterTopicRequest& request);
+std::string ChangeDetails(const struct AlterTopicDefaultsRequest& request);
+std::string ChangeDetails(const struct AlterBrokerSettingsRequest& request);
 std::string ChangeDetails(const struct AddPartitionsRequest& request);
 std::string ChangeDetails(const struct MovePartitionRequest& request);
 std::string ChangeDetails(const struct TransferLeaderRequest& request);

@@ -3,7 +3,10 @@
 #include "common/base/error.h"
 #include "server/api/request_scope.h"
 #include "server/cluster/broker_settings.h"
+#include "server/cluster/topic_defaults.h"
+#include "server/cluster/topic_settings.h"
 #include "server/service/local_service.h"
+#include "server/service/visibility.h"
 #include "varve/state/v1/quorum.pb.h"
 
 namespace varve::server {
@@ -20,6 +23,45 @@ static RequestScope ScopeOf(const AlterBrokerSettingsRequest& /*request*/) {
   RequestScope scope;
   scope.rights = &kRights;
   return scope;
+}
+
+static RequestScope ScopeOf(const GetTopicDefaultsRequest& /*request*/) { return {}; }
+static RequestScope ScopeOf(const AlterTopicDefaultsRequest& /*request*/) { return {}; }
+
+// The request for the controller. INVALID_CONFIG for an unknown name or a bad value.
+static absl::StatusOr<AlterBrokerSettingsRequest> UnderBrokerNames(
+    const AlterTopicDefaultsRequest& request) {
+  AlterTopicRequest change;
+  change.set = request.set;
+  change.unset = request.unset;
+  TopicConfig unused;
+  VARVE_RETURN_IF_ERROR(ApplySettings(change, &unused));
+  AlterBrokerSettingsRequest out;
+  out.validate_only = request.validate_only;
+  for (const TopicSetting& setting : request.set)
+    out.set.push_back({BrokerNameOf(*FindTopicSetting(setting.name)), setting.value});
+  for (const std::string& name : request.unset)
+    out.unset.push_back(BrokerNameOf(*FindTopicSetting(name)));
+  return out;
+}
+
+// What the change would do to the topics of this broker's catalogue.
+static absl::StatusOr<TopicDefaultsReply> PreviewTopicDefaults(const Catalogue& catalogue,
+                                                               const AlterTopicRequest& change,
+                                                               const Visibility& visible) {
+  constexpr size_t kMostListed = 1000;
+  TopicConfig defaults = catalogue.topic_defaults();
+  VARVE_RETURN_IF_ERROR(ApplySettings(change, &defaults));
+  TopicDefaultsReply reply{DescribeTopicDefaults(defaults)};
+  for (const TopicRef& topic : catalogue.List("", SIZE_MAX)) {
+    if (IsInternalTopic(topic->name)) continue;
+    std::string effect = DescribeShortening(topic->config, WithDefaults(topic->config, defaults));
+    if (effect.empty()) continue;
+    ++reply.shortened_total;
+    if (reply.shortened.size() < kMostListed && visible.Topic(topic->name))
+      reply.shortened.push_back({topic->name, std::move(effect)});
+  }
+  return reply;
 }
 
 static absl::StatusOr<DescribeQuorumReply> ReadQuorumResult(
@@ -62,6 +104,8 @@ void LocalService::AlterBrokerSettings(RequestContext context, AlterBrokerSettin
     pending->Answer(AlterBrokerSettingsReply{});
   };
   absl::Status valid = CheckBrokerSettings(request);
+  if (!FitsFeatureLevel6(request))
+    valid.Update(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "this setting"));
   // Below this level there is nothing to remove, and the controller may not know the request.
   const absl::Status storable =
       parts_.catalogue.RequireFeatureLevel(kFeatureLevel6, "a replication throttle");
@@ -71,6 +115,38 @@ void LocalService::AlterBrokerSettings(RequestContext context, AlterBrokerSettin
   context.forward = true;
   AskController(context, std::move(request),
                 [answer](const absl::StatusOr<TopicRef>& result) { answer(result.status()); });
+}
+
+void LocalService::GetTopicDefaults(RequestContext context, GetTopicDefaultsRequest request,
+                                    Reply<TopicDefaultsReply> reply) {
+  auto pending = Admit(context, Rpc::kGetTopicDefaults, request, std::move(reply));
+  if (!pending) return;
+  parts_.host.ShardOf(kMetadataGroup).Post([pending, &catalogue = parts_.catalogue] {
+    pending->Answer(TopicDefaultsReply{DescribeTopicDefaults(catalogue.topic_defaults())});
+  });
+}
+
+void LocalService::AlterTopicDefaults(RequestContext context, AlterTopicDefaultsRequest request,
+                                      Reply<TopicDefaultsReply> reply) {
+  auto pending = Admit(context, Rpc::kAlterTopicDefaults, request, std::move(reply));
+  if (!pending) return;
+  const absl::StatusOr<AlterBrokerSettingsRequest> change = UnderBrokerNames(request);
+  absl::Status valid = change.status();
+  valid.Update(parts_.catalogue.RequireFeatureLevel(kFeatureLevel9, "a default for topics"));
+  if (!valid.ok())
+    return parts_.host.ShardOf(kMetadataGroup).Post([pending, valid] { pending->Answer(valid); });
+  context.forward = true;
+  // When the controller has answered, this broker's catalogue has caught up with it.
+  AskController(
+      context, *change,
+      [pending, change = *change, &catalogue = parts_.catalogue,
+       visible = Visibility(parts_.gate, context)](const absl::StatusOr<TopicRef>& done) {
+        if (!done.ok()) return pending->Answer(done.status());
+        if (change.validate_only)
+          return pending->Answer(PreviewTopicDefaults(
+              catalogue, TopicDefaultsIn(change).value_or(AlterTopicRequest{}), visible));
+        pending->Answer(TopicDefaultsReply{DescribeTopicDefaults(catalogue.topic_defaults())});
+      });
 }
 
 std::optional<std::string> LocalService::FindBrokerSetting(NodeId node,

@@ -116,6 +116,10 @@ class LocalService final : public BrokerService {
                       Reply<DescribeQuorumReply> reply) override;
   void AlterBrokerSettings(RequestContext context, AlterBrokerSettingsRequest request,
                            Reply<AlterBrokerSettingsReply> reply) override;
+  void GetTopicDefaults(RequestContext context, GetTopicDefaultsRequest request,
+                        Reply<TopicDefaultsReply> reply) override;
+  void AlterTopicDefaults(RequestContext context, AlterTopicDefaultsRequest request,
+                          Reply<TopicDefaultsReply> reply) override;
   [[nodiscard]] std::optional<std::string> FindBrokerSetting(NodeId node,
                                                              std::string_view name) const override;
 

@@ -39,6 +39,7 @@ class LocalTopology final : public Topology {
   absl::StatusOr<TopicSummary> FindTopic(std::string_view name) const override;
   std::optional<TopicSummary> FindTopicById(TopicId id) const override;
   absl::StatusOr<TopicConfig> FindTopicConfig(std::string_view name) const override;
+  TopicConfig TopicDefaults() const override { return parts_.catalogue.topic_defaults(); }
   std::vector<TopicSummary> Topics() const override;
   std::vector<PartitionRoute> Routes(TopicId topic) const override;
   std::optional<PartitionRoute> Route(std::string_view topic, PartitionId partition) const override;

@@ -17,7 +17,7 @@ GRPC_TRAFFIC = {"Produce", "ProduceStream", "InitProducer", "EndTransaction", "S
 KAFKA_TRAFFIC = {"ApiVersions", "SaslHandshake", "SaslAuthenticate", "FindCoordinator", "Produce", "OffsetFetch",
                  "OffsetForLeaderEpoch", "JoinGroup", "SyncGroup", "Heartbeat", "ConsumerGroupHeartbeat",
                  "ConsumerGroupDescribe", "InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "TxnOffsetCommit",
-                 "EndTxn"}
+                 "EndTxn", "AlterReplicaLogDirs"}
 AMQP_TRAFFIC = re.compile("Connection|Channel|Access|Basic|Confirm|Tx|.*(Ok|Method)$")
 
 
@@ -93,6 +93,7 @@ def change_topics_and_groups(audit, cluster):
     audit.call("AbortTransaction", 'transactional_id "t"', transactional_id="t")
     audit.call("AlterTopic", 'set "cleanup.policy=compact", unset "retention.ms"', name="t", unset=["retention.ms"],
                set=[{"name": "cleanup.policy", "value": "compact"}])
+    audit.call("AlterTopicDefaults", 'the cluster, set "flush.ms=5"', set=[{"name": "flush.ms", "value": "5"}])
     audit.run("CompactTopic", 'topic "t"', "topic compact t")
     audit.call("AddPartitions", 'topic "t", partitions 2', name="t", partitions=2)
     audit.call("TransferLeader", 'topic "t", partition 0, to broker 2', topic="t", to_node=2)

@@ -44,6 +44,7 @@ std::string DefaultServer();
 // One for each noun or verb below the root.
 void AddTopicCommands(CLI::App& root, CommandContext& context);
 void AddTopicAlter(CLI::App& topic, CommandContext& context);
+void AddTopicDefaults(CLI::App& topic, CommandContext& context);
 void AddTopicCompact(CLI::App& topic, CommandContext& context);
 void AddTopicAddPartitions(CLI::App& topic, CommandContext& context);
 void AddTopicDeleteRecords(CLI::App& topic, CommandContext& context);

@@ -51,6 +51,7 @@ CommandEnd Alter(const GlobalOptions& global, const AlterOptions& options) {
           ? Admin(*client).SetReplication(options.name, options.replication)
           : Admin(*client).AlterTopic(options.name, *set, options.unset, options.dry_run);
   if (!altered.ok()) return altered.status();
+  if (altered->replication_factor == 2) Note(global, TwoReplicasWarning(options.name));
   return WriteOut(
       RenderTopicDescriptions({*altered}, nullptr, global.output, UseColour(STDOUT_FILENO)));
 }

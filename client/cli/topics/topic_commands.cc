@@ -9,6 +9,7 @@
 #include "client/cli/topics/backup_commands.h"
 #include "client/cli/topics/topic_output.h"
 #include "varve/admin.h"
+#include "varve/topic_defaults.h"
 
 namespace varve::cli {
 namespace {
@@ -61,6 +62,7 @@ CommandEnd Create(const GlobalOptions& global, TopicOptions options) {
       result = admin.GetTopic(name);
     }
     if (!result.ok()) return result.status();
+    if (result->replication_factor == 2) Note(global, TwoReplicasWarning(name));
     created.push_back(std::move(*result));
     if (options.dry_run) Note(global, "topic \"" + name + "\" would be created");
   }
@@ -88,6 +90,9 @@ CommandEnd Describe(const GlobalOptions& global, const TopicOptions& options) {
   for (const std::string& name : options.names) {
     Result<TopicDescription> topic = admin.GetTopic(name);
     if (!topic.ok()) return topic.status();
+    const auto has_two = [](const PartitionDescription& p) { return p.replica_nodes.size() == 2; };
+    if (!name.starts_with('@') && std::ranges::any_of(topic->partitions, has_two))
+      Note(global, TwoReplicasWarning(name));
     topics.push_back(std::move(*topic));
   }
   // Each leader knows its partitions best; what does not answer is left to those who do.
@@ -99,7 +104,12 @@ CommandEnd Describe(const GlobalOptions& global, const TopicOptions& options) {
     std::move(survey->partitions.begin(), survey->partitions.end(),
               std::back_inserter(all.partitions));
   }
-  return WriteOut(RenderTopicDescriptions(topics, &all, global.output, UseColour(STDOUT_FILENO)));
+  // A broker of an earlier release has no defaults.
+  std::vector<TopicSetting> defaults;
+  if (global.output == OutputFormat::kTable)
+    if (auto known = TopicDefaultsAdmin(*client).Get(); known.ok()) defaults = std::move(*known);
+  return WriteOut(
+      RenderTopicDescriptions(topics, &all, global.output, UseColour(STDOUT_FILENO), defaults));
 }
 
 // Deletion needs a yes: typed, or --yes where nobody can type.
@@ -202,6 +212,7 @@ void AddTopicCommands(CLI::App& root, CommandContext& context) {
   AddList(*topic, context);
   AddDescribe(*topic, context);
   AddTopicAlter(*topic, context);
+  AddTopicDefaults(*topic, context);
   AddTopicAddPartitions(*topic, context);
   AddTopicCompact(*topic, context);
   AddTopicDeleteRecords(*topic, context);

@@ -151,7 +151,8 @@ std::string RenderTopicList(const std::vector<TopicDescription>& topics, OutputF
 }
 
 std::string RenderTopicDescriptions(const std::vector<TopicDescription>& topics,
-                                    const PartitionSurvey* survey, OutputFormat format, bool bold) {
+                                    const PartitionSurvey* survey, OutputFormat format, bool bold,
+                                    const std::vector<TopicSetting>& defaults) {
   if (format != OutputFormat::kTable) return RenderJson(topics, format, true, survey);
   std::string text;
   for (const TopicDescription& topic : topics) {
@@ -167,12 +168,25 @@ std::string RenderTopicDescriptions(const std::vector<TopicDescription>& topics,
     facts.AddRow({"replication factor", std::to_string(topic.replication_factor)});
     facts.AddRow({"max batch bytes", SettingText(topic.settings.max_batch_bytes)});
     facts.AddRow({"segment bytes", SettingText(topic.settings.segment_bytes)});
-    for (const TopicSetting& setting : topic.named_settings)
-      if (!setting.is_default) facts.AddRow({setting.name, setting.value});
+    for (const TopicSetting& setting : topic.named_settings) {
+      const auto is_inherited = [&setting](const TopicSetting& each) {
+        return !each.is_default && each.name == setting.name && each.value == setting.value;
+      };
+      if (!setting.is_default)
+        facts.AddRow({setting.name, setting.value});
+      else if (std::ranges::any_of(defaults, is_inherited))
+        facts.AddRow({setting.name, setting.value + " (cluster default)"});
+    }
     facts.AddRow({"size", HumanSize(bytes)});
     text += facts.Render(bold) + "\n" + PartitionTable(rows, survey != nullptr, bold);
   }
   return text;
+}
+
+std::string TwoReplicasWarning(const std::string& topic) {
+  return "warning: with two replicas, a partition of \"" + topic +
+         "\" stops while either broker is down; on three brokers, run 'varve topic alter " + topic +
+         " --replication 3'";
 }
 
 }  // namespace varve::cli

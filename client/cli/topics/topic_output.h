@@ -16,9 +16,12 @@ std::string RenderTopicList(const std::vector<TopicDescription>& topics, OutputF
                             bool bold);
 // A section for each topic: its settings, then its partitions. JSON: the same objects as in the
 // list, with "partitions". With a survey of their replicas the partitions' leaders speak for them;
-// without, it is what one broker knows.
+// without, it is what one broker knows. `defaults` are the cluster's, from TopicDefaultsAdmin.
 std::string RenderTopicDescriptions(const std::vector<TopicDescription>& topics,
-                                    const PartitionSurvey* survey, OutputFormat format, bool bold);
+                                    const PartitionSurvey* survey, OutputFormat format, bool bold,
+                                    const std::vector<TopicSetting>& defaults = {});
+// For a topic that has, or is getting, two replicas.
+std::string TwoReplicasWarning(const std::string& topic);
 
 }  // namespace varve::cli
 

@@ -29,7 +29,7 @@ struct TopicSettings {
 struct TopicSetting {
   std::string name;
   std::string value;
-  bool is_default = false;  // of a description: nobody set it
+  bool is_default = false;  // of a description: the topic does not set it
 };
 
 struct NewTopic {

@@ -20,6 +20,7 @@
 #include "varve/security_options.h"    // IWYU pragma: export
 #include "varve/status.h"              // IWYU pragma: export
 #include "varve/stop_scope.h"          // IWYU pragma: export
+#include "varve/topic_defaults.h"      // IWYU pragma: export
 #include "varve/transaction.h"         // IWYU pragma: export
 #include "varve/transaction_status.h"  // IWYU pragma: export
 #include "varve/virtual_hosts.h"       // IWYU pragma: export

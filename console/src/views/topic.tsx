@@ -109,7 +109,7 @@ function Settings({ topic }: { topic: MeasuredTopic }) {
     { title: 'Setting', cell: (setting) => <code>{setting.name}</code> },
     { title: 'Value', cell: (setting) => <code>{setting.value}</code> },
     { title: 'Meaning', cell: (setting) => <span className="muted">{meaning(setting)}</span> },
-    { title: 'Source', cell: (setting) => (setting.isDefault ? <span className="muted">default</span> : <Badge tone="good">set for this topic</Badge>) },
+    { title: 'Source', cell: (setting) => (setting.isDefault ? <span className="muted">{setting.fromCluster ? 'cluster default' : 'default'}</span> : <Badge tone="good">set for this topic</Badge>) },
     { title: 'Actions', kind: 'actions', cell: (setting) => <EditSetting topic={topic} setting={setting} /> },
   ];
   return (

@@ -86,6 +86,10 @@ void PublicApi::AddTopics(BrokerService& broker) {
                                                   &BrokerService::ListTopics);
   Add<v1::AlterTopicRequest, v1::AlterTopicReply>(Rpc::kAlterTopic, broker,
                                                   &BrokerService::AlterTopic);
+  Add<v1::GetTopicDefaultsRequest, v1::GetTopicDefaultsReply>(Rpc::kGetTopicDefaults, broker,
+                                                              &BrokerService::GetTopicDefaults);
+  Add<v1::AlterTopicDefaultsRequest, v1::AlterTopicDefaultsReply>(
+      Rpc::kAlterTopicDefaults, broker, &BrokerService::AlterTopicDefaults);
   Add<v1::CompactTopicRequest, v1::CompactTopicReply>(Rpc::kCompactTopic, broker,
                                                       &BrokerService::CompactTopic);
   Add<v1::AddPartitionsRequest, v1::AddPartitionsReply>(Rpc::kAddPartitions, broker,

@@ -25,9 +25,12 @@ void AddQuotaApis(ApiTable& table);         // quota_apis.cc
 
 // Kafka's sources of a setting's value.
 inline constexpr int8_t kTopicConfigSource = 1;
+inline constexpr int8_t kBrokerConfigSource = 2;
+inline constexpr int8_t kClusterConfigSource = 3;
 inline constexpr int8_t kStaticBrokerConfigSource = 4;
 inline constexpr int8_t kDefaultConfigSource = 5;
 inline int8_t ConfigSourceOf(const TopicSetting& setting) {
+  if (setting.from_cluster) return kClusterConfigSource;
   return setting.is_default ? kDefaultConfigSource : kTopicConfigSource;
 }
 

@@ -29,7 +29,8 @@ constexpr int8_t kTopicResource = 2;
 constexpr int8_t kBrokerResource = 4;
 enum class ConfigOperation : int8_t { kSet = 0, kDelete = 1, kAppend = 2, kSubtract = 3 };
 
-std::vector<DescribedConfig> DescribeTopicConfigs(const TopicConfig& config) {
+std::vector<DescribedConfig> DescribeTopicConfigs(const TopicConfig& config,
+                                                  const TopicConfig& defaults) {
   std::vector<DescribedConfig> out;
   for (const TopicSetting& setting : DescribeKafkaTopicConfig(config)) {
     const TopicSettingRow& row = *FindTopicSetting(setting.name);
@@ -40,9 +41,9 @@ std::vector<DescribedConfig> DescribeTopicConfigs(const TopicConfig& config) {
     described.config_type = static_cast<int8_t>(row.type);
     if (!setting.is_default)
       described.synonyms.push_back({setting.name, setting.value, kTopicConfigSource});
-    if (!row.broker_name.empty())
-      described.synonyms.push_back(
-          {std::string(row.broker_name), DefaultText(row), kDefaultConfigSource});
+    // A default that the topic neither inherits nor overrides does not apply to it.
+    const bool applies = setting.from_cluster || !setting.is_default;
+    AddDefaultSynonyms(row, applies ? defaults : TopicConfig{}, &described);
   }
   return out;
 }
@@ -57,7 +58,7 @@ absl::Status AuthorizeConfigs(const Call& call, int8_t resource_type, const std:
                                                         : kClusterResource);
 }
 
-// Those of Kafka's broker settings that have a counterpart here. All are read-only.
+// Those of Kafka's read-only broker settings that have a counterpart here.
 std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const ClusterRoutes& cluster) {
   using Type = TopicSettingType;
   std::vector<DescribedConfig> out;
@@ -98,10 +99,6 @@ std::vector<DescribedConfig> DescribeBrokerConfigs(const Call& call, const Clust
       Type::kInt);
   add("transaction.state.log.num.partitions", StrCat(kTransactionsPartitions), Type::kInt);
   add("transaction.state.log.replication.factor", replicas, Type::kInt);
-  for (const TopicSettingRow& row : TopicSettingRows())
-    if (!row.broker_name.empty())
-      add(std::string(row.broker_name), DefaultText(row).value_or(""), row.type,
-          kDefaultConfigSource);
   return out;
 }
 
@@ -112,7 +109,7 @@ void DescribeResource(const Call& call, DescribedResource* result) {
   if (result->resource_type == kTopicResource) {
     const absl::StatusOr<TopicConfig> config = topology.FindTopicConfig(result->resource_name);
     SetAdminStatus(call, config.status(), result);
-    if (config.ok()) result->configs = DescribeTopicConfigs(*config);
+    if (config.ok()) result->configs = DescribeTopicConfigs(*config, topology.TopicDefaults());
     return;
   }
   if (result->resource_type != kBrokerResource)
@@ -221,9 +218,14 @@ void HandleAlterConfigs(const CallPtr& call, Request request) {
       SetAdminStatus(*call, changes.status(), result);
       return done();
     }
-    auto altered = [call, result, done = std::move(done)](const absl::Status& status) mutable {
+    const ErrorCode bad_value = resource.resource_type == kBrokerResource
+                                    ? ErrorCode::INVALID_REQUEST
+                                    : ErrorCode::INVALID_CONFIG;
+    auto altered = [call, result, bad_value,
+                    done = std::move(done)](const absl::Status& status) mutable {
       SetAdminStatus(*call, status, result,
-                     {{Reason::UNSUPPORTED_FEATURE, ErrorCode::POLICY_VIOLATION}});
+                     {{Reason::UNSUPPORTED_FEATURE, ErrorCode::POLICY_VIOLATION},
+                      {Reason::INVALID_CONFIG, bad_value}});
       done();
     };
     if (resource.resource_type == kBrokerResource) {

@@ -5,28 +5,69 @@
 #include "absl/strings/numbers.h"
 #include "common/base/error.h"
 #include "server/api/broker_service.h"
+#include "server/api/feature_level.h"
+#include "server/api/topology.h"
 #include "server/cluster/broker_settings.h"
+#include "server/cluster/topic_defaults.h"
 #include "server/cluster/topic_settings.h"
+#include "server/listeners/kafka/admin_apis.h"
 
 namespace varve::server::kafka {
+namespace {
 
-void DescribeDynamicConfigs(
-    const Call& call, NodeId node,
-    std::vector<wire::DescribeConfigsResponse::DescribeConfigsResourceResult>* out) {
-  constexpr int8_t kOfBroker = 2, kOfAllBrokers = 3;  // Kafka's sources of a value
+using DynamicConfig = wire::DescribeConfigsResponse::DescribeConfigsResourceResult;
+
+// The first synonym is the one that acts.
+void AddIfItHasAValue(DynamicConfig config, TopicSettingType type,
+                      std::vector<DynamicConfig>* out) {
+  if (config.synonyms.empty()) return;
+  config.name = config.synonyms.front().name;
+  config.value = config.synonyms.front().value;
+  config.config_source = config.synonyms.front().source;
+  config.config_type = static_cast<int8_t>(type);
+  out->push_back(std::move(config));
+}
+
+// AlterConfigs replaces all settings of the broker, or all defaults.
+void UnsetAllOthers(const Topology& topology, AlterTopicRequest* change) {
+  std::vector<std::string> names(kDynamicBrokerSettings.begin(), kDynamicBrokerSettings.end());
+  const TopicConfig defaults = change->name.empty() ? topology.TopicDefaults() : TopicConfig{};
+  for (const TopicSettingRow& row : TopicSettingRows())
+    if (HasSetting(row, defaults) && !IsAliasRow(row)) names.push_back(BrokerNameOf(row));
+  for (std::string& name : names)
+    if (std::ranges::count(change->set, name, &TopicSetting::name) == 0)
+      change->unset.push_back(std::move(name));
+}
+
+}  // namespace
+
+void AddDefaultSynonyms(const TopicSettingRow& row, const TopicConfig& defaults,
+                        DynamicConfig* config) {
+  if (HasSetting(row, defaults))
+    config->synonyms.push_back({BrokerNameOf(row),
+                                DescribeSetting(row, defaults).value_or(TopicSetting{}).value,
+                                kClusterConfigSource});
+  if (!row.broker_name.empty())
+    config->synonyms.push_back({BrokerNameOf(row), DefaultText(row), kDefaultConfigSource});
+}
+
+void DescribeDynamicConfigs(const Call& call, NodeId node, std::vector<DynamicConfig>* out) {
   const BrokerService& broker = call.services().broker;
   for (const std::string_view name : kDynamicBrokerSettings) {
-    wire::DescribeConfigsResponse::DescribeConfigsResourceResult config;
-    config.name = name;
+    DynamicConfig config;
     if (const auto own = broker.FindBrokerSetting(node, name); own && node != NodeId{})
-      config.synonyms.push_back({config.name, *own, kOfBroker});
+      config.synonyms.push_back({std::string(name), *own, kBrokerConfigSource});
     if (const auto shared = broker.FindBrokerSetting(NodeId{}, name))
-      config.synonyms.push_back({config.name, *shared, kOfAllBrokers});
-    if (config.synonyms.empty()) continue;
-    config.value = config.synonyms.front().value;
-    config.config_source = config.synonyms.front().source;
-    config.config_type = static_cast<int8_t>(TopicSettingType::kLong);
-    out->push_back(std::move(config));
+      config.synonyms.push_back({std::string(name), *shared, kClusterConfigSource});
+    AddIfItHasAValue(std::move(config), TopicSettingType::kLong, out);
+  }
+  const TopicConfig defaults = call.services().topology.TopicDefaults();
+  for (const TopicSettingRow& row : TopicSettingRows()) {
+    if (IsAliasRow(row) || (node == NodeId{} && !HasSetting(row, defaults))) continue;
+    DynamicConfig config;
+    AddDefaultSynonyms(row, defaults, &config);
+    if (node == NodeId{}) config.synonyms.resize(1);
+    AddIfItHasAValue(std::move(config), row.type, out);
   }
 }
 
@@ -36,17 +77,19 @@ void AlterDynamicConfigs(Call& call, const RequestContext& context, AlterTopicRe
   if (!change.name.empty() && (!absl::SimpleAtoi(change.name, &node) || node == 0))
     return done(
         MakeError(Reason::INVALID_REQUEST, QuotedSetting(change.name), " is not a broker id"));
-  if (!change.append.empty() || !change.subtract.empty())
-    return done(MakeError(Reason::INVALID_REQUEST, "no broker setting that can change is a list"));
-  // kafka-reassign-partitions also deletes this one, which is never set.
-  std::erase(change.unset, "replica.alter.log.dirs.io.max.bytes.per.second");
-  for (const std::string_view name : kDynamicBrokerSettings) {
-    const auto names_it = [name](const TopicSetting& setting) { return setting.name == name; };
-    if (change.replace_settings && std::none_of(change.set.begin(), change.set.end(), names_it))
-      change.unset.emplace_back(name);
-  }
+  const Topology& topology = call.services().topology;
+  if (change.replace_settings) UnsetAllOthers(topology, &change);
+  // kafka-reassign-partitions always deletes this one, which an older controller would refuse.
+  if (topology.FeatureLevel() < kFeatureLevel9) std::erase(change.unset, kLogDirThrottleRate);
   call.services().broker.AlterBrokerSettings(
-      context, {NodeId(node), std::move(change.set), std::move(change.unset), change.validate_only},
+      context,
+      {.node = NodeId(node),
+       .set = std::move(change.set),
+       .unset = std::move(change.unset),
+       .validate_only = change.validate_only,
+       .kafka_ranges = true,
+       .append = std::move(change.append),
+       .subtract = std::move(change.subtract)},
       call.Then(
           [done = std::move(done)](const absl::StatusOr<AlterBrokerSettingsReply>& reply) mutable {
             done(reply.status());

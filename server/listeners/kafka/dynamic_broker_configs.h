@@ -5,12 +5,18 @@
 #include <vector>
 #include "absl/functional/any_invocable.h"
 #include "server/api/messages.h"
+#include "server/cluster/topic_setting_table.h"
 #include "server/listeners/kafka/call.h"
 #include "server/listeners/kafka/wire/describe_configs.h"
 
 namespace varve::server::kafka {
 
-// Appends the settings that are set for the node or by default. Node 0 stands for the defaults.
+// Appends the broker settings behind a topic setting: the cluster's default, then the built-in one.
+void AddDefaultSynonyms(const TopicSettingRow& row, const TopicConfig& defaults,
+                        wire::DescribeConfigsResponse::DescribeConfigsResourceResult* config);
+
+// Appends the settings that can change. For node 0, these are only those that are set for the
+// cluster. A broker also lists the built-in defaults of topics.
 void DescribeDynamicConfigs(
     const Call& call, NodeId node,
     std::vector<wire::DescribeConfigsResponse::DescribeConfigsResourceResult>* out);

@@ -125,6 +125,9 @@ void WriteOperation(const ChangeSecurityRequest& in, ForwardMessage* out) {
 void WriteOperation(const AlterBrokerSettingsRequest& in, ForwardMessage* out) {
   out->set_operation(ForwardMessage::OPERATION_ALTER_BROKER_SETTINGS);
   out->add_assignments()->add_nodes(in.node.value());
+  out->set_kafka_ranges(in.kafka_ranges);
+  WriteForwardedSettings(in.append, out->mutable_append());
+  WriteForwardedSettings(in.subtract, out->mutable_subtract());
   out->set_validate_only(in.validate_only);
   WriteForwardedSettings(in.set, out->mutable_set());
   for (const std::string& name : in.unset) out->add_unset(name);
@@ -199,7 +202,11 @@ absl::StatusOr<ForwardRequest> FromProto(const internal::v1::ForwardRequest& in)
       return AlterBrokerSettingsRequest{NodeId(in.assignments(0).nodes(0)),
                                         ReadForwardedSettings(in.set()),
                                         {in.unset().begin(), in.unset().end()},
-                                        in.validate_only()};
+                                        in.validate_only(),
+                                        {},
+                                        in.kafka_ranges(),
+                                        ReadForwardedSettings(in.append()),
+                                        ReadForwardedSettings(in.subtract())};
     case ForwardMessage::OPERATION_BACKUP:
       return BackupPeerRequest{in.backup_call()};
     case ForwardMessage::OPERATION_DESCRIBE_QUORUM:

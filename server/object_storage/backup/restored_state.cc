@@ -5,6 +5,7 @@
 
 #include "common/base/error.h"
 #include "server/api/defect.h"
+#include "server/cluster/topic_defaults.h"
 #include "server/controller/metadata_fold.h"
 #include "server/object_storage/backup/restore/restored_ids.h"
 #include "server/transactions/transactional_id.h"
@@ -57,6 +58,10 @@ void Fence(ProducerPair next, TransactionalId* id) {
 }  // namespace
 
 absl::StatusOr<std::vector<TopicEntry>> ReadTopics(const KeyedValues& metadata) {
+  TopicConfig defaults;
+  if (const auto at = metadata.find(EncodeEntityKey(TopicDefaultsKey())); at != metadata.end()) {
+    VARVE_ASSIGN_OR_RETURN(defaults, ReadTopicDefaults(at->second));
+  }
   std::vector<TopicEntry> topics;
   const std::string prefix = EntityTypePrefix(EntityType::kTopic);
   for (auto at = metadata.lower_bound(prefix);
@@ -70,6 +75,7 @@ absl::StatusOr<std::vector<TopicEntry>> ReadTopics(const KeyedValues& metadata) 
         return MakeError(Reason::DATA_LOSS, "the metadata lacks partition ", topic->name, "/", i);
       VARVE_ASSIGN_OR_RETURN(topic->partitions[i], ReadPartitionValue(value->second));
     }
+    if (!IsInternalTopic(topic->name)) topic->config = WithDefaults(topic->config, defaults);
     topics.push_back(std::move(*topic));
   }
   return topics;

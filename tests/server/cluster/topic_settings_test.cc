@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/base/error.h"
+#include "server/cluster/topic_defaults.h"
 #include "server/controller/entity_values.h"
 
 namespace varve::server {
@@ -28,7 +29,9 @@ TEST(KafkaTopicSettingsTest, BothNamesOfTheBatchLimitAreOneSetting) {
   EXPECT_EQ(config.max_batch_bytes, 500u);
   EXPECT_EQ(DescribedText(config, "max.batch.bytes"), "500");
   EXPECT_EQ(RequiredFeatureLevel(config, 3).level, kBaseFeatureLevel);
-  EXPECT_FALSE(SetTopicSetting("max.message.bytes", "104857600", &config, true).ok());
+  ASSERT_TRUE(SetTopicSetting("max.message.bytes", "2147483647", &config).ok());
+  EXPECT_EQ(DescribedText(config, "max.message.bytes"), "33554432") << "the limit that is enforced";
+  EXPECT_FALSE(SetTopicSetting("max.message.bytes", "2147483648", &config, true).ok());
   ASSERT_TRUE(UnsetTopicSetting("max.batch.bytes", &config).ok());
   EXPECT_EQ(config, TopicConfig{});
 }
@@ -138,11 +141,14 @@ std::string LevelOnPage(const TopicSettingRow& row) {
                 flag ? " for true" : StrCat(" above ", row.later_above));
 }
 
-// The two tables of the reference page, by their first lines.
+// The tables of the reference page, by their first lines.
 std::map<std::string, std::string> TablesOnPage() {
-  std::string acting = "|---|---|---|---|---|\n", others = "|---|---|\n";
+  std::string acting = "|---|---|---|---|---|\n", others = "|---|---|\n", brokers = others;
   std::map<std::string_view, std::string> names_by_reason;
   for (const TopicSettingRow& row : TopicSettingRows()) {
+    if (const std::string name = BrokerNameOf(row);
+        name != StrCat("log.", row.name) && name != row.name)
+      brokers += StrCat("| `", row.name, "` | `", name, "` |\n");
     if (row.acts) {
       const std::string value = DefaultText(row).value_or("");
       acting += StrCat("| `", row.name, "` | ", value.empty() ? "not set" : value, " | ",
@@ -155,7 +161,8 @@ std::map<std::string, std::string> TablesOnPage() {
   for (const auto& [reason, names] : names_by_reason)
     others += StrCat("| ", names, " | ", reason, " |\n");
   return {{"| name | default | range | level | effect |\n", acting},
-          {"| names | what varve does instead |\n", others}};
+          {"| names | what varve does instead |\n", others},
+          {"| topic setting | broker setting |\n", brokers}};
 }
 
 TEST(KafkaTopicSettingsTest, TheReferencePageIsGeneratedFromTheTable) {

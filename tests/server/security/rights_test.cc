@@ -30,6 +30,8 @@ const std::map<std::string, std::string> kExpectedRights = {
     {"AlterTopic", "topic:alter_configs"},
     {"AddPartitions", "topic:alter"},
     {"CompactTopic", "topic:alter"},
+    {"GetTopicDefaults", ""},
+    {"AlterTopicDefaults", "cluster:alter_configs"},
     {"ListTopics", ""},
     {"GetFeatures", ""},
     {"GetCluster", ""},

@@ -59,12 +59,8 @@ void ToProto(const TopicInfo& in, v1::Topic* out) {
     p->set_high_watermark(partition.bounds.high_watermark.value());
     p->set_size_bytes(partition.size_bytes);
   }
-  for (const TopicSetting& setting : DescribeTopicConfig(in.config)) {
-    v1::TopicSetting* to = out->add_settings();
-    to->set_name(setting.name);
-    to->set_value(setting.value);
-    to->set_is_default(setting.is_default);
-  }
+  for (const TopicSetting& setting : DescribeTopicConfig(in.config))
+    server::ToProto(setting, out->add_settings());
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "server/api/cluster_admin_messages.h"
 #include "server/api/messages.h"
 #include "server/api/rebalance_messages.h"
 #include "server/api/status_messages.h"
@@ -40,6 +41,8 @@ absl::StatusOr<MovePartitionRequest> FromProto(const varve::v1::MovePartitionReq
 absl::StatusOr<TransferLeaderRequest> FromProto(const varve::v1::TransferLeaderRequest& in);
 absl::StatusOr<SetBrokerDutyRequest> FromProto(const varve::v1::SetBrokerDutyRequest& in);
 absl::StatusOr<RebalanceRequest> FromProto(const varve::v1::RebalanceRequest& in);
+absl::StatusOr<GetTopicDefaultsRequest> FromProto(const varve::v1::GetTopicDefaultsRequest& in);
+absl::StatusOr<AlterTopicDefaultsRequest> FromProto(const varve::v1::AlterTopicDefaultsRequest& in);
 absl::StatusOr<PinPartitionsRequest> FromProto(const varve::v1::PinPartitionsRequest& in);
 absl::StatusOr<AlterTopicRequest> FromProto(const varve::v1::AlterTopicRequest& in);
 absl::StatusOr<DeleteTopicRequest> FromProto(const varve::v1::DeleteTopicRequest& in);
@@ -66,6 +69,9 @@ void ToProto(const MovePartitionReply& in, varve::v1::MovePartitionReply* out);
 void ToProto(const TransferLeaderReply& in, varve::v1::TransferLeaderReply* out);
 void ToProto(const SetBrokerDutyReply& in, varve::v1::SetBrokerDutyReply* out);
 void ToProto(const RebalanceReply& in, varve::v1::RebalanceReply* out);
+void ToProto(const TopicSetting& in, varve::v1::TopicSetting* out);
+void ToProto(const TopicDefaultsReply& in, varve::v1::GetTopicDefaultsReply* out);
+void ToProto(const TopicDefaultsReply& in, varve::v1::AlterTopicDefaultsReply* out);
 void ToProto(const PinPartitionsReply& in, varve::v1::PinPartitionsReply* out);
 void ToProto(const TopicInfo& in, varve::v1::GetTopicReply* out);
 void ToProto(const ListTopicsReply& in, varve::v1::ListTopicsReply* out);

@@ -140,6 +140,29 @@ TEST_F(KafkaAdminTest, ARequestWaitsForTheNextController) {
   EXPECT_EQ(Create({"t", 1, 2}).error_code, ErrorCode::NONE);
 }
 
+TEST_F(KafkaAdminTest, TwoReplicasBecomeThreeAndTheOtherPairsAreReported) {
+  EXPECT_EQ(Create({"raised", 3, 2}).replication_factor, 3);
+  CreateOn({1, 2});
+  kafka_.emplace(cluster_.scheduler, cluster_.node(1).broker().services(),
+                 HandlerOptions{.raise_two_replicas = false});
+  EXPECT_EQ(Create({"kept", 1, 2}).replication_factor, 2);
+  const auto controller = cluster_.Ask(0, &BrokerService::DescribeBroker, DescribeBrokerRequest{});
+  std::vector<std::string> reported;
+  for (const Condition& condition : controller.value().conditions)
+    if (condition.code == ConditionCode::kTwoReplicas) reported.push_back(condition.topic);
+  EXPECT_EQ(reported, (std::vector<std::string>{"t", "kept"}));
+  cluster_.node(2).Crash();
+  for (uint32_t i = 0; i < 3; ++i) EXPECT_TRUE(cluster_.Append("raised", i, "survives").ok());
+}
+
+TEST(KafkaSmallClusterTest, TwoBrokersGiveTwoReplicas) {
+  SimCluster cluster(1, 2);
+  ASSERT_TRUE(cluster.AwaitReady());
+  KafkaConnection kafka(cluster.scheduler, cluster.node(1).broker().services());
+  EXPECT_EQ(kafka.Ask(7, wire::CreateTopicsRequest{{{"t", 1, 2}}}).topics.at(0).replication_factor,
+            2);
+}
+
 TEST_F(KafkaAdminTest, SettingsAreDescribedWithSourcesAndAltered) {
   ASSERT_EQ(Create({"t", 1, 3, {}, {{"segment.ms", "100"}, {"flush.ms", "5"}}}).error_code,
             ErrorCode::NONE);
@@ -169,7 +192,7 @@ TEST_F(KafkaAdminTest, SettingsAreDescribedWithSourcesAndAltered) {
             ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
 }
 
-TEST_F(KafkaAdminTest, BrokerSettingsOtherThanThrottlesAreReadOnly) {
+TEST_F(KafkaAdminTest, OneBrokerHasNoSettingsOfItsOwnButThrottles) {
   auto settings = Describe(4, "2");
   EXPECT_EQ(settings["default.replication.factor"], "3 from 4");
   EXPECT_EQ(settings["log.cleanup.policy"], "delete from 5");

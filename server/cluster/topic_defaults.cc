@@ -1,0 +1,122 @@
+#include "server/cluster/topic_defaults.h"
+
+#include <algorithm>
+#include <optional>
+#include <utility>
+
+#include "common/base/error.h"
+#include "server/cluster/tier_settings.h"
+#include "server/cluster/topic_settings.h"
+
+namespace varve::server {
+namespace {
+
+void CopySetting(const TopicSettingRow& row, const TopicConfig& from, TopicConfig* to) {
+  if (row.field != nullptr) row.field->put(row.field->get(from), to);
+  if (const auto text = from.texts.find(row.name); text != from.texts.end())
+    to->texts[text->first] = text->second;
+}
+
+// A default never overrules a setting of the topic through another name.
+bool IsOverruled(const TopicSettingRow& row, const TopicConfig& own) {
+  if (row.name == "internal.segment.bytes") return own.segment_bytes != 0;
+  return HasSetting(row, own) ||
+         (!row.default_from.empty() && own.texts.contains(row.default_from));
+}
+
+// The value of retention.ms or retention.bytes that acts.
+int64_t RetentionLimit(std::string_view name, const TopicConfig& config) {
+  return PolicyIn(config) == CleanupPolicy::kCompact ? kUnlimited : EffectiveSetting(name, config);
+}
+
+}  // namespace
+
+bool HasSetting(const TopicSettingRow& row, const TopicConfig& config) {
+  return row.field != nullptr ? row.field->get(config).has_value()
+                              : config.texts.contains(row.name);
+}
+
+TopicConfig OwnSettings(TopicConfig config) {
+  for (const std::string& name : std::exchange(config.inherited, {}))
+    UnsetTopicSetting(name, &config).IgnoreError();  // Only the table's names are inherited.
+  return config;
+}
+
+TopicConfig WithDefaults(const TopicConfig& config, const TopicConfig& defaults) {
+  const TopicConfig own = OwnSettings(config);
+  TopicConfig out = own;
+  for (const TopicSettingRow& row : TopicSettingRows()) {
+    if (!HasSetting(row, defaults) || IsOverruled(row, own)) continue;
+    // A compacted topic cannot be tiered. The row of cleanup.policy has come before.
+    if (row.name == "remote.storage.enable" && IsCompacted(out)) continue;
+    CopySetting(row, defaults, &out);
+    out.inherited.emplace(row.name);
+  }
+  return out;
+}
+
+TopicConfig KeepingValues(const TopicConfig& config, const TopicConfig& defaults) {
+  TopicConfig out = WithDefaults(config, defaults);
+  for (const TopicSettingRow& row : TopicSettingRows()) {
+    const std::optional<TopicSetting> kept = DescribeSetting(row, config);
+    const std::optional<TopicSetting> now = DescribeSetting(row, out);
+    if (!kept || IsAliasRow(row) || (now && now->value == kept->value)) continue;
+    // A value that a topic shows is always accepted.
+    SetTopicSetting(row.name, kept->value, &out, /*kafka_ranges=*/true).IgnoreError();
+    out = WithDefaults(out, defaults);
+  }
+  return out;
+}
+
+std::vector<TopicSetting> DescribeTopicDefaults(const TopicConfig& defaults) {
+  const TopicConfig config = WithDefaults({}, defaults);
+  std::vector<TopicSetting> out;
+  for (const TopicSettingRow& row : TopicSettingRows())
+    if (std::optional<TopicSetting> setting = DescribeSetting(row, config);
+        setting && !IsAliasRow(row))
+      out.push_back(*std::move(setting));
+  return out;
+}
+
+std::string DescribeShortening(const TopicConfig& before, const TopicConfig& after) {
+  std::string text;
+  const auto add = [&text](const std::string& what) {
+    text += StrCat(text.empty() ? "" : "; ", what);
+  };
+  const auto limit_falls = [&](std::string_view name) {
+    const int64_t from = RetentionLimit(name, before), to = RetentionLimit(name, after);
+    return to != kUnlimited && (from == kUnlimited || to < from);
+  };
+  if (limit_falls("retention.ms"))
+    add(StrCat("records older than retention.ms=", RetentionLimit("retention.ms", after)));
+  if (limit_falls("retention.bytes"))
+    add(StrCat("records beyond retention.bytes=", RetentionLimit("retention.bytes", after)));
+  if (IsCompacted(after) && !IsCompacted(before)) add("all but the newest record of each key");
+  if (IsCompacted(after) && IsCompacted(before)) {
+    for (const auto& [name, what] : {std::pair("delete.retention.ms", "tombstones"),
+                                     std::pair("min.compaction.lag.ms", "replaced records")})
+      if (const int64_t ms = EffectiveSetting(name, after); ms < EffectiveSetting(name, before))
+        add(StrCat(what, " older than ", name, "=", ms));
+  }
+  if (TierSettingsOf(before).enabled && !TierSettingsOf(after).enabled) add("its remote segments");
+  return text;
+}
+
+std::string BrokerNameOf(const TopicSettingRow& row) {
+  return row.broker_name.empty() ? StrCat("log.", row.name) : std::string(row.broker_name);
+}
+
+const TopicSettingRow* FindByBrokerName(std::string_view name) {
+  for (const TopicSettingRow& row : TopicSettingRows())
+    if (BrokerNameOf(row) == name) return &row;
+  return nullptr;
+}
+
+bool IsAliasRow(const TopicSettingRow& row) {
+  return !row.known_to_kafka && row.field != nullptr &&
+         std::ranges::any_of(TopicSettingRows(), [&row](const TopicSettingRow& other) {
+           return other.field == row.field && other.known_to_kafka;
+         });
+}
+
+}  // namespace varve::server

@@ -1,0 +1,39 @@
+// The cluster's defaults for topic settings. They form a TopicConfig, from which every topic except
+// the internal ones inherits the settings that it does not set.
+#ifndef VARVE_SERVER_CLUSTER_TOPIC_DEFAULTS_H_
+#define VARVE_SERVER_CLUSTER_TOPIC_DEFAULTS_H_
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/api/messages.h"
+#include "server/cluster/topic_setting_table.h"
+
+namespace varve::server {
+
+// Whether `config` has a value for the setting, its own or an inherited one.
+bool HasSetting(const TopicSettingRow& row, const TopicConfig& config);
+// `config` without what it has inherited. This is what the metadata stores for a topic.
+TopicConfig OwnSettings(TopicConfig config);
+// The topic's own settings, and `defaults` for the others.
+TopicConfig WithDefaults(const TopicConfig& config, const TopicConfig& defaults);
+// As WithDefaults, but every value that acts in `config` stays: where `defaults` would change one,
+// it becomes the topic's own. For a topic that comes from a backup.
+TopicConfig KeepingValues(const TopicConfig& config, const TopicConfig& defaults);
+
+// Every setting that has a value, as a topic without settings of its own would show it.
+std::vector<TopicSetting> DescribeTopicDefaults(const TopicConfig& defaults);
+// Says which records a topic keeps with `before` and loses with `after`; empty if there are none.
+std::string DescribeShortening(const TopicConfig& before, const TopicConfig& after);
+
+// The broker setting that holds the default: Kafka's, or else the row's name after "log.".
+std::string BrokerNameOf(const TopicSettingRow& row);
+// Returns null if no topic setting has this broker name.
+const TopicSettingRow* FindByBrokerName(std::string_view name);
+// Whether the row is only another name for a setting that Kafka knows.
+bool IsAliasRow(const TopicSettingRow& row);
+
+}  // namespace varve::server
+
+#endif  // VARVE_SERVER_CLUSTER_TOPIC_DEFAULTS_H_
